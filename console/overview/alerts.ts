@@ -1,7 +1,7 @@
 // Derives the overview's alerts from the cluster state. No I/O.
 import { printableLine } from '../../src/base/printable.ts'
 import type { QuorumMember } from '../../src/client/admin/quorum-admin.ts'
-import type { BrokerFigures, Surveyed, TopicHealth } from '../../src/client/admin/survey-admin.ts'
+import type { BrokerResult, BrokerStats, TopicHealth } from '../../src/client/admin/survey-admin.ts'
 import { byteSize, plural } from '../ui/format.ts'
 
 /** A voter that is silent for this long (many Raft heartbeats) raises an alert. */
@@ -16,7 +16,7 @@ export interface Alert {
 
 export interface ClusterState {
   readonly hasController: boolean
-  readonly brokers: readonly Surveyed<BrokerFigures>[]
+  readonly brokers: readonly BrokerResult<BrokerStats>[]
   readonly topics: readonly TopicHealth[]
   readonly quorum?: readonly QuorumMember[]
   readonly stalledGroups: readonly string[]
@@ -24,7 +24,7 @@ export interface ClusterState {
 }
 
 /** A broker that rejects the request as unauthorized or unsupported has responded, so it counts as up. */
-export function brokerStatus({ fenced, error }: Surveyed<unknown>): 'up' | 'down' | 'no answer' {
+export function brokerStatus({ fenced, error }: BrokerResult<unknown>): 'up' | 'down' | 'no answer' {
   if (fenced) return 'down'
   return error === null || /AUTHORIZATION|UNSUPPORTED/.test(error.code) ? 'up' : 'no answer'
 }
@@ -104,7 +104,7 @@ function* partitionAlerts(topics: readonly TopicHealth[]): Iterable<Alert> {
   }
 }
 
-function* brokerAlerts(broker: Surveyed<BrokerFigures>): Iterable<Alert> {
+function* brokerAlerts(broker: BrokerResult<BrokerStats>): Iterable<Alert> {
   const { brokerId, url, answer } = broker
   const name = `Broker ${brokerId}`
   const drain = `broker drain ${brokerId} --dry-run`

@@ -1,11 +1,11 @@
 import type { VNode } from 'preact'
-import type { BrokerFigures, Surveyed } from '../../src/client/admin/survey-admin.ts'
+import type { BrokerResult, BrokerStats } from '../../src/client/admin/survey-admin.ts'
 import { byteSize, count } from '../ui/format.ts'
 import { Badge, Card } from '../ui/page.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { brokerStatus } from './alerts.ts'
 
-type Broker = Surveyed<BrokerFigures>
+type Broker = BrokerResult<BrokerStats>
 
 export function Brokers({
   brokers,

@@ -1,6 +1,6 @@
 import type { VNode } from 'preact'
 import { useCallback } from 'preact/hooks'
-import type { BrokerFigures, Surveyed, TopicsSurvey } from '../../src/client/admin/survey-admin.ts'
+import type { BrokerResult, BrokerStats, TopicsSurvey } from '../../src/client/admin/survey-admin.ts'
 import { type Admin, type GroupVerdict, VltavaError } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { type Freshness, useFreshness } from '../app/freshness.tsx'
@@ -22,7 +22,7 @@ const SAMPLES_MAX = 150
 
 interface Cluster {
   readonly controllerId: number | null
-  readonly brokers: readonly Surveyed<BrokerFigures>[]
+  readonly brokers: readonly BrokerResult<BrokerStats>[]
   readonly survey: TopicsSurvey
   readonly samples: readonly { readonly timeMs: number; readonly rates: Rates | null }[]
 }

@@ -1,5 +1,5 @@
 // Computes throughput rates from the brokers' counters. No I/O.
-import type { BrokerFigures } from '../../src/client/admin/survey-admin.ts'
+import type { BrokerStats } from '../../src/client/admin/survey-admin.ts'
 
 const COUNTERS = ['recordsIn', 'recordsOut', 'bytesIn', 'bytesOut'] as const
 
@@ -7,7 +7,7 @@ export type Rates = Readonly<Record<(typeof COUNTERS)[number], number>>
 
 interface CounterSample {
   readonly brokerId: number
-  readonly answer: (Rates & Pick<BrokerFigures, 'clockMs'>) | null
+  readonly answer: (Rates & Pick<BrokerStats, 'clockMs'>) | null
 }
 
 /** Returns per-second rates, summed over the brokers present in both samples; null if there are none. */

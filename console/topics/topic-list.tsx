@@ -3,7 +3,7 @@ import { useCallback, useMemo, useState } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
 import type { TopicHealth, TopicsSurvey } from '../../src/client/admin/survey-admin.ts'
 import { OFFSETS_TOPIC } from '../../src/model/group-names.ts'
-import { CONDITIONS } from '../../src/protocol/surveys/surveys.ts'
+import { PARTITION_CONDITIONS } from '../../src/protocol/surveys/surveys.ts'
 import { useClient } from '../app/client.ts'
 import { useFreshness } from '../app/freshness.tsx'
 import { useGroupLags } from '../app/group-lags.ts'
@@ -51,7 +51,7 @@ const COLUMNS: readonly Column<TopicRow>[] = [
   },
   {
     title: 'Health',
-    sortBy: ({ condition }) => -CONDITIONS.indexOf(condition),
+    sortBy: ({ condition }) => -PARTITION_CONDITIONS.indexOf(condition),
     cell: ({ condition }) => <Health condition={condition} />,
   },
   numberColumn('Lag', (row) => row.slowest?.lag ?? null),

@@ -2,7 +2,7 @@
 import { ACL_WILDCARD, type Acl, type AclResource, ANY_PRINCIPAL } from '../model/acls.ts'
 import { CACHED_SUBJECTS_MAX } from '../model/limits.ts'
 import { PrincipalIndex } from '../model/principal-matching.ts'
-import { allowedBy, BITS, grantableByPattern, type Operation } from './operations.ts'
+import { allowedBy, grantableByPattern, OPERATION_BITS, type Operation } from './operations.ts'
 
 export interface Requester {
   readonly principal: string
@@ -10,13 +10,13 @@ export interface Requester {
   readonly host: string
 }
 
-interface Verdict {
+interface OperationMasks {
   allowed: number
   denied: number
 }
 
 /** The allowed and denied operations for one resource name or prefix, by host. */
-type ByHost = Map<string, Verdict>
+type ByHost = Map<string, OperationMasks>
 
 interface Prefix {
   readonly text: string
@@ -35,7 +35,7 @@ export class AclIndex {
   /** Matches certificate subjects to ACL principals. Built on the first request that needs it. */
   #principals: PrincipalIndex | null = null
   /** Caches the ACL principals that match each certificate subject, to avoid parsing it on every request. */
-  readonly #spellings = new Map<string, readonly string[]>()
+  readonly #principalsBySubject = new Map<string, readonly string[]>()
 
   constructor(acls: Iterable<Acl>) {
     for (const acl of acls) {
@@ -49,10 +49,10 @@ export class AclIndex {
     const verdict = { allowed: 0, denied: 0 }
     if (!principal.includes('=')) this.#aclsFor(principal, resource)?.evaluate(name, host, verdict)
     else
-      for (const one of this.#spellingsOf(principal))
+      for (const one of this.#matchingPrincipals(principal))
         this.#aclsFor(one, resource)?.evaluate(name, host, verdict)
     this.#aclsFor(ANY_PRINCIPAL, resource)?.evaluate(name, host, verdict)
-    return (verdict.allowed & ~verdict.denied & BITS[operation]) !== 0
+    return (verdict.allowed & ~verdict.denied & OPERATION_BITS[operation]) !== 0
   }
 
   /** Whether the operation is allowed on at least one resource name, existing or not. */
@@ -60,33 +60,33 @@ export class AclIndex {
     const grants = (acl: Acl): boolean =>
       acl.resource === resource &&
       acl.permission === 'allow' &&
-      (allowedBy(acl.operation) & BITS[operation]) !== 0 &&
+      (allowedBy(acl.operation) & OPERATION_BITS[operation]) !== 0 &&
       this.allows(
         requester,
         operation,
         resource,
         acl.pattern === 'prefixed' ? acl.name + UNMATCHED_SUFFIX : acl.name,
       )
-    const principals = [...this.#spellingsOf(requester.principal), ANY_PRINCIPAL]
+    const principals = [...this.#matchingPrincipals(requester.principal), ANY_PRINCIPAL]
     return principals.some((principal) => this.#acls.get(principal)?.some(grants))
   }
 
   /** Whether an ACL denies the operation, as opposed to none allowing it. */
   denies({ principal, host }: Requester, operation: Operation, resource: AclResource, name: string): boolean {
     const verdict = { allowed: 0, denied: 0 }
-    for (const one of [...this.#spellingsOf(principal), ANY_PRINCIPAL])
+    for (const one of [...this.#matchingPrincipals(principal), ANY_PRINCIPAL])
       this.#aclsFor(one, resource)?.evaluate(name, host, verdict)
-    return (verdict.denied & BITS[operation]) !== 0
+    return (verdict.denied & OPERATION_BITS[operation]) !== 0
   }
 
-  #spellingsOf(principal: string): readonly string[] {
+  #matchingPrincipals(principal: string): readonly string[] {
     if (!principal.includes('=')) return [principal]
-    let spellings = this.#spellings.get(principal)
+    let spellings = this.#principalsBySubject.get(principal)
     if (spellings === undefined) {
       this.#principals ??= new PrincipalIndex(this.#acls.keys())
       spellings = this.#principals.namesOfClient(principal)
-      if (this.#spellings.size >= CACHED_SUBJECTS_MAX) this.#spellings.clear()
-      this.#spellings.set(principal, spellings)
+      if (this.#principalsBySubject.size >= CACHED_SUBJECTS_MAX) this.#principalsBySubject.clear()
+      this.#principalsBySubject.set(principal, spellings)
     }
     return spellings
   }
@@ -119,7 +119,7 @@ class ResourceAcls {
       const hosts: ByHost = names.get(acl.name) ?? new Map()
       const verdict = hosts.get(acl.host) ?? { allowed: 0, denied: 0 }
       if (acl.permission === 'allow') verdict.allowed |= allowedBy(acl.operation)
-      else verdict.denied |= BITS[acl.operation]
+      else verdict.denied |= OPERATION_BITS[acl.operation]
       names.set(acl.name, hosts.set(acl.host, verdict))
     }
     for (const text of [...prefixes.keys()].sort())
@@ -127,9 +127,9 @@ class ResourceAcls {
   }
 
   /** Merges the ACLs that match the resource name and host into `verdict`. */
-  evaluate(name: string, host: string, verdict: Verdict): void {
+  evaluate(name: string, host: string, verdict: OperationMasks): void {
     const open = grantableByPattern(this.#resource, name)
-    add(verdict, this.#literals.get(name), host, BITS.all)
+    add(verdict, this.#literals.get(name), host, OPERATION_BITS.all)
     add(verdict, this.#literals.get(ACL_WILDCARD), host, open)
     for (let prefix = this.#longestPrefixOf(name); prefix !== null; prefix = prefix.parent)
       add(verdict, prefix.hosts, host, open)
@@ -150,7 +150,7 @@ class ResourceAcls {
   }
 }
 
-function add(verdict: Verdict, hosts: ByHost | undefined, host: string, open: number): void {
+function add(verdict: OperationMasks, hosts: ByHost | undefined, host: string, open: number): void {
   if (hosts === undefined) return
   const own = hosts.get(host)
   const any = hosts.get(ACL_WILDCARD)

@@ -25,20 +25,22 @@ export const OPERATIONS_BY_RESOURCE: Readonly<Record<AclResource, readonly Opera
 const FIRST_CODE = 2
 
 /** Bit n is Kafka's operation code n, as in its `authorizedOperations` fields. */
-export const BITS = Object.fromEntries(
+export const OPERATION_BITS = Object.fromEntries(
   ACL_OPERATIONS.map((operation, i) => [operation, operation === 'all' ? -1 : 1 << (FIRST_CODE + i)]),
 ) as Readonly<Record<AclOperation, number>>
 
 /** Adds the implied operations. As in Kafka's StandardAuthorizer, only ALLOW ACLs imply others. */
 export function allowedBy(operation: AclOperation): number {
-  const bits = BITS[operation]
-  if (operation === 'alter-configs') return bits | BITS['describe-configs']
-  return bits & (BITS.read | BITS.write | BITS.delete | BITS.alter) ? bits | BITS.describe : bits
+  const bits = OPERATION_BITS[operation]
+  if (operation === 'alter-configs') return bits | OPERATION_BITS['describe-configs']
+  return bits & (OPERATION_BITS.read | OPERATION_BITS.write | OPERATION_BITS.delete | OPERATION_BITS.alter)
+    ? bits | OPERATION_BITS.describe
+    : bits
 }
 
 /** Operations that a prefix or wildcard may grant: never Read on `__consumer_offsets` (SEC-22). */
 export function grantableByPattern(resource: AclResource, name: string): number {
-  return resource === 'topic' && name === OFFSETS_TOPIC ? ~BITS.read : BITS.all
+  return resource === 'topic' && name === OFFSETS_TOPIC ? ~OPERATION_BITS.read : OPERATION_BITS.all
 }
 
 /** The operations that a token's scopes allow, as a bit mask. `*` is no wildcard, since scopes may contain user input. */

@@ -1,6 +1,6 @@
 import { ThrottleBudget } from '../base/throttle-budget.ts'
 import { QUOTA_BUDGETS_MAX } from '../model/limits.ts'
-import type { QuotaShare } from './quota-shares.ts'
+import type { ResolvedQuota } from './quota-shares.ts'
 
 const SWEEP_INTERVAL_MS = 1_000
 
@@ -17,13 +17,13 @@ export class QuotaBudgets {
   }
 
   /** @param share its `value` is the rate per second. Do not cache the result: the bucket may be evicted. */
-  of(share: QuotaShare, nowMs: number): ThrottleBudget {
+  of(share: ResolvedQuota, nowMs: number): ThrottleBudget {
     const budget = this.#budgets.get(share.key) ?? this.#add(share, nowMs)
     budget.setRate(Math.max(1, share.value), nowMs)
     return budget
   }
 
-  #add(share: QuotaShare, nowMs: number): ThrottleBudget {
+  #add(share: ResolvedQuota, nowMs: number): ThrottleBudget {
     if (nowMs >= this.#sweptAtMs + SWEEP_INTERVAL_MS) {
       this.#sweptAtMs = nowMs
       for (const [key, budget] of this.#budgets) if (budget.isFull(nowMs)) this.#budgets.delete(key)

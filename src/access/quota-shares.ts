@@ -1,6 +1,6 @@
 import { QUOTA_DEFAULT, type Quota, type QuotaEntity, type QuotaName, quotaKey } from '../model/quotas.ts'
 
-export interface QuotaShare {
+export interface ResolvedQuota {
   /** The token bucket's key. A default quota gives each user, client id or address its own bucket. */
   readonly key: string
   /** The key of the fallback bucket that all clients of this quota share when there are too many buckets. */
@@ -19,7 +19,7 @@ export function resolveQuota(
   name: QuotaName,
   client: QuotaEntity,
   userNames: readonly (string | null)[] = [client.user],
-): QuotaShare | null {
+): ResolvedQuota | null {
   for (const entity of candidateEntities(client, userNames)) {
     const stored = quotaKey(entity)
     const value = quotas.get(stored)?.values[name]

@@ -9,14 +9,14 @@ import type { GroupCoordinator } from './coordinator/group-coordinator.ts'
 import type { ConsumerFetch } from './fetch/consumer-fetch.ts'
 import type { MetadataDelay } from './following/metadata-delay.ts'
 import type { PartitionRegistry } from './partition/partition-registry.ts'
-import type { DeleteRecordsFlow } from './requests/delete-records-flow.ts'
-import type { DescribeReplicasFlow } from './requests/describe-replicas-flow.ts'
-import type { ListOffsetsFlow } from './requests/list-offsets-flow.ts'
-import type { ProduceFlow } from './requests/produce-flow.ts'
-import type { ProducerIdFlow } from './requests/producer-id-flow.ts'
+import type { DeleteRecordsHandler } from './requests/delete-records-flow.ts'
+import type { DescribeReplicasHandler } from './requests/describe-replicas-flow.ts'
+import type { ListOffsetsHandler } from './requests/list-offsets-flow.ts'
+import type { ProduceHandler } from './requests/produce-flow.ts'
+import type { ProducerIdAllocator } from './requests/producer-id-flow.ts'
 
 /** The broker's request handlers and state, independent of the wire protocol. The native and Kafka listeners share them. */
-export interface BrokerFlows {
+export interface BrokerServices {
   readonly nodeId: NodeId
   readonly environment: BrokerEnvironment
   readonly settings: BrokerSettings
@@ -29,12 +29,12 @@ export interface BrokerFlows {
   readonly guard: Guard
   readonly groups: GroupCoordinator
   readonly metadataDelay: MetadataDelay
-  readonly produce: ProduceFlow
-  readonly producerIds: ProducerIdFlow
+  readonly produce: ProduceHandler
+  readonly producerIds: ProducerIdAllocator
   readonly fetch: ConsumerFetch
-  readonly listOffsets: ListOffsetsFlow
-  readonly describeReplicas: DescribeReplicasFlow
-  readonly deleteRecords: DeleteRecordsFlow
+  readonly listOffsets: ListOffsetsHandler
+  readonly describeReplicas: DescribeReplicasHandler
+  readonly deleteRecords: DeleteRecordsHandler
   describeConfigs(request: RequestOf<typeof describeConfigs>): ResponseOf<typeof describeConfigs>
   /** Forwards a request to the active controller. The request must be within the limits of its schema. */
   forward<A extends AnyApi>(api: A, request: RequestOf<A>): Promise<ResponseOf<A>>

@@ -28,7 +28,7 @@ import { replicaRead } from '../protocol/replica-read.ts'
 import { describePermissions } from '../protocol/security/permissions.ts'
 import { APIS } from '../protocol/wire/api-table.ts'
 import type { LogDirectory } from '../storage/log-directory.ts'
-import type { BrokerFlows } from './broker-flows.ts'
+import type { BrokerServices } from './broker-flows.ts'
 import { BrokerLifecycle } from './cluster/broker-lifecycle.ts'
 import { type ControllerAddress, ControllerLink, knownControllers } from './cluster/controller-link.ts'
 import type { ConnectVia } from './cluster/controller-relay.ts'
@@ -59,15 +59,15 @@ import { IsrProposer } from './partition/isr-proposer.ts'
 import { LagCheck } from './partition/lag-check.ts'
 import type { Partition } from './partition/partition.ts'
 import { PartitionRegistry } from './partition/partition-registry.ts'
-import { DeleteRecordsFlow } from './requests/delete-records-flow.ts'
+import { DeleteRecordsHandler } from './requests/delete-records-flow.ts'
 import { describeCluster, withDialedUrl, withTlsUrls } from './requests/describe-cluster.ts'
 import { describeResourceConfigs } from './requests/describe-configs.ts'
-import { DescribeReplicasFlow } from './requests/describe-replicas-flow.ts'
+import { DescribeReplicasHandler } from './requests/describe-replicas-flow.ts'
 import { forwardToController } from './requests/forward-to-controller.ts'
 import { LagMeter } from './requests/lag-meter.ts'
-import { ListOffsetsFlow } from './requests/list-offsets-flow.ts'
-import { ProduceFlow } from './requests/produce-flow.ts'
-import { ProducerIdFlow } from './requests/producer-id-flow.ts'
+import { ListOffsetsHandler } from './requests/list-offsets-flow.ts'
+import { ProduceHandler } from './requests/produce-flow.ts'
+import { ProducerIdAllocator } from './requests/producer-id-flow.ts'
 import { LogMaintenance } from './upkeep/log-maintenance.ts'
 
 export interface BrokerNodeOptions {
@@ -97,7 +97,7 @@ export class BrokerNode {
   readonly counters = new BrokerCounters()
   readonly responseBudget: ResponseBudget
   readonly groups: GroupCoordinator
-  readonly flows: BrokerFlows
+  readonly flows: BrokerServices
   readonly #options: BrokerNodeOptions
   readonly #sleeper: Sleeper
   /** Separate from `#sleeper`, so that an early heartbeat does not cut short the backoff of ISR proposals. */
@@ -113,7 +113,7 @@ export class BrokerNode {
   /** Requests that wait for this broker to apply a metadata offset. */
   readonly #offsetWaiters: ThresholdWaiters
   /** Whether the previous run flushed every log before it exited. */
-  readonly #wasClean: boolean
+  readonly #wasCleanShutdown: boolean
   readonly #running: Promise<void>[] = []
   readonly #lagCheck: LagCheck
   readonly #contacts: FollowerContacts
@@ -134,7 +134,7 @@ export class BrokerNode {
     const whenApplied = (offset: MetadataOffset, timeoutMs: number): Promise<void> =>
       this.#whenApplied(offset, timeoutMs)
     this.#options = options
-    this.#wasClean =
+    this.#wasCleanShutdown =
       directory.lastBrokerEpoch !== null && directory.cleanShutdownBrokerEpoch === directory.lastBrokerEpoch
     this.#notifier = new MetadataNotifier(guard.authorizer)
     this.#sleeper = new Sleeper(clock)
@@ -253,7 +253,7 @@ export class BrokerNode {
       previousRun: {
         directoryId: directory.directoryId,
         brokerEpoch: directory.lastBrokerEpoch,
-        cleanShutdown: this.#wasClean,
+        cleanShutdown: this.#wasCleanShutdown,
       },
     })
 
@@ -277,12 +277,12 @@ export class BrokerNode {
         images: () => ({ applied: registry.applied, newest: metadata.image }),
         whenNextImage: (timeoutMs) => this.#offsetWaiters.when(this.image.metadataOffset + 1, timeoutMs),
       }),
-      produce: new ProduceFlow({ environment, registry, counters }),
-      producerIds: new ProducerIdFlow({ lifecycle: this.#lifecycle, link, settings }),
+      produce: new ProduceHandler({ environment, registry, counters }),
+      producerIds: new ProducerIdAllocator({ lifecycle: this.#lifecycle, link, settings }),
       fetch: new ConsumerFetch(reading),
-      listOffsets: new ListOffsetsFlow({ registry }),
-      describeReplicas: new DescribeReplicasFlow({ registry }),
-      deleteRecords: new DeleteRecordsFlow({ environment, registry }),
+      listOffsets: new ListOffsetsHandler({ registry }),
+      describeReplicas: new DescribeReplicasHandler({ registry }),
+      deleteRecords: new DeleteRecordsHandler({ environment, registry }),
       describeConfigs: (request) => {
         this.requireMetadata()
         return describeResourceConfigs({ nodeId, image: this.image, current }, request)
@@ -305,8 +305,10 @@ export class BrokerNode {
    * unclean, and this run has not opened all logs yet.
    */
   get cleanBrokerEpoch(): number | null {
-    if (!this.registry.isOpened && !this.#wasClean) return null
-    return this.#lifecycle.brokerEpoch ?? (this.#wasClean ? this.#options.directory.lastBrokerEpoch : null)
+    if (!this.registry.isOpened && !this.#wasCleanShutdown) return null
+    return (
+      this.#lifecycle.brokerEpoch ?? (this.#wasCleanShutdown ? this.#options.directory.lastBrokerEpoch : null)
+    )
   }
 
   get isControllerRelayed(): boolean {

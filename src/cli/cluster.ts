@@ -10,11 +10,11 @@ import { homePath, type NodeConfig } from '../server/config.ts'
 import { printLogs } from './local/cluster-logs.ts'
 import { chooseKafkaPorts, kafkaAddressOf } from './local/kafka-ports.ts'
 import { LocalCluster } from './local/local-cluster.ts'
-import { isLocked, lock, loginAdvice, secretFilePath } from './local/local-lock.ts'
+import { enableAuth, loginAdvice, requiresAuth, secretFilePath } from './local/local-lock.ts'
 import { localClientTls, trustAdvice } from './local/local-tls.ts'
 import { deleteClusterFiles, expectNoForeignTls } from './local/own-files.ts'
 import { expectFreePorts, probeNode } from './local/port-probe.ts'
-import { expectOwnAddresses, parseUpSettings } from './local/up-settings.ts'
+import { expectDistinctAddresses, parseUpSettings } from './local/up-settings.ts'
 import { operatorAuth } from './terminal/login-options.ts'
 import { columns, plural } from './terminal/output.ts'
 import { warnOfStaleMetadata } from './terminal/stale-warning.ts'
@@ -132,7 +132,7 @@ async function createOrLoadCluster(options: UpOptions, config: NodeConfig): Prom
   if (!LocalCluster.exists(options.dataDir)) {
     const ports = Array.from({ length: brokers ?? 3 }, (_, i) => (basePort ?? 7101) + i)
     // Validate before creating any directory, so that the user can retry with other options.
-    expectOwnAddresses(config, ports.length)
+    expectDistinctAddresses(config, ports.length)
     expectNoForeignTls(options.dataDir)
     await expectFreePorts(ports)
     return LocalCluster.create({ dataDir: options.dataDir, brokers: brokers ?? 3, ports })
@@ -143,7 +143,7 @@ async function createOrLoadCluster(options: UpOptions, config: NodeConfig): Prom
       `--brokers: the cluster in ${cluster.dataDir} has ${cluster.nodes.length} brokers; use another --data-dir for a new one`,
     )
   }
-  expectOwnAddresses(config, cluster.nodes.length)
+  expectDistinctAddresses(config, cluster.nodes.length)
   const down = cluster.nodes.filter((node) => !cluster.isRunning(node))
   if (basePort !== null && basePort !== cluster.nodes[0]!.port) {
     if (down.length < cluster.nodes.length) {
@@ -157,9 +157,9 @@ async function createOrLoadCluster(options: UpOptions, config: NodeConfig): Prom
   return cluster
 }
 
-function prepareLock(cluster: LocalCluster): void {
-  if (!cluster.nodes.some((node) => cluster.isRunning(node))) lock(cluster.dataDir)
-  else if (!isLocked(cluster.dataDir))
+function prepareAuth(cluster: LocalCluster): void {
+  if (!cluster.nodes.some((node) => cluster.isRunning(node))) enableAuth(cluster.dataDir)
+  else if (!requiresAuth(cluster.dataDir))
     throw new UsageError(`--locked: the cluster in ${cluster.dataDir} runs without it; stop it first`)
 }
 
@@ -181,8 +181,8 @@ async function up(options: UpOptions, terminal: Terminal): Promise<number> {
     max: PORT_MAX - 8,
   })
   const cluster = await createOrLoadCluster(options, config)
-  if (options.locked === true) prepareLock(cluster)
-  if (options.tls === true || cluster.hasTls || isLocked(cluster.dataDir)) prepareTls(cluster)
+  if (options.locked === true) prepareAuth(cluster)
+  if (options.tls === true || cluster.hasTls || requiresAuth(cluster.dataDir)) prepareTls(cluster)
   await chooseKafkaPorts(cluster, kafkaPort)
   const started = cluster.nodes.filter((node) => !cluster.isRunning(node))
   if (started.length === 0) {
@@ -207,7 +207,7 @@ async function up(options: UpOptions, terminal: Terminal): Promise<number> {
   if (config.texts['console.enable'] === 'true')
     say(terminal, `The console is at ${cluster.nodes[0]!.url.replace(/^ws/, 'http')}/`)
   if (cluster.hasTls) sayLines(terminal, trustAdvice(cluster.dataDir))
-  if (isLocked(cluster.dataDir)) sayLines(terminal, loginAdvice(cluster))
+  if (requiresAuth(cluster.dataDir)) sayLines(terminal, loginAdvice(cluster))
   for (const warning of await fetchWarnings(cluster)) say(terminal, `Warning: ${warning}`)
   if (options.detach === true) {
     say(terminal, `Stop them with: vltava cluster down --data-dir ${options.dataDir}`)
@@ -287,7 +287,7 @@ async function fetchWarnings(cluster: LocalCluster): Promise<readonly string[]> 
 async function describe(
   cluster: LocalCluster,
   urls: readonly string[],
-  authenticates = isLocked(cluster.dataDir),
+  authenticates = requiresAuth(cluster.dataDir),
 ): Promise<ClusterDescription | null> {
   const tls = await localClientTls(cluster.dataDir)
   const auth = authenticates

@@ -4,7 +4,7 @@ import { printableLine } from '../base/printable.ts'
 import type { TopicListing } from '../client/admin/admin.ts'
 import type { Client } from '../client/client.ts'
 import type { MetadataRecord } from '../metadata/metadata-records.ts'
-import { type HistoryEvent, type PartitionBefore, PartitionHistory } from '../metadata/partition-history.ts'
+import { type HistoryEvent, type InitialPartition, PartitionHistory } from '../metadata/partition-history.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset, TopicId, TopicPartition } from '../model/ids.ts'
 import { decodeMetadataBatch } from '../server/metadata-batch.ts'
@@ -94,7 +94,7 @@ export async function loadHistory(client: Client, topic: string, partition: numb
         : `Topic ${JSON.stringify(topic)} has the partitions 0 to ${current.partitions.length - 1}, not ${partition}.`,
     )
   const target: TopicPartition = { topicId, partition }
-  const before: PartitionBefore | null =
+  const before: InitialPartition | null =
     startOffset > 1 && replicas !== undefined ? { topicName: topic, replicas } : null
   const history = new PartitionHistory(target, before)
   for (const { metadataOffset, records } of batches) history.addBatch(metadataOffset, records)

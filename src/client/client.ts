@@ -3,10 +3,10 @@
 import { VERSION } from '../base/version.ts'
 import { onlyTls, toSecureUrl } from '../net/tls-transport.ts'
 import { Admin } from './admin/admin.ts'
-import { AnyBroker } from './cluster/any-broker.ts'
+import { AnyBrokerSender } from './cluster/any-broker.ts'
 import { parseBootstrap } from './cluster/bootstrap.ts'
-import { type ClientContext, SessionIds } from './cluster/client-context.ts'
-import { ClusterCalls } from './cluster/cluster-calls.ts'
+import { type ClientContext, FetchSessionIds } from './cluster/client-context.ts'
+import { ClusterRequests } from './cluster/cluster-calls.ts'
 import { ClusterView } from './cluster/cluster-view.ts'
 import { Connections } from './cluster/connections.ts'
 import { MetadataCache } from './cluster/metadata-cache.ts'
@@ -19,7 +19,7 @@ import { GroupConsumer } from './group/group-consumer.ts'
 import { type GroupConsumerOptions, resolveGroupOptions } from './group/group-options.ts'
 import { Producer } from './producer/producer.ts'
 import { type ProducerOptions, resolveProducerOptions } from './producer/producer-options.ts'
-import type { Marks } from './reads/marks.ts'
+import type { TokenMarks } from './reads/marks.ts'
 import { PointReads, type ReadResult } from './session/point-reads.ts'
 import type { ReadOptions } from './session/read-options.ts'
 import { Session, type SessionOptions } from './session/session.ts'
@@ -27,7 +27,7 @@ import { Session, type SessionOptions } from './session/session.ts'
 /** The software name and version that the client reports to brokers. */
 export const CLIENT_SOFTWARE = `vltava-client/${VERSION}`
 
-export interface ClientParts {
+export interface ClientInit {
   readonly bootstrap: string | readonly string[]
   readonly environment: ClientEnvironment
   readonly settings: ResolvedClientSettings
@@ -58,7 +58,7 @@ export class Client {
   #closing: Promise<void> | null = null
 
   /** Internal; use `createClient()`. @throws VltavaError INVALID_ARGUMENT for invalid bootstrap addresses */
-  constructor(parts: ClientParts) {
+  constructor(parts: ClientInit) {
     const { settings } = parts
     const givenUrls = parseBootstrap(parts.bootstrap)
     // Programs written for 0.1.0 may bootstrap through a TLS proxy and then use plaintext. Forbid that if credentials are set.
@@ -81,9 +81,9 @@ export class Client {
       },
       onGroupChanged: (memberId) => this.#context.members.get(memberId)?.heartbeatNow(),
     })
-    const anyBroker = new AnyBroker({ clock, random, connections, view, bootstrapUrls })
+    const anyBroker = new AnyBrokerSender({ clock, random, connections, view, bootstrapUrls })
     const metadata = new MetadataCache({ clock, random, log, settings, anyBroker, view })
-    const calls = new ClusterCalls({ clock, random, settings, connections, anyBroker, view })
+    const calls = new ClusterRequests({ clock, random, settings, connections, anyBroker, view })
     this.#context = {
       environment,
       settings,
@@ -91,7 +91,7 @@ export class Client {
       anyBroker,
       metadata,
       calls,
-      sessionIds: new SessionIds(),
+      sessionIds: new FetchSessionIds(),
       abortWatch: new AbortWatch(),
       members: new Map(),
     }
@@ -158,7 +158,7 @@ export class Client {
 
   #consumer(
     options: ConsumerOptions | GroupConsumerOptions,
-    session: Marks | null,
+    session: TokenMarks | null,
   ): Consumer | GroupConsumer {
     this.#checkOpen()
     if (isForGroupConsumer(options)) return this.#groupConsumer(options, session)
@@ -182,7 +182,7 @@ export class Client {
     await this.#closing
   }
 
-  #groupConsumer(options: GroupConsumerOptions, session: Marks | null): GroupConsumer {
+  #groupConsumer(options: GroupConsumerOptions, session: TokenMarks | null): GroupConsumer {
     if (this.#closing !== null) throw closedError('client')
     const consumer = new GroupConsumer(this.#context, {
       options: resolveGroupOptions(options),

@@ -25,7 +25,7 @@ import type { Controller } from './controller.ts'
 /** Maximum time to wait for brokers to apply a change before responding anyway. */
 const APPLIED_WAIT_MS = 2_000
 
-export interface AccessFlowsOptions {
+export interface AccessHandlerOptions {
   /** @throws VltavaError NOT_CONTROLLER */
   readonly controller: () => Controller
   readonly clock: Clock
@@ -36,7 +36,7 @@ interface WithTimeout {
   readonly timeoutMs: number
 }
 
-export function addAccessHandlers(router: Pick<Router, 'handle'>, options: AccessFlowsOptions): void {
+export function addAccessHandlers(router: Pick<Router, 'handle'>, options: AccessHandlerOptions): void {
   const pages = new Paginator()
   router.handle(describeUsers, async ({ body }) => {
     const { entries, next } = pages.page((await readImage(options, body)).users, body.after)
@@ -64,7 +64,7 @@ export function addAccessHandlers(router: Pick<Router, 'handle'>, options: Acces
   )
 }
 
-function readImage({ controller }: AccessFlowsOptions, { timeoutMs }: WithTimeout): Promise<AccessImage> {
+function readImage({ controller }: AccessHandlerOptions, { timeoutMs }: WithTimeout): Promise<AccessImage> {
   return controller().run(({ image }) => ({ records: [], response: image }), timeoutMs)
 }
 
@@ -73,7 +73,7 @@ function readImage({ controller }: AccessFlowsOptions, { timeoutMs }: WithTimeou
  * user must not connect before the broker knows it. Waiting on the server also covers Kafka's tools.
  */
 async function commitChange<Response extends AccessChanged>(
-  { controller: current, clock, authorizer }: AccessFlowsOptions,
+  { controller: current, clock, authorizer }: AccessHandlerOptions,
   { timeoutMs }: WithTimeout,
   decide: (context: AccessContext) => Decision<Response>,
 ): Promise<{ readonly body: Response }> {

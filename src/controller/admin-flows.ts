@@ -30,7 +30,7 @@ import type { changeTopic, createPartitions, createTopic, deleteTopic } from '..
 import type { Controller } from './controller.ts'
 import { withoutCredentials } from './credential-secrecy.ts'
 
-export interface AdminFlowsOptions {
+export interface AdminHandlersOptions {
   readonly controller: Controller
   readonly random: Random
   /** Returns the nodes that may be about to register as brokers. */
@@ -40,10 +40,10 @@ export interface AdminFlowsOptions {
 
 type Reply<A> = Promise<{ readonly body: ResponseOf<A> }>
 
-export class AdminFlows {
-  readonly #options: AdminFlowsOptions
+export class AdminHandlers {
+  readonly #options: AdminHandlersOptions
 
-  constructor(options: AdminFlowsOptions) {
+  constructor(options: AdminHandlersOptions) {
     this.#options = options
   }
 

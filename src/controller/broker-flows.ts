@@ -25,7 +25,7 @@ import type { allocateProducerIds } from '../protocol/produce.ts'
 import type { Snapshot } from '../raft/types.ts'
 import type { Controller, Decide } from './controller.ts'
 
-export interface BrokerFlowsOptions {
+export interface BrokerHandlersOptions {
   readonly nodeId: NodeId
   readonly controller: Controller
   readonly log: Log
@@ -33,12 +33,12 @@ export interface BrokerFlowsOptions {
 
 type Reply<A> = Promise<{ readonly body: ResponseOf<A> }>
 
-export class BrokerFlows {
-  readonly #options: BrokerFlowsOptions
+export class BrokerHandlers {
+  readonly #options: BrokerHandlersOptions
   /** The latest AlterPartition request of each broker. */
   readonly #isrRequests = new Map<NodeId, { readonly brokerEpoch: BrokerEpoch; readonly sequence: number }>()
 
-  constructor(options: BrokerFlowsOptions) {
+  constructor(options: BrokerHandlersOptions) {
     this.#options = options
   }
 

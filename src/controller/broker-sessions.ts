@@ -26,7 +26,7 @@ export interface BrokerSessionsOptions {
 }
 
 /** The time and connection (possibly closed since) of a broker incarnation's last request. */
-interface Contact {
+interface BrokerContact {
   connection: Connection
   lastRequestAtMs: number
   /** The incarnation's open connections. There are several while it switches between a direct connection and a relay. */
@@ -40,9 +40,9 @@ export class BrokerSessions {
   readonly handOvers = new LeaderHandover(this.health)
   readonly #options: BrokerSessionsOptions
   readonly #liveness: BrokerLiveness
-  readonly #applied: ThresholdWaiters
+  readonly #appliedWaiters: ThresholdWaiters
   /** Keyed by incarnation id, because a request from a dead broker process may arrive after one from its replacement. */
-  readonly #contacts = new Map<IncarnationId, Contact>()
+  readonly #contacts = new Map<IncarnationId, BrokerContact>()
   /** All registered brokers, fenced ones included. */
   #registered: ClusterImage['brokers'] = new Map()
   #unfenced = new Map<NodeId, BrokerImage>()
@@ -57,7 +57,7 @@ export class BrokerSessions {
   constructor(options: BrokerSessionsOptions, image: ClusterImage) {
     this.#options = options
     this.#liveness = new BrokerLiveness(options.settings)
-    this.#applied = new ThresholdWaiters(options.clock)
+    this.#appliedWaiters = new ThresholdWaiters(options.clock)
     this.onImage(image)
     const nowMs = options.clock.monotonicMs()
     this.#startedAtMs = nowMs
@@ -69,7 +69,7 @@ export class BrokerSessions {
 
   stop(): void {
     this.#stopped = true
-    this.#applied.close()
+    this.#appliedWaiters.close()
     this.#timer?.cancel()
   }
 
@@ -89,7 +89,7 @@ export class BrokerSessions {
     this.#unfenced = unfenced
     this.#forgetOldIncarnations(image)
     this.#registered = image.brokers
-    this.#applied.reached(this.appliedByOthers(null))
+    this.#appliedWaiters.reached(this.appliedByOthers(null))
     this.#schedule()
   }
 
@@ -141,12 +141,12 @@ export class BrokerSessions {
     this.#liveness.heartbeat(broker, this.#options.clock.monotonicMs())
     this.#liveness.applied(broker.brokerId, report.metadataOffset)
     this.health.report(broker.brokerId, report)
-    this.#applied.reached(this.appliedByOthers(null))
+    this.#appliedWaiters.reached(this.appliedByOthers(null))
   }
 
   /** Resolves when all unfenced brokers have applied the offset, on timeout, or when this controller steps down. */
   whenApplied(metadataOffset: MetadataOffset, timeoutMs: number): Promise<void> {
-    return this.#applied.when(metadataOffset, timeoutMs)
+    return this.#appliedWaiters.when(metadataOffset, timeoutMs)
   }
 
   /** The lowest metadata offset applied by the other unfenced brokers; Infinity if there are none. */
@@ -204,13 +204,13 @@ export class BrokerSessions {
       // Stop tracking the broker, so that it is not fenced twice concurrently.
       this.#liveness.forget(due.brokerId)
       const retry = (): void => this.#retryFencing(due)
-      this.#options.fence(due).then((done) => (done ? this.#trackAgain(due) : retry()), retry)
+      this.#options.fence(due).then((done) => (done ? this.#restartSession(due) : retry()), retry)
     }
     this.#schedule()
   }
 
   /** Starts a new session for a broker that was fenced and unfenced in one commit, which `onImage` cannot detect. */
-  #trackAgain({ brokerId }: ExpiredBroker): void {
+  #restartSession({ brokerId }: ExpiredBroker): void {
     const broker = this.#unfenced.get(brokerId)
     if (this.#stopped || broker === undefined || this.#liveness.isTracked(brokerId)) return
     this.#track(broker)

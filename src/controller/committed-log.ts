@@ -16,7 +16,7 @@ const ENTRY_OVERHEAD_BYTES = 5
 /** Estimated heap overhead per entry, here and in the Raft log. */
 const ENTRY_OBJECTS_BYTES = 256
 /** Maximum waiting fetches: two per node, because one from the previous connection may remain after a reconnect. */
-const PARKED_MAX = 2 * NODES_MAX
+const WAITING_FETCHES_MAX = 2 * NODES_MAX
 
 export interface ReadRange {
   readonly fromOffset: MetadataOffset
@@ -28,10 +28,10 @@ export class CommittedLog {
   #entries: (Uint8Array | null)[] = []
   #startOffset: MetadataOffset = 1
   #snapshot: Snapshot | null = null
-  readonly #parked: Sleeper
+  readonly #waitingFetches: Sleeper
 
   constructor(clock: Clock) {
-    this.#parked = new Sleeper(clock)
+    this.#waitingFetches = new Sleeper(clock)
   }
 
   /** The last committed offset; 0 before the first. */
@@ -104,14 +104,17 @@ export class CommittedLog {
    */
   waitFor(fromOffset: MetadataOffset, maxWaitMs: number): Promise<void> {
     if (this.endOffset >= fromOffset || maxWaitMs === 0) return Promise.resolve()
-    if (this.#parked.size >= PARKED_MAX) {
-      throw new VltavaError('SERVER_BUSY', `${PARKED_MAX} requests wait for the metadata log already.`)
+    if (this.#waitingFetches.size >= WAITING_FETCHES_MAX) {
+      throw new VltavaError(
+        'SERVER_BUSY',
+        `${WAITING_FETCHES_MAX} requests wait for the metadata log already.`,
+      )
     }
-    return this.#parked.sleep(maxWaitMs)
+    return this.#waitingFetches.sleep(maxWaitMs)
   }
 
   /** Wakes all parked requests, after a commit or a loss of leadership. */
   wakeAll(): void {
-    this.#parked.wake()
+    this.#waitingFetches.wake()
   }
 }

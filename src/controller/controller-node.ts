@@ -38,7 +38,7 @@ import type {
 } from './controller-environment.ts'
 import { restrictWhenUsersExist } from './credential-secrecy.ts'
 import { ClusterFormation } from './formation.ts'
-import type { Formation, Membership } from './formation-file.ts'
+import type { Formation, QuorumMembership } from './formation-file.ts'
 import { HardStateFile } from './hard-state-file.ts'
 import { RaftLogStore, type StoredLog, segmentBytesFor } from './raft-log-store.ts'
 import { SnapshotFiles } from './snapshot-files.ts'
@@ -64,7 +64,7 @@ export class ControllerNode {
   readonly #formed = deferred<ClusterId>()
   readonly #imageListeners = new Set<(image: ClusterImage) => void>()
   #voter: Voter | null = null
-  #forming: Promise<void> = Promise.resolve()
+  #formationTask: Promise<void> = Promise.resolve()
   #isLoaded = false
   #stopped = false
 
@@ -140,7 +140,7 @@ export class ControllerNode {
       await this.#joinQuorum(membership)
       return
     }
-    this.#forming = this.#form().catch((error: unknown) => {
+    this.#formationTask = this.#form().catch((error: unknown) => {
       process.fail('the controller could not enter its cluster', error)
     })
   }
@@ -149,7 +149,7 @@ export class ControllerNode {
   async stop(): Promise<void> {
     this.#stopped = true
     this.#formation.stop()
-    await this.#forming
+    await this.#formationTask
     await this.#voter?.stop()
   }
 
@@ -219,7 +219,7 @@ export class ControllerNode {
     if (membership !== null) await this.#joinQuorum(membership)
   }
 
-  async #joinQuorum({ formation, takesPart }: Membership): Promise<void> {
+  async #joinQuorum({ formation, takesPart }: QuorumMembership): Promise<void> {
     if (takesPart) {
       const { directory, settings } = this.#options
       const snapshotFiles = new SnapshotFiles({ ...this.#options, path: metadataPathOf(directory) })

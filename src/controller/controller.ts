@@ -277,7 +277,7 @@ export class Controller implements StateMachine {
     const result = this.#driver().propose(data, voterChange)
     if (result.kind === 'not-leader') throw this.notController()
     if (result.kind !== 'accepted') throw proposalError(result)
-    assertNext({ offset: speculative.nextOffset, term }, result)
+    assertExpectedIndex({ offset: speculative.nextOffset, term }, result)
     speculative.accept(preview)
   }
 
@@ -365,7 +365,7 @@ function assertSameVoters(image: ClusterImage, voters: readonly VoterKey[]): voi
   assert(inImage === shown(voters), `the records make ${inImage} the voters, their entry ${shown(voters)}`)
 }
 
-function assertNext(
+function assertExpectedIndex(
   expected: { readonly offset: MetadataOffset; readonly term: number },
   accepted: { readonly index: number; readonly term: number },
 ): void {

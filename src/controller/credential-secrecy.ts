@@ -4,7 +4,7 @@ import { type MetadataRecord, metadataBatchSchema } from '../metadata/metadata-r
 import { decodeWire, encodeWire } from '../protocol/wire/codec.ts'
 import type { ControllerEnvironment } from './controller-environment.ts'
 
-const NONE = new Uint8Array(0)
+const NO_BYTES = new Uint8Array(0)
 
 /** Redacts the SCRAM credentials in a metadata log entry before it is sent to a client. */
 export function withoutCredentials(entry: Uint8Array | null): Uint8Array | null {
@@ -19,9 +19,9 @@ function redact(record: MetadataRecord): MetadataRecord {
   const credentials = record.credentials.map(({ mechanism, iterations }) => ({
     mechanism,
     iterations,
-    salt: NONE,
-    storedKey: NONE,
-    serverKey: NONE,
+    salt: NO_BYTES,
+    storedKey: NO_BYTES,
+    serverKey: NO_BYTES,
   }))
   return { ...record, credentials }
 }

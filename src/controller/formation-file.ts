@@ -10,7 +10,7 @@ import type { ControllerEnvironment } from './controller-environment.ts'
 export type Formation = Infer<typeof formationSchema>
 
 /** This data directory's status in the controller quorum. */
-export interface Membership {
+export interface QuorumMembership {
   readonly formation: Formation
   /** Whether this directory is one of the initial voters and has not lost its Raft state. */
   readonly isVoter: boolean
@@ -34,7 +34,7 @@ export class FormationFile {
   }
 
   /** @throws VltavaError STORAGE_ERROR if the file is unreadable, since this node then cannot know whether it may vote */
-  async read(): Promise<Membership | null> {
+  async read(): Promise<QuorumMembership | null> {
     const content = await this.#file.read()
     switch (content.status) {
       case 'absent':
@@ -49,13 +49,13 @@ export class FormationFile {
   }
 
   /** Resolves once the file is durable. */
-  async write({ formation, isVoter, takesPart }: Membership): Promise<void> {
+  async write({ formation, isVoter, takesPart }: QuorumMembership): Promise<void> {
     const { clusterId, voters } = formation
     const orderedVoters = voters.map(({ nodeId, directoryId }) => ({ nodeId, directoryId }))
     await this.#file.write({ clusterId, voters: orderedVoters, isVoter, takesPart })
   }
 
-  #parse(data: unknown): Membership {
+  #parse(data: unknown): QuorumMembership {
     const fields = (isObject(data) ? data : {}) as Partial<
       Record<'clusterId' | 'voters' | 'isVoter' | 'takesPart', unknown>
     >

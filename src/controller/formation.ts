@@ -11,7 +11,7 @@ import { backoffMs } from '../net/backoff.ts'
 import type { ResponseOf } from '../protocol/api.ts'
 import { quorumProbe } from '../protocol/quorum.ts'
 import type { ConnectPeer, ControllerDirectory, ControllerEnvironment } from './controller-environment.ts'
-import { type Formation, FormationFile, type Membership } from './formation-file.ts'
+import { type Formation, FormationFile, type QuorumMembership } from './formation-file.ts'
 
 const PROBE_TIMEOUT_MS = 1_000
 /** Maximum backoff between probe rounds, and thus the bootstrap delay after the last node has started. */
@@ -41,7 +41,7 @@ export class ClusterFormation {
   readonly #options: FormationOptions
   readonly #file: FormationFile
   readonly #sleeper: Sleeper
-  #membership: Membership | null = null
+  #membership: QuorumMembership | null = null
   #lastWarning = { text: '', atMs: 0 }
 
   constructor(options: FormationOptions) {
@@ -51,7 +51,7 @@ export class ClusterFormation {
   }
 
   /** The stored membership; null until the cluster is bootstrapped or discovered. */
-  get membership(): Membership | null {
+  get membership(): QuorumMembership | null {
     return this.#membership
   }
 
@@ -59,7 +59,7 @@ export class ClusterFormation {
    * Reads the stored membership; null in an empty directory.
    * @throws VltavaError STORAGE_ERROR when it cannot be read, INCONSISTENT_CLUSTER_ID when the directory has another cluster id
    */
-  async load(): Promise<Membership | null> {
+  async load(): Promise<QuorumMembership | null> {
     const membership = await this.#file.read()
     if (membership === null) return null
     const { directory } = this.#options
@@ -76,7 +76,7 @@ export class ClusterFormation {
   }
 
   /** Retries until the cluster is bootstrapped or discovered. Resolves to null after `stop`. */
-  async run(): Promise<Membership | null> {
+  async run(): Promise<QuorumMembership | null> {
     for (let attempt = 1; !this.#sleeper.isStopped; attempt++) {
       const membership = await this.#attempt()
       if (membership !== null) return membership
@@ -107,7 +107,7 @@ export class ClusterFormation {
     return { directoryId: directory.directoryId, voters, formation }
   }
 
-  async #attempt(): Promise<Membership | null> {
+  async #attempt(): Promise<QuorumMembership | null> {
     const { voters, nodeId } = this.#options
     const others = voters.filter((voter) => voter !== nodeId)
     const responses = (await Promise.all(others.map((other) => this.#probe(other)))).filter(
@@ -134,7 +134,7 @@ export class ClusterFormation {
   }
 
   /** Joins an existing cluster: as an initial voter, as a learner, or outside the quorum if the Raft state was lost. */
-  async #join(responses: readonly PeerResponse[]): Promise<Membership | null> {
+  async #join(responses: readonly PeerResponse[]): Promise<QuorumMembership | null> {
     const { nodeId, directory } = this.#options
     const formation = responses[0]!.formation!
     const clusters = new Map(
@@ -160,7 +160,7 @@ export class ClusterFormation {
   }
 
   /** Bootstraps a new cluster if all voters responded with the same voter list and this node has the lowest id. */
-  async #formNew(responses: readonly PeerResponse[]): Promise<Membership | null> {
+  async #formNew(responses: readonly PeerResponse[]): Promise<QuorumMembership | null> {
     const { voters, nodeId, directory, environment } = this.#options
     const disagreeing = responses.find((response) => !sameMembers(response.voters, voters))
     if (disagreeing !== undefined) {
@@ -197,7 +197,7 @@ export class ClusterFormation {
     return await this.#persist({ formation, isVoter: true, takesPart: true })
   }
 
-  async #persist(membership: Membership): Promise<Membership> {
+  async #persist(membership: QuorumMembership): Promise<QuorumMembership> {
     // Write order: hard state, formation, cluster id. If a later file exists without an earlier one, data was lost.
     if (membership.takesPart) await this.#options.prepareToVote()
     await this.#file.write(membership)
@@ -211,13 +211,13 @@ export class ClusterFormation {
     return membership
   }
 
-  async #adopt(membership: Membership): Promise<void> {
+  async #adopt(membership: QuorumMembership): Promise<void> {
     const { directory } = this.#options
     if (directory.clusterId === null) await directory.adoptClusterId(membership.formation.clusterId)
     this.#membership = membership
   }
 
-  #warnNotVoter({ takesPart }: Membership): void {
+  #warnNotVoter({ takesPart }: QuorumMembership): void {
     const { environment, directory, nodeId } = this.#options
     environment.log.warn('not-a-voter', {
       directoryId: directory.directoryId,

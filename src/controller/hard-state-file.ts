@@ -6,7 +6,7 @@ import { AtomicFile, isCount, isObject } from '../storage/files/atomic-file.ts'
 import { joinPath } from '../storage/files/file-system.ts'
 import type { ControllerEnvironment } from './controller-environment.ts'
 
-const NEW_NODE: HardState = { term: 0, votedFor: null }
+const INITIAL_HARD_STATE: HardState = { term: 0, votedFor: null }
 
 export class HardStateFile {
   readonly #file: AtomicFile
@@ -23,7 +23,7 @@ export class HardStateFile {
   /** Creates the file with term 0 and no vote, unless it exists. Call before the node joins the quorum. */
   async prepare(): Promise<void> {
     const content = await this.#file.read()
-    if (content.status === 'absent') await this.write(NEW_NODE)
+    if (content.status === 'absent') await this.write(INITIAL_HARD_STATE)
   }
 
   /** @throws VltavaError STORAGE_ERROR if the file is missing or unreadable */

@@ -21,7 +21,7 @@ export function encodeSnapshot(
   options: { readonly cpu: Cpu; readonly wallMs: number },
 ): Generator<Uint8Array> {
   const { cpu, wallMs } = options
-  return packValues(encoded(recordsOfImage(image)), {
+  return packValues(encodeRecords(recordsOfImage(image)), {
     cpu,
     leaderEpoch: term,
     timestampMs: Math.max(0, wallMs),
@@ -37,7 +37,7 @@ export function voterKeysOf({ voters }: Pick<ClusterImage, 'voters'>): readonly 
 
 /** @throws VltavaError if the data is corrupt or incomplete, or ends at a different offset */
 export function decodeSnapshot({ index, term, data }: Snapshot, cpu: Cpu): ClusterImage {
-  const image = imageOfRecords(decoded(unpackValues(data, { cpu, leaderEpoch: term })))
+  const image = imageOfRecords(decodeRecords(unpackValues(data, { cpu, leaderEpoch: term })))
   if (image.metadataOffset !== index) {
     throw new VltavaError(
       'CORRUPT_MESSAGE',
@@ -47,10 +47,10 @@ export function decodeSnapshot({ index, term, data }: Snapshot, cpu: Cpu): Clust
   return image
 }
 
-function* encoded(records: Iterable<SnapshotRecord>): Generator<Uint8Array> {
+function* encodeRecords(records: Iterable<SnapshotRecord>): Generator<Uint8Array> {
   for (const record of records) yield encodeWire(snapshotRecordSchema, record)
 }
 
-function* decoded(values: Iterable<Uint8Array>): Generator<SnapshotRecord> {
+function* decodeRecords(values: Iterable<Uint8Array>): Generator<SnapshotRecord> {
   for (const value of values) yield decodeWire(snapshotRecordSchema, value)
 }

@@ -4,7 +4,7 @@ import type { Clock, Timer } from '../base/clock.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset } from '../model/ids.ts'
 
-interface Pending {
+interface PendingCommand {
   /** The offset of the last batch that the result depends on. */
   readonly offset: MetadataOffset
   /** Whether the command proposed that batch itself. If so, losing leadership leaves its outcome unknown. */
@@ -25,7 +25,7 @@ export class PendingCommands {
   readonly #clock: Clock
   readonly #term: number
   /** Sorted by offset. */
-  #pending: Pending[] = []
+  #pending: PendingCommand[] = []
 
   constructor(clock: Clock, term: number) {
     this.#clock = clock
@@ -44,7 +44,7 @@ export class PendingCommands {
         const detail = `${what} within ${timeoutMs} ms; a majority of the voters must be reachable.`
         settle(pending, () => reject(new VltavaError('REQUEST_TIMED_OUT', detail, { definite: !proposed })))
       })
-      const pending: Pending = { offset, proposed, timer, settled: false, resolve, reject }
+      const pending: PendingCommand = { offset, proposed, timer, settled: false, resolve, reject }
       this.#pending.push(pending)
     })
   }
@@ -74,7 +74,7 @@ export class PendingCommands {
   }
 }
 
-function settle(pending: Pending, outcome: () => void): void {
+function settle(pending: PendingCommand, outcome: () => void): void {
   if (pending.settled) return
   pending.settled = true
   pending.timer.cancel()

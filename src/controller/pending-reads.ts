@@ -2,7 +2,7 @@
 import type { Clock, Timer } from '../base/clock.ts'
 import { VltavaError } from '../model/errors.ts'
 
-interface Waiting {
+interface PendingRead {
   readonly timer: Timer
   resolve(): void
   reject(error: VltavaError): void
@@ -10,7 +10,7 @@ interface Waiting {
 
 export class PendingReads {
   readonly #clock: Clock
-  readonly #waiting = new Map<number, Waiting>()
+  readonly #waiting = new Map<number, PendingRead>()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -44,7 +44,7 @@ export class PendingReads {
     }
   }
 
-  #take(read: number): Waiting | undefined {
+  #take(read: number): PendingRead | undefined {
     const waiting = this.#waiting.get(read)
     this.#waiting.delete(read)
     waiting?.timer.cancel()

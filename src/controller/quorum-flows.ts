@@ -21,7 +21,7 @@ import type { RaftPeers } from './raft-peers.ts'
 
 const TRANSFER_POLL_MS = 5
 
-export interface QuorumFlowsOptions {
+export interface QuorumHandlersOptions {
   readonly nodeId: NodeId
   readonly directoryId: DirectoryId
   readonly url: string | null
@@ -35,11 +35,11 @@ export interface QuorumFlowsOptions {
 type Reply<A> = Promise<{ readonly body: ResponseOf<A> }>
 type Member = ResponseOf<typeof describeQuorum>['members'][number]
 
-export class QuorumFlows {
-  readonly #options: QuorumFlowsOptions
+export class QuorumHandlers {
+  readonly #options: QuorumHandlersOptions
   readonly #sleeper: Sleeper
 
-  constructor(options: QuorumFlowsOptions) {
+  constructor(options: QuorumHandlersOptions) {
     this.#options = options
     this.#sleeper = new Sleeper(options.clock)
   }
@@ -79,7 +79,7 @@ export class QuorumFlows {
           'the addresses of the other controllers.',
       )
     }
-    return await this.#change('add', { ...body, directoryId, url: peers.urlOf(nodeId) })
+    return await this.#changeVoters('add', { ...body, directoryId, url: peers.urlOf(nodeId) })
   }
 
   async removeVoter({ body }: Call<typeof removeVoter>): Reply<typeof removeVoter> {
@@ -90,7 +90,7 @@ export class QuorumFlows {
     if (directoryId === undefined) {
       throw new VltavaError('VOTER_NOT_FOUND', `Node ${nodeId} is no voter of the controller quorum.`)
     }
-    return await this.#change('remove', { ...body, directoryId, url: null })
+    return await this.#changeVoters('remove', { ...body, directoryId, url: null })
   }
 
   async transfer({ body }: Call<typeof transferController>): Reply<typeof transferController> {
@@ -134,7 +134,7 @@ export class QuorumFlows {
     return null
   }
 
-  async #change(
+  async #changeVoters(
     kind: 'add' | 'remove',
     request: Omit<RequestOf<typeof addVoter>, 'directoryId'> & {
       readonly directoryId: DirectoryId

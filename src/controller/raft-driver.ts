@@ -7,7 +7,7 @@ import type { Clock, Timer } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
 import type { Process } from '../base/process.ts'
 import { VltavaError } from '../model/errors.ts'
-import type { Received } from '../raft/messages.ts'
+import type { ReceivedMessage } from '../raft/messages.ts'
 import type { RaftNode } from '../raft/raft-node.ts'
 import type {
   Entry,
@@ -82,7 +82,7 @@ export class RaftDriver {
   /** Set when a new snapshot allows compacting the stored log after the next write. */
   #mustCompact = false
   /** The write loop; null while it is idle. */
-  #writing: Promise<void> | null = null
+  #writeLoop: Promise<void> | null = null
   #writingSinceMs = 0
   #isWriteFailing = false
   readonly #sleeper: Sleeper
@@ -153,7 +153,7 @@ export class RaftDriver {
     this.#tick()
   }
 
-  step(message: Received): void {
+  step(message: ReceivedMessage): void {
     this.#drive(() => this.#node.step(message, this.#nowMs()))
   }
 
@@ -208,7 +208,7 @@ export class RaftDriver {
     if (this.#stopped || snapshot.index <= this.#node.snapshotIndex) return null
     const index = this.#node.compact(snapshot)
     this.#mustCompact = true
-    this.#writing ??= this.#write()
+    this.#writeLoop ??= this.#write()
     return index
   }
 
@@ -238,7 +238,7 @@ export class RaftDriver {
     this.#reads.failAll()
     this.#cancelTick()
     this.#sleeper.stop()
-    await this.#writing
+    await this.#writeLoop
   }
 
   #updatePeers(): void {
@@ -263,7 +263,7 @@ export class RaftDriver {
   #tick(): void {
     this.#nextTick = null
     this.#drive(() => {
-      if (this.#writing !== null && this.#nowMs() - this.#writingSinceMs >= this.#options.diskStallMs) {
+      if (this.#writeLoop !== null && this.#nowMs() - this.#writingSinceMs >= this.#options.diskStallMs) {
         this.#resignForDisk()
       }
       this.#node.tick(this.#nowMs())
@@ -288,7 +288,7 @@ export class RaftDriver {
     for (const message of ready.messages) peers.send(message)
     if (ready.persistToken !== null || ready.messagesAfterPersist.length > 0) {
       this.#unwritten.push(ready)
-      this.#writing ??= this.#write()
+      this.#writeLoop ??= this.#write()
     }
     if (ready.restored !== null) stateMachine.restore(ready.restored)
     if (ready.committed.length > 0) stateMachine.apply(ready.committed)
@@ -297,7 +297,7 @@ export class RaftDriver {
 
   /** The write loop. Ready batches that arrive during a write are merged into the next one. */
   async #write(): Promise<void> {
-    // Yield once, so that the caller assigns `#writing` before this loop can reset it.
+    // Yield once, so that the caller assigns `#writeLoop` before this loop can reset it.
     await Promise.resolve()
     while ((this.#unwritten.length > 0 || this.#mustCompact) && !this.#stopped) {
       const readys = this.#unwritten
@@ -324,7 +324,7 @@ export class RaftDriver {
       this.#onPersisted(readys)
       if (mustCompact && !(await this.#compactStore())) return
     }
-    this.#writing = null
+    this.#writeLoop = null
   }
 
   /**

@@ -2,9 +2,9 @@
 import { VltavaError } from '../model/errors.ts'
 import type { TransferResult, VoterChangeRejection, VoterChangeResult } from '../raft/types.ts'
 
-type Rejected = Exclude<VoterChangeResult, { readonly kind: 'accepted' | 'not-leader' }>
+type RejectedProposal = Exclude<VoterChangeResult, { readonly kind: 'accepted' | 'not-leader' }>
 
-export function proposalError(result: Rejected): VltavaError {
+export function proposalError(result: RejectedProposal): VltavaError {
   switch (result.kind) {
     case 'overloaded':
       return new VltavaError('SERVER_BUSY', 'Too many metadata changes wait for a majority of the voters.')

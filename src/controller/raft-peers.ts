@@ -57,7 +57,7 @@ export class RaftPeers {
   readonly #options: RaftPeersOptions
   readonly #links = new Map<NodeId, Link>()
   /** The voters and configured controllers, which are reconnected whenever their connection closes. */
-  #permanent: ReadonlySet<NodeId> = new Set()
+  #permanentPeers: ReadonlySet<NodeId> = new Set()
   readonly #advertisedUrls = new Map<NodeId, string>()
   #stopped = false
 
@@ -72,9 +72,9 @@ export class RaftPeers {
   /** Maintains connections to these voters and to the contacts. Other connections are not reopened once they close. */
   setVoters(voterIds: readonly NodeId[]): void {
     const { contacts, nodeId: own } = this.#options
-    this.#permanent = new Set([...voterIds, ...contacts].filter((nodeId) => nodeId !== own))
+    this.#permanentPeers = new Set([...voterIds, ...contacts].filter((nodeId) => nodeId !== own))
     if (this.#stopped) return
-    for (const nodeId of this.#permanent) if (!this.#links.has(nodeId)) this.#open(nodeId)
+    for (const nodeId of this.#permanentPeers) if (!this.#links.has(nodeId)) this.#open(nodeId)
   }
 
   recordUrl(nodeId: NodeId, url: string): void {
@@ -140,7 +140,7 @@ export class RaftPeers {
 
   #connect(link: Link): void {
     this.#options.connectPeer(link.nodeId, this.urlOf(link.nodeId)).then(
-      (connection) => this.#opened(link, connection),
+      (connection) => this.#onConnected(link, connection),
       (thrown: unknown) => {
         const { code, message } = toVltavaError(thrown)
         const attempt = link.failedAttempts + 1
@@ -151,7 +151,7 @@ export class RaftPeers {
     )
   }
 
-  #opened(link: Link, connection: Connection): void {
+  #onConnected(link: Link, connection: Connection): void {
     if (this.#stopped) return
     if (!connection.isOpen) {
       this.#retry(link)
@@ -177,7 +177,7 @@ export class RaftPeers {
     const { clock, random } = this.#options.environment
     const delayMs = backoffMs({ attempt: link.failedAttempts, random })
     link.timer = clock.setTimer(delayMs, () => {
-      if (this.#permanent.has(link.nodeId) || link.queued.length > 0) this.#connect(link)
+      if (this.#permanentPeers.has(link.nodeId) || link.queued.length > 0) this.#connect(link)
       else this.#links.delete(link.nodeId)
     })
   }

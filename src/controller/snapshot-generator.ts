@@ -30,7 +30,7 @@ export class SnapshotGenerator {
   /** Bytes committed since the last snapshot started. */
   #bytes = 0
   #lastAtMs: number
-  #making: Promise<void> | null = null
+  #pendingWrite: Promise<void> | null = null
   #stopped = false
 
   constructor(options: SnapshotGeneratorOptions) {
@@ -49,10 +49,10 @@ export class SnapshotGenerator {
     const isDue =
       this.#bytes >= bytesBetweenSnapshots ||
       (snapshotIntervalMs > 0 && nowMs - this.#lastAtMs >= snapshotIntervalMs)
-    if (!isDue || this.#making !== null || this.#stopped) return
+    if (!isDue || this.#pendingWrite !== null || this.#stopped) return
     this.restartInterval()
-    this.#making = this.#make(state).finally(() => {
-      this.#making = null
+    this.#pendingWrite = this.#writeSnapshot(state).finally(() => {
+      this.#pendingWrite = null
     })
   }
 
@@ -65,10 +65,10 @@ export class SnapshotGenerator {
   /** Resolves when no snapshot write is in flight. */
   async stop(): Promise<void> {
     this.#stopped = true
-    await this.#making
+    await this.#pendingWrite
   }
 
-  async #make(state: SnapshotState): Promise<void> {
+  async #writeSnapshot(state: SnapshotState): Promise<void> {
     const { clock, cpu, files, log, process, onWritten } = this.#options
     const id = { index: state.image.metadataOffset, term: state.term }
     try {

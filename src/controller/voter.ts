@@ -5,12 +5,12 @@ import type { DirectoryId, IncarnationId, NodeId } from '../model/ids.ts'
 import { RAFT_DEFAULTS, type RaftConfig } from '../raft/config.ts'
 import { APPEND_ABSOLUTE_MAX_BYTES, ENTRY_ABSOLUTE_MAX_BYTES } from '../raft/messages.ts'
 import { RaftNode } from '../raft/raft-node.ts'
-import { AdminFlows } from './admin-flows.ts'
-import { BrokerFlows } from './broker-flows.ts'
+import { AdminHandlers } from './admin-flows.ts'
+import { BrokerHandlers } from './broker-flows.ts'
 import { Controller } from './controller.ts'
 import type { ConnectPeer, ControllerEnvironment, ControllerSettings } from './controller-environment.ts'
 import { type Formation, voterIdsOf } from './formation-file.ts'
-import { QuorumFlows } from './quorum-flows.ts'
+import { QuorumHandlers } from './quorum-flows.ts'
 import { RaftDriver, type RaftStore } from './raft-driver.ts'
 import type { StoredLog } from './raft-log-store.ts'
 import { RaftPeers } from './raft-peers.ts'
@@ -41,9 +41,9 @@ export interface VoterOptions {
 
 export class Voter {
   readonly controller: Controller
-  readonly admin: AdminFlows
-  readonly brokers: BrokerFlows
-  readonly quorum: QuorumFlows
+  readonly admin: AdminHandlers
+  readonly brokers: BrokerHandlers
+  readonly quorum: QuorumHandlers
   readonly driver: RaftDriver
   readonly #peers: RaftPeers
 
@@ -80,13 +80,13 @@ export class Voter {
     const parts = { nodeId, controller: this.controller, driver: this.driver, peers, log }
     const startedAtMs = clock.monotonicMs()
     const isNew = stored.loaded === null && stored.entries.length === 0
-    this.admin = new AdminFlows({
+    this.admin = new AdminHandlers({
       ...parts,
       random,
       awaited: (image) => awaitedBrokers(image, { sinceMs: clock.monotonicMs() - startedAtMs, isNew }),
     })
-    this.brokers = new BrokerFlows(parts)
-    this.quorum = new QuorumFlows({ ...parts, directoryId, url, clock })
+    this.brokers = new BrokerHandlers(parts)
+    this.quorum = new QuorumHandlers({ ...parts, directoryId, url, clock })
   }
 
   start(): void {

@@ -15,7 +15,7 @@ export interface Subscriber {
 }
 
 /** Maps each partition to a member id. */
-export type Target = ReadonlyMap<PartitionKey, string>
+export type TargetAssignment = ReadonlyMap<PartitionKey, string>
 
 /** A member that can receive partitions from an AssignmentPool. */
 interface Candidate {
@@ -27,7 +27,7 @@ interface Candidate {
 }
 
 /** Partitions that are assigned together. */
-interface Unit {
+interface AssignmentUnit {
   readonly partitions: readonly PartitionInfo[]
   /** The racks that have a replica of every partition. */
   readonly racks: readonly string[]
@@ -35,26 +35,29 @@ interface Unit {
 }
 
 /** Assignment units whose topics have the same subscribers. */
-interface Pool {
+interface AssignmentPool {
   readonly candidates: readonly Candidate[]
-  readonly units: readonly Unit[]
+  readonly units: readonly AssignmentUnit[]
 }
 
 export interface AssignorInput {
   readonly members: readonly Subscriber[]
   readonly catalog: TopicCatalog
-  readonly previous: Target
+  readonly previous: TargetAssignment
 }
 
 export function assign(assignor: AssignorName, input: AssignorInput): Map<PartitionKey, string> {
   const pools = buildPools(assignor, input)
   setQuotas(pools)
   const target = new Map<PartitionKey, string>()
-  for (const pool of pools) fill(pool, target)
+  for (const pool of pools) assignPool(pool, target)
   return target
 }
 
-function buildPools(assignor: AssignorName, { members, catalog, previous }: AssignorInput): readonly Pool[] {
+function buildPools(
+  assignor: AssignorName,
+  { members, catalog, previous }: AssignorInput,
+): readonly AssignmentPool[] {
   const subscribers = new Map<TopicName, number[]>()
   for (const [i, { topics }] of members.entries())
     for (const name of topics) getOrAdd(subscribers, name).push(i)
@@ -79,7 +82,7 @@ function buildPools(assignor: AssignorName, { members, catalog, previous }: Assi
     const byMemberId = new Map<string | undefined, Candidate>(
       candidates.map((candidate) => [candidate.member.memberId, candidate]),
     )
-    const units = groupPartitions(assignor, topics).map((partitions): Unit => {
+    const units = groupPartitions(assignor, topics).map((partitions): AssignmentUnit => {
       let { racks } = partitions[0]!
       let candidate: Candidate | undefined
       for (const partition of partitions) {
@@ -103,27 +106,27 @@ function groupPartitions(assignor: AssignorName, topics: readonly TopicInfo[]): 
   return bundles
 }
 
-function setQuotas(pools: readonly Pool[]): void {
+function setQuotas(pools: readonly AssignmentPool[]): void {
   for (const { units } of pools)
-    for (const { previous } of units) if (previous !== undefined) add(previous, 1)
+    for (const { previous } of units) if (previous !== undefined) addQuota(previous, 1)
   // Count out the unowned units, starting with the pools that have the fewest subscribers.
   for (const { units, candidates } of pools.toSorted((a, b) => a.candidates.length - b.candidates.length))
-    for (const { previous } of units) if (previous === undefined) add(leastLoaded(candidates), 1)
+    for (const { previous } of units) if (previous === undefined) addQuota(leastLoaded(candidates), 1)
   // Shift quota to less loaded members. Terminates because each move lowers the sum of the squared loads.
   for (let hasMoved = true; hasMoved; ) {
     hasMoved = false
-    for (const { candidates } of pools) while (moveOne(candidates)) hasMoved = true
+    for (const { candidates } of pools) while (moveOneUnit(candidates)) hasMoved = true
   }
 }
 
-function moveOne(candidates: readonly Candidate[]): boolean {
+function moveOneUnit(candidates: readonly Candidate[]): boolean {
   const to = leastLoaded(candidates)
   let from = to
   for (const candidate of candidates)
     if (candidate.quota > 0 && candidate.load.units > from.load.units) from = candidate
   if (from.load.units - to.load.units < 2) return false
-  add(from, -1)
-  add(to, 1)
+  addQuota(from, -1)
+  addQuota(to, 1)
   return true
 }
 
@@ -131,12 +134,12 @@ function leastLoaded(candidates: readonly Candidate[]): Candidate {
   return candidates.reduce((best, candidate) => (candidate.load.units < best.load.units ? candidate : best))
 }
 
-function add(candidate: Candidate, units: number): void {
+function addQuota(candidate: Candidate, units: number): void {
   candidate.quota += units
   candidate.load.units += units
 }
 
-function fill({ candidates, units }: Pool, target: Map<PartitionKey, string>): void {
+function assignPool({ candidates, units }: AssignmentPool, target: Map<PartitionKey, string>): void {
   const inRack = new Map<string | null, Candidate[]>()
   for (const { racks } of units) for (const rack of racks) getOrAdd(inRack, rack)
   const all = candidates.toReversed()
@@ -144,7 +147,7 @@ function fill({ candidates, units }: Pool, target: Map<PartitionKey, string>): v
   // If the member's rack holds no replica at all, every partition counts as rack-local for it.
   const isRackLocal = ({ member: { rack } }: Candidate, racks: readonly string[]): boolean =>
     rack === null || !inRack.has(rack) || racks.includes(rack)
-  const choices: readonly ((unit: Unit) => Candidate | undefined)[] = [
+  const choices: readonly ((unit: AssignmentUnit) => Candidate | undefined)[] = [
     ({ previous, racks }) => (previous !== undefined && isRackLocal(previous, racks) ? previous : undefined),
     ({ racks }) =>
       racks.map((rack) => nextWithQuota(inRack.get(rack)!)).find((candidate) => candidate !== undefined),

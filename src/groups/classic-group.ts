@@ -119,12 +119,12 @@ export class ClassicGroup {
 
   /** The subscribed topics; null if a subscription cannot be parsed. */
   get topics(): ReadonlySet<TopicName> | null {
-    const subscribed = this.#all.map((member) => this.#memberTopics(member))
+    const subscribed = this.#memberList.map((member) => this.#memberTopics(member))
     return subscribed.every((topics) => topics !== undefined) ? new Set(subscribed.flat()) : null
   }
 
   get storedMembers(): readonly GenerationMember[] {
-    return this.#all.map((member) => this.#toStored(member))
+    return this.#memberList.map((member) => this.#toStored(member))
   }
 
   has(memberId: string): boolean {
@@ -136,13 +136,17 @@ export class ClassicGroup {
   }
 
   dueMs(): number {
-    return Math.min(this.#joinDeadlineMs, this.#initialDelayEndMs ?? NEVER, ...this.#all.map(deadlineMs))
+    return Math.min(
+      this.#joinDeadlineMs,
+      this.#initialDelayEndMs ?? NEVER,
+      ...this.#memberList.map(deadlineMs),
+    )
   }
 
   join(request: JoinRequest, requestId: RequestId, ctx: CoordinatorContext): void {
     const { info, protocols, isIdNew } = request
     checkSessionTimeout(info, ctx)
-    const previous = this.#predecessor(request, ctx)
+    const previous = this.#replacedMember(request, ctx)
     const member = { ...newMember(info, protocols, ctx), requestId }
     const protocol = this.#checkCompatible(request, member, previous)
     const isTakeover = isIdNew && info.instanceId !== null
@@ -161,27 +165,27 @@ export class ClassicGroup {
     if (!skipsRebalance) this.#prepareRebalance(ctx)
     this.#members.set(info.memberId, member)
     if (!skipsRebalance) this.#onJoin(member, ctx)
-    else if (!isTakeover) reply(member, this.#joined(member), ctx)
+    else if (!isTakeover) reply(member, this.#joinResult(member), ctx)
     else if (request.canSkipAssignment)
-      reply(member, { ...this.#joined(member), skipAssignment: this.#isLeader(member) }, ctx)
+      reply(member, { ...this.#joinResult(member), skipAssignment: this.#isLeader(member) }, ctx)
     // Clients before KIP-814 get the previous leader id, so that they do not compute an assignment that would be ignored.
-    else reply(member, { ...this.#joined(member), leaderId, members: [] }, ctx)
+    else reply(member, { ...this.#joinResult(member), leaderId, members: [] }, ctx)
   }
 
   /** @throws VltavaError REBALANCE_IN_PROGRESS, INCONSISTENT_GROUP_PROTOCOL, GROUP_MAX_SIZE_REACHED, or as `heartbeat` */
   sync(request: SyncRequest, requestId: RequestId, ctx: CoordinatorContext): void {
     const member = this.#validateMember(request)
-    if (this.#phase === 'joining') throw this.#rebalancing()
+    if (this.#phase === 'joining') throw this.#rebalanceError()
     if (
       (request.protocolType ?? this.#protocolType) !== this.#protocolType ||
       (request.protocol ?? this.#protocol) !== this.#protocol
     )
-      throw this.#inconsistent(`uses the protocol ${this.#protocol} of type ${this.#protocolType}`)
+      throw this.#protocolError(`uses the protocol ${this.#protocol} of type ${this.#protocolType}`)
     if (this.#phase === 'syncing' && this.#isLeader(member)) this.#assign(request, ctx)
-    if (member.requestId !== null) reply(member, this.#rebalancing(), ctx)
+    if (member.requestId !== null) reply(member, this.#rebalanceError(), ctx)
     member.requestId = requestId
     member.syncDeadlineMs = NEVER
-    if (this.#phase === 'stable') reply(member, this.#synced(member), ctx)
+    if (this.#phase === 'stable') reply(member, this.#syncResult(member), ctx)
   }
 
   /** @returns whether the member must rejoin @throws VltavaError UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION */
@@ -195,7 +199,7 @@ export class ClassicGroup {
   /** Allowed while joining, because members commit before they rejoin. A commit counts as a heartbeat. */
   validateCommit(request: MemberGeneration, ctx: CoordinatorContext): void {
     const member = this.#validateMember(request)
-    if (this.#phase === 'syncing') throw this.#rebalancing()
+    if (this.#phase === 'syncing') throw this.#rebalanceError()
     renewSession(member, ctx)
   }
 
@@ -226,7 +230,7 @@ export class ClassicGroup {
   expire(ctx: CoordinatorContext): void {
     const { size } = this
     const { nowMs } = ctx
-    for (const member of this.#all) {
+    for (const member of this.#memberList) {
       if (member.requestId !== null) continue
       if (member.sessionEndMs <= nowMs) this.#remove(member, 'it sent no heartbeat', ctx)
       else if (member.syncDeadlineMs <= nowMs)
@@ -239,7 +243,7 @@ export class ClassicGroup {
   }
 
   views(catalog: TopicCatalog): readonly MemberView[] {
-    return this.#all.map((member) => {
+    return this.#memberList.map((member) => {
       const { memberId, instanceId, clientId, host, subscription, assignment } = this.#toStored(member)
       const { topics = [], rack = null } = parseSubscription(this.#protocolType, subscription) ?? {}
       return {
@@ -257,12 +261,12 @@ export class ClassicGroup {
     })
   }
 
-  get #all(): readonly Member[] {
+  get #memberList(): readonly Member[] {
     return [...this.#members.values()]
   }
 
   /** The member that this join replaces: itself, or the previous process of a static member. */
-  #predecessor({ info, isIdNew }: JoinRequest, { nowMs }: CoordinatorContext): Member | undefined {
+  #replacedMember({ info, isIdNew }: JoinRequest, { nowMs }: CoordinatorContext): Member | undefined {
     if (isIdNew) return this.#findStatic(info)
     if (info.instanceId === null && nowMs < (this.#pendingIds.get(info.memberId) ?? nowMs)) return undefined
     const found = this.#find(info)
@@ -273,15 +277,15 @@ export class ClassicGroup {
 
   /** @returns the protocol that the group would select with this member */
   #checkCompatible({ protocolType }: JoinRequest, member: Member, previous: Member | undefined): string {
-    const others = this.#all.filter((other) => other !== previous)
+    const others = this.#memberList.filter((other) => other !== previous)
     if (others.length >= MEMBERS_PER_GROUP_MAX) {
       const detail = `Group ${this.#groupId} has ${MEMBERS_PER_GROUP_MAX} members, the most allowed. Divide its topics among several groups.`
       throw new VltavaError('GROUP_MAX_SIZE_REACHED', detail)
     }
     if (protocolType === '' || member.protocols.length === 0)
-      throw this.#inconsistent('needs a protocol type and a protocol')
+      throw this.#protocolError('needs a protocol type and a protocol')
     if (this.size > 0 && protocolType !== this.#protocolType)
-      throw this.#inconsistent(`has the protocol type ${this.#protocolType}, not ${protocolType}`)
+      throw this.#protocolError(`has the protocol type ${this.#protocolType}, not ${protocolType}`)
     const members = [...others, member]
     checkGroupBytes(
       this.#groupId,
@@ -290,7 +294,7 @@ export class ClassicGroup {
     const protocol = selectProtocol(members, this.#protocol)
     if (protocol !== null) return protocol
     const offered = member.protocols.map(({ name }) => name).join(', ')
-    throw this.#inconsistent(
+    throw this.#protocolError(
       `assigns with ${selectProtocol(others, this.#protocol)}, but a member offers only ${offered}`,
     )
   }
@@ -336,7 +340,7 @@ export class ClassicGroup {
     member.isNew = previous.isNew
     if (this.#isLeader(previous)) this.#leaderId = memberId
     if (previous.requestId !== null)
-      reply(previous, isSame ? this.#rebalancing() : this.#fencedBy(member), ctx)
+      reply(previous, isSame ? this.#rebalanceError() : this.#fencedError(member), ctx)
     if (isSame) member.syncDeadlineMs = previous.syncDeadlineMs
     else this.#remove(previous, `member ${memberId} took over its instance id`, ctx)
   }
@@ -354,7 +358,7 @@ export class ClassicGroup {
     this.#phase = 'joining'
     for (const member of this.#members.values()) {
       member.syncDeadlineMs = NEVER
-      if (member.requestId !== null) reply(member, this.#rebalancing(), ctx)
+      if (member.requestId !== null) reply(member, this.#rebalanceError(), ctx)
     }
   }
 
@@ -370,12 +374,12 @@ export class ClassicGroup {
     this.#prepareRebalance(ctx)
     if (this.#joinDeadlineMs === NEVER) this.#joinDeadlineMs = this.#rebalanceEndMs(ctx)
     const isDelayed = this.size > 0 && ctx.nowMs < (this.#initialDelayEndMs ?? ctx.nowMs)
-    if (!isDelayed && this.#all.every(({ requestId }) => requestId !== null)) this.#completeJoin(ctx)
+    if (!isDelayed && this.#memberList.every(({ requestId }) => requestId !== null)) this.#completeJoin(ctx)
   }
 
   /** Static members that have not rejoined stay in the generation, but cannot be its leader. */
   #completeJoin(ctx: CoordinatorContext): void {
-    const all = this.#all
+    const all = this.#memberList
     const joined = all.filter(({ requestId }) => requestId !== null)
     const endMs = this.#rebalanceEndMs(ctx)
     if (joined.length === 0 && all.length > 0) {
@@ -392,12 +396,12 @@ export class ClassicGroup {
     for (const member of joined) {
       member.isNew = false
       member.syncDeadlineMs = endMs
-      reply(member, this.#joined(member), ctx)
+      reply(member, this.#joinResult(member), ctx)
     }
   }
 
   #rebalanceEndMs({ nowMs }: CoordinatorContext): number {
-    return nowMs + Math.max(1, ...this.#all.map(({ info }) => info.rebalanceTimeoutMs))
+    return nowMs + Math.max(1, ...this.#memberList.map(({ info }) => info.rebalanceTimeoutMs))
   }
 
   #assign({ assignments }: SyncRequest, ctx: CoordinatorContext): void {
@@ -407,9 +411,9 @@ export class ClassicGroup {
     }))
     this.#storeGeneration(members, ctx)
     this.#phase = 'stable'
-    for (const [i, member] of this.#all.entries()) {
+    for (const [i, member] of this.#memberList.entries()) {
       member.assignment = members[i]!.assignment
-      reply(member, this.#synced(member), ctx)
+      reply(member, this.#syncResult(member), ctx)
     }
   }
 
@@ -447,18 +451,20 @@ export class ClassicGroup {
     return info.memberId === this.#leaderId
   }
 
-  #joined(member: Member): JoinResult {
+  #joinResult(member: Member): JoinResult {
     const { epoch: generation, assignor: protocol } = this
     const members = this.#isLeader(member) ? this.storedMembers : []
     return { generation, protocol, leaderId: this.#leaderId, skipAssignment: false, members }
   }
 
-  #synced({ assignment }: Member): SyncResult {
+  #syncResult({ assignment }: Member): SyncResult {
     return { protocolType: this.#protocolType, protocol: this.#protocol, assignment }
   }
 
   #findStatic({ instanceId }: MemberIdentity): Member | undefined {
-    return instanceId === null ? undefined : this.#all.find(({ info }) => info.instanceId === instanceId)
+    return instanceId === null
+      ? undefined
+      : this.#memberList.find(({ info }) => info.instanceId === instanceId)
   }
 
   /** Looks up a member. The instance id is checked only if given, since older request versions lack it. */
@@ -467,7 +473,7 @@ export class ClassicGroup {
     if (member !== undefined && (name.instanceId === null || name.instanceId === member.info.instanceId))
       return member
     const owner = this.#findStatic(name)
-    return owner === undefined ? unknownMember(this.#groupId) : this.#fencedBy(owner)
+    return owner === undefined ? unknownMember(this.#groupId) : this.#fencedError(owner)
   }
 
   #validateMember(request: MemberGeneration): Member {
@@ -478,16 +484,16 @@ export class ClassicGroup {
     throw new VltavaError('ILLEGAL_GENERATION', detail)
   }
 
-  #fencedBy({ info: { memberId, host, instanceId } }: Member): VltavaError {
+  #fencedError({ info: { memberId, host, instanceId } }: Member): VltavaError {
     const detail = `Member ${memberId} at ${host} has the instance id ${instanceId} in group ${this.#groupId}. Give each process its own.`
     return new VltavaError('FENCED_INSTANCE_ID', detail)
   }
 
-  #rebalancing(): VltavaError {
+  #rebalanceError(): VltavaError {
     return new VltavaError('REBALANCE_IN_PROGRESS', `Group ${this.#groupId} rebalances; join again.`)
   }
 
-  #inconsistent(problem: string): VltavaError {
+  #protocolError(problem: string): VltavaError {
     return new VltavaError(
       'INCONSISTENT_GROUP_PROTOCOL',
       `Group ${this.#groupId} ${problem}. Configure its members alike, or choose another group name.`,

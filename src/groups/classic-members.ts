@@ -9,7 +9,7 @@ import type { Protocol } from './classic-requests.ts'
 import type { TopicCatalog } from './context.ts'
 import type { ClassicMemberInfo, GenerationMember } from './group-records.ts'
 import type { AssignedTopic } from './group-view.ts'
-import { byNamedTopic } from './partition-sets.ts'
+import { toAssignedTopics } from './partition-sets.ts'
 
 export const CONSUMER_PROTOCOL_TYPE = 'consumer'
 const MEMBER_FIXED_BYTES = 24
@@ -62,9 +62,9 @@ export function parseSubscription(
   metadata: Uint8Array,
 ): { readonly topics: readonly TopicName[]; readonly rack: string | null } | null {
   const found =
-    decoded(protocolType, () => decodeSubscription(metadata)) ??
+    tryDecode(protocolType, () => decodeSubscription(metadata)) ??
     // kafkajs writes its assignor's version in the version field but uses the version 0 layout, so retry as version 0.
-    decoded(protocolType, () => decodeSubscription(new Uint8Array(metadata).fill(0, 0, 2)))
+    tryDecode(protocolType, () => decodeSubscription(new Uint8Array(metadata).fill(0, 0, 2)))
   if (found === null) return null
   return {
     topics: found.topics.filter(({ length }) => length <= TOPIC_NAME_MAX_CHARACTERS).toSorted(),
@@ -77,14 +77,14 @@ export function parseAssignment(
   bytes: Uint8Array,
   catalog: TopicCatalog,
 ): readonly AssignedTopic[] {
-  const topics = decoded(protocolType, () => decodeAssignment(bytes))?.partitions ?? []
+  const topics = tryDecode(protocolType, () => decodeAssignment(bytes))?.partitions ?? []
   const keys = topics.flatMap(({ topic, partitions }) =>
     partitions.flatMap((index) => catalog.byName(topic)?.partitions[index]?.key ?? []),
   )
-  return byNamedTopic(new Set(keys), catalog).slice(0, TOPICS_PER_GROUP_MAX)
+  return toAssignedTopics(new Set(keys), catalog).slice(0, TOPICS_PER_GROUP_MAX)
 }
 
-function decoded<T>(protocolType: string, decode: () => T): T | null {
+function tryDecode<T>(protocolType: string, decode: () => T): T | null {
   try {
     return protocolType === CONSUMER_PROTOCOL_TYPE ? decode() : null
   } catch (error) {

@@ -54,7 +54,7 @@ export interface CommitError {
   readonly detail: string
 }
 
-type MayCommit = (topic: TopicInfo, key: PartitionKey) => boolean
+type CommitFilter = (topic: TopicInfo, key: PartitionKey) => boolean
 
 export class Group {
   readonly groupId: string
@@ -251,7 +251,7 @@ export class Group {
     return new VltavaError('INCONSISTENT_GROUP_PROTOCOL', detail)
   }
 
-  #commitFilter({ member, initial }: Commit, ctx: CoordinatorContext): MayCommit {
+  #commitFilter({ member, initial }: Commit, ctx: CoordinatorContext): CommitFilter {
     if (member === null) {
       this.#requireEmpty('change its positions')
       return () => true
@@ -292,7 +292,7 @@ export class Group {
 function validateOffset(
   { topicId, partition, offset, leaderEpoch }: OffsetToCommit,
   topic: TopicInfo | null,
-  { mayCommit, ends }: { readonly mayCommit: MayCommit; readonly ends: LogEnds },
+  { mayCommit, ends }: { readonly mayCommit: CommitFilter; readonly ends: LogEnds },
 ): CommitError | null {
   if (topic === null)
     return { code: 'UNKNOWN_TOPIC_ID', detail: `No topic has the id ${topicId}; it may have been deleted.` }

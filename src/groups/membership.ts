@@ -16,7 +16,7 @@ import {
 } from './group-records.ts'
 import type { AssignedTopic, MemberView } from './group-view.ts'
 import { ASSIGNED_PARTITION_BYTES, MEMBER_BYTES, subscriptionBytes } from './memory-sizes.ts'
-import { byNamedTopic } from './partition-sets.ts'
+import { toAssignedTopics } from './partition-sets.ts'
 import { filterEpochs, isAcceptableEpoch, ownedKeys, type ReportedState, reconcile } from './reconcile.ts'
 import {
   checkSubscription,
@@ -31,7 +31,7 @@ export interface Heartbeat extends ReportedState {
   readonly metadata: MemberMetadata
 }
 
-export interface Leave {
+export interface LeaveRequest {
   readonly memberId: string
   readonly willReturn: boolean
 }
@@ -70,7 +70,7 @@ const PAUSE_PER_ITEM_MS = 0.01
 export class Membership {
   readonly #groupId: string
   readonly #members = new Map<string, Member>()
-  readonly #owned = new Set<PartitionKey>()
+  readonly #ownedPartitions = new Set<PartitionKey>()
   #target = new Map<PartitionKey, string>()
   #topics = new Set<TopicName>()
   /** `topicsFingerprint` when the target was computed. */
@@ -88,14 +88,14 @@ export class Membership {
     // Removed members reappear if their tombstones were compacted before this replica fetched them. The higher epoch wins.
     for (const [memberId, current] of [...stored.assignments].toSorted(([, a], [, b]) => b.epoch - a.epoch)) {
       const metadata = stored.members.get(memberId)
-      if (metadata === undefined || ownedKeys(current).some((key) => this.#owned.has(key))) continue
+      if (metadata === undefined || ownedKeys(current).some((key) => this.#ownedPartitions.has(key))) continue
       this.#epoch = Math.max(this.#epoch, current.epoch)
       this.#setAssignment(this.#add(memberId, metadata, ctx), current, ctx)
     }
     for (const memberId of new Set([...stored.members.keys(), ...stored.assignments.keys()]))
       if (!this.#members.has(memberId)) this.#writeTombstones(memberId, ctx)
     this.#target = new Map(
-      this.#all.flatMap(({ memberId, current }) =>
+      this.#memberList.flatMap(({ memberId, current }) =>
         Array.from(current.assigned.keys(), (key) => [key, memberId] as const),
       ),
     )
@@ -127,12 +127,12 @@ export class Membership {
   }
 
   get assignor(): AssignorName {
-    return selectAssignor(this.#all)
+    return selectAssignor(this.#memberList)
   }
 
   get state(): GroupState {
     if (this.size === 0) return 'empty'
-    return !this.#isTargetStale && this.#all.every(isAtTarget) ? 'stable' : 'reconciling'
+    return !this.#isTargetStale && this.#memberList.every(isAtTarget) ? 'stable' : 'reconciling'
   }
 
   /** When `expire` will compute a postponed target assignment. */
@@ -142,7 +142,7 @@ export class Membership {
 
   /** When this member expires; without an id, the earliest of all members. */
   dueMs(memberId?: string): number {
-    if (memberId === undefined) return Math.min(...this.#all.map(deadlineMs))
+    if (memberId === undefined) return Math.min(...this.#memberList.map(deadlineMs))
     const member = this.#members.get(memberId)
     return member === undefined ? NEVER : deadlineMs(member)
   }
@@ -154,7 +154,7 @@ export class Membership {
     const current = reconcile(member.current, isJoin ? { memberEpoch: this.#epoch, owned: [] } : request, {
       groupEpoch: this.#epoch,
       isInTarget: (key) => this.#target.get(key) === member.memberId,
-      free: member.target.filter((key) => !this.#owned.has(key)),
+      free: member.target.filter((key) => !this.#ownedPartitions.has(key)),
     })
     if (isJoin || current !== member.current) this.#store(member, current, ctx)
     member.isConnected = true
@@ -162,12 +162,12 @@ export class Membership {
     member.sessionEndMs = ctx.nowMs + ctx.timeouts.sessionTimeoutMs
     return {
       memberEpoch: current.epoch,
-      assignment: byNamedTopic(current.assigned.keys(), ctx.catalog),
+      assignment: toAssignedTopics(current.assigned.keys(), ctx.catalog),
       missingTopics: metadata.topics.filter((name) => ctx.catalog.byName(name) === null),
     }
   }
 
-  leave({ memberId, willReturn }: Leave, ctx: CoordinatorContext): void {
+  leave({ memberId, willReturn }: LeaveRequest, ctx: CoordinatorContext): void {
     const member = this.#members.get(memberId)
     if (member === undefined) return
     if (willReturn && member.metadata.instanceId !== null) {
@@ -184,12 +184,12 @@ export class Membership {
     const member = this.#members.get(memberId)
     if (member === undefined) return
     member.isConnected = false
-    if (!keepsSession(member.metadata))
+    if (!survivesDisconnect(member.metadata))
       member.sessionEndMs = Math.min(member.sessionEndMs, nowMs + timeouts.disconnectGraceMs)
   }
 
   expire(ctx: CoordinatorContext): void {
-    const due = this.#all.filter((member) => deadlineMs(member) <= ctx.nowMs)
+    const due = this.#memberList.filter((member) => deadlineMs(member) <= ctx.nowMs)
     for (const member of due) {
       const reason = member.isConnected ? 'it sent no heartbeat' : 'it did not connect again'
       this.#remove(
@@ -210,7 +210,7 @@ export class Membership {
 
   validateMember(memberId: string, memberEpoch: number): MemberState {
     const member = this.#require(memberId)
-    if (memberEpoch > member.current.epoch) throw this.#fenced(member, memberEpoch)
+    if (memberEpoch > member.current.epoch) throw this.#fencedError(member, memberEpoch)
     return member
   }
 
@@ -229,15 +229,15 @@ export class Membership {
   }
 
   views(catalog: TopicCatalog): readonly MemberView[] {
-    return this.#all.map(({ memberId, metadata, current, isConnected, assignedAtMs }) => {
+    return this.#memberList.map(({ memberId, metadata, current, isConnected, assignedAtMs }) => {
       const { instanceId, clientId, host, rack, topics } = metadata
-      const assignment = byNamedTopic(ownedKeys(current), catalog)
+      const assignment = toAssignedTopics(ownedKeys(current), catalog)
       const state = { memberEpoch: Math.max(0, current.epoch), isConnected, assignedAtMs, assignment }
       return { memberId, instanceId, clientId, host, rack, topics, ...state }
     })
   }
 
-  get #all(): readonly Member[] {
+  get #memberList(): readonly Member[] {
     return [...this.#members.values()]
   }
 
@@ -270,7 +270,7 @@ export class Membership {
       : this.#findSameInstance(request.memberId, metadata.instanceId)
     if (duplicate !== undefined) throw this.#instanceTaken('FENCED_INSTANCE_ID', duplicate)
     const member = this.#require(request.memberId)
-    if (!isAcceptableEpoch(member.current, request)) throw this.#fenced(member, request.memberEpoch)
+    if (!isAcceptableEpoch(member.current, request)) throw this.#fencedError(member, request.memberEpoch)
     if (metadata.instanceId !== member.metadata.instanceId)
       throw new VltavaError(
         'INVALID_REQUEST',
@@ -290,13 +290,15 @@ export class Membership {
     { catalog }: CoordinatorContext,
   ): void {
     if (topics.every((name) => this.#topics.has(name))) return
-    const others = subscribedTopics(this.#all.filter((member) => member !== replaced))
+    const others = subscribedTopics(this.#memberList.filter((member) => member !== replaced))
     checkSubscription(this.#groupId, new Set([...others, ...topics]), catalog)
   }
 
   #findSameInstance(memberId: string, instanceId: string | null): Member | undefined {
     if (instanceId === null) return undefined
-    return this.#all.find((other) => other.metadata.instanceId === instanceId && other.memberId !== memberId)
+    return this.#memberList.find(
+      (other) => other.metadata.instanceId === instanceId && other.memberId !== memberId,
+    )
   }
 
   #add(memberId: string, metadata: MemberMetadata, { nowMs, wallMs, timeouts }: CoordinatorContext): Member {
@@ -308,7 +310,8 @@ export class Membership {
       target: [],
       isConnected: false,
       isNotified: false,
-      sessionEndMs: nowMs + (keepsSession(metadata) ? timeouts.sessionTimeoutMs : timeouts.failoverGraceMs),
+      sessionEndMs:
+        nowMs + (survivesDisconnect(metadata) ? timeouts.sessionTimeoutMs : timeouts.failoverGraceMs),
       revokeDeadlineMs: NEVER,
       assignedAtMs: wallMs,
     }
@@ -326,7 +329,7 @@ export class Membership {
 
   #remove(member: Member, reason: string, ctx: CoordinatorContext): void {
     const { memberId } = member
-    for (const key of ownedKeys(member.current)) this.#owned.delete(key)
+    for (const key of ownedKeys(member.current)) this.#ownedPartitions.delete(key)
     this.#members.delete(memberId)
     this.#writeTombstones(memberId, ctx)
     ctx.removed.push({ memberId, reason })
@@ -340,10 +343,10 @@ export class Membership {
   #setAssignment(member: Member, current: CurrentAssignment, ctx: CoordinatorContext): void {
     const before = member.current
     member.current = current
-    for (const key of ownedKeys(before)) this.#owned.delete(key)
+    for (const key of ownedKeys(before)) this.#ownedPartitions.delete(key)
     for (const key of ownedKeys(current)) {
-      assert(!this.#owned.has(key), 'two members hold one partition')
-      this.#owned.add(key)
+      assert(!this.#ownedPartitions.has(key), 'two members hold one partition')
+      this.#ownedPartitions.add(key)
     }
     if ([...current.assigned.keys()].some((key) => !before.assigned.has(key)))
       member.assignedAtMs = ctx.wallMs
@@ -351,7 +354,9 @@ export class Membership {
     else if ([...current.revoking.keys()].some((key) => !before.revoking.has(key)))
       member.revokeDeadlineMs = ctx.nowMs + member.metadata.rebalanceTimeoutMs
     for (const key of ownedKeys(before)) {
-      const nextOwner = this.#owned.has(key) ? undefined : this.#members.get(this.#target.get(key) ?? '')
+      const nextOwner = this.#ownedPartitions.has(key)
+        ? undefined
+        : this.#members.get(this.#target.get(key) ?? '')
       if (nextOwner !== undefined && nextOwner !== member) notify(nextOwner, ctx)
     }
   }
@@ -381,21 +386,26 @@ export class Membership {
     this.#isTargetStale = ctx.nowMs < this.#nextTargetAtMs && this.size > 0
     if (this.#isTargetStale) return
     this.#computeTarget(ctx.catalog)
-    const items = this.#all.reduce((sum, { metadata }) => sum + metadata.topics.length, this.#target.size)
+    const items = this.#memberList.reduce(
+      (sum, { metadata }) => sum + metadata.topics.length,
+      this.#target.size,
+    )
     this.#nextTargetAtMs = ctx.nowMs + (items > LARGE_GROUP_ITEMS ? items * PAUSE_PER_ITEM_MS : 0)
     for (const member of this.#members.values()) {
       if (member.current.epoch === STATIC_LEAVE_EPOCH) this.#storeStaticLeave(member, ctx)
-      else if (!member.isNotified && this.#canMove(member)) notify(member, ctx)
+      else if (!member.isNotified && this.#canReconcile(member)) notify(member, ctx)
     }
   }
 
-  #canMove({ target, current: { assigned } }: Member): boolean {
+  #canReconcile({ target, current: { assigned } }: Member): boolean {
     const missing = target.filter((key) => !assigned.has(key))
-    return target.length - missing.length < assigned.size || missing.some((key) => !this.#owned.has(key))
+    return (
+      target.length - missing.length < assigned.size || missing.some((key) => !this.#ownedPartitions.has(key))
+    )
   }
 
   #computeTarget(catalog: TopicCatalog): void {
-    const all = this.#all
+    const all = this.#memberList
     const members = all.map(({ memberId, metadata: { rack, topics } }) => ({ memberId, rack, topics }))
     this.#topics = subscribedTopics(all)
     this.#fingerprint = topicsFingerprint(this.#topics, catalog)
@@ -413,7 +423,7 @@ export class Membership {
     )
   }
 
-  #fenced({ memberId, current }: Member, memberEpoch: number): VltavaError {
+  #fencedError({ memberId, current }: Member, memberEpoch: number): VltavaError {
     const state =
       current.epoch === STATIC_LEAVE_EPOCH ? 'has left' : `is in epoch ${current.epoch}, not ${memberEpoch}`
     return new VltavaError(
@@ -434,7 +444,7 @@ export class Membership {
 }
 
 /** Whether the session survives a disconnect: a static member may be restarting, and a Kafka client keeps consuming. */
-function keepsSession({ instanceId, pattern }: MemberMetadata): boolean {
+function survivesDisconnect({ instanceId, pattern }: MemberMetadata): boolean {
   return instanceId !== null || pattern !== undefined
 }
 

@@ -34,7 +34,10 @@ export function byTopic(keys: Iterable<PartitionKey>): PartitionSet {
   }))
 }
 
-export function byNamedTopic(keys: Iterable<PartitionKey>, catalog: TopicCatalog): readonly AssignedTopic[] {
+export function toAssignedTopics(
+  keys: Iterable<PartitionKey>,
+  catalog: TopicCatalog,
+): readonly AssignedTopic[] {
   return byTopic(keys).flatMap(({ topicId, partitions }) => {
     const topic = catalog.byId(topicId)
     return topic === null ? [] : [{ topic: topic.name, topicId, partitions }]

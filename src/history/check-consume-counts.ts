@@ -1,16 +1,16 @@
 // CHK-17: checks that the committed transactions of a group consumer consume no record twice.
 import { type EmitReport, EVIDENCE_MAX, listed, show } from './finding.ts'
 import type { HistoryValue } from './history.ts'
-import { eventIndex, type HistoryIndex, type KeyIndex } from './history-index.ts'
+import { eventIndex, type HistoryIndex, type ObservedLog } from './history-index.ts'
 
-interface Consumed {
+interface ConsumedValue {
   readonly offset: number
   count: number
   /** The first `EVIDENCE_MAX` events that consumed the value. */
   readonly events: number[]
 }
 
-type Counts = Map<KeyIndex, Map<HistoryValue, Consumed>>
+type Counts = Map<ObservedLog, Map<HistoryValue, ConsumedValue>>
 
 export function checkConsumeCounts({ operations }: HistoryIndex, emit: EmitReport): void {
   const counts = new Map<number, Counts>()
@@ -23,7 +23,7 @@ export function checkConsumeCounts({ operations }: HistoryIndex, emit: EmitRepor
     const ofProcess: Counts = counts.get(process) ?? new Map()
     counts.set(process, ofProcess)
     for (const { log, records } of indexed.reads) {
-      const ofKey = ofProcess.get(log) ?? new Map<HistoryValue, Consumed>()
+      const ofKey = ofProcess.get(log) ?? new Map<HistoryValue, ConsumedValue>()
       ofProcess.set(log, ofKey)
       for (const [offset, value] of records) {
         const consumed = ofKey.get(value) ?? { offset, count: 0, events: [] }

@@ -6,7 +6,7 @@ import { eventIndex, type HistoryIndex } from './history-index.ts'
 import { EDGE, type OperationGraph, operationGraph } from './operation-graph.ts'
 import { strongComponents } from './strong-components.ts'
 
-interface Family {
+interface CycleSearch {
   readonly name: 'G0' | 'G1c'
   readonly kinds: number
   /** A cycle counts as this anomaly only if it has at least one edge of this kind. */
@@ -14,9 +14,9 @@ interface Family {
   readonly exemption?: Exemption
 }
 
-const G0: Family = { name: 'G0', kinds: EDGE.ww, closing: EDGE.ww }
+const G0: CycleSearch = { name: 'G0', kinds: EDGE.ww, closing: EDGE.ww }
 /** The G1c searches. The one without write-write edges comes first, because cycles that need them are allowed by default. */
-const G1C: readonly Family[] = [
+const G1C: readonly CycleSearch[] = [
   { name: 'G1c', kinds: EDGE.wr, closing: EDGE.wr },
   { name: 'G1c', kinds: EDGE.ww | EDGE.wr, closing: EDGE.wr, exemption: 'write-order' },
 ]
@@ -110,7 +110,7 @@ function shortestPath(
 
 function reportCycle(
   graph: OperationGraph,
-  found: { readonly family: Family; readonly cycle: readonly Step[] },
+  found: { readonly family: CycleSearch; readonly cycle: readonly Step[] },
   emit: EmitReport,
 ): void {
   const edges = cycleEdges(graph, found.cycle)

@@ -8,10 +8,10 @@ import { checkBetweenPolls, checkInsidePolls } from './check-poll-order.ts'
 import { checkSendOrder } from './check-send-order.ts'
 import { checkDuplicates, checkOffsets, checkPrecommittedReads, checkSources } from './check-values.ts'
 import type { CheckName, EmitReport, Finding } from './finding.ts'
-import { FindingList, type FindingRules, type NameCount } from './finding-list.ts'
+import { type AnomalyCounts, FindingList, type FindingRules } from './finding-list.ts'
 import type { HistoryEvent, HistoryKey } from './history.ts'
 import { type HistoryIndex, indexHistory } from './history-index.ts'
-import { type RecordKeyOf, Superseded } from './superseded.ts'
+import { type RecordKeyOf, SupersededRecords } from './superseded.ts'
 
 export interface CheckOptions extends FindingRules {
   /**
@@ -57,7 +57,7 @@ export interface CheckedHistory {
   /** The anomalies, errors first. Each kind has at most `findingsMax` errors and `findingsMax` tolerated ones. */
   readonly findings: readonly Finding[]
   /** The number of anomalies of each kind, including those omitted from `findings`. */
-  readonly counts: ReadonlyMap<CheckName, NameCount>
+  readonly counts: ReadonlyMap<CheckName, AnomalyCounts>
   readonly statistics: HistoryStatistics
 }
 
@@ -73,7 +73,7 @@ export function checkHistory(events: readonly HistoryEvent[], options: CheckOpti
   checkOffsets(history, emit)
   checkSources(history, emit)
   const logStarts = options.logStartOffsets ?? new Map<HistoryKey, number>()
-  const superseded = new Superseded(history, options.recordKeyOf ?? null, logStarts)
+  const superseded = new SupersededRecords(history, options.recordKeyOf ?? null, logStarts)
   const lost = checkLostWrites(history, { logStarts, superseded }, emit)
   checkDuplicates(history, emit)
   checkInsidePolls(history, superseded, emit)

@@ -2,7 +2,7 @@
 // starts after that and does not return the record, the consumer lags by at least the time in between.
 import type { EmitReport } from './finding.ts'
 import type { HistoryKey } from './history.ts'
-import { eventIndex, type HistoryIndex, type IndexedOperation, type KeyIndex } from './history-index.ts'
+import { eventIndex, type HistoryIndex, type IndexedOperation, type ObservedLog } from './history-index.ts'
 
 /** The time by which each offset is known to have existed. Both lists are ascending. */
 interface FirstSeen {
@@ -12,7 +12,7 @@ interface FirstSeen {
 
 /** A consumer's position in one assigned partition. */
 interface ReadPosition {
-  readonly log: KeyIndex
+  readonly log: ObservedLog
   /** The last offset read; -1 if the consumer has been reset to the beginning and has read nothing yet. */
   readonly position: number
   /** When the partition was assigned. Lag is not counted from before this. */
@@ -20,7 +20,7 @@ interface ReadPosition {
 }
 
 interface Reader {
-  readings: Map<KeyIndex, ReadPosition>
+  readings: Map<ObservedLog, ReadPosition>
   assignedMs: ReadonlyMap<HistoryKey, number>
   lastPoll: IndexedOperation | null
 }
@@ -64,9 +64,9 @@ export function checkLag(history: HistoryIndex, maxMs: number | null, emit: Emit
   return worstMs
 }
 
-function firstSeenTimes({ completed }: HistoryIndex): ReadonlyMap<KeyIndex, FirstSeen> {
-  const firstSeen = new Map<KeyIndex, FirstSeen>()
-  const see = (log: KeyIndex, offset: number, timeMs: number): void => {
+function firstSeenTimes({ completed }: HistoryIndex): ReadonlyMap<ObservedLog, FirstSeen> {
+  const firstSeen = new Map<ObservedLog, FirstSeen>()
+  const see = (log: ObservedLog, offset: number, timeMs: number): void => {
     const { offsets, timesMs } = firstSeen.get(log) ?? { offsets: [], timesMs: [] }
     if (offset <= (offsets.at(-1) ?? -1)) return
     if (offsets.length === 0) firstSeen.set(log, { offsets, timesMs })
@@ -103,7 +103,7 @@ function assign(reader: Reader, { operation, completed }: IndexedOperation, { ke
   const { timeMs } = completed!
   const before = startsAnew ? new Map<HistoryKey, number>() : reader.assignedMs
   reader.assignedMs = new Map(given.map((key) => [key, before.get(key) ?? timeMs]))
-  const readings = new Map<KeyIndex, ReadPosition>()
+  const readings = new Map<ObservedLog, ReadPosition>()
   for (const key of given) {
     const log = keys.get(key)
     if (log === undefined) continue
@@ -131,7 +131,7 @@ function read(
 function reportLate(
   emit: EmitReport,
   late: {
-    readonly log: KeyIndex
+    readonly log: ObservedLog
     readonly poll: IndexedOperation
     readonly position: number
     readonly lagMs: number

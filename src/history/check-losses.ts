@@ -1,19 +1,19 @@
 import { type EmitReport, EVIDENCE_MAX, listed, show } from './finding.ts'
 import type { HistoryValue } from './history.ts'
-import { eventIndex, type HistoryIndex, type KeyIndex } from './history-index.ts'
-import type { LogStarts, Superseded } from './superseded.ts'
+import { eventIndex, type HistoryIndex, type ObservedLog } from './history-index.ts'
+import type { LogStarts, SupersededRecords } from './superseded.ts'
 
 /** Values that were reported as lost, so that they are not reported as unread too. */
-export type LostValues = ReadonlyMap<KeyIndex, ReadonlySet<HistoryValue>>
+export type LostValues = ReadonlyMap<ObservedLog, ReadonlySet<HistoryValue>>
 
 /** What is needed to tell whether retention or compaction may have removed a record. */
 export interface Removals {
   readonly logStarts: LogStarts
-  readonly superseded: Superseded
+  readonly superseded: SupersededRecords
 }
 
 /** Whether retention or compaction may have removed all copies of a value. */
-function mayBeDeleted(log: KeyIndex, value: HistoryValue, { logStarts, superseded }: Removals): boolean {
+function mayBeDeleted(log: ObservedLog, value: HistoryValue, { logStarts, superseded }: Removals): boolean {
   const rank = log.order.lastRankOf(value)
   const isBelow = rank !== undefined && log.order.offsetAt(rank) < (logStarts.get(log.key) ?? 0)
   return isBelow || superseded.has(log, value)
@@ -24,7 +24,7 @@ function mayBeDeleted(log: KeyIndex, value: HistoryValue, { logStarts, supersede
  * that duplicates and conflicting offsets cause no false positives.
  */
 export function checkLostWrites({ keys }: HistoryIndex, removals: Removals, emit: EmitReport): LostValues {
-  const lost = new Map<KeyIndex, Set<HistoryValue>>()
+  const lost = new Map<ObservedLog, Set<HistoryValue>>()
   for (const log of keys.values()) {
     const { key, order, okReads, writers } = log
     let bound = -1
@@ -103,9 +103,9 @@ export function checkUnseen(
 function rereadValues({
   operations,
   finalPhase,
-}: HistoryIndex): ReadonlyMap<KeyIndex, ReadonlySet<HistoryValue>> {
+}: HistoryIndex): ReadonlyMap<ObservedLog, ReadonlySet<HistoryValue>> {
   const keys = new Set<string>()
-  const reread = new Map<KeyIndex, Set<HistoryValue>>()
+  const reread = new Map<ObservedLog, Set<HistoryValue>>()
   if (finalPhase === null) return reread
   for (const { invoked, operation, type, reads } of operations) {
     if (invoked.index < finalPhase.index || type !== 'ok') continue

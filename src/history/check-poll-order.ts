@@ -1,13 +1,13 @@
 // Checks that a consumer gets the records of a partition in order, without gaps or repeats.
-import { type EmitReport, EVIDENCE_MAX, type Gap, listed, type Pair, show } from './finding.ts'
+import { type EmitReport, EVIDENCE_MAX, type Gap, listed, type RecordPair, show } from './finding.ts'
 import type { HistoryKey, SeenRecord } from './history.ts'
-import { eventIndex, type HistoryIndex, type IndexedOperation, type KeyIndex } from './history-index.ts'
-import type { Superseded } from './superseded.ts'
+import { eventIndex, type HistoryIndex, type IndexedOperation, type ObservedLog } from './history-index.ts'
+import type { SupersededRecords } from './superseded.ts'
 
 /** CHK-6 and CHK-7: skipped records and backward jumps within one operation. */
 export function checkInsidePolls(
   { operations }: HistoryIndex,
-  superseded: Superseded,
+  superseded: SupersededRecords,
   emit: EmitReport,
 ): void {
   for (const operation of operations) {
@@ -41,14 +41,14 @@ interface LastRead {
 
 /** The last record that a consumer read from each partition, counting only successful operations. */
 interface Reader {
-  lastReads: Map<KeyIndex, LastRead>
+  lastReads: Map<ObservedLog, LastRead>
   isSubscribed: boolean
 }
 
 /** CHK-8 and CHK-9: skipped records and backward jumps between two operations of a process. */
 export function checkBetweenPolls(
   { operations }: HistoryIndex,
-  superseded: Superseded,
+  superseded: SupersededRecords,
   emit: EmitReport,
 ): void {
   const readers = new Map<number, Reader>()
@@ -83,7 +83,7 @@ function applyAssignment(reader: Reader, { operation, type }: IndexedOperation):
 function checkStep(
   { isSubscribed }: Reader,
   step: {
-    readonly log: KeyIndex
+    readonly log: ObservedLog
     readonly lastRead: LastRead
     readonly operation: IndexedOperation
     readonly next: SeenRecord
@@ -115,8 +115,8 @@ function rebalancedKeys({ operation }: IndexedOperation): readonly HistoryKey[] 
 }
 
 function isCompacted(
-  superseded: Superseded,
-  log: KeyIndex,
+  superseded: SupersededRecords,
+  log: ObservedLog,
   [from, to]: readonly [SeenRecord, SeenRecord],
 ): boolean {
   const [fromRank, toRank] = [log.order.rankOf(from[0])!, log.order.rankOf(to[0])!]
@@ -124,11 +124,11 @@ function isCompacted(
 }
 
 /** The distance between two records in the log, ignoring offsets with no known record; 1 if they are adjacent. */
-function rankDelta({ order }: KeyIndex, previous: SeenRecord, next: SeenRecord): number {
+function rankDelta({ order }: ObservedLog, previous: SeenRecord, next: SeenRecord): number {
   return order.rankOf(next[0])! - order.rankOf(previous[0])!
 }
 
-export function skippedRecords({ order }: KeyIndex, pair: Pair): Gap {
+export function skippedRecords({ order }: ObservedLog, pair: RecordPair): Gap {
   const start = order.rankOf(pair.from[0])! + 1
   const skippedCount = pair.delta - 1
   const skipped = Array.from({ length: Math.min(skippedCount, EVIDENCE_MAX) }, (_, i): SeenRecord => {

@@ -7,11 +7,11 @@ import {
   eventIndex,
   type HistoryIndex,
   type IndexedOperation,
-  type KeyIndex,
   type KeyWrite,
+  type ObservedLog,
 } from './history-index.ts'
 
-interface Sent {
+interface SentRecord {
   /** The offset and value of the sent record; null if the offset is unknown. */
   readonly record: SeenRecord | null
   /** Whether this may be a duplicate written by a retry, in which case later sends may legitimately precede it. */
@@ -21,18 +21,19 @@ interface Sent {
 
 /** Checks send order between a process's operations (CHK-10) and within one operation (CHK-11). Skips failed sends. */
 export function checkSendOrder({ operations }: HistoryIndex, removals: Removals, emit: EmitReport): void {
-  const lastSends = new Map<number, Map<KeyIndex, Sent>>()
+  const lastSends = new Map<number, Map<ObservedLog, SentRecord>>()
   for (const operation of operations) {
     if (operation.writes.length === 0 || operation.type === 'fail') continue
-    const before = lastSends.get(operation.process) ?? new Map<KeyIndex, Sent>()
+    const before = lastSends.get(operation.process) ?? new Map<ObservedLog, SentRecord>()
     lastSends.set(operation.process, before)
-    const now = new Map<KeyIndex, Sent>()
+    const now = new Map<ObservedLog, SentRecord>()
     const event = eventIndex(operation)
     for (const write of operation.writes) {
       const sent = { record: locateWrite(write), mayBeCopy: mayBeCopy(write, removals), event }
       const inside = now.get(write.log)
-      if (inside !== undefined) checkInside(operation, { log: write.log, from: inside, to: sent }, emit)
-      else checkBetween(operation, { log: write.log, from: before.get(write.log), to: sent }, emit)
+      if (inside !== undefined)
+        checkWithinOperation(operation, { log: write.log, from: inside, to: sent }, emit)
+      else checkAcrossOperations(operation, { log: write.log, from: before.get(write.log), to: sent }, emit)
       now.set(write.log, sent)
     }
     for (const [log, sent] of now) before.set(log, sent)
@@ -40,9 +41,9 @@ export function checkSendOrder({ operations }: HistoryIndex, removals: Removals,
 }
 
 interface Step {
-  readonly log: KeyIndex
-  readonly from: Sent | undefined
-  readonly to: Sent
+  readonly log: ObservedLog
+  readonly from: SentRecord | undefined
+  readonly to: SentRecord
 }
 
 function orderedPair({ log, from, to }: Step) {
@@ -51,7 +52,7 @@ function orderedPair({ log, from, to }: Step) {
   return { from: from.record, to: to.record, delta }
 }
 
-function checkInside({ process }: IndexedOperation, step: Step, emit: EmitReport): void {
+function checkWithinOperation({ process }: IndexedOperation, step: Step, emit: EmitReport): void {
   const pair = orderedPair(step)
   if (pair === null || pair.delta === 1) return
   const { key } = step.log
@@ -67,7 +68,7 @@ function checkInside({ process }: IndexedOperation, step: Step, emit: EmitReport
   }
 }
 
-function checkBetween({ process }: IndexedOperation, step: Step, emit: EmitReport): void {
+function checkAcrossOperations({ process }: IndexedOperation, step: Step, emit: EmitReport): void {
   const pair = orderedPair(step)
   if (pair === null || pair.delta >= 1) return
   const { key } = step.log

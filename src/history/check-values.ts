@@ -1,7 +1,7 @@
 // Checks that each offset has one value, each value has one offset, and each value that was read was also sent.
 import { type EmitReport, EVIDENCE_MAX, listed, show } from './finding.ts'
 import type { SeenRecord } from './history.ts'
-import { eventIndex, type HistoryIndex, type IndexedOperation, type KeyIndex } from './history-index.ts'
+import { eventIndex, type HistoryIndex, type IndexedOperation, type ObservedLog } from './history-index.ts'
 
 /** CHK-2: an offset with several values. */
 export function checkOffsets({ keys }: HistoryIndex, emit: EmitReport): void {
@@ -45,7 +45,7 @@ export function checkDuplicates({ keys }: HistoryIndex, emit: EmitReport): void 
  * CHK-3: a read of a value whose send definitely failed. CHK-14: a read of a value that was never sent. One finding per value.
  */
 export function checkSources({ operations }: HistoryIndex, emit: EmitReport): void {
-  const reported = new Map<KeyIndex, Set<unknown>>()
+  const reported = new Map<ObservedLog, Set<unknown>>()
   for (const operation of operations) {
     for (const { log, records } of operation.reads) {
       for (const record of records) {
@@ -63,7 +63,7 @@ export function checkSources({ operations }: HistoryIndex, emit: EmitReport): vo
 }
 
 interface SeenValue {
-  readonly log: KeyIndex
+  readonly log: ObservedLog
   readonly record: SeenRecord
   readonly operation: IndexedOperation
 }

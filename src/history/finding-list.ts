@@ -17,7 +17,7 @@ export interface FindingRules {
   readonly findingsMax?: number
 }
 
-export interface NameCount {
+export interface AnomalyCounts {
   readonly errors: number
   readonly allowed: number
 }
@@ -40,7 +40,7 @@ export class FindingList {
   }
 
   /** The number of anomalies of each kind, including those beyond `findingsMax`. */
-  get counts(): ReadonlyMap<CheckName, NameCount> {
+  get counts(): ReadonlyMap<CheckName, AnomalyCounts> {
     return this.#counts
   }
 

@@ -34,14 +34,14 @@ export type CycleName = Extract<CheckName, `G0${string}` | 'G1c' | `G1c-${string
 export const CHECK_NAMES = Object.keys(CHECKS) as readonly CheckName[]
 
 /** Two records that one process read or sent consecutively. */
-export interface Pair {
+export interface RecordPair {
   readonly from: SeenRecord
   readonly to: SeenRecord
   /** The distance from `from` to `to`, counting only offsets with a record; 1 means adjacent, as expected. */
   readonly delta: number
 }
 
-export interface Gap extends Pair {
+export interface Gap extends RecordPair {
   /** The records between the two, at most the first `EVIDENCE_MAX`. */
   readonly skipped: readonly SeenRecord[]
   readonly skippedCount: number
@@ -85,11 +85,11 @@ export interface EvidenceOf {
     readonly count: number
   }
   'int-poll-skip': Gap
-  'int-nonmonotonic-poll': Pair
+  'int-nonmonotonic-poll': RecordPair
   'poll-skip': Gap
-  'nonmonotonic-poll': Pair
-  'nonmonotonic-send': Pair
-  'int-nonmonotonic-send': Pair
+  'nonmonotonic-poll': RecordPair
+  'nonmonotonic-send': RecordPair
+  'int-nonmonotonic-send': RecordPair
   'int-send-skip': Gap
   'precommitted-read': { readonly offset: number; readonly value: HistoryValue }
   unseen: {

@@ -7,7 +7,7 @@ import { HistoryPairing } from './history-pairing.ts'
 import { VersionOrder } from './version-order.ts'
 
 /** The log of one partition, reconstructed from the history. */
-export interface KeyIndex {
+export interface ObservedLog {
   readonly key: HistoryKey
   /** The operation that sent each value, with any outcome. */
   readonly writers: Map<HistoryValue, IndexedOperation>
@@ -18,12 +18,12 @@ export interface KeyIndex {
 
 /** The records that an operation read from one partition, in order. */
 interface KeyReads {
-  readonly log: KeyIndex
+  readonly log: ObservedLog
   readonly records: readonly SeenRecord[]
 }
 
 export interface KeyWrite {
-  readonly log: KeyIndex
+  readonly log: ObservedLog
   readonly value: HistoryValue
   readonly offset: number | null
 }
@@ -48,7 +48,7 @@ export interface HistoryIndex {
   readonly operations: readonly IndexedOperation[]
   /** The completed operations, in completion order. */
   readonly completed: readonly IndexedOperation[]
-  readonly keys: ReadonlyMap<HistoryKey, KeyIndex>
+  readonly keys: ReadonlyMap<HistoryKey, ObservedLog>
   /** The event that begins the final phase; null when there is none. */
   readonly finalPhase: HistoryEvent | null
 }
@@ -96,7 +96,7 @@ function completionsByInvocation(events: readonly HistoryEvent[]): ReadonlyMap<n
 }
 
 class IndexBuilder {
-  readonly keys = new Map<HistoryKey, KeyIndex>()
+  readonly keys = new Map<HistoryKey, ObservedLog>()
 
   add(invoked: HistoryEvent, completed: HistoryEvent | null): IndexedOperation {
     const { operation, type } = completed ?? invoked
@@ -142,7 +142,7 @@ class IndexBuilder {
     for (const { order } of this.keys.values()) order.seal()
   }
 
-  #key(key: HistoryKey): KeyIndex {
+  #key(key: HistoryKey): ObservedLog {
     let index = this.keys.get(key)
     if (index === undefined) {
       index = { key, writers: new Map(), okReads: new Set(), order: new VersionOrder() }
@@ -153,14 +153,14 @@ class IndexBuilder {
 }
 
 /** A transaction may poll a partition several times. Those reads are merged into one list. */
-function addReads(reads: KeyReads[], log: KeyIndex, records: readonly SeenRecord[]): void {
+function addReads(reads: KeyReads[], log: ObservedLog, records: readonly SeenRecord[]): void {
   if (records.length === 0) return
   const at = reads.findIndex((other) => other.log === log)
   if (at === -1) reads.push({ log, records })
   else reads[at] = { log, records: [...reads[at]!.records, ...records] }
 }
 
-function addWriter(log: KeyIndex, value: HistoryValue, operation: IndexedOperation): void {
+function addWriter(log: ObservedLog, value: HistoryValue, operation: IndexedOperation): void {
   const other = log.writers.get(value)
   if (other !== undefined) {
     throw new VltavaError(

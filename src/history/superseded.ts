@@ -1,6 +1,6 @@
 // Log compaction may remove a record once a later one has the same key. The checks must not report such a record as lost.
 import type { HistoryKey, HistoryValue } from './history.ts'
-import type { HistoryIndex, KeyIndex } from './history-index.ts'
+import type { HistoryIndex, ObservedLog } from './history-index.ts'
 
 /** Returns the key of the record with this value; null for records without a key, which compaction keeps. */
 export type RecordKeyOf = (value: HistoryValue) => string | null
@@ -8,10 +8,10 @@ export type RecordKeyOf = (value: HistoryValue) => string | null
 /** The log start offset of each partition at the end of the history. */
 export type LogStarts = ReadonlyMap<HistoryKey, number>
 
-export class Superseded {
+export class SupersededRecords {
   readonly #recordKeyOf: RecordKeyOf | null
   /** For each partition and record key: the highest rank (see `VersionOrder`) that a record with this key has or may have had. */
-  readonly #last = new Map<KeyIndex, ReadonlyMap<string, number>>()
+  readonly #last = new Map<ObservedLog, ReadonlyMap<string, number>>()
 
   /** @param recordKeyOf null without compacted topics */
   constructor({ keys }: HistoryIndex, recordKeyOf: RecordKeyOf | null, logStarts: LogStarts) {
@@ -30,7 +30,7 @@ export class Superseded {
   }
 
   /** Whether compaction may have removed all copies of this value. */
-  has(log: KeyIndex, value: HistoryValue): boolean {
+  has(log: ObservedLog, value: HistoryValue): boolean {
     const rank = log.order.lastRankOf(value)
     return rank !== undefined && this.#hasAt(log, value, rank)
   }
@@ -41,7 +41,7 @@ export class Superseded {
   }
 
   /** Whether compaction may have removed every record strictly between two ranks (see `VersionOrder`). */
-  hasAllBetween(log: KeyIndex, lowRank: number, highRank: number): boolean {
+  hasAllBetween(log: ObservedLog, lowRank: number, highRank: number): boolean {
     if (this.#recordKeyOf === null) return false
     for (let rank = lowRank + 1; rank < highRank; rank++)
       if (!log.order.valuesAt(rank).every(({ value }) => this.#hasAt(log, value, rank))) return false
@@ -49,7 +49,7 @@ export class Superseded {
   }
 
   /** Whether a later record has the same key. The last copy of a value supersedes its earlier copies. */
-  #hasAt(log: KeyIndex, value: HistoryValue, rank: number): boolean {
+  #hasAt(log: ObservedLog, value: HistoryValue, rank: number): boolean {
     const recordKey = this.#recordKeyOf?.(value) ?? null
     return recordKey !== null && (this.#last.get(log)!.get(recordKey) ?? -1) > rank
   }
@@ -60,7 +60,7 @@ export class Superseded {
  * neither acknowledged nor read has no known rank, so it counts as the last deleted record.
  */
 function trackDeleted(
-  { order, writers }: KeyIndex,
+  { order, writers }: ObservedLog,
   logStart: number,
   track: (value: HistoryValue, rank: number) => void,
 ): void {

@@ -20,19 +20,19 @@ const TIMESTAMP_DISTANCE_MAX_MS = 3_600_000
 const RANGE_BYTES = 128
 
 export class EvictedProducers {
-  #open: EvictedRange[] = []
+  #openRanges: EvictedRange[] = []
   /** Ranges that are no longer widened, so that they expire even while evictions continue. */
-  #closed: EvictedRange[] = []
+  #closedRanges: EvictedRange[] = []
 
   constructor(ranges: readonly EvictedRange[] = []) {
     for (const range of ranges) {
-      if (this.#closed.length < OPEN_RANGES_MAX) this.#closed.push({ ...range })
+      if (this.#closedRanges.length < OPEN_RANGES_MAX) this.#closedRanges.push({ ...range })
       else this.#addRange({ ...range })
     }
   }
 
   get ranges(): readonly EvictedRange[] {
-    return [...this.#closed, ...this.#open].map((range) => ({ ...range }))
+    return [...this.#closedRanges, ...this.#openRanges].map((range) => ({ ...range }))
   }
 
   get isEmpty(): boolean {
@@ -40,7 +40,7 @@ export class EvictedProducers {
   }
 
   get sizeBytes(): number {
-    return (this.#open.length + this.#closed.length) * RANGE_BYTES
+    return (this.#openRanges.length + this.#closedRanges.length) * RANGE_BYTES
   }
 
   add(producerId: number, { maxTimestampMs, seenAtMs }: ProducerEntry): void {
@@ -53,28 +53,28 @@ export class EvictedProducers {
       range.firstProducerId <= producerId &&
       producerId <= range.lastProducerId &&
       timestampMs <= range.maxTimestampMs
-    return this.#open.some(covers) || this.#closed.some(covers)
+    return this.#openRanges.some(covers) || this.#closedRanges.some(covers)
   }
 
   expire(beforeMs: number): void {
     if (this.isEmpty) return
     const isCurrent = ({ seenAtMs }: EvictedRange): boolean => seenAtMs >= beforeMs
-    this.#open = this.#open.filter(isCurrent)
-    this.#closed = this.#closed.filter(isCurrent)
-    if (this.#closed.length > 0) return
-    this.#closed = this.#open
-    this.#open = []
+    this.#openRanges = this.#openRanges.filter(isCurrent)
+    this.#closedRanges = this.#closedRanges.filter(isCurrent)
+    if (this.#closedRanges.length > 0) return
+    this.#closedRanges = this.#openRanges
+    this.#openRanges = []
   }
 
   /** Widening a range is always safe: it can only make more batches look like retries. */
   #addRange(added: EvictedRange): void {
     let nearest: EvictedRange | null = null
-    for (const range of this.#open) {
+    for (const range of this.#openRanges) {
       if (nearest === null || distance(range, added) < distance(nearest, added)) nearest = range
     }
-    const canAddRange = this.#open.length < OPEN_RANGES_MAX
+    const canAddRange = this.#openRanges.length < OPEN_RANGES_MAX
     if (nearest === null || (canAddRange && distance(nearest, added) > TIMESTAMP_DISTANCE_MAX_MS)) {
-      this.#open.push(added)
+      this.#openRanges.push(added)
       return
     }
     nearest.firstProducerId = Math.min(nearest.firstProducerId, added.firstProducerId)

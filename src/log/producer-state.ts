@@ -83,7 +83,7 @@ export class ProducerState implements EvictableState {
     const sequence = singleBatchSequence(bytes)
     if (sequence === null) return null
     const { producerId, producerEpoch, baseSequence, count } = sequence
-    const entry = this.#newest(producerId)
+    const entry = this.#latestEntry(producerId)
     if (entry === undefined) {
       this.#rejectIfEvicted(bytes, producerId)
       if (isPipelined) throw outOfOrderError(sequence, 'the batch before it was not appended')
@@ -109,7 +109,7 @@ export class ProducerState implements EvictableState {
   queued(bytes: Uint8Array, nowMs: number): void {
     forEachIdempotentBatch(bytes, ({ producerId, producerEpoch }, batch, maxTimestampMs) => {
       const update = { producerEpoch, nowMs, maxTimestampMs }
-      this.#queued.set(producerId, withBatch(this.#newest(producerId), batch, update))
+      this.#queued.set(producerId, withBatch(this.#latestEntry(producerId), batch, update))
     })
   }
 
@@ -209,7 +209,7 @@ export class ProducerState implements EvictableState {
     if (this.#evicted.mayContain(producerId, timestampMs)) throw evictedProducerError(producerId)
   }
 
-  #newest(producerId: number): ProducerEntry | undefined {
+  #latestEntry(producerId: number): ProducerEntry | undefined {
     return this.#queued.get(producerId) ?? this.#written.get(producerId)
   }
 }

@@ -52,7 +52,7 @@ export class ProducerTable implements ProducerEntries {
   #liveBytes = 0
   #size = 0
   /** Caches the decoded last row. An entry is read three times per batch, and decoding it would double the cost. */
-  #newest: { readonly producerId: number; readonly entry: ProducerEntry } | null = null
+  #lastRowCache: { readonly producerId: number; readonly entry: ProducerEntry } | null = null
   readonly #cursor: VarintCursor = { position: 0, value: 0 }
 
   constructor(entries: Iterable<readonly [number, ProducerEntry]> = []) {
@@ -69,7 +69,7 @@ export class ProducerTable implements ProducerEntries {
 
   get(producerId: number): ProducerEntry | undefined {
     if (this.#size === 0) return undefined
-    if (this.#newest?.producerId === producerId) return this.#newest.entry
+    if (this.#lastRowCache?.producerId === producerId) return this.#lastRowCache.entry
     const slot = this.#slots[this.#findSlot(producerId)]!
     return slot === 0 ? undefined : this.#readEntry(slot - 1)
   }
@@ -93,7 +93,7 @@ export class ProducerTable implements ProducerEntries {
     this.#endPosition = position
     this.#liveBytes += rowBytes
     this.#size++
-    this.#newest = { producerId, entry }
+    this.#lastRowCache = { producerId, entry }
   }
 
   /** Removes the least recently seen entries while the predicate returns true, and frees their memory. */

@@ -4,7 +4,7 @@ import { COMPACTION_KEY_MAX_BYTES } from '../model/limits.ts'
 import type { RecordCursor } from '../record/record-cursor.ts'
 import type { KeyMap } from './key-map.ts'
 
-export interface Cleaning {
+export interface CompactionMark {
   /** The exclusive end of the compacted offsets. */
   readonly below: Offset
   /** When the compaction ended, in Unix milliseconds. */
@@ -80,7 +80,7 @@ export function keySlice({ bytes, keyPosition, keyBytes }: RecordCursor): {
  * @param at `nowMs` is null while the wall clock is not trusted; no tombstone is removed then.
  */
 export function tombstoneHorizon(
-  cleanings: readonly Cleaning[],
+  cleanings: readonly CompactionMark[],
   at: { readonly nowMs: number | null; readonly deleteRetentionMs: number },
 ): Offset {
   let below = 0
@@ -95,10 +95,10 @@ export function tombstoneHorizon(
  * Appends a finished compaction, and drops obsolete and closely spaced entries to keep the list short. Dropping an entry only
  * delays tombstone removal until the next one is old enough.
  */
-export function addCleaning(
-  cleanings: readonly Cleaning[],
-  { cleaning, deleteRetentionMs }: { readonly cleaning: Cleaning; readonly deleteRetentionMs: number },
-): readonly Cleaning[] {
+export function addCompactionMark(
+  cleanings: readonly CompactionMark[],
+  { cleaning, deleteRetentionMs }: { readonly cleaning: CompactionMark; readonly deleteRetentionMs: number },
+): readonly CompactionMark[] {
   const horizon = tombstoneHorizon(cleanings, { nowMs: cleaning.atMs, deleteRetentionMs })
   const kept = cleanings.filter(({ below }) => below >= horizon)
   const [last, before] = [kept.at(-1), kept.at(-2)]

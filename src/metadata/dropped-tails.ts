@@ -13,7 +13,7 @@ export interface DroppedTail {
 }
 
 /** Adds a dropped tail, replacing an earlier report from the same broker. */
-export function withTail(tails: readonly DroppedTail[], tail: DroppedTail): readonly DroppedTail[] {
+export function withDroppedTail(tails: readonly DroppedTail[], tail: DroppedTail): readonly DroppedTail[] {
   return [...tails.filter(({ brokerId }) => brokerId !== tail.brokerId), tail]
 }
 
@@ -63,7 +63,7 @@ export function electFromElr(election: ElrElection): ElrLeader | null {
   const leader = replicas.find((brokerId) => intact.includes(brokerId) && mayLead(brokerId))
   if (leader !== undefined) return { leader, longest: null }
   if (intact.length > 0) return null
-  const longest = longestOf(tailsInElr(tails, elr)).filter(({ brokerId }) => mayLead(brokerId))
+  const longest = longestLogs(tailsInElr(tails, elr)).filter(({ brokerId }) => mayLead(brokerId))
   const found = firstByPreference(longest, replicas)
   return found === undefined ? null : { leader: found.brokerId, longest: found }
 }
@@ -72,16 +72,16 @@ export function electFromElr(election: ElrElection): ElrLeader | null {
 export function awaitedReplicas({ elr, tails }: Pick<ElrElection, 'elr' | 'tails'>): readonly NodeId[] {
   const dropped = tailsInElr(tails, elr)
   const intact = elr.filter((brokerId) => !dropped.some((tail) => tail.brokerId === brokerId))
-  return intact.length > 0 ? intact : longestOf(dropped).map(({ brokerId }) => brokerId)
+  return intact.length > 0 ? intact : longestLogs(dropped).map(({ brokerId }) => brokerId)
 }
 
 /** The electable replica with the longest truncated log, if any. */
-export function longestAlive(election: ElrElection): NodeId | undefined {
+export function longestLiveLog(election: ElrElection): NodeId | undefined {
   const alive = tailsInElr(election.tails, election.elr).filter(({ brokerId }) => election.mayLead(brokerId))
-  return firstByPreference(longestOf(alive), election.replicas)?.brokerId
+  return firstByPreference(longestLogs(alive), election.replicas)?.brokerId
 }
 
-function longestOf(tails: readonly DroppedTail[]): readonly DroppedTail[] {
+function longestLogs(tails: readonly DroppedTail[]): readonly DroppedTail[] {
   let longest: readonly DroppedTail[] = []
   for (const tail of tails) {
     const order = longest.length === 0 ? 1 : compare(tail, longest[0]!)

@@ -12,7 +12,7 @@ import {
   type DroppedTail,
   type ElrElection,
   electFromElr,
-  longestAlive,
+  longestLiveLog,
   sameTails,
   tailsInElr,
 } from './dropped-tails.ts'
@@ -101,7 +101,7 @@ export function changePartition(change: PartitionChange): PartitionChanged | nul
     return electSoleLeader({ ...change, cause }, inElr.leader)
   }
   const any = allowsUnclean(change)
-    ? (longestAlive(election) ??
+    ? (longestLiveLog(election) ??
       votersOf(partition).find((brokerId) => brokers.mayLead(brokerId) && !distrusted.includes(brokerId)))
     : undefined
   return any === undefined

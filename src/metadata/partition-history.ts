@@ -28,7 +28,7 @@ interface PartitionState {
 }
 
 /** What is known of the partition before the first available record. */
-export interface PartitionBefore {
+export interface InitialPartition {
   readonly topicName: string
   readonly replicas: readonly NodeId[]
 }
@@ -42,7 +42,7 @@ export class PartitionHistory {
   #state: PartitionState | null = null
 
   /** @param before null if the partition does not exist yet */
-  constructor(target: TopicPartition, before: PartitionBefore | null) {
+  constructor(target: TopicPartition, before: InitialPartition | null) {
     this.#target = target
     this.#topicName = before?.topicName ?? target.topicId
     this.#replicas = before?.replicas ?? []
@@ -55,7 +55,7 @@ export class PartitionHistory {
   /** Call for every batch of the metadata log, in order. */
   addBatch(metadataOffset: MetadataOffset, records: readonly MetadataRecord[]): void {
     for (const record of records) {
-      const what = this.#sentences(record)
+      const what = this.#describeRecord(record)
       if (what.length === 0) continue
       const cause = 'cause' in record ? record.cause : null
       this.#events.push({
@@ -70,7 +70,7 @@ export class PartitionHistory {
     }
   }
 
-  #sentences(record: MetadataRecord): readonly string[] {
+  #describeRecord(record: MetadataRecord): readonly string[] {
     switch (record.type) {
       case 'topic-created':
         if (record.topicId === this.#target.topicId) this.#topicName = record.name
@@ -84,9 +84,9 @@ export class PartitionHistory {
       case 'broker-configs-changed':
         return []
       case 'partition-created':
-        return this.#isTarget(record) ? this.#created(record) : []
+        return this.#isTarget(record) ? this.#describeCreation(record) : []
       case 'partition-changed':
-        return this.#isTarget(record) ? this.#changed(record) : []
+        return this.#isTarget(record) ? this.#describeChange(record) : []
       case 'broker-registered':
         return this.#isReplica(record.brokerId)
           ? [`Broker ${record.brokerId} registered a new run, at ${record.url}.`]
@@ -106,7 +106,7 @@ export class PartitionHistory {
     return this.#replicas.includes(brokerId)
   }
 
-  #created(record: MetadataRecordOf<'partition-created'>): readonly string[] {
+  #describeCreation(record: MetadataRecordOf<'partition-created'>): readonly string[] {
     const { replicas, isr, leader, synced, observers } = record
     this.#replicas = replicas
     this.#state = { isr, elr: [], leader, leaderEpoch: 0, synced, observers, reassignment: null }
@@ -116,7 +116,7 @@ export class PartitionHistory {
     ]
   }
 
-  #changed(record: MetadataRecordOf<'partition-changed'>): readonly string[] {
+  #describeChange(record: MetadataRecordOf<'partition-changed'>): readonly string[] {
     const before = this.#state
     const replicas = this.#replicas
     this.#state = record

@@ -85,7 +85,7 @@ export function downgradeRecords(
 }
 
 /** Downgrades records for a reader of the given version, omitting record types that it does not know. */
-export function recordsAt(
+export function recordsForVersion(
   version: number,
   records: readonly MetadataRecord[],
   formats = FORMAT_INDEX,

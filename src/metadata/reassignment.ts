@@ -27,7 +27,7 @@ export function removingReplicas({ reassignment }: PartitionImage): readonly Nod
 }
 
 /** The replica list during a reassignment. The original replicas come first, so the preferred leader does not change yet. */
-export function replicasDuring(original: readonly NodeId[], target: readonly NodeId[]): readonly NodeId[] {
+export function combinedReplicas(original: readonly NodeId[], target: readonly NodeId[]): readonly NodeId[] {
   return [...original, ...target.filter((brokerId) => !original.includes(brokerId))]
 }
 

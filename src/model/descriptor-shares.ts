@@ -2,13 +2,13 @@
 import { CONNECTIONS_MAX, NODES_MAX } from './limits.ts'
 
 /** Reserved for Node itself, logging, outgoing peer connections and files outside the data directory; about 30 are used. */
-const RESERVE = 64
+const RESERVED_DESCRIPTORS = 64
 /** Upper bound on open log files; no broker writes to more at once. */
 const FILES_MAX = 8_192
 /** Minimum descriptors for files and for connections, even if that exceeds the process limit. */
 const SHARE_MIN = 8
 /** One in eight connections is reserved for other nodes, which need one each (two while reconnecting). */
-const PEERS_PART = 8
+const PEER_SHARE_DIVISOR = 8
 
 export interface DescriptorShares {
   /** Maximum open files in the data directory, regardless of the partition count. */
@@ -23,11 +23,15 @@ export function shareDescriptors(
   descriptorsMax: number,
   clientsMax: number = CONNECTIONS_MAX,
 ): DescriptorShares {
-  const shared = descriptorsMax - RESERVE
+  const shared = descriptorsMax - RESERVED_DESCRIPTORS
   const files = clamp(Math.floor(shared / 4), FILES_MAX)
-  const peersMax = Math.min(Math.floor(clientsMax / (PEERS_PART - 1)), NODES_MAX)
+  const peersMax = Math.min(Math.floor(clientsMax / (PEER_SHARE_DIVISOR - 1)), NODES_MAX)
   const connections = clamp(shared - files, clientsMax + peersMax)
-  return { files, connections, peerConnections: Math.min(Math.floor(connections / PEERS_PART), NODES_MAX) }
+  return {
+    files,
+    connections,
+    peerConnections: Math.min(Math.floor(connections / PEER_SHARE_DIVISOR), NODES_MAX),
+  }
 }
 
 function clamp(share: number, max: number): number {

@@ -5,7 +5,7 @@
 // an entry if a node that ignores it would build a different metadata image.
 import { integer } from '../schema/schema.ts'
 
-export type MetadataForm =
+export type MetadataFormatChange =
   /** A new value of a record's `cause`, and the older value to write until every node supports it. */
   | { readonly cause: string; readonly before: string }
   /** A new field of a record. Older nodes can read the record only if the field has the value `without`. */
@@ -22,7 +22,7 @@ export const METADATA_FORMS = [
   { record: 'acl-added' },
   { record: 'acl-removed' },
   { record: 'quota-changed' },
-] as const satisfies readonly MetadataForm[]
+] as const satisfies readonly MetadataFormatChange[]
 
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */
 export const METADATA_VERSION = METADATA_FORMS.length

@@ -8,42 +8,58 @@ export interface CloseCode {
   readonly retriable: boolean
 }
 
-const row = (code: number, retriable: boolean, meaning: string): CloseCode => ({ code, meaning, retriable })
+const defineCode = (code: number, retriable: boolean, meaning: string): CloseCode => ({
+  code,
+  meaning,
+  retriable,
+})
 
 export const CLOSE_CODES = {
-  NORMAL: row(1000, true, 'The side that closed has no further use for the connection.'),
+  NORMAL: defineCode(1000, true, 'The side that closed has no further use for the connection.'),
   /** Never sent: reported locally when no close frame arrived. */
-  ABNORMAL: row(
+  ABNORMAL: defineCode(
     1006,
     true,
     'The socket closed without a close frame: a crash, a broken network, or an abort.',
   ),
-  SHUTTING_DOWN: row(4000, true, 'The node is stopping.'),
-  PROTOCOL_VIOLATION: row(
+  SHUTTING_DOWN: defineCode(4000, true, 'The node is stopping.'),
+  PROTOCOL_VIOLATION: defineCode(
     4001,
     false,
     'A message was no valid frame, or the protocol does not allow it there.',
   ),
-  HELLO_EXPECTED: row(
+  HELLO_EXPECTED: defineCode(
     4002,
     false,
     'The first request was not hello, or a request came before the login or proof.',
   ),
-  HELLO_TIMEOUT: row(
+  HELLO_TIMEOUT: defineCode(
     4003,
     true,
     'The hello, the login, or the proof of a node that claimed to be a peer, did not come in time.',
   ),
-  REFUSED: row(
+  REFUSED: defineCode(
     4004,
     false,
     'The hello, the login or the proof was refused; the error response before the close says why.',
   ),
-  MESSAGE_TOO_LARGE: row(4005, false, 'A message exceeded what is allowed at this stage of the connection.'),
-  OUTPUT_OVERFLOW: row(4006, true, 'The other side does not read what it asked for.'),
+  MESSAGE_TOO_LARGE: defineCode(
+    4005,
+    false,
+    'A message exceeded what is allowed at this stage of the connection.',
+  ),
+  OUTPUT_OVERFLOW: defineCode(4006, true, 'The other side does not read what it asked for.'),
   /** Never sent: the other side sees an aborted socket. */
-  KEEPALIVE_TIMEOUT: row(4007, true, 'The other side gave no sign of life, or a message stopped half way.'),
-  LOGIN_ENDED: row(4008, true, 'The login has expired, or its user was deleted or has a new password.'),
+  KEEPALIVE_TIMEOUT: defineCode(
+    4007,
+    true,
+    'The other side gave no sign of life, or a message stopped half way.',
+  ),
+  LOGIN_ENDED: defineCode(
+    4008,
+    true,
+    'The login has expired, or its user was deleted or has a new password.',
+  ),
 } as const satisfies Record<string, CloseCode>
 
 export type CloseCodeName = keyof typeof CLOSE_CODES

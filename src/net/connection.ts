@@ -40,12 +40,12 @@ export interface PeerIdentity {
 export type SessionState = 'new' | 'greeted' | 'client' | 'peer'
 
 /** A message to send. The payload is not copied, so the caller must not modify it afterwards. */
-export interface Outgoing<T> {
+export interface OutgoingMessage<T> {
   readonly body: T
   readonly payload?: readonly Uint8Array[]
 }
 
-export interface Incoming<T> {
+export interface ReceivedMessage<T> {
   readonly body: T
   /** A view into the received message; empty if the API has no payload. */
   readonly payload: Uint8Array
@@ -206,7 +206,7 @@ export class Connection {
     api: A,
     body: RequestOf<A>,
     options: RequestOptions,
-  ): Promise<Incoming<ResponseOf<A>>> {
+  ): Promise<ReceivedMessage<ResponseOf<A>>> {
     return new Promise((resolve, reject) => {
       if (this.#requests.size >= REQUESTS_IN_FLIGHT_MAX) {
         const detail = `${REQUESTS_IN_FLIGHT_MAX} requests to ${this.remoteAddress} wait for an answer already.`
@@ -317,7 +317,12 @@ export class Connection {
   }
 
   /** Does nothing on a closed connection. @throws VltavaError MESSAGE_TOO_LARGE */
-  respond<A extends AnyApi>(api: A, request: Frame, response: Outgoing<ResponseOf<A>>, throttleMs = 0): void {
+  respond<A extends AnyApi>(
+    api: A,
+    request: Frame,
+    response: OutgoingMessage<ResponseOf<A>>,
+    throttleMs = 0,
+  ): void {
     const { apiKey, apiVersion, correlationId } = request
     const body = encodeBody(api.response, response.body)
     const header = {
@@ -440,7 +445,7 @@ export class Connection {
   #settle<A extends AnyApi>(
     api: A,
     response: Frame,
-    promise: { resolve(value: Incoming<ResponseOf<A>>): void; reject(error: unknown): void },
+    promise: { resolve(value: ReceivedMessage<ResponseOf<A>>): void; reject(error: unknown): void },
   ): void {
     try {
       if (response.apiKey !== api.key) {

@@ -16,7 +16,7 @@ import type {
 const FIRST_EPHEMERAL_PORT = 49_152
 const DEFAULT_ENDPOINT = 'memory'
 
-interface Link {
+interface OpenChannel {
   readonly dialerName: string
   readonly listenerName: string
   readonly dialer: MemoryChannel
@@ -29,7 +29,7 @@ interface Link {
 export class MemoryNetwork implements Transport, ListenerFactory {
   readonly #clock: Clock
   readonly #listeners = new Map<string, MemoryListener>()
-  readonly #links = new Set<Link>()
+  readonly #links = new Set<OpenChannel>()
   #nextPort = FIRST_EPHEMERAL_PORT
 
   constructor(clock: Clock) {

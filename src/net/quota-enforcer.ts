@@ -1,6 +1,6 @@
 import type { AnyApi } from '../protocol/api.ts'
 import type { Frame } from '../protocol/wire/frame.ts'
-import type { Connection, Outgoing } from './connection.ts'
+import type { Connection, OutgoingMessage } from './connection.ts'
 
 export interface MeteredCall {
   readonly connection: Connection
@@ -15,5 +15,5 @@ export interface QuotaEnforcer {
   /** Calls `serve` now or after a delay, possibly with reduced limits in the body, or sends an error response itself. */
   admit(call: MeteredCall, serve: (body: unknown) => void): void
   /** Called just before a response is sent. @returns the throttle time in milliseconds */
-  recordResponse(call: MeteredCall, response: Outgoing<unknown>): number
+  recordResponse(call: MeteredCall, response: OutgoingMessage<unknown>): number
 }

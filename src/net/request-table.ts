@@ -5,7 +5,7 @@
 //    barrier: its pong arrives after everything that the remote end had sent by then.
 // 3. The request fails when the pong or a later request's response arrives first, or when nothing arrives for `timeoutMs`.
 import { assert } from '../base/assert.ts'
-import { FROZEN_FROM_MS } from '../base/async/freeze-watch.ts'
+import { FREEZE_THRESHOLD_MS } from '../base/async/freeze-watch.ts'
 import { setTimerAfterIo } from '../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import { VltavaError } from '../model/errors.ts'
@@ -24,7 +24,7 @@ export interface PendingRequest {
   onFailure(error: VltavaError): void
 }
 
-interface Entry {
+interface RequestEntry {
   /** null once the entry is removed: see `#remove`. */
   request: PendingRequest | null
   deadlineMs: number
@@ -50,7 +50,7 @@ const POLL_INTERVAL_MAX_MS = 500
 export class RequestTable {
   readonly #clock: Clock
   readonly #link: LinkMonitor | null
-  readonly #entries = new Map<number, Entry>()
+  readonly #entries = new Map<number, RequestEntry>()
   #nextId = 1
   #timer: Timer | null = null
   #timerDueMs = Number.POSITIVE_INFINITY
@@ -136,7 +136,7 @@ export class RequestTable {
    * Also clears the entry. After V8 resizes a Map, a promoted old table survives until the next full GC and would keep completed
    * requests and their payloads alive. Measured with 256 KiB fetches: 17 full GCs per GB without clearing, none with it.
    */
-  #remove(id: number, entry: Entry): PendingRequest {
+  #remove(id: number, entry: RequestEntry): PendingRequest {
     const { request } = entry
     assert(request !== null, 'a request is removed once')
     entry.request = null
@@ -163,7 +163,7 @@ export class RequestTable {
     let earliestMs = Number.POSITIVE_INFINITY
     for (const [id, entry] of this.#entries) {
       const { timeoutMs } = entry.request!
-      if (this.#link !== null && lateMs >= FROZEN_FROM_MS) extendForPause(entry, { lateMs, nowMs })
+      if (this.#link !== null && lateMs >= FREEZE_THRESHOLD_MS) extendForPause(entry, { lateMs, nowMs })
       const endMs = this.#endMs(entry, { nowMs, downloadedAtMs })
       if (Math.min(endMs, entry.limitAtMs) <= nowMs) {
         expired.push({ request: this.#remove(id, entry), isDelayed: endMs > nowMs })
@@ -186,7 +186,7 @@ export class RequestTable {
   }
 
   /** When the request fails, unless the link makes further progress. */
-  #endMs(entry: Entry, times: { readonly nowMs: number; readonly downloadedAtMs: number }): number {
+  #endMs(entry: RequestEntry, times: { readonly nowMs: number; readonly downloadedAtMs: number }): number {
     const { deadlineMs, barrierBytes, request } = entry
     const isOvertaken = barrierBytes !== null && this.#link!.confirmedBytes > barrierBytes
     if (deadlineMs > times.nowMs || isOvertaken) return deadlineMs
@@ -203,7 +203,7 @@ export class RequestTable {
 
 /** Extends a deadline by the time the process was paused. Only once, since a hidden browser tab always runs timers late. */
 function extendForPause(
-  entry: Entry,
+  entry: RequestEntry,
   { lateMs, nowMs }: { readonly lateMs: number; readonly nowMs: number },
 ): void {
   if (entry.wasExtendedForPause) return

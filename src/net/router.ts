@@ -9,12 +9,12 @@ import { API_BY_KEY } from '../protocol/wire/api-table.ts'
 import { decodeRequestBody } from '../protocol/wire/codec.ts'
 import { FRAME_KIND, type Frame } from '../protocol/wire/frame.ts'
 import type { SentCloseCodeName } from './close-codes.ts'
-import type { Connection, Dispatcher, Incoming, Outgoing } from './connection.ts'
+import type { Connection, Dispatcher, OutgoingMessage, ReceivedMessage } from './connection.ts'
 import { PendingResponse } from './pending-response.ts'
 import type { MeteredCall, QuotaEnforcer } from './quota-enforcer.ts'
 
 /** A request as passed to its handler. Take the caller's identity from the connection, never from the body. */
-export interface Call<A extends AnyApi> extends Incoming<RequestOf<A>> {
+export interface Call<A extends AnyApi> extends ReceivedMessage<RequestOf<A>> {
   readonly connection: Connection
   /** The highest version that both ends support. */
   readonly apiVersion: number
@@ -22,7 +22,7 @@ export interface Call<A extends AnyApi> extends Incoming<RequestOf<A>> {
 }
 
 /** null means no response, which is allowed only for one-way calls. */
-export type HandlerResult<A extends AnyApi> = Outgoing<ResponseOf<A>> | null
+export type HandlerResult<A extends AnyApi> = OutgoingMessage<ResponseOf<A>> | null
 
 /**
  * Handles one API, synchronously or not. The result of a one-way call is dropped. A VltavaError is sent to the caller. Any other
@@ -129,7 +129,7 @@ export class Router implements Dispatcher {
     try {
       const result = route.handler({ connection, body, payload, apiVersion, response })
       isParked = result instanceof Promise
-      if (result instanceof Promise) this.#park(call, result, response)
+      if (result instanceof Promise) this.#awaitHandler(call, result, response)
       else this.#respond(call, result)
     } catch (error) {
       this.#fail({ ...call, error })
@@ -141,7 +141,7 @@ export class Router implements Dispatcher {
     }
   }
 
-  #park(call: RoutedCall, parked: Promise<HandlerResult<AnyApi>>, response: PendingResponse): void {
+  #awaitHandler(call: RoutedCall, parked: Promise<HandlerResult<AnyApi>>, response: PendingResponse): void {
     const { connection, frame } = call
     connection.served.hold(frame)
     parked.then(

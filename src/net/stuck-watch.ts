@@ -23,7 +23,7 @@ const PAUSE_THRESHOLD_MS = 300
 /** How long the old connection may stay silent after a new one responds. A stalled remote process resumes both at once. */
 const GRACE_MS = 200
 /** How often the old connection is rechecked, since responses from before the outage can still arrive on it. */
-const COMPARISONS_MAX = 5
+const RECHECKS_MAX = 5
 /** The fewest bytes that count as download progress; more than the notifications that can arrive while connecting. */
 const BURST_MIN_BYTES = 8 * 1024
 /** Maximum concurrent connection attempts, so that the first one after an outage need not wait for hanging ones. */
@@ -40,7 +40,7 @@ export interface WatchedConnection {
 export class StuckWatch {
   readonly #clock: Clock
   readonly #log: Log
-  readonly #watches = new Set<Watch>()
+  readonly #watches = new Set<ConnectionWatch>()
   /** The initial ping timeout of each replacement connection. */
   readonly #inheritedTimeoutMs = new WeakMap<Connection, number>()
 
@@ -54,7 +54,7 @@ export class StuckWatch {
     const { connection } = watched
     const { liveness } = connection
     if (liveness === null || !connection.isOpen) return
-    const watch = new Watch({
+    const watch = new ConnectionWatch({
       ...watched,
       liveness,
       clock: this.#clock,
@@ -85,7 +85,7 @@ interface WatchOptions extends Omit<WatchedConnection, 'onReplaced'> {
   readonly onReplaced: (successor: Connection, pingTimeoutMs: number) => void
 }
 
-interface Counts {
+interface ActivityCounters {
   readonly activity: number
   readonly pongs: number
   readonly responses: number
@@ -97,7 +97,7 @@ interface Counts {
  * Silence alone proves nothing: the remote process may be stalled, or the outage may continue. A connection counts as stuck only
  * if a new connection completes its handshake while a ping on the old one is outstanding.
  */
-class Watch {
+class ConnectionWatch {
   readonly #options: WatchOptions
   readonly #ended = new AbortController()
   readonly #sleeper: Sleeper
@@ -212,7 +212,7 @@ class Watch {
     this.#inheritedTimeoutMs = 0
   }
 
-  #counts(): Counts {
+  #counts(): ActivityCounters {
     const { connection, liveness } = this.#options
     const { responses, progressReports } = connection
     const { pongs, receivedBytes } = liveness
@@ -220,7 +220,7 @@ class Watch {
   }
 
   /** Whether the connection has since received a pong or made progress on a partly transferred message. */
-  #hasProgressedSince(before: Counts): boolean {
+  #hasProgressedSince(before: ActivityCounters): boolean {
     const now = this.#counts()
     if (now.pongs > before.pongs || now.progressReports > before.progressReports) return true
     return now.responses === before.responses && now.receivedBytes - before.receivedBytes >= BURST_MIN_BYTES
@@ -233,16 +233,16 @@ class Watch {
       .dial(this.#ended.signal)
       // If connecting fails, the next check tries again.
       .then(
-        (successor) => this.#compare(successor, before),
+        (successor) => this.#replaceIfSilent(successor, before),
         () => {},
       )
       .finally(() => this.#dials--)
   }
 
   /** Replaces the connection if it stays silent although `successor` works. @param before the counters before connecting */
-  async #compare(successor: Connection, before: Counts): Promise<void> {
+  async #replaceIfSilent(successor: Connection, before: ActivityCounters): Promise<void> {
     let { activity } = before
-    for (let i = 0; i < COMPARISONS_MAX; i++) {
+    for (let i = 0; i < RECHECKS_MAX; i++) {
       await this.#sleeper.sleep(GRACE_MS)
       if (this.#sleeper.isStopped || !successor.isOpen || this.#hasProgressedSince(before)) break
       const latest = this.#currentActivity

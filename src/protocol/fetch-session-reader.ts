@@ -50,13 +50,13 @@ export class FetchSessionReader<S> {
   /** Partitions whose fetch state must be sent next, oldest first. */
   readonly #due = new Set<PartitionKey>()
   /** Partitions whose fetch state may have changed; checked when the next request is built. */
-  readonly #touched = new Set<PartitionKey>()
+  readonly #maybeChanged = new Set<PartitionKey>()
   readonly #forgotten = new Set<PartitionKey>()
   /** Partitions in the broker's session cache, even if their fetch state has been invalidated. */
   readonly #cachedByBroker = new Set<PartitionKey>()
-  #number = 0
+  #requestNumber = 0
   /** The number of the session's first request; responses to earlier requests belong to a previous session. */
-  #firstNumber = 0
+  #firstRequestNumber = 0
   #epoch = 0
   #isOpen = false
 
@@ -95,7 +95,7 @@ export class FetchSessionReader<S> {
   remove(key: PartitionKey): void {
     this.#partitions.delete(key)
     this.#due.delete(key)
-    this.#touched.delete(key)
+    this.#maybeChanged.delete(key)
     this.#sent.delete(key)
     if (this.#cachedByBroker.has(key)) this.#forgotten.add(key)
   }
@@ -107,7 +107,7 @@ export class FetchSessionReader<S> {
 
   /** Notes that the fetch state may have changed, without triggering a request. */
   markTouched(key: PartitionKey): void {
-    if (this.#partitions.has(key)) this.#touched.add(key)
+    if (this.#partitions.has(key)) this.#maybeChanged.add(key)
   }
 
   /**
@@ -129,19 +129,19 @@ export class FetchSessionReader<S> {
   nextRequest(current: (key: PartitionKey) => S | null): SessionRequest<S> {
     const isTooLarge = this.#partitions.size > this.#sessionPartitionsMax
     if (isTooLarge && this.#epoch > 0) this.reset()
-    const number = ++this.#number
+    const number = ++this.#requestNumber
     const updates = this.#collectUpdates(this.#due, { number, current, max: this.#requestPartitionsMax })
     // While the session's first request is in flight, further requests are sessionless.
     if (isTooLarge || (this.#epoch > 0 && !this.#isOpen))
       return { number, session: null, updates, forgotten: [] }
     if (this.#epoch === 0) {
-      this.#firstNumber = number
+      this.#firstRequestNumber = number
       this.#forgotten.clear()
       this.#cachedByBroker.clear()
     }
     const max = this.#requestPartitionsMax - updates.length
     // A session's first request already lists all partitions.
-    if (this.#isOpen) updates.push(...this.#collectUpdates(this.#touched, { number, current, max }))
+    if (this.#isOpen) updates.push(...this.#collectUpdates(this.#maybeChanged, { number, current, max }))
     const forgotten = [...this.#forgotten].slice(0, this.#requestPartitionsMax)
     for (const key of forgotten) {
       this.#forgotten.delete(key)
@@ -164,7 +164,7 @@ export class FetchSessionReader<S> {
       this.requestFailed(request)
       return null
     }
-    if (request.number < this.#firstNumber || this.#epoch === 0) return response.about.map(() => null)
+    if (request.number < this.#firstRequestNumber || this.#epoch === 0) return response.about.map(() => null)
     this.#isOpen = true
     return response.about.map(({ topicId, partition }, i) => {
       const key = partitionKey(topicId, partition)
@@ -174,14 +174,15 @@ export class FetchSessionReader<S> {
       if (response.needsNewOffset[i]) {
         this.#sent.delete(key)
         this.#due.add(key)
-      } else this.#touched.add(key)
+      } else this.#maybeChanged.add(key)
       return { key, fetchState: found.fetchState }
     })
   }
 
   /** The broker may or may not have processed a failed request, so the session is reset. */
   requestFailed(request: SessionRequest<S>): void {
-    if (request.session !== null && request.number >= this.#firstNumber && this.#epoch > 0) this.reset()
+    if (request.session !== null && request.number >= this.#firstRequestNumber && this.#epoch > 0)
+      this.reset()
     else for (const { key } of request.updates) this.#requeue(key, request.number)
   }
 
@@ -189,11 +190,11 @@ export class FetchSessionReader<S> {
   reset(): void {
     for (const key of this.#sent.keys()) this.#due.add(key)
     this.#sent.clear()
-    this.#touched.clear()
+    this.#maybeChanged.clear()
     this.#forgotten.clear()
     this.#cachedByBroker.clear()
     this.#epoch = 0
-    this.#firstNumber = this.#number + 1
+    this.#firstRequestNumber = this.#requestNumber + 1
     this.#isOpen = false
   }
 
@@ -234,7 +235,7 @@ export class FetchSessionReader<S> {
       this.requestFailed(request)
       return null
     }
-    if (request.session !== null && request.number >= this.#firstNumber) {
+    if (request.session !== null && request.number >= this.#firstRequestNumber) {
       this.#epoch = 0
       this.#isOpen = false
     }

@@ -50,7 +50,7 @@ export const describeQuorum = defineApi({
   errors: ['NOT_CONTROLLER', 'REQUEST_TIMED_OUT', 'SERVER_BUSY'],
 })
 
-const change = {
+const voterChangeFields = {
   nodeId: nodeIdSchema,
   /** The id of the voter's data directory. null: the node's current one when adding, the one it votes with when removing. */
   directoryId: nullable(directoryIdSchema),
@@ -72,7 +72,7 @@ export const addVoter = defineApi({
   respondsAfterApply: true,
   oneWay: false,
   doc: 'Makes a learner of the controller quorum a voter. The voters change one at a time.',
-  request: struct(change),
+  request: struct(voterChangeFields),
   response: changeResponse,
   errors: [
     'DUPLICATE_VOTER',
@@ -93,7 +93,7 @@ export const removeVoter = defineApi({
   respondsAfterApply: true,
   oneWay: false,
   doc: 'Makes a voter of the controller quorum a learner, which it stays for as long as it runs.',
-  request: struct(change),
+  request: struct(voterChangeFields),
   response: changeResponse,
   errors: [
     'VOTER_NOT_FOUND',

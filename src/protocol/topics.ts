@@ -4,7 +4,7 @@ import { boolean, integer, list, nullable, struct, text, union, withFallback } f
 import { defineApi } from './api.ts'
 
 /** Allows overlong names, so that they get a specific error instead of a schema error. */
-const nameFromUser = text(1_000)
+const uncheckedName = text(1_000)
 const int32 = integer(-2_147_483_648, 2_147_483_647)
 const configs = list(struct({ name: text(200), value: text(1_000) }), 100)
 
@@ -18,7 +18,7 @@ export const createTopic = defineApi({
   oneWay: false,
   doc: 'Creates a topic. Forwarded to the active controller.',
   request: struct({
-    name: nameFromUser,
+    name: uncheckedName,
     partitions: int32,
     /** Replicas without the observers. null: min(3, registered brokers that are not needed for observers). */
     replicationFactor: nullable(int32),
@@ -57,7 +57,7 @@ export const createPartitions = defineApi({
   doc: 'Adds partitions to a topic. Forwarded to the active controller.',
   request: struct({
     /** The name of the topic. */
-    topic: nameFromUser,
+    topic: uncheckedName,
     /** The new total number of partitions. If the topic already has that many, nothing changes. */
     partitions: int32,
     timeoutMs: integer(0, 300_000),
@@ -87,7 +87,7 @@ export const deleteTopic = defineApi({
   respondsAfterApply: true,
   oneWay: false,
   doc: 'Deletes a topic and its data on every replica. Forwarded to the active controller.',
-  request: struct({ name: nameFromUser, timeoutMs: integer(0, 300_000) }),
+  request: struct({ name: uncheckedName, timeoutMs: integer(0, 300_000) }),
   response: struct({ topicId: topicIdSchema, metadataOffset: metadataOffsetSchema }),
   errors: ['UNKNOWN_TOPIC_OR_PARTITION', 'INVALID_TOPIC', 'NOT_CONTROLLER', 'REQUEST_TIMED_OUT'],
 })
@@ -109,7 +109,7 @@ export const changeTopic = defineApi({
     change: union({
       /** As create-topic. */
       create: struct({
-        name: nameFromUser,
+        name: uncheckedName,
         /** The number of partitions. */
         partitions: int32,
         replicationFactor: nullable(int32),
@@ -120,7 +120,7 @@ export const changeTopic = defineApi({
       /** As create-partitions, but at least one partition must be added. */
       grow: struct({
         /** The name of the topic. */
-        topic: nameFromUser,
+        topic: uncheckedName,
         /** The new total number of partitions. */
         partitions: int32,
         /** The replicas of each new partition; null: the controller places them. */

@@ -1,7 +1,7 @@
 // The leader's replication targets: the other voters, and learners that sent a join request. Learners are tracked only in the
 // leader's memory, so a learner without a leader sends join requests again.
 
-import type { Message, Received, VoterKey } from './messages.ts'
+import type { Message, ReceivedMessage, VoterKey } from './messages.ts'
 import { Progress } from './progress.ts'
 import type { RaftState } from './raft-state.ts'
 import type { FollowerView } from './types.ts'
@@ -9,7 +9,7 @@ import type { FollowerView } from './types.ts'
 /** Learners beyond this limit are ignored and keep retrying. */
 export const LEARNERS_MAX = 16
 /** The leader drops a learner that has not responded for this many election timeouts. */
-const SILENT_LEARNER_TIMEOUTS = 10
+const LEARNER_EXPIRY_TIMEOUTS = 10
 
 /** A new leader assumes that the other voters have its whole log, until they reject an append. */
 export function initialFollowers(raft: RaftState, startIndex: number): Map<number, Progress> {
@@ -30,7 +30,7 @@ export function trackNewVoters(raft: RaftState): void {
 }
 
 /** Returns the sender's progress, or null if it is not a follower. A changed directory id resets the progress. */
-export function senderProgress(raft: RaftState, { from, directoryId }: Received): Progress | null {
+export function senderProgress(raft: RaftState, { from, directoryId }: ReceivedMessage): Progress | null {
   const { followers } = raft.leadership
   const progress = followers.get(from)
   if (progress === undefined) return null
@@ -40,7 +40,7 @@ export function senderProgress(raft: RaftState, { from, directoryId }: Received)
   return other
 }
 
-export function onJoin(raft: RaftState, message: Received): void {
+export function onJoin(raft: RaftState, message: ReceivedMessage): void {
   const live = raft.leadership.followers.get(message.from)
   if (live !== undefined && live.directoryId !== message.directoryId) {
     // If the follower still responds under its known directory id, another node is using the same node id. Ignore that one.
@@ -55,7 +55,7 @@ export function onJoin(raft: RaftState, message: Received): void {
 }
 
 /** Starts replicating to the sender, unless LEARNERS_MAX is reached. */
-export function addLearner(raft: RaftState, { from, directoryId }: Received): void {
+export function addLearner(raft: RaftState, { from, directoryId }: ReceivedMessage): void {
   const { followers } = raft.leadership
   if (followers.has(from)) return
   const learners = followers.size - raft.peers.length
@@ -71,8 +71,8 @@ export function sendJoinRequests(raft: RaftState): void {
   }
 }
 
-export function dropSilentLearners(raft: RaftState): void {
-  const silentSinceMs = raft.nowMs - raft.config.electionTimeoutMs * SILENT_LEARNER_TIMEOUTS
+export function dropExpiredLearners(raft: RaftState): void {
+  const silentSinceMs = raft.nowMs - raft.config.electionTimeoutMs * LEARNER_EXPIRY_TIMEOUTS
   const { voters, leadership } = raft
   for (const [id, { lastContactMs }] of leadership.followers) {
     if (lastContactMs < silentSinceMs && !voters.includes(id)) leadership.followers.delete(id)
@@ -86,7 +86,7 @@ export function progressOfVoter(raft: RaftState, voter: VoterKey): Progress | nu
 }
 
 /** Maps each voter to a number: `own` for this node, `unheard` for a voter without progress, otherwise `measure`. */
-export function valuesOfVoters(
+export function mapVoterProgress(
   raft: RaftState,
   values: {
     readonly own: number

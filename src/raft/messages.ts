@@ -59,7 +59,7 @@ export interface Entry {
 }
 export type VoterKey = Infer<typeof voterKeySchema>
 
-const entrySchema: Schema<Entry> = absentWhereNull(
+const entrySchema: Schema<Entry> = withOptionalVoters(
   struct({
     /** Starts at 1, without gaps. */
     index: integer(1, Number.MAX_SAFE_INTEGER),
@@ -74,7 +74,7 @@ const entrySchema: Schema<Entry> = absentWhereNull(
 type WireEntry = Omit<Entry, 'voters'> & { readonly voters: readonly VoterKey[] | null }
 
 /** Maps `voters: null` on the wire to an absent property in memory, since few entries change the voters. */
-function absentWhereNull(schema: Schema<WireEntry>): Schema<Entry> {
+function withOptionalVoters(schema: Schema<WireEntry>): Schema<Entry> {
   return {
     encode: (entry) => schema.encode({ ...entry, voters: entry.voters ?? null }),
     decode(wire, path) {
@@ -170,8 +170,8 @@ const variants = union({
 export type Message = Infer<typeof variants>
 export type MessageOf<T extends Message['type']> = Extract<Message, { readonly type: T }>
 /** A received message, plus the sender's directory id, which the Raft driver adds. */
-export type Received = Message & { readonly directoryId: string }
-export type ReceivedOf<T extends Message['type']> = Extract<Received, { readonly type: T }>
+export type ReceivedMessage = Message & { readonly directoryId: string }
+export type ReceivedOf<T extends Message['type']> = Extract<ReceivedMessage, { readonly type: T }>
 export type LogConflict = NonNullable<MessageOf<'append-response'>['conflict']>
 
 export const raftMessageSchema: Schema<Message> = {

@@ -1,6 +1,6 @@
 // Leader-side proposals: data entries and membership changes.
 import { assert } from '../base/assert.ts'
-import { isCaughtUp, trackNewVoters, valuesOfVoters } from './followers.ts'
+import { isCaughtUp, mapVoterProgress, trackNewVoters } from './followers.ts'
 import { VOTERS_ABSOLUTE_MAX, type VoterKey } from './messages.ts'
 import { majority } from './quorum.ts'
 import { entryBytes } from './raft-log.ts'
@@ -75,7 +75,7 @@ function checkVoterChange(raft: RaftState, change: VoterChange): VoterChangeReje
 
 /** Whether a majority of the remaining voters is responsive. If not, even the removal could never be committed. */
 function hasQuorumWithout(raft: RaftState, removed: number): boolean {
-  const lastContactMs = valuesOfVoters(raft, {
+  const lastContactMs = mapVoterProgress(raft, {
     own: raft.nowMs,
     unheard: Number.NEGATIVE_INFINITY,
     measure: (progress) => progress.lastContactMs,

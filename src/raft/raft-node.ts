@@ -4,7 +4,7 @@ import { assert } from '../base/assert.ts'
 import type { Random } from '../base/random.ts'
 import { type RaftConfig, validateConfig } from './config.ts'
 import { followerViews, sendJoinRequests } from './followers.ts'
-import type { Received, VoterKey } from './messages.ts'
+import type { ReceivedMessage, VoterKey } from './messages.ts'
 import { changeVoters, propose } from './propose.ts'
 import { RaftLog } from './raft-log.ts'
 import { RaftState } from './raft-state.ts'
@@ -134,7 +134,7 @@ export class RaftNode {
    * @throws AssertionError if the sender contradicts committed entries, or a term has two leaders. Continuing would destroy data,
    * so the node must not be used afterwards.
    */
-  step(message: Received, nowMs: number): void {
+  step(message: ReceivedMessage, nowMs: number): void {
     const raft = this.#advanceTo(nowMs)
     if (message.to !== raft.id || message.from === raft.id) return
     stepMessage(raft, message)

@@ -18,14 +18,14 @@ export interface Leadership {
   heartbeatDueMs: number
   /** The size of the entries above the commit index. */
   uncommittedBytes: number
-  readonly catchUp: CatchUp
+  readonly catchUp: CatchUpTarget
   /** The leadership transfer in progress; proposals are rejected meanwhile. */
   transfer: LeaderTransfer | null
   readonly reads: ReadQueue
 }
 
 /** A learner is caught up once it reaches `index`, the leader's last index as of one to two election timeouts ago. */
-interface CatchUp {
+interface CatchUpTarget {
   index: number
   nextIndex: number
   /** When `index` next advances to `nextIndex`. */

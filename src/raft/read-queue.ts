@@ -4,7 +4,7 @@
 
 export const READS_MAX = 10_000
 
-interface Round {
+interface ReadRound {
   readonly round: number
   /** The commit index when the round started. */
   readonly index: number
@@ -13,9 +13,9 @@ interface Round {
 
 export class ReadQueue {
   #waiting: number[] = []
-  #rounds: Round[] = []
+  #rounds: ReadRound[] = []
   /** Rounds acknowledged by a majority, waiting for their index to be applied. */
-  #confirmed: Round[] = []
+  #confirmed: ReadRound[] = []
   #round = 0
   #size = 0
 

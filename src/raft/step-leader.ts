@@ -1,6 +1,6 @@
 // Leader-side handling of responses, commit advancement and the quorum check.
 import { assert } from '../base/assert.ts'
-import { dropSilentLearners, senderProgress, valuesOfVoters } from './followers.ts'
+import { dropExpiredLearners, mapVoterProgress, senderProgress } from './followers.ts'
 import type { ReceivedOf } from './messages.ts'
 import type { Progress } from './progress.ts'
 import { majorityValue } from './quorum.ts'
@@ -54,7 +54,7 @@ export function advanceCommit(raft: RaftState): void {
   const { log, leadership } = raft
   const { durableIndex } = log
   const index = majorityValue(
-    valuesOfVoters(raft, {
+    mapVoterProgress(raft, {
       own: durableIndex,
       unheard: 0,
       measure: ({ matchIndex }) => Math.min(durableIndex, matchIndex),
@@ -70,14 +70,14 @@ export function advanceCommit(raft: RaftState): void {
 export function confirmReads(raft: RaftState): void {
   const { reads } = raft.leadership
   reads.confirm(
-    majorityValue(valuesOfVoters(raft, { own: reads.round, unheard: 0, measure: ({ round }) => round })),
+    majorityValue(mapVoterProgress(raft, { own: reads.round, unheard: 0, measure: ({ round }) => round })),
   )
 }
 
 /** Steps down without a quorum, so that clients try another node; otherwise sends heartbeats when due. */
 export function tickLeader(raft: RaftState): void {
   const { leadership, nowMs, config } = raft
-  const lastContactMs = valuesOfVoters(raft, {
+  const lastContactMs = mapVoterProgress(raft, {
     own: nowMs,
     unheard: Number.NEGATIVE_INFINITY,
     measure: (progress) => progress.lastContactMs,
@@ -92,7 +92,7 @@ export function tickLeader(raft: RaftState): void {
     const { nextIndex } = leadership.catchUp
     const dueMs = nowMs + config.electionTimeoutMs
     Object.assign(leadership.catchUp, { index: nextIndex, nextIndex: raft.log.last.index, dueMs })
-    dropSilentLearners(raft)
+    dropExpiredLearners(raft)
   }
   if (nowMs >= leadership.heartbeatDueMs) {
     leadership.heartbeatDueMs = nowMs + config.heartbeatIntervalMs

@@ -1,7 +1,7 @@
 // Dispatches a message by its term, then by its type.
 import { assert, unreachable } from '../base/assert.ts'
 import { onJoin } from './followers.ts'
-import type { Received, ReceivedOf } from './messages.ts'
+import type { ReceivedMessage, ReceivedOf } from './messages.ts'
 import type { RaftState } from './raft-state.ts'
 import { stepFollower } from './step-follower.ts'
 import { stepLeader } from './step-leader.ts'
@@ -9,16 +9,19 @@ import { stepSnapshot } from './step-snapshot.ts'
 import { becomeFollower, startElection } from './transitions.ts'
 import { handlePreVote, handleVote, stepCandidate } from './vote.ts'
 
-type TermBoundMessage = Exclude<Received, ReceivedOf<'pre-vote' | 'vote' | 'join'>>
+type TermBoundMessage = Exclude<ReceivedMessage, ReceivedOf<'pre-vote' | 'vote' | 'join'>>
 
-export function stepMessage(raft: RaftState, message: Received): void {
+export function stepMessage(raft: RaftState, message: ReceivedMessage): void {
   // Vote requests have their own term handling.
   if (message.type === 'pre-vote') handlePreVote(raft, message)
   else if (message.type === 'vote') handleVote(raft, message)
   else stepWithTerm(raft, message)
 }
 
-function stepWithTerm(raft: RaftState, message: Exclude<Received, ReceivedOf<'pre-vote' | 'vote'>>): void {
+function stepWithTerm(
+  raft: RaftState,
+  message: Exclude<ReceivedMessage, ReceivedOf<'pre-vote' | 'vote'>>,
+): void {
   if (message.term > raft.term) {
     becomeFollower(raft, { term: message.term, leader: isLeaderMessage(message) ? message.from : null })
   }
@@ -72,6 +75,6 @@ function stepCurrentTerm(raft: RaftState, message: TermBoundMessage): void {
   }
 }
 
-function isLeaderMessage({ type }: Received): boolean {
+function isLeaderMessage({ type }: ReceivedMessage): boolean {
   return type === 'append' || type === 'heartbeat' || type === 'snapshot' || type === 'timeout-now'
 }

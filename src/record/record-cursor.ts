@@ -15,7 +15,7 @@ import {
   maxTimestampOf,
   recordsCountOf,
 } from './batch-format.ts'
-import { NOT_SHORT, peekVarint, readVarint, readVarlong, type VarintCursor } from './varint.ts'
+import { NO_SHORT_VARINT, peekVarint, readVarint, readVarlong, type VarintCursor } from './varint.ts'
 
 /** One byte each for length, attributes, timestamp delta, offset delta, null key, null value and header count. */
 const RECORD_MIN_BYTES = 7
@@ -141,7 +141,7 @@ export class RecordCursor {
     const valuePosition = position + (value & 3)
     position = valuePosition + Math.max(0, value >> 2)
     if (position >= end || end > this.#end || key >> 2 < -1 || value >> 2 < -1) return false
-    if (time === NOT_SHORT || delta >> 2 !== index || index <= this.#offsetDelta) return false
+    if (time === NO_SHORT_VARINT || delta >> 2 !== index || index <= this.#offsetDelta) return false
     const timestampMs = this.#appendTimeMs >= 0 ? this.#appendTimeMs : this.#baseTimestampMs + (time >> 2)
     if (!(timestampMs >= 0 && timestampMs <= Number.MAX_SAFE_INTEGER)) return false
     this.recordPosition = start

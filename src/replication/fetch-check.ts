@@ -19,7 +19,7 @@ export interface FetchPosition {
 }
 
 /** The fetcher's log diverges from ours: it must truncate to the end of this epoch and fetch again (REP-05). */
-export interface Diverging {
+export interface DivergingEpoch {
   readonly kind: 'diverging'
   readonly epoch: LeaderEpoch
   readonly endOffset: Offset
@@ -27,7 +27,7 @@ export interface Diverging {
 
 export type FetchCheck =
   | { readonly kind: 'valid' }
-  | Diverging
+  | DivergingEpoch
   | { readonly kind: 'error'; readonly code: 'OFFSET_OUT_OF_RANGE' }
 
 const VALID: FetchCheck = { kind: 'valid' }
@@ -70,7 +70,7 @@ export type ReadError = 'OFFSET_OUT_OF_RANGE' | 'OFFSET_NOT_AVAILABLE' | 'UNKNOW
 export function checkReadPosition(
   position: FetchPosition,
   log: LogBounds & { readonly highWatermark: Offset; readonly leaderEpoch: LeaderEpoch },
-): ReadError | Diverging | null {
+): ReadError | DivergingEpoch | null {
   const { fetchOffset, lastFetchedEpoch } = position
   if (lastFetchedEpoch > log.leaderEpoch) return 'UNKNOWN_LEADER_EPOCH'
   const check = lastFetchedEpoch < 0 ? VALID : checkFetchPosition(position, log)
@@ -85,7 +85,7 @@ export function checkReadPosition(
 export function checkReplicaReadPosition(
   position: FetchPosition,
   log: LogBounds & { readonly highWatermark: Offset; readonly leaderEpoch: LeaderEpoch },
-): ReadError | Diverging | null {
+): ReadError | DivergingEpoch | null {
   const { fetchOffset, lastFetchedEpoch } = position
   if (lastFetchedEpoch > log.leaderEpoch) return 'UNKNOWN_LEADER_EPOCH'
   if (fetchOffset < log.logStartOffset) return 'OFFSET_OUT_OF_RANGE'

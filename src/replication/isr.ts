@@ -37,7 +37,7 @@ export type IsrResponse =
   | ({ readonly kind: 'committed' } & IsrCommit)
   | { readonly kind: 'error'; readonly code: ErrorName }
 
-interface CommittedPart {
+interface IsrStateBase {
   readonly partitionEpoch: PartitionEpoch
   /** The committed ISR. Its size is compared with min.insync.replicas. */
   readonly isr: readonly NodeId[]
@@ -45,11 +45,11 @@ interface CommittedPart {
   readonly maximalIsr: readonly NodeId[]
 }
 
-export interface CommittedIsr extends CommittedPart {
+export interface CommittedIsr extends IsrStateBase {
   readonly kind: 'committed'
 }
 
-export interface PendingIsr extends CommittedPart {
+export interface PendingIsr extends IsrStateBase {
   readonly kind: 'pending-expand' | 'pending-shrink' | 'pending-sync'
   readonly proposal: IsrProposal
 }

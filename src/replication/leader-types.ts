@@ -2,7 +2,7 @@
 import type { EpochView } from '../log/epoch-history.ts'
 import type { ErrorName } from '../model/error-codes.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch } from '../model/ids.ts'
-import type { Diverging } from './fetch-check.ts'
+import type { DivergingEpoch } from './fetch-check.ts'
 import type { FollowerHealth } from './follower-progress.ts'
 import type { IsrProposal } from './isr.ts'
 import type { BrokerStates } from './join-eligibility.ts'
@@ -82,7 +82,7 @@ export interface FollowerFlush {
 
 export type FollowerFetchResult =
   | { readonly kind: 'error'; readonly code: ErrorName }
-  | Diverging
+  | DivergingEpoch
   | ({ readonly kind: 'accepted' } & LeaderUpdate)
 
 /** The leader's view of one replica. Offsets are -1 until reported in this leader epoch. */

@@ -81,7 +81,7 @@ export interface FollowerUpdate {
 }
 
 /** The step in progress; `ready` if there is none and the follower may fetch. */
-type Activity = 'ready' | 'appending' | 'truncating' | 'restarting'
+type StepState = 'ready' | 'appending' | 'truncating' | 'restarting'
 
 export class PartitionFollower {
   readonly leaderId: NodeId
@@ -91,9 +91,9 @@ export class PartitionFollower {
   #logStartOffset: Offset
   #logEndOffset: Offset
   #flushedOffset: Offset
-  #activity: Activity = 'ready'
+  #stepState: StepState = 'ready'
   /** The target offset of the truncation or restart in progress. */
-  #activityOffset: Offset = 0
+  #stepOffset: Offset = 0
   /** The highest high watermark received from the leader. It may exceed the local log end offset. */
   #leaderHighWatermark: Offset = 0
   #matchesLeader = false
@@ -129,12 +129,12 @@ export class PartitionFollower {
   }
 
   get isTruncating(): boolean {
-    return this.#activity === 'truncating' || this.#activity === 'restarting'
+    return this.#stepState === 'truncating' || this.#stepState === 'restarting'
   }
 
   /** Null while a step is in progress. */
   nextFetch(): FetchRequest | null {
-    if (this.#activity !== 'ready') return null
+    if (this.#stepState !== 'ready') return null
     return {
       fetchOffset: this.#logEndOffset,
       flushedOffset: this.#flushedOffset,
@@ -149,7 +149,7 @@ export class PartitionFollower {
    */
   onFetchResponse<B>(request: FetchRequest, response: FetchResponse<B>): FollowerStep<B> {
     const isCurrent =
-      this.#activity === 'ready' &&
+      this.#stepState === 'ready' &&
       request.currentLeaderEpoch === this.leaderEpoch &&
       request.fetchOffset === this.#logEndOffset &&
       request.lastFetchedEpoch === this.#epochs.latestEpoch
@@ -185,7 +185,7 @@ export class PartitionFollower {
    */
   truncated(logEndOffset: Offset): void {
     this.#endStep('truncating')
-    assert(logEndOffset <= this.#activityOffset, 'a truncation must reach its offset')
+    assert(logEndOffset <= this.#stepOffset, 'a truncation must reach its offset')
     this.#logStartOffset = Math.min(this.#logStartOffset, logEndOffset)
     this.#logEndOffset = logEndOffset
     this.#flushedOffset = Math.min(this.#flushedOffset, logEndOffset)
@@ -195,9 +195,9 @@ export class PartitionFollower {
 
   restarted(): void {
     this.#endStep('restarting')
-    this.#logStartOffset = this.#activityOffset
-    this.#logEndOffset = this.#activityOffset
-    this.#flushedOffset = this.#activityOffset
+    this.#logStartOffset = this.#stepOffset
+    this.#logEndOffset = this.#stepOffset
+    this.#flushedOffset = this.#stepOffset
     this.#highWatermark = new HighWatermark(this.#highWatermark.offset, this)
   }
 
@@ -276,14 +276,14 @@ export class PartitionFollower {
     return { kind: 'restart-at', offset, belowHighWatermark: offset < this.#highWatermark.offset }
   }
 
-  #beginStep(activity: Activity, offset: Offset): void {
-    this.#activity = activity
-    this.#activityOffset = offset
+  #beginStep(activity: StepState, offset: Offset): void {
+    this.#stepState = activity
+    this.#stepOffset = offset
   }
 
-  #endStep(activity: Activity): void {
-    assert(this.#activity === activity, `the end of ${activity} came while ${this.#activity}`)
-    this.#activity = 'ready'
+  #endStep(activity: StepState): void {
+    assert(this.#stepState === activity, `the end of ${activity} came while ${this.#stepState}`)
+    this.#stepState = 'ready'
   }
 
   #raiseHighWatermark(): FollowerUpdate {

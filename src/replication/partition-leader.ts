@@ -10,7 +10,7 @@ import {
   checkFetchPosition,
   checkLeaderEpoch,
   checkReadPosition,
-  type Diverging,
+  type DivergingEpoch,
   type ReadError,
 } from './fetch-check.ts'
 import { FollowerProgress, UNKNOWN } from './follower-progress.ts'
@@ -253,7 +253,7 @@ export class PartitionLeader {
   }
 
   /** Validates a consumer's fetch position; null means that it may read up to the high watermark. */
-  checkRead(fetchOffset: Offset, lastFetchedEpoch: LeaderEpoch = -1): ReadError | Diverging | null {
+  checkRead(fetchOffset: Offset, lastFetchedEpoch: LeaderEpoch = -1): ReadError | DivergingEpoch | null {
     return checkReadPosition({ fetchOffset, lastFetchedEpoch }, this)
   }
 

@@ -11,15 +11,16 @@ type Value = string | number
 
 const NO_BREAK_SPACE = '\u00a0'
 
-const NO_NAME = 'a name needs a colon and a blank behind it, and a quote or bracket its other one'
+const MALFORMED_KEY_MESSAGE =
+  'a name needs a colon and a blank behind it, and a quote or bracket its other one'
 /** Messages by the parser's error code. The parser's own messages may quote the value, which may be the secret. */
 const PROBLEMS: Readonly<Partial<Record<ErrorCode, string>>> = {
   TAB_AS_INDENT: 'the line begins with a tab; use blanks',
   DUPLICATE_KEY: 'the name is there already; names must be unique',
   BAD_INDENT: 'the line begins in the wrong column, or a bracket before it is not closed',
   BLOCK_AS_IMPLICIT_KEY: 'the value needs quotes, or the next line begins in the wrong column',
-  MULTILINE_IMPLICIT_KEY: NO_NAME,
-  MISSING_CHAR: NO_NAME,
+  MULTILINE_IMPLICIT_KEY: MALFORMED_KEY_MESSAGE,
+  MISSING_CHAR: MALFORMED_KEY_MESSAGE,
   BLOCK_IN_FLOW: 'a comma or a bracket is missing',
   BAD_DQ_ESCAPE: 'a backslash in double quotes begins an escape; use single quotes',
   MULTIPLE_DOCS: 'a second document begins here; keep one',
@@ -60,7 +61,7 @@ function invalidFile(location: string, problem: string, cause?: unknown): Vltava
   return new VltavaError('INVALID_CONFIG', `${location}: ${problem}`, { cause })
 }
 
-interface Parsed {
+interface ParsedYaml {
   readonly path: string
   readonly text: string
   readonly yaml: typeof import('yaml')
@@ -69,11 +70,11 @@ interface Parsed {
 }
 
 class SettingsReader {
-  readonly #parsed: Parsed
+  readonly #parsed: ParsedYaml
   readonly #values = new Map<string, Value>()
   readonly #lines = new Map<string, number>()
 
-  constructor(parsed: Parsed) {
+  constructor(parsed: ParsedYaml) {
     this.#parsed = parsed
   }
 

@@ -86,11 +86,11 @@ export function computeReadiness(node: {
   readonly controller: { readonly leaderKnown: boolean } | null
 }): Readiness {
   const { broker, controller } = node
-  const reason = node.isStopping ? 'the node is stopping' : missingStep(broker, controller)
+  const reason = node.isStopping ? 'the node is stopping' : notReadyReason(broker, controller)
   return { ready: reason === null, reason, broker, controller }
 }
 
-function missingStep(broker: Readiness['broker'], controller: Readiness['controller']): string | null {
+function notReadyReason(broker: Readiness['broker'], controller: Readiness['controller']): string | null {
   if (broker !== null) {
     // Unfenced implies caught up. Opening the log of a new replica later must not make the broker unready.
     if (broker.registered && broker.unfenced) return null

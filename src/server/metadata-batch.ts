@@ -1,5 +1,5 @@
 import { type MetadataRecord, metadataBatchSchema } from '../metadata/metadata-records.ts'
-import { recordsAt } from '../metadata/readable-records.ts'
+import { recordsForVersion } from '../metadata/readable-records.ts'
 import { VltavaError } from '../model/errors.ts'
 import { METADATA_VERSION } from '../model/metadata-forms.ts'
 import type { Call } from '../net/router.ts'
@@ -16,11 +16,11 @@ export function decodeMetadataBatch(entry: Uint8Array): readonly MetadataRecord[
 }
 
 /** A user change is always a batch of one record, so it starts with these msgpack bytes: an array of one, an array of two. */
-const ONE_RECORD = [0x91, 0x92] as const
+const SINGLE_RECORD_PREFIX = [0x91, 0x92] as const
 
 /** Whether a record value from any log is a metadata entry that contains SCRAM credentials. */
 export function containsCredentials(value: Uint8Array | null): boolean {
-  if (value === null || ONE_RECORD.some((byte, i) => value[i] !== byte)) return false
+  if (value === null || SINGLE_RECORD_PREFIX.some((byte, i) => value[i] !== byte)) return false
   try {
     return decodeMetadataBatch(value).some(
       (record) => record.type === 'user-changed' && record.credentials.length > 0,
@@ -40,7 +40,7 @@ export function downConvert(
   const entries = body.entries.map((entry) =>
     entry === null
       ? null
-      : encodeWire(metadataBatchSchema, recordsAt(apiVersion, decodeMetadataBatch(entry))),
+      : encodeWire(metadataBatchSchema, recordsForVersion(apiVersion, decodeMetadataBatch(entry))),
   )
   return { body: { ...body, entries } }
 }

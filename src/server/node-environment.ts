@@ -9,7 +9,7 @@ import { shareDescriptors } from '../model/descriptor-shares.ts'
 import { budgetBytes, clientConnectionsMax } from '../model/memory-budgets.ts'
 import type { FrameListenerFactory } from '../net/frame-stream.ts'
 import { TcpListenerFactory } from '../net/node/frame-listener.ts'
-import { type Capacity, resolveCapacity } from '../net/node/listening.ts'
+import { type ListenerCapacity, resolveCapacity } from '../net/node/listening.ts'
 import { WsListenerFactory } from '../net/node/ws-listener.ts'
 import { WsTransport } from '../net/node/ws-transport.ts'
 import type { ListenerFactory, Transport } from '../net/transport.ts'
@@ -32,7 +32,7 @@ export interface Environment {
   /** Creates TCP listeners for Kafka clients; absent on an in-memory network. */
   readonly frameListeners?: FrameListenerFactory
   /** The connection and memory limits that all listeners share; absent on an in-memory network. */
-  readonly listenerCapacity?: Capacity
+  readonly listenerCapacity?: ListenerCapacity
   readonly process: Process
   readonly cpu: Cpu
   readonly hashing: Hashing

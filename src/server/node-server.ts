@@ -66,7 +66,7 @@ interface Roles {
   readonly controller: ControllerNode | null
 }
 
-interface Parts extends Roles {
+interface NodeComponents extends Roles {
   readonly guard: Guard
   readonly directory: LogDirectory
   readonly listeners: readonly Listener[]
@@ -80,13 +80,13 @@ interface Parts extends Roles {
 export class NodeServer {
   /** The advertised URL. */
   readonly url: string
-  readonly #parts: Parts
+  readonly #components: NodeComponents
   readonly #network: SecuredNetwork | null
   #stopping: Promise<void> | null = null
 
-  private constructor(parts: Parts, network: SecuredNetwork | null) {
+  private constructor(parts: NodeComponents, network: SecuredNetwork | null) {
     this.#network = network
-    this.#parts = parts
+    this.#components = parts
     this.url = parts.url
   }
 
@@ -132,29 +132,29 @@ export class NodeServer {
   }
 
   get port(): number {
-    return this.#parts.listeners[0]!.port
+    return this.#components.listeners[0]!.port
   }
 
   /** The advertised host:port for Kafka clients; null without a Kafka listener. */
   get kafka(): string | null {
-    return this.#parts.kafka?.address ?? null
+    return this.#components.kafka?.address ?? null
   }
 
   get directory(): LogDirectory {
-    return this.#parts.directory
+    return this.#components.directory
   }
 
   get broker(): BrokerNode | null {
-    return this.#parts.broker
+    return this.#components.broker
   }
 
   get controller(): ControllerNode | null {
-    return this.#parts.controller
+    return this.#components.controller
   }
 
   /** Whether the node is ready to serve requests, as GET /readyz reports it. */
   get isReady(): boolean {
-    return this.#stopping === null && readiness(this.#parts).ready
+    return this.#stopping === null && readiness(this.#components).ready
   }
 
   /** Stops the roles in order, flushes everything and leaves the clean-shutdown marker. Safe to call twice. */
@@ -165,7 +165,7 @@ export class NodeServer {
 
   /** Runs every shutdown step even if one fails, and then throws the first error. */
   async #stop(): Promise<void> {
-    const { broker, controller, peers, listeners, directory, heapTuning } = this.#parts
+    const { broker, controller, peers, listeners, directory, heapTuning } = this.#components
     heapTuning?.cancel()
     this.#network?.stop()
     const failures: unknown[] = []
@@ -176,10 +176,10 @@ export class NodeServer {
         failures.push(error)
       }
     }
-    this.#parts.guard.authenticator.stop()
+    this.#components.guard.authenticator.stop()
     await attempt(() => broker?.stop())
     await attempt(() => controller?.stop())
-    this.#parts.guard.quotas.delayed.stop()
+    this.#components.guard.quotas.delayed.stop()
     peers.close()
     for (const listener of listeners) await attempt(() => listener.close())
     const cleanBrokerEpoch = failures.length === 0 ? (broker?.cleanBrokerEpoch ?? null) : null
@@ -228,7 +228,7 @@ async function assemble(
     readonly secret: Uint8Array
     readonly current: CurrentSettings
   },
-): Promise<Parts> {
+): Promise<NodeComponents> {
   const { environment, config, software } = options
   const { directory, secret, current } = opened
   const { clock, log } = environment

@@ -34,14 +34,14 @@ export class PeerConnections {
   readonly #failures: PeerFailureLog
   /** Aborted on close to cancel pending connection attempts, whose timers would keep the process alive. */
   readonly #closing = new AbortController()
-  readonly #stuck: StuckWatch
+  readonly #stallDetector: StuckWatch
   readonly #relays: Relays
   readonly #urls = new WeakMap<Connection, string>()
 
   constructor(options: PeerConnectionsOptions) {
     this.#options = options
     this.#failures = new PeerFailureLog(options.environment.log)
-    this.#stuck = new StuckWatch(options.environment)
+    this.#stallDetector = new StuckWatch(options.environment)
     const { environment, router } = options
     this.#relays = new Relays({
       clock: environment.clock,
@@ -83,7 +83,7 @@ export class PeerConnections {
   close(): void {
     this.#closing.abort()
     this.#relays.close()
-    this.#stuck.stop()
+    this.#stallDetector.stop()
     for (const connection of this.#open.values()) connection.close('SHUTTING_DOWN')
     this.#open.clear()
   }
@@ -168,7 +168,7 @@ export class PeerConnections {
     })
     const onReplaced = (successor: Connection): void =>
       void this.#register({ ...link, connection: successor })
-    this.#stuck.add({ connection, dial, onReplaced })
+    this.#stallDetector.add({ connection, dial, onReplaced })
     return connection
   }
 }

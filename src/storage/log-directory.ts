@@ -112,7 +112,7 @@ export class LogDirectory {
   readonly #logs: Map<PartitionKey, PartitionLog>
   readonly #opening = new Set<PartitionKey>()
   /** New logs that are in the in-memory recovery point checkpoint, but perhaps not yet in its file. */
-  readonly #unrecorded = new Set<PartitionKey>()
+  readonly #uncheckpointed = new Set<PartitionKey>()
   /** The configs of logs that this process has closed cleanly. Their recovery points equal their log end offsets. */
   readonly #cleanlyClosed = new Map<PartitionKey, LogSettings>()
   /** Serializes meta.json updates and directory creation and removal: the partitions of a topic share a parent. */
@@ -318,7 +318,7 @@ export class LogDirectory {
       })
       this.#partitions.set(key, partition)
     }
-    if (!this.#files.isRecorded(key)) this.#unrecorded.add(key)
+    if (!this.#files.isRecorded(key)) this.#uncheckpointed.add(key)
     const log = await this.#openLog({
       ...partition,
       ...options,
@@ -368,7 +368,7 @@ export class LogDirectory {
       const deleted = await this.#topics.markDeleted(partition, dueMs)
       this.#partitions.delete(key)
       this.#cleanlyClosed.delete(key)
-      this.#unrecorded.delete(key)
+      this.#uncheckpointed.delete(key)
       // Remove the files first: on a full disk the checkpoints need their space.
       const isDue = deleted !== null && this.#environment.removals.isDue(fileDeleteDelayMs)
       if (isDue) await this.#topics.removeDeleted(deleted)
@@ -455,10 +455,10 @@ export class LogDirectory {
 
   /** Adds a new log to the checkpoint. Otherwise a log that is lost later would look as if it had never existed. */
   async #recordCreated(key: PartitionKey, log: PartitionLog): Promise<void> {
-    if (!this.#unrecorded.has(key)) return
+    if (!this.#uncheckpointed.has(key)) return
     try {
       await this.#files.recordCreated(key)
-      this.#unrecorded.delete(key)
+      this.#uncheckpointed.delete(key)
     } catch (error) {
       this.#logs.delete(key)
       await log.close({ flush: false })

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { AclIndex } from '../../src/access/acl-index.ts'
-import { allowedByScopes, BITS, OPERATIONS_BY_RESOURCE } from '../../src/access/operations.ts'
+import { allowedByScopes, OPERATION_BITS, OPERATIONS_BY_RESOURCE } from '../../src/access/operations.ts'
 import { seededRandom } from '../../src/base/random.ts'
 import type { Acl } from '../../src/model/acls.ts'
 import { OFFSETS_TOPIC } from '../../src/model/group-names.ts'
@@ -21,7 +21,7 @@ const indexOf = (rules: readonly Partial<Acl>[]): AclIndex =>
 const allowedOn = (name: string, ...rules: Partial<Acl>[]): string[] =>
   OPERATIONS_BY_RESOURCE.topic.filter((operation) => indexOf(rules).allows(ANN, operation, 'topic', name))
 
-describe('RuleIndex', () => {
+describe('AclIndex', () => {
   it.each([
     ['read', ['read', 'describe']],
     ['write', ['write', 'describe']],
@@ -96,8 +96,8 @@ describe('RuleIndex', () => {
 describe('allowedByScopes', () => {
   it('a scope -> opens its access and describe, with no wildcard and not the internal topic', () => {
     const scope = { resource: 'topic', name: '_', isPrefix: true, access: 'read' } as const
-    expect(allowedByScopes([scope], 'topic', '_a')).toBe(BITS.read | BITS.describe)
-    expect(allowedByScopes([scope], 'topic', OFFSETS_TOPIC)).toBe(BITS.describe)
+    expect(allowedByScopes([scope], 'topic', '_a')).toBe(OPERATION_BITS.read | OPERATION_BITS.describe)
+    expect(allowedByScopes([scope], 'topic', OFFSETS_TOPIC)).toBe(OPERATION_BITS.describe)
     expect(allowedByScopes([scope], 'group', '_a')).toBe(0)
     for (const name of ['_', '*'])
       expect(allowedByScopes([{ ...scope, name, isPrefix: false }], 'topic', '_a')).toBe(0)

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { QuotaBudgets } from '../../src/access/quota-budgets.ts'
-import { type QuotaShare, resolveQuota } from '../../src/access/quota-shares.ts'
+import { type ResolvedQuota, resolveQuota } from '../../src/access/quota-shares.ts'
 import { QUOTA_BUDGETS_MAX } from '../../src/model/limits.ts'
 import { QUOTA_DEFAULT } from '../../src/model/quotas.ts'
 import { quotasOf } from '../guard/quotas/keeper-rig.ts'
@@ -24,7 +24,7 @@ describe('the share of a client', () => {
       const quotas = quotasOf(
         ...KAFKA_ORDER.slice(step).map((one, i) => [one, { producer_byte_rate: 1 + i }] as const),
       )
-      const shareWith = (change: object): QuotaShare | null =>
+      const shareWith = (change: object): ResolvedQuota | null =>
         resolveQuota(quotas, 'producer_byte_rate', { ...CLIENT, ...change })
       const { key, value } = shareWith({})!
       expect(value).toBe(1)
@@ -45,7 +45,7 @@ describe('the share of a client', () => {
 
 it('SEC-23: a flood of client ids -> bounded budgets, no debt forgiven, and none left once they are paid', () => {
   const budgets = new QuotaBudgets()
-  const share = (id: number): QuotaShare => ({ key: String(id), commonKey: 'default', value: 100 })
+  const share = (id: number): ResolvedQuota => ({ key: String(id), commonKey: 'default', value: 100 })
   for (let id = 0; id < QUOTA_BUDGETS_MAX + 3; id++) budgets.of(share(id), 0).charge(399, 0)
   expect(budgets.of(share(-1), 2_000).waitMs(2_000)).toBeGreaterThan(8_000)
   expect(budgets.of(share(0), 2_000).waitMs(2_000)).toBe(1_000)

@@ -3,9 +3,9 @@ import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
 import { BrokerCounters } from '../../src/broker/common/broker-counters.ts'
 import { ConsumerFetch } from '../../src/broker/fetch/consumer-fetch.ts'
-import { DeleteRecordsFlow } from '../../src/broker/requests/delete-records-flow.ts'
-import { ListOffsetsFlow } from '../../src/broker/requests/list-offsets-flow.ts'
-import { ProduceFlow } from '../../src/broker/requests/produce-flow.ts'
+import { DeleteRecordsHandler } from '../../src/broker/requests/delete-records-flow.ts'
+import { ListOffsetsHandler } from '../../src/broker/requests/list-offsets-flow.ts'
+import { ProduceHandler } from '../../src/broker/requests/produce-flow.ts'
 import type { Connection } from '../../src/net/connection.ts'
 import { fromWireError, type WireError } from '../../src/protocol/error-schema.ts'
 import { NO_SESSION } from '../protocol/no-session.ts'
@@ -44,7 +44,7 @@ async function agree({ partition: { follower } }: HostedPartition): Promise<void
 
 const REQUESTS: Readonly<Record<string, Ask>> = {
   async produce(hosted, epoch) {
-    const flow = new ProduceFlow({ ...hosted, counters: new BrokerCounters() })
+    const flow = new ProduceHandler({ ...hosted, counters: new BrokerCounters() })
     const batch = batchOf({ text: 'new' })
     const partitions = [{ ...target(epoch), batchesBytes: batch.length, pipelined: false }]
     const answer = flow.handle({ acks: 1, timeoutMs: 1_000, partitions }, batch)
@@ -60,11 +60,11 @@ const REQUESTS: Readonly<Record<string, Ask>> = {
     return await fetchFrom(hosted, epoch, true)
   },
   async 'list offsets'(hosted, epoch) {
-    const flow = new ListOffsetsFlow(hosted)
+    const flow = new ListOffsetsHandler(hosted)
     return await flow.handle({ partitions: [{ ...target(epoch), spec: { type: 'earliest' } }] })
   },
   async 'delete records'(hosted, epoch) {
-    const flow = new DeleteRecordsFlow(hosted)
+    const flow = new DeleteRecordsHandler(hosted)
     const answer = flow.handle({ timeoutMs: 1, partitions: [{ ...target(epoch), beforeOffset: 0 }] })
     // One that is let in waits for the follower, in vain.
     await setImmediate()

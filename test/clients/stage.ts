@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { setTimeout as delay } from 'node:timers/promises'
 import { lastLines } from '../../src/cli/local/last-lines.ts'
 import { LocalCluster } from '../../src/cli/local/local-cluster.ts'
-import { lock, secretFilePath } from '../../src/cli/local/local-lock.ts'
+import { enableAuth, secretFilePath } from '../../src/cli/local/local-lock.ts'
 import { operatorAuth } from '../../src/cli/terminal/login-options.ts'
 import { localCaFileOf } from '../../src/cli/terminal/tls-options.ts'
 import type { Client } from '../../src/client/client.ts'
@@ -89,7 +89,7 @@ export class Stage {
     const cluster = LocalCluster.create({ dataDir, brokers, ports })
     if (!options.isLocked) return new Stage(cluster, kafkaPorts, { ...options, auth: null })
     cluster.useTls()
-    lock(dataDir)
+    enableAuth(dataDir)
     return new Stage(cluster, kafkaPorts, {
       ...options,
       auth: await operatorAuth(secretFilePath(dataDir), 'the stage'),

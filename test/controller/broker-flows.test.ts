@@ -1,5 +1,5 @@
 import { expect, it } from 'vitest'
-import { BrokerFlows, type BrokerFlowsOptions } from '../../src/controller/broker-flows.ts'
+import { BrokerHandlers, type BrokerHandlersOptions } from '../../src/controller/broker-flows.ts'
 import { BrokerSessions } from '../../src/controller/broker-sessions.ts'
 import type { Controller, Decide } from '../../src/controller/controller.ts'
 import type { ClusterImage } from '../../src/metadata/cluster-image.ts'
@@ -23,7 +23,7 @@ import { CONTROLLER_DEFAULTS } from './controller-cluster.ts'
 /** Heartbeats of brokers at an active controller that commits at once and counts who looks at the topics. */
 class Heartbeats {
   scans = 0
-  readonly #flows: BrokerFlows
+  readonly #flows: BrokerHandlers
   #image: ClusterImage
 
   constructor(image: ClusterImage) {
@@ -39,7 +39,7 @@ class Heartbeats {
       return Promise.resolve(decision.response)
     }
     const controller = { sessions, run } as unknown as Controller
-    this.#flows = new BrokerFlows({ controller } as BrokerFlowsOptions)
+    this.#flows = new BrokerHandlers({ controller } as BrokerHandlersOptions)
   }
 
   change(change: (image: ClusterImage) => ClusterImage): void {

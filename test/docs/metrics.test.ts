@@ -1,12 +1,12 @@
 // Holds docs/metrics.md to the table of metrics.
 import { describe, it } from 'vitest'
-import { METRIC_ROWS } from '../../src/server/metrics/metrics-endpoint.ts'
+import { METRIC_DEFINITIONS } from '../../src/server/metrics/metrics-endpoint.ts'
 import { expectGenerated } from './documents.ts'
 import { code, table } from './markdown.ts'
 
 describe('docs/metrics.md', () => {
   it('the metrics: as in the code', () => {
-    const rows = METRIC_ROWS.map(({ name, type, labels, help }) => [
+    const rows = METRIC_DEFINITIONS.map(({ name, type, labels, help }) => [
       code(name),
       type,
       labels.map(code).join(', '),

@@ -3,7 +3,7 @@ import { readFileSync } from 'node:fs'
 import { collectDefaultMetrics, Registry } from 'prom-client'
 import { describe, expect, it } from 'vitest'
 import { parse } from 'yaml'
-import { METRIC_ROWS } from '../../src/server/metrics/metrics-endpoint.ts'
+import { METRIC_DEFINITIONS } from '../../src/server/metrics/metrics-endpoint.ts'
 
 interface Dashboard {
   readonly panels: readonly { readonly targets: readonly { expr: string; legendFormat?: string }[] }[]
@@ -23,7 +23,7 @@ const rules = (parse(read('monitoring/alerts.yml')) as Alerts).groups.flatMap((g
 const register = new Registry()
 collectDefaultMetrics({ register })
 const METRICS: readonly { name: string; type: string; labels: readonly string[] }[] = [
-  ...METRIC_ROWS,
+  ...METRIC_DEFINITIONS,
   ...register.getMetricsAsArray().map(({ name, type }) => ({ name, type: String(type), labels: [] })),
   { name: 'up', type: 'gauge', labels: [] },
 ]

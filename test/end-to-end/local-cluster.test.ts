@@ -6,7 +6,7 @@ import { join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
 import { freePorts } from '../../src/cli/local/free-ports.ts'
 import { LocalCluster } from '../../src/cli/local/local-cluster.ts'
-import { lock } from '../../src/cli/local/local-lock.ts'
+import { enableAuth } from '../../src/cli/local/local-lock.ts'
 import { type CommandResult, makeDirectory, removeDirectory, runCommand, startCommand } from './command.ts'
 
 const scratch = makeDirectory('local-cluster')
@@ -137,7 +137,7 @@ describe('a cluster among other files', () => {
     for (const dataDir of [cwd, join(cwd, '.vltava')]) {
       const cluster = LocalCluster.create({ dataDir, brokers: 1, ports: [1] })
       cluster.useTls()
-      lock(dataDir)
+      enableAuth(dataDir)
       mkdirSync(cluster.node(1).dataDir)
       writeFileSync(cluster.node(1).logFile, '')
     }

@@ -1,12 +1,12 @@
 import fc from 'fast-check'
 import { expect, it } from 'vitest'
-import { assign, type Subscriber, type Target } from '../../src/groups/assignors.ts'
+import { assign, type Subscriber, type TargetAssignment } from '../../src/groups/assignors.ts'
 import { ASSIGNORS } from '../../src/model/group-names.ts'
 import { TestCatalog } from './test-group.ts'
 
 const RUNS = { seed: 19, numRuns: 300 }
 const NAMES = ['t', 'u', 'v']
-const loadOf = (target: Target, memberId: string): number =>
+const loadOf = (target: TargetAssignment, memberId: string): number =>
   [...target.values()].filter((id) => id === memberId).length
 const equals = (count: number): Subscriber[] =>
   Array.from({ length: count }, (_, i) => ({ memberId: `m${i}`, rack: null, topics: NAMES }))
@@ -64,7 +64,7 @@ it.each(ASSIGNORS)(
   '%s: a member in each rack joins, one by one -> each reads in its own rack',
   (assignor) => {
     const catalog = new TestCatalog().set('t', 9, (i) => [`m${i % 3}`])
-    let previous: Target = new Map()
+    let previous: TargetAssignment = new Map()
     for (const count of [1, 2, 3])
       previous = assign(assignor, {
         catalog,
@@ -79,7 +79,7 @@ it('range: a second topic of the same size -> equal indexes go to the members th
   const catalog = new TestCatalog().set('u', 5)
   const previous = assign('range', { catalog, members: equals(2).toReversed(), previous: new Map() })
   const target = assign('range', { catalog: catalog.set('t', 5), members: equals(2), previous })
-  const owners = (assignment: Target, name: string): unknown =>
+  const owners = (assignment: TargetAssignment, name: string): unknown =>
     catalog.byName(name)!.partitions.map(({ key }) => assignment.get(key))
   for (const name of ['t', 'u']) expect(owners(target, name)).toEqual(owners(previous, 'u'))
 })

@@ -4,7 +4,7 @@ import {
   awaitedReplicas,
   type DroppedTail,
   electFromElr,
-  longestAlive,
+  longestLiveLog,
 } from '../../src/metadata/dropped-tails.ts'
 import type { NodeId } from '../../src/model/ids.ts'
 
@@ -104,8 +104,8 @@ describe('the election from logs that were cut off', () => {
     ]
     const of = { replicas: [1, 2], elr: [2], tails, mayLead: () => true }
     expect(electFromElr(of)).toMatchObject({ leader: 2, longest: { endOffset: 5 } })
-    expect(longestAlive(of)).toBe(2)
+    expect(longestLiveLog(of)).toBe(2)
     expect(electFromElr({ ...of, elr: [] })).toBeNull()
-    expect(longestAlive({ ...of, elr: [] })).toBeUndefined()
+    expect(longestLiveLog({ ...of, elr: [] })).toBeUndefined()
   })
 })

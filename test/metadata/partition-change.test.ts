@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { PartitionImage, TopicImage } from '../../src/metadata/cluster-image.ts'
-import { type DroppedTail, withTail } from '../../src/metadata/dropped-tails.ts'
+import { type DroppedTail, withDroppedTail } from '../../src/metadata/dropped-tails.ts'
 import { changePartition, sameMembers } from '../../src/metadata/partition-change.ts'
 import type { NodeId } from '../../src/model/ids.ts'
 import { CAUSE, show, TOPIC } from './cluster-fixture.ts'
@@ -49,7 +49,9 @@ function outcome(before: Before, change: Change): string {
       mayLead: (brokerId) => live.includes(brokerId),
     },
     distrusted,
-    ...(change.cut === undefined ? {} : { droppedTails: withTail(partition.droppedTails, change.cut) }),
+    ...(change.cut === undefined
+      ? {}
+      : { droppedTails: withDroppedTail(partition.droppedTails, change.cut) }),
     mayBeUnclean,
     cause: CAUSE,
   })

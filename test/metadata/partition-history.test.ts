@@ -88,7 +88,7 @@ function tell(batches: readonly (readonly MetadataRecord[])[]): readonly string[
   return story.events.map(({ metadataOffset, what }) => `${metadataOffset}: ${what}`)
 }
 
-describe('PartitionStory', () => {
+describe('PartitionHistory', () => {
   it('a life from creation to deletion -> each change as a sentence, with its offset', () => {
     expect(
       tell([

@@ -7,7 +7,7 @@ import {
   indexFormats,
   type NodesBelow,
   nodesBelow,
-  recordsAt,
+  recordsForVersion,
   versionNeeded,
 } from '../../src/metadata/readable-records.ts'
 import { METADATA_FORMS, METADATA_VERSION } from '../../src/model/metadata-forms.ts'
@@ -69,7 +69,7 @@ describe('records for nodes of different releases', () => {
 
   it('for a reader of an older release -> what it does not know is left out or older', () => {
     const records = [cordon('operator'), fencing('longest-log', true)]
-    const shown = (version: number) => recordsAt(version, records, FORMS)
+    const shown = (version: number) => recordsForVersion(version, records, FORMS)
     expect(shown(0)).toEqual([fencing('unclean-restart', true)])
     expect(shown(2)).toEqual([cordon('operator'), fencing('tail-dropped', true)])
     expect(shown(3)).toEqual(records)

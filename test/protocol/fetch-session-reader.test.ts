@@ -192,7 +192,7 @@ describe('FetchSessionReader with a broker that keeps no sessions', () => {
   })
 })
 
-describe('endsStatement', () => {
+describe('needsNewFetchOffset', () => {
   const nothing = { error: null, diverging: null, batchesBytes: 0 }
   it.each([
     ['bounds alone', nothing, false],

@@ -4,7 +4,7 @@
 import { assert } from '../../src/base/assert.ts'
 import { seededRandom } from '../../src/base/random.ts'
 import { RAFT_DEFAULTS, type RaftConfig } from '../../src/raft/config.ts'
-import type { Message, Received, VoterKey } from '../../src/raft/messages.ts'
+import type { Message, ReceivedMessage, VoterKey } from '../../src/raft/messages.ts'
 import { RaftNode } from '../../src/raft/raft-node.ts'
 import type * as types from '../../src/raft/types.ts'
 import type { Entry, HardState, ProposeResult, Ready, Snapshot } from '../../src/raft/types.ts'
@@ -66,7 +66,7 @@ export class Cluster {
   readonly ids: readonly number[]
   readonly invariants: Invariants
   /** In the order they were sent. */
-  readonly inFlight: Received[] = []
+  readonly inFlight: ReceivedMessage[] = []
   readonly #disks = new Map<number, Disk>()
   readonly #lostDisks: NodeDisk[] = []
   readonly #running = new Map<number, RunningNode>()
@@ -291,14 +291,14 @@ export class Cluster {
   }
 
   /** Hands the message to its node, if that is up and reachable. It stays in flight: see take(). */
-  deliver(message: Received): void {
+  deliver(message: ReceivedMessage): void {
     const lost = !this.isUp(message.to) || this.#cuts.has(`${message.from}>${message.to}`)
     this.#trace(`${lost ? 'lost: ' : ''}${showMessage(message)}`, 'detail')
     if (!lost) this.#act(message.to, (raft) => raft.step(message, this.nowMs))
   }
 
   /** Removes the message at this place from those in flight. */
-  take(place: number): Received {
+  take(place: number): ReceivedMessage {
     return this.inFlight.splice(place, 1)[0]!
   }
 

@@ -1,7 +1,7 @@
 // One core without a cluster: a test speaks for all the others, and for the disk.
 import { seededRandom } from '../../src/base/random.ts'
 import { RAFT_DEFAULTS, type RaftConfig } from '../../src/raft/config.ts'
-import type { Message, MessageOf, Received, VoterKey } from '../../src/raft/messages.ts'
+import type { Message, MessageOf, ReceivedMessage, VoterKey } from '../../src/raft/messages.ts'
 import { RaftNode } from '../../src/raft/raft-node.ts'
 import type { Entry, HardState, PersistToken, Ready, VoterChange } from '../../src/raft/types.ts'
 import { toData } from './show.ts'
@@ -23,7 +23,7 @@ export function voterKeysOf(ids: readonly number[]): VoterKey[] {
 }
 
 /** A message as it comes in from the first disk of its sender, unless it names another one. */
-export function fromDisk(message: Message & Partial<Received>): Received {
+export function fromDisk(message: Message & Partial<ReceivedMessage>): ReceivedMessage {
   return { directoryId: String(message.from), ...message }
 }
 
@@ -60,7 +60,7 @@ export class LoneNode {
     })
   }
 
-  step(message: Message & Partial<Received>): void {
+  step(message: Message & Partial<ReceivedMessage>): void {
     this.raft.step(fromDisk(message), this.nowMs)
     this.#drain()
   }

@@ -2,7 +2,7 @@
 // while. Nodes are numbers, entries are index/term.
 import { assert } from '../../src/base/assert.ts'
 import type { RaftConfig } from '../../src/raft/config.ts'
-import type { Received } from '../../src/raft/messages.ts'
+import type { ReceivedMessage } from '../../src/raft/messages.ts'
 import type { Entry } from '../../src/raft/types.ts'
 import { Cluster } from './cluster.ts'
 import { showEntries, showMessage, showVoters, toData } from './show.ts'
@@ -255,7 +255,7 @@ export class Scenario {
   }
 
   /** Removes those that match from the messages in flight. */
-  takeMessages({ named }: Args): Received[] {
+  takeMessages({ named }: Args): ReceivedMessage[] {
     const { inFlight } = this.cluster
     const wanted = inFlight
       .filter(

@@ -67,7 +67,7 @@ describe('emptyBatchWithin', () => {
   })
 })
 
-describe('beginningAt', () => {
+describe('alignToOffset', () => {
   const next = stamped({ text: 'a', records: 2, offset: 20, leaderEpoch: 3 })
 
   it('an empty batch that spans the offset -> a shorter one and the rest, and what came stays as it is', () => {

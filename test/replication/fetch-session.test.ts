@@ -118,7 +118,7 @@ describe('FetchSession', () => {
   })
 })
 
-describe('newsOf', () => {
+describe('pendingUpdates', () => {
   const told = { highWatermark: 5, logStartOffset: 2 }
   it.each<[string, Parameters<typeof pendingUpdates>[0], SentOffsets, boolean, boolean]>([
     ['never answered', { hasResponse: false, lastSent: told }, told, true, false],

@@ -404,7 +404,7 @@ describe('metadata and answers', () => {
     })
   })
 
-  it('isrAnswered: committed -> the next replica that waited is proposed', () => {
+  it('onIsrResponse: committed -> the next replica that waited is proposed', () => {
     const leader = leaderWith({ isr: [1] })
     const first = fetch(leader, 2, { offset: 0 })
     const second = fetch(leader, 3, { offset: 0 })

@@ -15,7 +15,7 @@ import {
   MEMORY_BUDGETS,
   type MemoryBudgetName,
 } from '../../src/model/memory-budgets.ts'
-import type { Capacity } from '../../src/net/node/listening.ts'
+import type { ListenerCapacity } from '../../src/net/node/listening.ts'
 import { createNodeEnvironment } from '../../src/server/node-environment.ts'
 import type { NodeServer } from '../../src/server/node-server.ts'
 import { FOR_EVER_MS } from '../kafka/data/calls.ts'
@@ -35,9 +35,9 @@ const until = (isMet: () => unknown): Promise<unknown> =>
 class LimitedNode {
   readonly server: NodeServer
   readonly client: Client
-  readonly capacity: Capacity
+  readonly capacity: ListenerCapacity
 
-  private constructor(server: NodeServer, capacity: Capacity) {
+  private constructor(server: NodeServer, capacity: ListenerCapacity) {
     this.capacity = capacity
     this.server = server
     this.client = createClient({ bootstrap: server.url, log: null })

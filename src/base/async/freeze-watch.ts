@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../clock.ts'
 
 /** A timer this late means that the process was suspended or its event loop was blocked. */
-export const FROZEN_FROM_MS = 1_000
+export const FREEZE_THRESHOLD_MS = 1_000
 
 const TICK_MS = 1_000
 
@@ -20,7 +20,7 @@ export class FreezeWatch {
   get frozenMs(): number {
     if (this.#timer === null) return this.#frozenMs
     const nowMs = this.#clock.monotonicMs()
-    if (nowMs - this.#dueMs >= FROZEN_FROM_MS) {
+    if (nowMs - this.#dueMs >= FREEZE_THRESHOLD_MS) {
       this.#frozenMs += nowMs - this.#dueMs
       this.#dueMs = nowMs
     }

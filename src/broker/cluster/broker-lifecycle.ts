@@ -1,6 +1,6 @@
 import type { Sleeper } from '../../base/async/sleeper.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
-import type { ReportedTail } from '../../metadata/decisions/decide-heartbeat.ts'
+import type { TruncationReport } from '../../metadata/decisions/decide-heartbeat.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, DirectoryId, MetadataOffset, TopicPartition } from '../../model/ids.ts'
@@ -23,12 +23,13 @@ const NO_MAJORITY_MAX_MS = 2_000
 /** The heartbeat timeout during shutdown. It leaves time to query the other controllers afterwards. */
 const SHUTDOWN_HEARTBEAT_MAX_MS = NO_MAJORITY_MAX_MS / 2
 
-export const UNREGISTERED = 'an operator unregistered this broker; a new start registers it as a new one'
+export const UNREGISTERED_REASON =
+  'an operator unregistered this broker; a new start registers it as a new one'
 
 /** Heartbeat errors that end the process, with the explanation for the operator. */
-const FATAL: Readonly<Partial<Record<ErrorName, string>>> = {
+const FATAL_ERRORS: Readonly<Partial<Record<ErrorName, string>>> = {
   STALE_BROKER_EPOCH: 'another process registered under the id of this broker',
-  BROKER_ID_NOT_REGISTERED: UNREGISTERED,
+  BROKER_ID_NOT_REGISTERED: UNREGISTERED_REASON,
 }
 
 /** The previous run of this broker, as recorded in the data directory. */
@@ -39,13 +40,13 @@ interface PreviousRun {
 }
 
 /** The state of the logs that heartbeats report. Implemented by PartitionRegistry. */
-interface ReportedLogs {
+interface LogStatusSource {
   readonly appliedOffset: MetadataOffset
   /** Missing or corrupt logs; null until the logs of the first image are open. */
   readonly offlineLogs: readonly TopicPartition[] | null
   readonly damagedLogs: readonly TopicPartition[]
   /** Logs whose tail was truncated by recovery; complete once `offlineLogs` is not null. */
-  readonly droppedTails: readonly ReportedTail[]
+  readonly droppedTails: readonly TruncationReport[]
   /** Applies the metadata that was held back until the registration. */
   resume(): void
 }
@@ -58,7 +59,7 @@ export interface BrokerLifecycleOptions {
   readonly sleeper: Sleeper
   readonly previousRun: PreviousRun
   readonly directory: Pick<LogDirectory, 'setBrokerEpoch' | 'readOnlyReason'>
-  readonly registry: ReportedLogs
+  readonly registry: LogStatusSource
   readonly prober: Pick<PeerProber, 'unreachable'>
 }
 
@@ -204,7 +205,7 @@ export class BrokerLifecycle {
     } catch (thrown) {
       if (sleeper.isStopped) return
       const error = toVltavaError(thrown)
-      const reason = FATAL[error.code]
+      const reason = FATAL_ERRORS[error.code]
       if (reason !== undefined) {
         environment.process.fail(reason, error)
         return

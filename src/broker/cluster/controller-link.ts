@@ -27,7 +27,7 @@ const RELAYED_ADVICE =
 type DiscoveryResponse = ResponseOf<typeof findController>
 
 /** Each known controller's response in one discovery round; null if it did not respond. */
-type Responses = ReadonlyMap<ControllerAddress, Promise<DiscoveryResponse | null>>
+type DiscoveryResponses = ReadonlyMap<ControllerAddress, Promise<DiscoveryResponse | null>>
 
 interface FoundController {
   readonly controllerId: NodeId
@@ -73,7 +73,7 @@ export class ControllerLink {
   readonly #connectPeer: ConnectPeer
   readonly #voters: ControllerLinkOptions['voters']
   readonly #relay: ControllerRelay
-  #active: Route | null = null
+  #activeRoute: Route | null = null
   /** The voter that relayed the last route; null for a direct connection. */
   #lastViaNodeId: NodeId | null = null
   #discovery: Promise<Route | null> | null = null
@@ -92,19 +92,19 @@ export class ControllerLink {
     this.#relay = new ControllerRelay({
       environment: options.environment,
       connectVia: options.connectVia,
-      activeRoute: () => this.#active,
+      activeRoute: () => this.#activeRoute,
       probeDirect: (controllerId) => this.#probeDirect(controllerId),
-      onDirect: (route) => this.#use(route),
+      onDirect: (route) => this.#activateRoute(route),
     })
   }
 
   get isRelayed(): boolean {
-    return this.#active !== null && this.#active.viaNodeId !== null
+    return this.#activeRoute !== null && this.#activeRoute.viaNodeId !== null
   }
 
   /** The controller of the last successful discovery. */
   get controllerId(): NodeId | null {
-    return this.#active?.controllerId ?? null
+    return this.#activeRoute?.controllerId ?? null
   }
 
   /** When a majority of the voters last responded to a discovery. */
@@ -126,7 +126,7 @@ export class ControllerLink {
     while (!this.#sleeper.isStopped) {
       const remainingMs = deadlineMs - this.#environment.clock.monotonicMs()
       if (remainingMs <= 0) break
-      const active = this.#active ?? (await this.#discover())
+      const active = this.#activeRoute ?? (await this.#discover())
       if (active === null) {
         await this.#sleeper.sleep(DISCOVERY_PAUSE_MS)
         continue
@@ -169,7 +169,7 @@ export class ControllerLink {
   }
 
   close(): void {
-    this.#active = null
+    this.#activeRoute = null
     this.#sleeper.stop()
     this.#relay.stop()
     for (const abort of [...this.#inFlight.keys()]) abort('The broker is stopping')
@@ -187,10 +187,10 @@ export class ControllerLink {
   }
 
   #forget(active: Route): void {
-    if (this.#active === active) this.#active = null
+    if (this.#activeRoute === active) this.#activeRoute = null
   }
 
-  #use(route: Route): Route | null {
+  #activateRoute(route: Route): Route | null {
     if (this.#sleeper.isStopped) return null
     const { controllerId, viaNodeId, connection } = route
     const { log } = this.#environment
@@ -199,7 +199,7 @@ export class ControllerLink {
       else log.warn('controller-link-relayed', { controllerId, viaNodeId, advice: RELAYED_ADVICE })
     }
     this.#lastViaNodeId = viaNodeId
-    this.#active = route
+    this.#activeRoute = route
     this.#stopWatching()
     this.#stopWatching = connection.onClose(() => this.#forget(route))
     if (viaNodeId === null) return route
@@ -220,7 +220,7 @@ export class ControllerLink {
    * Resolves once a majority has responded and one of them knows a controller. Any majority includes a voter that elected the
    * newest controller, so silent voters cause no delay. Otherwise it waits for all responses.
    */
-  #newestController(responses: Responses): Promise<FoundController | null> {
+  #newestController(responses: DiscoveryResponses): Promise<FoundController | null> {
     return new Promise((resolve, reject) => {
       let best: FoundController | null = null
       let responded = 0
@@ -260,22 +260,27 @@ export class ControllerLink {
 
   /** Queries all voters at once, takes the controller with the highest term, and chooses a route to it. */
   async #findRoute(): Promise<Route | null> {
-    const responses: Responses = new Map(this.#voters().map((voter) => [voter, this.#queryVoter(voter)]))
+    const responses: DiscoveryResponses = new Map(
+      this.#voters().map((voter) => [voter, this.#queryVoter(voter)]),
+    )
     const best = await this.#newestController(responses)
     const isBest = ({ nodeId }: ControllerAddress): boolean => nodeId === best?.controllerId
     const controller = this.#voters().find(isBest)
     if (controller === undefined) return null
     const route = await this.#relayIfSilent(controller.nodeId, responses)
     if (route === 'undecided') return null
-    if (route !== 'direct') return this.#use(route)
+    if (route !== 'direct') return this.#activateRoute(route)
     const connection = await this.#connectDirectly(controller)
     return connection === null
       ? null
-      : this.#use({ controllerId: controller.nodeId, connection, viaNodeId: null })
+      : this.#activateRoute({ controllerId: controller.nodeId, connection, viaNodeId: null })
   }
 
   /** Opens a relay if the controller does not respond. `direct`: it responded, or no voter can relay. `undecided`: timed out. */
-  async #relayIfSilent(controllerId: NodeId, responses: Responses): Promise<Route | 'direct' | 'undecided'> {
+  async #relayIfSilent(
+    controllerId: NodeId,
+    responses: DiscoveryResponses,
+  ): Promise<Route | 'direct' | 'undecided'> {
     const { clock } = this.#environment
     const own = [...responses].find(([{ nodeId }]) => nodeId === controllerId)?.[1]
     if (own === undefined) return 'direct'

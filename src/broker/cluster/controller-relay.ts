@@ -34,7 +34,7 @@ export interface ControllerRelayOptions {
   readonly onDirect: (route: Route) => void
 }
 
-interface Attempt {
+interface RelayAttempt {
   readonly controllerId: NodeId
   readonly opened: Promise<Route | null>
   route: Route | null
@@ -43,9 +43,9 @@ interface Attempt {
 export class ControllerRelay {
   readonly #options: ControllerRelayOptions
   readonly #sleeper: Sleeper
-  #attempt: Attempt | null = null
+  #attempt: RelayAttempt | null = null
   /** Relays on which a request has timed out. They are closed without waiting for their other requests. */
-  readonly #suspect = new WeakSet<Route>()
+  readonly #timedOut = new WeakSet<Route>()
 
   constructor(options: ControllerRelayOptions) {
     this.#options = options
@@ -66,14 +66,14 @@ export class ControllerRelay {
       else if (this.#attempt === attempt) this.#attempt = null
       return route
     })
-    const attempt: Attempt = { controllerId, opened, route: null }
+    const attempt: RelayAttempt = { controllerId, opened, route: null }
     this.#attempt = attempt
     return opened
   }
 
   /** Stops reusing a relay after a request timeout, which the relaying voter may have caused. */
   discard(route: Route): void {
-    this.#suspect.add(route)
+    this.#timedOut.add(route)
     if (this.#attempt?.route === route) this.#attempt = null
   }
 
@@ -112,7 +112,7 @@ export class ControllerRelay {
     let directProbes = 0
     let unusedChecks = 0
     const isNeeded = (): boolean =>
-      unusedChecks < UNUSED_CHECKS_MAX || (connection.requestsInFlight > 0 && !this.#suspect.has(route))
+      unusedChecks < UNUSED_CHECKS_MAX || (connection.requestsInFlight > 0 && !this.#timedOut.has(route))
     while (connection.isOpen && isNeeded()) {
       await this.#sleeper.sleep(CHECK_INTERVAL_MS)
       if (this.#sleeper.isStopped) break

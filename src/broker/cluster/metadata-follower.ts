@@ -31,7 +31,7 @@ export interface ImageChange {
   readonly deletedTopics: readonly TopicId[]
 }
 
-type Fetched =
+type FetchedMetadata =
   | { readonly kind: 'entries'; readonly entries: readonly (Uint8Array | null)[] }
   | { readonly kind: 'snapshot'; readonly image: ClusterImage }
 
@@ -69,7 +69,7 @@ export class MetadataFollower {
     }
   }
 
-  async #fetch(fromOffset: MetadataOffset): Promise<Fetched | null> {
+  async #fetch(fromOffset: MetadataOffset): Promise<FetchedMetadata | null> {
     const { link, environment } = this.#options
     try {
       const request = { fromOffset, maxWaitMs: FETCH_WAIT_MS, maxBytes: FETCH_MAX_BYTES }

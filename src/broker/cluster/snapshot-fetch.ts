@@ -40,7 +40,7 @@ export async function downloadSnapshot(
     parts.push(part)
     position += part.length
   }
-  const image = imageOfRecords(decoded(unpackValues(concatBytes(parts), { cpu, leaderEpoch: term })))
+  const image = imageOfRecords(decodeRecords(unpackValues(concatBytes(parts), { cpu, leaderEpoch: term })))
   if (image.metadataOffset === metadataOffset) return image
   throw new VltavaError(
     'CORRUPT_MESSAGE',
@@ -48,6 +48,6 @@ export async function downloadSnapshot(
   )
 }
 
-function* decoded(values: Iterable<Uint8Array>): Generator<SnapshotRecord> {
+function* decodeRecords(values: Iterable<Uint8Array>): Generator<SnapshotRecord> {
   for (const value of values) yield decodeWire(snapshotRecordSchema, value)
 }

@@ -12,7 +12,7 @@ import type {
 import type { TopicCatalog } from '../../groups/context.ts'
 import type { Commit, CommitError, Group } from '../../groups/group.ts'
 import type { GroupView, OffsetView } from '../../groups/group-view.ts'
-import type { Heartbeat, HeartbeatResult, Leave, MemberState } from '../../groups/membership.ts'
+import type { Heartbeat, HeartbeatResult, LeaveRequest, MemberState } from '../../groups/membership.ts'
 import type { PartitionSet } from '../../groups/partition-sets.ts'
 import { partitionForGroup } from '../../groups/record-format.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -126,7 +126,7 @@ export class GroupCoordinator {
     return this.#shardFor(groupId).heartbeat(groupId, request, link)
   }
 
-  leave(groupId: string, request: Leave): Promise<void> {
+  leave(groupId: string, request: LeaveRequest): Promise<void> {
     return this.#shardFor(groupId).leave(groupId, request)
   }
 

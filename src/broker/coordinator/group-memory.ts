@@ -13,7 +13,7 @@ import type { BrokerEnvironment } from '../common/broker-environment.ts'
  */
 const EXISTING_GROUPS_FACTOR = 2
 
-interface Charge {
+interface GroupUsage {
   groupBytes: number
   membersBytes: number
   members: number
@@ -22,7 +22,7 @@ interface Charge {
 export class GroupMemory {
   readonly #groups: { usedBytes: number; readonly limitBytes: number }
   readonly #members: { usedBytes: number; readonly limitBytes: number }
-  readonly #charges = new Map<Group, Charge>()
+  readonly #usage = new Map<Group, GroupUsage>()
   readonly #warnings: RateLimitedLog
 
   constructor(environment: Pick<BrokerEnvironment, 'clock' | 'log' | 'process'>) {
@@ -46,7 +46,7 @@ export class GroupMemory {
 
   admitGroup(groupId: string): void {
     if (this.#groups.usedBytes < this.#groups.limitBytes) return
-    throw this.#exhausted(
+    throw this.#exhaustedError(
       'groups',
       `The coordinator cannot create group ${groupId}: its groups and their committed offsets use up the memory budget of ${this.#groups.limitBytes} bytes. Delete unused groups, lower offsets.retention.minutes, or give the brokers more memory.`,
     )
@@ -55,7 +55,7 @@ export class GroupMemory {
   /** @param isMember evaluated only when the budget is exhausted */
   admitMember(groupId: string, isMember: () => boolean): void {
     if (this.#members.usedBytes < this.#members.limitBytes || isMember()) return
-    throw this.#exhausted(
+    throw this.#exhaustedError(
       'group_members',
       `The coordinator cannot add a member to group ${groupId}: the members of its groups use up the memory budget of ${this.#members.limitBytes} bytes. Stop other consumers, or give the brokers more memory.`,
     )
@@ -63,8 +63,8 @@ export class GroupMemory {
 
   /** @param haveMembersChanged false skips measuring the members, which is too slow for every commit */
   update(group: Group, haveMembersChanged: boolean): void {
-    const charge = this.#charges.get(group) ?? { groupBytes: 0, membersBytes: 0, members: 0 }
-    if (charge.groupBytes === 0) this.#charges.set(group, charge)
+    const charge = this.#usage.get(group) ?? { groupBytes: 0, membersBytes: 0, members: 0 }
+    if (charge.groupBytes === 0) this.#usage.set(group, charge)
     const { memoryBytes, active } = group
     this.#groups.usedBytes += memoryBytes - charge.groupBytes
     charge.groupBytes = memoryBytes
@@ -76,15 +76,15 @@ export class GroupMemory {
   }
 
   release(group: Group): void {
-    const charge = this.#charges.get(group)
+    const charge = this.#usage.get(group)
     if (charge === undefined) return
     this.#groups.usedBytes -= charge.groupBytes
     this.#members.usedBytes -= charge.membersBytes
-    this.#charges.delete(group)
+    this.#usage.delete(group)
   }
 
   /** Logs the reason too, because most Kafka responses have no error message field. */
-  #exhausted(budget: MemoryBudgetName, reason: string): VltavaError {
+  #exhaustedError(budget: MemoryBudgetName, reason: string): VltavaError {
     this.#warnings.warn('memory-budget-exhausted', { budget, reason }, budget)
     return new VltavaError('GROUP_MAX_SIZE_REACHED', reason)
   }

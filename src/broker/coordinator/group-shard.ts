@@ -14,7 +14,7 @@ import type {
 import { type CoordinatorContext, newContext, type TopicCatalog } from '../../groups/context.ts'
 import { type Commit, type CommitError, Group, type LogEnds } from '../../groups/group.ts'
 import { StoredGroup } from '../../groups/group-records.ts'
-import type { Heartbeat, HeartbeatResult, Leave } from '../../groups/membership.ts'
+import type { Heartbeat, HeartbeatResult, LeaveRequest } from '../../groups/membership.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type GroupKind, type GroupState, OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { GROUPS_PER_PARTITION_MAX } from '../../model/limits.ts'
@@ -135,7 +135,7 @@ export class GroupShard {
     })
   }
 
-  leave(groupId: string, request: Leave): Promise<void> {
+  leave(groupId: string, request: LeaveRequest): Promise<void> {
     this.#links.detach(groupId, request.memberId)
     return this.apply(groupId, (group, ctx) => group.members.leave(request, ctx))
   }

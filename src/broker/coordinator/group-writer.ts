@@ -18,7 +18,7 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 const APPEND_RETRY_MS = 100
 
 /** Group records that are appended and replicated together. One is in flight while the next one fills. */
-interface Round {
+interface WriteRound {
   readonly records: GroupRecord[]
   readonly dueMs: number
   readonly stored: Deferred<void>
@@ -35,9 +35,9 @@ export class GroupWriter {
   readonly #sleeper: Sleeper
   readonly #deadline: WakeTimer
   /** For each group with uncommitted records, the last write that includes some. */
-  readonly #lastRounds = new Map<string, Round>()
-  #pending: Round | null = null
-  #inFlight: Round | null = null
+  readonly #lastRounds = new Map<string, WriteRound>()
+  #pending: WriteRound | null = null
+  #inFlight: WriteRound | null = null
   /** Why the write in flight is stalled; null if it is not. */
   #stallReason: string | null = null
 
@@ -63,7 +63,7 @@ export class GroupWriter {
 
   write(groupId: string, records: readonly GroupRecord[]): void {
     if (records.length === 0) return
-    const round = this.#pending ?? this.#open()
+    const round = this.#pending ?? this.#newRound()
     for (const record of records) round.records.push(record)
     this.#lastRounds.set(groupId, round)
   }
@@ -87,10 +87,10 @@ export class GroupWriter {
     for (const round of [this.#inFlight, this.#pending]) round?.stored.reject(error)
   }
 
-  #open(): Round {
+  #newRound(): WriteRound {
     const { environment, settings } = this.#options
     const dueMs = environment.clock.monotonicMs() + settings.commitTimeoutMs
-    const round: Round = { records: [], dueMs, stored: deferred() }
+    const round: WriteRound = { records: [], dueMs, stored: deferred() }
     // Avoid an unhandled rejection: no request awaits the records written when a member or offset expires.
     round.stored.promise.catch(() => {})
     this.#pending = round

@@ -27,7 +27,7 @@ export interface LagTrendsOptions {
   readonly groups: () => Iterable<GroupView>
 }
 
-interface History {
+interface LagHistory {
   readonly place: GroupOffset
   readonly samples: readonly LagSample[]
 }
@@ -40,7 +40,7 @@ interface SampledGroup {
 export class LagTrends {
   readonly #options: LagTrendsOptions
   /** Lag samples by group id, for lagging partitions only. Rebuilt for each sample, which bounds its size. */
-  #histories = new Map<string, ReadonlyMap<PartitionKey, History>>()
+  #histories = new Map<string, ReadonlyMap<PartitionKey, LagHistory>>()
   #timer: Timer | null = null
 
   constructor(options: LagTrendsOptions) {
@@ -77,9 +77,9 @@ export class LagTrends {
     const lags = (
       positions.length === 0 ? [] : await lagMeter.measure({ relay: true, positions, skipsAges: true })
     ).values()
-    const next = new Map<string, ReadonlyMap<PartitionKey, History>>()
+    const next = new Map<string, ReadonlyMap<PartitionKey, LagHistory>>()
     for (const { groupId, places } of groups) {
-      const histories = new Map<PartitionKey, History>()
+      const histories = new Map<PartitionKey, LagHistory>()
       for (const place of places) {
         const key = partitionKey(place.topicId, place.partition)
         const before = this.#histories.get(groupId)?.get(key)?.samples ?? []

@@ -25,7 +25,7 @@ export async function loadGroups(
   { cpu, clock }: BrokerEnvironment,
 ): Promise<ReadonlyMap<string, StoredGroup> | null> {
   const { log } = role
-  const replay = new Replay()
+  const replay = new GroupReplay()
   const endOffset = log.logEndOffset
   let offset = log.logStartOffset
   while (offset < endOffset && !role.hasEnded) {
@@ -54,7 +54,7 @@ interface TimedRecord extends RecordBytes {
  * Replays group records. Most offset commits are soon overwritten, so only the latest record of a key is buffered, and decoded on
  * a hash collision or `flush`.
  */
-class Replay {
+class GroupReplay {
   readonly groups = new Map<string, StoredGroup>()
   readonly #slots = new Map<number, TimedRecord>()
 

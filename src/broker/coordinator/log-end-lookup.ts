@@ -45,7 +45,7 @@ export class LogEndLookup {
       if (hosted?.leader)
         ends.set(key, { logEndOffset: hosted.log.logEndOffset, leaderEpoch: hosted.leader.leaderEpoch })
       else if (leaderId !== null) {
-        const { keys, found } = this.#unsent.get(leaderId) ?? this.#open(leaderId)
+        const { keys, found } = this.#unsent.get(leaderId) ?? this.#newLookup(leaderId)
         keys.add(key)
         lookups.push(found.then((all) => void (all.has(key) && ends.set(key, all.get(key)!))))
       }
@@ -53,7 +53,7 @@ export class LogEndLookup {
     return lookups.length === 0 ? ends : Promise.all(lookups).then(() => ends)
   }
 
-  #open(leaderId: NodeId): Lookup {
+  #newLookup(leaderId: NodeId): Lookup {
     const keys = new Set<PartitionKey>()
     const found = Promise.resolve(this.#inFlight.get(leaderId)).then(async () => {
       this.#unsent.delete(leaderId)

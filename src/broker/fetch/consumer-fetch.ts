@@ -16,7 +16,7 @@ import { describeBounds, type ReadLimit } from '../partition/replica-read.ts'
 import { FetchHandler, type FetchResult } from './fetch-handler.ts'
 import type { FetchSessions } from './fetch-sessions.ts'
 import type { FetchStrategy } from './fetch-strategy.ts'
-import { countRecords, fetched, NO_BOUNDS, type PartitionData, rejected } from './partition-data.ts'
+import { countRecords, dataResult, errorResult, NO_BOUNDS, type PartitionData } from './partition-data.ts'
 import type { FetchConnection, ResponseBudget } from './response-budget.ts'
 import { WaitingFetches } from './waiting-fetches.ts'
 
@@ -89,24 +89,25 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
   read(position: ConsumerPosition, limit: ReadLimit): PartitionData | Promise<PartitionData> {
     const { fetchOffset: offset } = position
     let bounds = NO_BOUNDS
-    const failed = (thrown: unknown): PartitionData => rejected({ error: toPartitionError(thrown) }, bounds)
+    const failed = (thrown: unknown): PartitionData =>
+      errorResult({ error: toPartitionError(thrown) }, bounds)
     try {
       const error = position.authorize?.() ?? null
-      if (error !== null) return rejected({ error })
+      if (error !== null) return errorResult({ error })
       const partition = this.#registry.require(partitionKey(position.topicId, position.partition))
       const replica = partition.readableReplica(position.fromReplica) ?? partition.requireLeader()
       replica.checkEpoch(position.currentLeaderEpoch)
       bounds = replica.bounds
       const check = replica.checkPosition(position)
       if (check === 'OFFSET_NOT_AVAILABLE' && position.awaitsCommit === true)
-        return fetched({ batches: [], bounds })
+        return dataResult({ batches: [], bounds })
       if (typeof check === 'string')
         throw new VltavaError(check, `Offset ${offset} cannot be read: ${describeBounds(bounds)}.`)
       if (check !== null)
-        return rejected({ diverging: { epoch: check.epoch, endOffset: check.endOffset } }, bounds)
+        return errorResult({ diverging: { epoch: check.epoch, endOffset: check.endOffset } }, bounds)
       const { maxBytes, atLeastOneBatch } = limit
       const result = replica.read({ offset, isolation: 'highWatermark', maxBytes, atLeastOneBatch })
-      return result instanceof Promise ? result.then(fetched, failed) : fetched(result)
+      return result instanceof Promise ? result.then(dataResult, failed) : dataResult(result)
     } catch (thrown) {
       return failed(thrown)
     }

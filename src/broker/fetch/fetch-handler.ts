@@ -98,7 +98,7 @@ interface FetchCall<Position, Connection> {
 }
 
 /** The outcome of reading the partitions once. The caller must release its memory lease or send it as the response. */
-interface Attempt<Position> {
+interface ReadAttempt<Position> {
   /** The partitions to include in the response, and the data of each. */
   readonly partitions: readonly SessionPartition<Position>[]
   readonly data: readonly PartitionData[]
@@ -128,7 +128,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
   }
 
   run(): FetchResult | Promise<FetchResult> {
-    const respondOrPark = (attempt: Attempt<Position>): FetchResult | Promise<FetchResult> => {
+    const respondOrPark = (attempt: ReadAttempt<Position>): FetchResult | Promise<FetchResult> => {
       // A fetch with no hosted partition to wait on could never be woken, so respond now.
       if (attempt.isSatisfied || this.#call.context.parkOn.length === 0) return this.#respond(attempt)
       attempt.lease.release()
@@ -138,7 +138,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
     return first instanceof Promise ? first.then(respondOrPark) : respondOrPark(first)
   }
 
-  #read(): Attempt<Position> | Promise<Attempt<Position>> {
+  #read(): ReadAttempt<Position> | Promise<ReadAttempt<Position>> {
     const attempt = this.#readPartitions()
     if (attempt instanceof Promise || !attempt.lacksMemory || this.#call.context.mustComplete) return attempt
     // If there is an error to report, wait only the minimum time for memory. Not waiting at all would starve the other
@@ -147,7 +147,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
     return this.#readWhenMemoryIsFree(timeoutMs)
   }
 
-  #readPartitions(): Attempt<Position> | Promise<Attempt<Position>> {
+  #readPartitions(): ReadAttempt<Position> | Promise<ReadAttempt<Position>> {
     const { budget, strategy } = this.#options
     const { request, connection, context } = this.#call
     const lease = budget.lease(connection, context.priority.current, request.maxBytes)
@@ -196,7 +196,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
     read: readonly SessionPartition<Position>[],
     results: readonly PartitionData[],
     { lease, isPartial }: { readonly lease: ResponseLease; readonly isPartial: boolean },
-  ): Attempt<Position> {
+  ): ReadAttempt<Position> {
     const { strategy } = this.#options
     const { request, connection, context } = this.#call
     const partitions: SessionPartition<Position>[] = []
@@ -246,7 +246,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
   }
 
   /** If no memory is freed in time, the fetch completes without records. */
-  #readWhenMemoryIsFree(timeoutMs: number): Promise<Attempt<Position>> {
+  #readWhenMemoryIsFree(timeoutMs: number): Promise<ReadAttempt<Position>> {
     const { connection, context } = this.#call
     const parkOn = context.id === null ? [] : context.parkOn
     const priority = context.priority.current
@@ -286,7 +286,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
       this.#wasWokenDuringRead = true
       return
     }
-    const completeOrWait = (attempt: Attempt<Position>): void => {
+    const completeOrWait = (attempt: ReadAttempt<Position>): void => {
       this.#isReading = false
       if (!delayed.isDone && (attempt.isSatisfied || delayed.isExpired)) {
         delayed.complete(() => this.#respond(attempt))
@@ -302,7 +302,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
     else completeOrWait(attempt)
   }
 
-  #respond({ partitions, data, lease, isBehind }: Attempt<Position>): FetchResult {
+  #respond({ partitions, data, lease, isBehind }: ReadAttempt<Position>): FetchResult {
     const { response, context } = this.#call
     const payload = data.flatMap(({ batches }) => batches)
     lease.releaseWhenSent(response)

@@ -15,7 +15,7 @@ import type { ConsumerFetchOptions } from './consumer-fetch.ts'
 import { FetchHandler, type FetchResult } from './fetch-handler.ts'
 import type { FetchSessions } from './fetch-sessions.ts'
 import type { FetchStrategy, HighWatermarkUpdate, ReadPosition } from './fetch-strategy.ts'
-import { fetched, type PartitionData, rejected } from './partition-data.ts'
+import { dataResult, errorResult, type PartitionData } from './partition-data.ts'
 
 type Request = RequestOf<typeof replicaFetch> & { readonly minBytes: number }
 type PartitionRequest = Request['partitions'][number]
@@ -111,10 +111,10 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
       else if (result.kind === 'error') rejection = readFailed(leader, new VltavaError(result.code))
       else {
         const diverging = { epoch: result.epoch, endOffset: result.endOffset }
-        rejection = rejected({ diverging }, leader.bounds, leader.log.compaction.compactedBelow)
+        rejection = errorResult({ diverging }, leader.bounds, leader.log.compaction.compactedBelow)
       }
     } catch (thrown) {
-      rejection = rejected({ error: toPartitionError(thrown) })
+      rejection = errorResult({ error: toPartitionError(thrown) })
     }
     return { topicId, partition, maxBytes, replicaId, brokerEpoch, request, role, rejection, isFirst }
   }
@@ -136,13 +136,14 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
   read(position: FollowerPosition, limit: ReadLimit): PartitionData | Promise<PartitionData> {
     const { role, rejection, request } = position
     if (role === null) return rejection!
-    if (role.hasEnded) return rejected({ error: toPartitionError(new VltavaError('NOT_LEADER_OR_FOLLOWER')) })
+    if (role.hasEnded)
+      return errorResult({ error: toPartitionError(new VltavaError('NOT_LEADER_OR_FOLLOWER')) })
     const found = ({ batches }: ReadResult): PartitionData => {
       // Take the log's offsets after the read, because retention or compaction may have removed records during it.
       const { bounds, log } = role
       // Respond at once if the follower must advance its log start offset, because DeleteRecords waits for that.
       const mustDelete = request.logStartOffset < bounds.logStartOffset
-      return fetched({ batches, bounds }, log.compaction.compactedBelow, mustDelete || position.isFirst)
+      return dataResult({ batches, bounds }, log.compaction.compactedBelow, mustDelete || position.isFirst)
     }
     const failed = (thrown: unknown): PartitionData => readFailed(role, thrown)
     const maxBytes = this.#throttledBytes(position, role, limit.maxBytes)
@@ -201,5 +202,5 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
 
 /** An error result that includes the leader's log start offset, which the follower needs after OFFSET_OUT_OF_RANGE. */
 function readFailed({ bounds, log }: LeaderRole, thrown: unknown): PartitionData {
-  return rejected({ error: toPartitionError(thrown) }, bounds, log.compaction.compactedBelow)
+  return errorResult({ error: toPartitionError(thrown) }, bounds, log.compaction.compactedBelow)
 }

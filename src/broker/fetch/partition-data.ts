@@ -25,7 +25,7 @@ export const NO_BOUNDS: ReplicaBounds = {
   logEndOffset: 0,
 }
 
-export function fetched(
+export function dataResult(
   { batches, bounds }: ReadResult,
   compactedBelow = 0,
   isUrgent = false,
@@ -34,7 +34,7 @@ export function fetched(
   return { error: null, diverging: null, bounds, batches, batchesBytes, compactedBelow, isUrgent }
 }
 
-export function rejected(
+export function errorResult(
   { error = null, diverging = null }: Partial<Rejection>,
   bounds = NO_BOUNDS,
   compactedBelow = 0,

@@ -25,7 +25,7 @@ interface Result {
   readonly payload: readonly Uint8Array[]
 }
 
-interface Ready {
+interface ReadyReplica {
   readonly replica: ReadableReplica
   readonly verdicts: readonly TokenVerdict[]
   readonly divergence: EpochPosition | null
@@ -105,7 +105,10 @@ function readPriority({ from, after }: Request): ReadPriority {
  * @returns the replica, or the reason why it cannot serve the read yet
  * @throws VltavaError if waiting would not help
  */
-function readiness(partition: Partition, { currentLeaderEpoch, after, from }: Request): Ready | string {
+function readiness(
+  partition: Partition,
+  { currentLeaderEpoch, after, from }: Request,
+): ReadyReplica | string {
   const replica = partition.readableReplica(true) ?? partition.requireLeader()
   const { log, bounds, leaderEpoch } = replica
   const positions = from.type === 'place' ? [...after, from] : after

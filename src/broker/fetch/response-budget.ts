@@ -37,14 +37,14 @@ interface Pool {
   readonly priority: ReadPriority
   readonly reservedBytes: number
   usedBytes: number
-  readonly accounts: Map<FetchConnection, Account>
-  readonly active: Set<Account>
+  readonly accounts: Map<FetchConnection, MemoryAccount>
+  readonly active: Set<MemoryAccount>
   /** The accounts that wait for others to free memory, oldest first. */
-  readonly queue: Set<Account>
+  readonly queue: Set<MemoryAccount>
 }
 
 /** The memory use of one connection in one pool. */
-interface Account {
+interface MemoryAccount {
   readonly reader: FetchConnection
   readonly pool: Pool
   heldBytes: number
@@ -143,12 +143,19 @@ export class ResponseBudget {
     return end
   }
 
-  #account(reader: FetchConnection, priority: ReadPriority): Account {
+  #account(reader: FetchConnection, priority: ReadPriority): MemoryAccount {
     const pool = this.#pools.find((pool) => pool.priority === priority)!
     const known = pool.accounts.get(reader)
     if (known !== undefined) return known
     const unsent = new UnsentResponses(this.#clock)
-    const account: Account = { reader, pool, heldBytes: 0, unsent, waiting: new Set(), lastWaitEndMs: 0 }
+    const account: MemoryAccount = {
+      reader,
+      pool,
+      heldBytes: 0,
+      unsent,
+      waiting: new Set(),
+      lastWaitEndMs: 0,
+    }
     pool.accounts.set(reader, account)
     // A close does not release the connection's leases: they last until their reads finish and the socket drops their bytes.
     reader.onClose(() => {
@@ -171,7 +178,7 @@ export class ResponseBudget {
   }
 
   /** The size limit for the account's next response; 0 if it must wait. */
-  #allowance(account: Account): number {
+  #allowance(account: MemoryAccount): number {
     const { pool, heldBytes } = account
     const freeBytes = this.#freeBytes(pool)
     if (freeBytes <= 0) return pool.priority === 'follower' && heldBytes === 0 ? GRANT_MIN_BYTES : 0
@@ -184,7 +191,7 @@ export class ResponseBudget {
       : Math.min(Math.max(shareBytes - heldBytes, GRANT_MIN_BYTES), freeBytes)
   }
 
-  #resize(account: Account, moreBytes: number): void {
+  #resize(account: MemoryAccount, moreBytes: number): void {
     const { pool } = account
     account.heldBytes += moreBytes
     pool.usedBytes += moreBytes
@@ -196,7 +203,7 @@ export class ResponseBudget {
     if (moreBytes < 0 && this.#waiting > 0) this.#admit()
   }
 
-  #enqueue(account: Account): void {
+  #enqueue(account: MemoryAccount): void {
     account.pool.queue.add(account)
     this.#recordContention(account.reader)
   }

@@ -17,7 +17,7 @@ export class UnsentResponses {
   /** When the oldest response became the next one to be sent. */
   #sinceMs = 0
   /** The progress of the send queue, and when a check first saw it; null until the oldest response is first checked. */
-  #seen: { readonly progress: number; readonly atMs: number } | null = null
+  #lastProgress: { readonly progress: number; readonly atMs: number } | null = null
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -46,9 +46,9 @@ export class UnsentResponses {
     if (output === null || this.#bytes === 0) return null
     const nowMs = this.#clock.monotonicMs()
     const progress = output.sendQueue?.progress ?? 0
-    if (this.#seen?.progress !== progress) this.#seen = { progress, atMs: nowMs }
+    if (this.#lastProgress?.progress !== progress) this.#lastProgress = { progress, atMs: nowMs }
     const unsentMs = Math.round(nowMs - this.#sinceMs)
-    if (nowMs - this.#seen.atMs < STALLED_MAX_MS && unsentMs < RESPONSE_SEND_MAX_MS) return null
+    if (nowMs - this.#lastProgress.atMs < STALLED_MAX_MS && unsentMs < RESPONSE_SEND_MAX_MS) return null
     const detail =
       `The client has not read a fetch response within ${unsentMs} ms, and other readers need the memory. ` +
       'Lower its fetch size, or raise queued.max.response.bytes.'
@@ -60,6 +60,6 @@ export class UnsentResponses {
 
   #restart(): void {
     this.#sinceMs = this.#clock.monotonicMs()
-    this.#seen = null
+    this.#lastProgress = null
   }
 }

@@ -8,7 +8,7 @@ import type { FetchConnection } from './response-budget.ts'
 
 /** Each connection may always park one fetch with up to this many partitions, which needs less memory than the connection. */
 const SMALL_FETCH_PARTITIONS = 16
-const EXHAUSTED =
+const EXHAUSTED_REASON =
   'Fetches return without waiting for records, which costs processor time. Add brokers, or give them more memory.'
 
 interface WaitingFetch {
@@ -44,7 +44,7 @@ export class WaitingFetches {
     const isExempt = partitions <= SMALL_FETCH_PARTITIONS && !this.#waitingByConnection.get(connection)
     const mayWait = isExempt || this.#usedBytes < this.#limitBytes
     if (!mayWait)
-      this.#warnings.warn('memory-budget-exhausted', { budget: 'waiting_fetches', reason: EXHAUSTED })
+      this.#warnings.warn('memory-budget-exhausted', { budget: 'waiting_fetches', reason: EXHAUSTED_REASON })
     const response = respond(mayWait ? request : { ...request, minBytes: 0 })
     if (!(response instanceof Promise)) return response
     const count = (change: 1 | -1): void => {

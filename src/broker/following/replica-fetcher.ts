@@ -227,7 +227,7 @@ export class ReplicaFetcher {
         return
       }
       this.#fetchIfUseful()
-      await this.#exchange(prepared)
+      await this.#sendFetch(prepared)
     } catch (thrown) {
       if (thrown instanceof AssertionError) throw thrown
       const { code, message } = toVltavaError(thrown)
@@ -264,7 +264,7 @@ export class ReplicaFetcher {
     return prepared
   }
 
-  async #exchange(prepared: FetchInFlight): Promise<void> {
+  async #sendFetch(prepared: FetchInFlight): Promise<void> {
     const { connection, request, brokerEpoch, maxWaitMs } = prepared
     const windowBytes = Math.ceil(
       WINDOW_SHARE * (connection.link?.downloadShareBytes ?? Number.POSITIVE_INFINITY),

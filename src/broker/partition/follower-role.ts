@@ -125,7 +125,7 @@ export class FollowerRole implements TopicPartition {
       this.#freezeHighWatermark(highWatermarkBefore)
       this.log.producers.forgetUncommitted(this.highWatermark, this.#trimOffset)
     }
-    const done = this.#thenTrim(this.#applyStep(step))
+    const done = this.#trimAfter(this.#applyStep(step))
     this.replica.wakeIfChanged()
     if (done === null) return null
     const settled = done.finally(() => {
@@ -192,7 +192,7 @@ export class FollowerRole implements TopicPartition {
   }
 
   /** After the log operation, trims the log to the leader's log start offset if needed. */
-  #thenTrim(step: Promise<void> | null): Promise<void> | null {
+  #trimAfter(step: Promise<void> | null): Promise<void> | null {
     if (this.#frozenHighWatermark === null) return step
     return (step ?? Promise.resolve()).then(() => this.#trim())
   }

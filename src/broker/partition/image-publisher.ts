@@ -17,7 +17,7 @@ export interface ImagePublisherOptions {
 }
 
 /** Pending images that are published together: clients see only the newest. */
-interface Batch {
+interface PendingImages {
   unfinished: number
   /** null for the first batch after startup. */
   readonly timer: Timer | null
@@ -36,7 +36,7 @@ export class ImagePublisher {
   readonly #recent = new Set<RecentWork>()
   #published: ClusterImage = EMPTY_IMAGE
   #newest: ClusterImage = EMPTY_IMAGE
-  #batch: Batch | null = null
+  #pending: PendingImages | null = null
   #isStopped = false
 
   constructor(options: ImagePublisherOptions) {
@@ -48,7 +48,7 @@ export class ImagePublisher {
   }
 
   get isCurrent(): boolean {
-    return this.#batch === null
+    return this.#pending === null
   }
 
   /**
@@ -61,17 +61,17 @@ export class ImagePublisher {
     this.#newest = image
     // During startup, a later image is published together with the first one and must not delay it.
     if (before !== EMPTY_IMAGE && this.#published === EMPTY_IMAGE) return
-    this.#batch ??= {
+    this.#pending ??= {
       unfinished: 0,
       timer: before === EMPTY_IMAGE ? null : clock.setTimer(PUBLISH_WAIT_MAX_MS, () => this.#publish()),
     }
-    const batch = this.#batch
+    const batch = this.#pending
     batch.unfinished++
     const done = Promise.all(work)
     done.then(() => {
-      if (--batch.unfinished === 0 && this.#batch === batch) this.#publish()
+      if (--batch.unfinished === 0 && this.#pending === batch) this.#publish()
     }, this.#options.onFailure)
-    if (work.length > 0 && before !== EMPTY_IMAGE) this.#remember({ before, after: image }, done)
+    if (work.length > 0 && before !== EMPTY_IMAGE) this.#trackWork({ before, after: image }, done)
   }
 
   /** Resolves when the work for a published offset is done, or after COMMAND_WAIT_MAX_MS; null if none is pending. */
@@ -83,10 +83,10 @@ export class ImagePublisher {
 
   stop(): void {
     this.#isStopped = true
-    this.#batch?.timer?.cancel()
+    this.#pending?.timer?.cancel()
   }
 
-  #remember(images: Readonly<Record<'before' | 'after', ClusterImage>>, work: Promise<unknown>): void {
+  #trackWork(images: Readonly<Record<'before' | 'after', ClusterImage>>, work: Promise<unknown>): void {
     const recent: RecentWork = {
       afterOffset: images.before.metadataOffset,
       lastOffset: images.after.metadataOffset,
@@ -99,8 +99,8 @@ export class ImagePublisher {
 
   #publish(): void {
     if (this.#isStopped) return
-    this.#batch?.timer?.cancel()
-    this.#batch = null
+    this.#pending?.timer?.cancel()
+    this.#pending = null
     const before = this.#published
     this.#published = this.#newest
     try {

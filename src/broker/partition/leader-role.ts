@@ -3,7 +3,7 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
 import { validateBatches } from '../../record/batch-validation.ts'
-import type { Diverging, FetchPosition, ReadError } from '../../replication/fetch-check.ts'
+import type { DivergingEpoch, FetchPosition, ReadError } from '../../replication/fetch-check.ts'
 import type { IsrProposal, IsrResponse } from '../../replication/isr.ts'
 import type {
   FollowerFetch,
@@ -12,7 +12,7 @@ import type {
   LeaderUpdate,
 } from '../../replication/leader-types.ts'
 import type { PartitionLeader } from '../../replication/partition-leader.ts'
-import type { LeaderAppended } from '../../storage/append/append-queue.ts'
+import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { FollowerContacts } from '../cluster/follower-contacts.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
@@ -94,7 +94,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     return replicaBounds(this.log, this.highWatermark)
   }
 
-  checkPosition({ fetchOffset, lastFetchedEpoch }: FetchPosition): ReadError | Diverging | null {
+  checkPosition({ fetchOffset, lastFetchedEpoch }: FetchPosition): ReadError | DivergingEpoch | null {
     return this.core.checkRead(fetchOffset, lastFetchedEpoch)
   }
 
@@ -126,7 +126,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
    * @throws VltavaError CORRUPT_MESSAGE, INVALID_RECORD, MESSAGE_TOO_LARGE, NOT_ENOUGH_REPLICAS, SERVER_BUSY,
    * OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, STORAGE_ERROR, all definite.
    */
-  append(batches: Uint8Array, acks: -1 | 0 | 1, isPipelined = false): LeaderAppended {
+  append(batches: Uint8Array, acks: -1 | 0 | 1, isPipelined = false): LeaderAppendResult {
     const errorCode = this.core.checkProduce(acks)
     if (errorCode !== null) throw new VltavaError(errorCode, this.describeIsr())
     if (batches.length === 0)

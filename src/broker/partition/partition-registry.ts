@@ -4,7 +4,7 @@ import { settledWithin } from '../../base/async/settled-within.ts'
 import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
-import type { ReportedTail } from '../../metadata/decisions/decide-heartbeat.ts'
+import type { TruncationReport } from '../../metadata/decisions/decide-heartbeat.ts'
 import { minIsrOf } from '../../metadata/eligible-replicas.ts'
 import { deltaFor, type ImageDelta } from '../../metadata/image-delta.ts'
 import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
@@ -24,7 +24,7 @@ import { ImagePublisher } from './image-publisher.ts'
 import { type Assignment, LocalLogs, type LocalLogsOptions, toLogSettings } from './local-logs.ts'
 import type { Partition } from './partition.ts'
 import { PartitionScheduler, type Priority, type Step, type StepKind } from './partition-scheduler.ts'
-import { areTailsReported, tailReports } from './tail-reports.ts'
+import { areTruncationsReported, truncationReports } from './tail-reports.ts'
 
 /** The backoff after a failure for lack of disk space, file descriptors or permissions. */
 const RETRY_MS = 1_000
@@ -63,7 +63,7 @@ export class PartitionRegistry {
   readonly #retryTimer: WakeTimer
   readonly #lateRolesTimer: WakeTimer
   /** The metadata image that the partitions converge on. */
-  #target: ClusterImage = EMPTY_IMAGE
+  #targetImage: ClusterImage = EMPTY_IMAGE
   /** An image that is held back until this broker has registered. */
   #heldImage: ClusterImage | null = null
   #stopping: Promise<void> | null = null
@@ -106,8 +106,12 @@ export class PartitionRegistry {
   }
 
   /** Logs whose tail was truncated by recovery, to report to the controller. Complete once `isOpened`. */
-  get droppedTails(): readonly ReportedTail[] {
-    return tailReports({ nodeId: this.#options.nodeId, image: this.applied, hosted: this.#hosted.values() })
+  get droppedTails(): readonly TruncationReport[] {
+    return truncationReports({
+      nodeId: this.#options.nodeId,
+      image: this.applied,
+      hosted: this.#hosted.values(),
+    })
   }
 
   /** The number of logs that have yet to be created, opened or deleted. */
@@ -177,8 +181,8 @@ export class PartitionRegistry {
     const brokerEpoch = this.#options.brokerEpoch()
     this.#heldImage = brokerEpoch === null || image.metadataOffset < brokerEpoch ? image : null
     if (this.#heldImage !== null) return
-    const before = this.#target
-    this.#target = image
+    const before = this.#targetImage
+    this.#targetImage = image
     const delta = deltaFor(this.#options.nodeId, before, image)
     const removed = this.#markRemoved(before, delta)
     const changed = this.#markChanged(before, delta)
@@ -190,7 +194,7 @@ export class PartitionRegistry {
       const done = this.#schedule(key)
       if (isAwaited) awaited.push(done)
     }
-    if (this.#areTailsReported)
+    if (this.#areTruncationsReported)
       for (const { key, log } of [...this.#hosted.values()])
         if (log.health.isTailDropped) this.#schedule(key).catch(this.#fail)
     this.#publisher.add(image, awaited)
@@ -231,7 +235,7 @@ export class PartitionRegistry {
     if (before === EMPTY_IMAGE) {
       for (const key of this.#logs.onDisk) {
         const { topicId, partition } = partitionOfKey(key)
-        const exists = this.#target.topics.get(topicId)?.partitions[partition] !== undefined
+        const exists = this.#targetImage.topics.get(topicId)?.partitions[partition] !== undefined
         if (exists ? this.#assignment(key) === null : this.#deletedTopics.has(topicId)) removed.add(key)
       }
     }
@@ -293,7 +297,7 @@ export class PartitionRegistry {
     }
     if (this.#outdated.has(key)) return step('role', () => this.#update(hosted, assignment))
     const { health } = hosted.log
-    return health.isTailDropped && this.#areTailsReported
+    return health.isTailDropped && this.#areTruncationsReported
       ? step('cleanup', () => health.clearTailDropped())
       : null
   }
@@ -337,7 +341,7 @@ export class PartitionRegistry {
   async #update(partition: Partition, { topic, image }: Assignment): Promise<void> {
     const { nodeId, environment } = this.#options
     const { key, log } = partition
-    const { brokers } = this.#target
+    const { brokers } = this.#targetImage
     const config = topicConfigOf(topic.configs)
     const limits = {
       ...config,
@@ -365,7 +369,7 @@ export class PartitionRegistry {
   }
 
   async #delete(key: PartitionKey): Promise<void> {
-    await this.#logs.delete(key, this.#target.topics.get(partitionOfKey(key).topicId) ?? null)
+    await this.#logs.delete(key, this.#targetImage.topics.get(partitionOfKey(key).topicId) ?? null)
     this.#toDelete.delete(key)
   }
 
@@ -381,7 +385,7 @@ export class PartitionRegistry {
   /** null if the target image assigns no replica of the partition to this broker. */
   #assignment(key: PartitionKey): Assignment | null {
     const { topicId, partition } = partitionOfKey(key)
-    const topic = this.#target.topics.get(topicId)
+    const topic = this.#targetImage.topics.get(topicId)
     const image = topic?.partitions[partition]
     return topic !== undefined && image?.replicas.includes(this.#options.nodeId) === true
       ? { topic, image }
@@ -396,9 +400,9 @@ export class PartitionRegistry {
     return this.#stopping === null && this.#scheduler.has(key) && this.#isAssignedLeader(key)
   }
 
-  get #areTailsReported(): boolean {
+  get #areTruncationsReported(): boolean {
     const { nodeId, brokerEpoch } = this.#options
-    return areTailsReported({ nodeId, image: this.#target, brokerEpoch: brokerEpoch()! })
+    return areTruncationsReported({ nodeId, image: this.#targetImage, brokerEpoch: brokerEpoch()! })
   }
 
   #notHostedError(key: PartitionKey): VltavaError {
@@ -412,12 +416,12 @@ export class PartitionRegistry {
         `The log of partition ${partition} is damaged or missing on broker ${nodeId}.`,
       )
     // Without metadata, the broker cannot tell that a topic does not exist.
-    if (this.#target === EMPTY_IMAGE)
+    if (this.#targetImage === EMPTY_IMAGE)
       return new VltavaError(
         'BROKER_FENCED',
         `Broker ${nodeId} is starting and has not loaded the metadata yet.`,
       )
-    const topic = this.#target.topics.get(topicId)
+    const topic = this.#targetImage.topics.get(topicId)
     if (topic === undefined)
       return new VltavaError('UNKNOWN_TOPIC_ID', `Broker ${nodeId} knows no topic with the id ${topicId}.`)
     const name = `partition ${partition} of topic ${topic.name}`

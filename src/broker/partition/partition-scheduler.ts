@@ -40,7 +40,7 @@ interface Job {
   kind: QueuedKind | null
 }
 
-interface Lane {
+interface StepQueues {
   readonly queues: Readonly<Record<Priority, FairQueue>>
   inFlight: number
 }
@@ -48,7 +48,11 @@ interface Lane {
 export class PartitionScheduler {
   readonly #options: PartitionSchedulerOptions
   readonly #jobs = new Map<PartitionKey, Job>()
-  readonly #lanes: Readonly<Record<QueuedKind, Lane>> = { recover: lane(), create: lane(), cleanup: lane() }
+  readonly #queues: Readonly<Record<QueuedKind, StepQueues>> = {
+    recover: newStepQueues(),
+    create: newStepQueues(),
+    cleanup: newStepQueues(),
+  }
   #isStopped = false
 
   constructor(options: PartitionSchedulerOptions) {
@@ -102,7 +106,7 @@ export class PartitionScheduler {
   }
 
   #enqueue(job: Job, kind: QueuedKind): void {
-    const queue = this.#lanes[kind].queues[job.priority]
+    const queue = this.#queues[kind].queues[job.priority]
     if (job.queue === queue) return
     job.queue?.delete(job)
     queue.add(job)
@@ -117,7 +121,7 @@ export class PartitionScheduler {
   }
 
   #drain(kind: QueuedKind): void {
-    const lane = this.#lanes[kind]
+    const lane = this.#queues[kind]
     while (lane.inFlight < IN_FLIGHT_MAX[kind] && !this.#isStopped) {
       const { write, read, background } = lane.queues
       const job = write.next() ?? read.next() ?? background.next()
@@ -130,11 +134,11 @@ export class PartitionScheduler {
 
   #run(job: Job, step: Step, kind: QueuedKind | null): void {
     this.#dequeue(job)
-    if (kind !== null) this.#lanes[kind].inFlight++
+    if (kind !== null) this.#queues[kind].inFlight++
     step
       .run()
       .then((hasSucceeded) => {
-        if (kind !== null) this.#lanes[kind].inFlight--
+        if (kind !== null) this.#queues[kind].inFlight--
         if (hasSucceeded) this.#advance(job)
         else this.#finish(job)
         if (kind !== null) this.#drain(kind)
@@ -153,7 +157,7 @@ export class PartitionScheduler {
   }
 }
 
-function lane(): Lane {
+function newStepQueues(): StepQueues {
   return {
     queues: { write: new FairQueue(), read: new FairQueue(), background: new FairQueue() },
     inFlight: 0,

@@ -5,7 +5,7 @@ import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import {
   checkLeaderEpoch,
   checkReplicaReadPosition,
-  type Diverging,
+  type DivergingEpoch,
   type FetchPosition,
   type ReadError,
 } from '../../replication/fetch-check.ts'
@@ -32,7 +32,7 @@ export interface ReadableReplica extends Replica {
    * @returns null if a consumer may read from the position
    * @throws VltavaError if the replica cannot serve reads right now
    */
-  checkPosition(position: FetchPosition): ReadError | Diverging | null
+  checkPosition(position: FetchPosition): ReadError | DivergingEpoch | null
 }
 
 /** @throws VltavaError FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH if the epochs differ. -1 skips the check. */
@@ -125,7 +125,7 @@ export class ReadableFollower implements ReadableReplica {
       return new VltavaError('NOT_LEADER_OR_FOLLOWER', detail, { definite: true })
     }
     // Reject only reads at the high watermark: committed records stay readable even if the leader does not respond.
-    if (offset >= this.highWatermark && this.#isSilent()) {
+    if (offset >= this.highWatermark && this.#isLeaderSilent()) {
       const detail = `This replica has got nothing from its leader, broker ${core.leaderId}, for a while; read from there.`
       return new VltavaError('OFFSET_NOT_AVAILABLE', detail)
     }
@@ -137,7 +137,7 @@ export class ReadableFollower implements ReadableReplica {
   }
 
   /** @throws VltavaError NOT_LEADER_OR_FOLLOWER, OFFSET_NOT_AVAILABLE */
-  checkPosition(position: FetchPosition): ReadError | Diverging | null {
+  checkPosition(position: FetchPosition): ReadError | DivergingEpoch | null {
     const error = this.unavailableError(position.fetchOffset)
     if (error !== null) throw error
     const { logStartOffset, logEndOffset, epochs } = this.log
@@ -183,7 +183,7 @@ export class ReadableFollower implements ReadableReplica {
     const { highWatermark: previous, isServed: wasServed } = this.#lastWoken
     // Consumers stay parked during a truncation or trim. If woken, they would get a transient error.
     const highWatermark = this.#isTruncating ? previous : this.highWatermark
-    const isServed = this.#servesConsumers && this.#options.core.matchesLeader && !this.#isSilent()
+    const isServed = this.#servesConsumers && this.#options.core.matchesLeader && !this.#isLeaderSilent()
     if (highWatermark === previous && isServed === wasServed) return
     this.#lastWoken = { highWatermark, isServed }
     this.#options.committedFetches.wakeAll()
@@ -197,7 +197,7 @@ export class ReadableFollower implements ReadableReplica {
     return this.#awaitsTrim || this.#options.core.isTruncating
   }
 
-  #isSilent(): boolean {
+  #isLeaderSilent(): boolean {
     const { clock, settings } = this.#options
     const sinceMs = Math.min(this.#contact.heardAtMs, this.#stuckSinceMs ?? Number.POSITIVE_INFINITY)
     return clock.monotonicMs() - sinceMs > settings.replicaLagTimeMaxMs

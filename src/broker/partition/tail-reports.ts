@@ -1,11 +1,11 @@
 // A log whose tail was truncated by recovery may lack acknowledged records. The controller must learn of such logs before it
 // unfences this broker.
 import { type ClusterImage, partitionOf } from '../../metadata/cluster-image.ts'
-import type { ReportedTail } from '../../metadata/decisions/decide-heartbeat.ts'
+import type { TruncationReport } from '../../metadata/decisions/decide-heartbeat.ts'
 import type { BrokerEpoch, NodeId } from '../../model/ids.ts'
 import type { Partition } from './partition.ts'
 
-export interface TailReportsOptions {
+export interface TruncationReportOptions {
   readonly nodeId: NodeId
   readonly image: ClusterImage
   readonly hosted: Iterable<Partition>
@@ -15,8 +15,12 @@ export interface TailReportsOptions {
  * The logs whose tail was truncated when they were opened, plus those that the metadata still lists from an earlier run, because
  * their end offset may have changed.
  */
-export function tailReports({ nodeId, image, hosted }: TailReportsOptions): readonly ReportedTail[] {
-  const reports: ReportedTail[] = []
+export function truncationReports({
+  nodeId,
+  image,
+  hosted,
+}: TruncationReportOptions): readonly TruncationReport[] {
+  const reports: TruncationReport[] = []
   for (const partition of hosted) {
     const { log } = partition
     const known = partitionOf(image, partition)?.droppedTails ?? []
@@ -29,8 +33,8 @@ export function tailReports({ nodeId, image, hosted }: TailReportsOptions): read
 }
 
 /** Whether the controller has committed this broker's reports of truncated logs, which it does when it unfences the broker. */
-export function areTailsReported(
-  options: Omit<TailReportsOptions, 'hosted'> & { readonly brokerEpoch: BrokerEpoch },
+export function areTruncationsReported(
+  options: Omit<TruncationReportOptions, 'hosted'> & { readonly brokerEpoch: BrokerEpoch },
 ): boolean {
   const { nodeId, image, brokerEpoch } = options
   return (image.brokers.get(nodeId)?.unfencedEpoch ?? -1) >= brokerEpoch

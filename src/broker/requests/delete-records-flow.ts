@@ -15,7 +15,7 @@ type Response = ResponseOf<typeof deleteRecords>
 type PartitionResponse = Response['partitions'][number]
 
 /** Deletes the records below an offset, and responds once all ISR members have durably deleted them. */
-export class DeleteRecordsFlow {
+export class DeleteRecordsHandler {
   readonly #environment: BrokerEnvironment
   readonly #registry: PartitionRegistry
 

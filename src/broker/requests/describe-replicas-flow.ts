@@ -10,7 +10,7 @@ type Request = RequestOf<typeof describeReplicas>
 type Response = ResponseOf<typeof describeReplicas>
 
 /** Reports the lag of each replica of the partitions that this broker leads. */
-export class DescribeReplicasFlow {
+export class DescribeReplicasHandler {
   readonly #registry: PartitionRegistry
 
   constructor(options: { readonly registry: PartitionRegistry }) {

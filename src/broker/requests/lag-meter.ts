@@ -6,7 +6,7 @@ import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { measureLag } from '../../protocol/groups/measure-lag.ts'
 import type { BrokerEnvironment, ConnectPeer } from '../common/broker-environment.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { type LeaderOffset, RecordTimes } from './record-times.ts'
+import { type LeaderOffset, RecordTimestampCache } from './record-times.ts'
 
 /** No batch read starts later than this after the request arrived. */
 const READ_BUDGET_MS = 1_000
@@ -32,13 +32,13 @@ interface Measurement extends LeaderOffset {
 
 export class LagMeter {
   readonly #options: LagMeterOptions
-  readonly #times: RecordTimes
+  readonly #times: RecordTimestampCache
   /** Serializes the reads of all requests, so that only one batch is in memory at a time. */
   #reading: Promise<unknown> = Promise.resolve()
 
   constructor(options: LagMeterOptions) {
     this.#options = options
-    this.#times = new RecordTimes(options.environment.cpu)
+    this.#times = new RecordTimestampCache(options.environment.cpu)
   }
 
   /** The lag at each offset; null where unknown. Never rejects. */

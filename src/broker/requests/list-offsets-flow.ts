@@ -17,7 +17,7 @@ type Target = Omit<PartitionRequest, 'spec'>
 export type OffsetSpec = PartitionRequest['spec'] | { readonly type: 'max-timestamp' }
 
 /** Looks up the earliest or latest offset, or the offset for a timestamp, in partitions that this broker leads. */
-export class ListOffsetsFlow {
+export class ListOffsetsHandler {
   readonly #registry: PartitionRegistry
 
   constructor(options: { readonly registry: PartitionRegistry }) {

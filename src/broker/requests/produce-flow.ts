@@ -6,7 +6,7 @@ import { ITEM_BYTES } from '../../model/memory-budgets.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { wireError } from '../../protocol/error-schema.ts'
 import type { produce } from '../../protocol/produce.ts'
-import type { LeaderAppended } from '../../storage/append/append-queue.ts'
+import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
 import type { BrokerCounters, TopicCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'
@@ -39,18 +39,18 @@ export interface PartitionAppend extends Omit<Request['partitions'][number], 'ba
   readonly expectsMore?: boolean
 }
 
-export interface ProduceFlowOptions {
+export interface ProduceHandlerOptions {
   readonly environment: BrokerEnvironment
   readonly registry: PartitionRegistry
   readonly counters: BrokerCounters
 }
 
 /** Appends record batches, and responds once they are as durable as `acks` requires. */
-export class ProduceFlow {
-  readonly #options: ProduceFlowOptions
+export class ProduceHandler {
+  readonly #options: ProduceHandlerOptions
   readonly #scheduler: DecompressionScheduler
 
-  constructor(options: ProduceFlowOptions) {
+  constructor(options: ProduceHandlerOptions) {
     this.#options = options
     this.#scheduler = new DecompressionScheduler(options.environment.clock)
   }
@@ -142,7 +142,7 @@ export class ProduceFlow {
     }
   }
 
-  #whenCommitted(role: LeaderRole, appended: LeaderAppended, deadline: ProduceDeadline): Promise<void> {
+  #whenCommitted(role: LeaderRole, appended: LeaderAppendResult, deadline: ProduceDeadline): Promise<void> {
     return new Promise((resolve, reject) => {
       // For a duplicate, the original may be from an earlier leader epoch, so also wait until this epoch's start offset is
       // committed (REP-46).

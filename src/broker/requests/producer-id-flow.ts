@@ -8,20 +8,20 @@ import type { BrokerLifecycle } from '../cluster/broker-lifecycle.ts'
 import type { ControllerLink } from '../cluster/controller-link.ts'
 import type { BrokerSettings } from '../common/broker-environment.ts'
 
-export interface ProducerIdFlowOptions {
+export interface ProducerIdAllocatorOptions {
   readonly lifecycle: Pick<BrokerLifecycle, 'brokerEpoch'>
   readonly link: Pick<ControllerLink, 'request'>
   readonly settings: Pick<BrokerSettings, 'controllerRequestTimeoutMs' | 'producerIdExpirationMs'>
 }
 
-export class ProducerIdFlow {
-  readonly #options: ProducerIdFlowOptions
+export class ProducerIdAllocator {
+  readonly #options: ProducerIdAllocatorOptions
   #block: number | null = null
   #usedIds = 0
   /** The request for the next block, which all waiting producers share. */
   #allocating: Promise<void> | null = null
 
-  constructor(options: ProducerIdFlowOptions) {
+  constructor(options: ProducerIdAllocatorOptions) {
     this.#options = options
   }
 

@@ -20,7 +20,7 @@ export interface LeaderOffset {
 /** Includes the leader epoch, because an unclean election may put a different record at an offset. */
 const cacheKey = ({ key, role, offset }: LeaderOffset): string => `${key} ${role.leaderEpoch} ${offset}`
 
-export class RecordTimes {
+export class RecordTimestampCache {
   readonly #cpu: Cpu
   /** A two-generation cache: an entry is evicted if it was not used while the newer generation filled up. */
   #newer = new Map<string, number>()

@@ -45,7 +45,7 @@ export class LogCleaner {
   /** Starts the cleaner if any hosted topic is compacted. */
   partitionsChanged(): void {
     if (this.#running !== null || this.#sleeper.isStopped) return
-    if (this.#compacted().length === 0) return
+    if (this.#compactedPartitions().length === 0) return
     this.#running = this.#run()
       .catch((error: unknown) => this.#options.environment.process.fail('the log cleaner stopped', error))
       .finally(() => {
@@ -62,13 +62,13 @@ export class LogCleaner {
     await this.#running
   }
 
-  #compacted(): CleanedPartition[] {
+  #compactedPartitions(): CleanedPartition[] {
     return [...this.#options.registry.hosted].filter(({ log }) => log.compaction.isEnabled)
   }
 
   async #run(): Promise<void> {
     const { settings } = this.#options
-    while (!this.#sleeper.isStopped && this.#compacted().length > 0) {
+    while (!this.#sleeper.isStopped && this.#compactedPartitions().length > 0) {
       const time = await this.#options.clockCheck.now()
       const next = await this.#dirtiest(time)
       if (next === null) await this.#sleeper.sleep(settings.backoffMs)
@@ -83,7 +83,7 @@ export class LogCleaner {
     // Expire entries by time, not by partition, so that those of deleted topics are removed too.
     for (const [key, notBeforeMs] of this.#notBeforeMs)
       if (notBeforeMs <= clock.monotonicMs()) this.#notBeforeMs.delete(key)
-    for (const partition of this.#compacted()) {
+    for (const partition of this.#compactedPartitions()) {
       if (this.#sleeper.isStopped) return null
       if (this.#notBeforeMs.has(partition.key)) continue
       const { log, highWatermark } = partition

@@ -62,12 +62,12 @@ export class RetentionCheck {
       if (this.#isStopped) return
       await this.#attempt(partition, async () => {
         await partition.log.rollIfOld()
-        await this.#retain(partition, time)
+        await this.#applyRetention(partition, time)
       })
     }
   }
 
-  async #retain(partition: Partition, time: RetentionTime): Promise<void> {
+  async #applyRetention(partition: Partition, time: RetentionTime): Promise<void> {
     const { log, leader } = partition
     const { cleanupDeletes, retentionMs, retentionBytes } = log.settings
     if (leader === null || !cleanupDeletes || (retentionMs === null && retentionBytes === null)) return

@@ -12,7 +12,7 @@ import type { BenchValues } from './bench-values.ts'
 import { dueRecords, type Load } from './load.ts'
 
 /** The latency benchmark gives up after this long without a record: records sent with acks 0 or 1 may be lost. */
-const SILENCE_MAX_MS = 30_000
+const IDLE_TIMEOUT_MS = 30_000
 
 export interface WriteRun {
   readonly topic: string
@@ -37,7 +37,7 @@ export async function runLatency(
   {
     consumer,
     stats: tally,
-    silenceMaxMs = SILENCE_MAX_MS,
+    silenceMaxMs = IDLE_TIMEOUT_MS,
   }: { readonly consumer: Consumer; readonly stats: BenchStats; readonly silenceMaxMs?: number },
 ): Promise<void> {
   const { values, load } = run

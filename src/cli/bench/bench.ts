@@ -24,7 +24,7 @@ import { BenchStats, liveText, reportText } from './bench-stats.ts'
 import { DEFAULT_PARTITIONS, prepareTopic } from './bench-topic.ts'
 import { BenchValues } from './bench-values.ts'
 
-interface Call<Options> {
+interface BenchCommand<Options> {
   readonly topic: string
   readonly options: Options
   readonly terminal: Terminal
@@ -72,7 +72,7 @@ function withWriteOptions(command: Command): Command {
     .option('--linger <ms>', 'how long a record waits for others to share its batch', '0')
 }
 
-function benchWrite(kind: WriteKind, call: Call<WriteOptions>): Promise<number> {
+function benchWrite(kind: WriteKind, call: BenchCommand<WriteOptions>): Promise<number> {
   const { topic, options, terminal } = call
   const plan = parseWritePlan(kind, topic, options)
   const { sizeBytes, rate } = plan.load
@@ -109,7 +109,7 @@ function benchWrite(kind: WriteKind, call: Call<WriteOptions>): Promise<number> 
   })
 }
 
-function benchConsume(call: Call<BenchOptions>): Promise<number> {
+function benchConsume(call: BenchCommand<BenchOptions>): Promise<number> {
   const { topic, options, terminal } = call
   const limits = parseLimits(options)
   return withClient(options, terminal, async (client) => {
@@ -131,7 +131,7 @@ function benchConsume(call: Call<BenchOptions>): Promise<number> {
 }
 
 function withClients(
-  call: Call<BenchOptions>,
+  call: BenchCommand<BenchOptions>,
   amount: number,
   task: (clients: readonly Client[]) => Promise<number>,
 ): Promise<number> {
@@ -144,7 +144,7 @@ function withClients(
 async function openConsumer(
   client: Client,
   start: 'beginning' | 'end',
-  { topic, terminal }: Call<BenchOptions>,
+  { topic, terminal }: BenchCommand<BenchOptions>,
 ): Promise<Consumer> {
   const consumer = client.consumer({
     topic,
@@ -166,7 +166,7 @@ interface Measurement {
 
 /** Runs a benchmark with a progress line, and prints the results even if it fails or is interrupted. */
 async function measure(
-  { options, terminal }: Call<BenchOptions>,
+  { options, terminal }: BenchCommand<BenchOptions>,
   { settings, goal, producers, run }: Measurement,
 ): Promise<number> {
   const stats = new BenchStats()

@@ -30,7 +30,7 @@ export class ChaosCluster {
   /** The nodes that should be running. A node is removed before it is killed or stopped on purpose. */
   readonly #expected = new Set<number>()
   readonly #paused = new Set<number>()
-  readonly #unexpectedEnds: UnexpectedExit[] = []
+  readonly #unexpectedExits: UnexpectedExit[] = []
   readonly #hadToBeKilled: number[] = []
   readonly #watch: NodeJS.Timeout
   readonly #removeExitHook: () => void
@@ -69,7 +69,7 @@ export class ChaosCluster {
   }
 
   get unexpectedEnds(): readonly UnexpectedExit[] {
-    return this.#unexpectedEnds
+    return this.#unexpectedExits
   }
 
   /** Nodes that did not stop within 30 s of SIGTERM. */
@@ -159,11 +159,11 @@ export class ChaosCluster {
     for (const id of [...this.#expected]) {
       if (this.isRunning(id)) continue
       this.#expected.delete(id)
-      this.#unexpectedEnds.push({
+      this.#unexpectedExits.push({
         node: id,
         lastLines: lastLines(this.#cluster.node(id).logFile, LAST_LINES),
       })
-      const ends = this.#unexpectedEnds.filter(({ node }) => node === id).length
+      const ends = this.#unexpectedExits.filter(({ node }) => node === id).length
       if (ends < UNEXPECTED_EXITS_MAX) this.start(id)
     }
   }

@@ -6,7 +6,7 @@ import { UsageError } from '../terminal/terminal.ts'
 import { parseDuration, parseInteger, parsePair } from '../terminal/text-options.ts'
 import { CHAOS_FAULT_NAMES, type ChaosFaultName } from './chaos-schedule.ts'
 
-export interface GivenChaosOptions {
+export interface RawChaosOptions {
   readonly duration: string
   readonly interval: string
   readonly faults: string
@@ -48,7 +48,7 @@ const RESERVED: readonly string[] = [
   'process.roles',
 ]
 
-export function parseChaosOptions(given: GivenChaosOptions): ChaosOptions {
+export function parseChaosOptions(given: RawChaosOptions): ChaosOptions {
   const integer = (
     name: 'brokers' | 'partitions' | 'producers' | 'consumers',
     range: { readonly min: number; readonly max: number },

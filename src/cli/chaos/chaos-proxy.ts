@@ -26,12 +26,12 @@ export const HEALTHY_LINK: LinkConditions = {
   bytesPerSecond: null,
 }
 
-interface Pair {
+interface SocketPair {
   readonly inbound: Socket
   readonly outbound: Socket
 }
 
-interface ProxiedConnection extends Pair {
+interface ProxiedConnection extends SocketPair {
   readonly forward: ChaosPipe
   readonly backward: ChaosPipe
 }
@@ -41,8 +41,8 @@ export class ChaosProxy {
   readonly #server: Server
   readonly #targetPort: number
   readonly #waiting = new Set<Socket>()
-  readonly #dialling = new Set<Pair>()
-  readonly #joined = new Set<ProxiedConnection>()
+  readonly #dialling = new Set<SocketPair>()
+  readonly #established = new Set<ProxiedConnection>()
   #conditions = HEALTHY_LINK
   /** How many more bytes are forwarded before a connection is broken; null if no break is pending. */
   #bytesToBreak: number | null = null
@@ -74,7 +74,7 @@ export class ChaosProxy {
 
   /** The number of established connections to the target. */
   get joinedCount(): number {
-    return this.#joined.size
+    return this.#established.size
   }
 
   /** The number of new connections queued while the link is cut. */
@@ -84,7 +84,7 @@ export class ChaosProxy {
 
   setConditions(conditions: LinkConditions): void {
     this.#conditions = conditions
-    for (const { forward, backward } of this.#joined) {
+    for (const { forward, backward } of this.#established) {
       forward.setConditions(this.#pipeConditions(conditions.holdsForward))
       backward.setConditions(this.#pipeConditions(conditions.holdsBackward))
     }
@@ -95,8 +95,8 @@ export class ChaosProxy {
 
   /** Resets all connections, including queued ones, and returns how many there were. */
   reset(): number {
-    const count = this.#joined.size + this.#dialling.size + this.#waiting.size
-    for (const { inbound, outbound } of this.#joined) {
+    const count = this.#established.size + this.#dialling.size + this.#waiting.size
+    for (const { inbound, outbound } of this.#established) {
       dropSocket(inbound)
       dropSocket(outbound)
     }
@@ -106,7 +106,7 @@ export class ChaosProxy {
       outbound.destroy()
     }
     for (const socket of this.#waiting) dropSocket(socket)
-    this.#joined.clear()
+    this.#established.clear()
     this.#dialling.clear()
     this.#waiting.clear()
     return count
@@ -165,8 +165,8 @@ export class ChaosProxy {
     })
   }
 
-  #join({ inbound, outbound }: Pair): void {
-    const passable = (bytes: number): number => this.#passable(bytes)
+  #join({ inbound, outbound }: SocketPair): void {
+    const passable = (bytes: number): number => this.#bytesBeforeBreak(bytes)
     const { holdsForward, holdsBackward } = this.#conditions
     const joined: ProxiedConnection = {
       inbound,
@@ -184,9 +184,9 @@ export class ChaosProxy {
         passable,
       }),
     }
-    this.#joined.add(joined)
+    this.#established.add(joined)
     const closed = (): void => {
-      if (inbound.destroyed && outbound.destroyed) this.#joined.delete(joined)
+      if (inbound.destroyed && outbound.destroyed) this.#established.delete(joined)
     }
     inbound.once('close', closed)
     outbound.once('close', closed)
@@ -197,7 +197,7 @@ export class ChaosProxy {
     return { isHeld, delayMs, bytesPerSecond }
   }
 
-  #passable(bytes: number): number {
+  #bytesBeforeBreak(bytes: number): number {
     if (this.#bytesToBreak === null) return bytes
     const passed = Math.min(bytes, this.#bytesToBreak)
     this.#bytesToBreak = passed < bytes ? null : this.#bytesToBreak - passed

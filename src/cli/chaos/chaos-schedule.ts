@@ -75,7 +75,7 @@ export interface ScheduleOptions {
 /** The range of fault durations: from too short to be noticed to well above the session timeout (3 s). */
 const SHORTEST_MS = 50
 const LONGEST_MS = 6_000
-const MAJORITY_HIT_ONE_IN = 4
+const MAJORITY_LOSS_ODDS = 4
 
 /** Faults may overlap, but each node has at most one process fault at a time, and the network at most one partition. */
 export function generateSchedule(options: ScheduleOptions): readonly ScheduledFault[] {
@@ -114,7 +114,7 @@ class FaultGenerator {
       case 'kill':
       case 'restart':
       case 'pause':
-        return this.#mayHitOneMore(free)
+        return this.#mayFailAnotherNode(free)
           ? this.#processFault(kind, { node: oneOf(this.#random, free), atMs })
           : null
       case 'kill-all': {
@@ -141,11 +141,11 @@ class FaultGenerator {
   }
 
   /** Takes down a majority only occasionally: the cluster then makes no progress, and most bugs need load to show. */
-  #mayHitOneMore(free: readonly number[]): boolean {
+  #mayFailAnotherNode(free: readonly number[]): boolean {
     if (free.length === 0) return false
     const hit = this.#nodes.length - free.length
     const keepsMajority = hit + 1 <= Math.floor((this.#nodes.length - 1) / 2)
-    return hit === 0 || keepsMajority || this.#chance(MAJORITY_HIT_ONE_IN)
+    return hit === 0 || keepsMajority || this.#chance(MAJORITY_LOSS_ODDS)
   }
 
   #processFault(

@@ -10,7 +10,7 @@ import { LocalCluster } from '../local/local-cluster.ts'
 import { columns, count, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
 import { type RunAction, say, type Terminal, UsageError } from '../terminal/terminal.ts'
-import { type GivenChaosOptions, parseChaosOptions } from './chaos-options.ts'
+import { parseChaosOptions, type RawChaosOptions } from './chaos-options.ts'
 import { type ChaosRunOptions, runChaos } from './chaos-run.ts'
 import { FAULTS } from './chaos-schedule.ts'
 import { ChaosStatistics } from './chaos-statistics.ts'
@@ -40,7 +40,7 @@ export function addChaosCommands(group: Command, terminal: Terminal, run: RunAct
     .option('--keep', 'keep the temporary directory also after a clean run')
     .option('--json', 'print the result as one JSON object')
     .addHelpText('after', () => `\n${helpText()}\n`)
-    .action((options: GivenChaosOptions) => run(() => chaos(options, terminal)))
+    .action((options: RawChaosOptions) => run(() => chaos(options, terminal)))
 }
 
 function helpText(): string {
@@ -62,7 +62,7 @@ function resolvePathOption(path: string | undefined, option: string): string | n
   return path === undefined || path.trim() === '' ? null : resolve(homePath(path, option))
 }
 
-async function chaos(given: GivenChaosOptions, terminal: Terminal): Promise<number> {
+async function chaos(given: RawChaosOptions, terminal: Terminal): Promise<number> {
   const options = parseChaosOptions(given)
   const seed = options.seed ?? createNodeEnvironment(silentLog).random.u32()
   const givenDir = resolvePathOption(given.dataDir, '--data-dir')

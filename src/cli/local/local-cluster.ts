@@ -28,7 +28,7 @@ import {
   writeClusterFile,
 } from './cluster-file.ts'
 import { lastLines } from './last-lines.ts'
-import { lockSettings, secretFilePath } from './local-lock.ts'
+import { authSettings, secretFilePath } from './local-lock.ts'
 import { ensureLocalTls, hasLocalTls, localTlsSettings } from './local-tls.ts'
 import { probeNode } from './port-probe.ts'
 
@@ -150,7 +150,7 @@ export class LocalCluster {
       'controller.quorum.voters': peers,
       'process.roles': 'broker,controller',
       ...localTlsSettings(this.dataDir),
-      ...lockSettings(this.dataDir),
+      ...authSettings(this.dataDir),
       ...settings,
     }
     for (const [name, value] of Object.entries(all)) args.push('--set', `${name}=${value}`)

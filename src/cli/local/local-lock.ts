@@ -11,19 +11,19 @@ export function secretFilePath(dataDir: string): string {
   return join(dataDir, 'cluster.secret')
 }
 
-export function isLocked(dataDir: string): boolean {
+export function requiresAuth(dataDir: string): boolean {
   return existsSync(lockedMarkerPath(dataDir))
 }
 
-export function lock(dataDir: string): void {
+export function enableAuth(dataDir: string): void {
   writeFileSync(
     lockedMarkerPath(dataDir),
     'While this file exists, the brokers start with logins and rules.\n',
   )
 }
 
-export function lockSettings(dataDir: string): Readonly<Record<string, string>> {
-  return isLocked(dataDir) ? { login: 'required', authorizer: 'on', 'super.users': 'User:admin' } : {}
+export function authSettings(dataDir: string): Readonly<Record<string, string>> {
+  return requiresAuth(dataDir) ? { login: 'required', authorizer: 'on', 'super.users': 'User:admin' } : {}
 }
 
 export function loginAdvice({

@@ -13,7 +13,7 @@ export class ConsumeLimit {
   /** The end offset of each partition; null without --exit-at-end. */
   readonly #ends: Offsets | null
   readonly #pending: Set<number>
-  readonly #quota: RecordBudget
+  readonly #budget: RecordBudget
 
   constructor(limit: {
     /** The offset at which to stop in each partition; null to read indefinitely. */
@@ -24,14 +24,14 @@ export class ConsumeLimit {
   }) {
     const { ends, positions, quota } = limit
     this.#ends = ends
-    this.#quota = quota
+    this.#budget = quota
     const isBehind = ([partition, end]: readonly [number, number]): boolean =>
       (positions.get(partition) ?? 0) < end
     this.#pending = new Set([...(ends ?? [])].filter(isBehind).map(([partition]) => partition))
   }
 
   get isReached(): boolean {
-    return this.#quota.left <= 0 || (this.#ends !== null && this.#pending.size === 0)
+    return this.#budget.left <= 0 || (this.#ends !== null && this.#pending.size === 0)
   }
 
   /** Returns the batch's records to print. With fixed end offsets, partitions created later are skipped. */
@@ -39,9 +39,9 @@ export class ConsumeLimit {
     const { partition, nextOffset } = batch
     const end = this.#ends === null ? Number.POSITIVE_INFINITY : (this.#ends.get(partition) ?? 0)
     const inRange = nextOffset > end ? batch.records.filter(({ offset }) => offset < end) : batch.records
-    const { left } = this.#quota
+    const { left } = this.#budget
     const records = inRange.length > left ? inRange.slice(0, left) : inRange
-    this.#quota.left -= records.length
+    this.#budget.left -= records.length
     if (nextOffset >= end) this.#pending.delete(partition)
     return records
   }

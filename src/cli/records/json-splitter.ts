@@ -65,7 +65,7 @@ export class JsonSplitter {
     for (let at = 0; at < chunk.length && !this.#isBroken; at++) {
       const byte = chunk[at]!
       if (this.#isInString) {
-        if (byte === LF) values.push(this.#break('a string is not closed'))
+        if (byte === LF) values.push(this.#failParsing('a string is not closed'))
         this.#isInString = this.#isEscaped || byte !== QUOTE
         this.#isEscaped = !this.#isEscaped && byte === BACKSLASH
         continue
@@ -84,7 +84,7 @@ export class JsonSplitter {
       else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) this.#depth++
       else if (byte === CLOSE_BRACE || byte === CLOSE_BRACKET) {
         this.#depth--
-        if (this.#depth < 0) values.push(this.#break(`a ${String.fromCharCode(byte)} closes nothing`))
+        if (this.#depth < 0) values.push(this.#failParsing(`a ${String.fromCharCode(byte)} closes nothing`))
         else if (this.#depth === 0) values.push(this.#take(chunk.subarray(start, at + 1)))
       }
     }
@@ -96,7 +96,7 @@ export class JsonSplitter {
   end(): JsonValue[] {
     if (this.#isBroken) return []
     if (this.#depth > 0 || this.#isInString)
-      return [this.#break('the input ends before this record is closed')]
+      return [this.#failParsing('the input ends before this record is closed')]
     const values = this.#valueLine === null ? [] : [this.#take(new Uint8Array(0))]
     if (this.#elements === null) return values
     const problem = 'the input ends before the ] of its array, so records may be missing'
@@ -127,7 +127,7 @@ export class JsonSplitter {
     return value
   }
 
-  #break(problem: string): JsonValue {
+  #failParsing(problem: string): JsonValue {
     this.#isBroken = true
     const location = { line: this.#valueLine!, element: this.#elements ?? undefined }
     return { ...location, bytes: null, problem: `it is not JSON: ${problem}; ${REST_NOT_SENT}` }

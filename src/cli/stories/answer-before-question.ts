@@ -1,7 +1,7 @@
 import type { Consumer } from '../../client/consumer/consumer.ts'
-import { awaitedLater, recordLabel } from './labels.ts'
+import { markHandled, recordLabel } from './labels.ts'
 import { beginLag, LAG_MS, READ_TIMEOUT_MS } from './lagging-replica.ts'
-import type { Stage } from './stage.ts'
+import type { StoryCluster } from './stage.ts'
 import type { Check, Story } from './story.ts'
 
 export const answerBeforeQuestion: Story = {
@@ -19,7 +19,7 @@ export const answerBeforeQuestion: Story = {
   },
 }
 
-async function play(stage: Stage): Promise<readonly Check[]> {
+async function play(stage: StoryCluster): Promise<readonly Check[]> {
   const { client } = stage
   const topic = await stage.topic('chat', { partitions: 2, observer: 3 })
   await beginLag(stage, topic)
@@ -77,5 +77,5 @@ function listen(consumer: Consumer): { readonly heard: readonly string[]; readon
   const collect = async (): Promise<void> => {
     for await (const record of consumer) if (heard.push(recordLabel(record)) === 2) return
   }
-  return { heard, done: awaitedLater(collect()) }
+  return { heard, done: markHandled(collect()) }
 }

@@ -1,6 +1,6 @@
 // The "try it by hand" commands printed after a story. They contain no comments, because interactive zsh treats # as an argument.
 
-export interface ByHand {
+export interface ManualSteps {
   /** The text printed after "Try it by hand: ". */
   readonly purpose: string
   /** POSIX shell lines. They can assume a running local cluster with a topic named after the story. */
@@ -14,7 +14,7 @@ export const FIND_PID = "pid=$(vltava cluster status | awk '$1==3 {print $3}')"
 /** Starts a local cluster without preferred leader rebalancing, which would soon undo a manual election. */
 const START = 'vltava cluster up -d --set leader.imbalance.check.interval.seconds=0'
 
-export function shellCommands(topic: string, { commands, topicOptions }: ByHand): readonly string[] {
+export function shellCommands(topic: string, { commands, topicOptions }: ManualSteps): readonly string[] {
   const create = `vltava topic create ${topic} --if-not-exists ${topicOptions ?? ''}`.trimEnd()
   return [START, create, ...commands, 'vltava cluster down']
 }

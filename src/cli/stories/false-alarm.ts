@@ -1,6 +1,6 @@
 import { FIND_PID } from './by-hand.ts'
 import { numbers, ranges, sendLabels } from './labels.ts'
-import type { Stage } from './stage.ts'
+import type { StoryCluster } from './stage.ts'
 import type { Check, Story } from './story.ts'
 
 export const falseAlarm: Story = {
@@ -18,7 +18,7 @@ export const falseAlarm: Story = {
   },
 }
 
-async function play(stage: Stage): Promise<readonly Check[]> {
+async function play(stage: StoryCluster): Promise<readonly Check[]> {
   const topic = await stage.topic('orders')
   const producer = stage.client.producer()
   await sendLabels(producer, topic.name, numbers(1, 50)).done

@@ -32,13 +32,13 @@ export function labelsOrErrorCode(read: Promise<ReadResult>): Promise<string> {
   return read.then(readLabels, (error: unknown) => toVltavaError(error).code)
 }
 
-export interface Sending {
+export interface PendingSends {
   /** The keys of the records acknowledged so far. */
   readonly acknowledged: readonly string[]
   readonly done: Promise<readonly Receipt[]>
 }
 
-export function sendLabels(producer: Producer, topic: string, labels: readonly string[]): Sending {
+export function sendLabels(producer: Producer, topic: string, labels: readonly string[]): PendingSends {
   const acknowledged: string[] = []
   const done = Promise.all(
     labels.map(async (key) => {
@@ -47,11 +47,11 @@ export function sendLabels(producer: Producer, topic: string, labels: readonly s
       return receipt
     }),
   )
-  return { acknowledged, done: awaitedLater(done) }
+  return { acknowledged, done: markHandled(done) }
 }
 
 /** Marks a promise as handled. If an interrupted demo never awaits it, its rejection would exit the process before cleanup. */
-export function awaitedLater<T>(promise: Promise<T>): Promise<T> {
+export function markHandled<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => {})
   return promise
 }

@@ -1,7 +1,7 @@
 // Shared setup for the stories about reads: broker 3 is an observer that stops receiving records from broker 1.
-import { awaitedLater } from './labels.ts'
-import type { Stage } from './stage.ts'
-import type { TopicWatch } from './topic-watch.ts'
+import { markHandled } from './labels.ts'
+import type { StoryCluster } from './stage.ts'
+import type { TopicInspector } from './topic-watch.ts'
 
 /** How long the link to broker 3 stays cut while a read waits. */
 export const LAG_MS = 500
@@ -9,16 +9,20 @@ export const LAG_MS = 500
 export const READ_TIMEOUT_MS = 60_000
 
 /** Waits until all brokers serve the existing records, then cuts the link between brokers 1 and 3. */
-export async function beginLag(stage: Stage, topic: TopicWatch): Promise<void> {
+export async function beginLag(stage: StoryCluster, topic: TopicInspector): Promise<void> {
   await stage.settled()
   await stage.until('the followers serve readers', () => topic.serves(2) && topic.serves(3))
   stage.cluster.partition([1], [3])
 }
 
 /** Runs `read` and heals the link only after it has reached broker 3, so that a broker that does not wait returns stale data. */
-export async function readThroughLag<T>(stage: Stage, topic: TopicWatch, read: () => Promise<T>): Promise<T> {
+export async function readThroughLag<T>(
+  stage: StoryCluster,
+  topic: TopicInspector,
+  read: () => Promise<T>,
+): Promise<T> {
   const before = topic.counters(3).fetchRequests
-  const reading = awaitedLater(read())
+  const reading = markHandled(read())
   await Promise.race([
     reading,
     stage.until('the read reaches broker 3', () => topic.counters(3).fetchRequests > before),

@@ -1,9 +1,9 @@
 import { FIND_PID } from './by-hand.ts'
-import { labelsOrErrorCode, numbers, ranges, type Sending, sendLabels } from './labels.ts'
+import { labelsOrErrorCode, numbers, type PendingSends, ranges, sendLabels } from './labels.ts'
 import { READ_TIMEOUT_MS } from './lagging-replica.ts'
-import type { Stage } from './stage.ts'
+import type { StoryCluster } from './stage.ts'
 import type { Check, Story } from './story.ts'
-import type { TopicWatch } from './topic-watch.ts'
+import type { TopicInspector } from './topic-watch.ts'
 
 export const lostWrites: Story = {
   name: 'lost-writes',
@@ -18,19 +18,19 @@ export const lostWrites: Story = {
   },
 }
 
-async function play(stage: Stage): Promise<readonly Check[]> {
+async function play(stage: StoryCluster): Promise<readonly Check[]> {
   return [...(await withAcksOne(stage)), await withAcksAll(stage)]
 }
 
-async function withAcksOne(stage: Stage): Promise<readonly Check[]> {
-  const { topic, sending } = await strandRecords(stage, 1)
+async function withAcksOne(stage: StoryCluster): Promise<readonly Check[]> {
+  const { topic, sending } = await writeToLeaderOnly(stage, 1)
   const { token } = (await sending.done).at(-1)!
   stage.narrate(
     `Its links to the followers break. A producer writes ten more records, and the leader acknowledges ${ranges(sending.acknowledged)} at once.`,
   )
   await crashLeader(stage)
   stage.narrate(`It crashes. Broker ${topic.state.leader} takes over and never heard of them.`)
-  await bringBack(stage)
+  await restartOldLeader(stage)
   stage.narrate(`Broker 1 returns, follows, and must drop ${topic.counters(1).truncatedRecords} records.`)
   const read = await labelsOrErrorCode(
     stage.client.read({ topic: topic.name, after: token, timeoutMs: READ_TIMEOUT_MS }),
@@ -50,13 +50,13 @@ async function withAcksOne(stage: Stage): Promise<readonly Check[]> {
   ]
 }
 
-async function withAcksAll(stage: Stage): Promise<Check> {
-  const { topic, sending } = await strandRecords(stage, 'all')
+async function withAcksAll(stage: StoryCluster): Promise<Check> {
+  const { topic, sending } = await writeToLeaderOnly(stage, 'all')
   stage.narrate(`The same failure. The leader acknowledges ${ranges(sending.acknowledged)} of 71-80.`)
   await crashLeader(stage)
   await sending.done
   stage.narrate(`It crashes. The producer sends them again, to broker ${topic.state.leader}.`)
-  await bringBack(stage)
+  await restartOldLeader(stage)
   stage.narrate('Broker 1 returns and follows.')
   return {
     claim: 'acks=all: they were acknowledged later, and every broker has them once.',
@@ -66,10 +66,10 @@ async function withAcksAll(stage: Stage): Promise<Check> {
 }
 
 /** Creates a topic in which only the leader has records 71 to 80. */
-async function strandRecords(
-  stage: Stage,
+async function writeToLeaderOnly(
+  stage: StoryCluster,
   acks: 1 | 'all',
-): Promise<{ readonly topic: TopicWatch; readonly sending: Sending }> {
+): Promise<{ readonly topic: TopicInspector; readonly sending: PendingSends }> {
   const topic = await stage.topic(`acks-${acks}`)
   const producer = stage.client.producer({ acks })
   await sendLabels(producer, topic.name, numbers(1, 70)).done
@@ -85,12 +85,12 @@ async function strandRecords(
   return { topic, sending }
 }
 
-async function crashLeader(stage: Stage): Promise<void> {
+async function crashLeader(stage: StoryCluster): Promise<void> {
   await stage.takeDown(1, 'crash')
   await stage.settled([2, 3])
 }
 
-async function bringBack(stage: Stage): Promise<void> {
+async function restartOldLeader(stage: StoryCluster): Promise<void> {
   stage.cluster.heal()
   await stage.restart(1)
   await stage.settled()

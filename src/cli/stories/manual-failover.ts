@@ -1,7 +1,7 @@
 import type { LeaderElected } from '../../client/admin/admin.ts'
 import { count, seconds } from '../terminal/output.ts'
-import { awaitedLater, sendLabels } from './labels.ts'
-import type { Stage } from './stage.ts'
+import { markHandled, sendLabels } from './labels.ts'
+import type { StoryCluster } from './stage.ts'
 import type { Check, Story } from './story.ts'
 
 /** The producer writes at least this many records between two steps of the operator. */
@@ -21,16 +21,16 @@ export const manualFailover: Story = {
   },
 }
 
-interface Stream {
+interface WriterState {
   acknowledged: number
   longestMs: number
   isEnding: boolean
 }
 
-async function play(stage: Stage): Promise<readonly Check[]> {
+async function play(stage: StoryCluster): Promise<readonly Check[]> {
   const topic = await stage.topic('orders')
-  const stream: Stream = { acknowledged: 0, longestMs: 0, isEnding: false }
-  const writing = awaitedLater(keepWriting(stage, topic.name, stream))
+  const stream: WriterState = { acknowledged: 0, longestMs: 0, isEnding: false }
+  const writing = markHandled(keepWriting(stage, topic.name, stream))
   const moreWrites = (): Promise<void> => {
     const wanted = stream.acknowledged + RECORDS_PER_STEP
     return Promise.race([writing, stage.until('writes go on', () => stream.acknowledged >= wanted)])
@@ -92,7 +92,7 @@ async function play(stage: Stage): Promise<readonly Check[]> {
   ]
 }
 
-async function keepWriting(stage: Stage, topic: string, stream: Stream): Promise<void> {
+async function keepWriting(stage: StoryCluster, topic: string, stream: WriterState): Promise<void> {
   const producer = stage.client.producer()
   while (!stream.isEnding) {
     const startMs = performance.now()

@@ -1,6 +1,6 @@
 import { numbers, readLabels, sendLabels } from './labels.ts'
 import { beginLag, READ_TIMEOUT_MS, readThroughLag } from './lagging-replica.ts'
-import type { Stage } from './stage.ts'
+import type { StoryCluster } from './stage.ts'
 import type { Check, Story } from './story.ts'
 
 export const newerThenOlder: Story = {
@@ -16,7 +16,7 @@ export const newerThenOlder: Story = {
   },
 }
 
-async function play(stage: Stage): Promise<readonly Check[]> {
+async function play(stage: StoryCluster): Promise<readonly Check[]> {
   const { client } = stage
   const topic = await stage.topic('news', { observer: 3 })
   const producer = client.producer()

@@ -14,14 +14,14 @@ export function openingLines({ name, summary }: Story): readonly string[] {
   ]
 }
 
-export function holds({ seen, expected }: Check): boolean {
+export function checkPasses({ seen, expected }: Check): boolean {
   return isDeepStrictEqual(seen, expected)
 }
 
 export function closingLines({ name, byHand }: Story, checks: readonly Check[]): readonly string[] {
   return [
     '',
-    checks.every(holds) ? 'Verdict: it holds.' : 'Verdict: it does NOT hold.',
+    checks.every(checkPasses) ? 'Verdict: it holds.' : 'Verdict: it does NOT hold.',
     ...checks.map(checkLine),
     '',
     `Try it by hand: ${byHand.purpose}`,
@@ -30,6 +30,6 @@ export function closingLines({ name, byHand }: Story, checks: readonly Check[]):
 }
 
 function checkLine(check: Check): string {
-  if (holds(check)) return `  ok  ${check.claim}`
+  if (checkPasses(check)) return `  ok  ${check.claim}`
   return `  NO  ${check.claim} Expected ${JSON.stringify(check.expected)}, saw ${JSON.stringify(check.seen)}.`
 }

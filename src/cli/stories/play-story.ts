@@ -2,8 +2,8 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { VltavaError } from '../../model/errors.ts'
 import { seconds } from '../terminal/output.ts'
 import { EXIT, type Terminal } from '../terminal/terminal.ts'
-import { closingLines, holds, openingLines } from './page.ts'
-import { Stage } from './stage.ts'
+import { checkPasses, closingLines, openingLines } from './page.ts'
+import { StoryCluster } from './stage.ts'
 import type { Story } from './story.ts'
 
 /** Guards against hangs. A story takes a few seconds, but much longer on an overloaded machine. */
@@ -19,7 +19,7 @@ export async function playStory(
   terminal.requireGracefulStop(() => {})
   const print = (lines: readonly string[]): void => void terminal.stdout.write(`${lines.join('\n')}\n`)
   print(openingLines(story))
-  const stage = await Stage.open(story.settings ?? {}, print)
+  const stage = await StoryCluster.open(story.settings ?? {}, print)
   try {
     terminal.interrupted.throwIfAborted()
     const deadline = delay(timeoutMs, null, { signal: terminal.interrupted, ref: false })
@@ -29,7 +29,7 @@ export async function playStory(
       throw new VltavaError('REQUEST_TIMED_OUT', detail)
     }
     print(closingLines(story, checks))
-    return checks.every(holds) ? EXIT.done : EXIT.failed
+    return checks.every(checkPasses) ? EXIT.done : EXIT.failed
   } finally {
     await stage.close()
   }

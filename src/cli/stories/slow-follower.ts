@@ -3,7 +3,7 @@ import { seconds } from '../terminal/output.ts'
 import { FIND_PID } from './by-hand.ts'
 import { numbers, sendLabels } from './labels.ts'
 import { BROKERS } from './node-ids.ts'
-import type { Stage } from './stage.ts'
+import type { StoryCluster } from './stage.ts'
 import type { Check, Story } from './story.ts'
 
 const STALL_MS = 500
@@ -24,17 +24,17 @@ export const slowFollower: Story = {
 }
 
 /** A write's latency and replicas at the moment of its acknowledgement. */
-interface Written {
+interface WriteResult {
   readonly took: string
   /** The brokers that have the record in their files. */
   readonly brokers: readonly number[]
 }
 
-async function play(stage: Stage): Promise<readonly Check[]> {
+async function play(stage: StoryCluster): Promise<readonly Check[]> {
   const { cluster, client } = stage
   const topic = await stage.topic('orders')
   const careful = client.producer({ acks: 'all' })
-  const write = async (producer: Producer, label: string): Promise<Written> => {
+  const write = async (producer: Producer, label: string): Promise<WriteResult> => {
     cluster.partition([1], [3])
     const startMs = performance.now()
     await sendLabels(producer, topic.name, [label]).done

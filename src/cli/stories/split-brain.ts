@@ -1,7 +1,7 @@
 import { FIND_PID } from './by-hand.ts'
 import { numbers, ranges, sendLabels } from './labels.ts'
 import { BROKERS, CONTROLLER } from './node-ids.ts'
-import type { Stage } from './stage.ts'
+import type { StoryCluster } from './stage.ts'
 import type { Check, Story } from './story.ts'
 
 /** How long the old leader is given to try to replicate its record. */
@@ -22,7 +22,7 @@ export const splitBrain: Story = {
   },
 }
 
-async function play(stage: Stage): Promise<readonly Check[]> {
+async function play(stage: StoryCluster): Promise<readonly Check[]> {
   const { cluster } = stage
   const topic = await stage.topic('orders')
   const alice = stage.client.producer()

@@ -10,7 +10,7 @@ import type { TestSettings } from '../../testing/cluster/test-settings.ts'
 import { BROKERS } from './node-ids.ts'
 import { rowLines } from './row.ts'
 import { StallFreeClock } from './stall-free-clock.ts'
-import { TopicWatch } from './topic-watch.ts'
+import { TopicInspector } from './topic-watch.ts'
 
 const POLL_MS = 5
 
@@ -28,37 +28,37 @@ const LONG_TIMEOUTS: TestSettings = {
 
 type Print = (lines: readonly string[]) => void
 
-interface StageParts {
+interface StoryClusterParts {
   readonly clock: StallFreeClock
   readonly print: Print
   readonly alarms: ReadonlySet<string>
 }
 
-export class Stage {
+export class StoryCluster {
   readonly cluster: TestCluster
   readonly client: Client
   /** Describes the condition currently being waited for, for the timeout error. */
   awaited: string | null = null
   readonly #clock: StallFreeClock
   readonly #print: Print
-  readonly #alarms: ReadonlySet<string>
+  readonly #unreachablePairs: ReadonlySet<string>
   readonly #down = new Set<NodeId>()
   readonly #externalClients: Client[] = []
   readonly #closed = new AbortController()
   readonly #startMs = performance.now()
-  #topic: TopicWatch | null = null
+  #topic: TopicInspector | null = null
   /** The latest broker start or stop. It may still be writing files, so `close` waits for it. */
-  #change: Promise<void> = Promise.resolve()
+  #pendingStartOrStop: Promise<void> = Promise.resolve()
 
-  private constructor(cluster: TestCluster, { clock, print, alarms }: StageParts) {
+  private constructor(cluster: TestCluster, { clock, print, alarms }: StoryClusterParts) {
     this.#clock = clock
     this.cluster = cluster
     this.client = cluster.client()
     this.#print = print
-    this.#alarms = alarms
+    this.#unreachablePairs = alarms
   }
 
-  static async open(settings: TestSettings, print: Print): Promise<Stage> {
+  static async open(settings: TestSettings, print: Print): Promise<StoryCluster> {
     const alarms = new Set<string>()
     const clock = new StallFreeClock(createNodeEnvironment(silentLog).clock)
     const cluster = await TestCluster.start({
@@ -68,24 +68,24 @@ export class Stage {
       sockets: true,
       storage: 'directory',
       settings: { ...LONG_TIMEOUTS, ...settings },
-      log: alarmLog(alarms, {}),
+      log: unreachableRecorder(alarms, {}),
     }).catch((error: unknown) => {
       clock.stop()
       throw error
     })
-    return new Stage(cluster, { clock, print, alarms })
+    return new StoryCluster(cluster, { clock, print, alarms })
   }
 
   /** Creates the topic whose logs `narrate` prints from now on. Broker 1 leads partition 0, broker 2 partition 1. */
   async topic(
     name: string,
     options: { readonly partitions?: number; readonly observer?: NodeId } = {},
-  ): Promise<TopicWatch> {
+  ): Promise<TopicInspector> {
     const { partitions = 1, observer } = options
     const { admin } = this.client
     // ifNotExists: on a slow machine the client may retry a request that has already created the topic.
     const { topicId } = await admin.createTopic({ name, partitions, ifNotExists: true })
-    this.#topic = new TopicWatch(this.cluster, name, topicId)
+    this.#topic = new TopicInspector(this.cluster, name, topicId)
     for (let partition = 0; partition < partitions; partition++) {
       // The order of the replicas makes broker 2 the successor of broker 1.
       await admin.reassignPartitions([{ topic: name, partition, replicas: BROKERS }])
@@ -127,7 +127,7 @@ export class Stage {
 
   /** Whether broker `id` has logged that it cannot reach broker `other`. */
   hasReportedUnreachable(id: NodeId, other: NodeId): boolean {
-    return this.#alarms.has(`${id} ${other}`)
+    return this.#unreachablePairs.has(`${id} ${other}`)
   }
 
   /** Creates a client that bootstraps from this broker and is not affected by network partitions. */
@@ -139,15 +139,15 @@ export class Stage {
 
   async takeDown(id: NodeId, how: 'crash' | 'stop'): Promise<void> {
     this.#closed.signal.throwIfAborted()
-    this.#change = how === 'crash' ? this.cluster.kill(id) : this.cluster.stopNode(id)
-    await this.#change
+    this.#pendingStartOrStop = how === 'crash' ? this.cluster.kill(id) : this.cluster.stopNode(id)
+    await this.#pendingStartOrStop
     this.#down.add(id)
   }
 
   async restart(id: NodeId): Promise<void> {
     this.#closed.signal.throwIfAborted()
-    this.#change = this.cluster.restart(id)
-    await this.#change
+    this.#pendingStartOrStop = this.cluster.restart(id)
+    await this.#pendingStartOrStop
     this.#down.delete(id)
   }
 
@@ -156,20 +156,20 @@ export class Stage {
     this.#closed.abort()
     this.#clock.stop()
     await Promise.allSettled([
-      this.#change,
+      this.#pendingStartOrStop,
       ...this.#externalClients.map((client) => client.close({ timeoutMs: 0 })),
     ])
     await this.cluster.stop()
   }
 }
 
-function alarmLog(alarms: Set<string>, own: LogFields): Log {
+function unreachableRecorder(alarms: Set<string>, own: LogFields): Log {
   return {
     ...silentLog,
     warn(event, fields) {
       if (event === 'broker-unreachable')
         alarms.add(`${String(own['nodeId'])} ${String(fields?.['brokerId'])}`)
     },
-    child: (fields) => alarmLog(alarms, { ...own, ...fields }),
+    child: (fields) => unreachableRecorder(alarms, { ...own, ...fields }),
   }
 }

@@ -1,7 +1,7 @@
 // A "story" is a narrated scenario of `vltava demo`. It shows one replication failure on real brokers and checks the outcome.
 import type { TestSettings } from '../../testing/cluster/test-settings.ts'
-import type { ByHand } from './by-hand.ts'
-import type { Stage } from './stage.ts'
+import type { ManualSteps } from './by-hand.ts'
+import type { StoryCluster } from './stage.ts'
 
 /** An assertion printed at the end of a demo. It passes if `seen` and `expected` are deeply equal. */
 export interface Check {
@@ -15,6 +15,6 @@ export interface Story {
   readonly summary: string
   /** Broker settings for the timeouts that this scenario demonstrates. All other timeouts are very long. */
   readonly settings?: TestSettings
-  readonly play: (stage: Stage) => Promise<readonly Check[]>
-  readonly byHand: ByHand
+  readonly play: (stage: StoryCluster) => Promise<readonly Check[]>
+  readonly byHand: ManualSteps
 }

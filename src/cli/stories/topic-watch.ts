@@ -17,7 +17,7 @@ import { BROKERS, CONTROLLER } from './node-ids.ts'
 
 type Broker = NonNullable<NodeServer['broker']>
 
-export class TopicWatch {
+export class TopicInspector {
   readonly name: string
   readonly #cluster: TestCluster
   readonly #topicId: TopicId

@@ -15,7 +15,7 @@ export function throwIfProblem(problem: string | null, call: string): void {
   if (problem !== null) throw new VltavaError('INVALID_ARGUMENT', `${call}: ${problem}`)
 }
 
-export async function allPages<Entry>(
+export async function fetchAllPages<Entry>(
   fetchPage: (
     after: string | null,
   ) => Promise<{ readonly entries: readonly Entry[]; readonly next: string | null }>,

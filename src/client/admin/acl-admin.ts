@@ -18,16 +18,16 @@ import {
 import { createAcls, deleteAcls, describeAcls } from '../../protocol/security/access-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { choiceOption, type Option, type OptionsInput, resolveOptions } from '../common/options.ts'
-import { allPages, optionalText, REQUIRED_TEXT, throwIfProblem } from './access-calls.ts'
+import { fetchAllPages, optionalText, REQUIRED_TEXT, throwIfProblem } from './access-calls.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 import { sendMutation, sendToController } from './controller-requests.ts'
 
-const required = <T>({ allowed, check }: Option<T>): Option<T> => ({ allowed, check })
+const withoutDefault = <T>({ allowed, check }: Option<T>): Option<T> => ({ allowed, check })
 
 const ACL_FIELDS = {
   principal: REQUIRED_TEXT,
-  operation: required(choiceOption(ACL_OPERATIONS, 'read')),
-  resource: required(choiceOption(ACL_RESOURCES, 'topic')),
+  operation: withoutDefault(choiceOption(ACL_OPERATIONS, 'read')),
+  resource: withoutDefault(choiceOption(ACL_RESOURCES, 'topic')),
   /** The resource name or prefix; `*` matches all. Not needed for the cluster resource. */
   name: optionalText(TOPIC_NAME_MAX_CHARACTERS),
   /** Default `literal`. */
@@ -79,7 +79,7 @@ export class AclAdmin {
     const { calls } = this.#context
     const filter = resolveOptions(FILTER_FIELDS, match, 'acls.list')
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'acls.list'))
-    return allPages((after) =>
+    return fetchAllPages((after) =>
       sendToController(calls, { api: describeAcls, request: { filter, after }, deadlineMs }),
     )
   }

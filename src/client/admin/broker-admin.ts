@@ -18,9 +18,9 @@ import { type DrainPlan, drainPlan } from './drain-plan.ts'
 import { freshestMetadata, type MaybeStale } from './metadata-freshness.ts'
 import { type ReassignmentStarted, toReassignmentResults } from './reassign-calls.ts'
 
-const MOVES_DEFAULT = 100
+const REASSIGNMENTS_DEFAULT = 100
 /** The most reassignments that fit into one request. */
-const MOVES_MAX = 10_000
+const REASSIGNMENTS_MAX = 10_000
 
 export interface DrainOptions extends TimeoutOptions {
   /** The broker to move all replicas off. */
@@ -97,10 +97,10 @@ export class BrokerAdmin {
    * @throws VltavaError BROKER_ID_NOT_REGISTERED, INVALID_ARGUMENT; TOPIC_AUTHORIZATION_FAILED if ACLs hide a topic
    */
   async drain(options: DrainOptions): Promise<Drained> {
-    const { broker, movesMax = MOVES_DEFAULT, ...rest } = requireObject(options, 'brokers.drain')
+    const { broker, movesMax = REASSIGNMENTS_DEFAULT, ...rest } = requireObject(options, 'brokers.drain')
     requireNatural(broker, 'brokers.drain: the broker')
-    if (!Number.isInteger(movesMax) || movesMax < 0 || movesMax > MOVES_MAX) {
-      const detail = `brokers.drain: movesMax must be a whole number from 0 to ${MOVES_MAX}, got ${showValue(movesMax)}.`
+    if (!Number.isInteger(movesMax) || movesMax < 0 || movesMax > REASSIGNMENTS_MAX) {
+      const detail = `brokers.drain: movesMax must be a whole number from 0 to ${REASSIGNMENTS_MAX}, got ${showValue(movesMax)}.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
     const { calls } = this.#context

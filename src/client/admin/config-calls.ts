@@ -2,7 +2,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { type alterConfigs, describeConfigs } from '../../protocol/configs.ts'
-import type { ClusterCalls } from '../cluster/cluster-calls.ts'
+import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import { isNatural, requireObject, requireTopicName, showValue } from '../common/options.ts'
 import { resolveTimeoutMs } from './admin-options.ts'
 
@@ -96,7 +96,7 @@ function resolveChange(
 
 /** Fetches configs from any broker. @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION */
 export async function fetchConfigs(
-  calls: ClusterCalls,
+  calls: ClusterRequests,
   body: RequestOf<typeof describeConfigs>,
   deadlineMs: number,
 ): Promise<readonly ConfigDescription[]> {

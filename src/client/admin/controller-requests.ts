@@ -5,7 +5,7 @@ import type { MetadataOffset } from '../../model/ids.ts'
 import type { Api } from '../../protocol/api.ts'
 import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import type { ClusterCalls } from '../cluster/cluster-calls.ts'
+import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
 import { brokerTimeoutMs } from '../cluster/retry.ts'
 
@@ -24,7 +24,7 @@ export interface ControllerRequest<Request extends { readonly timeoutMs: number 
  * @param onFailure called for each failed attempt
  */
 export function sendToController<Request extends { readonly timeoutMs: number }, Response>(
-  calls: ClusterCalls,
+  calls: ClusterRequests,
   { api, request, deadlineMs }: ControllerRequest<Request, Response>,
   onFailure: (error: VltavaError) => void = () => {},
 ): Promise<Response> {
@@ -51,7 +51,7 @@ function hasMetadataOffset(response: unknown): response is { readonly metadataOf
  * @throws VltavaError not `definite` if an attempt got no response
  */
 export async function sendMutation<Request extends { readonly timeoutMs: number }, Response>(
-  calls: ClusterCalls,
+  calls: ClusterRequests,
   change: ControllerRequest<Request, Response> & { readonly alreadyDoneError?: ErrorName },
 ): Promise<Response> {
   const { alreadyDoneError, ...request } = change

@@ -3,7 +3,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { deleteRecords } from '../../protocol/delete-records.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
-import type { ClusterCalls } from '../cluster/cluster-calls.ts'
+import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import { brokerTimeoutMs } from '../cluster/retry.ts'
 import { noSuchPartition } from '../cluster/start-position.ts'
 
@@ -16,7 +16,7 @@ export interface RecordsDeletion {
 
 /** @returns the new log start offset. */
 export async function deletePartitionRecords(
-  calls: ClusterCalls,
+  calls: ClusterRequests,
   { topic, partition, before, deadlineMs }: RecordsDeletion,
 ): Promise<Offset> {
   // Resolve "end" only once: a retry must not delete records that arrived in the meantime.
@@ -40,7 +40,7 @@ export async function deletePartitionRecords(
 }
 
 async function fetchHighWatermark(
-  calls: ClusterCalls,
+  calls: ClusterRequests,
   { topic, partition, deadlineMs }: Omit<RecordsDeletion, 'before'>,
 ): Promise<Offset> {
   const offsets = await calls.allOffsets(topic, {

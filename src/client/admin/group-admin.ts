@@ -15,7 +15,7 @@ import {
   buildDescription,
   type DescribeGroupResponse,
   type GroupDescription,
-  type Lags,
+  type PartitionLags,
 } from './group-description.ts'
 import {
   type PlannedReset,
@@ -79,7 +79,7 @@ export class GroupAdmin {
     const deadlineMs = this.#context.calls.deadlineMs(resolveTimeoutMs(options, 'groups.describe'))
     const response = await coordinator.send(requestSender(describeGroup, { groupId: group }), deadlineMs)
     const { places, ...staleness } = await this.#groupPartitions(response, deadlineMs)
-    const lags: Lags[] = []
+    const lags: PartitionLags[] = []
     for (let at = 0; at < places.length; at += PARTITIONS_PER_REQUEST_MAX) {
       const positions = places.slice(at, at + PARTITIONS_PER_REQUEST_MAX)
       lags.push(

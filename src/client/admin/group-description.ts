@@ -15,8 +15,8 @@ import type { measureLag } from '../../protocol/groups/measure-lag.ts'
 import type { MaybeStale } from './metadata-freshness.ts'
 
 /** Twice Kafka's default auto.commit.interval.ms. */
-const BEHIND_MS = 10_000
-const STALLED_MS = 30_000
+const BEHIND_AFTER_MS = 10_000
+const STALLED_AFTER_MS = 30_000
 
 /**
  * The health of a group or one of its partitions:
@@ -96,14 +96,14 @@ export interface GroupDescription extends MaybeStale {
 }
 
 export type DescribeGroupResponse = ResponseOf<typeof describeGroup>
-export type Lags = ResponseOf<typeof measureLag>['lags']
+export type PartitionLags = ResponseOf<typeof measureLag>['lags']
 
 interface DescriptionParts {
   readonly group: string
   readonly coordinator: NodeId
   readonly response: DescribeGroupResponse
   readonly places: readonly GroupOffset[]
-  readonly lags: Lags
+  readonly lags: PartitionLags
 }
 
 export function buildDescription(parts: DescriptionParts): GroupDescription {
@@ -227,7 +227,7 @@ function partitionVerdict(partition: {
   readonly counts: boolean
   readonly position: Offset | null
   readonly sinceCommitMs: number
-  readonly measured: Lags[number]
+  readonly measured: PartitionLags[number]
 }): Pick<GroupPartition, 'verdict' | 'reason'> {
   const { isRead, counts, position, sinceCommitMs, measured } = partition
   if (partition.isFormerTopic) return { verdict: 'stopped', reason: 'no member subscribes to the topic' }
@@ -238,7 +238,10 @@ function partitionVerdict(partition: {
     return { verdict: 'stalled', reason: 'the position is outside the log' }
   // An old commit alone is not a stall: an idle partition needs no commits.
   const waitedMs = measured.lagMs ?? Number.POSITIVE_INFINITY
-  if (Math.min(waitedMs, sinceCommitMs) >= STALLED_MS)
+  if (Math.min(waitedMs, sinceCommitMs) >= STALLED_AFTER_MS)
     return { verdict: 'stalled', reason: `no commit for ${Math.round(sinceCommitMs / 1_000)} s` }
-  return { verdict: waitedMs < BEHIND_MS ? 'ok' : verdictByTrend(partition.lagGrowthPerSecond), reason: null }
+  return {
+    verdict: waitedMs < BEHIND_AFTER_MS ? 'ok' : verdictByTrend(partition.lagGrowthPerSecond),
+    reason: null,
+  }
 }

@@ -3,7 +3,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { GroupOffset } from '../../model/group-lag.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX } from '../../model/limits.ts'
-import type { ClusterCalls } from '../cluster/cluster-calls.ts'
+import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import {
   isStartPosition,
   type LogBounds,
@@ -84,7 +84,7 @@ export function resolveReset(input: ResetGroupOptions) {
   )
 }
 
-interface Reset {
+interface ResetRequest {
   readonly to: ResetTarget
   readonly chosen: readonly ResetSelector[]
   readonly stored: readonly GroupOffset[]
@@ -92,7 +92,10 @@ interface Reset {
 }
 
 /** @returns the new offsets, sorted by topic and partition. @throws VltavaError */
-export async function planReset(calls: ClusterCalls, reset: Reset): Promise<readonly PlannedReset[]> {
+export async function planReset(
+  calls: ClusterRequests,
+  reset: ResetRequest,
+): Promise<readonly PlannedReset[]> {
   const topics = new Set(reset.chosen.map((one) => (typeof one === 'string' ? one : one.topic)))
   const plan: PlannedReset[] = []
   for (const topic of [...topics].toSorted()) {
@@ -104,7 +107,11 @@ export async function planReset(calls: ClusterCalls, reset: Reset): Promise<read
   return plan
 }
 
-async function planTopic(calls: ClusterCalls, topic: string, reset: Reset): Promise<readonly PlannedReset[]> {
+async function planTopic(
+  calls: ClusterRequests,
+  topic: string,
+  reset: ResetRequest,
+): Promise<readonly PlannedReset[]> {
   const { to, chosen, stored, deadlineMs } = reset
   const { topicId, partitions } = (await calls.topic(topic, deadlineMs)).topic
   const named = chosen.flatMap((one) =>

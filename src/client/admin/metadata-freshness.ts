@@ -18,14 +18,14 @@ export interface MaybeStale {
   readonly isStale?: true
 }
 
-interface Freshness {
+interface MetadataFreshness {
   /** null if the metadata is stale. */
   readonly controllerId: NodeId | null
   /** The ids of the brokers that responded to the probe. Complete only if the metadata is stale. */
   readonly reachableBrokers: readonly NodeId[]
 }
 
-export function staleFlag({ controllerId }: Pick<Freshness, 'controllerId'>): MaybeStale {
+export function staleFlag({ controllerId }: Pick<MetadataFreshness, 'controllerId'>): MaybeStale {
   return controllerId === null ? { isStale: true } : {}
 }
 
@@ -34,23 +34,23 @@ export function freshestMetadata(
   context: ClientContext,
   topics: readonly string[] | null,
   deadlineMs: number,
-): Promise<ResponseOf<typeof clusterMetadata> & Freshness> {
+): Promise<ResponseOf<typeof clusterMetadata> & MetadataFreshness> {
   return readFreshest(context, () => context.calls.metadata(topics, deadlineMs), deadlineMs)
 }
 
 /** Reads metadata, and reads it again if it was stale and another broker's is current. */
-export async function readFreshest<T extends Pick<Freshness, 'controllerId'>>(
+export async function readFreshest<T extends Pick<MetadataFreshness, 'controllerId'>>(
   context: ClientContext,
   read: () => Promise<T>,
   deadlineMs: number,
-): Promise<T & Freshness> {
+): Promise<T & MetadataFreshness> {
   const first = await read()
   if (first.controllerId !== null) return { ...first, reachableBrokers: [] }
   const freshness = await probeBrokers(context, deadlineMs)
   return { ...(freshness.controllerId === null ? first : await read()), ...freshness }
 }
 
-async function probeBrokers(context: ClientContext, deadlineMs: number): Promise<Freshness> {
+async function probeBrokers(context: ClientContext, deadlineMs: number): Promise<MetadataFreshness> {
   const { calls, connections, environment } = context
   // Leave at least half of the remaining time for the rest of the call.
   const remainingMs = deadlineMs - environment.clock.monotonicMs()

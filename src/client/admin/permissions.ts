@@ -6,7 +6,7 @@ import { PERMISSION_NAMES_MAX } from '../../model/limits.ts'
 import { ANONYMOUS_PRINCIPAL } from '../../model/login.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
 import { describePermissions } from '../../protocol/security/permissions.ts'
-import type { ClusterCalls } from '../cluster/cluster-calls.ts'
+import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import { requireObject, showValue } from '../common/options.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 
@@ -34,7 +34,7 @@ export interface Permissions {
 }
 
 export async function fetchPermissions(
-  calls: ClusterCalls,
+  calls: ClusterRequests,
   options: PermissionsOptions,
 ): Promise<Permissions> {
   const { topics = [], groups = [], ...rest } = requireObject(options, 'permissions')

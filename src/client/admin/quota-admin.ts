@@ -9,7 +9,7 @@ import {
 import { alterQuotas, describeQuotas } from '../../protocol/security/access-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { customOption, type OptionsInput, resolveOptions } from '../common/options.ts'
-import { allPages, optionalText, throwIfProblem } from './access-calls.ts'
+import { fetchAllPages, optionalText, throwIfProblem } from './access-calls.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 import { sendMutation, sendToController } from './controller-requests.ts'
 
@@ -20,13 +20,13 @@ const ENTITY_FIELDS = {
   ip: optionalText(IP_ADDRESS_MAX_CHARACTERS),
 } as const
 
-const VALUE = customOption<number | null | undefined>({
+const QUOTA_VALUE = customOption<number | null | undefined>({
   fallback: undefined,
   allowed: 'a number, or null to remove the quota',
   check: (value) => value === null || typeof value === 'number',
 })
-const VALUE_FIELDS: Readonly<Record<string, typeof VALUE>> = Object.fromEntries(
-  QUOTA_NAMES.map((name) => [name, VALUE]),
+const VALUE_FIELDS: Readonly<Record<string, typeof QUOTA_VALUE>> = Object.fromEntries(
+  QUOTA_NAMES.map((name) => [name, QUOTA_VALUE]),
 )
 
 /** The quota entity: a user, a client id, both, or only an IP address. `<default>` applies to those without their own quota. */
@@ -71,7 +71,7 @@ export class QuotaAdmin {
     const { calls } = this.#context
     const filter = resolveOptions(ENTITY_FIELDS, target, 'quotas.describe')
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'quotas.describe'))
-    const quotas = await allPages((after) =>
+    const quotas = await fetchAllPages((after) =>
       sendToController(calls, { api: describeQuotas, request: { filter, after }, deadlineMs }),
     )
     return quotas.map(({ entity, values }) => ({ entity, values: toQuotaValues(values) }))

@@ -10,7 +10,7 @@ import type { GroupVerdict } from './group-description.ts'
 /** Timeout per request; short, because the console polls again soon. */
 const TIMEOUT_MS = 5_000
 
-export type BrokerFigures = ResponseOf<typeof surveyBroker>
+export type BrokerStats = ResponseOf<typeof surveyBroker>
 export type TopicHealth = NonNullable<ResponseOf<typeof surveyTopics>['topics']>[number]
 
 export interface TopicsSurvey {
@@ -28,7 +28,7 @@ export interface LagsSurvey extends Omit<WireLags, 'groups'> {
 }
 
 /** One broker's response to a summary request, or its error. */
-export interface Surveyed<Response> extends BrokerView {
+export interface BrokerResult<Response> extends BrokerView {
   readonly answer: Response | null
   readonly error: VltavaError | null
 }
@@ -41,7 +41,7 @@ export class SurveyAdmin {
     this.#context = context
   }
 
-  brokers(): Promise<readonly Surveyed<BrokerFigures>[]> {
+  brokers(): Promise<readonly BrokerResult<BrokerStats>[]> {
     return this.#queryAll(surveyBroker, {})
   }
 
@@ -62,13 +62,13 @@ export class SurveyAdmin {
   }
 
   /** The log sizes of a topic's partitions; with null, of all topics. */
-  async logs(topic: string | null): Promise<readonly Surveyed<ResponseOf<typeof surveyLogs>>[]> {
+  async logs(topic: string | null): Promise<readonly BrokerResult<ResponseOf<typeof surveyLogs>>[]> {
     return await this.#queryAll(surveyLogs, {
       topic: topic === null ? null : requireTopicName(topic, 'surveys.logs'),
     })
   }
 
-  async lags(): Promise<readonly Surveyed<LagsSurvey>[]> {
+  async lags(): Promise<readonly BrokerResult<LagsSurvey>[]> {
     const brokers = await this.#queryAll(surveyLags, {})
     return brokers.map((broker) => ({ ...broker, answer: broker.answer && toLagsSurvey(broker.answer) }))
   }
@@ -76,10 +76,10 @@ export class SurveyAdmin {
   async #queryAll<Request, Response>(
     api: Api<Request, Response>,
     request: Request,
-  ): Promise<readonly Surveyed<Response>[]> {
+  ): Promise<readonly BrokerResult<Response>[]> {
     const { calls, connections } = this.#context
     const { brokers } = await calls.metadata([], calls.deadlineMs(TIMEOUT_MS))
-    const query = async (broker: BrokerView): Promise<Surveyed<Response>> => {
+    const query = async (broker: BrokerView): Promise<BrokerResult<Response>> => {
       try {
         // Skip fenced brokers: connecting to a dead host would delay every survey.
         if (broker.fenced) throw new VltavaError('BROKER_FENCED')

@@ -16,7 +16,7 @@ import {
   type OptionsInput,
   resolveOptions,
 } from '../common/options.ts'
-import { allPages, REQUIRED_TEXT, throwIfProblem } from './access-calls.ts'
+import { fetchAllPages, REQUIRED_TEXT, throwIfProblem } from './access-calls.ts'
 import { resolveTimeoutMs, TIMEOUT_OPTIONS, type TimeoutOptions } from './admin-options.ts'
 import { sendMutation, sendToController } from './controller-requests.ts'
 
@@ -92,7 +92,7 @@ export class UserAdmin {
   async list(options: TimeoutOptions = {}): Promise<readonly UserListing[]> {
     const { calls } = this.#context
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'users.list'))
-    return allPages((after) =>
+    return fetchAllPages((after) =>
       sendToController(calls, { api: describeUsers, request: { after }, deadlineMs }),
     )
   }

@@ -34,7 +34,7 @@ export interface AnyBrokerRequest<T> {
   readonly tryLast?: ReadonlySet<NodeId>
 }
 
-export class AnyBroker {
+export class AnyBrokerSender {
   readonly #options: AnyBrokerOptions
 
   constructor(options: AnyBrokerOptions) {

@@ -3,8 +3,8 @@ import type { RequestOf } from '../../protocol/api.ts'
 import type { metadataChanged } from '../../protocol/cluster-metadata.ts'
 import type { AbortWatch } from '../common/abort-watch.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
-import type { AnyBroker } from './any-broker.ts'
-import type { ClusterCalls } from './cluster-calls.ts'
+import type { AnyBrokerSender } from './any-broker.ts'
+import type { ClusterRequests } from './cluster-calls.ts'
 import type { Connections } from './connections.ts'
 import type { MetadataCache } from './metadata-cache.ts'
 
@@ -13,10 +13,10 @@ export interface ClientContext {
   readonly environment: ClientEnvironment
   readonly settings: ResolvedClientSettings
   readonly connections: Connections
-  readonly anyBroker: AnyBroker
+  readonly anyBroker: AnyBrokerSender
   readonly metadata: MetadataCache
-  readonly calls: ClusterCalls
-  readonly sessionIds: SessionIds
+  readonly calls: ClusterRequests
+  readonly sessionIds: FetchSessionIds
   readonly abortWatch: AbortWatch
   /** This client's group members, by member id. */
   readonly members: Map<string, MemberListener>
@@ -29,7 +29,7 @@ export interface MemberListener {
 }
 
 /** Allocates fetch session ids, which must be unique among the consumers that share a connection. */
-export class SessionIds {
+export class FetchSessionIds {
   readonly #taken = new Set<number>()
 
   /** @returns null if none is free; the consumer then fetches without a session */

@@ -14,7 +14,7 @@ import { fromWireError } from '../../protocol/error-schema.ts'
 import { listOffsets } from '../../protocol/list-offsets.ts'
 import type { ResolvedClientSettings } from '../common/client-options.ts'
 import { closedError } from '../common/options.ts'
-import { type AnyBroker, metadataRequest } from './any-broker.ts'
+import { type AnyBrokerSender, metadataRequest } from './any-broker.ts'
 import {
   type BrokerView,
   ClusterView,
@@ -33,12 +33,12 @@ const UNKNOWN_TOPIC_ATTEMPT_MAX = 3
 /** Timeout per broker before the next one is tried. */
 const ATTEMPT_TIMEOUT_MS = 5_000
 
-export interface ClusterCallsOptions {
+export interface ClusterRequestsOptions {
   readonly clock: Clock
   readonly random: Random
   readonly settings: ResolvedClientSettings
   readonly connections: Connections
-  readonly anyBroker: AnyBroker
+  readonly anyBroker: AnyBrokerSender
   /** The client's shared metadata, updated by every response. */
   readonly view: ClusterView
 }
@@ -60,11 +60,11 @@ export type OffsetResults = ReadonlyMap<PartitionIndex, PartitionOffsets | Vltav
 
 type MetadataResponse = ResponseOf<typeof clusterMetadata>
 
-export class ClusterCalls {
-  readonly #options: ClusterCallsOptions
+export class ClusterRequests {
+  readonly #options: ClusterRequestsOptions
   readonly #sleeper: Sleeper
 
-  constructor(options: ClusterCallsOptions) {
+  constructor(options: ClusterRequestsOptions) {
     this.#options = options
     this.#sleeper = new Sleeper(options.clock)
   }

@@ -33,7 +33,7 @@ export interface ConnectionsOptions {
 }
 
 /** The connection state of one address. Entries are never removed. */
-interface Link {
+interface PoolEntry {
   readonly url: string
   connection: Connection | null
   /** The node that last responded at this address. */
@@ -47,10 +47,10 @@ interface Link {
 export class Connections {
   readonly #options: ConnectionsOptions
   readonly #router: Router
-  readonly #links = new Map<string, Link>()
+  readonly #entries = new Map<string, PoolEntry>()
   readonly #sleeper: Sleeper
   readonly #abort = new AbortController()
-  readonly #stuck: StuckWatch
+  readonly #stuckWatch: StuckWatch
   readonly #login: ClientLogin | null
 
   constructor(options: ConnectionsOptions) {
@@ -58,7 +58,7 @@ export class Connections {
     const { auth, connectTimeoutMs: timeoutMs } = options.settings
     this.#login =
       auth === null ? null : new ClientLogin(auth, { environment: options.environment, timeoutMs })
-    this.#stuck = new StuckWatch(options.environment)
+    this.#stuckWatch = new StuckWatch(options.environment)
     this.#sleeper = new Sleeper(options.environment.clock)
     this.#router = new Router(options.environment.log)
     this.#router.handle(metadataChanged, ({ body }) => {
@@ -74,19 +74,19 @@ export class Connections {
   /** The open connection to this broker through any of its addresses; null if there is none. */
   connectedTo(address: BrokerAddress): Connection | null {
     const { url, brokerId } = address
-    const direct = this.#links.get(url)
+    const direct = this.#entries.get(url)
     if (direct !== undefined && isOpen(direct) && (brokerId === null || direct.nodeId === brokerId)) {
       return direct.connection
     }
     if (brokerId === null) return null
-    for (const link of this.#links.values()) {
+    for (const link of this.#entries.values()) {
       if (link.nodeId === brokerId && isOpen(link)) return link.connection
     }
     return null
   }
 
   isBackingOff(address: BrokerAddress): boolean {
-    const notBeforeMs = this.#links.get(address.url)?.notBeforeMs ?? Number.NEGATIVE_INFINITY
+    const notBeforeMs = this.#entries.get(address.url)?.notBeforeMs ?? Number.NEGATIVE_INFINITY
     return notBeforeMs > this.#options.environment.clock.monotonicMs()
   }
 
@@ -100,7 +100,7 @@ export class Connections {
     const open = this.connectedTo(address)
     if (open !== null) return open
     const { url, brokerId } = address
-    const link = this.#link(url)
+    const link = this.#entryFor(url)
     if (!isOpen(link)) {
       link.dialing ??= this.#dial(link).finally(() => {
         link.dialing = null
@@ -117,10 +117,10 @@ export class Connections {
   async close(): Promise<void> {
     this.#sleeper.stop()
     this.#abort.abort()
-    this.#stuck.stop()
+    this.#stuckWatch.stop()
     this.#login?.close()
     const closing: Promise<unknown>[] = []
-    for (const { connection, dialing } of this.#links.values()) {
+    for (const { connection, dialing } of this.#entries.values()) {
       if (dialing !== null) closing.push(dialing)
       if (connection === null) continue
       connection.close()
@@ -129,16 +129,16 @@ export class Connections {
     await Promise.allSettled(closing)
   }
 
-  #link(url: string): Link {
-    let link = this.#links.get(url)
+  #entryFor(url: string): PoolEntry {
+    let link = this.#entries.get(url)
     if (link === undefined) {
       link = { url, connection: null, nodeId: null, dialing: null, failures: 0, notBeforeMs: 0 }
-      this.#links.set(url, link)
+      this.#entries.set(url, link)
     }
     return link
   }
 
-  async #dial(link: Link): Promise<Connection> {
+  async #dial(link: PoolEntry): Promise<Connection> {
     const { clock, log } = this.#options.environment
     const waitMs = link.notBeforeMs - clock.monotonicMs()
     if (waitMs > 0) await this.#sleeper.sleep(waitMs)
@@ -157,7 +157,7 @@ export class Connections {
     }
   }
 
-  async #open(link: Link, signal: AbortSignal): Promise<OpenedConnection> {
+  async #open(link: PoolEntry, signal: AbortSignal): Promise<OpenedConnection> {
     const { environment, settings, software, clusterId } = this.#options
     const { clock, log, transport } = environment
     const logIn = this.#login === null ? undefined : await this.#login.prepare()
@@ -181,21 +181,21 @@ export class Connections {
     throw error
   }
 
-  async #openReplacement(link: Link, signal: AbortSignal): Promise<Connection> {
+  async #openReplacement(link: PoolEntry, signal: AbortSignal): Promise<Connection> {
     const { connection, server } = await this.#open(link, signal)
     if (server.nodeId === link.nodeId) return connection
     connection.close()
     throw new VltavaError('CONNECTION_FAILED', `${link.url} leads to node ${server.nodeId} by now.`)
   }
 
-  #opened(link: Link, connection: Connection, nodeId: NodeId): void {
+  #opened(link: PoolEntry, connection: Connection, nodeId: NodeId): void {
     const { clock, log } = this.#options.environment
     const openedAtMs = clock.monotonicMs()
     const handshakeResponses = connection.responses
     link.connection = connection
     link.nodeId = nodeId
     log.debug('connected', { url: link.url, nodeId })
-    this.#stuck.add({
+    this.#stuckWatch.add({
       connection,
       dial: (signal) => this.#openReplacement(link, signal),
       onReplaced: (successor) => this.#opened(link, successor, nodeId),
@@ -214,14 +214,14 @@ export class Connections {
   }
 
   /** The reason why a new connection cannot be used; null if it can. */
-  #unusableError(link: Link, server: HelloResponse): VltavaError | null {
+  #unusableError(link: PoolEntry, server: HelloResponse): VltavaError | null {
     if (this.#sleeper.isStopped) return closedError('client')
     if (server.isBroker) return null
     const detail = `Node ${server.nodeId} at ${link.url} is a controller only; give the addresses of brokers.`
     return new VltavaError('CONNECTION_FAILED', detail)
   }
 
-  #backOff(link: Link): void {
+  #backOff(link: PoolEntry): void {
     const { environment, settings } = this.#options
     link.failures++
     const pauseMs = retryDelayMs(link.failures, settings, environment.random)
@@ -229,6 +229,6 @@ export class Connections {
   }
 }
 
-function isOpen(link: Link): boolean {
+function isOpen(link: PoolEntry): boolean {
   return link.connection?.isOpen ?? false
 }

@@ -31,7 +31,7 @@ export class Coordinator {
   #current: CoordinatorInfo | null = null
   #needsLookup = false
   /** Brokers that recently failed as coordinator; find-coordinator tries them last. */
-  #suspects: ReadonlySet<NodeId> = new Set()
+  #failedBrokers: ReadonlySet<NodeId> = new Set()
 
   /** @param options `create`: whether to create a missing `__consumer_offsets` instead of failing with GROUP_ID_NOT_FOUND */
   constructor(context: ClientContext, groupId: string, options: { readonly create: boolean }) {
@@ -87,7 +87,7 @@ export class Coordinator {
         isDelayedByLink(error)
       if (error.retriable && !staysCoordinator && this.#current === found) {
         this.#needsLookup = true
-        this.#suspects = new Set([found.brokerId])
+        this.#failedBrokers = new Set([found.brokerId])
       }
       throw error
     }
@@ -126,7 +126,7 @@ export class Coordinator {
         connection.request(findCoordinator, body, { timeoutMs: remainingMs }),
       attemptTimeoutMs: timeoutMs,
       deadlineMs: calls.deadlineMs(timeoutMs),
-      tryLast: this.#suspects,
+      tryLast: this.#failedBrokers,
     })
     return this.#update(response)
   }

@@ -13,7 +13,7 @@ import { tlsFailureCause } from '../../net/tls.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import type { metadataChanged } from '../../protocol/cluster-metadata.ts'
 import type { ResolvedClientSettings } from '../common/client-options.ts'
-import { type AnyBroker, metadataRequest } from './any-broker.ts'
+import { type AnyBrokerSender, metadataRequest } from './any-broker.ts'
 import type { ClusterView, TopicView } from './cluster-view.ts'
 import { isAuthenticationError, retryDelayMs } from './retry.ts'
 
@@ -28,7 +28,7 @@ export interface MetadataCacheOptions {
   readonly random: Random
   readonly log: Log
   readonly settings: ResolvedClientSettings
-  readonly anyBroker: AnyBroker
+  readonly anyBroker: AnyBrokerSender
   readonly view: ClusterView
 }
 
@@ -51,7 +51,7 @@ export class MetadataCache {
   /** The last failure, if it was an authentication error. `retain` clears it, so that a new caller tries again. */
   #authError: VltavaError | null = null
   /** Measures process pauses while a request is in flight or scheduled. */
-  readonly #freezes: FreezeWatch
+  readonly #freezeWatch: FreezeWatch
   /** When the bootstrap began, on a clock that excludes process pauses. */
   #bootstrapStartAwakeMs: number | null = null
   #isClosed = false
@@ -59,12 +59,12 @@ export class MetadataCache {
   constructor(options: MetadataCacheOptions) {
     this.#options = options
     this.view = options.view
-    this.#freezes = new FreezeWatch(options.clock)
+    this.#freezeWatch = new FreezeWatch(options.clock)
   }
 
   /** Total time that the process was paused while waiting for metadata. Metadata deadlines exclude it. */
   get frozenMs(): number {
-    return this.#freezes.frozenMs
+    return this.#freezeWatch.frozenMs
   }
 
   get #bootstrapStartMs(): number | null {
@@ -133,7 +133,7 @@ export class MetadataCache {
       this.#start()
       return
     }
-    this.#freezes.start()
+    this.#freezeWatch.start()
     this.#timer = this.#options.clock.setTimer(waitMs, () => {
       this.#timer = null
       this.#start()
@@ -169,7 +169,7 @@ export class MetadataCache {
     this.#isClosed = true
     this.#timer?.cancel()
     this.#timer = null
-    this.#freezes.stop()
+    this.#freezeWatch.stop()
     this.#listeners.clear()
   }
 
@@ -194,11 +194,11 @@ export class MetadataCache {
     this.#timer?.cancel()
     this.#timer = null
     this.#isRunning = true
-    this.#freezes.start()
+    this.#freezeWatch.start()
     this.#needsAnotherRefresh = false
     this.#refresh().then(
-      () => this.#ended(null),
-      (error: unknown) => this.#ended(toVltavaError(error)),
+      () => this.#onRefreshDone(null),
+      (error: unknown) => this.#onRefreshDone(toVltavaError(error)),
     )
   }
 
@@ -231,10 +231,10 @@ export class MetadataCache {
     return Math.min(deadlineMs, Math.max(bootstrapDeadlineMs, startedMs + connectTimeoutMs))
   }
 
-  #ended(failure: VltavaError | null): void {
+  #onRefreshDone(failure: VltavaError | null): void {
     const { clock, random, settings, log } = this.#options
     this.#isRunning = false
-    this.#freezes.stop()
+    this.#freezeWatch.stop()
     if (this.#isClosed) return
     this.#failures = failure === null ? 0 : this.#failures + 1
     this.#lastFailure = failure

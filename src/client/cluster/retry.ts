@@ -9,7 +9,7 @@ import { backoffMs } from '../../net/backoff.ts'
 export type RetryAction = 'fail' | 'retry' | 'refresh'
 
 /** Retriable errors that do not indicate a leader change, so a metadata refresh would not help. */
-const SAME_BROKER: ReadonlySet<ErrorName> = new Set<ErrorName>([
+const SAME_BROKER_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'NOT_ENOUGH_REPLICAS',
   'NOT_ENOUGH_REPLICAS_AFTER_APPEND',
   'OFFSET_NOT_AVAILABLE',
@@ -23,7 +23,7 @@ const SAME_BROKER: ReadonlySet<ErrorName> = new Set<ErrorName>([
  */
 export function retryAction(error: VltavaError): RetryAction {
   if (!error.retriable) return 'fail'
-  return SAME_BROKER.has(error.code) ? 'retry' : 'refresh'
+  return SAME_BROKER_ERRORS.has(error.code) ? 'retry' : 'refresh'
 }
 
 /** Trying another broker is pointless after this error: all store the same credentials (a lagging one says LOGIN_UNAVAILABLE). */

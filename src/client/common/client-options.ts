@@ -15,7 +15,7 @@ import {
   customOption,
   integerOption,
   type OptionsInput,
-  type Resolved,
+  type ResolvedOptions,
   requireObject,
   resolveOptions,
 } from './options.ts'
@@ -68,7 +68,7 @@ const CLIENT_OPTIONS = {
 
 /** Connection and retry settings of a client. All are optional. */
 export type ClientSettings = OptionsInput<typeof CLIENT_OPTIONS>
-export type ResolvedClientSettings = Resolved<typeof CLIENT_OPTIONS>
+export type ResolvedClientSettings = ResolvedOptions<typeof CLIENT_OPTIONS>
 
 /** The `log` option, shared by all entry points of the package. */
 export const LOG_OPTION = customOption<Logger | null | undefined>({

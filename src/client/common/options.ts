@@ -17,12 +17,12 @@ export interface Option<T> {
 // biome-ignore lint/suspicious/noExplicitAny: only any is assignable both from and to every Option<T> here.
 export type OptionTable = Readonly<Record<string, Option<any>>>
 
-type Value<O> = O extends Option<infer T> ? T : never
+type OptionValue<O> = O extends Option<infer T> ? T : never
 
 /** The options as passed by the caller: all are optional, and `undefined` selects the default. */
-export type OptionsInput<T extends OptionTable> = { readonly [K in keyof T]?: Value<T[K]> | undefined }
+export type OptionsInput<T extends OptionTable> = { readonly [K in keyof T]?: OptionValue<T[K]> | undefined }
 
-export type Resolved<T extends OptionTable> = { readonly [K in keyof T]: Value<T[K]> }
+export type ResolvedOptions<T extends OptionTable> = { readonly [K in keyof T]: OptionValue<T[K]> }
 
 /** @param range min and max are inclusive */
 export function integerOption(range: {
@@ -101,7 +101,7 @@ export function resolveOptions<T extends OptionTable>(
   table: T,
   input: OptionsInput<T>,
   name: CallName,
-): Resolved<T> {
+): ResolvedOptions<T> {
   const { call, required } = normalizeCallName(name)
   for (const option of Object.keys(requireObject(input, name))) {
     if (Object.hasOwn(table, option)) continue
@@ -122,7 +122,7 @@ export function resolveOptions<T extends OptionTable>(
       )
     }
   }
-  return resolved as Resolved<T>
+  return resolved as ResolvedOptions<T>
 }
 
 /** Formats a value for an error message, truncating long ones. */

@@ -19,7 +19,7 @@ export interface TokenTopic {
 }
 
 /** One entry of a token: the log position after a record. */
-export interface Mark extends EpochPosition {
+export interface TokenMark extends EpochPosition {
   readonly topic: TokenTopic
   readonly partition: PartitionIndex
 }
@@ -42,7 +42,7 @@ export function tokenTopic(
 }
 
 /** Encodes log positions as a token, in order. The result may exceed TOKEN_MAX_CHARACTERS. */
-export function formatToken(marks: readonly Mark[]): string {
+export function formatToken(marks: readonly TokenMark[]): string {
   const topics = new Map<string, number>()
   const entries = marks.map(({ topic, partition, leaderEpoch, offset }) => {
     const text = topic.topicId + topic.nameTag + topic.clusterTag
@@ -54,7 +54,7 @@ export function formatToken(marks: readonly Mark[]): string {
 }
 
 /** @throws VltavaError INVALID_TOKEN; INVALID_ARGUMENT if it is not a string */
-export function parseToken(input: string): readonly Mark[] {
+export function parseToken(input: string): readonly TokenMark[] {
   if (typeof input !== 'string')
     throw new VltavaError(
       'INVALID_ARGUMENT',
@@ -77,7 +77,7 @@ export function parseToken(input: string): readonly Mark[] {
   return marks
 }
 
-function parseMarks(text: string): readonly Mark[] | null {
+function parseMarks(text: string): readonly TokenMark[] | null {
   const [, body = '', topicsText = '', entries = '', checksum] = TOKEN.exec(text) ?? []
   if (checksum !== encodedCrc(body)) return null
   const topics = [...topicsText.matchAll(TOPIC)].map(
@@ -88,7 +88,7 @@ function parseMarks(text: string): readonly Mark[] | null {
       name: null,
     }),
   )
-  const marks: Mark[] = []
+  const marks: TokenMark[] = []
   for (const entry of entries === '' ? [] : entries.split('_')) {
     if (!MARK.test(entry)) return null
     const [index = 0, partition = 0, epoch = 0, offset = 0] = entry
@@ -123,7 +123,7 @@ export function tokenOption(): Option<string | null> {
 }
 
 /** @throws VltavaError INVALID_TOKEN if a token entry is from another cluster */
-export function requireCluster(marks: readonly Mark[], clusterId: ClusterId): void {
+export function requireCluster(marks: readonly TokenMark[], clusterId: ClusterId): void {
   const own = hashClusterId(clusterId)
   if (marks.every(({ topic }) => topic.clusterTag === own)) return
   const detail = `The token comes from another cluster than ${clusterId}. Check the bootstrap addresses, or go on without it.`

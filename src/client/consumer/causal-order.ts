@@ -4,7 +4,7 @@ import type { Cpu } from '../../base/cpu.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import { DEPENDS_ON_HEADER, type Mark, parseToken } from '../common/token.ts'
+import { DEPENDS_ON_HEADER, parseToken, type TokenMark } from '../common/token.ts'
 import type { ConsumerProblem } from './consumer-options.ts'
 import type { DependencyWait, PartitionState } from './partition-state.ts'
 
@@ -12,11 +12,11 @@ export interface CausalOrderOptions {
   readonly cpu: Cpu
   readonly causalWaitMs: number
   /** Finds a dependency's partition. `'expected'`: it will be consumed once it is in the metadata. null: not consumed. */
-  readonly find: (mark: Mark) => PartitionState | 'expected' | null
+  readonly find: (mark: TokenMark) => PartitionState | 'expected' | null
   readonly onUnmet: (problem: ConsumerProblem) => void
 }
 
-export function parseDependencies({ headers }: ConsumerRecord, cpu: Cpu): readonly Mark[] | VltavaError {
+export function parseDependencies({ headers }: ConsumerRecord, cpu: Cpu): readonly TokenMark[] | VltavaError {
   try {
     return headers.flatMap(({ key, value }) =>
       key === DEPENDS_ON_HEADER && value !== null ? parseToken(cpu.decodeUtf8(value)) : [],
@@ -112,12 +112,12 @@ export class CausalOrder {
     return true
   }
 
-  #markOverdue(target: PartitionState | null, { topic, partition, offset }: Mark): void {
+  #markOverdue(target: PartitionState | null, { topic, partition, offset }: TokenMark): void {
     if (target === null) this.#missing.set(topic.topicId, partition)
     else this.#overdue.set(target, offset)
   }
 
-  #isOverdue(target: PartitionState | null, mark: Mark): boolean {
+  #isOverdue(target: PartitionState | null, mark: TokenMark): boolean {
     if (target === null)
       return mark.partition >= (this.#missing.get(mark.topic.topicId) ?? Number.POSITIVE_INFINITY)
     const overdue = this.#overdue.get(target)
@@ -129,7 +129,7 @@ export class CausalOrder {
 
   /** A dependency before the consumer's start offset, or in a partition that it does not consume, counts as met. */
   #dependencyStatus(
-    mark: Mark,
+    mark: TokenMark,
     state: PartitionState,
     dependent: { readonly offset: Offset },
   ): 'met' | 'open' | 'lost' {
@@ -199,6 +199,6 @@ function isMakingProgress(target: PartitionState, { mark, seenOffset }: Dependen
   )
 }
 
-function markKey({ topic, partition, leaderEpoch, offset }: Mark): string {
+function markKey({ topic, partition, leaderEpoch, offset }: TokenMark): string {
   return `${topic.topicId}/${partition}/${leaderEpoch}/${offset}`
 }

@@ -12,13 +12,13 @@ import type { PartitionState } from './partition-state.ts'
 import type { SubscriptionState, TakenBatch } from './subscription-state.ts'
 
 /** The deliverable part of a batch. It ends at `slice.nextOffset`. */
-export interface Run {
+export interface DeliverableRun {
   readonly slice: BatchSlice
   readonly records: readonly ConsumerRecord[]
 }
 
 /** The saved cursor of a batch that was read up to a blocked record. */
-interface Bookmark {
+interface SavedCursor {
   readonly slice: BatchSlice
   readonly cursor: BatchRecords
   readonly record: ConsumerRecord | null
@@ -32,7 +32,7 @@ export class CausalRuns {
   readonly #maxBufferedBytes: number
   readonly #timer: WakeTimer
   /** Without saved cursors, two interdependent partitions would decompress and rescan a batch for every record. */
-  readonly #bookmarks = new Map<PartitionState, Bookmark>()
+  readonly #savedCursors = new Map<PartitionState, SavedCursor>()
   #decompressedBytes = 0
 
   constructor(
@@ -60,10 +60,10 @@ export class CausalRuns {
    * @returns an empty run if the first record is blocked. The run may still skip offsets removed by compaction.
    * @throws VltavaError INVALID_RECORD
    */
-  next({ state, batch }: TakenBatch, open: () => BatchSlice): Run {
+  next({ state, batch }: TakenBatch, open: () => BatchSlice): DeliverableRun {
     const order = this.#order
     const { firstOffset } = batch
-    const kept = this.#takeBookmark(state)
+    const kept = this.#takeSavedCursor(state)
     const bookmark =
       kept?.slice.bytes === batch.bytes && kept.offset === firstOffset ? kept : this.#begin(open())
     const { slice, cursor } = bookmark
@@ -80,7 +80,7 @@ export class CausalRuns {
     const nextOffset = record?.offset ?? batch.nextOffset
     const bytes = slice.decompressed?.length ?? 0
     if (record !== null && this.#decompressedBytes + bytes <= this.#maxBufferedBytes / 2) {
-      this.#bookmarks.set(state, { slice, cursor, record, offset: nextOffset })
+      this.#savedCursors.set(state, { slice, cursor, record, offset: nextOffset })
       this.#decompressedBytes += bytes
     }
     return { slice: { ...slice, firstOffset, nextOffset }, records }
@@ -102,27 +102,27 @@ export class CausalRuns {
     for (const state of this.#order.blocked) {
       if (subscription.bufferedBytes <= maxBufferedBytes / 2) return
       if (subscription.partition(state.partition) !== state) continue
-      this.#takeBookmark(state)
+      this.#takeSavedCursor(state)
       subscription.dropFetched(state)
     }
   }
 
   forget(state: PartitionState): void {
-    this.#takeBookmark(state)
+    this.#takeSavedCursor(state)
   }
 
   close(): void {
     this.#timer.cancel()
   }
 
-  #begin(slice: BatchSlice): Bookmark {
+  #begin(slice: BatchSlice): SavedCursor {
     const cursor = new BatchRecords(slice, this.#environment.cpu)
     return { slice, cursor, record: cursor.next(), offset: slice.firstOffset }
   }
 
-  #takeBookmark(state: PartitionState): Bookmark | undefined {
-    const bookmark = this.#bookmarks.get(state)
-    this.#bookmarks.delete(state)
+  #takeSavedCursor(state: PartitionState): SavedCursor | undefined {
+    const bookmark = this.#savedCursors.get(state)
+    this.#savedCursors.delete(state)
     this.#decompressedBytes -= bookmark?.slice.decompressed?.length ?? 0
     return bookmark
   }

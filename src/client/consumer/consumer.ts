@@ -7,14 +7,14 @@ import { parseSeekTarget, startingPositions } from '../cluster/start-position.ts
 import { closedError, showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
-import { Marks } from '../reads/marks.ts'
+import { TokenMarks } from '../reads/marks.ts'
 import { ChangeNotifier } from './change-notifier.ts'
 import type { ConsumerBatch } from './consumer-batch.ts'
 import { type ConsumerHealth, consumerHealth } from './consumer-health.ts'
 import type { ResolvedConsumerOptions } from './consumer-options.ts'
 import { Fetcher } from './fetcher.ts'
 import type { PartitionState } from './partition-state.ts'
-import { Reader, ReadingIterator } from './reader.ts'
+import { ConsumerIterator, Reader } from './reader.ts'
 import type { SubscriptionState } from './subscription-state.ts'
 import { TopicDiscovery } from './topic-discovery.ts'
 import type { TopicFetch } from './topic-fetch.ts'
@@ -38,7 +38,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   readonly #context: ClientContext
   readonly #options: ResolvedConsumerOptions
   readonly #onClosed: (consumer: Consumer) => void
-  readonly #changes: ChangeNotifier
+  readonly #notifier: ChangeNotifier
   readonly #fetcher: Fetcher
   readonly #reader: Reader
   /** null until the first use. */
@@ -49,7 +49,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   #isReading = false
   #isClosed = false
   /** Seeks and pauses made before the partitions were known, in call order. */
-  readonly #deferred: ((subscription: SubscriptionState) => void)[] = []
+  readonly #deferredChanges: ((subscription: SubscriptionState) => void)[] = []
   #stopWatching: (() => void) | null = null
 
   /** Internal; use `client.consumer()`. */
@@ -58,19 +58,19 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     consumer: {
       readonly options: ResolvedConsumerOptions
       readonly onClosed: (consumer: Consumer) => void
-      readonly session: Marks | null
+      readonly session: TokenMarks | null
     },
   ) {
     this.#context = context
     this.#options = consumer.options
     this.#onClosed = consumer.onClosed
     const { session, options } = consumer
-    this.#changes = new ChangeNotifier(context.environment.clock)
-    const onProgress = (): void => this.#changes.notify()
+    this.#notifier = new ChangeNotifier(context.environment.clock)
+    const onProgress = (): void => this.#notifier.notify()
     this.#fetcher = new Fetcher({
       context,
       options,
-      marks: (session ?? new Marks()).addToken(options.after),
+      marks: (session ?? new TokenMarks()).addToken(options.after),
       hasDynamicAssignment: false,
       reservedBytes: () => 0,
       onProgress,
@@ -125,7 +125,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
    * prevents the offset lookup (the consumer keeps retrying); CLOSED
    */
   async ready(): Promise<void> {
-    await this.#whenLocated()
+    await this.#awaitStartOffsets()
   }
 
   /**
@@ -133,7 +133,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
    * @throws VltavaError as `ready` does.
    */
   async positions(): Promise<ReadonlyMap<PartitionIndex, Offset>> {
-    const states = await this.#whenLocated()
+    const states = await this.#awaitStartOffsets()
     return new Map(
       states.map(({ partition, position }) => [partition, position.offset] as const).toSorted(byPartition),
     )
@@ -146,7 +146,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
    * @throws VltavaError as `ready` does.
    */
   async checkpoint(): Promise<ReadonlyMap<PartitionIndex, EpochPosition>> {
-    const states = await this.#whenLocated()
+    const states = await this.#awaitStartOffsets()
     const positions = states.map(({ partition, position: { offset, leaderEpoch } }) => {
       return [partition, { offset, leaderEpoch }] as const
     })
@@ -242,7 +242,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   }
 
   /** Waits until every partition's start offset is known, and returns the partitions as of that moment. */
-  async #whenLocated(): Promise<readonly PartitionState[]> {
+  async #awaitStartOffsets(): Promise<readonly PartitionState[]> {
     const { requestTimeoutMs } = this.#options
     let states: readonly PartitionState[] = []
     let missing: PartitionState | undefined
@@ -255,7 +255,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       if (error !== undefined) throw error
       return this.#subscription !== null && missing === undefined
     }
-    if (await this.#changes.until(isLocated, requestTimeoutMs)) return states
+    if (await this.#notifier.until(isLocated, requestTimeoutMs)) return states
     const detail = `The positions were not found within ${requestTimeoutMs} ms.`
     throw missing?.lastError ?? new VltavaError('REQUEST_TIMED_OUT', detail, { definite: true })
   }
@@ -266,7 +266,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     this.#stopWatching?.()
     this.#reader.close()
     if (this.#topic !== null) this.#fetcher.removeTopic(this.#topic)
-    this.#changes.notify()
+    this.#notifier.notify()
     this.#onClosed(this)
   }
 
@@ -276,7 +276,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
     this.#isReading = true
-    return new ReadingIterator({
+    return new ConsumerIterator({
       ready,
       next: () => this.#next(poll),
       onEnd: () => {
@@ -292,7 +292,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       const value = poll()
       if (value !== null) return value
       if (this.#fatal !== null) throw this.#fatal
-      await this.#changes.next()
+      await this.#notifier.next()
     }
     return null
   }
@@ -303,9 +303,9 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
         context: this.#context,
         options: this.#options,
         onSubscribed: (subscription) => {
-          for (const change of this.#deferred.splice(0)) change(subscription)
+          for (const change of this.#deferredChanges.splice(0)) change(subscription)
           this.#subscription = subscription
-          this.#changes.notify()
+          this.#notifier.notify()
         },
         wakeAt: (dueMs) => this.#fetcher.wakeAt(dueMs),
       }),
@@ -316,12 +316,12 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     if (this.#isClosed) throw closedError('consumer')
     const subscription = this.#subscription
     if (subscription === null) {
-      this.#deferred.push(change)
+      this.#deferredChanges.push(change)
       return
     }
     change(subscription)
     this.#fetcher.wake()
-    this.#changes.notify()
+    this.#notifier.notify()
   }
 
   #setPaused(partitions: readonly PartitionIndex[] | undefined, isPaused: boolean): void {

@@ -11,7 +11,7 @@ import { WorkLoop } from '../cluster/work-loop.ts'
 import { BufferShares, sum } from './buffer-shares.ts'
 import { type BrokerPlan, causalLimits, type FetchLimits, fetchBytes, fetchLimits } from './fetch-plan.ts'
 import { FetchSessionHandler, isCurrent, type PendingFetch } from './fetch-session-handler.ts'
-import { copyBytes, FetchedFrame } from './fetched-batches.ts'
+import { copyBytes, ResponseMemory } from './fetched-batches.ts'
 import type { PartitionState } from './partition-state.ts'
 import { TopicFetch, type TopicFetchOptions, type TopicResolver, throwUncaught } from './topic-fetch.ts'
 
@@ -40,7 +40,7 @@ interface FetchInFlight {
   readonly sentAtMs: number
 }
 
-type Additions = ReadonlyMap<TopicFetch, readonly PartitionState[]>
+type AddedPartitions = ReadonlyMap<TopicFetch, readonly PartitionState[]>
 
 export class Fetcher {
   readonly #options: FetcherOptions
@@ -64,7 +64,7 @@ export class Fetcher {
   /** Starts fetching the partitions that are added to the returned topic's subscription. */
   addTopic(resolver: TopicResolver): TopicFetch {
     this.#loop ??= this.#start()
-    const topic = new TopicFetch(resolver, { ...this.#options, onProgress: () => this.#progress() })
+    const topic = new TopicFetch(resolver, { ...this.#options, onProgress: () => this.#notifyProgress() })
     this.#topics.add(topic)
     this.wake()
     return topic
@@ -179,14 +179,14 @@ export class Fetcher {
   }
 
   /** Sends the session's next fetch, unless earlier fetches or a full buffer prevent it. */
-  #fetch(session: FetchSessionHandler, additions: Additions): void {
+  #fetch(session: FetchSessionHandler, additions: AddedPartitions): void {
     const { options, hasDynamicAssignment } = this.#options
     const inSession = [...this.#fetches].filter((one) => one.session === session && one.request.session)
     if (session.isOpen && inSession.length >= FETCHES_PER_SESSION_MAX) return
     if (additions.size === 0 && inSession.some(isStillWanted)) return
     const shares = this.bufferShares()
-    if (shares.isOverdrawn) this.#reclaimBorrowed(shares)
-    const allowances = this.#allowances(session, additions, shares)
+    if (shares.isOverdrawn) this.#evictAboveShare(shares)
+    const allowances = this.#topicLimits(session, additions, shares)
     if (additions.size > 0 && ![...additions.keys()].some((topic) => allowances.has(topic))) return
     const allowedBytes = [...allowances.values()].map(({ maxBytes }) => maxBytes)
     const inFlightBytes = sum([...this.#fetches].filter(isStillWanted).map((one) => one.maxBytes))
@@ -218,7 +218,7 @@ export class Fetcher {
   }
 
   /** Evicts records of paused partitions in topics above their buffer share, which could starve other topics. */
-  #reclaimBorrowed(shares: BufferShares): void {
+  #evictAboveShare(shares: BufferShares): void {
     const topics = [...this.#topics]
     if (!topics.some(({ subscription }) => subscription.isReading)) return
     for (const topic of topics)
@@ -226,9 +226,9 @@ export class Fetcher {
   }
 
   /** The topics that the session's next fetch may include, each with its byte limits. */
-  #allowances(
+  #topicLimits(
     session: FetchSessionHandler,
-    additions: Additions,
+    additions: AddedPartitions,
     shares: BufferShares,
   ): ReadonlyMap<TopicFetch, FetchLimits> {
     const earlier = [...this.#fetches]
@@ -291,7 +291,7 @@ export class Fetcher {
         endDownload?.()
         // A replaced session is not in `#sessions`, so release its pending partitions here.
         if (this.#sessions.get(session.brokerId) !== session) this.#drop(session)
-        this.#progress()
+        this.#notifyProgress()
       }, throwUncaught)
   }
 
@@ -323,8 +323,8 @@ export class Fetcher {
       const { topicId } = one.fetchState.body
       topicBytes.set(topicId, (topicBytes.get(topicId) ?? 0) + batchesBytes)
     }
-    const wholeFrame = topicBytes.size > 1 ? null : new FetchedFrame(payload.length)
-    const frames = new Map([...topicBytes].map(([topicId, bytes]) => [topicId, new FetchedFrame(bytes)]))
+    const wholeFrame = topicBytes.size > 1 ? null : new ResponseMemory(payload.length)
+    const frames = new Map([...topicBytes].map(([topicId, bytes]) => [topicId, new ResponseMemory(bytes)]))
     let position = 0
     for (const [i, one] of matched.entries()) {
       const result = partitions[i]!
@@ -338,7 +338,7 @@ export class Fetcher {
       if (hasEnded) state.fetch.end()
       const succeeded = topic.handleResponse(one.fetchState, result, {
         batches: wholeFrame ? payload.subarray(start, position) : copyBytes(payload, start, position),
-        frame: wholeFrame ?? frames.get(topic.topicId!) ?? new FetchedFrame(0),
+        frame: wholeFrame ?? frames.get(topic.topicId!) ?? new ResponseMemory(0),
       })
       if (succeeded && cameEarly && hasEnded) state.fetch.retry.waitUntil(nowMs + EMPTY_RESPONSE_BACKOFF_MS)
     }
@@ -352,7 +352,7 @@ export class Fetcher {
     }
   }
 
-  #progress(): void {
+  #notifyProgress(): void {
     if (this.#loop === null) return
     this.#options.onProgress()
     this.wake()

@@ -5,7 +5,7 @@ import type { LeaderEpoch, NodeId, Offset, PartitionIndex } from '../../model/id
 import { type BrokerView, leaderOf } from '../cluster/cluster-view.ts'
 import { LeaderRetry } from '../cluster/retry.ts'
 import { type StartPosition, toEpochPosition } from '../cluster/start-position.ts'
-import type { Mark } from '../common/token.ts'
+import type { TokenMark } from '../common/token.ts'
 import { lacksReplica, preferredReplicas, type ReplicaChoice } from '../reads/replica-choice.ts'
 import type { FetchedBatch } from './fetched-batches.ts'
 
@@ -114,7 +114,7 @@ class PartitionFetch {
 export interface DependencyWait {
   readonly topic: string
   readonly offset: Offset
-  readonly mark: Mark
+  readonly mark: TokenMark
   readonly sinceMs: number
   /** When the awaited partition last advanced toward the dependency. `seenOffset` is its position at the last check. */
   progressAtMs: number

@@ -4,8 +4,8 @@ import type { Offset } from '../../model/ids.ts'
 import { decompressRecords } from '../../record/batch-compression.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import type { Mark } from '../common/token.ts'
-import type { Marks } from '../reads/marks.ts'
+import type { TokenMark } from '../common/token.ts'
+import type { TokenMarks } from '../reads/marks.ts'
 import { CausalRuns } from './causal-runs.ts'
 import { BatchRecords, type BatchSlice, ConsumerBatch } from './consumer-batch.ts'
 import type { FetchOptions } from './consumer-options.ts'
@@ -18,12 +18,12 @@ export interface ReaderOptions {
   readonly context: ClientContext
   readonly options: FetchOptions
   /** The read-your-writes state of the session that created the consumer; advanced by each delivery. */
-  readonly session: Marks | null
+  readonly session: TokenMarks | null
   /** Called when a wait for a causal dependency may have timed out. */
   readonly onDue: () => void
 }
 
-interface Current {
+interface CurrentBatch {
   readonly topic: TopicFetch
   readonly taken: TakenBatch
   /** The record cursor; null before the batch is opened, and if it is delivered whole. */
@@ -36,7 +36,7 @@ export class Reader {
   readonly #options: ReaderOptions
   readonly #causal: CausalRuns | null
   /** The batch being delivered. It counts as buffered until the next one is taken. */
-  #current: Current | null = null
+  #current: CurrentBatch | null = null
 
   constructor(fetcher: Fetcher, readerOptions: ReaderOptions) {
     const { context, options, onDue } = readerOptions
@@ -123,7 +123,7 @@ export class Reader {
     this.#causal?.close()
   }
 
-  #nextBatch(): Current | null {
+  #nextBatch(): CurrentBatch | null {
     this.putBack()
     const { topics } = this.#fetcher
     do {
@@ -160,7 +160,7 @@ export class Reader {
   }
 
   /** Decompresses the batch. `records` is null unless causal ordering has decoded them. @throws VltavaError */
-  #open(current: Current): {
+  #open(current: CurrentBatch): {
     readonly slice: BatchSlice
     readonly records: readonly ConsumerRecord[] | null
   } {
@@ -169,7 +169,7 @@ export class Reader {
   }
 
   /** Batches are buffered compressed and decompressed only here, one at a time (SEC-14). @throws VltavaError */
-  #decompress({ topic, taken: { state, batch } }: Current): BatchSlice {
+  #decompress({ topic, taken: { state, batch } }: CurrentBatch): BatchSlice {
     const { bytes, firstOffset, nextOffset, leaderEpoch } = batch
     const { partition } = state
     const highWatermark = state.fetch.highWatermark ?? nextOffset
@@ -187,7 +187,7 @@ export class Reader {
     }
   }
 
-  #advance({ topic, taken }: Current, offset: Offset): void {
+  #advance({ topic, taken }: CurrentBatch, offset: Offset): void {
     topic.subscription.advance(taken, offset)
     const { partition, position } = taken.state
     this.#options.session?.add({
@@ -199,7 +199,7 @@ export class Reader {
   }
 
   /** Fails the partition at its position, because skipping an undecodable record would leave a gap. */
-  #failPartition({ topic: { name, subscription }, taken }: Current, thrown: unknown): void {
+  #failPartition({ topic: { name, subscription }, taken }: CurrentBatch, thrown: unknown): void {
     if (!(thrown instanceof VltavaError)) throw thrown
     const { state } = taken
     this.#current = null
@@ -212,7 +212,7 @@ export class Reader {
     this.#fetcher.wake()
   }
 
-  #find({ topic: { topicId }, partition }: Mark): PartitionState | 'expected' | null {
+  #find({ topic: { topicId }, partition }: TokenMark): PartitionState | 'expected' | null {
     for (const topic of this.#fetcher.topics) {
       if (topic.topicId !== topicId) continue
       const state = topic.subscription.partition(partition)
@@ -224,12 +224,12 @@ export class Reader {
   }
 }
 
-function cursorOver(records: readonly ConsumerRecord[]): Current['records'] {
+function cursorOver(records: readonly ConsumerRecord[]): CurrentBatch['records'] {
   let index = 0
   return { next: () => records[index++] ?? null }
 }
 
-export interface Reading<T> {
+export interface IteratorSource<T> {
   /** The next value if it is available without waiting; null otherwise. */
   readonly ready: () => T | null
   /** Waits for the next value; null at the end. */
@@ -239,13 +239,13 @@ export interface Reading<T> {
 }
 
 /** The async iterator for `for await`. Overlapping calls of `next` are served in order. */
-export class ReadingIterator<T> implements AsyncIterableIterator<T> {
-  readonly #reading: Reading<T>
+export class ConsumerIterator<T> implements AsyncIterableIterator<T> {
+  readonly #source: IteratorSource<T>
   #pending: Promise<unknown> | null = null
   #hasEnded = false
 
-  constructor(reading: Reading<T>) {
-    this.#reading = reading
+  constructor(reading: IteratorSource<T>) {
+    this.#source = reading
   }
 
   [Symbol.asyncIterator](): this {
@@ -254,7 +254,7 @@ export class ReadingIterator<T> implements AsyncIterableIterator<T> {
 
   next(): Promise<IteratorResult<T>> {
     if (this.#pending === null && !this.#hasEnded) {
-      const value = this.#reading.ready()
+      const value = this.#source.ready()
       if (value !== null) return Promise.resolve({ value, done: false })
     }
     const before = this.#pending ?? Promise.resolve()
@@ -282,7 +282,7 @@ export class ReadingIterator<T> implements AsyncIterableIterator<T> {
     if (this.#hasEnded) return { value: undefined, done: true }
     let value: T | null
     try {
-      value = await this.#reading.next()
+      value = await this.#source.next()
     } catch (error) {
       this.#end()
       throw error
@@ -295,6 +295,6 @@ export class ReadingIterator<T> implements AsyncIterableIterator<T> {
   #end(): void {
     if (this.#hasEnded) return
     this.#hasEnded = true
-    this.#reading.onEnd()
+    this.#source.onEnd()
   }
 }

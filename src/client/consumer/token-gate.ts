@@ -2,8 +2,8 @@
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
-import type { Marks } from '../reads/marks.ts'
-import { isTokenError, NO_RECORDS, readReplica, WAIT_SLICE_MS } from '../reads/replica-read.ts'
+import type { TokenMarks } from '../reads/marks.ts'
+import { isTokenError, NO_RECORDS, REPLICA_WAIT_MAX_MS, readReplica } from '../reads/replica-read.ts'
 import { mismatchedMarks, verifyMarks } from '../reads/token-validation.ts'
 import { isCurrent, type PendingRequest } from './fetch-session-handler.ts'
 import type { PartitionState } from './partition-state.ts'
@@ -12,7 +12,7 @@ const RESPONSE_GRACE_MS = 5_000
 
 export interface TokenGateOptions {
   readonly context: ClientContext
-  readonly marks: Marks
+  readonly marks: TokenMarks
   /** The token check failed, but may succeed later or at the leader. */
   readonly onFailed: (pending: PendingRequest, error: VltavaError) => void
   /** The token can never be satisfied. @param state null if the token does not match the topic as a whole. */
@@ -47,7 +47,7 @@ export class TokenGate {
   wait(pending: PendingRequest, broker: BrokerView, topic: TopicView): void {
     const { context, marks } = this.#options
     const { partition } = pending.state
-    const times = { maxWaitMs: WAIT_SLICE_MS, timeoutMs: WAIT_SLICE_MS + RESPONSE_GRACE_MS }
+    const times = { maxWaitMs: REPLICA_WAIT_MAX_MS, timeoutMs: REPLICA_WAIT_MAX_MS + RESPONSE_GRACE_MS }
     readReplica(context, { broker, topic, partition, marks, range: NO_RECORDS, ...times }).then(
       () => this.#handleResponse(pending, null),
       (thrown: unknown) => this.#handleResponse(pending, toVltavaError(thrown)),

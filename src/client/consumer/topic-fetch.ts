@@ -8,11 +8,11 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { resolveStartOffset, toOffsetSpec } from '../cluster/start-position.ts'
 import { type TokenTopic, tokenTopic } from '../common/token.ts'
-import type { Marks } from '../reads/marks.ts'
+import type { TokenMarks } from '../reads/marks.ts'
 import type { FetchOptions } from './consumer-options.ts'
 import { type BrokerPlan, type FetchPlan, planFetches } from './fetch-plan.ts'
 import { isCurrent, type PendingRequest } from './fetch-session-handler.ts'
-import { type FetchedFrame, readFetchedBatches } from './fetched-batches.ts'
+import { type ResponseMemory, readFetchedBatches } from './fetched-batches.ts'
 import { PartitionErrors, retriableIfCorrupt } from './partition-errors.ts'
 import type { PartitionState } from './partition-state.ts'
 import { PausedRecords } from './paused-records.ts'
@@ -37,7 +37,7 @@ export interface TopicFetchOptions {
   readonly context: ClientContext
   readonly options: FetchOptions
   /** The log positions that a replica must have before it is read. */
-  readonly marks: Marks
+  readonly marks: TokenMarks
   /** Called when batches or partition errors may be available. */
   readonly onProgress: () => void
   readonly onFatal: (error: VltavaError) => void
@@ -53,7 +53,7 @@ export class TopicFetch {
   readonly #options: TopicFetchOptions
   readonly #resolver: TopicResolver
   readonly #errors: PartitionErrors
-  readonly #gate: TokenGate
+  readonly #tokenGate: TokenGate
   readonly #paused = new PausedRecords()
   #lagWatch: ReplicaLagWatch | null = null
   /** The topic's metadata as of the last `plan` call; null if there was none. */
@@ -67,7 +67,7 @@ export class TopicFetch {
     this.#resolver = resolver
     this.#options = topicOptions
     this.#errors = new PartitionErrors(context, { ...options, topic: this.name }, this.subscription)
-    this.#gate = new TokenGate({
+    this.#tokenGate = new TokenGate({
       context,
       marks,
       onFailed: (pending, error) => this.requestFailed(pending, error),
@@ -98,7 +98,7 @@ export class TopicFetch {
     const plan = planFetches(
       this.subscription.partitions(),
       { view: metadata.view, topic, nowMs, readFrom, rack: settings.rack, random: environment.random },
-      (state) => !this.#gate.isOpen(state, topic),
+      (state) => !this.#tokenGate.isOpen(state, topic),
     )
     this.brokersCount = plan.brokersCount
     if (plan.lacksReplica) metadata.requestRefresh()
@@ -119,8 +119,8 @@ export class TopicFetch {
 
   /** Sends the plan's offset lookups and token checks. @returns the partitions to fetch. */
   prepare({ broker, locate, confirm, fetch: due }: BrokerPlan): readonly PartitionState[] {
-    if (locate.length > 0) this.#locate(broker.brokerId, locate)
-    for (const state of confirm) this.#gate.wait(this.begin(state, broker.brokerId), broker, this.#view!)
+    if (locate.length > 0) this.#lookUpOffsets(broker.brokerId, locate)
+    for (const state of confirm) this.#tokenGate.wait(this.begin(state, broker.brokerId), broker, this.#view!)
     if (!this.#options.options.causal) return due
     return due.filter(({ position, blockedOn }) => blockedOn === null && !position.hasBuffered)
   }
@@ -136,7 +136,7 @@ export class TopicFetch {
   handleResponse(
     pending: PendingRequest,
     response: ResponseOf<typeof fetch>['partitions'][number],
-    { batches, frame }: { readonly batches: Uint8Array; readonly frame: FetchedFrame },
+    { batches, frame }: { readonly batches: Uint8Array; readonly frame: ResponseMemory },
   ): boolean {
     const { state, request } = pending
     const { brokerId, leaderEpoch, fromReplica } = request
@@ -203,7 +203,7 @@ export class TopicFetch {
       const topic = this.#resolver.lookup(nowMs)
       if (topic === null) return null
       metadata.refreshIfOld(topic, nowMs)
-      if (!this.#gate.isValidFor(topic)) return null
+      if (!this.#tokenGate.isValidFor(topic)) return null
       this.tokenTopic ??= tokenTopic(metadata.view.clusterId!, topic)
       this.#resolver.addPartitions?.(topic, this.subscription)
       return topic
@@ -213,7 +213,7 @@ export class TopicFetch {
     }
   }
 
-  #locate(brokerId: NodeId, states: readonly PartitionState[]): void {
+  #lookUpOffsets(brokerId: NodeId, states: readonly PartitionState[]): void {
     const { context, onProgress } = this.#options
     const requests = states.map((state) => this.begin(state, brokerId))
     const queries = new Map(

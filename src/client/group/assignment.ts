@@ -5,13 +5,13 @@ import type { EpochPosition } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import type { StartPosition } from '../cluster/start-position.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import type { Mark, TokenTopic } from '../common/token.ts'
+import type { TokenMark, TokenTopic } from '../common/token.ts'
 import { ConsumerBatch } from '../consumer/consumer-batch.ts'
 import { Fetcher } from '../consumer/fetcher.ts'
 import { Reader } from '../consumer/reader.ts'
 import type { SubscriptionState } from '../consumer/subscription-state.ts'
 import type { TopicFetch } from '../consumer/topic-fetch.ts'
-import { Marks } from '../reads/marks.ts'
+import { TokenMarks } from '../reads/marks.ts'
 import type { GroupContext } from './group-context.ts'
 import {
   type AssignedPartition,
@@ -54,14 +54,14 @@ export class Assignment {
   #sequence = 0
   #pausesAll = false
   /** The exceptions to `#pausesAll`, as `topic/partition`, so that a pause survives a rebalance. */
-  readonly #exceptions = new Set<string>()
+  readonly #pauseOverrides = new Set<string>()
   #timeSlice: { readonly endMs: number; readonly timer: Timer } | null = null
 
   /**
    * @param session the read-your-writes state of the session that created the consumer.
    * @param onProgress called when a processed offset may have moved.
    */
-  constructor(context: GroupContext, session: Marks | null, onProgress: () => void) {
+  constructor(context: GroupContext, session: TokenMarks | null, onProgress: () => void) {
     const { client, options, changes, fail } = context
     this.#context = context
     this.#onProgress = () => {
@@ -71,7 +71,7 @@ export class Assignment {
     this.#fetcher = new Fetcher({
       context: client,
       options,
-      marks: (session ?? new Marks()).addToken(options.after),
+      marks: (session ?? new TokenMarks()).addToken(options.after),
       hasDynamicAssignment: true,
       reservedBytes: () => this.#readAhead?.reservedBytes ?? 0,
       onProgress: this.#onProgress,
@@ -119,7 +119,7 @@ export class Assignment {
     return this.#topics.get(topic)?.partitions.get(partition) ?? null
   }
 
-  findByMark({ topic, partition }: Mark): OwnedPartition | null {
+  findByMark({ topic, partition }: TokenMark): OwnedPartition | null {
     for (const { fetch, partitions } of this.#topics.values())
       if (fetch.topicId === topic.topicId) return partitions.get(partition) ?? null
     return null
@@ -183,7 +183,7 @@ export class Assignment {
     this.#readAhead = null
     this.#reader.putBack()
     for (const owned of this.partitions()) {
-      if (owned.oldestUnfinished !== null) this.#move(owned, owned.processed!, 0)
+      if (owned.oldestUnfinished !== null) this.#seekTo(owned, owned.processed!, 0)
       if (owned.isThrottled) this.throttle(owned, false)
     }
   }
@@ -200,7 +200,7 @@ export class Assignment {
       if (seek !== null && record.offset >= seek.fromOffset) {
         owned.deferredSeek = null
         if (record.offset < seek.target.offset) {
-          this.#move(owned, seek.target, record.offset)
+          this.#seekTo(owned, seek.target, record.offset)
           continue
         }
       }
@@ -247,7 +247,7 @@ export class Assignment {
 
   /** Discards a partition's newest pending record and rewinds, so that it is refetched. */
   unread({ owned, pending }: Delivery): void {
-    this.#move(owned, pending, pending.offset)
+    this.#seekTo(owned, pending, pending.offset)
   }
 
   /**
@@ -258,7 +258,7 @@ export class Assignment {
   seek(owned: OwnedPartition, target: EpochPosition, recordOffset: Offset | null): void {
     owned.deferredSeek = null
     if (!this.#isConcurrent || owned.phase === 'assigning') {
-      this.#move(owned, target, 0)
+      this.#seekTo(owned, target, 0)
       return
     }
     // Ignore an offset that was never delivered, as when the caller passes an `endOffsets` entry.
@@ -267,24 +267,24 @@ export class Assignment {
     const keepBelow = Math.min(target.offset, Math.max(callerOffset, owned.lastStartedOffset + 1))
     if (named !== null && named < target.offset) owned.skip(named)
     if (owned.fetchError !== null || owned.readOffset >= Math.min(callerOffset, target.offset))
-      this.#move(owned, target, keepBelow)
+      this.#seekTo(owned, target, keepBelow)
     else if (target.offset > callerOffset) owned.deferredSeek = { fromOffset: callerOffset, target }
     // Otherwise an earlier seek rewound further, and the reader will reach the target anyway.
   }
 
   isPaused({ topic, partition }: TopicPartition): boolean {
-    return this.#pausesAll !== this.#exceptions.has(`${topic}/${partition}`)
+    return this.#pausesAll !== this.#pauseOverrides.has(`${topic}/${partition}`)
   }
 
   /** @param partitions null: all partitions, including those assigned later. */
   setPaused(partitions: readonly TopicPartition[] | null, isPaused: boolean): void {
     if (partitions === null) {
       this.#pausesAll = isPaused
-      this.#exceptions.clear()
+      this.#pauseOverrides.clear()
     }
     for (const { topic, partition } of partitions ?? []) {
-      if (isPaused === this.#pausesAll) this.#exceptions.delete(`${topic}/${partition}`)
-      else this.#exceptions.add(`${topic}/${partition}`)
+      if (isPaused === this.#pausesAll) this.#pauseOverrides.delete(`${topic}/${partition}`)
+      else this.#pauseOverrides.add(`${topic}/${partition}`)
     }
     for (const owned of this.partitions()) this.#updatePause(owned)
   }
@@ -322,7 +322,7 @@ export class Assignment {
     return this.#topics.get(topic)!.fetch.subscription
   }
 
-  #move(owned: OwnedPartition, target: EpochPosition, keepBelow: Offset): void {
+  #seekTo(owned: OwnedPartition, target: EpochPosition, keepBelow: Offset): void {
     owned.dropFrom(keepBelow)
     this.#subscription(owned).seek(owned.state, target)
     this.#fetcher.wake()
@@ -348,7 +348,7 @@ export class Assignment {
     state.isPaused = isStopped || owned.isThrottled
     this.#fetcher.wake()
     // Drop a stopped partition's buffered records to make space for the others, unless all are paused.
-    const areAllPaused = this.#pausesAll && this.#exceptions.size === 0
+    const areAllPaused = this.#pausesAll && this.#pauseOverrides.size === 0
     if (isStopped && !areAllPaused && state.position.hasBuffered && state.failure === null)
       this.#subscription(owned).dropFetched(state)
     this.#context.changes.notify()

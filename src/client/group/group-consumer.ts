@@ -12,8 +12,8 @@ import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'
 import type { ConsumerBatch } from '../consumer/consumer-batch.ts'
-import { ReadingIterator } from '../consumer/reader.ts'
-import type { Marks } from '../reads/marks.ts'
+import { ConsumerIterator } from '../consumer/reader.ts'
+import type { TokenMarks } from '../reads/marks.ts'
 import { Assignment } from './assignment.ts'
 import { ConsumerCoordinator } from './consumer-coordinator.ts'
 import type { GroupContext } from './group-context.ts'
@@ -49,7 +49,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     client: ClientContext,
     consumer: {
       readonly options: ResolvedGroupOptions
-      readonly session: Marks | null
+      readonly session: TokenMarks | null
       readonly onClosed: (consumer: GroupConsumer) => void
     },
   ) {
@@ -254,7 +254,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
       },
     })
     this.#loop = loop
-    return new ReadingIterator(loop)
+    return new ConsumerIterator(loop)
   }
 
   #checkPartitions(given: unknown, call: string): void {

@@ -10,7 +10,7 @@ import {
   customOption,
   integerOption,
   type OptionsInput,
-  type Resolved,
+  type ResolvedOptions,
   resolveOptions,
   showValue,
 } from '../common/options.ts'
@@ -110,7 +110,9 @@ const CONSUMER = { call: 'consumer', required: ['topics'] } as const
 
 /** Options of a multi-topic or group consumer. Only `topics` is required. */
 export type GroupConsumerOptions = OptionsInput<typeof GROUP_OPTIONS> & { readonly topics: readonly string[] }
-export type ResolvedGroupOptions = Resolved<typeof GROUP_OPTIONS> & { readonly topics: readonly string[] }
+export type ResolvedGroupOptions = ResolvedOptions<typeof GROUP_OPTIONS> & {
+  readonly topics: readonly string[]
+}
 
 /** @throws VltavaError INVALID_ARGUMENT, naming the option and the allowed values; INVALID_TOPIC, INVALID_GROUP_ID */
 export function resolveGroupOptions(given: GroupConsumerOptions): ResolvedGroupOptions {

@@ -18,7 +18,7 @@ import type { RecordHandler, ResolvedRetryOptions } from './run-options.ts'
 const REASON_MAX_CHARACTERS = 1_000
 
 /** A record that failed its last attempt and was not dead-lettered. */
-export interface Failure {
+export interface HandlerFailure {
   readonly owned: OwnedPartition
   readonly pending: PendingOffset
   readonly cause: unknown
@@ -26,7 +26,7 @@ export interface Failure {
 }
 
 /** `unfinished`: the record is abandoned and will be delivered again. */
-export type Outcome = 'processed' | 'unfinished' | 'retry' | Failure
+export type HandlerOutcome = 'processed' | 'unfinished' | 'retry' | HandlerFailure
 
 export class HandlerInvoker {
   readonly #context: GroupContext
@@ -48,7 +48,7 @@ export class HandlerInvoker {
   }
 
   /** Never rejects. */
-  async invoke(job: Job, record: ConsumerRecord): Promise<Outcome> {
+  async invoke(job: Job, record: ConsumerRecord): Promise<HandlerOutcome> {
     const handler = this.#handler
     try {
       await handler(record, {
@@ -70,7 +70,7 @@ export class HandlerInvoker {
   }
 
   /** The error that `run` rejects with. Call it once the processed offset is final, because the message depends on it. */
-  toRunError({ owned, pending: { offset }, cause, deadLetterError }: Failure): VltavaError {
+  toRunError({ owned, pending: { offset }, cause, deadLetterError }: HandlerFailure): VltavaError {
     const position = owned.phase === 'released' ? null : owned.processed!.offset
     const failed =
       `The handler failed at offset ${offset} of ${describePartition(owned)}, in attempt ${this.#retry.attempts}: ` +
@@ -100,7 +100,7 @@ export class HandlerInvoker {
     { owned, pending, attempt }: Job,
     record: ConsumerRecord,
     cause: unknown,
-  ): Promise<Outcome> {
+  ): Promise<HandlerOutcome> {
     const { options, log } = this.#context
     const error = describeThrown(cause)
     const fields = { group: options.group, ...owned.name, offset: pending.offset, attempt }

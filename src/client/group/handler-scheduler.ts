@@ -1,7 +1,7 @@
 // Implements one call of `run`: starts up to `concurrency` handlers on jobs from the JobQueue, and drains after a failure.
 import type { Assignment } from './assignment.ts'
 import type { GroupContext } from './group-context.ts'
-import { type Failure, HandlerInvoker, type Outcome } from './handler-invoker.ts'
+import { type HandlerFailure, HandlerInvoker, type HandlerOutcome } from './handler-invoker.ts'
 import { JobQueue } from './job-queue.ts'
 import { type Job, ReadAhead } from './read-ahead.ts'
 import type { RecordHandler, ResolvedRunOptions } from './run-options.ts'
@@ -21,7 +21,7 @@ export class HandlerScheduler {
   readonly #queue: JobQueue
   #runningCount = 0
   /** The lowest-offset failure in the partition that failed first. */
-  #failure: Failure | null = null
+  #failure: HandlerFailure | null = null
   #hasFinished = false
 
   constructor(context: GroupContext, assignment: Assignment, options: HandlerSchedulerOptions) {
@@ -108,7 +108,7 @@ export class HandlerScheduler {
     this.#invoker.invoke(job, job.value!).then((outcome) => this.#settle(job, outcome), fail)
   }
 
-  #settle(job: Job, outcome: Outcome): void {
+  #settle(job: Job, outcome: HandlerOutcome): void {
     this.#runningCount--
     if (this.#hasFinished) {
       // This `run` has ended. Bypass its queue, which could otherwise pause partitions of the next `run`.
@@ -123,6 +123,6 @@ export class HandlerScheduler {
   }
 }
 
-function isBefore({ owned, pending }: Job, failure: Failure): boolean {
+function isBefore({ owned, pending }: Job, failure: HandlerFailure): boolean {
   return owned === failure.owned && pending.offset < failure.pending.offset
 }

@@ -16,9 +16,9 @@ export class JobQueue {
   readonly #assignment: Assignment
   readonly #isConcurrent: boolean
   /** Per key hash: the jobs in order. Only the first can be ready, running or backing off. */
-  readonly #lanes = new Map<number, Job[]>()
+  readonly #jobsByKey = new Map<number, Job[]>()
   /** Jobs that only wait for a free handler. */
-  readonly #due: Job[] = []
+  readonly #readyJobs: Job[] = []
   readonly #backoffs = new Map<Job, Timer>()
   /** With `causal`: jobs whose dependencies are unfinished. Each is its partition's newest, and not in `#jobsByKey` yet. */
   readonly #blocked = new Set<Job>()
@@ -40,13 +40,13 @@ export class JobQueue {
   }
 
   get hasDue(): boolean {
-    return this.#due.length > 0
+    return this.#readyJobs.length > 0
   }
 
   /** @returns the next job to run; null if none may start now. @throws VltavaError of a failed partition */
   next(): Job | null {
     for (;;) {
-      const job = this.#due.shift()
+      const job = this.#readyJobs.shift()
       if (job === undefined) {
         if (this.#isDraining || !this.#take()) return null
       } else if (!this.#isObsolete(job) && job.value !== null) {
@@ -69,11 +69,11 @@ export class JobQueue {
     }
     const timer = clock.setTimer(backoffMs, () => {
       this.#backoffs.delete(job)
-      this.#due.push(job)
+      this.#readyJobs.push(job)
       changes.notify()
     })
     this.#backoffs.set(job, timer)
-    for (const delayed of job.lane === null ? [job] : this.#lanes.get(job.lane)!)
+    for (const delayed of job.lane === null ? [job] : this.#jobsByKey.get(job.lane)!)
       this.#readAhead.delay(delayed)
     changes.notify()
   }
@@ -82,18 +82,18 @@ export class JobQueue {
   end(job: Job, isProcessed: boolean): void {
     this.#assignment.settle(job, isProcessed)
     this.#readAhead.remove(job)
-    const lane = job.lane === null ? undefined : this.#lanes.get(job.lane)
+    const lane = job.lane === null ? undefined : this.#jobsByKey.get(job.lane)
     if (lane?.[0] !== job) return
     lane.shift()
-    if (lane.length === 0) this.#lanes.delete(job.lane!)
-    else this.#due.push(lane[0]!)
+    if (lane.length === 0) this.#jobsByKey.delete(job.lane!)
+    else this.#readyJobs.push(lane[0]!)
   }
 
   /** Ends the jobs discarded by a seek or a rebalance, so that they block neither same-key records nor the rebalance. */
   removeObsolete(): void {
     if (this.#seenRevision === this.#assignment.revision) return
     this.#seenRevision = this.#assignment.revision
-    for (const lane of this.#lanes.values()) {
+    for (const lane of this.#jobsByKey.values()) {
       for (const job of lane.splice(1)) {
         if (this.#isObsolete(job)) this.end(job, false)
         else lane.push(job)
@@ -155,10 +155,10 @@ export class JobQueue {
   }
 
   #enqueue(job: Job): void {
-    const lane = job.lane === null ? undefined : this.#lanes.get(job.lane)
+    const lane = job.lane === null ? undefined : this.#jobsByKey.get(job.lane)
     if (lane === undefined) {
-      if (job.lane !== null) this.#lanes.set(job.lane, [job])
-      this.#due.push(job)
+      if (job.lane !== null) this.#jobsByKey.set(job.lane, [job])
+      this.#readyJobs.push(job)
       return
     }
     lane.push(job)

@@ -15,7 +15,7 @@ import { type GroupContext, nextRetryState, type RetryState } from './group-cont
 import { type AssignedPartition, groupByTopic } from './owned-partition.ts'
 
 /** How long `close` tries to leave the group. Failing that, the coordinator removes the member by itself. */
-const LEAVE_MS = 2_000
+const LEAVE_TIMEOUT_MS = 2_000
 
 export interface MembershipListener {
   /** The partitions that the consumer reads, is about to read, or has not released yet. */
@@ -41,9 +41,9 @@ export class Membership implements MemberListener {
   #retryState: RetryState | null = null
   #timeoutMs = COORDINATOR_ATTEMPT_MS
   /** The heartbeat's hard timeout, which a slow link does not extend, so that the next heartbeat is sent in time. */
-  #limitMs = Number.POSITIVE_INFINITY
+  #hardTimeoutMs = Number.POSITIVE_INFINITY
   /** Whether another heartbeat must follow the one in flight at once. */
-  #isDue = false
+  #isHeartbeatDue = false
   #watched: { readonly connection: Connection; readonly stop: () => void } | null = null
   #running: Promise<void> = Promise.resolve()
 
@@ -74,7 +74,7 @@ export class Membership implements MemberListener {
   }
 
   heartbeatNow(): void {
-    this.#isDue = true
+    this.#isHeartbeatDue = true
     this.#sleeper.wake()
   }
 
@@ -96,7 +96,7 @@ export class Membership implements MemberListener {
   async leave(): Promise<void> {
     const { client, clock } = this.#context
     this.#sleeper.stop()
-    if (this.#watched !== null) await settledWithin(clock, [this.#sendLeave()], LEAVE_MS)
+    if (this.#watched !== null) await settledWithin(clock, [this.#sendLeave()], LEAVE_TIMEOUT_MS)
     this.#watched?.stop()
     this.#memberEpoch = 0
     this.#coordinator.close()
@@ -105,7 +105,7 @@ export class Membership implements MemberListener {
 
   async #sendLeave(): Promise<void> {
     const { client, options } = this.#context
-    const deadlineMs = client.calls.deadlineMs(LEAVE_MS)
+    const deadlineMs = client.calls.deadlineMs(LEAVE_TIMEOUT_MS)
     // Wait for an in-flight join, which could otherwise undo the leave.
     if (this.#memberEpoch === 0) await this.#running
     const body = { groupId: this.groupId, memberId: this.memberId, willReturn: options.instanceId !== null }
@@ -117,7 +117,7 @@ export class Membership implements MemberListener {
 
   async #run(): Promise<void> {
     while (!this.#sleeper.isStopped) {
-      this.#isDue = false
+      this.#isHeartbeatDue = false
       try {
         const response = await this.#coordinator.sendOnce(
           (connection) => this.#heartbeat(connection),
@@ -125,7 +125,7 @@ export class Membership implements MemberListener {
         )
         if (response === null || this.#sleeper.isStopped) return
         this.#handleResponse(response)
-        if (!this.#isDue) await this.#sleeper.sleep(response.heartbeatIntervalMs)
+        if (!this.#isHeartbeatDue) await this.#sleeper.sleep(response.heartbeatIntervalMs)
       } catch (thrown) {
         if (!this.#sleeper.isStopped) await this.#handleFailure(toVltavaError(thrown))
       }
@@ -153,7 +153,7 @@ export class Membership implements MemberListener {
       rebalanceTimeoutMs: this.#listener.rebalanceTimeoutMs,
       owned: groupByTopic(this.#listener.owned()),
     }
-    const times = { timeoutMs: this.#timeoutMs, limitMs: this.#limitMs }
+    const times = { timeoutMs: this.#timeoutMs, limitMs: this.#hardTimeoutMs }
     return (await connection.request(groupHeartbeat, request, times)).body
   }
 
@@ -162,7 +162,7 @@ export class Membership implements MemberListener {
     this.#memberEpoch = response.memberEpoch
     // Time out a frozen coordinator early enough to reach its successor before the session expires.
     this.#timeoutMs = Math.min(COORDINATOR_ATTEMPT_MS, Math.ceil(response.sessionTimeoutMs / 3))
-    this.#limitMs = Math.ceil(response.sessionTimeoutMs / 2)
+    this.#hardTimeoutMs = Math.ceil(response.sessionTimeoutMs / 2)
     const partitions = response.assignment.flatMap(({ topic, topicId, partitions: indexes }) =>
       indexes.map((partition) => ({ topic, topicId, partition })),
     )

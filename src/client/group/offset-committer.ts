@@ -18,7 +18,7 @@ export const FINAL_COMMIT_MS = 10_000
 /** Longer than the default `offsets.commit.timeout.ms`, so that the coordinator's own error arrives first. */
 const COMMIT_TIMEOUT_MS = 8_000
 
-interface Outcome {
+interface CommitResult {
   readonly owned: OwnedPartition
   readonly position: EpochPosition
   readonly error: VltavaError | null
@@ -133,7 +133,7 @@ export class OffsetCommitter {
   }
 
   /** Sends the latest offsets with the current member epoch. @throws VltavaError only if it is retriable */
-  async #send(connection: Connection): Promise<readonly Outcome[]> {
+  async #send(connection: Connection): Promise<readonly CommitResult[]> {
     const { groupId, memberId, memberEpoch } = this.#membership
     const due = this.#assignment
       .partitions()
@@ -163,7 +163,7 @@ export class OffsetCommitter {
   }
 
   /** @throws VltavaError if a partition got a retriable error. */
-  #applyOutcomes(outcomes: readonly Outcome[]): void {
+  #applyOutcomes(outcomes: readonly CommitResult[]): void {
     const committed: TopicPosition[] = []
     let retriable: VltavaError | null = null
     for (const { owned, position, error } of outcomes) {

@@ -1,5 +1,5 @@
 // Implements one `for await` loop over a GroupConsumer. A record counts as processed when the loop requests the next (TXN-12).
-import type { Reading } from '../consumer/reader.ts'
+import type { IteratorSource } from '../consumer/reader.ts'
 import type { Assignment } from './assignment.ts'
 import type { GroupContext } from './group-context.ts'
 import type { Delivery } from './owned-partition.ts'
@@ -11,7 +11,7 @@ export interface PollLoopOptions<T> {
   readonly onEnded: () => void
 }
 
-export class PollLoop<T> implements Reading<T> {
+export class PollLoop<T> implements IteratorSource<T> {
   readonly #context: GroupContext
   readonly #assignment: Assignment
   readonly #options: PollLoopOptions<T>

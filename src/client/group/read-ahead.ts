@@ -32,7 +32,7 @@ export interface ReadAheadOptions {
   readonly mayEvict: boolean
 }
 
-interface Delayed {
+interface DelayedJobs {
   count: number
   bytes: number
   /** No later record of the partition is taken until this job ends or is released. */
@@ -43,7 +43,7 @@ export class ReadAhead {
   readonly #assignment: Pick<Assignment, 'unread' | 'throttle'>
   readonly #options: ReadAheadOptions
   readonly #limitBytes: number
-  readonly #delayed = new Map<OwnedPartition, Delayed>()
+  readonly #delayed = new Map<OwnedPartition, DelayedJobs>()
   #activeBytes = 0
   #delayedBytes = 0
 
@@ -133,12 +133,12 @@ export class ReadAhead {
     if (isThrottled !== owned.isThrottled) this.#assignment.throttle(owned, isThrottled)
   }
 
-  #isOverShare({ bytes }: Delayed): boolean {
+  #isOverShare({ bytes }: DelayedJobs): boolean {
     const sharedBytes = this.#limitBytes / 2
     return this.#delayedBytes > sharedBytes && bytes > sharedBytes / this.#delayed.size
   }
 
-  #countAsDelayed(job: Job): Delayed {
+  #countAsDelayed(job: Job): DelayedJobs {
     const delayed = this.#delayed.get(job.owned) ?? { count: 0, bytes: 0, barrier: null }
     if (job.isDelayed) return delayed
     if (job.bytes === 0) this.#copy(job)

@@ -4,7 +4,7 @@ import {
   customOption,
   integerOption,
   type OptionsInput,
-  type Resolved,
+  type ResolvedOptions,
   resolveOptions,
 } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
@@ -35,7 +35,7 @@ const RETRY_OPTIONS = {
 } as const
 
 export type RetryOptions = OptionsInput<typeof RETRY_OPTIONS>
-export type ResolvedRetryOptions = Resolved<typeof RETRY_OPTIONS>
+export type ResolvedRetryOptions = ResolvedOptions<typeof RETRY_OPTIONS>
 
 const RUN_OPTIONS = {
   /** Maximum concurrent handlers. Records with the same key run in order; keyless ones may not. 1 to 10,000, default 1. */
@@ -51,7 +51,7 @@ const RUN_OPTIONS = {
 } as const
 
 export type RunOptions = OptionsInput<typeof RUN_OPTIONS>
-export type ResolvedRunOptions = Omit<Resolved<typeof RUN_OPTIONS>, 'retry'> & {
+export type ResolvedRunOptions = Omit<ResolvedOptions<typeof RUN_OPTIONS>, 'retry'> & {
   readonly retry: ResolvedRetryOptions
 }
 

@@ -17,7 +17,7 @@ const STARTS_AT_END =
   'The group is new or its committed offsets have expired, so it skips the records before this offset. ' +
   "To read them, reset the group; to avoid this, set from: 'beginning'."
 
-interface Start extends AssignedPartition {
+interface PartitionStart extends AssignedPartition {
   readonly offset: Offset
   /** How many offsets are skipped if the start is the log end; otherwise 0. */
   readonly skippedAtEnd: number
@@ -28,7 +28,7 @@ export class StartOffsets {
   readonly #membership: Membership
   readonly #topicWatcher: TopicWatcher
   /** Initial commits that skip to the log end and are not logged yet. They may have succeeded even without a response. */
-  readonly #unreported = new Map<PartitionKey, Start>()
+  readonly #unloggedSkips = new Map<PartitionKey, PartitionStart>()
 
   constructor(context: GroupContext, membership: Membership, topicWatcher: TopicWatcher) {
     this.#context = context
@@ -46,7 +46,7 @@ export class StartOffsets {
     const unstarted = new Map(partitions.map(({ topicId, topic }) => [topicId, topic]))
     for (const one of partitions) if (committed.has(assignedKey(one))) unstarted.delete(one.topicId)
     await Promise.all([...unstarted].map(([topicId, topic]) => this.#commitInitial(topic, topicId)))
-    if (this.#unreported.size > 0) await this.#warnOfStartsAtEnd()
+    if (this.#unloggedSkips.size > 0) await this.#warnOfStartsAtEnd()
     return unstarted.size === 0 ? committed : await this.#fetchCommitted(partitions)
   }
 
@@ -54,14 +54,14 @@ export class StartOffsets {
   async #warnOfStartsAtEnd(): Promise<void> {
     const { options, log } = this.#context
     const { group, onStartedAtEnd } = options
-    const sent = [...this.#unreported.values()]
+    const sent = [...this.#unloggedSkips.values()]
     const committed = await this.#fetchCommitted(sent)
     const positions: TopicPosition[] = []
     for (const start of sent) {
       const { topic, partition, offset, skippedAtEnd: skipped } = start
       // The coordinator ignores the initial commit for a re-created topic that the group consumed before.
       const isCommitted = (committed.get(assignedKey(start))?.offset ?? 0) > 0
-      if (!this.#unreported.delete(assignedKey(start)) || !isCommitted) continue
+      if (!this.#unloggedSkips.delete(assignedKey(start)) || !isCommitted) continue
       log.warn('group-starts-at-end', { group, topic, partition, offset, skipped, detail: STARTS_AT_END })
       positions.push({ topic, partition, offset, leaderEpoch: -1 })
     }
@@ -88,11 +88,11 @@ export class StartOffsets {
     const snapshot = await calls.topic(topic, calls.deadlineMs(COORDINATOR_ATTEMPT_MS))
     if (snapshot.topic.topicId !== topicId)
       throw new VltavaError('UNKNOWN_TOPIC_ID', `Topic "${topic}" was deleted and created again.`)
-    const starts = await this.#locate(snapshot)
+    const starts = await this.#lookUpStarts(snapshot)
     const atEnd = starts.filter(({ skippedAtEnd }) => skippedAtEnd > 0)
     // The group may already have offsets for this topic if this member owns only partitions that were added later.
     if (atEnd.length > 0 && (await this.#fetchCommitted(starts)).size > 0) return
-    for (const start of atEnd) this.#unreported.set(assignedKey(start), start)
+    for (const start of atEnd) this.#unloggedSkips.set(assignedKey(start), start)
     const positions = starts.map(({ offset, partition }) => ({
       topicId,
       partition,
@@ -108,7 +108,7 @@ export class StartOffsets {
     for (const { error } of body.positions) if (error !== null) throw fromWireError(error)
   }
 
-  async #locate(snapshot: TopicSnapshot): Promise<readonly Start[]> {
+  async #lookUpStarts(snapshot: TopicSnapshot): Promise<readonly PartitionStart[]> {
     const { client, options } = this.#context
     const { name: topic, topicId, partitions } = snapshot.topic
     const starts = partitions.map(

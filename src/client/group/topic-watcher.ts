@@ -5,7 +5,7 @@ import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../clu
 import type { GroupContext } from './group-context.ts'
 import type { AssignedPartition } from './owned-partition.ts'
 
-type FirstSeen = { readonly topicId: TopicId; readonly partitionsCount: number } | null
+type InitialTopicState = { readonly topicId: TopicId; readonly partitionsCount: number } | null
 
 export class TopicWatcher {
   readonly #context: GroupContext
@@ -13,7 +13,7 @@ export class TopicWatcher {
   readonly #present = new Map<string, TopicView>()
   readonly #missing = new Map<string, VltavaError>()
   /** Each topic as the consumer first saw it; null if it was missing. */
-  readonly #firstSeen = new Map<string, FirstSeen>()
+  readonly #firstSeen = new Map<string, InitialTopicState>()
   #stopListening: (() => void) | null = null
 
   /** @param onChanged called when a topic appears, disappears or gains partitions. */

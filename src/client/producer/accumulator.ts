@@ -13,7 +13,7 @@ import type { CompressionType } from '../../record/batch-format.ts'
 import { BufferPool } from './buffer-pool.ts'
 import { ProducerBatch } from './producer-batch.ts'
 import type { BatchAck } from './receipt.ts'
-import type { Attempt, PartitionQueue, PendingRecord, TopicQueue } from './topic-queue.ts'
+import type { PartitionQueue, PendingRecord, SendAttempt, TopicQueue } from './topic-queue.ts'
 
 export interface AccumulatorOptions {
   readonly cpu: Cpu
@@ -49,7 +49,7 @@ export class Accumulator {
   readonly #pending = new Set<PartitionQueue>()
   readonly #pool: BufferPool
   /** The latest batch that was started because the sticky partition's batch was full. */
-  #overflow: ProducerBatch | null = null
+  #overflowBatch: ProducerBatch | null = null
   #appendedAtMs = 0
   #bufferedBytes = 0
   #bufferedRecords = 0
@@ -119,12 +119,12 @@ export class Accumulator {
     topic.sticky.switchFrom(queue.partition)
     const next = topic.stickyQueue(random)
     if (this.#tryAppend(next, entry) !== 'appended')
-      this.#overflow = this.#startBatch(next, entry, lastBatchSize(queue))
+      this.#overflowBatch = this.#startBatch(next, entry, lastBatchSize(queue))
   }
 
   /** Whether keyless records have overflowed from a full batch into this queue's open batch. */
   isBursting({ batches }: PartitionQueue): boolean {
-    return batches.at(-1) === this.#overflow && this.#overflow?.isSealed === false
+    return batches.at(-1) === this.#overflowBatch && this.#overflowBatch?.isSealed === false
   }
 
   /** When a pending queue may send its next batch, in monotonic milliseconds; a time in the past means now. */
@@ -136,12 +136,12 @@ export class Accumulator {
     const latestMs = next.createdAtMs + PIPELINED_LINGER_MS
     if (attempts.length > 0) return Math.max(lingeredMs, latestMs)
     // In a burst, wait briefly: the batch will fill soon, and the brokers are busy with earlier ones.
-    if (next !== this.#overflow || this.#inFlightRecords === 0) return lingeredMs
+    if (next !== this.#overflowBatch || this.#inFlightRecords === 0) return lingeredMs
     return Math.max(lingeredMs, Math.min(latestMs, this.#appendedAtMs + BURST_GAP_MS))
   }
 
   /** Marks the next batch of a pending queue as in flight. */
-  startAttempt(queue: PartitionQueue, leaderEpoch: LeaderEpoch): Attempt {
+  startAttempt(queue: PartitionQueue, leaderEpoch: LeaderEpoch): SendAttempt {
     assert(this.#pending.has(queue), 'only a pending queue sends a batch')
     const { batches, attempts } = queue
     const batch = batches[attempts.length]!
@@ -159,7 +159,7 @@ export class Accumulator {
   }
 
   /** Records the outcome of an attempt. @returns false if the outcome is stale */
-  endAttempt(attempt: Attempt, outcome: BatchAck | VltavaError): boolean {
+  endAttempt(attempt: SendAttempt, outcome: BatchAck | VltavaError): boolean {
     const { queue, batch } = attempt
     if (attempt.outcome !== null || !queue.attempts.includes(attempt)) return false
     attempt.outcome = outcome
@@ -198,7 +198,7 @@ export class Accumulator {
     this.#bufferedRecords -= batch.recordsCount
     assert(this.#bufferedBytes >= 0 && this.#bufferedRecords >= 0, 'the buffer counts no less than 0')
     if (queue.batches.length === 0) this.#active.delete(queue)
-    if (batch === this.#overflow) this.#overflow = null
+    if (batch === this.#overflowBatch) this.#overflowBatch = null
     if (this.#active.size === 0) this.#pool.clear()
     this.#updatePending(queue)
     return batch
@@ -234,7 +234,7 @@ export class Accumulator {
     const last = batches[batches.length - 1]!
     if (last.isSealed || entry.enqueuedAtMs - last.createdAtMs > this.#openMs) return 'closed'
     if (!last.tryAppend(entry.record, entry.onSettled)) return 'full'
-    this.#count(queue, last, entry)
+    this.#countRecord(queue, last, entry)
     return 'appended'
   }
 
@@ -245,11 +245,15 @@ export class Accumulator {
     assert(fits, 'an empty batch takes any record that is not too large')
     if (batch.sizeBytes > queue.topic.batchMaxBytes) requireCompressedFit(batch, queue.topic.batchMaxBytes)
     this.#push(queue, batch)
-    this.#count(queue, batch, entry)
+    this.#countRecord(queue, batch, entry)
     return batch
   }
 
-  #count(queue: PartitionQueue, batch: ProducerBatch, { recordBytes, enqueuedAtMs }: PendingRecord): void {
+  #countRecord(
+    queue: PartitionQueue,
+    batch: ProducerBatch,
+    { recordBytes, enqueuedAtMs }: PendingRecord,
+  ): void {
     batch.bufferedBytes += recordBytes
     queue.bufferedBytes += recordBytes
     this.#bufferedBytes += recordBytes

@@ -15,7 +15,7 @@ import type { ProducerIds } from './producer-ids.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
 import type { BatchAck } from './receipt.ts'
 import type { RecordAppender } from './record-appender.ts'
-import type { Attempt, PartitionQueue } from './topic-queue.ts'
+import type { PartitionQueue, SendAttempt } from './topic-queue.ts'
 
 export interface BatchOutcomesOptions {
   readonly environment: ClientEnvironment
@@ -67,7 +67,7 @@ export class BatchOutcomes {
     for (const { attempt } of batches) this.attemptEnded(attempt, error)
   }
 
-  attemptEnded(attempt: Attempt, outcome: BatchAck | VltavaError): void {
+  attemptEnded(attempt: SendAttempt, outcome: BatchAck | VltavaError): void {
     if (this.#options.accumulator.endAttempt(attempt, outcome)) this.#advance(attempt.queue)
   }
 
@@ -90,7 +90,7 @@ export class BatchOutcomes {
   }
 
   /** Splits, fails or retries the first batch. */
-  #failed({ queue, batch, isPipelined }: Attempt, error: VltavaError): void {
+  #failed({ queue, batch, isPipelined }: SendAttempt, error: VltavaError): void {
     const { accumulator, metadata } = this.#options
     if (SPLITTABLE_ERRORS.has(error.code) && batch.recordsCount > 1) {
       // The topic's configs may have changed since the metadata was fetched.

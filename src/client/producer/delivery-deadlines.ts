@@ -1,5 +1,5 @@
 // Extends delivery deadlines for time spent queued on a slow link, or with the process paused. throttles.ts does so for quotas.
-import { FROZEN_FROM_MS } from '../../base/async/freeze-watch.ts'
+import { FREEZE_THRESHOLD_MS } from '../../base/async/freeze-watch.ts'
 import type { BatchOutcomesOptions } from './batch-outcomes.ts'
 import type { PartitionQueue } from './topic-queue.ts'
 
@@ -17,7 +17,7 @@ export class DeliveryDeadlines {
   /** Call at the start of each sender run, before expiring any records. */
   extendForPause(nowMs: number): void {
     const frozenMs = nowMs - this.#nextRunMs
-    if (frozenMs < FROZEN_FROM_MS) return
+    if (frozenMs < FREEZE_THRESHOLD_MS) return
     const { accumulator, appender, options } = this.#options
     // Records that were enqueued after the pause keep their deadlines.
     const latestMs = nowMs + options.deliveryTimeoutMs

@@ -31,7 +31,7 @@ export class PartitionSequence {
   /** Whether the queue's first batch needs a new producer epoch and can safely get one. */
   mustRestart(first: ProducerBatch, nowMs: number): boolean {
     if (this.#identity === null) return true
-    if (keepsStamp(first)) return false
+    if (mustKeepSequence(first)) return false
     return (
       this.#gapReason !== null || nowMs - (first.stamp?.atMs ?? this.#usedAtMs) >= this.#identity.validForMs
     )
@@ -57,7 +57,7 @@ export class PartitionSequence {
 
   /** An error if retrying is unsafe, because the leader may have appended the batch and expired the producer's state (TXN-05). */
   expiryError(first: ProducerBatch, nowMs: number): VltavaError | null {
-    if (!keepsStamp(first)) return null
+    if (!mustKeepSequence(first)) return null
     const { producerId, atMs } = first.stamp!
     if (nowMs - atMs < this.#identity!.validForMs) return null
     return new VltavaError(
@@ -91,6 +91,6 @@ export class PartitionSequence {
   }
 }
 
-function keepsStamp(batch: ProducerBatch): boolean {
+function mustKeepSequence(batch: ProducerBatch): boolean {
   return batch.stamp !== null && !batch.history.isDefinite
 }

@@ -4,10 +4,10 @@ import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import type { produce } from '../../protocol/produce.ts'
 import { brokerTimeoutMs } from '../cluster/retry.ts'
-import type { Attempt } from './topic-queue.ts'
+import type { SendAttempt } from './topic-queue.ts'
 
 export interface SentBatch {
-  readonly attempt: Attempt
+  readonly attempt: SendAttempt
   readonly bytes: Uint8Array
   readonly topicId: TopicId
   readonly leaderEpoch: LeaderEpoch

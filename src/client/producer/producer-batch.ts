@@ -145,12 +145,12 @@ export class ProducerBatch {
     // Avoid object spread: V8 reads the resulting fields slowly, which triples the cost of a receipt.
     const batch = { offset, leaderEpoch, details, topic: this.topic, partition: this.partition }
     this.#settle(({ onSettled, timestampMs }, i) =>
-      callSettled(onSettled, null, new BatchReceipt(batch, i, timestampMs)),
+      invokeCallback(onSettled, null, new BatchReceipt(batch, i, timestampMs)),
     )
   }
 
   fail(error: VltavaError): void {
-    this.#settle(({ onSettled }) => callSettled(onSettled, error, null))
+    this.#settle(({ onSettled }) => invokeCallback(onSettled, error, null))
   }
 
   #forEachRecord(call: (run: RecordRun, index: number) => void): void {
@@ -168,7 +168,11 @@ export class ProducerBatch {
 }
 
 /** Calls a record's callback. An exception is rethrown asynchronously as uncaught, so that the other callbacks still run. */
-export function callSettled(onSettled: OnSettled, error: VltavaError | null, receipt: Receipt | null): void {
+export function invokeCallback(
+  onSettled: OnSettled,
+  error: VltavaError | null,
+  receipt: Receipt | null,
+): void {
   try {
     onSettled(error, receipt)
   } catch (thrown) {

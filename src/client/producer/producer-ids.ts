@@ -51,7 +51,7 @@ export class ProducerIds {
 
   /** Allocates an unused epoch. @returns null if there is no valid producer id, in which case it requests one from the broker */
   nextEpoch(broker: BrokerView, connection: Connection): ProducerIdAndEpoch | null {
-    const identity = this.#fresh
+    const identity = this.#validIdentity
     if (identity === null) {
       this.#requestId(broker, connection)
       return null
@@ -67,7 +67,7 @@ export class ProducerIds {
     this.#next = null
   }
 
-  get #fresh(): ProducerIdAndEpoch | null {
+  get #validIdentity(): ProducerIdAndEpoch | null {
     const ageMs = this.#environment.clock.monotonicMs() - this.#receivedAtMs
     return this.#next !== null && ageMs < this.#next.validForMs ? this.#next : null
   }
@@ -80,7 +80,7 @@ export class ProducerIds {
       ({ body: { producerId, expirationMs } }) => {
         this.#requesting.delete(connection)
         // Do not replace a valid producer id: only a newer epoch of the same id fences a failed batch.
-        if (this.#fresh === null) {
+        if (this.#validIdentity === null) {
           this.#next = { producerId, producerEpoch: 0, validForMs: expirationMs * VALID_FRACTION }
           this.#receivedAtMs = this.#environment.clock.monotonicMs()
         }

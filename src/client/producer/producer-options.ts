@@ -6,7 +6,7 @@ import {
   choiceOption,
   integerOption,
   type OptionsInput,
-  type Resolved,
+  type ResolvedOptions,
   resolveOptions,
 } from '../common/options.ts'
 
@@ -85,7 +85,7 @@ const PRODUCER_OPTIONS = {
 
 /** The options of `client.producer()`. All are optional. */
 export type ProducerOptions = OptionsInput<typeof PRODUCER_OPTIONS>
-export type ResolvedProducerOptions = Resolved<typeof PRODUCER_OPTIONS>
+export type ResolvedProducerOptions = ResolvedOptions<typeof PRODUCER_OPTIONS>
 
 export function resolveProducerOptions(input: ProducerOptions): ResolvedProducerOptions {
   const options = resolveOptions(PRODUCER_OPTIONS, input, 'producer')

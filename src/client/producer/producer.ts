@@ -9,7 +9,7 @@ import { closedError, integerOption, resolveOptions, showValue } from '../common
 import type { OnSettled, ProducerRecord, Receipt } from '../common/records.ts'
 import { Accumulator } from './accumulator.ts'
 import { BufferWaiters } from './buffer-waiters.ts'
-import { callSettled } from './producer-batch.ts'
+import { invokeCallback } from './producer-batch.ts'
 import { type ProducerHealth, producerHealth } from './producer-health.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
 import { RecordAppender } from './record-appender.ts'
@@ -131,7 +131,7 @@ export class Producer {
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
     if (this.#closing !== null) {
-      settleLater(onSettled, closedError('producer'))
+      failInMicrotask(onSettled, closedError('producer'))
       return true
     }
     return this.#waiters.isEmpty && this.#append(record, onSettled)
@@ -221,13 +221,13 @@ export class Producer {
       this.#sender.loop.wake()
       if (!this.#appender.append(record, onSettled)) return false
     } catch (thrown) {
-      settleLater(onSettled, toVltavaError(thrown))
+      failInMicrotask(onSettled, toVltavaError(thrown))
     }
     return true
   }
 }
 
 /** Fails a record asynchronously: its callback must not run before `enqueue` returns. */
-function settleLater(onSettled: OnSettled, error: VltavaError): void {
-  queueMicrotask(() => callSettled(onSettled, error, null))
+function failInMicrotask(onSettled: OnSettled, error: VltavaError): void {
+  queueMicrotask(() => invokeCallback(onSettled, error, null))
 }

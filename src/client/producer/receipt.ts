@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { Receipt, ReceiptReplica } from '../common/records.ts'
-import { formatToken, type Mark, tokenTopic } from '../common/token.ts'
+import { formatToken, type TokenMark, tokenTopic } from '../common/token.ts'
 
 /** The acknowledgement of a batch, with the offset of its first record. */
 export interface BatchAck {
@@ -43,7 +43,7 @@ export class BatchReceipt implements Receipt {
   }
 
   /** @throws VltavaError INVALID_ARGUMENT with acks 0. */
-  static markOf(receipt: Receipt): Mark {
+  static markOf(receipt: Receipt): TokenMark {
     assert(receipt instanceof BatchReceipt, 'receipts come from a producer')
     const details = receipt.#details
     if (details === undefined)

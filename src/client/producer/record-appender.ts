@@ -12,10 +12,16 @@ import type { MetadataCache } from '../cluster/metadata-cache.ts'
 import { noSuchPartition } from '../cluster/start-position.ts'
 import { requireObject, showValue } from '../common/options.ts'
 import type { OnSettled, ProducerHeader, ProducerRecord } from '../common/records.ts'
-import { DEPENDS_ON_HEADER, formatToken, type Mark, parseToken, requireCluster } from '../common/token.ts'
+import {
+  DEPENDS_ON_HEADER,
+  formatToken,
+  parseToken,
+  requireCluster,
+  type TokenMark,
+} from '../common/token.ts'
 import type { Accumulator } from './accumulator.ts'
 import { partitionForKey } from './partitioner.ts'
-import { callSettled } from './producer-batch.ts'
+import { invokeCallback } from './producer-batch.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
 import { type PendingRecord, TopicQueue } from './topic-queue.ts'
 import { UnknownFields } from './unknown-fields.ts'
@@ -143,7 +149,7 @@ export class RecordAppender {
     this.#unresolved.delete(topic)
     topic.drainWaiting(({ recordBytes, onSettled }) => {
       this.#options.accumulator.unreserve(recordBytes)
-      callSettled(onSettled, error, null)
+      invokeCallback(onSettled, error, null)
     })
     if (!topic.isEmpty) return
     this.#topics.delete(topic.name)
@@ -215,7 +221,7 @@ export class RecordAppender {
     try {
       this.#partitionAndAppend(topic, view, entry)
     } catch (thrown) {
-      callSettled(entry.onSettled, toVltavaError(thrown), null)
+      invokeCallback(entry.onSettled, toVltavaError(thrown), null)
     }
   }
 
@@ -251,7 +257,7 @@ export class RecordAppender {
     }
   }
 
-  #withDependsOnHeader(marks: readonly Mark[], record: RecordInput): RecordInput {
+  #withDependsOnHeader(marks: readonly TokenMark[], record: RecordInput): RecordInput {
     const header = { key: DEPENDS_ON_HEADER, value: this.#options.cpu.encodeUtf8(formatToken(marks)) }
     return { ...record, headers: [...(record.headers ?? []), header] }
   }

@@ -14,7 +14,7 @@ import { DeliveryDeadlines } from './delivery-deadlines.ts'
 import { InFlightRequests, planRequests, produceBody, type SentBatch } from './produce-plan.ts'
 import { ProducerIds } from './producer-ids.ts'
 import { Throttles } from './throttles.ts'
-import type { Attempt, PartitionQueue } from './topic-queue.ts'
+import type { PartitionQueue, SendAttempt } from './topic-queue.ts'
 
 /**
  * How long to wait for a response from a deposed leader. A live broker responds within this time; a partitioned one would use up
@@ -31,7 +31,7 @@ export interface SenderOptions extends BatchOutcomesOptions {
 }
 
 /** The batches for one broker in one pass over the queues: at most one per partition. */
-interface Dispatch {
+interface BrokerBatches {
   readonly broker: BrokerView
   readonly connection: Connection
   readonly batches: SentBatch[]
@@ -53,7 +53,7 @@ export class Sender {
   /** With acks 0: connections whose socket buffer is too full. */
   readonly #draining = new Set<Connection>()
   /** Attempts in flight to deposed leaders, and when each times out. */
-  readonly #atReplacedLeader = new Map<Attempt, number>()
+  readonly #oldLeaderAttempts = new Map<SendAttempt, number>()
 
   constructor(options: SenderOptions) {
     const { environment, connections, metadata } = options
@@ -88,11 +88,11 @@ export class Sender {
       appender.advance(nowMs)
       this.#followNewLeaders(nowMs)
     }
-    this.#expireAtReplacedLeaders(nowMs)
+    this.#expireOldLeaderAttempts(nowMs)
     for (const queue of accumulator.expired(nowMs)) this.#throttles.postpone(queue, options.deliveryTimeoutMs)
     this.#outcomes.expire(nowMs)
     let dueMs = Math.min(this.#sendAll(nowMs), this.#throttles.nextEndMs(nowMs))
-    for (const untilMs of this.#atReplacedLeader.values()) dueMs = Math.min(dueMs, untilMs)
+    for (const untilMs of this.#oldLeaderAttempts.values()) dueMs = Math.min(dueMs, untilMs)
     dueMs = Math.min(dueMs, this.#deadlines.planNextRun(nowMs))
     this.loop.wakeAt(Math.min(dueMs, accumulator.nextDeadlineMs, appender.nextDeadlineMs))
   }
@@ -102,7 +102,7 @@ export class Sender {
     const { accumulator } = this.#options
     // Each pass sends at most one batch per partition, which keeps its batches in order.
     for (let queues = [...accumulator.pending]; queues.length > 0; ) {
-      const dispatches = new Map<NodeId, Dispatch>()
+      const dispatches = new Map<NodeId, BrokerBatches>()
       const isDue = (queue: PartitionQueue): boolean =>
         accumulator.pending.has(queue) && accumulator.dueMs(queue) <= nowMs
       const sending: PartitionQueue[] = []
@@ -121,7 +121,7 @@ export class Sender {
   }
 
   /** Adds the queue's next batch to the dispatch for its leader. @returns false if it cannot be sent now */
-  #route(queue: PartitionQueue, dispatches: Map<NodeId, Dispatch>, nowMs: number): boolean {
+  #route(queue: PartitionQueue, dispatches: Map<NodeId, BrokerBatches>, nowMs: number): boolean {
     const { accumulator, connections, options } = this.#options
     const broker =
       queue.attempts.length === 0 ? this.#findLeader(queue, nowMs) : this.#sameLeader(queue, nowMs)
@@ -150,7 +150,7 @@ export class Sender {
       if (options.acks === 0) this.#wakeOnceDrained(dispatch.connection)
       return false
     }
-    if (!this.#stampNext(queue, dispatch, nowMs)) return false
+    if (!this.#assignSequence(queue, dispatch, nowMs)) return false
     const { leaderEpoch } = queue.view!
     const attempt = accumulator.startAttempt(queue, leaderEpoch)
     const bytes = attempt.batch.bytes()
@@ -192,7 +192,7 @@ export class Sender {
   }
 
   /** Assigns the next batch its sequence number, if idempotence is in use. @returns whether the batch may be sent */
-  #stampNext(queue: PartitionQueue, { broker, connection }: Dispatch, nowMs: number): boolean {
+  #assignSequence(queue: PartitionQueue, { broker, connection }: BrokerBatches, nowMs: number): boolean {
     const { sequence, batches, attempts } = queue
     if (!this.#ids.isUsedOn(connection)) return attempts.length === 0
     if (attempts.length === 0) {
@@ -213,12 +213,12 @@ export class Sender {
   }
 
   /** Whether the upload window has space. One request is always allowed, so that another producer cannot starve this one. */
-  #fitsLink({ broker, bytes, linkCapacityBytes }: Dispatch): boolean {
+  #fitsLink({ broker, bytes, linkCapacityBytes }: BrokerBatches): boolean {
     if (bytes < linkCapacityBytes) return true
     return bytes === 0 && this.#options.options.acks !== 0 && this.#inFlight.isIdle(broker.brokerId)
   }
 
-  #hasCapacity({ broker, connection, bytes }: Dispatch, quotaBytes: number): boolean {
+  #hasCapacity({ broker, connection, bytes }: BrokerBatches, quotaBytes: number): boolean {
     if (this.#options.options.acks !== 0)
       return this.#inFlight.hasCapacity(broker.brokerId, bytes, quotaBytes)
     return connection.bufferedBytes + bytes < NO_ACK_BUFFER_MAX_BYTES
@@ -237,7 +237,7 @@ export class Sender {
     const stopClose = connection.onClose(resume)
   }
 
-  #send({ broker, connection, batches: all }: Dispatch, nowMs: number): void {
+  #send({ broker, connection, batches: all }: BrokerBatches, nowMs: number): void {
     const { acks, maxRequestBytes, requestTimeoutMs } = this.#options.options
     for (const batches of planRequests(all, maxRequestBytes)) {
       let bytes = 0
@@ -337,16 +337,16 @@ export class Sender {
       if (attempts.length === 0) retry.tryNewLeader(leaderEpoch, nowMs)
       if (leaderEpoch <= retry.triedEpoch) continue
       for (const attempt of attempts) {
-        if (!this.#atReplacedLeader.has(attempt))
-          this.#atReplacedLeader.set(attempt, nowMs + REPLACED_LEADER_GRACE_MS)
+        if (!this.#oldLeaderAttempts.has(attempt))
+          this.#oldLeaderAttempts.set(attempt, nowMs + REPLACED_LEADER_GRACE_MS)
       }
     }
   }
 
-  #expireAtReplacedLeaders(nowMs: number): void {
-    for (const [attempt, untilMs] of this.#atReplacedLeader) {
+  #expireOldLeaderAttempts(nowMs: number): void {
+    for (const [attempt, untilMs] of this.#oldLeaderAttempts) {
       if (attempt.outcome === null && untilMs > nowMs) continue
-      this.#atReplacedLeader.delete(attempt)
+      this.#oldLeaderAttempts.delete(attempt)
       if (attempt.outcome !== null) continue
       const detail = `The leader of epoch ${attempt.queue.retry.triedEpoch} was replaced while the request was in flight, and did not answer.`
       this.#outcomes.attemptEnded(attempt, new VltavaError('NOT_LEADER_OR_FOLLOWER', detail))

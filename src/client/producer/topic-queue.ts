@@ -7,7 +7,7 @@ import { HEADER_BYTES } from '../../record/batch-format.ts'
 import type { PartitionView, TopicView } from '../cluster/cluster-view.ts'
 import { LeaderRetry } from '../cluster/retry.ts'
 import type { OnSettled } from '../common/records.ts'
-import type { Mark } from '../common/token.ts'
+import type { TokenMark } from '../common/token.ts'
 import { PartitionSequence } from './partition-sequence.ts'
 import { StickyPartitioner } from './partitioner.ts'
 import type { ProducerBatch } from './producer-batch.ts'
@@ -19,12 +19,12 @@ export interface PendingRecord {
   readonly recordBytes: number
   /** null: the partitioner chooses. */
   readonly partition: PartitionIndex | null
-  readonly dependsOn?: readonly Mark[] | undefined
+  readonly dependsOn?: readonly TokenMark[] | undefined
   readonly enqueuedAtMs: number
   readonly onSettled: OnSettled
 }
 
-export interface Attempt {
+export interface SendAttempt {
   readonly queue: PartitionQueue
   readonly batch: ProducerBatch
   /** Whether it was sent while an earlier batch of the queue was in flight. */
@@ -44,7 +44,7 @@ export class PartitionQueue {
    * The send attempts of the first batches, in order and all in leader epoch `retry.triedEpoch`. An attempt stays until its batch
    * completes or is re-enqueued; a response after that is ignored.
    */
-  readonly attempts: Attempt[] = []
+  readonly attempts: SendAttempt[] = []
   /** Bytes of all batches, as counted against the producer's buffer. */
   bufferedBytes = 0
   /** The size of the last batch sent, as an estimate for the next one. */

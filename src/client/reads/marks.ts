@@ -2,14 +2,14 @@
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionIndex, type PartitionKey, partitionKey, type TopicId } from '../../model/ids.ts'
 import { TOKEN_EPOCHS_MAX, TOKEN_MAX_CHARACTERS } from '../../model/limits.ts'
-import { formatToken, type Mark, parseToken } from '../common/token.ts'
+import { formatToken, parseToken, type TokenMark } from '../common/token.ts'
 
 const NAMED_PARTITIONS_MAX = 10
 
 /** Keeps one position per leader epoch until a read confirms it: a later write does not prove that an earlier one survived. */
-export class Marks {
+export class TokenMarks {
   /** Positions by partition, least recently used first. Each list is sorted by leader epoch. */
-  readonly #partitions = new Map<PartitionKey, readonly Mark[]>()
+  readonly #partitions = new Map<PartitionKey, readonly TokenMark[]>()
 
   /** Treats an empty string (a cleared cookie) as no token. @throws VltavaError as `parseToken` does, adding nothing. */
   addToken(token: string | null): this {
@@ -17,7 +17,7 @@ export class Marks {
     return this
   }
 
-  add(mark: Mark): void {
+  add(mark: TokenMark): void {
     const { topic, partition, leaderEpoch, offset } = mark
     if (offset === 0) return
     const key = partitionKey(topic.topicId, partition)
@@ -31,22 +31,22 @@ export class Marks {
     this.#partitions.set(key, marks.sort((a, b) => a.leaderEpoch - b.leaderEpoch).slice(-TOKEN_EPOCHS_MAX))
   }
 
-  forPartition(topicId: TopicId, partition: PartitionIndex): readonly Mark[] {
+  forPartition(topicId: TopicId, partition: PartitionIndex): readonly TokenMark[] {
     return this.#partitions.get(partitionKey(topicId, partition)) ?? []
   }
 
-  all(): readonly Mark[] {
+  all(): readonly TokenMark[] {
     return [...this.#partitions.values()].flat()
   }
 
   /** Replaces positions that a replica has verified with that replica's high watermark. */
-  replace(verified: readonly Mark[], committed: Mark): void {
+  replace(verified: readonly TokenMark[], committed: TokenMark): void {
     this.forget(verified)
     this.add(committed)
   }
 
   /** Removes these positions by object identity, so a newer one that has replaced one of them is kept. */
-  forget(marks: readonly Mark[]): void {
+  forget(marks: readonly TokenMark[]): void {
     for (const mark of marks) {
       const key = partitionKey(mark.topic.topicId, mark.partition)
       const rest = this.#partitions.get(key)?.filter((other) => other !== mark) ?? []
@@ -80,7 +80,7 @@ export class Marks {
     )
   }
 
-  #partitionName({ topic: { topicId }, partition }: Mark): string {
+  #partitionName({ topic: { topicId }, partition }: TokenMark): string {
     const named = this.all().find(({ topic }) => topic.topicId === topicId && topic.name !== null)
     return `${named?.topic.name ?? topicId}/${partition}`
   }

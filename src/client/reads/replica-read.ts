@@ -8,11 +8,11 @@ import type { RequestOf } from '../../protocol/api.ts'
 import { read } from '../../protocol/fetch.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
-import { type Mark, tokenTopic } from '../common/token.ts'
-import type { Marks } from './marks.ts'
+import { type TokenMark, tokenTopic } from '../common/token.ts'
+import type { TokenMarks } from './marks.ts'
 
 /** The longest that one request waits at a replica, so that the caller can check the leader in between. */
-export const WAIT_SLICE_MS = 500
+export const REPLICA_WAIT_MAX_MS = 500
 
 /** Waiting reads must leave request slots on the connection for the client's producers and consumers. */
 const READS_IN_FLIGHT_MAX = REQUESTS_IN_FLIGHT_MAX / 2
@@ -26,7 +26,7 @@ export interface ReplicaRequest {
   readonly broker: BrokerView
   readonly topic: TopicView
   readonly partition: PartitionIndex
-  readonly marks: Marks
+  readonly marks: TokenMarks
   readonly range: ReadRange
   readonly maxWaitMs: number
   /** Covers both connecting and the request. */
@@ -35,8 +35,8 @@ export interface ReplicaRequest {
 
 export interface ReplicaResponse {
   /** The token's positions that the replica has confirmed. */
-  readonly met: readonly Mark[]
-  readonly committed: Mark
+  readonly met: readonly TokenMark[]
+  readonly committed: TokenMark
   readonly leaderEpoch: LeaderEpoch
   readonly firstOffset: Offset
   readonly batches: Uint8Array
@@ -88,8 +88,8 @@ export function isTokenError({ code }: VltavaError): boolean {
 }
 
 function unmetMarkError(
-  { offset, leaderEpoch }: Mark,
-  found: { readonly committed: Mark; readonly isLost: boolean },
+  { offset, leaderEpoch }: TokenMark,
+  found: { readonly committed: TokenMark; readonly isLost: boolean },
 ): VltavaError {
   const record = `The token's record (offset ${offset - 1}, leader epoch ${leaderEpoch})`
   return found.isLost

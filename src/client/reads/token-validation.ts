@@ -6,8 +6,8 @@ import { readMetadataLog } from '../../protocol/metadata-log.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { brokerTimeoutMs } from '../cluster/retry.ts'
-import { type Mark, requireCluster, tokenTopic } from '../common/token.ts'
-import type { Marks } from './marks.ts'
+import { requireCluster, type TokenMark, tokenTopic } from '../common/token.ts'
+import type { TokenMarks } from './marks.ts'
 
 /** How long to wait for metadata to catch up with a token. By then a deposed controller has lost its quorum and resigned. */
 const EPOCH_WAIT_MS = 4_000
@@ -16,7 +16,11 @@ const EPOCH_WAIT_MS = 4_000
  * Returns the token entries for this topic that contradict its metadata.
  * @throws VltavaError INVALID_TOKEN for entries of another cluster, which are removed.
  */
-export function mismatchedMarks(marks: Marks, topic: TopicView, clusterId: ClusterId): readonly Mark[] {
+export function mismatchedMarks(
+  marks: TokenMarks,
+  topic: TopicView,
+  clusterId: ClusterId,
+): readonly TokenMark[] {
   const all = marks.all()
   if (all.length === 0) return all
   const own = tokenTopic(clusterId, topic)
@@ -35,14 +39,14 @@ export function mismatchedMarks(marks: Marks, topic: TopicView, clusterId: Clust
 export async function verifyMarks(
   { calls, metadata }: ClientContext,
   check: {
-    readonly marks: Marks
-    readonly mismatched: readonly Mark[]
+    readonly marks: TokenMarks
+    readonly mismatched: readonly TokenMark[]
     readonly name: string
     readonly deadlineMs: number
   },
 ): Promise<TopicView> {
   const { marks, mismatched, name, deadlineMs } = check
-  const rejectedBy = (known: TopicView): readonly Mark[] =>
+  const rejectedBy = (known: TopicView): readonly TokenMark[] =>
     mismatched.filter((mark) => mismatchReason(mark, known) !== null)
   let { topic } = await calls.topic(name, deadlineMs)
   const ahead = rejectedBy(topic).find((mark) => mark.topic.topicId === topic.topicId)
@@ -83,7 +87,7 @@ export async function verifyMarks(
 }
 
 function mismatchReason(
-  { topic, partition, leaderEpoch }: Mark,
+  { topic, partition, leaderEpoch }: TokenMark,
   { topicId, name, partitions }: TopicView,
 ): string | null {
   if (topic.topicId !== topicId) return `belongs to a deleted topic; "${name}" was created again since`

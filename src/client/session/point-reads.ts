@@ -5,8 +5,8 @@ import { decompressRecords } from '../../record/batch-compression.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { BatchRecords } from '../consumer/consumer-batch.ts'
-import { FetchedFrame, readFetchedBatches } from '../consumer/fetched-batches.ts'
-import { Marks } from '../reads/marks.ts'
+import { ResponseMemory, readFetchedBatches } from '../consumer/fetched-batches.ts'
+import { TokenMarks } from '../reads/marks.ts'
 import { ReadCall, type ReadResponse } from './read-call.ts'
 import { ReadMetadata } from './read-metadata.ts'
 import { type ReadOptions, type ResolvedReadOptions, resolveReadOptions } from './read-options.ts'
@@ -33,10 +33,10 @@ export class PointReads {
   }
 
   /** @param session a session's log positions, which the read waits for and then advances. */
-  async read(given: ReadOptions, session: Marks | null): Promise<ReadResult> {
+  async read(given: ReadOptions, session: TokenMarks | null): Promise<ReadResult> {
     const context = this.#context
     const options = resolveReadOptions(given)
-    const own = new Marks().addToken(options.after)
+    const own = new TokenMarks().addToken(options.after)
     const marks = session?.addToken(options.after) ?? own
     context.metadata.retain(options.topic)
     try {
@@ -64,7 +64,7 @@ function decodePage(
 ): Pick<ReadResult, 'records' | 'nextOffset'> {
   const { batches, firstOffset, leaderEpoch, committed } = response
   const { partition, offset: highWatermark } = committed
-  const frame = new FetchedFrame(batches.length)
+  const frame = new ResponseMemory(batches.length)
   const records: ConsumerRecord[] = []
   let nextOffset = firstOffset
   let bytes = 0

@@ -6,8 +6,13 @@ import { type BrokerView, leaderOf, type TopicView } from '../cluster/cluster-vi
 import { brokerTimeoutMs, retryAction, retryDelayMs } from '../cluster/retry.ts'
 import { noSuchPartition } from '../cluster/start-position.ts'
 import { partitionForKey } from '../producer/partitioner.ts'
-import type { Marks } from '../reads/marks.ts'
-import { isTokenError, type ReplicaResponse, readReplica, WAIT_SLICE_MS } from '../reads/replica-read.ts'
+import type { TokenMarks } from '../reads/marks.ts'
+import {
+  isTokenError,
+  REPLICA_WAIT_MAX_MS,
+  type ReplicaResponse,
+  readReplica,
+} from '../reads/replica-read.ts'
 import { mismatchedMarks, verifyMarks } from '../reads/token-validation.ts'
 import type { ReadMetadata } from './read-metadata.ts'
 import { type ResolvedReadOptions, toWireStart } from './read-options.ts'
@@ -19,10 +24,10 @@ export interface ReadCallOptions {
   readonly context: ClientContext
   readonly readMetadata: ReadMetadata
   readonly options: ResolvedReadOptions
-  readonly marks: Marks
+  readonly marks: TokenMarks
 }
 
-interface Target {
+interface ReadTarget {
   readonly topic: TopicView
   readonly partition: PartitionIndex
 }
@@ -79,7 +84,7 @@ export class ReadCall {
   }
 
   /** Throws if the read can never succeed. Only the leader can tell a lost record from one that is still replicating. */
-  async #checkWithLeader(target: Target): Promise<void> {
+  async #checkWithLeader(target: ReadTarget): Promise<void> {
     const leader = leaderOf(this.#call.context.metadata.view, target.topic, target.partition)
     const result = await this.#request(leader, { ...target, waitEndMs: 0, limit: 0 })
     if (!(result instanceof VltavaError) || result.retriable) return
@@ -101,7 +106,7 @@ export class ReadCall {
 
   async #request(
     broker: BrokerView | null,
-    attempt: Target & { readonly waitEndMs: number; readonly limit?: number },
+    attempt: ReadTarget & { readonly waitEndMs: number; readonly limit?: number },
   ): Promise<ReadResponse | VltavaError> {
     const { context, options, marks } = this.#call
     const { topic, partition, waitEndMs, limit = options.limit } = attempt
@@ -110,7 +115,7 @@ export class ReadCall {
     const isLastResort =
       broker?.brokerId === options.readFrom || broker?.brokerId === topic.partitions[partition]!.leader
     const leftMs = Math.max(1, (this.#deadlineMs - nowMs) / (isLastResort ? 1 : 2))
-    const maxWaitMs = Math.ceil(Math.max(0, Math.min(waitEndMs - nowMs, WAIT_SLICE_MS, leftMs / 2)))
+    const maxWaitMs = Math.ceil(Math.max(0, Math.min(waitEndMs - nowMs, REPLICA_WAIT_MAX_MS, leftMs / 2)))
     const timeoutMs = Math.ceil(Math.min(leftMs, maxWaitMs + this.#graceMs))
     const range = { from: toWireStart(options.from), limit, maxBytes: options.maxBytes }
     try {
@@ -146,7 +151,7 @@ export class ReadCall {
   }
 
   /** Resolves the topic and partition. The cache may be stale, so the arguments are rejected only on fresh metadata. */
-  async #target(): Promise<Target> {
+  async #target(): Promise<ReadTarget> {
     const { context, readMetadata, options, marks } = this.#call
     const { topic: name } = options
     const cached = await readMetadata.topic(name, this.#deadlineMs)

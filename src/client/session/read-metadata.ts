@@ -11,15 +11,15 @@ import {
 import { closedError } from '../common/options.ts'
 import { lacksReplica, preferredReplicas, type ReadFrom } from '../reads/replica-choice.ts'
 
-const KEPT_TOPICS_MAX = 500
+const CACHED_TOPICS_MAX = 500
 
 /** How long a failed or lagging replica is avoided, and how often to check whether a replica is back in sync. */
-const AVOID_MS = 5_000
+const AVOID_REPLICA_MS = 5_000
 
 export class ReadMetadata {
   readonly #context: ClientContext
   /** Topic names in least-recently-used order. */
-  readonly #kept = new Set<string>()
+  readonly #cachedTopics = new Set<string>()
   readonly #avoidedUntilMs = new Map<NodeId, number>()
   readonly #sleepers = new Set<() => void>()
   #isClosed = false
@@ -57,7 +57,8 @@ export class ReadMetadata {
     const { metadata, settings, environment } = this.#context
     const nowMs = environment.clock.monotonicMs()
     const choice = { view: metadata.view, topic, readFrom, rack: settings.rack }
-    if (nowMs - topic.refreshedAtMs > AVOID_MS && lacksReplica(partition, choice)) metadata.requestRefresh()
+    if (nowMs - topic.refreshedAtMs > AVOID_REPLICA_MS && lacksReplica(partition, choice))
+      metadata.requestRefresh()
     const replicas = preferredReplicas(partition, choice).filter(
       ({ brokerId }) => nowMs >= (this.#avoidedUntilMs.get(brokerId) ?? nowMs),
     )
@@ -65,7 +66,7 @@ export class ReadMetadata {
   }
 
   avoid({ brokerId }: BrokerView): void {
-    this.#avoidedUntilMs.set(brokerId, this.#context.environment.clock.monotonicMs() + AVOID_MS)
+    this.#avoidedUntilMs.set(brokerId, this.#context.environment.clock.monotonicMs() + AVOID_REPLICA_MS)
   }
 
   /** Resolves after this time, on a metadata update, or when the client closes. */
@@ -101,12 +102,12 @@ export class ReadMetadata {
   }
 
   #keep(name: string): void {
-    if (!this.#kept.delete(name)) this.#context.metadata.retain(name)
-    this.#kept.add(name)
-    if (this.#kept.size > KEPT_TOPICS_MAX) this.#forget(this.#kept.values().next().value!)
+    if (!this.#cachedTopics.delete(name)) this.#context.metadata.retain(name)
+    this.#cachedTopics.add(name)
+    if (this.#cachedTopics.size > CACHED_TOPICS_MAX) this.#forget(this.#cachedTopics.values().next().value!)
   }
 
   #forget(name: string): void {
-    if (this.#kept.delete(name)) this.#context.metadata.release(name)
+    if (this.#cachedTopics.delete(name)) this.#context.metadata.release(name)
   }
 }

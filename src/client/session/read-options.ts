@@ -10,7 +10,7 @@ import {
   integerOption,
   isNatural,
   type OptionsInput,
-  type Resolved,
+  type ResolvedOptions,
   requireObject,
   requireTopicName,
   resolveOptions,
@@ -67,7 +67,7 @@ const READ = { call: 'read', required: ['topic'] } as const
 
 /** Options of `client.read()`. Only `topic` is required. */
 export type ReadOptions = OptionsInput<typeof READ_OPTIONS> & { readonly topic: string }
-export type ResolvedReadOptions = Resolved<typeof READ_OPTIONS> & {
+export type ResolvedReadOptions = ResolvedOptions<typeof READ_OPTIONS> & {
   readonly topic: string
   readonly maxWaitMs: number
 }

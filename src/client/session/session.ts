@@ -9,7 +9,7 @@ import type { GroupConsumer } from '../group/group-consumer.ts'
 import type { GroupConsumerOptions } from '../group/group-options.ts'
 import { Producer } from '../producer/producer.ts'
 import { BatchReceipt } from '../producer/receipt.ts'
-import { Marks } from '../reads/marks.ts'
+import { TokenMarks } from '../reads/marks.ts'
 import type { ReadResult } from './point-reads.ts'
 import type { ReadOptions } from './read-options.ts'
 
@@ -31,8 +31,8 @@ export type SessionOptions = OptionsInput<typeof SESSION_OPTIONS>
 
 export interface SessionCalls {
   producer(): Producer
-  read(options: ReadOptions, marks: Marks): Promise<ReadResult>
-  consumer(options: ConsumerOptions | GroupConsumerOptions, marks: Marks): Consumer | GroupConsumer
+  read(options: ReadOptions, marks: TokenMarks): Promise<ReadResult>
+  consumer(options: ConsumerOptions | GroupConsumerOptions, marks: TokenMarks): Consumer | GroupConsumer
 }
 
 /**
@@ -42,7 +42,7 @@ export interface SessionCalls {
 export class Session {
   readonly #calls: SessionCalls
   readonly #producer: Producer | null
-  readonly #marks = new Marks()
+  readonly #marks = new TokenMarks()
 
   /** Internal; use `client.session()`. */
   constructor(calls: SessionCalls, options: SessionOptions) {

@@ -21,7 +21,7 @@ export interface Action<Target = void> {
 export type TopicRef = string | { readonly topicId: TopicId }
 
 /** Checks an API's action on one resource, for the current caller. */
-export type Check<Target = TopicRef> = (target: Target) => WireError | null
+export type PermissionCheck<Target = TopicRef> = (target: Target) => WireError | null
 
 export const ACTIONS = {
   authenticate: unrestricted('exempt'),

@@ -1,4 +1,4 @@
-import type { Outgoing } from '../../net/connection.ts'
+import type { OutgoingMessage } from '../../net/connection.ts'
 import type { Handler, RouteAuthorizer } from '../../net/router.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { describePermissions } from '../../protocol/security/permissions.ts'
@@ -22,7 +22,9 @@ export function nativeAuthorization(authorizer: Authorizer): RouteAuthorizer {
           check: (target) => policy.action.check(permissions, target),
           permissions,
           serve: (body = call.body, payload = call.payload) =>
-            handler({ ...call, body, payload }) as Outgoing<unknown> | Promise<Outgoing<unknown>>,
+            handler({ ...call, body, payload }) as
+              | OutgoingMessage<unknown>
+              | Promise<OutgoingMessage<unknown>>,
         })
       }
     },

@@ -42,7 +42,7 @@ import {
   type Policy,
   policy,
   splitByTopic,
-  throwIf,
+  throwIfDenied,
 } from './native-policy.ts'
 
 /** A fetched partition can wait in its session, so the broker re-authorizes it before each log read (SEC-28). */
@@ -58,7 +58,7 @@ export interface AuthorizedSurvey {
 /** Producers need these configs, so `describe` permission is enough to see them. */
 const PUBLIC_CONFIGS: readonly string[] = ['max.message.bytes', 'cleanup.policy']
 
-const RECORDS: readonly Policy[] = [
+const RECORD_POLICIES: readonly Policy[] = [
   policy(produce, ACTIONS.produce, async ({ body, payload, check, serve }) => {
     const { denials, allowed, merge } = splitByTopic(check, body.partitions)
     if (allowed.length === denials.length) return await serve()
@@ -81,10 +81,10 @@ const RECORDS: readonly Policy[] = [
     return serve({ ...body, partitions })
   }),
   policy(read, ACTIONS.pointRead, async ({ body, check, serve }) => {
-    throwIf(check(body))
+    throwIfDenied(check(body))
     const served = await serve()
     // Check again: an ACL may have been removed while the read was waiting.
-    throwIf(check(body))
+    throwIfDenied(check(body))
     return served
   }),
   authorizePartitions(listOffsets, ACTIONS.describeTopic, {
@@ -103,7 +103,7 @@ const RECORDS: readonly Policy[] = [
   }),
 ]
 
-const TOPICS: readonly Policy[] = [
+const TOPIC_POLICIES: readonly Policy[] = [
   policy(clusterMetadata, ACTIONS.describeTopic, async ({ body, check, permissions, serve }) => {
     const served = (await serve()).body
     const listed = served.topics.filter(({ name }) => body.topics !== null || permissions.mayDescribe(name))
@@ -128,18 +128,18 @@ const TOPICS: readonly Policy[] = [
   ),
 ]
 
-const GROUPS: readonly Policy[] = [
+const GROUP_POLICIES: readonly Policy[] = [
   authorizeRequest(findCoordinator, ACTIONS.findCoordinator, ({ groupId }) => groupId),
   policy(groupHeartbeat, ACTIONS.consumeInGroup, ({ body, check, permissions, serve }) => {
-    throwIf(check(body.groupId))
+    throwIfDenied(check(body.groupId))
     // A member that cannot read a topic would take its partitions from members that can.
-    for (const topic of body.topics) throwIf(permissions.check('read', 'topic', topic))
+    for (const topic of body.topics) throwIfDenied(permissions.check('read', 'topic', topic))
     return serve()
   }),
   authorizeRequest(leaveGroup, ACTIONS.consumeInGroup, ({ groupId }) => groupId),
   authorizeRequest(deleteGroup, ACTIONS.deleteGroup, ({ groupId }) => groupId),
   policy(commitPositions, ACTIONS.consumeInGroup, async ({ body, check, permissions, serve }) => {
-    throwIf(check(body.groupId))
+    throwIfDenied(check(body.groupId))
     const { allowed, merge } = splitByTopic(
       (topic) => ACTIONS.readTopic.check(permissions, topic),
       body.positions,
@@ -148,18 +148,18 @@ const GROUPS: readonly Policy[] = [
     return { body: { positions: merge(served.body.positions, (error) => ({ error })) } }
   }),
   policy(fetchPositions, ACTIONS.fetchOffsets, async ({ body, check, permissions, serve }) => {
-    throwIf(check(body.groupId))
+    throwIfDenied(check(body.groupId))
     const { positions } = (await serve()).body
     // Fail instead of filtering: a member would treat a hidden offset as missing, and reset it.
     if (body.topics !== null)
-      for (const { topicId } of positions) throwIf(permissions.checkById('describe', topicId))
+      for (const { topicId } of positions) throwIfDenied(permissions.checkById('describe', topicId))
     return { body: { positions: positions.filter(({ topic }) => permissions.mayDescribe(topic)) } }
   }),
   policy(listGroups, ACTIONS.anyone, async ({ permissions, serve }) => ({
     body: { groups: (await serve()).body.groups.filter(({ groupId }) => permissions.mayListGroup(groupId)) },
   })),
   policy(describeGroup, ACTIONS.describeGroup, async ({ body, check, permissions, serve }) => {
-    throwIf(check(body.groupId))
+    throwIfDenied(check(body.groupId))
     const group = (await serve()).body
     const isVisible = (topic: string): boolean => permissions.mayDescribe(topic)
     const members = group.members.map((member) => ({
@@ -173,7 +173,7 @@ const GROUPS: readonly Policy[] = [
   }),
 ]
 
-const CLUSTER: readonly Policy[] = [
+const CLUSTER_POLICIES: readonly Policy[] = [
   ...authorizeAll(ACTIONS.authenticate, [hello, authenticate, logIn]),
   ...authorizeAll(ACTIONS.anyone, [createToken, describePermissions]),
   ...authorizeAll(ACTIONS.describeCluster, [describeQuorum, listPartitionReassignments, surveyBroker]),
@@ -186,7 +186,7 @@ const CLUSTER: readonly Policy[] = [
   ...authorizeAll(ACTIONS.readMetadataLog, [readMetadataLog]),
 ]
 
-const SURVEYS: readonly Policy[] = [
+const SURVEY_POLICIES: readonly Policy[] = [
   policy(surveyTopics, ACTIONS.anyone, async ({ permissions, serve }) => {
     const { body } = await serve()
     return {
@@ -213,7 +213,9 @@ const SURVEYS: readonly Policy[] = [
 ]
 
 export const NATIVE_POLICIES: ReadonlyMap<AnyApi, Policy> = new Map(
-  [...RECORDS, ...TOPICS, ...GROUPS, ...SURVEYS, ...CLUSTER].map((each) => [each.api, each]),
+  [...RECORD_POLICIES, ...TOPIC_POLICIES, ...GROUP_POLICIES, ...SURVEY_POLICIES, ...CLUSTER_POLICIES].map(
+    (each) => [each.api, each],
+  ),
 )
 
 export function nativeQuotaClass(api: AnyApi): QuotaClass {

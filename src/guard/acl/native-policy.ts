@@ -1,37 +1,39 @@
 import type { TopicId } from '../../model/ids.ts'
-import type { Outgoing } from '../../net/connection.ts'
+import type { OutgoingMessage } from '../../net/connection.ts'
 import type { AnyApi, Api, RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { fromWireError, type WireError } from '../../protocol/error-schema.ts'
-import type { Action, Check, TopicRef } from './actions.ts'
+import type { Action, PermissionCheck, TopicRef } from './actions.ts'
 import type { Permissions } from './permissions.ts'
 
-type Served<A extends AnyApi> = Outgoing<ResponseOf<A>> | Promise<Outgoing<ResponseOf<A>>>
+type HandlerResult<A extends AnyApi> =
+  | OutgoingMessage<ResponseOf<A>>
+  | Promise<OutgoingMessage<ResponseOf<A>>>
 
 interface PolicyCall<A extends AnyApi, Target> {
   readonly body: RequestOf<A>
   readonly payload: Uint8Array
-  readonly check: Check<Target>
+  readonly check: PermissionCheck<Target>
   readonly permissions: Permissions
   /** Calls the handler, by default with the whole request. Call it before the first `await`, to keep requests in order. */
-  readonly serve: (body?: RequestOf<A>, payload?: Uint8Array) => Served<A>
+  readonly serve: (body?: RequestOf<A>, payload?: Uint8Array) => HandlerResult<A>
 }
 
 export interface Policy {
   readonly api: AnyApi
   readonly action: Action<never>
-  readonly authorize: (call: PolicyCall<AnyApi, never>) => Served<AnyApi>
+  readonly authorize: (call: PolicyCall<AnyApi, never>) => HandlerResult<AnyApi>
 }
 
 /** Declares the action of an API. `authorize` applies it to the resources that the request names. */
 export function policy<A extends AnyApi, Target>(
   api: A,
   action: Action<Target>,
-  authorize: (call: PolicyCall<A, Target>) => Served<A>,
+  authorize: (call: PolicyCall<A, Target>) => HandlerResult<A>,
 ): Policy {
   return { api, action, authorize } as unknown as Policy
 }
 
-export function throwIf(denial: WireError | null): void {
+export function throwIfDenied(denial: WireError | null): void {
   if (denial !== null) throw fromWireError(denial)
 }
 
@@ -42,7 +44,7 @@ export function authorizeRequest<A extends AnyApi, Target>(
   target: (body: RequestOf<A>) => Target,
 ): Policy {
   return policy(api, action, ({ body, check, serve }) => {
-    throwIf(check(target(body)))
+    throwIfDenied(check(target(body)))
     return serve()
   })
 }
@@ -51,7 +53,7 @@ export function authorizeAll(action: Action, apis: readonly AnyApi[]): readonly 
   return apis.map((api) => authorizeRequest(api, action, () => undefined))
 }
 
-interface Split<Entry> {
+interface AuthorizedEntries<Entry> {
   readonly denials: readonly (WireError | null)[]
   readonly allowed: readonly Entry[]
   /** Merges denied entries back into the results, in request order. */
@@ -60,9 +62,9 @@ interface Split<Entry> {
 
 /** Splits entries into allowed and denied, checking (and auditing) each topic once. */
 export function splitByTopic<Entry extends { readonly topicId: TopicId }>(
-  check: Check,
+  check: PermissionCheck,
   entries: readonly Entry[],
-): Split<Entry> {
+): AuthorizedEntries<Entry> {
   const known = new Map<TopicId, WireError | null>()
   const denials = entries.map(({ topicId }) => {
     if (!known.has(topicId)) known.set(topicId, check({ topicId }))

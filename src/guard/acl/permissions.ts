@@ -1,5 +1,10 @@
 import type { AclIndex } from '../../access/acl-index.ts'
-import { allowedByScopes, BITS, OPERATIONS_BY_RESOURCE, type Operation } from '../../access/operations.ts'
+import {
+  allowedByScopes,
+  OPERATION_BITS,
+  OPERATIONS_BY_RESOURCE,
+  type Operation,
+} from '../../access/operations.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { type AclResource, CLUSTER_RESOURCE_NAME } from '../../model/acls.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
@@ -69,7 +74,10 @@ export class Permissions {
 
   /** The value of Kafka's authorized-operations fields. */
   operationBits(resource: AclResource, name?: string): number {
-    return this.allowedOperations(resource, name).reduce((bits, operation) => bits | BITS[operation], 0)
+    return this.allowedOperations(resource, name).reduce(
+      (bits, operation) => bits | OPERATION_BITS[operation],
+      0,
+    )
   }
 
   mayDescribe(topic: string): boolean {
@@ -138,7 +146,7 @@ export class Permissions {
 
   #isInScope(operation: Operation, resource: AclResource, name: string): boolean {
     const { scopes } = this.#request.caller.login
-    return scopes === null || (allowedByScopes(scopes, resource, name) & BITS[operation]) !== 0
+    return scopes === null || (allowedByScopes(scopes, resource, name) & OPERATION_BITS[operation]) !== 0
   }
 
   #deny(operation: Operation, resource: AclResource, name: string, description: string): WireError {

@@ -12,7 +12,7 @@ export interface Lifetime {
   cancel(): void
 }
 
-interface Watched {
+interface WatchedGrant {
   readonly grant: Grant
   readonly onEnd: (reason: string) => void
   timer: Timer | null
@@ -22,7 +22,7 @@ interface Watched {
 export class GrantExpiry {
   readonly #clock: Clock
   readonly #metadata: MetadataCache
-  readonly #watched = new Set<Watched>()
+  readonly #watched = new Set<WatchedGrant>()
   #users: ClusterImage['users'] | null = null
 
   constructor(clock: Clock, metadata: MetadataCache) {
@@ -34,13 +34,13 @@ export class GrantExpiry {
   /** @throws VltavaError LOGIN_UNAVAILABLE if the password changed during authentication */
   watch(grant: Grant, onEnd: (reason: string) => void): Lifetime {
     if (isRevoked(grant, this.#metadata.image)) throw usersChangedError()
-    const watched: Watched = { grant, onEnd, timer: null }
+    const watched: WatchedGrant = { grant, onEnd, timer: null }
     this.#watched.add(watched)
     const remainingMs = grant.expiresAtMs === null ? null : this.#arm(watched, grant.expiresAtMs)
     return { remainingMs, cancel: () => this.#unwatch(watched) }
   }
 
-  #arm(watched: Watched, expiresAtMs: number): number {
+  #arm(watched: WatchedGrant, expiresAtMs: number): number {
     const remainingMs = Math.max(1, Math.ceil(expiresAtMs - this.#clock.wallMs()))
     watched.timer = this.#clock.setTimer(Math.min(remainingMs, EXPIRY_CHECK_MS), () => {
       if (this.#clock.wallMs() < expiresAtMs) this.#arm(watched, expiresAtMs)
@@ -57,12 +57,12 @@ export class GrantExpiry {
     }
   }
 
-  #end(watched: Watched, reason: string): void {
+  #end(watched: WatchedGrant, reason: string): void {
     this.#unwatch(watched)
     watched.onEnd(reason)
   }
 
-  #unwatch(watched: Watched): void {
+  #unwatch(watched: WatchedGrant): void {
     watched.timer?.cancel()
     this.#watched.delete(watched)
   }

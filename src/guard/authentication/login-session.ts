@@ -19,7 +19,7 @@ export interface LoginSessionOptions {
   readonly end: (reason: string) => void
 }
 
-export interface Reply {
+export interface SaslReply {
   readonly message: string
   readonly isComplete: boolean
   /** The session lifetime once complete; null: unlimited. */
@@ -64,7 +64,7 @@ export class LoginSession {
   }
 
   /** Handles the next SASL message of an authentication or re-authentication. Throws like `SaslExchange`. */
-  async step(mechanism: string, message: string): Promise<Reply> {
+  async step(mechanism: string, message: string): Promise<SaslReply> {
     const inProgress = this.#inProgress
     const attempt = inProgress?.attempt ?? this.#newAttempt(mechanism)
     if (this.#isBusy || attempt.mechanism !== mechanism)

@@ -68,7 +68,7 @@ export class Tokens {
   }
 
   async check(token: string): Promise<Grant> {
-    const grant = await (isClusterToken(token) ? this.#checkOwn(token) : this.#checkExternal(token))
+    const grant = await (isClusterToken(token) ? this.#checkClusterToken(token) : this.#checkExternal(token))
     const lateMs = this.#options.environment.clock.wallMs() - grant.expiresAtMs!
     if (lateMs < 0) return grant
     throw authenticationFailed(
@@ -76,7 +76,7 @@ export class Tokens {
     )
   }
 
-  async #checkOwn(token: string): Promise<Grant> {
+  async #checkClusterToken(token: string): Promise<Grant> {
     const { metadata, catchUp } = this.#options
     const claims = this.#signer.verify(token)
     if (claims === null || (claims.aud !== undefined && claims.aud !== requireImage(metadata).clusterId)) {

@@ -1,5 +1,5 @@
 import type { QuotaBudgets } from '../../access/quota-budgets.ts'
-import { type QuotaShare, resolveQuota } from '../../access/quota-shares.ts'
+import { type ResolvedQuota, resolveQuota } from '../../access/quota-shares.ts'
 import type { QuotaUsers } from '../../access/quota-users.ts'
 import type { Clock } from '../../base/clock.ts'
 import { PRINCIPAL_MAX_CHARACTERS } from '../../model/limits.ts'
@@ -9,9 +9,9 @@ import type { QuotaClass } from '../acl/actions.ts'
 import type { MetadataCache } from '../common/metadata-cache.ts'
 
 /** Every request counts against `request_percentage`; produces and fetches also against their byte rate. */
-export type Usage = 'produce' | 'fetch' | 'request'
+export type QuotaUsage = 'produce' | 'fetch' | 'request'
 
-export function quotaUsage(quota: QuotaClass): Usage {
+export function quotaUsage(quota: QuotaClass): QuotaUsage {
   if (quota === 'produce') return 'produce'
   return quota === 'fetch' || quota === 'read' ? 'fetch' : 'request'
 }
@@ -27,7 +27,7 @@ const PERCENT_MICROSECONDS = 10_000
 /** A flat charge for unmeasured work: socket I/O, decoding, and everything after a handler's first `await`. */
 const REQUEST_MICROSECONDS = 50
 /** As in Kafka, throttling for request time is capped, because a GC pause is charged to whichever request it interrupts. */
-const TIME_DEBT_MS = 1_000
+const TIME_THROTTLE_MAX_MS = 1_000
 
 export interface AccountOptions {
   readonly clock: Clock
@@ -36,7 +36,7 @@ export interface AccountOptions {
   readonly users: QuotaUsers
 }
 
-type Shares = Readonly<Record<Usage, QuotaShare | null>>
+type ResolvedQuotas = Readonly<Record<QuotaUsage, ResolvedQuota | null>>
 
 /** The quotas of one (user, client id) pair, kept current with the metadata. */
 export class QuotaAccount {
@@ -44,7 +44,7 @@ export class QuotaAccount {
   readonly clientId: string
   readonly #options: AccountOptions
   #quotas: ReadonlyMap<string, Quota> | null = null
-  #resolved: Shares = { produce: null, fetch: null, request: null }
+  #resolved: ResolvedQuotas = { produce: null, fetch: null, request: null }
 
   constructor(options: AccountOptions, principal: string, clientId: string) {
     this.#options = options
@@ -52,7 +52,7 @@ export class QuotaAccount {
     this.clientId = clientId
   }
 
-  quotasFor(usage: Usage): readonly QuotaShare[] {
+  quotasFor(usage: QuotaUsage): readonly ResolvedQuota[] {
     const shares = this.#shares
     return [shares.request, usage === 'request' ? null : shares[usage]].filter((share) => share !== null)
   }
@@ -62,18 +62,18 @@ export class QuotaAccount {
   }
 
   /** Milliseconds until the client is back within its quotas. */
-  throttleMs(usage: Usage): number {
+  throttleMs(usage: QuotaUsage): number {
     const shares = this.#shares
     return Math.max(this.debtMs(shares.request), this.debtMs(shares[usage]))
   }
 
-  debtMs(share: QuotaShare | null): number {
+  debtMs(share: ResolvedQuota | null): number {
     if (share === null) return 0
     const nowMs = this.#options.clock.monotonicMs()
     return this.#options.budgets.of(share, nowMs).waitMs(nowMs)
   }
 
-  charge(usage: Usage, amount: number): void {
+  charge(usage: QuotaUsage, amount: number): void {
     const share = this.#shares[usage]
     if (share === null) return
     const nowMs = this.#options.clock.monotonicMs()
@@ -111,11 +111,12 @@ export class QuotaAccount {
       return work()
     } finally {
       const microseconds = REQUEST_MICROSECONDS + 1_000 * (clock.monotonicMs() - startMs)
-      if (this.debtMs(share) < TIME_DEBT_MS) this.charge('request', Math.min(microseconds, share.value))
+      if (this.debtMs(share) < TIME_THROTTLE_MAX_MS)
+        this.charge('request', Math.min(microseconds, share.value))
     }
   }
 
-  get #shares(): Shares {
+  get #shares(): ResolvedQuotas {
     const quotas = this.#options.metadata.image?.quotas ?? null
     if (quotas === null || quotas === this.#quotas) return this.#resolved
     // Kafka allows 32 KiB client ids. Truncate to a length that still matches no quota entity.

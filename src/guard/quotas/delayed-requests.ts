@@ -1,6 +1,6 @@
 // Delays requests until their quota allows them, which also limits clients that ignore the throttle time.
 import type { Clock, Timer } from '../../base/clock.ts'
-import type { QuotaAccount, Usage } from './account.ts'
+import type { QuotaAccount, QuotaUsage } from './account.ts'
 
 /** How often delayed requests are rechecked for available quota and closed connections. */
 const POLL_MS = 10
@@ -9,7 +9,7 @@ const QUEUES_PER_MS = 20
 
 export interface DelayedRequest {
   readonly account: QuotaAccount
-  readonly usage: Usage
+  readonly usage: QuotaUsage
   readonly bytes: number
   readonly maxDelayMs: number
   readonly connection: { readonly isOpen: boolean }
@@ -26,14 +26,14 @@ export class DelayQueue {
   bytes = 0
 }
 
-interface Waits {
+interface DelayStats {
   count: number
   totalMs: number
 }
 
 export class DelayedRequests {
   /** Count and total time of completed delays since startup. */
-  readonly waits: Readonly<Record<Usage, Waits>> = {
+  readonly waits: Readonly<Record<QuotaUsage, DelayStats>> = {
     produce: { count: 0, totalMs: 0 },
     fetch: { count: 0, totalMs: 0 },
     request: { count: 0, totalMs: 0 },
@@ -59,7 +59,7 @@ export class DelayedRequests {
     return this.#bytes
   }
 
-  mustWait(queue: DelayQueue, account: QuotaAccount, usage: Usage): boolean {
+  mustWait(queue: DelayQueue, account: QuotaAccount, usage: QuotaUsage): boolean {
     if (queue.requests.length > 0) return true
     return account
       .quotasFor(usage)

@@ -1,5 +1,5 @@
 import type { VltavaError } from '../../model/errors.ts'
-import type { Connection, Outgoing } from '../../net/connection.ts'
+import type { Connection, OutgoingMessage } from '../../net/connection.ts'
 import type { MeteredCall, QuotaEnforcer } from '../../net/quota-enforcer.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { hello } from '../../protocol/hello.ts'
@@ -34,7 +34,7 @@ export class NativeQuotas implements QuotaEnforcer {
   }
 
   /** Returns the throttle time. Connection limits are checked here too, so that a rejection can replace the login response. */
-  recordResponse(call: MeteredCall, response: Outgoing<unknown>): number {
+  recordResponse(call: MeteredCall, response: OutgoingMessage<unknown>): number {
     const claimsToBePeer = call.api === hello && (response.body as ResponseOf<typeof hello>).proof !== null
     if (claimsToBePeer) return 0
     const client = this.#clientState(call)

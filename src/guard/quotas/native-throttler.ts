@@ -9,7 +9,7 @@ import type { produce } from '../../protocol/produce.ts'
 import { FRAME_KIND, type Frame } from '../../protocol/wire/frame.ts'
 import type { QuotaClass } from '../acl/actions.ts'
 import { nativeQuotaClass } from '../acl/native-policies.ts'
-import { type FetchBounds, type QuotaAccount, quotaUsage, type Usage } from './account.ts'
+import { type FetchBounds, type QuotaAccount, type QuotaUsage, quotaUsage } from './account.ts'
 import { DelayQueue } from './delayed-requests.ts'
 import { maxDelayMs, type QuotaManager } from './quota-manager.ts'
 
@@ -23,7 +23,7 @@ const PRODUCE_DELAY_MAX_MS = 15_000
 const FETCH_DELAY_MAX_MS = 1_000
 const REQUEST_DELAY_MAX_MS = 5_000
 
-const QUOTA_NAMES: Readonly<Record<Usage, string>> = {
+const QUOTA_NAMES: Readonly<Record<QuotaUsage, string>> = {
   produce: 'producer_byte_rate or request_percentage',
   fetch: 'consumer_byte_rate or request_percentage',
   request: 'request_percentage',
@@ -139,7 +139,7 @@ export class NativeThrottler {
     }
   }
 
-  #throttleMs(usage: Usage): number {
+  #throttleMs(usage: QuotaUsage): number {
     const backlogMs =
       usage === 'produce' ? (1_000 * this.#backlogBytes) / this.#account.bytesPerSecond(usage) : 0
     return this.#account.throttleMs(usage) + Math.ceil(backlogMs)

@@ -1,5 +1,5 @@
 // The ACL APIs also work while the authorizer is off, so that ACLs can be set up before it is enabled.
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { createAclsApi, deleteAclsApi, describeAclsApi } from '../../kafka-wire/apis/acls.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { type AclQuery, aclMatcher } from '../../model/acl-filter.ts'
@@ -21,7 +21,7 @@ import {
 } from '../../model/limits.ts'
 import { createAcls, deleteAcls } from '../../protocol/security/access-admin.ts'
 import { describeAccess } from './describe-access.ts'
-import { groupBy, type Outcome, SUCCESS, TOO_MANY, toOutcome } from './entries.ts'
+import { type EntryResult, groupBy, SUCCESS, TOO_MANY_ENTRIES, toEntryResult } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
 type Filter = RequestOf<typeof describeAclsApi>
@@ -29,10 +29,13 @@ type Creation = RequestOf<typeof createAclsApi>['creations'][number]
 
 /** Kafka's ACL enums start with UNKNOWN and ANY, followed by the names in the order of the ACL_* lists. */
 const ANY = 1
-const FIRST_NAME = 2
+const FIRST_ENUM_CODE = 2
 const PATTERNS = ['match', ...ACL_PATTERNS] as const
 
-export function handleDescribeAcls(broker: BrokerFlows, filter: Filter): ResponseOf<typeof describeAclsApi> {
+export function handleDescribeAcls(
+  broker: BrokerServices,
+  filter: Filter,
+): ResponseOf<typeof describeAclsApi> {
   return describeAccess(broker, ({ acls }) => {
     const query = toAclQuery(filter)
     const found = query === null ? [] : [...acls.values()].filter(aclMatcher(query))
@@ -47,7 +50,7 @@ export function handleDescribeAcls(broker: BrokerFlows, filter: Filter): Respons
 }
 
 export async function handleCreateAcls(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   { creations }: RequestOf<typeof createAclsApi>,
 ): Promise<ResponseOf<typeof createAclsApi>> {
   const forward = controllerForwarder(broker)
@@ -59,7 +62,7 @@ export async function handleCreateAcls(
 }
 
 export async function handleDeleteAcls(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   request: RequestOf<typeof deleteAclsApi>,
 ): Promise<ResponseOf<typeof deleteAclsApi>> {
   const forward = controllerForwarder(broker)
@@ -78,22 +81,22 @@ async function processInBatches<Entry, Native, Result>(
   entries: readonly Entry[],
   translate: (entry: Entry) => Native | null,
   run: (batch: readonly Native[]) => Promise<readonly Result[]>,
-): Promise<(Result | Outcome)[]> {
+): Promise<(Result | EntryResult)[]> {
   const waiting: { readonly at: number; readonly native: Native }[] = []
-  const outcomes = entries.map((entry, at): Result | Outcome => {
-    if (at >= KAFKA_ADMIN_ENTRIES_MAX) return TOO_MANY
+  const outcomes = entries.map((entry, at): Result | EntryResult => {
+    if (at >= KAFKA_ADMIN_ENTRIES_MAX) return TOO_MANY_ENTRIES
     try {
       const native = translate(entry)
       if (native !== null) waiting.push({ at, native })
       return SUCCESS
     } catch (thrown) {
-      return toOutcome(thrown)
+      return toEntryResult(thrown)
     }
   })
   while (waiting.length > 0) {
     const batch = waiting.splice(0, KAFKA_ACLS_AT_ONCE_MAX)
     const results = await run(batch.map(({ native }) => native)).catch((thrown: unknown) =>
-      batch.map(() => toOutcome(thrown)),
+      batch.map(() => toEntryResult(thrown)),
     )
     for (const [i, { at }] of batch.entries()) outcomes[at] = results[i]!
   }
@@ -108,7 +111,7 @@ function toAcl({ principal, host, resourceName: name, ...codes }: Creation): Acl
     operation: enumName(ACL_OPERATIONS, codes.operation, 'operation'),
     permission: enumName(ACL_PERMISSIONS, codes.permissionType, 'permission'),
     resource: enumName(ACL_RESOURCES, codes.resourceType, 'resource type'),
-    pattern: enumName(ACL_PATTERNS, codes.resourcePatternType, 'pattern type', FIRST_NAME + 1),
+    pattern: enumName(ACL_PATTERNS, codes.resourcePatternType, 'pattern type', FIRST_ENUM_CODE + 1),
   }
   const problem = aclProblem(acl)
   if (problem !== null) throw new VltavaError('INVALID_REQUEST', problem)
@@ -119,8 +122,8 @@ function toAcl({ principal, host, resourceName: name, ...codes }: Creation): Acl
 function toAclQuery(filter: Filter): AclQuery | null {
   const { principalFilter: principal, hostFilter: host, resourceNameFilter: name } = filter
   const isOutOfRange =
-    filter.resourceTypeFilter >= FIRST_NAME + ACL_RESOURCES.length ||
-    filter.operation >= FIRST_NAME + ACL_OPERATIONS.length ||
+    filter.resourceTypeFilter >= FIRST_ENUM_CODE + ACL_RESOURCES.length ||
+    filter.operation >= FIRST_ENUM_CODE + ACL_OPERATIONS.length ||
     (principal ?? '').length > PRINCIPAL_MAX_CHARACTERS ||
     (host ?? '').length > IP_ADDRESS_MAX_CHARACTERS ||
     (name ?? '').length > TOPIC_NAME_MAX_CHARACTERS
@@ -142,7 +145,7 @@ function enumName<Name extends string>(
   names: readonly Name[],
   code: number,
   field: string,
-  first = FIRST_NAME,
+  first = FIRST_ENUM_CODE,
 ): Name {
   const name = names[code - first]
   if (name !== undefined) return name
@@ -154,12 +157,12 @@ function enumName<Name extends string>(
 
 function toAclBinding(acl: Acl): Omit<Creation, 'resourcePatternType'> & { readonly patternType: number } {
   return {
-    resourceType: FIRST_NAME + ACL_RESOURCES.indexOf(acl.resource),
+    resourceType: FIRST_ENUM_CODE + ACL_RESOURCES.indexOf(acl.resource),
     resourceName: acl.name,
-    patternType: FIRST_NAME + PATTERNS.indexOf(acl.pattern),
+    patternType: FIRST_ENUM_CODE + PATTERNS.indexOf(acl.pattern),
     principal: acl.principal,
     host: acl.host,
-    operation: FIRST_NAME + ACL_OPERATIONS.indexOf(acl.operation),
-    permissionType: FIRST_NAME + ACL_PERMISSIONS.indexOf(acl.permission),
+    operation: FIRST_ENUM_CODE + ACL_OPERATIONS.indexOf(acl.operation),
+    permissionType: FIRST_ENUM_CODE + ACL_PERMISSIONS.indexOf(acl.permission),
   }
 }

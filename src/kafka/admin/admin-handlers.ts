@@ -1,5 +1,5 @@
 // Kafka's admin APIs, translated into native requests.
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../kafka-wire/apis/acls.ts'
 import {
   alterConfigsApi,
@@ -44,10 +44,10 @@ import {
 } from './topics.ts'
 import { handleAlterUsers, handleDescribeUsers } from './users.ts'
 
-export function addAdminHandlers(router: KafkaRouter, broker: BrokerFlows): void {
+export function addAdminHandlers(router: KafkaRouter, broker: BrokerServices): void {
   const add = <A extends KafkaApi>(
     api: A,
-    handle: (broker: BrokerFlows, request: RequestOf<A>) => ReturnType<KafkaHandler<A>>,
+    handle: (broker: BrokerServices, request: RequestOf<A>) => ReturnType<KafkaHandler<A>>,
   ): void => router.handle(api, ({ request }) => handle(broker, request))
   add(createTopicsApi, handleCreateTopics)
   add(deleteTopicsApi, handleDeleteTopics)

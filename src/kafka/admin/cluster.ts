@@ -1,4 +1,4 @@
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { describeClusterApi, describeTopicPartitionsApi } from '../../kafka-wire/apis/metadata.ts'
 import type { describeQuorumApi } from '../../kafka-wire/apis/quorum.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
@@ -9,14 +9,14 @@ import { kafkaBrokers } from '../serving/brokers.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { ALL_OPERATIONS, findTopic, partitionMetadata } from '../serving/topics.ts'
-import { toOutcome } from './entries.ts'
+import { toEntryResult } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
 const BROKER_ENDPOINTS = 1
 const METADATA_TOPIC = '__cluster_metadata'
 
 export function handleDescribeCluster(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   { request, connection }: KafkaCall<typeof describeClusterApi>,
 ): ResponseOf<typeof describeClusterApi> {
   if (request.endpointType !== BROKER_ENDPOINTS) {
@@ -41,7 +41,7 @@ type Page = ResponseOf<typeof describeTopicPartitionsApi>
 
 /** Paginates by topic name. An empty topic list means all topics. */
 export function handleDescribeTopicPartitions(
-  { newestImage: image }: BrokerFlows,
+  { newestImage: image }: BrokerServices,
   { topics: named, responsePartitionLimit, cursor }: RequestOf<typeof describeTopicPartitionsApi>,
 ): Page {
   const names = new Set(named.length === 0 ? image.topicIds.keys() : named.map(({ name }) => name))
@@ -77,7 +77,7 @@ export function handleDescribeTopicPartitions(
 
 /** Raft learners are reported as observers. Metadata offsets are inclusive; Kafka's end offsets are exclusive. */
 export async function handleDescribeQuorum(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   { topics }: RequestOf<typeof describeQuorumApi>,
 ): Promise<ResponseOf<typeof describeQuorumApi>> {
   const [topic] = topics
@@ -118,6 +118,6 @@ export async function handleDescribeQuorum(
     const nodes = [...new Set(members.map(({ nodeId }) => nodeId))].map((nodeId) => ({ nodeId }))
     return { topics: [{ topicName: METADATA_TOPIC, partitions: [partition] }], nodes }
   } catch (thrown) {
-    return toOutcome(thrown)
+    return toEntryResult(thrown)
   }
 }

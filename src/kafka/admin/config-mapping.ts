@@ -163,7 +163,10 @@ function exceedsSafeInteger(value = ''): boolean {
   return /^\d{16,19}$/.test(value) && !Number.isSafeInteger(Number(value))
 }
 
-export function withValue({ name, value }: ConfigChange): { readonly name: string; readonly value: string } {
+export function requireValue({ name, value }: ConfigChange): {
+  readonly name: string
+  readonly value: string
+} {
   if (value !== null) return { name, value }
   throw new VltavaError('INVALID_CONFIG', `${name} has no value; give one or leave the setting out.`)
 }

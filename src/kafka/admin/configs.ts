@@ -1,5 +1,5 @@
 import { splitList } from '../../base/text-list.ts'
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'
 import type {
   alterConfigsApi,
@@ -18,9 +18,9 @@ import {
   type KafkaConfig,
   nativeChanges,
   type Resource,
+  requireValue,
   SOURCES,
   toKafkaConfigs,
-  withValue,
 } from './config-mapping.ts'
 import { groupBy, processEach } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
@@ -34,7 +34,7 @@ export interface NamedResource {
 }
 
 export async function handleDescribeConfigs(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   { resources, includeSynonyms, includeDocumentation }: RequestOf<typeof describeConfigsApi>,
 ): Promise<ResponseOf<typeof describeConfigsApi>> {
   // A resource listed twice gets one result with the configs of both entries.
@@ -60,7 +60,7 @@ export async function handleDescribeConfigs(
 
 /** AlterConfigs replaces all configs, so each one missing from the request is explicitly reset at the controller. */
 export async function handleAlterConfigs(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   { resources, validateOnly }: RequestOf<typeof alterConfigsApi>,
 ): Promise<ResponseOf<typeof alterConfigsApi>> {
   const forward = controllerForwarder(broker)
@@ -76,7 +76,7 @@ export async function handleAlterConfigs(
 }
 
 export async function handleIncrementalAlterConfigs(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   { resources, validateOnly }: RequestOf<typeof incrementalAlterConfigsApi>,
 ): Promise<ResponseOf<typeof incrementalAlterConfigsApi>> {
   const forward = controllerForwarder(broker)
@@ -99,12 +99,12 @@ export async function handleIncrementalAlterConfigs(
 
 /** Resolves append and subtract against this broker's metadata, so concurrent changes can overwrite each other. */
 function toConfigChange(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   resource: NamedResource,
   config: ConfigChange & { readonly configOperation: number },
 ): ConfigChange {
   const { name, configOperation: operation } = config
-  if (operation === OPERATIONS.set) return withValue(config)
+  if (operation === OPERATIONS.set) return requireValue(config)
   if (operation === OPERATIONS.delete) return { name, value: null }
   if (operation !== OPERATIONS.append && operation !== OPERATIONS.subtract) {
     throw new VltavaError(
@@ -116,14 +116,14 @@ function toConfigChange(
   if (current === undefined || !isList(current))
     throw new VltavaError('INVALID_CONFIG', `${name} is no list; set its whole value.`)
   const entries = new Set(splitList(current.value ?? ''))
-  for (const entry of splitList(withValue(config).value.toLowerCase())) {
+  for (const entry of splitList(requireValue(config).value.toLowerCase())) {
     if (operation === OPERATIONS.append) entries.add(entry)
     else entries.delete(entry)
   }
   return { name, value: [...entries].join(',') }
 }
 
-function currentConfigs(broker: BrokerFlows, entry: NamedResource): KafkaConfig[] {
+function currentConfigs(broker: BrokerServices, entry: NamedResource): KafkaConfig[] {
   const resource = resourceKind(entry)
   const { resourceName: name } = entry
   // Use the newest image: a client may describe a new topic before this broker has created its logs.

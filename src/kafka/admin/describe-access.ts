@@ -1,17 +1,17 @@
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { AccessImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { type Outcome, toOutcome } from './entries.ts'
+import { type EntryResult, toEntryResult } from './entries.ts'
 
 /** Reads users, ACLs or quotas. Fails until the metadata is loaded, since an empty list would be wrong (SEC-38). */
 export function describeAccess<Response>(
-  { guard }: BrokerFlows,
+  { guard }: BrokerServices,
   describe: (image: AccessImage) => Response,
-): Response | Outcome {
+): Response | EntryResult {
   const { image } = guard.metadata
   try {
-    return image === null ? toOutcome(new VltavaError('BROKER_FENCED')) : describe(image)
+    return image === null ? toEntryResult(new VltavaError('BROKER_FENCED')) : describe(image)
   } catch (thrown) {
-    return toOutcome(thrown)
+    return toEntryResult(thrown)
   }
 }

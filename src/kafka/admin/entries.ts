@@ -14,24 +14,24 @@ import {
 } from '../../model/limits.ts'
 import { KAFKA_ERRORS, toKafkaError } from '../serving/kafka-errors.ts'
 
-export interface Outcome {
+export interface EntryResult {
   readonly errorCode: number
   readonly errorMessage: string | null
 }
 
-export const SUCCESS: Outcome = { errorCode: KAFKA_ERRORS.NONE, errorMessage: null }
+export const SUCCESS: EntryResult = { errorCode: KAFKA_ERRORS.NONE, errorMessage: null }
 
-const NAMED_TWICE: Outcome = {
+const DUPLICATE_ENTRY: EntryResult = {
   errorCode: KAFKA_ERRORS.INVALID_REQUEST,
   errorMessage: 'The request names this twice; name it once.',
 }
-export const TOO_MANY: Outcome = {
+export const TOO_MANY_ENTRIES: EntryResult = {
   errorCode: KAFKA_ERRORS.INVALID_REQUEST,
   errorMessage: `A request takes ${KAFKA_ADMIN_ENTRIES_MAX} entries; send the rest in another.`,
 }
 
 /** @param error a thrown value, a native wire error, or null for success */
-export function toOutcome(error: unknown): Outcome {
+export function toEntryResult(error: unknown): EntryResult {
   return error === null ? SUCCESS : toKafkaError(error, 'admin')
 }
 
@@ -45,22 +45,22 @@ export async function processEach<Entry, Id extends object, Result extends objec
   identify: (entry: Entry) => Id,
   run: (entry: Entry) => Result | Promise<Result>,
   concurrency = KAFKA_ADMIN_CHANGES_AT_ONCE_MAX,
-): Promise<(Id & Outcome & Partial<Result>)[]> {
+): Promise<(Id & EntryResult & Partial<Result>)[]> {
   const groups = [...groupBy(entries, (entry) => JSON.stringify(identify(entry))).values()]
-  const outcomes = groups.map(([entry]) => ({ ...identify(entry!), ...TOO_MANY }))
+  const outcomes = groups.map(([entry]) => ({ ...identify(entry!), ...TOO_MANY_ENTRIES }))
   // The workers share one iterator.
   const waiting = groups.slice(0, KAFKA_ADMIN_ENTRIES_MAX).entries()
   const work = async (): Promise<void> => {
     for (const [i, group] of waiting) {
       try {
-        Object.assign(outcomes[i]!, SUCCESS, group.length > 1 ? NAMED_TWICE : await run(group[0]!))
+        Object.assign(outcomes[i]!, SUCCESS, group.length > 1 ? DUPLICATE_ENTRY : await run(group[0]!))
       } catch (thrown) {
-        Object.assign(outcomes[i]!, toOutcome(thrown))
+        Object.assign(outcomes[i]!, toEntryResult(thrown))
       }
     }
   }
   await Promise.all(Array.from({ length: Math.min(concurrency, groups.length) }, work))
-  return outcomes as (Id & Outcome & Partial<Result>)[]
+  return outcomes as (Id & EntryResult & Partial<Result>)[]
 }
 
 export interface NamedPartition {
@@ -75,7 +75,7 @@ export async function processPartitions<
 >(
   topics: readonly { readonly name: string; readonly partitions: readonly Entry[] }[],
   run: (entry: Entry & NamedPartition) => Result | Promise<Result>,
-): Promise<(NamedPartition & Outcome & Partial<Result>)[]> {
+): Promise<(NamedPartition & EntryResult & Partial<Result>)[]> {
   // Identify topics by index: a name can be 32 KB, and would be repeated for each partition.
   const named = [...groupBy(topics, ({ name }) => name)]
   const entries = named.flatMap(([topic, lists], topicIndex) =>

@@ -1,5 +1,5 @@
 // Forwards the native requests for one Kafka request to the controller, within one shared timeout.
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { SchemaError } from '../../schema/schema.ts'
@@ -9,7 +9,7 @@ const TIMEOUT_DEFAULT_MS = 25_000
 /** The largest timeout that the native APIs accept. */
 const TIMEOUT_MAX_MS = 300_000
 
-export type Forward = <A extends AnyApi>(
+export type ControllerForwarder = <A extends AnyApi>(
   api: A,
   request: Omit<RequestOf<A>, 'timeoutMs'>,
 ) => Promise<ResponseOf<A>>
@@ -19,7 +19,7 @@ export function effectiveTimeout(requestedMs: number): number {
   return requestedMs > 0 ? Math.min(requestedMs, TIMEOUT_MAX_MS) : TIMEOUT_DEFAULT_MS
 }
 
-export function controllerForwarder(broker: BrokerFlows, requestedMs = 0): Forward {
+export function controllerForwarder(broker: BrokerServices, requestedMs = 0): ControllerForwarder {
   const { clock } = broker.environment
   const startMs = clock.monotonicMs()
   return async <A extends AnyApi>(api: A, fields: Omit<RequestOf<A>, 'timeoutMs'>) => {

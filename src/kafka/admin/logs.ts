@@ -1,4 +1,4 @@
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type {
   alterReplicaLogDirsApi,
   describeLogDirsApi,
@@ -12,7 +12,7 @@ import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { byTopic, partitionFilter, processEach, processPartitions, requirePartition } from './entries.ts'
 
 export async function handleDescribeLogDirs(
-  { nodeId, image, registry, directory }: BrokerFlows,
+  { nodeId, image, registry, directory }: BrokerServices,
   { topics }: RequestOf<typeof describeLogDirsApi>,
 ): Promise<ResponseOf<typeof describeLogDirsApi>> {
   const isWanted = partitionFilter(topics)
@@ -38,7 +38,7 @@ export async function handleDescribeLogDirs(
 
 /** A broker has one log directory, so nothing moves. kafka-reassign-partitions sends this for rollback plans anyway. */
 export async function handleAlterLogDirs(
-  { image, registry, directory }: BrokerFlows,
+  { image, registry, directory }: BrokerServices,
   { dirs }: RequestOf<typeof alterReplicaLogDirsApi>,
 ): Promise<ResponseOf<typeof alterReplicaLogDirsApi>> {
   const moves = dirs.flatMap(({ path, topics }) =>
@@ -59,7 +59,7 @@ export async function handleAlterLogDirs(
 
 /** As in Kafka, any replica serves DescribeProducers, not only the leader. */
 export async function handleDescribeProducers(
-  { image, registry, environment: { clock } }: BrokerFlows,
+  { image, registry, environment: { clock } }: BrokerServices,
   { topics }: RequestOf<typeof describeProducersApi>,
 ): Promise<ResponseOf<typeof describeProducersApi>> {
   const wallOffsetMs = clock.wallMs() - clock.monotonicMs()

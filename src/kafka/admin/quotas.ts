@@ -1,5 +1,5 @@
 // Client quota APIs (KIP-546). Kafka encodes the default entity as a null name, and omits absent components.
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { alterClientQuotasApi, describeClientQuotasApi } from '../../kafka-wire/apis/users.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -26,7 +26,7 @@ const TYPES = { user: 'user', clientId: 'client-id', ip: 'ip' } as const
 const MATCH = { exact: 0, default: 1, any: 2 } as const
 
 export function handleDescribeQuotas(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   request: RequestOf<Describe>,
 ): ResponseOf<Describe> {
   return describeAccess(broker, ({ quotas }) => ({
@@ -41,7 +41,7 @@ export function handleDescribeQuotas(
 }
 
 export async function handleAlterQuotas(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   request: RequestOf<Alter>,
 ): Promise<ResponseOf<Alter>> {
   const forward = controllerForwarder(broker)

@@ -1,4 +1,4 @@
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type {
   alterPartitionReassignmentsApi,
   electLeadersApi,
@@ -13,19 +13,19 @@ import { alterPartitionReassignments, listPartitionReassignments } from '../../p
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import {
   byTopic,
-  type Outcome,
+  type EntryResult,
   partitionFilter,
   processEach,
   processPartitions,
   requirePartition,
-  toOutcome,
+  toEntryResult,
 } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
 const ELECTIONS = ['preferred', 'unclean'] as const
 
 export async function handleElectLeaders(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   { electionType, topicPartitions, timeoutMs }: RequestOf<typeof electLeadersApi>,
 ): Promise<ResponseOf<typeof electLeadersApi>> {
   const election = ELECTIONS[electionType]
@@ -70,7 +70,7 @@ export async function handleElectLeaders(
 }
 
 export async function handleAlterReassignments(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   { topics, allowReplicationFactorChange, timeoutMs }: RequestOf<typeof alterPartitionReassignmentsApi>,
 ): Promise<ResponseOf<typeof alterPartitionReassignmentsApi>> {
   const outcomes = await processPartitions(topics, (entry) => {
@@ -106,7 +106,7 @@ function checkTarget(partition: PartitionImage, target: readonly number[], mayCh
 }
 
 export async function handleListReassignments(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   { topics, timeoutMs }: RequestOf<typeof listPartitionReassignmentsApi>,
 ): Promise<ResponseOf<typeof listPartitionReassignmentsApi>> {
   const isWanted = partitionFilter(
@@ -125,22 +125,22 @@ export async function handleListReassignments(
       })
     return { topics: byTopic(rows) }
   } catch (thrown) {
-    return toOutcome(thrown)
+    return toEntryResult(thrown)
   }
 }
 
-function isAccepted({ errorCode }: Outcome): boolean {
+function isAccepted({ errorCode }: EntryResult): boolean {
   return errorCode === KAFKA_ERRORS.NONE
 }
 
 /** Copies the controller's per-partition errors into `rows`, which are in request order. */
 async function applyOutcomes(
-  rows: readonly Outcome[],
+  rows: readonly EntryResult[],
   result: Promise<{ readonly partitions: readonly { readonly error: unknown }[] }>,
 ): Promise<void> {
   const errors = await result.then(
     ({ partitions }) => partitions.map(({ error }) => error),
     (thrown: unknown) => rows.map(() => thrown),
   )
-  for (const [i, row] of rows.entries()) Object.assign(row, toOutcome(errors[i]))
+  for (const [i, row] of rows.entries()) Object.assign(row, toEntryResult(errors[i]))
 }

@@ -1,4 +1,4 @@
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { topicConfigEntries } from '../../broker/requests/describe-configs.ts'
 import type {
   createPartitionsApi,
@@ -13,7 +13,7 @@ import { checkTopicConfigs } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { changeTopic, deleteTopic } from '../../protocol/topics.ts'
-import { nativeChanges, toKafkaConfigs, withValue } from './config-mapping.ts'
+import { nativeChanges, requireValue, toKafkaConfigs } from './config-mapping.ts'
 import { byTopic, processEach, processPartitions, requirePartition } from './entries.ts'
 import { controllerForwarder, effectiveTimeout } from './forward.ts'
 
@@ -23,7 +23,7 @@ const UNSET = -1
 type NewTopic = RequestOf<typeof createTopicsApi>['topics'][number]
 
 export async function handleCreateTopics(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   { topics, timeoutMs, validateOnly }: RequestOf<typeof createTopicsApi>,
 ): Promise<ResponseOf<typeof createTopicsApi>> {
   const forward = controllerForwarder(broker, timeoutMs)
@@ -36,7 +36,7 @@ export async function handleCreateTopics(
       const partitions =
         assignments?.length ?? (numPartitions === UNSET ? broker.settings.defaultPartitions : numPartitions)
       const replicationFactor = topic.replicationFactor === UNSET ? null : topic.replicationFactor
-      const configs = nativeChanges('topic', topic.configs.map(withValue))
+      const configs = nativeChanges('topic', topic.configs.map(requireValue))
       const { created } = await forward(changeTopic, {
         change: { type: 'create', name, partitions, replicationFactor, configs, assignments },
         validateOnly,
@@ -72,7 +72,7 @@ function toAssignments({ assignments, numPartitions, replicationFactor }: NewTop
 }
 
 export async function handleDeleteTopics(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   { topics, topicNames, timeoutMs }: RequestOf<typeof deleteTopicsApi>,
 ): Promise<ResponseOf<typeof deleteTopicsApi>> {
   const forward = controllerForwarder(broker, timeoutMs)
@@ -94,7 +94,7 @@ export async function handleDeleteTopics(
 }
 
 export async function handleCreatePartitions(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   { topics, timeoutMs, validateOnly }: RequestOf<typeof createPartitionsApi>,
 ): Promise<ResponseOf<typeof createPartitionsApi>> {
   const forward = controllerForwarder(broker, timeoutMs)
@@ -113,7 +113,7 @@ export async function handleCreatePartitions(
 }
 
 export async function handleDeleteRecords(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   { topics, timeoutMs }: RequestOf<typeof deleteRecordsApi>,
 ): Promise<ResponseOf<typeof deleteRecordsApi>> {
   const outcomes = await processPartitions(topics, async (entry) => {

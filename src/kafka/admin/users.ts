@@ -1,5 +1,5 @@
 import type { Hashing } from '../../base/hashing.ts'
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type {
   alterUserScramCredentialsApi,
   describeUserScramCredentialsApi,
@@ -18,21 +18,21 @@ import { keysFromSaltedPassword, SCRAM_HASHES } from '../../net/scram-keys.ts'
 import { alterUser } from '../../protocol/security/access-admin.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { describeAccess } from './describe-access.ts'
-import { groupBy, type Outcome, processEach, SUCCESS } from './entries.ts'
+import { type EntryResult, groupBy, processEach, SUCCESS } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
 type Describe = typeof describeUserScramCredentialsApi
 type Alter = typeof alterUserScramCredentialsApi
 
-const NO_USER: Outcome = {
+const NO_USER: EntryResult = {
   errorCode: KAFKA_ERRORS.RESOURCE_NOT_FOUND,
   errorMessage: 'There is no such user.',
 }
-const NAMED_TWICE: Outcome = {
+const DUPLICATE_ENTRY: EntryResult = {
   errorCode: KAFKA_ERRORS.DUPLICATE_RESOURCE,
   errorMessage: 'The request names this twice; name it once.',
 }
-const NO_MECHANISM: Outcome = {
+const NO_MECHANISM: EntryResult = {
   errorCode: KAFKA_ERRORS.UNSUPPORTED_SASL_MECHANISM,
   errorMessage: `The mechanisms are ${SCRAM_MECHANISMS.join(' and ')}.`,
 }
@@ -40,7 +40,10 @@ const NO_MECHANISM: Outcome = {
 /** Kafka numbers SCRAM mechanisms from 1. */
 const toMechanism = (code: number): ScramMechanism | undefined => SCRAM_MECHANISMS[code - 1]
 
-export function handleDescribeUsers(broker: BrokerFlows, request: RequestOf<Describe>): ResponseOf<Describe> {
+export function handleDescribeUsers(
+  broker: BrokerServices,
+  request: RequestOf<Describe>,
+): ResponseOf<Describe> {
   return describeAccess(broker, ({ users }) => {
     const requested = request.users?.map(({ name }) => name) ?? []
     const names = requested.length === 0 ? [...users.keys()].sort() : requested
@@ -49,7 +52,7 @@ export function handleDescribeUsers(broker: BrokerFlows, request: RequestOf<Desc
         mechanism: SCRAM_MECHANISMS.indexOf(mechanism) + 1,
         iterations,
       }))
-      if (length > 1) return { user, ...NAMED_TWICE }
+      if (length > 1) return { user, ...DUPLICATE_ENTRY }
       return credentialInfos === undefined ? { user, ...NO_USER } : { user, credentialInfos }
     })
     return { results }
@@ -58,17 +61,17 @@ export function handleDescribeUsers(broker: BrokerFlows, request: RequestOf<Desc
 
 /** One user's changes are atomic. Unlike in Kafka they may cover both mechanisms, so a password changes in one step. */
 export async function handleAlterUsers(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   request: RequestOf<Alter>,
 ): Promise<ResponseOf<Alter>> {
   const forward = controllerForwarder(broker)
   const deletions = groupBy(request.deletions, ({ name }) => name)
   const upsertions = groupBy(request.upsertions, ({ name }) => name)
-  const alter = async (name: string): Promise<Outcome> => {
+  const alter = async (name: string): Promise<EntryResult> => {
     const [deleted, upserted] = [deletions.get(name) ?? [], upsertions.get(name) ?? []]
     const named = [...deleted, ...upserted].map(({ mechanism }) => toMechanism(mechanism))
     if (named.includes(undefined)) return NO_MECHANISM
-    if (new Set(named).size < named.length) return NAMED_TWICE
+    if (new Set(named).size < named.length) return DUPLICATE_ENTRY
     rejectIf(userNameProblem(name))
     const credentials = await Promise.all(
       upserted.map((each) => toCredential(broker.environment.hashing, each)),

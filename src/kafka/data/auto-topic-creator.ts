@@ -1,6 +1,6 @@
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { KAFKA_AUTO_CREATES_MAX } from '../../model/limits.ts'
 import { createTopic } from '../../protocol/topics.ts'
@@ -11,11 +11,11 @@ const CREATE_TIMEOUT_MS = 2_000
 
 /** Implements auto.create.topics.enable. Concurrent callers share one controller request per topic. */
 export class AutoTopicCreator {
-  readonly #broker: BrokerFlows
+  readonly #broker: BrokerServices
   readonly #warnings: RateLimitedLog
   readonly #creating = new Map<string, Promise<number>>()
 
-  constructor(broker: BrokerFlows) {
+  constructor(broker: BrokerServices) {
     this.#broker = broker
     this.#warnings = new RateLimitedLog(broker.environment)
   }

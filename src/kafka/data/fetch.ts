@@ -1,5 +1,5 @@
 // Handles Kafka's Fetch. It declines fetch sessions, as the protocol allows, so every request and response lists all partitions.
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { ConsumerPosition } from '../../broker/fetch/consumer-fetch.ts'
 import type { PartitionData } from '../../broker/fetch/partition-data.ts'
 import type { fetchApi } from '../../kafka-wire/apis/fetch.ts'
@@ -25,7 +25,7 @@ type Response = ResponseOf<typeof fetchApi>
 type PartitionResponse = NonNullable<NonNullable<Response['responses']>[number]['partitions']>[number]
 
 interface FetchScope {
-  readonly broker: BrokerFlows
+  readonly broker: BrokerServices
   readonly call: Call
   readonly hints: LeaderHints
 }
@@ -35,7 +35,7 @@ interface ReadPlan extends ConsumerPosition {
   readonly preferredReplica: NodeId | null
 }
 
-export async function handleFetch(broker: BrokerFlows, call: Call): Promise<Response> {
+export async function handleFetch(broker: BrokerServices, call: Call): Promise<Response> {
   const { request, version, connection } = call
   checkPartitionsCount(request.topics.map(({ partitions }) => partitions))
   if (request.sessionEpoch > 0 && request.sessionId !== 0)

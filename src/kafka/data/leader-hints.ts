@@ -1,4 +1,4 @@
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { LeaderEpoch, NodeId, TopicPartition } from '../../model/ids.ts'
 import { type KafkaBroker, kafkaBroker } from '../serving/brokers.ts'
 import type { KafkaCaller } from '../serving/call.ts'
@@ -11,10 +11,10 @@ interface LeaderHint {
 /** Adds the current leaders to a response, which saves the client a Metadata request (KIP-951). */
 export class LeaderHints {
   readonly nodeEndpoints: KafkaBroker[] = []
-  readonly #broker: BrokerFlows
+  readonly #broker: BrokerServices
   readonly #connection: KafkaCaller
 
-  constructor(broker: BrokerFlows, connection: KafkaCaller) {
+  constructor(broker: BrokerServices, connection: KafkaCaller) {
     this.#broker = broker
     this.#connection = connection
   }

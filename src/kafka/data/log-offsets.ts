@@ -1,4 +1,4 @@
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { OffsetSpec } from '../../broker/requests/list-offsets-flow.ts'
 import type { listOffsetsApi, offsetForLeaderEpochApi } from '../../kafka-wire/apis/log-offsets.ts'
 import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
@@ -24,7 +24,7 @@ const SPECIAL_TIMESTAMPS: ReadonlyMap<
 ])
 
 export async function handleListOffsets(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   { request, version }: KafkaCall<typeof listOffsetsApi>,
 ): Promise<ResponseOf<typeof listOffsetsApi>> {
   checkPartitionsCount(request.topics.map(({ partitions }) => partitions))
@@ -62,7 +62,7 @@ export async function handleListOffsets(
 }
 
 export function handleOffsetForLeaderEpoch(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   { request }: KafkaCall<typeof offsetForLeaderEpochApi>,
 ): ResponseOf<typeof offsetForLeaderEpochApi> {
   checkPartitionsCount(request.topics.map(({ partitions }) => partitions))
@@ -88,7 +88,7 @@ function toOffsetSpec(timestampMs: number, version: number): OffsetSpec | null {
   return special.spec
 }
 
-function requirePartition(broker: BrokerFlows, name: string, partition: number): TopicPartition {
+function requirePartition(broker: BrokerServices, name: string, partition: number): TopicPartition {
   const topic = findTopic(broker.newestImage, name)
   if (topic?.partitions[partition] === undefined) throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION')
   return { topicId: topic.topicId, partition }

@@ -1,4 +1,4 @@
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { metadataApi } from '../../kafka-wire/apis/metadata.ts'
 import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { NO_UUID } from '../../kafka-wire/codec/types.ts'
@@ -18,7 +18,7 @@ type Call = KafkaCall<typeof metadataApi>
 type Response = ResponseOf<typeof metadataApi>
 type TopicMetadata = NonNullable<Response['topics']>[number]
 
-export function addMetadataHandler(router: KafkaRouter, broker: BrokerFlows): void {
+export function addMetadataHandler(router: KafkaRouter, broker: BrokerServices): void {
   const creator = new AutoTopicCreator(broker)
   router.handle(metadataApi, async (call) => {
     const mayCreate = broker.settings.autoCreatesTopics && call.request.allowAutoTopicCreation
@@ -59,7 +59,7 @@ function hasLeader({ topics = [] }: Response, nodeId: number): boolean {
 }
 
 /** The error code to return if the topic is missing; null if it should be auto-created. */
-export function errorIfMissing(broker: BrokerFlows, name: string, mayCreate: boolean): number | null {
+export function errorIfMissing(broker: BrokerServices, name: string, mayCreate: boolean): number | null {
   if (broker.newestImage.topicIds.has(name)) return KAFKA_ERRORS.LEADER_NOT_AVAILABLE
   // Tools probe for Kafka's internal topics; report those as unknown, not invalid.
   if (name === OFFSETS_TOPIC || (!mayCreate && name.startsWith('__')))
@@ -69,7 +69,7 @@ export function errorIfMissing(broker: BrokerFlows, name: string, mayCreate: boo
 }
 
 function describe(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   { request, version, connection }: Call,
   requested: { readonly errorsByName: ReadonlyMap<string, number>; readonly ids: ReadonlySet<string> },
 ): Response {

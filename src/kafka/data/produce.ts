@@ -1,4 +1,4 @@
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { PartitionAppend } from '../../broker/requests/produce-flow.ts'
 import { initProducerIdApi, produceApi } from '../../kafka-wire/apis/produce.ts'
 import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
@@ -28,7 +28,7 @@ type Call = KafkaCall<typeof produceApi>
 type Response = ResponseOf<typeof produceApi>
 
 interface ProduceContext {
-  readonly broker: BrokerFlows
+  readonly broker: BrokerServices
   readonly call: Call
   readonly sequences: PendingSequences
 }
@@ -37,7 +37,7 @@ interface Append extends PartitionAppend {
   readonly sequenceKey: string
 }
 
-export function addProduceHandlers(router: KafkaRouter, broker: BrokerFlows): void {
+export function addProduceHandlers(router: KafkaRouter, broker: BrokerServices): void {
   const byConnection = new WeakMap<KafkaCaller, PendingSequences>()
   router.handle(produceApi, (call) => {
     if (!byConnection.has(call.connection)) byConnection.set(call.connection, new PendingSequences())
@@ -80,7 +80,7 @@ async function produce(context: ProduceContext): Promise<Response | null> {
     name,
     partitionResponses: partitionData.map(({ index }, p) => {
       const plan = plans[t]![p]!
-      if ('errorCode' in plan) return { index, ...failed(plan, acks) }
+      if ('errorCode' in plan) return { index, ...failedAppend(plan, acks) }
       const { error, baseOffset, logStartOffset, producerEvicted } = results.partitions[next++]!
       if (error === null) {
         sequences.confirm(plan.sequenceKey)
@@ -88,8 +88,9 @@ async function produce(context: ProduceContext): Promise<Response | null> {
       }
       // The producer's state was evicted. On a sequence or producer id error, Kafka clients would resend the batch or fail for
       // good.
-      if (producerEvicted) return { index, ...failed(kafkaError('UNKNOWN_SERVER_ERROR', error.detail), acks) }
-      const failure = failed(toKafkaError(error, 'produce'), acks)
+      if (producerEvicted)
+        return { index, ...failedAppend(kafkaError('UNKNOWN_SERVER_ERROR', error.detail), acks) }
+      const failure = failedAppend(toKafkaError(error, 'produce'), acks)
       return { index, ...failure, ...hints.forError(failure.errorCode, plan) }
     }),
   }))
@@ -97,7 +98,7 @@ async function produce(context: ProduceContext): Promise<Response | null> {
 }
 
 /** @throws VltavaError with acks=0, where closing the connection is the only way to report an error */
-function failed(error: KafkaError, acks: number): KafkaError & { readonly baseOffset: number } {
+function failedAppend(error: KafkaError, acks: number): KafkaError & { readonly baseOffset: number } {
   if (acks !== 0) return { ...error, baseOffset: -1 }
   throw new VltavaError('INVALID_REQUEST', `A produce with acks=0 failed: ${error.errorMessage}`)
 }

@@ -1,7 +1,7 @@
 // JoinGroup, SyncGroup, Heartbeat and LeaveGroup. Member metadata is copied, since a subarray would keep its frame in memory.
 
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { JoinRequest, MemberGeneration } from '../../groups/classic-requests.ts'
 import type {
   heartbeatApi,
@@ -19,7 +19,7 @@ import { toGroupError } from './group-errors.ts'
 import { checkName, newMemberId, sanitize } from './member-names.ts'
 
 /** Errors that need an operator. They are logged because the responses have no error message field. */
-const LOGGED: readonly ErrorName[] = [
+const LOGGED_ERRORS: readonly ErrorName[] = [
   'INCONSISTENT_GROUP_PROTOCOL',
   'INVALID_SESSION_TIMEOUT',
   'INVALID_REQUEST',
@@ -28,10 +28,10 @@ const LOGGED: readonly ErrorName[] = [
 ]
 
 export class ClassicGroupHandlers {
-  readonly #broker: BrokerFlows
+  readonly #broker: BrokerServices
   readonly #warnings: RateLimitedLog
 
-  constructor(broker: BrokerFlows) {
+  constructor(broker: BrokerServices) {
     this.#broker = broker
     this.#warnings = new RateLimitedLog(broker.environment)
   }
@@ -126,7 +126,7 @@ export class ClassicGroupHandlers {
     error: unknown,
     { request, clientId, connection }: KafkaCall<typeof joinGroupApi | typeof syncGroupApi>,
   ): void {
-    if (!(error instanceof VltavaError) || !LOGGED.includes(error.code)) return
+    if (!(error instanceof VltavaError) || !LOGGED_ERRORS.includes(error.code)) return
     const member = { groupId: sanitize(request.groupId), clientId: sanitize(clientId), host: connection.host }
     this.#warnings.warn('group-member-refused', { ...member, reason: error.message }, error.code)
   }

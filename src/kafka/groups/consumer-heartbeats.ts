@@ -1,5 +1,5 @@
 // ConsumerGroupHeartbeat (KIP-848). Its request and response omit unchanged fields; the coordinator uses complete ones.
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { type MemberMetadata, STATIC_LEAVE_EPOCH } from '../../groups/group-records.ts'
 import type { HeartbeatResult, MemberState } from '../../groups/membership.ts'
 import { byTopic, toKeys } from '../../groups/partition-sets.ts'
@@ -16,13 +16,13 @@ import { TopicPatterns } from './topic-patterns.ts'
 type Api = typeof consumerGroupHeartbeatApi
 
 /** The broker cannot push assignments to Kafka clients, so they heartbeat at this interval until reconciled. */
-const WAITING_INTERVAL_MS = 250
+const RECONCILING_INTERVAL_MS = 250
 
 export class ConsumerHeartbeats {
-  readonly #broker: BrokerFlows
+  readonly #broker: BrokerServices
   readonly #patterns = new TopicPatterns()
 
-  constructor(broker: BrokerFlows) {
+  constructor(broker: BrokerServices) {
     this.#broker = broker
   }
 
@@ -74,7 +74,9 @@ export class ConsumerHeartbeats {
     return {
       memberId,
       memberEpoch: result.memberEpoch,
-      heartbeatIntervalMs: isReconciled ? nextHeartbeatMs : Math.min(nextHeartbeatMs, WAITING_INTERVAL_MS),
+      heartbeatIntervalMs: isReconciled
+        ? nextHeartbeatMs
+        : Math.min(nextHeartbeatMs, RECONCILING_INTERVAL_MS),
       assignment: isUnchanged ? null : { topicPartitions: result.assignment },
     }
   }

@@ -1,4 +1,4 @@
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { findCoordinatorApi } from '../../kafka-wire/apis/classic-groups.ts'
 import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -12,7 +12,7 @@ export const GROUP_KEY_TYPE = 0
 const TRANSACTION_KEY_TYPE = 1
 
 export async function findCoordinator(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   { request, version, connection }: KafkaCall<Api>,
 ): Promise<ResponseOf<Api>> {
   const find = async (groupId: string): Promise<ResponseOf<Api>> => {

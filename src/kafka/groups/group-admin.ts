@@ -1,11 +1,11 @@
 // Kafka clients see native groups as consumer-protocol groups (KIP-848).
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { ClassicGroup } from '../../groups/classic-group.ts'
 import { CONSUMER_PROTOCOL_TYPE } from '../../groups/classic-members.ts'
 import type { TopicCatalog } from '../../groups/context.ts'
 import type { Group } from '../../groups/group.ts'
 import type { AssignedTopic } from '../../groups/group-view.ts'
-import { byNamedTopic } from '../../groups/partition-sets.ts'
+import { toAssignedTopics } from '../../groups/partition-sets.ts'
 import type { consumerGroupDescribeApi } from '../../kafka-wire/apis/consumer-groups.ts'
 import { encodeAssignment, encodeSubscription } from '../../kafka-wire/apis/consumer-protocol.ts'
 import type { deleteGroupsApi, describeGroupsApi, listGroupsApi } from '../../kafka-wire/apis/group-admin.ts'
@@ -30,7 +30,7 @@ const STATES = {
 const CONSUMER_MEMBER_TYPE = 1
 
 export async function listGroups(
-  { groups }: BrokerFlows,
+  { groups }: BrokerServices,
   { request }: KafkaCall<typeof listGroupsApi>,
 ): Promise<ResponseOf<typeof listGroupsApi>> {
   const hasState = nameFilter(request.statesFilter)
@@ -46,7 +46,7 @@ export async function listGroups(
 }
 
 export async function describeGroups(
-  { groups }: BrokerFlows,
+  { groups }: BrokerServices,
   { request, version, permissions }: KafkaCall<Describe>,
 ): Promise<ResponseOf<Describe>> {
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
@@ -64,7 +64,7 @@ export async function describeGroups(
 }
 
 export async function describeConsumerGroups(
-  { groups }: BrokerFlows,
+  { groups }: BrokerServices,
   { request }: KafkaCall<DescribeConsumers>,
 ): Promise<ResponseOf<DescribeConsumers>> {
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
@@ -76,7 +76,7 @@ export async function describeConsumerGroups(
 }
 
 export async function deleteGroups(
-  { groups }: BrokerFlows,
+  { groups }: BrokerServices,
   { request }: KafkaCall<typeof deleteGroupsApi>,
 ): Promise<ResponseOf<typeof deleteGroupsApi>> {
   return {
@@ -176,7 +176,7 @@ function consumerDescription({ groupId, members }: Group, catalog: TopicCatalog)
         subscribedTopicNames: metadata.topics,
         subscribedTopicRegex: metadata.pattern || null,
         assignment: { topicPartitions: assignment.map(named) },
-        targetAssignment: { topicPartitions: byNamedTopic(target, catalog).map(named) },
+        targetAssignment: { topicPartitions: toAssignedTopics(target, catalog).map(named) },
         memberType: CONSUMER_MEMBER_TYPE,
       }
     }),

@@ -1,5 +1,5 @@
 import { Sleeper } from '../../base/async/sleeper.ts'
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import {
   findCoordinatorApi,
   heartbeatApi,
@@ -21,7 +21,7 @@ import { commitOffsets, deleteOffsets, fetchOffsets } from './offsets.ts'
 const LOAD_WAIT_MS = 1_000
 const LOAD_POLL_MS = 20
 
-export function addGroupHandlers(router: KafkaRouter, broker: BrokerFlows): void {
+export function addGroupHandlers(router: KafkaRouter, broker: BrokerServices): void {
   const classic = new ClassicGroupHandlers(broker)
   const heartbeats = new ConsumerHeartbeats(broker)
   const sleeper = new Sleeper(broker.environment.clock)

@@ -1,4 +1,4 @@
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { CommittedOffsets } from '../../groups/committed-offsets.ts'
 import type { OffsetToCommit } from '../../groups/group.ts'
 import type { offsetCommitApi, offsetDeleteApi, offsetFetchApi } from '../../kafka-wire/apis/group-offsets.ts'
@@ -13,10 +13,10 @@ import { toGroupError } from './group-errors.ts'
 type Commit = typeof offsetCommitApi
 type Fetch = typeof offsetFetchApi
 type Delete = typeof offsetDeleteApi
-type Requested = RequestOf<Fetch>['topics']
+type RequestedTopics = RequestOf<Fetch>['topics']
 
 export async function commitOffsets(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   call: KafkaCall<Commit>,
 ): Promise<ResponseOf<Commit>> {
   const positions: OffsetToCommit[] = []
@@ -45,13 +45,13 @@ export async function commitOffsets(
       return result
     }),
   }))
-  for (const [i, errorCode] of (await store(broker, call, positions)).entries())
+  for (const [i, errorCode] of (await storeOffsets(broker, call, positions)).entries())
     accepted[i]!.errorCode = errorCode
   return { topics }
 }
 
-async function store(
-  { groups }: BrokerFlows,
+async function storeOffsets(
+  { groups }: BrokerServices,
   { request, version }: KafkaCall<Commit>,
   positions: readonly OffsetToCommit[],
 ): Promise<readonly number[]> {
@@ -78,7 +78,7 @@ async function store(
 }
 
 export async function fetchOffsets(
-  { groups }: BrokerFlows,
+  { groups }: BrokerServices,
   { request, version }: KafkaCall<Fetch>,
 ): Promise<ResponseOf<Fetch>> {
   const fetchGroup = async ({
@@ -111,7 +111,7 @@ export async function fetchOffsets(
 /** Deduplicates partitions, or a small request could cause a huge response. */
 function toOffsets(
   stored: CommittedOffsets['byTopic'],
-  wanted: Requested,
+  wanted: RequestedTopics,
   errorCode: number,
 ): ResponseOf<Fetch>['topics'] {
   const named = new Map<string, Set<number>>()
@@ -136,7 +136,7 @@ function toOffsets(
 }
 
 export async function deleteOffsets(
-  broker: BrokerFlows,
+  broker: BrokerServices,
   { request: { groupId, topics } }: KafkaCall<Delete>,
 ): Promise<ResponseOf<Delete>> {
   const targets = topics.flatMap(({ name, partitions }) =>

@@ -1,4 +1,4 @@
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { fetchApi } from '../../kafka-wire/apis/fetch.ts'
 import { listOffsetsApi, offsetForLeaderEpochApi } from '../../kafka-wire/apis/log-offsets.ts'
 import { addAdminHandlers } from '../admin/admin-handlers.ts'
@@ -11,7 +11,7 @@ import { kafkaAuthorization } from '../policies/kafka-authorization.ts'
 import { addApiVersionsHandler } from './api-versions.ts'
 import { Dispatcher } from './dispatch.ts'
 
-export function allHandlers(broker: BrokerFlows): Dispatcher {
+export function allHandlers(broker: BrokerServices): Dispatcher {
   const router = new Dispatcher(kafkaAuthorization(broker))
   addApiVersionsHandler(router, broker)
   addMetadataHandler(router, broker)

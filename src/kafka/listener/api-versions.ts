@@ -1,4 +1,4 @@
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { apiVersionsApi } from '../../kafka-wire/apis/metadata.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { type Dispatcher, versionRange } from './dispatch.ts'
@@ -10,7 +10,7 @@ const SOFTWARE_PATTERN = /^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/i
 
 export function addApiVersionsHandler(
   dispatch: Dispatcher,
-  broker: Pick<BrokerFlows, 'nodeId' | 'image' | 'guard'>,
+  broker: Pick<BrokerServices, 'nodeId' | 'image' | 'guard'>,
 ): void {
   const saslApis = broker.guard.authenticator.mode === 'off' ? [] : SASL_APIS
   dispatch.handle(apiVersionsApi, ({ request, version }) => {

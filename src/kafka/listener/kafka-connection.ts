@@ -20,7 +20,7 @@ import { badSizeReason, type CloseReason, errorReason, truncatedReason } from '.
 import type { Dispatcher } from './dispatch.ts'
 
 /** Smaller non-produce requests are exempt from the shared request memory, so consumers never wait for it. */
-const COUNTED_FROM_BYTES = 4 * 1024
+const CHARGED_REQUEST_MIN_BYTES = 4 * 1024
 
 export interface KafkaConnectionOptions {
   readonly clock: Clock
@@ -29,7 +29,7 @@ export interface KafkaConnectionOptions {
   readonly onReject: (reason: CloseReason) => void
 }
 
-interface InFlight {
+interface InFlightRequest {
   readonly frame: Uint8Array
   readonly response: PendingResponse
   /** The response, or why to close the connection; null while the handler runs. */
@@ -44,7 +44,7 @@ export class KafkaConnection implements KafkaCaller {
   readonly #stream: FrameStream
   readonly #output: ResponseOutput
   readonly #options: KafkaConnectionOptions
-  readonly #inFlight: InFlight[] = []
+  readonly #inFlight: InFlightRequest[] = []
   readonly #queued: Uint8Array[] = []
   readonly #closeCallbacks = new Set<() => void>()
   #pendingBytes = 0
@@ -179,9 +179,9 @@ export class KafkaConnection implements KafkaCaller {
   }
 
   #startRequest(frame: Uint8Array): void {
-    const request: InFlight = { frame, response: new PendingResponse(this.#output), outcome: null }
+    const request: InFlightRequest = { frame, response: new PendingResponse(this.#output), outcome: null }
     this.#inFlight.push(request)
-    const finish = (outcome: InFlight['outcome']): void => {
+    const finish = (outcome: InFlightRequest['outcome']): void => {
       request.outcome = outcome
       this.#advance()
     }
@@ -242,5 +242,5 @@ function isProduce(frame: Uint8Array): boolean {
 }
 
 function countedBytes(frame: Uint8Array): number {
-  return isProduce(frame) || frame.length >= COUNTED_FROM_BYTES ? frame.length : 0
+  return isProduce(frame) || frame.length >= CHARGED_REQUEST_MIN_BYTES ? frame.length : 0
 }

@@ -1,8 +1,8 @@
 // Sits between a connection and the handlers, and allows only ApiVersions and SASL until the client is authenticated.
 import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import { viewOf } from '../../base/bytes.ts'
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
-import { LoginSession, type Reply } from '../../guard/authentication/login-session.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
+import { LoginSession, type SaslReply } from '../../guard/authentication/login-session.ts'
 import { apiVersionsApi } from '../../kafka-wire/apis/metadata.ts'
 import { saslAuthenticateApi, saslHandshakeApi } from '../../kafka-wire/apis/sasl.ts'
 import { alterUserScramCredentialsApi } from '../../kafka-wire/apis/users.ts'
@@ -15,7 +15,7 @@ import type { KafkaConnection } from './kafka-connection.ts'
 
 export const SASL_APIS = [saslHandshakeApi, saslAuthenticateApi] as const
 
-type Broker = Pick<BrokerFlows, 'guard' | 'environment'>
+type Broker = Pick<BrokerServices, 'guard' | 'environment'>
 
 export class SaslAuthenticator {
   readonly #broker: Broker
@@ -130,7 +130,7 @@ export class SaslAuthenticator {
     return [size, reply]
   }
 
-  async #step(bytes: Uint8Array): Promise<Reply> {
+  async #step(bytes: Uint8Array): Promise<SaslReply> {
     const { mechanism } = this.#exchange!
     if (bytes.length > MESSAGE_UNAUTHENTICATED_MAX_BYTES) {
       throw this.#session.reject(

@@ -1,4 +1,4 @@
-import { ACTIONS, type Check } from '../../guard/acl/actions.ts'
+import { ACTIONS, type PermissionCheck } from '../../guard/acl/actions.ts'
 import {
   alterConfigsApi,
   describeConfigsApi,
@@ -110,7 +110,7 @@ export const ADMIN_POLICIES: readonly Policy[] = [...TOPICS, ...CONFIGS, ...CLUS
 /** Every resource type other than topic is authorized as the cluster. */
 function splitResources<Entry extends NamedResource>(
   resources: readonly Entry[],
-  check: Check<string | null>,
+  check: PermissionCheck<string | null>,
 ): readonly [allowed: Entry[], denied: NamedResource[]] {
   return splitAuthorized(
     resources,

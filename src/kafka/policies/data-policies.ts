@@ -1,4 +1,4 @@
-import { ACTIONS, type Check } from '../../guard/acl/actions.ts'
+import { ACTIONS, type PermissionCheck } from '../../guard/acl/actions.ts'
 import { fetchApi } from '../../kafka-wire/apis/fetch.ts'
 import { listOffsetsApi, offsetForLeaderEpochApi } from '../../kafka-wire/apis/log-offsets.ts'
 import { describeTopicPartitionsApi, metadataApi } from '../../kafka-wire/apis/metadata.ts'
@@ -83,7 +83,7 @@ async function checkFetch({
   serve,
 }: PolicyCall<typeof fetchApi>): Promise<ResponseOf<typeof fetchApi>> {
   checkPartitionsCount(request.topics.map(({ partitions }) => partitions))
-  const checkTopic: Check<Partial<Record<'topic' | 'topicId', string | undefined>>> = ({
+  const checkTopic: PermissionCheck<Partial<Record<'topic' | 'topicId', string | undefined>>> = ({
     topic = '',
     topicId = '',
   }) => check(version >= TOPIC_IDS_FROM_VERSION ? { topicId } : topic)

@@ -1,4 +1,4 @@
-import { ACTIONS, type Check } from '../../guard/acl/actions.ts'
+import { ACTIONS, type PermissionCheck } from '../../guard/acl/actions.ts'
 import type { Permissions } from '../../guard/acl/permissions.ts'
 import {
   findCoordinatorApi,
@@ -132,7 +132,7 @@ function checkDescribable(permissions: Permissions, topics: readonly string[]): 
 
 function splitGroups(
   groupIds: readonly string[],
-  check: Check<string>,
+  check: PermissionCheck<string>,
 ): readonly [allowed: string[], denied: { readonly groupId: string }[]] {
   return splitAuthorized(new Set(groupIds), check, (groupId, error) => ({ groupId, ...error }))
 }

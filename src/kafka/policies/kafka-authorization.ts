@@ -1,5 +1,5 @@
 // Wraps every Kafka handler in its authorization policy. An API without one is denied (SEC-29).
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { ACTIONS, type QuotaClass } from '../../guard/acl/actions.ts'
 import { apiVersionsApi } from '../../kafka-wire/apis/metadata.ts'
 import { saslAuthenticateApi, saslHandshakeApi } from '../../kafka-wire/apis/sasl.ts'
@@ -28,7 +28,7 @@ export function kafkaQuotaClass(api: KafkaApi): QuotaClass {
 
 export type KafkaAuthorization = (api: KafkaApi, handler: KafkaHandler<KafkaApi>) => KafkaHandler<KafkaApi>
 
-export function kafkaAuthorization(broker: BrokerFlows): KafkaAuthorization {
+export function kafkaAuthorization(broker: BrokerServices): KafkaAuthorization {
   const { authorizer } = broker.guard
   return (api, handler) => {
     const policy = KAFKA_POLICIES.get(api)

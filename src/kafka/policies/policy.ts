@@ -1,23 +1,23 @@
 // A policy removes unauthorized entries from a request, calls the handler, and adds their errors to the response.
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
-import type { Action, Check, TopicRef } from '../../guard/acl/actions.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
+import type { Action, PermissionCheck, TopicRef } from '../../guard/acl/actions.ts'
 import type { Permissions } from '../../guard/acl/permissions.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import type { Field } from '../../kafka-wire/codec/types.ts'
 import type { WireError } from '../../protocol/error-schema.ts'
-import type { Outcome } from '../admin/entries.ts'
+import type { EntryResult } from '../admin/entries.ts'
 import type { KafkaError } from '../serving/kafka-errors.ts'
 
-type Served<A extends KafkaApi> = ResponseOf<A> | Promise<ResponseOf<A>>
+type HandlerResult<A extends KafkaApi> = ResponseOf<A> | Promise<ResponseOf<A>>
 
 export interface PolicyCall<A extends KafkaApi, Target = TopicRef> {
   readonly request: RequestOf<A>
   readonly version: number
-  readonly check: Check<Target>
+  readonly check: PermissionCheck<Target>
   readonly permissions: Permissions
-  readonly broker: BrokerFlows
+  readonly broker: BrokerServices
   /** Calls the handler with these fields replaced. Call it before the first `await`, to keep produces in order. */
-  readonly serve: (changes?: Partial<RequestOf<A>>) => Served<A>
+  readonly serve: (changes?: Partial<RequestOf<A>>) => HandlerResult<A>
 }
 
 export interface Policy {
@@ -30,7 +30,7 @@ export interface Policy {
 export function policy<A extends KafkaApi, Target>(
   api: A,
   action: Action<Target>,
-  authorize: (call: PolicyCall<A, Target>) => Served<A>,
+  authorize: (call: PolicyCall<A, Target>) => HandlerResult<A>,
 ): Policy {
   return { api, action, authorize } as unknown as Policy
 }
@@ -53,18 +53,18 @@ export function authorizeRequest<A extends KafkaApi>(
 }
 
 /** Only this many denials per request carry a message, or two-byte entries could cause a huge response. */
-export const MESSAGES_MAX = 100
+export const DENIAL_MESSAGES_MAX = 100
 
 export function splitAuthorized<Entry, Denied>(
   entries: Iterable<Entry>,
-  check: Check<Entry>,
-  deny: (entry: Entry, error: Outcome) => Denied,
+  check: PermissionCheck<Entry>,
+  deny: (entry: Entry, error: EntryResult) => Denied,
 ): readonly [allowed: Entry[], denied: Denied[]] {
   const allowed: Entry[] = []
   const denied: Denied[] = []
   for (const entry of entries) {
     const error = check(entry)
-    const hasMessage = denied.length < MESSAGES_MAX
+    const hasMessage = denied.length < DENIAL_MESSAGES_MAX
     if (error === null) allowed.push(entry)
     else denied.push(deny(entry, { errorCode: error.code, errorMessage: hasMessage ? error.detail : null }))
   }
@@ -78,7 +78,7 @@ export function authorizeTopics<Topic extends { readonly name: string }, Result>
     Field<unknown, { readonly topics?: readonly Result[] | undefined }>
   >,
   action: Action<TopicRef>,
-  deny: (topic: Topic, error: Outcome) => NoInfer<Result>,
+  deny: (topic: Topic, error: EntryResult) => NoInfer<Result>,
 ): Policy {
   return policy(api, action, async ({ request, check, serve }) => {
     const [allowed, denied] = splitAuthorized(request.topics, ({ name }) => check(name), deny)

@@ -8,7 +8,7 @@ import {
   describeUserScramCredentialsApi,
 } from '../../kafka-wire/apis/users.ts'
 import type { KafkaError } from '../serving/kafka-errors.ts'
-import { authorizeRequest, MESSAGES_MAX, type Policy } from './policy.ts'
+import { authorizeRequest, DENIAL_MESSAGES_MAX, type Policy } from './policy.ts'
 
 export const SECURITY_POLICIES: readonly Policy[] = [
   authorizeRequest(describeAclsApi, ACTIONS.describeCluster),
@@ -40,6 +40,6 @@ function entryErrors<Entry extends object>(
 ): (Entry & Pick<KafkaError, 'errorCode'>)[] {
   return entries.map((entry, i) => ({
     ...entry,
-    ...(i < MESSAGES_MAX ? error : { errorCode: error.errorCode }),
+    ...(i < DENIAL_MESSAGES_MAX ? error : { errorCode: error.errorCode }),
   }))
 }

@@ -1,4 +1,4 @@
-import type { BrokerFlows } from '../../broker/broker-flows.ts'
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { type KafkaAddress, parseKafkaAddress } from '../../model/kafka-address.ts'
 import type { KafkaCaller } from './call.ts'
@@ -9,7 +9,7 @@ export interface KafkaBroker extends KafkaAddress {
   readonly isFenced: boolean
 }
 
-type Broker = Pick<BrokerFlows, 'nodeId' | 'image'>
+type Broker = Pick<BrokerServices, 'nodeId' | 'image'>
 type Caller = Pick<KafkaCaller, 'brokerAddress'>
 
 /** null if the broker is unknown or has no Kafka listener. */

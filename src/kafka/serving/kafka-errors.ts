@@ -5,10 +5,10 @@ import { ERRORS, type ErrorName, errorNameForCode } from '../../model/error-code
 import type { WireError } from '../../protocol/error-schema.ts'
 
 /** Native error codes below this equal Kafka's. */
-const OWN_CODES_FROM = 1_000
+const FIRST_VLTAVA_CODE = 1_000
 
 const NATIVE_CODES = Object.fromEntries(
-  Object.entries(ERRORS).map(([name, { code }]) => [name, code < OWN_CODES_FROM ? code : -1]),
+  Object.entries(ERRORS).map(([name, { code }]) => [name, code < FIRST_VLTAVA_CODE ? code : -1]),
 ) as Readonly<Record<ErrorName, number>>
 
 export const KAFKA_ERRORS = {
@@ -28,7 +28,7 @@ export const KAFKA_ERRORS = {
   REBOOTSTRAP_REQUIRED: 129,
 } as const
 
-interface Translation {
+interface ErrorMapping {
   /** The retriable errors that clients expect for this kind of request. */
   readonly known: readonly ErrorName[]
   /** The error to send in place of any other retriable error. */
@@ -36,7 +36,7 @@ interface Translation {
   readonly except?: Readonly<Partial<Record<ErrorName, ErrorName>>>
 }
 
-const TRANSLATIONS = {
+const ERROR_MAPPINGS = {
   produce: {
     known: ['REQUEST_TIMED_OUT', 'NOT_ENOUGH_REPLICAS', 'NOT_ENOUGH_REPLICAS_AFTER_APPEND'],
     retry: 'NOT_LEADER_OR_FOLLOWER',
@@ -59,9 +59,9 @@ const TRANSLATIONS = {
     retry: 'REQUEST_TIMED_OUT',
     except: { DISK_FULL: 'STORAGE_ERROR' },
   },
-} as const satisfies Record<string, Translation>
+} as const satisfies Record<string, ErrorMapping>
 
-export type RequestKind = keyof typeof TRANSLATIONS
+export type RequestKind = keyof typeof ERROR_MAPPINGS
 
 export interface KafkaError {
   readonly errorCode: number
@@ -72,12 +72,12 @@ export interface KafkaError {
 export function toKafkaError(failure: unknown, kind: RequestKind): KafkaError {
   const { code, detail } = isWireError(failure) ? failure : toPartitionError(failure)
   return {
-    errorCode: KAFKA_ERRORS[translate(errorNameForCode(code), TRANSLATIONS[kind])],
+    errorCode: KAFKA_ERRORS[translate(errorNameForCode(code), ERROR_MAPPINGS[kind])],
     errorMessage: detail,
   }
 }
 
-function translate(name: ErrorName, { known, retry, except }: Translation): ErrorName {
+function translate(name: ErrorName, { known, retry, except }: ErrorMapping): ErrorName {
   if (name === 'INVALID_ARGUMENT' || name === 'PROTOCOL_VIOLATION') return 'INVALID_REQUEST'
   // CLOSED means that the partition moved away or the broker is stopping.
   const isTransient = ERRORS[name].retriable || name === 'CLOSED'

@@ -132,7 +132,7 @@ export function describeChanges(
     .join(', ')
 }
 
-interface Reconfigured {
+interface PartitionConfigChange {
   readonly before: TopicImage
   readonly after: TopicImage
   readonly partition: PartitionImage
@@ -141,7 +141,7 @@ interface Reconfigured {
 
 function reconfigurePartition(
   { image }: DecisionContext,
-  { before, after, partition, cause }: Reconfigured,
+  { before, after, partition, cause }: PartitionConfigChange,
 ): PartitionChanged | null {
   const minIsr = minIsrOf(after, partition)
   const minIsrChanged = minIsr !== minIsrOf(before, partition)

@@ -181,7 +181,7 @@ function ineligibleMember(
   for (const { brokerId, brokerEpoch } of isr) {
     const problem = partition.observers.includes(brokerId)
       ? 'is an observer'
-      : ineligibility(brokers.get(brokerId), brokerEpoch)
+      : ineligibleReason(brokers.get(brokerId), brokerEpoch)
     if (problem !== null) {
       return { code: 'INELIGIBLE_REPLICA', detail: `${label}: broker ${brokerId} ${problem}.` }
     }
@@ -209,7 +209,7 @@ function syncProblem(
   return null
 }
 
-function ineligibility(member: BrokerImage | undefined, seenEpoch: BrokerEpoch): string | null {
+function ineligibleReason(member: BrokerImage | undefined, seenEpoch: BrokerEpoch): string | null {
   if (member === undefined) return 'is not registered'
   if (member.fenced) return 'is fenced'
   if (member.shuttingDown) return 'is stopping'

@@ -25,7 +25,7 @@ export function decideChangeVoters(
   const { kind, nodeId, directoryId, url } = request
   const { voters: before } = context.image
   const existing = before.find((voter) => voter.nodeId === nodeId)
-  if (kind === 'add') checkNew(request, { existing, count: before.length })
+  if (kind === 'add') checkAddable(request, { existing, count: before.length })
   else checkRemovable(request, { existing, count: before.length })
   const voters =
     kind === 'add'
@@ -45,7 +45,7 @@ interface CurrentVoters {
   readonly count: number
 }
 
-function checkNew({ nodeId, directoryId }: VoterChangeRequest, { existing, count }: CurrentVoters): void {
+function checkAddable({ nodeId, directoryId }: VoterChangeRequest, { existing, count }: CurrentVoters): void {
   if (existing?.directoryId === directoryId) {
     throw new VltavaError(
       'DUPLICATE_VOTER',

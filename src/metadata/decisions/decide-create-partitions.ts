@@ -44,7 +44,7 @@ export function decideCreatePartitions(
   if (partitions === existing) {
     return { records: [], response: { partitions, metadataOffset: image.metadataOffset } }
   }
-  const first = replicasOfFirst(topic)
+  const first = firstPartitionReplicas(topic)
   const observersCount = topic.partitions[0]!.observers.filter((brokerId) => first.includes(brokerId)).length
   const wanted = { replicationFactor: first.length - observersCount, observersCount }
   const replicationFactor = checkedReplicationFactor(context, wanted)
@@ -90,7 +90,7 @@ function checkCount({ name, partitions: { length: existing } }: TopicImage, want
 }
 
 /** The replicas of partition 0, or its target replicas during a reassignment. */
-function replicasOfFirst({ partitions }: TopicImage): readonly NodeId[] {
+function firstPartitionReplicas({ partitions }: TopicImage): readonly NodeId[] {
   const { replicas, reassignment } = partitions[0]!
   return reassignment?.target ?? replicas
 }

@@ -8,7 +8,7 @@ import { checkTopicName } from '../../model/topic-name.ts'
 import { type BrokerImage, type ClusterImage, isActive, mayTakeReplicas } from '../cluster-image.ts'
 import type { MetadataRecord, MetadataRecordOf } from '../metadata-records.ts'
 import { partitionsOf } from '../partition-change.ts'
-import { type AwaitedBrokers, NONE_AWAITED } from '../placement/awaited-brokers.ts'
+import { type AwaitedBrokers, NO_AWAITED_BROKERS } from '../placement/awaited-brokers.ts'
 import { type Assignments, checkedAssignments } from '../placement/manual-placement.ts'
 import { placeNewPartitions } from '../placement/place-new-partitions.ts'
 import { checkTopicConfigs, topicConfigOf } from '../settings/topic-configs.ts'
@@ -131,7 +131,7 @@ export function partitionCreated(
 
 /** @throws VltavaError INVALID_REPLICATION_FACTOR; BROKER_FENCED if a retry may succeed soon */
 export function checkedReplicationFactor(
-  { image, awaited = NONE_AWAITED }: Pick<PlacementContext, 'image' | 'awaited'>,
+  { image, awaited = NO_AWAITED_BROKERS }: Pick<PlacementContext, 'image' | 'awaited'>,
   request: { readonly replicationFactor: number | null; readonly observersCount: number },
 ): number {
   const { observersCount } = request

@@ -13,7 +13,7 @@ import {
   topicNamed,
   votersOf,
 } from '../cluster-image.ts'
-import { awaitedReplicas, longestAlive } from '../dropped-tails.ts'
+import { awaitedReplicas, longestLiveLog } from '../dropped-tails.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import {
   changeRecord,
@@ -133,12 +133,12 @@ export function hasLeaderImbalance(image: ClusterImage): boolean {
   return false
 }
 
-type Outcome = { readonly error: ElectionError } | { readonly record: PartitionChanged | null }
+type ElectionOutcome = { readonly error: ElectionError } | { readonly record: PartitionChanged | null }
 
 function elect(
   context: DecisionContext,
   { target, request }: { readonly target: PartitionTarget; readonly request: ElectLeaders },
-): Outcome {
+): ElectionOutcome {
   if (request.election === 'unclean') return electUncleanly(context, { target, wanted: request.replica })
   const { partition } = target
   const isPreferred = request.election === 'preferred'
@@ -164,9 +164,9 @@ function elect(
 function electUncleanly(
   context: DecisionContext,
   { target, wanted }: { readonly target: PartitionTarget; readonly wanted: NodeId | null },
-): Outcome {
+): ElectionOutcome {
   const { partition } = target
-  const reject = (code: ErrorName, problem: string): Outcome => ({
+  const reject = (code: ErrorName, problem: string): ElectionOutcome => ({
     error: { code, detail: `${describe(target)}: ${problem}` },
   })
   if (partition.leader !== null) {
@@ -180,7 +180,7 @@ function electUncleanly(
   const { elr, droppedTails: tails } = partition
   const replicas = votersOf(partition)
   const leader =
-    wanted ?? longestAlive({ replicas, elr, tails, mayLead: isAlive }) ?? replicas.find(isAlive) ?? null
+    wanted ?? longestLiveLog({ replicas, elr, tails, mayLead: isAlive }) ?? replicas.find(isAlive) ?? null
   if (leader === null || !isAlive(leader)) {
     const observers = partition.observers.filter(isAlive)
     const orObserver =

@@ -10,14 +10,14 @@ import {
   type TopicPartition,
 } from '../../model/ids.ts'
 import { type BrokerImage, isEligible } from '../cluster-image.ts'
-import { type DroppedTail, withTail } from '../dropped-tails.ts'
+import { type DroppedTail, withDroppedTail } from '../dropped-tails.ts'
 import type { Cause, MetadataRecord } from '../metadata-records.ts'
 import { brokerViewWith, changePartition, type PartitionTarget, partitionsOf } from '../partition-change.ts'
 import { versionNeeded } from '../readable-records.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 /** A partition whose log tail was truncated by crash recovery, with its new log end. */
-export interface ReportedTail extends TopicPartition {
+export interface TruncationReport extends TopicPartition {
   readonly leaderEpoch: LeaderEpoch
   readonly endOffset: Offset
 }
@@ -34,7 +34,7 @@ export interface Heartbeat {
   /** Logs that contain a corrupt range but whose log end is intact. */
   readonly damagedLogs: readonly TopicPartition[]
   /** Logs truncated by crash recovery. Used only in the heartbeat that unfences the broker. */
-  readonly droppedTails: readonly ReportedTail[]
+  readonly droppedTails: readonly TruncationReport[]
   /** The lowest metadata offset applied by the other unfenced brokers; Infinity if there are none. */
   readonly appliedByOthers: MetadataOffset
   /** The highest metadata version that the broker supports. */
@@ -60,9 +60,9 @@ export function decideHeartbeat(context: DecisionContext, heartbeat: Heartbeat):
   const serves = unfences || !broker.fenced
   const changes = addressChanges(context, broker, heartbeat)
   if (heartbeat.metadataVersion !== broker.metadataVersion) {
-    changes.push(versionChanged(context, broker, heartbeat))
+    changes.push(versionRecord(context, broker, heartbeat))
   }
-  if (unfences) changes.push(fencingChanged(broker, { fenced: false, cause: caughtUpCause(context, broker) }))
+  if (unfences) changes.push(fencingRecord(broker, { fenced: false, cause: caughtUpCause(context, broker) }))
   // Ignore a fenced broker's log reports: it sends the complete list when it asks to be unfenced.
   if (serves) changes.push(...partitionChanges(context, { broker, unfences, heartbeat }))
   return { records: changes, response: { fenced: !serves, mayShutDown: false } }
@@ -82,7 +82,7 @@ function registeredBroker(context: DecisionContext, { brokerId, brokerEpoch }: H
   return broker
 }
 
-function fencingChanged(
+function fencingRecord(
   broker: BrokerImage,
   change: {
     readonly fenced?: boolean
@@ -103,13 +103,13 @@ function fencingChanged(
 }
 
 /** Records the metadata version of a broker that registered with an older controller, which did not store it. */
-function versionChanged(
+function versionRecord(
   context: DecisionContext,
   broker: BrokerImage,
   { metadataVersion }: Heartbeat,
 ): MetadataRecord {
   const detail = `broker ${broker.brokerId} reads metadata up to version ${metadataVersion}`
-  return fencingChanged(broker, {
+  return fencingRecord(broker, {
     metadataVersion,
     cause: causeOf(context, 'broker-registered', detail),
   })
@@ -163,7 +163,7 @@ function partitionChanges(
   )
   const damagedCause = causeOf(context, 'log-offline', `broker ${brokerId} reports a part of the log damaged`)
   const elected = caughtUpCause(context, broker)
-  const reportedTail = tailReports({ broker, unfences, heartbeat })
+  const reportedTail = truncationLookup({ broker, unfences, heartbeat })
   const records: MetadataRecord[] = []
   for (const target of partitionsOf(context.image)) {
     const { partition, topic } = target
@@ -179,7 +179,7 @@ function partitionChanges(
     if (isOffline ? !isEligible(partition, brokerId) : !isReplaced && !isElected && tail === null) continue
     const changed = changePartition({
       ...target,
-      droppedTails: tail === null ? partition.droppedTails : withTail(partition.droppedTails, tail),
+      droppedTails: tail === null ? partition.droppedTails : withDroppedTail(partition.droppedTails, tail),
       brokers: isReplaced
         ? brokerViewWith(context.image, { brokerId, serves: false, mayLead: false })
         : brokers,
@@ -189,7 +189,7 @@ function partitionChanges(
         : isReplaced
           ? damagedCause
           : tail !== null
-            ? tailCause(context, tail)
+            ? truncationCause(context, tail)
             : elected,
     })
     if (changed !== null) records.push(changed)
@@ -202,7 +202,7 @@ function partitionChanges(
  * truncated only at startup, so when the same broker epoch is unfenced again, only truncations that the partition still lists
  * count: elsewhere the replica has caught up since.
  */
-function tailReports({
+function truncationLookup({
   broker,
   unfences,
   heartbeat,
@@ -221,7 +221,7 @@ function tailReports({
   }
 }
 
-function tailCause(context: DecisionContext, { brokerId, leaderEpoch, endOffset }: DroppedTail): Cause {
+function truncationCause(context: DecisionContext, { brokerId, leaderEpoch, endOffset }: DroppedTail): Cause {
   return causeOf(
     context,
     'tail-dropped',
@@ -259,7 +259,7 @@ function decideShutdown(
   const { brokerId } = broker
   const brokers = brokerViewWith(context.image, { brokerId, serves: false, mayLead: false })
   const cause = causeOf(context, 'controlled-shutdown', `broker ${brokerId} asked for leave to stop`)
-  const records = [fencingChanged(broker, { shuttingDown: true, cause })]
+  const records = [fencingRecord(broker, { shuttingDown: true, cause })]
   for (const target of partitionsOf(context.image)) {
     if (!target.partition.isr.includes(brokerId)) continue
     const changed = changePartition({ ...target, brokers, mayBeUnclean: false, cause })

@@ -21,7 +21,7 @@ import {
   type PartitionTarget,
   partitionsOf,
 } from '../partition-change.ts'
-import { replicasDuring } from '../reassignment.ts'
+import { combinedReplicas } from '../reassignment.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 export interface ReassignPartition {
@@ -43,7 +43,7 @@ interface PartitionReassigned {
   readonly error: ReassignmentError | null
 }
 
-export interface Reassigned {
+export interface ReassignResult {
   readonly metadataOffset: MetadataOffset
   readonly partitions: readonly PartitionReassigned[]
 }
@@ -52,7 +52,7 @@ export interface Reassigned {
 export function decideReassign(
   context: DecisionContext,
   request: readonly ReassignPartition[],
-): Decision<Reassigned> {
+): Decision<ReassignResult> {
   const draft = new ImageDraft(context.image)
   const load = replicasByBroker(context.image)
   const records: MetadataRecord[] = []
@@ -97,7 +97,7 @@ function reassign(
   const target = { topic, partition }
   const label = `${topic.name}/${partition.partition}`
   const { replicas } = wanted
-  if (replicas === null) return cancel(context, target, label)
+  if (replicas === null) return cancelReassignment(context, target, label)
   const known = partition.reassignment?.target ?? partition.replicas
   if (replicas.length === known.length && replicas.every((brokerId, i) => brokerId === known[i])) return null
   if (partition.reassignment !== null) {
@@ -109,10 +109,10 @@ function reassign(
   }
   const problem = assignmentProblem(context, { ...target, replicas, load })
   if (problem !== null) return { code: 'INVALID_REPLICA_ASSIGNMENT', detail: `${label}: ${problem}` }
-  return start(context, target, replicas)
+  return startReassignment(context, target, replicas)
 }
 
-function start(
+function startReassignment(
   context: DecisionContext,
   target: PartitionTarget,
   wanted: readonly NodeId[],
@@ -122,7 +122,7 @@ function start(
   const { leader, isr, elr, lastKnownElr } = partition
   const state = {
     ...{ leader, isr, elr, lastKnownElr },
-    replicas: replicasDuring(original, wanted),
+    replicas: combinedReplicas(original, wanted),
     reassignment: { original, target: wanted },
   }
   const detail = `an operator moves the replicas from [${original.join(', ')}] to [${wanted.join(', ')}]`
@@ -134,7 +134,7 @@ function start(
 }
 
 /** Restores the original replicas. Added replicas are removed even from the ISR, provided that enough others have the records. */
-function cancel(
+function cancelReassignment(
   context: DecisionContext,
   target: PartitionTarget,
   label: string,
@@ -187,7 +187,7 @@ function assignmentProblem(
   const shown = `[${replicas.join(', ')}]`
   if (replicas.length === 0) return 'the list of replicas is empty; name at least one broker.'
   if (new Set(replicas).size < replicas.length) return `${shown} names a broker twice.`
-  const during = replicasDuring(partition.replicas, replicas).length
+  const during = combinedReplicas(partition.replicas, replicas).length
   if (during > REPLICAS_MAX) {
     return `the replicas before and after are ${during} together, at most ${REPLICAS_MAX} are possible. Move in two steps.`
   }

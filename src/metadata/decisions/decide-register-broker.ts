@@ -80,7 +80,7 @@ export function decideRegisterBroker(
       metadataVersion,
     },
   ]
-  if (trust !== 'all') records.push(...leavePartitions(context, { brokerId, trust, detail }))
+  if (trust !== 'all') records.push(...removeFromIsrs(context, { brokerId, trust, detail }))
   return { records, response: { brokerEpoch } }
 }
 
@@ -123,7 +123,7 @@ function untrustedReason(registered: BrokerImage | undefined, request: RegisterB
  * Removes the broker from the ISR and ELR wherever its log may lack acknowledged records. This is part of the registration batch,
  * so that no election can pick the broker in between (RAFT-34, REP-29).
  */
-function leavePartitions(
+function removeFromIsrs(
   context: DecisionContext,
   {
     brokerId,

@@ -50,7 +50,8 @@ export function decideReplicaRole(
         'wait for the end or cancel it first.',
     )
   }
-  const record = role === 'voter' ? promoted(context, target, brokerId) : demoted(context, target, brokerId)
+  const record =
+    role === 'voter' ? promoteObserver(context, target, brokerId) : demoteVoter(context, target, brokerId)
   return { records: [record], response: { metadataOffset: context.nextOffset } }
 }
 
@@ -65,7 +66,11 @@ function findPartition({ image }: DecisionContext, request: ChangeReplicaRole): 
  * The new voter joins the ISR once it has caught up. If the extra voter raises the effective min.insync.replicas, the ELR is
  * cleared, as for a config change.
  */
-function promoted(context: DecisionContext, target: PartitionTarget, brokerId: NodeId): PartitionChanged {
+function promoteObserver(
+  context: DecisionContext,
+  target: PartitionTarget,
+  brokerId: NodeId,
+): PartitionChanged {
   const { topic, partition } = target
   const observers = partition.observers.filter((observer) => observer !== brokerId)
   const minIsr = minIsrOf(topic, { ...partition, observers })
@@ -77,7 +82,7 @@ function promoted(context: DecisionContext, target: PartitionTarget, brokerId: N
 }
 
 /** The new observer leaves the ISR immediately. The remaining ISR must still satisfy the current min.insync.replicas. */
-function demoted(context: DecisionContext, target: PartitionTarget, brokerId: NodeId): PartitionChanged {
+function demoteVoter(context: DecisionContext, target: PartitionTarget, brokerId: NodeId): PartitionChanged {
   const { topic, partition } = target
   if (partition.leader === brokerId) {
     throw new VltavaError(

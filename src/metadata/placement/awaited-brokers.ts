@@ -13,7 +13,7 @@ export interface AwaitedBrokers {
   readonly isNew: boolean
 }
 
-export const NONE_AWAITED: AwaitedBrokers = { ids: [], isNew: false }
+export const NO_AWAITED_BROKERS: AwaitedBrokers = { ids: [], isNew: false }
 
 /**
  * The quorum voters that have never registered as brokers. A node's roles are unknown until it registers, so controller-only
@@ -24,7 +24,7 @@ export function awaitedBrokers(
   { voters, brokers }: ClusterImage,
   start: { readonly sinceMs: number; readonly isNew: boolean },
 ): AwaitedBrokers {
-  if (start.sinceMs >= BROKERS_AWAITED_MS) return NONE_AWAITED
+  if (start.sinceMs >= BROKERS_AWAITED_MS) return NO_AWAITED_BROKERS
   const ids = voters.map(({ nodeId }) => nodeId).filter((nodeId) => !brokers.has(nodeId))
   return { ids, isNew: start.isNew }
 }

@@ -6,7 +6,7 @@ import { type ClusterImage, isActive, mayTakeReplicas } from '../cluster-image.t
 /** The replicas of each new partition, the preferred leader first. */
 export type Assignments = readonly (readonly NodeId[])[]
 
-interface Shape {
+interface ExpectedCounts {
   readonly partitions: number
   /** Replicas per partition, including the observers, which come last. */
   readonly replicasCount: number
@@ -14,7 +14,11 @@ interface Shape {
 }
 
 /** @throws VltavaError INVALID_REPLICA_ASSIGNMENT */
-export function checkedAssignments(image: ClusterImage, assignments: Assignments, shape: Shape): Assignments {
+export function checkedAssignments(
+  image: ClusterImage,
+  assignments: Assignments,
+  shape: ExpectedCounts,
+): Assignments {
   if (assignments.length !== shape.partitions) {
     throw new VltavaError(
       'INVALID_REPLICA_ASSIGNMENT',
@@ -36,7 +40,7 @@ export function checkedAssignments(image: ClusterImage, assignments: Assignments
 function assignmentProblem(
   { brokers }: ClusterImage,
   replicas: readonly NodeId[],
-  shape: Shape,
+  shape: ExpectedCounts,
 ): string | null {
   if (replicas.length !== shape.replicasCount)
     return `must name ${shape.replicasCount} brokers, like that of partition 0`

@@ -140,7 +140,7 @@ function replicaPositions(
   return positions
 }
 
-interface Search {
+interface CandidateSearch {
   /** The number of ring positions after the leader to skip before the search starts. */
   readonly skip: number
   readonly isTaken: Uint8Array
@@ -152,7 +152,10 @@ interface Search {
 }
 
 /** Returns how many positions after the leader to skip to reach the next candidate, or with `loads` the least loaded one. */
-function nextCandidate(first: number, { skip: start, isTaken, racks, used, fewest, loads }: Search): number {
+function nextCandidate(
+  first: number,
+  { skip: start, isTaken, racks, used, fewest, loads }: CandidateSearch,
+): number {
   const size = racks.length
   let best = -1
   let least = Number.POSITIVE_INFINITY

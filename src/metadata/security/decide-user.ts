@@ -40,7 +40,10 @@ export function decideAlterUser(context: AccessContext, change: UserChange): Dec
   if (absent !== undefined)
     throw new VltavaError('RESOURCE_NOT_FOUND', `User ${shown} has no credential for ${absent}.`)
   // Salts are random, so identical credentials mean that this is a retry.
-  if (before.length === credentials.length && before.every((old, i) => isSame(old, credentials[i]!)))
+  if (
+    before.length === credentials.length &&
+    before.every((old, i) => isSameCredential(old, credentials[i]!))
+  )
     return accessDecision(context, [])
   if (mode === 'create' && before.length > 0) {
     throw new VltavaError(
@@ -62,7 +65,7 @@ function checkChange({ name, credentials, removed }: UserChange): void {
     throw new VltavaError('DUPLICATE_RESOURCE', 'The change names a mechanism twice; name it once.')
 }
 
-function isSame(a: ScramCredential, b: ScramCredential): boolean {
+function isSameCredential(a: ScramCredential, b: ScramCredential): boolean {
   return (
     a.iterations === b.iterations &&
     (['salt', 'storedKey', 'serverKey'] as const).every((part) => equalBytes(a[part], b[part]))

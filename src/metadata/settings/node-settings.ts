@@ -433,12 +433,12 @@ export const NODE_SETTINGS = {
 } as const satisfies Readonly<Record<string, NodeSetting>>
 
 type Table = typeof NODE_SETTINGS
-type NameOf<Row> = { [Name in keyof Table]: Table[Name] extends Row ? Name : never }[keyof Table]
+type SettingNameOf<Row> = { [Name in keyof Table]: Table[Name] extends Row ? Name : never }[keyof Table]
 
 export type NodeSettingName = keyof Table
-export type IntegerSettingName = NameOf<IntegerSetting>
-export type TextSettingName = NameOf<TextSetting>
-export type DynamicSettingName = NameOf<{ readonly isLive: true }>
+export type IntegerSettingName = SettingNameOf<IntegerSetting>
+export type TextSettingName = SettingNameOf<TextSetting>
+export type DynamicSettingName = SettingNameOf<{ readonly isLive: true }>
 
 type FieldOf<Name extends NodeSettingName, Part extends string> = Table[Name] extends {
   readonly usedAs: `${Part}.${infer Field}`

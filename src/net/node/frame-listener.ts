@@ -5,7 +5,7 @@ import type { FrameListenerFactory, FrameListenOptions } from '../frame-stream.t
 import type { Listener } from '../transport.ts'
 import { FrameSocket } from './frame-socket.ts'
 import { type ListenerSettings, listenOn, resolveCapacity } from './listening.ts'
-import { type Accepted, TlsTerminator } from './tls-terminator.ts'
+import { type AcceptedSocket, TlsTerminator } from './tls-terminator.ts'
 
 const NEEDS_TLS = 'this port requires TLS; set security.protocol of the client to SSL or SASL_SSL.'
 
@@ -27,7 +27,7 @@ export class TcpListenerFactory implements FrameListenerFactory {
       keepAlive: true,
       keepAliveInitialDelay: KEEPALIVE_TIMEOUT_MS,
     })
-    const onAccepted = ({ socket, tcp, tls }: Accepted): void => {
+    const onAccepted = ({ socket, tcp, tls }: AcceptedSocket): void => {
       if (tls === null && options.tls?.allowsPlain === false) {
         warnings.warn('tls-refused', { remoteAddress: tcp.remoteAddress, reason: NEEDS_TLS })
         socket.destroy()

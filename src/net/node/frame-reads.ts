@@ -9,7 +9,7 @@ import { FrameHeaderParser } from './frame-header-parser.ts'
 const SCRATCH_BYTES = 16 * 1024
 
 /** Chooses the buffer for each read and forwards all bytes in order. It never overwrites bytes that it has forwarded. */
-export class FrameReads {
+export class FrameReadBuffers {
   readonly #scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
   /** null while the stream is still HTTP. */
   #headers: FrameHeaderParser | null = null
@@ -60,7 +60,7 @@ export class FrameReads {
 }
 
 export function dialWith(
-  reads: FrameReads,
+  reads: FrameReadBuffers,
   address: { readonly host: string; readonly port: number },
 ): Socket {
   const callback = (readBytes: number): boolean => {

@@ -21,18 +21,18 @@ export interface ListenerSettings {
   /** Maximum unsent response bytes, excluding record batches; beyond it connections are closed. Default: no limit. */
   readonly outputBuffersMaxBytes?: number
   /** Limits shared by several listeners; overrides the ones above. */
-  readonly capacity?: Capacity
+  readonly capacity?: ListenerCapacity
 }
 
 /** The file descriptors and memory that connections may use. */
-export interface Capacity {
+export interface ListenerCapacity {
   readonly connectionsMax: number
   readonly slots: ConnectionSlots
   readonly memoryPool: RequestMemoryPool
   readonly outputBuffers: OutputBuffers
 }
 
-export function resolveCapacity(settings: ListenerSettings): Capacity {
+export function resolveCapacity(settings: ListenerSettings): ListenerCapacity {
   if (settings.capacity !== undefined) return settings.capacity
   const { clock, connectionsMax = CONNECTIONS_MAX, peerConnectionsMin = 0 } = settings
   return {

@@ -15,7 +15,7 @@ import { acceptProblem, clientCertificateProblem, NO_CLIENT_CERTIFICATE } from '
 /** The first byte of every TLS connection. No HTTP method starts with it, and as a Kafka request size it would mean 369 MB. */
 const HANDSHAKE_RECORD = 0x16
 
-export interface Accepted {
+export interface AcceptedSocket {
   /** The socket for application data. */
   readonly socket: Socket
   /** The socket that the listener accepted; `socket` itself without TLS. */
@@ -28,7 +28,7 @@ export interface TlsTerminatorOptions {
   readonly clock: Clock
   readonly warnings: RateLimitedLog
   /** Also called for plaintext sockets, which each protocol rejects in its own way. */
-  readonly onAccepted: (accepted: Accepted) => void
+  readonly onAccepted: (accepted: AcceptedSocket) => void
   /** Builds the response to a client whose certificate is rejected. Absent if the protocol has none. */
   readonly rejectionResponse?: (problem: string) => string
 }
@@ -56,7 +56,7 @@ export class TlsTerminator {
       rejectUnauthorized: clientAuth === 'required' && options.rejectionResponse === undefined,
     })
     this.#useCredentials()
-    this.#server.on('secureConnection', (socket) => this.#secured(socket))
+    this.#server.on('secureConnection', (socket) => this.#onSecureConnection(socket))
     this.#server.on('tlsClientError', (error, socket) => this.#failed(error, socket))
   }
 
@@ -120,7 +120,7 @@ export class TlsTerminator {
     context?.setAllowPartialTrustChain?.()
   }
 
-  #secured(socket: TLSSocket): void {
+  #onSecureConnection(socket: TLSSocket): void {
     // Node reports TLS errors after the handshake, such as a corrupt record, but leaves the socket open.
     socket.on('error', () => socket.destroy())
     const certificate = socket.getPeerX509Certificate()

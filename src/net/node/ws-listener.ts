@@ -21,7 +21,7 @@ import { serveHttp } from './http-server.ts'
 import { type ListenerSettings, listenOn, resolveCapacity } from './listening.ts'
 import type { OutputBuffers } from './output-buffers.ts'
 import type { RequestMemoryPool } from './request-memory-pool.ts'
-import { type Accepted, TlsTerminator } from './tls-terminator.ts'
+import { type AcceptedSocket, TlsTerminator } from './tls-terminator.ts'
 import { checkUpgrade, dialedUrlFromHeaders, requestPath, type UpgradeRejection } from './upgrade-check.ts'
 import { WsChannel } from './ws-channel.ts'
 import { type WebSocket, WebSocketServer, WS_OPTIONS } from './ws-library.ts'
@@ -52,7 +52,7 @@ class WsListener implements Listener {
   /** The open channels, tracked here because ws's clientTracking is off. Bounded by the connection limit. */
   readonly #channels = new Set<WsChannel>()
   readonly #tlsTerminator: TlsTerminator | null
-  readonly #secured = new WeakMap<Duplex, Accepted>()
+  readonly #tlsSockets = new WeakMap<Duplex, AcceptedSocket>()
   #port = 0
   #closed: Deferred<void> | null = null
   #isServerClosed = false
@@ -87,7 +87,7 @@ class WsListener implements Listener {
     this.#server.on('drop', () => this.#warnDropped())
     this.#server.on('request', (request, response) => {
       const rejection = PROBE_PATHS.has(requestPath(request)) ? null : this.#checkPlaintext(request.socket)
-      const tls = this.#secured.get(request.socket)?.tls ?? null
+      const tls = this.#tlsSockets.get(request.socket)?.tls ?? null
       if (rejection !== null)
         response.writeHead(rejection.status, { Connection: 'close' }).end(`${rejection.problem}\n`)
       else serveHttp({ request, response, tls, handler: options.httpHandler, log: this.#log, outputBuffers })
@@ -140,7 +140,7 @@ class WsListener implements Listener {
       warnings: this.#warnings,
       rejectionResponse: (problem) => rejectionResponse({ status: 403, problem, isAboutTls: true }),
       onAccepted: (accepted) => {
-        if (accepted.tls !== null) this.#secured.set(accepted.socket, accepted)
+        if (accepted.tls !== null) this.#tlsSockets.set(accepted.socket, accepted)
         for (const handler of handlers) handler.call(server, accepted.socket)
       },
     })
@@ -149,7 +149,7 @@ class WsListener implements Listener {
   }
 
   #checkPlaintext(socket: Socket): UpgradeRejection | null {
-    if (this.#options.tls?.allowsPlain !== false || this.#secured.has(socket)) return null
+    if (this.#options.tls?.allowsPlain !== false || this.#tlsSockets.has(socket)) return null
     this.#warnings.warn('tls-refused', { remoteAddress: socket.remoteAddress, reason: NEEDS_TLS.problem })
     return NEEDS_TLS
   }
@@ -171,7 +171,7 @@ class WsListener implements Listener {
     if (looksLike === 'a Kafka client' || looksLike === 'TLS') {
       this.#warnings.warn(
         'wrong-protocol',
-        { port: this.#port, looksLike, reason: REMEDIES[looksLike] },
+        { port: this.#port, looksLike, reason: WRONG_PROTOCOL_HINTS[looksLike] },
         looksLike,
       )
     }
@@ -203,7 +203,7 @@ class WsListener implements Listener {
 
   #accept(ws: WebSocket, request: IncomingMessage): void {
     const { socket } = request
-    const { tcp, tls } = this.#secured.get(socket) ?? { tcp: socket, tls: null }
+    const { tcp, tls } = this.#tlsSockets.get(socket) ?? { tcp: socket, tls: null }
     // Nothing is read before the channel is started.
     ws.pause()
     const channel = new WsChannel({
@@ -241,7 +241,7 @@ const CLIENT_ERROR_STATUS: Readonly<Record<string, number>> = {
   ERR_HTTP_REQUEST_TIMEOUT: 408,
 }
 
-const REMEDIES = {
+const WRONG_PROTOCOL_HINTS = {
   TLS: 'This port has no TLS. Use ws:// or http://.',
   'a Kafka client': "This port speaks WebSocket and HTTP. Kafka's clients connect to kafka.listener.port.",
 } as const

@@ -7,7 +7,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { isLoopbackHost, parseServerUrl, type ServerUrl } from '../server-address.ts'
 import { TLS_PROBLEM_HEADER } from '../tls.ts'
 import { type Channel, type ConnectOptions, SUBPROTOCOL, type Transport } from '../transport.ts'
-import { dialWith, FrameReads } from './frame-reads.ts'
+import { dialWith, FrameReadBuffers } from './frame-reads.ts'
 import { TlsDialer } from './tls-dialer.ts'
 import { dialProblem } from './tls-problems.ts'
 import { WsChannel } from './ws-channel.ts'
@@ -28,7 +28,7 @@ export class WsTransport implements Transport {
       const address = parseServerUrl(url)
       const { signal, timeoutMs } = options
       const masking = options.isPeer || needsNoMask(address) ? 'zero-key' : 'random-key'
-      const reads = address.isSecure ? null : new FrameReads()
+      const reads = address.isSecure ? null : new FrameReadBuffers()
       let sockets: { readonly socket: Socket; readonly tcp: Socket }
       const dial = (): Socket => {
         const plain = reads === null ? null : dialWith(reads, address)
@@ -104,7 +104,7 @@ function needsNoMask(address: ServerUrl): boolean {
   return address.isSecure || isLoopbackHost(address.host)
 }
 
-const PROBLEMS: Readonly<Record<string, string>> = {
+const CONNECT_ERROR_TEXTS: Readonly<Record<string, string>> = {
   ECONNREFUSED: 'connection refused; nothing listens there.',
   ECONNRESET:
     "the connection was reset before a WebSocket was opened; it may be the port for Kafka's clients.",
@@ -116,7 +116,7 @@ const PROBLEMS: Readonly<Record<string, string>> = {
 
 function explain(error: Error): string {
   const code = 'code' in error ? String(error.code) : ''
-  const known = PROBLEMS[code]
+  const known = CONNECT_ERROR_TEXTS[code]
   if (known !== undefined) return known
   if (code.startsWith('HPE_')) return `what listens there does not speak HTTP (${code}).`
   return `${error.message === '' ? code : error.message}.`

@@ -92,7 +92,7 @@ class WebChannel implements Channel {
   readonly #clock: Clock
   #handlers: ChannelHandlers | null = null
   /** Messages that arrived before `start`. */
-  #early: Uint8Array[] = []
+  #earlyMessages: Uint8Array[] = []
   #messageMaxBytes = MESSAGE_MAX_BYTES
   #state: 'open' | 'closing' | 'closed' = 'open'
   #closeTimer: Timer | null = null
@@ -120,8 +120,8 @@ class WebChannel implements Channel {
     assert(this.#handlers === null, 'a channel is started once')
     this.#handlers = handlers
     this.#clock.afterPendingIo(() => {
-      const early = this.#early
-      this.#early = []
+      const early = this.#earlyMessages
+      this.#earlyMessages = []
       for (const message of early) this.#deliver(message)
       if (this.#earlyClose !== null) this.#onClosed(this.#earlyClose)
     })
@@ -164,7 +164,7 @@ class WebChannel implements Channel {
     }
     const message = new Uint8Array(data)
     // Preserve order with the messages that arrived before `start`.
-    if (this.#handlers === null || this.#early.length > 0) this.#early.push(message)
+    if (this.#handlers === null || this.#earlyMessages.length > 0) this.#earlyMessages.push(message)
     else this.#deliver(message)
   }
 
@@ -176,7 +176,7 @@ class WebChannel implements Channel {
 
   #onClosed(reason: CloseReason): void {
     if (this.#state === 'closed') return
-    if (this.#handlers === null || this.#early.length > 0) {
+    if (this.#handlers === null || this.#earlyMessages.length > 0) {
       // Deliver the buffered messages before reporting the close.
       this.#earlyClose = reason
       return

@@ -19,7 +19,13 @@ const amount = integer(0, Number.MAX_SAFE_INTEGER)
 const topicName = text(TOPIC_NAME_MAX_CHARACTERS)
 
 /** Partition health, best first. `at minimum`: a replica is out of sync and the ISR cannot lose another. */
-export const CONDITIONS = ['healthy', 'under-replicated', 'at minimum', 'below minimum', 'offline'] as const
+export const PARTITION_CONDITIONS = [
+  'healthy',
+  'under-replicated',
+  'at minimum',
+  'below minimum',
+  'offline',
+] as const
 
 /** 0.2.0 clients reject any other group health status, so `falling behind` has its own field. */
 const WIRE_VERDICTS = ['ok', 'catching up', 'stalled', 'stopped'] as const
@@ -97,7 +103,7 @@ export const surveyTopics = defineApi({
           /** Online partitions that reject acks=all. */
           belowMinimum: amount,
           /** The condition of the worst partition. */
-          condition: oneOf(CONDITIONS),
+          condition: oneOf(PARTITION_CONDITIONS),
           /** The first partition in that condition. */
           worstPartition: partitionIndexSchema,
         }),

@@ -1,6 +1,6 @@
-import type { MetricRow } from './metric-row.ts'
+import type { MetricDefinition } from './metric-row.ts'
 
-export const AUDIT_METRICS: readonly MetricRow[] = [
+export const AUDIT_METRICS: readonly MetricDefinition[] = [
   {
     name: 'vltava_refused_logins_total',
     help: 'Logins that this node refused. The log has some of them as login-refused.',

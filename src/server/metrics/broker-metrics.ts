@@ -10,7 +10,7 @@ import {
   ledPartitions,
   spareReplicas,
 } from './hosted-partitions.ts'
-import type { MetricRow } from './metric-row.ts'
+import type { MetricDefinition } from './metric-row.ts'
 
 export function brokerMetric(
   name: string,
@@ -18,8 +18,8 @@ export function brokerMetric(
   {
     type = 'gauge',
     value,
-  }: { readonly type?: MetricRow['type']; readonly value: (broker: BrokerNode) => number },
-): MetricRow {
+  }: { readonly type?: MetricDefinition['type']; readonly value: (broker: BrokerNode) => number },
+): MetricDefinition {
   return {
     name,
     help,
@@ -35,17 +35,25 @@ function leaderCountMetric(
   name: string,
   help: string,
   counts: (partition: LedPartition) => boolean,
-): MetricRow {
+): MetricDefinition {
   const value = (broker: BrokerNode): number =>
     countWhere(ledPartitions({ broker, controller: null }), counts)
   return { ...brokerMetric(name, help, { value }), needsCurrentMetadata: true }
 }
 
-function topicMetric(name: string, help: string, value: (counters: TopicCounters) => number): MetricRow {
+function topicMetric(
+  name: string,
+  help: string,
+  value: (counters: TopicCounters) => number,
+): MetricDefinition {
   return topicCounter(`kafka_server_brokertopicmetrics_${name}_total`, help, value)
 }
 
-function topicCounter(name: string, help: string, value: (counters: TopicCounters) => number): MetricRow {
+function topicCounter(
+  name: string,
+  help: string,
+  value: (counters: TopicCounters) => number,
+): MetricDefinition {
   return {
     name,
     help,
@@ -71,7 +79,7 @@ function maxLag(broker: BrokerNode): number {
   return lag
 }
 
-export const BROKER_METRICS: readonly MetricRow[] = [
+export const BROKER_METRICS: readonly MetricDefinition[] = [
   leaderCountMetric('kafka_server_replicamanager_leadercount', 'Partitions led here.', () => true),
   brokerMetric('kafka_server_replicamanager_partitioncount', 'Partitions with a replica here.', {
     value: (broker) => countWhere(broker.registry.hosted, () => true),

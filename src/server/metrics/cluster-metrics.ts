@@ -2,12 +2,12 @@
 // lowest id reports them. The active controller does not, because some setups scrape only brokers.
 import { type ClusterImage, isServing } from '../../metadata/cluster-image.ts'
 import { countWhere } from './hosted-partitions.ts'
-import type { MetricRow, Sample } from './metric-row.ts'
+import type { MetricDefinition, Sample } from './metric-row.ts'
 
 function clusterMetric(
-  row: Pick<MetricRow, 'name' | 'help' | 'labels'>,
+  row: Pick<MetricDefinition, 'name' | 'help' | 'labels'>,
   samples: (image: ClusterImage) => readonly Sample[],
-): MetricRow {
+): MetricDefinition {
   return {
     ...row,
     type: 'gauge',
@@ -21,7 +21,7 @@ function clusterMetric(
   }
 }
 
-export const CLUSTER_METRICS: readonly MetricRow[] = [
+export const CLUSTER_METRICS: readonly MetricDefinition[] = [
   {
     name: 'vltava_metadata_stale',
     help: '1 when this broker has not heard from an active controller for 3 s: writes that need a missing broker have stopped.',

@@ -3,13 +3,13 @@ import type { ControllerNode } from '../../controller/controller-node.ts'
 import { type ClusterImage, votersOf } from '../../metadata/cluster-image.ts'
 import { partitionsOf } from '../../metadata/partition-change.ts'
 import { countWhere } from './hosted-partitions.ts'
-import type { MetricRow } from './metric-row.ts'
+import type { MetricDefinition } from './metric-row.ts'
 
 function controllerMetric(
   name: string,
   help: string,
   value: (controller: ControllerNode) => number,
-): MetricRow {
+): MetricDefinition {
   return {
     name,
     help,
@@ -21,7 +21,7 @@ function controllerMetric(
   }
 }
 
-function imageMetric(name: string, help: string, value: (image: ClusterImage) => number): MetricRow {
+function imageMetric(name: string, help: string, value: (image: ClusterImage) => number): MetricDefinition {
   return {
     name: `kafka_controller_kafkacontroller_${name}`,
     help,
@@ -33,7 +33,7 @@ function imageMetric(name: string, help: string, value: (image: ClusterImage) =>
   }
 }
 
-export const CONTROLLER_METRICS: readonly MetricRow[] = [
+export const CONTROLLER_METRICS: readonly MetricDefinition[] = [
   controllerMetric(
     'kafka_controller_kafkacontroller_activecontrollercount',
     '1 on the active controller, 0 on the others.',

@@ -2,10 +2,10 @@
 // `consumergroup`, that of kafka-lag-exporter (`kafka_consumergroup_group_...`) has `group`.
 import type { GroupDescription, GroupPartition } from '../../client/admin/group-description.ts'
 import { countsForLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
-import type { MetricRow, Sample } from './metric-row.ts'
+import type { MetricDefinition, Sample } from './metric-row.ts'
 
 /** The label names of a group metric, and its values for one group. A null value is unknown and yields no sample. */
-interface Scope {
+interface MetricScope {
   readonly labels: readonly string[]
   readonly values: (group: GroupDescription) => readonly (readonly [Sample['labels'], number | null])[]
 }
@@ -20,7 +20,7 @@ function countedPartitions({ kind, partitions }: GroupDescription): readonly Gro
   return partitions.filter((partition) => countsForLag(kind, partition))
 }
 
-function byPartition(value: PartitionValue): Scope {
+function byPartition(value: PartitionValue): MetricScope {
   return {
     labels: ['topic', 'partition'],
     values: (group) =>
@@ -28,8 +28,8 @@ function byPartition(value: PartitionValue): Scope {
   }
 }
 
-function sumByTopic(value: PartitionValue): Scope {
-  const values: Scope['values'] = (group) => {
+function sumByTopic(value: PartitionValue): MetricScope {
+  const values: MetricScope['values'] = (group) => {
     const partitions = countedPartitions(group)
     const topics = new Map<string, (number | null)[]>(partitions.map(({ topic }) => [topic, []]))
     for (const partition of partitions) topics.get(partition.topic)!.push(value(partition))
@@ -38,12 +38,15 @@ function sumByTopic(value: PartitionValue): Scope {
   return { labels: ['topic'], values }
 }
 
-function perGroup(value: (group: GroupDescription) => number | null): Scope {
+function perGroup(value: (group: GroupDescription) => number | null): MetricScope {
   return { labels: [], values: (group) => [[{}, value(group)]] }
 }
 
 /** Aggregates a value over all partitions that the group currently consumes. */
-function total(combine: (values: readonly (number | null)[]) => number | null, value: PartitionValue): Scope {
+function total(
+  combine: (values: readonly (number | null)[]) => number | null,
+  value: PartitionValue,
+): MetricScope {
   return perGroup((group) =>
     combine(
       countedPartitions(group)
@@ -53,7 +56,7 @@ function total(combine: (values: readonly (number | null)[]) => number | null, v
   )
 }
 
-function gauge(suffix: string, help: string, scope: Scope): MetricRow {
+function gauge(suffix: string, help: string, scope: MetricScope): MetricDefinition {
   const label = suffix.startsWith('group_') ? 'group' : 'consumergroup'
   const groupSamples = (group: GroupDescription): readonly Sample[] =>
     scope
@@ -70,7 +73,7 @@ function gauge(suffix: string, help: string, scope: Scope): MetricRow {
   }
 }
 
-function counter(count: 'commits' | 'rebalances', help: string): MetricRow {
+function counter(count: 'commits' | 'rebalances', help: string): MetricDefinition {
   return {
     name: `vltava_group_${count}_total`,
     help,
@@ -80,7 +83,7 @@ function counter(count: 'commits' | 'rebalances', help: string): MetricRow {
   }
 }
 
-export const GROUP_METRICS: readonly MetricRow[] = [
+export const GROUP_METRICS: readonly MetricDefinition[] = [
   gauge(
     'members',
     'Members of the group.',

@@ -6,7 +6,7 @@ import {
 } from '../../model/memory-budgets.ts'
 import { brokerMetric } from './broker-metrics.ts'
 import { countWhere } from './hosted-partitions.ts'
-import type { MetricRow, MetricsSource } from './metric-row.ts'
+import type { MetricDefinition, MetricsSource } from './metric-row.ts'
 
 /** Returns undefined if the node lacks the role or listener that uses this budget. */
 type MemoryReader = (node: MetricsSource) => MemoryUse | undefined
@@ -36,7 +36,7 @@ const MEMORY_READERS: Readonly<Record<MemoryBudgetName, MemoryReader>> = {
   waiting_fetches: ({ broker }) => broker?.flows.fetch.waitingFetches.memory,
 }
 
-function byBudget(name: string, help: string, field: keyof MemoryUse): MetricRow {
+function byBudget(name: string, help: string, field: keyof MemoryUse): MetricDefinition {
   return {
     name,
     help,
@@ -52,7 +52,7 @@ function byBudget(name: string, help: string, field: keyof MemoryUse): MetricRow
   }
 }
 
-export const MEMORY_METRICS: readonly MetricRow[] = [
+export const MEMORY_METRICS: readonly MetricDefinition[] = [
   byBudget(
     'vltava_memory_used_bytes',
     'Memory in use under a budget. Objects count at an estimated size.',

@@ -1,14 +1,14 @@
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { ControllerNode } from '../../controller/controller-node.ts'
 import type { Guard } from '../../guard/guard.ts'
-import type { Capacity } from '../../net/node/listening.ts'
+import type { ListenerCapacity } from '../../net/node/listening.ts'
 import type { GroupSurvey } from './group-survey.ts'
 
 export interface MetricsSource {
   readonly broker: BrokerNode | null
   readonly controller: ControllerNode | null
   readonly guard?: Guard
-  readonly capacity?: Capacity | undefined
+  readonly capacity?: ListenerCapacity | undefined
 }
 
 type Labels = Readonly<Record<string, string | number>>
@@ -18,7 +18,7 @@ export interface Sample {
   readonly labels?: Labels
 }
 
-export interface MetricRow {
+export interface MetricDefinition {
   readonly name: string
   readonly help: string
   readonly type: 'gauge' | 'counter'

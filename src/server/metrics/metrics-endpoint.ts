@@ -11,11 +11,11 @@ import { CONTROLLER_METRICS } from './controller-metrics.ts'
 import { GROUP_METRICS } from './group-metrics.ts'
 import { type GroupSurvey, surveyGroups } from './group-survey.ts'
 import { MEMORY_METRICS } from './memory-metrics.ts'
-import type { MetricRow, MetricsSource } from './metric-row.ts'
+import type { MetricDefinition, MetricsSource } from './metric-row.ts'
 import { PARTITION_METRICS } from './partition-metrics.ts'
 import { QUOTA_METRICS } from './quota-metrics.ts'
 
-export const METRIC_ROWS: readonly MetricRow[] = [
+export const METRIC_DEFINITIONS: readonly MetricDefinition[] = [
   ...BROKER_METRICS,
   ...CLUSTER_METRICS,
   ...PARTITION_METRICS,
@@ -62,7 +62,7 @@ export class MetricsEndpoint {
       this.#survey ??= surveyGroups(node.broker)
       return this.#survey
     }
-    for (const { name, help, type, labels, needsCurrentMetadata, samples } of METRIC_ROWS) {
+    for (const { name, help, type, labels, needsCurrentMetadata, samples } of METRIC_DEFINITIONS) {
       const metric = {
         name,
         help,
@@ -86,7 +86,7 @@ export class MetricsEndpoint {
 
 /** Renders and resets one metric at a time, because series objects take several times the memory of their text. */
 async function render(registry: Registry): Promise<string> {
-  const ownNames = new Set(METRIC_ROWS.map(({ name }) => name))
+  const ownNames = new Set(METRIC_DEFINITIONS.map(({ name }) => name))
   const texts: string[] = []
   for (const { name } of registry.getMetricsAsArray()) {
     texts.push(await registry.getSingleMetricAsString(name))

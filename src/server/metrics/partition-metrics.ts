@@ -10,12 +10,16 @@ import {
   ledPartitions,
   partitionLabels,
 } from './hosted-partitions.ts'
-import type { MetricRow, MetricsSource, Sample } from './metric-row.ts'
+import type { MetricDefinition, MetricsSource, Sample } from './metric-row.ts'
 
 const PARTITION = ['topic', 'partition'] as const
 const REPLICA = ['topic', 'partition', 'replica'] as const
 
-function leaderMetric(name: string, help: string, value: (partition: LedPartition) => number): MetricRow {
+function leaderMetric(
+  name: string,
+  help: string,
+  value: (partition: LedPartition) => number,
+): MetricDefinition {
   return {
     name,
     help,
@@ -28,16 +32,20 @@ function leaderMetric(name: string, help: string, value: (partition: LedPartitio
   }
 }
 
-function metadataMetric(name: string, help: string, value: (partition: LedPartition) => number): MetricRow {
+function metadataMetric(
+  name: string,
+  help: string,
+  value: (partition: LedPartition) => number,
+): MetricDefinition {
   return { ...leaderMetric(name, help, value), needsCurrentMetadata: true }
 }
 
 /** @param lags all replicas, leader first. Replicas whose `value` is null have not fetched yet, and are omitted. */
 function replicaMetric<Lag extends { readonly brokerId: NodeId }>(
-  row: Pick<MetricRow, 'name' | 'help'>,
+  row: Pick<MetricDefinition, 'name' | 'help'>,
   lags: (role: LeaderRole) => readonly Lag[] | Promise<readonly Lag[]>,
   value: (lag: Lag) => number | null,
-): MetricRow {
+): MetricDefinition {
   const samples = async (node: MetricsSource): Promise<readonly Sample[]> => {
     const found: Sample[] = []
     for (const partition of ledPartitions(node)) {
@@ -52,7 +60,7 @@ function replicaMetric<Lag extends { readonly brokerId: NodeId }>(
   return { ...row, type: 'gauge', labels: REPLICA, samples }
 }
 
-export const PARTITION_METRICS: readonly MetricRow[] = [
+export const PARTITION_METRICS: readonly MetricDefinition[] = [
   leaderMetric(
     'kafka_topic_partition_current_offset',
     'High watermark: the end of what is committed.',

@@ -1,6 +1,6 @@
-import type { MetricRow } from './metric-row.ts'
+import type { MetricDefinition } from './metric-row.ts'
 
-export const QUOTA_METRICS: readonly MetricRow[] = [
+export const QUOTA_METRICS: readonly MetricDefinition[] = [
   {
     name: 'vltava_throttled_requests_total',
     help: 'Requests that waited for a quota. The log names the clients: client-throttled.',

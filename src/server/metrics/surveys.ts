@@ -13,7 +13,7 @@ import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { Router } from '../../net/router.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import {
-  CONDITIONS,
+  PARTITION_CONDITIONS,
   surveyBroker,
   surveyLags,
   surveyLogs,
@@ -105,7 +105,7 @@ function topicHealth(topic: TopicImage): TopicRow {
       if (spare < 0) counts.belowMinimum++
       condition = replicationCondition(spare, lacksReplica)
     }
-    if (CONDITIONS.indexOf(condition) > CONDITIONS.indexOf(worst.condition))
+    if (PARTITION_CONDITIONS.indexOf(condition) > PARTITION_CONDITIONS.indexOf(worst.condition))
       worst = { condition, worstPartition: image.partition }
   }
   const replicationFactor = partitions[0] === undefined ? 0 : votersOf(partitions[0]).length

@@ -9,7 +9,7 @@ import { isLoopbackHost } from '../../net/server-address.ts'
 const REMEDY =
   'Set ssl.certificate.location and ssl.key.location, or allow.plaintext.listeners=true on a trusted network.'
 
-export class Exposure {
+export class ExposureCheck {
   readonly #texts: StaticSettings['texts']
   readonly #host: string
   #hasUsersOrAcls = false

@@ -24,7 +24,7 @@ const ALGORITHMS: readonly string[] = [
 /** Tolerance for `nbf`, like Kafka's sasl.oauthbearer.clock.skew.seconds. The caller enforces `exp` exactly. */
 const CLOCK_SKEW_S = 30
 
-export interface Provider extends KeysSource {
+export interface IdentityProvider extends KeysSource {
   readonly issuer: string
   readonly audiences: readonly string[]
   readonly userClaim: string
@@ -32,7 +32,7 @@ export interface Provider extends KeysSource {
 
 /** jose is loaded lazily, on the first token. */
 export function createJwtCheck(
-  provider: Provider,
+  provider: IdentityProvider,
   deps: { readonly clock: Clock; readonly log: Log },
 ): CheckJwt {
   const { issuer, audiences, userClaim } = provider

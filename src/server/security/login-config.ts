@@ -4,7 +4,7 @@ import type { StaticSettings } from '../../metadata/settings/current-settings.ts
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { JWKS_MAX_BYTES } from '../../model/limits.ts'
 import { readBoundedFileSync } from './bounded-file.ts'
-import type { Provider } from './jwt-check.ts'
+import type { IdentityProvider } from './jwt-check.ts'
 
 const KEYS = 'sasl.oauthbearer.jwks.endpoint.url'
 const ISSUER = 'sasl.oauthbearer.expected.issuer'
@@ -13,7 +13,7 @@ const AUDIENCE = 'sasl.oauthbearer.expected.audience'
 export interface LoginConfig {
   readonly mode: LoginMode
   readonly mechanisms: readonly string[]
-  readonly provider: Provider | null
+  readonly provider: IdentityProvider | null
 }
 
 const invalid = (name: string, problem: string): VltavaError =>

@@ -20,7 +20,7 @@ export interface NodeTlsOptions {
   readonly log: Log
 }
 
-interface Loaded {
+interface LoadedTls {
   /** The raw content of the PEM files. */
   readonly source: TlsCredentials
   readonly credentials: TlsCredentials
@@ -31,7 +31,7 @@ interface Loaded {
 export class NodeTls {
   readonly listener: ListenerTls
   readonly #options: NodeTlsOptions
-  #loaded: Loaded
+  #loaded: LoadedTls
   #lastRead: TlsCredentials
   #reloadProblem: string | null = null
   #loggedExpiry: string | null = null
@@ -98,10 +98,10 @@ export class NodeTls {
 
   #applyIfStable(read: TlsCredentials): void {
     // Wait until two consecutive reads agree: a half-written certificate chain or CA bundle can be valid by itself.
-    const isSettled = isSame(read, this.#lastRead)
+    const isSettled = isSameCredentials(read, this.#lastRead)
     this.#lastRead = read
     if (!isSettled) return
-    if (!isSame(read, this.#loaded.source)) {
+    if (!isSameCredentials(read, this.#loaded.source)) {
       this.#loaded = load(read, this.#options)
       const { serialNumber, validTo } = this.#loaded.certificate
       this.#options.log.info('tls-reloaded', { serialNumber, validTo })
@@ -121,11 +121,11 @@ function tlsFiles({ config }: NodeTlsOptions): TlsFiles {
   return { paths: config.paths, names: TLS_FILE_SETTINGS, code: 'INVALID_CONFIG' }
 }
 
-function isSame(a: TlsCredentials, b: TlsCredentials): boolean {
+function isSameCredentials(a: TlsCredentials, b: TlsCredentials): boolean {
   return a.cert === b.cert && a.key === b.key && a.ca === b.ca
 }
 
-function load(source: TlsCredentials, options: NodeTlsOptions): Loaded {
+function load(source: TlsCredentials, options: NodeTlsOptions): LoadedTls {
   const credentials = parseTlsFiles(tlsFiles(options), source, options.clock.wallMs())
   const certificate = certificateInfo(credentials.cert!)
   const { allowsClientAuth } = certificate

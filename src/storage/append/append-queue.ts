@@ -14,7 +14,7 @@ export interface Append {
   readonly newEpochs: readonly EpochEntry[]
 }
 
-export interface Appended {
+export interface AppendResult {
   readonly baseOffset: Offset
   readonly endOffset: Offset
   /**
@@ -25,7 +25,7 @@ export interface Appended {
 }
 
 /** The result of a leader append. For a duplicate, the offsets and epoch are those of the original batch. */
-export interface LeaderAppended extends Appended {
+export interface LeaderAppendResult extends AppendResult {
   readonly leaderEpoch: LeaderEpoch
   readonly isDuplicate: boolean
 }

@@ -26,7 +26,7 @@ export class Flusher {
   #isRequested = false
   #isPaused = false
   #isRunning = false
-  #run: Promise<void> = Promise.resolve()
+  #flushing: Promise<void> = Promise.resolve()
   #timer: Timer | null = null
 
   constructor(options: FlusherOptions) {
@@ -77,7 +77,7 @@ export class Flusher {
   /** Starts no more fsyncs and waits for the running one, so that segments can be rolled or truncated. */
   async pause(): Promise<void> {
     this.#isPaused = true
-    await this.#run
+    await this.#flushing
   }
 
   resume(): void {
@@ -116,7 +116,7 @@ export class Flusher {
   #start(): void {
     if (this.#isRunning || !this.#mayFlush()) return
     this.#isRunning = true
-    this.#run = this.#flushLoop()
+    this.#flushing = this.#flushLoop()
   }
 
   #mayFlush(): boolean {

@@ -9,7 +9,7 @@ import { type AtomicFile, isCount, isObject } from '../files/atomic-file.ts'
 
 /** The format version of the data directory. Version 2 added `metadataVersion`. */
 export const DIRECTORY_FORMAT_VERSION = 2
-const WITHOUT_METADATA_VERSION = 1
+const LEGACY_FORMAT_VERSION = 1
 
 export interface DirectoryMeta {
   /** null until the node has joined a cluster. */
@@ -60,7 +60,7 @@ export async function readMeta(file: AtomicFile, nodeId: NodeId): Promise<Direct
 /** Writes format version 1 while the metadata version is 0, so that a downgrade stays possible. */
 export async function writeMeta(file: AtomicFile, meta: DirectoryMeta): Promise<void> {
   const { metadataVersion, ...identity } = meta
-  if (metadataVersion === 0) await file.write(identity, WITHOUT_METADATA_VERSION)
+  if (metadataVersion === 0) await file.write(identity, LEGACY_FORMAT_VERSION)
   else await file.write(meta)
 }
 

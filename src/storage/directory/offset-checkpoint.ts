@@ -11,7 +11,7 @@ export const CHECKPOINT_VERSION = 1
 export class OffsetCheckpoint {
   readonly #file: AtomicFile
   readonly #offsets: () => ReadonlyMap<string, Offset>
-  #waiting: Deferred<void> | null = null
+  #nextSave: Deferred<void> | null = null
   #isSaving = false
   #isCorrupt = false
 
@@ -46,8 +46,8 @@ export class OffsetCheckpoint {
 
   /** Saves the offsets as of the start of the write. Calls during a write share the next one. */
   save(): Promise<void> {
-    this.#waiting ??= deferred()
-    const { promise } = this.#waiting
+    this.#nextSave ??= deferred()
+    const { promise } = this.#nextSave
     if (!this.#isSaving) {
       this.#isSaving = true
       this.#saveWhileWaiting().catch(() => {})
@@ -56,9 +56,9 @@ export class OffsetCheckpoint {
   }
 
   async #saveWhileWaiting(): Promise<void> {
-    while (this.#waiting !== null) {
-      const saved = this.#waiting
-      this.#waiting = null
+    while (this.#nextSave !== null) {
+      const saved = this.#nextSave
+      this.#nextSave = null
       await this.#file.write([...this.#offsets()]).then(saved.resolve, saved.reject)
     }
     this.#isSaving = false

@@ -12,7 +12,7 @@ interface Removal {
   readonly run: () => Promise<void>
 }
 
-interface Pending {
+interface PendingRemoval {
   readonly removal: Removal
   readonly dueMs: number
   timer: Timer | null
@@ -28,7 +28,7 @@ export class DelayedRemovals {
   readonly #clock: Clock
   readonly #log: Log
   readonly #isDiskFull: () => boolean
-  readonly #pending = new Set<Pending>()
+  readonly #pending = new Set<PendingRemoval>()
   readonly #running = new Set<Promise<void>>()
   #isClosed = false
 
@@ -58,7 +58,7 @@ export class DelayedRemovals {
   }
 
   #startLater(removal: Removal, delayMs: number): void {
-    const pending: Pending = { removal, dueMs: this.#clock.monotonicMs() + delayMs, timer: null }
+    const pending: PendingRemoval = { removal, dueMs: this.#clock.monotonicMs() + delayMs, timer: null }
     this.#pending.add(pending)
     this.#wait(pending)
   }
@@ -72,7 +72,7 @@ export class DelayedRemovals {
   }
 
   /** Re-arms the timer until the removal is due: the delay may exceed the maximum timer delay. */
-  #wait(pending: Pending): void {
+  #wait(pending: PendingRemoval): void {
     const leftMs = pending.dueMs - this.#clock.monotonicMs()
     pending.timer = this.#clock.setTimer(Math.min(leftMs, TIMER_DELAY_MAX_MS), () => {
       if (this.#clock.monotonicMs() < pending.dueMs) {

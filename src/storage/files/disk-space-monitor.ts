@@ -61,7 +61,7 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
   #space: DiskSpace | null = null
   #reservedBytes = 0
   #blockedUntilMs = Number.NEGATIVE_INFINITY
-  #isUnknown = false
+  #isSpaceUnknown = false
   #isChecking = false
   #isStopped = false
   #timer: Timer | null = null
@@ -127,7 +127,7 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
       this.#space = await fileSystem.space(path)
       // The new measurement may not include the bytes reserved during the check.
       this.#reservedBytes -= reservedBefore
-      this.#isUnknown = false
+      this.#isSpaceUnknown = false
       this.#setLevel(this.#usageLevel(this.#space))
     } catch (error) {
       this.#checkFailed(error)
@@ -151,8 +151,8 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
     // Without a measurement, only a failed write can reveal a full disk.
     this.#space = null
     this.#setLevel(this.#isBlocked() ? 'full' : 'low')
-    if (this.#isUnknown) return
-    this.#isUnknown = true
+    if (this.#isSpaceUnknown) return
+    this.#isSpaceUnknown = true
     log.warn('disk-space-unknown', { path, error })
   }
 

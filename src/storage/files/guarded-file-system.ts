@@ -15,13 +15,13 @@ export interface GuardedFileSystem extends FileSystem {
   open(path: string, mode: OpenMode): Promise<GuardedFileHandle>
 }
 
-export interface Guard {
+export interface FsyncGuard {
   /** Marked as failed by the first failed fsync; no fsync runs after that. */
   readonly failure: StorageFailure
   readonly limiter: FlushLimiter
 }
 
-export function guardFileSystem(fileSystem: FileSystem, guard: Guard): GuardedFileSystem {
+export function guardFileSystem(fileSystem: FileSystem, guard: FsyncGuard): GuardedFileSystem {
   const guardedSync = (sync: () => Promise<void>): Promise<void> =>
     guard.limiter.run(async () => {
       guard.failure.check()

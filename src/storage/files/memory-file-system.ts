@@ -16,14 +16,14 @@ export interface FileOperation {
 }
 
 /** An Error makes the operation fail without effect; `writeBytes` makes a write short. */
-export type Fault = Error | { readonly writeBytes: number } | undefined
+export type InjectedFault = Error | { readonly writeBytes: number } | undefined
 
 export interface MemoryFileSystemOptions {
   /**
    * Called before each operation takes effect. A returned promise delays the operation; one that never resolves simulates a crash
    * at this point.
    */
-  readonly onOperation?: (operation: FileOperation) => Fault | Promise<Fault>
+  readonly onOperation?: (operation: FileOperation) => InjectedFault | Promise<InjectedFault>
 }
 
 /** Decides which unsynced changes survive power loss. If a method is omitted, all changes of that kind are lost. */
@@ -187,15 +187,15 @@ export class MemoryFileSystem implements FileSystem {
 
   /** Halts this file system. @returns the disk after a process kill, which loses no writes. */
   afterKill(options: MemoryFileSystemOptions = {}): MemoryFileSystem {
-    return this.#successor(options, copyTree(this.#root, new Map()))
+    return this.#afterCrash(options, copyTree(this.#root, new Map()))
   }
 
   /** Halts this file system. @returns the disk after power loss. May be called again for another outcome. */
   afterPowerLoss(loss: PowerLoss = {}, options: MemoryFileSystemOptions = {}): MemoryFileSystem {
-    return this.#successor(options, treeAfterPowerLoss(this.#root, { loss, path: '', done: new Map() }))
+    return this.#afterCrash(options, treeAfterPowerLoss(this.#root, { loss, path: '', done: new Map() }))
   }
 
-  #successor(options: MemoryFileSystemOptions, root: MemoryDirectory): MemoryFileSystem {
+  #afterCrash(options: MemoryFileSystemOptions, root: MemoryDirectory): MemoryFileSystem {
     this.halt()
     const successor = new MemoryFileSystem(options)
     successor.#root = root
@@ -333,7 +333,7 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   /** Counts an operation and runs the fault hook. Never returns once this file system is halted. */
-  async gate(kind: FileOperationKind, path: string): Promise<Fault> {
+  async gate(kind: FileOperationKind, path: string): Promise<InjectedFault> {
     if (this.#halted) await never()
     const fault = await this.#onOperation?.({ kind, path, sequence: ++this.#operations })
     if (this.#halted) await never()
@@ -443,7 +443,7 @@ class MemoryFileHandle implements FileHandle {
     this.#onClose()
   }
 
-  #gate(kind: keyof FileHandle): Promise<Fault> {
+  #gate(kind: keyof FileHandle): Promise<InjectedFault> {
     if (this.#closed) return Promise.reject(posixError('EBADF', this.#path))
     return this.#fileSystem.gate(kind, this.#path)
   }

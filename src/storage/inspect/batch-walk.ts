@@ -12,7 +12,7 @@ export interface FoundBatch extends ScannedBatch {
   readonly isCrcRight: boolean
 }
 
-export interface FoundGarbage {
+export interface InvalidBytes {
   readonly kind: 'garbage'
   readonly position: number
   /** The position of the next valid batch, or the end of the file. */
@@ -36,7 +36,7 @@ const STEP_MIN_BYTES = 16 * 1024
 const CHUNK_MAX_BYTES = 1024 * 1024
 
 /** Every byte of the range belongs to exactly one yielded item. */
-export async function* walkBatches(options: BatchWalkOptions): AsyncGenerator<FoundBatch | FoundGarbage> {
+export async function* walkBatches(options: BatchWalkOptions): AsyncGenerator<FoundBatch | InvalidBytes> {
   const { handle, cpu, endPosition } = options
   let start: ScanPoint = { position: options.position, offset: 0, leaderEpoch: -1 }
   let stepBytes = STEP_MAX_BYTES

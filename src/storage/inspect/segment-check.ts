@@ -9,7 +9,7 @@ import type { FileHandle, FileSystem } from '../files/file-system.ts'
 import type { ScannedBatch, ScanPoint } from '../segment/batch-scan.ts'
 import type { SegmentFiles } from '../segment/segment-files.ts'
 import { findBatchAfterCorruption } from '../segment/torn-tail.ts'
-import { type FoundBatch, type FoundGarbage, walkBatches } from './batch-walk.ts'
+import { type FoundBatch, type InvalidBytes, walkBatches } from './batch-walk.ts'
 import type { FindingList } from './findings.ts'
 import { type IndexProblem, OffsetIndexCheck, TimeIndexCheck } from './index-check.ts'
 
@@ -130,7 +130,7 @@ class SegmentCheck {
     return { endOffset: this.#end.offset, leaderEpoch: this.#end.leaderEpoch, runs: this.#runs }
   }
 
-  #validateBatch(found: FoundBatch | FoundGarbage): string | null {
+  #validateBatch(found: FoundBatch | InvalidBytes): string | null {
     if (found.kind === 'garbage') return found.reason
     const offset = this.#isAfterGarbage ? found.baseOffset : this.#end.offset
     const problem = continuityProblem(found, { ...this.#end, offset })
@@ -200,7 +200,7 @@ class SegmentCheck {
     return true
   }
 
-  #reportCorruption(found: FoundBatch | FoundGarbage, problem: string): void {
+  #reportCorruption(found: FoundBatch | InvalidBytes, problem: string): void {
     const { findings, files } = this.#options
     const { position } = found
     const location =

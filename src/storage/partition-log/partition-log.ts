@@ -15,7 +15,7 @@ import type { EpochView } from '../../log/epoch-history.ts'
 import type { ProducerBudget } from '../../log/producer-budget.ts'
 import type { BatchMetadata } from '../../log/producer-table.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
-import type { Append, Appended, LeaderAppended } from '../append/append-queue.ts'
+import type { Append, AppendResult, LeaderAppendResult } from '../append/append-queue.ts'
 import { checkContiguous, stampBatches } from '../append/batch-checks.ts'
 import { Flusher } from '../append/flusher.ts'
 import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
@@ -217,7 +217,7 @@ export class PartitionLog {
    * @throws VltavaError, with nothing changed: SERVER_BUSY if the append queue is full, DISK_FULL, STORAGE_ERROR if the directory
    * has failed, and the errors of `ProducerState.check`.
    */
-  appendAsLeader(batches: Uint8Array, leaderEpoch: LeaderEpoch, isPipelined = false): LeaderAppended {
+  appendAsLeader(batches: Uint8Array, leaderEpoch: LeaderEpoch, isPipelined = false): LeaderAppendResult {
     const original = this.producers.state.check(batches, isPipelined)
     if (original !== null) return this.#duplicateResult(original)
     this.#checkAppend(batches)
@@ -245,7 +245,7 @@ export class PartitionLog {
    * @param batches whole validated batches; the log takes ownership of the buffer.
    * @throws VltavaError, with nothing changed: as `appendAsLeader`; CORRUPT_MESSAGE if the batches do not continue the log.
    */
-  appendAsFollower(batches: Uint8Array): Appended {
+  appendAsFollower(batches: Uint8Array): AppendResult {
     this.#checkAppend(batches)
     const { assignedEndOffset, assignedEpoch } = this.#writer
     return this.#append(checkContiguous(batches, { offset: assignedEndOffset, leaderEpoch: assignedEpoch }))
@@ -367,7 +367,7 @@ export class PartitionLog {
     })
   }
 
-  #duplicateResult({ baseOffset, count, leaderEpoch }: BatchMetadata): LeaderAppended {
+  #duplicateResult({ baseOffset, count, leaderEpoch }: BatchMetadata): LeaderAppendResult {
     const endOffset = baseOffset + count
     return {
       baseOffset,
@@ -385,7 +385,7 @@ export class PartitionLog {
     this.#writer.reserve(batches.length)
   }
 
-  #append(append: Append): Appended {
+  #append(append: Append): AppendResult {
     const { baseOffset, endOffset } = append
     // An append goes into one segment, whose index has 31-bit relative offsets.
     assert(endOffset - baseOffset <= RELATIVE_OFFSET_MAX, 'an append spans too many offsets')

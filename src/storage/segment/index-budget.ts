@@ -17,7 +17,7 @@ export class IndexBudget {
   readonly #active = new Set<OpenSegment>()
   readonly #sealed = new Set<OpenSegment>()
   /** The active segments with indexes above ACTIVE_INDEX_MIN_BYTES, and their index bytes when last measured. */
-  readonly #large = new Map<OpenSegment, number>()
+  readonly #largeIndexes = new Map<OpenSegment, number>()
   #largeBytes = 0
   #lastLoad: Promise<unknown> = Promise.resolve()
 
@@ -47,17 +47,17 @@ export class IndexBudget {
   remove(segment: OpenSegment): void {
     this.#active.delete(segment)
     this.#sealed.delete(segment)
-    this.#largeBytes -= this.#large.get(segment) ?? 0
-    this.#large.delete(segment)
+    this.#largeBytes -= this.#largeIndexes.get(segment) ?? 0
+    this.#largeIndexes.delete(segment)
   }
 
   /** Whether an active segment must be rolled: the large indexes exceed half the budget, and this one exceeds its fair share. */
   isFull(segment: OpenSegment): boolean {
     const { indexBytes } = segment
     if (indexBytes <= ACTIVE_INDEX_MIN_BYTES) return false
-    if (this.#large.get(segment) !== indexBytes) this.#measureActive()
+    if (this.#largeIndexes.get(segment) !== indexBytes) this.#measureActive()
     const halfBytes = this.limitBytes / 2
-    return this.#largeBytes > halfBytes && indexBytes > halfBytes / this.#large.size
+    return this.#largeBytes > halfBytes && indexBytes > halfBytes / this.#largeIndexes.size
   }
 
   load(segment: OpenSegment, load: () => Promise<void>): Promise<void> {
@@ -70,10 +70,10 @@ export class IndexBudget {
 
   /** Recounts the large indexes of active segments. Indexes grow by doubling, so this is rare. */
   #measureActive(): void {
-    this.#large.clear()
+    this.#largeIndexes.clear()
     for (const segment of this.#active)
-      if (segment.indexBytes > ACTIVE_INDEX_MIN_BYTES) this.#large.set(segment, segment.indexBytes)
-    this.#largeBytes = totalIndexBytes(this.#large.keys())
+      if (segment.indexBytes > ACTIVE_INDEX_MIN_BYTES) this.#largeIndexes.set(segment, segment.indexBytes)
+    this.#largeBytes = totalIndexBytes(this.#largeIndexes.keys())
   }
 }
 

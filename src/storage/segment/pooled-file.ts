@@ -26,7 +26,7 @@ export class PooledFile implements GuardedFileHandle {
   #mode: OpenMode = 'read'
   #handle: GuardedFileHandle | null = null
   /** The open or close in flight. */
-  #transition: Promise<void> | null = null
+  #openOrClose: Promise<void> | null = null
   #callsInFlight = 0
   #writes = 0
   /** How many of the completed writes and truncations (`#writes`) have been fsynced. */
@@ -96,9 +96,9 @@ export class PooledFile implements GuardedFileHandle {
   }
 
   async settled(): Promise<void> {
-    while (this.#transition !== null) {
+    while (this.#openOrClose !== null) {
       try {
-        await this.#transition
+        await this.#openOrClose
       } catch {
         // Ignore a failed open or close here: the next use of the file reports it.
       }
@@ -110,7 +110,7 @@ export class PooledFile implements GuardedFileHandle {
     const handle = this.#handle!
     this.#handle = null
     this.#pool.markBusy(this)
-    return this.#trackTransition(this.#syncAndClose(handle))
+    return this.#trackOpenOrClose(this.#syncAndClose(handle))
   }
 
   /** Closes the file permanently, without an fsync. */
@@ -145,7 +145,7 @@ export class PooledFile implements GuardedFileHandle {
       if (this.#failure !== null) throw this.#failure.error
       if (this.#isClosed) throw Object.assign(new Error('EBADF: the file is closed'), { code: 'EBADF' })
       if (this.#owner.isRetired) throw new SegmentRetiredError(this.#path)
-      await (this.#transition ?? this.#trackTransition(this.#open()))
+      await (this.#openOrClose ?? this.#trackOpenOrClose(this.#open()))
     }
     return this.#handle
   }
@@ -176,11 +176,11 @@ export class PooledFile implements GuardedFileHandle {
     this.#syncedWrites = Math.max(this.#syncedWrites, covered)
   }
 
-  #trackTransition(change: Promise<void>): Promise<void> {
+  #trackOpenOrClose(change: Promise<void>): Promise<void> {
     const ended = change.finally(() => {
-      this.#transition = null
+      this.#openOrClose = null
     })
-    this.#transition = ended
+    this.#openOrClose = ended
     return ended
   }
 }

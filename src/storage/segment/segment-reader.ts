@@ -54,7 +54,7 @@ function chooseStart(indexed: OffsetPosition, resume: OffsetPosition | null): St
 
 /** The state of one read: a buffered part of the file, and a cursor on the next batch. */
 class SegmentRead {
-  readonly #open: SegmentView
+  readonly #segment: SegmentView
   readonly #start: StartPoint
   readonly #options: SegmentReadOptions
   #position: number
@@ -64,7 +64,7 @@ class SegmentRead {
   #bytesPosition = 0
 
   constructor(open: SegmentView, start: StartPoint, options: SegmentReadOptions) {
-    this.#open = open
+    this.#segment = open
     this.#start = start
     this.#options = options
     this.#position = start.position
@@ -127,9 +127,9 @@ class SegmentRead {
   }
 
   async #fill(wantedBytes: number): Promise<void> {
-    const fileBytes = this.#open.sizeBytes - this.#position
+    const fileBytes = this.#segment.sizeBytes - this.#position
     const bytes = new Uint8Array(Math.max(0, Math.min(wantedBytes, fileBytes)))
-    const filled = bytes.length === 0 ? 0 : await readFully(this.#open.handle, bytes, this.#position)
+    const filled = bytes.length === 0 ? 0 : await readFully(this.#segment.handle, bytes, this.#position)
     this.#bytes = bytes.subarray(0, filled)
     this.#bytesPosition = this.#position
   }
@@ -152,7 +152,7 @@ class SegmentRead {
   #corruptError(reason: string): VltavaError {
     return new VltavaError(
       'CORRUPT_MESSAGE',
-      `${this.#open.path} holds no batch of offset ${this.#offset} at position ${this.#position}: ${reason}.`,
+      `${this.#segment.path} holds no batch of offset ${this.#offset} at position ${this.#position}: ${reason}.`,
     )
   }
 }

@@ -36,7 +36,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
   readonly files: SegmentFiles
   endOffset: Offset
   readonly #context: SegmentContext
-  #open: OpenSegment | null = null
+  #openSegment: OpenSegment | null = null
   #opening: Promise<OpenSegment> | null = null
   #isActive = false
   #readsInFlight = 0
@@ -85,7 +85,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     } catch {
       // The read that opened the file reports the error.
     }
-    await this.#open?.handle.settled()
+    await this.#openSegment?.handle.settled()
   }
 
   get isRetired(): boolean {
@@ -101,12 +101,15 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
   }
 
   get activeView(): SegmentView | null {
-    return this.#isActive ? this.#open : null
+    return this.#isActive ? this.#openSegment : null
   }
 
   get writable(): OpenSegment {
-    assert(this.#isActive && this.#open !== null, `the segment at ${this.baseOffset} is not open for writing`)
-    return this.#open
+    assert(
+      this.#isActive && this.#openSegment !== null,
+      `the segment at ${this.baseOffset} is not open for writing`,
+    )
+    return this.#openSegment
   }
 
   /** Whether the active segment must be rolled because its indexes use too much memory. */
@@ -118,7 +121,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
   seal(endOffset: Offset): void {
     this.endOffset = endOffset
     this.#isActive = false
-    if (this.#open !== null) this.#context.cache.indexes.addSealed(this.#open)
+    if (this.#openSegment !== null) this.#context.cache.indexes.addSealed(this.#openSegment)
     this.#context.cache.touch(this)
   }
 
@@ -127,7 +130,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     while (this.#readBarrier !== null) await this.#readBarrier
     this.#readsInFlight++
     try {
-      const open = this.#open ?? (await this.#load())
+      const open = this.#openSegment ?? (await this.#load())
       if (!this.#isActive) this.#context.cache.touch(this)
       return await work(open)
     } finally {
@@ -147,8 +150,8 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
       this.#readsDone ??= deferred()
       await this.#readsDone.promise
     }
-    const open = this.#open
-    this.#open = null
+    const open = this.#openSegment
+    this.#openSegment = null
     this.#isActive = false
     if (open !== null) this.#context.cache.indexes.remove(open)
     await open?.handle.close()
@@ -180,7 +183,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
       const open = new OpenSegment({ ...this.#openOptions(), handle, sizeBytes: await handle.size() })
       if (discardContent) await open.removeIndexFiles()
       await fileSystem.syncDirectory(directory)
-      this.#open = open
+      this.#openSegment = open
       this.#isActive = true
       this.#context.cache.indexes.addActive(open)
       return open
@@ -207,7 +210,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
       const unindexedBytes = open.sizeBytes - open.offsetIndex.last.position
       const gapMaxBytes = BATCH_ABSOLUTE_MAX_BYTES + this.#context.indexIntervalBytes
       if (!open.isSealed(this.endOffset) || unindexedBytes > gapMaxBytes) await this.#rebuildIndexes(open)
-      this.#open = open
+      this.#openSegment = open
       indexes.addSealed(open)
       return open
     } catch (error) {

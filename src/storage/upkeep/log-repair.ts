@@ -79,7 +79,7 @@ export class LogRepair {
   async #repair(range: CorruptRange, source: RepairSource): Promise<boolean> {
     const segment = this.#options.localLog.floor(range.offset)
     if (segment === undefined || !this.#options.health.isCorrupt(range)) return true
-    const plan = { range, source, beginOffset: await this.#beginOffset(range, source) }
+    const plan = { range, source, beginOffset: await this.#findFirstOffset(range, source) }
     const isRepaired = await this.#repairInPlace(plan)
     if (!this.#options.health.isCorrupt(range)) return true
     if (!isRepaired) await this.#repairByCopy(segment, plan)
@@ -92,7 +92,7 @@ export class LogRepair {
    * longer matters.
    * @throws VltavaError CORRUPT_MESSAGE
    */
-  async #beginOffset(range: CorruptRange, source: RepairSource): Promise<Offset> {
+  async #findFirstOffset(range: CorruptRange, source: RepairSource): Promise<Offset> {
     const { startOffset } = this.#options.health
     if (startOffset <= range.offset) return range.offset
     const { bytes } = await source(startOffset)
@@ -185,7 +185,11 @@ export class LogRepair {
   ): Promise<void> {
     const { range } = plan
     const { original, sizeBytes, handle } = files
-    let position = await copy(original, { position: 0, endPosition: range.position }, { handle, position: 0 })
+    let position = await copyFileRange(
+      original,
+      { position: 0, endPosition: range.position },
+      { handle, position: 0 },
+    )
     let { offset } = range
     while (offset < range.endOffset) {
       const batches = await this.#fetchReplacement(plan, offset)
@@ -193,7 +197,11 @@ export class LogRepair {
       position += batches.sizeBytes
       offset = batches.endOffset
     }
-    await copy(original, { position: range.endPosition, endPosition: sizeBytes }, { handle, position })
+    await copyFileRange(
+      original,
+      { position: range.endPosition, endPosition: sizeBytes },
+      { handle, position },
+    )
   }
 
   /** Fetches and validates replacement batches. @throws VltavaError CORRUPT_MESSAGE */
@@ -265,7 +273,7 @@ function noReplacementError(offset: Offset, problem: string): VltavaError {
 }
 
 /** @returns the position in the target after the copied bytes. */
-async function copy(
+async function copyFileRange(
   source: ReadableFile,
   range: { readonly position: number; readonly endPosition: number },
   target: { readonly handle: FileHandle; readonly position: number },

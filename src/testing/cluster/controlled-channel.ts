@@ -29,7 +29,7 @@ export class ControlledChannel implements Channel {
   #handlers: ChannelHandlers | null = null
   #isBlocked = false
   /** Incremented by each `hold`, so that a pending release does not undo a later hold. */
-  #holds = 0
+  #holdGeneration = 0
   #keepaliveTimer: Timer | null = null
   /** Events received while blocked, in order. `release` delivers them. */
   readonly #arrived: (() => void)[] = []
@@ -96,15 +96,15 @@ export class ControlledChannel implements Channel {
   /** Buffers all messages until `release`. */
   hold(): void {
     this.#isBlocked = true
-    this.#holds++
+    this.#holdGeneration++
     this.#keepaliveTimer ??= this.#clock.setTimer(KEEPALIVE_TIMEOUT_MS, () => this.abort(KEEPALIVE_TIMEOUT))
   }
 
   /** Delivers the buffered messages in a later event loop turn. */
   release(): void {
-    const holds = this.#holds
+    const holds = this.#holdGeneration
     this.#clock.afterPendingIo(() => {
-      if (!this.#isBlocked || holds !== this.#holds) return
+      if (!this.#isBlocked || holds !== this.#holdGeneration) return
       this.#unblock()
       this.#flushUnsent()
       for (const deliver of this.#arrived.splice(0)) deliver()

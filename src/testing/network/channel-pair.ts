@@ -1,6 +1,6 @@
 import type { LinkTable } from './link.ts'
 import type { NetworkContext } from './network-context.ts'
-import type { Party } from './party.ts'
+import type { NetworkProcess } from './party.ts'
 import { Pipe } from './pipe.ts'
 import { SimulatedChannel } from './simulated-channel.ts'
 
@@ -9,8 +9,8 @@ export interface ChannelPairOptions {
   readonly links: LinkTable
   /** Identifies the connection in the trace. */
   readonly number: number
-  readonly dialer: Party
-  readonly acceptor: Party
+  readonly dialer: NetworkProcess
+  readonly acceptor: NetworkProcess
   /** The host:port that the connecting side used. */
   readonly address: string
   readonly onDialerOpened: (channel: SimulatedChannel) => void
@@ -99,7 +99,7 @@ export class ChannelPair {
     this.#back.refresh()
   }
 
-  partyEnded(party: Party): void {
+  partyEnded(party: NetworkProcess): void {
     if (this.dialer.party === party) this.dialer.die()
     if (this.accepted.party === party) this.accepted.die()
   }

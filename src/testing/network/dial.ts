@@ -3,7 +3,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Channel, ConnectOptions } from '../../net/transport.ts'
 import type { Link } from './link.ts'
 import type { NetworkContext } from './network-context.ts'
-import { type Party, setPartyTimer } from './party.ts'
+import { type NetworkProcess, setProcessTimer } from './party.ts'
 import type { SimulatedChannel } from './simulated-channel.ts'
 import type { SimulatedListener } from './simulated-listener.ts'
 
@@ -16,9 +16,9 @@ export interface Route {
   readonly listener: SimulatedListener | null
 }
 
-export interface DialOptions {
+export interface ConnectAttemptOptions {
   readonly context: NetworkContext
-  readonly party: Party
+  readonly party: NetworkProcess
   readonly url: string
   readonly options: ConnectOptions
   /** Identifies the attempt in the trace. */
@@ -38,9 +38,9 @@ export interface DialOptions {
  * A connection attempt: the TCP handshake, which the target's OS completes alone, then the WebSocket upgrade, which its process
  * must accept.
  */
-export class Dial {
-  readonly #party: Party
-  readonly #options: DialOptions
+export class ConnectAttempt {
+  readonly #party: NetworkProcess
+  readonly #options: ConnectAttemptOptions
   readonly #timeout: Timer
   /**
    * `held`: the route is stalled. `requested`: the upgrade request is in flight. `answered`: the response is in flight, as the
@@ -48,10 +48,10 @@ export class Dial {
    */
   #state: 'held' | 'handshake' | 'requested' | 'answered' | 'over' = 'held'
   #handshake: Timer | null = null
-  #destination: Party | null = null
+  #destination: NetworkProcess | null = null
   #channel: SimulatedChannel | null = null
 
-  constructor(options: DialOptions) {
+  constructor(options: ConnectAttemptOptions) {
     this.#options = options
     this.#party = options.party
     const { signal, timeoutMs } = options.options
@@ -59,7 +59,7 @@ export class Dial {
       options.context.counts.dialsTimedOut++
       this.#fail(`no channel was opened within ${timeoutMs} ms.`)
     }
-    this.#timeout = setPartyTimer(this.#party, { delayMs: timeoutMs, callback })
+    this.#timeout = setProcessTimer(this.#party, { delayMs: timeoutMs, callback })
     signal?.addEventListener('abort', this.#onAbort)
     this.#trace('dial')
     this.refresh()
@@ -73,11 +73,11 @@ export class Dial {
     this.#state = 'handshake'
     const roundTripMs = forward.randomLatencyMs(random) + back.randomLatencyMs(random)
     const callback = (): void => this.#request()
-    this.#handshake = setPartyTimer(this.#party, { delayMs: roundTripMs, callback })
+    this.#handshake = setProcessTimer(this.#party, { delayMs: roundTripMs, callback })
   }
 
   /** Abandons the attempt if the connecting process has terminated, or restarts it if the target process has. */
-  partyEnded(party: Party): void {
+  partyEnded(party: NetworkProcess): void {
     if (this.#party === party) {
       this.#settle()
     } else if (this.#state === 'requested' && this.#destination === party) {
@@ -102,7 +102,7 @@ export class Dial {
       this.#destination = listener.party
       const delayMs = forward.randomLatencyMs(context.random)
       const callback = (): void => this.#arrive(listener)
-      setPartyTimer(listener.party, { delayMs, callback })
+      setProcessTimer(listener.party, { delayMs, callback })
     }
   }
 

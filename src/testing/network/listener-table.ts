@@ -1,6 +1,6 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { Listener, ListenOptions } from '../../net/transport.ts'
-import { type Party, setPartyTimer } from './party.ts'
+import { type NetworkProcess, setProcessTimer } from './party.ts'
 import { SimulatedListener } from './simulated-listener.ts'
 
 /** The first port assigned to listeners that request port 0. */
@@ -30,7 +30,7 @@ export class ListenerTable {
     return this.#ownerNames.get(hostPort(address)) ?? address.host
   }
 
-  listen(party: Party, options: ListenOptions): Promise<Listener> {
+  listen(party: NetworkProcess, options: ListenOptions): Promise<Listener> {
     return new Promise((resolve, reject) => {
       // The promises of a terminated process never settle.
       if (!party.isAlive) return
@@ -40,7 +40,7 @@ export class ListenerTable {
       if (this.#listeners.has(key)) {
         const detail = `port ${port} on ${host} is in use; choose another one, or stop what listens there.`
         const callback = (): void => reject(new VltavaError('INVALID_ARGUMENT', detail))
-        setPartyTimer(party, { delayMs: 0, callback })
+        setProcessTimer(party, { delayMs: 0, callback })
         return
       }
       const onClose = (): void => {
@@ -49,11 +49,11 @@ export class ListenerTable {
       const listener = new SimulatedListener({ party, options: { ...options, port }, onClose })
       this.#listeners.set(key, listener)
       this.#ownerNames.set(key, party.name)
-      setPartyTimer(party, { delayMs: 0, callback: () => resolve(listener) })
+      setProcessTimer(party, { delayMs: 0, callback: () => resolve(listener) })
     })
   }
 
-  partyEnded(party: Party): void {
+  partyEnded(party: NetworkProcess): void {
     for (const [key, listener] of this.#listeners) if (listener.party === party) this.#listeners.delete(key)
   }
 

@@ -7,7 +7,7 @@ export interface Machine {
 }
 
 /** A participant in the simulated network: one process, from its start until it terminates. */
-export interface Party {
+export interface NetworkProcess {
   readonly name: string
   /** All network callbacks into the process run from timers of this clock, so pausing the clock pauses the process. */
   readonly clock: Clock
@@ -16,7 +16,10 @@ export interface Party {
 }
 
 /** Sets a timer on the party's clock. The callback is skipped if the process has terminated by then. */
-export function setPartyTimer(party: Party, timer: { delayMs: number; callback: () => void }): Timer {
+export function setProcessTimer(
+  party: NetworkProcess,
+  timer: { delayMs: number; callback: () => void },
+): Timer {
   return party.clock.setTimer(timer.delayMs, () => {
     if (party.isAlive) timer.callback()
   })

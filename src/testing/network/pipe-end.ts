@@ -1,5 +1,5 @@
 import type { CloseReason } from '../../net/transport.ts'
-import type { Party } from './party.ts'
+import type { NetworkProcess } from './party.ts'
 
 /** A message or control frame that one end of a channel sends to the other. */
 export type Frame =
@@ -30,7 +30,7 @@ export function isLocalReset(content: Arrival | undefined): boolean {
 
 /** One end of a simulated connection, as its `Pipe`s see it. They call it only from timers of that end's process. */
 export interface PipeEnd {
-  readonly party: Party
+  readonly party: NetworkProcess
   /** Whether the socket is closed. */
   readonly isGone: boolean
   /** Whether this end accepts incoming frames: while it is opening, and after `start`. */

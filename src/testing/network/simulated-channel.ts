@@ -6,13 +6,13 @@ import { CLOSE_CODES, sanitizeCloseReason } from '../../net/close-codes.ts'
 import { Keepalive } from '../../net/node/keepalive.ts'
 import type { Channel, ChannelHandlers, CloseReason, Liveness } from '../../net/transport.ts'
 import type { NetworkContext } from './network-context.ts'
-import { type Party, setPartyTimer } from './party.ts'
+import { type NetworkProcess, setProcessTimer } from './party.ts'
 import type { Pipe } from './pipe.ts'
 import { type Arrival, CONTROL_BYTES, type PipeEnd } from './pipe-end.ts'
 
 export interface SimulatedChannelOptions {
   readonly context: NetworkContext
-  readonly party: Party
+  readonly party: NetworkProcess
   readonly remoteAddress: string
   /** The connecting end starts as `opening`, and opens when the handshake response arrives. */
   readonly state: 'opening' | 'open'
@@ -26,7 +26,7 @@ const ABNORMAL: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: '' }
 
 /** One end of a simulated WebSocket, with closing handshake and keepalive. Its pipes simulate TCP. */
 export class SimulatedChannel implements Channel, Liveness, PipeEnd {
-  readonly party: Party
+  readonly party: NetworkProcess
   readonly remoteAddress: string
   readonly #context: NetworkContext
   readonly #onOpened: ((channel: SimulatedChannel) => void) | undefined
@@ -99,7 +99,7 @@ export class SimulatedChannel implements Channel, Liveness, PipeEnd {
     this.#context.trace?.event(`close ${this.#outgoing.route} ${code}`)
     this.#outgoing.put({ kind: 'close', reason: { code, reason: sanitizeCloseReason(reason) } })
     const callback = (): void => this.abort()
-    this.#closeTimer = setPartyTimer(this.party, { delayMs: CLOSE_TIMEOUT_MS, callback })
+    this.#closeTimer = setProcessTimer(this.party, { delayMs: CLOSE_TIMEOUT_MS, callback })
   }
 
   abort(reason: CloseReason = ABNORMAL): void {
@@ -239,7 +239,7 @@ export class SimulatedChannel implements Channel, Liveness, PipeEnd {
 
   #notifyCloseLater(): void {
     if (this.#handlers === null) this.#onGone(this)
-    else setPartyTimer(this.party, { delayMs: 0, callback: () => this.#notifyClose() })
+    else setProcessTimer(this.party, { delayMs: 0, callback: () => this.#notifyClose() })
   }
 
   #notifyClose(): void {

@@ -1,12 +1,12 @@
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { CLOSE_CODES } from '../../net/close-codes.ts'
 import type { Listener, ListenOptions } from '../../net/transport.ts'
-import { type Party, setPartyTimer } from './party.ts'
+import { type NetworkProcess, setProcessTimer } from './party.ts'
 import type { SimulatedChannel } from './simulated-channel.ts'
 
 /** A listener on one host and port, for WebSocket only. */
 export class SimulatedListener implements Listener {
-  readonly party: Party
+  readonly party: NetworkProcess
   readonly port: number
   readonly #options: ListenOptions
   readonly #onClose: () => void
@@ -14,7 +14,7 @@ export class SimulatedListener implements Listener {
   #closed: Deferred<void> | null = null
 
   constructor(settings: {
-    readonly party: Party
+    readonly party: NetworkProcess
     readonly options: ListenOptions
     readonly onClose: () => void
   }) {
@@ -45,7 +45,7 @@ export class SimulatedListener implements Listener {
     const closed = deferred<void>()
     this.#closed = closed
     this.#onClose()
-    if (this.#channels.size === 0) setPartyTimer(this.party, { delayMs: 0, callback: closed.resolve })
+    if (this.#channels.size === 0) setProcessTimer(this.party, { delayMs: 0, callback: closed.resolve })
     const { code, meaning } = CLOSE_CODES.SHUTTING_DOWN
     for (const channel of [...this.#channels]) channel.close(code, meaning)
     return closed.promise

@@ -6,11 +6,11 @@ import { VltavaError } from '../../model/errors.ts'
 import { parseServerUrl } from '../../net/server-address.ts'
 import type { Channel, ConnectOptions, ListenerFactory, Transport } from '../../net/transport.ts'
 import { ChannelPair } from './channel-pair.ts'
-import { Dial, type Route } from './dial.ts'
+import { ConnectAttempt, type Route } from './dial.ts'
 import { type LinkState, LinkTable } from './link.ts'
 import { type Address, ListenerTable } from './listener-table.ts'
 import { type NetworkContext, type NetworkCounts, NetworkTrace, zeroCounts } from './network-context.ts'
-import type { Machine, Party } from './party.ts'
+import type { Machine, NetworkProcess } from './party.ts'
 import type { SimulatedChannel } from './simulated-channel.ts'
 import type { SimulatedListener } from './simulated-listener.ts'
 
@@ -46,10 +46,10 @@ export class SimulatedNetwork {
   readonly #context: NetworkContext
   readonly #links: LinkTable
   readonly #machines = new Map<string, Machine>()
-  readonly #parties = new Set<Party>()
+  readonly #parties = new Set<NetworkProcess>()
   readonly #listeners = new ListenerTable()
   readonly #pairs = new Set<ChannelPair>()
-  readonly #dials = new Set<Dial>()
+  readonly #dials = new Set<ConnectAttempt>()
   #dialsMade = 0
 
   constructor(options: SimulatedNetworkOptions) {
@@ -104,7 +104,7 @@ export class SimulatedNetwork {
     const { name, clock } = process
     const machine = this.#machine(name)
     assert(!machine.isOff, `${name} has no power; call poweredOn first`)
-    const party: Party = { name, clock, machine, isAlive: true }
+    const party: NetworkProcess = { name, clock, machine, isAlive: true }
     this.#parties.add(party)
     return {
       connect: (url, options) => this.#connect({ party, url, options }),
@@ -213,7 +213,7 @@ export class SimulatedNetwork {
   }
 
   #connect(dial: {
-    readonly party: Party
+    readonly party: NetworkProcess
     readonly url: string
     readonly options: ConnectOptions
   }): Promise<Channel> {
@@ -227,7 +227,7 @@ export class SimulatedNetwork {
         return
       }
       const number = ++this.#dialsMade
-      const attempt: Dial = new Dial({
+      const attempt: ConnectAttempt = new ConnectAttempt({
         context: this.#context,
         party,
         url,
@@ -243,7 +243,7 @@ export class SimulatedNetwork {
     })
   }
 
-  #route(party: Party, address: Address): Route {
+  #route(party: NetworkProcess, address: Address): Route {
     const listener = this.#listeners.at(address)
     const name = this.#listeners.ownerName(address)
     const forward = this.#links.get(party.name, name)
@@ -258,7 +258,7 @@ export class SimulatedNetwork {
 
   #join(ends: {
     readonly number: number
-    readonly party: Party
+    readonly party: NetworkProcess
     readonly address: Address
     readonly listener: SimulatedListener
     readonly onOpened: (channel: SimulatedChannel) => void

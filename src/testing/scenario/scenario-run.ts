@@ -18,7 +18,7 @@ const SETUP_LIMIT_MS = 120_000
 const START_SPREAD_MS = 100
 const CHECK_EVERY_EVENTS = 20
 
-const ESCAPED_MESSAGE =
+const REAL_IO_MESSAGE =
   'code of the scenario ran outside of the simulation: it waited for something real, such as I/O, a timer or a worker of ' +
   'this machine, which a simulation knows nothing of'
 
@@ -76,7 +76,7 @@ export class ScenarioRun<T> {
       faultHooks: { onFault },
       onLine: onLine ?? undefined,
       onTurn: { begin: () => this.#turn(true), end: () => this.#turn(false) },
-      onStray: () => this.#failEscaped(),
+      onStray: () => this.#failOnRealIo(),
       onFailure: ({ node, reason, error }) => {
         const world = this.#world
         if (world.hasRecentDiskFault(node)) world.nemesis.nodeEnded(world.cluster.node(node))
@@ -156,7 +156,7 @@ export class ScenarioRun<T> {
     kernel.schedule(kernel.nowMs, () => {
       work().then(
         (value) => {
-          if (!this.#isInTurn) this.#failEscaped()
+          if (!this.#isInTurn) this.#failOnRealIo()
           outcome = { value }
         },
         (error: unknown) => this.#fail(`${what} threw ${showError(error)}`, error),
@@ -203,8 +203,8 @@ export class ScenarioRun<T> {
     for (const { clock } of clients) clock.halt()
   }
 
-  #failEscaped(): void {
-    const error = new Error(ESCAPED_MESSAGE)
+  #failOnRealIo(): void {
+    const error = new Error(REAL_IO_MESSAGE)
     this.#fail(this.#describe(error), error)
   }
 

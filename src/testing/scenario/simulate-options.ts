@@ -4,7 +4,7 @@ import {
   integerOption,
   type Option,
   type OptionsInput,
-  type Resolved,
+  type ResolvedOptions,
   resolveOptions,
   showValue,
 } from '../../client/common/options.ts'
@@ -110,7 +110,7 @@ export type SimulateManyOptions = ScenarioOptions & {
   readonly from?: number | undefined
 }
 
-export type ResolvedScenario = Resolved<typeof SCENARIO_OPTIONS> & { readonly seed: number }
+export type ResolvedScenario = ResolvedOptions<typeof SCENARIO_OPTIONS> & { readonly seed: number }
 
 /** @throws VltavaError INVALID_ARGUMENT or INVALID_CONFIG */
 export function resolveSimulate(given: SimulateOptions): ResolvedScenario {

@@ -55,9 +55,9 @@ export class SimulatedCluster {
   readonly nodes: readonly SimulatedNode[]
   readonly clients: SimulatedClient[] = []
   readonly #options: SimulatedClusterOptions
-  readonly #called = new Set<NodeId>()
+  readonly #changedNodes = new Set<NodeId>()
   /** Whether the current event was a callback into a node or client. Other events, such as faults, may change any node. */
-  #isCall = false
+  #wasProcessCallback = false
 
   constructor(options: SimulatedClusterOptions) {
     this.#options = options
@@ -99,9 +99,9 @@ export class SimulatedCluster {
 
   /** The nodes that may have changed since the last call, so that invariant checks can skip the others. null means all. */
   takeChanged(): ReadonlySet<NodeId> | null {
-    const changed = this.#isCall ? new Set(this.#called) : null
-    this.#isCall = false
-    this.#called.clear()
+    const changed = this.#wasProcessCallback ? new Set(this.#changedNodes) : null
+    this.#wasProcessCallback = false
+    this.#changedNodes.clear()
     return changed
   }
 
@@ -128,8 +128,8 @@ export class SimulatedCluster {
   }
 
   #onCall(id: NodeId | null): void {
-    this.#isCall = true
-    if (id !== null) this.#called.add(id)
+    this.#wasProcessCallback = true
+    if (id !== null) this.#changedNodes.add(id)
   }
 
   #nodeConfig(id: NodeId): ConfigSource {

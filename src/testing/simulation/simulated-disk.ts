@@ -2,8 +2,8 @@
 import type { Clock } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
 import {
-  type Fault,
   type FileOperation,
+  type InjectedFault,
   MemoryFileSystem,
   posixError,
   randomPowerLoss,
@@ -95,7 +95,7 @@ export class SimulatedDisk {
     return new MemoryFileSystem({ onOperation: (operation) => this.#onOperation(operation) })
   }
 
-  #onOperation({ kind, path, sequence }: FileOperation): Fault | Promise<Fault> {
+  #onOperation({ kind, path, sequence }: FileOperation): InjectedFault | Promise<InjectedFault> {
     const { random, onEvent } = this.#options
     onEvent(`disk #${sequence} ${kind} ${path}`)
     const fault = this.#randomFault(kind, path)
@@ -106,7 +106,7 @@ export class SimulatedDisk {
     return new Promise((resolve) => clock.setTimer(delayMs, () => resolve(fault)))
   }
 
-  #randomFault(kind: FileOperation['kind'], path: string): Fault {
+  #randomFault(kind: FileOperation['kind'], path: string): InjectedFault {
     const { random, onFault } = this.#options
     const { shortWrites, failedSyncs, full, fullForRecords } = this.faults
     if ((full && NEEDS_SPACE.has(kind)) || (fullForRecords && kind === 'write' && SEGMENT_FILE.test(path))) {

@@ -1,7 +1,7 @@
 // The event loop of a simulation: virtual time that jumps from one event to the next.
 import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
-import type { Fence } from '../../platform/node/node-fence.ts'
+import type { StepRunner } from '../../platform/node/node-fence.ts'
 import { EventQueue, type SimulatedEvent } from './event-queue.ts'
 
 const EVENTS_PER_TURN = 64
@@ -12,7 +12,7 @@ const EVENTS_PER_INSTANT_MAX = 200_000
 export interface SimulationKernelOptions {
   /** Decides the order of events that are due at the same time. */
   readonly random: Random
-  readonly fence: Fence
+  readonly fence: StepRunner
   /** Called before and after each real event loop turn that runs simulated code, to switch `NodePoison` on and off. */
   readonly onTurn?: { begin(): void; end(): void } | undefined
   /** Called if an event is scheduled while no simulated code should run: real I/O or a real timer has leaked in. */
@@ -133,7 +133,7 @@ export class SimulationKernel {
 interface RunParts {
   readonly options: RunOptions
   readonly next: () => StopReason | null
-  readonly fence: Fence
+  readonly fence: StepRunner
   readonly onTurn: (isBeginning: boolean) => void
   readonly onEnd: (end: {
     readonly reason: StopReason

@@ -1,7 +1,7 @@
 import type { Digest } from '../../platform/node/node-crypto.ts'
 
 /** An intermediate digest is kept every this many lines, to locate where two runs diverge (SIM-4). */
-const PREFIX_LINES = 1_000
+const LINES_PER_DIGEST = 1_000
 const LINES_SHOWN = 200
 
 export interface TraceOptions {
@@ -19,7 +19,7 @@ export class Trace {
   readonly #recent: string[] = []
   readonly #prefixes: string[] = []
   /** Lines not hashed yet. Hashing one long string is faster than many short ones. */
-  #waiting = ''
+  #unhashed = ''
   #lines = 0
 
   constructor(options: TraceOptions) {
@@ -45,16 +45,16 @@ export class Trace {
   add(text: string): string {
     const line = `${this.#options.nowMs().toFixed(3)} ${text}`
     this.#recent[this.#lines % LINES_SHOWN] = line
-    this.#waiting += `${line}\n`
+    this.#unhashed += `${line}\n`
     this.#lines++
-    if (this.#lines % PREFIX_LINES === 0) this.#prefixes.push(this.digest())
+    if (this.#lines % LINES_PER_DIGEST === 0) this.#prefixes.push(this.digest())
     this.#options.onLine?.(line)
     return line
   }
 
   digest(): string {
-    this.#options.digest.update(this.#waiting)
-    this.#waiting = ''
+    this.#options.digest.update(this.#unhashed)
+    this.#unhashed = ''
     return this.#options.digest.current()
   }
 }

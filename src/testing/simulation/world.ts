@@ -2,7 +2,7 @@
 import type { NodeId } from '../../model/ids.ts'
 import { createNodeCpu } from '../../platform/node/node-cpu.ts'
 import { createNodeDigest } from '../../platform/node/node-crypto.ts'
-import { createNodeFence } from '../../platform/node/node-fence.ts'
+import { createStepRunner } from '../../platform/node/node-fence.ts'
 import { SimulatedNetwork } from '../network/simulated-network.ts'
 import { type FaultHooks, type FaultPlan, Nemesis } from './nemesis.ts'
 import type { RandomStreams } from './random-streams.ts'
@@ -54,7 +54,7 @@ export class World {
     const cpu = createNodeCpu()
     const kernel = new SimulationKernel({
       random: streams.stream('order'),
-      fence: createNodeFence(),
+      fence: createStepRunner(),
       onTurn,
       onStray,
     })

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
 import { FetchHandler } from '../../../src/broker/fetch/fetch-handler.ts'
-import { fetched, NO_BOUNDS, type PartitionData } from '../../../src/broker/fetch/partition-data.ts'
+import { dataResult, NO_BOUNDS, type PartitionData } from '../../../src/broker/fetch/partition-data.ts'
 import { ResponseBudget } from '../../../src/broker/fetch/response-budget.ts'
 import { ParkedFetches, PendingAcks } from '../../../src/broker/partition/delayed-requests.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
@@ -32,7 +32,7 @@ class Reader {
 const MIN_BYTES = 3
 
 const dataOf = (bytes: number): PartitionData =>
-  fetched({ batches: bytes === 0 ? [] : [new Uint8Array(bytes)], bounds: NO_BOUNDS })
+  dataResult({ batches: bytes === 0 ? [] : [new Uint8Array(bytes)], bounds: NO_BOUNDS })
 
 /** A handler for one partition, whose reads return what `read` says. */
 function serving(read: () => PartitionData | Promise<PartitionData>, canPark = true) {

@@ -7,11 +7,11 @@ import { FetchHandler } from '../../../src/broker/fetch/fetch-handler.ts'
 import { ServedSession } from '../../../src/broker/fetch/fetch-sessions.ts'
 import type { FetchRequest, FetchStrategy } from '../../../src/broker/fetch/fetch-strategy.ts'
 import {
-  fetched,
+  dataResult,
+  errorResult,
   NO_BOUNDS,
   type PartitionData,
   type PartitionResponse,
-  rejected,
 } from '../../../src/broker/fetch/partition-data.ts'
 import { ResponseBudget } from '../../../src/broker/fetch/response-budget.ts'
 import { ParkedFetches } from '../../../src/broker/partition/delayed-requests.ts'
@@ -116,12 +116,12 @@ class Leader {
     const { highWatermark, start: logStartOffset, end } = led
     const bounds = { ...NO_BOUNDS, highWatermark, logStartOffset }
     if (role !== led.role || position.epoch !== led.epoch)
-      return rejected({ error: wireError('NOT_LEADER_OR_FOLLOWER') }, bounds)
-    if (position.offset > end) return rejected({ diverging: { epoch: led.epoch, endOffset: end } }, bounds)
+      return errorResult({ error: wireError('NOT_LEADER_OR_FOLLOWER') }, bounds)
+    if (position.offset > end) return errorResult({ diverging: { epoch: led.epoch, endOffset: end } }, bounds)
     const count = Math.min(end - position.offset, maxBytes)
-    if (count <= 0) return fetched({ batches: [], bounds })
+    if (count <= 0) return dataResult({ batches: [], bounds })
     const bytes = Uint8Array.from({ length: count }, (_, i) => (position.offset + i) % 256)
-    return fetched({ batches: [bytes], bounds })
+    return dataResult({ batches: [bytes], bounds })
   }
 }
 

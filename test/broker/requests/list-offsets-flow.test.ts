@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { ListOffsetsFlow } from '../../../src/broker/requests/list-offsets-flow.ts'
+import { ListOffsetsHandler } from '../../../src/broker/requests/list-offsets-flow.ts'
 import type { Offset } from '../../../src/model/ids.ts'
 import type { RequestOf } from '../../../src/protocol/api.ts'
 import { fromWireError } from '../../../src/protocol/error-schema.ts'
@@ -16,7 +16,7 @@ const timeOf = (offset: Offset): Spec => ({ type: 'timestamp', timestampMs: 1_00
 /** Broker 1 has just been elected. */
 async function newLeader() {
   const hosted = await hostedPartition(1)
-  const flow = new ListOffsetsFlow(hosted)
+  const flow = new ListOffsetsHandler(hosted)
   return {
     ...hosted,
     find: async (spec: Spec, currentLeaderEpoch = -1): Promise<Offset | null | string> => {
@@ -29,7 +29,7 @@ async function newLeader() {
   }
 }
 
-describe('ListOffsetsFlow', () => {
+describe('ListOffsetsHandler', () => {
   it('REP-32: a new leader with high watermark 2 whose epoch begins at 5 -> "latest" waits, what is committed does not', async () => {
     const leader = await newLeader()
     const { find, partition } = leader

@@ -1,7 +1,7 @@
 // Batches of clients at one partition, of a leader epoch that the broker has or has not heard of.
 import { describe, expect, it, vi } from 'vitest'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
-import { ProduceFlow } from '../../../src/broker/requests/produce-flow.ts'
+import { ProduceHandler } from '../../../src/broker/requests/produce-flow.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import { fromWireError } from '../../../src/protocol/error-schema.ts'
 import { BAD_BATCHES, sampleBatch } from '../../compression/samples.ts'
@@ -16,7 +16,7 @@ async function serving(
 ) {
   const hosted = await hostedPartition(leader, { isr })
   const { environment, registry, clock } = hosted
-  const flow = new ProduceFlow({ environment, registry, counters: new BrokerCounters() })
+  const flow = new ProduceHandler({ environment, registry, counters: new BrokerCounters() })
   const send = (batch: string | BatchSpec | Uint8Array, currentLeaderEpoch: number, timeoutMs = 10_000) => {
     const payload =
       batch instanceof Uint8Array ? batch : batchOf(typeof batch === 'string' ? { text: batch } : batch)
@@ -32,7 +32,7 @@ async function serving(
   return { ...hosted, clock, send }
 }
 
-function codeOf({ partitions }: Awaited<ReturnType<ProduceFlow['handle']>>): string {
+function codeOf({ partitions }: Awaited<ReturnType<ProduceHandler['handle']>>): string {
   return fromWireError(partitions[0]!.error!).code
 }
 

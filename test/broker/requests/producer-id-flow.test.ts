@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import { ProducerIdFlow } from '../../../src/broker/requests/producer-id-flow.ts'
+import { ProducerIdAllocator } from '../../../src/broker/requests/producer-id-flow.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 
 const settings = { controllerRequestTimeoutMs: 100, producerIdExpirationMs: 5_000 }
@@ -7,7 +7,7 @@ const BLOCK = 1_048_576
 
 describe('producer ids', () => {
   it('before the registration -> a retriable error', async () => {
-    const flow = new ProducerIdFlow({
+    const flow = new ProducerIdAllocator({
       lifecycle: { brokerEpoch: null },
       link: { request: vi.fn() },
       settings,
@@ -20,7 +20,7 @@ describe('producer ids', () => {
       .fn()
       .mockRejectedValueOnce(new VltavaError('REQUEST_TIMED_OUT'))
       .mockResolvedValue({ block: 40 })
-    const flow = new ProducerIdFlow({ lifecycle: { brokerEpoch: 3 }, link: { request }, settings })
+    const flow = new ProducerIdAllocator({ lifecycle: { brokerEpoch: 3 }, link: { request }, settings })
     expect(await flow.handle()).toEqual({ producerId: 3 * BLOCK, expirationMs: 5_000 })
     for (let i = 2; i < BLOCK; i++) await flow.handle()
     expect((await flow.handle()).producerId).toBe(4 * BLOCK - 1)

@@ -1,14 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import {
-  type GivenChaosOptions,
-  parseChaosOptions,
-  parseFaults,
-} from '../../../src/cli/chaos/chaos-options.ts'
+import { parseChaosOptions, parseFaults, type RawChaosOptions } from '../../../src/cli/chaos/chaos-options.ts'
 import { CHAOS_FAULT_NAMES } from '../../../src/cli/chaos/chaos-schedule.ts'
 import { UsageError } from '../../../src/cli/terminal/terminal.ts'
 import { parseDuration } from '../../../src/cli/terminal/text-options.ts'
 
-const GIVEN: GivenChaosOptions = {
+const GIVEN: RawChaosOptions = {
   duration: '60s',
   interval: '3s',
   faults: 'all',

@@ -1,14 +1,14 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { runCommand } from '../../../src/cli/main.ts'
-import { Stage } from '../../../src/cli/stories/stage.ts'
+import { StoryCluster } from '../../../src/cli/stories/stage.ts'
 import { parseToken } from '../../../src/client/common/token.ts'
 import { capture } from '../capture.ts'
 
 const vltava = (line: string): ReturnType<typeof capture> =>
   capture((terminal) => runCommand(line.split(' '), terminal))
 
-async function openStage(): Promise<{ readonly stage: Stage; readonly run: typeof vltava }> {
-  const stage = await Stage.open({}, () => {})
+async function openStage(): Promise<{ readonly stage: StoryCluster; readonly run: typeof vltava }> {
+  const stage = await StoryCluster.open({}, () => {})
   onTestFinished(() => stage.close())
   return { stage, run: (line) => vltava(`${line} -b ${stage.cluster.bootstrap}`) }
 }

@@ -2,7 +2,7 @@ import { expect, it, onTestFinished } from 'vitest'
 import { StallFreeClock } from '../../../src/cli/stories/stall-free-clock.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 
-it('AttendedClock: idle time counts, a stall does not', () => {
+it('StallFreeClock: idle time counts, a stall does not', () => {
   const real = new ManualClock()
   const unstalled = real.monotonicMs.bind(real)
   const clock = new StallFreeClock(real)

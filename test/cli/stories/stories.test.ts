@@ -4,7 +4,7 @@ import { runCommand } from '../../../src/cli/main.ts'
 import { STORIES, storyNamed } from '../../../src/cli/stories/catalog.ts'
 import { ranges } from '../../../src/cli/stories/labels.ts'
 import { playStory } from '../../../src/cli/stories/play-story.ts'
-import type { Stage } from '../../../src/cli/stories/stage.ts'
+import type { StoryCluster } from '../../../src/cli/stories/stage.ts'
 import type { Story } from '../../../src/cli/stories/story.ts'
 import type { ConsumerOptions } from '../../../src/client/consumer/consumer-options.ts'
 import { capture } from '../capture.ts'
@@ -13,7 +13,7 @@ const demo = (...args: string[]): ReturnType<typeof capture> =>
   capture((terminal) => runCommand(['demo', ...args], terminal))
 
 /** Every wait includes the acknowledgements, so the next failure cannot overtake them. */
-function acknowledgeEarly(stage: Stage): void {
+function acknowledgeEarly(stage: StoryCluster): void {
   const producer = stage.client.producer({ acks: 1 })
   const until = stage.until.bind(stage)
   stage.client.producer = () => producer
@@ -21,13 +21,13 @@ function acknowledgeEarly(stage: Stage): void {
 }
 
 /** No link stalls, so that the story still ends. */
-function waitForAll({ client, cluster }: Stage): void {
+function waitForAll({ client, cluster }: StoryCluster): void {
   const producer = client.producer.bind(client)
   client.producer = () => producer({ acks: 'all' })
   cluster.partition = () => {}
 }
 
-function loseDisks({ cluster }: Stage): void {
+function loseDisks({ cluster }: StoryCluster): void {
   const restart = cluster.restart.bind(cluster)
   cluster.restart = (id) => {
     rmSync(`${cluster.directory}/node-${id}`, { recursive: true })
@@ -35,7 +35,7 @@ function loseDisks({ cluster }: Stage): void {
   }
 }
 
-function electOnAlarm(stage: Stage): void {
+function electOnAlarm(stage: StoryCluster): void {
   const until = stage.until.bind(stage)
   stage.until = async (condition, isMet) => {
     await until(condition, isMet)
@@ -44,14 +44,14 @@ function electOnAlarm(stage: Stage): void {
   }
 }
 
-function sendTwice({ client }: Stage): void {
+function sendTwice({ client }: StoryCluster): void {
   const producer = client.producer()
   const send = producer.send.bind(producer)
   producer.send = (record) => send(record).then(() => send(record))
   client.producer = () => producer
 }
 
-function ignoreTokens({ client }: Stage): void {
+function ignoreTokens({ client }: StoryCluster): void {
   const [read, session, consumer] = [
     client.read.bind(client),
     client.session.bind(client),
@@ -63,7 +63,7 @@ function ignoreTokens({ client }: Stage): void {
 }
 
 /** For each story a defect of the system, and the claim that it must break. */
-const DEFECTS: Readonly<Record<string, readonly [(stage: Stage) => void, string]>> = {
+const DEFECTS: Readonly<Record<string, readonly [(stage: StoryCluster) => void, string]>> = {
   'follower-returns': [loseDisks, 'It fetched records 51 to 70'],
   'lost-writes': [acknowledgeEarly, 'acks=all'],
   'false-alarm': [electOnAlarm, 'The alarm caused no election'],

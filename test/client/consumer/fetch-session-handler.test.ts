@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { SessionIds } from '../../../src/client/cluster/client-context.ts'
+import { FetchSessionIds } from '../../../src/client/cluster/client-context.ts'
 import { FetchSessionHandler } from '../../../src/client/consumer/fetch-session-handler.ts'
 import { PartitionState } from '../../../src/client/consumer/partition-state.ts'
 import { FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../../src/model/limits.ts'
@@ -140,9 +140,9 @@ describe('FetchSessionHandler', () => {
   })
 })
 
-describe('SessionIds', () => {
+describe('FetchSessionIds', () => {
   it('numbers from 1, none twice, none beyond what a connection takes; one that was given back is taken again', () => {
-    const ids = new SessionIds()
+    const ids = new FetchSessionIds()
     const taken = Array.from({ length: FETCH_SESSIONS_PER_CONNECTION_MAX }, () => ids.acquire())
     expect(taken).toEqual(Array.from({ length: FETCH_SESSIONS_PER_CONNECTION_MAX }, (_, i) => i + 1))
     expect(ids.acquire()).toBeNull()

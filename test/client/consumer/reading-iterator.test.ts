@@ -1,13 +1,13 @@
 import { describe, expect, it } from 'vitest'
 import { deferred } from '../../../src/base/async/deferred.ts'
-import { ReadingIterator } from '../../../src/client/consumer/reader.ts'
+import { ConsumerIterator } from '../../../src/client/consumer/reader.ts'
 
 /** An iterator over what a test puts in. */
 function setUp() {
   const ready: number[] = []
   const waits: ReturnType<typeof deferred<number | null>>[] = []
   let ends = 0
-  const iterator = new ReadingIterator<number>({
+  const iterator = new ConsumerIterator<number>({
     ready: () => ready.shift() ?? null,
     next: () => {
       const wait = deferred<number | null>()

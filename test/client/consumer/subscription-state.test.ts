@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { concatBytes } from '../../../src/base/bytes.ts'
-import { FetchedFrame, readFetchedBatches } from '../../../src/client/consumer/fetched-batches.ts'
+import { ResponseMemory, readFetchedBatches } from '../../../src/client/consumer/fetched-batches.ts'
 import type { PartitionState } from '../../../src/client/consumer/partition-state.ts'
 import { SubscriptionState } from '../../../src/client/consumer/subscription-state.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
@@ -24,7 +24,7 @@ function deliver(
   subscription: SubscriptionState,
   state: PartitionState,
   sizes: readonly number[],
-): FetchedFrame {
+): ResponseMemory {
   let offset = state.position.fetchOffset
   const bytes = concatBytes(
     sizes.map((size) => {
@@ -33,7 +33,7 @@ function deliver(
       return batch
     }),
   )
-  const frame = new FetchedFrame(bytes.length)
+  const frame = new ResponseMemory(bytes.length)
   subscription.received(
     state,
     readFetchedBatches(bytes, {
@@ -51,7 +51,7 @@ function reading(positions: Readonly<Record<number, number>>): SubscriptionState
 }
 
 describe('fetched batches', () => {
-  const frame = new FetchedFrame(0)
+  const frame = new ResponseMemory(0)
   const read = (bytes: Uint8Array, fetchOffset: number) =>
     readFetchedBatches(bytes, { fetchOffset, leaderEpoch: 9, frame, cpu })
 

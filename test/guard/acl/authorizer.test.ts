@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
-import type { BrokerFlows } from '../../../src/broker/broker-flows.ts'
+import type { BrokerServices } from '../../../src/broker/broker-flows.ts'
 import { Authorizer } from '../../../src/guard/acl/authorizer.ts'
 import { nativeAuthorization } from '../../../src/guard/acl/native-authorization.ts'
 import { AuditLog } from '../../../src/guard/common/audit-log.ts'
@@ -80,7 +80,7 @@ describe('Authorizer', () => {
     const authorizer = authorizerOf(READ)
     const call = { connection: { login: ANONYMOUS, host: '' } } as never
     const native = nativeAuthorization(authorizer).wrap({ ...produce, name: 'new' }, () => null)
-    const kafka = kafkaAuthorization({ guard: { authorizer } } as BrokerFlows)(
+    const kafka = kafkaAuthorization({ guard: { authorizer } } as BrokerServices)(
       { ...produceApi, name: 'new' },
       () => null,
     )

@@ -1,7 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { type ClusterImage, EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
 import { imageOfRecords, recordsOfImage } from '../../../src/metadata/image-snapshot.ts'
-import { checkMetadataVersion, downgradeRecords, recordsAt } from '../../../src/metadata/readable-records.ts'
+import {
+  checkMetadataVersion,
+  downgradeRecords,
+  recordsForVersion,
+} from '../../../src/metadata/readable-records.ts'
 import { decideCreateAcls, decideDeleteAcls } from '../../../src/metadata/security/decide-acls.ts'
 import { decideAlterQuotas } from '../../../src/metadata/security/decide-quotas.ts'
 import { decideAlterUser, type UserChange } from '../../../src/metadata/security/decide-user.ts'
@@ -271,7 +275,7 @@ describe('users, rules and quotas', () => {
       expect(() =>
         checkMetadataVersion(apply(EMPTY_IMAGE, [record]), { nodeId: 3, metadataVersion: 4 }),
       ).toThrow('Start node 3')
-      expect(recordsAt(4, [record])).toEqual([])
+      expect(recordsForVersion(4, [record])).toEqual([])
     }
   })
 

@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
-import { FrameReads } from '../../../src/net/node/frame-reads.ts'
+import { FrameReadBuffers } from '../../../src/net/node/frame-reads.ts'
 import { clientFrame } from './raw-socket.ts'
 
 /** Reads the stream as a socket does. @returns the chunks that were passed on. */
-function read(reads: FrameReads, stream: Buffer, readBytes = (): number => stream.length): Buffer[] {
+function read(reads: FrameReadBuffers, stream: Buffer, readBytes = (): number => stream.length): Buffer[] {
   const chunks: Buffer[] = []
   for (let position = 0; position < stream.length; ) {
     const bytes = stream.copy(reads.target, 0, position, position + readBytes())
@@ -16,8 +16,8 @@ function read(reads: FrameReads, stream: Buffer, readBytes = (): number => strea
   return chunks
 }
 
-function framed(): FrameReads {
-  const reads = new FrameReads()
+function framed(): FrameReadBuffers {
+  const reads = new FrameReadBuffers()
   reads.beginFrames()
   return reads
 }
@@ -55,6 +55,6 @@ describe('frame reads', () => {
 
   it('before the frames begin -> nothing is held back', () => {
     const stream = Buffer.from('HTTP/1.1 101')
-    expect(read(new FrameReads(), stream)).toEqual([stream])
+    expect(read(new FrameReadBuffers(), stream)).toEqual([stream])
   })
 })

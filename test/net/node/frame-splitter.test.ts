@@ -13,7 +13,7 @@ function cut(reads: readonly Buffer[]): (Uint8Array | 'bad size')[] {
   return found
 }
 
-describe('FrameCutter', () => {
+describe('FrameSplitter', () => {
   it('reads of any sizes -> the same frames, up to the first that is too large', () => {
     const frames = fc.array(
       fc.uint8Array({ maxLength: MAX_BYTES + 1, size: 'max' }).map((bytes) => Buffer.from(bytes)),

@@ -1,6 +1,6 @@
 // Groups as an operator sees them: Admin.groups on virtual time.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { RecordTimes } from '../../../src/broker/requests/record-times.ts'
+import { RecordTimestampCache } from '../../../src/broker/requests/record-times.ts'
 import type { GroupDescription } from '../../../src/client/admin/group-description.ts'
 import type { ResetGroupOptions } from '../../../src/client/admin/group-reset.ts'
 import type { Client } from '../../../src/client/client.ts'
@@ -106,7 +106,7 @@ describe('Admin.groups', () => {
       await reset({ to, topics: [{ topic: 't', partition }] })
     await done(client.admin.createPartitions('t', 4))
     await fill([3])
-    const read = vi.spyOn(RecordTimes.prototype, 'read')
+    const read = vi.spyOn(RecordTimestampCache.prototype, 'read')
     await described()
     const group = await described()
     expect(read).toHaveBeenCalledTimes(3)

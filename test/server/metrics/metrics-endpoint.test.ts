@@ -3,10 +3,10 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import prometheus from 'prom-client'
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { ProduceFlow } from '../../../src/broker/requests/produce-flow.ts'
+import { ProduceHandler } from '../../../src/broker/requests/produce-flow.ts'
 import { createClient } from '../../../src/client/node.ts'
 import { readConfig } from '../../../src/server/config.ts'
-import { METRIC_ROWS, MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
+import { METRIC_DEFINITIONS, MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
 import { createNodeEnvironment } from '../../../src/server/node-environment.ts'
 import { NodeServer } from '../../../src/server/node-server.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
@@ -49,9 +49,9 @@ async function scrape(server: NodeServer): Promise<ReadonlyMap<string, number>> 
 
 describe('GET /metrics', () => {
   it('names: each stands once, in Prometheus form, with a meaning', () => {
-    const names = METRIC_ROWS.map(({ name }) => name)
+    const names = METRIC_DEFINITIONS.map(({ name }) => name)
     expect(new Set(names).size).toBe(names.length)
-    for (const { name, help, type } of METRIC_ROWS) {
+    for (const { name, help, type } of METRIC_DEFINITIONS) {
       expect(name).toMatch(/^[a-z][a-z_]*$/)
       expect(name.endsWith('_total'), name).toBe(type === 'counter')
       expect(help).toMatch(/^[A-Z1].*\.$/)
@@ -110,7 +110,7 @@ describe('GET /metrics', () => {
       await client.admin.createTopic({ name: 'small' })
       const { registry, counters } = server.broker!
       const [hosted] = registry.hosted
-      const flow = new ProduceFlow({
+      const flow = new ProduceHandler({
         environment: createNodeEnvironment(new RecordingLog()),
         registry,
         counters,

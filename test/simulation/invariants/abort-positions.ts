@@ -1,6 +1,6 @@
 // CHK-18: where a process goes on after a transaction that read records and was aborted.
 import type { HistoryEvent, HistoryKey } from '../../../src/history/history.ts'
-import { eventIndex, indexHistory, type KeyIndex } from '../../../src/history/history-index.ts'
+import { eventIndex, indexHistory, type ObservedLog } from '../../../src/history/history-index.ts'
 
 /**
  * `rewind`: at the first record of the aborted transaction, which is right: what it consumed was not consumed. `advance`:
@@ -28,7 +28,7 @@ export interface AbortPosition {
  */
 export function abortPositions(events: readonly HistoryEvent[]): readonly AbortPosition[] {
   const positions: AbortPosition[] = []
-  const pending = new Map<number, Map<KeyIndex, Pick<AbortPosition, 'abortEvent' | 'aborted'>>>()
+  const pending = new Map<number, Map<ObservedLog, Pick<AbortPosition, 'abortEvent' | 'aborted'>>>()
   const history = indexHistory(events)
   for (const indexed of history.operations) {
     const { process, operation, type, reads } = indexed
@@ -59,7 +59,7 @@ export function abortPositions(events: readonly HistoryEvent[]): readonly AbortP
 }
 
 function kindOf(
-  { order }: KeyIndex,
+  { order }: ObservedLog,
   read: { readonly aborted: readonly [number, number]; readonly nextOffset: number },
 ): AbortPositionKind {
   const [first, last] = read.aborted.map((offset) => order.rankOf(offset)!)

@@ -47,7 +47,7 @@ export const PRODUCER_MUTANTS: readonly Mutant[] = [
     item: 'TXN-01',
     edit: {
       file: 'src/client/producer/partition-sequence.ts',
-      text: 'if (keepsStamp(first)) return false',
+      text: 'if (mustKeepSequence(first)) return false',
       replacement: '',
     },
     killer: {

@@ -117,9 +117,9 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     item: 'RAFT-29',
     edit: {
       file: 'src/controller/snapshot-generator.ts',
-      text: 'this.#making = this.#make(state).finally(',
+      text: 'this.#pendingWrite = this.#writeSnapshot(state).finally(',
       replacement:
-        'this.#making = this.#make({ ...state, image: { ...state.image, metadataOffset: state.image.metadataOffset - 1 } }).finally(',
+        'this.#pendingWrite = this.#writeSnapshot({ ...state, image: { ...state.image, metadataOffset: state.image.metadataOffset - 1 } }).finally(',
     },
     killer: { kind: 'simulation', expected: /INV-(10|22)\b|contradicts|the metadata log cannot be applied/ },
   },
@@ -129,7 +129,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     item: 'RAFT-31',
     edit: {
       file: 'src/raft/step-leader.ts',
-      text: 'majorityValue(valuesOfVoters(raft, { own: reads.round, unheard: 0, measure: ({ round }) => round }))',
+      text: 'majorityValue(mapVoterProgress(raft, { own: reads.round, unheard: 0, measure: ({ round }) => round }))',
       replacement: 'reads.round',
     },
     killer: {

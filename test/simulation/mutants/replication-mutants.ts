@@ -209,9 +209,9 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     item: 'REP-29',
     edit: {
       file: 'src/metadata/decisions/decide-register-broker.ts',
-      text: "if (trust !== 'all') records.push(...leavePartitions(context, { brokerId, trust, detail }))",
+      text: "if (trust !== 'all') records.push(...removeFromIsrs(context, { brokerId, trust, detail }))",
       replacement:
-        'if (registered === undefined) records.push(...leavePartitions(context, { brokerId, trust, detail }))',
+        'if (registered === undefined) records.push(...removeFromIsrs(context, { brokerId, trust, detail }))',
     },
     killer: {
       kind: 'tests',
@@ -256,12 +256,12 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     item: 'REP-41',
     edit: {
       file: 'src/replication/partition-follower.ts',
-      text: `      this.#activity === 'ready' &&
+      text: `      this.#stepState === 'ready' &&
       request.currentLeaderEpoch === this.leaderEpoch &&
       request.fetchOffset === this.#logEndOffset &&
       request.lastFetchedEpoch === this.#epochs.latestEpoch
 `,
-      replacement: "      this.#activity === 'ready' || request.currentLeaderEpoch === this.leaderEpoch\n",
+      replacement: "      this.#stepState === 'ready' || request.currentLeaderEpoch === this.leaderEpoch\n",
     },
     killer: {
       kind: 'tests',

@@ -1,6 +1,6 @@
 // Runs one seed: a cluster under load and faults, then the same cluster without faults, and the checks of the recorded history.
 
-import { UNREGISTERED } from '../../../src/broker/cluster/broker-lifecycle.ts'
+import { UNREGISTERED_REASON } from '../../../src/broker/cluster/broker-lifecycle.ts'
 import { checkHistory } from '../../../src/history/check-history.ts'
 import type { HistoryKey } from '../../../src/history/history.ts'
 import { historyKey, parseHistoryKey } from '../../../src/history/history-key.ts'
@@ -477,7 +477,7 @@ class SimulationRun {
       onFailure: ({ node, reason, error }) => {
         this.#mark(`node-ended-itself`)
         const isUnregistered =
-          reason === UNREGISTERED && this.#invariants.newestMetadata?.brokers.has(node) === false
+          reason === UNREGISTERED_REASON && this.#invariants.newestMetadata?.brokers.has(node) === false
         if (isUnregistered) this.#mark('unregistered broker ended')
         else if (!this.#world.hasRecentDiskFault(node))
           this.#fail(new Error(`JEP-4: node ${node}: ${reason}: ${describeError(error)}`))

@@ -1,9 +1,9 @@
 // An in-memory disk whose operations a test holds back, lets go and makes fail, one by one.
 import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
 import {
-  type Fault,
   type FileOperation,
   type FileOperationKind,
+  type InjectedFault,
   MemoryFileSystem,
 } from '../../../src/storage/files/memory-file-system.ts'
 
@@ -15,7 +15,7 @@ export interface OperationPattern {
 
 interface Held {
   readonly operation: FileOperation
-  readonly gate: Deferred<Fault>
+  readonly gate: Deferred<InjectedFault>
 }
 
 export class GatedDisk {
@@ -25,7 +25,7 @@ export class GatedDisk {
   readonly #held: Held[] = []
   readonly #arrivals = new Set<() => void>()
   #holds: OperationPattern[] = []
-  #faults: { readonly pattern: OperationPattern; readonly fault: Fault; left: number }[] = []
+  #faults: { readonly pattern: OperationPattern; readonly fault: InjectedFault; left: number }[] = []
 
   constructor() {
     this.disk = new MemoryFileSystem({ onOperation: (operation) => this.#onOperation(operation) })
@@ -37,7 +37,7 @@ export class GatedDisk {
   }
 
   /** The next operations like this meet the fault. */
-  fail(pattern: OperationPattern, fault: Fault, times = 1): void {
+  fail(pattern: OperationPattern, fault: InjectedFault, times = 1): void {
     this.#faults.push({ pattern, fault, left: times })
   }
 
@@ -53,7 +53,7 @@ export class GatedDisk {
   }
 
   /** Lets the oldest operation like this go on, with or without a fault, and then all that follows from it. */
-  async release(pattern: OperationPattern, fault?: Fault): Promise<void> {
+  async release(pattern: OperationPattern, fault?: InjectedFault): Promise<void> {
     const index = this.#held.findIndex(({ operation }) => matches(operation, pattern))
     if (index < 0) throw new Error(`no ${pattern.kind} is held back`)
     const [held] = this.#held.splice(index, 1)
@@ -76,7 +76,7 @@ export class GatedDisk {
     return this.operations.filter((operation) => matches(operation, pattern)).length
   }
 
-  #onOperation(operation: FileOperation): Fault | Promise<Fault> {
+  #onOperation(operation: FileOperation): InjectedFault | Promise<InjectedFault> {
     this.operations.push(operation)
     const faulty = this.#faults.find(({ pattern, left }) => left > 0 && matches(operation, pattern))
     if (faulty !== undefined) {
@@ -84,7 +84,7 @@ export class GatedDisk {
       return faulty.fault
     }
     if (!this.#holds.some((pattern) => matches(operation, pattern))) return undefined
-    const gate = deferred<Fault>()
+    const gate = deferred<InjectedFault>()
     this.#held.push({ operation, gate })
     for (const arrived of this.#arrivals) arrived()
     this.#arrivals.clear()
