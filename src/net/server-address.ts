@@ -50,7 +50,7 @@ export function isWildcardUrl(url: string): boolean {
 
 /** @param host without brackets, as in a `ServerUrl`. */
 export function isLoopbackHost(host: string): boolean {
-  return host === 'localhost' || host === '::1' || /^127\./.test(host)
+  return host === 'localhost' || host === '::1' || /^127(\.\d+){1,3}$/.test(host)
 }
 
 const WILDCARDS: ReadonlySet<string> = new Set(['0.0.0.0', '[::]', '[::ffff:0:0]'])

@@ -1,7 +1,19 @@
 import { describe, expect, it } from 'vitest'
-import { hostInUrl, isWildcardUrl, parseServerAddress } from '../../src/net/server-address.ts'
+import { hostInUrl, isLoopbackHost, isWildcardUrl, parseServerAddress } from '../../src/net/server-address.ts'
 
 describe('addresses of servers', () => {
+  it.each([
+    ['localhost', true],
+    ['::1', true],
+    ['127.0.0.1', true],
+    ['127.8.9.10', true],
+    ['127.example.com', false],
+    ['127.0.0.1.example.com', false],
+    ['128.0.0.1', false],
+  ])('%s is a loopback host: %s', (host, expected) => {
+    expect(isLoopbackHost(host)).toBe(expected)
+  })
+
   it.each([
     ['host:7101', 'ws://host:7101'],
     ['Host:7101', 'ws://host:7101'],

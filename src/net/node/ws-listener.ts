@@ -264,7 +264,7 @@ function rejectionResponse({ status, problem, isAboutTls }: UpgradeRejection): s
     `HTTP/1.1 ${status} ${STATUS_CODES[status]}`,
     'Connection: close',
     'Content-Type: text/plain; charset=utf-8',
-    `Content-Length: ${body.length}`,
+    `Content-Length: ${Buffer.byteLength(body)}`,
     ...(isAboutTls ? [`${TLS_PROBLEM_HEADER}: ${problem}`] : []),
   ]
   return `${lines.join('\r\n')}\r\n\r\n${body}`

@@ -285,6 +285,17 @@ describe('ws listener', () => {
     expect(await statusOf(handshake({ Origin: origin, Host: host }))).toContain(` ${status} `)
   })
 
+  it('a rejected origin that is not ASCII -> Content-Length counts the bytes of the body', async () => {
+    await listen({ allowedOrigins })
+    const raw = await RawSocket.open(listener.port)
+    raw.write(handshake({ Origin: 'https://käse.example' }))
+    await raw.closed()
+    const [head, body] = raw.text.split('\r\n\r\n')
+    expect(body).toContain('se.example')
+    // `text` has one character for each byte.
+    expect(head).toContain(`Content-Length: ${body!.length}`)
+  })
+
   it('a page that may not connect -> the log names its origin and the setting, once for many', async () => {
     await listen({ allowedOrigins })
     const request = handshake({ Origin: 'https://shop.example', Host: '127.0.0.1:7101' })
