@@ -56,10 +56,12 @@ const GROUPS: readonly Group[] = [
       'raft/simulation',
     ],
     slow: [
-      'cli/{bench/bench,local/local-lock,stories/stories,wrong-files}',
-      'client/group/model',
+      'broker/coordinator/group-coordinator',
+      'cli/{access/access,bench/bench,local/local-lock,stale-metadata,stories/stories,wrong-files}',
+      'client/group/{fetching-isolation,model,retries}',
       'client/producer/producer-idempotence',
-      'controller/{crash-sweep,formation,voter-changes}',
+      'controller/{crash-sweep,formation,raft-log-store,voter-changes}',
+      'guard/acl/clients',
       'raft/simulation',
       'scenarios/faults/{controller-link,damaged-logs,dropped-tails,flips-above-high-watermark,gray-failures,restart-order,storage-faults}',
       'scenarios/links/*',
@@ -91,6 +93,8 @@ export default defineConfig({
     pool: 'forks',
     // Vitest's default leaves one core to its main process, which is idle most of the time.
     maxWorkers: availableParallelism(),
+    // Without it, every project would transform the source again.
+    experimental: { fsModuleCache: true },
     // A deadline against hangs, not a measure of speed: the end-to-end tests start real processes on two shared cores.
     testTimeout: 180_000,
     hookTimeout: 180_000,

@@ -8,7 +8,8 @@ import { MUTANT_VARIABLE, repositoryUrl } from './paths.ts'
 
 const mutant = mutantOf(process.env[MUTANT_VARIABLE] ?? '')
 const path = fileURLToPath(new URL(mutant.edit.file, repositoryUrl))
-const { projects: _, ...options } = base.test!
+// The module cache could serve the original in place of the mutated source.
+const { projects: _projects, experimental: _cache, ...options } = base.test!
 
 export default defineConfig({
   test: { ...options, maxWorkers: 1 },
