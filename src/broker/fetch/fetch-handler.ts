@@ -178,7 +178,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
       return this.#evaluate(partitions, reads as PartitionData[], { lease, isPartial })
     }
     lease.holdForRead(cacheBytes + fileBytes)
-    return Promise.all(reads).then(
+    return Promise.all(reads.map((read) => Promise.resolve(read))).then(
       (results) => {
         const fromFiles = results.flatMap(({ batches }, i) => (reads[i] instanceof Promise ? batches : []))
         lease.hold(cacheBytes + retainedBytes(fromFiles, 'file'))
