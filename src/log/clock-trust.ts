@@ -15,11 +15,11 @@ const CONFIRMED_WITHIN_MS = 60 * 60 * 1000
 interface ClockReading {
   readonly wallMs: number
   readonly monotonicMs: number
-  /** The largest record timestamp on this broker; -1 if there is none. */
+  /** The largest record timestamp on this broker; -1 if it has no records. */
   readonly newestRecordMs: number
 }
 
-/** The result of requesting the time from a voter of the controller quorum. */
+/** A controller quorum voter's reply to a request for its wall clock time. */
 export interface VoterTime {
   readonly nodeId: NodeId
   /** null if the voter did not respond. */
@@ -41,7 +41,7 @@ export type ClockProblem =
 export class ClockTrust {
   #previous: ClockReading | null = null
   #hasJumped = false
-  /** Voters have reported a different time, and no majority has confirmed this clock since. */
+  /** True if controllers have reported a time that differs from the local clock, until a majority agrees with it again. */
   #isContradicted = false
 
   /**
@@ -73,7 +73,7 @@ export class ClockTrust {
 
 type ClockComparison = 'agrees' | 'differs' | 'untold' | 'unproven'
 
-/** Whether a majority of the voters, which may include this node, agrees with this clock. */
+/** The voters may include this node. */
 export function isConfirmed(
   now: Pick<ClockReading, 'wallMs' | 'monotonicMs'>,
   voters: readonly VoterTime[],
@@ -85,7 +85,7 @@ function checkAgainstVoters(now: ClockReading, voters: readonly VoterTime[]): Cl
   if (voters.length === 0 || isConfirmed(now, voters)) return null
   const verdicts = voters.map((voter) => compareWithVoter(now, voter))
   if (verdicts.includes('differs')) return 'controllers show another time'
-  // During a rolling upgrade most voters may not send their time yet, which must not block retention.
+  // During a rolling upgrade, older controllers do not report their time; that must not block retention.
   const mayAgree = verdicts.filter((verdict) => verdict === 'agrees' || verdict === 'untold').length
   return 2 * mayAgree > voters.length ? null : 'too few controllers tell the time'
 }

@@ -1,4 +1,3 @@
-// Decides which segments of a log can be compacted, and whether a compaction is due.
 import type { Offset } from '../model/ids.ts'
 
 export interface CleanableSegment {

@@ -18,7 +18,7 @@ export interface EpochEnd {
   readonly endOffset: Offset
 }
 
-/** A live, read-only view of a history. */
+/** A live, read-only view of a log's leader epoch history. */
 export interface EpochView {
   /** -1 if the history is empty. */
   readonly latestEpoch: LeaderEpoch
@@ -109,7 +109,7 @@ export class EpochHistory implements EpochView {
     return true
   }
 
-  /** Binary search: the number of leading entries that satisfy a monotonic predicate. */
+  /** Binary search; the predicate must hold for a prefix of the entries. */
   #countWhile(condition: (entry: EpochEntry) => boolean): number {
     let low = 0
     let high = this.#entries.length

@@ -12,11 +12,11 @@ export interface EvictedRange {
   seenAtMs: number
 }
 
-/** The limit of ranges that still accept evictions. A broker's block of producer ids usually makes one range. */
+/** The most producer id ranges that may still be widened. Each broker's block of ids usually makes one range. */
 const OPEN_RANGES_MAX = 64
-/** A producer whose timestamps are further than this from every range gets its own, so its wrong clock cannot affect others. */
+/** An evicted producer whose timestamp is further than this from every id range gets a new range, in case its clock is wrong. */
 const TIMESTAMP_DISTANCE_MAX_MS = 3_600_000
-/** The estimated memory of a range: an object with four boxed numbers, and its array slot. */
+/** Estimate for an object with four boxed numbers, plus its array slot. */
 const RANGE_BYTES = 128
 
 export class EvictedProducers {
@@ -66,7 +66,7 @@ export class EvictedProducers {
     this.#openRanges = []
   }
 
-  /** Widening a range is always safe: it can only make more batches look like retries. */
+  /** Adds a producer id range, or widens the nearest one. Widening is safe: it only makes more batches look like retries. */
   #addRange(added: EvictedRange): void {
     let nearest: EvictedRange | null = null
     for (const range of this.#openRanges) {
@@ -84,7 +84,10 @@ export class EvictedProducers {
   }
 }
 
-/** How poorly two ranges would merge. Different producer id blocks dominate: a range across blocks would cover unassigned ids. */
+/**
+ * The cost of merging two producer id ranges. Ids are allocated in blocks, and a merge across blocks costs most, because it would
+ * cover unassigned ids.
+ */
 function distance(a: EvictedRange, b: EvictedRange): number {
   const blocksApart = Math.abs(idBlock(a.lastProducerId) - idBlock(b.lastProducerId))
   return blocksApart * Number.MAX_SAFE_INTEGER + Math.abs(a.maxTimestampMs - b.maxTimestampMs)

@@ -32,11 +32,11 @@ export class KeyMap {
   readonly #countMax: number
   readonly #chunksMax: number
   /**
-   * The slots in one array, so that a key costs one page of new memory and one cache miss instead of three. The first two words
-   * of a slot are the hash, and the address of the key plus one; 0 marks a free slot.
+   * The hash table, in one array so that a lookup costs one cache miss. Each slot starts with two 32-bit words: the key's hash,
+   * and its address plus one (0 marks a free slot).
    */
   readonly #words: Uint32Array
-  /** The same memory as float64: the second half of each slot is the offset. */
+  /** A float64 view of the hash table; the second half of each slot holds the key's log offset. */
   readonly #offsets: Float64Array
   readonly #chunks: Uint8Array[] = []
   /** Bytes used in the last key chunk. Starts as full, so that the first key allocates a chunk. */

@@ -14,10 +14,11 @@ export class ProducerBudget {
   readonly limitBytes: number
   /** Producers evicted before they expired, whether for this budget or for the limit of one partition. */
   evictedCount = 0
-  /** The last reported size of each non-empty state. */
   readonly #sizes = new Map<EvictableState, number>()
   #usedBytes = 0
-  /** The usage that triggers eviction. Raised above the limit while nothing can be evicted, to avoid a futile pass per append. */
+  /**
+   * The memory usage that triggers eviction. Raised above the limit while nothing is evictable, so appends do not keep trying.
+   */
   #evictAboveBytes: number
 
   constructor(limitBytes: number) {

@@ -27,13 +27,13 @@ export interface ProducerStateSnapshot {
 
 export const NO_PRODUCERS: ProducerStateSnapshot = { entries: new Map(), evicted: [] }
 
-/** An eviction rebuilds the table, so it removes this fraction of the producers at once. */
+/** The fraction of producers evicted at once; evicting singly would rebuild the table each time. */
 const EVICTED_FRACTION = 1 / 8
 
 export class ProducerState implements EvictableState {
   #written = new ProducerTable()
   #evicted = new EvictedProducers()
-  /** Pending entries of producers whose newest batch is queued; its write can still fail. */
+  /** By producer id, the state including appends that are queued for the disk and may still fail. */
   readonly #queued = new Map<number, ProducerEntry>()
   #budget: ProducerBudget | null
 
@@ -105,7 +105,7 @@ export class ProducerState implements EvictableState {
     return null
   }
 
-  /** Tracks an append that passed `check` and has its offsets, but is not written yet. */
+  /** Records the sequence numbers of an accepted append that is still waiting to be written. */
   queued(bytes: Uint8Array, nowMs: number): void {
     forEachIdempotentBatch(bytes, ({ producerId, producerEpoch }, batch, maxTimestampMs) => {
       const update = { producerEpoch, nowMs, maxTimestampMs }
@@ -188,7 +188,7 @@ export class ProducerState implements EvictableState {
     this.#budget?.resized(this)
   }
 
-  /** Maps each entry, keeping the order; null removes it. @returns whether any entry changed. */
+  /** Transforms each producer's entry in order; null removes it. @returns whether any entry changed. */
   #rewrite(change: (entry: ProducerEntry) => ProducerEntry | null): boolean {
     const rewritten = new ProducerTable()
     let hasChanged = false
@@ -204,7 +204,7 @@ export class ProducerState implements EvictableState {
   }
 
   #rejectIfEvicted(batch: Uint8Array, producerId: number): void {
-    // Compaction can lower the max timestamp of the original, so the timestamp of the first record counts too.
+    // Compaction may have lowered the stored batch's max timestamp, so also compare the retry's first timestamp.
     const timestampMs = Math.min(baseTimestampOf(batch, 0), maxTimestampOf(batch, 0))
     if (this.#evicted.mayContain(producerId, timestampMs)) throw evictedProducerError(producerId)
   }
@@ -214,7 +214,7 @@ export class ProducerState implements EvictableState {
   }
 }
 
-/** Returns the entry with a batch added. Batches arrive in offset order, except repaired ones. */
+/** Batches are added in offset order, except repaired ones. */
 function withBatch(
   entry: ProducerEntry | undefined,
   batch: BatchMetadata,

@@ -74,7 +74,7 @@ export class ProducerTable implements ProducerEntries {
     return slot === 0 ? undefined : this.#readEntry(slot - 1)
   }
 
-  /** Adds or replaces an entry, which becomes the most recently seen. */
+  /** The producer becomes the most recently seen one. */
   set(producerId: number, entry: ProducerEntry): void {
     const values = rowValues(producerId, entry)
     let rowBytes = ID_POSITION
@@ -122,7 +122,7 @@ export class ProducerTable implements ProducerEntries {
     return copy
   }
 
-  /** The slot of this producer, or the free slot where it belongs. */
+  /** The hash slot of this producer, or the free slot where it belongs. */
   #findSlot(producerId: number): number {
     const slots = this.#slots
     let index = hashProducerId(producerId) % slots.length
@@ -203,7 +203,7 @@ function rowValues(producerId: number, entry: ProducerEntry): readonly number[] 
   return values
 }
 
-/** Ids are consecutive within a block, and blocks differ in their high bits; both must spread over the index. */
+/** Brokers allocate producer ids in consecutive blocks, so the hash must mix both the low and the high bits. */
 function hashProducerId(producerId: number): number {
   const mixed = Math.imul((producerId | 0) ^ Math.imul(producerId / 2 ** 32, 0x85ebca6b), 0x9e3779b1)
   return (mixed ^ (mixed >>> 15)) >>> 1

@@ -44,7 +44,7 @@ export class RecordFilter {
     return this.#removedCount
   }
 
-  /** Must be called in offset order, from the log start offset on. */
+  /** Whether the record survives compaction. Call in offset order, from the log start offset on. */
   keeps(record: RecordCursor): boolean {
     const isKept = this.#shouldKeep(record)
     if (!isKept) this.#removedCount++
@@ -92,8 +92,8 @@ export function tombstoneHorizon(
 }
 
 /**
- * Appends a finished compaction, and drops obsolete and closely spaced entries to keep the list short. Dropping an entry only
- * delays tombstone removal until the next one is old enough.
+ * Adds a finished compaction to the history that times tombstone expiry. Obsolete and closely spaced entries are dropped, which
+ * can only delay the removal of tombstones.
  */
 export function addCompactionMark(
   cleanings: readonly CompactionMark[],

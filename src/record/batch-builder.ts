@@ -21,7 +21,6 @@ export interface RecordHeader {
   readonly value: Uint8Array | null
 }
 
-/** A record to append. The builder copies its bytes. */
 export interface RecordInput {
   /** A null key differs from an empty one. */
   readonly key: Uint8Array | null
@@ -57,7 +56,7 @@ export interface BatchStamp {
 
 const EXPECTED_BYTES_DEFAULT = 1024
 
-/** The length -1 as a varint. */
+/** The zig-zag varint encoding of -1, the length of a null field. */
 const NULL_LENGTH = 1
 
 const NO_BYTES = new Uint8Array(0)
@@ -91,7 +90,7 @@ export class BatchBuilder {
     return this.#recordsCount
   }
 
-  /** The current size of the batch, header included. */
+  /** Includes the batch header. */
   get sizeBytes(): number {
     return this.#position
   }
@@ -183,7 +182,7 @@ export class BatchBuilder {
     this.#bytes = grown
   }
 
-  /** Encodes the header keys for `#writeHeaders`. @returns the encoded size of all headers, including their count. */
+  /** @returns the encoded size of all record headers, including their count. */
   #encodeHeaderKeys(headers: readonly RecordHeader[]): number {
     this.#headerKeys.length = 0
     let bytes = varintBytes(headers.length)
@@ -222,7 +221,6 @@ export function recordSizeBytes(record: RecordInput): number {
   return bytes
 }
 
-/** The encoded size of a nullable byte field, including its length prefix. */
 function fieldBytes(field: Uint8Array | null): number {
   return field === null ? 1 : varintBytes(field.length) + field.length
 }

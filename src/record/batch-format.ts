@@ -47,7 +47,6 @@ const LOG_APPEND_TIME_BIT = 0x08
 const TRANSACTIONAL_BIT = 0x10
 const CONTROL_BIT = 0x20
 const DELETE_HORIZON_BIT = 0x40
-/** Unused attribute bits; they must be 0. */
 export const RESERVED_ATTRIBUTES_MASK = 0xff80
 
 const INT16_MAX = 2 ** 15 - 1
@@ -126,7 +125,6 @@ export function magicOf(bytes: Uint8Array, position: number): number {
   return bytes[position + MAGIC_POSITION]!
 }
 
-/** The CRC-32C field as an unsigned 32-bit integer. */
 export function crcOf(bytes: Uint8Array, position: number): number {
   return readInt32(bytes, position + CRC_POSITION) >>> 0
 }

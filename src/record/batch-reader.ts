@@ -1,4 +1,4 @@
-// Reads the framing of consecutive record batches, and the records of one.
+// Iterates over record batches and decodes their records.
 import type { Cpu } from '../base/cpu.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { Offset } from '../model/ids.ts'
@@ -92,10 +92,7 @@ export function forEachBatch(bytes: Uint8Array, visit: (position: number, sizeBy
   }
 }
 
-/**
- * Reads all header fields. Checks the framing only.
- * @throws VltavaError CORRUPT_MESSAGE; INVALID_RECORD for an unknown compression type.
- */
+/** Checks the batch length, not the CRC. @throws VltavaError CORRUPT_MESSAGE; INVALID_RECORD for an unknown compression type. */
 export function readBatchHeader(bytes: Uint8Array, position: number): BatchHeader {
   return {
     sizeBytes: checkFraming(bytes, position),

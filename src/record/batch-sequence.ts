@@ -22,7 +22,6 @@ export function sequenceAfter(sequence: number, count: number): number {
   return (sequence + count) % 2 ** 31
 }
 
-/** @returns null for a batch without a producer id. */
 export function sequenceOf(bytes: Uint8Array, position: number): BatchSequence | null {
   const producerId = producerIdOf(bytes, position)
   if (producerId < 0) return null

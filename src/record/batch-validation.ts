@@ -139,7 +139,7 @@ export function validateBatches(
   })
 }
 
-/** The batches of a partition are appended in one step, so the decompression limit applies to their total (SEC-14). */
+/** All batches of one append are decompressed without yielding, so the size limit applies to their total (SEC-14). */
 function decompressionLimitError(position: number): VltavaError {
   return batchError(
     'MESSAGE_TOO_LARGE',

@@ -46,7 +46,6 @@ export class RecordCursor {
   recordEnd = 0
   #headersPosition = 0
   #index = -1
-  /** The offset delta of the last record read. */
   #offsetDelta = -1
   readonly #lastOffsetDelta: number
   readonly #end: number
@@ -249,7 +248,7 @@ export class RecordCursor {
     return this.#read.value
   }
 
-  /** Skips a length-prefixed field. @returns its length, -1 for null. */
+  /** @returns the length of the skipped field; -1 for null. */
   #skipField(end: number, fieldName: string): number {
     if (!readVarint(this.bytes, this.#read, end))
       throw this.#malformedError(`its ${fieldName} length is malformed`)

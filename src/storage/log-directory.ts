@@ -111,7 +111,7 @@ export class LogDirectory {
   readonly #partitions = new Map<PartitionKey, TopicPartition>()
   readonly #logs: Map<PartitionKey, PartitionLog>
   readonly #opening = new Set<PartitionKey>()
-  /** New logs that are in the in-memory recovery point checkpoint, but perhaps not yet in its file. */
+  /** Newly created logs whose entry in the recovery point checkpoint may not be on disk yet. */
   readonly #uncheckpointed = new Set<PartitionKey>()
   /** The configs of logs that this process has closed cleanly. Their recovery points equal their log end offsets. */
   readonly #cleanlyClosed = new Map<PartitionKey, LogSettings>()
@@ -246,7 +246,7 @@ export class LogDirectory {
     return this.#diskSpace.isAboveWarningLevel
   }
 
-  /** The message that explains why appends are rejected for lack of space; null while they are accepted. */
+  /** Why appends are rejected for lack of space; null while they are accepted. */
   get readOnlyReason(): string | null {
     return this.#diskSpace.rejectionReason
   }
@@ -369,7 +369,7 @@ export class LogDirectory {
       this.#partitions.delete(key)
       this.#cleanlyClosed.delete(key)
       this.#uncheckpointed.delete(key)
-      // Remove the files first: on a full disk the checkpoints need their space.
+      // Delete the partition's files before updating the checkpoint files, which on a full disk need that space.
       const isDue = deleted !== null && this.#environment.removals.isDue(fileDeleteDelayMs)
       if (isDue) await this.#topics.removeDeleted(deleted)
       else if (deleted !== null) this.#removeLater(deleted)
@@ -377,7 +377,7 @@ export class LogDirectory {
     })
   }
 
-  /** Closes the log of a partition, which stays on disk and can be opened again. */
+  /** The log stays on disk and can be opened again. */
   async closePartition(partition: TopicPartition): Promise<void> {
     const key = partitionKey(partition.topicId, partition.partition)
     const log = this.#logs.get(key)
@@ -471,7 +471,7 @@ export class LogDirectory {
       await this.#files.forget(key)
     } catch (error) {
       if (this.#environment.failure.isTripped) throw error
-      // Not fatal: the next checkpoint omits the log, and creating a log under the same key first retries the removal.
+      // Not fatal: the next checkpoint omits the deleted log, and recreating the partition retries this step first.
       this.#options.log.warn('checkpoint-failed', { path: this.path, error })
     }
   }
@@ -501,5 +501,5 @@ export class LogDirectory {
   }
 }
 
-/** The queue limit for directory changes. It is high because a starting broker may create all its partitions at once. */
+/** A high queue limit, because a starting broker may create all its partitions at once. */
 const DIRECTORY_CHANGES_MAX = 1_000_000

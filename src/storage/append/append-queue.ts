@@ -5,7 +5,7 @@ import type { EpochEntry } from '../../log/epoch-history.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
 
-/** Whole batches with their final offsets and leader epochs. */
+/** Record batches with their final offsets and leader epochs. */
 export interface Append {
   readonly bytes: Uint8Array
   readonly baseOffset: Offset
@@ -18,13 +18,13 @@ export interface AppendResult {
   readonly baseOffset: Offset
   readonly endOffset: Offset
   /**
-   * Resolves when the batches are written and readable, but perhaps not yet flushed. Rejects with STORAGE_ERROR; if that error is
-   * definite, the batches are not in the log and their offsets are reused.
+   * Resolves when the batches are readable, but perhaps not yet fsynced. Rejects with STORAGE_ERROR; if the error has `definite`
+   * set, the batches are not in the log and their offsets are reused.
    */
   readonly written: Promise<void>
 }
 
-/** The result of a leader append. For a duplicate, the offsets and epoch are those of the original batch. */
+/** For a duplicate batch, the offsets and epoch are those of the original. */
 export interface LeaderAppendResult extends AppendResult {
   readonly leaderEpoch: LeaderEpoch
   readonly isDuplicate: boolean
@@ -45,7 +45,7 @@ interface QueuedTask {
   readonly run: () => Promise<void>
 }
 
-/** The size limit of a write group, unless a single append is larger. Writing 8 MiB takes a few milliseconds. */
+/** The size limit of appends coalesced into one write, unless a single one is larger. 8 MiB take a few milliseconds. */
 const WRITE_GROUP_MAX_BYTES = 8 * 1024 * 1024
 
 export class AppendQueue {
@@ -57,8 +57,8 @@ export class AppendQueue {
   }
 
   /**
-   * @param segmentBytes `segment.bytes`: a write group must fit into one segment.
-   * @returns the promise of the write group that the append joined.
+   * Queues an append, coalescing it with the previous ones if together they fit into `segmentBytes`. @returns a promise for their
+   * shared write.
    */
   push(append: Append, segmentBytes: number): Promise<void> {
     this.#queuedBytes += append.bytes.length
@@ -87,7 +87,7 @@ export class AppendQueue {
     this.#items.push({ kind: 'task', run })
   }
 
-  /** Dequeues the next write group or task. No more appends join the group, but its bytes stay counted until `done`. */
+  /** Dequeues the next coalesced write or task. A write's bytes count as queued until `markDone` is called. */
   take(): WriteGroup | QueuedTask | undefined {
     return this.#items.shift()
   }
@@ -107,7 +107,7 @@ export class AppendQueue {
   }
 }
 
-/** A write group goes into one segment, so its offsets must fit the 31-bit relative offsets of the index. */
+/** Appends coalesced into one write go into one segment, so they must fit its index's 31-bit relative offsets. */
 function canJoin(group: WriteGroup, append: Append, segmentBytes: number): boolean {
   return (
     group.sizeBytes + append.bytes.length <= Math.min(WRITE_GROUP_MAX_BYTES, segmentBytes) &&

@@ -1,4 +1,4 @@
-// Prepares batches for an append: a leader assigns their offsets, a follower checks that they continue its log.
+// A leader assigns offsets to appended batches; a follower checks that they continue its log.
 import { assert } from '../../base/assert.ts'
 import type { EpochEntry } from '../../log/epoch-history.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -31,7 +31,7 @@ export interface DerivedState {
   apply(batches: Uint8Array): void
   /** Undoes the batches at or beyond `endOffset`. No replay follows: older batches may have been deleted by retention. */
   truncateTo(endOffset: Offset): void
-  /** Whether a replay needs the header of this batch. Compaction then keeps the header. */
+  /** Whether rebuilding this state from the log needs the batch's header, which compaction must then keep. */
   dependsOn(batch: Uint8Array): boolean
   /** Copies the state now. @returns a function that encodes the copy as a JSON object that includes `id`. */
   snapshot(id: SnapshotId): () => unknown
@@ -59,9 +59,9 @@ export class DerivedStateManager {
   #savedOffset: Offset = 0
   #savedAtMs: number
   #unsavedBytes = 0
-  /** Replaying from the snapshot file would not reproduce the current state. */
+  /** True if loading the snapshot file and replaying the log would not reproduce the in-memory state. */
   #isStale = false
-  /** Even if saves have failed since, the file holds a correct snapshot that reaches this offset; 0 if unknown. */
+  /** The offset up to which the snapshot file is known to be correct, even if later saves failed; 0 if unknown. */
   #fallbackOffset: Offset = 0
   #hasFile: boolean
   #savesInFlight = 0
@@ -119,19 +119,18 @@ export class DerivedStateManager {
     await this.#saving
   }
 
-  /** Saves a snapshot at a segment roll. Skipped while one is in flight, so that tiny segments cannot queue up copies of the state. */
+  /** Saves a snapshot at a segment roll, unless a save is in flight: tiny segments must not queue up copies of the state. */
   onRoll(): void {
     if (this.#savesInFlight > 0 || !this.#isUnsavedBelow(this.#endOffset)) return
     if (!this.#isStale) this.#fallbackOffset = this.#savedOffset
     this.#save()
   }
 
-  /** Resolves when no save is in flight. */
   async settled(): Promise<void> {
     await this.#saving
   }
 
-  /** Call `checkpoint` once the segments are truncated. */
+  /** Undoes the batches at or beyond `endOffset`. Call `checkpoint` once the segments are truncated too. */
   truncateTo(endOffset: Offset): void {
     this.#state.truncateTo(endOffset)
     this.#endOffset = endOffset
@@ -152,7 +151,7 @@ export class DerivedStateManager {
     if (this.#isStale && this.#fallbackOffset < startOffset) await this.#remove()
   }
 
-  /** Call after changing the state in a way that a replay would not reproduce. */
+  /** Marks the snapshot file as outdated. Call after a state change that replaying the log would not reproduce. */
   markStale(): void {
     this.#fallbackOffset = 0
     this.#isStale = true
@@ -175,7 +174,7 @@ export class DerivedStateManager {
     return this.#savedOffset < offset && (this.#hasFile || !this.#state.isEmpty)
   }
 
-  /** Whether a replay would read many bytes, or start no later than the last roll. */
+  /** Whether a new snapshot pays off: many bytes were appended, or a segment was rolled, since the last one. */
   get #isWorthSaving(): boolean {
     if (this.#unsavedBytes >= SNAPSHOT_MIN_BYTES) return true
     const { first, active } = this.#options.segments

@@ -18,11 +18,11 @@ interface FlusherOptions {
 /** Invariant: flushed offset <= written offset. A truncation must `pause` the flusher before it lowers them. */
 export class Flusher {
   readonly #options: FlusherOptions
-  /** Pending `flush` calls, by ascending offset. */
+  /** Sorted by ascending offset. */
   readonly #waiters: { readonly offset: Offset; readonly done: Deferred<void> }[] = []
   #writtenOffset: Offset
   #flushedOffset: Offset
-  /** A flush was requested after the last fsync started. */
+  /** An fsync was requested after the last one started. */
   #isRequested = false
   #isPaused = false
   #isRunning = false
@@ -107,7 +107,7 @@ export class Flusher {
     this.#resolveWaiters(Number.POSITIVE_INFINITY)
   }
 
-  /** Rejects all pending `flush` calls. Call when the directory has failed. */
+  /** Call when the data directory has failed. */
   fail(): void {
     this.stopTimer()
     for (const { done } of this.#waiters.splice(0)) done.reject(this.#options.failure.indefiniteError())
@@ -141,7 +141,7 @@ export class Flusher {
     } catch (error) {
       failure.trip(error)
     } finally {
-      // No await may separate this from the last `#mayFlush` check, or a request in between would be lost.
+      // Clear the flag synchronously after the last `#mayFlush` check, or a flush requested in between would be lost.
       this.#isRunning = false
     }
   }

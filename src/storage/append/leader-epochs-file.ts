@@ -8,7 +8,7 @@ import { type AtomicFile, isCount } from '../files/atomic-file.ts'
 export class LeaderEpochsFile {
   readonly #file: AtomicFile
   readonly #history: EpochHistory
-  /** The entries in the file. Identical to the history's array unless there are unsaved changes. */
+  /** The epochs as last written to the file; the same array as `#history.entries` unless there are unsaved changes. */
   #saved: readonly EpochEntry[]
 
   constructor(file: AtomicFile, entries: readonly EpochEntry[]) {

@@ -63,6 +63,5 @@ export interface LogObserver {
   onFlushed?(flushedOffset: Offset): void
   /** The log start offset has advanced durably. */
   onLogStartAdvanced?(startOffset: Offset): void
-  /** The set of corrupt ranges in `PartitionLog.health` has changed. */
   onCorruptionChanged?(): void
 }

@@ -56,7 +56,6 @@ export class LogWriter {
     return this.#endOffset
   }
 
-  /** The base offset of the next append. */
   get assignedEndOffset(): Offset {
     return this.#assignedEndOffset
   }
@@ -71,7 +70,7 @@ export class LogWriter {
   }
 
   set settings(settings: LogSettings) {
-    // A running timer was set for the old flush.ms.
+    // Cancel the flush timer, which was set for the old flush.ms.
     if (settings.flushMs !== this.#settings.flushMs) this.#options.flusher.stopTimer()
     this.#settings = settings
     this.#flushIfDue()
@@ -156,7 +155,7 @@ export class LogWriter {
     this.#assignedEpoch = isIdle ? latestEpoch : Math.max(this.#assignedEpoch, latestEpoch)
   }
 
-  /** Rejects the queued appends. Call when the directory has failed. */
+  /** Call when the data directory has failed. */
   fail(): void {
     this.#rejectQueued(this.#options.failure.indefiniteError())
   }
@@ -174,7 +173,7 @@ export class LogWriter {
         else await this.#writeGroup(next)
       }
     } finally {
-      // No await may separate this from the last queue check, or an append in between would never be written.
+      // Clear the flag synchronously after finding the queue empty, or an append in between would never be written.
       this.#isDraining = false
     }
   }
@@ -200,7 +199,7 @@ export class LogWriter {
     else this.#complete(group)
   }
 
-  /** Makes a written group readable and requests its fsync. */
+  /** Makes the written appends readable, and requests an fsync if one is due. */
   #complete(group: WriteGroup): void {
     const { localLog, derived, tailCache, flusher, observer } = this.#options
     if (localLog.activeView.sizeBytes === 0) this.#roller.onFirstAppend()

@@ -29,7 +29,7 @@ export function encodeProducers(
     endOffset,
     leaderEpoch,
     producers,
-    // These are separate fields so that release 0.2.0, which rejects longer rows, can still read the file.
+    // Timestamps and evictions are separate fields, because release 0.2.0 rejects producer rows with extra columns.
     ...(producers.length > 0 && { maxTimestamps }),
     ...(evicted.length > 0 && { evicted: evicted.map((range) => encodeEvictedRow(range, nowMs)) }),
   }

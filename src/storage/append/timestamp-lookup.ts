@@ -1,4 +1,4 @@
-// Finds the first record at or after a timestamp (ListOffsets).
+// Finds offsets by timestamp, for ListOffsets.
 import type { Cpu } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'

@@ -222,7 +222,7 @@ export class DirectoryFiles {
       const { brokerEpoch } = content.data
       if (isCount(brokerEpoch)) return brokerEpoch
     }
-    // Without an epoch the previous shutdown counts as unclean, which is safe.
+    // Without a stored broker epoch the previous shutdown counts as unclean, which is safe.
     this.#options.log.warn('broker-epoch-damaged', { path: file.path })
     return null
   }

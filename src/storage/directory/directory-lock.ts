@@ -154,8 +154,8 @@ export class DirectoryLock {
   }
 
   /**
-   * Whether this directory is a copy of the lock owner's directory, which still exists with its lock. If both paths led to one
-   * directory, our claim file would be there too. Unlike comparing inodes, this works through any mount.
+   * Whether this directory, lock file included, was copied from the lock owner's. If both paths led to one directory, our
+   * temporary lock file would appear under both. Unlike comparing inodes, this works through any mount.
    */
   async #isCopyOf(original: string, owner: LockOwner): Promise<boolean> {
     try {
@@ -184,7 +184,6 @@ export function parseLockOwner(json: string): LockOwner | null {
 
 const LOCK_NAME = 'lock'
 
-/** Whether a file is the lock or one of the temporary files used to acquire it. */
 export function isLockName(name: string): boolean {
   return name === LOCK_NAME || /^lock\.(after-)?[A-Za-z0-9_-]+(\.tmp)?$/.test(name)
 }

@@ -44,7 +44,7 @@ export class OffsetCheckpoint {
     return this.#isCorrupt
   }
 
-  /** Saves the offsets as of the start of the write. Calls during a write share the next one. */
+  /** Writes the current offsets to the file. Calls made during a write are coalesced into one further write. */
   save(): Promise<void> {
     this.#nextSave ??= deferred()
     const { promise } = this.#nextSave

@@ -63,11 +63,11 @@ export class AtomicFile {
     const handle = await this.#fileSystem.open(temporary, 'create')
     try {
       await writeFully(handle, [content], 0)
-      // A temporary file left by a crash may be longer.
+      // Truncate, because a crash may have left a longer temporary file under this name.
       await handle.truncate(content.length)
       await handle.sync()
       await this.#fileSystem.rename(temporary, this.path)
-      // Sync the directory while the file is open: if descriptors run out, FilePool can then reclaim this file's.
+      // Sync the directory before closing the file, so that the FilePool has a descriptor to reclaim if they run out.
       await this.#fileSystem.syncDirectory(directoryOf(this.path))
     } finally {
       await handle.close()

@@ -13,7 +13,7 @@ export interface DiskSpaceSettings {
   readonly maxPercent: number
   /** `log.disk.reserve.bytes`: on a large disk this much free space is enough, whatever the percentage. Default 10 GiB. */
   readonly reserveBytes: number
-  /** The interval between two disk space checks. 1 or more, default 1,000. */
+  /** 1 or more, default 1,000. */
   readonly checkIntervalMs: number
 }
 
@@ -24,7 +24,6 @@ export const DISK_SPACE_SETTINGS_DEFAULT: DiskSpaceSettings = {
   checkIntervalMs: 1_000,
 }
 
-/** Admission control for appends, by free disk space. */
 export interface DiskSpaceLimit {
   /** Counts the bytes as used. @throws VltavaError DISK_FULL (definite, retriable) if the disk is too full. */
   reserve(bytes: number): void
@@ -49,7 +48,10 @@ type UsageLevel = 'low' | 'high' | 'full'
 
 /** On a large disk, warn when free space falls below this multiple of the reserve (the ratio of the default percentages). */
 const WARN_RESERVE_MULTIPLE = 3
-/** Extra free space needed to leave the 'high' or 'full' level: the smaller of these fractions of the disk and the reserve. */
+/**
+ * Extra free space needed to end a low-space warning or a write block: the smaller of these fractions of the disk size and of
+ * `log.disk.reserve.bytes`.
+ */
 const HYSTERESIS = { disk: 1 / 100, reserve: 1 / 4 } as const
 /** After an out-of-space write error, appends are rejected for this many check intervals: statfs does not show quotas. */
 const BLOCKED_CHECK_INTERVALS = 5
@@ -87,7 +89,7 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
     return this.#level !== 'low'
   }
 
-  /** The message that explains why appends are rejected; null while they are accepted. */
+  /** Why appends are rejected; null while they are accepted. */
   get rejectionReason(): string | null {
     return this.#level === 'full' ? this.#rejectionMessage() : null
   }
@@ -116,7 +118,7 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
     this.#check().catch((error: unknown) => this.#options.failure.trip(error))
   }
 
-  /** Handles file system errors, so it rejects only on a bug. */
+  /** Measures the free disk space. Rejects only on a bug, not on file system errors. */
   async #check(): Promise<void> {
     const { fileSystem, path, clock, settings } = this.#options
     if (this.#isStopped) return

@@ -25,7 +25,7 @@ export async function readFully(handle: ReadableFile, target: Uint8Array, positi
   return filled
 }
 
-/** Reads a byte range into a new buffer. The result is shorter if the file ends early. */
+/** The result is shorter if the file ends early. */
 export async function readRange(
   handle: ReadableFile,
   range: { readonly position: number; readonly endPosition: number },
@@ -65,7 +65,7 @@ function skipBytes(parts: readonly Uint8Array[], bytes: number): Uint8Array[] {
   return [parts[first]!.subarray(skip), ...parts.slice(first + 1)]
 }
 
-/** Reads a whole file; null if it does not exist. */
+/** null if the file does not exist. */
 export async function readSmallFile(fileSystem: FileSystem, path: string): Promise<Uint8Array | null> {
   let handle: FileHandle
   try {

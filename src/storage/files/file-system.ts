@@ -14,7 +14,7 @@
 // may overlap and then take effect in any order.
 import { isError } from '../../base/type-checks.ts'
 
-/** An open file. Calls after `close` reject with EBADF. */
+/** Calls after `close` reject with EBADF. */
 export interface FileHandle {
   /** Like pread(2). @returns the bytes read: a short read is always possible, 0 only at the end of the file. */
   read(target: Uint8Array, position: number): Promise<number>
@@ -85,7 +85,7 @@ export function fileErrorCodeOf(thrown: unknown): string | undefined {
 /** Out of space or descriptors: the call had no effect and may succeed later. */
 const TRANSIENT_CODES: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE'])
 
-/** Whether a call failed only for a temporary lack of space or descriptors. Not for fsyncs: any failed fsync is fatal. */
+/** Whether a call failed for lack of space or descriptors. Not for fsync, whose failure is always fatal. */
 export function isTransientError(thrown: unknown): boolean {
   const code = fileErrorCodeOf(thrown)
   return code !== undefined && TRANSIENT_CODES.has(code)

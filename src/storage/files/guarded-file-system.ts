@@ -5,8 +5,8 @@ import type { StorageFailure } from './storage-failure.ts'
 
 export interface GuardedFileHandle extends FileHandle {
   /**
-   * Like `sync`, which may be queued in the FlushLimiter.
-   * @param onStart called when the fsync really starts; it covers everything written by then.
+   * Fsyncs once the limit on concurrent fsyncs allows. @param onStart called when the fsync starts; it covers everything written
+   * by then.
    */
   syncWhenAdmitted(onStart: () => void): Promise<void>
 }

@@ -500,7 +500,7 @@ function copyTree(directory: MemoryDirectory, done: Map<Node, Node>): MemoryDire
 interface PowerLossContext {
   readonly loss: PowerLoss
   readonly path: string
-  /** Already processed files, so that hard links stay one file. */
+  /** Maps each processed file to its copy, so that hard links stay one file. */
   readonly done: Map<MemoryFile, MemoryFile>
 }
 

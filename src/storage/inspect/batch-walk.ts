@@ -25,13 +25,13 @@ interface BatchWalkOptions {
   readonly cpu: Cpu
   /** The file position to start at, which must be a batch boundary. */
   readonly position: number
-  /** The walk ends here: a running broker may be writing the bytes after it. */
+  /** The file position to stop at; a running broker may be writing the bytes after it. */
   readonly endPosition: number
 }
 
 /** Bytes of batches that are buffered before they are yielded. */
 const STEP_MAX_BYTES = 4 * 1024 * 1024
-/** Reads start small after invalid bytes: more may follow, and each discards what was read ahead. */
+/** The read-ahead right after invalid bytes; small, because further corruption would discard it again. */
 const STEP_MIN_BYTES = 16 * 1024
 const CHUNK_MAX_BYTES = 1024 * 1024
 
@@ -56,7 +56,7 @@ export async function* walkBatches(options: BatchWalkOptions): AsyncGenerator<Fo
         return undefined
       },
     })
-    // Yield the batches before a read error too.
+    // Ignore a read error for now, so that the batches read before it are yielded first.
     await Promise.allSettled([scan])
     yield* batches
     const { end, corruption } = await scan

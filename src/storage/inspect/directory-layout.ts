@@ -1,4 +1,4 @@
-// Determines whether a path is a data directory or the directory of one log, and lists its logs.
+// Tells a data directory from the directory of one log, and lists the logs.
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionKey, partitionKey } from '../../model/ids.ts'
 import { isLockName } from '../directory/directory-lock.ts'

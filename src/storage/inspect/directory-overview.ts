@@ -18,7 +18,7 @@ interface SegmentOverview {
 
 export interface LogOverview {
   readonly directory: string
-  /** The partition key; null for a log copied out of its data directory. */
+  /** null for a log copied out of its data directory. */
   readonly key: string | null
   readonly segments: readonly SegmentOverview[]
   readonly recoveryPoint: Offset | null

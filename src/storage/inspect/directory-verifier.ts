@@ -36,14 +36,10 @@ export interface VerifyReport {
   readonly inUseBy: number | null
   readonly checked: Readonly<VerifyProgress>
   readonly counts: FindingCounts
-  /** The first FINDINGS_MAX findings. */
   readonly findings: readonly Finding[]
 }
 
-/**
- * Verifies all logs and state files.
- * @throws VltavaError INVALID_ARGUMENT if the path is neither a data directory nor a log directory.
- */
+/** @throws VltavaError INVALID_ARGUMENT if the path is neither a data directory nor a log directory. */
 export async function verifyDirectory(options: VerifyDirectoryOptions): Promise<VerifyReport> {
   const fileSystem = readOnlyFileSystem(options.fileSystem)
   const layout = await detectLayout(fileSystem, options.path)

@@ -1,4 +1,3 @@
-// The problems that `log verify` reports.
 import type { Offset } from '../../model/ids.ts'
 
 /**

@@ -21,7 +21,7 @@ export interface IndexProblem {
   readonly what: string
 }
 
-/** Parses all complete entries of an offset index file, without validating them. */
+/** Does not validate the entries; ignores an incomplete last one. */
 export function parseOffsetEntries(bytes: Uint8Array, baseOffset: Offset): OffsetEntry[] {
   const view = viewOf(bytes)
   const entries: OffsetEntry[] = []
@@ -31,7 +31,7 @@ export function parseOffsetEntries(bytes: Uint8Array, baseOffset: Offset): Offse
   return entries
 }
 
-/** Parses all complete entries of a time index file except the checksum, without validating them. */
+/** Does not validate the entries; skips the checksum and an incomplete last one. */
 export function parseTimeEntries(bytes: Uint8Array, baseOffset: Offset): TimeEntry[] {
   const view = viewOf(bytes)
   const entries: TimeEntry[] = []

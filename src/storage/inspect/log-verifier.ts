@@ -10,12 +10,10 @@ import type { FindingList } from './findings.ts'
 import { type CheckedSegment, type EpochRun, RESTORE_ADVICE, verifySegment } from './segment-check.ts'
 import { isStateFile, readStateFile } from './state-files.ts'
 
-/** Shared by all checks of one `log verify` run. */
 export interface VerifyContext {
   readonly fileSystem: FileSystem
   readonly cpu: Cpu
   readonly findings: FindingList
-  /** Whether a running broker holds the directory lock. */
   readonly isInUse: boolean
   readonly signal: AbortSignal
   readonly onBatch: (batch: FoundBatch) => void

@@ -19,7 +19,6 @@ export const RESTORE_ADVICE =
 const INDEX_ADVICE =
   'Nothing to do: reads check every entry that they follow. Without the file, it is made again.'
 
-/** Consecutive batches of one leader epoch. */
 export interface EpochRun {
   readonly epoch: LeaderEpoch
   readonly startOffset: Offset
@@ -42,7 +41,6 @@ interface SegmentCheckOptions {
   readonly leaderEpoch: LeaderEpoch
   /** The stored leader epochs; null if the file is missing or corrupt. */
   readonly epochs: EpochView | null
-  /** Whether a running broker holds the directory lock. */
   readonly isInUse: boolean
   readonly onBatch: (batch: FoundBatch) => void
   readonly signal: AbortSignal

@@ -14,7 +14,6 @@ import { decodeCorruptRanges } from '../upkeep/corrupt-ranges.ts'
 interface StateFileKind {
   readonly format: string
   readonly version: number
-  /** Advice for the operator if this file is corrupt. */
   readonly whenDamaged: string
   /** Whether the node cannot start if this file is corrupt. */
   readonly isVital: boolean

@@ -107,7 +107,8 @@ export class LogTruncation {
   async #truncateAt(boundary: OffsetPosition, offset: Offset): Promise<void> {
     const { localLog, derived, health, flusher } = this.#options
     const lastKept = localLog.floor(offset)!
-    // No snapshot is saved meanwhile: it could take the last descriptor, and a truncation that fails midway fails the directory.
+    // Wait for producer snapshot writes: one could take the last file descriptor, and a truncation that fails midway takes the
+    // data directory offline.
     await derived.settled()
     await this.#lowerRecoveryPoint(boundary.offset)
     health.truncateTo(boundary.offset)

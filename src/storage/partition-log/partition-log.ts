@@ -41,9 +41,9 @@ import { RetainedSegments } from '../upkeep/retained-segments.ts'
 import { LogReader, logClosedError } from './log-reader.ts'
 import { LogTruncation } from './log-truncation.ts'
 
-/** The dependencies that all logs of a data directory share. */
+/** Shared by all logs of a data directory. */
 export interface LogEnvironment {
-  /** Its first failed fsync marks `failure` as failed. */
+  /** A failed fsync on this file system marks the whole data directory as failed. */
   readonly fileSystem: PooledFileSystem
   readonly cpu: Cpu
   readonly clock: Clock
@@ -79,7 +79,6 @@ interface LoadedLog {
 export class PartitionLog {
   readonly topicId: TopicId
   readonly partition: PartitionIndex
-  /** The torn tail that recovery truncated when the log was opened, if any. */
   readonly droppedTail: DroppedTail | null
   readonly producers: LogProducers
   readonly compaction: LogCompaction

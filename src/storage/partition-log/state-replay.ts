@@ -16,7 +16,10 @@ const READ_BYTES = 1024 * 1024
  */
 const REPLAY_WITHOUT_SNAPSHOT_MAX_BYTES = 2 * SNAPSHOT_INTERVAL_BYTES
 
-/** Skips corrupt ranges; LogRepair applies their batches later. @throws file system errors. */
+/**
+ * Rebuilds state, such as producer sequences, from the log's batches. Corrupt ranges are skipped until they are repaired. @throws
+ * file system errors.
+ */
 export async function replayState(
   derived: DerivedStateManager,
   log: PartitionLog,

@@ -56,7 +56,7 @@ interface ScanOptions {
 }
 
 export interface ScanResult {
-  /** The point after the last accepted batch. */
+  /** The file position and offset after the last accepted batch. */
   readonly end: ScanPoint
   /** Why the bytes at `end` are invalid; null if the file ends there or `visit` stopped the scan. */
   readonly corruption: string | null
@@ -133,7 +133,7 @@ export function parseBatchHeader(source: {
     const leaderEpoch = leaderEpochOf(bytes, at)
     return { bytes, at, sizeBytes, position, baseOffset, nextOffset, leaderEpoch, maxTimestampMs }
   } catch (error) {
-    // A 64-bit field is not a safe integer.
+    // The header getters throw if a 64-bit field is not a safe integer.
     if (error instanceof VltavaError) return error.message
     throw error
   }
@@ -182,7 +182,7 @@ function validateLeaderEpoch(
 ): string | null {
   const { baseOffset, nextOffset, leaderEpoch } = batch
   const first = epochs.entries[0]
-  // Without any epoch, all records are below the log start offset and only await deletion.
+  // If no leader epoch is stored, all records are below the log start offset and only await deletion.
   if (first === undefined) return null
   if (baseOffset < first.startOffset) {
     // Epochs below the log start offset are unknown, but cannot be newer than the first known one.

@@ -1,4 +1,3 @@
-// Finds the next valid batch after corrupt bytes in a log file.
 import type { Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import {
@@ -33,9 +32,7 @@ export interface BatchSearch {
   /** Where the corruption starts: the end of the last valid batch. */
   readonly corruption: ScanPoint
   readonly validation: ValidationContext
-  /**
-   * A chain of valid batches that reaches this offset is accepted, whatever follows. Default: it must reach the end of the file.
-   */
+  /** A candidate batch is accepted if valid batches follow it up to this offset. Default: up to the end of the file. */
   readonly untilOffset?: Offset
 }
 
@@ -110,7 +107,6 @@ export async function findBatchByChecksum(search: BatchSearch): Promise<ScannedB
   return null
 }
 
-/** The headers after the corruption that could continue this segment. */
 function candidateHeaders(search: BatchSearch): AsyncGenerator<ScannedBatch> {
   const { corruption, segmentBaseOffset } = search
   return findHeaders(
@@ -145,11 +141,11 @@ async function readHeader(handle: ReadableFile, position: number): Promise<Uint8
   return header.length === HEADER_BYTES ? header : null
 }
 
-/** Whether valid batches chain from `first` to the end. Checks the framing first, because checksums are expensive. */
+/** Whether the file has only valid batches from `first` to the end of the search. Checks lengths before the costly checksums. */
 async function reachesEnd(search: BatchSearch, first: ScannedBatch): Promise<boolean> {
   const { handle, sizeBytes, validation, untilOffset = Number.POSITIVE_INFINITY } = search
   const start = { position: first.position, offset: first.baseOffset, leaderEpoch: first.leaderEpoch }
-  // The first batch counts only on an exact match, because its base offset may be corrupt.
+  // The first batch's base offset may be corrupt, so it ends the search only if it equals `untilOffset` exactly.
   const isPastTarget = ({ baseOffset, position }: ScannedBatch): boolean =>
     baseOffset === untilOffset || (baseOffset > untilOffset && position > first.position)
   const framing = { handle, start, endPosition: sizeBytes }

@@ -43,7 +43,7 @@ interface VerifyOptions extends ValidationContext {
 
 interface VerifyResult {
   readonly corruptions: readonly Corruption[]
-  /** The point at which `endOffset` was reached; null if corruption hides it. */
+  /** The file position at which the scan reached `endOffset`; null if that lies in corrupt bytes. */
   readonly end: ScanPoint | null
 }
 
@@ -83,7 +83,6 @@ export async function verifyBatches(options: VerifyOptions): Promise<VerifyResul
   return { corruptions, end: start }
 }
 
-/** The first valid batch after a corrupt one, or null. */
 async function findResumePoint(options: VerifyOptions, corruption: ScanPoint): Promise<ScanPoint | null> {
   const { open, endPosition, endOffset } = options
   const last = await endOfLastBatch(options, corruption)

@@ -63,7 +63,7 @@ export class IndexBudget {
   load(segment: OpenSegment, load: () => Promise<void>): Promise<void> {
     if (segment.sizeBytes < LARGE_SEGMENT_BYTES) return load()
     const loaded = this.#lastLoad.then(load)
-    // The caller handles the error; it must not fail the next load.
+    // The caller gets the error through `loaded`; swallow it here so that the next queued load still runs.
     this.#lastLoad = loaded.catch(() => {})
     return loaded
   }

@@ -56,7 +56,6 @@ export class LocalLog implements LogSegments {
     return this.#active
   }
 
-  /** As `active.activeView`, but asserts that the log is open. */
   get activeView(): SegmentView {
     return this.#active.writable
   }
@@ -84,7 +83,6 @@ export class LocalLog implements LogSegments {
     return this.all[this.all.indexOf(segment) + 1]
   }
 
-  /** Opens the last segment for writing. */
   open(): Promise<unknown> {
     return this.#active.activate({ discardContent: false })
   }
@@ -351,11 +349,11 @@ async function truncateSegment(segment: Segment, end: OffsetPosition): Promise<v
   try {
     if (open.offsetIndex.count === 0) await open.loadIndexes(end.offset)
   } catch (error) {
-    // Without the indexes the scan below only takes longer.
+    // Ignore a transient error: without the index files, re-indexing only has to scan more of the segment.
     if (!isTransientError(error)) throw error
   }
   const lastIndexed = open.truncateIndexes(end.offset)
-  // Other records will get these offsets, and the old time index would be wrong about them.
+  // New records will reuse the truncated offsets, so the old index files would be wrong.
   await open.removeIndexFiles()
   await open.truncate(end.position)
   await indexBatches(open, { ...lastIndexed, leaderEpoch: -1 })

@@ -40,7 +40,6 @@ export class OpenSegment implements SegmentView {
   #sizeBytes: number
   #maxTimestampMs = -1
   #indexedPosition = 0
-  /** The number of entries already in each index file. */
   #offsetEntriesWritten = 0
   #timeEntriesWritten = 0
   /** The checksum of the time entries already in the file; null if it must be recomputed. */

@@ -14,7 +14,7 @@ export interface DescriptorPool {
   release(handle: GuardedFileHandle): Promise<void>
   /** Removes the file from the eviction candidates, because it is in use or has no descriptor. */
   markBusy(file: PooledFile): void
-  /** Makes the file an eviction candidate. @returns the number of `closeUnused` calls so far. */
+  /** Lets the pool close the file's descriptor. @returns the number of `closeUnused` sweeps so far, to measure idle time by. */
   markIdle(file: PooledFile): number
 }
 
@@ -25,7 +25,6 @@ export class PooledFile implements GuardedFileHandle {
   readonly #owner: FileOwner
   #mode: OpenMode = 'read'
   #handle: GuardedFileHandle | null = null
-  /** The open or close in flight. */
   #openOrClose: Promise<void> | null = null
   #callsInFlight = 0
   #writes = 0
@@ -87,7 +86,7 @@ export class PooledFile implements GuardedFileHandle {
     try {
       await this.settled()
       if (this.#failure !== null) throw this.#failure.error
-      // The file was synced before it lost its descriptor.
+      // A file without a descriptor needs no fsync: the pool synced it before closing it.
       if (this.#handle === null) onStart()
       else await this.#sync(this.#handle, onStart)
     } finally {

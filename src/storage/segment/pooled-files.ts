@@ -24,11 +24,11 @@ interface FilePoolOptions {
 
 export class FilePool implements PooledFileSystem, DescriptorPool {
   readonly #options: FilePoolOptions
-  /** Idle files that have a descriptor, least recently used first. */
+  /** Idle open files, least recently used first. */
   readonly #idle = new Set<PooledFile>()
   readonly #waiting: Deferred<void>[] = []
   #openFiles = 0
-  /** The number of `closeUnused` calls so far; the clock by which idle time is measured. */
+  /** Counts `closeUnused` calls, by which idle time is measured. */
   #sweeps = 0
 
   constructor(options: FilePoolOptions) {

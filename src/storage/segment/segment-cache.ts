@@ -7,7 +7,7 @@ export interface CachedSegment {
   close(): Promise<void>
 }
 
-/** An LRU cache of the open sealed segments of a data directory. */
+/** An LRU cache of open sealed segments. */
 export class SegmentCache {
   readonly indexes: IndexBudget
   readonly #openMax: number

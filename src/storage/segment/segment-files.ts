@@ -34,7 +34,6 @@ export async function removeIndexFiles(fileSystem: FileSystem, files: SegmentFil
   await removeIfPresent(fileSystem, files.timeIndex)
 }
 
-/** Parses the name of a `.log` file; null for any other name. */
 export function baseOffsetOfLogFile(name: string): Offset | null {
   if (name.length !== DIGITS + LOG_SUFFIX.length || !/^\d{20}\.log$/.test(name)) return null
   const baseOffset = Number(name.slice(0, DIGITS))

@@ -24,7 +24,7 @@ interface SegmentReadOptions {
   /** The base offset of the next segment; Infinity for the last one. */
   readonly segmentEndOffset: Offset
   readonly validation: ValidationContext
-  /** The first valid batch after the last corrupt range below `range`, if any. */
+  /** Where valid batches resume after the last corruption that precedes the requested range; null if there is none. */
   readonly resume: OffsetPosition | null
 }
 
@@ -52,7 +52,6 @@ function chooseStart(indexed: OffsetPosition, resume: OffsetPosition | null): St
   return { ...indexed, isTrusted: indexed.position === 0 }
 }
 
-/** The state of one read: a buffered part of the file, and a cursor on the next batch. */
 class SegmentRead {
   readonly #segment: SegmentView
   readonly #start: StartPoint

@@ -80,7 +80,7 @@ export async function recoverSegment(options: RecoveryOptions): Promise<Recovere
 
 interface FlushedScan {
   readonly corruptions: readonly Corruption[]
-  /** The first batch boundary at or beyond the recovery point; null if corruption hides it. */
+  /** The first batch boundary at or beyond the recovery point; null if it lies in corrupt bytes. */
   readonly end: ScanPoint | null
 }
 

@@ -98,7 +98,6 @@ function replacedBy({ baseOffset, endOffset }: SwapRange, name: string): Offset[
   return other !== null && other > baseOffset && other < endOffset ? [other] : []
 }
 
-/** Parses the name of a `.swap` file; null for any other name. */
 export function swapRangeOf(name: string): SwapRange | null {
   const [, base, end] = SWAP_FILE_NAME.exec(name) ?? []
   return base === undefined || end === undefined ? null : { baseOffset: Number(base), endOffset: Number(end) }

@@ -83,7 +83,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     try {
       await this.#opening
     } catch {
-      // The read that opened the file reports the error.
+      // Ignore a failed open: the read that started it reports the error.
     }
     await this.#openSegment?.handle.settled()
   }
@@ -112,7 +112,6 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     return this.#openSegment
   }
 
-  /** Whether the active segment must be rolled because its indexes use too much memory. */
   get isIndexFull(): boolean {
     return this.#context.cache.indexes.isFull(this.writable)
   }
@@ -126,7 +125,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
   }
 
   async use<T>(work: (open: OpenSegment) => Promise<T>): Promise<T> {
-    // A read must not open a second file while the file for writing is being opened.
+    // Wait while the segment's files are being opened for writing or replaced, so that a read does not open them too.
     while (this.#readBarrier !== null) await this.#readBarrier
     this.#readsInFlight++
     try {

@@ -8,7 +8,7 @@ import { batchSizeOf, nextOffsetOf } from '../../record/batch-format.ts'
 /** A view keeps its whole buffer alive, so views smaller than this fraction of their buffer are copied. */
 const BUFFER_USAGE_MIN = 1 / 4
 const SMALL_APPEND_MAX_BYTES = 2 * 1024
-/** A read scans a chunk from its start, so chunks stay small. */
+/** The size limit of a buffer that packs small appends; a read has to scan such a buffer from its start. */
 const CHUNK_MAX_BYTES = 16 * 1024
 /** The memory of a cache entry besides its bytes: the object, its view, its ArrayBuffer, and list slots. */
 export const ENTRY_OVERHEAD_BYTES = 512
@@ -24,12 +24,11 @@ interface TailEntry {
   spareBytes: number
   readonly baseOffset: Offset
   endOffset: Offset
-  /** Links in the list of the entries of all logs, in creation order. */
+  /** The neighbours in a doubly linked list of the cache entries of all logs, in creation order. */
   older: TailEntry | null
   newer: TailEntry | null
 }
 
-/** Selects the whole batches that a read may return. */
 export interface ReadRange {
   /** The first batch contains this offset. */
   readonly offset: Offset
@@ -46,7 +45,6 @@ export class TailCacheBudget {
   #oldest: TailEntry | null = null
   #newest: TailEntry | null = null
   #usedBytes = 0
-  /** The number of entries that reference each buffer. */
   readonly #bufferRefs = new Map<ArrayBufferLike, number>()
 
   constructor(maxBytes: number) {
@@ -216,7 +214,7 @@ function copyIfBufferOversized(bytes: Uint8Array): Uint8Array {
   return bytes.length < bytes.buffer.byteLength * BUFFER_USAGE_MIN ? new Uint8Array(bytes) : bytes
 }
 
-/** Whether a view reaches the end of its entry, so that the next entry continues it. */
+/** Whether `view` ends where the cache entry ends, so that a read can continue in the next entry. */
 function reachesEntryEnd(entry: TailEntry, view: Uint8Array): boolean {
   return view.byteOffset + view.length === entry.bytes.byteOffset + entry.bytes.length
 }

@@ -54,7 +54,7 @@ async function corruptBatchEnd({ handle, sizeBytes, corruption }: BatchSearch): 
   return Math.min(corruption.position + batch.sizeBytes, sizeBytes)
 }
 
-/** The size of the base offset and length fields. The length is never zero, so a valid header starts with fewer zero bytes. */
+/** The size of a batch's base offset and length fields; in a valid batch they are never all zero. */
 const OFFSET_AND_LENGTH_BYTES = 12
 const OFFSET_BYTES = 8
 

@@ -25,7 +25,7 @@ export interface CompactionProgress {
 
 const NEVER_COMPACTED: CompactionProgress = { compactedBelow: 0, cleanedBelow: 0, cleanings: [] }
 
-/** Changes run in the LogWriter's queue, so they never overlap. Each is durable when it resolves. */
+/** Changes must not overlap, so callers queue them with the log's writes. Each is durable when it resolves. */
 export class CompactionState {
   readonly #file: AtomicFile
   #progress: CompactionProgress
@@ -87,7 +87,7 @@ export class CompactionState {
     return this.#progress.cleanings
   }
 
-  /** Call after recovery, when the log end offset is known. */
+  /** Replaces a corrupt state file. Call after recovery, when the log end offset is known. */
   async rewriteIfCorrupt(logEndOffset: Offset): Promise<void> {
     if (this.#isCorrupt) await this.#write({ ...NEVER_COMPACTED, compactedBelow: logEndOffset })
     this.#isCorrupt = false

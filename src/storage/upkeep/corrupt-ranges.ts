@@ -15,7 +15,7 @@ export interface CorruptRange extends Corruption {
   readonly path: string
 }
 
-/** Sorted by offset. Linear search suffices, because the list is short and usually empty. */
+/** Corrupt ranges sorted by offset; few enough for linear search. */
 export class CorruptRanges {
   #ranges: readonly CorruptRange[]
 
@@ -116,8 +116,8 @@ export class CorruptRangesFile {
   }
 
   /**
-   * If this file is corrupt, the scrub finds the ranges again. A dropped tail cannot be detected again, so `tailDropped` is
-   * assumed.
+   * If this file is corrupt, the periodic scrub finds the ranges again, and `tailDropped` is assumed: a past truncation by
+   * recovery cannot be detected again.
    */
   async read(): Promise<StoredCorruption> {
     const content = await this.#file.read()

@@ -40,7 +40,7 @@ interface LogCompactionOptions {
 }
 
 export interface CompactionRun {
-  /** Records at or beyond it are not compacted. */
+  /** Records at or beyond the high watermark are not compacted. */
   readonly highWatermark: Offset
   /** The wall time; null while the clock is not trusted, so that no record counts as old. */
   readonly nowMs: () => number | null
@@ -57,7 +57,6 @@ export interface CompactionOutcome {
   readonly bytesBefore: number
   readonly bytesAfter: number
   readonly keys: number
-  /** The new first dirty offset. */
   readonly cleanedBelow: Offset
 }
 
@@ -74,7 +73,7 @@ export class LogCompaction {
   readonly #options: LogCompactionOptions
   readonly #statsCache = new WeakMap<LogSegment, SealedSegment>()
   #isRunning = false
-  /** `health.changes` at the start of the run. A change aborts the run, because a repair can move batches. */
+  /** The change count of the log's corrupt ranges when compaction began. A change aborts it, as a repair can move batches. */
   #healthChangesAtStart = 0
 
   constructor(options: LogCompactionOptions) {
@@ -263,7 +262,6 @@ export class LogCompaction {
     }
   }
 
-  /** @returns null if the segment has been removed from the log. */
   async #loadStats(segment: LogSegment): Promise<SealedSegment | null> {
     try {
       const { baseOffset, endOffset } = segment

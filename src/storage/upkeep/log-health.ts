@@ -19,9 +19,9 @@ import type { LogTrim } from './log-trim.ts'
 export interface LoadedCorruption {
   readonly file: CorruptRangesFile
   readonly ranges: readonly CorruptRange[]
-  /** See `LogHealth.isEndLost`; may be from before a restart. */
+  /** Whether corruption destroyed the end of the log, now or before a restart. */
   readonly endLost: boolean
-  /** See `LogHealth.isTailDropped`; may be from before a restart. */
+  /** Whether recovery truncated possibly acknowledged bytes, now or before a restart. */
   readonly tailDropped: boolean
 }
 
@@ -70,7 +70,7 @@ export class LogHealth {
       : all.filter((range) => this.#isAboveLogStart(range))
   }
 
-  /** Increases whenever the corrupt ranges change. */
+  /** Incremented when the corrupt ranges change. */
   get changes(): number {
     return this.#changes
   }
@@ -86,7 +86,7 @@ export class LogHealth {
     return this.#endLost
   }
 
-  /** Clears `isEndLost`. Call once the replica has left the ISR, so that it refetches the missing records. */
+  /** Call once the replica has left the ISR, so that it refetches the missing records. */
   async clearEndLost(): Promise<void> {
     this.#endLost = false
     this.#save()
@@ -101,7 +101,7 @@ export class LogHealth {
     return this.#tailDropped
   }
 
-  /** Clears `isTailDropped`. Call once the controller has committed the report of the dropped tail. */
+  /** Call once the controller has durably recorded that recovery truncated this replica's log. */
   async clearTailDropped(): Promise<void> {
     this.#tailDropped = false
     this.#save()
@@ -265,7 +265,6 @@ export async function findCorruption(
   return corruptions.map((corruption) => toCorruptRange(segment, corruption))
 }
 
-/** @returns null if the segment has been removed from the log. */
 async function unlessRetired<T>(read: Promise<T>): Promise<T | null> {
   try {
     return await read
@@ -275,7 +274,7 @@ async function unlessRetired<T>(read: Promise<T>): Promise<T | null> {
   }
 }
 
-/** Bytes that the scrub verifies between two pauses. */
+/** Bytes verified between two throttling pauses. */
 const STEP_BYTES = 256 * 1024
 
 async function verifyStep(

@@ -31,7 +31,7 @@ interface LogRepairOptions {
 }
 
 export interface RepairBatches {
-  /** Batches beyond the corrupt range are ignored. */
+  /** Batches from the other replica; those beyond the corrupt range are ignored. */
   readonly bytes: Uint8Array
   /** Compaction may have removed records below this offset on that replica. */
   readonly compactedBelow: Offset
@@ -125,7 +125,7 @@ export class LogRepair {
     return { parts, position: range.endPosition - sizeBytes }
   }
 
-  /** Overwrites the corrupt bytes. @returns false if the replacement has another size, or needs too much memory. */
+  /** @returns false if the replacement batches have another size, or need too much memory. */
   async #repairInPlace(plan: RepairPlan): Promise<boolean> {
     const { range } = plan
     const corruptBytes = range.endPosition - range.position
@@ -204,7 +204,7 @@ export class LogRepair {
     )
   }
 
-  /** Fetches and validates replacement batches. @throws VltavaError CORRUPT_MESSAGE */
+  /** @throws VltavaError CORRUPT_MESSAGE if the fetched batches are invalid. */
   async #fetchReplacement({ range, source }: RepairPlan, offset: Offset): Promise<ReplacementBatches> {
     const { compactionState, derived, writer, health } = this.#options
     // Other replicas serve nothing below the log start offset, but return the whole batch that contains it.

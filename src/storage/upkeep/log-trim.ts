@@ -21,7 +21,7 @@ export interface LogStartCheckpoint {
   save(offset: Offset): Promise<void>
 }
 
-/** For a log that always starts with its first segment. */
+/** A no-op checkpoint, for a log whose start offset is always that of its first segment. */
 export const NO_LOG_START: LogStartCheckpoint = { offset: 0, save: () => Promise.resolve() }
 
 interface LogTrimOptions {

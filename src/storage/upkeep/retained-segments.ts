@@ -5,7 +5,7 @@ import type { RetainedSegment } from '../../log/retention-plan.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { LogSegment, LogSegments } from '../segment/log-segment.ts'
 
-/** Cached size and timestamps of a segment; valid while it has this end offset. */
+/** Valid while the segment has this end offset. */
 interface SegmentStats {
   readonly endOffset: Offset
   sizeBytes: number | null
@@ -94,7 +94,7 @@ export class RetainedSegments {
     }
   }
 
-  /** New records reset the stats of a segment, so that they do not inherit the age of its older records. */
+  /** The cached size and age of a segment; reset by an append, so that new records do not count as old. */
   #cachedStats(segment: LogSegment): SegmentStats {
     const { endOffset } = segment
     let stats = this.#stats.get(segment)

@@ -41,7 +41,7 @@ export class SegmentRewrite {
     this.#files = segmentFiles(options.context.directory, options.oldSegments[0]!.baseOffset)
   }
 
-  /** Writes and fsyncs the new segment as a `.cleaned` file. */
+  /** Writes and fsyncs the `.cleaned` file. */
   async write(): Promise<OpenSegment> {
     const { context, oldSegments } = this.#options
     const { fileSystem, indexIntervalBytes, cpu } = context
@@ -84,7 +84,7 @@ export class SegmentRewrite {
         // Copy an unchanged batch, because the scan reuses its buffer.
         if (kept !== null && !isEmptyBatch(kept, 0))
           batches.keep(kept === batch ? new Uint8Array(batch) : kept)
-        // Keep the header, so that a replica that fetches this log can still deduplicate a retry of the batch.
+        // Keep the header of the emptied batch, so that replicas can still detect a producer's retry of it.
         else if (derived.dependsOn(batch)) batches.keep(emptyBatch(scanned, cpu, sequenceOf(batch, 0)))
         else batches.drop(scanned)
         return true
