@@ -24,7 +24,6 @@ import { PointReads, type ReadResult } from './session/point-reads.ts'
 import type { ReadOptions } from './session/read-options.ts'
 import { Session, type SessionOptions } from './session/session.ts'
 
-/** The software name and version that the client reports to brokers. */
 export const CLIENT_SOFTWARE = `vltava-client/${VERSION}`
 
 export interface ClientInit {

@@ -85,7 +85,7 @@ export class AnyBrokerSender {
     throw new VltavaError(isBootstrap ? 'BOOTSTRAP_UNREACHABLE' : 'CONNECTION_FAILED', message)
   }
 
-  /** The brokers to try, in order. Brokers of equal priority are shuffled to spread the load. */
+  /** The brokers to try, in order; those of equal priority are shuffled to spread the load. */
   #candidates(tryLast: ReadonlySet<NodeId>): readonly BrokerAddress[] {
     const { connections, view, bootstrapUrls } = this.#options
     const known: readonly BrokerAddress[] = view.brokers().filter(({ fenced }) => !fenced)

@@ -18,7 +18,6 @@ export interface ClientContext {
   readonly calls: ClusterRequests
   readonly sessionIds: FetchSessionIds
   readonly abortWatch: AbortWatch
-  /** This client's group members, by member id. */
   readonly members: Map<string, MemberListener>
 }
 
@@ -32,7 +31,7 @@ export interface MemberListener {
 export class FetchSessionIds {
   readonly #taken = new Set<number>()
 
-  /** @returns null if none is free; the consumer then fetches without a session */
+  /** @returns null if no fetch session id is free; the consumer then fetches without a session */
   acquire(): number | null {
     for (let id = 1; id <= FETCH_SESSIONS_PER_CONNECTION_MAX; id++) {
       if (this.#taken.has(id)) continue

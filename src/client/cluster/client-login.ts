@@ -34,7 +34,7 @@ export interface ClientLoginOptions {
 export class ClientLogin {
   readonly prepare: PrepareLogin
   readonly #options: ClientLoginOptions
-  /** The token provider call in progress, shared by all connections that need a token. */
+  /** The pending call of the auth token provider, shared by all connections. */
   #pendingToken: Promise<string> | null = null
   #cancelPendingToken: (error: VltavaError) => void = () => {}
 
@@ -133,7 +133,7 @@ export class ClientLogin {
 }
 
 function checkedToken(input: unknown): string {
-  // A token from a file ends with a line break.
+  // An auth token read from a file ends with a line break.
   const token = typeof input === 'string' ? input.trim() : ''
   if (/^[!-~]+$/.test(token) && token.length <= LOGIN_TOKEN_MAX_CHARACTERS) return token
   throw authenticationFailed(

@@ -39,17 +39,14 @@ export interface ClusterRequestsOptions {
   readonly settings: ResolvedClientSettings
   readonly connections: Connections
   readonly anyBroker: AnyBrokerSender
-  /** The client's shared metadata, updated by every response. */
   readonly view: ClusterView
 }
 
-/** The leader's list-offsets result for one partition. */
 export interface PartitionOffsets extends LogBounds {
   readonly leaderEpoch: LeaderEpoch
   readonly logEndOffset: Offset
 }
 
-/** A topic and the broker list, from the same metadata response. */
 export interface TopicSnapshot {
   readonly view: ClusterView
   readonly topic: TopicView
@@ -73,7 +70,6 @@ export class ClusterRequests {
     return this.#options.view
   }
 
-  /** Cancels retry backoffs. Requests in flight fail when the connections close. */
   close(): void {
     this.#sleeper.stop()
   }
@@ -263,7 +259,7 @@ export class ClusterRequests {
     }
   }
 
-  /** Returns FENCED_LEADER_EPOCH if `epoch` is outdated, otherwise null. A deposed leader may report stale offsets. */
+  /** Returns FENCED_LEADER_EPOCH if the response's leader epoch is outdated, since a deposed leader may report stale offsets. */
   #staleLeaderError(
     topic: TopicView,
     partition: PartitionIndex,

@@ -51,7 +51,6 @@ export interface PartitionView {
   readonly observers: readonly NodeId[]
 }
 
-/** Explains why a partition has no leader, and what it is waiting for. */
 export function offlineReason({
   isr,
   elr,
@@ -82,15 +81,13 @@ export function offlineReason({
 export interface TopicView {
   readonly name: string
   readonly topicId: TopicId
-  /** Indexed by partition number. */
   readonly partitions: readonly PartitionView[]
   /** The partitions that have a leader, in order. */
   readonly available: readonly PartitionIndex[]
   readonly configs: ReadonlyMap<string, string>
   readonly maxMessageBytes: number
-  /** Whether every record needs a key. */
+  /** Whether the topic is compacted, so that every record needs a key. */
   readonly isCompacted: boolean
-  /** The metadata offset of the response that described the topic. */
   readonly metadataOffset: MetadataOffset
   readonly refreshedAtMs: number
 }
@@ -98,7 +95,7 @@ export interface TopicView {
 /** A topic whose metadata request returned an error, usually because it does not exist. */
 export interface UnknownTopic {
   readonly error: VltavaError
-  /** When the first of the consecutive errors arrived. */
+  /** When metadata requests for this topic began to fail. */
   readonly sinceMs: number
 }
 
@@ -133,7 +130,6 @@ export class ClusterView {
   readonly #unknown = new Map<string, UnknownTopic>()
   readonly #namesById = new Map<TopicId, string>()
 
-  /** null until the first metadata response. */
   get clusterId(): ClusterId | null {
     return this.#clusterId
   }
@@ -206,7 +202,7 @@ export class ClusterView {
     return hasChanged
   }
 
-  /** Applies everything but the topics. The response must be the first one, or come from the known cluster. */
+  /** Caches the cluster id, controller and brokers of a response, which must be the first one or come from the known cluster. */
   applyCluster(response: MetadataResponse): void {
     this.#clusterId = response.clusterId
     this.observeOffset(response.metadataOffset)
@@ -233,7 +229,7 @@ export class ClusterView {
     return changed
   }
 
-  /** Whether the notification announces changes that require a refresh: added partitions or changed configs. */
+  /** Whether a broker's notification announces added partitions or changed configs, which require a metadata refresh. */
   isIncomplete(change: MetadataChange): boolean {
     if (change.configuredTopics.some((topicId) => this.#namesById.has(topicId))) return true
     return change.partitions.some(({ topicId, partition }) => {
@@ -260,7 +256,7 @@ export class ClusterView {
   }
 }
 
-/** null when the partition does not exist, has no leader, or its leader is not among the known brokers. */
+/** null also if the partition's leader is not among the known brokers. */
 export function leaderOf(view: ClusterView, topic: TopicView, partition: PartitionIndex): BrokerView | null {
   const leader = topic.partitions[partition]?.leader ?? null
   return leader === null ? null : view.broker(leader)

@@ -32,11 +32,10 @@ export interface ConnectionsOptions {
   readonly onGroupChanged: (memberId: string) => void
 }
 
-/** The connection state of one address. Entries are never removed. */
+/** The connection state of one broker address. It is never removed from the pool. */
 interface PoolEntry {
   readonly url: string
   connection: Connection | null
-  /** The node that last responded at this address. */
   nodeId: NodeId | null
   dialing: Promise<Connection> | null
   /** Consecutive failures: failed connection attempts, and connections that closed soon and unused. */
@@ -71,7 +70,6 @@ export class Connections {
     })
   }
 
-  /** The open connection to this broker through any of its addresses; null if there is none. */
   connectedTo(address: BrokerAddress): Connection | null {
     const { url, brokerId } = address
     const direct = this.#entries.get(url)
@@ -213,7 +211,6 @@ export class Connections {
     })
   }
 
-  /** The reason why a new connection cannot be used; null if it can. */
   #unusableError(link: PoolEntry, server: HelloResponse): VltavaError | null {
     if (this.#sleeper.isStopped) return closedError('client')
     if (server.isBroker) return null

@@ -26,7 +26,7 @@ export class Coordinator {
   readonly #groupId: string
   readonly #create: boolean
   readonly #sleeper: Sleeper
-  /** The reject functions of the attempts in flight. */
+  /** Rejects each request that is in flight to the coordinator. */
   readonly #attempts = new Set<(error: VltavaError) => void>()
   #current: CoordinatorInfo | null = null
   #needsLookup = false
@@ -113,7 +113,6 @@ export class Coordinator {
     return true
   }
 
-  /** Cancels retry backoffs. */
   close(): void {
     this.#sleeper.stop()
   }

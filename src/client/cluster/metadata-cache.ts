@@ -40,7 +40,7 @@ export class MetadataCache {
   readonly #listeners = new Set<() => void>()
   readonly #tryLast = new Set<NodeId>()
   #isRunning = false
-  /** Set if the request in flight is insufficient: it omits a newly used topic, or predates a known change. */
+  /** Set if the metadata request in flight omits a newly used topic or predates a known change. */
   #needsAnotherRefresh = false
   #timer: Timer | null = null
   #notBeforeMs = Number.NEGATIVE_INFINITY
@@ -50,9 +50,7 @@ export class MetadataCache {
   #lastFailure: VltavaError | null = null
   /** The last failure, if it was an authentication error. `retain` clears it, so that a new caller tries again. */
   #authError: VltavaError | null = null
-  /** Measures process pauses while a request is in flight or scheduled. */
   readonly #freezeWatch: FreezeWatch
-  /** When the bootstrap began, on a clock that excludes process pauses. */
   #bootstrapStartAwakeMs: number | null = null
   #isClosed = false
 
@@ -71,7 +69,6 @@ export class MetadataCache {
     return this.#bootstrapStartAwakeMs === null ? null : this.#bootstrapStartAwakeMs + this.frozenMs
   }
 
-  /** The error of the latest request; null if it succeeded. */
   get lastFailure(): VltavaError | null {
     return this.#lastFailure
   }

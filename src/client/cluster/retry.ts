@@ -1,4 +1,3 @@
-// Error classification and retry backoff.
 import type { Random } from '../../base/random.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import type { VltavaError } from '../../model/errors.ts'
@@ -46,11 +45,10 @@ export function retryDelayMs(failures: number, settings: BackoffSettings, random
 export class LeaderRetry {
   /** The leader epoch of the latest attempt, including one that could not be sent; -1 before the first. */
   triedEpoch: LeaderEpoch = -1
-  /** Consecutive failed attempts. */
   failures = 0
   /** The earliest monotonic time of the next attempt; 0 while none has failed. */
   notBeforeMs = 0
-  /** Failures in `triedEpoch`. Only these increase the backoff, so it restarts with a new leader. */
+  /** Failed attempts in the current leader epoch. Only these increase the backoff, so it restarts with a new leader. */
   #failuresInEpoch = 0
 
   /** Counts a failure. @returns the backoff; at least 1 ms, because WorkLoop needs a wake-up time in the future */
@@ -88,7 +86,6 @@ export class LeaderRetry {
 /** The broker gives up after this fraction of the client's timeout, so that its more specific error still arrives in time. */
 const BROKER_TIMEOUT_FRACTION = 0.9
 
-/** The timeout to send to the broker. @param timeoutMs the client's own timeout */
 export function brokerTimeoutMs(timeoutMs: number): number {
   return Math.floor(timeoutMs * BROKER_TIMEOUT_FRACTION)
 }

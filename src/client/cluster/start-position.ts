@@ -33,7 +33,6 @@ export type StartPositions =
 
 export type OffsetSpec = Infer<typeof offsetSpecSchema>
 
-/** The leader's list-offsets result for one partition. */
 export interface LogBounds {
   /** null: no committed record is at or after the requested time. */
   readonly offset: Offset | null
@@ -117,7 +116,7 @@ export function startingPositions(
   return positions
 }
 
-/** Whether the options name no partitions, so that all are consumed. */
+/** Whether the consumer's options name no partitions, so that all are consumed. */
 export function readsAllPartitions(
   starts: StartPositions,
   chosen: readonly PartitionIndex[] | null,
@@ -147,7 +146,6 @@ export function toOffsetSpec(position: StartPosition): OffsetSpec | null {
   return unreachable(position)
 }
 
-/** The start offset, given the result of the `toOffsetSpec` query. */
 export function resolveStartOffset(position: StartPosition, bounds: LogBounds): Offset {
   if (typeof position === 'number') return position
   if (typeof position === 'object' && 'offset' in position) return position.offset
@@ -157,7 +155,7 @@ export function resolveStartOffset(position: StartPosition, bounds: LogBounds): 
   return bounds.offset ?? bounds.highWatermark
 }
 
-/** Validates the argument of `seek`. @throws VltavaError INVALID_ARGUMENT */
+/** @throws VltavaError INVALID_ARGUMENT */
 export function parseSeekTarget(to: unknown): EpochPosition {
   const position = isStartPosition(to) ? toEpochPosition(to) : null
   if (position !== null) return position

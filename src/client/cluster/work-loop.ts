@@ -14,11 +14,10 @@ export interface WorkLoopOptions {
   readonly connections: Pick<Connections, 'dial'>
   readonly metadata: Pick<MetadataCache, 'onUpdate'>
   /**
-   * Checks every partition and sends the requests that are ready.
-   * @param metadataUpdated whether a metadata request completed or failed since the last run
+   * One iteration of the loop: checks every partition and sends the requests that are ready. @param metadataUpdated whether a
+   * metadata request completed or failed since the last iteration
    */
   readonly run: (nowMs: number, metadataUpdated: boolean) => void
-  /** Called when connecting fails, before the next run. */
   readonly onDialFailed: (broker: BrokerView, error: VltavaError) => void
 }
 
@@ -48,20 +47,20 @@ export class WorkLoop {
     return this.#isClosed
   }
 
-  /** Schedules a run in a microtask, so that synchronous events share one run. */
+  /** Schedules an iteration of the loop in a microtask, so that synchronous events share one. */
   wake(): void {
     if (this.#isScheduled || this.#isClosed) return
     this.#isScheduled = true
     queueMicrotask(() => this.#run())
   }
 
-  /** Schedules a run no later than this monotonic time. Infinity sets no timer. */
+  /** Schedules an iteration of the loop no later than this monotonic time. Infinity sets no timer. */
   wakeAt(dueMs: number): void {
     // A user callback may have closed the loop.
     if (!this.#isClosed) this.#timer.arm(dueMs)
   }
 
-  /** Connects to the broker, then schedules a run. Does nothing while an earlier attempt is in progress. */
+  /** Connects to the broker, then wakes the loop. Does nothing while already connecting to it. */
   dial(broker: BrokerView): void {
     const { brokerId } = broker
     if (this.#dialing.has(brokerId)) return

@@ -5,7 +5,6 @@ export class AbortWatch {
     { readonly callbacks: Set<() => void>; readonly listener: () => void }
   >()
 
-  /** @returns a function that removes the callback. */
   add(signal: AbortSignal, callback: () => void): () => void {
     const { callbacks } = this.#watched.get(signal) ?? this.#watch(signal)
     callbacks.add(callback)

@@ -70,14 +70,12 @@ const CLIENT_OPTIONS = {
 export type ClientSettings = OptionsInput<typeof CLIENT_OPTIONS>
 export type ResolvedClientSettings = ResolvedOptions<typeof CLIENT_OPTIONS>
 
-/** The `log` option, shared by all entry points of the package. */
 export const LOG_OPTION = customOption<Logger | null | undefined>({
   fallback: undefined,
   allowed: 'a logger with debug, info, warn and error, such as pino() or console, or null',
   check: (value) => value === null || isLogger(value),
 })
 
-/** The options of `createClient` other than `bootstrap`. */
 const ENTRY_OPTIONS = {
   ...CLIENT_OPTIONS,
   /**

@@ -125,7 +125,6 @@ export function resolveOptions<T extends OptionTable>(
   return resolved as ResolvedOptions<T>
 }
 
-/** Formats a value for an error message, truncating long ones. */
 export function showValue(value: unknown): string {
   let shown: string
   if (isUint8Array(value)) shown = `${value.length} bytes`

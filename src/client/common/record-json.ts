@@ -5,7 +5,6 @@ import type { ConsumerRecord, ProducerHeader } from './records.ts'
 /** Conversions that differ between Node and browsers. */
 export interface JsonCodecs {
   readonly toBase64: (bytes: Uint8Array) => string
-  /** Returns null for invalid Base64. */
   readonly fromBase64: (text: string) => Uint8Array | null
   readonly fromText: (text: string) => Uint8Array
   readonly parseTime: (text: string) => number | null
@@ -39,7 +38,7 @@ export interface EncodedBytes {
 export function encodeBytes(bytes: Uint8Array | null, codecs: JsonCodecs): EncodedBytes {
   if (bytes === null) return { text: null, encoding: 'utf8' }
   try {
-    // ignoreBOM keeps a byte-order mark as a character. Otherwise the bytes would differ.
+    // `ignoreBOM` keeps a leading byte-order mark in the string, so that it encodes back to the same bytes.
     return {
       text: new TextDecoder('utf-8', { fatal: true, ignoreBOM: true }).decode(bytes),
       encoding: 'utf8',
@@ -49,7 +48,6 @@ export function encodeBytes(bytes: Uint8Array | null, codecs: JsonCodecs): Encod
   }
 }
 
-/** A record as `consume --json` prints it. */
 export function recordToJson(record: ConsumerRecord, codecs: JsonCodecs): JsonRecord {
   const key = encodeBytes(record.key, codecs)
   const value = encodeBytes(record.value, codecs)

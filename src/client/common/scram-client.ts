@@ -30,7 +30,7 @@ export class ScramClient {
     const challenge = await send(first.header + first.bare)
     const { nonce, ...stretching } = readServerFirst(challenge, first.nonce)
     const { clientKey, storedKey, serverKey } = await this.#keys(stretching)
-    // `biws` is the header `n,,` in base64.
+    // `biws` is the Base64 of SCRAM's GS2 header `n,,` (no channel binding).
     const withoutProof = `c=biws,r=${nonce}`
     const signed = `${first.bare},${challenge},${withoutProof}`
     const proof = xorBytes(clientKey, await this.#hashing.hmac(hash, storedKey, signed))

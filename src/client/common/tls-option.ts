@@ -55,7 +55,7 @@ function pemText(name: string, value: unknown): string {
   const isList = Array.isArray(value) && value.length > 0
   const texts = (isList ? value : [value]).map((entry: unknown, i) => {
     const text = ArrayBuffer.isView(entry) ? new TextDecoder().decode(entry as Uint8Array) : entry
-    // In UTF-16, a zero byte follows each character.
+    // Zero bytes are ignored so that a UTF-16 PEM file is recognized too.
     if (typeof text === 'string' && /[-\u2010-\u2015\u2212]BEGIN/.test(text.replaceAll('\0', ''))) return text
     const option = isList ? `tls.${name}[${i}]` : `tls.${name}`
     throw invalid(`option "${option}" must be the content of a PEM file, as readFileSync(path) gives it`)

@@ -14,11 +14,11 @@ export interface TokenTopic {
   /** A hash of the topic name, to distinguish a recreated topic from an unrelated one. */
   readonly nameTag: string
   readonly clusterTag: string
-  /** For error messages only. It is not encoded, because tokens are visible to browsers. */
+  /** The topic name, for error messages only. It is not encoded, because browsers can see consistency tokens. */
   readonly name: string | null
 }
 
-/** One entry of a token: the log position after a record. */
+/** One entry of a consistency token: the log position after a record. */
 export interface TokenMark extends EpochPosition {
   readonly topic: TokenTopic
   readonly partition: PartitionIndex
@@ -41,7 +41,7 @@ export function tokenTopic(
   return { topicId, name, nameTag: encodedCrc(name), clusterTag: hashClusterId(clusterId) }
 }
 
-/** Encodes log positions as a token, in order. The result may exceed TOKEN_MAX_CHARACTERS. */
+/** Encodes log positions as a consistency token, in order. The result may exceed TOKEN_MAX_CHARACTERS. */
 export function formatToken(marks: readonly TokenMark[]): string {
   const topics = new Map<string, number>()
   const entries = marks.map(({ topic, partition, leaderEpoch, offset }) => {
@@ -122,7 +122,7 @@ export function tokenOption(): Option<string | null> {
   })
 }
 
-/** @throws VltavaError INVALID_TOKEN if a token entry is from another cluster */
+/** @throws VltavaError INVALID_TOKEN if the consistency token is from another cluster */
 export function requireCluster(marks: readonly TokenMark[], clusterId: ClusterId): void {
   const own = hashClusterId(clusterId)
   if (marks.every(({ topic }) => topic.clusterTag === own)) return

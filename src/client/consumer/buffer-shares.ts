@@ -5,7 +5,7 @@
 
 export const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)
 
-/** A snapshot of buffer usage. `ownBytes` is what the topic in question has buffered. */
+/** A snapshot of how a consumer's buffer is divided among its topics. `ownBytes` parameters are one topic's buffered bytes. */
 export class BufferShares {
   readonly usedBytes: number
   readonly #equalBytes: number
@@ -23,7 +23,7 @@ export class BufferShares {
     this.#lendableBytes = Math.floor(maxBytes / 2) - sum(above)
   }
 
-  /** Whether other topics hold so much that an empty topic would get less than half of its share. */
+  /** Whether some topics fill so much of the buffer that a topic with nothing buffered gets under half of its equal share. */
   get isOverdrawn(): boolean {
     return this.limitBytes(0) < this.#equalBytes / 2
   }

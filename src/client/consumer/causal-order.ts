@@ -29,11 +29,13 @@ export function parseDependencies({ headers }: ConsumerRecord, cpu: Cpu): readon
 export class CausalOrder {
   readonly #options: CausalOrderOptions
   readonly #blocked = new Set<PartitionState>()
-  /** Per partition: the record that may be delivered despite unmet dependencies, and those dependencies. */
+  /** Per partition: the dependencies that its next record has stopped waiting for, and that record's offset. */
   readonly #waived = new WeakMap<PartitionState, { readonly offset: Offset; readonly marks: Set<string> }>()
-  /** Per partition: a dependency offset whose wait timed out. Later records skip the wait while it stays unreachable. */
+  /**
+   * Per partition: an offset that a dependent record waited for in vain. Later records do not wait while it stays unreachable.
+   */
   readonly #overdue = new WeakMap<PartitionState, Offset>()
-  /** Per topic: the lowest partition that did not appear in the metadata in time. Later records do not wait for it. */
+  /** Per topic: the lowest partition that a dependency named but that never appeared in the metadata. It is not awaited again. */
   readonly #missing = new Map<TopicId, PartitionIndex>()
   #unmetCount = 0
 
@@ -96,7 +98,7 @@ export class CausalOrder {
 
   #keepsWaiting(state: PartitionState, nowMs: number): boolean {
     const { blockedOn } = state
-    // A seek has cleared `blockedOn`, or the partition is paused and rechecks its record on resume.
+    // Stop waiting after a seek, or if the partition is paused: its dependencies are checked again on resume.
     if (blockedOn === null || state.isPaused) return this.#release(state)
     const status = this.#dependencyStatus(blockedOn.mark, state, blockedOn)
     if (status === 'met') return this.#release(state)
@@ -142,7 +144,7 @@ export class CausalOrder {
     return knowsEpochs && mark.offset > epochStartOffset && leaderEpoch !== mark.leaderEpoch ? 'lost' : 'met'
   }
 
-  /** Follows the chain of blocked partitions. Each waits for exactly one other, so a cycle leads back to `start`. */
+  /** Each blocked partition waits for exactly one other, so a cycle leads back to `start`. */
   #isInCycle(start: PartitionState): boolean {
     let state: PartitionState | null = start
     for (let left = this.#blocked.size; left > 0 && state !== null && state.blockedOn !== null; left--) {

@@ -1,5 +1,4 @@
-// Splits fetched batches into runs of records whose causal dependencies are met, and keeps buffer space free for the awaited
-// records.
+// Splits fetched batches at the first record with an unmet causal dependency, and keeps buffer space free for awaited records.
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -11,18 +10,18 @@ import type { ConsumerProblem, FetchOptions } from './consumer-options.ts'
 import type { PartitionState } from './partition-state.ts'
 import type { SubscriptionState, TakenBatch } from './subscription-state.ts'
 
-/** The deliverable part of a batch. It ends at `slice.nextOffset`. */
+/** The records of a batch that precede the first unmet causal dependency. They end at `slice.nextOffset`. */
 export interface DeliverableRun {
   readonly slice: BatchSlice
   readonly records: readonly ConsumerRecord[]
 }
 
-/** The saved cursor of a batch that was read up to a blocked record. */
+/** Where to resume decoding a batch once the record that waits for a causal dependency can be delivered. */
 interface SavedCursor {
   readonly slice: BatchSlice
   readonly cursor: BatchRecords
   readonly record: ConsumerRecord | null
-  /** The partition's position once the records before the blocked one are delivered. */
+  /** The offset at which delivery of the batch resumes. */
   readonly offset: Offset
 }
 
@@ -56,9 +55,8 @@ export class CausalRuns {
   }
 
   /**
-   * @param open decompresses the batch.
-   * @returns an empty run if the first record is blocked. The run may still skip offsets removed by compaction.
-   * @throws VltavaError INVALID_RECORD
+   * @param open decompresses the batch. @returns the records up to the first with an unmet dependency. Even if there are none,
+   * the result may skip offsets removed by compaction. @throws VltavaError INVALID_RECORD
    */
   next({ state, batch }: TakenBatch, open: () => BatchSlice): DeliverableRun {
     const order = this.#order
@@ -86,7 +84,7 @@ export class CausalRuns {
     return { slice: { ...slice, firstOffset, nextOffset }, records }
   }
 
-  /** Call before taking a batch. @returns whether any partition was unblocked. */
+  /** Unblocks partitions whose dependency is met or timed out; call before reading a batch. @returns whether there were any. */
   checkWaits(): boolean {
     const order = this.#order
     const { size } = order.blocked

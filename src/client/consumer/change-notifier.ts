@@ -21,7 +21,6 @@ export class ChangeNotifier {
     return this.#next.promise
   }
 
-  /** Awaits the promise. @returns null as soon as `isCancelled` holds. */
   async unless<T>(isCancelled: () => boolean, work: Promise<T>): Promise<T | null> {
     let isDone = false
     const done = (): void => {

@@ -9,7 +9,6 @@ export interface BatchSlice {
   readonly topic: string
   readonly partition: PartitionIndex
   readonly bytes: Uint8Array
-  /** The decompressed records; undefined if the batch is not compressed. */
   readonly decompressed: Uint8Array | undefined
   readonly firstOffset: Offset
   readonly nextOffset: Offset

@@ -144,7 +144,6 @@ const CONSUMER = { call: 'consumer', required: ['topic'] } as const
 /** Options of a single-topic consumer. Only `topic` is required. */
 export type ConsumerOptions = OptionsInput<typeof CONSUMER_OPTIONS> & { readonly topic: string }
 export type ResolvedConsumerOptions = ResolvedOptions<typeof CONSUMER_OPTIONS> & { readonly topic: string }
-/** The options that Consumer and GroupConsumer have in common. */
 export type FetchOptions = Omit<ResolvedOptions<typeof CONSUMER_OPTIONS>, 'partitions' | 'from'>
 
 /** @throws VltavaError INVALID_ARGUMENT, naming the option, its value and the allowed values; INVALID_TOPIC */

@@ -41,9 +41,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   readonly #notifier: ChangeNotifier
   readonly #fetcher: Fetcher
   readonly #reader: Reader
-  /** null until the first use. */
   #topic: TopicFetch | null = null
-  /** null until the partitions are known. */
   #subscription: SubscriptionState | null = null
   #fatal: VltavaError | null = null
   #isReading = false
@@ -241,7 +239,6 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     return Promise.resolve()
   }
 
-  /** Waits until every partition's start offset is known, and returns the partitions as of that moment. */
   async #awaitStartOffsets(): Promise<readonly PartitionState[]> {
     const { requestTimeoutMs } = this.#options
     let states: readonly PartitionState[] = []

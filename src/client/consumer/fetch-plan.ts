@@ -9,7 +9,7 @@ export interface BrokerPlan {
   readonly broker: BrokerView
   /** Partitions that need an offset lookup. These always go to the leader, since only it knows the log end. */
   readonly locate: PartitionState[]
-  /** Partitions for which the broker must first confirm that it has the `after` token's records. */
+  /** Partitions for which the broker must first confirm that it has the records named by the consistency token (`after`). */
   readonly confirm: PartitionState[]
   readonly fetch: PartitionState[]
 }
@@ -66,7 +66,7 @@ export function planFetches(
       plan[step].push(state)
       if (phase === 'fetching' && source.lacksReplica(context)) {
         lacksReplica = true
-        // Falling back also rate-limits the metadata refresh that `lacksReplica` triggers.
+        // Reading from the leader for a while also keeps the missing replica from triggering a metadata refresh on every fetch.
         source.fallBackToLeader(nowMs, random)
       }
     }
@@ -108,7 +108,7 @@ export function fetchBytes(buffer: {
   return freeBytes < Math.min(maxPartitionBytes, shareBytes) ? null : Math.min(freeBytes, maxBytes)
 }
 
-/** A causal consumer must buffer all partitions at once, so this divides the half of the buffer kept for fetches among them. */
+/** With causal ordering, all partitions must fit in the buffer at once, so each gets a smaller byte limit per fetch. */
 export function causalLimits(
   options: Pick<FetchOptions, 'causal' | 'maxBufferedBytes' | 'maxPartitionBytes'>,
   { brokersCount, partitionsCount }: { readonly brokersCount: number; readonly partitionsCount: number },
@@ -125,7 +125,9 @@ export function causalLimits(
 const IDLE_WAIT_MS = 30_000
 const IDLE_BYTES_FRACTION = 1 / 64
 
-/** An idle fetch polls longer and reserves little buffer; otherwise 10,000 idle members cause 20,000 responses a second. */
+/**
+ * While idle, a consumer long-polls longer and reserves little buffer; else 10,000 idle members cause 20,000 responses a second.
+ */
 export function fetchLimits(
   { maxWaitMs, minBytes, readFrom }: FetchOptions,
   { limitBytes, isIdle }: { readonly limitBytes: number; readonly isIdle: boolean },
@@ -146,9 +148,10 @@ export interface FetchLimits {
 const PARTITION_GROWTH = 4
 
 /**
- * Scales the fetch limits down to the link's transfer window. The per-partition limit shrinks in proportion: a broker reserves
- * all of it for each partition that it reads from disk, so a small window would otherwise return one partition per round trip.
- * @param largestPartitionBytes from the last response; lets a partition with a backlog use the whole window.
+ * Scales the fetch limits down to `windowBytes`, what the network link can transfer in a short time. The per-partition limit
+ * shrinks in proportion: a broker reserves all of it for each partition that it reads from disk, so a small fetch would otherwise
+ * return only one partition. @param largestPartitionBytes from the last response; lets a partition with a backlog fill the whole
+ * fetch.
  */
 export function fitFetchLimits(
   limits: FetchLimits,

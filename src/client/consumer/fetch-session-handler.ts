@@ -41,11 +41,11 @@ export class FetchSessionHandler {
   readonly #reader: FetchSessionReader<PendingFetch>
   readonly #pending = new Map<PartitionKey, PendingFetch>()
   readonly #id: number | null
-  /** The earliest monotonic time for a fetch that adds no partition. */
+  /** The earliest monotonic time for the next fetch, unless it adds partitions to the fetch session. */
   notBeforeMs = 0
   /** Whether the last fetch of the open session waited its full `maxWaitMs` and returned nothing. */
   isIdle = false
-  /** Whether a large response is likely (at the start, and after a large one), so that the fetch counts as a bulk download. */
+  /** Whether the next response is likely to be large: at the start, and after a large one. */
   expectsBacklog = true
   #largestPartitionBytes = 0
 
@@ -64,7 +64,7 @@ export class FetchSessionHandler {
     return this.#reader.isOpen
   }
 
-  /** Whether the session contains partitions, so that a fetch that adds none can still return records. */
+  /** Whether the fetch session contains partitions, so that a fetch that lists none can still return records. */
   get isWatching(): boolean {
     return this.#reader.isOpen && this.#reader.isWatching
   }
@@ -84,7 +84,7 @@ export class FetchSessionHandler {
     return topicIds
   }
 
-  /** Lowers the fetch limits to what the link can transfer in a short time. */
+  /** Lowers the fetch limits to what the network link can transfer in a short time. */
   fitToLink(limits: FetchLimits, minBytes: number): FetchLimits {
     const { link } = this.connection
     if (link === null) return limits
@@ -113,8 +113,8 @@ export class FetchSessionHandler {
   }
 
   /**
-   * Re-requests partitions whose byte limit in the session is far below what the link now allows: a batch above the limit is
-   * returned only if it comes first in a response. Call only with no fetch in flight, whose records would be dropped.
+   * Re-requests partitions whose byte limit in the fetch session is far below what the bandwidth now allows: a batch above the
+   * limit is returned only if it comes first in a response. Call only with no fetch in flight, whose records would be dropped.
    */
   raiseLimits(partitionLimits: ReadonlyMap<TopicId, number>): void {
     if (this.connection.link === null) return
@@ -145,7 +145,7 @@ export class FetchSessionHandler {
     const matched = this.#reader.handleResponse(request, response)
     const hasNoSession = response.sessionId === null
     matched?.forEach((one, i) => {
-      // The partition is added again once its next fetch offset is known.
+      // The partition rejoins the fetch session once its next fetch offset is known.
       if (one !== null && (hasNoSession || response.needsNewOffset[i])) this.#forget(one.key)
     })
     return matched
@@ -157,7 +157,6 @@ export class FetchSessionHandler {
     this.#largestPartitionBytes = partitions.reduce((max, { batchesBytes }) => Math.max(max, batchesBytes), 0)
   }
 
-  /** @returns the partition requests that failed with the fetch. */
   handleFailure(request: SessionRequest<PendingFetch>): readonly PendingFetch[] {
     // Keep partitions that a newer fetch has requested since; otherwise they would wait for a response forever.
     const lost =

@@ -17,13 +17,11 @@ export class ResponseMemory {
     this.bytes = bytes
   }
 
-  /** @returns whether this is the first reference. */
   retain(): boolean {
     this.#references++
     return this.#references === 1
   }
 
-  /** @returns whether this was the last reference. */
   release(): boolean {
     this.#references--
     return this.#references === 0
@@ -31,7 +29,6 @@ export class ResponseMemory {
 }
 
 export interface FetchedBatch {
-  /** One encoded record batch, as a view into the fetch response. */
   readonly bytes: Uint8Array
   /** The first offset to deliver; the batch may begin before it. */
   readonly firstOffset: Offset

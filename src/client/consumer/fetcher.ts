@@ -25,7 +25,7 @@ const FOLLOWER_TIMEOUT_MS = 5_000
 const FETCHES_PER_SESSION_MAX = 2
 
 export interface FetcherOptions extends TopicFetchOptions {
-  /** Whether partitions can be assigned at any time, so that long polls must not delay new ones. */
+  /** Whether a rebalance can add partitions at any time; a pending long poll must then not delay their first fetch. */
   readonly hasDynamicAssignment: boolean
   /** The part of `maxBufferedBytes` that is currently not available for fetched data. */
   readonly reservedBytes: () => number
@@ -35,7 +35,7 @@ interface FetchInFlight {
   readonly session: FetchSessionHandler
   readonly request: SessionRequest<PendingFetch>
   readonly maxBytes: number
-  /** `maxBytes`, divided among the topics that the fetch is for. */
+  /** The fetch's `maxBytes`, divided among its topics. */
   readonly reservedBytes: ReadonlyMap<TopicFetch, number>
   readonly sentAtMs: number
 }
@@ -45,11 +45,9 @@ type AddedPartitions = ReadonlyMap<TopicFetch, readonly PartitionState[]>
 export class Fetcher {
   readonly #options: FetcherOptions
   readonly #topics = new Set<TopicFetch>()
-  /** The topics with metadata, which may have partitions in a fetch session. */
   readonly #topicsById = new Map<TopicId, TopicFetch>()
   readonly #fetches = new Set<FetchInFlight>()
   readonly #sessions = new Map<NodeId, FetchSessionHandler>()
-  /** null while there are no topics, like `#sessionId`. */
   #loop: WorkLoop | null = null
   #sessionId: number | null = null
 
@@ -61,7 +59,6 @@ export class Fetcher {
     return this.#topics
   }
 
-  /** Starts fetching the partitions that are added to the returned topic's subscription. */
   addTopic(resolver: TopicResolver): TopicFetch {
     this.#loop ??= this.#start()
     const topic = new TopicFetch(resolver, { ...this.#options, onProgress: () => this.#notifyProgress() })
@@ -156,7 +153,6 @@ export class Fetcher {
     if (additions.size > 0) this.#fetch(this.#sessionFor(broker.brokerId, connection), additions)
   }
 
-  /** A new connection gets a new session, which requests every partition again. */
   #sessionFor(brokerId: NodeId, connection: Connection): FetchSessionHandler {
     const found = this.#sessions.get(brokerId)
     if (found?.connection === connection) return found
@@ -166,7 +162,6 @@ export class Fetcher {
     return session
   }
 
-  /** Discards a session whose connection was closed or replaced, once it has no fetch in flight. */
   #drop(session: FetchSessionHandler): void {
     if (this.#hasFetchInFlight(session)) return
     if (this.#sessions.get(session.brokerId) === session) this.#sessions.delete(session.brokerId)
@@ -178,7 +173,6 @@ export class Fetcher {
     return [...this.#fetches].some((one) => one.session === session)
   }
 
-  /** Sends the session's next fetch, unless earlier fetches or a full buffer prevent it. */
   #fetch(session: FetchSessionHandler, additions: AddedPartitions): void {
     const { options, hasDynamicAssignment } = this.#options
     const inSession = [...this.#fetches].filter((one) => one.session === session && one.request.session)
@@ -225,7 +219,6 @@ export class Fetcher {
       if (shares.isAboveShare(topic.subscription.bufferedBytes)) this.wakeAt(topic.evictPaused(this.#nowMs()))
   }
 
-  /** The topics that the session's next fetch may include, each with its byte limits. */
   #topicLimits(
     session: FetchSessionHandler,
     additions: AddedPartitions,
@@ -251,7 +244,8 @@ export class Fetcher {
         brokersCount: hasDynamicAssignment ? 2 * Math.max(1, brokersCount) : brokersCount,
         partitionsCount: subscription.size,
       })
-      // Cap each reservation: a long poll sent before the topic's share shrank must not block new fetches.
+      // Limit the buffer space counted for each in-flight fetch, so that a long poll sent when the topic had more cannot block
+      // others.
       const perFetchBytes = Math.floor(limits.maxBufferedBytes / Math.max(1, divided.brokersCount))
       const reserved = earlier.map((one) => Math.min(one.reservedBytes.get(topic) ?? 0, perFetchBytes))
       const takenBytes = bufferedBytes + sum(reserved)
@@ -289,7 +283,7 @@ export class Fetcher {
       .then(() => {
         this.#fetches.delete(inFlight)
         endDownload?.()
-        // A replaced session is not in `#sessions`, so release its pending partitions here.
+        // If a new connection has replaced this fetch session, free its partitions so that they are requested again.
         if (this.#sessions.get(session.brokerId) !== session) this.#drop(session)
         this.#notifyProgress()
       }, throwUncaught)
@@ -333,7 +327,7 @@ export class Fetcher {
       const topic = one && this.#topicsById.get(one.fetchState.body.topicId)
       if (!topic || !isCurrent(one.fetchState)) continue
       const { state } = one.fetchState
-      // In a session, a partition without records or an error keeps its request.
+      // In a fetch session, the broker keeps polling a partition until it returns records or an error for it.
       const hasEnded = sessionId === null || ends[i] === true
       if (hasEnded) state.fetch.end()
       const succeeded = topic.handleResponse(one.fetchState, result, {

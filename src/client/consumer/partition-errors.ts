@@ -53,7 +53,7 @@ export class PartitionErrors {
     if (error.code !== 'OFFSET_NOT_AVAILABLE') this.#context.metadata.requestRefresh()
   }
 
-  /** The metadata has an older leader epoch than the last fetched record, so wait for the newer leader (KIP-320). */
+  /** The cached metadata has an older leader epoch than the last fetched record, so wait for the newer leader (KIP-320). */
   leaderOutdated(state: PartitionState, leaderEpoch: LeaderEpoch): void {
     const detail =
       `Partition ${state.partition} of topic "${this.#options.topic}" was read up to leader epoch ` +

@@ -25,7 +25,7 @@ class PartitionPosition {
   fetchOffset: Offset
   /** The leader epoch of the record before `fetchOffset`; -1 while unknown. */
   fetchEpoch: LeaderEpoch
-  /** Incremented by seeks and resets, which invalidates batches taken earlier. */
+  /** Incremented by seeks and offset resets, so that batches read before them are recognized as stale. */
   revision = 0
 
   constructor(start: StartPosition) {
@@ -62,7 +62,7 @@ export interface PartitionRequest {
 interface ErrorStreak {
   readonly sinceMs: number
   readonly lastError: VltavaError
-  /** When `onProblem` was last called for these errors; initially `sinceMs`. */
+  /** When `onProblem` was last called for this series of errors; initially `sinceMs`. */
   readonly reportedAtMs: number
 }
 
@@ -80,7 +80,6 @@ class PartitionFetch {
     this.retry.tried(request.leaderEpoch)
   }
 
-  /** Call when the request has completed, or to invalidate it. */
   end(): void {
     this.inFlight = null
   }
@@ -130,9 +129,11 @@ export class PartitionState {
   readonly batches: FetchedBatch[] = []
   failure: { readonly error: VltavaError; readonly isReported: boolean } | null = null
   isPaused = false
-  /** Whether the pause is only backpressure from `run` handlers. Causal ordering then keeps waiting for this partition. */
+  /**
+   * Whether the partition is paused only because its record handlers are behind. Records that depend on it then keep waiting.
+   */
   isThrottled = false
-  /** Set by CausalOrder; cleared by a seek. */
+  /** The causal dependency that the next record is waiting for; cleared by a seek. */
   blockedOn: DependencyWait | null = null
 
   constructor(partition: PartitionIndex, start: StartPosition) {
@@ -173,7 +174,6 @@ class ReadSource {
   readonly #partition: PartitionIndex
   #brokerId: NodeId | null = null
   #chosenId: NodeId | null = null
-  /** The follower that last returned records; null after it failed. */
   #servedById: NodeId | null = null
   #failedId: NodeId | null = null
   /** Fetch from the leader until this monotonic time, because a follower failed or none was in sync. */
@@ -184,7 +184,6 @@ class ReadSource {
     this.#partition = partition
   }
 
-  /** The broker of the latest sent or planned request; null before the first. */
   get brokerId(): NodeId | null {
     return this.#brokerId
   }

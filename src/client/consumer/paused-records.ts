@@ -10,7 +10,7 @@ export class PausedRecords {
   /** Each paused partition's position, and since when it has held buffer space at that position. */
   readonly #stalledAt = new WeakMap<PartitionState, { readonly offset: Offset; readonly sinceMs: number }>()
 
-  /** Call when another partition lacks space for a fetch. @returns when to check again; Infinity if nothing can be evicted. */
+  /** Drops the buffered records of long-paused partitions. @returns when to call again; Infinity if there is nothing to drop. */
   evict(subscription: SubscriptionState, nowMs: number): number {
     let dueMs = Number.POSITIVE_INFINITY
     for (const state of subscription.partitions()) {

@@ -26,7 +26,7 @@ export interface ReaderOptions {
 interface CurrentBatch {
   readonly topic: TopicFetch
   readonly taken: TakenBatch
-  /** The record cursor; null before the batch is opened, and if it is delivered whole. */
+  /** Iterates over the batch's records; null before decoding starts, and if the batch is delivered whole. */
   records: Pick<BatchRecords, 'next'> | null
   nextOffset: Offset
 }
@@ -35,7 +35,7 @@ export class Reader {
   readonly #fetcher: Fetcher
   readonly #options: ReaderOptions
   readonly #causal: CausalRuns | null
-  /** The batch being delivered. It counts as buffered until the next one is taken. */
+  /** The batch being delivered. It counts as buffered until the reader moves on to the next. */
   #current: CurrentBatch | null = null
 
   constructor(fetcher: Fetcher, readerOptions: ReaderOptions) {
@@ -54,7 +54,6 @@ export class Reader {
     return [...this.#fetcher.topics].some(({ subscription }) => subscription.hasDeliverable)
   }
 
-  /** The next record of the current batch; null if it has no more. */
   readyRecord(): ConsumerRecord | null {
     const current = this.#current
     if (current === null || current.records === null) return null
@@ -139,7 +138,7 @@ export class Reader {
         )
         if (failure !== null) throw failure
       }
-      // Checking a later topic may have unblocked an earlier one.
+      // Repeat, because checking one topic's causal dependencies may have unblocked a topic that was already checked.
     } while (this.#causal !== null && this.hasRecords)
     return null
   }
@@ -151,7 +150,7 @@ export class Reader {
       const taken = subscription.take()
       if (causal !== null && taken === null)
         causal.evictBlocked(subscription, this.#fetcher.bufferShares().limitBytes(subscription.bufferedBytes))
-      // A causal consumer fetches a partition only once it is unblocked and its batches are used up.
+      // Wake the fetcher: with causal ordering it skips partitions that wait for a dependency or still have buffered batches.
       if (causal !== null && (taken === null || hasUnblocked)) this.#fetcher.wake()
       if (taken === null || !taken.batch.isSkipped) return taken
       subscription.advance(taken, taken.batch.nextOffset)
@@ -232,7 +231,6 @@ function cursorOver(records: readonly ConsumerRecord[]): CurrentBatch['records']
 export interface IteratorSource<T> {
   /** The next value if it is available without waiting; null otherwise. */
   readonly ready: () => T | null
-  /** Waits for the next value; null at the end. */
   readonly next: () => Promise<T | null>
   /** Called once, when the loop exits for any reason. */
   readonly onEnd: () => void

@@ -22,7 +22,7 @@ export class SubscriptionState {
   readonly #ready: PartitionState[] = []
   #bufferedBytes = 0
   #decompressedBytes = 0
-  /** Whether added partitions start paused; set by `pause()` without arguments. */
+  /** Set by `pause()` without arguments. */
   pausesAdded = false
 
   constructor(positions: ReadonlyMap<PartitionIndex, StartPosition>) {
@@ -79,7 +79,7 @@ export class SubscriptionState {
     state.fetch.clearErrors()
   }
 
-  /** Resets the position to a start that must be looked up. The partition must have no buffered records. */
+  /** Makes the partition look up its start offset again. It must have no buffered records. */
   relocate({ position }: PartitionState, start: StartPosition): void {
     assert(!position.hasBuffered, 'fetched records are handed out before a reset')
     position.revision++
@@ -112,12 +112,12 @@ export class SubscriptionState {
     return { state: state!, batch, revision: state!.position.revision }
   }
 
-  /** Counts the taken batch's decompressed size in `bufferedBytes` until `putBack`. */
+  /** Counts the decompressed size of the batch being delivered in `bufferedBytes`, until `putBack`. */
   retainDecompressed(bytes: number): void {
     this.#decompressedBytes = bytes
   }
 
-  /** Moves the position: the taken batch's records below this offset have been delivered. */
+  /** Moves the partition's position after the batch's records below `nextOffset` have been delivered. */
   advance(taken: TakenBatch, nextOffset: Offset): void {
     const { batch, revision } = taken
     const { position } = taken.state
@@ -130,8 +130,7 @@ export class SubscriptionState {
   }
 
   /**
-   * Releases a taken batch. Its undelivered records return to the front of the partition's queue.
-   * @returns whether memory was freed.
+   * Ends the delivery of a batch; its undelivered records return to the front of the queue. @returns whether memory was freed.
    */
   putBack({ state, batch, revision }: TakenBatch): boolean {
     const { position } = state
@@ -160,7 +159,7 @@ export class SubscriptionState {
     state.blockedOn = blockedOn
   }
 
-  /** Moves the position, discarding buffered and taken batches, the in-flight request and any failure. */
+  /** Moves the position, discarding fetched batches, the in-flight request and any failure. */
   seek(state: PartitionState, position: EpochPosition): void {
     for (const batch of state.batches) this.#release(batch)
     state.batches.length = 0

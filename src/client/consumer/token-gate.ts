@@ -1,4 +1,4 @@
-// Implements the `after` option: a partition is fetched only once a replica confirms that it has the token's records.
+// Implements the `after` option: a partition is fetched only once a replica has the records named by that consistency token.
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
@@ -13,9 +13,9 @@ const RESPONSE_GRACE_MS = 5_000
 export interface TokenGateOptions {
   readonly context: ClientContext
   readonly marks: TokenMarks
-  /** The token check failed, but may succeed later or at the leader. */
+  /** The replica did not confirm the consistency token; a retry or the leader still may. */
   readonly onFailed: (pending: PendingRequest, error: VltavaError) => void
-  /** The token can never be satisfied. @param state null if the token does not match the topic as a whole. */
+  /** The consistency token can never be satisfied. @param state null if it does not match the topic as a whole. */
   readonly onRejected: (state: PartitionState | null, error: VltavaError) => void
   readonly onProgress: () => void
 }
@@ -57,7 +57,7 @@ export class TokenGate {
   #handleResponse(pending: PendingRequest, error: VltavaError | null): void {
     const { onFailed, onRejected, onProgress } = this.#options
     const { state } = pending
-    // A token error is raised only once, so handle it even if a seek has invalidated the request.
+    // A rejected consistency token is reported only once, so handle the error even if a seek has invalidated the request.
     const isRejected = error !== null && isTokenError(error)
     if (!isRejected && !isCurrent(pending)) return
     state.fetch.end()

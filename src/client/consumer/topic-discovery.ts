@@ -14,7 +14,6 @@ export interface TopicDiscoveryOptions {
   readonly options: ResolvedConsumerOptions
   /** Called once, when the partitions are known and before the first request for them. An error that it throws is fatal. */
   readonly onSubscribed: (subscription: SubscriptionState) => void
-  /** Schedules another `lookup`. */
   readonly wakeAt: (dueMs: number) => void
 }
 

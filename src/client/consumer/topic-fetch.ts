@@ -23,22 +23,19 @@ import { TokenGate } from './token-gate.ts'
 /** How a consumer binds a topic name to a topic and its partitions. An error that a method throws is fatal. */
 export interface TopicResolver {
   readonly name: string
-  /** null until the topic has been found. */
   readonly topicId: TopicId | null
   /** Whether partitions that are added to the topic will be consumed too. */
   readonly readsAllPartitions: boolean
-  /** @returns the topic's metadata; null while the topic cannot be fetched. */
   lookup(nowMs: number): TopicView | null
-  /** Called before fetches are planned. Absent if the consumer assigns the partitions itself. */
+  /** Subscribes to the topic's new partitions before each fetch. Absent if the consumer assigns partitions itself. */
   addPartitions?(topic: TopicView, subscription: SubscriptionState): void
 }
 
 export interface TopicFetchOptions {
   readonly context: ClientContext
   readonly options: FetchOptions
-  /** The log positions that a replica must have before it is read. */
+  /** The consistency token's log positions, which a replica must have before it is read. */
   readonly marks: TokenMarks
-  /** Called when batches or partition errors may be available. */
   readonly onProgress: () => void
   readonly onFatal: (error: VltavaError) => void
 }
@@ -56,7 +53,6 @@ export class TopicFetch {
   readonly #tokenGate: TokenGate
   readonly #paused = new PausedRecords()
   #lagWatch: ReplicaLagWatch | null = null
-  /** The topic's metadata as of the last `plan` call; null if there was none. */
   #view: TopicView | null = null
   #hasFailed = false
 
@@ -86,7 +82,6 @@ export class TopicFetch {
     return this.#view !== null
   }
 
-  /** @returns the requests that are due; null while the topic cannot be fetched. */
   plan(nowMs: number): Pick<FetchPlan, 'byBroker' | 'dueMs'> | null {
     this.#view = this.#resolve(nowMs)
     const topic = this.#view
@@ -117,7 +112,7 @@ export class TopicFetch {
     return { byBroker: plan.byBroker, dueMs }
   }
 
-  /** Sends the plan's offset lookups and token checks. @returns the partitions to fetch. */
+  /** Sends the offset lookups and consistency token checks planned for a broker. @returns the partitions to fetch from it. */
   prepare({ broker, locate, confirm, fetch: due }: BrokerPlan): readonly PartitionState[] {
     if (locate.length > 0) this.#lookUpOffsets(broker.brokerId, locate)
     for (const state of confirm) this.#tokenGate.wait(this.begin(state, broker.brokerId), broker, this.#view!)

@@ -27,7 +27,7 @@ import {
  */
 const TIME_SLICE_MS = 20
 
-/** The memory of the unfinished records of `run`, which shares `maxBufferedBytes` with the fetcher. */
+/** The memory of records that the handlers have not finished; it counts against `maxBufferedBytes`. */
 interface ReadAheadMemory {
   readonly reservedBytes: number
   readonly bytes: number
@@ -47,19 +47,19 @@ export class Assignment {
   /** Topics that are no longer assigned. Kept for `tokenOf`, which a running handler may still call. */
   readonly #formerTopics = new Map<string, TokenTopic | null>()
   readonly #inFlight = new Set<Delivery>()
-  /** Whether the latest `run` has `concurrency` above 1. Stays set afterwards, since its handlers may still be running. */
+  /** Whether the latest `consumer.run()` had `concurrency` above 1. Stays set afterwards: its handlers may still be running. */
   #isConcurrent = false
   #readAhead: ReadAheadMemory | null = null
   #revision = 0
   #sequence = 0
   #pausesAll = false
-  /** The exceptions to `#pausesAll`, as `topic/partition`, so that a pause survives a rebalance. */
+  /** The `topic/partition` names that are paused or resumed individually, against `#pausesAll`. They survive rebalances. */
   readonly #pauseOverrides = new Set<string>()
   #timeSlice: { readonly endMs: number; readonly timer: Timer } | null = null
 
   /**
-   * @param session the read-your-writes state of the session that created the consumer.
-   * @param onProgress called when a processed offset may have moved.
+   * @param session the read-your-writes state of the session that created the consumer. @param onProgress called when the offset
+   * to commit may have moved.
    */
   constructor(context: GroupContext, session: TokenMarks | null, onProgress: () => void) {
     const { client, options, changes, fail } = context
@@ -146,7 +146,7 @@ export class Assignment {
     this.#updatePause(owned)
   }
 
-  /** Stops taking the partition's records. Those in flight may still finish. */
+  /** Stops delivering the partition's records. Those being processed may still finish. */
   beginRevoke(owned: OwnedPartition): void {
     owned.beginRevoke()
     this.#revision++
@@ -178,7 +178,7 @@ export class Assignment {
     this.#readAhead = readAhead
   }
 
-  /** Rewinds each partition to its oldest unfinished record, for the next loop or `run`. */
+  /** Rewinds each partition to its oldest unfinished record, so that the next reading loop starts there. */
   endReading(): void {
     this.#readAhead = null
     this.#reader.putBack()
@@ -188,7 +188,7 @@ export class Assignment {
     }
   }
 
-  /** Whether another record may be delivered before yielding to the event loop. If not, `changes` fires after the yield. */
+  /** Whether another record may be delivered before yielding to the event loop. Waiters are notified after the yield. */
   mayStart(nowMs: number): boolean {
     return this.#timeSlice === null || nowMs < this.#timeSlice.endMs
   }
@@ -213,7 +213,7 @@ export class Assignment {
     const batch = this.#reader.pollBatch()
     if (batch === null) return null
     const owned = this.find(batch)!
-    // A batch is delivered whole, so cancel any forward seek that an earlier `run` deferred.
+    // Discard any seek that was scheduled for when a certain record is reached: batches are not read record by record.
     owned.deferredSeek = null
     return owned.begin(batch, ConsumerBatch.startOf(batch), this.#sequence++)
   }
@@ -251,9 +251,9 @@ export class Assignment {
   }
 
   /**
-   * With concurrency, a seek never skips records before the calling handler's own, because that handler cannot know whether they
-   * are finished. If the call does not name a record, any running handler may be the caller.
-   * @param recordOffset the offset of the record passed to `seek`; null if only a partition was passed.
+   * Moves a partition's position. With concurrent handlers, a seek never skips records before the calling handler's own, because
+   * that handler cannot know whether they are finished. If no record is passed, any running handler may be the caller. @param
+   * recordOffset the offset of the record passed to `seek`; null if only a partition was passed.
    */
   seek(owned: OwnedPartition, target: EpochPosition, recordOffset: Offset | null): void {
     owned.deferredSeek = null
@@ -261,7 +261,7 @@ export class Assignment {
       this.#seekTo(owned, target, 0)
       return
     }
-    // Ignore an offset that was never delivered, as when the caller passes an `endOffsets` entry.
+    // An offset that was never delivered (say, from `endOffsets()`) does not identify the handler that is seeking.
     const named = recordOffset !== null && recordOffset <= owned.highestStarted ? recordOffset : null
     const callerOffset = named ?? this.#highestInFlight(owned)
     const keepBelow = Math.min(target.offset, Math.max(callerOffset, owned.lastStartedOffset + 1))
@@ -269,7 +269,7 @@ export class Assignment {
     if (owned.fetchError !== null || owned.readOffset >= Math.min(callerOffset, target.offset))
       this.#seekTo(owned, target, keepBelow)
     else if (target.offset > callerOffset) owned.deferredSeek = { fromOffset: callerOffset, target }
-    // Otherwise an earlier seek rewound further, and the reader will reach the target anyway.
+    // Otherwise an earlier seek has rewound to before the target, so reading on will reach it.
   }
 
   isPaused({ topic, partition }: TopicPartition): boolean {
@@ -339,7 +339,7 @@ export class Assignment {
     return highest
   }
 
-  /** The fetcher sees a partition as paused during a rebalance, a user's `pause`, or backpressure from `run`. */
+  /** Pauses fetching the partition during a rebalance, after a user's `pause`, or while its handlers are behind. */
   #updatePause(owned: OwnedPartition): void {
     if (owned.phase === 'released') return
     const { state } = owned

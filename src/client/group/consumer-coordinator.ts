@@ -18,7 +18,7 @@ export class ConsumerCoordinator {
   readonly #assignment: Assignment
   readonly #topicWatcher: TopicWatcher
   readonly #rebalancer: Rebalancer
-  /** `#membership`, `#committer` and `#startOffsets` are null without a group. */
+  /** null without a group, like `#committer` and `#startOffsets`. */
   readonly #membership: Membership | null
   readonly #committer: OffsetCommitter | null
   readonly #startOffsets: StartOffsets | null
@@ -81,8 +81,8 @@ export class ConsumerCoordinator {
   }
 
   /**
-   * Whether a loop or `run` must end. True only after the final commit, so that the program can then exit.
-   * @throws VltavaError that the loop or `run` must throw.
+   * Whether reading must end. True only after the final commit, so that the program can then exit. @throws VltavaError the error
+   * to pass on to the application.
    */
   hasEnded(): boolean {
     if (this.#hasClosed && this.#fatal !== null) throw this.#fatal
@@ -141,7 +141,10 @@ export class ConsumerCoordinator {
     this.#committer?.scheduleAutoCommit()
   }
 
-  /** Requires a group. @param current the loop's current record or batch; marked processed unless a rebalance callback runs. */
+  /**
+   * Commits the processed offsets; requires a group. @param current the record or batch in the `for await` body. It counts as
+   * processed, unless a rebalance callback is running.
+   */
   commit(current: Delivery | null): Promise<void> {
     this.checkUsable()
     if (current !== null && !this.#rebalancer.isInCallback) {
@@ -152,7 +155,7 @@ export class ConsumerCoordinator {
     return this.#committer!.commit(this.#assignment.partitions(), this.#context.options.requestTimeoutMs)
   }
 
-  /** The commit at the end of `run`; undefined without a group. Never rejects. */
+  /** Commits when `consumer.run()` ends; undefined without a group. Never rejects. */
   commitFinal(): Promise<void> | undefined {
     return this.#committer?.commitFinal(
       this.#assignment.partitions().filter(({ phase }) => phase === 'reading'),

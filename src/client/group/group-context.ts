@@ -4,12 +4,11 @@ import type { ClientEnvironment } from '../common/client-options.ts'
 import type { ChangeNotifier } from '../consumer/change-notifier.ts'
 import type { ResolvedGroupOptions } from './group-options.ts'
 
-/** The services that all components of one GroupConsumer share. */
 export interface GroupContext extends Pick<ClientEnvironment, 'clock' | 'log' | 'cpu'> {
   readonly client: ClientContext
   readonly options: ResolvedGroupOptions
   readonly changes: ChangeNotifier
-  /** Closes the consumer with a fatal error, which its loop or `run` throws. */
+  /** Closes the consumer with a fatal error, which is thrown to the application. */
   readonly fail: (error: unknown) => void
 }
 

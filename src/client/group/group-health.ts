@@ -50,7 +50,7 @@ export interface CoordinatorStatus extends Pick<GroupConsumerHealth, 'memberId' 
   readonly missingTopicError: VltavaError | null
   /** The longest-running failure of requests to the coordinator. */
   readonly retryState: RetryState | null
-  /** Since when no loop or `run` has been reading; null while one is. */
+  /** Since when the application has not been reading records; null while it is. */
   readonly unreadSinceMs: number | null
 }
 

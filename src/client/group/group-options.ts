@@ -38,7 +38,6 @@ const isInstanceId = (value: unknown): boolean =>
   value.length <= GROUP_NAME_MAX_CHARACTERS &&
   GROUP_NAME_PATTERN.regex.test(value)
 
-/** Options that require `group`. */
 const MEMBER_OPTIONS = {
   /**
    * Enables static membership: after the member closes or dies, its partitions are reserved for one session timeout for a

@@ -69,7 +69,7 @@ export class HandlerInvoker {
     return baseMs + this.#context.client.environment.random.below(1 + Math.floor(baseMs / 5))
   }
 
-  /** The error that `run` rejects with. Call it once the processed offset is final, because the message depends on it. */
+  /** The error that `consumer.run()` rejects with. It names the offset to resume at, so call this once that offset is final. */
   toRunError({ owned, pending: { offset }, cause, deadLetterError }: HandlerFailure): VltavaError {
     const position = owned.phase === 'released' ? null : owned.processed!.offset
     const failed =

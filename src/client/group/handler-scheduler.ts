@@ -8,7 +8,7 @@ import type { RecordHandler, ResolvedRunOptions } from './run-options.ts'
 
 export interface HandlerSchedulerOptions extends ResolvedRunOptions {
   readonly handler: RecordHandler
-  /** Whether the consumer has finished closing. @throws the error that ends `run`. */
+  /** Whether the consumer has finished closing. @throws the consumer's fatal error. */
   readonly hasEnded: () => boolean
 }
 
@@ -63,8 +63,8 @@ export class HandlerScheduler {
   }
 
   /**
-   * Waits for the handlers. After a failure, earlier records of that partition still run, so that the position reaches the failed
-   * record. They may start only in the first half of `revokeTimeoutMs`, to have time to finish.
+   * Waits for the running handlers. After a failure, earlier records of that partition still run, so that the position reaches
+   * the failed record. They may start only in the first half of `revokeTimeoutMs`, to have time to finish.
    */
   async #finish(): Promise<void> {
     const { options, clock, changes } = this.#context
@@ -111,7 +111,8 @@ export class HandlerScheduler {
   #settle(job: Job, outcome: HandlerOutcome): void {
     this.#runningCount--
     if (this.#hasFinished) {
-      // This `run` has ended. Bypass its queue, which could otherwise pause partitions of the next `run`.
+      // The handler outlived its `consumer.run()` call. Bypass that call's job queue, which could pause partitions of a later
+      // call.
       this.#assignment.settle(job, false)
     } else if (outcome === 'retry') {
       this.#queue.retry(job, this.#invoker.backoffMs(job.attempt))

@@ -17,12 +17,13 @@ export class JobQueue {
   readonly #isConcurrent: boolean
   /** Per key hash: the jobs in order. Only the first can be ready, running or backing off. */
   readonly #jobsByKey = new Map<number, Job[]>()
-  /** Jobs that only wait for a free handler. */
   readonly #readyJobs: Job[] = []
   readonly #backoffs = new Map<Job, Timer>()
-  /** With `causal`: jobs whose dependencies are unfinished. Each is its partition's newest, and not in `#jobsByKey` yet. */
+  /**
+   * Jobs that wait for their causal dependencies to be processed. Each is its partition's newest, and not in `#jobsByKey` yet.
+   */
   readonly #blocked = new Set<Job>()
-  /** Records evicted from memory and being refetched, with their attempt number. */
+  /** The attempt number of each record that was dropped to save memory and is being refetched. */
   readonly #refetching = new WeakMap<OwnedPartition, { readonly offset: Offset; readonly attempt: number }>()
   #seenRevision: number
   #isDraining = false
@@ -78,7 +79,7 @@ export class JobQueue {
     changes.notify()
   }
 
-  /** @param isProcessed if false, the processed offset stays at the record, unless a seek has skipped it. */
+  /** Removes the job. @param isProcessed if false, commits do not pass its record, unless a seek has skipped it. */
   end(job: Job, isProcessed: boolean): void {
     this.#assignment.settle(job, isProcessed)
     this.#readAhead.remove(job)
@@ -118,13 +119,13 @@ export class JobQueue {
   }
 
   #isObsolete({ value, owned, pending, attempt }: Job): boolean {
-    // The record was evicted to be refetched. Its job stays valid while the reader is still at its offset.
+    // The job's record was dropped to save memory. The job stays valid as long as that record is the next to be read.
     if (value === null) return owned.phase !== 'reading' || owned.readOffset !== pending.offset
     // A retry must not delay a rebalance or a shutdown.
     return pending.status !== 'open' || (attempt > 1 && owned.phase !== 'reading')
   }
 
-  /** Queues one more job. @returns false if no record is available or none may be taken yet. */
+  /** @returns false if no record is available, or reading must wait for memory or a causal dependency. */
   #take(): boolean {
     if (this.#blocked.size > 0 && this.#unblock()) return true
     if (!this.#readAhead.hasSpace || (this.#blocked.size > 0 && this.#backoffs.size === 0)) return false
@@ -166,9 +167,8 @@ export class JobQueue {
   }
 
   /**
-   * A dependency usually finishes soon, so no new records are taken meanwhile, which is cheaper than pausing a partition. During
-   * a retry backoff, only the blocked job's partition is paused.
-   * @returns whether a job was unblocked.
+   * Queues the first job whose causal dependencies have been processed. They usually finish soon, so all reading stops meanwhile;
+   * during a retry backoff, only the blocked job's partition is paused. @returns whether a job was queued.
    */
   #unblock(): boolean {
     for (const job of this.#blocked) {

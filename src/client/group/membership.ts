@@ -40,7 +40,7 @@ export class Membership implements MemberListener {
   #memberEpoch = 0
   #retryState: RetryState | null = null
   #timeoutMs = COORDINATOR_ATTEMPT_MS
-  /** The heartbeat's hard timeout, which a slow link does not extend, so that the next heartbeat is sent in time. */
+  /** A heartbeat timeout that is not extended on a slow network, so that the next heartbeat is sent in time. */
   #hardTimeoutMs = Number.POSITIVE_INFINITY
   /** Whether another heartbeat must follow the one in flight at once. */
   #isHeartbeatDue = false
@@ -59,7 +59,6 @@ export class Membership implements MemberListener {
     this.#sleeper = new Sleeper(clock)
   }
 
-  /** 0 while the consumer is not a group member. */
   get memberEpoch(): number {
     return this.#memberEpoch
   }
@@ -132,7 +131,6 @@ export class Membership implements MemberListener {
     }
   }
 
-  /** @returns null if the consumer has closed meanwhile. */
   async #heartbeat(connection: Connection): Promise<ResponseOf<typeof groupHeartbeat> | null> {
     if (this.#sleeper.isStopped) return null
     if (this.#watched?.connection !== connection) {

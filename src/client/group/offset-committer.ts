@@ -47,7 +47,6 @@ export class OffsetCommitter {
     return this.#retryState
   }
 
-  /** Call when a processed offset may have moved. */
   scheduleAutoCommit(): void {
     const { options, clock } = this.#context
     if (this.#timer !== null || !options.autoCommit || this.#isClosed) return
@@ -66,7 +65,7 @@ export class OffsetCommitter {
     await this.#awaitCommit(this.#request(partitions), timeoutMs)
   }
 
-  /** Commits when partitions are revoked or `run` ends. Never rejects: a failed commit only causes redelivery. */
+  /** Commits when partitions are revoked or `consumer.run()` ends. Never rejects: a failed commit only causes redelivery. */
   async commitFinal(partitions: readonly OwnedPartition[]): Promise<void> {
     const { options, log } = this.#context
     try {

@@ -23,7 +23,7 @@ export interface AssignedPartition extends TopicPartition {
   readonly topicId: TopicId
 }
 
-/** A record or batch that was taken from the reader for the application. */
+/** A record or batch on its way to the application, or being processed by it. */
 export interface Delivery<T = unknown> {
   readonly value: T
   readonly owned: OwnedPartition
@@ -33,13 +33,12 @@ export interface Delivery<T = unknown> {
 /** The first offset and timestamp of a delivered record or batch. It holds no reference to the data, which can be freed. */
 export interface PendingOffset extends EpochPosition {
   readonly timestampMs: number
-  /** The order in which deliveries were taken, across all partitions. */
+  /** The order in which records or batches were read, across all partitions. */
   readonly sequence: number
-  /** `dropped`: finishing the record no longer advances the processed offset. It is reread unless a seek skipped it. */
+  /** `dropped`: finishing the record no longer advances the offset to commit. It is read again unless a seek skipped it. */
   status: 'open' | 'finished' | 'dropped'
   /** When the application received it, in monotonic milliseconds; null while it is queued. */
   startedAtMs: number | null
-  /** Created when the handler first reads its `signal`. */
   abort: AbortController | null
 }
 
@@ -57,20 +56,19 @@ export class OwnedPartition implements AssignedPartition {
   /** The offset to commit. The commit is complete once `committed` is the same object. */
   commitTarget: EpochPosition | null
   committed: EpochPosition | null
-  /** The highest offset that the coordinator may have stored. A lower commit must set the `rewind` flag. */
+  /** The highest offset that the coordinator may have stored. To commit a lower one, the request must set its `rewind` flag. */
   #highestSent: Offset
-  /** Whether `run` has paused the partition as backpressure. */
+  /** Whether the partition is paused because its record handlers are behind. */
   isThrottled = false
   /** The highest offset that the application has received, regardless of later seeks. */
   highestStarted: Offset = -1
-  /** The offset of the record that made `run` fail; -1 once the next record is taken. */
+  /** The offset of the record whose handler made `consumer.run()` fail; -1 once another record is read. */
   failedOffset: Offset = -1
-  /** A forward seek that applies once the reader reaches `fromOffset`, because earlier records must not be skipped. */
+  /** A seek to `target` that is postponed until reading reaches `fromOffset`, because earlier records must not be skipped. */
   deferredSeek: { readonly fromOffset: Offset; readonly target: EpochPosition } | null = null
   isRevoked = false
-  /** The coordinator's rejection of the latest commit; null if it succeeded. */
   commitError: VltavaError | null = null
-  /** The timestamp of the last record taken; null before the first and after a seek. */
+  /** The timestamp of the last record read; null before the first and after a seek. */
   newestTimestampMs: number | null = null
 
   constructor(assigned: AssignedPartition, state: PartitionState, committed: EpochPosition | null) {
@@ -95,12 +93,11 @@ export class OwnedPartition implements AssignedPartition {
     return this.#pending.at(-1) ?? null
   }
 
-  /** The offset of the last pending record passed to the application; -1 if none. */
   get lastStartedOffset(): Offset {
     return this.#pending.findLast(({ startedAtMs }) => startedAtMs !== null)?.offset ?? -1
   }
 
-  /** Deliveries since the oldest unfinished one, including finished ones: a crash repeats them all. */
+  /** How many records or batches were read from the oldest unfinished one on. A crash repeats them all, even finished ones. */
   get aheadCount(): number {
     return this.#pending.length
   }
@@ -127,10 +124,10 @@ export class OwnedPartition implements AssignedPartition {
     return this.#pending.some(({ status }) => status === 'open')
   }
 
-  /** Registers a delivery. Call it synchronously after the reader has advanced, or a commit could skip the record. */
+  /** Tracks a record or batch as unfinished. Call it synchronously after reading, or a commit could skip the record. */
   begin<T>(value: T, first: EpochPosition & { readonly timestampMs: number }, sequence: number): Delivery<T> {
     const { offset, leaderEpoch, timestampMs } = first
-    // After a log truncation the reader may have rewound. Drop stale entries, or a commit could skip the new records.
+    // A log truncation may have rewound the position. Forget pending records from here on, or a commit could skip the new ones.
     this.dropFrom(offset)
     this.failedOffset = -1
     const pending: PendingOffset = {
@@ -153,7 +150,7 @@ export class OwnedPartition implements AssignedPartition {
     this.#advance()
   }
 
-  /** Lets the processed offset pass this record, whether or not its handler finishes. */
+  /** Lets commits pass this record, whether or not its handler finishes. */
   skip(offset: Offset): void {
     const pending = this.#pending.find((one) => one.offset === offset)
     if (pending === undefined) return
@@ -161,7 +158,7 @@ export class OwnedPartition implements AssignedPartition {
     this.#advance()
   }
 
-  /** Drops the deliveries at and after the offset. The caller must move the reader synchronously. */
+  /** Forgets the pending records at and after the offset. The caller must move the read position synchronously. */
   dropFrom(offset: Offset): void {
     const entries = this.#pending
     while (entries.length > 0 && entries[entries.length - 1]!.offset >= offset)
@@ -169,7 +166,7 @@ export class OwnedPartition implements AssignedPartition {
     this.newestTimestampMs = null
   }
 
-  /** Gives up on a record: the processed offset stays at it, and later queued records are dropped to preserve key order. */
+  /** Gives up on a record: commits do not pass it, and later queued records are dropped to preserve key order. */
   abandon(pending: PendingOffset): void {
     if (pending.status !== 'open') return
     pending.status = 'dropped'
@@ -183,13 +180,13 @@ export class OwnedPartition implements AssignedPartition {
   }
 
   targetProcessed(): void {
-    // A released partition has dropped its unfinished deliveries, so `processed` would be too high.
+    // A released partition has forgotten its unfinished records, so committing now would skip them.
     if (this.phase === 'released') return
     const { processed } = this
     if (processed !== null && processed.offset !== this.commitTarget?.offset) this.commitTarget = processed
   }
 
-  /** Call when a commit of this offset is sent. @returns whether it must set the `rewind` flag. */
+  /** Call when a commit of this offset is sent. @returns whether it may move the committed offset backwards. */
   commitSent(offset: Offset): boolean {
     this.#highestSent = Math.max(this.#highestSent, offset)
     return offset < this.#highestSent
@@ -201,7 +198,7 @@ export class OwnedPartition implements AssignedPartition {
     this.commitError = null
   }
 
-  /** Ends the wait for in-flight records of a revoked partition: none starts or advances the processed offset any more. */
+  /** Gives up on the unfinished records of a revoked partition: none of them is started or committed any more. */
   revoke(): void {
     this.isRevoked = true
     for (const pending of this.#pending) pending.status = 'dropped'

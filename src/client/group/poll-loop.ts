@@ -6,7 +6,7 @@ import type { Delivery } from './owned-partition.ts'
 
 export interface PollLoopOptions<T> {
   readonly take: () => Delivery<T> | null
-  /** Whether the consumer has finished closing. @throws the error that ends the loop. */
+  /** Whether the consumer has finished closing. @throws the consumer's fatal error. */
   readonly hasEnded: () => boolean
   readonly onEnded: () => void
 }
@@ -26,7 +26,7 @@ export class PollLoop<T> implements IteratorSource<T> {
     assignment.beginReading(false, null)
   }
 
-  /** The delivery that the loop body is processing; null while the loop waits. */
+  /** The record or batch that the loop body is processing; null while the loop waits. */
   get current(): Delivery<T> | null {
     return this.#current
   }

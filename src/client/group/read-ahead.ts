@@ -10,9 +10,9 @@ import type { Delivery, OwnedPartition } from './owned-partition.ts'
 
 const RECORD_OVERHEAD_BYTES = 512
 
-/** A record that `run` has taken and not finished. */
+/** A record that is queued for, or being processed by, the handler of `consumer.run()`. */
 export interface Job extends Delivery<ConsumerRecord | null> {
-  /** null once evicted: the job keeps its place in the queue, and the record is refetched when the job is due. */
+  /** null if the record was dropped to save memory: the job keeps its place in the queue, and the record is refetched for it. */
   value: ConsumerRecord | null
   /** The hash of the record key, for per-key ordering; null if unordered. A collision only reduces concurrency. */
   readonly lane: number | null
@@ -28,14 +28,16 @@ export interface ReadAheadOptions {
   readonly maxBufferedBytes: number
   readonly maxAheadRecords: number
   readonly isConcurrent: boolean
-  /** False with `causal`: a record that depends on an evicted one would no longer see it as unfinished. */
+  /**
+   * Whether records that wait for a retry may be dropped and refetched. Not with causal ordering: dependents would overtake them.
+   */
   readonly mayEvict: boolean
 }
 
 interface DelayedJobs {
   count: number
   bytes: number
-  /** No later record of the partition is taken until this job ends or is released. */
+  /** The job that keeps its partition paused: no later record is read until it ends or `release` is called. */
   barrier: Job | null
 }
 
@@ -68,7 +70,7 @@ export class ReadAhead {
     return this.#activeBytes <= (this.#limitBytes - this.#delayedBytes) / 2
   }
 
-  /** Copies and counts a new job's record. Without concurrency, that happens only if a retry delays the job. */
+  /** Copies a new job's record and counts its memory. Without concurrency, that is put off until the job needs a retry. */
   add(job: Job): void {
     if (!this.#options.isConcurrent) return
     this.#copy(job)
@@ -94,7 +96,7 @@ export class ReadAhead {
     this.updateThrottle(owned)
   }
 
-  /** Delays the job, and pauses its partition until `release` or the end of the job. */
+  /** Pauses the job's partition until `release` is called or the job ends, and counts its memory as waiting for a retry. */
   block(job: Job): void {
     this.#countAsDelayed(job).barrier = job
     this.updateThrottle(job.owned)
@@ -125,7 +127,7 @@ export class ReadAhead {
     const delayed = this.#delayed.get(owned)
     const isDelayed =
       delayed !== undefined && (!isConcurrent || delayed.barrier !== null || this.#isOverShare(delayed))
-    // Resume only at half of `maxAheadRecords`, because the reader must reopen its batch after each pause.
+    // Resume only at half of `maxAheadRecords`, because each pause makes the reader decode its current batch again.
     const isTooFar = owned.isThrottled
       ? owned.aheadCount > maxAheadRecords / 2
       : owned.aheadCount >= maxAheadRecords

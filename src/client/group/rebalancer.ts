@@ -14,7 +14,7 @@ import type { TopicWatcher } from './topic-watcher.ts'
 export interface RebalancerOptions {
   readonly assignment: Assignment
   readonly topicWatcher: Pick<TopicWatcher, 'isNew'>
-  /** `membership`, `committer` and `startOffsets` are null without a group. */
+  /** null without a group, like `committer` and `startOffsets`. */
   readonly membership: Pick<Membership, 'heartbeatNow' | 'backOff'> | null
   readonly committer: Pick<OffsetCommitter, 'commitFinal'> | null
   readonly startOffsets: StartOffsets | null
@@ -33,7 +33,7 @@ export class Rebalancer {
   readonly #lost = new Set<OwnedPartition>()
   #running: Promise<void> | null = null
   #retryState: RetryState | null = null
-  /** Running `onAssigned` and `onRevoked` calls, including timed-out ones. */
+  /** How many `onAssigned` and `onRevoked` calls are running, including timed-out ones. */
   #runningCallbacks = 0
   #isClosing = false
 
@@ -65,7 +65,7 @@ export class Rebalancer {
     if (before?.size === partitions.length && partitions.every((one) => before.has(assignedKey(one)))) return
     this.#target = new Map(partitions.map((one) => [assignedKey(one), one]))
     this.#wake()
-    // A partition that was never acquired can be reported as released at once.
+    // If a partition was unassigned before the consumer began to read it, tell the coordinator at once that it is free.
     const isFree = (one: AssignedPartition): boolean =>
       !this.#target!.has(assignedKey(one)) && assignment.find(one) === null
     if ([...(before?.values() ?? [])].some(isFree)) membership?.heartbeatNow()

@@ -27,7 +27,9 @@ export class StartOffsets {
   readonly #context: GroupContext
   readonly #membership: Membership
   readonly #topicWatcher: TopicWatcher
-  /** Initial commits that skip to the log end and are not logged yet. They may have succeeded even without a response. */
+  /**
+   * Partitions whose first commit skips existing records, until a warning is logged. That commit may succeed without a response.
+   */
   readonly #unloggedSkips = new Map<PartitionKey, PartitionStart>()
 
   constructor(context: GroupContext, membership: Membership, topicWatcher: TopicWatcher) {

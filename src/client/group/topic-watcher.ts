@@ -22,7 +22,6 @@ export class TopicWatcher {
     this.#onChanged = onChanged
   }
 
-  /** Whether every topic is known to exist or to be missing. */
   get isComplete(): boolean {
     return this.#present.size + this.#missing.size === this.#context.options.topics.length
   }
@@ -78,7 +77,6 @@ export class TopicWatcher {
     changes.notify()
   }
 
-  /** @returns whether the topic has changed. */
   #update(name: string): boolean {
     const { client, clock } = this.#context
     const { metadata } = client

@@ -1,4 +1,4 @@
-// The in-memory form of a consistency token: the log positions (marks) that a user has written or read.
+// The in-memory form of a consistency token: the log positions that a user has written or read.
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionIndex, type PartitionKey, partitionKey, type TopicId } from '../../model/ids.ts'
 import { TOKEN_EPOCHS_MAX, TOKEN_MAX_CHARACTERS } from '../../model/limits.ts'
@@ -6,7 +6,10 @@ import { formatToken, parseToken, type TokenMark } from '../common/token.ts'
 
 const NAMED_PARTITIONS_MAX = 10
 
-/** Keeps one position per leader epoch until a read confirms it: a later write does not prove that an earlier one survived. */
+/**
+ * A consistency token's log positions. It keeps one per partition and leader epoch until a read confirms it, because a later
+ * write does not prove that an earlier one survived a leader change.
+ */
 export class TokenMarks {
   /** Positions by partition, least recently used first. Each list is sorted by leader epoch. */
   readonly #partitions = new Map<PartitionKey, readonly TokenMark[]>()
@@ -39,7 +42,7 @@ export class TokenMarks {
     return [...this.#partitions.values()].flat()
   }
 
-  /** Replaces positions that a replica has verified with that replica's high watermark. */
+  /** Replaces the token positions that a replica has checked with that replica's high watermark. */
   replace(verified: readonly TokenMark[], committed: TokenMark): void {
     this.forget(verified)
     this.add(committed)
@@ -55,7 +58,7 @@ export class TokenMarks {
     }
   }
 
-  /** Encodes the positions. @throws VltavaError TOKEN_TOO_LARGE, unless `dropOldest` is set. */
+  /** Encodes the consistency token. @throws VltavaError TOKEN_TOO_LARGE, unless `dropOldest` is set. */
   token(dropOldest = false): string {
     const partitions = [...this.#partitions.values()]
     const without = (oldest: number): string => formatToken(partitions.slice(oldest).flat())

@@ -11,7 +11,7 @@ import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
 import { type TokenMark, tokenTopic } from '../common/token.ts'
 import type { TokenMarks } from './marks.ts'
 
-/** The longest that one request waits at a replica, so that the caller can check the leader in between. */
+/** The longest that a read waits for a replica to catch up, so that the client can check with the leader between attempts. */
 export const REPLICA_WAIT_MAX_MS = 500
 
 /** Waiting reads must leave request slots on the connection for the client's producers and consumers. */
@@ -19,7 +19,7 @@ const READS_IN_FLIGHT_MAX = REQUESTS_IN_FLIGHT_MAX / 2
 
 export type ReadRange = Pick<RequestOf<typeof read>, 'from' | 'limit' | 'maxBytes'>
 
-/** For a request that only waits for a token's records. */
+/** An empty range, for a read that only waits until the replica has caught up with a consistency token. */
 export const NO_RECORDS: ReadRange = { from: { type: 'beginning' }, limit: 0, maxBytes: 1 }
 
 export interface ReplicaRequest {
@@ -29,12 +29,12 @@ export interface ReplicaRequest {
   readonly marks: TokenMarks
   readonly range: ReadRange
   readonly maxWaitMs: number
-  /** Covers both connecting and the request. */
+  /** Timeout for connecting and the request together. */
   readonly timeoutMs: number
 }
 
 export interface ReplicaResponse {
-  /** The token's positions that the replica has confirmed. */
+  /** The consistency token's positions that the replica has reached. */
   readonly met: readonly TokenMark[]
   readonly committed: TokenMark
   readonly leaderEpoch: LeaderEpoch
@@ -43,8 +43,8 @@ export interface ReplicaResponse {
 }
 
 /**
- * A token position that can never be reached causes one error and is then removed from `marks`, so the session can continue.
- * @throws VltavaError REPLICA_BEHIND, TOKEN_TRUNCATED, INVALID_TOKEN, LOG_TRUNCATED, or the request's error
+ * Reads from one replica. A consistency token position that can never be reached causes one error and is then forgotten. @throws
+ * VltavaError REPLICA_BEHIND, TOKEN_TRUNCATED, INVALID_TOKEN, LOG_TRUNCATED, or the request's error
  */
 export async function readReplica(context: ClientContext, request: ReplicaRequest): Promise<ReplicaResponse> {
   const { clock } = context.environment
@@ -82,7 +82,7 @@ export async function readReplica(context: ClientContext, request: ReplicaReques
   return { met: after, committed, leaderEpoch, firstOffset, batches: payload }
 }
 
-/** Whether the error rejects the token itself, so that trying another replica is pointless. */
+/** Whether the error rejects the consistency token itself, so that trying another replica is pointless. */
 export function isTokenError({ code }: VltavaError): boolean {
   return code === 'TOKEN_TRUNCATED' || code === 'INVALID_TOKEN'
 }

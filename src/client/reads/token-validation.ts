@@ -9,12 +9,12 @@ import { brokerTimeoutMs } from '../cluster/retry.ts'
 import { requireCluster, type TokenMark, tokenTopic } from '../common/token.ts'
 import type { TokenMarks } from './marks.ts'
 
-/** How long to wait for metadata to catch up with a token. By then a deposed controller has lost its quorum and resigned. */
+/** How long to wait for metadata to reach a consistency token's leader epoch. By then a deposed controller has resigned. */
 const EPOCH_WAIT_MS = 4_000
 
 /**
- * Returns the token entries for this topic that contradict its metadata.
- * @throws VltavaError INVALID_TOKEN for entries of another cluster, which are removed.
+ * Returns the consistency token's positions in this topic that contradict its metadata. @throws VltavaError INVALID_TOKEN for
+ * positions of another cluster, which are removed.
  */
 export function mismatchedMarks(
   marks: TokenMarks,
@@ -31,10 +31,9 @@ export function mismatchedMarks(
 }
 
 /**
- * Rechecks mismatched token entries against up-to-date metadata.
- * @param mismatched from `mismatchedMarks`. Entries added later may be newer than any response, and are not checked.
- * @returns fresh metadata that matches the entries.
- * @throws VltavaError INVALID_TOKEN, after removing the rejected entries; or the error of a metadata request.
+ * Rechecks the positions of a consistency token that contradicted the cached metadata. @param mismatched those positions. Ones
+ * added later may be newer than any response, and are not checked. @returns fresh metadata that matches them. @throws VltavaError
+ * INVALID_TOKEN, after removing the rejected positions; or the error of a metadata request.
  */
 export async function verifyMarks(
   { calls, metadata }: ClientContext,
@@ -53,7 +52,7 @@ export async function verifyMarks(
   if (ahead !== undefined) {
     const waitEndMs = calls.deadlineMs(EPOCH_WAIT_MS)
     await calls.poll(Math.min(deadlineMs, waitEndMs), async () => {
-      // Refresh from a broker other than the leader, which may be deposed. Older responses are then rejected.
+      // Ask a broker other than the leader, which may be deposed. The client then rejects any older metadata.
       metadata.requestRefresh(topic.partitions[ahead.partition]?.leader ?? null)
       topic = (await calls.topic(name, deadlineMs)).topic
       return mismatchReason(ahead, topic) === null

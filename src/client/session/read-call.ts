@@ -17,7 +17,7 @@ import { mismatchedMarks, verifyMarks } from '../reads/token-validation.ts'
 import type { ReadMetadata } from './read-metadata.ts'
 import { type ResolvedReadOptions, toWireStart } from './read-options.ts'
 
-/** The timeout on top of the request's `maxWaitMs`. It doubles after each timeout, in case the link is slow. */
+/** The timeout on top of the request's `maxWaitMs`. It doubles after each timeout, in case the network is slow. */
 const FIRST_GRACE_MS = 2_000
 
 export interface ReadCallOptions {

@@ -18,7 +18,6 @@ const AVOID_REPLICA_MS = 5_000
 
 export class ReadMetadata {
   readonly #context: ClientContext
-  /** Topic names in least-recently-used order. */
   readonly #cachedTopics = new Set<string>()
   readonly #avoidedUntilMs = new Map<NodeId, number>()
   readonly #sleepers = new Set<() => void>()

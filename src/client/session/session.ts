@@ -1,4 +1,4 @@
-// Read-your-writes sessions. A session is only a set of log positions (marks) in the client; brokers keep no state for it.
+// Read-your-writes sessions. A session is only a set of log positions in the client; brokers keep no state for it.
 import { VltavaError } from '../../model/errors.ts'
 import { booleanOption, customOption, type OptionsInput, resolveOptions } from '../common/options.ts'
 import type { ProducerRecord, Receipt } from '../common/records.ts'
