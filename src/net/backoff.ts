@@ -16,7 +16,7 @@ export interface BackoffOptions {
  */
 export function backoffMs(options: BackoffOptions): number {
   const { attempt, baseMs = 50, maxMs = 1_000, random } = options
-  // 2^30 exceeds every maximum. Without this limit the power overflows to Infinity, and 0 * Infinity is NaN.
+  // Cap the exponent: otherwise the power overflows to Infinity, and 0 * Infinity is NaN.
   const exponent = Math.min(Math.max(0, attempt - 1), 30)
   const delayMs = Math.min(maxMs, baseMs * 2 ** exponent)
   const fixedMs = Math.floor(delayMs / 2)

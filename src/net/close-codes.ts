@@ -16,7 +16,7 @@ const defineCode = (code: number, retriable: boolean, meaning: string): CloseCod
 
 export const CLOSE_CODES = {
   NORMAL: defineCode(1000, true, 'The side that closed has no further use for the connection.'),
-  /** Never sent: reported locally when no close frame arrived. */
+  /** This close code is never sent: it is reported locally when no close frame arrived. */
   ABNORMAL: defineCode(
     1006,
     true,
@@ -49,7 +49,7 @@ export const CLOSE_CODES = {
     'A message exceeded what is allowed at this stage of the connection.',
   ),
   OUTPUT_OVERFLOW: defineCode(4006, true, 'The other side does not read what it asked for.'),
-  /** Never sent: the other side sees an aborted socket. */
+  /** This close code is never sent: the remote end sees an aborted socket. */
   KEEPALIVE_TIMEOUT: defineCode(
     4007,
     true,
@@ -73,7 +73,6 @@ export function sanitizeCloseReason(text: string): string {
   return text.replaceAll(/[^\x20-\x7e]/g, '?').slice(0, REASON_MAX_BYTES)
 }
 
-/** Formats a close code and reason for error messages. null is treated as an abnormal close. */
 export function describeClose(end: { readonly code: number; readonly reason: string } | null): string {
   const { code, reason } = end ?? { code: CLOSE_CODES.ABNORMAL.code, reason: '' }
   return reason === '' ? `code ${code}` : `code ${code}: ${reason}`

@@ -2,7 +2,7 @@ import { VltavaError } from '../model/errors.ts'
 import type { ClusterId } from '../model/ids.ts'
 
 export interface ClusterSide {
-  /** Names this end in the error message, which both ends see. */
+  /** What the cluster id mismatch error calls this party; both ends of the connection see that message. */
   readonly name: string
   /** null if the cluster id is not known yet. */
   readonly clusterId: ClusterId | null

@@ -36,7 +36,10 @@ export interface PeerIdentity {
   readonly incarnationId: IncarnationId
 }
 
-/** Which APIs the remote end may call: `new` only hello, `greeted` only authentication, `client` client APIs, `peer` all. */
+/**
+ * The handshake stage, which decides what the remote end may call: `new` only hello, `greeted` only authentication, `client`
+ * client APIs, `peer` all.
+ */
 export type SessionState = 'new' | 'greeted' | 'client' | 'peer'
 
 /** A message to send. The payload is not copied, so the caller must not modify it afterwards. */
@@ -53,7 +56,7 @@ export interface ReceivedMessage<T> {
 
 export interface RequestOptions {
   readonly payload?: readonly Uint8Array[]
-  /** Time until the request fails with REQUEST_TIMED_OUT. Time spent transferring over a slow link does not count. */
+  /** Time until the request fails with REQUEST_TIMED_OUT. Transfer time on a slow network does not count. */
   readonly timeoutMs: number
   /** Hard timeout that applies even while bytes are being transferred. Default: none. */
   readonly limitMs?: number
@@ -70,7 +73,10 @@ export interface ConnectionOptions {
   readonly router: Dispatcher
   readonly clock: Clock
   readonly log: Log
-  /** An accepted connection serves only hello at first; a dialed one serves client APIs from the start. */
+  /**
+   * Which end opened the connection. An accepted one serves only the hello request at first; a dialed one serves client APIs at
+   * once.
+   */
   readonly side: 'dialed' | 'accepted'
 }
 
@@ -84,7 +90,7 @@ export class Connection {
   readonly dialedUrl: string | null
   /** Set on the accepting side of a connection with TLS. */
   readonly tls: TlsInfo | null
-  /** null for in-process channels. */
+  /** Pings and byte counters for detecting a dead connection; null for in-process channels. */
   readonly liveness: Liveness | null
   /** Measures throughput and transfer progress; null for in-process channels. */
   readonly link: LinkMonitor | null
@@ -92,7 +98,7 @@ export class Connection {
   clientId = ''
   /** Resolves when the channel has closed; never rejects. */
   readonly closed: Promise<CloseReason>
-  /** The authenticated client. Re-authentication keeps the principal but may change the scopes. */
+  /** The authenticated client. Re-authentication keeps the principal but may change the auth token's scopes. */
   login: Login = ANONYMOUS
 
   readonly #channel: Channel
@@ -159,7 +165,6 @@ export class Connection {
     return this.#session
   }
 
-  /** Whether the handshake is complete. */
   get isAdmitted(): boolean {
     return this.#session === 'client' || this.#session === 'peer'
   }
@@ -306,7 +311,6 @@ export class Connection {
     this.#channel.limitMessages(MESSAGE_MAX_BYTES)
   }
 
-  /** Handshake step: records the API versions that the remote end supports, by API key. */
   setRemoteVersions(versions: ReadonlyMap<number, number>): void {
     this.#remoteVersions = versions
   }
@@ -385,7 +389,6 @@ export class Connection {
     throw new VltavaError('UNSUPPORTED_VERSION', detail)
   }
 
-  /** Whether the remote end listed the API in its hello response. */
   supports(api: AnyApi): boolean {
     return this.#remoteVersions?.has(api.key) ?? true
   }
@@ -417,7 +420,10 @@ export class Connection {
     else this.#router.dispatch(this, frame)
   }
 
-  /** @returns null for a chunk of an incomplete message, and for a link control message. @throws VltavaError */
+  /**
+   * @returns null for a chunk of an incomplete message, and for control messages such as pings
+   * @throws VltavaError
+   */
   #decode(bytes: Uint8Array): Frame | null {
     const message = this.#control.assemble(bytes)
     if (message === null) return null

@@ -22,7 +22,7 @@ export interface FrameStream {
   /** Whether the client reads more slowly than the broker sends. */
   readonly isCongested: boolean
   readonly requestBytes: RequestBytes
-  /** Absent if the implementation does not buffer outgoing bytes. */
+  /** Tracks when written bytes leave the process; absent if the stream does not buffer them. */
   readonly sendQueue?: SendQueue
   readonly unfinishedBytes?: number
   /** Starts delivering frames, including any that arrived earlier. */
@@ -35,11 +35,13 @@ export interface FrameStream {
   limitFrames?(maxBytes: number): void
   /** Stops or resumes reading. Frames that were already read are still delivered. */
   setPaused(isPaused: boolean): void
-  /** While a quota pauses the stream, excludes its partial frame from the request memory pool. Absent without a pool. */
+  /**
+   * While a quota pauses the stream, its partly received frame does not count against the request memory limit, if there is one.
+   */
   setThrottled?(isThrottled: boolean): void
   /** Closes once pending bytes are sent, or after CLOSE_TIMEOUT_MS. */
   close(): void
-  /** Closes at once and drops the unsent bytes. Absent where there is no `sendQueue`. */
+  /** Closes at once and drops unsent bytes; absent if the stream does not buffer them. */
   abort?(): void
 }
 
@@ -48,7 +50,10 @@ export interface FrameListenOptions {
   /** 0 chooses a free port. */
   readonly port: number
   readonly frameMaxBytes: number
-  /** Clients without a certificate get a connection slot only at `admit`, so anonymous ones cannot exhaust the slots (SEC-39). */
+  /**
+   * Whether clients must authenticate. Those without a certificate count against the connection limit only afterwards, so
+   * anonymous ones cannot exhaust it (SEC-39).
+   */
   readonly needsLogin?: boolean
   readonly tls?: ListenerTls
   readonly onStream: (stream: FrameStream) => void

@@ -31,7 +31,7 @@ type HelloResponse = ResponseOf<typeof hello>
 
 type PeerClaim = NonNullable<RequestOf<typeof hello>['peer']>
 
-/** Checks each client's hello request. A client that announces authentication is served only after it succeeds. */
+/** Checks each client's hello request. A client that says it will log in is served only after it has. */
 export interface ClientAdmission {
   readonly needsLogin: boolean
   /** @throws VltavaError if authentication is required and the client does not announce it */
@@ -59,7 +59,6 @@ export interface AcceptorOptions {
   readonly secret: Uint8Array | null
 }
 
-/** Wraps an accepted channel in a connection whose first request must be hello. */
 export type Acceptor = (channel: Channel) => Connection
 
 /**
@@ -70,7 +69,7 @@ export type Acceptor = (channel: Channel) => Connection
 export function registerHandshake(options: AcceptorOptions): Acceptor {
   const { router, clock, log, secret, nodeId } = options
   if (secret !== null) checkClusterSecret(secret)
-  /** Peer handshakes that await the dialer's proof. */
+  /** Node-to-node handshakes in which the connecting node has yet to prove the cluster secret. */
   const claims = new WeakMap<Connection, ProofTranscript>()
   const failureLog = new PeerFailureLog(log)
   const logFailure = ({ remoteAddress }: Connection, claimedNodeId: NodeId, error: unknown): void =>
@@ -171,7 +170,7 @@ function handleClaim(input: {
       nodeId: claim.nodeId,
       incarnationId: claim.incarnationId,
       clusterId: call.body.clusterId,
-      // Copy the nonce, because the transcript outlives the request buffer.
+      // Copy the nonce: it is needed for the next handshake step, after the request buffer is released.
       nonce: new Uint8Array(claim.nonce),
     },
     acceptor: { nodeId, incarnationId, clusterId, nonce: freshNonce(options.random) },

@@ -1,4 +1,4 @@
-// Implements one end of the link control protocol: pings, progress reports and chunked messages (protocol/wire/link-control.ts).
+// Handles a connection's control messages: pings, reports of the bytes received so far, and the chunking of large messages.
 import type { Clock } from '../base/clock.ts'
 import { VltavaError } from '../model/errors.ts'
 import { KEEPALIVE_INTERVAL_MS } from '../model/limits.ts'
@@ -15,35 +15,39 @@ import { LinkMonitor, PROGRESS_BYTES } from './link/link-monitor.ts'
 import { CHUNKED_FROM_BYTES, ChunkedMessage, splitIntoChunks } from './link/message-chunks.ts'
 import type { Channel, Liveness } from './transport.ts'
 
-/** The interval of progress reports; well below the 500 ms after which a sender suspects a stuck connection. */
+/**
+ * How often a receiver reports its count of received bytes; well below the 500 ms after which a sender suspects a stuck
+ * connection.
+ */
 const REPORT_INTERVAL_MS = 200
 
 export interface LinkControlOptions {
   readonly channel: Channel
   readonly clock: Clock
-  /** Sends through the connection, which in turn calls `LinkControl.send`. @returns false if the connection is closed */
+  /**
+   * Sends a control message on the connection.
+   * @returns false if the connection is closed
+   */
   readonly sendMessage: (parts: readonly Uint8Array[]) => boolean
   readonly nextCorrelationId: () => number
   readonly onUploadProgress: () => void
 }
 
-/** Also provides `Liveness` for channels without WebSocket pings, as in browsers. */
+/** Handles one connection's control messages. Its pings replace WebSocket pings where those are unavailable, as in browsers. */
 export class LinkControl implements Liveness {
   readonly monitor: LinkMonitor
   readonly #options: LinkControlOptions
-  /** Total size of all complete messages received. */
   #messageBytes = 0
   #incoming: ChunkedMessage | null = null
   #sendsChunks = false
-  /** Whether the remote end ever requested chunks, which marks it as a browser that cannot see WebSocket pongs. */
+  /** Whether the remote end is a browser (it has asked for chunked messages), and so cannot see WebSocket pongs. */
   #remoteNeedsReports = false
-  /** The `wantsChunks` value of the last ping sent. */
   #requestedChunks = false
   #pongs = 0
   #progressReports = 0
   #isSupportedByRemote = false
   #lastCheck = { atMs: Number.NEGATIVE_INFINITY, sentBytes: 0 }
-  /** When the next progress report is due; null between two messages. */
+  /** When to next tell the sender how much of its message has arrived; null between messages. */
   #reportDueMs: number | null = null
 
   constructor(options: LinkControlOptions) {
@@ -69,7 +73,7 @@ export class LinkControl implements Liveness {
     return this.#pongs
   }
 
-  /** True for older brokers: they send no chunks, so silence may just mean that a large message is in transit. */
+  /** True for older brokers, which do not split messages into chunks, so silence may just mean that a large one is in transit. */
   get hidesProgress(): boolean {
     return !this.#isSupportedByRemote
   }
@@ -108,7 +112,10 @@ export class LinkControl implements Liveness {
     return message
   }
 
-  /** Handles a message with LINK_CONTROL_KEY. @throws VltavaError if it is malformed */
+  /**
+   * Handles a ping, a pong, a count of received bytes or a chunk announcement.
+   * @throws VltavaError if it is malformed
+   */
   handle({ kind, correlationId, errorCode, body }: Frame): void {
     if (kind === FRAME_KIND.request) {
       this.#sendsChunks = decodeWire(pingSchema, body).wantsChunks
@@ -129,7 +136,7 @@ export class LinkControl implements Liveness {
       this.#progressReports++
       this.#options.onUploadProgress()
     } else {
-      // A report without progress counts as a pong: the remote end is alive but has paused reading.
+      // An unchanged count of received bytes serves as a pong: the remote end is alive but has paused reading.
       this.#pongs++
     }
   }
@@ -146,7 +153,10 @@ export class LinkControl implements Liveness {
     this.#reportDueMs = nowMs + REPORT_INTERVAL_MS
   }
 
-  /** Called while reading is paused. The channel then sends WebSocket pongs, but a browser cannot see those, so send a report. */
+  /**
+   * While reading is paused, shows a browser that this end is alive by sending the count of received bytes; it cannot see
+   * WebSocket pongs.
+   */
   stillPaused(): void {
     if (this.#remoteNeedsReports) this.#report(0, 0)
   }
@@ -164,7 +174,7 @@ export class LinkControl implements Liveness {
     this.#options.sendMessage(controlFrame(FRAME_KIND.response, correlationId, body))
   }
 
-  /** Chunking costs a copy, so fast links skip it. If the link slows down, stuck-watch.ts replaces the connection. */
+  /** Splitting messages into chunks costs a copy, so fast connections skip it. stuck-watch.ts replaces one that slows down. */
   get #wantsChunks(): boolean {
     return this.#options.channel.hidesPartialMessages === true && !this.monitor.isDownloadFast
   }

@@ -16,12 +16,10 @@ export class MemoryChannel implements Channel {
   readonly remoteAddress: string
   readonly #clock: Clock
   readonly #onClosed: (channel: MemoryChannel) => void
-  /** Set by `join` before first use. */
   #other!: MemoryChannel
   #handlers: ChannelHandlers | null = null
   #inbox: Packet[] = []
   #isDeliveryScheduled = false
-  /** The abort reason, kept until it is passed to `onClose`. */
   #abortReason: CloseReason | null = null
   #closeTimer: Timer | null = null
   #bufferedBytes = 0
@@ -61,7 +59,7 @@ export class MemoryChannel implements Channel {
     if (this.#state !== 'open') return
     let length = 0
     for (const part of parts) length += part.length
-    // A single part is copied too: the two ends must not share memory.
+    // Copy even a message that consists of one buffer: the two ends must not share memory.
     const bytes = new Uint8Array(length)
     let position = 0
     for (const part of parts) {
@@ -76,7 +74,7 @@ export class MemoryChannel implements Channel {
     if (this.#state !== 'open') return
     this.#state = 'closing'
     this.#otherEnd().#enqueue({ close: { code, reason: sanitizeCloseReason(reason) } })
-    // The other end echoes the close frame when it reads it, unless it was never started.
+    // Time out the close: an end that was never started does not echo the close frame.
     this.#closeTimer = this.#clock.setTimer(CLOSE_TIMEOUT_MS, () => this.abort())
   }
 
@@ -121,7 +119,6 @@ export class MemoryChannel implements Channel {
     this.#inbox = []
     for (const packet of packets) {
       if ('close' in packet) {
-        // Echo the close frame, as a WebSocket does.
         if (this.#state === 'open') this.#otherEnd().#enqueue(packet)
         this.#finish(packet.close)
         return
@@ -134,7 +131,6 @@ export class MemoryChannel implements Channel {
 
   #receive(bytes: Uint8Array): void {
     this.#otherEnd().#onReadByRemote(bytes.length)
-    // Discard messages that arrive while closing.
     if (this.#state !== 'open') return
     if (bytes.length <= this.#messageMaxBytes) this.#handlers?.onMessage(bytes)
     else this.close(CLOSE_CODES.MESSAGE_TOO_LARGE.code, `a message of ${bytes.length} bytes`)

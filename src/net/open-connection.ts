@@ -29,7 +29,7 @@ export interface PeerCredentials {
   readonly incarnationId: IncarnationId
   /** The handshake fails if a different node responds. */
   readonly expectedNodeId: NodeId
-  /** At least CLUSTER_SECRET_MIN_BYTES. */
+  /** The cluster secret; at least CLUSTER_SECRET_MIN_BYTES long. */
   readonly secret: Uint8Array
   readonly mac: Mac
   /** Generates the nonce; cryptographically strong outside of tests. */

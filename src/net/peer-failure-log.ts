@@ -3,7 +3,7 @@ import { VltavaError } from '../model/errors.ts'
 import type { NodeId } from '../model/ids.ts'
 import { tlsFailureCause } from './tls.ts'
 
-/** Bounds the map, since an unauthenticated caller can claim any node id. */
+/** The most peers to track, since an unauthenticated caller can claim any node id. */
 const PEERS_MAX = 100
 
 /**
@@ -30,7 +30,6 @@ export class PeerFailureLog {
     this.#log.warn(event, { ...fields, code, reason: message })
   }
 
-  /** Resets the peer, so that its next failure is logged again. */
   succeeded(peer: NodeId): void {
     this.#codes.delete(peer)
   }

@@ -13,7 +13,6 @@ import { NONCE_BYTES } from '../protocol/hello.ts'
 /** The close reason that tells the accepting node that its proof of the cluster secret was wrong. */
 export const WRONG_PROOF = 'the proof of the cluster secret is wrong'
 
-/** One node's inputs to both proofs. */
 export interface ProofParty {
   readonly nodeId: NodeId
   readonly incarnationId: IncarnationId

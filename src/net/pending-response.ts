@@ -10,7 +10,6 @@ export interface SendQueue {
   whenSent(callback: () => void): void
 }
 
-/** The sending side of a connection, in any protocol. */
 export interface ResponseOutput {
   readonly remoteAddress: string
   /** null if the implementation does not buffer outgoing bytes. */

@@ -6,7 +6,6 @@ export interface MeteredCall {
   readonly connection: Connection
   readonly frame: Frame
   readonly api: AnyApi
-  /** The decoded and validated request body. */
   readonly body: unknown
 }
 

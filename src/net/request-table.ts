@@ -1,4 +1,4 @@
-// Request timeouts exclude the time that a slow link spends on the transfer:
+// Request timeouts exclude transfer time on a slow network:
 //
 // 1. The deadline restarts whenever the remote end reports that the request, or the data before it, is still arriving.
 // 2. If response bytes are still arriving at the deadline, this request's response may be queued behind them. A ping is sent as a
@@ -16,29 +16,30 @@ import type { LinkMonitor } from './link/link-monitor.ts'
 export interface PendingRequest {
   readonly api: AnyApi
   readonly timeoutMs: number
-  /** Hard timeout that applies even while the link makes progress. */
+  /** Hard timeout that applies even while bytes are being transferred. */
   readonly limitMs?: number | undefined
   readonly onUploadProgress?: (() => void) | undefined
-  /** Receives the response frame with its body not yet decoded. */
   onResponse(frame: Frame): void
   onFailure(error: VltavaError): void
 }
 
 interface RequestEntry {
-  /** null once the entry is removed: see `#remove`. */
+  /** Set to null on removal, so that the request can be garbage-collected. */
   request: PendingRequest | null
   deadlineMs: number
   readonly limitAtMs: number
-  /** The connection's `sentBytes` at the end of this request. */
+  /** Total bytes sent on the connection, up to and including this request. */
   readonly endBytes: number
-  /** The connection's `sentBytes` when the deadline passed and a barrier ping was sent; null until then. */
+  /**
+   * Total bytes sent when the request became overdue; null until then. It fails once the remote end acknowledges any later byte.
+   */
   barrierBytes: number | null
   wasExtendedForPause: boolean
 }
 
 const CORRELATION_IDS = 2 ** 32
 
-/** How often link progress is polled within a request's timeout. */
+/** How often download progress is checked within a request's timeout. */
 const POLLS_PER_TIMEOUT = 4
 const POLL_INTERVAL_MIN_MS = 25
 const POLL_INTERVAL_MAX_MS = 500
@@ -54,16 +55,15 @@ export class RequestTable {
   #nextId = 1
   #timer: Timer | null = null
   #timerDueMs = Number.POSITIVE_INFINITY
-  /** A lower bound of `barrierBytes` over all entries. */
+  /** No overdue request can fail by being overtaken until the remote end has acknowledged more than this many bytes. */
   #firstBarrierBytes = Number.POSITIVE_INFINITY
 
-  /** @param link if null, deadlines are never extended */
+  /** @param link measures transfer progress; if null, deadlines are never extended */
   constructor(clock: Clock, link: LinkMonitor | null = null) {
     this.#clock = clock
     this.#link = link
   }
 
-  /** Whether any pending response may carry record batches. */
   get awaitsPayload(): boolean {
     for (const { request } of this.#entries.values())
       if (request!.api.payload?.response !== undefined) return true
@@ -82,7 +82,6 @@ export class RequestTable {
     return id
   }
 
-  /** Registers the request that was just sent and starts its timeout. */
   add(correlationId: number, request: PendingRequest): void {
     const { timeoutMs, limitMs = Number.POSITIVE_INFINITY } = request
     const nowMs = this.#clock.monotonicMs()
@@ -99,7 +98,7 @@ export class RequestTable {
     if (dueMs < this.#timerDueMs) this.#setTimer(dueMs)
   }
 
-  /** Called on a progress report. Restarts the timeout of requests that the remote end has not fully received. */
+  /** Called when the remote end reports more received bytes. Restarts the timeout of requests that it has not fully received. */
   uploadProgressed(): void {
     const nowMs = this.#clock.monotonicMs()
     const confirmedBytes = this.#link?.confirmedBytes ?? 0
@@ -185,7 +184,7 @@ export class RequestTable {
     for (const { request, isDelayed } of expired) request.onFailure(timeoutError(request, isDelayed))
   }
 
-  /** When the request fails, unless the link makes further progress. */
+  /** When the request times out, unless more response bytes arrive. */
   #endMs(entry: RequestEntry, times: { readonly nowMs: number; readonly downloadedAtMs: number }): number {
     const { deadlineMs, barrierBytes, request } = entry
     const isOvertaken = barrierBytes !== null && this.#link!.confirmedBytes > barrierBytes
@@ -223,7 +222,7 @@ function timeoutError({ api, timeoutMs, limitMs }: PendingRequest, isDelayed: bo
   })
 }
 
-/** Whether a request hit `limitMs` while the link was making progress, which does not indicate a problem with the remote node. */
+/** Whether a request hit its hard timeout while data was still flowing, so that the network is at fault, not the remote node. */
 export function isDelayedByLink(error: VltavaError): boolean {
   return error.cause === SLOW_LINK
 }

@@ -51,7 +51,6 @@ interface Route extends HandlerOptions {
   readonly handler: Handler<AnyApi>
 }
 
-/** Checks that a connection may call an API and dispatches the call to its handler. */
 export class Router implements Dispatcher {
   readonly #log: Log
   readonly #authorizer: RouteAuthorizer | null
@@ -76,7 +75,7 @@ export class Router implements Dispatcher {
   }
 
   handle<A extends AnyApi>(api: A, handler: Handler<A>, options: HandlerOptions = {}): void {
-    // `dispatch` authorizes callers by API_BY_KEY, so an API missing from it would go unchecked.
+    // Access checks look APIs up in API_BY_KEY, so an API missing from it would go unchecked.
     assert(API_BY_KEY.get(api.key) === api, `API ${api.name} is not in the table`)
     assert(!this.#routes.has(api.key), `API ${api.name} has a handler already`)
     const anyHandler = handler as Handler<AnyApi>
@@ -212,7 +211,7 @@ export class Router implements Dispatcher {
 function mayCall(connection: Connection, api: AnyApi | undefined): boolean {
   // Claiming to be a peer must not bypass authentication (SEC-32).
   if (connection.session === 'greeted') return api === logIn || api === authenticate || api === hello
-  // Report an unknown API only after hello.
+  // Before the hello request, an unknown API is treated as forbidden rather than reported as unknown.
   if (api === undefined) return connection.session !== 'new'
   switch (api.caller) {
     case 'anyone':

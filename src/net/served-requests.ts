@@ -44,7 +44,7 @@ export class ServedRequests implements ResponseOutput {
     this.#requests--
   }
 
-  /** Counts the payload of an asynchronously handled request as held memory, until `free`. */
+  /** Counts the payload of a request in progress against the request memory limit, until `free`. */
   hold({ payload }: Frame): void {
     if (payload.length > 0) this.#channel.requestBytes?.hold(payload.length)
   }

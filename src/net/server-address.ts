@@ -1,4 +1,3 @@
-// Parses server addresses for all configs and options, so that they accept the same formats.
 import { VltavaError } from '../model/errors.ts'
 
 /** `host:port` or `scheme://host[:port][/path]`, where host is a name, an IPv4 address or an IPv6 address in brackets. */

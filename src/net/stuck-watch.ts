@@ -14,15 +14,18 @@ const INTERVAL_MS = 500
 /** The initial time to wait for a pong before trying a new connection. */
 const PING_TIMEOUT_MIN_MS = 500
 /**
- * On a slow link a ping queues behind the previous message, and an older node or a proxy may hide the progress. So a replacement
- * connection gets a longer ping timeout until it is idle; otherwise the same large message would be aborted again and again.
+ * The factor by which a replacement connection's ping timeout grows until it is idle. On a slow network a ping queues behind a
+ * large message, whose progress an older node or a proxy may hide; that message would otherwise be aborted again and again.
  */
 const PING_TIMEOUT_GROWTH = 4
-/** A check that runs this late means that the process was paused, so the measured delays are invalid. */
+/** A timer that fires this late means that the process was paused, so measured delays are invalid. */
 const PAUSE_THRESHOLD_MS = 300
 /** How long the old connection may stay silent after a new one responds. A stalled remote process resumes both at once. */
 const GRACE_MS = 200
-/** How often the old connection is rechecked, since responses from before the outage can still arrive on it. */
+/**
+ * How many times the old connection is rechecked before giving up on replacing it: responses from before the outage may still
+ * arrive.
+ */
 const RECHECKS_MAX = 5
 /** The fewest bytes that count as download progress; more than the notifications that can arrive while connecting. */
 const BURST_MIN_BYTES = 8 * 1024
@@ -31,7 +34,6 @@ const DIALS_MAX = 4
 
 export interface WatchedConnection {
   readonly connection: Connection
-  /** Opens another connection to the same node, handshake included. */
   readonly dial: (signal: AbortSignal) => Promise<Connection>
   /** Called with the replacement just before the old connection is aborted. */
   readonly onReplaced: (successor: Connection) => void
@@ -41,7 +43,6 @@ export class StuckWatch {
   readonly #clock: Clock
   readonly #log: Log
   readonly #watches = new Set<ConnectionWatch>()
-  /** The initial ping timeout of each replacement connection. */
   readonly #inheritedTimeoutMs = new WeakMap<Connection, number>()
 
   constructor(options: { readonly clock: Clock; readonly log: Log }) {
@@ -49,7 +50,6 @@ export class StuckWatch {
     this.#log = options.log
   }
 
-  /** Watches a connection until it closes. Ignores in-process connections. */
   add(watched: WatchedConnection): void {
     const { connection } = watched
     const { liveness } = connection
@@ -102,18 +102,15 @@ class ConnectionWatch {
   readonly #ended = new AbortController()
   readonly #sleeper: Sleeper
   #timer: Timer
-  /** Counter values when the remote end last showed activity, or when no response was expected. */
+  /** The activity count (pongs, responses, received data) when the connection was last active or idle. */
   #activity = 0
   #sentBytes = 0
   #pongs = 0
   #activeAtMs = 0
-  /** When the outstanding ping was sent; null if there is none. */
   #pingedAtMs: number | null = null
-  /** The ping timeout derived from the delays observed on this connection. */
   #measuredTimeoutMs = PING_TIMEOUT_MIN_MS
-  /** A longer ping timeout for resending the requests that were aborted with the previous connection. */
+  /** A raised ping timeout, so that the requests aborted with the previous connection have time to be resent. */
   #inheritedTimeoutMs: number
-  /** The response count after the handshake, and at the last check. */
   readonly #handshakeResponses: number
   #responses: number
   #checkDueMs = 0
@@ -138,8 +135,8 @@ class ConnectionWatch {
   }
 
   /**
-   * Increases on pongs, responses, progress reports and partial responses. A few bytes alone do not count: they may be
-   * notifications, which do not prove that the remote end receives anything.
+   * A counter that grows with pongs, responses, upload progress and partial responses. A few bytes alone do not count: they may
+   * be notifications, which do not prove that the remote end receives anything.
    */
   get #currentActivity(): number {
     const { connection, liveness } = this.#options
@@ -195,18 +192,20 @@ class ConnectionWatch {
     this.#pingedAtMs = null
   }
 
-  /** Called when a transfer resumes after a gap. The link delivers in bursts, so the ping timeout must cover another such gap. */
+  /**
+   * Called when a transfer resumes after a gap. The network delivers in bursts, so the ping timeout must cover another such gap.
+   */
   #onProgress(nowMs: number): void {
     if (this.#pingedAtMs === null) return
     const silentMs = nowMs - this.#activeAtMs - INTERVAL_MS
     this.#measuredTimeoutMs = Math.max(this.#measuredTimeoutMs, 2 * silentMs)
   }
 
-  /** Discounts the time that this process was paused, which is neither remote silence nor link delay. */
+  /** Discounts the time that this process was paused, which is neither remote silence nor network delay. */
   #discountPause(pausedMs: number): void {
     this.#activeAtMs += pausedMs
     if (this.#pingedAtMs !== null) this.#pingedAtMs += pausedMs
-    // A busy process also runs timers late. Keep the raised timeout while resent requests still await their first response.
+    // A busy process also runs timers late, so keep a raised ping timeout until this connection's first response.
     if (this.#options.connection.responses === this.#handshakeResponses) return
     this.#measuredTimeoutMs = PING_TIMEOUT_MIN_MS
     this.#inheritedTimeoutMs = 0
@@ -219,7 +218,7 @@ class ConnectionWatch {
     return { activity: this.#currentActivity, pongs, responses, progressReports, receivedBytes }
   }
 
-  /** Whether the connection has since received a pong or made progress on a partly transferred message. */
+  /** Whether the connection has received a pong or part of a large message, or has uploaded more, since `before`. */
   #hasProgressedSince(before: ActivityCounters): boolean {
     const now = this.#counts()
     if (now.pongs > before.pongs || now.progressReports > before.progressReports) return true
@@ -231,7 +230,7 @@ class ConnectionWatch {
     this.#dials++
     this.#options
       .dial(this.#ended.signal)
-      // If connecting fails, the next check tries again.
+      // If connecting fails, the next periodic check tries again.
       .then(
         (successor) => this.#replaceIfSilent(successor, before),
         () => {},
@@ -259,7 +258,8 @@ class ConnectionWatch {
     const { connection, log, onReplaced } = this.#options
     this.stop()
     log.info('connection-replaced', { remoteAddress: connection.remoteAddress })
-    // Raise the new ping timeout if the link may be just slow: a large message was in transit, or no response ever came.
+    // Give the replacement a longer ping timeout if the network may just be slow: a large message was in transit, or no response
+    // ever came.
     const mayBeSlow = connection.mayCarryLargeMessage || connection.responses === this.#handshakeResponses
     onReplaced(successor, mayBeSlow ? PING_TIMEOUT_GROWTH * this.#pingTimeoutMs : 0)
     connection.abort('KEEPALIVE_TIMEOUT', 'no answer to a ping, while a new connection was answered')

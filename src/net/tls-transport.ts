@@ -10,7 +10,6 @@ export function onlyTls(transport: Transport): Transport {
   return { connect: (url, options) => transport.connect(toSecureUrl(url), options) }
 }
 
-/** Passes the current TLS credentials to each connection attempt. */
 export function withCredentials(transport: Transport, credentials: () => TlsCredentials): Transport {
   return { connect: (url, options) => transport.connect(url, { ...options, credentials: credentials() }) }
 }

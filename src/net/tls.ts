@@ -1,7 +1,5 @@
-// Platform-independent TLS types. The implementation is in net/node/.
 import { VltavaError } from '../model/errors.ts'
 
-/** The client identity of an accepted TLS connection. */
 export interface TlsInfo {
   /**
    * The subject of the verified client certificate in the form of RFC 2253, `CN=billing,O=Shop`, or its alternative name if the
@@ -26,7 +24,7 @@ export interface TlsCredentials {
 }
 
 export interface ListenerTls {
-  /** Called for each new connection. */
+  /** Returns the current certificates and key; called for each new connection. */
   readonly credentials: () => TlsCredentials
   readonly clientAuth: 'none' | 'requested' | 'required'
   readonly allowsPlain: boolean

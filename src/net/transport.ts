@@ -29,14 +29,13 @@ export interface ChannelHandlers {
   onStillPaused?(): void
 }
 
-/** Wait for `onDrain` only while `bufferedBytes` is above this; below it may never be called. */
+/** A sender may wait for `onDrain` only if more than this many bytes are buffered; otherwise it may never be called. */
 export const DRAIN_THRESHOLD_BYTES = 64 * 1024
 
 /** Transport-level counters and pings that show whether the remote end is alive. */
 export interface Liveness {
   /** Total bytes received, including pongs and incomplete messages. */
   readonly receivedBytes: number
-  /** Total bytes passed to the socket. */
   readonly sentBytes: number
   readonly pongs: number
   /** True while `receivedBytes` excludes incomplete messages, so that silence does not imply a dead connection. */
@@ -69,12 +68,12 @@ export interface Channel {
   readonly liveness?: Liveness
   /** Absent if the channel cannot tell when sent bytes have left the process. */
   readonly sendQueue?: SendQueue
-  /** Absent if request memory is not limited. */
+  /** Accounts for the memory of requests in progress; absent if that is not limited. */
   readonly requestBytes?: RequestBytes | undefined
   /**
-   * Classifies an accepted channel. The listener reserves connection slots for peers and never pauses them; it pauses clients
-   * that send large requests while request memory is full. Absent if both are treated alike.
-   * @returns false if no client connection slot is free
+   * Tells the listener whether an accepted channel is a client or a peer. Only clients are paused while request memory is full,
+   * and part of the connection limit is reserved for peers. Absent if both are treated alike.
+   * @returns false at the limit of client connections
    */
   admit?(caller: 'client' | 'peer'): boolean
   /** Stops or resumes reading without triggering keepalive timeouts. Messages that were already read are still delivered. */
@@ -102,7 +101,7 @@ export interface Channel {
 
 export interface ConnectOptions {
   readonly timeoutMs: number
-  /** Whether both ends are nodes of one cluster; their links may skip the masking of WebSocket frames. */
+  /** Whether both ends are nodes of one cluster, which may skip the masking of WebSocket frames. */
   readonly isPeer: boolean
   /** For wss:// addresses in Node. Default: the platform's CAs and no client certificate. */
   readonly credentials?: TlsCredentials
@@ -125,7 +124,6 @@ export interface HttpRequest {
   readonly encodings?: readonly string[]
   /** Without the query string. */
   readonly path: string
-  /** The IP address of the client. */
   readonly host?: string | undefined
   readonly authorization?: string | undefined
   /** Absent or null without TLS. */

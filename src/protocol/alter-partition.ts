@@ -50,7 +50,7 @@ export const alterPartition = defineApi({
         leaderEpoch: leaderEpochSchema,
         partitionEpoch: partitionEpochSchema,
         isr: nodeListSchema,
-        /** The committed `synced` flag of the partition. */
+        /** Whether the controller has recorded that every ISR member fsyncs records before they commit. */
         synced: boolean(),
       }),
       PARTITIONS_PER_REQUEST_MAX,

@@ -96,7 +96,7 @@ export const brokerHeartbeat = defineApi({
     ),
     /**
      * Logs whose tail was truncated in recovery after an unclean shutdown (a torn write is indistinguishable from corruption).
-     * These replicas are elected only as a last resort. Entries stay in the list after being reported.
+     * These replicas are elected only as a last resort. Later heartbeats repeat them.
      */
     droppedTails: list(
       struct({
@@ -109,7 +109,7 @@ export const brokerHeartbeat = defineApi({
       }),
       DROPPED_TAILS_MAX,
     ),
-    /** As in register-broker; repeated because an older controller may not have stored it. */
+    /** The highest metadata version that the broker supports; an older controller may not have stored it at registration. */
     metadataVersion: withFallback(metadataVersionSchema, 0),
     /** The brokers that this broker cannot reach. Empty unless it is probing its peers. */
     unreachable: withFallback(list(nodeIdSchema, NODES_MAX), []),
@@ -151,7 +151,7 @@ export const fetchMetadata = defineApi({
       struct({
         /** The last metadata offset that the snapshot covers. */
         metadataOffset: metadataOffsetSchema,
-        /** The Raft term of that entry. */
+        /** The Raft term of the snapshot's last entry. */
         term: integer(0, Number.MAX_SAFE_INTEGER),
         /** Total size of the snapshot. */
         sizeBytes: integer(1, METADATA_SNAPSHOT_MAX_BYTES),

@@ -10,9 +10,7 @@ export interface FetchSessionReaderOptions<S> {
   /** Identifies the session within its connection, from 1. */
   readonly id: number
   readonly isSame: (a: S, b: S) => boolean
-  /** Default FETCH_SESSION_PARTITIONS_MAX. */
   readonly sessionPartitionsMax?: number
-  /** Default PARTITIONS_PER_REQUEST_MAX. */
   readonly requestPartitionsMax?: number
 }
 
@@ -29,15 +27,13 @@ export interface SessionRequest<S> {
   readonly forgotten: readonly TopicPartition[]
 }
 
-/** The session-related parts of a fetch response. */
 export interface SessionResponse {
   readonly sessionId: number | null
   readonly about: readonly TopicPartition[]
-  /** The result of `needsNewFetchOffset` for each partition in the response. */
   readonly needsNewOffset: readonly boolean[]
 }
 
-/** The fetch state that a partition response belongs to; null if the state has changed since, so the response must be ignored. */
+/** The fetch offset and limits that a partition's response is for; null if they have changed since, so it must be ignored. */
 export type MatchedState<S> = KeyedState<S> | null
 
 export class FetchSessionReader<S> {
@@ -47,12 +43,12 @@ export class FetchSessionReader<S> {
   readonly #requestPartitionsMax: number
   readonly #partitions = new Set<PartitionKey>()
   readonly #sent = new Map<PartitionKey, { readonly fetchState: S; readonly number: number }>()
-  /** Partitions whose fetch state must be sent next, oldest first. */
+  /** Partitions whose fetch offset and limits must be sent next, oldest first. */
   readonly #due = new Set<PartitionKey>()
-  /** Partitions whose fetch state may have changed; checked when the next request is built. */
+  /** Partitions whose fetch offset or limits may have changed; checked when the next request is built. */
   readonly #maybeChanged = new Set<PartitionKey>()
   readonly #forgotten = new Set<PartitionKey>()
-  /** Partitions in the broker's session cache, even if their fetch state has been invalidated. */
+  /** Partitions in the broker's session cache, even if it needs a new fetch offset for them. */
   readonly #cachedByBroker = new Set<PartitionKey>()
   #requestNumber = 0
   /** The number of the session's first request; responses to earlier requests belong to a previous session. */
@@ -67,22 +63,20 @@ export class FetchSessionReader<S> {
     this.#requestPartitionsMax = options.requestPartitionsMax ?? PARTITIONS_PER_REQUEST_MAX
   }
 
-  /** Whether the broker has confirmed the session. */
   get isOpen(): boolean {
     return this.#isOpen
   }
 
-  /** Whether the broker has a valid fetch state for any partition. */
+  /** Whether the broker has a valid fetch offset for any partition. */
   get isWatching(): boolean {
     return this.#sent.size > 0
   }
 
-  /** Partitions whose fetch state must be sent as soon as possible. */
   get due(): Iterable<PartitionKey> {
     return this.#due
   }
 
-  /** Whether the partition's fetch state was sent and no response has invalidated it. */
+  /** Whether the partition's fetch offset was sent and no response has invalidated it. */
   isSent(key: PartitionKey): boolean {
     return this.#sent.has(key)
   }
@@ -100,19 +94,18 @@ export class FetchSessionReader<S> {
     if (this.#cachedByBroker.has(key)) this.#forgotten.add(key)
   }
 
-  /** Schedules the partition's fetch state to be sent as soon as possible. */
+  /** Schedules the partition's fetch offset and limits to be sent as soon as possible. */
   markDue(key: PartitionKey): void {
     if (this.#partitions.has(key)) this.#due.add(key)
   }
 
-  /** Notes that the fetch state may have changed, without triggering a request. */
+  /** Notes that the partition's fetch offset or limits may have changed, without triggering a request. */
   markTouched(key: PartitionKey): void {
     if (this.#partitions.has(key)) this.#maybeChanged.add(key)
   }
 
   /**
-   * Drops due partitions whose current fetch state the broker already has.
-   * @param current as for `nextRequest`
+   * Unschedules partitions whose current fetch offset and limits the broker already has.
    * @returns whether a request is still needed now
    */
   pruneDue(current: (key: PartitionKey) => S | null): boolean {
@@ -125,7 +118,7 @@ export class FetchSessionReader<S> {
     return false
   }
 
-  /** @param current returns a partition's fetch state; null postpones the partition to a later request */
+  /** @param current returns a partition's fetch offset and limits; null postpones the partition to a later request */
   nextRequest(current: (key: PartitionKey) => S | null): SessionRequest<S> {
     const isTooLarge = this.#partitions.size > this.#sessionPartitionsMax
     if (isTooLarge && this.#epoch > 0) this.reset()
@@ -169,7 +162,7 @@ export class FetchSessionReader<S> {
     return response.about.map(({ topicId, partition }, i) => {
       const key = partitionKey(topicId, partition)
       const found = this.#sent.get(key)
-      // The broker built this response before it received the newer fetch state.
+      // The broker built this response before it received the partition's latest fetch offset.
       if (found === undefined || found.number > request.number) return null
       if (response.needsNewOffset[i]) {
         this.#sent.delete(key)
@@ -225,7 +218,7 @@ export class FetchSessionReader<S> {
     return found !== undefined && this.#isSame(found.fetchState, fetchState)
   }
 
-  /** Handles a sessionless response: its partitions are in request order, and the broker retains no fetch state. */
+  /** Handles a sessionless response: its partitions are in request order, and the broker remembers none of them. */
   #handleSessionless(
     request: SessionRequest<S>,
     response: SessionResponse,

@@ -31,7 +31,7 @@ export const sessionRequestFields = {
 
 /** Fields of every fetch response. */
 export const sessionResponseFields = {
-  /** null if the request was sessionless or the broker has no capacity for the session; `about` is then empty. */
+  /** The session id; null if the request was sessionless or the broker has no capacity for the session. */
   sessionId: nullable(sessionIdSchema),
   /** With a session: the topic and partition of each element of `partitions`. Unlisted partitions are unchanged. */
   about: partitionsSchema,

@@ -56,7 +56,7 @@ export const fetch = defineApi({
     ...sessionRequestFields,
   }),
   response: struct({
-    /** In the order of the request; with a session, in the order of `about`. */
+    /** The results in request order; in a fetch session, the field `about` names their partitions. */
     partitions: list(
       struct({
         error: errorOrNoneSchema,
@@ -113,7 +113,7 @@ export const read = defineApi({
     currentLeaderEpoch: leaderEpochOrNoneSchema,
     /** Log positions that the replica must have committed before it responds. */
     after: list(logPositionSchema, TOKEN_EPOCHS_MAX),
-    /** Maximum wait for the replica to catch up with `after`. The request never waits for newer records. */
+    /** Maximum wait for the replica to commit the log positions in `after`. The request never waits for newer records. */
     maxWaitMs: integer(0, 300_000),
     /** Where to start reading. */
     from: union({
@@ -139,12 +139,13 @@ export const read = defineApi({
   }),
   response: struct({
     /**
-     * Whether the replica has committed each record named in `after`. If any is `lost` or `unwritten`, no records are returned.
+     * For each log position in the request's `after`, whether the replica has committed it. If any is `lost` or `unwritten`, no
+     * records are returned.
      */
     verdicts: list(oneOf(['met', 'behind', 'lost', 'unwritten']), TOKEN_EPOCHS_MAX),
-    /** The replica's high watermark. Pass it in `after` for monotonic reads. */
+    /** The replica's high watermark. For monotonic reads, pass it in the next request's `after`. */
     committed: logPositionSchema,
-    /** The offset that `from` resolved to. The first batch may begin below it. */
+    /** The offset at which the read started. The first batch may begin below it. */
     firstOffset: offsetSchema,
     /** Set if the record before `from` was truncated: the last position at which the logs agree. No records are returned then. */
     divergence: nullable(logPositionSchema),

@@ -123,7 +123,7 @@ export const allocateProducerIds = defineApi({
   doc: 'Gives a broker another block of producer ids, after it has used up the block of its registration.',
   request: struct({}),
   response: struct({
-    /** The number of the block: the metadata offset of the record that grants it. */
+    /** The number of the allocated block of producer ids: the metadata offset of the record that grants it. */
     block: metadataOffsetSchema,
   }),
   errors: ['NOT_CONTROLLER', 'REQUEST_TIMED_OUT', 'SERVER_BUSY', 'UNSUPPORTED_VERSION'],

@@ -45,7 +45,7 @@ export const raftMessage = defineApi({
     message: wire(),
     /** The sender's data directory. Its votes and acknowledgements count only for a voter with this directory. */
     directoryId: directoryIdSchema,
-    /** The sender's URL in messages by which it announces itself; otherwise null. */
+    /** The sender's URL, if this message announces the sender to the quorum; otherwise null. */
     url: nullable(text(500)),
   }),
   response: struct({}),

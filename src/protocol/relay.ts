@@ -33,7 +33,7 @@ export const relayMessage = defineApi({
   oneWay: true,
   doc: 'Carries one message of a relay, in either direction. It is dropped if the relay has ended.',
   request: struct({
-    /** As in open-relay. */
+    /** The id that the caller chose when it opened the relay. */
     relayId: relayIdSchema,
   }),
   response: struct({}),
@@ -50,7 +50,7 @@ export const closeRelay = defineApi({
   oneWay: true,
   doc: 'Ends a relay, from either side.',
   request: struct({
-    /** As in open-relay. */
+    /** The id that the caller chose when it opened the relay. */
     relayId: relayIdSchema,
   }),
   response: struct({}),

@@ -50,7 +50,7 @@ export const replicaFetch = defineApi({
     diskFull: withFallback(boolean(), false),
   }),
   response: struct({
-    /** In the order of the request; with a session, in the order of `about`. */
+    /** The results in request order; in a fetch session, the field `about` names their partitions. */
     partitions: list(
       struct({
         error: errorOrNoneSchema,
@@ -99,14 +99,14 @@ export const flushedNote = defineApi({
       struct({ ...partitionFields, leaderEpoch: leaderEpochSchema, flushedOffset: offsetSchema }),
       PARTITIONS_PER_REQUEST_MAX,
     ),
-    /** As in replica-fetch. */
+    /** Whether the follower's disk is full. */
     diskFull: withFallback(boolean(), false),
   }),
   response: noResponse,
   errors: [],
 })
 
-/** Sent by a leader to followers that are waiting in a fetch, on the same connection. */
+/** Pushes a new high watermark to followers whose long-poll fetch is pending, on the same connection. */
 export const highWatermarkNote = defineApi({
   key: 52,
   name: 'high-watermark-note',

@@ -94,7 +94,7 @@ export const deleteTopic = defineApi({
 
 const replicaLists = nullable(list(list(int32, REPLICAS_MAX), PARTITIONS_PER_TOPIC_MAX))
 
-// A separate API rather than new fields in those above: an older controller would ignore `validateOnly` and apply the change.
+// Not part of the create and delete APIs, because an older controller would ignore `validateOnly` there and apply the change.
 export const changeTopic = defineApi({
   key: 48,
   name: 'change-topic',
@@ -107,7 +107,7 @@ export const changeTopic = defineApi({
   request: struct({
     /** The change to make. */
     change: union({
-      /** As create-topic. */
+      /** Creates a topic. */
       create: struct({
         name: uncheckedName,
         /** The number of partitions. */
@@ -117,7 +117,7 @@ export const changeTopic = defineApi({
         /** The replicas of each partition; null: the controller places them. */
         assignments: replicaLists,
       }),
-      /** As create-partitions, but at least one partition must be added. */
+      /** Adds partitions to a topic; at least one. */
       grow: struct({
         /** The name of the topic. */
         topic: uncheckedName,
@@ -126,7 +126,7 @@ export const changeTopic = defineApi({
         /** The replicas of each new partition; null: the controller places them. */
         assignments: replicaLists,
       }),
-      /** As delete-topic, by id. */
+      /** Deletes a topic by id. */
       delete: struct({ topicId: topicIdSchema }),
     }),
     /** Validates the change without applying it. */

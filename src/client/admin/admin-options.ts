@@ -19,7 +19,6 @@ import {
 const INT32_MIN = -(2 ** 31)
 const INT32_MAX = 2 ** 31 - 1
 
-/** Timeout of an admin call, including retries. 100 to 300,000 ms, default 30,000. */
 const timeoutMs = integerOption({ min: 100, max: 300_000, fallback: 30_000 })
 
 const isConfigs = (value: unknown): boolean =>

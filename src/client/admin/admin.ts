@@ -1,4 +1,3 @@
-// The admin client. Calls about topics, offsets and the cluster are here; the other `*-admin.ts` files have the rest.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type {
@@ -77,7 +76,7 @@ export interface ClusterDescription extends MaybeStale {
   /** null while there is no active controller. */
   readonly controllerId: NodeId | null
   readonly brokers: readonly BrokerView[]
-  /** Only with `isStale`, when `fenced` is unreliable: the ids of the unfenced brokers that responded to this client. */
+  /** The ids of the unfenced brokers that responded to this client. Set only if the metadata is stale (`isStale`). */
   readonly reachableBrokers?: readonly NodeId[]
 }
 
@@ -117,7 +116,7 @@ export interface MetadataLogPart {
   readonly startOffset: MetadataOffset
   /** The last committed metadata offset. */
   readonly endOffset: MetadataOffset
-  /** The offset of the first entry. */
+  /** The metadata offset of the first element of `entries`. */
   readonly fromOffset: MetadataOffset
   readonly entries: readonly (Uint8Array | null)[]
 }

@@ -19,7 +19,6 @@ import { freshestMetadata, type MaybeStale } from './metadata-freshness.ts'
 import { type ReassignmentStarted, toReassignmentResults } from './reassign-calls.ts'
 
 const REASSIGNMENTS_DEFAULT = 100
-/** The most reassignments that fit into one request. */
 const REASSIGNMENTS_MAX = 10_000
 
 export interface DrainOptions extends TimeoutOptions {
@@ -37,7 +36,7 @@ export interface BrokerOptions extends TimeoutOptions {
 }
 
 export interface Drained extends DrainPlan {
-  /** The results of the reassignments that this call started, which are the first entries of `moves`. */
+  /** One result per reassignment that this call started, in the order of the planned `moves`. */
   readonly results: readonly ReassignmentStarted[]
 }
 
@@ -46,7 +45,7 @@ export interface BrokerListing extends MaybeStale {
   readonly url: string
   /** Whether the controller has lost contact with the broker. A fenced broker leads no partition and is in no ISR. */
   readonly isFenced: boolean
-  /** Present only with `isStale`, when `isFenced` is unreliable: whether the broker is unfenced and responded to this client. */
+  /** Whether the broker is unfenced and responded to this client. Set only if the metadata is stale (`isStale`). */
   readonly isReachable?: boolean
   readonly isController: boolean
   /** The broker's `broker.rack`; null if it has none. */
@@ -113,7 +112,7 @@ export class BrokerAdmin {
     })
     const { brokers, topics, hidesTopics } = await calls.metadata(null, deadlineMs)
     if (!brokers.some(({ brokerId }) => brokerId === broker)) throw unknownBroker(broker, brokers)
-    // A plan without the hidden topics could report a broker as empty while it still hosts them.
+    // ACLs hide some topics from this client, so the drain plan could wrongly report the broker as empty.
     if (hidesTopics) {
       throw new VltavaError(
         'TOPIC_AUTHORIZATION_FAILED',

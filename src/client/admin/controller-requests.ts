@@ -1,4 +1,3 @@
-// Sends requests to the active controller through a broker, and waits for changes to propagate to the brokers.
 import { ERRORS, type ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset } from '../../model/ids.ts'

@@ -1,4 +1,3 @@
-// Plans the reassignments that drain a broker; no I/O.
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import type { OngoingReassignment, WantedReplicas } from './reassign-calls.ts'
 
@@ -77,7 +76,6 @@ function partitionName(topic: string, partition: PartitionIndex): string {
   return `${topic}/${partition}`
 }
 
-/** The replica count of each broker that may receive replicas. */
 function countReplicas({ broker, brokers, topics }: DrainInput): Map<NodeId, number> {
   const open = brokers.filter(({ brokerId, fenced, cordoned }) => !fenced && !cordoned && brokerId !== broker)
   const load = new Map(open.map(({ brokerId }) => [brokerId, 0]))

@@ -1,4 +1,3 @@
-// Builds a group description, with each partition's health status, from the coordinator's responses; no I/O.
 import {
   countsForLag,
   GROUP_VERDICTS,
@@ -14,7 +13,7 @@ import type { describeGroup } from '../../protocol/groups/group-admin.ts'
 import type { measureLag } from '../../protocol/groups/measure-lag.ts'
 import type { MaybeStale } from './metadata-freshness.ts'
 
-/** Twice Kafka's default auto.commit.interval.ms. */
+/** The time lag from which a partition counts as behind: twice Kafka's default auto.commit.interval.ms. */
 const BEHIND_AFTER_MS = 10_000
 const STALLED_AFTER_MS = 30_000
 
@@ -85,7 +84,7 @@ export interface GroupDescription extends MaybeStale {
   readonly assignor: string
   /** The total lag of the topics still subscribed to; null if a partition's lag is unknown. */
   readonly lag: number | null
-  /** The highest `lagSeconds` among the partitions in `lag`. */
+  /** The highest time lag among the partitions that count toward the group's `lag`. */
   readonly lagSeconds: number | null
   /** The total lag growth of the partitions whose trend is known; null if there is none. */
   readonly lagGrowthPerSecond: number | null
@@ -112,7 +111,7 @@ export function buildDescription(parts: DescriptionParts): GroupDescription {
   const partitions = describePartitions(parts)
   const read = partitions.filter(({ isFormerTopic }) => !isFormerTopic)
   const counted = read.filter((one) => countsForLag(kind, one))
-  // If no partition counts (a classic group without commits), the total lag is unknown.
+  // A classic group's lag covers only partitions with a committed offset; without any, it is unknown.
   const summed = counted.length > 0 ? counted : read
   const growths = summed.flatMap(({ lagGrowthPerSecond }) => lagGrowthPerSecond ?? [])
   const growth = growths.length === 0 ? null : Number(growths.reduce((sum, one) => sum + one).toPrecision(3))

@@ -1,4 +1,3 @@
-// Validates and plans a reset of a group's committed offsets.
 import { VltavaError } from '../../model/errors.ts'
 import type { GroupOffset } from '../../model/group-lag.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
@@ -22,7 +21,7 @@ import {
 } from '../common/options.ts'
 import { type OffsetAt, TIMEOUT_OPTIONS } from './admin-options.ts'
 
-/** Like a consumer's `from`. An absolute offset must lie within each log; `by` shifts each offset, clamped to the log. */
+/** Where to reset a group's offsets to. An absolute offset must lie within each log; `by` is relative and clamped to the log. */
 export type ResetTarget =
   | OffsetAt
   | Offset

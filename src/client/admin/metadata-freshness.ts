@@ -7,7 +7,7 @@ import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
 
-/** Bounds the probe, because connecting to a dead host hangs instead of failing. */
+/** The timeout for asking each broker for fresher metadata; connecting to a dead host would hang. */
 const PROBE_TIMEOUT_MS = 2_000
 
 export interface MaybeStale {
@@ -21,7 +21,7 @@ export interface MaybeStale {
 interface MetadataFreshness {
   /** null if the metadata is stale. */
   readonly controllerId: NodeId | null
-  /** The ids of the brokers that responded to the probe. Complete only if the metadata is stale. */
+  /** The brokers that responded to a metadata request. All are asked only if the metadata is stale. */
   readonly reachableBrokers: readonly NodeId[]
 }
 

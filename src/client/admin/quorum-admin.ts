@@ -6,7 +6,6 @@ import { requireNatural, requireObject, showValue } from '../common/options.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 import { sendMutation, sendToController } from './controller-requests.ts'
 
-/** `addVoter` and `removeVoter` have the same schema. */
 type VoterApi = typeof addVoter
 
 /** A controller: a voter or a learner of the quorum. */

@@ -1,4 +1,3 @@
-// Queries the partition leaders for the replication progress of a topic.
 import type { NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
 import { describeReplicas } from '../../protocol/describe-replicas.ts'
 import type { TopicSnapshot } from '../cluster/cluster-calls.ts'
@@ -58,7 +57,7 @@ export async function replicaStates(
         for (const [i, { error, replicas }] of body.partitions.entries())
           if (error === null && partitions[i] !== undefined) states.set(partitions[i], replicas)
       } catch {
-        // Omit this leader's partitions from the result.
+        // The leader did not respond, so its partitions are omitted.
       }
     }),
   )

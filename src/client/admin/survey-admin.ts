@@ -27,7 +27,6 @@ export interface LagsSurvey extends Omit<WireLags, 'groups'> {
   })[]
 }
 
-/** One broker's response to a summary request, or its error. */
 export interface BrokerResult<Response> extends BrokerView {
   readonly answer: Response | null
   readonly error: VltavaError | null
@@ -61,7 +60,6 @@ export class SurveyAdmin {
     }, calls.deadlineMs(TIMEOUT_MS))
   }
 
-  /** The log sizes of a topic's partitions; with null, of all topics. */
   async logs(topic: string | null): Promise<readonly BrokerResult<ResponseOf<typeof surveyLogs>>[]> {
     return await this.#queryAll(surveyLogs, {
       topic: topic === null ? null : requireTopicName(topic, 'surveys.logs'),
@@ -81,7 +79,7 @@ export class SurveyAdmin {
     const { brokers } = await calls.metadata([], calls.deadlineMs(TIMEOUT_MS))
     const query = async (broker: BrokerView): Promise<BrokerResult<Response>> => {
       try {
-        // Skip fenced brokers: connecting to a dead host would delay every survey.
+        // Skip fenced brokers: connecting to a dead host would delay the result.
         if (broker.fenced) throw new VltavaError('BROKER_FENCED')
         const connection = await connections.dial(broker)
         const { body } = await connection.request(api, request, { timeoutMs: TIMEOUT_MS })

@@ -37,24 +37,23 @@ const OPEN_TIME_DIVISOR = 20
  */
 const PIPELINED_LINGER_MS = 10
 
-/** A burst of records counts as over after this long without a record. */
+/** Records count as one burst while they arrive less than this far apart. */
 const BURST_GAP_MS = 2
 
 export class Accumulator {
   readonly #options: AccumulatorOptions
-  /** How long a batch accepts records. */
   readonly #openMs: number
   readonly #active = new Set<PartitionQueue>()
-  /** The queues that may send a batch, in FIFO order. */
+  /** The partition queues that may send a batch, in FIFO order. */
   readonly #pending = new Set<PartitionQueue>()
   readonly #pool: BufferPool
-  /** The latest batch that was started because the sticky partition's batch was full. */
+  /** The latest batch that keyless records moved on to because the sticky partition's batch was full. */
   #overflowBatch: ProducerBatch | null = null
   #appendedAtMs = 0
   #bufferedBytes = 0
   #bufferedRecords = 0
   #inFlightRecords = 0
-  /** A lower bound of all batch deadlines; `expired` recomputes it. */
+  /** No batch reaches its delivery deadline before this time. */
   #nextDeadlineMs = Number.POSITIVE_INFINITY
 
   constructor(options: AccumulatorOptions) {
@@ -68,7 +67,6 @@ export class Accumulator {
     return this.#bufferedBytes
   }
 
-  /** Records not yet acknowledged or failed. */
   get bufferedRecords(): number {
     return this.#bufferedRecords
   }
@@ -122,12 +120,12 @@ export class Accumulator {
       this.#overflowBatch = this.#startBatch(next, entry, lastBatchSize(queue))
   }
 
-  /** Whether keyless records have overflowed from a full batch into this queue's open batch. */
+  /** Whether this partition's open batch was started because keyless records filled another partition's batch. */
   isBursting({ batches }: PartitionQueue): boolean {
     return batches.at(-1) === this.#overflowBatch && this.#overflowBatch?.isSealed === false
   }
 
-  /** When a pending queue may send its next batch, in monotonic milliseconds; a time in the past means now. */
+  /** When the partition may send its next batch, in monotonic milliseconds; a past time means now. */
   dueMs({ batches, attempts, retry }: PartitionQueue): number {
     const next = batches[attempts.length]!
     // Full batches and retries do not linger.
@@ -135,12 +133,11 @@ export class Accumulator {
     const lingeredMs = next.createdAtMs + this.#options.lingerMs
     const latestMs = next.createdAtMs + PIPELINED_LINGER_MS
     if (attempts.length > 0) return Math.max(lingeredMs, latestMs)
-    // In a burst, wait briefly: the batch will fill soon, and the brokers are busy with earlier ones.
+    // While keyless records are filling batch after batch, linger briefly: this one will be full soon too.
     if (next !== this.#overflowBatch || this.#inFlightRecords === 0) return lingeredMs
     return Math.max(lingeredMs, Math.min(latestMs, this.#appendedAtMs + BURST_GAP_MS))
   }
 
-  /** Marks the next batch of a pending queue as in flight. */
   startAttempt(queue: PartitionQueue, leaderEpoch: LeaderEpoch): SendAttempt {
     assert(this.#pending.has(queue), 'only a pending queue sends a batch')
     const { batches, attempts } = queue
@@ -158,7 +155,10 @@ export class Accumulator {
     return attempt
   }
 
-  /** Records the outcome of an attempt. @returns false if the outcome is stale */
+  /**
+   * Records the outcome of a send attempt.
+   * @returns false if the attempt is obsolete, so its outcome is ignored
+   */
   endAttempt(attempt: SendAttempt, outcome: BatchAck | VltavaError): boolean {
     const { queue, batch } = attempt
     if (attempt.outcome !== null || !queue.attempts.includes(attempt)) return false
@@ -209,7 +209,6 @@ export class Accumulator {
     if (buffer !== undefined && history.attempts === 1) this.#pool.release(buffer)
   }
 
-  /** The earliest time at which a batch may expire; Infinity if there is none. */
   get nextDeadlineMs(): number {
     return this.#nextDeadlineMs
   }
@@ -227,7 +226,7 @@ export class Accumulator {
     return expired
   }
 
-  /** Tries to append to the last batch. `closed` means that the queue has no open batch. */
+  /** Tries to append to the partition's last batch; returns `closed` if no batch accepts records. */
   #tryAppend(queue: PartitionQueue, entry: PendingRecord): 'appended' | 'full' | 'closed' {
     const { batches } = queue
     if (batches.length === 0) return 'closed'

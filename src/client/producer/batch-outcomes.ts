@@ -1,4 +1,3 @@
-// Handles the result of each produce attempt: completes, retries, splits or fails the batch, and calls the records' callbacks.
 import { messageWithCauses } from '../../base/error-causes.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -29,7 +28,7 @@ export interface BatchOutcomesOptions {
 /** Errors caused by the batch size or by a single record, so that splitting the batch may help. */
 const SPLITTABLE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>(['MESSAGE_TOO_LARGE', 'INVALID_RECORD'])
 
-/** Errors which mean that the batch does not continue the leader's state for this producer. */
+/** Errors which mean that a batch's producer id, epoch or sequence number is not what the leader expects. */
 const SEQUENCE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'OUT_OF_ORDER_SEQUENCE_NUMBER',
   'INVALID_PRODUCER_EPOCH',
@@ -56,7 +55,7 @@ export class BatchOutcomes {
       const { attempt, topicId } = batches[i]!
       const details = { clusterId: this.#options.metadata.view.clusterId!, topicId, replicas }
       if (error === null) this.attemptEnded(attempt, { offset: baseOffset, leaderEpoch, details })
-      // This attempt was definitely rejected; the batch's history tracks earlier attempts.
+      // The leader evicted this producer's state and did not append this attempt; earlier attempts are tracked separately.
       else if (producerEvicted)
         this.attemptEnded(attempt, new VltavaError('UNKNOWN_PRODUCER_ID', error.detail, { definite: true }))
       else this.attemptEnded(attempt, fromWireError(error))
@@ -71,7 +70,7 @@ export class BatchOutcomes {
     if (this.#options.accumulator.endAttempt(attempt, outcome)) this.#advance(attempt.queue)
   }
 
-  /** Processes outcomes in batch order. A failure is handled only once all later attempts have completed too. */
+  /** Handles a partition's produce results in batch order. A failure waits until no later batch is in flight. */
   #advance(queue: PartitionQueue): void {
     const { attempts } = queue
     for (let first = attempts[0]; first !== undefined && first.outcome !== null; first = attempts[0]) {
@@ -89,7 +88,6 @@ export class BatchOutcomes {
     this.#options.onBufferFreed()
   }
 
-  /** Splits, fails or retries the first batch. */
   #failed({ queue, batch, isPipelined }: SendAttempt, error: VltavaError): void {
     const { accumulator, metadata } = this.#options
     if (SPLITTABLE_ERRORS.has(error.code) && batch.recordsCount > 1) {
@@ -156,7 +154,7 @@ export class BatchOutcomes {
     metadata.requestRefresh()
   }
 
-  /** Records, for the eventual error message, that another replica of the partition is unreachable. */
+  /** Notes an unreachable replica of the partition, so that a delivery error can name it. */
   notReachable(queue: PartitionQueue, broker: string): void {
     queue.batches[0]?.history.notReachable(broker)
   }
@@ -190,7 +188,7 @@ export class BatchOutcomes {
     this.#options.onBufferFreed()
   }
 
-  /** Removes the first batch, and switches the sticky partition unless its open batch is about to fill and do so. */
+  /** Removes the first batch. Keyless records then move to another partition, unless a burst of them is filling this one. */
   #remove(queue: PartitionQueue): ProducerBatch {
     if (!this.#options.accumulator.isBursting(queue)) queue.topic.sticky.switchFrom(queue.partition)
     return this.#options.accumulator.remove(queue)

@@ -1,4 +1,3 @@
-// A FIFO queue of calls that wait for space in the producer's buffer.
 import type { Clock, Timer } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 

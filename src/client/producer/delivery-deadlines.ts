@@ -1,4 +1,4 @@
-// Extends delivery deadlines for time spent queued on a slow link, or with the process paused. throttles.ts does so for quotas.
+// Extends delivery deadlines by the time lost to a slow network or a paused process. throttles.ts does so for quotas.
 import { FREEZE_THRESHOLD_MS } from '../../base/async/freeze-watch.ts'
 import type { BatchOutcomesOptions } from './batch-outcomes.ts'
 import type { PartitionQueue } from './topic-queue.ts'
@@ -14,12 +14,12 @@ export class DeliveryDeadlines {
     this.#options = options
   }
 
-  /** Call at the start of each sender run, before expiring any records. */
+  /** Extends all delivery deadlines if the sender loop runs late because the process was paused. Call before expiring records. */
   extendForPause(nowMs: number): void {
     const frozenMs = nowMs - this.#nextRunMs
     if (frozenMs < FREEZE_THRESHOLD_MS) return
     const { accumulator, appender, options } = this.#options
-    // Records that were enqueued after the pause keep their deadlines.
+    // No deadline may end up more than one delivery timeout from now.
     const latestMs = nowMs + options.deliveryTimeoutMs
     for (const { batches } of accumulator.active) {
       for (const batch of batches) batch.deadlineMs = Math.min(batch.deadlineMs + frozenMs, latestMs)
@@ -27,7 +27,10 @@ export class DeliveryDeadlines {
     for (const topic of appender.unresolved()) topic.postponeWaiting(frozenMs, nowMs)
   }
 
-  /** Call at the end of each sender run. @returns when the next run is due; Infinity if no records are buffered */
+  /**
+   * Call at the end of each iteration of the sender loop.
+   * @returns when the next one is due; Infinity if no records are buffered
+   */
   planNextRun(nowMs: number): number {
     const isIdle = this.#options.accumulator.bufferedRecords === 0
     this.#nextRunMs = isIdle ? Number.POSITIVE_INFINITY : nowMs + RUN_INTERVAL_MS
@@ -35,8 +38,8 @@ export class DeliveryDeadlines {
   }
 
   /**
-   * Restarts the delivery timeout of a queue that waits for a slow link: a full buffer takes over two minutes at 2 Mbit/s. A
-   * queue whose first batch has had an error keeps its deadlines.
+   * Restarts the delivery timeout of a partition's batches while a slow network delays them: a full buffer takes over two minutes
+   * at 2 Mbit/s. Does nothing if the first batch has had an error.
    * @param fromMs when the broker last reported upload progress
    */
   restart({ batches }: PartitionQueue, fromMs: number): void {

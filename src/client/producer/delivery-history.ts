@@ -17,7 +17,6 @@ export class DeliveryHistory {
   #lastError: VltavaError | null = null
   readonly #unreachable = new Set<string>()
 
-  /** Used when a batch is split: both halves inherit its history. */
   copy(): DeliveryHistory {
     const copy = new DeliveryHistory()
     copy.#attempts = this.#attempts
@@ -36,7 +35,6 @@ export class DeliveryHistory {
     return this.#lastError
   }
 
-  /** Whether it is certain that no broker appended the batch. */
   get isDefinite(): boolean {
     return !this.#maybeAppended && !this.#isInFlight
   }
@@ -46,7 +44,6 @@ export class DeliveryHistory {
     this.#isInFlight = true
   }
 
-  /** The attempt was rejected, timed out, or lost its connection. */
   attemptFailed(error: VltavaError): void {
     this.#isInFlight = false
     this.#lastError = error
@@ -64,7 +61,6 @@ export class DeliveryHistory {
     if (broker !== undefined) this.#unreachable.add(broker)
   }
 
-  /** Records another unreachable replica for the error message. */
   notReachable(broker: string): void {
     this.#unreachable.add(broker)
   }

@@ -19,9 +19,8 @@ export class PartitionSequence {
   #nextSequence = 0
   /** The reason for a possible sequence gap before the queue's first batch; null if there is none. */
   #gapReason: string | null = null
-  /** The leader epoch of the last acknowledgement. */
+  /** The leader epoch in which a batch was last acknowledged. */
   #lastAckEpoch: LeaderEpoch = -1
-  /** When a batch was last assigned a sequence number. */
   #usedAtMs = 0
 
   get isContiguous(): boolean {

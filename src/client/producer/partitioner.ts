@@ -50,7 +50,6 @@ export interface StickyChoice {
 export class StickyPartitioner {
   #current: PartitionIndex | null = null
 
-  /** The current sticky partition; picks a new one if there is none. */
   partition(choice: StickyChoice): PartitionIndex {
     if (this.#current === null || this.#current >= choice.partitionsCount) this.#current = pick(choice)
     return this.#current

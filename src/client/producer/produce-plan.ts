@@ -1,4 +1,3 @@
-// Groups batches into produce requests, and limits the requests and bytes in flight to each broker.
 import type { LeaderEpoch, NodeId, TopicId } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { RequestOf } from '../../protocol/api.ts'
@@ -19,7 +18,7 @@ export interface SentBatch {
  */
 const SHARED_BATCH_MAX_BYTES = 64 * 1024
 
-/** Groups batches of different partitions into requests. Only a request with a single batch may exceed the limit. */
+/** Groups batches of different partitions into requests. Only a single batch may exceed `maxRequestBytes`. */
 export function planRequests(
   batches: readonly SentBatch[],
   maxRequestBytes: number,
@@ -80,7 +79,10 @@ interface BrokerLoad {
 export class InFlightRequests {
   readonly #loads = new Map<NodeId, BrokerLoad>()
 
-  /** Whether one more batch may be sent. @param plannedBytes bytes already planned for this broker in this run */
+  /**
+   * Whether one more batch may be sent to the broker.
+   * @param plannedBytes bytes selected for it but not yet sent
+   */
   hasCapacity(brokerId: NodeId, plannedBytes: number, quotaBytes: number = IN_FLIGHT_MAX_BYTES): boolean {
     const maxBytes = Math.min(quotaBytes, IN_FLIGHT_MAX_BYTES)
     const load = this.#loads.get(brokerId)

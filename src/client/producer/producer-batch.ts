@@ -1,4 +1,3 @@
-// One record batch in the producer, with the callbacks of its records.
 import { assert } from '../../base/assert.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import type { Cpu } from '../../base/cpu.ts'
@@ -20,13 +19,12 @@ export interface ProducerBatchOptions extends BatchBuilderOptions {
   readonly compression: CompressionType
   readonly createdAtMs: number
   readonly deadlineMs: number
-  /** Set for the halves of a split batch. */
   readonly history?: DeliveryHistory
 }
 
 const NO_PRODUCER: ProducerStamp = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
 
-/** Consecutive records with the same callback and timestamp. Under load a batch has a few runs and thousands of records. */
+/** Consecutive records with the same callback and timestamp, stored run-length encoded to save an object per record. */
 interface RecordRun {
   readonly onSettled: OnSettled
   readonly timestampMs: number
@@ -37,10 +35,9 @@ export class ProducerBatch {
   readonly topic: string
   readonly partition: PartitionIndex
   readonly createdAtMs: number
-  /** The delivery deadline; extended for quotas, slow links and process pauses. */
+  /** The delivery deadline; extended for quotas, slow networks and process pauses. */
   deadlineMs: number
   readonly history: DeliveryHistory
-  /** The pooled buffer that backs the batch, if any. */
   readonly buffer: Uint8Array | undefined
   /** Bytes counted against the producer's buffer; an upper bound of `sizeBytes`. */
   bufferedBytes = 0
@@ -54,7 +51,6 @@ export class ProducerBatch {
   #lastRun: RecordRun | null = null
   readonly #afterSettled: (() => void)[] = []
   #bytes: Uint8Array | null = null
-  /** The producer id, epoch and sequence currently encoded in `#bytes`. */
   #writtenStamp: ProducerStamp | null = null
   #isSettled = false
 
@@ -136,7 +132,6 @@ export class ProducerBatch {
     return parts
   }
 
-  /** Calls back after the callbacks of all records have run. */
   whenSettled(callback: () => void): void {
     this.#afterSettled.push(callback)
   }

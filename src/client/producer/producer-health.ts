@@ -15,7 +15,6 @@ export interface ProducerHealth {
 
 export function producerHealth(producer: {
   readonly accumulator: Accumulator
-  /** Topics with records that wait for metadata. */
   readonly unresolved: readonly TopicQueue[]
   readonly metadata: MetadataCache
   readonly nowMs: number

@@ -12,7 +12,7 @@ import type { ResolvedProducerOptions } from './producer-options.ts'
 /** The fraction of producer.id.expiration.ms that the client relies on. The rest is a margin for requests in transit. */
 const VALID_FRACTION = 0.5
 
-/** @param error null if the producer can continue */
+/** Called when an init-producer-id request completes; `error` is null if the producer can continue. */
 type OnResponse = (broker: BrokerView, error: VltavaError | null) => void
 
 export class ProducerIds {
@@ -23,7 +23,7 @@ export class ProducerIds {
   readonly #requesting = new Set<Connection>()
   /** Connections to brokers that cannot allocate ids until all nodes are upgraded. */
   readonly #unsupported = new WeakSet<Connection>()
-  /** The next unused epoch; null without a producer id. */
+  /** The producer id with its next unused epoch; null until an id is obtained. */
   #next: ProducerIdAndEpoch | null = null
   #receivedAtMs = 0
   #hasWarned = false
@@ -34,7 +34,7 @@ export class ProducerIds {
     this.#onResponse = onResponse
   }
 
-  /** Whether batches on this connection are idempotent. Warns once if a broker is too old for that. */
+  /** Whether batches on this connection are idempotent. Warns once if the broker is too old for idempotence. */
   isUsedOn(connection: Connection): boolean {
     if (!this.#options.idempotence) return false
     if (connection.supports(initProducerId) && !this.#unsupported.has(connection)) return true

@@ -171,7 +171,7 @@ export class Producer {
     )
     const settled: Promise<void>[] = []
     for (const { batches } of this.#accumulator.active) {
-      // Batches complete in order, so wait for the last. Seal it to keep later records out.
+      // A partition's batches complete in order, so wait for the last one, and close it to later records.
       const last = batches[batches.length - 1]!
       last.isSealed = true
       settled.push(new Promise((resolve) => last.whenSettled(resolve)))

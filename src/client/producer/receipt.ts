@@ -8,7 +8,7 @@ import { formatToken, type TokenMark, tokenTopic } from '../common/token.ts'
 export interface BatchAck {
   readonly offset: Offset
   readonly leaderEpoch: LeaderEpoch
-  /** Absent with acks 0. */
+  /** What a receipt needs for its replica list and consistency token; absent with acks 0. */
   readonly details?:
     | {
         readonly clusterId: ClusterId
@@ -42,7 +42,10 @@ export class BatchReceipt implements Receipt {
     this.#details = batch.details
   }
 
-  /** @throws VltavaError INVALID_ARGUMENT with acks 0. */
+  /**
+   * The log position just after the record, for a consistency token.
+   * @throws VltavaError INVALID_ARGUMENT with acks 0
+   */
   static markOf(receipt: Receipt): TokenMark {
     assert(receipt instanceof BatchReceipt, 'receipts come from a producer')
     const details = receipt.#details

@@ -38,10 +38,8 @@ export interface RecordAppenderOptions {
 export class RecordAppender {
   readonly #options: RecordAppenderOptions
   readonly #topics = new Map<string, TopicQueue>()
-  /** Topics with records that wait for metadata. */
   readonly #unresolved = new Set<TopicQueue>()
   readonly #unknownFields: UnknownFields
-  /** How long a record may wait for metadata. */
   readonly #waitMs: number
   /** Clock readings cached from the last record; NaN forces a new reading. */
   #wallMs = Number.NaN
@@ -126,7 +124,7 @@ export class RecordAppender {
     if (this.#unresolved.size > 0) metadata.requestRefresh()
   }
 
-  /** When the first waiting record expires; Infinity if there is none. */
+  /** When the first record that waits for metadata times out; Infinity if there is none. */
   get nextDeadlineMs(): number {
     let earliestMs = Number.POSITIVE_INFINITY
     for (const { waiting } of this.#unresolved) {
@@ -225,7 +223,6 @@ export class RecordAppender {
     }
   }
 
-  /** Fails the topic's waiting records if the oldest has timed out. */
   #expire(topic: TopicQueue, nowMs: number): void {
     const { metadata, options } = this.#options
     if (topic.waiting[0]!.enqueuedAtMs + this.#waitMs > nowMs) return

@@ -1,5 +1,3 @@
-// Drains batches from the accumulator and sends them to the partition leaders. batch-outcomes.ts handles the responses.
-
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
@@ -30,18 +28,18 @@ export interface SenderOptions extends BatchOutcomesOptions {
   readonly connections: Connections
 }
 
-/** The batches for one broker in one pass over the queues: at most one per partition. */
+/** The batches to send to one broker together: at most one per partition. */
 interface BrokerBatches {
   readonly broker: BrokerView
   readonly connection: Connection
   readonly batches: SentBatch[]
-  /** Free bytes in the link's upload window. More would queue in buffers and delay heartbeats and fetches. */
+  /** How many more bytes the network can take now. More would queue in buffers and delay heartbeats and fetches. */
   readonly linkCapacityBytes: number
   bytes: number
 }
 
 export class Sender {
-  /** Runs in a microtask, so that records sent synchronously share batches. */
+  /** The sender loop. It runs in a microtask, so that records sent synchronously share batches. */
   readonly loop: WorkLoop
   readonly #options: SenderOptions
   readonly #ids: ProducerIds
@@ -50,7 +48,6 @@ export class Sender {
   readonly #deadlines: DeliveryDeadlines
   readonly #wake = (): void => this.loop.wake()
   readonly #inFlight = new InFlightRequests()
-  /** With acks 0: connections whose socket buffer is too full. */
   readonly #draining = new Set<Connection>()
   /** Attempts in flight to deposed leaders, and when each times out. */
   readonly #oldLeaderAttempts = new Map<SendAttempt, number>()
@@ -113,14 +110,17 @@ export class Sender {
     }
     let earliestMs = Number.POSITIVE_INFINITY
     for (const queue of accumulator.pending) {
-      // An overdue batch is waiting for a connection or for capacity, which wakes the loop.
+      // An overdue batch needs no timer: the sender is woken when a connection or capacity becomes available.
       const dueMs = accumulator.dueMs(queue)
       if (dueMs > nowMs) earliestMs = Math.min(earliestMs, dueMs)
     }
     return earliestMs
   }
 
-  /** Adds the queue's next batch to the dispatch for its leader. @returns false if it cannot be sent now */
+  /**
+   * Adds the partition's next batch to those to send to its leader.
+   * @returns false if it cannot be sent now
+   */
   #route(queue: PartitionQueue, dispatches: Map<NodeId, BrokerBatches>, nowMs: number): boolean {
     const { accumulator, connections, options } = this.#options
     const broker =
@@ -159,7 +159,7 @@ export class Sender {
     return true
   }
 
-  /** The leader for the first batch. If there is none, the queue backs off or its batches fail. */
+  /** The partition's leader. If there is none, the partition backs off or its batches fail. */
   #findLeader(queue: PartitionQueue, nowMs: number): BrokerView | null {
     const { metadata } = this.#options
     const { topic, partition } = queue
@@ -212,7 +212,7 @@ export class Sender {
     return true
   }
 
-  /** Whether the upload window has space. One request is always allowed, so that another producer cannot starve this one. */
+  /** Whether the network can take more bytes. One request is always allowed, so that another producer cannot starve this one. */
   #fitsLink({ broker, bytes, linkCapacityBytes }: BrokerBatches): boolean {
     if (bytes < linkCapacityBytes) return true
     return bytes === 0 && this.#options.options.acks !== 0 && this.#inFlight.isIdle(broker.brokerId)

@@ -37,7 +37,6 @@ export class Throttles {
     return nowMs < untilMs + COOLDOWN_MS ? COOLDOWN_BYTES : Number.POSITIVE_INFINITY
   }
 
-  /** When the next throttle time ends; Infinity if there is none. */
   nextEndMs(nowMs: number): number {
     let endMs = Number.POSITIVE_INFINITY
     for (const { untilMs } of this.#watched.values()) if (untilMs > nowMs) endMs = Math.min(endMs, untilMs)
@@ -45,8 +44,8 @@ export class Throttles {
   }
 
   /**
-   * Restarts a queue's delivery timeout from the end of the last throttle time, unless it has had an unrelated error. A full
-   * buffer takes five minutes at 100 KiB/s, so a quota would otherwise fail most of its records.
+   * Restarts a partition's delivery timeout from the end of the last throttle time, unless it has had an unrelated error. A full
+   * buffer takes five minutes at 100 KiB/s, so a quota would otherwise fail most records.
    */
   postpone({ batches }: PartitionQueue, deliveryTimeoutMs: number): void {
     let deadlineMs = Number.NEGATIVE_INFINITY

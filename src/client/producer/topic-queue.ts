@@ -1,4 +1,3 @@
-// The queues of one topic in the producer: batches for each partition, and records that wait for metadata.
 import type { Random } from '../../base/random.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
@@ -27,9 +26,8 @@ export interface PendingRecord {
 export interface SendAttempt {
   readonly queue: PartitionQueue
   readonly batch: ProducerBatch
-  /** Whether it was sent while an earlier batch of the queue was in flight. */
   readonly isPipelined: boolean
-  /** null while in flight. */
+  /** The broker's acknowledgement or the error; null while the request is in flight. */
   outcome: BatchAck | VltavaError | null
 }
 
@@ -41,8 +39,8 @@ export class PartitionQueue {
   readonly retry = new LeaderRetry()
   readonly sequence = new PartitionSequence()
   /**
-   * The send attempts of the first batches, in order and all in leader epoch `retry.triedEpoch`. An attempt stays until its batch
-   * completes or is re-enqueued; a response after that is ignored.
+   * The send attempts of the oldest batches, in order, all to the same leader epoch. An attempt is removed when its batch
+   * completes or is re-enqueued; a later response is ignored.
    */
   readonly attempts: SendAttempt[] = []
   /** Bytes of all batches, as counted against the producer's buffer. */
@@ -79,7 +77,6 @@ export class TopicQueue {
     return this.#view
   }
 
-  /** The maximum batch size that the topic and `maxRequestBytes` allow. */
   get batchMaxBytes(): number {
     return this.#batchMaxBytes
   }
@@ -101,7 +98,7 @@ export class TopicQueue {
     }))
   }
 
-  /** Empties `waiting`, passing each record to a function that appends or fails it. */
+  /** Removes the records that wait for metadata, passing each to `handle`. */
   drainWaiting(handle: (record: PendingRecord) => void): void {
     const waiting = this.#waiting
     this.#waiting = []
@@ -111,7 +108,7 @@ export class TopicQueue {
     for (const callback of callbacks) callback()
   }
 
-  /** Calls back once the records now in `waiting` have been drained; immediately if it is empty. */
+  /** Calls back once the records now waiting for metadata are in batches or have failed; immediately if there are none. */
   whenDrained(callback: () => void): void {
     if (this.#waiting.length === 0) callback()
     else this.#afterDrained.push(callback)

@@ -1,23 +1,26 @@
-// Distinguishes a slow link from a dead one. Kernels and proxies buffer megabytes, so only the receiver knows a transfer's
-// progress. Downloads are observed directly; upload progress is inferred from responses, pongs and progress reports.
+// Distinguishes a slow connection from a dead one. Kernels and proxies buffer megabytes, so only the receiver knows a transfer's
+// progress. Downloads are observed directly; uploads through responses, pongs and the receiver's count of received bytes.
 import type { Clock } from '../../base/clock.ts'
 import { TransferWindow } from './transfer-window.ts'
 
-/** The minimum that counts as progress; fewer bytes may be just frame headers or pongs. */
+/** The fewest received bytes that count as download progress; fewer may be just frame headers or pongs. */
 export const PROGRESS_BYTES = 1_024
 const FRAME_HEADER_BYTES = 14
-/** On a slow link, a transfer of this size noticeably delays the messages queued after it. */
+/** On a slow network, a transfer of this size noticeably delays the messages queued after it. */
 export const LARGE_TRANSFER_BYTES = 16 * 1024
-/** The transfer window of a link that counts as fast (32 MiB/s). */
+/** A connection counts as fast once this many bytes may be in flight, which corresponds to 32 MiB/s. */
 const FAST_WINDOW_BYTES = 64 * 1024 * 1024
-/** If two progress measurements are further apart than this, the link may have been idle in between. */
+/** If two throughput measurements are further apart than this, the connection may have been idle in between. */
 const OBSERVATION_GAP_MAX_MS = 750
 
 export interface LinkMonitorOptions {
   readonly clock: Clock
   /** Total bytes received, including those of an incomplete message. */
   readonly receivedBytes: () => number
-  /** @returns the correlation id that `pongReceived` will get; null if the connection is closed */
+  /**
+   * Sends a ping.
+   * @returns its correlation id; null if the connection is closed
+   */
   readonly sendPing: () => number | null
 }
 
@@ -25,7 +28,7 @@ export class LinkMonitor {
   readonly #options: LinkMonitorOptions
   readonly #download = new TransferWindow()
   readonly #upload = new TransferWindow()
-  /** `sentBytes` after each outstanding ping, by correlation id, oldest first. */
+  /** For each unanswered ping, by correlation id: the total bytes sent up to and including it. */
   readonly #pings = new Map<number, number>()
   readonly #uploadWaiters = new Set<() => void>()
   #downloads = 0
@@ -33,7 +36,6 @@ export class LinkMonitor {
   #confirmedBytes = 0
   #reportedBytes = 0
   #reportedAtMs = Number.NEGATIVE_INFINITY
-  /** `receivedBytes` at the end of the last complete message. */
   #bytesAtMessage: number
   /** Received bytes other than responses. Notifications could arrive forever, so they do not count as progress. */
   #unrequestedBytes = 0
@@ -50,7 +52,6 @@ export class LinkMonitor {
     return this.#sentBytes
   }
 
-  /** The part of `sentBytes` that is known to have arrived. */
   get confirmedBytes(): number {
     return this.#confirmedBytes
   }
@@ -68,20 +69,23 @@ export class LinkMonitor {
     return this.#sentBytes - this.#confirmedBytes >= LARGE_TRANSFER_BYTES
   }
 
-  /** The `maxBytes` for the next fetch: an equal share of the download window among the large fetches in flight. */
+  /** The `maxBytes` for the next fetch: the limit on incoming bytes in flight, divided among the large fetches. */
   get downloadShareBytes(): number {
     const { clock, receivedBytes } = this.#options
     this.#download.transferred(receivedBytes(), clock.monotonicMs())
     return Math.max(LARGE_TRANSFER_BYTES, Math.floor(this.#download.bytes / (this.#downloads + 1)))
   }
 
-  /** Registers a fetch that is likely to fill its share of the window. @returns a function to call when it completes */
+  /**
+   * Counts a large fetch as in flight, so that others get less bandwidth.
+   * @returns a function to call when it completes
+   */
   beginDownload(): () => void {
     this.#downloads++
     return () => void this.#downloads--
   }
 
-  /** Free bytes in the upload window; negative after a large message. At 0 or less, wait for `onUploadCapacity`. */
+  /** How many more bytes may be sent before earlier ones are confirmed. At 0 or less, wait for `onUploadCapacity`. */
   get uploadCapacityBytes(): number {
     this.#upload.transferred(this.#confirmedBytes, this.#options.clock.monotonicMs())
     return this.#upload.bytes - (this.#sentBytes - this.#confirmedBytes)
@@ -97,7 +101,7 @@ export class LinkMonitor {
     this.#sentBytes += bytes
   }
 
-  /** Called after sending bulk data. Its response may be slow or never come, so a ping confirms its arrival. */
+  /** Called after sending record batches. Their response may be slow or never come, so a ping confirms their arrival. */
   payloadSent(): void {
     this.#pingIfHalfFull()
   }
@@ -107,7 +111,6 @@ export class LinkMonitor {
     if (!isRequested) this.#unrequestedBytes += bytes + FRAME_HEADER_BYTES
   }
 
-  /** Records that the remote end has received the first `bytes` bytes sent. */
   confirm(bytes: number): void {
     if (bytes <= this.#confirmedBytes) return
     this.#confirmedBytes = Math.min(bytes, this.#sentBytes)
@@ -127,7 +130,10 @@ export class LinkMonitor {
     this.confirm(this.#pings.get(correlationId) ?? 0)
   }
 
-  /** Handles a progress report for a partly received message. @returns whether it confirms additional bytes */
+  /**
+   * Handles the remote end's count of received bytes.
+   * @returns whether the count confirms additional bytes
+   */
   progressReported(receivedBytes: number): boolean {
     if (receivedBytes <= Math.max(this.#confirmedBytes, this.#reportedBytes)) return false
     const nowMs = this.#options.clock.monotonicMs()
@@ -140,7 +146,7 @@ export class LinkMonitor {
   }
 
   /**
-   * Call regularly while requests are in flight.
+   * Measures download progress; call regularly while requests are in flight.
    * @returns a lower bound of when response bytes last arrived
    */
   poll(nowMs: number): number {
@@ -156,7 +162,9 @@ export class LinkMonitor {
     return this.#downloadedAtMs
   }
 
-  /** Resets both transfer windows after a request timeout, which may be the only sign that the link has slowed down. */
+  /**
+   * Lowers the limits on bytes in flight after a request timeout, which may be the only sign that the network has slowed down.
+   */
   timedOut(nowMs: number): void {
     this.#download.reset(this.#options.receivedBytes(), nowMs)
     this.#upload.reset(this.#confirmedBytes, nowMs)

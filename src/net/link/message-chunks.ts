@@ -1,9 +1,12 @@
-// The WebSocket of browsers and Bun delivers only complete messages, so a slow link looks like a dead one. Such clients therefore
-// receive large messages in chunks.
+// The WebSocket of browsers and Bun delivers only complete messages, so a slow network looks like a dead one. Such clients
+// therefore receive large messages in chunks.
 import { VltavaError } from '../../model/errors.ts'
 
 const CHUNK_MIN_BYTES = 16 * 1024
-/** Each chunk costs the receiver an event. Messages are sized to the link's speed, so this many chunks always show progress. */
+/**
+ * The most chunks per message; each costs the receiver an event. Messages are sized to the network's speed, so these suffice to
+ * show progress.
+ */
 const CHUNKS_MAX = 32
 
 export const CHUNKED_FROM_BYTES = 2 * CHUNK_MIN_BYTES

@@ -1,23 +1,28 @@
-/** The window is what the link transfers in this time, and so about how long heartbeats and commits queue behind bulk data. */
+/**
+ * Bytes in flight are limited to what the network transfers in this time, which bounds how long heartbeats queue behind bulk
+ * data.
+ */
 const WINDOW_MS = 2_000
 /** Minimum duration of a rate sample, so that a burst absorbed by a buffer has little effect. */
 const SAMPLE_MS = 1_000
-/** The sample duration until the link first saturates; lets the window grow eightfold per round trip. */
+/**
+ * The throughput sampling period until the network first saturates; short, so that the window can grow eightfold per round trip.
+ */
 const STARTUP_SAMPLE_MS = 250
-/** The initial window: one second at 2 Mbit/s. A fast link outgrows it in a few round trips. */
+/** The initial limit on bytes in flight: one second at 2 Mbit/s. A fast network outgrows it in a few round trips. */
 const INITIAL_BYTES = 256 * 1024
 const MIN_BYTES = 32 * 1024
 
 /**
  * Limits the bytes in flight in one direction, like a congestion window. It grows with measured throughput and shrinks only when
- * the link is saturated, so neither an idle period nor a slow broker reduces it.
+ * the network is saturated, not when it is idle or the broker is slow.
  */
 export class TransferWindow {
   #bytes = INITIAL_BYTES
   #sampleStartMs = Number.NEGATIVE_INFINITY
   #sampleStartBytes = 0
   #sampleMinMs = STARTUP_SAMPLE_MS
-  /** When the link became saturated; null while it is not. */
+  /** When the network became the bottleneck; null while it is not. */
   #saturated: { readonly sinceMs: number; readonly totalBytes: number } | null = null
 
   get bytes(): number {
@@ -32,7 +37,7 @@ export class TransferWindow {
     if (elapsedMs >= SAMPLE_MS) this.#startSample(totalBytes, nowMs)
   }
 
-  /** Called while a message is partly transferred. After SAMPLE_MS of that, the measured rate is the link's capacity. */
+  /** Called while a message is partly transferred. If that lasts for SAMPLE_MS, the measured rate is the network's capacity. */
   saturated(totalBytes: number, nowMs: number): void {
     this.#saturated ??= { sinceMs: nowMs, totalBytes }
     const elapsedMs = nowMs - this.#saturated.sinceMs
@@ -43,12 +48,10 @@ export class TransferWindow {
     this.#startSample(totalBytes, nowMs)
   }
 
-  /** Called when the link is no longer saturated. */
   drained(): void {
     this.#saturated = null
   }
 
-  /** Shrinks the window to at most its initial size. */
   reset(totalBytes: number, nowMs: number): void {
     this.#bytes = Math.min(this.#bytes, INITIAL_BYTES)
     this.#startSample(totalBytes, nowMs)

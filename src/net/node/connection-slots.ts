@@ -7,12 +7,12 @@ export interface ConnectionSlotsOptions {
 }
 
 /**
- * Reserves connection slots for peers, so that idle clients cannot lock other nodes out. Sockets with a pending handshake may use
- * the reserved slots too; when none is left, the oldest of them is disconnected.
+ * Reserves part of the connection limit for other nodes, so that idle clients cannot lock them out. Sockets with a pending
+ * handshake may use the reserve too; when it runs out, the oldest of them is disconnected.
  */
 export class ConnectionSlots {
   readonly #options: ConnectionSlotsOptions
-  /** Oldest first. Plain HTTP sockets stay in this set. */
+  /** Sockets that have not completed the handshake, oldest first; includes plain HTTP ones. */
   readonly #pendingHandshakes = new Set<Socket>()
   readonly #sockets = new Set<Socket>()
   #clients = 0
@@ -21,7 +21,6 @@ export class ConnectionSlots {
     this.#options = options
   }
 
-  /** Estimated memory of client connections. */
   get memory(): MemoryUse {
     const { total, forPeers } = this.#options
     return {
@@ -35,7 +34,7 @@ export class ConnectionSlots {
     this.#pendingHandshakes.add(socket)
     socket.once('close', () => this.#remove(socket))
     const { total, forPeers } = this.#options
-    // When full, evict the oldest pending socket rather than the new one, which may be a peer.
+    // At the connection limit, evict the oldest socket without a handshake rather than the new one, which may be a peer.
     if (forPeers === 0 || this.#sockets.size < total || this.#pendingHandshakes.size === 1) return
     const [oldest] = this.#pendingHandshakes
     this.#remove(oldest!)
@@ -47,7 +46,10 @@ export class ConnectionSlots {
     this.#pendingHandshakes.delete(socket)
   }
 
-  /** Called when a socket completes its handshake. @returns false if no client slot is free */
+  /**
+   * Called when a socket completes its handshake.
+   * @returns false at the limit of client connections
+   */
   admit(socket: Socket, caller: 'client' | 'peer'): boolean {
     if (caller === 'client') {
       if (this.#clients >= this.#options.total - this.#options.forPeers) return false

@@ -26,7 +26,6 @@ export class FrameHeaderParser {
     return this.#payloadBytes
   }
 
-  /** Payload bytes of the latest frame that have not arrived yet. */
   get remainingBytes(): number {
     return this.#remainingBytes
   }

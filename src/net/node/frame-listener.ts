@@ -55,7 +55,7 @@ export class TcpListenerFactory implements FrameListenerFactory {
     }
     const terminator =
       options.tls === undefined ? null : new TlsTerminator({ tls: options.tls, clock, warnings, onAccepted })
-    // Slots are acquired only after the TLS handshake and authentication, so limit the raw sockets as well.
+    // Clients count against the connection limit only after TLS and authentication, so limit the raw sockets as well.
     if (terminator !== null || options.needsLogin) server.maxConnections = connectionsMax
     server.on('connection', (socket) => {
       // Ignore socket errors: a 'close' event always follows.

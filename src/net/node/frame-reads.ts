@@ -11,9 +11,9 @@ const SCRATCH_BYTES = 16 * 1024
 /** Chooses the buffer for each read and forwards all bytes in order. It never overwrites bytes that it has forwarded. */
 export class FrameReadBuffers {
   readonly #scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
-  /** null while the stream is still HTTP. */
+  /** The WebSocket frame header parser; null until the HTTP upgrade. */
   #headers: FrameHeaderParser | null = null
-  /** The partly received payload. It is not zeroed, so it is forwarded only when full. */
+  /** The partly received frame payload. The buffer is uninitialized, so it is passed on only when full. */
   #payload: Buffer | null = null
   #target: Buffer = this.#scratch
 
@@ -51,7 +51,7 @@ export class FrameReadBuffers {
     return this.#copy(readBytes - receivedBytes)
   }
 
-  /** Avoids Buffer's shared pool: a retained message would pin more memory than the consumer accounts for. */
+  /** Copies bytes without Buffer's shared pool, where a retained message would pin more memory than the consumer accounts for. */
   #copy(bytes: number): Buffer {
     const copy = Buffer.allocUnsafeSlow(bytes)
     this.#scratch.copy(copy, 0, 0, bytes)

@@ -50,7 +50,7 @@ export class FrameSocket implements FrameStream {
     this.requestBytes = new PooledReader(memoryPool, {
       pause: () => this.#pause('memoryPool', true),
       resume: () => this.#pause('memoryPool', false),
-      // Kafka's protocol has no pings.
+      // A paused Kafka client gets no keepalives: its protocol has no pings.
       sendKeepalive: () => {},
       abort: () => socket.destroy(),
     })

@@ -7,9 +7,8 @@ type Receiver = Pick<FrameHandlers, 'onFrame' | 'onBadSize'>
 /** Splits socket reads into size-prefixed frames. A frame within one read is a view of it; a longer one is copied once. */
 export class FrameSplitter {
   maxBytes: number
-  /** The first bytes of an incomplete frame, including its size prefix. */
   #partial: Buffer | null = null
-  /** The buffer of an incomplete frame. Allocated on its second read, after the request memory pool has admitted it. */
+  /** The buffer of an incomplete frame. Allocated only on the frame's second read, once the request memory limit allows it. */
   #frame: Buffer | null = null
   #filledBytes = 0
   #isStopped = false
@@ -24,7 +23,6 @@ export class FrameSplitter {
     return this.#partial.length < SIZE_BYTES ? SIZE_BYTES : this.#partial.readInt32BE(0)
   }
 
-  /** Ignores all further bytes. */
   stop(): void {
     this.#isStopped = true
     this.#partial = null
@@ -60,7 +58,7 @@ export class FrameSplitter {
     return at > 0
   }
 
-  /** Moves `#partial` into a buffer of the frame's size, or prepends it to the read if the size prefix is still incomplete. */
+  /** Combines the buffered start of a frame with the next socket read. */
   #continueWith(read: Buffer): Buffer {
     const partial = this.#partial
     if (partial === null) return read

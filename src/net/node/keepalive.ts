@@ -42,7 +42,10 @@ export class Keepalive {
     this.#messages++
   }
 
-  /** Called for each ping or pong received. @param bytes its size including the frame header */
+  /**
+   * Called for each ping or pong received.
+   * @param bytes its size including the frame header
+   */
   controlReceived(bytes: number): void {
     this.#controls++
     this.#controlBytes += bytes
@@ -84,7 +87,7 @@ export class Keepalive {
   /** @param dataBytes bytes received since the last tick, without pings and pongs */
   #isAlive(dataBytes: number): boolean {
     if (this.#messages > 0) {
-      // This ignores the start of a following message in the same read, at most 64 KiB.
+      // A message has completed. Bytes of the next one in the same socket read (at most 64 KiB) go uncounted.
       this.#unfinishedBytes = 0
       return true
     }

@@ -1,4 +1,3 @@
-// Code shared by the native and Kafka listeners.
 import type { AddressInfo, Server } from 'node:net'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
@@ -20,11 +19,10 @@ export interface ListenerSettings {
   readonly requestsMaxBytes?: number
   /** Maximum unsent response bytes, excluding record batches; beyond it connections are closed. Default: no limit. */
   readonly outputBuffersMaxBytes?: number
-  /** Limits shared by several listeners; overrides the ones above. */
+  /** Connection and memory limits shared by several listeners; overrides the individual limit settings. */
   readonly capacity?: ListenerCapacity
 }
 
-/** The file descriptors and memory that connections may use. */
 export interface ListenerCapacity {
   readonly connectionsMax: number
   readonly slots: ConnectionSlots

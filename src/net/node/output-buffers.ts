@@ -71,7 +71,10 @@ export class OutputBuffers {
     this.#queues.delete(socket)
   }
 
-  /** A socket reports only how many bytes are left, so the counted bytes shrink in proportion. */
+  /**
+   * Updates each socket's unsent response bytes. A socket reports only its total, record batches included, so they are scaled in
+   * proportion.
+   */
   #subtractSent(): void {
     this.#countedBytes = 0
     for (const [{ writableLength }, queue] of this.#queues) {

@@ -2,7 +2,7 @@
 // first unreadable block, so it is only given the output of `formatPem`.
 
 export interface PemBlock {
-  /** Such as `CERTIFICATE`. */
+  /** The type in the PEM BEGIN line, such as `CERTIFICATE`. */
   readonly label: string
   /** null if a marker is missing or the text between the markers is not base64. */
   readonly der: Buffer | null

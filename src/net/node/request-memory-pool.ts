@@ -37,7 +37,6 @@ export class RequestMemoryPool {
   readonly #maxBytes: number
   #bytes = 0
   readonly #waiting = new Set<PooledReader>()
-  /** When each message that is being received began, oldest first. */
   readonly #receivingSinceMs = new Map<PooledReader, number>()
   #isTickScheduled = false
 
@@ -85,7 +84,6 @@ export class RequestMemoryPool {
     this.#receivingSinceMs.delete(reader)
   }
 
-  /** Queues a reader; its `admit` is called once memory is free. */
   wait(reader: PooledReader): void {
     this.#waiting.add(reader)
     this.#scheduleTick()
@@ -120,7 +118,6 @@ export class PooledReader implements RequestBytes {
   readonly #pool: RequestMemoryPool
   #receivingBytes = 0
   #servedBytes = 0
-  /** The size of the message that is waiting for memory; null if there is none. */
   #waitingBytes: number | null = null
   #isThrottled = false
 
@@ -146,7 +143,7 @@ export class PooledReader implements RequestBytes {
    */
   read(unfinishedBytes: number, hasMessageEnded: boolean): void {
     if (this.#waitingBytes !== null) {
-      // These bytes were read before the socket paused.
+      // The socket is already paused, but delivered bytes that it had read before.
       this.#waitingBytes = unfinishedBytes
       return
     }
@@ -173,7 +170,6 @@ export class PooledReader implements RequestBytes {
     }
   }
 
-  /** Called when memory is available for the waiting message. */
   admit(): void {
     const bytes = this.#waitingBytes ?? 0
     this.#waitingBytes = null

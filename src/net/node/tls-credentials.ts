@@ -70,7 +70,8 @@ export function parseCredentials(
   const pairs = parseKeys(key, invalid).flatMap((one) =>
     all.filter((own) => own.checkPrivateKey(one.key)).map((own) => ({ own, pem: one.pem })),
   )
-  // A renewed certificate may have been appended to the old one, and a CA may have come with its own key.
+  // If several certificates match a key, prefer a non-CA one, then a currently valid one: a file may hold old and renewed
+  // certificates.
   const rank = (own: X509Certificate): number =>
     (own.ca ? 2 : 0) + (validityProblem(own, nowMs) === null ? 0 : 1)
   const [pair] = pairs.toSorted((a, b) => rank(a.own) - rank(b.own))
@@ -94,7 +95,6 @@ export function parseCredentials(
   return credentials
 }
 
-/** @param cert comes from `parseCredentials` */
 export function certificateInfo(cert: string): CertificateInfo {
   const { serialNumber, validFrom, validTo, keyUsage } = new X509Certificate(cert)
   // `keyUsage` holds the extended usages. A certificate without them serves every purpose.

@@ -1,5 +1,3 @@
-// Translates OpenSSL error codes into messages with a cause and a remedy, for clients and servers.
-
 const UNKNOWN_CA = /^(UNABLE_TO_(GET_ISSUER_CERT|VERIFY_LEAF)|SELF_SIGNED_CERT_IN|CERT_SIGNATURE_FAILURE)/
 
 export const NO_CLIENT_CERTIFICATE =

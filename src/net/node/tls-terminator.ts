@@ -16,7 +16,6 @@ import { acceptProblem, clientCertificateProblem, NO_CLIENT_CERTIFICATE } from '
 const HANDSHAKE_RECORD = 0x16
 
 export interface AcceptedSocket {
-  /** The socket for application data. */
   readonly socket: Socket
   /** The socket that the listener accepted; `socket` itself without TLS. */
   readonly tcp: Socket
@@ -42,7 +41,7 @@ export class TlsTerminator {
   readonly #options: TlsTerminatorOptions
   /** This server never listens. It exists because a tls.Server verifies client certificates and a bare TLSSocket does not. */
   readonly #server: Server
-  /** Keyed by address, since a TLSSocket does not expose its underlying socket. Bounded by the listener's connection limit. */
+  /** TLS handshakes in progress, keyed by address because a TLSSocket hides its TCP socket. Bounded by the connection limit. */
   readonly #pending = new Map<string, PendingHandshake>()
   #credentials: TlsCredentials
 
@@ -104,7 +103,8 @@ export class TlsTerminator {
       this.#credentials = credentials
       this.#useCredentials()
     }
-    // The TLSSocket inherits this. Otherwise a client that disconnects mid-handshake would keep its slot until the deadline.
+    // The TLSSocket inherits `allowHalfOpen`; with it, a client that disconnects mid-handshake would hold a socket until the
+    // timeout.
     tcp.allowHalfOpen = false
     this.#server.emit('connection', tcp)
   }
@@ -113,8 +113,8 @@ export class TlsTerminator {
     const options = secureContextOptions(this.#credentials)
     this.#server.setSecureContext(options)
     if (options.allowPartialTrustChain !== true) return
-    // The tls.Server of Node 20 to 24 drops this option, so set it on the server's new context. If these internal fields
-    // disappear, this fails closed: clients of an intermediate CA are rejected.
+    // The tls.Server of Node 20 to 24 drops `allowPartialTrustChain`, so set it through internal fields. If those disappear, this
+    // fails closed: clients of an intermediate CA are rejected.
     const { _sharedCreds } = this.#server as { _sharedCreds?: SecureContext }
     const context = _sharedCreds?.context as { setAllowPartialTrustChain?(): void } | undefined
     context?.setAllowPartialTrustChain?.()
@@ -151,7 +151,7 @@ export class TlsTerminator {
 
   #reject(socket: TLSSocket, problem: string): void {
     this.#warn('certificate', socket.remoteAddress, problem)
-    // Keep reading: closing with unread bytes would reset the connection before the response arrives. The deadline still applies.
+    // Keep reading until the handshake timeout: closing with unread bytes would reset the connection before the response arrives.
     socket.end(this.#options.rejectionResponse?.(problem) ?? '').resume()
   }
 

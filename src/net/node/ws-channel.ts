@@ -18,9 +18,8 @@ import { type CorkMode, WsFrameWriter } from './ws-frame-writer.ts'
 export type Masking = 'none' | 'zero-key' | 'random-key'
 
 export interface WsChannelOptions {
-  /** Open, and paused until the channel is started. */
+  /** An open WebSocket, paused until the channel is started. */
   readonly ws: WebSocket
-  /** The socket that `ws` reads and writes. */
   readonly socket: Socket
   /** The TCP socket under TLS; the same as `socket` without TLS. */
   readonly tcp: Socket
@@ -38,7 +37,6 @@ export interface WsChannelOptions {
   readonly onClosed?: (channel: WsChannel) => void
 }
 
-/** The RFC 6455 close code for an unsupported data type. */
 const UNSUPPORTED_DATA = 1003
 /** A ping or pong frame has 2 bytes besides its data, and 4 bytes of masking key if a client sends it. */
 const CONTROL_HEADER_BYTES = 2
@@ -46,7 +44,6 @@ const MASK_BYTES = 4
 /** The most that Node reads from a socket at once. */
 const READ_MAX_BYTES = 64 * 1024
 
-/** A `Channel` over a ws WebSocket, on the client or the server side. */
 export class WsChannel implements Channel, Liveness {
   readonly remoteAddress: string
   readonly dialedUrl: string | null
@@ -63,7 +60,7 @@ export class WsChannel implements Channel, Liveness {
   readonly #memoryPool: RequestMemoryPool | undefined
   readonly #outputBuffers: OutputBuffers | undefined
   readonly #frameHeaders = new FrameHeaderParser()
-  /** Set only on the server side of client connections. */
+  /** Accounts for this connection's request memory; set only on the server side of client connections. */
   #reader: PooledReader | null = null
   #handlers: ChannelHandlers | null = null
   /** False once this end has closed; no more messages are delivered. */
@@ -204,7 +201,7 @@ export class WsChannel implements Channel, Liveness {
     } else {
       this.#writer.write(parts)
     }
-    // Account only for client connections: a peer's connection is never closed to save memory.
+    // Only client connections count against the limit on unsent responses: a peer's is never closed to save memory.
     if (this.#reader !== null) this.#outputBuffers?.add(this.#socket, parts)
   }
 
@@ -212,7 +209,7 @@ export class WsChannel implements Channel, Liveness {
     this.setPaused(false)
     this.#isDelivering = false
     this.#ws.close(code, sanitizeCloseReason(reason))
-    // ws has the same timeout, but on the global timers, which a test runner may have faked.
+    // ws has its own close timeout, but on the global timers, which a test runner may have faked.
     if (this.#ws.readyState === this.#ws.CLOSING)
       this.#closeTimer ??= this.#clock.setTimer(CLOSE_TIMEOUT_MS, () => this.#socket.destroy())
   }

@@ -4,7 +4,7 @@ import type { Socket } from 'node:net'
 import { queueMicrotask } from '../../base/async/microtask.ts'
 import { setImmediate } from '../../platform/node/real-timers.ts'
 
-/** Up to this size copying is cheaper than one more buffer in a vectored write. */
+/** Message parts up to this size are copied together, which is cheaper than one more buffer in a vectored write. */
 const COALESCED_MAX_BYTES = 4 * 1024
 const FINAL_BINARY_FRAME = 0x82
 const MASKED = 0x80
@@ -61,7 +61,6 @@ export class WsFrameWriter {
     this.#socket.uncork()
   }
 
-  /** Builds the frame header for a payload of `length` bytes, followed by the `copied` parts. */
   #frame(length: number, copied: readonly Uint8Array[]): Buffer {
     const lengthBytes = length < 126 ? 0 : length < 65_536 ? 2 : 8
     let position = 2 + lengthBytes + (this.#hasZeroMask ? MASK_BYTES : 0)

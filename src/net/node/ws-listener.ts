@@ -26,7 +26,6 @@ import { checkUpgrade, dialedUrlFromHeaders, requestPath, type UpgradeRejection 
 import { WsChannel } from './ws-channel.ts'
 import { type WebSocket, WebSocketServer, WS_OPTIONS } from './ws-library.ts'
 
-/** Creates listeners that serve WebSockets and plain HTTP routes on one port. */
 export class WsListenerFactory implements ListenerFactory {
   readonly #options: ListenerSettings
 

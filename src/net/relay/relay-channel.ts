@@ -81,7 +81,7 @@ export class RelayChannel implements Channel {
     else this.close(CLOSE_CODES.MESSAGE_TOO_LARGE.code, `a message of ${message.length} bytes`)
   }
 
-  /** Called when the other end closes the relay, or the carrier connection closes. */
+  /** Called when the other end closes the tunnel, or the connection that carries it closes. */
   ended(reason: CloseReason = ABNORMAL): void {
     if (!this.isOpen) return
     this.#closeReason = reason

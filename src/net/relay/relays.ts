@@ -19,11 +19,10 @@ export interface RelaysOptions {
 
 export class Relays {
   readonly #options: RelaysOptions
-  /** The relay channels by underlying connection and relay id; removed when that connection closes. */
   readonly #channels = new Map<Connection, Map<number, RelayChannel>>()
   #nextRelayId = 0
 
-  /** Registers the handlers. The router lets only authenticated peers call them. */
+  /** Registers the relay API handlers, which only authenticated peers may call. */
   constructor(options: RelaysOptions) {
     this.#options = options
     const { router } = options

@@ -91,13 +91,12 @@ class WebChannel implements Channel {
   readonly #ws: BrowserWebSocket
   readonly #clock: Clock
   #handlers: ChannelHandlers | null = null
-  /** Messages that arrived before `start`. */
   #earlyMessages: Uint8Array[] = []
   #messageMaxBytes = MESSAGE_MAX_BYTES
   #state: 'open' | 'closing' | 'closed' = 'open'
   #closeTimer: Timer | null = null
   #drainTimer: Timer | null = null
-  /** Set if the channel closed before the messages in `#earlyMessages` were delivered. */
+  /** The close reason, held back until the messages that arrived before `start` are delivered. */
   #earlyClose: CloseReason | null = null
 
   constructor(options: {
@@ -177,7 +176,6 @@ class WebChannel implements Channel {
   #onClosed(reason: CloseReason): void {
     if (this.#state === 'closed') return
     if (this.#handlers === null || this.#earlyMessages.length > 0) {
-      // Deliver the buffered messages before reporting the close.
       this.#earlyClose = reason
       return
     }

@@ -34,7 +34,7 @@ export const findCoordinator = defineApi({
   }),
   response: struct({
     brokerId: nodeIdSchema,
-    /** The id of `__consumer_offsets`. A new leader of the partition below is the new coordinator. */
+    /** The topic id of `__consumer_offsets`. The leader of the group's partition in it is the coordinator. */
     topicId: topicIdSchema,
     partition: partitionIndexSchema,
     leaderEpoch: leaderEpochSchema,
@@ -101,7 +101,7 @@ export const groupHeartbeat = defineApi({
   ],
 })
 
-/** Carries no assignment, so it cannot race with or contradict a heartbeat response. */
+/** Tells a member to heartbeat now. It carries no assignment, so it cannot contradict a heartbeat response. */
 export const groupChanged = defineApi({
   key: 14,
   name: 'group-changed',

@@ -7,7 +7,7 @@ import {
 import { boolean, integer, list, nullable, oneOf, struct, text } from '../../schema/schema.ts'
 import { defineApi } from '../api.ts'
 
-/** Large enough for a token plus its SASL framing. */
+/** A SASL message; large enough for an auth token plus its framing. */
 const messageSchema = text(LOGIN_TOKEN_MAX_CHARACTERS + 768)
 
 export const logIn = defineApi({

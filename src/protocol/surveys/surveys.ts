@@ -104,7 +104,7 @@ export const surveyTopics = defineApi({
           belowMinimum: amount,
           /** The condition of the worst partition. */
           condition: oneOf(PARTITION_CONDITIONS),
-          /** The first partition in that condition. */
+          /** The first of the partitions with the worst health. */
           worstPartition: partitionIndexSchema,
         }),
         SURVEY_ROWS_MAX,
@@ -161,9 +161,9 @@ export const surveyLags = defineApi({
     groups: list(
       struct({
         groupId: groupIdSchema,
-        /** As in list-groups. */
+        /** `classic` if the group uses Kafka's classic protocol. */
         kind: oneOf(GROUP_KINDS),
-        /** As in list-groups. */
+        /** The group's state; `reconciling` means that a partition is moving to another member. */
         state: oneOf(GROUP_STATES),
         /** The number of members. */
         members: amount,
@@ -181,7 +181,7 @@ export const surveyLags = defineApi({
           }),
           LAG_METRIC_PARTITIONS_MAX,
         ),
-        /** Whether the verdict is `falling behind`; `verdict` is then `catching up`. */
+        /** Whether the group is behind and its lag grows. `verdict` then says `catching up`, for 0.2.0 clients. */
         isFallingBehind: withOmittedFallback(boolean(), false),
       }),
       LAG_METRIC_PARTITIONS_MAX,

@@ -1,4 +1,4 @@
-// Encodes and decodes msgpack. Received bytes pass the structure scan, then msgpackr, then the schema.
+// Encodes and decodes msgpack. Received bytes are checked by structure-scan.ts, decoded by msgpackr, then validated by a schema.
 import { Packr, RESERVE_START_SPACE } from 'msgpackr/pack'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -163,7 +163,6 @@ function integerAt(header: Uint8Array, position: number): number {
   }
 }
 
-/** Bytes of an integer that `integerAt` accepted. */
 function integerBytes(header: Uint8Array, position: number): number {
   const marker = header[position]!
   if (marker <= 0x7f || marker >= 0xe0) return 1

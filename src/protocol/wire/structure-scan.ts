@@ -34,7 +34,6 @@ export function scanValue(bytes: Uint8Array, start: number): number {
     if (position >= end) throw violation(end, 'the value ends early')
     const marker = bytes[position]!
     if (marker <= 0x7f || marker >= 0xe0) {
-      // Fast path for small integers, which make up most of a header.
       position++
     } else if ((marker & 0xf0) === 0x90 || marker === 0xdc || marker === 0xdd) {
       const count = lengthAt(bytes, position)
@@ -101,7 +100,6 @@ function describeMarker(marker: number): string {
   return (marker & 0xf0) === 0x80 || marker === 0xde || marker === 0xdf ? 'map' : 'extension type'
 }
 
-/** The size of the marker and length prefix of an array, string or binary. */
 function prefixBytes(marker: number): number {
   switch (marker) {
     case 0xc4:
@@ -120,7 +118,6 @@ function prefixBytes(marker: number): number {
   }
 }
 
-/** The declared length of an array, string or binary. */
 function lengthAt(bytes: Uint8Array, position: number): number {
   const marker = bytes[position]!
   const prefix = prefixBytes(marker)
