@@ -1,4 +1,3 @@
-// vltava broker list | drain | cordon | uncordon | unregister
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { BrokerListing, Drained } from '../client/admin/broker-admin.ts'
@@ -113,7 +112,7 @@ async function drain(id: string, options: DrainOptions, terminal: Terminal): Pro
   })
 }
 
-/** Starts reassignments and polls until the broker is empty or no reassignment can make progress. */
+/** Moves all replicas off a broker, polling until it is empty or no reassignment can make progress. */
 async function drainAll(
   client: Client,
   wanted: { readonly broker: number; readonly movesMax: number },
@@ -143,7 +142,7 @@ async function drainAll(
   return EXIT.interrupted
 }
 
-/** The outcome of a drain; null while reassignments are in progress. */
+/** The final result of draining a broker; null while reassignments are in progress. */
 export function drainOutcome({
   moves,
   underWay,

@@ -39,7 +39,7 @@ const PORT_MAX = 65_535
 interface BrokerStatus {
   readonly id: number
   readonly url: string
-  /** host:port of the broker's Kafka listener, or null. */
+  /** host:port of the broker's Kafka listener; null if it has none. */
   readonly kafka: string | null
   readonly pid: number | null
   readonly state: 'up' | 'fenced' | 'down'
@@ -51,7 +51,6 @@ export interface ClusterStatus {
   readonly clusterId: string | null
   readonly controller: number | null
   readonly brokers: readonly BrokerStatus[]
-  /** The brokers' warnings about TLS and authentication, if any. */
   readonly warnings?: readonly string[]
 }
 
@@ -131,7 +130,7 @@ async function createOrLoadCluster(options: UpOptions, config: NodeConfig): Prom
       : parseInteger(options.basePort, { option: '--base-port', min: 1, max: PORT_MAX - 8 })
   if (!LocalCluster.exists(options.dataDir)) {
     const ports = Array.from({ length: brokers ?? 3 }, (_, i) => (basePort ?? 7101) + i)
-    // Validate before creating any directory, so that the user can retry with other options.
+    // Validate the addresses before creating any directory, so that the user can retry with other options.
     expectDistinctAddresses(config, ports.length)
     expectNoForeignTls(options.dataDir)
     await expectFreePorts(ports)
@@ -283,7 +282,7 @@ async function fetchWarnings(cluster: LocalCluster): Promise<readonly string[]> 
   )
 }
 
-/** Describes the cluster; null on failure. Authenticates only if required, because 0.1.0 nodes do not support it. */
+/** Describes the cluster; null on failure. Authenticates only if required, because nodes of release 0.1.0 lack authentication. */
 async function describe(
   cluster: LocalCluster,
   urls: readonly string[],

@@ -1,7 +1,7 @@
 // The table of CLI commands. Each command's module is loaded on demand, to keep startup fast.
 import type { CommandEntry } from './terminal/command-entry.ts'
 
-/** Listed in this order by `vltava --help`. */
+/** `vltava --help` lists the commands in this order. */
 export const COMMANDS: readonly CommandEntry[] = [
   {
     usage: 'serve',

@@ -3,7 +3,6 @@ import { Command } from 'commander'
 import { type CommandEntry, type ConfigureCommand, commandName } from './terminal/command-entry.ts'
 import { EXIT, type Terminal, UsageError } from './terminal/terminal.ts'
 
-/** The completion candidates for one subcommand path. */
 interface Completions {
   /** The subcommands typed so far, such as `topic create`; empty at the top level. */
   readonly path: string

@@ -1,4 +1,3 @@
-// vltava config describe | alter
 import type { Command } from 'commander'
 import type { ConfigDescription } from '../client/admin/config-calls.ts'
 import type { Client } from '../client/client.ts'
@@ -8,7 +7,7 @@ import { columns } from './terminal/output.ts'
 import { EXIT, printJson, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
 import { parseInteger, parsePair } from './terminal/text-options.ts'
 
-/** Selects the config resource. Exactly one option must be given. */
+/** Selects the topic or brokers whose configs are meant. Exactly one option must be given. */
 interface ResourceOptions {
   readonly topic?: string
   readonly broker?: string
@@ -56,7 +55,6 @@ export type ConfigResource =
   /** A null broker means the cluster-wide default. */
   | { readonly kind: 'broker'; readonly broker: number | null }
 
-/** @throws UsageError unless exactly one of --topic, --broker and --all-brokers is given */
 export function parseConfigResource({ topic, broker, allBrokers = false }: ResourceOptions): ConfigResource {
   const given = [topic !== undefined, broker !== undefined, allBrokers].filter((is) => is)
   if (given.length !== 1) throw new UsageError('give one of --topic <topic>, --broker <id> or --all-brokers')
@@ -88,7 +86,6 @@ export function configRows(resource: ConfigResource, configs: readonly ConfigDes
   return [['NAME', 'VALUE', 'SET-BY', ...(isBroker ? ['DYNAMIC'] : [])], ...rows]
 }
 
-/** Parses --set and --delete. @throws UsageError if they name no config, or one twice */
 export function parseConfigChange(options: Pick<AlterOptions, 'set' | 'delete'>): {
   readonly set: Readonly<Record<string, string>>
   readonly delete: readonly string[]

@@ -221,7 +221,6 @@ export function createRenderer(
     Buffer.concat(records.map((record) => format(record, nullText, isTty ? printableBytes : undefined)))
 }
 
-/** The default format: the key and separator (with --key-separator), the value, then the delimiter. */
 function plainFormat(options: Pick<ConsumeOptions, 'delimiter' | 'keySeparator'>): RecordFormat {
   const delimiter = parseDelimiter(options.delimiter, '--delimiter')
   if (options.keySeparator === undefined)

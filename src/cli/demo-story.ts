@@ -6,7 +6,7 @@ import type { LocalCluster } from './local/local-cluster.ts'
 import { count, seconds } from './terminal/output.ts'
 
 const TOPIC = 'demo'
-/** How long the demo produces: long enough to show traffic before and after the kill. */
+/** How long the demo produces: long enough to show traffic before and after the leader is killed. */
 const STREAM_MS = 6_000
 const KILL_AFTER_MS = STREAM_MS / 2
 /** When one of the two group consumers is killed: early enough that the other takes over before the broker is killed. */
@@ -58,7 +58,7 @@ class Acknowledgements {
   }
 }
 
-/** Streams numbered lines, kills a worker and then the leader, restarts the leader, reads everything back and compares. */
+/** Produces numbered records, kills a group consumer and then the leader, restarts it, and checks that nothing was lost. */
 export async function runDemoStory(story: DemoStory): Promise<DemoResult> {
   const workers = new DemoWorkers({ ...story, bootstrap: story.cluster.bootstrap, topic: TOPIC })
   try {
@@ -133,7 +133,6 @@ async function waitForNewLeader({ client, narrate, signal }: DemoStory, previous
   )
 }
 
-/** Produces numbered lines at a constant rate, cycling through the input. */
 async function stream({ client, lines, signal }: DemoStory, acks: Acknowledgements): Promise<void> {
   const producer = client.producer({ acks: 'all' })
   const startMs = performance.now()

@@ -14,14 +14,14 @@ const POLL_INTERVAL_MS = 50
 const STDERR_TAIL_CHARACTERS = 500
 
 export interface DemoGroupResult {
-  /** The number of distinct records that the workers processed. */
+  /** The number of distinct records that the group's consumers printed. */
   readonly processed: number
-  /** Records of the log that no worker processed. */
+  /** The number of records in the log that no consumer printed. */
   readonly lost: number
-  /** Records delivered again because the killed worker had not committed them. */
+  /** The number of records delivered again because the killed consumer had not committed them. */
   readonly repeated: number
   readonly killedWorker: number
-  /** Time from the kill to the other worker's first record; null if no records were left. */
+  /** Time from killing one consumer to the other's first record; null if no records were left. */
   readonly takeoverMs: number | null
 }
 
@@ -39,7 +39,7 @@ export class DemoWorkers {
   readonly #closed: Promise<unknown>[] = []
   readonly #offsets = new Set<number>()
   #printed = 0
-  /** The id of the worker that last printed a record; 0 before the first. */
+  /** The id of the consumer process that last printed a record; 0 until one has. */
   #activeWorker = 0
   #killed: { readonly id: number; readonly atMs: number } | null = null
   #takeoverMs: number | null = null
@@ -71,7 +71,7 @@ export class DemoWorkers {
     )
   }
 
-  /** Waits until the group has committed the log end, then compares the workers' output with the log. */
+  /** Waits until the group has committed the log end offset, then compares the consumers' output with the log. */
   async result(): Promise<DemoGroupResult> {
     const { client, topic, narrate } = this.#options
     const end = (await client.admin.listOffsets({ topic })).get(0)!.highWatermark
@@ -90,7 +90,7 @@ export class DemoWorkers {
     }
   }
 
-  /** Kills the workers and resolves once all their output has been read. */
+  /** Kills the consumer processes and resolves once all their output has been read. */
   async stop(): Promise<void> {
     this.#failure ??= 'The workers were stopped.'
     this.#killAll()
@@ -114,7 +114,7 @@ export class DemoWorkers {
     worker.on('close', () => {
       if (!worker.killed) this.#failure ??= `Worker ${id} ended by itself. ${stderrTail}`
     })
-    // A partial last line from a killed worker stays in this buffer and is not counted.
+    // An incomplete last line from a killed consumer stays in this buffer and is not counted.
     let rest = ''
     worker.stdout.setEncoding('latin1').on('data', (text: string) => {
       const lines = `${rest}${text}`.split('\n')
@@ -134,7 +134,7 @@ export class DemoWorkers {
     )
   }
 
-  /** Describes the group; null until the first worker has joined. */
+  /** Describes the consumer group; null until its first member has joined. */
   #describe(): Promise<GroupDescription | null> {
     return this.#options.client.admin.groups.describe(GROUP).catch((error: unknown) => {
       if (toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error

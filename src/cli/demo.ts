@@ -29,7 +29,7 @@ interface DemoOptions {
 }
 
 export function addDemoCommand(command: Command, terminal: Terminal, run: RunAction): void {
-  // choices() feeds help and completion; argParser() replaces its validation with one that suggests the closest name.
+  // Commander's choices() feeds help and completion; argParser() replaces its validation to suggest the closest name.
   const story = new Argument('[story]', 'play this story instead')
     .choices(STORIES.map(({ name }) => name))
     .argParser(storyNamed)
@@ -54,7 +54,7 @@ async function dispatch(story: Story | undefined, options: DemoOptions, terminal
   const [option] = Object.keys(options)
   if (option !== undefined)
     throw new UsageError(`a story takes no options; leave out --${option} or ${story.name}`)
-  // Imported lazily, because only stories run brokers inside this process.
+  // Imported lazily, because only the named demo scenarios run brokers inside this process.
   const { playStory } = await import('./stories/play-story.ts')
   return playStory(story, terminal)
 }

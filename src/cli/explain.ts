@@ -36,7 +36,7 @@ export function addExplainCommand(command: Command, terminal: Terminal, run: Run
     .action((name: string, options: ExplainOptions) => run(() => explain(name, options, terminal)))
 }
 
-/** Parses --since into Unix milliseconds. @throws UsageError */
+/** Parses --since into Unix milliseconds. */
 export function parseSince(text: string, nowMs: number): number {
   const timeMs = parseTime(text, nowMs)
   if (timeMs !== null) return timeMs
@@ -67,7 +67,6 @@ async function explain(name: string, options: ExplainOptions, terminal: Terminal
   return EXIT.done
 }
 
-/** Formats one event: "2026-11-28T04:10:11.123Z  #17  Broker 2 leads ...  (node 1: no heartbeat ...)". */
 export function formatEvent({ observedAtMs, metadataOffset, what, why, observerId }: HistoryEvent): string {
   const time = observedAtMs === null ? '-'.padEnd(24) : new Date(observedAtMs).toISOString()
   const seen = observerId === null ? '' : `  (node ${observerId}: ${why === '' ? 'no more is known' : why})`

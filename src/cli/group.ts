@@ -1,4 +1,3 @@
-// vltava group list | describe | reset | delete
 import type { Command } from 'commander'
 import { printableLine } from '../base/printable.ts'
 import type { GroupDescription } from '../client/admin/group-description.ts'

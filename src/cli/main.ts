@@ -89,7 +89,7 @@ function exitCodeOf(thrown: unknown, terminal: Terminal): number {
   return error.code === 'INVALID_ARGUMENT' || error.code === 'INVALID_CONFIG' ? EXIT.usage : EXIT.failed
 }
 
-/** Called by bin/vltava.cjs. */
+/** Runs the CLI; called by bin/vltava.cjs. */
 export async function main(args: readonly string[]): Promise<void> {
   process.exitCode = await runCommand(args, processTerminal())
 }

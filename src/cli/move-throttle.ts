@@ -20,7 +20,7 @@ export interface ThrottleAdmin {
   }
 }
 
-/** `none`: no throttle is set. `kept`: reassignments are still in progress. `removed`: it was just removed. */
+/** The replication throttle was not set (`none`), stays for ongoing reassignments (`kept`), or was just `removed`. */
 export type ThrottleState = 'none' | 'kept' | 'removed'
 
 /** Parses --throttle into bytes per second. @throws UsageError */
@@ -28,7 +28,6 @@ export function parseThrottle(text: string): number {
   return parseInteger(text, { option: '--throttle', min: RATE_MIN, max: Number.MAX_SAFE_INTEGER - 1 })
 }
 
-/** Sets the cluster-wide leader and follower replication throttles, which apply to replicas being added. */
 export async function setThrottle({ brokers }: ThrottleAdmin, bytesPerSecond: number): Promise<void> {
   await brokers.alterConfigs({ broker: null, set: throttleConfigs(bytesPerSecond) })
 }

@@ -1,4 +1,3 @@
-// vltava partition elect | promote | demote | reassign
 import type { Command } from 'commander'
 import type { LeaderElection } from '../client/admin/admin.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'
@@ -54,7 +53,6 @@ export function addPartitionCommands(partition: Command, terminal: Terminal, run
   addReassignCommand(partition, terminal, run)
 }
 
-/** Parses the options of `partition elect`. @throws UsageError if they conflict, or --unclean lacks --yes */
 export function parseElection(options: ElectOptions): LeaderElection {
   const { preferred = false, unclean = false } = options
   const replica =

@@ -184,7 +184,7 @@ async function* readInput(
   const watched = withEncodingWarning(input, { keepsBom: !isText }, terminal)
   const readLines: StreamReader = (bytes) => {
     if (options.stripCr === true) return read(crlfToLf(bytes))
-    // No CRLF warning for JSON, where CR is whitespace, or for --input bytes, which explicitly keeps it.
+    // Do not warn about CRLF line endings in JSON, where CR is whitespace, or with --input bytes, which keeps CR on purpose.
     const warns = expectsLf(delimiter) && options.input !== 'json' && options.input !== 'bytes'
     return read(warns ? withLineEndWarning(bytes, (text) => say(terminal, text)) : bytes)
   }
@@ -213,7 +213,7 @@ async function* readText(
       onTruncated: (problem) => problems.push(problem),
     }),
   )
-  // Report a truncated final character only now, so that the last line is still sent.
+  // If the input ended mid-character, throw only now, so that its last line has still been sent.
   for (const problem of problems) throw problem
 }
 

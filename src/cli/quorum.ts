@@ -1,4 +1,3 @@
-// vltava quorum describe, add-voter, remove-voter, transfer
 import type { Command } from 'commander'
 import type { QuorumDescription, QuorumMember } from '../client/admin/quorum-admin.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'

@@ -1,5 +1,3 @@
-// vltava partition reassign
-
 import type { Command } from 'commander'
 import { decodeText } from '../base/text-encoding.ts'
 import { splitList } from '../base/text-list.ts'
@@ -122,16 +120,11 @@ async function planText(path: string): Promise<string> {
   }
 }
 
-/** The arguments for a single partition; `name` is `<topic>/<partition>`. */
+/** The arguments for reassigning a single partition; `name` is `<topic>/<partition>`. */
 interface PartitionArgs extends Pick<ReassignOptions, 'replicas' | 'cancel'> {
   readonly name?: string | undefined
 }
 
-/**
- * Parses the requested reassignments from the arguments or the plan file.
- * @param planText the content of --file, or null
- * @throws UsageError if the options conflict or the plan is invalid
- */
 export function parseReassignments(args: PartitionArgs, planText: string | null): readonly WantedReplicas[] {
   const { name, replicas, cancel = false } = args
   if (planText !== null) {
@@ -204,7 +197,7 @@ function show(ongoing: readonly OngoingReassignment[], terminal: Terminal): void
 
 const HEADER: readonly string[] = ['TOPIC', 'PARTITION', 'LEADER', 'FROM', 'TO', 'ISR', 'WAITS-FOR']
 
-/** WAITS-FOR lists the non-observer target replicas that are not in the ISR yet. */
+/** Formats a table row. Its WAITS-FOR column lists the target replicas, except observers, that are not in the ISR yet. */
 export function reassignmentRow(move: OngoingReassignment): string[] {
   const { topic, partition, leader, isr, original, target, observers } = move
   const missing = target.filter((brokerId) => !isr.includes(brokerId) && !observers.includes(brokerId))

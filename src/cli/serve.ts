@@ -1,4 +1,3 @@
-// vltava serve: runs one node in this process.
 import type { Command } from 'commander'
 import { VERSION } from '../base/version.ts'
 import { NODE_SETTINGS } from '../metadata/settings/node-settings.ts'
@@ -111,7 +110,9 @@ async function serve(options: ServeOptions, terminal: Terminal): Promise<number>
   return EXIT.done
 }
 
-/** The default Kafka port: none (-1) with peers; otherwise 9092, or any free port (0) if the node's own port is near 9092. */
+/**
+ * The default Kafka port: disabled (-1) if the node has peers; otherwise 9092, or any free port (0) if its own port is near 9092.
+ */
 function defaultKafkaPortOf({ peers, integers }: NodeConfig): number {
   if (peers !== null) return -1
   return Math.abs(integers['listener.port'] - KAFKA_PORT) < NEARBY_PORT_RANGE ? 0 : KAFKA_PORT

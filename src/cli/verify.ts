@@ -88,7 +88,7 @@ async function readHistory(
   const decoder = new TextDecoder()
   terminal.interrupted.addEventListener('abort', () => source.destroy(), { once: true })
   try {
-    // Ignore a partial character at the end: the parser handles the truncated last line.
+    // Ignore input that ends mid-character: the history parser handles a truncated last line.
     const text = stripBom(source, { convertCrlf: false, onBom: () => {}, onTruncated: () => {} })
     for await (const chunk of text) parser.push(decoder.decode(chunk, { stream: true }))
   } catch (thrown) {

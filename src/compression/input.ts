@@ -1,4 +1,3 @@
-// A bounds-checked cursor over a codec's input.
 import { viewOf } from '../base/bytes.ts'
 import { CodecError } from '../base/codec.ts'
 
@@ -6,7 +5,7 @@ export function malformed(problem: string): CodecError {
   return new CodecError('broken', problem)
 }
 
-/** Positions are relative to `bytes`, also in a sub-range from `part`. Reading past the end throws a CodecError. */
+/** A read cursor over `bytes`; reading past `end` throws a CodecError. Cursors made by `part` share the same positions. */
 export class Input {
   readonly bytes: Uint8Array
   readonly view: DataView
@@ -24,7 +23,7 @@ export class Input {
     return this.end - this.position
   }
 
-  /** @returns the position of the first skipped byte. */
+  /** Skips `count` bytes and returns the position of the first. */
   skip(count: number): number {
     const start = this.position
     if (count > this.end - start) throw malformed('the data ends too early')
@@ -40,7 +39,7 @@ export class Input {
     return this.view.getUint16(this.skip(2), true)
   }
 
-  /** An unsigned little-endian number of the given length; beyond 2^53 it is not exact. */
+  /** Reads an unsigned little-endian integer of `count` bytes; beyond 2^53 it is not exact. */
   uint(count: number): number {
     const start = this.skip(count)
     let value = 0

@@ -7,7 +7,7 @@ import { xxhash32 } from './xxhash32.ts'
 
 const MAGIC = 0x184d2204
 
-/** Frame flags. The mask covers the version, a reserved bit and the dictionary flag. */
+/** Selects the frame flag bits that must have fixed values: the version, a reserved bit and the dictionary flag. */
 const FIXED_FLAGS_MASK = 0xc3
 const VERSION_1 = 0x40
 const INDEPENDENT_BLOCKS = 0x20
@@ -16,9 +16,9 @@ const CONTENT_SIZE = 0x08
 const CONTENT_CHECKSUM = 0x04
 /** The smallest of the four block size codes, which step by 0x10. */
 const BLOCKS_OF_64_KIB = 0x40
-/** Set in the block size of an uncompressed block. */
+/** This bit of a block's size field marks the block as uncompressed. */
 const STORED = 2 ** 31
-/** A token nibble of this value means that more length bytes follow. */
+/** In an LZ4 sequence's first byte, a 4-bit length of this value means that more length bytes follow. */
 const LENGTH_CONTINUES = 15
 
 export function decompressLz4(input: Input, output: Output): void {

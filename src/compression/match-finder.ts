@@ -25,7 +25,7 @@ export class MatchFinder {
     return input.part(Math.min(BLOCK_BYTES, input.remaining))
   }
 
-  /** Searches from the block's position without advancing it. @returns whether a match was found. */
+  /** Looks for the next repeat of earlier bytes, without advancing `block`. @returns whether one was found. */
   next(block: Input): boolean {
     const { view, position, end } = block
     const positions = this.#positions
@@ -33,7 +33,7 @@ export class MatchFinder {
     // The step grows while nothing matches, so incompressible data is skipped quickly.
     for (let at = position, misses = 0; at < end - LAST_MATCH_BYTES; at += 1 + (misses++ >> 5)) {
       const word = view.getInt32(at, true)
-      // A hash of six bytes finds fewer and longer matches than one of four.
+      // Hash six bytes rather than four, which finds fewer but longer matches.
       const hash =
         (Math.imul(word, 0x9e3779b1) + Math.imul(view.getUint16(at + 4, true), 0x85ebca77)) >>>
         (32 - HASH_BITS)

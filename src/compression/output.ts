@@ -18,10 +18,9 @@ export class Output {
   /** The earliest position that a back-reference (match) may copy from. */
   windowStart = 0
   #maxBytes = 0
-  /** The smaller of the size limit and the buffer's capacity. */
   #capacity = 0
 
-  /** @returns a copy of the bytes that `write` has appended. */
+  /** Empties the buffer, runs `write`, and returns a copy of the bytes that it appended. */
   collect(maxBytes: number, write: () => void): Uint8Array {
     this.length = 0
     this.windowStart = 0

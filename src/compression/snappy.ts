@@ -14,7 +14,7 @@ const XERIAL_HEADER_BYTES = 16
 const LITERALS = 0
 const MATCH_11_BITS = 1
 const MATCH_16_BITS = 2
-/** Literal lengths up to this fit in the tag; larger tag values give the number of length bytes. */
+/** Literal lengths up to this fit in the tag byte; larger tag values say how many length bytes follow. */
 const TAG_LITERALS_MAX = 60
 const MATCH_MAX_BYTES = 64
 

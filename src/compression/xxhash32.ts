@@ -6,7 +6,7 @@ const PRIME_3 = 0xc2b2ae3d
 const PRIME_4 = 0x27d4eb2f
 const PRIME_5 = 0x165667b1
 
-/** @returns an unsigned 32-bit integer. */
+/** Hashes the bytes from `start` to `end` into an unsigned 32-bit integer. */
 export function xxhash32(view: DataView, start: number, end: number): number {
   let at = start
   let hash = PRIME_5

@@ -13,7 +13,7 @@ import {
 
 export const BLOCK_MAX_BYTES = 128 * 1024
 
-/** Encoding modes of literals and of tables. The fourth mode reuses the table of an earlier block. */
+/** How a block encodes its literals or an FSE table. Mode 3, which has no constant, reuses the table of an earlier block. */
 const RAW_OR_PREDEFINED = 0
 const RLE_MODE = 1
 const NEW_TABLE = 2
@@ -26,7 +26,7 @@ function times(count: number, value: number): readonly number[] {
   return Array.from({ length: count }, () => value)
 }
 
-/** Literal lengths, offsets and match lengths, with the distributions of section 3.1.1.3.2.2. */
+/** The FSE symbol sets for literal lengths, offsets and match lengths, with their defaults (RFC 8878 section 3.1.1.3.2.2). */
 const ALPHABETS: readonly Alphabet[] = [
   {
     logMax: 9,
@@ -48,7 +48,7 @@ const ALPHABETS: readonly Alphabet[] = [
   },
 ]
 
-/** Builds `baseline << 8 | extra bits` for each length code. The codes cover consecutive ranges. */
+/** Builds the table from zstd length codes to `smallest length << 8 | extra bits to read`. The codes cover consecutive ranges. */
 function lengthCodes(smallest: number, extraBits: readonly number[]): Int32Array {
   let next = smallest
   return Int32Array.from(extraBits, (bits) => {
@@ -93,7 +93,7 @@ export class ZstdBlocks {
       const count = format & 1 ? (first >> 4) | (block.uint((format + 1) >> 1) << 4) : first >> 3
       return mode === RAW_OR_PREDEFINED ? block.part(count) : new Input(newLiterals(count).fill(block.byte()))
     }
-    // The decompressed and the compressed size, of 10, 14 or 18 bits each.
+    // The literals header holds the decompressed and the compressed size, of 10, 14 or 18 bits each.
     const moreBytes = Math.max(2, format + 1)
     const sizes = (first >> 4) + 16 * block.uint(moreBytes)
     const range = 1 << (4 * moreBytes + 2)
@@ -153,7 +153,10 @@ export class ZstdBlocks {
     if (bits.remainingBits !== 0) throw malformed('the sequences do not fit their bit stream')
   }
 
-  /** Offset values 1 to 3 select a repeat offset, shifted by one in a sequence without literals (section 3.1.1.5). */
+  /**
+   * Returns a match's distance. Values 1 to 3 select a recent distance, shifted by one if there are no literals (RFC 8878 section
+   * 3.1.1.5).
+   */
   #resolveOffset(offsetValue: number, literalBytes: number): number {
     const distances = this.#distances
     const rank = literalBytes === 0 ? offsetValue : offsetValue - 1

@@ -2,8 +2,8 @@
 import { type Input, malformed } from './input.ts'
 
 /**
- * The input needs this many spare bytes on both sides. Bits are read as whole words, and a reader notices the end of its stream
- * only after a sequence, which takes up to 83 bits.
+ * The input needs this many spare bytes on both sides: bits are read as whole words, and an overrun is detected only after a
+ * whole zstd sequence (literal length, offset, match length) of up to 83 bits.
  */
 export const PADDING_BYTES = 16
 /** The most bits that one 32-bit read yields at any bit offset. */
@@ -12,7 +12,10 @@ export const READ_BITS_MAX = 25
 const HUFFMAN_BITS_MAX = 11
 const WEIGHTS_MAX = 255
 
-/** An entry is `base << 16 | bits << 8 | symbol`. In FSE the next state is the base plus that many bits of the stream. */
+/**
+ * An FSE or Huffman decoding table. Entries are `base << 16 | bits << 8 | symbol`; the next FSE state is `base` plus the next
+ * `bits` input bits.
+ */
 export interface CodeTable {
   /** The table has 2^log entries. */
   readonly log: number
@@ -60,7 +63,7 @@ export class BackwardBits {
     return table.entries[(entry >> 16) + this.read((entry >> 8) & 0xff)]!
   }
 
-  /** Decodes the whole stream, which must fill the target exactly. */
+  /** Decodes the whole bit stream as Huffman codes, whose symbols must fill `target` exactly. */
   readHuffman({ log, entries }: CodeTable, target: Uint8Array): void {
     let bit = this.#bit
     for (let i = 0; i < target.length && bit >= this.#firstBit; i++) {
@@ -108,7 +111,7 @@ export function readFseTable(input: Input, { logMax, symbolMax }: FseLimits): Co
   if (log > logMax) throw malformed('a table has too many states')
   const counts: number[] = []
   for (let left = 1 << log; left > 0; ) {
-    // The values 0 to left + 1 are possible; the smallest ones take one bit less.
+    // The next symbol count is encoded as a value from 0 to `left` + 1; the smallest values take one bit less.
     const bits = highestBit(left + 1)
     const shortValues = (2 << bits) - (left + 2)
     let value = read(bits)
@@ -150,7 +153,7 @@ function readPlainWeights(input: Input, count: number): number[] {
   return Array.from({ length: count }, (_, i) => (input.bytes[start + (i >> 1)]! >> (i & 1 ? 0 : 4)) & 15)
 }
 
-/** Two interleaved FSE states decode the weights until one reads past the end of the stream. */
+/** Decodes FSE-compressed Huffman weights: two states alternate until one reads past the end of the stream. */
 function readCodedWeights(input: Input): number[] {
   const table = readFseTable(input, { logMax: 6, symbolMax: HUFFMAN_BITS_MAX })
   const bits = new BackwardBits(input)

@@ -1,5 +1,5 @@
-// Decompresses Zstandard frames without a dictionary (RFC 8878 section 3.1). The output buffer is the window, so the window size
-// and content size that a frame declares allocate nothing.
+// Decompresses Zstandard frames without a dictionary (RFC 8878 section 3.1). Matches are copied straight from the output buffer,
+// so the window and content sizes that a frame declares cause no allocation.
 import { forEachFrame, Input, malformed } from './input.ts'
 import type { Output } from './output.ts'
 import { BLOCK_MAX_BYTES, ZstdBlocks } from './zstd-block.ts'
@@ -63,7 +63,7 @@ function decompressFrame(input: Input, output: Output, countBlock: () => void): 
     throw malformed(`a frame states ${declaredBytes} bytes and holds ${foundBytes}`)
 }
 
-/** @returns the content size; null if the frame does not declare it. */
+/** Reads the frame header and returns the decompressed size; null if the frame does not declare it. */
 function readHeader(input: Input, flags: number): number | null {
   if (flags & RESERVED) throw malformed('a frame has a reserved bit set')
   const hasWindowSize = (flags & SINGLE_SEGMENT) === 0

@@ -1,4 +1,4 @@
-// Expands kafka-acls and rpk style flags into ACLs or filters: one per principal, host, resource and operation.
+// Expands CLI flags into ACLs or ACL filters: one per combination of principal, host, resource and operation.
 import type { AclFilter } from '../../client/node.ts'
 import {
   ACL_OPERATIONS,
@@ -39,7 +39,6 @@ const ROLES: Readonly<
   consumer: { topic: ['read', 'describe'], group: ['read'] },
 }
 
-/** @throws UsageError if the principal, resource or operation is missing */
 export function parseAcls(options: AclOptions): readonly Acl[] {
   if (options.resourcePatternType !== undefined)
     parseChoice(options.resourcePatternType, ACL_PATTERNS, '--resource-pattern-type')
@@ -56,7 +55,10 @@ export function parseAcls(options: AclOptions): readonly Acl[] {
   })
 }
 
-/** An omitted flag matches everything. @param pattern the default pattern type for names without a wildcard */
+/**
+ * Builds ACL filters; an omitted flag matches everything.
+ * @param pattern the default pattern type for names without a wildcard
+ */
 export function parseFilters(options: AclOptions, pattern: 'literal' | 'match'): readonly AclFilter[] {
   const principals = [
     ...(options.principal ?? []).map((name) => ({ principal: parsePrincipal(name) })),
@@ -78,9 +80,9 @@ function crossProduct(first: readonly AclFilter[], second: readonly AclFilter[])
   return first.flatMap((a) => second.map((b) => ({ ...a, ...b })))
 }
 
-/** Adds the `User:` prefix to a bare name, as rpk does. Another prefix, such as `Group:`, is kept for the broker to reject. */
+/** Adds the `User:` prefix to a bare name. Another prefix, such as `Group:`, is kept for the broker to reject. */
 function parsePrincipal(name: string): string {
-  // Reject a comma-separated list, which rpk accepts: certificate subjects contain commas too, so splitting is unsafe.
+  // Reject a comma-separated list of principals: certificate subjects contain commas too, so splitting is unsafe.
   if (/^[^=]*,|,\s*User:/.test(name) && !/^User:(?!.*User:)/.test(name))
     throw new UsageError(
       `${JSON.stringify(name)} looks like several principals; repeat the option for each, or write User: in front of a single one`,

@@ -1,4 +1,3 @@
-// vltava acl add | list | remove
 import type { Command } from 'commander'
 import type { AclFilter, Client } from '../../client/node.ts'
 import { ACL_OPERATIONS, type Acl, aclKey } from '../../model/acls.ts'
@@ -77,8 +76,8 @@ async function add(options: Options, terminal: Terminal): Promise<number> {
 }
 
 /**
- * Warns about a malformed or reversed certificate subject (OpenSSL prints RDNs in reverse order by default). It cannot be
- * corrected silently, because the reversed order is a different valid subject.
+ * Warns about a principal whose certificate subject is malformed or in reverse order, as OpenSSL prints it by default. It cannot
+ * be corrected silently, because the reversed order is a different valid subject.
  */
 function subjectWarning(principal: string): string | null {
   const [, label, text = ''] = /^User:(subject *[=:] *)?(.*)$/is.exec(principal) ?? []

@@ -1,4 +1,4 @@
-// vltava quota set | describe. Entities are selected with rpk's --name and --default, since --user is for authentication.
+// vltava quota set | describe. --name and --default select whose quota is meant, since --user is for authentication.
 
 import type { Command } from 'commander'
 import { userNameOf } from '../../model/login.ts'

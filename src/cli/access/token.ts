@@ -1,4 +1,3 @@
-// vltava token create
 import type { Command } from 'commander'
 import { TOKEN_LIFETIME_MAX_MS } from '../../model/limits.ts'
 import type { Scope } from '../../model/login.ts'

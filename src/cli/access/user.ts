@@ -1,4 +1,3 @@
-// vltava user create | update | list | delete
 import type { Command } from 'commander'
 import { SCRAM_MECHANISMS, type ScramMechanism } from '../../model/users.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from '../terminal/client-options.ts'
@@ -97,7 +96,7 @@ async function remove(name: string, options: UserOptions, terminal: Terminal): P
   if (options.yes !== true)
     throw new UsageError(`deleting user ${JSON.stringify(name)} stops its clients; add --yes if you mean it`)
   const aclCount = await withClient(options, terminal, async ({ admin }) => {
-    // Count the ACLs first, because the caller may be deleting its own user.
+    // Count the user's ACLs before the deletion, because the caller may be deleting its own user.
     const { length } = await admin.acls.list({ principal: `User:${name}` })
     await admin.users.delete(name)
     return length

@@ -13,7 +13,7 @@ import { STAMP_BYTES } from './bench-values.ts'
 import type { Load } from './load.ts'
 
 export const DEFAULT_DURATION = '10s'
-/** Bounds memory, since each producer can buffer 32 MiB. */
+/** Limits the benchmark's memory use, since each producer can buffer 32 MiB. */
 export const PRODUCERS_MAX = 32
 
 export interface BenchOptions extends BootstrapOptions {
@@ -45,7 +45,6 @@ export interface WritePlan {
   readonly topic: TopicSpec
 }
 
-/** @throws UsageError */
 export function parseLimits({ records, duration }: BenchOptions): Limits {
   return {
     records: parseCount(records, '--records', Number.MAX_SAFE_INTEGER) ?? Number.POSITIVE_INFINITY,
@@ -56,7 +55,6 @@ export function parseLimits({ records, duration }: BenchOptions): Limits {
   }
 }
 
-/** @throws UsageError */
 export function parseWritePlan(kind: WriteKind, name: string, options: WriteOptions): WritePlan {
   const min = kind === 'latency' ? STAMP_BYTES : 1
   const configs = options.config.map((pair) => parsePair(pair, '--config'))

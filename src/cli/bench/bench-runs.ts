@@ -1,4 +1,4 @@
-// The produce, latency and consume benchmarks. Results accumulate in a BenchStats, so they survive an error or Ctrl-C.
+// The produce, latency and consume benchmarks. They update a BenchStats, so partial results survive an error or Ctrl-C.
 import { setTimeout as delay } from 'node:timers/promises'
 import type { OnSettled } from '../../client/common/records.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'
@@ -71,14 +71,14 @@ export async function runLatency(
     }
   }
   try {
-    // receive() only finishes first on an error or Ctrl-C.
+    // Normally sending finishes first; receiving ends early only on an error or Ctrl-C.
     await Promise.race([receive(), send()])
   } finally {
     await consumer.close()
   }
 }
 
-/** Reads up to the current end of the topic, decoding each record as an application would. */
+/** Benchmarks reading up to the topic's current end, decoding each record as an application would. */
 export async function runConsume(consumer: Consumer, limits: Limits, stats: BenchStats): Promise<void> {
   const reading = readTopics([consumer], {
     from: 'beginning',

@@ -56,7 +56,7 @@ export function liveText(figures: BenchResult): string {
   return rateText(figures) + (figures.latency === null ? '' : `, p99 ${msText(figures.latency.p99Ms)}`)
 }
 
-/** @param goal the event that completes a record, such as "acknowledged" */
+/** @param goal the label for when a record counts as complete, such as "acknowledged" */
 export function reportText(figures: BenchResult, goal: string): string {
   const { latency, failed } = figures
   const lines = [
@@ -70,7 +70,7 @@ export function reportText(figures: BenchResult, goal: string): string {
     lines.push(`latency: ${percentiles.map(([name, ms]) => `${name} ${msText(ms)}`).join(', ')}`, '')
     const most = Math.max(...histogram.map(({ records }) => records))
     for (const { belowMs, records } of histogram) {
-      // Round up, so that even a single slow record is visible.
+      // Round the histogram bar up, so that even a single slow record is visible.
       const bar = '#'.repeat(Math.ceil((records / most) * BAR_WIDTH))
       lines.push(
         `${`< ${belowMs} ms`.padStart(11)}  ${count(records).padStart(count(most).length)}  ${bar}`.trimEnd(),

@@ -19,7 +19,6 @@ export interface TopicShape {
   readonly replicationFactor: number
 }
 
-/** @throws UsageError if an existing topic has records or does not match the options */
 export async function prepareTopic(admin: Admin, spec: TopicSpec): Promise<TopicShape> {
   const { name } = spec
   const { partitions, replicationFactor } = await admin.createTopic({

@@ -1,12 +1,12 @@
 // Benchmark values are random words, which compress realistically, unlike identical values or random bytes.
 import { seededRandom } from '../../base/random.ts'
 
-/** The size of the pool of values. It exceeds several batches, so that no batch contains the same value twice. */
+/** The total size of the pregenerated record values: larger than several batches, so that no batch repeats a value. */
 const TEXT_BYTES = 1024 * 1024
 const VALUES_MAX = 65_536
 const WORDS = 500
 
-/** A latency record starts with the run id and its scheduled send time, each a double. */
+/** In the latency benchmark, each value starts with two doubles: the run id and the scheduled send time. */
 export const STAMP_BYTES = 16
 
 export class BenchValues {

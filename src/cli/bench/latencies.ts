@@ -7,7 +7,7 @@ export interface LatencySummary {
   readonly p99Ms: number
   readonly p999Ms: number
   readonly maxMs: number
-  /** Power-of-two buckets, from the first non-empty one to the last. */
+  /** Record counts per latency bucket, without leading and trailing empty buckets. Bucket bounds double. */
   readonly histogram: readonly { readonly belowMs: number; readonly records: number }[]
 }
 

@@ -1,5 +1,5 @@
-// The load generator. With a rate it is open-loop: the schedule is fixed up front and does not wait for the cluster, which avoids
-// coordinated omission.
+// The benchmark's load generator. With a target rate, send times are fixed up front and do not wait for the cluster, so that
+// stalls show up as latency (no coordinated omission).
 import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promises'
 
 /** Yield to the event loop after this many records or bytes, to process responses and signals. */
@@ -11,7 +11,7 @@ export interface Load {
   readonly records: number
   readonly durationMs: number
   readonly sizeBytes: number
-  /** Records per second; null means as fast as possible. */
+  /** The target rate in records per second; null means as fast as possible. */
   readonly rate: number | null
 }
 

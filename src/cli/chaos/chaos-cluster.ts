@@ -1,4 +1,5 @@
-// The cluster of a chaos run: real processes whose connections, including those of clients, all go through fault proxies.
+// The cluster under a chaos test: real processes whose connections, including those of clients, pass through fault-injecting
+// proxies.
 import { setTimeout as delay } from 'node:timers/promises'
 import { freePorts } from '../local/free-ports.ts'
 import { lastLines } from '../local/last-lines.ts'
@@ -27,7 +28,7 @@ export class ChaosCluster {
   readonly network: ChaosNetwork
   readonly #cluster: LocalCluster
   readonly #settings: Readonly<Record<string, string>>
-  /** The nodes that should be running. A node is removed before it is killed or stopped on purpose. */
+  /** The ids of the nodes that should be running; an id is removed before a deliberate kill or stop. */
   readonly #expected = new Set<number>()
   readonly #paused = new Set<number>()
   readonly #unexpectedExits: UnexpectedExit[] = []
@@ -48,7 +49,7 @@ export class ChaosCluster {
     this.#removeExitHook = parts.cluster.killAtExit()
   }
 
-  /** Creates the directories and opens the proxies, without starting the nodes. */
+  /** Creates the data directories and fault-injecting proxies, without starting the nodes. */
   static async create(options: ChaosClusterOptions): Promise<ChaosCluster> {
     const { dataDir, brokers, settings } = options
     const cluster = LocalCluster.create({ dataDir, brokers, ports: await freePorts(brokers) })
@@ -122,7 +123,6 @@ export class ChaosCluster {
     if (this.#paused.delete(id)) this.#cluster.signal(id, 'SIGCONT')
   }
 
-  /** Shuts a node down gracefully. After the timeout it is killed and added to `hadToBeKilled`. */
   async stop(id: number): Promise<void> {
     this.#expected.delete(id)
     this.resume(id)
@@ -144,7 +144,7 @@ export class ChaosCluster {
     this.#removeExitHook()
   }
 
-  /** The controller.quorum.voters value for node `id`, in which every other voter has the address of a fault proxy. */
+  /** The controller.quorum.voters value for node `id`, which routes it to the other voters through fault-injecting proxies. */
   #voterList(id: number): string {
     return this.nodes
       .map((node) => `${node.id}@127.0.0.1:${node.id === id ? node.port : this.network.port(id, node.id)}`)

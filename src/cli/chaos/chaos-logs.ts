@@ -7,7 +7,6 @@ const SHOWN_MAX = 240
 
 export interface LogProblem {
   readonly node: number
-  /** The 1-based line number in the log file. */
   readonly line: number
   readonly text: string
   /** How many more times this node logged the same event. */
@@ -52,7 +51,7 @@ function problemIn(line: string): string | null {
   return `${String(level)} ${String(event)}`
 }
 
-/** Stack frames are skipped, because the line before them already reported the error. */
+/** Stack trace lines are not reported as problems, because the error message above them already was. */
 function isStackFrame(trimmed: string): boolean {
   return trimmed.startsWith('at ') || trimmed === '}'
 }

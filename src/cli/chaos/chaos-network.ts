@@ -3,22 +3,21 @@ import { ChaosProxy, HEALTHY_LINK, type LinkConditions } from './chaos-proxy.ts'
 
 export type Endpoint = number | 'clients'
 
-/** The direction in which packets travel. */
+/** One direction of traffic between two endpoints (nodes or the clients). */
 export interface Direction {
   readonly from: Endpoint
   readonly to: Endpoint
 }
 
-/** The direction in which connections are opened: from a node or the clients to a node. */
+/** Who connects to whom: `from` (a node or the clients) opens TCP connections to the node `to`. */
 export interface DialDirection extends Direction {
   readonly to: number
 }
 
 /** A network fault. Several can be active at once, and their effects add up. */
 export interface NetworkFault {
-  /** Directions in which all traffic is blocked. */
   readonly cut?: readonly Direction[]
-  /** Directions in which new connections are reset at once. */
+  /** New connections in these directions are refused with a TCP reset. */
   readonly refuse?: readonly DialDirection[]
   /** Pairs of endpoints with high latency and low bandwidth in both directions. */
   readonly slow?: {
@@ -62,7 +61,6 @@ export class ChaosNetwork {
     return new ChaosNetwork(links)
   }
 
-  /** The proxy port through which `source` reaches the node `target`. */
   port(source: Endpoint, target: number): number {
     return this.#link(source, target).proxy.port
   }
@@ -78,8 +76,8 @@ export class ChaosNetwork {
 
   /**
    * Resets the connections that were opened in these directions.
-   * @param afterBytes null resets all immediately. A number breaks one connection per link, after that many more bytes.
-   * @returns the number of connections reset immediately
+   * @param afterBytes null resets all now; a number breaks one connection per direction after that many more bytes
+   * @returns the number of connections reset now
    */
   reset(directions: readonly DialDirection[], afterBytes: number | null): number {
     const proxies = directions.map(({ from, to }) => this.#link(from, to).proxy)
@@ -113,7 +111,7 @@ export class ChaosNetwork {
   }
 }
 
-/** Combines the faults on one link: any cut blocks it, delays add up, and the lowest bandwidth wins. */
+/** Combines the faults on one network link: any fault can block it, delays add up, and the lowest bandwidth wins. */
 export function linkConditions(link: Direction, faults: readonly NetworkFault[]): LinkConditions {
   const back = { from: link.to, to: link.from }
   let { holdsForward, holdsBackward, refuses, delayMs, bytesPerSecond } = HEALTHY_LINK

@@ -26,7 +26,7 @@ export interface ChaosOptions {
   readonly durationMs: number
   readonly intervalMs: number
   readonly faults: readonly ChaosFaultName[]
-  /** null: choose a random seed. */
+  /** The seed of the fault schedule; null picks a random one. */
   readonly seed: number | null
   readonly brokers: number
   readonly partitions: number
@@ -69,7 +69,6 @@ export function parseChaosOptions(given: RawChaosOptions): ChaosOptions {
   }
 }
 
-/** Parses a comma-separated list of faults, or `all`. @throws UsageError listing the valid names */
 export function parseFaults(text: string): readonly ChaosFaultName[] {
   const aliases = new Map<string, string>(Object.entries(FAULT_ALIASES))
   const names = new Set(splitList(text).map((name) => aliases.get(name) ?? name))

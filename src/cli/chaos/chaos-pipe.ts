@@ -1,16 +1,15 @@
 // One direction of a proxied connection. It can delay, throttle or temporarily block the bytes.
 import type { Socket } from 'node:net'
 
-/** A pipe that holds this many bytes stops reading, so the sender feels back pressure as on a real slow link. */
+/** With this many bytes queued, stop reading from the sender, so that it feels backpressure as on a slow network. */
 const QUEUE_MAX_BYTES = 256 * 1024
-/** A throttled link forwards this many milliseconds' worth of bytes at a time, to avoid bursts. */
+/** Under a bandwidth limit, each write forwards this many milliseconds' worth of bytes, to avoid bursts. */
 const CHUNK_MS = 20
 
 export interface PipeConditions {
-  /** Blocks both data and the close of the connection. Buffered bytes are delivered afterwards. */
+  /** Simulates a network partition: data and the connection's close are held back until this is false again. */
   readonly isHeld: boolean
   readonly delayMs: number
-  /** The bandwidth limit; null for none. */
   readonly bytesPerSecond: number | null
 }
 
@@ -33,7 +32,7 @@ export class ChaosPipe {
   #queuedBytes = 0
   #isBlocked = false
   #isReceiverClosed = false
-  /** When a throttled link finishes transmitting its last chunk. */
+  /** Under a bandwidth limit, the time at which the previous chunk counts as fully transmitted. */
   #freeAtMs = 0
   #timer: NodeJS.Timeout | null = null
 
@@ -117,7 +116,7 @@ export class ChaosPipe {
     this.#updateBackpressure()
   }
 
-  /** Discards the queue once the receiver has closed. The pipe of the other direction notifies the sender. */
+  /** Discards the queued data once the receiver has closed. The ChaosPipe of the opposite direction notifies the sender. */
   #drop(): void {
     if (this.#timer !== null) clearTimeout(this.#timer)
     this.#timer = null

@@ -4,15 +4,14 @@ import { ChaosPipe, dropSocket, type PipeConditions } from './chaos-pipe.ts'
 
 const HOST = '127.0.0.1'
 /**
- * How many new connections may queue while the link is cut. Beyond that the oldest is reset; its client has long since retried.
+ * How many new connections may queue during a network partition. Beyond that the oldest is reset; its client has retried by then.
  */
 const WAITING_MAX = 64
 
-/** The active faults of a link. Forward is the direction from the connecting side to the listener. */
+/** The faults that a proxy applies. "Forward" means from the connecting side to the listening side. */
 export interface LinkConditions {
   readonly holdsForward: boolean
   readonly holdsBackward: boolean
-  /** Whether new connections are reset at once. */
   readonly refuses: boolean
   readonly delayMs: number
   readonly bytesPerSecond: number | null
@@ -54,7 +53,6 @@ export class ChaosProxy {
     server.on('connection', (socket) => this.#accept(socket))
   }
 
-  /** Listens on a free loopback port, and forwards connections to another loopback port. */
   static open(targetPort: number): Promise<ChaosProxy> {
     // Half-open connections are allowed, because one side may end while the other still sends.
     const server = createServer({ allowHalfOpen: true, pauseOnConnect: true, noDelay: true })
@@ -72,12 +70,11 @@ export class ChaosProxy {
     return this.#conditions
   }
 
-  /** The number of established connections to the target. */
   get joinedCount(): number {
     return this.#established.size
   }
 
-  /** The number of new connections queued while the link is cut. */
+  /** The number of new connections that are queued until the network partition ends. */
   get waitingCount(): number {
     return this.#waiting.size
   }
@@ -102,7 +99,7 @@ export class ChaosProxy {
     }
     for (const { inbound, outbound } of this.#dialling) {
       dropSocket(inbound)
-      // Not dropSocket: Node defers a TCP reset until the socket has connected.
+      // Destroy the socket instead of resetting it, because Node defers a TCP reset until the socket has connected.
       outbound.destroy()
     }
     for (const socket of this.#waiting) dropSocket(socket)
@@ -132,7 +129,7 @@ export class ChaosProxy {
   }
 
   #accept(inbound: Socket): void {
-    // Ignore errors of the connecting side until the pipes are attached.
+    // Ignore socket errors until the proxy starts forwarding this connection.
     inbound.on('error', () => {})
     if (this.#conditions.refuses) dropSocket(inbound)
     else if (!this.#isCut()) this.#dial(inbound)

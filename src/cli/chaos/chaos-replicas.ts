@@ -1,4 +1,3 @@
-// Checks that a cluster has recovered: all replicas are in sync and have the same bytes.
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
 import type { TopicDescription } from '../../client/admin/admin.ts'
@@ -81,7 +80,7 @@ async function pollUntilNoProblems(
   }
 }
 
-/** The concatenated segment files of one replica. */
+/** Reads and concatenates the segment files of one replica. */
 export function logBytes(
   dataDir: string,
   { topicId, partition }: { readonly topicId: string; readonly partition: number },

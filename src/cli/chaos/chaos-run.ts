@@ -1,4 +1,4 @@
-// One chaos run: starts a cluster, applies load and faults, waits for recovery and checks the history.
+// Runs a chaos test: starts a cluster, applies load and faults, waits for recovery, and checks the recorded client operations.
 import { closeSync, openSync, writeSync } from 'node:fs'
 import { silentLog } from '../../base/log.ts'
 import type { Client } from '../../client/client.ts'
@@ -33,10 +33,9 @@ export interface ChaosRunOptions {
   readonly seed: number
   readonly dataDir: string
   readonly historyFile: string
-  /** Aborts the run: the nodes are stopped, and the history file is kept. */
+  /** Aborts the chaos test: the nodes are stopped, and the file of recorded client operations is kept. */
   readonly signal: AbortSignal
   readonly announce: (text: string) => void
-  /** Counters that the run updates, for the caller's progress line. */
   readonly statistics: ChaosStatistics
 }
 
@@ -70,7 +69,7 @@ class ChaosRun {
     this.#cluster = parts.cluster
     this.#recorder = new HistoryRecorder({
       onEvent: (event: HistoryEvent) => {
-        // Write synchronously, so that the history survives a crash of this process.
+        // Write synchronously, so that the recorded operations survive a crash of this process.
         writeSync(parts.file, historyLine(event))
         run.statistics.add(event)
       },
@@ -158,7 +157,7 @@ class ChaosRun {
     }
   }
 
-  /** Waits until each partition has acknowledged a send since this call. @returns a problem for each one that did not */
+  /** Waits until each partition acknowledges a new send. @returns an error message for each partition that did not */
   async #whenAcknowledged(keys: readonly HistoryKey[]): Promise<readonly string[]> {
     const { statistics, signal } = this.#run
     const sinceMs = this.#nowMs()

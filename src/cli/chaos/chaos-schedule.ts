@@ -6,7 +6,7 @@ import type { FaultAlias, FaultName } from '../../testing/cluster/faults.ts'
 import { oneOf, shuffled } from '../../testing/process/random-choices.ts'
 import type { DialDirection, Direction, Endpoint } from './chaos-network.ts'
 
-/** The faults that work on real processes, with their help texts. */
+/** The kinds of fault that `vltava chaos run` can inject, with their help texts. */
 export const FAULTS = {
   kill: 'SIGKILL to a node, which is started again later',
   'kill-all': 'SIGKILL to all nodes at once, as when the power fails',
@@ -28,9 +28,8 @@ export type Fault =
   | {
       readonly kind: 'pause-kill'
       readonly paused: readonly number[]
-      /** The id of the node to kill. */
       readonly killed: number
-      /** The delays from pause to kill, from kill to restart, and from restart to resume. */
+      /** Delay from pausing nodes to killing another; `downMs` later that one restarts, and `afterMs` later the rest resume. */
       readonly beforeMs: number
       readonly downMs: number
       readonly afterMs: number
@@ -72,12 +71,12 @@ export interface ScheduleOptions {
   readonly intervalMs: number
 }
 
-/** The range of fault durations: from too short to be noticed to well above the session timeout (3 s). */
+/** Fault durations range from too short to be noticed to well above the broker session timeout (3 s). */
 const SHORTEST_MS = 50
 const LONGEST_MS = 6_000
 const MAJORITY_LOSS_ODDS = 4
 
-/** Faults may overlap, but each node has at most one process fault at a time, and the network at most one partition. */
+/** Faults may overlap, but each node has at most one kill, restart or pause at a time, and the network at most one partition. */
 export function generateSchedule(options: ScheduleOptions): readonly ScheduledFault[] {
   const { seed, faults, durationMs, intervalMs } = options
   const random = seededRandom(seed)
@@ -107,7 +106,10 @@ class FaultGenerator {
     return Math.ceil(meanMs / 2) + this.#random.below(Math.max(1, meanMs))
   }
 
-  /** Generates a fault. Returns null if it has no available target, and usually if it would take down a majority. */
+  /**
+   * Generates a fault of this kind; null if no target is free of faults. A fault that would take down a majority is usually
+   * skipped too.
+   */
   fault(kind: ChaosFaultName, atMs: number): Fault | null {
     const free = this.#nodes.filter((node) => (this.#busyUntilMs.get(node) ?? 0) <= atMs)
     switch (kind) {
@@ -140,7 +142,7 @@ class FaultGenerator {
     }
   }
 
-  /** Takes down a majority only occasionally: the cluster then makes no progress, and most bugs need load to show. */
+  /** Rarely lets a majority of nodes be down: the cluster then makes no progress, and most bugs only show under load. */
   #mayFailAnotherNode(free: readonly number[]): boolean {
     if (free.length === 0) return false
     const hit = this.#nodes.length - free.length
@@ -191,7 +193,7 @@ class FaultGenerator {
       case 'alone':
         return this.#split([first!], rest)
       case 'bridge': {
-        // The first node reaches all others, but these reach only their own side. With three nodes this is one missing link.
+        // A "bridge" partition: two groups of nodes cannot reach each other, but both reach the first node.
         const half = Math.floor(rest.length / 2)
         const cut = cutBetween(rest.slice(0, half), rest.slice(half))
         return { shape: `${names(rest.slice(0, half))} | ${names(rest.slice(half))} over ${first}`, cut }
@@ -209,7 +211,6 @@ class FaultGenerator {
     }
   }
 
-  /** Separates two groups of nodes. The clients reach both groups, or only one. */
   #split(
     left: readonly number[],
     right: readonly number[],
@@ -226,7 +227,7 @@ class FaultGenerator {
     }
   }
 
-  /** Picks the links into one node, all links of one node, a single link, or all links. */
+  /** Randomly picks the network links that a fault affects: those into one node, all of one node, a single one, or all. */
   #links(): readonly DialDirection[] {
     const all = (['clients', ...this.#nodes] as const).flatMap((source) =>
       this.#nodes

@@ -1,15 +1,15 @@
-// Counts the events of a history, for the progress line and the summary.
+// Counts the client operations of a chaos test, for the progress line and the summary.
 import type { HistoryEvent, HistoryKey, HistoryOperation } from '../../history/history.ts'
 
 export class ChaosStatistics {
   operations = 0
-  /** This counter and the next two count sent values: acknowledged, possibly appended, and definitely not appended. */
+  /** Counts of sent values by outcome: acknowledged, `indefinite` (possibly appended) and `failed` (not appended). */
   acknowledged = 0
   indefinite = 0
   failed = 0
   /** The number of records read, including repeated reads. */
   read = 0
-  /** The longest time without an acknowledgement. */
+  /** The longest time during which no send was acknowledged. */
   worstGapMs = 0
   readonly #lastAcknowledgedMs = new Map<HistoryKey, number>()
   #gapSinceMs: number | null = null
@@ -32,7 +32,6 @@ export class ChaosStatistics {
     }
   }
 
-  /** When this partition last acknowledged a send; null if it never has. */
   lastAcknowledgedMs(key: HistoryKey): number | null {
     return this.#lastAcknowledgedMs.get(key) ?? null
   }

@@ -8,7 +8,7 @@ const FINDINGS_SHOWN_MAX = 20
 
 export interface ChaosReport {
   readonly seed: number
-  /** Whether the run was aborted, in which case the history was not checked. */
+  /** Whether the chaos test was aborted, in which case the consistency checks did not run. */
   readonly isInterrupted: boolean
   readonly durationMs: number
   readonly statistics: Pick<
@@ -16,9 +16,9 @@ export interface ChaosReport {
     'operations' | 'acknowledged' | 'indefinite' | 'failed' | 'read' | 'worstGapMs'
   >
   readonly faults: Readonly<Partial<Record<ChaosFaultName, number>>>
-  /** The result of the history checks; null when they did not run. */
+  /** The result of checking the recorded client operations for consistency; null if that did not run. */
   readonly check: CheckedHistory | null
-  /** Problems found outside the history: crashed nodes, diverged replicas, stuck partitions. */
+  /** Problems other than consistency violations: crashed nodes, diverged replicas, stuck partitions. */
   readonly problems: readonly string[]
   readonly historyFile: string
   readonly dataDir: string

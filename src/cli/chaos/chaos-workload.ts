@@ -36,9 +36,8 @@ export interface WorkloadOptions {
   readonly seed: number
   readonly recorder: HistoryRecorder
   readonly clock: Clock
-  /** Milliseconds since the start of the run. */
   readonly nowMs: () => number
-  /** Aborts everything, including operations in flight. */
+  /** Aborts the workload, including operations in flight. */
   readonly signal: AbortSignal
 }
 
@@ -65,7 +64,7 @@ export class ChaosWorkload {
     )
   }
 
-  /** Unexpected client errors, such as failed assertions. Errors returned by the cluster go into the history instead. */
+  /** Unexpected client errors, such as failed assertions. Errors from the cluster are recorded as operation results instead. */
   get failures(): readonly string[] {
     return this.#failures
   }
@@ -80,7 +79,7 @@ export class ChaosWorkload {
     await Promise.all(this.#consumers)
   }
 
-  /** Reads everything once more from the beginning, with new clients (JEP-2). */
+  /** Rereads the whole topic with new clients, as the final check for lost records (JEP-2). */
   async readAll(timeoutMs: number): Promise<readonly DrainResult[]> {
     const { clock, consumers, seed, signal } = this.#options
     // Make all deadlines expire once the run is interrupted.
@@ -151,7 +150,7 @@ export class ChaosWorkload {
     })
   }
 
-  /** Runs `work` with one client after another until `stop`. Each is closed at a random time, even with operations in flight. */
+  /** Runs `work` repeatedly, each time with a new client that is closed at a random moment to simulate a crash. */
   async #withCrashingClients(
     stop: AbortSignal,
     random: Random,

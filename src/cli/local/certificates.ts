@@ -6,7 +6,7 @@ import { isIPv4 } from 'node:net'
 export interface CertificateRequest {
   readonly name: string
   readonly organization?: string
-  /** DNS names and IPv4 addresses. */
+  /** The subject alternative names: DNS names and IPv4 addresses. */
   readonly hosts?: readonly string[]
   readonly use: 'authority' | readonly ('serverAuth' | 'clientAuth')[]
   readonly fromMs: number
@@ -14,7 +14,7 @@ export interface CertificateRequest {
 }
 
 export interface IssuedCertificate {
-  /** `cert` and `key` are PEM. */
+  /** `cert` and `key` are PEM-encoded. */
   readonly cert: string
   readonly key: string
   readonly subject: Buffer
@@ -54,7 +54,7 @@ const OID = {
 } as const
 
 const VERSION_3 = 2
-/** keyUsage bit strings: the number of unused bits, then the bits. */
+/** Values of the X.509 keyUsage extension, as DER bit strings: the number of unused bits, then the bits. */
 const SIGNS_CERTIFICATES = [2, 0x04] as const
 const SIGNS_HANDSHAKES = [7, 0x80] as const
 
@@ -72,14 +72,14 @@ export function issueCertificate(
   const signer = issuer ?? { subject, key }
   const algorithm = sequence(oid('ecdsaWithSha256'))
   const extensions = sequence(
-    // Strict verifiers, such as Python 3.13 and later, require both key identifiers.
+    // Strict verifiers, such as Python 3.13 and later, require both the subject and the authority key identifier.
     extension('subjectKeyId', der(TAG.bytes, keyIdentifier(key))),
     extension('authorityKeyId', sequence(der(TAG.keyId, keyIdentifier(signer.key)))),
     ...usageExtensions(request),
   )
   const body = sequence(
     der(TAG.version, der(TAG.integer, Buffer.of(VERSION_3))),
-    // The first byte keeps the serial number positive and in its shortest form.
+    // The leading byte 1 keeps the random serial number positive and minimally encoded, as DER requires.
     der(TAG.integer, Buffer.of(1), randomBytes(15)),
     algorithm,
     signer.subject,

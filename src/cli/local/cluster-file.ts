@@ -1,5 +1,5 @@
 // cluster.json lists the nodes of a local cluster and their latest processes. Paths are derived from the file's location, so the
-// directory can be renamed or copied. In a copy, no node counts as running.
+// directory can be renamed or copied. The nodes of a copied directory count as stopped.
 
 import { execFileSync } from 'node:child_process'
 import { existsSync, readFileSync, renameSync, statSync, writeFileSync } from 'node:fs'
@@ -22,13 +22,13 @@ interface ClusterFile {
   readonly formatVersion: 1
   /** The directory's device and inode, to detect copies. Release 0.1.0 did not write this field. */
   readonly directory?: string
-  /** Only release 0.1.0 uses the paths stored in each node; later releases derive them from the directory. */
+  /** The paths in these entries are written only for release 0.1.0; later releases derive them from the directory. */
   readonly nodes: readonly LocalNode[]
 }
 
 export interface ClusterContent {
   readonly nodes: readonly LocalNode[]
-  /** If the directory is a copy of another cluster's, the processes recorded for that cluster; otherwise null. */
+  /** If this directory was copied from another cluster, that cluster's node processes; otherwise null. */
   readonly original: readonly LocalNode['process'][] | null
 }
 
@@ -53,7 +53,6 @@ export function localNode(
   }
 }
 
-/** @throws Error when the file cannot be read. */
 export function readClusterFile(dataDir: string): ClusterContent {
   const content = JSON.parse(readFileSync(clusterFilePath(dataDir), 'utf8')) as ClusterFile
   if (content.formatVersion !== 1)

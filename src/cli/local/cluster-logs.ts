@@ -15,19 +15,15 @@ export interface LogsOptions {
   /** How many past lines to print, across all brokers. */
   readonly lines: number
   readonly isFollowing: boolean
-  /** Print the raw JSON lines instead of formatting them. */
   readonly isJson: boolean
 }
 
-/** Follows a log file, like `tail -f`. */
 export class LogTail {
   readonly #path: string
   #position = 0
   #rest = Buffer.alloc(0)
-  /** Whether reading started mid-line, so that the first line must be skipped. */
   #startsMidLine = false
 
-  /** Starts at most TAIL_MAX_BYTES before the end of the file. The file may not exist yet. */
   constructor(path: string) {
     this.#path = path
     if (!existsSync(path)) return
@@ -62,7 +58,6 @@ export class LogTail {
   }
 }
 
-/** Prints the last log lines. With `isFollowing` it then prints new lines until interrupted. */
 export async function printLogs(
   cluster: LocalCluster,
   options: LogsOptions,

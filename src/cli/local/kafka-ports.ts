@@ -19,7 +19,6 @@ export async function chooseKafkaPorts(cluster: LocalCluster, first: number): Pr
   }
 }
 
-/** host:port; null if the node has no Kafka listener. */
 export function kafkaAddressOf({ kafkaPort }: LocalNode): string | null {
   return kafkaPort === null ? null : `127.0.0.1:${kafkaPort}`
 }

@@ -2,7 +2,6 @@ import { closeSync, existsSync, fstatSync, openSync, readSync } from 'node:fs'
 
 const TAIL_BYTES = 64 * 1024
 
-/** The last lines of a file of any size; empty if it does not exist. */
 export function lastLines(file: string, count: number): readonly string[] {
   if (!existsSync(file)) return []
   const fd = openSync(file, 'r')

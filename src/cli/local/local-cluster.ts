@@ -48,9 +48,9 @@ export interface CreateClusterOptions {
 export class LocalCluster {
   readonly dataDir: string
   #nodes: readonly LocalNode[]
-  /** If the directory is a copy of another cluster's, the processes recorded for that cluster; null after the first start. */
+  /** If this directory was copied from another cluster, that cluster's node processes. Null once this copy has been started. */
   #original: ClusterContent['original']
-  /** Nodes spawned by this object. They are not of release 0.1.0, so their /readyz response must include a run id. */
+  /** Nodes spawned by this object. Unlike a node of release 0.1.0, they must identify their process (`runId`) in /readyz. */
   readonly #started = new Set<LocalNode>()
 
   private constructor(dataDir: string, { nodes, original }: ClusterContent) {
@@ -63,7 +63,6 @@ export class LocalCluster {
     return existsSync(clusterFilePath(resolve(dataDir)))
   }
 
-  /** @throws VltavaError INVALID_ARGUMENT if the directory holds no readable cluster */
   static load(dataDir: string): LocalCluster {
     const directory = resolve(dataDir)
     if (!LocalCluster.exists(directory)) {
@@ -114,7 +113,7 @@ export class LocalCluster {
     return node.process !== null && nodeProcess().isRunning(node.process)
   }
 
-  /** Assigns consecutive ports for the next start. All nodes must be stopped. */
+  /** Assigns the nodes consecutive ports from `basePort` for their next start. All nodes must be stopped. */
   move(basePort: number): void {
     this.#nodes = this.nodes.map((node, i) => localNode(this.dataDir, { ...node, port: basePort + i }))
   }
@@ -242,14 +241,14 @@ export class LocalCluster {
   async #isReady(node: LocalNode): Promise<boolean> {
     const response = await probeNode(node.port)
     if (typeof response === 'string' || !response.ready) return false
-    // Nodes of release 0.1.0 do not report a run id.
+    // `runId` identifies the responding process, but nodes of release 0.1.0 do not report it.
     if (response.runId === undefined) return !this.#started.has(node)
     return response.runId === readLockOwner(node)?.id
   }
 
   /**
-   * A copy of a running cluster contains the original's lock files, which are removed here. A hard-linked copy is rejected,
-   * because both clusters would write to the same files.
+   * If this directory was copied from a running cluster, removes the copied lock files. A hard-linked copy is rejected, because
+   * both clusters would write to the same files.
    */
   #detachFromOriginal(): void {
     if (this.#original === null) return

@@ -21,7 +21,7 @@ export function ensureLocalTls(dataDir: string, nowMs: number): void {
   const caFile = localCaFileOf(dataDir)
   if (expiryMs(caFile) - nowMs > RENEW_BEFORE_MS) return
   const validity = { fromMs: nowMs - DAY_MS, untilMs: nowMs + VALIDITY_MS }
-  // The CA's key is never stored, so trusting this CA trusts only the two certificates below.
+  // The CA's private key is never stored, so it can sign nothing but the server and client certificates issued here.
   const ca = issueCertificate(
     { ...validity, name: `Vltava local ${randomBytes(4).toString('hex')}`, use: 'authority' },
     null,

@@ -21,7 +21,7 @@ export function deleteClusterFiles({ dataDir, nodes }: LocalCluster): boolean {
   const own = [
     ...nodes.flatMap((node) => [node.dataDir, node.logFile]),
     ...[tlsDirectory(dataDir), lockedMarkerPath(dataDir), secretFilePath(dataDir)],
-    // cluster.json goes last, so that an interrupted deletion can be retried.
+    // Delete cluster.json last, so that an interrupted deletion can be retried.
     ...[`${clusterFilePath(dataDir)}.tmp`, clusterFilePath(dataDir)],
   ]
   for (const path of own) rmSync(path, { recursive: true, force: true })

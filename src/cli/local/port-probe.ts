@@ -59,7 +59,7 @@ export function probeNode(port: number): Promise<ReadyzResponse | 'http' | 'sile
         if (text!.length > RESPONSE_MAX_LENGTH) request.destroy()
       })
     })
-    // A deadline for the whole response: a server that trickles bytes would keep resetting a socket timeout.
+    // Use one deadline for the whole response: a server that trickles bytes would keep resetting a socket timeout.
     const timer = setTimeout(() => request.destroy(), RESPONSE_TIMEOUT_MS)
     request.on('error', () => {})
     request.on('close', () => {

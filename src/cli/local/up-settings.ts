@@ -25,7 +25,6 @@ export interface UpSettings {
   readonly config: NodeConfig
 }
 
-/** @throws UsageError, VltavaError INVALID_CONFIG */
 export function parseUpSettings(pairs: readonly string[], env: Terminal['env']): UpSettings {
   const named = Object.entries(parseSetOptions(pairs, FIXED_SETTINGS))
   const given = Object.fromEntries(named.filter(([, value]) => value.trim() !== ''))

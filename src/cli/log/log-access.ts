@@ -9,7 +9,6 @@ const PROBLEMS: Readonly<Record<string, string>> = {
   EPERM: 'may not be read by this user; run the command as the user of the node',
 }
 
-/** Runs `read`, and turns common file errors such as ENOENT and EACCES into a UsageError that names the path. */
 export async function withFileErrors<T>(path: string, read: () => Promise<T>): Promise<T> {
   try {
     return await read()

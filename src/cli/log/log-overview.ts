@@ -5,7 +5,7 @@ import { smallFileAsText } from './log-small-file.ts'
 export function overviewAsText(overview: DirectoryOverview): string {
   const { path, isDataDirectory, smallFiles, logs, foreign } = overview
   const parts = [isDataDirectory ? `data directory ${path}` : `log ${path}`]
-  // Skip the checkpoint files, whose content appears in the table below.
+  // Skip the recovery point and high watermark checkpoints, whose offsets are printed with each log.
   const shown = smallFiles.filter(({ name }) => name !== 'recovery-points' && name !== 'high-watermarks')
   if (shown.length > 0)
     parts.push(shown.map(({ name, content }) => smallFileAsText(name, content)).join('\n'))

@@ -1,6 +1,5 @@
 import type { StateFile } from '../../storage/inspect/state-files.ts'
 
-/** Describes a checksummed state file (such as a checkpoint) in one line. */
 export function smallFileAsText(name: string, content: StateFile): string {
   switch (content.status) {
     case 'absent':

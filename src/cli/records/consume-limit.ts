@@ -3,14 +3,12 @@ import type { ConsumerBatch } from '../../client/consumer/consumer.ts'
 
 type Offsets = ReadonlyMap<number, number>
 
-/** The remaining --max-records budget, shared by all topics. */
 export interface RecordBudget {
   left: number
 }
 
 /** Applies --max-records and --exit-at-end to the batches of one topic. */
 export class ConsumeLimit {
-  /** The end offset of each partition; null without --exit-at-end. */
   readonly #ends: Offsets | null
   readonly #pending: Set<number>
   readonly #budget: RecordBudget
@@ -34,7 +32,7 @@ export class ConsumeLimit {
     return this.#budget.left <= 0 || (this.#ends !== null && this.#pending.size === 0)
   }
 
-  /** Returns the batch's records to print. With fixed end offsets, partitions created later are skipped. */
+  /** Returns the records of this batch that are within the limits. --exit-at-end skips partitions created after the start. */
   take(batch: Pick<ConsumerBatch, 'partition' | 'nextOffset' | 'records'>): readonly ConsumerRecord[] {
     const { partition, nextOffset } = batch
     const end = this.#ends === null ? Number.POSITIVE_INFINITY : (this.#ends.get(partition) ?? 0)

@@ -12,7 +12,7 @@ import type { Offset } from '../../model/ids.ts'
 import { confirmedWrite } from '../terminal/confirmed-write.ts'
 import { say, type Terminal } from '../terminal/terminal.ts'
 
-/** Polling interval for --exit-at-end, since a rebalance can satisfy it without any record arriving. */
+/** How often to check whether --exit-at-end is reached: a rebalance can take away the last unread partition at any time. */
 const POLL_INTERVAL_MS = 100
 
 export interface GroupReaderOptions {
@@ -38,7 +38,7 @@ export class GroupReader {
   readonly #consumer: GroupConsumer
   /** Aborted to stop the consumer at the end offsets. Unlike `close`, this still commits the batch that is being printed. */
   readonly #atEnd = new AbortController()
-  /** The last printed offset of each partition that is not committed yet. */
+  /** For each partition with printed but uncommitted records, the last printed offset. */
   readonly #uncommitted = new Map<string, Offset>()
 
   constructor(client: Client, options: GroupReaderOptions, terminal: Terminal) {
@@ -55,7 +55,7 @@ export class GroupReader {
       causal,
       signal: this.#atEnd.signal,
       onStalled: ({ reason, detail }) => {
-        // Do not warn about a slow handler: it only means that stdout is being read slowly, e.g. by a pager.
+        // Suppress the client's slow-handler warning: here it only means that stdout is read slowly, e.g. by a pager.
         if (reason !== 'handler') say(terminal, detail)
       },
       onStartedAtEnd: (positions) => {
@@ -143,7 +143,7 @@ export class GroupReader {
   }
 }
 
-/** Replaces the client's advice to seek: --from does not override a committed offset, but `group reset` does. */
+/** Rewrites an offset error to suggest `vltava group reset` instead of seeking, which a CLI user cannot do in a group. */
 function withResetAdvice(error: unknown): unknown {
   if (!(error instanceof VltavaError && ['OFFSET_OUT_OF_RANGE', 'LOG_TRUNCATED'].includes(error.code)))
     return error

@@ -12,7 +12,10 @@ const START_MAX_BYTES = 64 * 1024
 
 /** Matches the start of a JSON array, but not a line such as `[INFO] started`. */
 const ARRAY_START = /^\s*\[\s*(?:[{\]]|$)/
-/** Matches the first line of a multi-line object. Used for the first record only: later it is more likely a truncated line. */
+/**
+ * Matches the first line of a multi-line JSON object. Only the first record is tested: a later match is more likely a truncated
+ * line.
+ */
 const FIRST_LINE_OF_OBJECT = /^\s*\{.*[[{,]\s*$/s
 const LONE_BRACE = /^\s*\{\s*$/
 

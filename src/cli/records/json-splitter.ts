@@ -34,7 +34,6 @@ export interface JsonValue {
 export class JsonSplitter {
   readonly #valueMaxBytes: number
   #line: number
-  /** The number of top-level array elements so far; null outside an array. */
   #elements: number | null = null
   /** The line on which the current value started; null between values. */
   #valueLine: number | null = null
@@ -58,7 +57,7 @@ export class JsonSplitter {
     return this.#isBroken
   }
 
-  /** @returns the values that end in the chunk. */
+  /** Consumes a chunk of input and returns the JSON values that it completes. */
   push(chunk: Uint8Array): JsonValue[] {
     const values: JsonValue[] = []
     let start = 0
@@ -92,7 +91,7 @@ export class JsonSplitter {
     return values
   }
 
-  /** Returns the last value, and an error entry if the input is truncated. */
+  /** Ends the input. Returns any unfinished JSON value, with `problem` set if the input is truncated. */
   end(): JsonValue[] {
     if (this.#isBroken) return []
     if (this.#depth > 0 || this.#isInString)
@@ -103,7 +102,7 @@ export class JsonSplitter {
     return [...values, { line: this.#line, element: undefined, bytes: null, problem }]
   }
 
-  /** Handles a byte between values. @returns false if the byte starts a value */
+  /** Tracks the top-level array's brackets and separators. @returns false if the byte starts a JSON value instead */
   #skips(byte: number): boolean {
     if (byte === OPEN_BRACKET && this.#elements === null) this.#elements = 0
     else if (byte === CLOSE_BRACKET && this.#elements !== null) this.#elements = null

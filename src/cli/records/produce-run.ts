@@ -9,7 +9,6 @@ import { EXIT, say, type Terminal } from '../terminal/terminal.ts'
 import type { InputRecord } from './record-reader.ts'
 import type { TokenBuilder } from './tokens.ts'
 
-/** Only this many failed records are listed individually; the rest are counted. */
 const LISTED_FAILURES_MAX = 10
 
 export interface ProduceRunOptions {
@@ -20,9 +19,9 @@ export interface ProduceRunOptions {
   readonly producer: Producer
   readonly verb: 'sent' | 'acknowledged'
   readonly isJson: boolean
-  /** The --depends-on token, attached to every record. */
+  /** The consistency token from --depends-on, attached to every record. */
   readonly dependsOn?: string | undefined
-  /** Collects the acknowledgements for --print-token. */
+  /** Collects the acknowledged offsets into the consistency token that --print-token prints. */
   readonly written?: TokenBuilder | undefined
 }
 

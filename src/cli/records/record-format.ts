@@ -16,7 +16,7 @@ export const printableBytes: Escape = (bytes) =>
 
 const EMPTY = new Uint8Array(0)
 const text = (value: string | number): Uint8Array => Buffer.from(String(value))
-/** kcat shows the length of null as -1. */
+/** Formats the length of a key or value; -1 for null, as in kcat. */
 const lengthOf = (bytes: Uint8Array | null): Uint8Array => text(bytes === null ? -1 : bytes.length)
 
 const PLACEHOLDERS: Readonly<Record<string, (record: ConsumerRecord, nullText: Uint8Array) => Uint8Array>> = {
@@ -40,7 +40,6 @@ export const PLACEHOLDER_HELP =
 
 export type RecordFormat = (record: ConsumerRecord, nullText?: Uint8Array, escaper?: Escape) => Uint8Array
 
-/** Compiles a format string such as `%k %s`. @throws UsageError for an unknown placeholder */
 export function parseFormat(format: string): RecordFormat {
   const parts = (format.match(/%(?:.|\n)?|[^%]+/g) ?? []).map((piece): Part => {
     if (!piece.startsWith('%')) {

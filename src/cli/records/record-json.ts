@@ -24,7 +24,6 @@ export function recordToJson(record: ConsumerRecord): json.JsonRecord {
   return json.recordToJson(record, CODECS)
 }
 
-/** @throws UsageError if the line is not a valid record */
 export function recordFromJson(line: Uint8Array): json.RecordFromJson {
   try {
     return json.recordFromJson(line, CODECS)

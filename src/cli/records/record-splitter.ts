@@ -53,7 +53,7 @@ export class RecordSplitter {
       this.#buffer.set(rest)
       this.#bufferUsed = rest.length
     }
-    // Append after the records already returned, because they are views of the same buffer.
+    // Append instead of overwriting: the records already returned are views of this buffer.
     this.#buffer.set(chunk, this.#bufferUsed)
     this.#bufferUsed += chunk.length
     return this.#buffer.subarray(this.#bufferUsed - length, this.#bufferUsed)
@@ -70,7 +70,6 @@ export class RecordSplitter {
   }
 }
 
-/** Splits a record at the first separator into key and value; null without a separator. */
 export function splitKey(
   record: Uint8Array,
   separator: Uint8Array,

@@ -1,4 +1,4 @@
-// Read-your-writes tokens for --print-token, --depends-on and --after.
+// Consistency tokens (for read-your-writes) in --print-token, --depends-on and --after.
 import type { Client } from '../../client/client.ts'
 import type { Receipt } from '../../client/common/records.ts'
 import { parseToken } from '../../client/common/token.ts'
@@ -6,7 +6,7 @@ import { TokenMarks } from '../../client/reads/marks.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import { UsageError } from '../terminal/terminal.ts'
 
-/** Validates a token option before connecting. @throws UsageError */
+/** Validates a consistency token given as an option, before connecting. @throws UsageError */
 export function parseTokenOption(token: string | undefined, option: string): string | undefined {
   try {
     if (token !== undefined) parseToken(token)
@@ -16,7 +16,7 @@ export function parseTokenOption(token: string | undefined, option: string): str
   }
 }
 
-/** Builds one token that covers all acknowledged records, keeping the highest offset per partition and leader epoch. */
+/** Builds a consistency token for all acknowledged records, from the highest offset per partition and leader epoch. */
 export class TokenBuilder {
   readonly #receipts = new Map<string, Receipt>()
 
@@ -25,7 +25,7 @@ export class TokenBuilder {
     if (receipt.offset > (this.#receipts.get(key)?.offset ?? -1)) this.#receipts.set(key, receipt)
   }
 
-  /** @throws VltavaError TOKEN_TOO_LARGE */
+  /** Encodes the consistency token. @throws VltavaError TOKEN_TOO_LARGE */
   text(): string {
     const marks = new TokenMarks()
     for (const { token } of this.#receipts.values()) marks.addToken(token)
@@ -34,8 +34,8 @@ export class TokenBuilder {
 }
 
 /**
- * Waits until the token's records are committed. With acks=1 they may still be above the high watermark, where `--exit-at-end`
- * would stop.
+ * Waits until the records that a consistency token names are committed. With acks=1 they may still be above the high watermark,
+ * where `--exit-at-end` would stop.
  * @throws VltavaError the errors of `client.read`
  */
 export async function whenCommitted(

@@ -18,8 +18,8 @@ export interface ReadOptions {
 }
 
 /**
- * Reads all topics concurrently. Exhausting the shared record budget stops all of them, even one that is still waiting for its
- * leader. The caller closes the consumers.
+ * Reads all topics concurrently. Reaching --max-records stops all of them, even one that is still waiting for its leader. The
+ * caller closes the consumers.
  */
 export async function readTopics(consumers: readonly TopicConsumer[], options: ReadOptions): Promise<void> {
   const exhausted = deferred<void>()
@@ -48,7 +48,7 @@ async function resolveRange(
   consumer: TopicConsumer,
   start: StartPosition,
 ): Promise<{ readonly positions: Offsets; readonly ends: Offsets }> {
-  // Resolve the start first: otherwise a start relative to the log end could lie after `ends`.
+  // Fetch the start offsets before the end offsets, or with `--from end` on a busy topic they could lie beyond them.
   const positions = await consumer.positions()
   const ends = await consumer.endOffsets()
   checkPositions(positions, ends)
@@ -60,13 +60,13 @@ async function resolveRange(
   return { positions, ends: new Map(capped) }
 }
 
-/** The maximum number of offsets to read per partition when starting relative to the end; otherwise Infinity. */
+/** How many offsets to read per partition: N for `--from -N`, 0 for `--from end`, otherwise Infinity. */
 function countFromEnd(start: StartPosition): number {
   if (start === 'end') return 0
   return typeof start === 'object' && 'last' in start ? start.last : Number.POSITIVE_INFINITY
 }
 
-/** Rejects a start offset beyond the end, even though nothing would be read. */
+/** Throws if a start offset is beyond its partition's end, instead of silently printing nothing. */
 function checkPositions(positions: Offsets, ends: Offsets): void {
   for (const [partition, position] of positions) {
     const end = ends.get(partition)

@@ -71,7 +71,7 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
   ]
 }
 
-/** Collects the labels of the first two records, in delivery order. */
+/** Collects the keys of the first two records, in delivery order. */
 function listen(consumer: Consumer): { readonly heard: readonly string[]; readonly done: Promise<void> } {
   const heard: string[] = []
   const collect = async (): Promise<void> => {

@@ -1,14 +1,14 @@
-// The "try it by hand" commands printed after a story. They contain no comments, because interactive zsh treats # as an argument.
+// The shell commands printed after a demo scenario, for users to reproduce it. They contain no comments, because interactive zsh
+// treats # as an argument.
 
 export interface ManualSteps {
-  /** The text printed after "Try it by hand: ". */
   readonly purpose: string
-  /** POSIX shell lines. They can assume a running local cluster with a topic named after the story. */
+  /** POSIX shell commands. They can assume a running local cluster with a topic named after the demo scenario. */
   readonly commands: readonly string[]
   readonly topicOptions?: string
 }
 
-/** Sets $pid to the process of broker 3. Examples fail that broker, because the CLI bootstraps from broker 1 by default. */
+/** A shell command that sets $pid to broker 3's pid. Examples stop that broker, because the CLI bootstraps from broker 1. */
 export const FIND_PID = "pid=$(vltava cluster status | awk '$1==3 {print $3}')"
 
 /** Starts a local cluster without preferred leader rebalancing, which would soon undo a manual election. */

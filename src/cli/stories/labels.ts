@@ -1,4 +1,4 @@
-// Each record in a story has a short label as its key, usually its number, so that a log can be printed as "1-70,81".
+// Each record in a demo scenario has a short label as its key, usually its number, so that a log can be printed as "1-70,81".
 
 import type { Receipt } from '../../client/common/records.ts'
 import type { Producer } from '../../client/producer/producer.ts'

@@ -1,21 +1,24 @@
-// Shared setup for the stories about reads: broker 3 is an observer that stops receiving records from broker 1.
+// Shared setup for the demos of stale reads: broker 3 is an observer that stops receiving records from the leader, broker 1.
 import { markHandled } from './labels.ts'
 import type { StoryCluster } from './stage.ts'
 import type { TopicInspector } from './topic-watch.ts'
 
-/** How long the link to broker 3 stays cut while a read waits. */
+/** How long broker 3 stays disconnected from the leader while a read waits there. */
 export const LAG_MS = 500
 /** A read timeout long enough to outlast any stall on a busy machine. */
 export const READ_TIMEOUT_MS = 60_000
 
-/** Waits until all brokers serve the existing records, then cuts the link between brokers 1 and 3. */
+/** Waits until all brokers serve the existing records, then disconnects broker 3 from the leader, broker 1. */
 export async function beginLag(stage: StoryCluster, topic: TopicInspector): Promise<void> {
   await stage.settled()
   await stage.until('the followers serve readers', () => topic.serves(2) && topic.serves(3))
   stage.cluster.partition([1], [3])
 }
 
-/** Runs `read` and heals the link only after it has reached broker 3, so that a broker that does not wait returns stale data. */
+/**
+ * Runs `read` against the lagging broker 3, and reconnects that broker to the leader only after the request has arrived. A broker
+ * that did not wait to catch up would therefore return stale data.
+ */
 export async function readThroughLag<T>(
   stage: StoryCluster,
   topic: TopicInspector,

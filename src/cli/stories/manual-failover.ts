@@ -4,7 +4,7 @@ import { markHandled, sendLabels } from './labels.ts'
 import type { StoryCluster } from './stage.ts'
 import type { Check, Story } from './story.ts'
 
-/** The producer writes at least this many records between two steps of the operator. */
+/** The producer writes at least this many records between two admin operations of the demo. */
 const RECORDS_PER_STEP = 10
 const PACE_MS = 10
 
@@ -54,7 +54,7 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
   await moreWrites()
   stage.narrate('Broker 1 stops. Writes go on with two copies.')
 
-  // The network partition keeps broker 1 out of sync until the operator has tried to elect it.
+  // The network partition keeps broker 1 out of the ISR until the demo has tried to elect it.
   stage.cluster.partition([1], [2])
   await stage.restart(1)
   await stage.cluster.whenReady()

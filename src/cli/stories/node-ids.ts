@@ -1,4 +1,5 @@
-// The nodes of every story. The controller is a dedicated node, so that a broker failure triggers no controller election.
+// The node ids in every demo scenario. The controller is a dedicated node, so that a broker failure triggers no controller
+// election.
 import type { NodeId } from '../../model/ids.ts'
 
 export const BROKERS: readonly NodeId[] = [1, 2, 3]

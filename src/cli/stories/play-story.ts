@@ -6,10 +6,10 @@ import { checkPasses, closingLines, openingLines } from './page.ts'
 import { StoryCluster } from './stage.ts'
 import type { Story } from './story.ts'
 
-/** Guards against hangs. A story takes a few seconds, but much longer on an overloaded machine. */
+/** Guards against hangs. A demo scenario takes a few seconds, but much longer on an overloaded machine. */
 const STORY_TIMEOUT_MS = 120_000
 
-/** @returns the exit code. @throws VltavaError if the story fails or times out */
+/** Runs a demo scenario and returns the exit code. @throws VltavaError if it fails or times out */
 export async function playStory(
   story: Story,
   terminal: Terminal,

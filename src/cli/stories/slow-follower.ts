@@ -26,7 +26,7 @@ export const slowFollower: Story = {
 /** A write's latency and replicas at the moment of its acknowledgement. */
 interface WriteResult {
   readonly took: string
-  /** The brokers that have the record in their files. */
+  /** The brokers that had the record in their segment files when it was acknowledged. */
   readonly brokers: readonly number[]
 }
 

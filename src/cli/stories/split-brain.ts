@@ -39,7 +39,7 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
   await sendLabels(stage.externalClient(2).producer(), topic.name, numbers(51, 60)).done
   stage.narrate('Bob writes 51-60 to the new leader: acknowledged.')
 
-  // Heal and partition again synchronously, so that no message slips through on the links that stay cut.
+  // Replace the network partition synchronously, so that no message slips between nodes that must stay disconnected.
   cluster.heal()
   cluster.partition([1], [CONTROLLER])
   cluster.partition(['clients'], [2, 3])

@@ -18,11 +18,11 @@ const POLL_MS = 5
 const LONG_TIMEOUTS: TestSettings = {
   'broker.session.timeout.ms': 600_000,
   'replica.lag.time.max.ms': 600_000,
-  // A leader drops a silent follower from the ISR after three times this.
+  // A leader drops a silent follower from the ISR after three times this wait.
   'replica.fetch.wait.max.ms': 30_000,
   'broker.heartbeat.interval.ms': 100,
   'leader.imbalance.check.interval.seconds': 0,
-  // A story writes only a few kilobytes, and should also work on a nearly full disk.
+  // A demo writes only a few kilobytes, and should also work on a nearly full disk.
   'log.disk.usage.max.percent': 100,
 }
 
@@ -76,7 +76,7 @@ export class StoryCluster {
     return new StoryCluster(cluster, { clock, print, alarms })
   }
 
-  /** Creates the topic whose logs `narrate` prints from now on. Broker 1 leads partition 0, broker 2 partition 1. */
+  /** Creates a topic, whose logs are printed with all further narration. Broker 1 leads partition 0, broker 2 partition 1. */
   async topic(
     name: string,
     options: { readonly partitions?: number; readonly observer?: NodeId } = {},
@@ -87,7 +87,7 @@ export class StoryCluster {
     const { topicId } = await admin.createTopic({ name, partitions, ifNotExists: true })
     this.#topic = new TopicInspector(this.cluster, name, topicId)
     for (let partition = 0; partition < partitions; partition++) {
-      // The order of the replicas makes broker 2 the successor of broker 1.
+      // With this replica order, broker 2 becomes the leader if broker 1 fails.
       await admin.reassignPartitions([{ topic: name, partition, replicas: BROKERS }])
       await this.settled()
       const election = { kind: 'replica', replica: BROKERS[partition]! } as const
@@ -98,7 +98,6 @@ export class StoryCluster {
     return this.#topic
   }
 
-  /** Prints a row of narration with the current logs of the brokers. */
   narrate(text: string): void {
     this.#closed.signal.throwIfAborted()
     const topic = this.#topic!
@@ -115,7 +114,7 @@ export class StoryCluster {
     this.awaited = null
   }
 
-  /** Waits until one of these brokers leads and the others have caught up. */
+  /** Waits until one of these brokers leads the demo's topic and the others have caught up. */
   settled(ids: readonly NodeId[] = BROKERS): Promise<void> {
     return this.until(`brokers ${ids.join(', ')} agree`, () => this.#topic!.isSettled(ids))
   }
@@ -125,7 +124,6 @@ export class StoryCluster {
     return delay(ms, undefined, { signal: this.#closed.signal })
   }
 
-  /** Whether broker `id` has logged that it cannot reach broker `other`. */
   hasReportedUnreachable(id: NodeId, other: NodeId): boolean {
     return this.#unreachablePairs.has(`${id} ${other}`)
   }
@@ -151,7 +149,7 @@ export class StoryCluster {
     this.#down.delete(id)
   }
 
-  /** Stops all nodes and clients and deletes the files. A story that is still running fails at its next step. */
+  /** Stops all nodes and clients and deletes the files. A demo scenario that is still running fails at its next step. */
   async close(): Promise<void> {
     this.#closed.abort()
     this.#clock.stop()

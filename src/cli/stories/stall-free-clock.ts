@@ -2,7 +2,7 @@
 // time out and start unplanned failovers.
 import { type Clock, clampTimerDelayMs, type Timer } from '../../base/clock.ts'
 
-/** A longer gap between two clock reads is a stall, and counts as only this long. */
+/** A longer gap between two clock reads is an event loop stall, and advances the clock by only this much. */
 const STEP_MAX_MS = 50
 const TICK_INTERVAL_MS = STEP_MAX_MS / 2
 
@@ -46,7 +46,7 @@ export class StallFreeClock implements Clock {
     return this.#real.afterPendingIo(callback)
   }
 
-  /** Stops the ticker. From now on all time counts, so that remaining timers do not delay process exit. */
+  /** Stops filtering out event loop stalls, so that the remaining timers do not delay process exit. */
   stop(): void {
     this.#ticker?.cancel()
     this.#ticker = null

@@ -29,7 +29,6 @@ export class TopicInspector {
     this.#topicId = topicId
   }
 
-  /** The partitions according to the controller's metadata. */
   get partitions(): readonly PartitionImage[] {
     return this.#cluster.server(CONTROLLER).controller!.image.topics.get(this.#topicId)!.partitions
   }
@@ -70,7 +69,7 @@ export class TopicInspector {
     return this.partitions.some(({ partition }) => this.#replica(id, partition)?.leader != null)
   }
 
-  /** The counters of a broker since its last start. */
+  /** The broker's metrics for this topic, counted since the broker last started. */
   counters(id: NodeId): ReturnType<Broker['counters']['topic']> {
     return this.#cluster.server(id).broker!.counters.topic(this.#topicId)
   }

@@ -30,7 +30,7 @@ function isText(start: Uint8Array, bom: BomEncoding): boolean {
 export interface BomTextOptions {
   /** Converts CRLF to LF in text that has a BOM. Only valid if the record delimiter is a single LF. */
   readonly convertCrlf: boolean
-  /** Called with the encoding before the first chunk. */
+  /** Called with the detected encoding before the first chunk is yielded. */
   readonly onBom: (bom: BomEncoding) => void
   /** Called if the input ends in the middle of a character, which is dropped. */
   readonly onTruncated: (problem: VltavaError) => void

@@ -91,7 +91,7 @@ async function withStaleWarning<T>(
       const missing = brokers.map(({ brokerId }) => brokerId).filter((id) => !reachableBrokers.includes(id))
       if (isStale) warnOfStaleMetadata(terminal, missing)
     },
-    // Ignore a failed check: the task hits the same error and reports it.
+    // Ignore a failure of the stale metadata check: the command itself hits the same error and reports it.
     () => {},
   )
   try {

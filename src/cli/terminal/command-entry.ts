@@ -4,13 +4,12 @@ import type { RunAction, Terminal } from './terminal.ts'
 export type ConfigureCommand = (command: Command, terminal: Terminal, run: RunAction) => void
 
 export interface CommandEntry {
-  /** The command name and arguments in Commander syntax. */
   readonly usage: string
   readonly summary: string
   readonly load: () => Promise<ConfigureCommand>
 }
 
-/** `consume <topics...>` -> `consume`. */
+/** Extracts the command's name from its usage: `consume <topics...>` -> `consume`. */
 export function commandName({ usage }: CommandEntry): string {
   return usage.split(' ', 1)[0]!
 }

@@ -29,7 +29,6 @@ export function withAuth(command: Command): Command {
     .addOption(new Option('--password <text>').hideHelp())
 }
 
-/** The credentials from the options, else from the environment; null if there are none. @throws UsageError */
 export async function resolveAuth(options: AuthOptions, terminal: Terminal): Promise<Auth | null> {
   const { user, passwordFile, tokenFile, clusterSecretFile } = options
   if (options.password !== undefined)
@@ -39,8 +38,8 @@ export async function resolveAuth(options: AuthOptions, terminal: Terminal): Pro
   )
   if (methods.length > 1)
     throw new UsageError('give one login: --user with --password-file, --token-file or --cluster-secret-file')
-  // The cluster secret has no environment variable here: on a broker host, every command would then send a super user token to
-  // whatever --bootstrap names.
+  // The cluster secret is deliberately not read from the environment: on a broker host, every command would then send a super
+  // user auth token to whatever --bootstrap names.
   if (clusterSecretFile !== undefined)
     return operatorAuth(expandHome(clusterSecretFile), '--cluster-secret-file')
   if (tokenFile !== undefined) return tokenAuth(expandHome(tokenFile), '--token-file', terminal)
@@ -51,7 +50,7 @@ export async function resolveAuth(options: AuthOptions, terminal: Terminal): Pro
   return tokenAuth(expandHome(tokenPath), 'VLTAVA_TOKEN_FILE', terminal)
 }
 
-/** Authenticates with tokens signed with the cluster secret; the secret itself is never sent. */
+/** Authenticates with auth tokens signed with the cluster secret; the secret itself is never sent. */
 export async function operatorAuth(path: string, source: string): Promise<Auth> {
   // Imported lazily, because no other authentication method needs server code.
   const { loadSecretFile } = await import('../../server/cluster-secret.ts')
@@ -80,7 +79,7 @@ async function passwordAuth(options: AuthOptions, terminal: Terminal): Promise<A
   )
 }
 
-/** Rereads the token file for each login, so that a command can outlive its first token. A pipe is read only once. */
+/** Rereads the auth token file for each login, so that a command can outlive its first token. A pipe is read only once. */
 async function tokenAuth(path: string, source: string, terminal: Terminal): Promise<Auth> {
   let token = await readToken({ path, source }, terminal)
   if (statSync(path, { throwIfNoEntry: false })?.isFile() !== true) return { token }

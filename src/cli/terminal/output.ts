@@ -1,6 +1,5 @@
 import { printableLine } from '../../base/printable.ts'
 
-/** Aligns rows in columns that are two spaces apart. The last column is not padded. */
 export function columns(given: readonly (readonly string[])[]): string {
   const rows = given.map((row) => row.map(printableLine))
   const widths: number[] = []
@@ -13,7 +12,7 @@ export function columns(given: readonly (readonly string[])[]): string {
     .join('\n')
 }
 
-/** 1234567 -> "1,234,567". */
+/** Adds thousands separators: 1234567 -> "1,234,567". */
 export function count(value: number): string {
   return Math.round(value).toLocaleString('en-US')
 }
@@ -35,12 +34,11 @@ export function seconds(ms: number): string {
   return ms < 1_000 ? `${Math.round(ms)} ms` : `${(ms / 1_000).toFixed(2)} s`
 }
 
-/** "1 record", "2 records". */
+/** Formats a count with its noun: "1 record", "2 records". */
 export function plural(value: number, noun: string): string {
   return `${count(value)} ${noun}${value === 1 ? '' : 's'}`
 }
 
-/** Formats a table under a space-separated header; returns '' if there are no rows. */
 export function table(header: string, rows: readonly (readonly (string | number | null)[])[]): string {
   const cells = rows.map((row) => row.map((cell) => String(cell ?? '') || '-'))
   return rows.length === 0 ? '' : `${columns([header.split(' '), ...cells])}\n`

@@ -2,7 +2,6 @@ import { INT32_MAX } from '../../model/id-schemas.ts'
 import { UsageError } from './terminal.ts'
 import { parseInteger } from './text-options.ts'
 
-/** Parses "orders/3" into a topic and a partition. @throws UsageError */
 export function parsePartitionName(name: string): { readonly topic: string; readonly partition: number } {
   const at = name.lastIndexOf('/')
   if (at < 1) {

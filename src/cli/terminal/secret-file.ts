@@ -6,17 +6,16 @@ import { addAbortSignal } from 'node:stream'
 import { decodeText } from '../../base/text-encoding.ts'
 import { type Terminal, UsageError } from './terminal.ts'
 
-/** Large enough for any token in UTF-16. The limit stops an endless read of a wrong file such as /dev/zero. */
+/** Large enough for any auth token in UTF-16. The limit stops an endless read of a wrong file such as /dev/zero. */
 const FILE_MAX_BYTES = 65_536
 
 export interface SecretFile {
-  /** Null means stdin. */
+  /** The file's path; null means stdin. */
   readonly path: string | null
   /** The option or environment variable that named the file, for error messages. */
   readonly source: string
 }
 
-/** Reads a password, which must be the file's only non-empty line. @throws UsageError */
 export async function readPassword(file: SecretFile, terminal: Terminal): Promise<string> {
   const [line = '', ...more] = (await readText(file, terminal))
     .split(/[\r\n]/)
@@ -27,7 +26,7 @@ export async function readPassword(file: SecretFile, terminal: Terminal): Promis
   return line
 }
 
-/** Reads a token, removing whitespace introduced by wrapping or indentation. @throws UsageError */
+/** Reads an auth token, removing whitespace introduced by wrapping or indentation. @throws UsageError */
 export async function readToken(file: SecretFile, terminal: Terminal): Promise<string> {
   // Strip the quotes that `jq` prints without -r.
   const text = (await readText(file, terminal)).trim().replace(/^"(.*)"$/s, '$1')

@@ -2,7 +2,7 @@ import type { ProducerHealth } from '../../client/producer/producer-health.ts'
 import { plural } from './output.ts'
 
 const CHECK_INTERVAL_MS = 1_000
-/** The same delay after which a consumer reports an unreadable partition. */
+/** How long a producer may be stalled before the CLI says why. Consumers report an unreadable partition after the same delay. */
 const NOTICE_AFTER_MS = 10_000
 
 /** While a producer is stalled, prints the reason every NOTICE_AFTER_MS. */

@@ -18,7 +18,6 @@ export interface Terminal {
   isOutputClosed(): boolean
 }
 
-/** Runs a command's action and records its exit code. */
 export type RunAction = (action: () => Promise<number>) => Promise<void>
 
 export const EXIT = { done: 0, failed: 1, usage: 2, interrupted: 130 } as const
@@ -49,7 +48,6 @@ export function envVar({ env }: Terminal, name: string): string | undefined {
   return env[name]?.trim() === '' ? undefined : env[name]?.replace(/[\r\n]+$/, '')
 }
 
-/** The current Unix time in whole milliseconds. */
 export function wallMs(): number {
   return Math.floor(performance.timeOrigin + performance.now())
 }
@@ -59,7 +57,7 @@ export function say(terminal: Terminal, line: string): void {
   terminal.stderr.write(`${printableLine(line)}\n`)
 }
 
-/** Like `say`, but keeps line breaks. */
+/** Prints text to stderr, escaping control characters except line breaks. */
 export function sayLines(terminal: Terminal, lines: string): void {
   terminal.stderr.write(`${printable(lines)}\n`)
 }

@@ -69,7 +69,6 @@ export function parseFrom(text: string, nowMs: number, option = '--from'): Start
   )
 }
 
-/** Parses an integer option. @throws UsageError naming the option, the value and the range. */
 export function parseInteger(
   text: string,
   spec: { readonly option: string; readonly min: number; readonly max: number },
@@ -81,24 +80,18 @@ export function parseInteger(
   )
 }
 
-/** Parses a replica to read from: `leader`, `any` or a broker id. @throws UsageError */
 export function parseReadFrom(given: string): ReadFrom {
   if (given === 'leader' || given === 'any') return given
   if (/^\d{1,10}$/.test(given) && Number(given) < 2 ** 31) return Number(given)
   throw new UsageError(`--read-from: must be leader, any or a broker id, got ${JSON.stringify(given)}`)
 }
 
-/** @throws UsageError unless the text is `name=value` */
 export function parsePair(text: string, option: string): { readonly name: string; readonly value: string } {
   const at = text.indexOf('=')
   if (at < 1) throw new UsageError(`${option}: must be name=value, got ${JSON.stringify(text)}`)
   return { name: text.slice(0, at), value: text.slice(at + 1) }
 }
 
-/**
- * Parses a duration such as 500ms, 60s, 1h30m or 1d.
- * @throws UsageError naming the option, the value and what is allowed.
- */
 export function parseDuration(
   text: string,
   spec: { readonly option: string; readonly minMs: number; readonly maxMs: number },
@@ -110,10 +103,8 @@ export function parseDuration(
   )
 }
 
-/** The flags, description and default of --compression, as arguments for Commander's option(). */
 export const COMPRESSION_OPTION = ['-z, --compression <codec>', COMPRESSION_TYPES.join(', '), 'none'] as const
 
-/** @throws UsageError */
 export function parseCompression(text: string): CompressionType {
   const compression = COMPRESSION_TYPES.find((type) => type === text)
   if (compression !== undefined) return compression

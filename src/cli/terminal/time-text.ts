@@ -9,7 +9,6 @@ const UNITS_MS: Readonly<Record<string, number>> = {
   w: 604_800_000,
 }
 
-/** The accepted time formats, for error messages. */
 export const TIME_FORMS =
   'a time ago (90s, 15m, 2h, 3d), a date or time (2026-12-10, 2026-12-10T09:30, 2026-12-10 09:30:00Z; local without a zone) or seconds or milliseconds since 1970'
 

@@ -44,7 +44,6 @@ export async function resolveTls(
   return Object.values(paths).every((path) => path === null) ? undefined : await readClientTls(paths)
 }
 
-/** @throws VltavaError INVALID_ARGUMENT that names the option and the file */
 export async function readClientTls({ ca, cert, key }: TlsFiles['paths']): Promise<ClientTls> {
   const files: TlsFiles = {
     paths: { ca: ca && expandHome(ca), cert: cert && expandHome(cert), key: key && expandHome(key) },
@@ -57,8 +56,8 @@ export async function readClientTls({ ca, cert, key }: TlsFiles['paths']): Promi
 }
 
 /**
- * The local cluster's CA file, only if all bootstrap addresses are its own: a file in the working directory must not be trusted
- * for other hosts.
+ * The local cluster's CA file if all bootstrap addresses belong to that cluster, else null: a file in the working directory must
+ * not be trusted for other hosts.
  */
 export function localCaFor(bootstrap: string, dataDir: string): string | null {
   const file = localCaFileOf(dataDir)
@@ -74,7 +73,7 @@ function localPortsOf(dataDir: string): readonly number[] {
     const text = readFileSync(join(dataDir, 'cluster.json'), 'utf8')
     return (JSON.parse(text) as { nodes: { port: number }[] }).nodes.map(({ port }) => port)
   } catch {
-    // Ignore an unreadable file: this command may target another cluster, and `cluster status` reports the problem.
+    // Ignore an unreadable cluster.json: this command may target another cluster, and `cluster status` reports the problem.
     return []
   }
 }

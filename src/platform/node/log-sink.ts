@@ -10,19 +10,18 @@ const PENDING_MAX_BYTES = 1024 * 1024
 const SLOW_RETRY_MS = 50
 /** Retry delay for a full disk or a closed terminal. */
 const BROKEN_RETRY_MS = 1_000
-/** How long process exit may wait for a slow reader. */
 const EXIT_FLUSH_MS = 500
 const EXIT_POLL_MS = 5
 
 interface LogSinkOptions {
   readonly fd: number
-  /** Formats the line, with its line feed, that reports how many lines were dropped. */
+  /** Formats the newline-terminated log line that reports how many lines were dropped. */
   readonly lostLines: (count: number) => string
   /** Like `fs.writeSync`: returns the bytes written, or throws. */
   readonly write?: (fd: number, bytes: Uint8Array) => number
 }
 
-/** A destination for pino. */
+/** A non-blocking output stream for the pino logger. */
 export class LogSink {
   readonly #options: LogSinkOptions
   readonly #write: (fd: number, bytes: Uint8Array) => number

@@ -19,7 +19,7 @@ export function createNodeClock(): Clock {
       return { cancel: () => clearTimeout(timeout) }
     },
     afterPendingIo(callback) {
-      // Two immediates: when called from an I/O callback, the first runs before the event loop polls for I/O again.
+      // Wait for two setImmediate calls: from an I/O callback, the first would fire before the event loop polls for I/O again.
       let immediate = setImmediate(() => {
         immediate = setImmediate(callback)
       })

@@ -39,7 +39,7 @@ function decompressGzip(bytes: Uint8Array, maxBytes: number): Uint8Array {
       readonly buffer: Uint8Array
       readonly engine: zlib.Gunzip
     }
-    // Node ignores trailing bytes that start with a zero, but consumers in browsers would fail on them.
+    // Reject bytes after the gzip stream: Node ignores them if they start with a zero, but consumers in browsers would fail.
     if (engine.bytesWritten < bytes.length) throw new CodecError('broken', 'bytes follow the last member')
     return buffer
   } catch (thrown) {

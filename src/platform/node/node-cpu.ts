@@ -10,7 +10,6 @@ type Crc32c = (bytes: Uint8Array, previous?: number) => number
 /** Below this size a native call costs more than the table-driven CRC (at 200 bytes: 165 ns and 173 ns). */
 const NATIVE_MIN_BYTES = 200
 
-/** Falls back to the table-driven CRC if the optional dependency is missing or has no binary for this platform. */
 function loadCrc32c(): Crc32c {
   try {
     return (requireOptional('@node-rs/crc32') as { readonly crc32c: Crc32c }).crc32c

@@ -5,7 +5,6 @@ import { type Random, randomFrom } from '../../base/random.ts'
 /** Random integers are fetched in bulk, because each call to the system generator costs about 0.5 us. */
 const POOL_LENGTH = 1024
 
-/** Cryptographically strong randomness. */
 export function createNodeRandom(): Random {
   const pool = new Uint32Array(POOL_LENGTH)
   let used = POOL_LENGTH
@@ -27,7 +26,6 @@ export function createNodeMac(): Mac {
   }
 }
 
-/** An incremental SHA-256. */
 export interface Digest {
   update(text: string): void
   /** The hex digest of the input so far; `update` may be called again. */

@@ -3,17 +3,16 @@
 import { getHeapStatistics, setFlagsFromString } from 'node:v8'
 import type { Timer } from '../../base/clock.ts'
 
-/** More headroom gains nothing: V8 also starts a full GC after 64 MiB of new buffers. */
+/** The most that the heap may grow between full GCs. More gains nothing: V8 also starts one after 64 MiB of new buffers. */
 const HEADROOM_MAX_BYTES = 128 * 1024 * 1024
-/** The headroom is at most 1/16 of the memory limit. */
+/** Heap growth between full GCs is limited to 1/16 of the memory limit. */
 const HEADROOM_SHARE_OF_MEMORY = 16
-/** The V8 flag is a percentage of the heap size, so it is recomputed at this interval. */
+/** V8's --heap-growing-percent is relative to the heap size, so it is recomputed at this interval. */
 const UPDATE_INTERVAL_MS = 1_000
 /** This value of --heap-growing-percent restores V8's own heuristic. */
 const UNSET = 0
 
 export interface Engine {
-  /** The command-line flags that the process was started with. */
   readonly flags: readonly string[]
   heapBytes(): number
   setFlag(flag: string): void
@@ -26,12 +25,15 @@ const V8: Engine = {
   setFlag: process.versions['bun'] === undefined ? setFlagsFromString : () => {},
 }
 
-/** Maintains the headroom until cancelled. No effect on a heap larger than the headroom, or if the user set the flag. */
+/**
+ * Makes full GCs rarer by letting a small heap grow by a fixed amount between them, until cancelled. Does nothing for a larger
+ * heap, or if the user set --heap-growing-percent.
+ */
 export function keepHeapHeadroom(memoryMaxBytes: number, engine: Engine = V8): Timer {
   if (engine.flags.some((flag) => /^--heap[-_]growing[-_]percent/.test(flag))) return { cancel: () => {} }
   const headroomBytes = Math.min(HEADROOM_MAX_BYTES, memoryMaxBytes / HEADROOM_SHARE_OF_MEMORY)
   const set = (percent: number): void => engine.setFlag(`--heap-growing-percent=${percent}`)
-  // Set the flag even if unchanged: another node in this process may have reset it when it stopped.
+  // Set the V8 flag even if its value is unchanged: another node in this process may have reset it when it stopped.
   const update = (): void => set(100 * Math.floor(headroomBytes / engine.heapBytes()))
   // Delay the first update: a flag change invalidates Node's code cache, which would slow startup.
   const interval = setInterval(update, UPDATE_INTERVAL_MS).unref()

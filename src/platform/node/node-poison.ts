@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from 'node:module'
 type Target = Record<string, unknown>
 type AnyFunction = (...args: unknown[]) => unknown
 
-/** Functions to trap, by built-in module; null means the global object. */
+/** The nondeterministic functions that throw during a simulation, by built-in module; null means the global object. */
 const FUNCTIONS: readonly (readonly [module: string | null, names: readonly string[]])[] = [
   [null, ['setTimeout', 'setInterval', 'setImmediate', 'fetch']],
   ['node:timers', ['setTimeout', 'setInterval', 'setImmediate']],
@@ -28,7 +28,7 @@ const METHODS: readonly (readonly [owner: string, names: readonly string[]])[] =
   ['AbortSignal', ['timeout']],
 ]
 
-/** Constructors to trap; `Date` only when it would read the clock. */
+/** The constructors that throw during a simulation; `Date` only when it would read the clock. */
 const CLASSES = [
   'Date',
   'WeakRef',
@@ -48,13 +48,13 @@ export class PoisonError extends Error {
   override readonly name = 'PoisonError'
 }
 
-/** Installs traps on nondeterministic APIs. They pass calls through until `begin`, and are uninstalled by `remove`. */
+/** Wraps nondeterministic APIs so that they throw during a simulation, from `begin` to `end`. `remove` restores the originals. */
 export class NodePoison {
   readonly #undo: (() => void)[] = []
   readonly #onUse: (error: PoisonError) => void
   #isOn = false
 
-  /** @param onUse called for each trapped call, because the simulated code may catch the error. */
+  /** @param onUse called whenever a nondeterministic API throws, because the simulated code may catch the error. */
   constructor(onUse: (error: PoisonError) => void) {
     this.#onUse = onUse
     for (const [module, names] of FUNCTIONS) {
@@ -74,7 +74,7 @@ export class NodePoison {
     return Object.hasOwn(globalThis.setTimeout, MARK)
   }
 
-  /** Makes every trapped API throw a PoisonError. */
+  /** Makes every wrapped nondeterministic API throw a PoisonError. */
   begin(): void {
     this.#isOn = true
   }

@@ -11,7 +11,7 @@ interface NodeProcessOptions {
   readonly procDirectory?: string
 }
 
-/** Placeholder for an identity field that the OS does not provide. */
+/** Placeholder for a boot id or process start time that the OS does not provide. */
 const UNKNOWN = ''
 
 /** Indexes into the fields of /proc/<pid>/stat after the command name. The state is field 3 in proc_pid_stat(5). */
@@ -37,7 +37,7 @@ export function createNodeProcess(options: NodeProcessOptions = {}): Process {
       return process.memoryUsage.rss()
     },
     get memoryMaxBytes() {
-      // Read once, so that all budgets derive from one value. Node returns 0 for an unknown limit, and 2^64 for none.
+      // Read the memory limit once, so that all budgets agree. Node returns 0 for an unknown limit, and 2^64 for none.
       memoryMaxBytes ??= Math.min(process.constrainedMemory() || Number.POSITIVE_INFINITY, totalmem())
       return memoryMaxBytes
     },
@@ -53,7 +53,6 @@ export function createNodeProcess(options: NodeProcessOptions = {}): Process {
   }
 }
 
-/** Reads the identity of a running process, for a later `isRunning` check. */
 export function readProcessIdentity(pid: number, procDirectory = '/proc'): ProcessIdentity {
   const bootId = readText(`${procDirectory}/sys/kernel/random/boot_id`)?.trim() ?? UNKNOWN
   return { bootId, pid, startTime: readStartTime(pid, procDirectory) ?? UNKNOWN }

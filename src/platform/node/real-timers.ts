@@ -9,7 +9,7 @@ type TimerName = 'setTimeout' | 'clearTimeout' | 'setImmediate' | 'clearImmediat
 function realTimer<Name extends TimerName>(name: Name): (typeof timers)[Name] {
   const setter = name.endsWith('Timeout') ? 'setTimeout' : 'setImmediate'
   if (promisify.custom in withoutFake(timers[setter], setter)) return withoutFake(timers[name], name)
-  // node:test mocks do not expose the original, so look the function up on each call; this works once they are reset.
+  // node:test's timer mocks hide the original, so look the function up on each call; this works once the mocks are reset.
   return ((...args: unknown[]): unknown =>
     Reflect.apply(timers[name], undefined, args)) as (typeof timers)[Name]
 }

@@ -6,7 +6,7 @@ import { createPortableCodec } from '../../compression/portable-codecs.ts'
 
 declare const Bun: { readonly zstdCompressSync?: Compress } | undefined
 
-/** fflate has no output limit, so input is fed in chunks this small: at 1,032:1, one chunk overshoots the limit by 4 MiB. */
+/** fflate has no output limit, so it gets small chunks: at gzip's maximum ratio (1,032:1), one chunk expands to 4 MiB. */
 const GZIP_CHUNK_BYTES = 4096
 
 export function createWebCodec(name: CodecName): Codec {

@@ -7,7 +7,6 @@ const POOL_LENGTH = 1024
 /** The most that one `getRandomValues` call accepts (Web Cryptography API, section 10.1.1). */
 const FILL_MAX_BYTES = 65_536
 
-/** Cryptographically strong randomness. */
 export function createWebRandom(): Random {
   const pool = new Uint32Array(POOL_LENGTH)
   let used = POOL_LENGTH
