@@ -15,17 +15,16 @@ interface OperationMasks {
   denied: number
 }
 
-/** The allowed and denied operations for one resource name or prefix, by host. */
 type ByHost = Map<string, OperationMasks>
 
 interface Prefix {
   readonly text: string
   readonly hosts: ByHost
-  /** The longest other prefix that this one starts with. */
+  /** The longest other ACL prefix that this prefix starts with, or null. */
   readonly parent: Prefix | null
 }
 
-/** Appended to an ACL prefix to get a sample name that no more specific ACL matches, as no ACL name has a newline. */
+/** Appended to an ACL prefix to get a resource name that no longer or literal ACL matches: ACL names contain no newline. */
 const UNMATCHED_SUFFIX = '\n'
 
 /** An immutable snapshot of the ACLs. Each principal's ACLs are indexed on its first request, so an ACL change is cheap. */
@@ -55,7 +54,7 @@ export class AclIndex {
     return (verdict.allowed & ~verdict.denied & OPERATION_BITS[operation]) !== 0
   }
 
-  /** Whether the operation is allowed on at least one resource name, existing or not. */
+  /** Also considers resources that do not exist. */
   allowsSome(requester: Requester, operation: Operation, resource: AclResource): boolean {
     const grants = (acl: Acl): boolean =>
       acl.resource === resource &&
@@ -126,7 +125,6 @@ class ResourceAcls {
       this.#prefixes.push({ text, hosts: prefixes.get(text)!, parent: this.#longestPrefixOf(text) })
   }
 
-  /** Merges the ACLs that match the resource name and host into `verdict`. */
   evaluate(name: string, host: string, verdict: OperationMasks): void {
     const open = grantableByPattern(this.#resource, name)
     add(verdict, this.#literals.get(name), host, OPERATION_BITS.all)
@@ -135,7 +133,7 @@ class ResourceAcls {
       add(verdict, prefix.hosts, host, open)
   }
 
-  /** Binary search for the last entry that sorts at or before `name`: the longest prefix is that entry or an ancestor. */
+  /** Finds the longest ACL prefix of `name`: binary search for the last prefix at or before it, then follow `parent`. */
   #longestPrefixOf(name: string): Prefix | null {
     let low = 0
     let high = this.#prefixes.length

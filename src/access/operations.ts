@@ -5,7 +5,7 @@ import type { Scope } from '../model/login.ts'
 
 export type Operation = Exclude<AclOperation, 'all'>
 
-/** The operations that some API needs on each kind of resource, or that Kafka lists for it. */
+/** The operations that apply to each resource type, in Vltava or in Kafka. */
 export const OPERATIONS_BY_RESOURCE: Readonly<Record<AclResource, readonly Operation[]>> = {
   topic: ['read', 'write', 'create', 'delete', 'alter', 'describe', 'describe-configs', 'alter-configs'],
   group: ['read', 'delete', 'describe', 'describe-configs', 'alter-configs'],
@@ -21,7 +21,7 @@ export const OPERATIONS_BY_RESOURCE: Readonly<Record<AclResource, readonly Opera
   'transactional-id': ['write', 'describe'],
 }
 
-/** Kafka's code for the operation `all`. The other codes follow consecutively. */
+/** Kafka's numeric code of the ACL operation `all`; the other operations follow consecutively. */
 const FIRST_CODE = 2
 
 /** Bit n is Kafka's operation code n, as in its `authorizedOperations` fields. */
@@ -29,7 +29,7 @@ export const OPERATION_BITS = Object.fromEntries(
   ACL_OPERATIONS.map((operation, i) => [operation, operation === 'all' ? -1 : 1 << (FIRST_CODE + i)]),
 ) as Readonly<Record<AclOperation, number>>
 
-/** Adds the implied operations. As in Kafka's StandardAuthorizer, only ALLOW ACLs imply others. */
+/** The bit mask of an operation and those it implies (Read implies Describe). As in Kafka, only ALLOW ACLs imply. */
 export function allowedBy(operation: AclOperation): number {
   const bits = OPERATION_BITS[operation]
   if (operation === 'alter-configs') return bits | OPERATION_BITS['describe-configs']
@@ -43,7 +43,7 @@ export function grantableByPattern(resource: AclResource, name: string): number 
   return resource === 'topic' && name === OFFSETS_TOPIC ? ~OPERATION_BITS.read : OPERATION_BITS.all
 }
 
-/** The operations that a token's scopes allow, as a bit mask. `*` is no wildcard, since scopes may contain user input. */
+/** The operations that an auth token's scopes allow, as a bit mask. `*` is literal, as scopes may contain user input. */
 export function allowedByScopes(scopes: readonly Scope[], resource: AclResource, name: string): number {
   let bits = 0
   for (const scope of scopes) {

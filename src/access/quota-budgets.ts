@@ -16,7 +16,10 @@ export class QuotaBudgets {
     return this.#budgets.size
   }
 
-  /** @param share its `value` is the rate per second. Do not cache the result: the bucket may be evicted. */
+  /**
+   * Returns the token bucket for a quota. Do not cache it: it may be evicted.
+   * @param share the client's quota, whose `value` is a rate per second
+   */
   of(share: ResolvedQuota, nowMs: number): ThrottleBudget {
     const budget = this.#budgets.get(share.key) ?? this.#add(share, nowMs)
     budget.setRate(Math.max(1, share.value), nowMs)

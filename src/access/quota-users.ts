@@ -1,7 +1,7 @@
 import { PrincipalIndex } from '../model/principal-matching.ts'
 import type { Quota } from '../model/quotas.ts'
 
-/** Finds the names under which quotas are stored for a user. All connections of a node share one index. */
+/** Maps a user to the names that its quotas may be stored under, as a certificate subject has several spellings. */
 export class QuotaUsers {
   #indexed: { readonly quotas: ReadonlyMap<string, Quota>; readonly index: PrincipalIndex } | null = null
 

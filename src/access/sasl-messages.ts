@@ -38,7 +38,7 @@ export function checkAuthzid(actsAs: string, user: string): void {
 }
 
 export interface ClientFirst {
-  /** The GS2 header. The full message is `header + bare`. */
+  /** The GS2 header, which precedes `bare` in SCRAM's client-first message. */
   readonly header: string
   readonly bare: string
   readonly user: string

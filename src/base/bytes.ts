@@ -1,6 +1,6 @@
 // Byte helpers that avoid Buffer, so that they also run in browsers.
 
-/** Use in inferred exported types. Otherwise tsc emits `Uint8Array<...>`, which TypeScript before 5.7 rejects. */
+/** An alias for exported types: tsc would infer `Uint8Array<...>`, which TypeScript before 5.7 rejects. */
 export type Bytes = Uint8Array
 
 /** Joins the parts; returns a single part uncopied. */
@@ -41,7 +41,7 @@ export function toBase64Url(bytes: Uint8Array): string {
   return text.join('')
 }
 
-/** Decodes base64url. The caller must have validated the input. */
+/** The caller must have validated the input. */
 export function fromBase64Url(text: string): Uint8Array {
   const bytes = new Uint8Array((text.length * 6) >> 3)
   let word = 0
@@ -59,7 +59,7 @@ export function toBase64(bytes: Uint8Array): string {
   return text.padEnd(Math.ceil(text.length / 4) * 4, '=')
 }
 
-/** Decodes base64. The caller must have validated the input. */
+/** The caller must have validated the input. */
 export function fromBase64(text: string): Uint8Array {
   return fromBase64Url(text.replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', ''))
 }

@@ -3,7 +3,7 @@
 /** The polynomial 0x1EDC6F41 with its bits reversed. */
 const POLYNOMIAL = 0x82f63b78
 
-/** Eight tables of 256 in one array: entry `256 * k + b` advances byte b by k further zero bytes. */
+/** Builds the eight slicing-by-8 tables in one array: entry `256 * k + b` is the CRC of byte b followed by k zero bytes. */
 function buildTables(): Int32Array {
   const tables = new Int32Array(8 * 256)
   for (let byte = 0; byte < 256; byte++) {

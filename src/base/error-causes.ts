@@ -12,7 +12,6 @@ export function messageWithCauses(thrown: unknown): string {
   return text
 }
 
-/** The stack trace, followed by one line for each cause and its frames. */
 export function stackWithCauses(error: Error): string {
   const causes = causesOf(error).map((cause) => {
     const frames = isErrorLike(cause) ? stackFrames(cause) : []
@@ -55,7 +54,7 @@ function isErrorLike(value: unknown): value is Error {
   return typeof value === 'object' && value !== null && typeof (value as Error).message === 'string'
 }
 
-/** Omits an object's properties: those of an HTTP response can contain credentials. */
+/** Converts a thrown value to a string, without an object's properties, which can contain credentials. */
 function safeString(value: unknown): string {
   return typeof value === 'object' && value !== null ? Object.prototype.toString.call(value) : String(value)
 }

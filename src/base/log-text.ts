@@ -17,7 +17,6 @@ export function eventLine(event: string, fields: LogFields): string {
   return printableLine(`vltava: ${event}${pairs.join('')}`)
 }
 
-/** The stack frames of the errors among the fields and of their causes, indented. */
 export function stackLines(fields: LogFields): string[] {
   return Object.values(fields)
     .filter(isError)

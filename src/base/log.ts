@@ -7,7 +7,6 @@ export interface Log {
   info(event: string, fields?: LogFields): void
   warn(event: string, fields?: LogFields): void
   error(event: string, fields?: LogFields): void
-  /** Returns a logger that adds these fields to every event. */
   child(fields: LogFields): Log
 }
 

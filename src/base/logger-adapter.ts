@@ -43,7 +43,6 @@ export function toLog(logger: Logger | null): Log {
   })
 }
 
-/** A Log that passes each event to `write`, together with the fields that `child` has added. */
 export function createLog(write: Write, bound: LogFields = {}): Log {
   return {
     debug: (event, fields) => write('debug', event, { ...bound, ...fields }),
@@ -54,7 +53,7 @@ export function createLog(write: Write, bound: LogFields = {}): Log {
   }
 }
 
-/** Passes errors unchanged, and retries with serialized ones if the logger throws (`JSON.stringify` on a cycle or a BigInt). */
+/** Wraps a log: if it throws on an Error field (a cycle or BigInt in `JSON.stringify`), logs again with serialized errors. */
 function withPlainErrorFallback(log: Log): Log {
   const write: Write = (level, event, fields) => {
     try {

@@ -17,7 +17,6 @@ export interface Process {
   readonly memoryMaxBytes: number
   /** Current resident set size; absent if unknown. */
   readonly memoryBytes?: number
-  /** Whether the process still runs on this machine. */
   isRunning(identity: ProcessIdentity): boolean
   /**
    * Exits on a fatal error, such as a failed fsync or a broken invariant. The in-memory implementation records the reason and

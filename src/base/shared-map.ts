@@ -1,7 +1,7 @@
 // An immutable map with structural sharing, so that a change does not copy all entries. Iteration order is the same on every
 // node, also after the entries are reinserted in that order.
 
-/** A change copies the shard array and one shard: a few hundred references at 100,000 entries. */
+/** The map is split into shards, so that a change copies only a few hundred references at 100,000 entries. */
 const SHARDS = 512
 
 type Shards<Value> = readonly (ReadonlyMap<string, Value> | undefined)[]
@@ -68,7 +68,7 @@ export function changedMap<Value extends object>(
   return size === 0 ? new Map() : new SharedMap(shards, size)
 }
 
-/** FNV-1a, folded because its upper bits are better distributed. */
+/** Hashes a key to its shard with FNV-1a, mixing in the upper bits, which are better distributed. */
 function shardIndex(key: string): number {
   let hash = 0x811c9dc5
   for (let i = 0; i < key.length; i++) hash = Math.imul(hash ^ key.charCodeAt(i), 0x01000193)

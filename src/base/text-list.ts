@@ -1,4 +1,4 @@
-/** Splits a list at commas and whitespace, and drops empty entries. */
+/** Splits at commas and whitespace. */
 export function splitList(text: string): readonly string[] {
   return text.split(/[\s,]+/).filter((entry) => entry !== '')
 }

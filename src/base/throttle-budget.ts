@@ -22,8 +22,8 @@ export class ThrottleBudget {
   }
 
   /**
-   * An overdraft carries over to the new rate, unless the limit is removed.
-   * @param bytesPerSecond 1 or more; null for no limit.
+   * Changes the rate. A negative balance carries over, unless the limit is removed.
+   * @param bytesPerSecond 1 or more; null for no limit
    */
   setRate(bytesPerSecond: number | null, nowMs: number): void {
     assert(bytesPerSecond === null || bytesPerSecond >= 1, 'a rate must be 1 byte per second or more')

@@ -6,7 +6,7 @@ import { eventIndex, type HistoryIndex, type ObservedLog } from './history-index
 interface ConsumedValue {
   readonly offset: number
   count: number
-  /** The first `EVIDENCE_MAX` events that consumed the value. */
+  /** The indexes of the first history events that consumed this value, up to `EVIDENCE_MAX`. */
   readonly events: number[]
 }
 

@@ -9,19 +9,22 @@ import { strongComponents } from './strong-components.ts'
 interface CycleSearch {
   readonly name: 'G0' | 'G1c'
   readonly kinds: number
-  /** A cycle counts as this anomaly only if it has at least one edge of this kind. */
+  /** The edge kind that a cycle must contain to count as this anomaly. */
   readonly closing: number
   readonly exemption?: Exemption
 }
 
 const G0: CycleSearch = { name: 'G0', kinds: EDGE.ww, closing: EDGE.ww }
-/** The G1c searches. The one without write-write edges comes first, because cycles that need them are allowed by default. */
+/**
+ * Searches for G1c (cycles with a write-read edge): first without write-write edges, then with them, which is tolerated by
+ * default.
+ */
 const G1C: readonly CycleSearch[] = [
   { name: 'G1c', kinds: EDGE.wr, closing: EDGE.wr },
   { name: 'G1c', kinds: EDGE.ww | EDGE.wr, closing: EDGE.wr, exemption: 'write-order' },
 ]
 
-/** Edge kinds added to the search in turn: none, then process order, then real-time order too. Fewer is stronger evidence. */
+/** Extra edge kinds to try in turn: none, process order, then real-time order too. A cycle with fewer is stronger evidence. */
 const ORDERS = [0, EDGE.process, EDGE.process | EDGE.realtime] as const
 
 export function checkCycles(history: HistoryIndex, wwEdges: boolean, emit: EmitReport): void {
@@ -44,13 +47,12 @@ export function checkCycles(history: HistoryIndex, wwEdges: boolean, emit: EmitR
   }
 }
 
-/** A node of a cycle and its outgoing edge. */
 interface Step {
   readonly node: number
   readonly edge: number
 }
 
-/** Yields one cycle per strongly connected component that has a `closing` edge and no already reported node. */
+/** Yields one cycle with an edge of kind `closing` per strongly connected component, skipping those already reported. */
 function* findCycles(
   graph: OperationGraph,
   search: { readonly mask: number; readonly closing: number; readonly known: ReadonlySet<number> },
@@ -72,7 +74,7 @@ function* findCycles(
   }
 }
 
-/** Breadth-first search. Edges that leave completion nodes (see `operationGraph`) have length 0. */
+/** Breadth-first search that counts only operations: edges from the graph's auxiliary completion nodes have length 0. */
 function shortestPath(
   graph: OperationGraph,
   search: {
@@ -89,7 +91,7 @@ function shortestPath(
   let level: { readonly node: number; readonly by: Step | null }[] = [{ node: from, by: null }]
   while (!cameBy.has(to)) {
     const next: typeof level = []
-    // This loop also visits the nodes that it appends to `level` (those reached by zero-length edges).
+    // Nodes reached by zero-length edges are appended to `level`, so this loop visits them too.
     for (const { node, by } of level) {
       if (cameBy.has(node)) continue
       cameBy.set(node, by)
@@ -130,7 +132,7 @@ function reportCycle(
   emit(report, found.family.exemption)
 }
 
-/** Converts a cycle to edges between operations, skipping the completion nodes. */
+/** Converts a cycle to edges between operations, skipping the auxiliary nodes that encode real-time order. */
 function cycleEdges(
   { operations, kinds, reasons, targets }: OperationGraph,
   cycle: readonly Step[],

@@ -23,7 +23,7 @@ export interface CheckOptions extends FindingRules {
   readonly logStartOffsets?: ReadonlyMap<HistoryKey, number>
   /** For compacted topics: maps a value to its record key. A record may be missing if a later one has the same key. */
   readonly recordKeyOf?: RecordKeyOf
-  /** The maximum allowed lag of a poll in the final phase. Default: no limit. */
+  /** The maximum consumer lag during the final reads, after all faults are healed. Default: no limit. */
   readonly finalLagMaxMs?: number
 }
 
@@ -32,7 +32,6 @@ export interface HistoryStatistics {
   readonly operations: number
   readonly processes: number
   readonly keys: number
-  /** Milliseconds from the first event to the last. */
   readonly durationMs: number
   /** Values that were sent: `acknowledged`, `failed` and `indefinite` together. */
   readonly sent: number
@@ -45,7 +44,7 @@ export interface HistoryStatistics {
   readonly read: number
   /** Acknowledged values that were never read. */
   readonly unread: number
-  /** Operations that never completed. */
+  /** The number of operations that never completed. */
   readonly open: number
   /** A lower bound on the worst consumer lag (CHK-16). */
   readonly worstLagMs: number

@@ -4,13 +4,12 @@ import type { EmitReport } from './finding.ts'
 import type { HistoryKey } from './history.ts'
 import { eventIndex, type HistoryIndex, type IndexedOperation, type ObservedLog } from './history-index.ts'
 
-/** The time by which each offset is known to have existed. Both lists are ascending. */
+/** Parallel ascending lists: offsets, and the time by which each is known to have existed. */
 interface FirstSeen {
   readonly offsets: number[]
   readonly timesMs: number[]
 }
 
-/** A consumer's position in one assigned partition. */
 interface ReadPosition {
   readonly log: ObservedLog
   /** The last offset read; -1 if the consumer has been reset to the beginning and has read nothing yet. */

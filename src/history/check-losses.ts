@@ -3,7 +3,7 @@ import type { HistoryValue } from './history.ts'
 import { eventIndex, type HistoryIndex, type ObservedLog } from './history-index.ts'
 import type { LogStarts, SupersededRecords } from './superseded.ts'
 
-/** Values that were reported as lost, so that they are not reported as unread too. */
+/** Lost values must not be reported as unread too. */
 export type LostValues = ReadonlyMap<ObservedLog, ReadonlySet<HistoryValue>>
 
 /** What is needed to tell whether retention or compaction may have removed a record. */
@@ -99,7 +99,7 @@ export function checkUnseen(
   return unseenCount
 }
 
-/** The values read in the final phase, for the partitions that it read from the beginning. */
+/** The values read at the end of the test (the final phase), in partitions that were re-read from the beginning. */
 function rereadValues({
   operations,
   finalPhase,

@@ -82,7 +82,7 @@ function checkAcrossOperations({ process }: IndexedOperation, step: Step, emit: 
   })
 }
 
-/** The record at its acknowledged offset, or else at the lowest offset at which it was read. */
+/** Finds a sent record in the log: at its acknowledged offset, or else the lowest offset at which it was read. */
 function locateWrite({ log, value, offset }: KeyWrite): SeenRecord | null {
   if (offset !== null && log.order.rankOf(offset) !== undefined) return [offset, value]
   const rank = log.order.firstRankOf(value)

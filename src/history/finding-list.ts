@@ -39,7 +39,6 @@ export class FindingList {
     return this.#findings.toSorted((a, b) => Number(a.isAllowed) - Number(b.isAllowed))
   }
 
-  /** The number of anomalies of each kind, including those beyond `findingsMax`. */
   get counts(): ReadonlyMap<CheckName, AnomalyCounts> {
     return this.#counts
   }

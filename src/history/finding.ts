@@ -1,7 +1,6 @@
 // The anomalies ("findings") that the history checker reports, and their evidence.
 import type { HistoryKey, HistoryValue, SeenRecord } from './history.ts'
 
-/** Maps each finding name to the id of the check that reports it. */
 export const CHECKS = {
   'inconsistent-offsets': 'CHK-2',
   G1a: 'CHK-3',
@@ -37,12 +36,11 @@ export const CHECK_NAMES = Object.keys(CHECKS) as readonly CheckName[]
 export interface RecordPair {
   readonly from: SeenRecord
   readonly to: SeenRecord
-  /** The distance from `from` to `to`, counting only offsets with a record; 1 means adjacent, as expected. */
+  /** How many records `to` lies after `from` in the log; 1 means adjacent, as expected. */
   readonly delta: number
 }
 
 export interface Gap extends RecordPair {
-  /** The records between the two, at most the first `EVIDENCE_MAX`. */
   readonly skipped: readonly SeenRecord[]
   readonly skippedCount: number
 }
@@ -62,11 +60,10 @@ export interface CycleEdge {
   readonly value?: HistoryValue
 }
 
-/** The evidence of each finding. `event` fields are indices of events. */
+/** The evidence that each kind of anomaly carries. `event` fields are indexes into the history. */
 export interface EvidenceOf {
   'inconsistent-offsets': {
     readonly offset: number
-    /** The conflicting values, up to `EVIDENCE_MAX`. */
     readonly values: readonly { readonly value: HistoryValue; readonly event: number }[]
     readonly count: number
   }
@@ -75,12 +72,11 @@ export interface EvidenceOf {
     readonly value: HistoryValue
     readonly offset: number
     readonly sendEvent: number
-    /** The highest record that was read. */
+    /** The record with the highest offset that was read. */
     readonly readUpTo: SeenRecord
   }
   duplicate: {
     readonly value: HistoryValue
-    /** The offsets of the copies, up to `EVIDENCE_MAX`. */
     readonly offsets: readonly number[]
     readonly count: number
   }
@@ -93,7 +89,6 @@ export interface EvidenceOf {
   'int-send-skip': Gap
   'precommitted-read': { readonly offset: number; readonly value: HistoryValue }
   unseen: {
-    /** The unread values, up to `EVIDENCE_MAX`. */
     readonly values: readonly { readonly value: HistoryValue; readonly event: number }[]
     readonly count: number
   }
@@ -119,7 +114,7 @@ type EvidenceFor<Name extends CheckName> = Name extends keyof EvidenceOf
   ? EvidenceOf[Name]
   : { readonly edges: readonly CycleEdge[] }
 
-/** The maximum length of a list in the evidence. Further items are only counted. */
+/** The maximum items per list in an anomaly report. Further items are only counted. */
 export const EVIDENCE_MAX = 20
 
 /** An anomaly as a check reports it. `FindingList` decides whether it is an error. */
@@ -154,7 +149,6 @@ export function toFinding(report: Report, isAllowed: boolean): Finding {
   return { ...report, check: CHECKS[report.name], isAllowed }
 }
 
-/** Formats a value for a message, truncated to 60 characters. */
 export function show(value: HistoryValue): string {
   const text = JSON.stringify(value)
   return text.length > 60 ? `${text.slice(0, 57)}...` : text

@@ -33,7 +33,6 @@ export class HistoryParser {
   readonly #allowTornTail: boolean
   readonly #pairing = new HistoryPairing()
   readonly #events: HistoryEvent[] = []
-  /** The chunks of the current line. */
   #rest: string[] = []
   #restCharacters = 0
   #linesCount = 0
@@ -44,7 +43,7 @@ export class HistoryParser {
     this.#allowTornTail = options.allowTornTail ?? false
   }
 
-  /** Parses the next chunk. @throws VltavaError INVALID_ARGUMENT naming the invalid line */
+  /** @throws VltavaError INVALID_ARGUMENT naming the invalid line */
   push(text: string): void {
     assert(!this.#isFinished, 'a parser that has finished takes no more text')
     let start = 0

@@ -16,7 +16,6 @@ export interface ObservedLog {
   readonly order: VersionOrder
 }
 
-/** The records that an operation read from one partition, in order. */
 interface KeyReads {
   readonly log: ObservedLog
   readonly records: readonly SeenRecord[]
@@ -46,10 +45,10 @@ export interface HistoryIndex {
   readonly events: readonly HistoryEvent[]
   /** All operations, in invocation order. */
   readonly operations: readonly IndexedOperation[]
-  /** The completed operations, in completion order. */
+  /** The operations in completion order. */
   readonly completed: readonly IndexedOperation[]
   readonly keys: ReadonlyMap<HistoryKey, ObservedLog>
-  /** The event that begins the final phase; null when there is none. */
+  /** The event that starts the final reads, after all faults are healed; null if there is none. */
   readonly finalPhase: HistoryEvent | null
 }
 
@@ -82,7 +81,7 @@ export function indexHistory(events: readonly HistoryEvent[]): HistoryIndex {
   }
 }
 
-/** Maps each invocation's index to its completion event, in completion order. */
+/** The result is in completion order. */
 function completionsByInvocation(events: readonly HistoryEvent[]): ReadonlyMap<number, HistoryEvent> {
   const pairing = new HistoryPairing()
   const ends = new Map<number, HistoryEvent>()

@@ -10,7 +10,6 @@ export class LargestOffsets {
     return this.#largest
   }
 
-  /** Processes the events appended since the last call. */
   update(events: readonly HistoryEvent[]): void {
     for (; this.#eventsTaken < events.length; this.#eventsTaken++) this.#take(events[this.#eventsTaken]!)
   }

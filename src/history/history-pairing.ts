@@ -7,12 +7,12 @@ export class HistoryPairing {
   #nextIndex = 0
   #lastTimeMs = Number.NEGATIVE_INFINITY
 
-  /** Operations that were invoked and have not completed, by process. */
+  /** Pending invocations, by process. */
   get open(): ReadonlyMap<number, HistoryEvent> {
     return this.#open
   }
 
-  /** Takes the next event. @returns a description of the violated rule; null when the event is valid. */
+  /** Validates and records the next event. @returns the violated rule, or null */
   add(event: HistoryEvent): string | null {
     const problem = this.#orderProblem(event) ?? this.#pairProblem(event)
     if (problem !== null) return problem
@@ -62,7 +62,7 @@ function describeMismatch(invoked: HistoryOperation, completed: HistoryOperation
   return at === -1 ? null : `step ${at + 1} differs`
 }
 
-/** Whether two steps are the same request, ignoring the offsets and records that a completion adds. */
+/** Whether two sends or polls are the same request, ignoring their resulting offsets and records. */
 function isSameStep(invoked: HistoryStep, completed: HistoryStep): boolean {
   if (invoked[0] === 'poll' || completed[0] === 'poll') return invoked[0] === completed[0]
   return invoked[1] === completed[1] && invoked[2] === completed[2]

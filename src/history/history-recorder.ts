@@ -12,7 +12,7 @@ export interface HistoryRecorderOptions {
 
 export interface NewInvocation {
   readonly process: number
-  /** Must not be earlier than the previous event. */
+  /** The invocation time; not earlier than the previous event. */
   readonly timeMs: number
   readonly operation: HistoryOperation
 }
@@ -51,7 +51,6 @@ export class HistoryRecorder {
     return this.#pairing.open
   }
 
-  /** Allocates an unused process id. */
   newProcess(): number {
     return this.#nextProcess++
   }

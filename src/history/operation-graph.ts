@@ -12,7 +12,7 @@ interface EdgeReason {
 }
 
 export interface OperationGraph extends EdgeLists {
-  /** Graph node i is `operations[i]`. Higher node numbers stand for completions (see `operationGraph`). */
+  /** Graph node i is `operations[i]`. Higher node numbers are auxiliary nodes that encode real-time order. */
   readonly operations: readonly IndexedOperation[]
   readonly reasons: readonly (EdgeReason | null)[]
 }
@@ -76,7 +76,6 @@ class EdgeCollector {
 
 type Nodes = ReadonlyMap<IndexedOperation, number>
 
-/** Adds an edge from the writer of each value to the writer of the next value in the log. */
 function addWriteEdges({ keys }: HistoryIndex, nodes: Nodes, edges: EdgeCollector): void {
   for (const { key, order, writers } of keys.values()) {
     let before: number | null = null
@@ -91,7 +90,6 @@ function addWriteEdges({ keys }: HistoryIndex, nodes: Nodes, edges: EdgeCollecto
   }
 }
 
-/** Adds an edge from the writer of each value to its readers. */
 function addReadEdges(operations: readonly IndexedOperation[], nodes: Nodes, edges: EdgeCollector): void {
   for (const [to, operation] of operations.entries()) {
     if (operation.type !== 'ok') continue
@@ -99,7 +97,7 @@ function addReadEdges(operations: readonly IndexedOperation[], nodes: Nodes, edg
       let before = -1
       for (const [, value] of records) {
         const from = nodes.get(log.writers.get(value)!)
-        // Values from one operation are often adjacent, so this skips most repeated edges.
+        // Consecutive values often have the same writer; skip the repeated edge.
         if (from === undefined || from === to || from === before) continue
         edges.add({ from, to, kind: EDGE.wr }, { key: log.key, value })
         before = from

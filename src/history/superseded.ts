@@ -5,12 +5,12 @@ import type { HistoryIndex, ObservedLog } from './history-index.ts'
 /** Returns the key of the record with this value; null for records without a key, which compaction keeps. */
 export type RecordKeyOf = (value: HistoryValue) => string | null
 
-/** The log start offset of each partition at the end of the history. */
+/** Each partition's final log start offset. */
 export type LogStarts = ReadonlyMap<HistoryKey, number>
 
 export class SupersededRecords {
   readonly #recordKeyOf: RecordKeyOf | null
-  /** For each partition and record key: the highest rank (see `VersionOrder`) that a record with this key has or may have had. */
+  /** Per partition and record key: the last position in the observed log that a record with this key may have had. */
   readonly #last = new Map<ObservedLog, ReadonlyMap<string, number>>()
 
   /** @param recordKeyOf null without compacted topics */
@@ -40,7 +40,7 @@ export class SupersededRecords {
     return (this.#recordKeyOf?.(value) ?? null) !== null
   }
 
-  /** Whether compaction may have removed every record strictly between two ranks (see `VersionOrder`). */
+  /** Whether compaction may have removed every record strictly between two ranks (indexes among the observed offsets). */
   hasAllBetween(log: ObservedLog, lowRank: number, highRank: number): boolean {
     if (this.#recordKeyOf === null) return false
     for (let rank = lowRank + 1; rank < highRank; rank++)

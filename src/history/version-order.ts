@@ -67,7 +67,7 @@ export class VersionOrder {
     return this.#ranks.get(offset)
   }
 
-  /** All values observed at the rank-th known offset. More than one is an anomaly. */
+  /** All values observed at the offset with this rank (its index among the observed offsets). More than one is an anomaly. */
   valuesAt(rank: number): readonly Observation[] {
     const { value, event, others } = this.#slots.get(this.#offsets[rank]!)!
     return [
@@ -76,7 +76,7 @@ export class VersionOrder {
     ]
   }
 
-  /** The event that first observed this value at this rank. The value must be there. */
+  /** The index of the history event that first observed this value at this log position. The value must be there. */
   eventOf(value: HistoryValue, rank: number): number {
     const slot = this.#slots.get(this.#offsets[rank]!)!
     return slot.value === value ? slot.event : slot.others!.get(value)!
@@ -97,7 +97,7 @@ export class VersionOrder {
     return this.#firstRanks.keys()
   }
 
-  /** The values that appear at several offsets, with the ranks of those offsets. */
+  /** The values that appear at several offsets, with the indexes of those among all observed offsets. */
   get duplicates(): ReadonlyMap<HistoryValue, readonly number[]> {
     return this.#allRanks
   }

@@ -10,7 +10,10 @@ export type AclQuery = { readonly [Field in Exclude<keyof Acl, 'pattern'>]: Acl[
   readonly pattern: AclPattern | 'match' | null
 }
 
-/** @param stored an index of the stored principals, for a caller with many filters */
+/**
+ * Returns a predicate for the ACLs that match the filter.
+ * @param stored a prebuilt index of the ACL principals, to speed up many filters
+ */
 export function aclMatcher(query: AclQuery, stored?: PrincipalIndex): (acl: Acl) => boolean {
   const { resource, principal, host, operation, permission } = withCanonicalHost(query)
   const isPrincipal = principal === null ? null : principalMatcher(principal, stored)

@@ -4,7 +4,7 @@ import { canonicalIp } from './ip-address.ts'
 import { IP_ADDRESS_MAX_CHARACTERS, PRINCIPAL_MAX_CHARACTERS, TOPIC_NAME_MAX_CHARACTERS } from './limits.ts'
 import { nameProblem } from './plain-name.ts'
 
-// These lists are in Kafka's order. The metadata log stores their indexes, so only append to them.
+// The ACL enums are in Kafka's order. The metadata log stores their indexes, so only append to them.
 export const ACL_RESOURCES = ['topic', 'group', 'cluster', 'transactional-id'] as const
 export const ACL_PATTERNS = ['literal', 'prefixed'] as const
 export const ACL_PERMISSIONS = ['deny', 'allow'] as const
@@ -41,7 +41,6 @@ export interface Acl {
   /** An IP address, or `*` for all. */
   readonly host: string
   readonly operation: AclOperation
-  /** `deny` overrides `allow`. */
   readonly permission: AclPermission
   readonly resource: AclResource
   /** A resource name or prefix; the literal `*` matches all. */
@@ -54,7 +53,7 @@ export const aclSchema: Schema<Acl> = struct({
   principal: text(PRINCIPAL_MAX_CHARACTERS),
   /** An IP address, or `*` for all. */
   host: text(IP_ADDRESS_MAX_CHARACTERS),
-  /** As in Kafka. */
+  /** The operation to allow or deny, as in Kafka. */
   operation: oneOf(ACL_OPERATIONS),
   /** `deny` overrides `allow`. */
   permission: oneOf(ACL_PERMISSIONS),

@@ -18,7 +18,7 @@ export interface DescriptorShares {
   readonly peerConnections: number
 }
 
-/** `descriptorsMax` may be Infinity. `clientsMax` is the number of client connections that fit in memory. */
+/** Splits the descriptor limit (may be Infinity) between files and connections. `clientsMax` clients fit in memory. */
 export function shareDescriptors(
   descriptorsMax: number,
   clientsMax: number = CONNECTIONS_MAX,

@@ -30,7 +30,6 @@ interface GroupTopics {
   }[]
 }
 
-/** The topics that a group is assigned or has committed offsets for. */
 export function topicsOfGroup({ positions, members }: GroupTopics): ReadonlyMap<TopicId, TopicName> {
   const all = [...positions, ...members.flatMap(({ assignment }) => assignment)]
   return new Map(all.map(({ topicId, topic }) => [topicId, topic]))

@@ -11,7 +11,7 @@ export type LeaderEpoch = Flavoured<number, 'LeaderEpoch'>
 export type PartitionEpoch = Flavoured<number, 'PartitionEpoch'>
 /** The metadata offset of a broker's registration. Each registration in the cluster has a higher one. */
 export type BrokerEpoch = Flavoured<number, 'BrokerEpoch'>
-/** A node: broker, controller or both. 0 to 2^31-1. */
+/** The id of a broker or controller, 0 to 2^31-1. */
 export type NodeId = Flavoured<number, 'NodeId'>
 export type PartitionIndex = Flavoured<number, 'PartitionIndex'>
 /** The index of an entry in the metadata log, from 1. */

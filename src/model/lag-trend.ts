@@ -15,7 +15,7 @@ const COMMIT_AGE_MAX_MS = 30_000
 const RATE_TOLERANCE = 0.02
 
 export interface LagSample {
-  /** Sample time on the coordinator's clock, like `committedAtMs`. */
+  /** When the sample was taken, on the group coordinator's clock. */
   readonly atMs: number
   readonly highWatermark: Offset
   readonly committedOffset: Offset

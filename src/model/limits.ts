@@ -44,7 +44,7 @@ export const CONNECTIONS_MAX = 10_000
 export const KEEPALIVE_INTERVAL_MS = 5_000
 /** A connection that receives nothing for this long is dead; allows for three pings. */
 export const KEEPALIVE_TIMEOUT_MS = 15_000
-/** Minimum progress of an incomplete message per keepalive interval; only 13 kbit/s, since connections may share a slow link. */
+/** Bytes of a partly received message that must arrive per keepalive interval; only 13 kbit/s, to allow for slow networks. */
 export const UNFINISHED_MESSAGE_PROGRESS_BYTES = 8 * 1024
 /** Time that a WebSocket waits for the other end's close frame before it destroys the socket. */
 export const CLOSE_TIMEOUT_MS = 2_000
@@ -77,9 +77,9 @@ export const KAFKA_IDLE_MAX_MS = 600_000
 export const KAFKA_WAIT_MAX_MS = 300_000
 /** Concurrent topic auto-creations per broker. Clients retry for the rest. */
 export const KAFKA_AUTO_CREATES_MAX = 100
-/** The same limit as in Kafka. */
+/** Length of a topic name, as in Kafka. */
 export const TOPIC_NAME_MAX_CHARACTERS = 249
-/** The same limit as for topic names. */
+/** Length of a rack name; the same as for topic names. */
 export const RACK_MAX_CHARACTERS = 249
 /** Partitions per topic. */
 export const PARTITIONS_PER_TOPIC_MAX = 10_000
@@ -106,7 +106,7 @@ export const QUOTA_BUDGETS_MAX = 30_000
 export const THROTTLE_MAX_MS = 300_000
 /** Throttled request bytes queued per connection and request kind: a producer's default buffer size. */
 export const THROTTLE_QUEUE_MAX_BYTES = 32 * 1024 * 1024
-/** Queue size that is allowed even when other connections have used up the memory for throttled requests: a few fetches. */
+/** Throttled request bytes that a connection may always queue, even if the node's memory for such requests is used up. */
 export const THROTTLE_QUEUE_MIN_BYTES = 16 * 1024
 /** ACLs that one request adds or deletes, as in Kafka. At 200 bytes each they fit in one Raft entry. */
 export const ACLS_PER_CHANGE_MAX = 10_000
@@ -131,9 +131,9 @@ export const SCRAM_SALT_MAX_BYTES = 128
 export const REPLICAS_MAX = 64
 /** Voters of the controller quorum. */
 export const VOTERS_MAX = 9
-/** Relayed connections that one inter-node connection carries. A broker uses one, and keeps replaced ones for a few seconds. */
+/** Connections that a node tunnels through one inter-node connection. A broker needs one, plus briefly those it replaced. */
 export const RELAYS_PER_CONNECTION_MAX = 16
-/** Controller quorum members in one response: voters, their replaced disks, and learners. */
+/** Controller quorum members in one response: voters, former voters whose disk was replaced, and learners. */
 export const QUORUM_MEMBERS_MAX = 64
 /** Nodes per cluster. */
 export const NODES_MAX = 1_000
@@ -149,30 +149,30 @@ export const FETCH_SESSION_PARTITIONS_MAX = 10_000
 export const FETCH_SESSION_PARTITIONS_PER_BROKER_MAX = 200_000
 /** Queued requests per fetch session; a client or follower has at most two in flight. */
 export const FETCH_SESSION_REQUESTS_MAX = 4
-/** Records returned by one point read. */
+/** Records returned by one read request, which reads from an offset without a consumer. */
 export const READ_RECORDS_MAX = 100_000
-/** Length of a read-your-writes token. It must fit in a cookie of 4,096 bytes with name and attributes (RFC 6265, 6.1). */
+/** Length of a consistency token. It must fit in a cookie of 4,096 bytes with name and attributes (RFC 6265, 6.1). */
 export const TOKEN_MAX_CHARACTERS = 3_800
-/** Leader epochs per partition in a read-your-writes token. Data loss in older epochs is not reported; reads stay ordered. */
+/** Leader epochs per partition in a consistency token. Data loss in older epochs is not reported; reads stay ordered. */
 export const TOKEN_EPOCHS_MAX = 8
 /** In-flight batches per producer and partition. A log keeps this many per producer for deduplication, as in Kafka. */
 export const BATCHES_IN_FLIGHT_MAX = 5
 /** Idempotent producers tracked per partition, which bounds its snapshot. The least recently seen are evicted. */
 export const PRODUCERS_PER_PARTITION_MAX = 20_000
-/** Keeps producer ids below 2^53 for 2^33 metadata changes. Never change it: ids would be allocated twice. */
+/** Producer ids per allocated block; keeps ids below 2^53 for 2^33 metadata changes. Changing it would reuse ids. */
 export const PRODUCER_IDS_PER_BLOCK = 2 ** 20
 /** Length of a group id or member id; the same as for topic names. */
 export const GROUP_NAME_MAX_CHARACTERS = 249
 /** Groups per partition of `__consumer_offsets`, so that their list fits in one response. */
 export const GROUPS_PER_PARTITION_MAX = 5_000
-/** Group partitions in one broker's metrics. Each yields four series, and all fit in one request. */
+/** Pairs of consumer group and partition in a broker's lag metrics. Each yields four series; all fit in one request. */
 export const LAG_METRIC_PARTITIONS_MAX = PARTITIONS_PER_REQUEST_MAX
-/** Group partitions that a scrape examines to choose the groups for its metrics. */
+/** Pairs of consumer group and partition that a broker scans to choose the groups whose lag it reports. */
 export const LAG_SCAN_PARTITIONS_MAX = 100_000
 
 /** Topics or partitions in one statistics response for the console; ten times the cluster size it is designed for. */
 export const SURVEY_ROWS_MAX = 100_000
-/** Record timestamps that a leader caches to compute lag in seconds, in each of two cache generations; about 2 MB. */
+/** Record timestamps that a leader caches to compute lag in seconds, about 2 MB. The cache holds two such sets. */
 export const RECORD_TIMES_MAX = 20_000
 /** Members per group. Every membership change recomputes the whole assignment. */
 export const MEMBERS_PER_GROUP_MAX = 1_000
@@ -207,7 +207,7 @@ export const KAFKA_DESCRIBED_PRODUCERS_MAX = 200_000
 /** Topics per request. */
 export const TOPICS_PER_REQUEST_MAX = 1_000
 
-/** Topics, and groups, per permissions request. Each needs eight ACL checks, so a request takes a few milliseconds. */
+/** Topics, and groups, in one query of a client's permissions. At eight ACL checks each, it takes a few milliseconds. */
 export const PERMISSION_NAMES_MAX = 1_000
 /** Size of a record batch, compressed or decompressed; no config can exceed it. It bounds the buffers for reading a batch. */
 export const BATCH_ABSOLUTE_MAX_BYTES = 8 * 1024 * 1024

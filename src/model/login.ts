@@ -21,7 +21,7 @@ export interface Scope {
 export interface Login {
   /** `User:alice`, or `User:CN=billing` for a certificate. */
   readonly principal: string
-  /** A token restricts its principal's permissions to these scopes; null if unrestricted. */
+  /** The topics and groups to which an auth token restricts the principal; null if unrestricted. */
   readonly scopes: readonly Scope[] | null
 }
 
@@ -42,7 +42,6 @@ export function scopesProblem(scopes: readonly Scope[]): string | null {
   return null
 }
 
-/** Strips the `User:` prefix, if there is one. */
 export function userNameOf(principal: string): string {
   return principal.replace(/^User:/, '')
 }

@@ -12,7 +12,7 @@ const NO_MAXIMUM = Number.POSITIVE_INFINITY
 /** Resident bytes per item, measured on Node 20 and rounded up. Budgets account for objects at these sizes. */
 export const ITEM_BYTES = {
   connection: 20 * KIB,
-  /** Includes the replica's metadata and its series in /metrics. */
+  /** One hosted replica, including its metadata and its series in /metrics. */
   replica: 24 * KIB,
   /** The promises and timers for one partition in a produce request, excluding its batches. */
   append: 2 * KIB,

@@ -6,7 +6,7 @@
 import { integer } from '../schema/schema.ts'
 
 export type MetadataFormatChange =
-  /** A new value of a record's `cause`, and the older value to write until every node supports it. */
+  /** A new value for the `cause` field of a metadata record; `before` is written instead until every node supports it. */
   | { readonly cause: string; readonly before: string }
   /** A new field of a record. Older nodes can read the record only if the field has the value `without`. */
   | { readonly record: string; readonly field: string; readonly without: null | boolean | number | string }

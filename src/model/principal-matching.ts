@@ -35,7 +35,7 @@ export function principalMatcher(wanted: string, stored?: PrincipalIndex): (conf
   }
 }
 
-/** Configured names, indexed by canonical certificate subject. */
+/** Indexes principals by certificate subject. */
 export class PrincipalIndex {
   readonly #bySubject = new Map<string, string[]>()
 
@@ -57,7 +57,7 @@ export class PrincipalIndex {
     return this.#withSpellings(client, key === null ? [] : [key])
   }
 
-  /** A configured name, followed by its other spellings. */
+  /** The configured name comes first in the result. */
   spellingsOf(configured: string): readonly string[] {
     return this.#withSpellings(configured, subjectKeys(configured))
   }

@@ -51,7 +51,7 @@ export const quotaEntitySchema: Schema<QuotaEntity> = struct({
   user: nullable(text(PRINCIPAL_MAX_CHARACTERS)),
   /** A client id, or `<default>`; null: the entity names none. */
   clientId: nullable(text(PRINCIPAL_MAX_CHARACTERS)),
-  /** An IP address, or `<default>`; null unless both others are. */
+  /** An IP address, or `<default>`; null if `user` or `clientId` is set. */
   ip: nullable(text(IP_ADDRESS_MAX_CHARACTERS)),
 })
 
@@ -82,7 +82,7 @@ export function withCanonicalIp(entity: QuotaEntity): QuotaEntity {
   return entity.ip === null ? entity : { ...entity, ip: canonicalIp(entity.ip) ?? entity.ip }
 }
 
-/** Returns a predicate for quotas whose entity matches the non-null parts of the filter. */
+/** Null fields of the filter match anything. */
 export function quotaMatcher(filter: QuotaEntity): (quota: Quota) => boolean {
   const { user, clientId, ip } = withCanonicalIp(filter)
   const isUser = user === null ? null : principalMatcher(user)

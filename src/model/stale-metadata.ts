@@ -1,6 +1,6 @@
 // The stale metadata warning, shared by the CLI, the console and the health endpoints.
 
-/** A broker cannot tell a lost controller quorum from its own network partition. */
+/** Names both possible causes, as a broker cannot tell a lost controller quorum from being cut off itself. */
 export const STALE_METADATA_CAUSE =
   'No active controller can be reached: the controller quorum has no leader, or is cut off. Brokers, leaders and in-sync replicas are as last known.'
 

@@ -12,7 +12,7 @@ import { nameProblem } from './plain-name.ts'
 export const SCRAM_MECHANISMS = ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const
 export type ScramMechanism = (typeof SCRAM_MECHANISMS)[number]
 
-/** The length of the hash, and so of each key. */
+/** The key length for each mechanism, which is the digest size of its hash. */
 export const SCRAM_KEY_BYTES: Readonly<Record<ScramMechanism, number>> = {
   'SCRAM-SHA-256': 32,
   'SCRAM-SHA-512': 64,
@@ -49,7 +49,7 @@ export const scramMechanismSchema = oneOf(SCRAM_MECHANISMS)
 
 export const credentialsSchema: Schema<readonly ScramCredential[]> = list(
   struct({
-    /** The hash of the keys. */
+    /** The SCRAM mechanism, which determines the hash function. */
     mechanism: scramMechanismSchema,
     /** The rounds of PBKDF2. */
     iterations: integer(0, 2 ** 31 - 1),

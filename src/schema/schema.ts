@@ -163,7 +163,7 @@ export function oneOf<const N extends readonly string[]>(names: N): Schema<N[num
   }
 }
 
-/** Any wire value, not validated here: another schema decodes it later. */
+/** Accepts any msgpack value unvalidated, for a field that another schema decodes later. */
 export function wire(): Schema<Wire> {
   return {
     encode: (value) => value,

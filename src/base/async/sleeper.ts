@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../clock.ts'
 
-/** Interruptible sleeps: `wake` and `stop` resolve all pending ones early. */
+/** Sleeps that `wake` and `stop` can end early. */
 export class Sleeper {
   readonly #clock: Clock
   readonly #sleeping = new Map<() => void, Timer>()
@@ -30,7 +30,7 @@ export class Sleeper {
     })
   }
 
-  /** Resolves the pending sleeps; later ones are not affected. */
+  /** Ends the current sleeps early. Later sleeps are not affected. */
   wake(): void {
     const sleeping = [...this.#sleeping]
     this.#sleeping.clear()

@@ -12,7 +12,7 @@ export class WakeTimer {
     this.#wake = wake
   }
 
-  /** Wakes the loop at or before the monotonic time. Keeps an earlier timer, which is cheaper than replacing it. */
+  /** Schedules the wake-up for monotonic time `dueMs`. An earlier timer is kept, which is cheaper than replacing it. */
   arm(dueMs: number): void {
     if (dueMs >= this.#dueMs || dueMs === Number.POSITIVE_INFINITY) return
     this.#timer?.cancel()

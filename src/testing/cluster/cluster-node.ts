@@ -47,7 +47,7 @@ export class ClusterNode {
   readonly #options: ClusterNodeOptions
   readonly #lifecycle = new NodeLifecycle<RunState>()
   #lastFailures: readonly ProcessFailure[] = []
-  /** Resolves when the files and sockets of earlier runs are closed. */
+  /** Resolves when the files and sockets of the node's earlier processes are closed. */
   #cleanup: Promise<unknown> = Promise.resolve()
 
   constructor(options: ClusterNodeOptions) {
@@ -153,7 +153,7 @@ export class ClusterNode {
     })
   }
 
-  /** Kills this run of the node, unless it has already ended. Resolves when its files and sockets are closed. */
+  /** Kills the node's process, unless it has already ended. Resolves when its files and sockets are closed. */
   async #end(
     run: NodeRun & RunState,
     endStorage = (): Promise<void> => this.storage.afterKill(),

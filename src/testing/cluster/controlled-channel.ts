@@ -28,14 +28,14 @@ export class ControlledChannel implements Channel {
   readonly #onGone: (channel: ControlledChannel) => void
   #handlers: ChannelHandlers | null = null
   #isBlocked = false
-  /** Incremented by each `hold`, so that a pending release does not undo a later hold. */
+  /** Counts the times the channel was blocked, so that a delayed unblock does not undo a later block. */
   #holdGeneration = 0
   #keepaliveTimer: Timer | null = null
   /** Events received while blocked, in order. `release` delivers them. */
   readonly #arrived: (() => void)[] = []
   readonly #unsent: (readonly Uint8Array[])[] = []
   #unsentBytes = 0
-  /** Set if the owner closed the channel while it was blocked. Closes the underlying channel on release. */
+  /** A close requested while the channel was blocked, to run once it is unblocked. */
   #deferredClose: (() => void) | null = null
   /** `closing`: the channel's user has called close() and will still get `onClose`. `gone`: it gets no more events. */
   #state: 'open' | 'closing' | 'gone' = 'open'
@@ -93,7 +93,7 @@ export class ControlledChannel implements Channel {
     else this.#channel.abort(reason)
   }
 
-  /** Buffers all messages until `release`. */
+  /** Blocks the channel: all messages are buffered until `release`. */
   hold(): void {
     this.#isBlocked = true
     this.#holdGeneration++
@@ -111,7 +111,7 @@ export class ControlledChannel implements Channel {
     })
   }
 
-  /** Simulates a crash of the owner's process: the owner gets no more events, and the peer sees close code 1006. */
+  /** Simulates a crash of the local process: it gets no more events, and the peer sees close code 1006. */
   die(): void {
     if (this.#isClosed) return
     this.#state = 'gone'
@@ -119,7 +119,7 @@ export class ControlledChannel implements Channel {
     else this.#abortNow()
   }
 
-  /** Like `die`, but takes effect even while the channel is blocked. */
+  /** Closes the channel as in a process crash, even during a network partition. */
   destroy(): void {
     this.#state = 'gone'
     this.#unblock()

@@ -14,7 +14,6 @@ import { ControlledChannel } from './controlled-channel.ts'
 
 export interface ControlledNetworkOptions {
   readonly clock: Clock
-  /** Returns the underlying transport and listener factory of a node, or of the clients. */
   readonly endpoint: (party: string) => Transport & ListenerFactory
 }
 
@@ -27,7 +26,6 @@ interface Link {
 /** Enforces partitions at the connecting end of each channel, where both hosts are known. External clients are unaffected. */
 export class ControlledNetwork {
   readonly #options: ControlledNetworkOptions
-  /** Maps host:port to the name of the node that listens there. */
   readonly #owners = new Map<string, string>()
   readonly #cuts = new Set<string>()
   readonly #links = new Set<Link>()
@@ -41,7 +39,7 @@ export class ControlledNetwork {
     this.#owners.set(hostPort(url), party)
   }
 
-  /** Creates the network interface for one run of a node, or for one client. */
+  /** Creates the network interface for one node process or one client. */
   endpoint(party: string): ControlledEndpoint {
     const { clock, endpoint } = this.#options
     return new ControlledEndpoint({
@@ -72,7 +70,7 @@ export class ControlledNetwork {
     return target !== undefined && this.#cuts.has(linkKey(source, target))
   }
 
-  /** Waits until the link is not cut. Resolves to the remaining connect timeout in milliseconds. */
+  /** Waits until no network partition blocks the connection. Resolves to the remaining connect timeout in milliseconds. */
   #whenOpen(source: string, url: string, options: ConnectOptions): Promise<number> {
     const { timeoutMs, signal } = options
     const target = this.#owners.get(hostPort(url))

@@ -13,9 +13,9 @@ import { HaltableClock } from '../process/haltable-clock.ts'
 import { MemoryMachine, MemoryProcess, type ProcessFailure } from '../process/memory-process.ts'
 
 export interface NodeRun {
-  /** Counts the runs of this node, from 1. */
+  /** 1 for the node's first start, incremented by each restart. */
   readonly number: number
-  /** The clock that the server uses. It tracks the server's pending timers, and halts when the run ends. */
+  /** The server's clock. It tracks pending timers, and halts when the node's process ends. */
   readonly timers: HaltableClock
   readonly process: MemoryProcess
   /** null until startup has completed. */
@@ -36,7 +36,7 @@ export class NodeLifecycle<State extends { readonly clock: Clock }> {
     return this.run
   }
 
-  /** Terminates the current run like SIGKILL. The caller then releases its files and sockets. */
+  /** Terminates the node's process, like SIGKILL. The caller then releases its files and sockets. */
   end(): void {
     this.run?.timers.halt()
     this.run?.process.kill()

@@ -21,7 +21,7 @@ export class NodePort implements ListenerFactory {
   readonly port: number
   readonly #options: NodePortOptions
   readonly #queue: AcceptQueue
-  /** The listener opened in advance; null once the node has taken it over. */
+  /** null once the node has taken the listener over. */
   #reserved: Listener | null
 
   private constructor(
@@ -63,7 +63,7 @@ export class NodePort implements ListenerFactory {
   }
 }
 
-/** Listens on a previously used port, retrying while it is busy. */
+/** Retries while the port is busy. */
 export async function reopen(clock: Clock, listen: () => Promise<Listener>): Promise<Listener> {
   const deadlineMs = clock.monotonicMs() + REOPEN_TIMEOUT_MS
   for (;;) {

@@ -11,11 +11,10 @@ import { HaltingFileSystem } from './halting-file-system.ts'
 export interface NodeStorage {
   /** The value for `log.dir`. */
   readonly path: string
-  /** The file system for the current process. */
   readonly fileSystem: FileSystem
   /** Abandons the file operations of the process. Written data is kept. */
   afterKill(): Promise<void>
-  /** Like `afterKill`, but unsynced data is lost, except for what `loss` keeps. */
+  /** Simulates a power failure: unsynced data is lost, except for what `loss` keeps. */
   afterPowerLoss(loss: PowerLoss): void
   replace(): void
 }
@@ -50,7 +49,7 @@ export class MemoryStorage implements NodeStorage {
 export interface DirectoryStorageOptions {
   readonly fileSystem: FileSystem
   readonly directory: string
-  /** The name of the data directory. `replace` adds a suffix. */
+  /** The name of the data directory. Each disk replacement gets a new suffix. */
   readonly name: string
 }
 

@@ -17,11 +17,11 @@ interface TestClientContext {
   readonly defaultAuth: Auth
   readonly clock: Clock
   readonly random: Random
-  /** Creates the transport. It is called only after the options have been validated. */
+  /** Called only after the options are validated. */
   readonly transport: () => Transport
 }
 
-/** Creates a client of a test cluster or a simulated cluster. @throws VltavaError INVALID_ARGUMENT naming the invalid option */
+/** @throws VltavaError INVALID_ARGUMENT naming the invalid option */
 export function createTestClient(options: TestClientOptions, context: TestClientContext): Client {
   const { nodeSettings, defaultAuth, clock, random } = context
   const needsAuth = String(nodeSettings?.['login']).trim().toLowerCase() === 'required'

@@ -346,7 +346,6 @@ function nodeAddress({ ports }: Resources, id: NodeId): { readonly host: string;
   return port === undefined ? { host: nodeName(id), port: MEMORY_PORT } : { host: HOST, port: port.port }
 }
 
-/** The real or in-memory network that ControlledNetwork wraps. */
 function endpointFactory({ parts, clock, ports }: Resources): (party: string) => Transport & ListenerFactory {
   if (!parts.sockets) {
     const network = new MemoryNetwork(clock)

@@ -7,7 +7,6 @@ import { SimulatedChannel } from './simulated-channel.ts'
 export interface ChannelPairOptions {
   readonly context: NetworkContext
   readonly links: LinkTable
-  /** Identifies the connection in the trace. */
   readonly number: number
   readonly dialer: NetworkProcess
   readonly acceptor: NetworkProcess
@@ -15,7 +14,6 @@ export interface ChannelPairOptions {
   readonly address: string
   readonly onDialerOpened: (channel: SimulatedChannel) => void
   readonly onAcceptedGone: (channel: SimulatedChannel) => void
-  /** Called once both ends are closed. */
   readonly onOver: (pair: ChannelPair) => void
 }
 
@@ -84,7 +82,7 @@ export class ChannelPair {
     return [this.dialer.party.name, this.accepted.party.name]
   }
 
-  /** Resets the connection, with an independent delay for each direction. Requires `isIntact`. */
+  /** Resets the connection, with an independent delay for each direction. It must not be closed or reset already. */
   break(): void {
     const { context } = this.#options
     context.counts.channelsBroken++
@@ -93,7 +91,7 @@ export class ChannelPair {
     this.#back.break()
   }
 
-  /** Re-evaluates both pipes after a link, machine or channel end has changed. */
+  /** Updates delivery in both directions after a change to the network, a machine or an end of the connection. */
   refresh(): void {
     this.#forward.refresh()
     this.#back.refresh()

@@ -21,7 +21,6 @@ export interface ConnectAttemptOptions {
   readonly party: NetworkProcess
   readonly url: string
   readonly options: ConnectOptions
-  /** Identifies the attempt in the trace. */
   readonly label: string
   readonly route: () => Route
   /** Creates the connection and passes one end to the listener. Returns the connecting end, which opens later. */
@@ -65,7 +64,7 @@ export class ConnectAttempt {
     this.refresh()
   }
 
-  /** Retries a stalled attempt after a link or machine has changed. */
+  /** Retries a stalled connection attempt after a network link or machine has changed. */
   refresh(): void {
     if (this.#state !== 'held') return
     const { random } = this.#options.context
@@ -155,7 +154,7 @@ export class ConnectAttempt {
     this.#options.reject(new VltavaError('CONNECTION_FAILED', `${this.#options.url}: ${problem}`))
   }
 
-  /** Ends the attempt. A request that is already in flight still reaches the listener. */
+  /** Ends the connection attempt. An upgrade request already in flight still reaches the listener. */
   #settle(): void {
     this.#state = 'over'
     this.#timeout.cancel()

@@ -3,7 +3,7 @@ import type { Listener, ListenOptions } from '../../net/transport.ts'
 import { type NetworkProcess, setProcessTimer } from './party.ts'
 import { SimulatedListener } from './simulated-listener.ts'
 
-/** The first port assigned to listeners that request port 0. */
+/** Listeners that request port 0 get ports from here up. */
 const FREE_PORTS_FROM = 49_152
 
 export interface Address {
@@ -13,7 +13,7 @@ export interface Address {
 
 export class ListenerTable {
   readonly #listeners = new Map<string, SimulatedListener>()
-  /** The last host to listen at each address. It refuses connections there once the listener is closed. */
+  /** The last host to listen at each address, which refuses connections to it after the listener closes. */
   readonly #ownerNames = new Map<string, string>()
   #nextPort = FREE_PORTS_FROM
 

@@ -3,13 +3,12 @@ import type { Random } from '../../base/random.ts'
 export interface NetworkContext {
   readonly random: Random
   readonly counts: NetworkCounts
-  /** null if tracing is off. */
   readonly trace: NetworkTrace | null
   /** How many unacknowledged bytes the kernel's socket buffers absorb before `bufferedBytes` grows. */
   readonly socketBufferBytes: number
   readonly retransmitTimeoutMs: { readonly minMs: number; readonly maxMs: number }
   readonly hasKeepalive: boolean
-  /** Whether TCP retransmits with exponential backoff, so that a connection can stall for twice as long as its link is down. */
+  /** Whether TCP retransmits with exponential backoff. */
   readonly backsOff: boolean
 }
 
@@ -24,13 +23,13 @@ export interface NetworkCounts {
   messagesDelivered: number
   /** Messages that were still in flight when their channel closed. */
   messagesLost: number
-  /** Bytes held back by a blocked link, whether or not they were delivered later. */
+  /** Bytes delayed by a network partition, whether or not they were delivered later. */
   bytesHeld: number
   dialsRefused: number
   dialsTimedOut: number
-  /** Connections accepted after the connecting side had given up. */
+  /** Connections accepted after the client gave up. */
   lateAccepts: number
-  /** Channels reset by `breakChannels` and `breakOne`. */
+  /** Connections reset by fault injection. */
   channelsBroken: number
   /** Channels closed because TCP gave up retransmitting. */
   retransmitTimeouts: number
@@ -55,7 +54,7 @@ export function zeroCounts(): NetworkCounts {
   }
 }
 
-/** Formats network events as trace lines. Messages carry a checksum, so that any changed byte changes the trace. */
+/** Traces network events. Messages are checksummed, so any changed byte shows. */
 export class NetworkTrace {
   readonly #onEvent: (event: string) => void
   readonly #crc32c: (bytes: Uint8Array) => number

@@ -15,7 +15,7 @@ export interface NetworkProcess {
   isAlive: boolean
 }
 
-/** Sets a timer on the party's clock. The callback is skipped if the process has terminated by then. */
+/** Sets a timer on a simulated process's clock. The callback is skipped if the process has terminated by then. */
 export function setProcessTimer(
   party: NetworkProcess,
   timer: { delayMs: number; callback: () => void },

@@ -7,17 +7,15 @@ export type Frame =
   | { readonly kind: 'close'; readonly reason: CloseReason }
   | { readonly kind: 'opened' | 'ping' | 'pong' }
 
-/** A received frame or a connection reset. A local reset is delivered even while the link is blocked. */
+/** A received frame or a connection reset. A locally caused reset is delivered even during a network partition. */
 export type Arrival = Frame | { readonly kind: 'reset'; readonly isLocal: boolean }
 
-/** A frame or reset in flight. */
 export interface Packet {
   readonly content: Arrival
   /** When the packet arrives, on the receiver's clock. */
   arrivalMs: number
 }
 
-/** The size of a WebSocket control frame. */
 export const CONTROL_BYTES = 6
 
 export function wireBytes(content: Arrival): number {
@@ -31,9 +29,8 @@ export function isLocalReset(content: Arrival | undefined): boolean {
 /** One end of a simulated connection, as its `Pipe`s see it. They call it only from timers of that end's process. */
 export interface PipeEnd {
   readonly party: NetworkProcess
-  /** Whether the socket is closed. */
   readonly isGone: boolean
-  /** Whether this end accepts incoming frames: while it is opening, and after `start`. */
+  /** Whether this end accepts incoming frames: during the handshake, and once its handlers are set. */
   readonly isReceiving: boolean
   receive(arrival: Arrival): void
   /** Called after each read with the number of bytes of the next message received so far. */

@@ -6,20 +6,18 @@ import { SendWindow } from './send-window.ts'
 
 export interface PipeOptions {
   readonly context: NetworkContext
-  /** Identifies the pipe in the trace. */
   readonly route: string
   readonly source: PipeEnd
   readonly target: PipeEnd
   readonly link: Link
-  /** The link of the other direction, which carries the acknowledgements. */
+  /** The network link in the opposite direction, which carries TCP acknowledgements. */
   readonly backLink: Link
 }
 
-/** After a link is unblocked, TCP retransmits within this time; with backoff, within the duration of the outage. */
+/** After an outage, TCP retransmits within this time; with backoff, within the duration of the outage. */
 const NEXT_ATTEMPT_MAX_MS = 200
-/** Both ends of a broken connection see the reset within this time. */
 const BREAK_SPREAD_MS = 100
-/** On a link with limited bandwidth, the receiver reads the next part of a long message at this interval. */
+/** With limited bandwidth, the receiver reads the next part of a long message at this interval. */
 const READ_INTERVAL_MS = 100
 const NEVER_MS = Number.NEGATIVE_INFINITY
 
@@ -35,18 +33,18 @@ export class Pipe {
   readonly #link: Link
   readonly #backLink: Link
   readonly #window: SendWindow
-  /** The pipe of the other direction. Set by `join` before the first use. */
+  /** The opposite direction of the connection. Set by `join`. */
   #reverse!: Pipe
   readonly #queue: Packet[] = []
   #timer: Timer | null = null
   /** When `#timer` is due. Stored because a drifting clock may read slightly less than this when the timer fires. */
   #timerDueMs = 0
-  /** When the link finishes transmitting the queued bytes. This and the times below are on the target's clock. */
+  /** When the queued bytes are fully transmitted. All times here are on the receiver's clock. */
   #sentUntilMs = NEVER_MS
   #isHeld: boolean
-  /** When the link was last blocked; meaningless if it never was. */
+  /** When the network link was last blocked; meaningless if it never was. */
   #heldAtMs: number
-  /** When TCP retransmits the packets that were dropped while the link was blocked. */
+  /** When TCP retransmits the packets that a network partition dropped. */
   #retransmitAtMs = NEVER_MS
   #hasReset = false
 
@@ -151,7 +149,7 @@ export class Pipe {
     this.#putReset({ isLocal: true, delayMs })
   }
 
-  /** Re-evaluates the pipe after a link, machine or channel end has changed. */
+  /** Holds or resumes delivery after a change to the network, a machine or an end of the connection. */
   refresh(): void {
     if (this.#link.blocked !== this.#isHeld) {
       this.#isHeld = this.#link.blocked
@@ -169,7 +167,7 @@ export class Pipe {
     }
   }
 
-  /** Whether the packets in flight were dropped by a blocked link and await retransmission. */
+  /** Whether a network partition dropped the packets in flight, which now await retransmission. */
   get #isLost(): boolean {
     return this.#link.blocked || this.#target.party.clock.monotonicMs() < this.#retransmitAtMs
   }
@@ -218,7 +216,7 @@ export class Pipe {
   #hold(): void {
     this.#heldAtMs = this.#target.party.clock.monotonicMs()
     for (const { content } of this.#queue) this.#context.counts.bytesHeld += wireBytes(content)
-    // A broken connection cannot retransmit, so blocking its link loses the packets in flight.
+    // A broken connection cannot retransmit, so a network partition loses its packets in flight.
     if (isLocalReset(this.#queue.at(-1)?.content)) this.#dropFrom(0)
     this.#rearm()
   }

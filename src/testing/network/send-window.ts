@@ -5,10 +5,9 @@ import type { PipeEnd } from './pipe-end.ts'
 
 export interface SendWindowOptions {
   readonly context: NetworkContext
-  /** Identifies the pipe in the trace. */
   readonly route: string
   readonly source: PipeEnd
-  /** The link that carries the acknowledgements. */
+  /** Carries the TCP acknowledgements. */
   readonly backLink: Link
   readonly isStalled: () => boolean
 }
@@ -46,7 +45,6 @@ export class SendWindow {
     this.#sentBytes += bytes
   }
 
-  /** Counts bytes that the receiver has read, and acknowledges them. */
   delivered(bytes: number): void {
     this.#deliveredBytes += bytes
     const { backLink, source } = this.#options

@@ -16,7 +16,6 @@ export interface SimulatedChannelOptions {
   readonly remoteAddress: string
   /** The connecting end starts as `opening`, and opens when the handshake response arrives. */
   readonly state: 'opening' | 'open'
-  /** Called when opening has succeeded or failed. */
   readonly onOpened?: (channel: SimulatedChannel) => void
   /** Called once this end is closed and its process, if alive, has been notified. */
   readonly onGone: (channel: SimulatedChannel) => void
@@ -31,7 +30,7 @@ export class SimulatedChannel implements Channel, Liveness, PipeEnd {
   readonly #context: NetworkContext
   readonly #onOpened: ((channel: SimulatedChannel) => void) | undefined
   readonly #onGone: (channel: SimulatedChannel) => void
-  /** The pipes are set by `attach` before the first use. */
+  /** The two directions of the connection, set by `attach`. */
   #outgoing!: Pipe
   #incoming!: Pipe
   #handlers: ChannelHandlers | null = null

@@ -34,7 +34,6 @@ export class SimulatedListener implements Listener {
     this.#options.onChannel(channel)
   }
 
-  /** Removes a closed channel. Its process, if alive, has already been notified. */
   forget(channel: SimulatedChannel): void {
     this.#channels.delete(channel)
     if (this.#channels.size === 0 && this.party.isAlive) this.#closed?.resolve()

@@ -29,7 +29,7 @@ export interface SimulatedNetworkOptions {
   readonly retransmitTimeoutMs?: { readonly minMs: number; readonly maxMs: number }
   /** Whether channels send keepalive pings and close without a pong, as in Node. Default true. */
   readonly hasKeepalive?: boolean
-  /** Whether TCP retransmits with exponential backoff, which delays recovery after a long cut. Default false. */
+  /** Whether TCP retransmits with exponential backoff, which delays recovery after a long outage. Default false. */
   readonly backsOff?: boolean
 }
 

@@ -9,7 +9,7 @@ export interface ManualClockOptions {
 }
 
 interface ManualTimer extends Timer {
-  /** Creation order, from 1. */
+  /** The timer's sequence number, from 1. */
   readonly number: number
   readonly dueMs: number
   readonly callback: () => void

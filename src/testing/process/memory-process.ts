@@ -39,7 +39,6 @@ export class MemoryMachine {
   }
 }
 
-/** The arguments of a call to `Process.fail`. */
 export interface ProcessFailure {
   readonly reason: string
   readonly error: unknown

@@ -13,7 +13,7 @@ export class RecordingLog implements Log {
   readonly events: LoggedEvent[]
   readonly #fields: LogFields
 
-  /** The arguments are only for `child`. */
+  /** Call it without arguments; `child` uses them to share the event list. */
   constructor(events: LoggedEvent[] = [], fields: LogFields = {}) {
     this.events = events
     this.#fields = fields

@@ -14,7 +14,7 @@ export interface DrainOptions extends Pick<RecordedProcessOptions, 'recorder'> {
   readonly timeoutMs?: number
   /** A consumer that has not finished after this time is restarted. Default 10,000. */
   readonly restartMs?: number
-  /** The timeout of each poll. Default 1,000. */
+  /** Poll timeout. Default 1,000. */
   readonly pollMs?: number
   /**
    * Log end offsets (exclusive) that the consumer must also reach. Needed for compacted topics, where a record that no client has
@@ -34,8 +34,8 @@ export interface DrainResult {
 const NO_ENDS: ReadonlyMap<HistoryKey, Offset> = new Map()
 
 /**
- * Reads each partition from the beginning up to its entry in `ends` and the largest offset in the history, which other consumers
- * may raise meanwhile. Each attempt first records a consumer crash to reset its positions.
+ * Reads each partition from the beginning to its end offset (`ends`) and to the largest offset in the history, which other
+ * consumers may raise meanwhile. Each attempt first records a consumer crash to reset its positions.
  */
 export async function drain(consumer: RecordedConsumer, options: DrainOptions): Promise<DrainResult> {
   const { recorder, clock, timeoutMs = 200_000, restartMs = 10_000, pollMs = 1_000 } = options

@@ -54,7 +54,7 @@ export class RecordedConsumer {
   readonly #process: RecordedProcess
   readonly #codec: ValueCodec
   #keys: readonly HistoryKey[] = []
-  /** The history process id under which the last assignment was recorded. */
+  /** The logical client id (Jepsen's process) under which the last assignment was recorded. */
   #assignedAs: number
   /** Where to start in partitions that have not been read yet. */
   #start: 'beginning' | 'end' = 'beginning'
@@ -71,7 +71,7 @@ export class RecordedConsumer {
     this.#assignedAs = this.#process.id
   }
 
-  /** The history process id under which the next operation is recorded. */
+  /** The logical client id (Jepsen's process) under which the next operation is recorded. */
   get process(): number {
     return this.#process.id
   }
@@ -102,7 +102,7 @@ export class RecordedConsumer {
    */
   async poll(options: PollOptions = {}): Promise<PollOutcome> {
     const { timeoutMs = 1_000, recordsMax = 1_000 } = options
-    // An unknown outcome gives the client a new process id, so record the assignment again under that id.
+    // After an operation with an unknown outcome the client has a new id in the history, so record its assignment again.
     if (this.#assignedAs !== this.#process.id) await this.#assign(this.#keys, false)
     const records: Records = new Map()
     const outcome = await this.#process.run({ f: 'poll', steps: [['poll']] }, () =>
@@ -198,7 +198,7 @@ export class RecordedConsumer {
     return taken.length
   }
 
-  /** Opens a consumer for each assigned topic that has none. @returns the first error, or null */
+  /** Opens any missing topic consumers. @returns the first error, or null */
   #openFeeds(): unknown {
     for (const [topic, partitions] of this.#partitionsByTopic()) {
       if (this.#feeds.has(topic)) continue

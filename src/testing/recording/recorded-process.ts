@@ -67,7 +67,7 @@ export class RecordedProcess {
   }
 }
 
-/** An error counts as `fail` only if it guarantees that the operation had no effect (CHK-0). */
+/** Maps an error to an outcome: `fail` only if the operation definitely had no effect, otherwise `info`, unknown (CHK-0). */
 export function errorOutcome(thrown: unknown): Outcome {
   const error = toVltavaError(thrown)
   return { type: error.definite ? 'fail' : 'info', error }

@@ -23,7 +23,7 @@ export interface RecordedProducerOptions extends RecordedProcessOptions {
 }
 
 export interface SendOutcome extends Outcome {
-  /** The offset of each value; null when it is unknown. */
+  /** null where a value's offset is unknown. */
   readonly offsets: readonly (number | null)[]
 }
 
@@ -38,7 +38,7 @@ export class RecordedProducer {
     this.#process = new RecordedProcess(options)
   }
 
-  /** The history process id under which the next send is recorded. */
+  /** The logical client id (Jepsen's process) under which the next send is recorded. */
   get process(): number {
     return this.#process.id
   }
@@ -78,7 +78,7 @@ export class RecordedProducer {
   async close(): Promise<void> {
     const producer = this.#producer
     this.#producer = null
-    // No send is in flight between two operations, so nothing needs a flush.
+    // Every send has already been awaited, so there is nothing to flush.
     await producer?.close({ timeoutMs: 0 })
   }
 

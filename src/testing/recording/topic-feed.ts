@@ -31,7 +31,6 @@ export class TopicFeed {
     return this.#consumer.topic
   }
 
-  /** The error that stopped the consumer, or null. */
   get failure(): unknown {
     return this.#failure
   }

@@ -12,7 +12,7 @@ interface LoopOptions {
   /** The partitions to use. The list may grow while the loop runs. */
   readonly keys: readonly HistoryKey[]
   readonly isRunning: () => boolean
-  /** The chance that the client crashes before a send, or before a reassignment. Default 0. */
+  /** The chance that the client crashes before a send, or before it switches partitions. Default 0. */
   readonly crashPercent?: number
 }
 
@@ -32,7 +32,7 @@ export async function produceLoop(
   }
 }
 
-/** Reads all partitions with `poll`, and now and then switches to a random subset, starting at a random one of `from`. */
+/** Polls all partitions, and now and then switches to a random subset, with a start position picked from `from`. */
 export async function consumeLoop(
   consumer: RecordedConsumer,
   loop: LoopOptions & { readonly from: readonly ('beginning' | 'last')[] },

@@ -4,7 +4,7 @@ import { checkGroups } from '../cluster/test-cluster.ts'
 import type { SimulatedNode } from '../simulation/simulated-node.ts'
 import type { World } from '../simulation/world.ts'
 
-/** The host name of the `sim.client()` clients in network partitions. */
+/** The simulated host on which the clients from `sim.client()` run. */
 export const SCENARIO = 'scenario'
 
 export interface ScenarioClusterOptions {

@@ -10,10 +10,7 @@ import { type SimulationClock, withSleep } from './simulation-clock.ts'
 /** The delay before a failed process is restarted, as by a supervisor. */
 const RESTART_MS = 500
 
-/**
- * The argument of a process's `main`. Await only promises obtained from this object: they stop settling when the process is
- * killed.
- */
+/** The argument of a simulated process's `main`. Await only promises from this object: they never settle after a kill. */
 export interface SimulationProcess {
   readonly name: string
   /** 1 on the first start, incremented by each restart. */

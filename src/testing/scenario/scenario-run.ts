@@ -59,7 +59,6 @@ export class ScenarioRun<T> {
   readonly #crasher: ProcessCrasher
   readonly #faults: Record<string, number> = {}
   #isInTurn = false
-  /** The first failure, which ends the run. */
   #problem: Problem | null = null
 
   constructor(options: ScenarioRunOptions<T>) {

@@ -12,16 +12,14 @@ import { type SimulationClock, withSleep } from './simulation-clock.ts'
 const UNTIL_POLL_MS = 20
 const UNTIL_TIMEOUT_MS = 60_000
 const QUIESCE_POLL_MS = 100
-/** Long enough to cover the cluster's longest timeouts. */
+/** How long to wait for the cluster to recover; covers its longest timeouts. */
 const QUIESCE_TIMEOUT_MS = 180_000
 const PROCESS_NAME = /^[a-z][a-z0-9-]{0,40}$/
 
 export interface SimulationParts {
   readonly seed: number
   readonly world: World
-  /** `Simulation.process` appends to this list. */
   readonly processes: ScenarioProcess[]
-  /** Stops random fault injection permanently. */
   readonly endFaults: () => void
   readonly onProblem: (what: string, cause: unknown) => void
 }

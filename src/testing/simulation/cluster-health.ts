@@ -8,7 +8,7 @@ export interface ExpectedHealth {
   readonly topics: readonly { readonly name: string }[]
 }
 
-/** The committed metadata of the active controller; null if there is none. */
+/** null if there is no active controller. */
 export function activeControllerImage(cluster: SimulatedCluster): ClusterImage | null {
   const active = cluster.observed().find(({ server }) => server.controller?.isActive === true)
   return active?.server.controller?.image ?? null

@@ -1,4 +1,3 @@
-/** A callback scheduled at a point in virtual time. */
 export interface SimulatedEvent {
   readonly atMs: number
   /** Breaks ties between simultaneous events. It is random, so that different seeds explore different orders. */

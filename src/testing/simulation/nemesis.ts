@@ -19,9 +19,9 @@ export interface FaultPlan {
   readonly faultEveryMs: number
   /** Mean virtual milliseconds until a fault is healed or a dead node is restarted. */
   readonly faultLastsMs: number
-  /** The latency of each link without faults. */
+  /** The network latency without faults. */
   readonly latency: Latency
-  /** The bandwidth of each link without faults. */
+  /** The network bandwidth without faults. */
   readonly bytesPerMs: number
 }
 
@@ -58,7 +58,7 @@ export interface FaultHooks {
 const BLACKOUT_MIN_MS = 3_000
 const BLACKOUT_MAX_MS = 12_000
 
-/** Mean virtual milliseconds from SIGTERM to the loss of power. */
+/** Mean time from SIGTERM to a power loss during shutdown. */
 const STOP_MS = 100
 
 export class Nemesis {

@@ -12,7 +12,7 @@ export class RandomStreams {
     this.#seed = seed
   }
 
-  /** Creates a generator. The same name always yields the same sequence. */
+  /** The same name always yields the same sequence. */
   stream(name: string): Random {
     return seededRandom(crc32c(encoder.encode(`${this.#seed}/${name}`)))
   }

@@ -90,7 +90,7 @@ export class SimulatedClock implements Clock {
     this.#pending.clear()
   }
 
-  /** Converts this clock's time to kernel time, rounding up: the division alone could make a timer fire slightly early. */
+  /** Converts this drifting clock's time to global simulation time, rounding up so that no timer fires early. */
   #toKernelTime(monotonicMs: number): number {
     let atMs = monotonicMs / this.#rate
     while (atMs * this.#rate < monotonicMs) atMs += atMs * Number.EPSILON

@@ -56,7 +56,7 @@ export class SimulatedCluster {
   readonly clients: SimulatedClient[] = []
   readonly #options: SimulatedClusterOptions
   readonly #changedNodes = new Set<NodeId>()
-  /** Whether the current event was a callback into a node or client. Other events, such as faults, may change any node. */
+  /** Whether the current event was a callback into a node or client, rather than a fault, which may change any node. */
   #wasProcessCallback = false
 
   constructor(options: SimulatedClusterOptions) {
@@ -80,7 +80,7 @@ export class SimulatedCluster {
     return this.nodes[id - 1]!
   }
 
-  /** The nodes that have completed startup, for invariant checks. */
+  /** The started nodes, for invariant checks. */
   observed(): readonly ObservedNode[] {
     const observed: ObservedNode[] = []
     for (const { id, run, disk } of this.nodes) {

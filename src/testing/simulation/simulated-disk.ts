@@ -20,7 +20,7 @@ export interface DiskFaults {
   readonly failedSyncs: number
   /** Whether writes, mkdir and link fail with ENOSPC. */
   readonly full: boolean
-  /** Whether only segment writes fail with ENOSPC, as on a real node, which rejects records while checkpoints still fit. */
+  /** Whether only segment writes fail with ENOSPC. A real node likewise rejects records while checkpoints still fit. */
   readonly fullForRecords: boolean
 }
 
@@ -55,7 +55,7 @@ export class SimulatedDisk {
   faults: DiskFaults = HEALTHY_DISK
   readonly #options: SimulatedDiskOptions
   #fileSystem: MemoryFileSystem
-  /** The clock of the attached process; null before the first start. */
+  /** The clock of the node process that uses this disk; null before the first start. */
   #clock: Clock | null = null
 
   constructor(options: SimulatedDiskOptions) {

@@ -22,7 +22,7 @@ export interface SimulatedNodeOptions {
   readonly network: SimulatedNetwork
   readonly diskSpeed: DiskSpeed
   readonly onTrace: (line: string) => void
-  /** Called when a node crashed by itself, or failed to start or stop. */
+  /** Reports a crash, or a failed start or stop. */
   readonly onFailure: (failure: {
     readonly node: NodeId
     readonly reason: string
@@ -36,7 +36,6 @@ export interface SimulatedNodeOptions {
 interface Options extends SimulatedNodeOptions {
   readonly id: NodeId
   readonly config: ConfigSource
-  /** Called before each callback into the node. */
   readonly onCall: () => void
 }
 

@@ -13,7 +13,7 @@ export interface SimulationKernelOptions {
   /** Decides the order of events that are due at the same time. */
   readonly random: Random
   readonly fence: StepRunner
-  /** Called before and after each real event loop turn that runs simulated code, to switch `NodePoison` on and off. */
+  /** Called around each real event loop turn that runs simulated code, to forbid real timers and I/O during it. */
   readonly onTurn?: { begin(): void; end(): void } | undefined
   /** Called if an event is scheduled while no simulated code should run: real I/O or a real timer has leaked in. */
   readonly onStray?: (() => void) | undefined
@@ -155,7 +155,7 @@ class Run {
     this.#steps = [
       ...Array.from({ length: EVENTS_PER_TURN }, () => step),
       () => this.#checkLastEvent(),
-      // End the turn in a separate step, so that microtasks caused by the last `afterEvent` run before it.
+      // End the event loop turn in a separate callback, so that microtasks queued by the last `afterEvent` run first.
       () => this.#endTurn(),
     ]
   }

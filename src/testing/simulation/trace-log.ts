@@ -4,7 +4,6 @@ export interface TraceLogOptions {
   readonly name: string
   readonly onLine: (line: string) => void
   readonly onEvent: (event: string) => void
-  /** Called with the formatted line of each `error` event. */
   readonly onError: (text: string) => void
 }
 

@@ -30,7 +30,7 @@ export class Trace {
     return this.#lines
   }
 
-  /** The digest after every thousandth line. */
+  /** The running digest after every 1,000 trace lines. */
   get prefixes(): readonly string[] {
     return this.#prefixes
   }

@@ -18,7 +18,7 @@ const DISK_LINE = /^\S+ disk #/
 
 export interface WorldPlan extends FaultPlan {
   readonly nodes: number
-  /** How many nodes, from the first on, are also controllers. */
+  /** The number of nodes that are also controllers, starting with node 1. */
   readonly voters: number
   /** The number of racks, less than the number of nodes. Default: nodes have no rack. */
   readonly racks?: number
