@@ -1,4 +1,3 @@
-// The active controller's handlers for admin requests: topics, configs, replicas and brokers.
 import type { Log } from '../base/log.ts'
 import type { Random } from '../base/random.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
@@ -33,7 +32,6 @@ import { withoutCredentials } from './credential-secrecy.ts'
 export interface AdminHandlersOptions {
   readonly controller: Controller
   readonly random: Random
-  /** Returns the nodes that may be about to register as brokers. */
   readonly awaited: (image: ClusterImage) => AwaitedBrokers
   readonly log: Log
 }
@@ -176,7 +174,7 @@ export class AdminHandlers {
     return { body }
   }
 
-  /** Returns committed metadata entries from memory. An offset below the log start is clamped to it. */
+  /** Returns committed metadata log entries from memory, starting no earlier than the log start offset. */
   readMetadataLog({ body }: Call<typeof readMetadataLog>): { body: ResponseOf<typeof readMetadataLog> } {
     const { controller } = this.#options
     const { committedLog } = controller

@@ -35,7 +35,7 @@ type Reply<A> = Promise<{ readonly body: ResponseOf<A> }>
 
 export class BrokerHandlers {
   readonly #options: BrokerHandlersOptions
-  /** The latest AlterPartition request of each broker. */
+  /** The broker epoch and sequence number of each broker's latest AlterPartition request. */
   readonly #isrRequests = new Map<NodeId, { readonly brokerEpoch: BrokerEpoch; readonly sequence: number }>()
 
   constructor(options: BrokerHandlersOptions) {
@@ -77,8 +77,8 @@ export class BrokerHandlers {
     const appliedByOthers = sessions?.appliedByOthers(brokerId) ?? 0
     const decide: Decide<HeartbeatResponse> = (context) => {
       const decision = decideHeartbeat(context, { ...body, brokerId, appliedByOthers })
-      // A heartbeat may report a problem that requires moving leaders. If the heartbeat already produces records, the move is
-      // left to the next heartbeat.
+      // A heartbeat may report a full disk or unreachable peers, which requires moving partition leaders. If this heartbeat
+      // already produces metadata records, the next one moves them.
       return sessions === null || decision.records.length > 0
         ? decision
         : { ...decision, records: sessions.handOvers.decide(context).records }
@@ -131,7 +131,6 @@ export class BrokerHandlers {
     }
   }
 
-  /** Returns one chunk of the latest snapshot, from memory. */
   fetchSnapshot(call: Call<typeof fetchSnapshot>): {
     body: ResponseOf<typeof fetchSnapshot>
   } {
@@ -183,7 +182,7 @@ export class BrokerHandlers {
   }
 }
 
-/** Defense in depth: the API table already restricts these requests to authenticated peers (SEC-31). */
+/** Defense in depth: the API definitions already restrict broker requests to authenticated cluster nodes (SEC-31). */
 export function peerIdentity({ identity }: Connection): PeerIdentity {
   if (identity !== null) return identity
   throw new VltavaError('CLUSTER_AUTHORIZATION_FAILED')

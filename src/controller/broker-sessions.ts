@@ -13,7 +13,6 @@ import type { IncarnationId, MetadataOffset, NodeId } from '../model/ids.ts'
 import type { Connection, PeerIdentity } from '../net/connection.ts'
 import { describeReplicas } from '../protocol/describe-replicas.ts'
 
-/** Minimum backoff before a failed attempt to fence a broker is retried. */
 const RETRY_PAUSE_MIN_MS = 50
 
 export interface BrokerSessionsOptions {
@@ -29,14 +28,13 @@ export interface BrokerSessionsOptions {
 interface BrokerContact {
   connection: Connection
   lastRequestAtMs: number
-  /** The incarnation's open connections. There are several while it switches between a direct connection and a relay. */
+  /** The broker process's open connections: several while it switches between a direct one and one relayed by another node. */
   readonly open: Set<Connection>
 }
 
 export class BrokerSessions {
-  /** The connectivity and disk state that unfenced brokers reported. */
   readonly health = new BrokerHealth()
-  /** Finds the partitions that need a new leader because of `health`. */
+  /** Finds the partitions whose leader has a full disk or cannot reach its followers. */
   readonly handOvers = new LeaderHandover(this.health)
   readonly #options: BrokerSessionsOptions
   readonly #liveness: BrokerLiveness
@@ -73,7 +71,7 @@ export class BrokerSessions {
     this.#timer?.cancel()
   }
 
-  /** Updates the sessions from a new image. A new broker epoch starts with a full session timeout. */
+  /** Updates the broker sessions from new metadata. A new broker epoch starts with a full session timeout. */
   onImage(image: ClusterImage): void {
     const unfenced = new Map<NodeId, BrokerImage>()
     for (const broker of image.brokers.values()) {
@@ -93,7 +91,6 @@ export class BrokerSessions {
     this.#schedule()
   }
 
-  /** Records that a request from this broker incarnation arrived on the connection. */
   recordContact(peer: PeerIdentity, connection: Connection): void {
     const { nodeId, incarnationId } = peer
     const lastRequestAtMs = this.#options.clock.monotonicMs()
@@ -159,8 +156,8 @@ export class BrokerSessions {
   }
 
   /**
-   * Checks whether the broker is alive on another connection: a recovering link may deliver old requests and then close while the
-   * broker still uses a relay. An open socket may belong to a dead broker, so only a response cancels the grace period.
+   * After one of a broker's connections closes, checks whether the broker is alive on another, e.g. one relayed by a third node.
+   * An open socket may belong to a dead broker, so only a response cancels the disconnect grace period.
    */
   #probe(peer: PeerIdentity, connection: Connection): void {
     const timeoutMs = this.#options.settings.sessionTimeoutMs
@@ -217,13 +214,14 @@ export class BrokerSessions {
     this.#schedule()
   }
 
-  /** Retries a failed attempt to fence a broker after the disconnect grace period, but no sooner than RETRY_PAUSE_MIN_MS. */
+  /** Retries a failed attempt to fence a broker after the disconnect grace period, but no sooner than FENCE_RETRY_MIN_MS. */
   #retryFencing({ brokerId, brokerEpoch }: ExpiredBroker): void {
     const broker = this.#unfenced.get(brokerId)
     if (this.#stopped || broker?.brokerEpoch !== brokerEpoch) return
     const nowMs = this.#options.clock.monotonicMs()
     this.#liveness.track(broker, nowMs)
-    // With a grace period of 0, this would busy-loop during a leadership transfer or while the proposal queue is full.
+    // Without a minimum pause, retries could busy-loop during a leadership transfer or while Raft rejects proposals as
+    // overloaded.
     const pauseMs = Math.max(0, RETRY_PAUSE_MIN_MS - this.#options.settings.disconnectGraceMs)
     this.#liveness.linkClosed(brokerId, nowMs + pauseMs)
     this.#schedule()

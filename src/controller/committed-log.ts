@@ -8,12 +8,11 @@ import type { MetadataOffset } from '../model/ids.ts'
 import { NODES_MAX } from '../model/limits.ts'
 import type { Entry, Snapshot } from '../raft/types.ts'
 
-/** Maximum bytes of entries per response (but at least one entry), so that the response fits into a 4 MiB frame header. */
+/** Maximum bytes of log entries per response (but at least one entry), to stay below the 4 MiB limit on a frame's header. */
 const READ_MAX_BYTES = 2 * 1024 * 1024
 const READ_MAX_ENTRIES = 10_000
-/** Encoding overhead per entry in a response. */
 const ENTRY_OVERHEAD_BYTES = 5
-/** Estimated heap overhead per entry, here and in the Raft log. */
+/** Estimated heap overhead per log entry, in CommittedLog and RaftLog together. */
 const ENTRY_OBJECTS_BYTES = 256
 /** Maximum waiting fetches: two per node, because one from the previous connection may remain after a reconnect. */
 const WAITING_FETCHES_MAX = 2 * NODES_MAX
@@ -54,7 +53,7 @@ export class CommittedLog {
     return this.#snapshot
   }
 
-  /** Discards all entries and continues after the snapshot. */
+  /** Discards all log entries; the log then starts right after the snapshot. */
   restore(snapshot: Snapshot): void {
     assert(
       snapshot.index >= this.endOffset,
@@ -100,7 +99,7 @@ export class CommittedLog {
 
   /**
    * Resolves when the log reaches the offset, on timeout, or on `wakeAll`.
-   * @throws VltavaError SERVER_BUSY if too many requests are parked
+   * @throws VltavaError SERVER_BUSY if too many fetches are waiting
    */
   waitFor(fromOffset: MetadataOffset, maxWaitMs: number): Promise<void> {
     if (this.endOffset >= fromOffset || maxWaitMs === 0) return Promise.resolve()
@@ -113,7 +112,7 @@ export class CommittedLog {
     return this.#waitingFetches.sleep(maxWaitMs)
   }
 
-  /** Wakes all parked requests, after a commit or a loss of leadership. */
+  /** Wakes all long-polling fetches, after a commit or a loss of leadership. */
   wakeAll(): void {
     this.#waitingFetches.wake()
   }

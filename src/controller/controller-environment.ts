@@ -1,4 +1,3 @@
-// The controller's injected dependencies and settings.
 import type { Clock } from '../base/clock.ts'
 import type { Cpu } from '../base/cpu.ts'
 import type { Log } from '../base/log.ts'
@@ -10,7 +9,6 @@ import type { Connection } from '../net/connection.ts'
 import type { FileSystem } from '../storage/files/file-system.ts'
 import type { LogDirectory } from '../storage/log-directory.ts'
 
-/** Platform dependencies, created once per process. */
 export interface ControllerEnvironment {
   readonly clock: Clock
   readonly random: Random
@@ -23,7 +21,6 @@ export interface ControllerEnvironment {
 /** The controller's settings from src/metadata/settings/node-settings.ts. Each field is a getter for the current value. */
 export type ControllerSettings = SettingsOf<'controller'>
 
-/** The parts of the node's data directory that the controller uses. */
 export type ControllerDirectory = Pick<
   LogDirectory,
   'path' | 'directoryId' | 'clusterId' | 'adoptClusterId' | 'raiseMetadataVersion' | 'openMetadataLog'

@@ -1,5 +1,5 @@
 // The controller role of a node: loads the data directory, bootstraps or discovers the cluster, then joins the quorum as a voter
-// or learner. If the directory may have lost its Raft votes, the node stays out and only reports its cluster id.
+// or learner. A node that may have lost its Raft state does not join, and only reports its cluster id.
 import { assert } from '../base/assert.ts'
 import { deferred } from '../base/async/deferred.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../metadata/cluster-image.ts'
@@ -91,7 +91,6 @@ export class ControllerNode {
     return this.#formed.promise
   }
 
-  /** The id of the quorum leader, or null if unknown. */
   get controllerId(): NodeId | null {
     return this.#voter?.driver.leader ?? null
   }
@@ -209,7 +208,7 @@ export class ControllerNode {
   }
 
   #handleProbe(): ResponseOf<typeof quorumProbe> {
-    // Until the data directory is loaded, this node would wrongly look empty.
+    // Until the data directory is loaded, this node would wrongly report that it belongs to no cluster.
     if (!this.#isLoaded) throw new VltavaError('SERVER_BUSY', `Node ${this.#options.nodeId} is starting.`)
     return this.#formation.probeResponse()
   }

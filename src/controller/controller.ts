@@ -37,10 +37,8 @@ export interface ControllerOptions {
   readonly nodeId: NodeId
   readonly incarnationId: IncarnationId
   readonly formation: Formation
-  /** Maximum size of one batch of metadata records. */
   readonly entryMaxBytes: number
   readonly peers: Pick<RaftPeers, 'isDown' | 'metadataVersionOf'>
-  /** The latest snapshot on disk, or null if there is none. */
   readonly loaded: LoadedSnapshot | null
   readonly snapshotFiles: SnapshotFiles
 }
@@ -86,7 +84,6 @@ export class Controller implements StateMachine {
     })
   }
 
-  /** The locally committed metadata image. */
   get image(): ClusterImage {
     return this.#image
   }
@@ -112,7 +109,7 @@ export class Controller implements StateMachine {
     return this.#active?.term ?? null
   }
 
-  /** Null on a standby controller. */
+  /** The broker heartbeat sessions; null on a standby controller. */
   get sessions(): BrokerSessions | null {
     return this.#active?.sessions ?? null
   }
@@ -158,8 +155,8 @@ export class Controller implements StateMachine {
   }
 
   /**
-   * Runs a command synchronously against the speculative image, and resolves once its records are committed. Errors and read-only
-   * results also wait, because the uncommitted records that they are based on could still be lost.
+   * Runs a command synchronously against the metadata image that includes uncommitted records, and resolves once its records are
+   * committed. Errors and read-only results also wait, because the uncommitted records that they are based on could be lost.
    * @throws VltavaError the command's own errors; NOT_CONTROLLER on a standby or when leadership is lost (outcome unknown if
    * records were proposed); REQUEST_TIMED_OUT; SERVER_BUSY if too much is uncommitted; INVALID_REQUEST if the records exceed one
    * batch; UNSUPPORTED_VERSION if a node could not read them
@@ -202,7 +199,6 @@ export class Controller implements StateMachine {
     }
   }
 
-  /** Builds the NOT_CONTROLLER error, naming the active controller if known. */
   notController(): VltavaError {
     const { nodeId } = this.#options
     const { leader } = this.#driver()
@@ -222,7 +218,7 @@ export class Controller implements StateMachine {
     await this.#snapshotGenerator.stop()
   }
 
-  /** The speculative image on the active controller, otherwise the committed one. */
+  /** The committed metadata image, plus the uncommitted records on the active controller. */
   get #latestImage(): ClusterImage {
     return this.#active?.speculative.image ?? this.#image
   }
@@ -293,7 +289,7 @@ export class Controller implements StateMachine {
       {
         clock: environment.clock,
         settings,
-        // This node has no connection to itself, so compare incarnation ids for its own broker.
+        // This node has no connection to itself, so its own broker is down if the registered incarnation is not this process.
         isLinkDown: ({ brokerId, incarnationId }) =>
           brokerId === nodeId ? incarnationId !== own : peers.isDown(brokerId, incarnationId),
         fence: (due) => this.#fence(due).catch(this.#fail),
@@ -357,7 +353,6 @@ export class Controller implements StateMachine {
   }
 }
 
-/** Asserts that the image and the Raft entry (or snapshot) list the same voters. */
 function assertSameVoters(image: ClusterImage, voters: readonly VoterKey[]): void {
   const shown = (keys: readonly VoterKey[]): string =>
     keys.map(({ id, directoryId }) => `${id}@${directoryId}`).join(', ')

@@ -9,7 +9,6 @@ import type { ControllerEnvironment } from './controller-environment.ts'
 
 export type Formation = Infer<typeof formationSchema>
 
-/** This data directory's status in the controller quorum. */
 export interface QuorumMembership {
   readonly formation: Formation
   /** Whether this directory is one of the initial voters and has not lost its Raft state. */
@@ -48,7 +47,6 @@ export class FormationFile {
     }
   }
 
-  /** Resolves once the file is durable. */
   async write({ formation, isVoter, takesPart }: QuorumMembership): Promise<void> {
     const { clusterId, voters } = formation
     const orderedVoters = voters.map(({ nodeId, directoryId }) => ({ nodeId, directoryId }))

@@ -14,7 +14,7 @@ import type { ConnectPeer, ControllerDirectory, ControllerEnvironment } from './
 import { type Formation, FormationFile, type QuorumMembership } from './formation-file.ts'
 
 const PROBE_TIMEOUT_MS = 1_000
-/** Maximum backoff between probe rounds, and thus the bootstrap delay after the last node has started. */
+/** Maximum backoff between polls of the other voters, and thus the bootstrap delay after the last node has started. */
 const BACKOFF_MAX_MS = 500
 const WARNING_INTERVAL_MS = 10_000
 const CLUSTER_ID_BYTES = 16
@@ -28,7 +28,6 @@ interface PeerResponse extends ProbeResponse {
 export interface FormationOptions {
   readonly environment: ControllerEnvironment
   readonly nodeId: NodeId
-  /** The configured voters, including this node. */
   readonly voters: readonly NodeId[]
   readonly directory: Omit<ControllerDirectory, 'openMetadataLog' | 'raiseMetadataVersion'>
   readonly metadataPath: string
@@ -50,7 +49,7 @@ export class ClusterFormation {
     this.#sleeper = new Sleeper(options.environment.clock)
   }
 
-  /** The stored membership; null until the cluster is bootstrapped or discovered. */
+  /** This node's stored quorum membership; null until the cluster is bootstrapped or discovered. */
   get membership(): QuorumMembership | null {
     return this.#membership
   }
@@ -91,7 +90,7 @@ export class ClusterFormation {
   }
 
   /**
-   * Builds the response to another voter's probe.
+   * Tells a bootstrapping voter whether this node already belongs to a cluster.
    * @throws VltavaError INCONSISTENT_CLUSTER_ID if the directory has a cluster id but no formation file; reporting it as empty
    * could bootstrap a second cluster
    */
@@ -152,7 +151,7 @@ export class ClusterFormation {
     const isListed = formation.voters.some(
       (voter) => voter.nodeId === nodeId && voter.directoryId === directory.directoryId,
     )
-    // A directory with a cluster id but no formation file has lost data. It may have been a voter, so its votes may be lost too.
+    // A directory with a cluster id but no metadata/formation file has lost data, possibly including its Raft vote.
     const takesPart = directory.clusterId === null
     const membership = { formation, isVoter: isListed && takesPart, takesPart }
     if (!membership.isVoter) this.#warnNotVoter(membership)
@@ -198,7 +197,7 @@ export class ClusterFormation {
   }
 
   async #persist(membership: QuorumMembership): Promise<QuorumMembership> {
-    // Write order: hard state, formation, cluster id. If a later file exists without an earlier one, data was lost.
+    // Write order: Raft hard state, formation file, cluster id. If a later file exists without an earlier one, data was lost.
     if (membership.takesPart) await this.#options.prepareToVote()
     await this.#file.write(membership)
     await this.#adopt(membership)

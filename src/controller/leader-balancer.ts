@@ -14,7 +14,7 @@ const DEBOUNCE_MAX_MS = 60_000
 
 export interface LeaderBalancerOptions {
   readonly clock: Clock
-  /** The rebalance interval is a dynamic config. */
+  /** Read on each use, because the leader rebalance interval is a dynamic config. */
   readonly settings: Pick<ControllerSettings, 'balanceIntervalMs'>
   /** Runs one preferred leader election. Failures are retried at the next check. */
   readonly balance: () => void
@@ -36,7 +36,7 @@ export class LeaderBalancer {
     this.#debounce()
   }
 
-  /** Call with each committed image. Restarts the timers if the interval or a broker changed. */
+  /** Call with each committed metadata image. Restarts the timers if the rebalance interval or a broker's state changed. */
   onImage(image: ClusterImage): void {
     const { brokers } = this.#image
     this.#image = image

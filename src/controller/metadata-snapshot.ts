@@ -28,7 +28,7 @@ export function encodeSnapshot(
   })
 }
 
-/** The image's voters as Raft voter keys; undefined before the cluster is formed. */
+/** The image's voters as Raft identifies them (node id and directory id); undefined before the cluster is bootstrapped. */
 export function voterKeysOf({ voters }: Pick<ClusterImage, 'voters'>): readonly VoterKey[] | undefined {
   return voters.length === 0
     ? undefined

@@ -5,9 +5,9 @@ import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset } from '../model/ids.ts'
 
 interface PendingCommand {
-  /** The offset of the last batch that the result depends on. */
+  /** The metadata offset that must be committed before the command's result is returned. */
   readonly offset: MetadataOffset
-  /** Whether the command proposed that batch itself. If so, losing leadership leaves its outcome unknown. */
+  /** Whether the command proposed records of its own. If so, losing leadership leaves its outcome unknown. */
   readonly proposed: boolean
   readonly timer: Timer
   settled: boolean
@@ -50,8 +50,8 @@ export class PendingCommands {
   }
 
   /**
-   * Settles the commands up to a committed entry.
-   * @param term that entry's term; if it differs from ours, another leader overwrote the proposals
+   * Resolves or rejects the commands that wait for this committed offset or an earlier one.
+   * @param term the committed entry's term; if it differs from ours, another leader overwrote the proposals
    */
   settleUpTo(offset: MetadataOffset, term: number): void {
     let count = 0
@@ -64,7 +64,6 @@ export class PendingCommands {
     this.#pending.splice(0, count)
   }
 
-  /** Rejects all commands after a loss of leadership. */
   failAll(): void {
     const pendings = this.#pending
     this.#pending = []

@@ -35,7 +35,6 @@ export class PendingReads {
     for (const read of reads) this.#take(read)?.resolve()
   }
 
-  /** Rejects all reads on shutdown or loss of leadership. */
   failAll(): void {
     for (const read of [...this.#waiting.keys()]) {
       this.#take(read)?.reject(

@@ -1,4 +1,3 @@
-// Handlers for quorum requests: Raft messages, describing the quorum, adding or removing voters, and leadership transfer.
 import { Sleeper } from '../base/async/sleeper.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
@@ -152,7 +151,7 @@ export class QuorumHandlers {
     return { body }
   }
 
-  /** Lists voters first. A voter that responds with a different directory id is shown as never heard from. */
+  /** Lists the quorum members, voters first. A voter that responds with a different directory id is shown as never heard from. */
   #members(): readonly Member[] {
     const { controller, driver, peers, nodeId, directoryId, url, clock } = this.#options
     const nowMs = clock.monotonicMs()
@@ -196,7 +195,7 @@ function decodeMessage(wire: unknown): Message {
     const message = raftMessageSchema.decode(wire, 'message')
     if (message.type === 'snapshot') return { ...message, part: new Uint8Array(message.part) }
     if (message.type !== 'append' || message.entries.length === 0) return message
-    // Copy the data: the log retains the entries, and a view would pin the whole frame in memory.
+    // Copy each entry's data: the Raft log retains it, and a view would pin the whole network frame in memory.
     const entries = message.entries.map((entry) =>
       entry.data === null ? entry : { ...entry, data: new Uint8Array(entry.data) },
     )

@@ -29,7 +29,7 @@ const WRITE_RETRY_MS = 500
 
 export interface PersistedState {
   readonly hardState: HardState | null
-  /** Replaces the whole log. */
+  /** A snapshot from the leader, which replaces the whole stored log. */
   readonly snapshot: Snapshot | null
   readonly entries: readonly Entry[]
 }
@@ -41,7 +41,7 @@ export interface RaftStore {
    * log. Entries overwrite the stored ones from their first index on.
    */
   persist(state: PersistedState): Promise<void>
-  /** Drops the entries that the snapshots on disk cover. */
+  /** Deletes the log entries that the snapshots on disk cover. */
   compact(): Promise<void>
 }
 
@@ -81,7 +81,7 @@ export class RaftDriver {
   #unwritten: Ready[] = []
   /** Set when a new snapshot allows compacting the stored log after the next write. */
   #mustCompact = false
-  /** The write loop; null while it is idle. */
+  /** The running loop that persists Raft state; null while there is nothing to write. */
   #writeLoop: Promise<void> | null = null
   #writingSinceMs = 0
   #isWriteFailing = false
@@ -89,10 +89,9 @@ export class RaftDriver {
   readonly #reads: PendingReads
   #flushing = false
   #stopped = false
-  /** The voter set last passed to RaftPeers. */
   #lastVoterSet: VoterSet | null = null
   readonly #wakeTimer: WakeTimer
-  /** The tick scheduled to run after pending socket input; null if none. */
+  /** The Raft timer tick that is deferred until pending socket input has been read; null if none. */
   #nextTick: Timer | null = null
 
   constructor(options: RaftDriverOptions) {
@@ -131,7 +130,6 @@ export class RaftDriver {
     return this.#node.leaderReady
   }
 
-  /** The latest voter set in the local log, committed or not. */
   get voterSet(): VoterSet {
     return this.#node.voterSet
   }
@@ -295,7 +293,7 @@ export class RaftDriver {
     this.#reads.resolve(ready.reads)
   }
 
-  /** The write loop. Ready batches that arrive during a write are merged into the next one. */
+  /** Persists the queued Ready batches in order. Those that arrive during a write are merged into the next write. */
   async #write(): Promise<void> {
     // Yield once, so that the caller assigns `#writeLoop` before this loop can reset it.
     await Promise.resolve()
@@ -360,13 +358,13 @@ export class RaftDriver {
     })
   }
 
-  /** Sends the messages that waited for these writes, and reports the completion to the Raft node. */
+  /** Sends the Raft messages that waited for these Ready batches to be durable, and reports the completion to the Raft node. */
   #onPersisted(readys: readonly Ready[]): void {
     const token = lastTokenOf(readys)
     for (const { messagesAfterPersist } of readys) {
       for (const message of messagesAfterPersist) this.#options.peers.send(message)
     }
-    // Reporting the last persist token is enough, since it refers to the end of the whole log.
+    // Only the last write needs to be reported, since its PersistToken identifies the end of the whole log.
     if (token !== null) this.#drive(() => this.#node.persisted(token, this.#nowMs()))
   }
 

@@ -1,4 +1,3 @@
-// Maps Raft's rejections of proposals and leadership transfers to client errors.
 import { VltavaError } from '../model/errors.ts'
 import type { TransferResult, VoterChangeRejection, VoterChangeResult } from '../raft/types.ts'
 

@@ -40,9 +40,7 @@ const voterKeysSchema = list(voterKeySchema, VOTERS_ABSOLUTE_MAX)
 
 export interface StoredLog {
   readonly hardState: HardState
-  /** The latest intact snapshot, or null if there is none. */
   readonly loaded: LoadedSnapshot | null
-  /** The entries after the snapshot. */
   readonly entries: readonly Entry[]
 }
 

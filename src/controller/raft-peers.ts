@@ -22,16 +22,15 @@ const LOG_MESSAGES: ReadonlySet<Message['type']> = new Set(['append', 'heartbeat
 
 interface Link {
   readonly nodeId: NodeId
-  /** Null while connecting or backing off. */
+  /** The open connection; null while connecting or backing off. */
   connection: Connection | null
   /** Failures since the last successful connect. A closed connection counts as one. */
   failedAttempts: number
   timer: Timer | null
-  /** Messages waiting for the connection, oldest first. */
   readonly queued: Message[]
-  /** The highest metadata version that the peer supports, negotiated per connection; null before the first. */
+  /** The highest metadata version that the peer supports, negotiated per connection; null until first connected. */
   metadataVersion: number | null
-  /** Whether the node-too-old warning was already logged for this connection. */
+  /** Whether this connection already logged the warning that the peer is too old to read the metadata. */
   isReportedTooOld: boolean
 }
 
@@ -41,7 +40,6 @@ export interface RaftPeersOptions {
   readonly directoryId: DirectoryId
   /** This node's advertised URL; null if the other nodes have it in their configuration. */
   readonly url: string | null
-  /** The initial voters; `setVoters` updates them. */
   readonly voterIds: readonly NodeId[]
   /** Nodes to always stay connected to, because they may know the current voters. May include this node. */
   readonly contacts: readonly NodeId[]
@@ -69,7 +67,7 @@ export class RaftPeers {
     this.setVoters(this.#options.voterIds)
   }
 
-  /** Maintains connections to these voters and to the contacts. Other connections are not reopened once they close. */
+  /** Maintains connections to these voters and the configured controllers. Other connections are not reopened once they close. */
   setVoters(voterIds: readonly NodeId[]): void {
     const { contacts, nodeId: own } = this.#options
     this.#permanentPeers = new Set([...voterIds, ...contacts].filter((nodeId) => nodeId !== own))

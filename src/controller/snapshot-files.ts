@@ -24,7 +24,6 @@ export interface SnapshotId {
 }
 
 export interface LoadedSnapshot {
-  /** Includes the image's voter set, which Raft needs. */
   readonly snapshot: Snapshot
   readonly image: ClusterImage
 }
@@ -117,7 +116,7 @@ export class SnapshotFiles {
 
   /**
    * Removes all but the latest two snapshots.
-   * @returns the index up to which neither needs the log; 0 if there is only one
+   * @returns the last log index that both snapshots cover; 0 if there is only one
    */
   async removeOld(): Promise<number> {
     const { fileSystem, path } = this.#options

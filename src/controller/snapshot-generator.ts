@@ -9,7 +9,7 @@ import { isTransientError } from '../storage/files/file-system.ts'
 import { encodeSnapshot, type SnapshotState } from './metadata-snapshot.ts'
 import type { SnapshotFiles } from './snapshot-files.ts'
 
-/** Added to each entry's size, so that empty entries count too. */
+/** Added to each log entry's size, so that empty entries also count toward the next snapshot. */
 const ENTRY_OVERHEAD_BYTES = 24
 
 export interface SnapshotGeneratorOptions {
@@ -21,13 +21,11 @@ export interface SnapshotGeneratorOptions {
   readonly bytesBetweenSnapshots: number
   /** A snapshot is due at the first commit after this interval; 0 disables the time trigger. */
   readonly snapshotIntervalMs: number
-  /** Called once a snapshot is durable. */
   readonly onWritten: (snapshot: Snapshot) => void
 }
 
 export class SnapshotGenerator {
   readonly #options: SnapshotGeneratorOptions
-  /** Bytes committed since the last snapshot started. */
   #bytes = 0
   #lastAtMs: number
   #pendingWrite: Promise<void> | null = null

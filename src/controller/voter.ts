@@ -19,7 +19,6 @@ import type { SnapshotFiles } from './snapshot-files.ts'
 /** The leader steps down if a disk write takes longer than this many election timeouts. */
 const DISK_STALL_ELECTIONS = 5
 
-/** Typical size of a metadata log entry (one or two records). */
 const TYPICAL_ENTRY_BYTES = 1_024
 
 export interface VoterOptions {

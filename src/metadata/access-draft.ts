@@ -1,4 +1,4 @@
-// Pending changes to an image's users, ACLs and quotas. The log and snapshots use the same records for these.
+// Pending changes to the users, ACLs and quotas of a metadata image, from log records or snapshot records.
 import { unreachable } from '../base/assert.ts'
 import { changedMap } from '../base/shared-map.ts'
 import { type Acl, aclKey } from '../model/acls.ts'
@@ -48,7 +48,6 @@ export class AccessDraft {
   }
 }
 
-/** Yields the records that recreate the image's users, ACLs and quotas. */
 export function* accessRecordsOf({ users, acls, quotas }: AccessImage): Generator<StateRecord> {
   for (const user of users.values()) yield { type: 'user-changed', ...user }
   for (const acl of acls.values()) yield { type: 'acl-added', acl }

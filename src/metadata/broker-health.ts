@@ -3,7 +3,6 @@
 import type { NodeId } from '../model/ids.ts'
 
 export interface HealthReport {
-  /** The brokers that this broker cannot reach. */
   readonly unreachable: readonly NodeId[]
   readonly diskFull: boolean
   /** The maximum number of replicas that fit into the broker's memory. */
@@ -17,7 +16,6 @@ export class BrokerHealth {
   readonly #replicasMax = new Map<NodeId, number>()
   #revision = 0
 
-  /** Whether no broker reports an unreachable peer or a full disk. */
   get allHealthy(): boolean {
     return this.#impaired.size === 0
   }
@@ -60,7 +58,6 @@ export class BrokerHealth {
     return this.#cannotReach(a, b) && this.#cannotReach(b, a)
   }
 
-  /** Whether at least one of the two brokers reports the other as unreachable. */
   isLinkSuspect(a: NodeId, b: NodeId): boolean {
     return this.#cannotReach(a, b) || this.#cannotReach(b, a)
   }

@@ -44,7 +44,6 @@ export class BrokerLiveness {
     })
   }
 
-  /** Stops tracking a broker once it is fenced. */
   forget(brokerId: NodeId): void {
     this.#sessions.delete(brokerId)
   }
@@ -61,7 +60,6 @@ export class BrokerLiveness {
     session.linkClosedAtMs = null
   }
 
-  /** Starts the disconnect grace period, unless it is already running. */
   linkClosed(brokerId: NodeId, nowMs: number): void {
     const session = this.#sessions.get(brokerId)
     if (session !== undefined) session.linkClosedAtMs ??= nowMs
@@ -73,7 +71,6 @@ export class BrokerLiveness {
     if (session !== undefined) session.linkClosedAtMs = null
   }
 
-  /** Records the metadata offset that the broker has applied. */
   applied(brokerId: NodeId, metadataOffset: MetadataOffset): void {
     const session = this.#sessions.get(brokerId)
     if (session !== undefined && metadataOffset > session.appliedOffset)
@@ -85,7 +82,7 @@ export class BrokerLiveness {
     return this.#sessions.get(brokerId)?.appliedOffset ?? 0
   }
 
-  /** The brokers whose session or grace period has expired. They are returned until they heartbeat or are forgotten. */
+  /** The brokers whose session or disconnect grace period has expired. Each is returned until it heartbeats or is untracked. */
   expired(nowMs: number): readonly ExpiredBroker[] {
     const expired: ExpiredBroker[] = []
     for (const [brokerId, session] of this.#sessions) {

@@ -42,7 +42,6 @@ export interface BrokerImage {
   readonly unfencedEpoch: BrokerEpoch
   /** The metadata offset of the last change to `fenced` or `shuttingDown`, and of the leader changes that it caused. */
   readonly stateOffset: MetadataOffset
-  /** broker.rack, or null if not set. */
   readonly rack: string | null
   /** A cordoned broker is assigned no new replicas. Persists across registrations. */
   readonly cordoned: boolean
@@ -52,7 +51,7 @@ export interface BrokerImage {
   readonly kafkaAddress: string | null
 }
 
-/** A reassignment in progress. Until it completes, the partition has the replicas of both lists. */
+/** A partition reassignment in progress. Until it completes, the partition has both the original and the target replicas. */
 export interface Reassignment {
   /** The replicas before the reassignment, in order. Cancelling restores them. */
   readonly original: readonly NodeId[]
@@ -98,13 +97,10 @@ export interface TopicImage {
   readonly partitions: readonly PartitionImage[]
 }
 
-/** Each map keeps its identity until a record changes it, so derived indexes can be cached by identity. */
+/** Users, ACLs and quotas. Each Map object is reused until a record changes it, so it can serve as a cache key. */
 export interface AccessImage {
-  /** Keyed by user name. */
   readonly users: ReadonlyMap<string, User>
-  /** Keyed by `aclKey`. */
   readonly acls: ReadonlyMap<string, Acl>
-  /** Keyed by `quotaKey`. */
   readonly quotas: ReadonlyMap<string, Quota>
 }
 
@@ -184,7 +180,6 @@ export function topicNamed(image: ClusterImage, name: string): TopicImage {
   throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', `There is no topic ${JSON.stringify(name)}.`)
 }
 
-/** The error message for an unknown partition index. */
 export function noSuchPartition(topic: TopicImage, index: PartitionIndex): string {
   return `Topic ${topic.name} has ${topic.partitions.length} partitions, none with index ${index}.`
 }

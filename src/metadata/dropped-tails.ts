@@ -8,16 +8,15 @@ export interface DroppedTail {
   readonly brokerId: NodeId
   /** The leader epoch of the last remaining batch; -1 if the log is empty. */
   readonly leaderEpoch: LeaderEpoch
-  /** The log end offset after the truncation. */
   readonly endOffset: Offset
 }
 
-/** Adds a dropped tail, replacing an earlier report from the same broker. */
+/** Adds a replica's report of a truncated log, replacing an earlier report from the same broker. */
 export function withDroppedTail(tails: readonly DroppedTail[], tail: DroppedTail): readonly DroppedTail[] {
   return [...tails.filter(({ brokerId }) => brokerId !== tail.brokerId), tail]
 }
 
-/** Keeps only the entries of ELR members: ISR members have caught up again, and other replicas cannot be elected. */
+/** Keeps only the truncation reports of ELR members: ISR members have caught up again, and other replicas cannot be elected. */
 export function tailsInElr(tails: readonly DroppedTail[], elr: readonly NodeId[]): readonly DroppedTail[] {
   return tails.filter(({ brokerId }) => elr.includes(brokerId))
 }
@@ -44,7 +43,7 @@ export interface ElrElection {
   readonly mayLead: (brokerId: NodeId) => boolean
 }
 
-/** The elected ELR member. `longest` is set if all ELR logs were truncated and the longest won. */
+/** The elected ELR member. `longest` is set if crash recovery truncated the logs of all ELR members and the longest won. */
 export interface ElrLeader {
   readonly leader: NodeId
   readonly longest: DroppedTail | null

@@ -1,5 +1,5 @@
 // Applies metadata records to an image. Must be deterministic, since every node has to reach the same image (RAFT-33). The
-// controller applies each batch to its speculative image first, so the assertions catch an invalid batch before it is proposed.
+// controller applies each batch before proposing it, so the assertions keep an invalid batch out of the log.
 import { assert, unreachable } from '../base/assert.ts'
 import type { MetadataOffset, NodeId } from '../model/ids.ts'
 import { type ClusterImage, isActive, type PartitionImage, type TopicImage } from './cluster-image.ts'
@@ -35,7 +35,6 @@ export function applyBatch(
   return draft.finish(metadataOffset)
 }
 
-/** Applies one record. Invariants that span a batch are checked by `applyBatch`. */
 export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataOffset: MetadataOffset): void {
   draft.requireVersion(versionNeeded(record))
   switch (record.type) {
@@ -246,7 +245,7 @@ function assertValidIsr({ partition, replicas, isr, leader }: PartitionImage): v
   )
 }
 
-/** Checks the invariants of the observers, the ELR, the last known ELR and the dropped tails. */
+/** Checks a partition's invariants for its observer replicas, ELR, last known ELR and reports of truncated logs. */
 function assertValidElr(
   topic: TopicImage,
   { partition, replicas, isr, elr, lastKnownElr, droppedTails, observers }: PartitionImage,

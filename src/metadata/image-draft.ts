@@ -17,7 +17,7 @@ export class ImageDraft {
   #topicIds: Map<TopicName, TopicId> | null = null
   #deletedTopics: Map<TopicId, MetadataOffset> | null = null
   #brokerConfigs: Map<NodeId | null, ReadonlyMap<string, string>> | null = null
-  /** The partition lists that this draft has already copied. */
+  /** The partition arrays that were already copied from the base image and may be modified. */
   readonly #copiedPartitions = new Map<TopicId, PartitionImage[]>()
   readonly #touched = new Map<TopicId, Set<number>>()
 
@@ -40,7 +40,6 @@ export class ImageDraft {
     this.#header.voters = header.voters
   }
 
-  /** Raises the image's metadata version to the one that a record requires. */
   requireVersion(metadataVersion: number): void {
     this.#header.metadataVersion = Math.max(this.#header.metadataVersion, metadataVersion)
   }
@@ -79,7 +78,7 @@ export class ImageDraft {
     this.#writableTopicIds().set(topic.name, topic.topicId)
   }
 
-  /** Replaces a topic's configs. Marks all its partitions as touched, because their invariants depend on the configs. */
+  /** Replaces a topic's configs. Marks all its partitions as changed, because their invariants depend on the configs. */
   setConfigs(topicId: TopicId, configs: TopicImage['configs']): void {
     const topic = this.topic(topicId)
     assert(topic !== undefined, `settings of unknown topic ${topicId}`)
@@ -88,7 +87,6 @@ export class ImageDraft {
     for (const { partition } of partitions) this.#touched.get(topicId)!.add(partition)
   }
 
-  /** Replaces a node's dynamic configs, or the cluster-wide defaults if `brokerId` is null. */
   setBrokerConfigs(brokerId: NodeId | null, configs: ReadonlyMap<string, string>): void {
     this.#brokerConfigs ??= new Map(this.#base.brokerConfigs)
     if (configs.size === 0) this.#brokerConfigs.delete(brokerId)
@@ -112,7 +110,6 @@ export class ImageDraft {
     return this.topic(topicId)?.partitions[partition]
   }
 
-  /** Replaces a partition or appends the next one. */
   setPartition(topicId: TopicId, partition: PartitionImage): void {
     const topic = this.topic(topicId)
     assert(topic !== undefined, `partition of unknown topic ${topicId}`)
@@ -126,7 +123,6 @@ export class ImageDraft {
     return (this.#topics ?? this.#base.topics).values()
   }
 
-  /** The topics that this draft added or changed, each with its changed partitions. */
   *touched(): Iterable<{ readonly topic: TopicImage; readonly partitions: readonly PartitionImage[] }> {
     for (const [topicId, indexes] of this.#touched) {
       const topic = this.topic(topicId)!

@@ -64,7 +64,7 @@ class ImageBuilder {
   readonly #deletedTopics = new Map<TopicId, MetadataOffset>()
   readonly #brokerConfigs = new Map<NodeId | null, ReadonlyMap<string, string>>()
   readonly #access = new AccessDraft()
-  /** The partitions of the most recent topic record. */
+  /** The partitions read so far for the current topic. */
   #partitions: PartitionImage[] = []
   #recordsCount = 0
   #hasEnded = false

@@ -58,7 +58,7 @@ const causeSchema = struct({
   ]),
   /** The node that observed the cause. */
   observerId: nodeIdSchema,
-  /** The observer's wall clock, in milliseconds since the Unix epoch. */
+  /** The wall clock of the node that observed the cause, in milliseconds since the Unix epoch. */
   observedAtMs: integer(0, Number.MAX_SAFE_INTEGER),
   /** The evidence, such as "no heartbeat of broker 2 for 3,012 ms". */
   detail: text(300),
@@ -177,11 +177,11 @@ export const metadataRecordSchema = union({
     elr: replicas,
     /** Replicas that left both the ISR and the ELR since the ISR fell below min.insync.replicas. */
     lastKnownElr: replicas,
-    /** As in partition-created. Raising flush.messages clears it; the leader sets it again once all records are fsynced. */
+    /** Whether all committed records are fsynced. Raising flush.messages clears it; the leader sets it again once they are. */
     synced: boolean(),
     /** ELR members whose log tail was truncated by crash recovery. They are elected only as a last resort. */
     droppedTails: droppedTailsSchema,
-    /** As in partition-created. */
+    /** The replicas that replicate asynchronously and never join the ISR. */
     observers: replicas,
     /** The new replica list, which also bumps the leader epoch; null if unchanged. */
     replicas: nullable(replicas),
@@ -224,7 +224,8 @@ export const metadataRecordSchema = union({
   /** Allocates a block of producer ids to a broker. The block number is the metadata offset of this batch. */
   'producer-ids-allocated': struct({ brokerId: nodeIdSchema }),
   /**
-   * Written together with `__consumer_offsets`. Locks out older nodes, which could lead its partitions but not coordinate groups.
+   * Written when `__consumer_offsets` is created. Locks out older nodes, which could lead its partitions but not coordinate
+   * consumer groups.
    */
   'groups-enabled': struct({}),
   /** The broker's advertised Kafka listener, valid until its next registration. */

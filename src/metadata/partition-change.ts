@@ -39,7 +39,7 @@ export interface PartitionChange extends PartitionTarget {
   readonly brokers: BrokerView
   /** Brokers whose logs may lack committed records; they are removed from the ISR and ELR. */
   readonly distrusted?: readonly NodeId[]
-  /** Replaces the partition's list of truncated replica logs, to include newly reported ones. */
+  /** The replicas whose logs crash recovery truncated, including newly reported ones; replaces the partition's list. */
   readonly droppedTails?: readonly DroppedTail[]
   /** Whether to honor the topic's `unclean.leader.election.enable`. Default true. */
   readonly mayBeUnclean?: boolean
@@ -55,7 +55,7 @@ export function brokerView(image: ClusterImage): BrokerView {
   }
 }
 
-/** The image's broker states, with one broker overridden. */
+/** The broker states of a metadata image, with one broker's state overridden. */
 export function brokerViewWith(
   image: ClusterImage,
   changed: { readonly brokerId: NodeId; readonly serves: boolean; readonly mayLead: boolean },
@@ -140,7 +140,7 @@ function electSoleLeader(change: PartitionChange, leader: NodeId): PartitionChan
 
 /**
  * Elects a replica that may lack committed records. Its log becomes authoritative, so the other replicas lose their eligibility
- * and move to `lastKnownElr`. An elected observer becomes a voter.
+ * and move to `lastKnownElr`. An elected observer becomes a regular replica.
  */
 export function electUnclean(
   change: PartitionTarget & { readonly cause: Cause },
@@ -172,8 +172,8 @@ export type PartitionState = Pick<PartitionImage, 'leader' | 'isr' | 'elr' | 'la
   Partial<Pick<PartitionImage, 'synced' | 'observers' | 'replicas' | 'reassignment'>>
 
 /**
- * Completes the reassignment if there is a leader and all target voters are in the ISR; otherwise returns `state`. A leader
- * outside the target is replaced by the first electable target voter. Observers are not waited for.
+ * Completes the reassignment if there is a leader and all non-observer target replicas are in the ISR; otherwise returns `state`.
+ * A leader outside the target replicas is replaced by the first electable one.
  */
 export function maybeCompleteReassignment(
   { partition, brokers }: { readonly partition: PartitionImage; readonly brokers: BrokerView },
@@ -261,7 +261,6 @@ export function* partitionsOf(image: ClusterImage): Iterable<PartitionTarget> {
   }
 }
 
-/** Whether two duplicate-free lists contain the same brokers, in any order. */
 export function sameMembers(a: readonly NodeId[], b: readonly NodeId[]): boolean {
   return a === b || (a.length === b.length && a.every((brokerId) => b.includes(brokerId)))
 }

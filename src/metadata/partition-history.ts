@@ -6,13 +6,13 @@ import { sameMembers } from './partition-change.ts'
 
 export interface HistoryEvent {
   readonly metadataOffset: MetadataOffset
-  /** The observer's wall clock in Unix milliseconds; null if the record has no cause. */
+  /** When the change's cause was observed, in Unix milliseconds; null if the record names no cause. */
   readonly observedAtMs: number | null
-  /** The node that observed the cause; null if the record has no cause. */
+  /** The node that observed the change's cause; null if the record names no cause. */
   readonly observerId: NodeId | null
   readonly cause: Cause['kind'] | null
   readonly what: string
-  /** The cause's detail text; empty if there is none. */
+  /** The human-readable reason for the change; empty if there is none. */
   readonly why: string
   readonly record: MetadataRecord
 }
@@ -137,7 +137,7 @@ export class PartitionHistory {
   }
 }
 
-/** Describes a change whose previous state is no longer in the log. */
+/** Describes a partition's leader and ISR when its previous state is no longer in the metadata log. */
 function firstSentences({
   leader,
   leaderEpoch,

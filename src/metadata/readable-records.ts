@@ -9,7 +9,7 @@ import type { Cause, MetadataRecord } from './metadata-records.ts'
 type RecordType = MetadataRecord['type']
 type RecordWithCause = Extract<MetadataRecord, { readonly cause: Cause }>
 
-/** A row of METADATA_FORMS, with its names type-checked against the record schemas. */
+/** What one metadata version added: a record type, a field or a cause kind. Type-checks METADATA_FORMS against the schemas. */
 export type FormatChange =
   | { readonly cause: Cause['kind']; readonly before: Cause['kind'] }
   | { readonly record: RecordType; readonly field: string; readonly without: unknown }
@@ -29,7 +29,7 @@ interface NewField {
   readonly without: unknown
 }
 
-/** METADATA_FORMS indexed by cause kind and record type. */
+/** The metadata version that introduced each cause kind, record type and record field. */
 export interface FormatIndex {
   readonly causes: ReadonlyMap<Cause['kind'], NewCause>
   readonly records: ReadonlyMap<RecordType, number>
@@ -57,7 +57,6 @@ export function versionNeeded(record: MetadataRecord, formats = FORMAT_INDEX): n
   return Math.max(causeVersion, shapeVersion(record, formats))
 }
 
-/** The metadata version required by the record's type and fields, ignoring its cause. */
 function shapeVersion(record: MetadataRecord, { records, fields }: FormatIndex): number {
   let version = records.get(record.type) ?? 0
   for (const { field, without, version: since } of fields.get(record.type) ?? []) {
@@ -108,7 +107,7 @@ function withKnownCause(record: RecordWithCause, below: NodesBelow, { causes }: 
 
 export interface QuorumMember {
   readonly nodeId: NodeId
-  /** The version negotiated on the last connection to the node; null if there has been none. */
+  /** The metadata version negotiated on the last connection to the node; null if there has been none. */
   readonly metadataVersion: number | null
 }
 

@@ -8,7 +8,7 @@ import type { MetadataRecord } from './metadata-records.ts'
 export class SpeculativeImage {
   #image: ClusterImage
 
-  /** @param committed must include the last entry of the Raft log */
+  /** @param committed the committed image, which must include the last entry of the Raft log */
   constructor(committed: ClusterImage) {
     this.#image = committed
   }
@@ -17,7 +17,6 @@ export class SpeculativeImage {
     return this.#image
   }
 
-  /** The offset that the next batch will have. */
   get nextOffset(): MetadataOffset {
     return this.#image.metadataOffset + 1
   }
@@ -30,7 +29,7 @@ export class SpeculativeImage {
     return applyBatch(this.#image, records, this.nextOffset)
   }
 
-  /** Makes the result of `preview` current, once the log has accepted the batch at `nextOffset`. */
+  /** Adopts the image that `preview` returned, once the Raft log has accepted its batch at `nextOffset`. */
   accept(preview: ClusterImage): void {
     this.#image = preview
   }

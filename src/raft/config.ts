@@ -18,8 +18,8 @@ const SETTINGS = {
   /** Minimum delay before retrying a failed campaign after the connection to the leader closed. */
   fastRetryMinMs: { default: 50, min: 1, max: 60_000 },
   /**
-   * Maximum of that retry delay. The range must be well above two round trips plus two fsyncs, or nodes that lost the leader at
-   * the same moment keep splitting the vote.
+   * Maximum delay before retrying a failed campaign after losing the leader. The range from the minimum must be well above two
+   * round trips plus two fsyncs, or nodes that lost the leader at the same moment keep splitting the vote.
    */
   fastRetryMaxMs: { default: 100, min: 1, max: 60_000 },
   entryMaxBytes: { default: 1_048_576, min: 1, max: ENTRY_ABSOLUTE_MAX_BYTES },
@@ -35,7 +35,7 @@ const SETTINGS = {
    * largest entry plus overhead.
    */
   uncommittedMaxBytes: { default: 16_777_216, min: 1, max: 1_073_741_824 },
-  /** Entries retained before a snapshot, so that a slightly lagging follower can catch up without the snapshot. */
+  /** Log entries kept although a snapshot covers them, so that a slightly lagging follower can catch up without the snapshot. */
   trailingEntries: { default: 5_000, min: 0, max: 1_000_000 },
   /**
    * Size of a snapshot chunk; one is in flight per follower. The default gives 250 MB/s at a 1 ms round trip, and is small enough

@@ -29,7 +29,7 @@ export function trackNewVoters(raft: RaftState): void {
   }
 }
 
-/** Returns the sender's progress, or null if it is not a follower. A changed directory id resets the progress. */
+/** Returns the sender's replication progress, reset if its directory id changed; null if the sender is not a follower. */
 export function senderProgress(raft: RaftState, { from, directoryId }: ReceivedMessage): Progress | null {
   const { followers } = raft.leadership
   const progress = followers.get(from)
@@ -54,7 +54,6 @@ export function onJoin(raft: RaftState, message: ReceivedMessage): void {
   addLearner(raft, message)
 }
 
-/** Starts replicating to the sender, unless LEARNERS_MAX is reached. */
 export function addLearner(raft: RaftState, { from, directoryId }: ReceivedMessage): void {
   const { followers } = raft.leadership
   if (followers.has(from)) return
@@ -85,7 +84,9 @@ export function progressOfVoter(raft: RaftState, voter: VoterKey): Progress | nu
   return progress !== undefined && progress.directoryId === voter.directoryId ? progress : null
 }
 
-/** Maps each voter to a number: `own` for this node, `unheard` for a voter without progress, otherwise `measure`. */
+/**
+ * Returns one number per voter: `measure` of its replication progress, `own` for this node, or `unheard` if it is not tracked.
+ */
 export function mapVoterProgress(
   raft: RaftState,
   values: {

@@ -15,7 +15,7 @@ import {
 
 /** Upper bound for the entryMaxBytes setting. */
 export const ENTRY_ABSOLUTE_MAX_BYTES = 2 * 1024 * 1024
-/** Upper bound for the appendMaxBytes setting, chosen so that an append fits into a 4 MiB frame header. */
+/** Upper bound for the appendMaxBytes setting, so that an append stays below the 4 MiB limit on a frame's header. */
 export const APPEND_ABSOLUTE_MAX_BYTES = 3 * 1024 * 1024
 /** Maximum entries per append. Bounds the decoder's allocations for empty entries. */
 export const APPEND_ENTRIES_MAX = 4_096
@@ -119,19 +119,19 @@ const variants = union({
     index,
     conflict: nullable(struct({ index, term })),
   }),
-  /** commitIndex is capped at the match index of the follower with toDirectoryId. */
+  /** The leader's heartbeat. commitIndex is capped at the match index of the follower with toDirectoryId. */
   heartbeat: struct({
     ...electedEnvelope,
     commitIndex: index,
     /** Sequence number of the leadership check for linearizable reads; echoed in the response. */
     round: index,
-    /** The follower's directory id, for which commitIndex is valid. */
+    /** The data directory id that the leader knows for the follower; commitIndex is valid only for that directory. */
     toDirectoryId: directoryId,
   }),
   /** Sent without waiting for pending log writes, so that a slow disk does not look like a dead node. */
   'heartbeat-response': struct({
     ...envelope,
-    /** The round of the heartbeat. */
+    /** The sequence number of the heartbeat's leadership check, echoed for linearizable reads. */
     round: index,
   }),
   /**
@@ -156,7 +156,7 @@ const variants = union({
   /** Reports how many bytes of the snapshot were received. An append-response follows once it is durable. */
   'snapshot-response': struct({
     ...envelope,
-    /** Identifies the snapshot. */
+    /** The last log index of the snapshot being received. */
     snapshotIndex: integer(1, Number.MAX_SAFE_INTEGER),
     /** The number of bytes received. */
     position: integer(0, SNAPSHOT_MAX_BYTES),

@@ -21,18 +21,18 @@ export class Progress {
   readonly directoryId: string
   #state: ProgressState = 'probe'
   #matchIndex = 0
-  // Invariant: matchIndex < nextIndex. In replicate, all entries before nextIndex have been sent.
+  // The next log index to send; above matchIndex. In the replicate state, all earlier entries have been sent.
   #nextIndex: number
   #transfer: SnapshotTransfer | null = null
   /** In probe and snapshot state: sending is paused until the follower responds to the last message or to a heartbeat. */
   #probeSent = false
-  /** In replicate: the last index of each append with entries in flight, ascending. */
+  /** In the replicate state: the last log index of each unacknowledged, non-empty append, ascending. */
   #inflight: number[] = []
   /** The highest commit index conveyed by the messages sent so far. */
   #commitIndexSent = 0
   readonly #inflightMax: number
   lastContactMs: number
-  /** The last heartbeat round that the follower acknowledged (see ReadQueue). */
+  /** The latest heartbeat sequence number that the follower acknowledged, which confirms linearizable reads. */
   round = 0
 
   constructor(options: {
@@ -142,14 +142,16 @@ export class Progress {
   }
 
   /**
-   * Unpauses after a heartbeat response, since the last probe may have been lost. A snapshot chunk sent after `chunkLostBeforeMs`
-   * may just be slow, and is not resent yet.
+   * Resumes sending to the follower after a heartbeat response, since the last probe may have been lost. A snapshot chunk sent
+   * after `chunkLostBeforeMs` may just be slow, and is not resent yet.
    */
   resumeProbe(chunkLostBeforeMs: number): void {
     if (this.#transfer === null || this.#transfer.sentAtMs <= chunkLostBeforeMs) this.#probeSent = false
   }
 
-  /** In-flight appends may be lost with the connection, so fall back to probing. A paused probe stays paused. */
+  /**
+   * In-flight appends may be lost with the connection, so fall back to the probe state. An unanswered probe is not resent yet.
+   */
   linkClosed(): void {
     if (this.#state !== 'probe') this.#restartProbe()
   }

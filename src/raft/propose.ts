@@ -1,4 +1,3 @@
-// Leader-side proposals: data entries and membership changes.
 import { assert } from '../base/assert.ts'
 import { isCaughtUp, mapVoterProgress, trackNewVoters } from './followers.ts'
 import { VOTERS_ABSOLUTE_MAX, type VoterKey } from './messages.ts'
@@ -9,7 +8,6 @@ import type { Entry, ProposeResult, VoterChange, VoterChangeRejection, VoterChan
 
 export interface Proposal {
   readonly data: Uint8Array
-  /** The new voter set, if this entry changes it. */
   readonly voters?: readonly VoterKey[]
 }
 

@@ -11,10 +11,8 @@ export interface EntryId {
   readonly term: number
 }
 
-/** Sentinel that precedes the first entry. */
 const ORIGIN: EntryId = { index: 0, term: 0 }
 
-/** The size of an entry as counted against the byte limits. */
 export function entryBytes(entry: Entry): number {
   return ENTRY_OVERHEAD_BYTES + (entry.data?.length ?? 0)
 }
@@ -29,7 +27,7 @@ export class RaftLog {
   /** Entry i is at position i - 1 - base.index. */
   readonly #entries: Entry[] = []
   readonly #voterHistory = new VoterHistory()
-  /** The latest snapshot, which covers at least the entries up to `#base`; null if there is none. */
+  /** The latest snapshot, which covers at least all compacted entries; null if there is none. */
   #snapshot: Snapshot | null
   /** A snapshot received from the leader, until a Ready hands it to storage (unwritten) and the state machine (unapplied). */
   #unwrittenSnapshot: Snapshot | null = null
@@ -121,7 +119,7 @@ export class RaftLog {
    */
   findConflictByTerm(bound: EntryId): EntryId {
     const base = this.#base
-    // Entries below the base are compacted, so the follower will need a snapshot.
+    // The requested index is already compacted, so the follower will need a snapshot.
     if (bound.index < base.index) return bound
     if (base.term > bound.term) return { index: base.index - 1, term: bound.term }
     let low = 0
@@ -134,7 +132,7 @@ export class RaftLog {
     return low === 0 ? base : this.#entries[low - 1]!
   }
 
-  /** Returns entries from `index` (above the base), up to `bytesMax` but at least one if any exists. */
+  /** Returns entries from `index` (which must not be compacted), up to `bytesMax` but at least one if any exists. */
   entriesFrom(index: number, bytesMax: number): readonly Entry[] {
     const start = this.#arrayIndex(index)
     let end = start
@@ -148,14 +146,13 @@ export class RaftLog {
     return this.#entries.slice(start, end)
   }
 
-  /** Total size of the entries in (afterIndex, lastIndex]. `afterIndex` must not be below the base. */
+  /** Total size of the entries in (afterIndex, lastIndex], none of which may be compacted. */
   bytesBetween(afterIndex: number, lastIndex: number): number {
     let bytes = 0
     for (let i = afterIndex + 1; i <= lastIndex; i++) bytes += entryBytes(this.#entryAt(i)!)
     return bytes
   }
 
-  /** Appends an entry as the leader. */
   append(entry: Entry): void {
     this.#push(entry)
   }
@@ -196,7 +193,6 @@ export class RaftLog {
     return snapshot
   }
 
-  /** Returns the leader's snapshot once it is durable, for the state machine to restore. */
   takeRestored(): Snapshot | null {
     const snapshot = this.#unappliedSnapshot
     if (snapshot === null || this.isInstalling) return null

@@ -40,7 +40,6 @@ export interface RaftNodeOptions {
 
 export interface VoterProposal {
   readonly change: types.VoterChange
-  /** The entry's payload for the state machine. */
   readonly data: Uint8Array
 }
 
@@ -109,7 +108,6 @@ export class RaftNode {
     return roleState.role === 'leader' && log.appliedIndex >= roleState.startIndex
   }
 
-  /** The latest voter set in the local log, committed or not. */
   get voterSet(): VoterSet {
     return this.#raft.voterSet
   }
@@ -278,7 +276,7 @@ export class RaftNode {
   }
 
   /**
-   * Reports that a Ready and all earlier ones are durable. Tokens of earlier terms are ignored: their entries may have been
+   * Reports that a Ready and all earlier ones are durable. Reports from earlier terms are ignored: their entries may have been
    * overwritten and then appended again by a write that is still in flight (the ABA problem).
    */
   persisted(token: PersistToken, nowMs: number): void {
@@ -290,7 +288,7 @@ export class RaftNode {
     if (this.role === 'leader') {
       advanceCommit(raft)
     } else if (this.role === 'candidate') {
-      // Restart the timer, because the vote requests are sent only now.
+      // Restart the election timer: the vote requests waited for this write and are sent only now.
       raft.resetElectionTimer()
       recordVote(raft, { voter: raft.id, granted: true })
     }
@@ -315,7 +313,7 @@ export class RaftNode {
     if (this.role === 'leader') act(this.#raft)
   }
 
-  /** Builds a token that identifies the end of the whole log, not only of the new entries (see `persisted`). */
+  /** Identifies the state that a write makes durable, including the end of the whole log, not only of the new entries. */
   #persistToken(): PersistToken {
     const { term, votedFor, log } = this.#raft
     return { term, votedFor, lastIndex: log.last.index, lastTerm: log.last.term }

@@ -16,7 +16,6 @@ export interface Leadership {
   /** The index of this term's no-op entry. Once it is committed, so are all earlier entries. */
   readonly startIndex: number
   heartbeatDueMs: number
-  /** The size of the entries above the commit index. */
   uncommittedBytes: number
   readonly catchUp: CatchUpTarget
   /** The leadership transfer in progress; proposals are rejected meanwhile. */
@@ -28,13 +27,13 @@ export interface Leadership {
 interface CatchUpTarget {
   index: number
   nextIndex: number
-  /** When `index` next advances to `nextIndex`. */
+  /** When the catch-up target next moves forward, from `index` to `nextIndex`. */
   dueMs: number
 }
 
 interface LeaderTransfer {
   readonly to: number
-  /** When the transfer is aborted. */
+  /** When the leadership transfer times out. */
   readonly dueMs: number
   timeoutNowSent: boolean
 }
@@ -45,12 +44,11 @@ export type RoleState =
   | Leadership
 
 export interface IncomingSnapshot {
-  /** The sender's term. Another leader may serialize the same state differently. */
+  /** The term of the leader that sends the snapshot. Another leader may serialize the same state differently. */
   readonly leaderTerm: number
   readonly index: number
   readonly sizeBytes: number
   readonly chunks: Uint8Array[]
-  /** Bytes received so far. */
   position: number
 }
 
@@ -76,7 +74,7 @@ export class RaftState {
   readonly log: RaftLog
   readonly #random: Random
 
-  /** The time of the current call; never decreases. */
+  /** The latest monotonic time passed to the Raft node; never decreases. */
   nowMs: number
   term: number
   votedFor: number | null
@@ -146,12 +144,10 @@ export class RaftState {
     return (this.isVoter || this.isBeingRemoved) && !this.log.isInstalling
   }
 
-  /** The other voters. */
   get peers(): readonly number[] {
     return this.voters.filter((voter) => voter !== this.id)
   }
 
-  /** The leader-only state; asserts that this node is the leader. */
   get leadership(): Leadership {
     assert(this.roleState.role === 'leader', 'raft: only a leader has followers')
     return this.roleState
@@ -171,8 +167,8 @@ export class RaftState {
   }
 
   /**
-   * Shortens the election timer during the fast retry window. Other voters notice a lost leader within milliseconds, or split the
-   * vote by campaigning simultaneously, so a full timeout would be wasted.
+   * Shortens the election timer just after a connection event suggested that there is no leader. Other voters notice that within
+   * milliseconds, or split the vote by campaigning simultaneously, so a full timeout would be wasted.
    */
   scheduleFastRetry(): void {
     if (this.nowMs >= this.fastRetryUntilMs) return

@@ -6,7 +6,7 @@ export const READS_MAX = 10_000
 
 interface ReadRound {
   readonly round: number
-  /** The commit index when the round started. */
+  /** The commit index when the heartbeat round started; its reads are served once that index is applied. */
   readonly index: number
   readonly reads: readonly number[]
 }
@@ -14,12 +14,12 @@ interface ReadRound {
 export class ReadQueue {
   #waiting: number[] = []
   #rounds: ReadRound[] = []
-  /** Rounds acknowledged by a majority, waiting for their index to be applied. */
+  /** Reads whose heartbeat round a majority acknowledged, waiting for their read index to be applied. */
   #confirmed: ReadRound[] = []
   #round = 0
   #size = 0
 
-  /** The latest round number, sent in every heartbeat. */
+  /** The sequence number of the latest leadership check, sent in every heartbeat. */
   get round(): number {
     return this.#round
   }
@@ -37,7 +37,7 @@ export class ReadQueue {
     this.#size += 1
   }
 
-  /** Starts a round for the waiting reads, if any. The caller must then send heartbeats. */
+  /** Starts a leadership check for the waiting reads, if any. The caller must then send heartbeats. */
   begin(commitIndex: number): void {
     if (this.#waiting.length === 0) return
     this.#round += 1
@@ -45,14 +45,13 @@ export class ReadQueue {
     this.#waiting = []
   }
 
-  /** Records that a majority, including this node, acknowledged `round` or a later one. */
+  /** Records that a majority, including this node, acknowledged the heartbeat round `round` or a later one. */
   confirm(round: number): void {
     while (this.#rounds.length > 0 && this.#rounds[0]!.round <= round) {
       this.#confirmed.push(this.#rounds.shift()!)
     }
   }
 
-  /** Removes and returns the reads that can be served at `appliedIndex`. */
   take(appliedIndex: number): readonly number[] {
     const reads: number[] = []
     while (this.#confirmed.length > 0 && this.#confirmed[0]!.index <= appliedIndex) {

@@ -51,7 +51,6 @@ export function sendHeartbeats(raft: RaftState): void {
   }
 }
 
-/** Whether the follower's next entry has been compacted. */
 function needsSnapshot({ log }: RaftState, progress: Progress): boolean {
   return progress.state !== 'snapshot' && progress.nextIndex <= log.base.index
 }

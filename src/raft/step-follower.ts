@@ -1,4 +1,3 @@
-// Follower-side handling of appends and heartbeats of the current term.
 import { assert } from '../base/assert.ts'
 import type { MessageOf } from './messages.ts'
 import type { RaftState } from './raft-state.ts'

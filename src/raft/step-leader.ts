@@ -1,4 +1,3 @@
-// Leader-side handling of responses, commit advancement and the quorum check.
 import { assert } from '../base/assert.ts'
 import { dropExpiredLearners, mapVoterProgress, senderProgress } from './followers.ts'
 import type { ReceivedOf } from './messages.ts'
@@ -66,7 +65,7 @@ export function advanceCommit(raft: RaftState): void {
   if (!raft.isVoter && log.commitIndex >= raft.voterSet.index) resignLeadership(raft)
 }
 
-/** Confirms the reads whose round a majority acknowledged: no other node was leader when that round started (RAFT-31). */
+/** Confirms the reads whose heartbeat round a majority acknowledged: no other node was leader when it started (RAFT-31). */
 export function confirmReads(raft: RaftState): void {
   const { reads } = raft.leadership
   reads.confirm(
@@ -96,7 +95,7 @@ export function tickLeader(raft: RaftState): void {
   }
   if (nowMs >= leadership.heartbeatDueMs) {
     leadership.heartbeatDueMs = nowMs + config.heartbeatIntervalMs
-    // Start a new read round with each heartbeat, so that a lost round does not block later reads.
+    // Each heartbeat starts a new leadership check for waiting reads, so that a lost heartbeat does not block later reads.
     if (raft.log.commitIndex >= leadership.startIndex) leadership.reads.begin(raft.log.commitIndex)
     sendHeartbeats(raft)
   }

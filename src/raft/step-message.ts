@@ -26,7 +26,7 @@ function stepWithTerm(
     becomeFollower(raft, { term: message.term, leader: isLeaderMessage(message) ? message.from : null })
   }
   if (message.type === 'join') {
-    // Accept a join request of any term, because a new learner may not know the current one.
+    // Accept a learner's join request of any term, because it may not know the current one.
     if (raft.roleState.role === 'leader') onJoin(raft, message)
   } else if (message.term < raft.term) {
     stepStaleTerm(raft, message)

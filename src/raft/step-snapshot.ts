@@ -4,7 +4,6 @@ import { concatBytes } from '../base/bytes.ts'
 import type { MessageOf } from './messages.ts'
 import type { IncomingSnapshot, RaftState } from './raft-state.ts'
 
-/** Handles a snapshot chunk of the current term. */
 export function stepSnapshot(raft: RaftState, message: MessageOf<'snapshot'>): void {
   raft.heardFromLeader(message.from)
   const { log } = raft

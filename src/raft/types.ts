@@ -18,7 +18,7 @@ export interface Snapshot {
   readonly voters?: readonly VoterKey[]
 }
 
-/** Identifies the data of a Ready. The driver passes it to persisted() once that data is durable. */
+/** Identifies the state that a Ready asks to persist. The driver passes it to RaftNode.persisted once that state is durable. */
 export interface PersistToken {
   readonly term: number
   readonly votedFor: number | null
@@ -106,7 +106,6 @@ type TransferRejection =
   /** The target has not responded recently, or lags too far behind. */
   | 'not-caught-up'
 
-/** A started leadership transfer can still fail (see RaftNode.transferLeadership). */
 export type TransferResult =
   | { readonly kind: 'started' }
   | NotLeader
@@ -127,6 +126,5 @@ export interface FollowerView {
   readonly matchIndex: number
   /** Monotonic time of the follower's last response. */
   readonly lastContactMs: number
-  /** Whether the node is caught up enough to be promoted to voter. */
   readonly isCaughtUp: boolean
 }

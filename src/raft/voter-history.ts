@@ -7,7 +7,6 @@ export interface VoterSet {
   /** The index of the entry that made the change; 0 for the initial voters. */
   readonly index: number
   readonly voters: readonly VoterKey[]
-  /** The node ids of `voters`, in the same order. */
   readonly ids: readonly number[]
 }
 
@@ -20,10 +19,9 @@ export function createVoterSet(index: number, voters: readonly VoterKey[]): Vote
 }
 
 export class VoterHistory {
-  /** Voter sets, sorted by log index. */
   #sets: VoterSet[] = []
 
-  /** Null if the initial voters never changed. */
+  /** The latest voter set; null if the initial voters never changed. */
   get latest(): VoterSet | null {
     return this.#sets.at(-1) ?? null
   }

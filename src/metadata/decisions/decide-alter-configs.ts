@@ -1,8 +1,8 @@
-// Alters topic configs. The resulting partition changes are in the same batch.
+// Alters topic configs. The resulting partition changes are in the same metadata batch.
 //
 // A change of the effective min.insync.replicas always bumps the partition epoch, because an AlterPartition response may overtake
 // the metadata. A leader that combined that response with the old minimum could commit with too few replicas, while the
-// controller already keeps the removed ones in the ELR. The same applies to flush.messages and `synced`.
+// controller already keeps the removed ones in the ELR. The same applies to flush.messages and the `synced` (fsynced) flag.
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
@@ -72,8 +72,8 @@ export function decideAlterTopicConfigs(
 }
 
 /**
- * Rejects config changes to __consumer_offsets that could delete committed offsets, reject the coordinator's batches, or remove
- * tombstones during a load.
+ * Rejects config changes to __consumer_offsets that could delete committed offsets, reject the group coordinator's batches, or
+ * remove tombstones while a coordinator loads the partition.
  */
 function checkOffsetsTopicConfigs(
   before: ReadonlyMap<string, string>,

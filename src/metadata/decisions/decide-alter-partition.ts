@@ -20,7 +20,7 @@ import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 interface IsrMember {
   readonly brokerId: NodeId
-  /** The broker epoch in the member's last fetch from the leader. */
+  /** The broker epoch in this replica's last fetch from the leader. */
   readonly brokerEpoch: BrokerEpoch
 }
 
@@ -30,7 +30,7 @@ export interface IsrProposal extends TopicPartition {
   readonly isr: readonly IsrMember[]
   readonly reason: string
   readonly observedAtMs: number
-  /** Whether every member has fsynced all committed records, and fsyncs new ones before they count. Default false. */
+  /** Whether every ISR member has fsynced all committed records, and new records commit only once fsynced. Default false. */
   readonly synced?: boolean
 }
 
@@ -51,7 +51,7 @@ export type AlterPartitionResult =
   | { readonly error: null; readonly partition: PartitionImage }
 
 /**
- * Processes the proposals in order; each sees the effects of the previous ones.
+ * Processes the proposed ISR changes in order; each sees the effects of the previous ones.
  * @throws VltavaError STALE_BROKER_EPOCH if the sender's epoch is not the registered one
  */
 export function decideAlterPartition(
@@ -213,7 +213,7 @@ function ineligibleReason(member: BrokerImage | undefined, seenEpoch: BrokerEpoc
   if (member === undefined) return 'is not registered'
   if (member.fenced) return 'is fenced'
   if (member.shuttingDown) return 'is stopping'
-  // A request delayed across a restart of the member may describe a log that was lost with its disk (KIP-903).
+  // If the replica restarted since the leader last saw it, it may have lost its log and must not join the ISR (KIP-903).
   if (member.brokerEpoch !== seenEpoch) {
     return `has restarted: it was seen under broker epoch ${seenEpoch}, the registered one is ${member.brokerEpoch}`
   }
@@ -237,7 +237,7 @@ function isrChange(
   const kind =
     synced === partition.synced ? (grows ? 'replica-caught-up' : 'replica-lagging') : 'synced-again'
   const cause = causeOf(context, kind, proposal.reason)
-  // A replica removed for lag stays eligible while the ISR is too small to commit more records.
+  // A replica removed for lag stays electable (in the ELR) while the ISR is too small to commit more records.
   const eligible = computeElr(partition, { isr, minIsr: minIsrOf(topic, partition), distrusted: [] })
   const target = { topic, partition, brokers: brokerView(context.image) }
   return changeRecord(

@@ -12,7 +12,6 @@ export interface BrokerChanged {
 
 export interface CordonBroker {
   readonly brokerId: NodeId
-  /** False uncordons the broker. */
   readonly cordoned: boolean
 }
 

@@ -10,7 +10,6 @@ export interface VotersChanged {
 }
 
 export type VoterChangeRequest = VoterChange & {
-  /** The URL of the voter being added. */
   readonly url: string | null
 }
 

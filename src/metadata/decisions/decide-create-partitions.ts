@@ -18,7 +18,6 @@ import { causeOf, type Decision } from './decision.ts'
 export interface CreatePartitions {
   readonly topic: string
   readonly partitions: number
-  /** Manual replica assignment; by default the controller places the replicas. */
   readonly assignments?: Assignments | null
 }
 

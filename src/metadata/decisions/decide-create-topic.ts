@@ -21,8 +21,8 @@ export interface CreateTopic {
   readonly name: string
   readonly partitions: number
   /**
-   * Replicas per partition, excluding observers. Null means 3, capped by the uncordoned brokers left after the observers. Fenced
-   * brokers count, and in a new cluster so do those expected to register.
+   * Replicas per partition, excluding observers (asynchronous replicas). Null means 3, capped at the number of uncordoned brokers
+   * minus the observers. That number includes fenced brokers and, in a new cluster, those expected to register.
    */
   readonly replicationFactor: number | null
   readonly configs: readonly { readonly name: string; readonly value: string }[]
@@ -39,7 +39,6 @@ export interface TopicCreated {
   readonly metadataOffset: MetadataOffset
 }
 
-/** A decision context with the extra inputs for replica placement. */
 export interface PlacementContext extends DecisionContext {
   readonly random: Random
   /** Brokers that may register soon. Default: none. */
@@ -116,7 +115,7 @@ export function partitionCreated(
   const isAlive = (brokerId: NodeId): boolean => isActive(image.brokers.get(brokerId))
   const alive = placed.replicas.filter(isAlive)
   const inactive = placed.replicas.filter((brokerId) => !isAlive(brokerId))
-  // If enough brokers are active to fill the replication factor, the inactive ones become the observers.
+  // If enough brokers are active to fill the replication factor, the inactive ones become the observers (asynchronous replicas).
   const replicas = alive.length >= replicationFactor ? [...alive, ...inactive] : placed.replicas
   const isr = replicas.slice(0, replicationFactor).filter(isAlive)
   return {

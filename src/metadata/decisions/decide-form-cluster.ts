@@ -7,7 +7,6 @@ export interface Formation {
   readonly voters: readonly Pick<VoterImage, 'nodeId' | 'directoryId'>[]
 }
 
-/** Writes the cluster-formed record, unless the log already has it. */
 export function decideFormCluster(context: DecisionContext, formation: Formation): Decision<null> {
   if (context.image.clusterId !== null) return { records: [], response: null }
   const { clusterId } = formation

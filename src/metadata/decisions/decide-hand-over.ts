@@ -12,12 +12,12 @@ import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 const HANDOVERS_PER_BATCH_MAX = 1_000
 
 /**
- * Caches a negative result of `decideHandOvers` until the image or the broker health changes. It runs on every heartbeat, and a
- * network or disk failure can last for days.
+ * Skips the scan for leaders that cannot commit if the last scan found none and neither the metadata nor the broker health has
+ * changed. The scan would otherwise run on every heartbeat, and a network or disk failure can last for days.
  */
 export class LeaderHandover {
   readonly #health: BrokerHealth
-  /** The inputs of the last scan that found nothing to do. */
+  /** The metadata image and broker health revision of the last scan that found no leader to replace. */
   #lastEmptyScan: { readonly image: ClusterImage; readonly revision: number } | null = null
 
   constructor(health: BrokerHealth) {
@@ -98,11 +98,11 @@ function handOver(context: DecisionContext, handover: HandoverContext): Metadata
     handsOver: true,
     cause: causeOf(context, 'leader-handed-over', detail),
   })
-  // The election may reject a successor with a truncated log. Keeping the current leader is then better than having none.
+  // The election may reject a successor whose log crash recovery truncated. Keeping the current leader is then better than none.
   return changed?.leader === successor.brokerId ? changed : null
 }
 
-/** The eligible successor that can replicate to the most replicas, or null. */
+/** The ISR or ELR member, other than the leader, that can replicate to the most replicas; null if none qualifies. */
 function bestSuccessor(alive: readonly NodeId[], { target, health }: HandoverContext): Candidate | null {
   const { partition } = target
   const leader = partition.leader!
@@ -110,7 +110,7 @@ function bestSuccessor(alive: readonly NodeId[], { target, health }: HandoverCon
   let best: Candidate | null = null
   for (const brokerId of known) {
     if (brokerId === leader || !isEligible(partition, brokerId)) continue
-    // If only one side reports the other as unreachable, this candidate may be the one that stalled.
+    // Skip a candidate if only one of it and the leader reports the other as unreachable: the candidate may have stalled.
     if (health.isLinkSuspect(brokerId, leader) && !health.isLinkLost(brokerId, leader)) continue
     const reachable = known.filter((other) => !health.isLinkSuspect(brokerId, other))
     if (reachable.length > (best?.reachable.length ?? 0)) best = { brokerId, reachable }

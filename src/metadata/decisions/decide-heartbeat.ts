@@ -37,7 +37,6 @@ export interface Heartbeat {
   readonly droppedTails: readonly TruncationReport[]
   /** The lowest metadata offset applied by the other unfenced brokers; Infinity if there are none. */
   readonly appliedByOthers: MetadataOffset
-  /** The highest metadata version that the broker supports. */
   readonly metadataVersion: number
   /** host:port of the broker's Kafka listener, if any. */
   readonly kafkaAddress?: string | null
@@ -63,7 +62,7 @@ export function decideHeartbeat(context: DecisionContext, heartbeat: Heartbeat):
     changes.push(versionRecord(context, broker, heartbeat))
   }
   if (unfences) changes.push(fencingRecord(broker, { fenced: false, cause: caughtUpCause(context, broker) }))
-  // Ignore a fenced broker's log reports: it sends the complete list when it asks to be unfenced.
+  // Ignore the failed logs that a fenced broker reports: it reports them all again when it asks to be unfenced.
   if (serves) changes.push(...partitionChanges(context, { broker, unfences, heartbeat }))
   return { records: changes, response: { fenced: !serves, mayShutDown: false } }
 }
@@ -115,7 +114,9 @@ function versionRecord(
   })
 }
 
-/** Records a changed Kafka listener address, once all nodes can read that record. Every heartbeat repeats it (ADR 32). */
+/**
+ * Records a changed Kafka listener address, once all nodes can read that record. Every heartbeat carries the address (ADR 32).
+ */
 function addressChanges(
   context: DecisionContext,
   broker: BrokerImage,
@@ -198,9 +199,9 @@ function partitionChanges(
 }
 
 /**
- * Returns a lookup of the log truncation that the broker reported, for partitions where it is in the ISR or ELR. Logs are
- * truncated only at startup, so when the same broker epoch is unfenced again, only truncations that the partition still lists
- * count: elsewhere the replica has caught up since.
+ * Returns a per-partition lookup of the crash recovery truncations that the broker reported, where it is in the ISR or ELR. Logs
+ * are truncated only at startup, so if the same broker epoch is unfenced again, a report counts only while the partition's
+ * metadata still lists it; otherwise the replica has caught up since.
  */
 function truncationLookup({
   broker,

@@ -1,4 +1,3 @@
-// Creates the `__consumer_offsets` topic.
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
 import { type CreateTopic, decideNamedTopic, type PlacementContext } from './decide-create-topic.ts'

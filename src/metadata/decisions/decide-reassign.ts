@@ -75,7 +75,6 @@ export function decideReassign(
 
 interface ReassignStep {
   readonly draft: ImageDraft
-  /** The number of replicas on each broker. */
   readonly load: ReadonlyMap<NodeId, number>
   readonly wanted: ReassignPartition
 }
@@ -133,7 +132,7 @@ function startReassignment(
   )
 }
 
-/** Restores the original replicas. Added replicas are removed even from the ISR, provided that enough others have the records. */
+/** Restores the original replicas. Added replicas are removed even from the ISR, if enough others have all committed records. */
 function cancelReassignment(
   context: DecisionContext,
   target: PartitionTarget,
@@ -158,7 +157,7 @@ function cancelReassignment(
     )
   }
   if (isr.length + eligible.elr.length === 0) return reject('none of them surely has all records.')
-  // The replicas being removed may be among the few that have all committed records.
+  // Cancelling must not remove replicas that are among the last few with all committed records.
   const eligibleCount = partition.isr.length + partition.elr.length
   if (isr.length + eligible.elr.length < Math.min(minIsr, eligibleCount)) {
     const kept = [...isr, ...eligible.elr]
@@ -178,7 +177,6 @@ function cancelReassignment(
   )
 }
 
-/** Explains why the target replicas are invalid, with the remedy; null if they are valid. */
 function assignmentProblem(
   context: DecisionContext,
   wanted: PartitionTarget & { readonly replicas: readonly NodeId[]; readonly load: ReassignStep['load'] },

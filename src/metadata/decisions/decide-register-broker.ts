@@ -14,13 +14,10 @@ export interface RegisterBroker {
   readonly brokerId: NodeId
   readonly incarnationId: IncarnationId
   readonly directoryId: DirectoryId
-  /** The broker's advertised ws:// or wss:// URL. */
   readonly url: string
   readonly previousBrokerEpoch: BrokerEpoch | null
   readonly cleanShutdown: boolean
-  /** broker.rack, or null if not set. */
   readonly rack: string | null
-  /** The highest metadata version that the broker supports. */
   readonly metadataVersion: number
   /** Whether the controller is in contact with the given broker process. */
   readonly isRunning: (incarnationId: IncarnationId) => boolean
@@ -84,7 +81,9 @@ export function decideRegisterBroker(
   return { records, response: { brokerEpoch } }
 }
 
-/** Which of the broker's logs are known to have every record it acknowledged: all, only those of `synced` partitions, or none. */
+/**
+ * Which of the broker's logs are known to have every record it acknowledged: all, only those that fsync before commit, or none.
+ */
 type LogTrust = 'all' | 'synced' | 'none'
 
 function assessLogs(registered: BrokerImage | undefined, request: RegisterBroker): LogTrust {

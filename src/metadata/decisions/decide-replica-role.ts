@@ -63,8 +63,8 @@ function findPartition({ image }: DecisionContext, request: ChangeReplicaRole): 
 }
 
 /**
- * The new voter joins the ISR once it has caught up. If the extra voter raises the effective min.insync.replicas, the ELR is
- * cleared, as for a config change.
+ * Makes an observer a regular replica, which joins the ISR once it has caught up. If that raises the effective
+ * min.insync.replicas, the ELR is cleared, as for a config change.
  */
 function promoteObserver(
   context: DecisionContext,
@@ -81,7 +81,7 @@ function promoteObserver(
   return forcedChangeRecord({ ...target, cause }, { ...partition, ...eligible, observers })
 }
 
-/** The new observer leaves the ISR immediately. The remaining ISR must still satisfy the current min.insync.replicas. */
+/** Makes a regular replica an observer, which leaves the ISR immediately. The rest must still satisfy min.insync.replicas. */
 function demoteVoter(context: DecisionContext, target: PartitionTarget, brokerId: NodeId): PartitionChanged {
   const { topic, partition } = target
   if (partition.leader === brokerId) {

@@ -6,16 +6,16 @@ import type { Cause, MetadataRecord } from '../metadata-records.ts'
 import type { NodesBelow } from '../readable-records.ts'
 
 export interface DecisionContext {
-  /** The speculative image: the committed metadata plus everything proposed in this term. */
+  /** The committed metadata plus every record proposed in this term. */
   readonly image: ClusterImage
   /** The metadata offset that the records will have. A registration uses it as the broker epoch. */
   readonly nextOffset: MetadataOffset
-  /** The active controller's node id. */
+  /** The active controller's node id, recorded as the origin of each change. */
   readonly observerId: NodeId
   /** Wall-clock time, used only for the `cause` field of records. */
   readonly wallMs: number
   /**
-   * Lists the nodes that do not support a metadata version, for commands that handle old nodes themselves. readable-records.ts
+   * Lists the nodes that do not support a metadata version, for commands that must check this themselves. readable-records.ts
    * downgrades the records of all other commands.
    */
   readonly nodesBelow: NodesBelow
@@ -26,13 +26,12 @@ export interface DecisionContext {
 export interface Decision<Response> {
   /** One atomic batch; empty when nothing has to change. */
   readonly records: readonly MetadataRecord[]
-  /** Valid only once the records are committed. */
+  /** The response to the request; valid only once the records are committed. */
   readonly response: Response
   /** Set if the records change the quorum's voters, so that Raft can check that the change is safe. */
   readonly voterChange?: VoterChange
 }
 
-/** Adds or removes one voter of the controller quorum. */
 export interface VoterChange {
   readonly kind: 'add' | 'remove'
   readonly nodeId: NodeId

@@ -9,7 +9,7 @@ export const BROKERS_AWAITED_MS = 30_000
 export interface AwaitedBrokers {
   /** Nodes that may be about to register as brokers. */
   readonly ids: readonly NodeId[]
-  /** Whether the cluster is new, in which case these nodes count toward the default replication factor. */
+  /** Whether the cluster is new, in which case brokers that have yet to register count toward the default replication factor. */
   readonly isNew: boolean
 }
 

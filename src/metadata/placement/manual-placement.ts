@@ -1,4 +1,3 @@
-// Validates a manual replica assignment for new partitions.
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { type ClusterImage, isActive, mayTakeReplicas } from '../cluster-image.ts'

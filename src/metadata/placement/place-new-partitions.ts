@@ -6,7 +6,6 @@ import { type BrokerImage, type ClusterImage, isActive, mayTakeReplicas } from '
 import { buildRing, type PlacementStart, placeReplicas, recoverStart } from './placement.ts'
 
 export interface NewPartitions {
-  /** The topic's total number of partitions. */
   readonly partitions: number
   /** Replicas per partition, including observers. Requires this many uncordoned brokers, at least one of them active. */
   readonly replicasCount: number

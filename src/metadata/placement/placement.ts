@@ -21,16 +21,16 @@ export interface Placement {
 }
 
 export interface PlacementStart {
-  /** The ring position of the first partition's leader. */
+  /** The position of the first partition's leader in the round-robin broker order. */
   readonly first: number
-  /** The number of ring positions skipped between the leader and its first follower. */
+  /** The number of brokers skipped, in round-robin order, between the leader and its first follower. */
   readonly distance: number
 }
 
 /** The brokers in round-robin order. */
 export interface BrokerRing {
   readonly brokers: readonly NodeId[]
-  /** The rack of each broker, numbered from 0; 0 for all if any broker has none. */
+  /** Each broker's rack number, from 0; all 0 if any broker has no rack. */
   readonly racks: readonly number[]
   readonly rackSizes: readonly number[]
 }
@@ -63,7 +63,7 @@ export function placeReplicas(placement: Placement, random: Random): readonly (r
     distance: placement.start?.distance ?? random.below(size),
   }
   const plan = { ring, replicationFactor, loads: null }
-  // Normalize the leader-to-follower distance to the one actually used, so that `recoverStart` can derive it later.
+  // Normalize the leader-to-follower distance to the one actually used, so that `inferRoundRobinStart` can derive it.
   const { first, distance } = startInRing(ring, brokerIdsAt(ring, replicaPositions(initial, plan)))!
   // With equal-sized racks, striping is already balanced. Otherwise track the load, or some brokers would get more replicas.
   const isEven = ring.rackSizes.every((brokers) => brokers === ring.rackSizes[0])
@@ -110,7 +110,7 @@ function startInRing({ brokers }: BrokerRing, replicas: readonly NodeId[]): Plac
   return { first, distance: Math.max(0, distance - 1) }
 }
 
-/** The ring positions of the replicas of the partition whose leader is at `first`. */
+/** The positions, in the round-robin broker order, of the replicas of the partition whose leader is at `first`. */
 function replicaPositions(
   { first, distance }: PlacementStart,
   plan: {
@@ -141,17 +141,20 @@ function replicaPositions(
 }
 
 interface CandidateSearch {
-  /** The number of ring positions after the leader to skip before the search starts. */
+  /** The number of brokers after the leader, in round-robin order, to skip before the search for a follower starts. */
   readonly skip: number
   readonly isTaken: Uint8Array
   readonly racks: readonly number[]
-  /** The partition's replicas per rack. Only racks with exactly `fewest` are candidates. */
+  /** How many of the partition's replicas each rack already has. Only the racks with the fewest may take the next one. */
   readonly used: readonly number[]
   readonly fewest: number
   readonly loads: readonly number[] | null
 }
 
-/** Returns how many positions after the leader to skip to reach the next candidate, or with `loads` the least loaded one. */
+/**
+ * Picks the next follower: the first suitable broker, or with `loads` the least loaded. Returns its distance from the leader, as
+ * the number of brokers to skip.
+ */
 function nextCandidate(
   first: number,
   { skip: start, isTaken, racks, used, fewest, loads }: CandidateSearch,

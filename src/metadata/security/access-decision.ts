@@ -1,4 +1,3 @@
-// Shared helpers for the controller commands that change users, ACLs and quotas.
 import { VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
 import type { Decision, DecisionContext } from '../decisions/decision.ts'

@@ -39,7 +39,7 @@ export function decideAlterUser(context: AccessContext, change: UserChange): Dec
   const absent = removed.find((wanted) => !before.some(({ mechanism }) => mechanism === wanted))
   if (absent !== undefined)
     throw new VltavaError('RESOURCE_NOT_FOUND', `User ${shown} has no credential for ${absent}.`)
-  // Salts are random, so identical credentials mean that this is a retry.
+  // Salts are random, so credentials identical to the stored ones mean that this request is a retry.
   if (
     before.length === credentials.length &&
     before.every((old, i) => isSameCredential(old, credentials[i]!))

@@ -78,7 +78,7 @@ export class CurrentSettings {
     return this.#dynamic.get(name)?.value ?? this.#static.integers[name]
   }
 
-  /** Returns one component's settings as getters for the current values. Copying the object would freeze them. */
+  /** Returns one component's settings as getters for the current values. A copy of the object would miss later changes. */
   of<Part extends string>(part: Part): SettingsOf<Part> {
     const settings = {}
     for (const [name, row] of Object.entries(NODE_SETTINGS) as [IntegerSettingName, NodeSetting][]) {
@@ -101,7 +101,7 @@ export class CurrentSettings {
     const before = DYNAMIC_SETTING_NAMES.map((name) => this.value(name))
     const dynamic = new Map<NodeSettingName, CurrentSetting & { readonly value: number }>()
     const ignored: IgnoredSetting[] = []
-    // Later config levels override earlier ones.
+    // Per-node dynamic configs override the cluster-wide ones.
     const levels = [
       { nodeId: null, source: 'all-brokers' },
       { nodeId: this.#static.integers['node.id'], source: 'broker' },

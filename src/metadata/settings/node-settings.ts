@@ -27,7 +27,7 @@ export interface IntegerSetting extends SettingBase {
   readonly noLimit?: number
   /** Whether `vltava config alter` can change the setting without a restart. */
   readonly isLive: boolean
-  /** `component.field` under which the setting is exposed; null if src/server/node-server.ts reads it by name. */
+  /** Which component reads the setting, as `component.field`; null if src/server/node-server.ts reads it by name. */
   readonly usedAs: `${string}.${string}` | null
 }
 
@@ -51,7 +51,7 @@ export interface TextSetting extends SettingBase {
   readonly synonyms?: Readonly<Record<string, string>>
   /** Whether a configuration file may give a list. */
   readonly isList?: true
-  /** Validates the normalized value. */
+  /** A regular expression that the normalized value must match, and its description. */
   readonly pattern?: { readonly regex: RegExp; readonly meaning: string }
 }
 
@@ -446,7 +446,7 @@ type FieldOf<Name extends NodeSettingName, Part extends string> = Table[Name] ex
   ? Field
   : never
 
-/** One component's settings, keyed by their `usedAs` field names. Times are in milliseconds; null means no limit. */
+/** One component's settings, keyed by the field names that it uses. Times are in milliseconds; null means no limit. */
 export type SettingsOf<Part extends string> = {
   readonly [Name in NodeSettingName as FieldOf<Name, Part>]: Table[Name] extends { readonly noLimit: number }
     ? number | null
@@ -470,7 +470,6 @@ interface Bounds {
   readonly max: number
 }
 
-/** Describes the allowed range, for error messages and docs. */
 export function allowedNumbers({ unit, min, max }: Bounds & { readonly unit: string }): string {
   return `a whole number ${unit === 'count' ? '' : `of ${unit} `}from ${min} to ${max}`
 }

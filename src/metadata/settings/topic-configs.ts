@@ -176,7 +176,7 @@ export const TOPIC_SETTINGS = {
 export type TopicSettingName = keyof typeof TOPIC_SETTINGS
 
 export interface TopicConfig {
-  /** The configured value; see `effectiveMinInsyncReplicas`. */
+  /** min.insync.replicas as configured, not yet capped at the replication factor. */
   readonly minInsyncReplicas: number
   readonly maxMessageBytes: number
   readonly cleanupDeletes: boolean
@@ -230,7 +230,6 @@ export function topicConfigOf(configs: ReadonlyMap<string, string>): TopicConfig
   }
 }
 
-/** Reads `flush.messages` without parsing the other configs. */
 export function flushMessagesOf(configs: ReadonlyMap<string, string>): number {
   const text = configs.get('flush.messages')
   return text === undefined ? TOPIC_SETTINGS['flush.messages'].default : Number(text)
