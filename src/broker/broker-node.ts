@@ -73,7 +73,7 @@ import { LogMaintenance } from './upkeep/log-maintenance.ts'
 export interface BrokerNodeOptions {
   readonly environment: BrokerEnvironment
   readonly settings: BrokerSettings
-  /** All settings of the node. The broker applies dynamic changes from the metadata to them. */
+  /** The node's settings. The broker applies dynamic config changes to them. */
   readonly current: CurrentSettings
   /** Authentication, ACLs and quotas. The broker feeds it each metadata image. */
   readonly guard: Guard
@@ -100,7 +100,7 @@ export class BrokerNode {
   readonly flows: BrokerServices
   readonly #options: BrokerNodeOptions
   readonly #sleeper: Sleeper
-  /** Separate from `#sleeper`, so that an early heartbeat does not cut short the backoff of ISR proposals. */
+  /** The ISR proposer's own sleeper, so that waking the heartbeat loop does not cut its backoff short. */
   readonly #proposerSleeper: Sleeper
   readonly #link: ControllerLink
   readonly #lifecycle: BrokerLifecycle
@@ -144,7 +144,6 @@ export class BrokerNode {
     const link = new ControllerLink({ environment, connectPeer, connectVia, voters })
     this.#link = link
 
-    // Replication
     const throttle = (bytesPerSecond: () => number | null): ReassignmentThrottle =>
       new ReassignmentThrottle({ clock, image: () => registry.applied, bytesPerSecond })
     this.#leaderThrottle = throttle(() => settings.leaderThrottledBytesPerSecond)
@@ -204,14 +203,12 @@ export class BrokerNode {
     })
     this.registry = registry
 
-    // Reads
     const budget = new ResponseBudget({ clock, log, maxBytes: settings.responsesMaxBytes })
     this.responseBudget = budget
     const reading = { environment, registry, counters, budget }
     this.lagMeter = new LagMeter({ environment, registry, connectPeer })
     this.#followerFetch = new FollowerFetch({ ...reading, throttle: this.#leaderThrottle, contacts })
 
-    // Background tasks and groups
     this.#maintenance = new LogMaintenance({ ...options, registry })
     const metadata = new MetadataFollower({
       environment,
@@ -291,7 +288,7 @@ export class BrokerNode {
     }
   }
 
-  /** The metadata image that clients see. */
+  /** The metadata image that clients see. It may be older than the newest one fetched. */
   get image(): ClusterImage {
     return this.registry.applied
   }
@@ -319,7 +316,6 @@ export class BrokerNode {
     return this.#maintenance.compactionMemory
   }
 
-  /** Totals over the fetch sessions of consumers and followers. */
   get fetchSessions(): { readonly count: number; readonly partitions: number; readonly parked: number } {
     const all = [this.flows.fetch.sessions, this.#followerFetch.sessions]
     const sum = (count: 'count' | 'partitions' | 'parked'): number =>
@@ -452,7 +448,7 @@ export class BrokerNode {
     return this.#options.directory.readOnlyReason !== null
   }
 
-  /** Checks for broken links to peers and for a full disk. A change of the disk state triggers a heartbeat. */
+  /** Checks for unreachable brokers and a full disk. A change of the disk state triggers a heartbeat. */
   #checkPeersAndDisk(): void {
     this.#contacts.tick()
     if (this.fetchers.checkLeaders(this.#prober.unreachable)) this.#prober.start()
@@ -480,7 +476,7 @@ export class BrokerNode {
     if (!this.isReady) this.#lifecycle.heartbeatNow()
   }
 
-  /** Resolves when the metadata offset is published and, unless the disk is slow, its logs exist; or after the timeout. */
+  /** Waits until clients see the metadata up to the offset and, unless the disk is slow, its new logs exist; or times out. */
   async #whenApplied(offset: MetadataOffset, timeoutMs: number): Promise<void> {
     const { clock } = this.#options.environment
     const deadlineMs = clock.monotonicMs() + timeoutMs
@@ -492,7 +488,7 @@ export class BrokerNode {
     const { current, environment } = this.#options
     const { changed, ignored } = current.onImage(image)
     for (const setting of changed) environment.log.info('setting-changed', { ...setting })
-    // A newer release may allow a value that this one does not.
+    // This release rejects a dynamic setting's value, which a newer release may have written.
     for (const setting of ignored) environment.log.warn('setting-ignored', { ...setting })
     const hasChanged = changed.length > 0
     if (hasChanged) this.#maintenance.settingsChanged()

@@ -5,7 +5,6 @@ import type { LeaderEpoch, Offset } from '../model/ids.ts'
 
 export type LeaderEpochError = 'FENCED_LEADER_EPOCH' | 'UNKNOWN_LEADER_EPOCH'
 
-/** A point-in-time view of a log's offsets and leader epochs. */
 export interface LogBounds {
   readonly logStartOffset: Offset
   readonly logEndOffset: Offset

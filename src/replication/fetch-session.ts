@@ -11,7 +11,7 @@ export interface SentOffsets {
 export interface SessionPartition<S> {
   readonly key: PartitionKey
   readonly request: S
-  /** Whether a response has included the partition since the fetcher last listed it. Each listing is confirmed once. */
+  /** Whether a response has included the partition since a request last listed it. Each listing is confirmed once. */
   readonly hasResponse: boolean
   /** Null until a response was sent under the current partition leader. */
   readonly lastSent: SentOffsets | null
@@ -32,7 +32,6 @@ export class FetchSession<S> {
   readonly #partitions = new Map<PartitionKey, Entry<S>>()
   /** Partitions that may have something to send, oldest first. */
   readonly #dirty = new Set<Entry<S>>()
-  /** Partitions that changed since the last fetch request. */
   readonly #changedSinceRequest = new Set<Entry<S>>()
   #nextEpoch = 0
 
@@ -68,7 +67,7 @@ export class FetchSession<S> {
 
   /**
    * Adds a partition, or replaces its request.
-   * @param update `source` identifies the partition leader; a change invalidates the offsets sent so far.
+   * @param update `source` is the role that serves the partition; when it changes, the high watermark and log start are resent.
    */
   upsert(key: PartitionKey, update: { readonly request: S; readonly source: unknown }): SessionPartition<S> {
     const before = this.#partitions.get(key)
@@ -86,7 +85,7 @@ export class FetchSession<S> {
     return entry
   }
 
-  /** Removes a partition from the session. @returns null if it was not in the session. */
+  /** @returns the removed partition; null if it was not in the session. */
   forget(key: PartitionKey): SessionPartition<S> | null {
     const entry = this.#partitions.get(key)
     if (entry === undefined) return null
@@ -120,7 +119,6 @@ export class FetchSession<S> {
     }
   }
 
-  /** Requeues partitions that still have data to send. */
   requeue(keys: Iterable<PartitionKey>): void {
     const requeued: Entry<S>[] = []
     for (const key of keys) {

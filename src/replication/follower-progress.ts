@@ -1,4 +1,3 @@
-// The partition leader's view of its followers.
 import type { BrokerEpoch, NodeId, Offset } from '../model/ids.ts'
 
 /** An unknown offset or broker epoch. Compares lower than any real value. */
@@ -55,7 +54,6 @@ export class FollowerProgress {
     return this.#flushedOffset
   }
 
-  /** The follower's log start offset at its last accepted fetch. */
   get logStartOffset(): Offset {
     return this.#logStartOffset
   }
@@ -158,7 +156,6 @@ export interface FollowerHealth {
   readonly goneAfterMs: number
   /** Time since the broker's last fetch or notification; Infinity before the first. */
   silentMs(replicaId: NodeId): number
-  /** Whether the broker last reported a full disk. */
   isFull(replicaId: NodeId): boolean
 }
 

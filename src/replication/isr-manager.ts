@@ -23,7 +23,7 @@ import { type BrokerStates, ISR_BACKOFF_MS, JoinEligibility } from './join-eligi
  */
 export const JOIN_WAIT_MAX_MS = 1_000
 
-/** Maximum length of the reason field in the metadata log. */
+/** The limit of the reason field in the metadata log. */
 const REASON_CHARACTERS_MAX = 300
 
 export interface IsrManagerOptions {
@@ -32,7 +32,7 @@ export interface IsrManagerOptions {
   readonly leaderEpoch: LeaderEpoch
   readonly partitionEpoch: PartitionEpoch
   readonly isr: readonly NodeId[]
-  /** See `IsrCommit.synced`. Default true. */
+  /** Whether all committed records are known to be fsynced on the ISR. Default true. */
   readonly synced?: boolean
   readonly brokers: BrokerStates
   readonly lagTimeMaxMs: number
@@ -56,7 +56,7 @@ export class IsrManager {
   readonly #eligibility: JoinEligibility
   readonly #health: FollowerHealth
   #state: IsrState
-  /** See `IsrCommit.synced`. */
+  /** Whether all committed records are known to be fsynced on the ISR. */
   #isSynced: boolean
   #lagTimeMaxMs: number
   #shrinkBackoffUntilMs = Number.NEGATIVE_INFINITY
@@ -119,7 +119,7 @@ export class IsrManager {
     )
   }
 
-  /** Whether no tick is needed: no follower can start lagging or join the ISR, and no proposal is due or in flight. */
+  /** Whether periodic checks can pause: no follower can start lagging or join the ISR, and no proposal is due or in flight. */
   isIdle({ logEndOffset }: LeaderPosition, { mayBeUnsynced }: { readonly mayBeUnsynced: boolean }): boolean {
     if (this.#state.kind !== 'committed' || !(this.#isSynced || mayBeUnsynced)) return false
     const { isr } = this.#state

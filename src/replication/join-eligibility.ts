@@ -3,7 +3,6 @@
 import type { BrokerEpoch, NodeId, Offset } from '../model/ids.ts'
 import type { FollowerProgress } from './follower-progress.ts'
 
-/** The broker metadata that determines ISR eligibility. */
 export interface BrokerState {
   readonly brokerEpoch: BrokerEpoch
   readonly fenced: boolean

@@ -1,4 +1,3 @@
-// Argument and result types of PartitionLeader.
 import type { EpochView } from '../log/epoch-history.ts'
 import type { ErrorName } from '../model/error-codes.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch } from '../model/ids.ts'
@@ -18,7 +17,7 @@ export interface PartitionLeaderOptions {
   readonly observers?: readonly NodeId[]
   /** The committed ISR, including this broker. */
   readonly isr: readonly NodeId[]
-  /** See `IsrCommit.synced`. Default true. */
+  /** Whether all committed records are known to be fsynced on the ISR. Default true. */
   readonly synced?: boolean
   readonly brokers: BrokerStates
   /** The configured min.insync.replicas. The effective value is capped at the number of non-observer replicas. */
@@ -36,7 +35,7 @@ export interface PartitionLeaderOptions {
   readonly epochs: EpochView
   /** replica.lag.time.max.ms: how long an ISR member may lag before the leader proposes its removal. */
   readonly lagTimeMaxMs: number
-  /** A live view. By default all followers are considered healthy. */
+  /** A live view of which followers are down or have a full disk. By default none. */
   readonly health?: FollowerHealth
   readonly nowMs: number
 }
@@ -95,6 +94,5 @@ export interface ReplicaDescription {
   /** When the replica was last caught up with the leader; null if never in this leader epoch. */
   readonly caughtUpAtMs: number | null
   readonly isObserver: boolean
-  /** Whether the replica is in the committed ISR. */
   readonly inIsr: boolean
 }

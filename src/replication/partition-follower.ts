@@ -80,7 +80,7 @@ export interface FollowerUpdate {
   readonly logStartOffset: Offset
 }
 
-/** The step in progress; `ready` if there is none and the follower may fetch. */
+/** The log operation in progress; `ready` if there is none and the follower may fetch. */
 type StepState = 'ready' | 'appending' | 'truncating' | 'restarting'
 
 export class PartitionFollower {
@@ -132,7 +132,7 @@ export class PartitionFollower {
     return this.#stepState === 'truncating' || this.#stepState === 'restarting'
   }
 
-  /** Null while a step is in progress. */
+  /** Null while an append, truncation or log reset is in progress. */
   nextFetch(): FetchRequest | null {
     if (this.#stepState !== 'ready') return null
     return {
@@ -201,7 +201,6 @@ export class PartitionFollower {
     this.#highWatermark = new HighWatermark(this.#highWatermark.offset, this)
   }
 
-  /** Records that this replica deleted the records below the offset. */
   logStartMoved(logStartOffset: Offset): void {
     assert(
       logStartOffset <= this.#highWatermark.offset,

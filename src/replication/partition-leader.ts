@@ -85,12 +85,11 @@ export class PartitionLeader {
     return this.#logEndOffset
   }
 
-  /** The committed ISR and the pending change, if any. */
   get isr(): IsrState {
     return this.#isrManager.state
   }
 
-  /** The time of the latest event. */
+  /** The time of the latest event, not a clock reading. */
   get nowMs(): number {
     return this.#nowMs
   }
@@ -112,7 +111,6 @@ export class PartitionLeader {
     return this.isr.maximalIsr.every((id) => this.#followerOf(id)?.logEndOffset !== UNKNOWN)
   }
 
-  /** Records that a write up to `logEndOffset` completed. */
   written(logEndOffset: Offset, nowMs: number): LeaderUpdate {
     assert(logEndOffset >= this.#logEndOffset, 'the log of a leader must not shrink')
     this.#advanceTime(nowMs)
@@ -299,7 +297,10 @@ export class PartitionLeader {
     return [own, ...followers]
   }
 
-  /** Skipped below min.insync.replicas: eligible leader replicas (ELR) could then be elected too, and may not have fsynced. */
+  /**
+   * Proposes recording that the ISR has fsynced all committed records. Skipped below min.insync.replicas: eligible leader
+   * replicas (ELR) could then be elected too, and may not have fsynced.
+   */
   #proposeSynced(): IsrProposal | null {
     if (this.#countsWritten || this.isBelowMinIsr) return null
     return this.#isrManager.proposeSynced(this, this.#flushedOffset)

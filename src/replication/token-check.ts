@@ -1,4 +1,4 @@
-// Checks whether a replica has the record that a read-your-writes token refers to (ADR 30).
+// Checks whether a replica has the record that a consistency (read-your-writes) token refers to (ADR 30).
 import type { EpochPosition } from '../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../model/ids.ts'
 import type { LogBounds } from './fetch-check.ts'
@@ -16,7 +16,7 @@ export interface TokenReplica extends LogBounds {
   readonly leader: { readonly areOldEpochsFinal: boolean } | null
 }
 
-/** @param mark the offset after the record, and its leader epoch (-1 if it was deleted before the token was created). */
+/** @param mark the offset after the record, and its leader epoch (-1 if the record was deleted before the token was created). */
 export function checkToken(mark: EpochPosition, replica: TokenReplica): TokenVerdict {
   const { offset, leaderEpoch } = mark
   const { logStartOffset, logEndOffset, highWatermark, epochs, leader } = replica

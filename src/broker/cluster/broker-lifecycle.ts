@@ -32,7 +32,6 @@ const FATAL_ERRORS: Readonly<Partial<Record<ErrorName, string>>> = {
   BROKER_ID_NOT_REGISTERED: UNREGISTERED_REASON,
 }
 
-/** The previous run of this broker, as recorded in the data directory. */
 interface PreviousRun {
   readonly directoryId: DirectoryId
   readonly brokerEpoch: BrokerEpoch | null
@@ -47,7 +46,7 @@ interface LogStatusSource {
   readonly damagedLogs: readonly TopicPartition[]
   /** Logs whose tail was truncated by recovery; complete once `offlineLogs` is not null. */
   readonly droppedTails: readonly TruncationReport[]
-  /** Applies the metadata that was held back until the registration. */
+  /** Applies the metadata image that was held back until this broker registered. */
   resume(): void
 }
 
@@ -130,7 +129,7 @@ export class BrokerLifecycle {
     log.info('controlled-shutdown', { moved: this.#mayShutDown, ...(reason === null ? {} : { reason }) })
   }
 
-  /** Call it when something that heartbeats report has changed. */
+  /** Call it when the state that heartbeats report has changed. */
   heartbeatNow(): void {
     this.#isHeartbeatDue = true
     this.#options.sleeper.wake()
@@ -191,7 +190,7 @@ export class BrokerLifecycle {
           kafkaAddress: this.#options.identity.kafkaAddress ?? null,
           replicasMax: hostedReplicasMax(environment.process.memoryMaxBytes),
         },
-        // Even if it is queued behind a large fetch response on a slow link, a heartbeat must not outlast the session timeout.
+        // The heartbeat must time out before the broker's session does, even if queued behind a large fetch response.
         {
           timeoutMs: Math.min(settings.heartbeatTimeoutMs, timeoutMaxMs),
           limitMs: 2 * settings.heartbeatTimeoutMs,

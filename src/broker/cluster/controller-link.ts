@@ -15,11 +15,11 @@ const DISCOVERY_TIMEOUT_MS = 1_000
 /** The pause between discovery rounds while no voter knows a leader. An election takes a few hundred milliseconds. */
 const DISCOVERY_PAUSE_MS = 50
 /**
- * How long to wait for the controller itself before trying to relay through another voter. The relay must still open within
- * broker.disconnect.grace.ms.
+ * How long discovery waits for the controller to respond before it tries connecting through another voter. That connection must
+ * still open within broker.disconnect.grace.ms.
  */
 const DIRECT_HEAD_START_MS = 100
-/** After waiting this long for a relay, discovery restarts: the controller may be dead, and another one elected. */
+/** If connecting through another voter takes this long, discovery restarts: a new controller may have been elected. */
 const RELAY_WAIT_MS = 500
 const RELAYED_ADVICE =
   'check the network between this broker and the controller; it returns to the direct link by itself'
@@ -74,14 +74,13 @@ export class ControllerLink {
   readonly #voters: ControllerLinkOptions['voters']
   readonly #relay: ControllerRelay
   #activeRoute: Route | null = null
-  /** The voter that relayed the last route; null for a direct connection. */
+  /** The voter that relayed the last connection to the controller; null if that was direct. */
   #lastViaNodeId: NodeId | null = null
   #discovery: Promise<Route | null> | null = null
   #stopWatching: () => void = () => {}
   #majorityAtMs = Number.NEGATIVE_INFINITY
   readonly #sleeper: Sleeper
   readonly #inFlight = new Map<(reason: string) => void, Route>()
-  /** The error of each voter that did not respond to the last discovery. */
   readonly #voterErrors = new Map<NodeId, string>()
 
   constructor(options: ControllerLinkOptions) {
@@ -102,12 +101,11 @@ export class ControllerLink {
     return this.#activeRoute !== null && this.#activeRoute.viaNodeId !== null
   }
 
-  /** The controller of the last successful discovery. */
   get controllerId(): NodeId | null {
     return this.#activeRoute?.controllerId ?? null
   }
 
-  /** When a majority of the voters last responded to a discovery. */
+  /** When a majority of the voters last responded to controller discovery. */
   get majorityAtMs(): number {
     return this.#majorityAtMs
   }
@@ -163,7 +161,7 @@ export class ControllerLink {
     )
   }
 
-  /** Resolves after the delay, or at once when the link closes. */
+  /** Resolves after the delay, or at once on `close`. */
   pause(delayMs: number): Promise<void> {
     return this.#sleeper.sleep(delayMs)
   }
@@ -175,7 +173,7 @@ export class ControllerLink {
     for (const abort of [...this.#inFlight.keys()]) abort('The broker is stopping')
   }
 
-  /** Rejects with CONNECTION_LOST as soon as the link closes or abandons the route, so that a parked request does not hang. */
+  /** Rejects with CONNECTION_LOST on `close` or a switch to a relayed connection, so that a long poll does not hang. */
   #abortable<T>(promise: Promise<T>, route: Route): Promise<T> {
     return new Promise((resolve, reject) => {
       // Not SHUTTING_DOWN, which would mean that nothing was done: the controller may already have the request.
@@ -276,7 +274,10 @@ export class ControllerLink {
       : this.#activateRoute({ controllerId: controller.nodeId, connection, viaNodeId: null })
   }
 
-  /** Opens a relay if the controller does not respond. `direct`: it responded, or no voter can relay. `undecided`: timed out. */
+  /**
+   * Connects through another voter if the controller is silent. `direct`: it responded, or no voter can relay. `undecided`: timed
+   * out.
+   */
   async #relayIfSilent(
     controllerId: NodeId,
     responses: DiscoveryResponses,

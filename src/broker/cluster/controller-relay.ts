@@ -1,4 +1,4 @@
-// Connects a broker to the active controller through another voter, for as long as the direct link is down.
+// Connects a broker to the active controller through another voter while it cannot connect directly.
 import { Sleeper } from '../../base/async/sleeper.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
@@ -6,11 +6,11 @@ import type { Connection } from '../../net/connection.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 
 const CHECK_INTERVAL_MS = 1_000
-/** The direct link must pass this many probes in a row, so that a flapping link is not used. */
+/** The direct connection to the controller is used again after this many successful probes in a row, to avoid flapping. */
 const DIRECT_PROBES_MIN = 2
 /**
- * An unused relay stays open for this many checks, so that the controller hears from this broker on its new route first and does
- * not mistake the close for a crash.
+ * An unused relayed connection stays open for this many periodic checks, so that the controller first hears from this broker on
+ * the new connection and does not mistake the close for a crash.
  */
 const UNUSED_CHECKS_MAX = 3
 
@@ -20,7 +20,7 @@ export type ConnectVia = (nodeId: NodeId, viaNodeId: NodeId) => Promise<Connecti
 export interface Route {
   readonly controllerId: NodeId
   readonly connection: Connection
-  /** The voter that relays the connection; null for the direct link. */
+  /** The voter that relays the connection; null if it is direct. */
   readonly viaNodeId: NodeId | null
 }
 
@@ -28,9 +28,9 @@ export interface ControllerRelayOptions {
   readonly environment: Pick<BrokerEnvironment, 'clock' | 'log' | 'process'>
   readonly connectVia: ConnectVia
   readonly activeRoute: () => Route | null
-  /** Probes the direct link. @returns its connection if the controller responded, else null */
+  /** @returns the direct connection to the controller if it responds to a probe, else null */
   readonly probeDirect: (controllerId: NodeId) => Promise<Connection | null>
-  /** Called when the direct link works again while the relay is the active route. */
+  /** Called when the controller is directly reachable again while a relayed connection is in use. */
   readonly onDirect: (route: Route) => void
 }
 
@@ -44,7 +44,7 @@ export class ControllerRelay {
   readonly #options: ControllerRelayOptions
   readonly #sleeper: Sleeper
   #attempt: RelayAttempt | null = null
-  /** Relays on which a request has timed out. They are closed without waiting for their other requests. */
+  /** Relayed connections on which a request timed out. They are closed without waiting for their other requests. */
   readonly #timedOut = new WeakSet<Route>()
 
   constructor(options: ControllerRelayOptions) {
@@ -105,7 +105,7 @@ export class ControllerRelay {
     })
   }
 
-  /** Returns to the direct link when that works again, and closes the relay when it is no longer used. */
+  /** Switches back to the direct connection once it works, and closes the relayed one when it is unused. */
   async #watch(route: Route): Promise<void> {
     const { activeRoute, probeDirect, onDirect } = this.#options
     const { controllerId, connection } = route

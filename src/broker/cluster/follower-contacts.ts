@@ -4,7 +4,7 @@ import type { FollowerHealth } from '../../replication/follower-progress.ts'
 
 /** At most this much of the time between two ticks counts as follower silence. The rest is a stall of this process. */
 const TICK_GAP_MAX_MS = 1_000
-/** A follower counts as down after this much silence, or GONE_AFTER_WAITS * replica.fetch.wait.max.ms if that is longer. */
+/** A follower counts as down after this much silence, or a multiple of replica.fetch.wait.max.ms if that is longer. */
 const GONE_AFTER_MIN_MS = 2_000
 const GONE_AFTER_WAITS = 3
 /** A follower that is silent for this long plus replica.fetch.wait.max.ms is probed for reachability. */
@@ -17,7 +17,6 @@ interface Contact {
 
 export interface FollowerContactsOptions {
   readonly clock: Clock
-  /** replica.fetch.wait.max.ms */
   readonly fetchWaitMaxMs: () => number
   /** Called when commits wait for a silent follower. */
   readonly onSilent: () => void

@@ -26,7 +26,7 @@ export class FollowerNotifier {
     this.#options = options
   }
 
-  /** A notification may be lost; the leader repeats it while the commit waits. */
+  /** The notification may be lost; the leader repeats it while a commit waits for the follower. */
   notify(followerId: NodeId, awaited: AwaitedPartition): void {
     const unsent = this.#unsent.get(followerId) ?? this.#startBatch(followerId)
     if (unsent.size < PARTITIONS_PER_REQUEST_MAX)

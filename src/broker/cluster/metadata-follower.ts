@@ -39,7 +39,7 @@ type FetchedMetadata =
 export class MetadataFollower {
   readonly #options: MetadataFollowerOptions
   #image: ClusterImage = EMPTY_IMAGE
-  /** When the active controller last responded to a fetch. */
+  /** When the active controller last responded to a metadata fetch. */
   #confirmedAtMs: number
   #stopped = false
 

@@ -44,7 +44,6 @@ export class PeerProber {
     this.#sleeper = new Sleeper(options.clock)
   }
 
-  /** The brokers that did not respond to the last probe. */
   get unreachable(): ReadonlySet<NodeId> {
     return this.#unreachable
   }
@@ -106,7 +105,7 @@ export class PeerProber {
         },
       )
     await settledWithin(this.#options.clock, [request], PROBE_TIMEOUT_MS)
-    // The request has its own deadline, which is extended while its response is queued behind data on a slow link.
+    // The probe request has its own timeout, which is extended while a slow network delays its response behind other data.
     if (isConnected) await request
     return hasResponded
   }

@@ -1,5 +1,3 @@
-// Downloads a metadata snapshot from the active controller in chunks.
-
 import { concatBytes } from '../../base/bytes.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
@@ -19,8 +17,8 @@ const CHUNK_TIMEOUT_MS = 10_000
 export type SnapshotId = NonNullable<ResponseOf<typeof fetchMetadata>['snapshot']>
 
 /**
- * @throws VltavaError from the link; SNAPSHOT_NOT_FOUND if the active controller now has a newer snapshot; CORRUPT_MESSAGE or
- * INVALID_RECORD if the download does not match its announcement
+ * @throws VltavaError if a request fails; SNAPSHOT_NOT_FOUND if the controller now has a newer snapshot; CORRUPT_MESSAGE or
+ * INVALID_RECORD if the download is not the snapshot that the controller described
  */
 export async function downloadSnapshot(
   { link, cpu }: { readonly link: ControllerLink; readonly cpu: Cpu },

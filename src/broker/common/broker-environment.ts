@@ -10,7 +10,6 @@ import type { Connection } from '../../net/connection.ts'
 import type { RequestBytes } from '../../net/transport.ts'
 import type { LogScrubSettings } from '../../storage/upkeep/log-scrub.ts'
 
-/** The platform interfaces that a broker depends on. */
 export interface BrokerEnvironment {
   readonly clock: Clock
   readonly random: Random
@@ -49,6 +48,5 @@ export interface BrokerIdentity {
   /** Whether `url` was guessed and may not work for every client. If so, each client gets back the URL that it dialed. */
   readonly isUrlGuess?: boolean
   readonly rack: string | null
-  /** The advertised host:port of the Kafka listener, if there is one. */
   readonly kafkaAddress?: string | null
 }

@@ -30,7 +30,6 @@ export function findOffsetsTopic({ topics, topicIds }: ClusterImage): TopicImage
 
 export class CoordinatorFinder {
   readonly #options: CoordinatorFinderOptions
-  /** The creation of the offsets topic in flight; concurrent callers share it. */
   #creating: Promise<void> | null = null
 
   constructor(options: CoordinatorFinderOptions) {

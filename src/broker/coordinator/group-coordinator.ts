@@ -102,7 +102,7 @@ export class GroupCoordinator {
     this.#shards.clear()
   }
 
-  /** The loaded groups, for metrics. Includes uncommitted changes. */
+  /** The loaded groups, for metrics, including changes that are not replicated yet. */
   *views({ withMembersOnly = false } = {}): Iterable<GroupView> {
     for (const { groups, hasEnded } of this.#shards.values())
       if (!hasEnded)
@@ -172,7 +172,7 @@ export class GroupCoordinator {
     this.#waitingCommits.set(key, waiting)
     return waiting.then((found) => {
       if (this.#waitingCommits.get(key) === waiting) this.#waitingCommits.delete(key)
-      // Check leadership and membership again after the wait (JEP-25).
+      // Check leadership and membership again after awaiting the log end offsets (JEP-25).
       return this.#shardFor(groupId).commit(groupId, request, found)
     })
   }
@@ -191,7 +191,7 @@ export class GroupCoordinator {
     return this.#shardFor(groupId).alter(groupId, (group, ctx) => group.deleteOffsets(partitions, ctx))
   }
 
-  /** Calls `read` now, even if the group does not exist; resolves once the state that it saw is committed. */
+  /** Calls `read` now, even if the group does not exist; resolves once the group state that it read is replicated. */
   inspect<T>(groupId: string, read: (group: Group, catalog: TopicCatalog) => T): Promise<T> {
     return this.#shardFor(groupId).apply(groupId, (group, { catalog }) => read(group, catalog))
   }

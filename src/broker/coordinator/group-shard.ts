@@ -175,7 +175,6 @@ export class GroupShard {
     return this.apply(groupId, (group, ctx) => group.commit(request, ends, ctx))
   }
 
-  /** Applies an admin operation to an existing group. */
   alter<T>(groupId: string, operation: Operation<T>): Promise<T> {
     this.#writer.requireWritable()
     return this.apply(groupId, (group, ctx) => operation(group.requireExists(), ctx))
@@ -187,7 +186,7 @@ export class GroupShard {
     return listed
   }
 
-  /** Applies the operation now; resolves or rejects once the state that it saw is committed. */
+  /** Applies the operation to the group now; resolves or rejects once the group's state is replicated. */
   async apply<T>(groupId: string, operation: Operation<T>): Promise<T> {
     try {
       return this.#applyNow(groupId, operation)
@@ -254,7 +253,7 @@ export class GroupShard {
     })
   }
 
-  /** Like `apply`, for a JoinGroup or SyncGroup request, which a later operation may complete. */
+  /** Like `apply`, for a JoinGroup or SyncGroup, whose response may wait for the other members. */
   async #park<T extends JoinResult | SyncResult>(
     groupId: string,
     operation: (group: Group, requestId: RequestId, ctx: CoordinatorContext) => void,
@@ -271,7 +270,9 @@ export class GroupShard {
     }
   }
 
-  /** Tracks a classic member's connection. Do not call it inside `#applyNow`: a closed connection would re-enter that. */
+  /**
+   * Tracks the connection of a classic-protocol member. Not to be called inside `#applyNow`, which a closed connection re-enters.
+   */
   #attachClassic(groupId: string, { memberId }: MemberIdentity, link: MemberLink): void {
     if (this.find(groupId)?.classic?.has(memberId)) this.#links.attach(groupId, memberId, link)
   }

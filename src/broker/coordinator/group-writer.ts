@@ -38,7 +38,6 @@ export class GroupWriter {
   readonly #lastRounds = new Map<string, WriteRound>()
   #pending: WriteRound | null = null
   #inFlight: WriteRound | null = null
-  /** Why the write in flight is stalled; null if it is not. */
   #stallReason: string | null = null
 
   constructor(options: GroupWriterOptions) {
@@ -99,7 +98,7 @@ export class GroupWriter {
     return round
   }
 
-  /** Sends after pending I/O, so that requests already received join this write. */
+  /** Appends the buffered records after pending I/O, so that requests already received share the append. */
   #sendSoon(): void {
     const { clock, process } = this.#options.environment
     clock.afterPendingIo(() => {

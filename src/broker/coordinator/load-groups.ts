@@ -51,8 +51,8 @@ interface TimedRecord extends RecordBytes {
 }
 
 /**
- * Replays group records. Most offset commits are soon overwritten, so only the latest record of a key is buffered, and decoded on
- * a hash collision or `flush`.
+ * Rebuilds groups from their records. Most offset commits are soon overwritten, so only the latest record of a key is
+ * buffered. It is decoded on `flush`, or when another key takes its hash slot.
  */
 class GroupReplay {
   readonly groups = new Map<string, StoredGroup>()

@@ -8,7 +8,7 @@ import { listOffsets } from '../../protocol/list-offsets.ts'
 import type { BrokerEnvironment, ConnectPeer } from '../common/broker-environment.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
-/** An offset commit waits for at most two lookups: the one in flight, and its own. */
+/** An offset commit waits for at most two log end lookups: the one in flight, and its own. */
 const LOOKUP_TIMEOUT_MS = 400
 
 export interface LogEndLookupOptions {
@@ -32,7 +32,7 @@ export class LogEndLookup {
     this.#options = options
   }
 
-  /** Returns the log ends that these offsets might exceed. Never rejects. */
+  /** Returns the log end offsets of the partitions whose offset to commit may be beyond the log end. Never rejects. */
   find(offsets: readonly OffsetToCommit[]): LogEnds | Promise<LogEnds> {
     const { registry } = this.#options
     const ends = new Map<PartitionKey, LogEnd>()

@@ -18,7 +18,7 @@ export function memberKey(groupId: string, memberId: string): string {
   return `${groupId}\n${memberId}`
 }
 
-/** Tracks the connection of each member's latest heartbeat. Closing an older connection has no effect. */
+/** Tracks the connection of each member's latest heartbeat, and reports only the close of that one. */
 export class MemberLinks {
   readonly #attachments = new Map<string, Attachment>()
   readonly #onClosed: (groupId: string, memberId: string) => void

@@ -18,8 +18,8 @@ export interface BudgetedReadOptions {
 }
 
 /**
- * Runs a single-partition read within the response budget. Unlike a fetch it is never shortened, because its client may not
- * request the rest.
+ * Reads one partition within the memory budget for responses. Unlike a fetch, it waits rather than return fewer bytes, because
+ * its client may not request the rest.
  * @throws VltavaError SERVER_BUSY if no memory is freed in time, and the errors of the read
  */
 export async function readWithinBudget<Result extends { readonly payload: readonly Uint8Array[] }>(

@@ -29,7 +29,7 @@ export interface FetchResult {
     readonly partitions: readonly PartitionResponse[]
   }
   readonly payload: readonly Uint8Array[]
-  /** The partitions of `body`, each with its batches and bounds. */
+  /** The record batches and log offsets of each partition in `body`. */
   readonly data: readonly PartitionData[]
 }
 
@@ -38,7 +38,6 @@ export interface FetchHandlerOptions<Request extends FetchRequest, Position, Con
   readonly strategy: FetchStrategy<Request, Position, Connection>
   readonly budget: ResponseBudget
   readonly servesFollowers: boolean
-  /** The memory limit for all sessions and their partitions. */
   readonly sessionsMaxBytes: number
 }
 
@@ -103,7 +102,7 @@ interface ReadAttempt<Position> {
   readonly partitions: readonly SessionPartition<Position>[]
   readonly data: readonly PartitionData[]
   readonly lease: ResponseLease
-  /** Whether the fetch can complete: it has enough bytes, or something urgent to report. */
+  /** Whether the fetch can complete: it has `minBytes`, or a result that must not wait, such as an error. */
   readonly isSatisfied: boolean
   /** Whether records remain after this response. */
   readonly isBehind: boolean
@@ -141,8 +140,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
   #read(): ReadAttempt<Position> | Promise<ReadAttempt<Position>> {
     const attempt = this.#readPartitions()
     if (attempt instanceof Promise || !attempt.lacksMemory || this.#call.context.mustComplete) return attempt
-    // If there is an error to report, wait only the minimum time for memory. Not waiting at all would starve the other
-    // partitions.
+    // With an error to report, wait only briefly for memory. Without any wait, a failing partition would starve the others.
     const timeoutMs = attempt.isSatisfied ? 0 : this.#deadlineMs - this.#options.clock.monotonicMs()
     return this.#readWhenMemoryIsFree(timeoutMs)
   }

@@ -17,7 +17,6 @@ import type { FetchConnection } from './response-budget.ts'
 
 /** The partitions of a fetch: those that its request names, or those of its session that may have changed. */
 export interface FetchContext<Position> {
-  /** The session id; null without a session. */
   readonly id: number | null
   readonly priority: ReaderPriority
   readonly parkOn: readonly ParkedFetches[]
@@ -36,7 +35,7 @@ export class FetchSessions<Position> {
   readonly #limitBytes: number
   readonly #servesFollowers: boolean
   readonly #byConnection = new Map<FetchConnection, Map<number, ServedSession<Position>>>()
-  /** Running totals: after a failover thousands of sessions start at once, and each checks the memory limit. */
+  /** Running totals, because after a failover thousands of sessions start at once and each checks the memory limit. */
   #count = 0
   #partitions = 0
 
@@ -227,7 +226,6 @@ export class ServedSession<Position> implements FetchContext<Position> {
     this.#reportSize()
   }
 
-  /** Adds a partition to the session, or replaces its position. */
   update(key: PartitionKey, position: Position, role: unknown, waitLists: readonly ParkedFetches[]): void {
     this.#unwatch(key)
     this.#core.upsert(key, { request: position, source: role })

@@ -15,7 +15,6 @@ export interface FetchRequest {
 
 /** The fetch position of a client in one partition. A session keeps it between requests. */
 export interface ReadPosition {
-  /** The size limit for this partition in one response. */
   readonly maxBytes: number
 }
 
@@ -32,7 +31,6 @@ export interface FetchStrategy<Request extends FetchRequest, Position, Connectio
   /** The wait lists that wake a fetch when the partition changes. */
   parkOn(position: Position): readonly ParkedFetches[]
   read(position: Position, limit: ReadLimit): PartitionData | Promise<PartitionData>
-  /** Whether the client may read records at or after its position. */
   hasRecords(position: Position): boolean
   /** Whether readable records remain after these batches. Only needed to prioritize tailing consumers. */
   hasMoreAfter?(data: PartitionData): boolean

@@ -28,7 +28,7 @@ interface FollowerPosition extends TopicPartition, ReadPosition {
   readonly role: LeaderRole | null
   readonly rejection: PartitionData | null
   /**
-   * Whether this is the follower's first fetch in the leader epoch. It never parks: the follower serves no reads until it
+   * Whether this is the follower's first fetch in the leader epoch. It never waits: the follower serves no reads until it
    * returns.
    */
   readonly isFirst: boolean
@@ -85,7 +85,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     this.#options = options
   }
 
-  /** Reports the follower's progress to the leader: once, on arrival, however long the fetch then parks. */
+  /** Passes the follower's offsets to the leader role, once per request, however long the fetch then waits. */
   resolve(request: PartitionRequest, { brokerEpoch }: Request, connection: Connection): FollowerPosition {
     const { topicId, partition, maxBytes } = request
     const replicaId = connection.identity!.nodeId

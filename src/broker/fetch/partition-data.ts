@@ -9,7 +9,6 @@ export type PartitionResponse = ResponseOf<typeof replicaFetch>['partitions'][nu
 
 type Rejection = Pick<PartitionResponse, 'error' | 'diverging'>
 
-/** The result of fetching one partition, in either protocol. */
 export interface PartitionData extends ReadResult, Rejection {
   readonly batchesBytes: number
   readonly compactedBelow: Offset

@@ -1,4 +1,4 @@
-// Handles the `read` API: waits until this replica has the records named by the client's read-your-writes token, then reads.
+// Handles the `read` API: waits until this replica has the records that the client's consistency token requires, then reads.
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
 import { OUTPUT_BUFFER_MAX_BYTES } from '../../model/limits.ts'
@@ -206,8 +206,8 @@ async function readBatches(
   ) {
     range.requireSameLog()
     const maxBytes = Math.min(stepBytes, bytesLeft)
-    // Force a batch so that it is validated: a corrupt length field looks like a batch that does not fit, and no later page of a
-    // `last` read would expose it.
+    // When reading the last N records, read at least one batch so that it is validated. A corrupt length field would otherwise
+    // look like a batch that exceeds `maxBytes`, and no later page would expose it.
     const verifies = range.from.type === 'last' && maxBytes === bytesLeft
     const atLeastOneBatch = parts.length === 0 || verifies
     const request = { offset, endOffset, isolation: 'highWatermark', maxBytes, atLeastOneBatch } as const

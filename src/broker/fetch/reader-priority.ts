@@ -1,9 +1,12 @@
 import type { ReadPriority } from './response-budget.ts'
 
-/** A caught-up consumer keeps its `tailing` priority until it has been behind for this many responses. */
+/** A consumer loses the priority of caught-up consumers after this many responses that leave records unread. */
 const BURST_RESPONSES_MAX = 4
 
-/** The memory priority of a fetch session, or of a connection's sessionless fetches. A consumer that has caught up is tailing. */
+/**
+ * The priority for response memory of a fetch session, or of a connection's sessionless fetches: followers, then caught-up
+ * (tailing) consumers, then the rest.
+ */
 export class ReaderPriority {
   readonly #isFollower: boolean
   #responsesBehind = BURST_RESPONSES_MAX

@@ -14,7 +14,6 @@ interface Result {
   readonly payload: readonly Uint8Array[]
 }
 
-/** Serves record batches to replicas that are repairing a corrupt log. */
 export class RepairRead {
   readonly #registry: PartitionRegistry
   readonly #budget: ResponseBudget

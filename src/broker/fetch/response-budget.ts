@@ -30,7 +30,7 @@ const GRANT_MIN_BYTES = 64 * 1024
 /** The most memory for one connection at one priority. Twice this, plus two batches, must fit in its send queue. */
 const SHARE_MAX_BYTES = OUTPUT_BUFFER_MAX_BYTES / 2 - BATCH_ABSOLUTE_MAX_BYTES
 const CHECK_INTERVAL_MS = 1_000
-/** A client whose wait ended with an empty response keeps its queue position if it fetches again within this time. */
+/** A client that timed out waiting for memory keeps its queue position if it fetches again within this time. */
 const QUEUE_POSITION_TTL_MS = 5_000
 
 interface Pool {
@@ -43,13 +43,13 @@ interface Pool {
   readonly queue: Set<MemoryAccount>
 }
 
-/** The memory use of one connection in one pool. */
+/** The response memory that one connection holds at one priority. */
 interface MemoryAccount {
   readonly reader: FetchConnection
   readonly pool: Pool
   heldBytes: number
   readonly unsent: UnsentResponses
-  /** One callback for each waiting request, in arrival order. */
+  /** One callback for each request that waits for memory, in arrival order. */
   readonly waiting: Set<() => void>
   lastWaitEndMs: number
 }
@@ -69,7 +69,7 @@ export class ResponseBudget {
   #waits = 0
   #disconnects = 0
   #isAdmitting = false
-  /** The readers that got less memory than they requested since the last check. */
+  /** The connections that got less memory than they requested since the last check for slow consumers. */
   readonly #contenders = new Set<FetchConnection>()
   #checkTimer: Timer | null = null
 
@@ -118,8 +118,8 @@ export class ResponseBudget {
   }
 
   /**
-   * Waits for memory after a lease of 0 bytes. Calls back once: when memory is available, at the timeout, or when the connection
-   * closes. The callback must take its lease synchronously.
+   * Waits for memory after `lease` granted none. Calls back once: when memory is available, at the timeout, or when the
+   * connection closes. The callback must call `lease` synchronously.
    * @returns a function that ends the wait early and runs the callback
    */
   wait(
@@ -157,7 +157,7 @@ export class ResponseBudget {
       lastWaitEndMs: 0,
     }
     pool.accounts.set(reader, account)
-    // A close does not release the connection's leases: they last until their reads finish and the socket drops their bytes.
+    // The connection's memory stays counted after the close, until its reads finish and the socket drops its unsent bytes.
     reader.onClose(() => {
       this.#contenders.delete(reader)
       pool.accounts.delete(reader)

@@ -7,7 +7,7 @@ const VIEW_OVERHEAD_BYTES = 256
 
 interface ResponseLeaseOptions {
   readonly maxBytes: number
-  /** The free memory of the lease's priority when the lease was granted. */
+  /** The memory that was available at this response's priority when the lease was granted. */
   readonly freeBytes: number
   readonly unsent: UnsentResponses
   readonly onResize: (moreBytes: number) => void

@@ -16,7 +16,7 @@ export class UnsentResponses {
   #output: ResponseOutput | null = null
   /** When the oldest response became the next one to be sent. */
   #sinceMs = 0
-  /** The progress of the send queue, and when a check first saw it; null until the oldest response is first checked. */
+  /** The send queue's progress counter, and when that value was first seen; null until the oldest response is first checked. */
   #lastProgress: { readonly progress: number; readonly atMs: number } | null = null
 
   constructor(clock: Clock) {

@@ -5,7 +5,10 @@ import type { Clock } from '../../base/clock.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { NodeId } from '../../model/ids.ts'
 
-/** Measured from the loss of the connection. It covers the disconnect grace period and a controller election. */
+/**
+ * The longest delay of a Metadata response after a leader's connection is lost. It covers broker.disconnect.grace.ms and a
+ * controller election.
+ */
 const DELAY_MAX_MS = 1_000
 
 export interface MetadataDelayOptions {
@@ -32,7 +35,7 @@ export class MetadataDelay {
       while (leftMs() > 0 && lostLeaders().has(leaderId) && isRelevant(leaderId))
         await whenNextImage(leftMs())
     }
-    // A partition stops following its lost leader before the image with the new leader is published.
+    // Also wait for leaders that are fenced in metadata that clients do not see yet: `lostLeaders` already omits them.
     const endMs = clock.monotonicMs() + DELAY_MAX_MS
     while (clock.monotonicMs() < endMs && this.#beingFenced().some(isRelevant))
       await whenNextImage(endMs - clock.monotonicMs())

@@ -20,12 +20,14 @@ import type { PartitionReplica, ReassignmentThrottle } from './reassignment-thro
 /** The timeout of a fetch, on top of its `maxWaitMs`. */
 const RESPONSE_GRACE_MS = 5_000
 const BACKOFF_MS = 50
-/** Without a session, a second concurrent fetch parks at most this long, so that the two soon merge into one again. */
+/** `maxWaitMs` of a second concurrent sessionless fetch. It is short, so that one fetch soon covers all partitions again. */
 const MERGE_WITHIN_MS = 50
 /** How long the next fetch waits for the logs to apply a response. One slow log must not hold up the others. */
 const APPLY_WAIT_MS = 50
 const SESSION_ID = 1
-/** The fraction of the connection's download window that one fetch may use, so that it does not delay controller heartbeats. */
+/**
+ * A fetch requests at most this fraction of the connection's download allowance, so that it does not delay controller heartbeats.
+ */
 const WINDOW_SHARE = 0.5
 /** If the fetcher has sent nothing for this long, on top of `maxWaitMs`, it sends a keepalive notification. */
 const KEEPALIVE_MS = 250
@@ -71,11 +73,10 @@ export class ReplicaFetcher {
   /** The connection and broker epoch of the session. If either changes, a new session starts. */
   #session: { readonly connection: Connection; readonly brokerEpoch: BrokerEpoch } | null = null
   #isConnecting = false
-  /** The number of fetch responses still being written to the logs, which the next fetch waits for. */
+  /** Fetch responses still being written to the logs; the next fetch waits for them. */
   #responsesInProgress = 0
   #backoffTimer: Timer | null = null
   #heardAtMs: number
-  /** When a fetch or keepalive was last sent to the leader. */
   #lastSentAtMs: number
   /** When the oldest unanswered fetch was sent; null if there is none. */
   #unansweredSinceMs: number | null = null
@@ -128,7 +129,6 @@ export class ReplicaFetcher {
     this.#reader.markTouched(partition.key)
   }
 
-  /** Fetches throttled partitions, if the throttle now allows it. */
   wake(): void {
     this.#fetchIfUseful()
   }
@@ -174,7 +174,7 @@ export class ReplicaFetcher {
     const continuesSession = this.#inFlight.size === 0 && this.#reader.isWatching
     if (!continuesSession && !this.#reader.pruneDue(this.#fetchState)) {
       this.#fetchAfterBackoff()
-      // Check again: a backoff that expired since the first check got no timer.
+      // Check again for fetchable partitions: no timer was set for a backoff that expired just now.
       if (!this.#reader.pruneDue(this.#fetchState)) return
     }
     this.#isConnecting = true
@@ -297,7 +297,6 @@ export class ReplicaFetcher {
     this.#responsesInProgress--
   }
 
-  /** When the other fetch in flight was sent; null if there is none. */
   #otherSentAtMs(completed: FetchInFlight): number | null {
     for (const prepared of this.#inFlight) if (prepared !== completed) return prepared.sentAtMs
     return null

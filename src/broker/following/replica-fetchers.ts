@@ -57,7 +57,7 @@ export class ReplicaFetchers implements LeaderFetchers {
     if (leaderId !== undefined) this.#fetchers.get(leaderId)?.markChanged(partition)
   }
 
-  /** Calls `checkLeader` on every fetcher. @returns whether any leader's response is overdue */
+  /** @returns whether any leader's fetch response is overdue */
   checkLeaders(unreachable: ReadonlySet<NodeId>): boolean {
     let isOverdue = false
     for (const [leaderId, fetcher] of this.#fetchers)
@@ -65,7 +65,6 @@ export class ReplicaFetchers implements LeaderFetchers {
     return isOverdue
   }
 
-  /** The leaders whose connections are lost, with the time when each was lost. */
   get lostLeaders(): ReadonlyMap<NodeId, number> {
     const lost = new Map<NodeId, number>()
     for (const [leaderId, { lostAtMs }] of this.#fetchers) if (lostAtMs !== null) lost.set(leaderId, lostAtMs)

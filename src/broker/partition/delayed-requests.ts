@@ -13,7 +13,7 @@ export interface PendingAck {
 /** The pending produce requests of one leader epoch, sorted by offset. */
 export class PendingAcks {
   #pending: PendingAck[] = []
-  /** The index of the first unsettled entry in `#pending`. */
+  /** The index of the first produce request in `#pending` that has not completed. */
   #head = 0
 
   get size(): number {
@@ -22,7 +22,7 @@ export class PendingAcks {
 
   add(ack: PendingAck): void {
     let at = this.#pending.length
-    // Keep the list sorted. Only the retry of an already appended batch arrives out of order.
+    // Keep the requests sorted by offset. Only the retry of an already appended batch arrives out of order.
     while (at > this.#head && this.#pending[at - 1]!.endOffset > ack.endOffset) at--
     this.#pending.splice(at, 0, ack)
   }
@@ -34,7 +34,7 @@ export class PendingAcks {
       this.#head++
       next.settle(null)
     }
-    // Shifting entries one by one would be quadratic, so copy the array once half of it is settled.
+    // Removing requests one by one would be quadratic, so copy the array once half of them have completed.
     if (this.#head > 64 && this.#head * 2 > this.#pending.length) {
       this.#pending = this.#pending.slice(this.#head)
       this.#head = 0
@@ -76,7 +76,7 @@ export class PendingDeletions {
     this.#leader = leader
   }
 
-  /** The replicas whose log start offset is below the offset, or unknown. */
+  /** Includes the replicas whose log start offset is unknown. */
   startBelow(offset: Offset, replicas: readonly NodeId[]): readonly NodeId[] {
     return replicas.filter((id) => this.#leader.logStartOf(id) < offset)
   }

@@ -52,7 +52,7 @@ export class FollowerRole implements TopicPartition {
   #appendingTo: Offset | null = null
   #backoffUntilMs = 0
   #failures = 0
-  /** The frozen high watermark while the log awaits a trim to the leader's log start offset; otherwise null. */
+  /** The high watermark to report until the records below the leader's log start offset are deleted locally; otherwise null. */
   #frozenHighWatermark: Offset | null = null
   #truncatedRecords = 0
 
@@ -92,7 +92,6 @@ export class FollowerRole implements TopicPartition {
     return this.#truncatedRecords
   }
 
-  /** The remaining backoff; 0 if the partition may fetch now. */
   get backoffMs(): number {
     return Math.max(0, this.#backoffUntilMs - this.#environment.clock.monotonicMs())
   }
@@ -104,7 +103,6 @@ export class FollowerRole implements TopicPartition {
     await this.#step
   }
 
-  /** The next fetch request; null while the partition cannot fetch. */
   nextFetch(): FetchRequest | null {
     return this.#hasEnded || this.backoffMs > 0 ? null : this.core.nextFetch()
   }

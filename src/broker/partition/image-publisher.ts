@@ -5,7 +5,7 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
 
-/** How long an image may wait for its partitions. */
+/** The longest time that a metadata image is hidden from clients while local partitions apply it. */
 const PUBLISH_WAIT_MAX_MS = 100
 /** How long the response to an admin request may wait for the logs that it creates or deletes. */
 const COMMAND_WAIT_MAX_MS = 1_000
@@ -16,14 +16,14 @@ export interface ImagePublisherOptions {
   readonly onFailure: (error: unknown) => void
 }
 
-/** Pending images that are published together: clients see only the newest. */
+/** Metadata images that clients do not see yet. They are published together, as the newest one. */
 interface PendingImages {
   unfinished: number
-  /** null for the first batch after startup. */
+  /** Limits the delay of the publication; null for the first image after startup, which has no limit. */
   readonly timer: Timer | null
 }
 
-/** The partition work caused by the metadata records in (afterOffset, lastOffset]. */
+/** The role changes, log creations and log deletions caused by the metadata records in (afterOffset, lastOffset]. */
 interface RecentWork {
   readonly afterOffset: MetadataOffset
   readonly lastOffset: MetadataOffset
@@ -32,7 +32,7 @@ interface RecentWork {
 
 export class ImagePublisher {
   readonly #options: ImagePublisherOptions
-  /** Entries are removed after at most COMMAND_WAIT_MAX_MS. */
+  /** Unfinished partition changes, each kept for at most COMMAND_WAIT_MAX_MS. */
   readonly #recent = new Set<RecentWork>()
   #published: ClusterImage = EMPTY_IMAGE
   #newest: ClusterImage = EMPTY_IMAGE
@@ -52,8 +52,8 @@ export class ImagePublisher {
   }
 
   /**
-   * @param work the partition steps that the image caused; they never reject. The first image after startup waits for them
-   * without a time limit, because the broker must know the state of its logs before it serves.
+   * @param work the role changes and log operations that the image caused; they never reject. The first image after startup waits
+   * for them without a time limit, because the broker must know the state of its logs before it serves.
    */
   add(image: ClusterImage, work: readonly Promise<void>[]): void {
     const { clock } = this.#options
@@ -74,7 +74,7 @@ export class ImagePublisher {
     if (work.length > 0 && before !== EMPTY_IMAGE) this.#trackWork({ before, after: image }, done)
   }
 
-  /** Resolves when the work for a published offset is done, or after COMMAND_WAIT_MAX_MS; null if none is pending. */
+  /** Resolves when the partitions have applied a published offset, or after COMMAND_WAIT_MAX_MS; null if nothing is pending. */
   workFor(offset: MetadataOffset): Promise<void> | null {
     for (const { afterOffset, lastOffset, done } of this.#recent)
       if (afterOffset < offset && offset <= lastOffset) return done

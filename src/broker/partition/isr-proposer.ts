@@ -10,7 +10,7 @@ import type { ControllerLink } from '../cluster/controller-link.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 
-/** The backoff before a proposal with an unknown outcome is retried. */
+/** The backoff before an ISR proposal with an unknown outcome is retried. */
 const BACKOFF_MS = 100
 const REQUEST_TIMEOUT_MS = 2_000
 

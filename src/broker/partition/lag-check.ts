@@ -28,7 +28,7 @@ export class LagCheck {
     this.#beforeCheck = beforeCheck
   }
 
-  /** Ticks the partition until it is idle. */
+  /** Calls the partition's `tick` periodically until it is idle. */
   watch(partition: Tickable): void {
     this.#watched.add(partition)
   }

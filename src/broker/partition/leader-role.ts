@@ -47,7 +47,7 @@ export interface LeaderRoleOptions {
   readonly isrProposer: Pick<IsrProposer, 'propose'>
   readonly contacts: FollowerContacts
   readonly lagCheck: Pick<LagCheck, 'watch'>
-  /** The partition of this role, which is registered with the lag check after each event. */
+  /** This role's partition. After each event it is scheduled for the periodic follower lag check. */
   readonly hosted: Tickable
 }
 
@@ -61,7 +61,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   readonly pendingDeletions: PendingDeletions
   readonly #options: LeaderRoleOptions
   #limits: TopicLimits
-  /** The committed ISR after the last event. Each change creates a new array, so `===` detects it. */
+  /** The last seen committed ISR. Each change creates a new array, so `===` detects it. */
   #isr: readonly NodeId[]
   #hasEnded = false
 

@@ -9,7 +9,7 @@ import type { LogDirectory } from '../../storage/log-directory.ts'
 import { CorruptLogError } from '../../storage/segment/batch-scan.ts'
 import { Partition, type PartitionServices } from './partition.ts'
 
-/** A partition with a replica on this broker, according to the metadata. */
+/** A partition that the metadata assigns to this broker. */
 export interface Assignment {
   readonly topic: TopicImage
   readonly image: PartitionImage
@@ -46,7 +46,6 @@ export class LocalLogs {
     return [...this.#offline.values(), ...this.#unhealthyLogs(({ log }) => log.health.isEndLost)]
   }
 
-  /** Open logs with a corrupt range. */
   get damagedLogs(): readonly TopicPartition[] {
     return this.#unhealthyLogs(({ log }) => log.health.corruptRanges.length > 0)
   }
@@ -105,7 +104,7 @@ export class LocalLogs {
         },
       })
       const stored = Math.min(directory.highWatermark(target) ?? 0, log.logEndOffset)
-      // Records may have been deleted since the checkpoint, and only committed records are deleted.
+      // Only committed records are deleted, so the log start offset is a lower bound if the checkpointed high watermark is stale.
       const highWatermark = Math.max(stored, log.logStartOffset)
       partition = new Partition(log, highWatermark, this.#options)
       if (log.health.isEndLost || log.health.corruptRanges.length > 0) this.#unhealthy.add(partition)

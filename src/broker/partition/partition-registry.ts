@@ -30,14 +30,14 @@ import { areTruncationsReported, truncationReports } from './tail-reports.ts'
 const RETRY_MS = 1_000
 /** Startup logs its progress after this many logs. Opening one takes from 0.1 ms to seconds. */
 const PROGRESS_EVERY = 1_000
-/** `onLateRoles` is debounced by this delay. */
+/** Debounces the notification that partitions became leader or follower after their metadata was published. */
 const LATE_ROLES_DELAY_MS = 50
 
 export interface PartitionRegistryOptions extends LocalLogsOptions {
   readonly brokerEpoch: () => BrokerEpoch | null
   /** Called when an image is published. At that point no hosted partition has a role from a newer image. */
   readonly onApplied: (before: ClusterImage, after: ClusterImage) => void
-  /** Called when partitions took their roles after their image was published, with the same guarantee as `onApplied`. */
+  /** Called when partitions became leader or follower after their image was published. None has a role from a newer image. */
   readonly onLateRoles: () => void
 }
 
@@ -47,22 +47,21 @@ export class PartitionRegistry {
   readonly #scheduler: PartitionScheduler
   readonly #publisher: ImagePublisher
   readonly #hosted = new Map<PartitionKey, Partition>()
-  /** Assigned partitions without a log or a first role yet, with the produce requests that wait for them. */
+  /** Assigned partitions that are not yet open as leader or follower, with the produce requests that wait for them. */
   readonly #pending = new Map<PartitionKey, ThresholdWaiters | null>()
-  /** Assigned partitions that have yet to apply their changes in the target image. */
+  /** Assigned partitions whose latest metadata change is not applied yet. */
   readonly #outdated = new Set<PartitionKey>()
   /** Partitions that committed metadata deleted or reassigned. No other partition's files may be deleted. */
   readonly #toDelete = new Set<PartitionKey>()
-  /** Deleted topics reported by `topicDeleted`, until the next `apply`. */
+  /** Topics whose deletion was committed since the last metadata image was applied. */
   readonly #deletedTopics = new Set<TopicId>()
-  /** Partitions whose last step failed with a transient error. */
+  /** Partitions to retry: opening, updating or deleting them failed for lack of space, file descriptors or permissions. */
   readonly #failed = new Set<PartitionKey>()
   /** Assigned logs that existed at startup and are not open yet. Until they are, the broker cannot tell which logs are lost. */
   readonly #unopened = new Set<PartitionKey>()
   #logsAtStartup = 0
   readonly #retryTimer: WakeTimer
   readonly #lateRolesTimer: WakeTimer
-  /** The metadata image that the partitions converge on. */
   #targetImage: ClusterImage = EMPTY_IMAGE
   /** An image that is held back until this broker has registered. */
   #heldImage: ClusterImage | null = null
@@ -114,7 +113,6 @@ export class PartitionRegistry {
     })
   }
 
-  /** The number of logs that have yet to be created, opened or deleted. */
   get pendingLogs(): number {
     return this.#pending.size + this.#toDelete.size
   }
@@ -188,7 +186,7 @@ export class PartitionRegistry {
     const changed = this.#markChanged(before, delta)
     const awaited: Promise<void>[] = []
     for (const key of [...removed, ...changed]) {
-      // An image does not wait for disk I/O that an earlier one caused. Startup waits only for existing logs.
+      // Publishing this image does not wait for disk I/O caused by an earlier image. At startup it waits only for existing logs.
       const isAwaited =
         before === EMPTY_IMAGE ? this.#unopened.has(key) : this.#hosted.has(key) || !this.#scheduler.has(key)
       const done = this.#schedule(key)
@@ -200,12 +198,11 @@ export class PartitionRegistry {
     this.#publisher.add(image, awaited)
   }
 
-  /** Applies the newest image after the broker has registered. */
   resume(): void {
     if (this.#heldImage !== null) this.apply(this.#heldImage)
   }
 
-  /** Starts no more steps; the next startup creates and deletes the remaining logs. Resolves when no step is in flight. */
+  /** Stops updating partitions and waits for operations in flight. The next startup creates and deletes the remaining logs. */
   stop(): Promise<void> {
     this.#stopping ??= this.#scheduler.stop()
     this.#publisher.stop()
@@ -302,7 +299,7 @@ export class PartitionRegistry {
       : null
   }
 
-  /** If a step fails for lack of space or file descriptors, only its partition waits and retries. A restart would not help. */
+  /** If the work fails for lack of space or file descriptors, only its partition waits and retries. A restart would not help. */
   async #attempt(key: PartitionKey, work: () => Promise<void>): Promise<boolean> {
     const { clock, log } = this.#options.environment
     try {
@@ -348,7 +345,7 @@ export class PartitionRegistry {
       minInsyncReplicas: minIsrOf(topic, image),
       isInternal: topic.name === OFFSETS_TOPIC,
     }
-    // Remove the partition from `#outdated` first, so that an image that arrives during this step adds it again.
+    // Clear the outdated flag before the update, so that metadata that arrives meanwhile sets it again.
     this.#outdated.delete(key)
     try {
       if (log.health.isEndLost && !image.isr.includes(nodeId)) await log.health.clearEndLost()

@@ -35,7 +35,7 @@ interface Job {
   readonly key: PartitionKey
   readonly done: Deferred<void>
   priority: Priority
-  /** The queue that holds the job; null while a step is in flight. */
+  /** null while a step is in flight. */
   queue: FairQueue | null
   kind: QueuedKind | null
 }
@@ -80,7 +80,6 @@ export class PartitionScheduler {
     return job.done.promise
   }
 
-  /** Moves a waiting partition ahead of those with a lower priority. */
   prioritize(key: PartitionKey, priority: Priority): void {
     const job = this.#jobs.get(key)
     if (job === undefined || PRIORITIES.indexOf(priority) >= PRIORITIES.indexOf(job.priority)) return

@@ -29,7 +29,6 @@ import { LeaderRole, type TopicLimits } from './leader-role.ts'
 import type { ReadableReplica } from './readable-replica.ts'
 import { type ReadRequest, type ReadResult, readReplica, replicaBounds } from './replica-read.ts'
 
-/** The desired state of a partition according to the metadata. */
 export interface PartitionTarget {
   readonly image: PartitionImage
   readonly brokerEpoch: BrokerEpoch
@@ -46,7 +45,6 @@ export interface LeaderFetchers {
   markChanged(partition: Partition): void
 }
 
-/** The broker components that all partitions share. */
 export interface PartitionServices {
   readonly nodeId: NodeId
   readonly environment: BrokerEnvironment
@@ -205,7 +203,7 @@ export class Partition implements TopicPartition, Tickable {
     await this.#endRole()
   }
 
-  /** Asks ISR members that block the partition's first commit and have never fetched to create their logs now. */
+  /** While the partition's first commit waits for ISR members that have never fetched, asks them to create their logs now. */
   #notifyMissingFollowers(): void {
     const role = this.leader
     if (role === null || role.highWatermark > 0 || this.log.logEndOffset === 0) return

@@ -48,7 +48,6 @@ export function requireLeaderEpoch(
 }
 
 export interface LeaderContact {
-  /** When the leader last responded to a fetch. */
   readonly heardAtMs: number
 }
 
@@ -77,7 +76,6 @@ export class ReadableFollower implements ReadableReplica {
   #contact: LeaderContact
   /** Since when replication has been failing although the leader responds; null while it makes progress. */
   #stuckSinceMs: number | null = null
-  /** The state when waiting consumers were last woken. */
   #lastWoken: { readonly highWatermark: Offset; readonly isServed: boolean }
 
   constructor(options: ReadableFollowerOptions) {
@@ -168,7 +166,7 @@ export class ReadableFollower implements ReadableReplica {
     this.#awaitsTrim = awaitsTrim
   }
 
-  /** Records a failed fetch or write. Until the next progress, this replica may lag without knowing it. */
+  /** Records a failed fetch or write. Until replication succeeds again, this replica may lag without knowing it. */
   markStuck(): void {
     this.#stuckSinceMs ??= this.#options.clock.monotonicMs()
   }

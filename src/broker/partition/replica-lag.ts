@@ -1,4 +1,3 @@
-// The lag of each replica of a partition, as its leader knows it.
 import type { Offset } from '../../model/ids.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import type { describeReplicas } from '../../protocol/describe-replicas.ts'

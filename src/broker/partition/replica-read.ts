@@ -4,7 +4,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 
-/** The offsets that delimit the log of a replica at one moment. The last three are exclusive. */
+/** The offsets that delimit a replica's log at one moment. The upper bounds are exclusive. */
 export interface ReplicaBounds {
   readonly logStartOffset: Offset
   /** The first offset on the local disk. Without tiered storage it equals the log start offset. */

@@ -13,7 +13,7 @@ type SchedulerClock = Pick<Clock, 'monotonicMs' | 'afterPendingIo'>
 /** Keeps the order of appends within a partition, and serves partitions round-robin. */
 export class DecompressionScheduler {
   readonly #clock: SchedulerClock
-  /** Queued appends by partition. They queue only once the time budget is spent, so the next iteration is always scheduled. */
+  /** Appends deferred to a later event loop iteration, by partition. While any are queued, that iteration is scheduled. */
   readonly #waiting = new Map<string, (() => void)[]>()
   #waitingCount = 0
   #waitingBytes = 0

@@ -49,7 +49,6 @@ function describeTopicConfigs(image: ClusterImage, name: string): Response {
   }
 }
 
-/** Describes every topic config, given the topic's overrides. */
 export function topicConfigEntries(configs: ReadonlyMap<string, string>): Response['configs'] {
   const names = Object.keys(TOPIC_SETTINGS) as TopicSettingName[]
   return names.toSorted().map((setting) => {

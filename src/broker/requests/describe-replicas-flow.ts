@@ -9,7 +9,6 @@ import { replicaLags } from '../partition/replica-lag.ts'
 type Request = RequestOf<typeof describeReplicas>
 type Response = ResponseOf<typeof describeReplicas>
 
-/** Reports the lag of each replica of the partitions that this broker leads. */
 export class DescribeReplicasHandler {
   readonly #registry: PartitionRegistry
 

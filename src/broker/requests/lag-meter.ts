@@ -10,7 +10,7 @@ import { type LeaderOffset, RecordTimestampCache } from './record-times.ts'
 
 /** No batch read starts later than this after the request arrived. */
 const READ_BUDGET_MS = 1_000
-/** Well below Prometheus's default scrape timeout of 10 s. */
+/** The time limit of a lag measurement; well below Prometheus's default scrape timeout of 10 s. */
 const TIMEOUT_MS = 3_000
 /** Cached reads never block, so the measuring loop yields to the event loop after this time. */
 const TIME_SLICE_MS = 5

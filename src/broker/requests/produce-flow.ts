@@ -25,7 +25,6 @@ type PartitionResponse = Response['partitions'][number]
  */
 const EPOCH_WAIT_MAX_MS = 500
 
-/** The errors that count toward `bytesRejected`. */
 const RECORD_ERRORS: ReadonlySet<ErrorName> = new Set([
   'CORRUPT_MESSAGE',
   'INVALID_RECORD',

@@ -18,7 +18,7 @@ export class ProducerIdAllocator {
   readonly #options: ProducerIdAllocatorOptions
   #block: number | null = null
   #usedIds = 0
-  /** The request for the next block, which all waiting producers share. */
+  /** The request in flight for the next block of producer ids; concurrent callers share it. */
   #allocating: Promise<void> | null = null
 
   constructor(options: ProducerIdAllocatorOptions) {

@@ -8,7 +8,7 @@ import type { VoterTimes } from '../cluster/voter-times.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
-/** A trusted time is not rechecked for this long; it is extrapolated with the monotonic clock. */
+/** Once the wall clock is verified, time is extrapolated with the monotonic clock for this long before the next check. */
 const TRUSTED_FOR_MS = 10_000
 
 export interface ClockCheckOptions {
@@ -22,9 +22,8 @@ export class ClockCheck {
   readonly #trust = new ClockTrust()
   /** The largest record timestamp seen since startup, including deleted segments; -1 before the first. */
   #newestRecordMs = -1
-  /** The last trusted time; null if the last check failed. */
+  /** The last verified wall clock reading; null if the last check failed. */
   #trusted: RetentionTime | null = null
-  /** The last logged reason to distrust the clock. */
   #distrustReason: ClockProblem | null = null
   #checking: Promise<RetentionTime> | null = null
 

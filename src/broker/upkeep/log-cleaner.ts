@@ -25,7 +25,7 @@ export interface LogCleanerOptions {
 export class LogCleaner {
   readonly #options: LogCleanerOptions
   readonly #sleeper: Sleeper
-  /** The retry time of each log whose compaction failed. */
+  /** The earliest retry time of each log whose compaction failed. */
   readonly #notBeforeMs = new Map<PartitionKey, number>()
   #running: Promise<void> | null = null
   /** How far the cleaner is ahead of the rate that `ioMaxBytesPerSecond` allows. */
@@ -42,7 +42,7 @@ export class LogCleaner {
     return { usedBytes: this.#keyMapBytes, limitBytes: this.#options.settings.dedupeBufferBytes }
   }
 
-  /** Starts the cleaner if any hosted topic is compacted. */
+  /** Starts the cleaner loop if any hosted topic has compaction enabled. */
   partitionsChanged(): void {
     if (this.#running !== null || this.#sleeper.isStopped) return
     if (this.#compactedPartitions().length === 0) return
@@ -76,11 +76,10 @@ export class LogCleaner {
     }
   }
 
-  /** The log with the largest dirty ratio among those due for compaction. */
   async #dirtiest(time: RetentionTime): Promise<CleanedPartition | null> {
     const { clock } = this.#options.environment
     let dirtiest: { readonly partition: CleanedPartition; readonly dirtyRatio: number } | null = null
-    // Expire entries by time, not by partition, so that those of deleted topics are removed too.
+    // Remove expired backoffs by time, not by partition, so that those of deleted topics go too.
     for (const [key, notBeforeMs] of this.#notBeforeMs)
       if (notBeforeMs <= clock.monotonicMs()) this.#notBeforeMs.delete(key)
     for (const partition of this.#compactedPartitions()) {
@@ -109,7 +108,7 @@ export class LogCleaner {
     try {
       const outcome = await partition.log.compaction.run({
         highWatermark: partition.highWatermark,
-        // Extrapolate from the trusted time: a compaction may take hours, in which the wall clock may jump.
+        // Extrapolate from the verified start time: a compaction may take hours, in which the wall clock may jump.
         nowMs: () => wallTimeAt(time, clock.monotonicMs()),
         keyMapBytes: this.#keyMapBytes,
         seed: [random.below(2 ** 32) | 0, random.below(2 ** 32) | 0],

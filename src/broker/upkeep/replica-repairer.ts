@@ -15,7 +15,6 @@ import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
 const REQUEST_TIMEOUT_MS = 5_000
 const READ_MAX_BYTES = 1024 * 1024
-/** The backoff after a failed repair. It doubles each time, up to the maximum. */
 const BACKOFF_MS = 200
 const BACKOFF_MAX_MS = 30_000
 
