@@ -10,14 +10,13 @@ import type { PartitionInfo, TopicCatalog, TopicInfo } from './context.ts'
 export interface Subscriber {
   readonly memberId: string
   readonly rack: string | null
-  /** Subscribed topics, without duplicates. */
+  /** Must not contain duplicates. */
   readonly topics: readonly TopicName[]
 }
 
-/** Maps each partition to a member id. */
+/** The id of the member that should own each partition. */
 export type TargetAssignment = ReadonlyMap<PartitionKey, string>
 
-/** A member that can receive partitions from an AssignmentPool. */
 interface Candidate {
   readonly member: Subscriber
   /** How many more assignment units the member gets from this pool. */
@@ -26,10 +25,10 @@ interface Candidate {
   readonly load: { units: number }
 }
 
-/** Partitions that are assigned together. */
+/** Partitions that go to the same member. */
 interface AssignmentUnit {
   readonly partitions: readonly PartitionInfo[]
-  /** The racks that have a replica of every partition. */
+  /** The racks that have a replica of every partition in this unit. */
   readonly racks: readonly string[]
   readonly previous: Candidate | undefined
 }
@@ -95,7 +94,7 @@ function buildPools(
   })
 }
 
-/** Groups partitions into assignment units, ordered by partition index so that consecutive units span all topics. */
+/** Splits partitions into sets that go to one member, ordered by partition index so that consecutive sets span all topics. */
 function groupPartitions(assignor: AssignorName, topics: readonly TopicInfo[]): readonly PartitionInfo[][] {
   const bundles: PartitionInfo[][] = []
   for (let index = 0, left = topics; left.length > 0; index++) {
@@ -109,10 +108,10 @@ function groupPartitions(assignor: AssignorName, topics: readonly TopicInfo[]): 
 function setQuotas(pools: readonly AssignmentPool[]): void {
   for (const { units } of pools)
     for (const { previous } of units) if (previous !== undefined) addQuota(previous, 1)
-  // Count out the unowned units, starting with the pools that have the fewest subscribers.
+  // Count each unowned unit towards the least loaded member's share, starting with the pools that have the fewest subscribers.
   for (const { units, candidates } of pools.toSorted((a, b) => a.candidates.length - b.candidates.length))
     for (const { previous } of units) if (previous === undefined) addQuota(leastLoaded(candidates), 1)
-  // Shift quota to less loaded members. Terminates because each move lowers the sum of the squared loads.
+  // Even out the members' shares of partitions. Terminates because each move lowers the sum of the squared loads.
   for (let hasMoved = true; hasMoved; ) {
     hasMoved = false
     for (const { candidates } of pools) while (moveOneUnit(candidates)) hasMoved = true
@@ -166,7 +165,7 @@ function assignPool({ candidates, units }: AssignmentPool, target: Map<Partition
   }
 }
 
-/** Returns the top candidate that still has quota, popping those that have none. */
+/** Pops members that have their full share of partitions, and returns the first that does not. */
 function nextWithQuota(stack: Candidate[]): Candidate | undefined {
   while (stack.at(-1)?.quota === 0) stack.pop()
   return stack.at(-1)

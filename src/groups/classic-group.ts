@@ -38,7 +38,7 @@ interface Member {
   /** Stored size with the member's largest protocol metadata, excluding the assignment. */
   readonly bytes: number
   assignment: Uint8Array
-  /** The pending JoinGroup or SyncGroup. The member cannot heartbeat while it waits. */
+  /** A member cannot heartbeat while this JoinGroup or SyncGroup is pending. */
   requestId: RequestId | null
   /** Whether the member has not been in any generation yet, and so owns no partitions. */
   isNew: boolean
@@ -52,7 +52,7 @@ const NEVER = Number.POSITIVE_INFINITY
 export class ClassicGroup {
   readonly #groupId: string
   readonly #members = new Map<string, Member>()
-  /** Member ids issued with MEMBER_ID_REQUIRED and not used yet, with their expiry time. */
+  /** Expiry time of each member id issued with MEMBER_ID_REQUIRED and not used yet. */
   readonly #pendingIds = new Map<string, number>()
   #stored: Generation | null
   #phase: ClassicPhase
@@ -61,7 +61,6 @@ export class ClassicGroup {
   #protocol: string
   #leaderId: string
   #joinDeadlineMs = NEVER
-  /** The end of group.initial.rebalance.delay.ms. */
   #initialDelayEndMs: number | null = null
 
   /** @param stored null for a new group. Stored members get a full session timeout to find this coordinator. */
@@ -112,7 +111,7 @@ export class ClassicGroup {
     return this.#protocol
   }
 
-  /** Wall-clock time at which the last generation was stored. */
+  /** When the last generation was stored (wall clock). */
   get changedAtMs(): number {
     return this.#stored?.changedAtMs ?? 0
   }
@@ -196,7 +195,7 @@ export class ClassicGroup {
     return this.#phase === 'joining'
   }
 
-  /** Allowed while joining, because members commit before they rejoin. A commit counts as a heartbeat. */
+  /** Offset commits are allowed during the join phase, because members commit before they rejoin. They count as heartbeats. */
   validateCommit(request: MemberGeneration, ctx: CoordinatorContext): void {
     const member = this.#validateMember(request)
     if (this.#phase === 'syncing') throw this.#rebalanceError()
@@ -265,7 +264,7 @@ export class ClassicGroup {
     return [...this.#members.values()]
   }
 
-  /** The member that this join replaces: itself, or the previous process of a static member. */
+  /** The existing member that a JoinGroup replaces: the same member id, or a static member's previous process. */
   #replacedMember({ info, isIdNew }: JoinRequest, { nowMs }: CoordinatorContext): Member | undefined {
     if (isIdNew) return this.#findStatic(info)
     if (info.instanceId === null && nowMs < (this.#pendingIds.get(info.memberId) ?? nowMs)) return undefined
@@ -300,7 +299,7 @@ export class ClassicGroup {
   }
 
   #keepsGeneration(previous: Member, member: Member): boolean {
-    // A restarted static member owns no partitions, so its metadata differs. Compare only the topics.
+    // A restarted static member reports no owned partitions, so compare only its subscribed topics, not all its metadata.
     if (previous.info.memberId !== member.info.memberId)
       return (
         this.#phase === 'stable' &&
@@ -369,7 +368,6 @@ export class ClassicGroup {
     this.#rebalance(ctx)
   }
 
-  /** Starts a rebalance unless one is in progress, and completes the join phase once all members have joined. */
   #rebalance(ctx: CoordinatorContext): void {
     this.#prepareRebalance(ctx)
     if (this.#joinDeadlineMs === NEVER) this.#joinDeadlineMs = this.#rebalanceEndMs(ctx)
@@ -467,7 +465,7 @@ export class ClassicGroup {
       : this.#memberList.find(({ info }) => info.instanceId === instanceId)
   }
 
-  /** Looks up a member. The instance id is checked only if given, since older request versions lack it. */
+  /** The instance id is checked only if given, since older request versions lack it. */
   #find(name: MemberIdentity): Member | VltavaError {
     const member = this.#members.get(name.memberId)
     if (member !== undefined && (name.instanceId === null || name.instanceId === member.info.instanceId))

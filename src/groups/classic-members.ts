@@ -16,7 +16,7 @@ const MEMBER_FIXED_BYTES = 24
 
 type Members = readonly { readonly protocols: readonly Protocol[] }[]
 
-/** Each member votes for its first protocol that all support; the current one wins a tie. @returns null if none is shared */
+/** Each member votes for its preferred protocol among those that all support; `current` wins a tie. null if none is shared. */
 export function selectProtocol(members: Members, current: string): string | null {
   const shared = (members[0]?.protocols ?? []).filter(({ name }) =>
     members.every(({ protocols }) => protocols.some((own) => own.name === name)),

@@ -1,5 +1,4 @@
-// Requests and results of the classic group protocol. JoinGroup and SyncGroup wait for other members, so each carries a
-// `RequestId` that gets exactly one `Reply`, from the same operation or a later one.
+// JoinGroup and SyncGroup wait for other members, so each has a `RequestId` that gets exactly one `Reply`, now or later.
 import type { VltavaError } from '../model/errors.ts'
 import type { ClassicMemberInfo, GenerationMember } from './group-records.ts'
 
@@ -13,7 +12,7 @@ export interface Protocol {
 
 export interface JoinRequest {
   readonly info: ClassicMemberInfo
-  /** Whether the request had no member id, so that the one in `info` was just generated. */
+  /** Whether the coordinator just generated the member id, because the request had none. */
   readonly isIdNew: boolean
   /** The client supports MEMBER_ID_REQUIRED, so a lost response leaves no ghost member (KIP-394). */
   readonly canConfirmId: boolean
@@ -43,7 +42,7 @@ export interface MemberGeneration extends MemberIdentity {
 export interface SyncRequest extends MemberGeneration {
   readonly protocolType: string | null
   readonly protocol: string | null
-  /** By member id. Ignored unless the leader sends it. */
+  /** Keyed by member id. Ignored unless the group leader sends it. */
   readonly assignments: ReadonlyMap<string, Uint8Array>
 }
 

@@ -1,10 +1,8 @@
-// A group's committed offsets. As in Kafka, keys hold the topic name; the topic id in the value detects a recreated topic.
-//
-// A group that consumed a deleted topic must read a recreated one from the beginning, even if no member runs at the time. So the
-// offsets of a deleted topic are replaced by markers, which keep the old id and expire like committed offsets:
-// - While no topic has the name, there is one marker with offset -1, hidden from all clients.
-// - Once it is recreated, each partition has a marker with offset 0 until its first commit. Kafka clients and tools see a
-//   committed offset. Native members see none, and start at the log start offset.
+// A group's committed offsets. As in Kafka, keys hold the topic name; the topic id in the value detects a recreated topic, which
+// the group must read from the beginning even if no member runs at the time. So a deleted topic's offsets are replaced by
+// placeholders, which keep the old id and expire like committed offsets. While no topic has the name, there is one, with offset
+// -1, hidden from all clients. Once it is recreated, each partition has one with offset 0 until its first commit. Kafka clients
+// see that as a committed offset; native members see none, and start at the log start offset.
 import type { PartitionIndex, TopicId, TopicName } from '../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX, TOPICS_PER_GROUP_MAX } from '../model/limits.ts'
 import type { CoordinatorContext, TopicInfo } from './context.ts'
@@ -16,7 +14,7 @@ import type { PartitionSet } from './partition-sets.ts'
 export class CommittedOffsets {
   readonly #groupId: string
   readonly #topics: StoredGroup['offsets']
-  /** For each topic with deletion markers (see above), the id of the recreated topic; null while there is none. */
+  /** Maps the name of a deleted topic that the group consumed to the recreated topic's id; null until it is recreated. */
   readonly #currentIds = new Map<TopicName, TopicId | null>()
   #size = 0
   #offsetsBytes = 0
@@ -67,7 +65,10 @@ export class CommittedOffsets {
     ctx.records.push({ type: 'offset', groupId: this.#groupId, topic, partition, value })
   }
 
-  /** Replaces the offsets of deleted topics with markers. Call after topics were created or deleted. */
+  /**
+   * Replaces offsets of deleted topics with placeholders, so that a recreated topic is read from the start. Call on topic
+   * changes.
+   */
   markDeletedTopics(ctx: CoordinatorContext): void {
     const deleted: { readonly topic: TopicName; readonly committedAtMs: number }[] = []
     this.#currentIds.clear()
@@ -90,7 +91,7 @@ export class CommittedOffsets {
     for (const { topic } of oldest) this.put({ topic, partition: 0 }, null, ctx)
   }
 
-  /** Deletes all offsets of each matching topic. A single missing offset would look like a new partition, which is reread. */
+  /** Deletes offsets by whole topic: a partition that alone lacked an offset would look new, and be consumed again. */
   dropTopics(test: (topic: TopicName, committedAtMs: number) => boolean, ctx: CoordinatorContext): void {
     for (const [topic, offsets] of this.#topics) {
       const newestMs = Math.max(...Array.from(offsets.values(), ({ committedAtMs }) => committedAtMs))
@@ -121,7 +122,10 @@ export class CommittedOffsets {
     return [...found.values()]
   }
 
-  /** Writes markers before tombstones, so that every prefix of the records still shows that the group consumed the topic. */
+  /**
+   * Writes a deleted topic's placeholder offsets before its tombstones, so a partial write still shows that the group consumed
+   * it.
+   */
   #putMarkers(
     {
       topic,

@@ -25,7 +25,7 @@ export interface GroupTimeouts {
   readonly sessionTimeoutMs: number
   readonly disconnectGraceMs: number
   readonly failoverGraceMs: number
-  /** This and the next two settings apply to classic groups only. */
+  /** Classic groups only, like the session timeout bounds below. */
   readonly initialRebalanceDelayMs: number
   readonly sessionTimeoutMinMs: number
   readonly sessionTimeoutMaxMs: number
@@ -41,7 +41,7 @@ export interface CoordinatorContext {
   readonly freeOffsetBytes?: number
   /** Records to commit to __consumer_offsets before any response is sent. Every prefix replays to a valid group. */
   readonly records: GroupRecord[]
-  /** Members that should send a heartbeat now. */
+  /** Ids of the members to ask for an immediate heartbeat. */
   readonly notified: string[]
   readonly removed: { readonly memberId: string; readonly reason: string }[]
   readonly replies: Reply[]

@@ -24,7 +24,7 @@ export interface MemberMetadata {
   readonly pattern?: string | undefined
 }
 
-/** Maps each partition to the member epoch in which it was assigned (KIP-1251). */
+/** The member epoch in which each partition was assigned (KIP-1251). */
 export type PartitionEpochs = ReadonlyMap<PartitionKey, number>
 
 /** The member epoch of a static member that left temporarily. */
@@ -64,7 +64,7 @@ export interface Generation {
   readonly members: readonly GenerationMember[]
 }
 
-/** A decoded __consumer_offsets record. A null value is a tombstone. */
+/** A null value is a tombstone. */
 export type GroupRecord = { readonly groupId: string } & (
   | {
       readonly type: 'offset'
@@ -78,10 +78,9 @@ export type GroupRecord = { readonly groupId: string } & (
   | { readonly type: 'assignment'; readonly memberId: string; readonly value: CurrentAssignment | null }
 )
 
-/** The state of one group, replayed from its records. */
 export class StoredGroup {
   epoch: number | null = null
-  /** Timestamp of the epoch record. */
+  /** When the group epoch last changed. */
   changedAtMs = 0
   classic: Generation | null = null
   readonly members = new Map<string, MemberMetadata>()

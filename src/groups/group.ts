@@ -24,7 +24,7 @@ import { committedOffsetBytes, GROUP_BYTES } from './memory-sizes.ts'
 export interface OffsetToCommit extends TopicPartition {
   readonly offset: Offset
   readonly leaderEpoch: LeaderEpoch
-  /** Whether the committed offset may decrease. */
+  /** Whether the commit may lower the offset. */
   readonly rewind: boolean
   readonly metadata?: string | undefined
 }
@@ -82,7 +82,6 @@ export class Group {
     return this.#classic
   }
 
-  /** The membership state of whichever protocol the group uses. */
   get active(): Membership | ClassicGroup {
     return this.#classic ?? this.#members
   }
@@ -136,7 +135,7 @@ export class Group {
     throw new VltavaError('GROUP_ID_NOT_FOUND', `There is no group ${JSON.stringify(this.groupId)}.`)
   }
 
-  /** @throws VltavaError UNKNOWN_MEMBER_ID, so that a classic member rejoins and learns the real cause */
+  /** @throws VltavaError UNKNOWN_MEMBER_ID if the group is not classic; the client then rejoins and learns the real cause */
   requireClassic(): ClassicGroup {
     if (this.#classic === null) throw unknownMember(this.groupId)
     return this.#classic
@@ -162,7 +161,7 @@ export class Group {
       }
       return { topic, entry, error }
     })
-    // Initial offsets are all-or-nothing per topic.
+    // A commit of a topic's starting offsets succeeds for all its partitions or for none.
     const failed = new Map<string, CommitError>()
     if (initial) for (const each of checked) if (each?.error) failed.set(each.topic, each.error)
     return checked.map((each) => {
@@ -183,7 +182,7 @@ export class Group {
     })
   }
 
-  /** @returns the subscribed topics, whose offsets are kept @throws VltavaError NON_EMPTY_GROUP if they are unknown */
+  /** @returns the subscribed topics, whose offsets are kept @throws VltavaError NON_EMPTY_GROUP if subscriptions are unknown */
   deleteOffsets(
     targets: readonly { readonly topic: TopicName; readonly partition: PartitionIndex }[],
     ctx: CoordinatorContext,

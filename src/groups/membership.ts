@@ -47,10 +47,10 @@ interface Member {
   metadata: MemberMetadata
   subscriptionBytes: number
   current: CurrentAssignment
-  /** This member's part of the target assignment. */
+  /** The partitions that the assignor wants this member to own. */
   target: PartitionKey[]
   isConnected: boolean
-  /** Whether the member was already asked to heartbeat immediately since its last heartbeat. */
+  /** Whether the coordinator has already asked the member to send its next heartbeat early. */
   isNotified: boolean
   sessionEndMs: number
   revokeDeadlineMs: number
@@ -61,8 +61,8 @@ export type MemberState = Readonly<Pick<Member, 'metadata' | 'current' | 'target
 
 const NEVER = Number.POSITIVE_INFINITY
 /**
- * Computing a target assignment takes about 1 µs per partition or subscribed topic. Larger groups than this pause ten times that
- * long between computations, or a thousand simultaneous joins would stall the broker for seconds.
+ * Groups with more partitions plus subscribed topics than this rate-limit the assignor to about a tenth of the time (it takes 1
+ * µs per item). Otherwise a thousand simultaneous joins would stall the broker for seconds.
  */
 const LARGE_GROUP_ITEMS = 500
 const PAUSE_PER_ITEM_MS = 0.01
@@ -73,7 +73,7 @@ export class Membership {
   readonly #ownedPartitions = new Set<PartitionKey>()
   #target = new Map<PartitionKey, string>()
   #topics = new Set<TopicName>()
-  /** `topicsFingerprint` when the target was computed. */
+  /** The state of the subscribed topics when the target assignment was last computed. */
   #fingerprint = ''
   #epoch: number
   #changedAtMs: number
@@ -117,7 +117,7 @@ export class Membership {
     return this.#epoch
   }
 
-  /** Wall-clock time of the last epoch change. */
+  /** When the group epoch last changed (wall clock). */
   get changedAtMs(): number {
     return this.#changedAtMs
   }
@@ -135,7 +135,7 @@ export class Membership {
     return !this.#isTargetStale && this.#memberList.every(isAtTarget) ? 'stable' : 'reconciling'
   }
 
-  /** When `expire` will compute a postponed target assignment. */
+  /** When the rate-limited assignor must run next; Infinity if the target assignment is current. */
   get targetDueMs(): number {
     return this.#isTargetStale ? this.#nextTargetAtMs : NEVER
   }
@@ -204,7 +204,7 @@ export class Membership {
   topicsChanged(ctx: CoordinatorContext): void {
     if (topicsFingerprint(this.#topics, ctx.catalog) === this.#fingerprint) return
     this.#rebalance(ctx)
-    // Each member's `missingTopics` may have changed too.
+    // Notify all members: heartbeat responses also list the subscribed topics that do not exist.
     for (const member of this.#members.values()) notify(member, ctx)
   }
 
@@ -278,7 +278,7 @@ export class Membership {
       )
     const isSame = isSameSubscription(member.metadata, metadata)
     if (!isSame) this.#checkSubscription(metadata, member, ctx)
-    // Suppress notifications: the heartbeat response carries all changes.
+    // Do not ask this member for another heartbeat: the response to this one carries all changes.
     member.isNotified = true
     if (!isSame) this.#updateMetadata(member, metadata, ctx)
     return member

@@ -3,13 +3,12 @@ import type { MemberMetadata } from './group-records.ts'
 
 /** Per group, excluding members and offsets. */
 export const GROUP_BYTES = 1_536
-/** Per topic with committed offsets. */
 export const COMMITTED_TOPIC_BYTES = 256
 /** Per member, including its ids and connection state. */
 export const MEMBER_BYTES = 2_048
 /** Per partition, in both the target and the current assignment. */
 export const ASSIGNED_PARTITION_BYTES = 160
-/** Overhead of a Uint8Array. */
+/** Overhead of a Uint8Array, excluding its contents. */
 export const BUFFER_BYTES = 256
 
 const OFFSET_BYTES = 192

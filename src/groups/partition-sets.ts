@@ -1,4 +1,3 @@
-// Converts between sets of partition keys and the per-topic lists of messages and records.
 import {
   type PartitionIndex,
   type PartitionKey,

@@ -15,7 +15,7 @@ export interface ReconcileTarget {
   readonly free: readonly PartitionKey[]
 }
 
-/** An older member epoch is accepted only if lost responses explain it. */
+/** Accepts an older member epoch only if the member may just have missed heartbeat responses. */
 export function isAcceptableEpoch(
   current: CurrentAssignment,
   { memberEpoch, owned }: ReportedState,
@@ -35,7 +35,8 @@ export function reconcile(
   if (toRevoke.size + current.revoking.size + free.length === 0) return current
   const owned = toKeys(reported.owned)
   const pending = filterEpochs(current.revoking, (key) => owned.has(key))
-  // Release acknowledged partitions now. Further revocations wait, so that each gets its own deadline.
+  // Free the partitions that the member has given up. Revoke no others until it gives up the rest, so each round gets a full
+  // timeout.
   if (pending.size > 0)
     return pending.size === current.revoking.size ? current : { ...current, revoking: pending }
   const assigned = filterEpochs(current.assigned, isInTarget)

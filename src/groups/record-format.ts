@@ -36,7 +36,7 @@ import { byTopic } from './partition-sets.ts'
  * ConsumerGroupCurrentMemberAssignment keys.
  */
 const KEY_TYPES = { offset: 1, classic: 2, epoch: 3, member: 5, assignment: 8 } as const
-/** The schema versions written. Offsets have the topic id from version 4, which Kafka writes since 4.1. */
+/** The schema versions that Vltava writes. Offset version 4 (Kafka 4.1) adds the topic id. */
 const VERSIONS = { offset: 4, classic: 3, epoch: 0, member: 0, assignment: 0 } as const
 const CLASSIC_FLEXIBLE_FROM = 4
 const MEMBER_STATES = { stable: 0, unrevoked: 1 } as const

@@ -20,7 +20,7 @@ export function selectAssignor(members: Members): AssignorName {
   return votes('range') > votes('uniform') ? 'range' : 'uniform'
 }
 
-/** Compares two subscriptions, ignoring the member's host, which may change on reconnect. */
+/** Ignores the member's host, which may change on reconnect. */
 export function isSameSubscription(a: MemberMetadata, b: MemberMetadata): boolean {
   if (a.rack !== b.rack || a.assignor !== b.assignor || a.rebalanceTimeoutMs !== b.rebalanceTimeoutMs)
     return false

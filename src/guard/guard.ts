@@ -1,4 +1,4 @@
-// Authentication, authorization, quotas and audit, shared by both protocols and both roles.
+// Authentication, authorization, quotas and audit, for native and Kafka clients on brokers and controllers.
 
 import type { Authorizer } from './acl/authorizer.ts'
 import type { Authenticator } from './authentication/authenticator.ts'
@@ -6,7 +6,7 @@ import type { AuditLog } from './common/audit-log.ts'
 import type { MetadataCache } from './common/metadata-cache.ts'
 import type { QuotaManager } from './quotas/quota-manager.ts'
 
-/** A node's security components. Other nodes, which authenticate with the cluster secret, bypass them. */
+/** Other nodes, which authenticate with the cluster secret, bypass these services. */
 export interface Guard {
   readonly metadata: MetadataCache
   readonly quotas: QuotaManager

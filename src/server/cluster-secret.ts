@@ -9,8 +9,8 @@ import type { NodeConfig } from './config.ts'
 import { readBoundedFileSync } from './security/bounded-file.ts'
 
 /**
- * Returns null if no secret is configured. A new node rejects a file with an ambiguous encoding; a node that has data only logs a
- * warning, so that it keeps its secret.
+ * Returns null if no secret is configured. A secret file with an encoding problem (UTF-16, quotes) is rejected on a new node; a
+ * node that has data only warns, so that it keeps its secret.
  * @throws VltavaError INVALID_CONFIG naming the source and the problem, never the secret.
  */
 export function readClusterSecret({ texts, secretSource = '' }: NodeConfig, log: Log): Uint8Array | null {
@@ -64,7 +64,7 @@ function normalizeSecret(raw: Buffer): Uint8Array {
   return new TextEncoder().encode(raw.toString('utf8').trim())
 }
 
-/** Explains why identical-looking files could yield different secrets, or different files the same one; null if they cannot. */
+/** Describes an encoding or quoting problem that could make the secret differ from what the operator intended; null if none. */
 function findAmbiguity(raw: Buffer): string | null {
   if (detectEncoding(raw) !== 'utf-8')
     return 'is saved as UTF-16, so that it differs from the same text in UTF-8'

@@ -27,8 +27,8 @@ const PROBLEMS: Readonly<Partial<Record<ErrorCode, string>>> = {
 }
 
 /**
- * Reads a configuration file. `log: { dir: /data }` is the same as `log.dir: /data`.
- * @throws VltavaError INVALID_CONFIG naming the file, the line and what is wrong there.
+ * `log: { dir: /data }` is the same as `log.dir: /data`.
+ * @throws VltavaError INVALID_CONFIG naming the file, line and problem.
  */
 export async function readConfigFile(path: string): Promise<ConfigFile> {
   let bytes: Uint8Array
@@ -52,7 +52,7 @@ export async function readConfigFile(path: string): Promise<ConfigFile> {
   return new SettingsReader({ path, text, yaml, document, lines }).read()
 }
 
-/** Estimates the entry count from the punctuation outside comment lines. */
+/** Estimates the number of YAML keys and list items without parsing. */
 function countEntries(text: string): number {
   return text.replaceAll(/^ *#.*/gm, '').match(/[-:?]\s|":|[[{,]/g)?.length ?? 0
 }
@@ -177,7 +177,6 @@ function scalarNumber(scalar: Scalar): Value {
   return typeof scalar.value === 'number' ? scalar.value : scalarText(scalar)
 }
 
-/** Decoders substitute this character for invalid bytes. */
 const REPLACEMENT = '\ufffd'
 
 function hasInvalidBytes(text: string): boolean {

@@ -1,4 +1,3 @@
-// Resolves a setting from its sources, in order of precedence: command line, environment, file.
 import type { NodeSettingName } from '../metadata/settings/node-settings.ts'
 import { VltavaError } from '../model/errors.ts'
 import { environmentVariable } from './setting-names.ts'
@@ -19,7 +18,6 @@ export interface ConfigSources {
   } | null
 }
 
-/** A setting's raw value and its origin, for error messages. */
 export interface SourcedValue {
   readonly value: string | number | boolean
   readonly source: string
@@ -40,7 +38,6 @@ export function checkSources(sources: ConfigSources): void {
   )
 }
 
-/** The file and line of a key, for error messages. */
 export function fileLocation(file: NonNullable<ConfigSources['file']>, name: string): string {
   const line = file.lines?.[name]
   return line === undefined ? file.path : `${file.path}, line ${line}`
@@ -90,7 +87,7 @@ function emptyValue({ source }: SourcedValue): VltavaError {
   )
 }
 
-/** All values supplied for a setting, highest precedence first. */
+/** Highest precedence first: command line, environment, file. */
 function suppliedValues(
   name: NodeSettingName,
   sources: ConfigSources,

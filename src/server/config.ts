@@ -172,8 +172,8 @@ function withHomePaths(config: NodeConfig): NodeConfig {
 }
 
 /**
- * Expands `~` as a shell does. An existing file or directory with that literal name wins: release 0.1.0 put its data there.
- * @throws VltavaError INVALID_CONFIG for the home of another user.
+ * Expands `~`, unless a path with that literal name exists: release 0.1.0 put its data there.
+ * @throws VltavaError INVALID_CONFIG for `~user`.
  */
 export function homePath(path: string, source: string): string {
   if (!path.startsWith('~') || existsSync(path)) return path

@@ -17,7 +17,6 @@ export interface HealthOptions {
   /** Why the node rejects writes; null if it accepts them. */
   readonly readOnlyReason: () => string | null
   readonly isMetadataStale?: () => boolean
-  /** Warnings about TLS and authentication. */
   readonly warnings?: (() => readonly string[]) | undefined
 }
 
@@ -73,7 +72,6 @@ export interface BrokerReadiness {
 
 export interface Readiness {
   readonly ready: boolean
-  /** Why the node is not ready; null if it is. */
   readonly reason: string | null
   readonly broker: BrokerReadiness | null
   readonly controller: { readonly leaderKnown: boolean } | null

@@ -10,8 +10,8 @@ const STDERR = 2
 const PINO_FIELDS: ReadonlySet<string> = new Set(['level', 'time', 'event'])
 
 /**
- * Converts fields for pino. Errors become stack traces with causes, as pino would print {}. A name that is already in the line
- * gets the prefix "other", because JSON parsers keep only the last duplicate key.
+ * Errors become stack traces with causes, as pino would print {}. A field whose name the log line already uses gets the prefix
+ * "other", because JSON parsers keep only the last duplicate key.
  */
 function toPinoFields(fields: LogFields | undefined, taken: ReadonlySet<string>): Record<string, unknown> {
   const copy: Record<string, unknown> = {}
@@ -35,7 +35,7 @@ function adapt(logger: Logger, taken: ReadonlySet<string>): Log {
   }
 }
 
-/** Formats the dropped-lines warning as pino would; it is written at any log level. */
+/** The warning that log lines were dropped, in pino's format. It is written at any log level. */
 function lostLines(lines: number): string {
   return `{"level":"warn"${pino.stdTimeFunctions.isoTime()},"lines":${lines},"event":"log-lines-lost"}\n`
 }

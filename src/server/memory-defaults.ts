@@ -1,9 +1,9 @@
-// Caps the defaults of memory settings at their budgets. Explicitly configured values are not changed.
+// Caps the default of each memory setting at its share of the node's memory. Explicit values are not changed.
 import type { IntegerSettingName } from '../metadata/settings/node-settings.ts'
 import { budgetBytes, METADATA_LOG_FACTOR } from '../model/memory-budgets.ts'
 import type { NodeConfig } from './config.ts'
 
-/** The smallest value that each of these settings works with. */
+/** No default is lowered below this, the smallest value that these settings work with. */
 const MIN_BYTES = 1024 * 1024
 
 export function withMemoryDefaults(config: NodeConfig, memoryMaxBytes: number): NodeConfig {

@@ -15,7 +15,7 @@ export function decodeMetadataBatch(entry: Uint8Array): readonly MetadataRecord[
   return decodeWire(metadataBatchSchema, entry)
 }
 
-/** A user change is always a batch of one record, so it starts with these msgpack bytes: an array of one, an array of two. */
+/** The msgpack headers (array of one, array of two) that start a single-record batch, as every SCRAM user change is. */
 const SINGLE_RECORD_PREFIX = [0x91, 0x92] as const
 
 /** Whether a record value from any log is a metadata entry that contains SCRAM credentials. */
@@ -31,7 +31,7 @@ export function containsCredentials(value: Uint8Array | null): boolean {
   }
 }
 
-/** Down-converts a response for an older client, which cannot decode newer metadata records. */
+/** An older client cannot decode newer metadata records. */
 export function downConvert(
   { apiVersion }: Pick<Call<typeof readMetadataLog>, 'apiVersion'>,
   { body }: { readonly body: ResponseOf<typeof readMetadataLog> },

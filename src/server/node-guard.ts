@@ -17,11 +17,10 @@ export interface GuardOptions {
   readonly environment: Environment
   readonly config: NodeConfig
   readonly secret: Uint8Array
-  /** A getter, because the broker is created after the guard. Returns null on a controller-only node. */
+  /** A getter, because the broker is created later. Returns null on a controller-only node. */
   readonly broker: () => BrokerNode | null
 }
 
-/** Creates a node's authenticator, authorizer, quotas and audit log. */
 export function makeGuard(options: GuardOptions): Guard {
   const metadata = new MetadataCache()
   const audit = new AuditLog(options.environment)

@@ -108,7 +108,7 @@ export class NodeServer {
     const secret = resolveSecret(options)
     const network = await secureNetwork(environment, config)
     const secured = { ...options, config, environment: network?.environment ?? environment, network }
-    // These settings follow the broker's metadata, since the disk limits apply only to its partitions.
+    // Dynamic config changes come from the broker role's metadata, since disk limits apply only to its partitions.
     const current = new CurrentSettings(config)
     const directory = await LogDirectory.open({
       ...environment,
@@ -260,7 +260,7 @@ async function assemble(
   const listener = await listen({ options, roles, directory, onChannel })
   const listeners = [listener, await loopback.listen({ host: 'self', port: 1, onChannel })]
   const { url, isGuess: isUrlGuess } = resolveAdvertisedUrl(config, listener)
-  // Skip the warning on a single node (no secret), where each client is given the address that it connected to.
+  // A single node (no cluster secret) needs no advertised URL: each client is given the address that it connected to.
   if (isUrlGuess && options.secret !== null)
     log.warn('advertised-url-guessed', { url, reason: GUESSED_URL_WARNING })
   const voters = config.peers ?? [{ nodeId: identity.nodeId, url }]
@@ -330,7 +330,6 @@ function listen(parts: {
 function makeRoles(parts: {
   readonly options: NodeServerOptions
   readonly directory: LogDirectory
-  /** The dynamic settings of the broker and its data directory. */
   readonly current: CurrentSettings
   readonly peers: PeerConnections
   readonly voters: readonly PeerAddress[]

@@ -22,7 +22,6 @@ export interface PeerConnectionsOptions {
   readonly clusterId: () => ClusterId | null
   /** An in-memory transport through which a combined node reaches its own controller. */
   readonly loopback: { readonly transport: Transport; readonly url: string }
-  /** The configured address of another node; null if there is none. */
   readonly configuredUrl: (nodeId: NodeId) => string | null
 }
 
@@ -141,7 +140,7 @@ export class PeerConnections {
         'CONNECTION_FAILED',
         `Node ${this.#options.nodeId} has no link to node ${nodeId}.`,
       )
-    // Do not relay to an older controller: it cannot detect ISR changes that arrive out of order over two connections.
+    // Do not relay to a controller of an older release: it cannot detect ISR changes reordered across two connections.
     if (!open.supports(openRelay))
       throw new VltavaError('UNSUPPORTED_VERSION', `Node ${nodeId} runs a release without relays.`)
     const { signal } = this.#closing

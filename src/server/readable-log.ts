@@ -13,7 +13,7 @@ function formatValue(value: unknown): string {
 
 /** Field names that may hold a stack trace. Other fields could contain client input that only looks like one. */
 const ERROR_FIELD = /^(?:error|cause)$|(?:Error|Cause)$/
-/** Line breaks between stack frames. Others are part of an error message, which may quote client input. */
+/** Matches line breaks between stack frames, but not those in an error message, which may quote client input. */
 const STACK_BREAK = /\n(?= {4}at | *[Cc]aused by)/
 
 /** Stack traces are printed below the log line, one frame per line; all other values stay inline. */

@@ -4,7 +4,7 @@ import { shareDescriptors } from '../model/descriptor-shares.ts'
 import { budgetBytes } from '../model/memory-budgets.ts'
 import { LOG_DIRECTORY_SETTINGS_DEFAULT, type LogDirectorySettings } from '../storage/log-directory.ts'
 
-/** How long a broker waits for a controller response before it tries another controller. */
+/** After this, a broker tries another controller. */
 const CONTROLLER_REQUEST_TIMEOUT_MS = 2_000
 
 /** The heartbeat timeout is the session timeout divided by this. */
@@ -12,7 +12,7 @@ const HEARTBEATS_PER_SESSION = 4
 
 export function brokerSettings(current: CurrentSettings): BrokerSettings {
   const heartbeatShareMs = Math.floor(current.value('broker.session.timeout.ms') / HEARTBEATS_PER_SESSION)
-  // Extend the object in place: a copy would not see dynamic config changes.
+  // Mutate the settings object: a copy would not see dynamic config changes.
   return Object.assign(current.of('broker'), {
     controllerRequestTimeoutMs: CONTROLLER_REQUEST_TIMEOUT_MS,
     heartbeatTimeoutMs: Math.min(CONTROLLER_REQUEST_TIMEOUT_MS, Math.max(1, heartbeatShareMs)),

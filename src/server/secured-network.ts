@@ -10,14 +10,14 @@ import { loadCaFile } from './security/tls-files.ts'
 
 export interface SecuredNetwork {
   readonly environment: Environment
-  /** Security warnings for GET /readyz and `cluster status`. */
+  /** Shown by GET /readyz and `cluster status`. */
   readonly warnings: () => readonly string[]
   /** Must be called before the roles start. */
   start(metadata: MetadataCache): void
   stop(): void
 }
 
-/** Returns null for an in-memory network. @throws VltavaError INVALID_CONFIG */
+/** Returns null for a simulated network. @throws VltavaError INVALID_CONFIG */
 export async function secureNetwork(
   environment: Environment,
   config: NodeConfig,

@@ -1,4 +1,3 @@
-// Environment variable names of settings, and "did you mean" suggestions for unknown names.
 import { editDistance } from '../base/edit-distance.ts'
 import {
   isNodeSetting,
@@ -29,7 +28,6 @@ const COMMON_MISTAKES: ReadonlyMap<string, NodeSettingName> = new Map([
 /** A suggestion may differ from the given name in at most this many of every ten characters. */
 const MAX_EDITS_PER_TEN = 3
 
-/** The setting that was most likely meant; null if none is similar. */
 export function nearestSetting(name: string): NodeSettingName | null {
   const given = name.toLowerCase().replaceAll(/[-_]/g, '.')
   const other = COMMON_MISTAKES.get(given)
@@ -82,7 +80,7 @@ function isKubernetesVariable(name: string, value: string): boolean {
 
 export interface UnknownName {
   readonly name: string
-  /** The suggested name; null if none is similar. */
+  /** The setting to suggest; null if none is similar. */
   readonly meant: string | null
 }
 
@@ -93,7 +91,6 @@ export function unknownFlags(flags: object): readonly UnknownName[] {
     .map((name) => ({ name, meant: nearestSetting(name) }))
 }
 
-/** VLTAVA_* environment variables that match no setting, each with a suggestion. */
 export function unknownVariables(
   environment: Readonly<Record<string, string | number | boolean | null | undefined>>,
 ): readonly UnknownName[] {

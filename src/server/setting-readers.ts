@@ -1,4 +1,3 @@
-// Parses and normalizes settings that are lists, addresses or names.
 import { splitList } from '../base/text-list.ts'
 import type { TextSetting } from '../metadata/settings/node-settings.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'
@@ -15,7 +14,7 @@ export interface PeerAddress {
   readonly url: string
 }
 
-/** Normalizes a value according to the setting's `form`; without one it is unchanged. */
+/** Parses a list, address or name setting into canonical text. Without a `form`, the text is unchanged. */
 export function readSetting(form: TextSetting['form'], text: string): ParseResult {
   return form === undefined ? { text } : READERS[form](text)
 }
@@ -44,7 +43,7 @@ const readVoters: SettingReader = (text) => {
   return { text: peers.map(({ nodeId, url }) => `${nodeId}@${url.replace(/^ws:\/\//, '')}`).join(',') }
 }
 
-/** Parses a voter list that was already validated. */
+/** The voter list must already be validated. */
 export function parseVoters(text: string): readonly PeerAddress[] {
   return splitList(text).map((entry) => parsePeer(entry)!)
 }

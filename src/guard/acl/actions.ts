@@ -1,5 +1,5 @@
-// The permission and the quota class of everything that a client can do. Each API of either protocol declares one of these
-// actions, so a native API and its Kafka counterpart cannot drift apart. The permissions are those that Apache Kafka requires.
+// Each client operation's required permission (the same as in Apache Kafka) and quota class. A native API and its Kafka
+// counterpart share one entry, so they cannot drift apart.
 import type { Operation } from '../../access/operations.ts'
 import type { TopicId } from '../../model/ids.ts'
 import type { WireError } from '../../protocol/error-schema.ts'
@@ -20,7 +20,7 @@ export interface Action<Target = void> {
 
 export type TopicRef = string | { readonly topicId: TopicId }
 
-/** Checks an API's action on one resource, for the current caller. */
+/** Checks whether the caller has the permission that an API requires on one resource. */
 export type PermissionCheck<Target = TopicRef> = (target: Target) => WireError | null
 
 export const ACTIONS = {

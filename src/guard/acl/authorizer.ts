@@ -42,7 +42,7 @@ export class Authorizer implements AclSource {
     throw new VltavaError('BROKER_FENCED', 'This node has not loaded the rules yet; try again.')
   }
 
-  /** Whether anything can be denied to this login. Token scopes apply even while the authorizer is off. */
+  /** Whether this client needs authorization checks. An auth token's scopes apply even while ACLs are disabled. */
   restricts({ principal, scopes }: Login): boolean {
     return scopes !== null || this.#isSubjectToAcls(principal)
   }

@@ -8,7 +8,7 @@ import { NATIVE_POLICIES } from './native-policies.ts'
 export function nativeAuthorization(authorizer: Authorizer): RouteAuthorizer {
   return {
     wrap(api, handler) {
-      // The router already restricts these APIs to peers.
+      // Inter-node APIs need no ACL check: the router accepts them only from cluster nodes.
       if (api.caller === 'peer') return handler
       const policy = NATIVE_POLICIES.get(api)
       return (call) => {

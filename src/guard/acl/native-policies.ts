@@ -1,4 +1,4 @@
-// The authorization policy of each native API. An API without one is denied (SEC-29).
+// A native API without an authorization policy is denied (SEC-29).
 
 import { concatBytes } from '../../base/bytes.ts'
 import type { AnyApi } from '../../protocol/api.ts'
@@ -45,12 +45,12 @@ import {
   throwIfDenied,
 } from './native-policy.ts'
 
-/** A fetched partition can wait in its session, so the broker re-authorizes it before each log read (SEC-28). */
+/** A partition stays in its fetch session across requests, so the broker re-authorizes it before each log read (SEC-28). */
 export interface AuthorizedPartition {
   readonly authorize?: () => WireError | null
 }
 
-/** Lag totals cannot be filtered afterwards, so the lag survey handler measures only what the caller may describe. */
+/** Consumer lag totals cannot be filtered afterwards, so the handler sums only groups and topics that the caller may describe. */
 export interface AuthorizedSurvey {
   readonly mayDescribe?: (resource: 'topic' | 'group', name: string) => boolean
 }
@@ -132,7 +132,7 @@ const GROUP_POLICIES: readonly Policy[] = [
   authorizeRequest(findCoordinator, ACTIONS.findCoordinator, ({ groupId }) => groupId),
   policy(groupHeartbeat, ACTIONS.consumeInGroup, ({ body, check, permissions, serve }) => {
     throwIfDenied(check(body.groupId))
-    // A member that cannot read a topic would take its partitions from members that can.
+    // A member without read permission would take partitions away from members that can consume them.
     for (const topic of body.topics) throwIfDenied(permissions.check('read', 'topic', topic))
     return serve()
   }),
@@ -201,7 +201,7 @@ const SURVEY_POLICIES: readonly Policy[] = [
       mayDescribe: (resource, name) => permissions.may('describe', resource, name),
     }
     const { body } = await serve(survey)
-    // Filter again: an ACL may have been removed while the lags were measured.
+    // Filter the groups again: an ACL may have been removed while consumer lag was measured.
     const groups = body.groups
       .filter(({ groupId }) => permissions.may('describe', 'group', groupId))
       .map((group) => ({

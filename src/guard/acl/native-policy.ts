@@ -24,7 +24,7 @@ export interface Policy {
   readonly authorize: (call: PolicyCall<AnyApi, never>) => HandlerResult<AnyApi>
 }
 
-/** Declares the action of an API. `authorize` applies it to the resources that the request names. */
+/** Binds an API to the permission it requires. `authorize` checks it on the resources that a request names. */
 export function policy<A extends AnyApi, Target>(
   api: A,
   action: Action<Target>,
@@ -56,11 +56,11 @@ export function authorizeAll(action: Action, apis: readonly AnyApi[]): readonly 
 interface AuthorizedEntries<Entry> {
   readonly denials: readonly (WireError | null)[]
   readonly allowed: readonly Entry[]
-  /** Merges denied entries back into the results, in request order. */
+  /** Merges the results of allowed partitions with the errors of denied ones, in request order. */
   readonly merge: <Result>(served: readonly Result[], denied: (error: WireError) => Result) => Result[]
 }
 
-/** Splits entries into allowed and denied, checking (and auditing) each topic once. */
+/** Checks (and audits) each topic once, however many partitions it has. */
 export function splitByTopic<Entry extends { readonly topicId: TopicId }>(
   check: PermissionCheck,
   entries: readonly Entry[],

@@ -83,7 +83,7 @@ export class Authenticator {
     return `${cause}. This connection can use ${offered.join(', ') || 'none'}.`
   }
 
-  /** Handles the first SASL message. Throws like `SaslExchange`. */
+  /** Handles the first SASL message. @throws VltavaError SASL_AUTHENTICATION_FAILED, or a retriable error */
   async begin(attempt: LoginAttempt, message: string): Promise<SaslStep> {
     const { mechanism, tls } = attempt
     const bearer = mechanism === 'OAUTHBEARER' ? readBearer(message) : null

@@ -7,7 +7,9 @@ import type { MetadataCache } from '../common/metadata-cache.ts'
 
 /** Failed logins within this window share one controller request. Equals Kafka's connection.failed.authentication.delay.ms. */
 const BATCH_DELAY_MS = 100
-/** Timeout of the controller request, and again of the wait for its metadata. Together they fit in the login timeout. */
+/**
+ * Applies twice: to fetching the controller's commit offset, and to replaying metadata up to it. Both fit in the login timeout.
+ */
 const WAIT_MS = 1_500
 
 export type FetchCommitOffset = (timeoutMs: number) => Promise<MetadataOffset>

@@ -18,7 +18,7 @@ interface WatchedGrant {
   timer: Timer | null
 }
 
-/** Calls back when a connection's grant expires or its password is changed or deleted (SEC-28). */
+/** Calls back when a connection's authentication expires, or its user's password is changed or deleted (SEC-28). */
 export class GrantExpiry {
   readonly #clock: Clock
   readonly #metadata: MetadataCache

@@ -11,11 +11,11 @@ export interface Grant {
   readonly login: Login
   /** Expiry in Unix milliseconds; null for never. */
   readonly expiresAtMs: number | null
-  /** The credential of the client, or of its token's creator. Changing it revokes the grant. */
+  /** The credential of the client, or of the user who created its auth token. Changing it ends the session. */
   readonly password: { readonly user: string; readonly credential: ScramCredential } | null
 }
 
-/** The reply to a SASL message, with either the final grant or the next step. */
+/** The server's reply to a SASL message, with the authentication result or a handler for the next message. */
 export type SaslStep = { readonly reply: string } & (
   | { readonly grant: Grant }
   | { readonly next: SaslExchange }
@@ -24,7 +24,7 @@ export type SaslStep = { readonly reply: string } & (
 /** @throws VltavaError SASL_AUTHENTICATION_FAILED, or a retriable error if the node cannot decide now */
 export type SaslExchange = (message: string) => Promise<SaslStep>
 
-/** Authenticates by client certificate; null if it has no subject or expired after the handshake. */
+/** Returns null if the client certificate has no subject, or expired after the handshake. */
 export function certificateGrant(tls: TlsInfo | null, nowMs: number): Grant | null {
   if (!tls?.subject || nowMs >= (tls.expiresAtMs ?? Number.POSITIVE_INFINITY)) return null
   return {

@@ -22,7 +22,7 @@ export interface LoginSessionOptions {
 export interface SaslReply {
   readonly message: string
   readonly isComplete: boolean
-  /** The session lifetime once complete; null: unlimited. */
+  /** The session lifetime once authenticated; null if unlimited. */
   readonly lifetimeMs: number | null
 }
 
@@ -63,7 +63,7 @@ export class LoginSession {
       throw this.reject('none', `This cluster needs a login. ${REMEDIES[protocol]}`)
   }
 
-  /** Handles the next SASL message of an authentication or re-authentication. Throws like `SaslExchange`. */
+  /** Handles one (re-)authentication message. @throws VltavaError SASL_AUTHENTICATION_FAILED, or a retriable error */
   async step(mechanism: string, message: string): Promise<SaslReply> {
     const inProgress = this.#inProgress
     const attempt = inProgress?.attempt ?? this.#newAttempt(mechanism)
@@ -87,7 +87,9 @@ export class LoginSession {
     }
   }
 
-  /** Awaits a change of users. If it revokes this login, permissions end at once but the response is still sent. */
+  /**
+   * Awaits a request that alters users. If it revokes the caller's own login, permissions end at once but the response is sent.
+   */
   async whileChangingUsers<T>(change: T | Promise<T>): Promise<T> {
     this.#userChanges++
     try {

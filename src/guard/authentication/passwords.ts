@@ -1,4 +1,4 @@
-// An unknown user gets a decoy credential, and so looks exactly like a wrong password (SEC-26).
+// An unknown user is checked against a fake credential, so that the failure looks like a wrong password (SEC-26).
 import {
   authenticationFailed,
   buildServerFirst,
@@ -25,7 +25,7 @@ import { type Grant, requireImage, type SaslStep, usersChangedError } from './gr
 export interface PasswordsOptions {
   readonly environment: { readonly cpu: Cpu; readonly mac: Mac; readonly hashing: Hashing }
   readonly metadata: MetadataCache
-  /** The cluster secret, from which all nodes derive the same decoy credential for an unknown user. */
+  /** The cluster secret, from which all nodes derive the same fake credential for an unknown user. */
   readonly secret: Uint8Array
   readonly catchUp: () => Promise<void>
 }
@@ -39,7 +39,6 @@ export class Passwords {
     this.#options = options
   }
 
-  /** Handles SCRAM's client-first message. */
   challenge(mechanism: ScramMechanism, first: ClientFirst, ownNonce: string): SaslStep {
     const { cpu, mac, hashing } = this.#options.environment
     const hash = SCRAM_HASHES[mechanism]
@@ -62,7 +61,6 @@ export class Passwords {
     return { reply, next }
   }
 
-  /** Verifies a clear-text password. */
   async check(user: string, password: string): Promise<Grant> {
     const { mac, hashing } = this.#options.environment
     const credential = this.#findCredential(user, SCRAM_MECHANISMS)
@@ -80,7 +78,7 @@ export class Passwords {
     return passwordGrant(user, credential)
   }
 
-  /** The user's credential for the first mechanism that has one, or a decoy that matches no password. */
+  /** The user's credential for the first mechanism that has one, or a fake one that matches no password. */
   #findCredential(user: string, mechanisms: readonly ScramMechanism[]): ScramCredential {
     const { environment, metadata, secret } = this.#options
     const mechanism = mechanisms[0]!

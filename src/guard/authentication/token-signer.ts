@@ -12,10 +12,10 @@ export interface Claims {
   readonly sub: string
   /** Unix time in seconds. */
   readonly exp: number
-  /** Only operator tokens have no `aud` and no `scopes`. */
+  /** Absent, like `scopes`, only in the super user tokens that operators sign with the cluster secret. */
   readonly aud?: ClusterId
   readonly scopes?: readonly Scope[]
-  /** A keyed hash of the creator's credential, if the creator logged in with a password. */
+  /** An HMAC of the token creator's credential, if they logged in with a password. */
   readonly stamp?: string
 }
 

@@ -11,7 +11,7 @@ import type { MetadataCache } from '../common/metadata-cache.ts'
 import { type Grant, requireImage } from './grant.ts'
 import { isClusterToken, TokenSigner } from './token-signer.ts'
 
-/** Verifies a JWT from the identity provider. @throws VltavaError SASL_AUTHENTICATION_FAILED, LOGIN_UNAVAILABLE */
+/** @throws VltavaError SASL_AUTHENTICATION_FAILED, LOGIN_UNAVAILABLE */
 export type CheckJwt = (token: string) => Promise<{ readonly user: string; readonly expiresAtMs: number }>
 
 export interface TokensOptions {
@@ -32,7 +32,9 @@ export class Tokens {
     this.#signer = new TokenSigner(options.environment, options.secret)
   }
 
-  /** Issues a token that expires no later than its creator's login. @throws VltavaError INVALID_REQUEST, LOGIN_UNAVAILABLE */
+  /**
+   * Issues an auth token that expires no later than its creator's session. @throws VltavaError INVALID_REQUEST, LOGIN_UNAVAILABLE
+   */
   create(
     creator: Grant,
     { scopes, lifetimeMs }: RequestOf<typeof createToken>,

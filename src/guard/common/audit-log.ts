@@ -61,7 +61,7 @@ interface Environment {
   readonly log: Log
 }
 
-/** Rate-limits one event type. Each line reports in `omitted` how many were suppressed before it. */
+/** Rate-limits the log lines of one audit event type. The `omitted` field counts the lines suppressed in between. */
 class EventLog {
   count = 0
   readonly #name: string

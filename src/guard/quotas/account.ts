@@ -22,7 +22,7 @@ export interface FetchBounds {
   readonly maxWaitMs: number
 }
 
-/** 1% of one second of event loop time. */
+/** The event loop time per second that one point of `request_percentage` allows. */
 const PERCENT_MICROSECONDS = 10_000
 /** A flat charge for unmeasured work: socket I/O, decoding, and everything after a handler's first `await`. */
 const REQUEST_MICROSECONDS = 50
@@ -61,7 +61,6 @@ export class QuotaAccount {
     return Math.ceil(this.#shares[usage]?.value ?? Number.POSITIVE_INFINITY)
   }
 
-  /** Milliseconds until the client is back within its quotas. */
   throttleMs(usage: QuotaUsage): number {
     const shares = this.#shares
     return Math.max(this.debtMs(shares.request), this.debtMs(shares[usage]))
@@ -93,7 +92,7 @@ export class QuotaAccount {
     return this.timed(() => handler(limited))
   }
 
-  /** Limits a response to one second of the quota (or one batch). A larger one would be followed by a long stall. */
+  /** Limits a fetch response to one second's byte quota (or one batch); a larger one would cause a long throttle. */
   #limitFetch(request: FetchBounds, waitedMs: number): FetchBounds {
     const maxBytes = Math.min(request.maxBytes, this.bytesPerSecond('fetch'))
     if (maxBytes === request.maxBytes && waitedMs === 0) return request
@@ -119,7 +118,7 @@ export class QuotaAccount {
   get #shares(): ResolvedQuotas {
     const quotas = this.#options.metadata.image?.quotas ?? null
     if (quotas === null || quotas === this.#quotas) return this.#resolved
-    // Kafka allows 32 KiB client ids. Truncate to a length that still matches no quota entity.
+    // Kafka allows 32 KiB client ids. Truncate to one character over the longest quota name, so that it cannot match by accident.
     const clientId = this.clientId.slice(0, PRINCIPAL_MAX_CHARACTERS + 1)
     const client = { user: userNameOf(this.principal), clientId, ip: null }
     const names = this.#options.users.quotaNames(client.user, quotas)

@@ -1,5 +1,5 @@
-// Connection limits for clients of both protocols. Peers share the port and often an IP address with clients, so a connection is
-// counted only once it is known not to be a peer.
+// Connection limits for native and Kafka clients. Cluster nodes share the port and often an IP address with clients, so a
+// connection is counted only once it is known to be a client's.
 import { resolveQuota } from '../../access/quota-shares.ts'
 import type { Log } from '../../base/log.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
@@ -21,7 +21,7 @@ interface Closable {
 type Limit = keyof ConnectionLimits['rejections']
 
 export class ConnectionLimits {
-  /** Rejected connections since startup, by limit. */
+  /** Connections rejected since startup, by limit. */
   readonly rejections = {
     'max.connections.per.ip': 0,
     'max.connections.per.user': 0,
@@ -44,7 +44,10 @@ export class ConnectionLimits {
     return this.#rates(ip, nowMs).every(([, budget]) => budget.waitMs(nowMs) === 0)
   }
 
-  /** Counts a connection until it closes. A rejected one uses no rate quota. @returns the error if over a limit */
+  /**
+   * Counts a connection until it closes. A rejected one does not count towards the creation rate. @returns the error if over a
+   * limit
+   */
   add(connection: Closable, ip: string): VltavaError | null {
     const { clock, settings } = this.#options
     const open = this.#byAddress.get(ip) ?? 0

@@ -4,7 +4,7 @@ import type { QuotaAccount, QuotaUsage } from './account.ts'
 
 /** How often delayed requests are rechecked for available quota and closed connections. */
 const POLL_MS = 10
-/** With many queues the poll interval grows, to bound its share of the event loop. */
+/** The poll interval is at least 1 ms per this many queues, to bound its CPU use. */
 const QUEUES_PER_MS = 20
 
 export interface DelayedRequest {
@@ -41,7 +41,7 @@ export class DelayedRequests {
   readonly #clock: Clock
   /** The non-empty queues, least recently served first. */
   readonly #queues = new Set<DelayQueue>()
-  /** Quota buckets that a delayed request is waiting for. New requests must queue behind it, or they would starve it. */
+  /** Quota buckets that a delayed request is waiting for. New requests on them are delayed too, so that it does not starve. */
   readonly #contendedBudgets = new Set<string>()
   #bytes = 0
   #timer: Timer | null = null
@@ -90,7 +90,7 @@ export class DelayedRequests {
     request.onRelease(expired, waitedMs)
   }
 
-  /** Stops polling. Delayed requests are dropped when their connections close. */
+  /** Delayed requests are dropped later, when their connections close. */
   stop(): void {
     this.#isStopped = true
     this.#timer?.cancel()
@@ -122,7 +122,7 @@ export class DelayedRequests {
     this.#schedulePoll()
   }
 
-  /** Marks the request's exhausted budgets as contended. @returns whether any of its budgets is contended */
+  /** Records which quota buckets the request waits for. @returns whether any delayed request waits for one of its buckets */
   #isContended({ account, usage }: DelayedRequest): boolean {
     const shares = account.quotasFor(usage)
     for (const share of shares) if (account.debtMs(share) > 0) this.#contendedBudgets.add(share.key)

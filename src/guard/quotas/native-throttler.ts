@@ -19,7 +19,7 @@ const DECODED_BODY_FACTOR = 8
 /** Cap on the reported throttle time, so that a client soon notices a raised quota. */
 const REPORTED_THROTTLE_MAX_MS = 10_000
 const PRODUCE_DELAY_MAX_MS = 15_000
-/** Fetch delays are short: consumers on a connection share one queue, and a point read times out 2 s after its wait. */
+/** Kept short: consumers on a connection share one queue, and a single-partition read times out 2 s after its maximum wait. */
 const FETCH_DELAY_MAX_MS = 1_000
 const REQUEST_DELAY_MAX_MS = 5_000
 
@@ -38,7 +38,7 @@ interface ThrottledCall extends MeteredCall {
 export class NativeThrottler {
   readonly #quotas: QuotaManager
   readonly #account: QuotaAccount
-  /** One queue per quota class, so that a heartbeat never waits behind records. */
+  /** Each kind of request has its own queue, so that a heartbeat never waits behind a throttled produce. */
   readonly #queues: Partial<Record<QuotaClass | 'one-way', DelayQueue>> = {}
   readonly #delayed = new WeakSet<Frame>()
   #backlogBytes = 0
@@ -96,7 +96,10 @@ export class NativeThrottler {
     })
   }
 
-  /** Delays an acks=0 produce, which cannot be rejected. If pausing the socket does not bound memory, the oldest is served. */
+  /**
+   * Delays an acks=0 produce, which cannot be rejected. If memory runs out despite pausing the socket, the oldest are served
+   * early.
+   */
   #delayOneWay(queue: DelayQueue, throttled: ThrottledCall): void {
     const { delayed, heldMaxBytes } = this.#quotas
     this.#delay(queue, throttled)

@@ -1,5 +1,5 @@
-// Quota enforcement for both protocols (KIP-219). A request of any size is served while its budget is positive, and the response
-// reports the resulting debt as throttle time. The next request is delayed until the debt is repaid.
+// Quota enforcement for native and Kafka clients (KIP-219). A request of any size is served while its token bucket is positive.
+// The response's throttle time is how long the bucket needs to become positive again. The next request is delayed until then.
 import { QuotaBudgets } from '../../access/quota-budgets.ts'
 import { QuotaUsers } from '../../access/quota-users.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
@@ -33,7 +33,7 @@ export class QuotaManager {
     this.delayed = new DelayedRequests(options.clock)
   }
 
-  /** Whether quotas apply. Stays true after the last quota is removed until no request is delayed, to preserve order. */
+  /** Whether quotas apply. After the last quota is removed it stays true until delayed requests drain, to keep their order. */
   get isOn(): boolean {
     return (this.#options.metadata.image?.quotas.size ?? 0) > 0 || !this.delayed.isEmpty
   }

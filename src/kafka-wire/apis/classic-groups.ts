@@ -1,4 +1,3 @@
-// The classic group protocol, in which the group leader assigns the partitions.
 import { defineKafkaApi } from '../codec/api.ts'
 import { array, bool, bytes, int8, int16, int32, list, nullable, string } from '../codec/types.ts'
 

@@ -1,4 +1,3 @@
-// The consumer group protocol (KIP-848), in which the coordinator assigns the partitions.
 import { defineKafkaApi } from '../codec/api.ts'
 import { array, bool, int8, int16, int32, list, nullable, string, struct, uuid } from '../codec/types.ts'
 

@@ -1,4 +1,3 @@
-// The APIs for SCRAM credentials and client quotas.
 import { defineKafkaApi } from '../codec/api.ts'
 import { bool, bytes, float64, int8, int16, int32, list, nullable, string } from '../codec/types.ts'
 

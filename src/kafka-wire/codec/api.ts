@@ -1,4 +1,3 @@
-// The definition of a Kafka API: its key, version range, and request and response schemas.
 import { type Decoded, type Encodable, type Field, type Fields, type Struct, struct } from './types.ts'
 
 export interface KafkaApi<Request extends Field = Field, Response extends Field = Field> {
@@ -6,7 +5,6 @@ export interface KafkaApi<Request extends Field = Field, Response extends Field 
   readonly name: string
   readonly minVersion: number
   readonly maxVersion: number
-  /** The minimum version that ApiVersions reports. */
   readonly advertisedMinVersion: number
   /** The first version with compact lengths and tagged fields. */
   readonly flexibleFrom: number
@@ -14,9 +12,9 @@ export interface KafkaApi<Request extends Field = Field, Response extends Field 
   readonly response: Response
 }
 
-/** A decoded request. Fields that its version lacks have their default value. */
+/** Fields that the request's version lacks have their default value. */
 export type RequestOf<Api extends KafkaApi> = Decoded<Api['request']>
-/** A response to encode. The encoder drops fields that the request's version lacks. */
+/** The encoder drops fields that the request's version lacks. */
 export type ResponseOf<Api extends KafkaApi> = Encodable<Api['response']>
 
 export function defineKafkaApi<Request extends Fields, Response extends Fields>(definition: {

@@ -1,4 +1,4 @@
-// Schema-driven encoder. It returns a list of buffers, so that record batches reach the socket without a copy.
+// The encoder returns a list of buffers, so that record batches reach the socket without a copy.
 import { concatBytes, fromBase64Url, viewOf } from '../../base/bytes.ts'
 import { type Encodable, type Field, isInVersion, STRING_MAX_BYTES } from './types.ts'
 
@@ -106,7 +106,7 @@ export class Encoder {
       this.#value(field, given === undefined ? field.default : given)
     }
     if (!this.#flexible) return
-    // No struct has 128 tagged fields, so their count is one byte.
+    // Structs have fewer than 128 tagged fields, so the varint count is one byte.
     const countAt = this.#position
     this.#integer(0, 1)
     for (const field of struct.tagged) {
@@ -126,7 +126,7 @@ export class Encoder {
       for (let i = 0; i < text.length; i++) this.#bytes[at + i] = text.charCodeAt(i)
       return
     }
-    // An error message that quotes the request can exceed the limit. Truncate it at a character boundary.
+    // An error message that quotes the request can exceed Kafka's string limit. Truncate it at a character boundary.
     const bytes = new Uint8Array(Math.min(3 * text.length, STRING_MAX_BYTES))
     const { written } = UTF8.encodeInto(text, bytes)
     this.#length(field, written)

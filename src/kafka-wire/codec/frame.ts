@@ -10,14 +10,14 @@ const FRAME_SIZE_BYTES = 4
 const API_VERSIONS_KEY = 18
 
 const SIZE = int32()
-/** These fields are never compact, so a server can read them without knowing the API. */
+/** These header fields never use compact encoding, so a server can read them without knowing the API. */
 const REQUEST_HEADER = struct({
   apiKey: int16(),
   apiVersion: int16(),
   correlationId: int32(),
   clientId: nullable(string()),
 })
-/** The tagged fields that end the header of a flexible request. */
+/** A flexible request header ends with tagged fields. */
 const REQUEST_HEADER_END = struct({})
 const RESPONSE_HEADER = struct({ correlationId: int32() })
 
@@ -37,7 +37,7 @@ export function decodeRequestHeader(frame: Uint8Array): RequestHeader {
   return { apiKey, apiVersion, correlationId, clientId: clientId ?? '', bodyStart: decoder.position }
 }
 
-/** Decodes a request body. The caller must have checked that the API supports the version. */
+/** The caller must have checked that the API supports the version. */
 export function decodeRequest<Api extends KafkaApi>(
   api: Api,
   { apiVersion, bodyStart }: RequestHeader,

@@ -1,5 +1,4 @@
-// Schema builders for Kafka's wire protocol. A schema is plain data that decode.ts and encode.ts interpret, and from which
-// TypeScript infers the message types.
+// A Kafka message schema is plain data that decode.ts and encode.ts interpret, and from which TypeScript infers message types.
 import type { Bytes } from '../../base/bytes.ts'
 
 declare const values: unique symbol
@@ -29,7 +28,6 @@ export interface Field<Out = unknown, In = Out> {
   /** Tagged fields follow the untagged ones, and are written only if they differ from their default. */
   readonly tag: number | null
   readonly default: unknown
-  /** The element schema of an array. */
   readonly item: Field | null
   /** The fields of a struct: untagged ones in wire order, tagged ones by ascending tag. */
   readonly plain: readonly Field[]
@@ -83,7 +81,7 @@ function field<Out, In = Out>(
   }
 }
 
-/** Copies a field through `field()`, so that all fields share one V8 hidden class. */
+/** Copies a schema field with its properties in a fixed order, so that all fields share one V8 hidden class. */
 function derive<Out, In>(base: Field, changes: Partial<Field>): Field<Out, In> {
   const { tag, ...rest } = { ...base, ...changes }
   return field(base.kind, null, tag === null ? rest : { ...rest, tag })

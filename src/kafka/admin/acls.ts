@@ -74,8 +74,8 @@ export async function handleDeleteAcls(
 }
 
 /**
- * Forwards entries in batches, since each controller request costs a commit. An invalid entry fails alone.
- * @param translate returns null for an entry with nothing to do
+ * Sends ACL changes to the controller in batches, since each request costs a Raft commit. An invalid one fails alone.
+ * @param translate returns null to skip an entry
  */
 async function processInBatches<Entry, Native, Result>(
   entries: readonly Entry[],

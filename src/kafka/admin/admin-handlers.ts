@@ -1,4 +1,3 @@
-// Kafka's admin APIs, translated into native requests.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../kafka-wire/apis/acls.ts'
 import {

@@ -28,7 +28,7 @@ export function handleDescribeCluster(
   const brokers = kafkaBrokers(broker, connection, { withFenced: request.includeFencedBrokers })
   return {
     clusterId: broker.image.clusterId ?? '',
-    // Clients send admin requests to the controller id, and any broker can forward them.
+    // Report this broker as the controller: clients send admin requests there, and any broker can forward them.
     controllerId: broker.nodeId,
     brokers: brokers.map((known) => ({ ...known, brokerId: known.nodeId })),
     clusterAuthorizedOperations: request.includeClusterAuthorizedOperations

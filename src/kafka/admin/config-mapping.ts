@@ -44,7 +44,7 @@ const ANY_TIMESTAMP: FixedConfig = {
   value: KAFKA_NO_LIMIT,
   doc: 'Brokers do not compare timestamps with their clock.',
 }
-/** kafka-reassign-partitions sets these lists along with the throttle rates, and removes them afterwards. */
+/** kafka-reassign-partitions sets and later removes the *.throttled.replicas configs. */
 const THROTTLED_REPLICAS: FixedConfig = {
   type: 'list',
   value: '',
@@ -134,7 +134,9 @@ function configTypeName(resource: Resource, name: string): keyof typeof TYPES {
   }
 }
 
-/** Drops changes to fixed configs; the controller validates the rest. @throws VltavaError INVALID_CONFIG */
+/**
+ * Drops changes to Kafka configs that Vltava only emulates; the controller validates the rest. @throws VltavaError INVALID_CONFIG
+ */
 export function nativeChanges<Change extends ConfigChange>(
   resource: Resource,
   changes: readonly Change[],

@@ -97,7 +97,7 @@ export async function handleIncrementalAlterConfigs(
   return { responses }
 }
 
-/** Resolves append and subtract against this broker's metadata, so concurrent changes can overwrite each other. */
+/** Append and subtract use this broker's copy of the config, so concurrent changes can overwrite each other. */
 function toConfigChange(
   broker: BrokerServices,
   resource: NamedResource,
@@ -126,7 +126,7 @@ function toConfigChange(
 function currentConfigs(broker: BrokerServices, entry: NamedResource): KafkaConfig[] {
   const resource = resourceKind(entry)
   const { resourceName: name } = entry
-  // Use the newest image: a client may describe a new topic before this broker has created its logs.
+  // Use the latest metadata: a client may describe a new topic before this broker has created its logs.
   if (resource === 'topic')
     return toKafkaConfigs(resource, topicConfigEntries(topicNamed(broker.newestImage, name).configs))
   const settings = toKafkaConfigs(resource, broker.describeConfigs({ resource, name }).configs)

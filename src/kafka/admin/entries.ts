@@ -48,7 +48,7 @@ export async function processEach<Entry, Id extends object, Result extends objec
 ): Promise<(Id & EntryResult & Partial<Result>)[]> {
   const groups = [...groupBy(entries, (entry) => JSON.stringify(identify(entry))).values()]
   const outcomes = groups.map(([entry]) => ({ ...identify(entry!), ...TOO_MANY_ENTRIES }))
-  // The workers share one iterator.
+  // The concurrent `work` loops share this iterator, so each entry is processed once.
   const waiting = groups.slice(0, KAFKA_ADMIN_ENTRIES_MAX).entries()
   const work = async (): Promise<void> => {
     for (const [i, group] of waiting) {
@@ -100,14 +100,14 @@ export function requirePartition(
   image: ClusterImage,
   { topic: name, partitionIndex }: NamedPartition,
 ): PartitionImage & { readonly topicId: TopicId } {
-  // The error repeats the name per partition, so truncate it to a length that still matches no topic.
+  // Truncate the name, which each partition's error repeats. One character over the maximum cannot match a topic.
   const topic = topicNamed(image, name.slice(0, TOPIC_NAME_MAX_CHARACTERS + 1))
   const partition = topic.partitions[partitionIndex]
   if (partition !== undefined) return { ...partition, topicId: topic.topicId }
   throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', noSuchPartition(topic, partitionIndex))
 }
 
-/** Returns a predicate for the listed partitions; null selects all. */
+/** A null list selects all partitions. */
 export function partitionFilter(
   topics: readonly { readonly topic: string; readonly partitions: readonly number[] }[] | null,
 ): (topic: string, partitionIndex: number) => boolean {

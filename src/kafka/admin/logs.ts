@@ -50,7 +50,7 @@ export async function handleAlterLogDirs(
   const outcomes = await processPartitions(moves, (entry): { errorCode: number } => {
     if (entry.path !== directory.path) return { errorCode: KAFKA_ERRORS.LOG_DIR_NOT_FOUND }
     const { topicId, partition } = requirePartition(image, entry)
-    // kafka-reassign-partitions retries until the reassignment has created the replica here.
+    // kafka-reassign-partitions retries this request until the replica exists on this broker.
     const isHosted = registry.find(partitionKey(topicId, partition)) !== null
     return { errorCode: isHosted ? KAFKA_ERRORS.NONE : KAFKA_ERRORS.REPLICA_NOT_AVAILABLE }
   })

@@ -1,4 +1,4 @@
-// Client quota APIs (KIP-546). Kafka encodes the default entity as a null name, and omits absent components.
+// Kafka encodes the default quota entity as a null name, and omits absent components (KIP-546).
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { alterClientQuotasApi, describeClientQuotasApi } from '../../kafka-wire/apis/users.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
@@ -65,7 +65,10 @@ export async function handleAlterQuotas(
   return { entries }
 }
 
-/** An entity must have every component in the filter, and with `strict` no others. As in Kafka, `any` matches the default too. */
+/**
+ * A quota entity must match every filter component, and with `strict` have no others. As in Kafka, `any` includes the default
+ * entity.
+ */
 function toQuotaFilter({ components, strict }: RequestOf<Describe>): (quota: Quota) => boolean {
   const hasNames = quotaMatcher(
     toEntity(components, ({ matchType, match }) => {

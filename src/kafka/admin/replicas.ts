@@ -89,7 +89,7 @@ export async function handleAlterReassignments(
   return { allowReplicationFactorChange, responses: byTopic(outcomes) }
 }
 
-/** Rejects what the native request cannot express. The controller validates the rest. */
+/** Rejects replica lists that Vltava's own reassignment request cannot express. The controller validates the rest. */
 function checkTarget(partition: PartitionImage, target: readonly number[], mayChangeCount: boolean): void {
   if (target.length > REPLICAS_MAX || target.some((brokerId) => brokerId < 0)) {
     throw new VltavaError(
@@ -119,7 +119,7 @@ export async function handleListReassignments(
       .map(({ topic, partition, original, target }) => {
         const addingReplicas = target.filter((brokerId) => !original.includes(brokerId))
         const removingReplicas = original.filter((brokerId) => !target.includes(brokerId))
-        // Kafka's tools read the target replica order from this list.
+        // Kafka's tools read the target replica order from `replicas`.
         const replicas = [...target, ...removingReplicas]
         return { topic, partitionIndex: partition, replicas, addingReplicas, removingReplicas }
       })

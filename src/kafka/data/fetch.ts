@@ -1,4 +1,4 @@
-// Handles Kafka's Fetch. It declines fetch sessions, as the protocol allows, so every request and response lists all partitions.
+// Fetch sessions are declined, as Kafka's protocol allows, so every request and response lists all partitions.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { ConsumerPosition } from '../../broker/fetch/consumer-fetch.ts'
 import type { PartitionData } from '../../broker/fetch/partition-data.ts'
@@ -31,7 +31,7 @@ interface FetchScope {
 }
 
 interface ReadPlan extends ConsumerPosition {
-  /** The preferred read replica, to which the client is redirected instead of getting records. */
+  /** If set, the client is redirected to this replica instead of getting records. */
   readonly preferredReplica: NodeId | null
 }
 
@@ -105,7 +105,7 @@ function planRead(
   }
 }
 
-/** The ISR members in the client's rack (KIP-392). */
+/** See KIP-392 (fetch from follower). */
 function isrInClientRack({ broker, call }: FetchScope, { isr }: PartitionImage): readonly NodeId[] {
   const { rackId } = call.request
   return rackId === ''

@@ -11,7 +11,7 @@ import { checkPartitionsCount } from './request-bounds.ts'
 
 const OFFSET_NOT_AVAILABLE_FROM_VERSION = 5
 
-/** -4 (earliest local) equals earliest, and -5 (latest tiered) has no result, as there is no tiered storage. */
+/** Without tiered storage, timestamp -4 (earliest local) equals earliest, and -5 (latest tiered) has no result. */
 const SPECIAL_TIMESTAMPS: ReadonlyMap<
   number,
   { readonly fromVersion: number; readonly spec: OffsetSpec | null }

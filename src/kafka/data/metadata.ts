@@ -104,7 +104,7 @@ function describe(
   return {
     brokers,
     clusterId: image.clusterId,
-    // Any broker forwards admin requests, and the real controller may not be a broker.
+    // Report this broker as the controller: it forwards admin requests, and the real one may not be a broker.
     controllerId: broker.nodeId,
     topics,
     ...(request.includeClusterAuthorizedOperations && {

@@ -51,7 +51,7 @@ export function addProduceHandlers(router: KafkaRouter, broker: BrokerServices):
       return { producerId: (await broker.producerIds.handle()).producerId, producerEpoch: 0 }
     } catch (thrown) {
       if (!(thrown instanceof VltavaError)) throw thrown
-      // Retriable; Kafka returns the same while it waits for a block of producer ids.
+      // Clients retry this code; Kafka returns it while it waits for a block of producer ids.
       return { errorCode: KAFKA_ERRORS.COORDINATOR_LOAD_IN_PROGRESS, producerEpoch: -1 }
     }
   })
@@ -86,8 +86,8 @@ async function produce(context: ProduceContext): Promise<Response | null> {
         sequences.confirm(plan.sequenceKey)
         return { index, baseOffset, logStartOffset }
       }
-      // The producer's state was evicted. On a sequence or producer id error, Kafka clients would resend the batch or fail for
-      // good.
+      // The leader evicted this producer's state. Avoid sequence and producer id errors: clients would resend the batch or fail
+      // permanently.
       if (producerEvicted)
         return { index, ...failedAppend(kafkaError('UNKNOWN_SERVER_ERROR', error.detail), acks) }
       const failure = failedAppend(toKafkaError(error, 'produce'), acks)
@@ -132,7 +132,7 @@ function planAppend(
       currentLeaderEpoch: -1,
       batches: records,
       pipelined,
-      // Expect more requests: Java's producer pipelines up to five, with small batches.
+      // Tell the leader that more batches are likely to follow: Java's producer pipelines up to five small requests.
       expectsMore: true,
     }
   } catch (thrown) {

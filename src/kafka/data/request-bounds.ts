@@ -1,4 +1,4 @@
-// The broker's handlers rely on bounds that the native schemas enforce but Kafka's do not.
+// Enforces value limits that the broker's handlers assume; Vltava's own request schemas check them, Kafka's do not.
 import { VltavaError } from '../../model/errors.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 

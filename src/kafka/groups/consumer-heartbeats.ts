@@ -81,7 +81,7 @@ export class ConsumerHeartbeats {
     }
   }
 
-  /** A joining member (epoch 0) inherits no earlier state. */
+  /** The member's stored state; none for a joining member (epoch 0). */
   #knownMember({ groupId, memberId, memberEpoch }: RequestOf<Api>): MemberState | undefined {
     return memberEpoch === 0 ? undefined : this.#broker.groups.findMember(groupId, memberId)
   }
@@ -107,7 +107,7 @@ export class ConsumerHeartbeats {
   }
 }
 
-/** Whether this is a delta heartbeat. After a lost response a client resends all fields, including the rebalance timeout. */
+/** Whether the heartbeat has only changed fields. After a lost response a client resends all, including the rebalance timeout. */
 function isIncremental(request: RequestOf<Api>, result: HeartbeatResult): boolean {
   return request.rebalanceTimeoutMs < 0 && request.memberEpoch === result.memberEpoch
 }

@@ -1,4 +1,4 @@
-// Names sent by members are stored, logged and shown to native clients, so they must follow the native rules.
+// Names sent by Kafka group members are stored, logged and shown to other clients, so they must pass Vltava's validation.
 import { toBase64Url } from '../../base/bytes.ts'
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'

@@ -14,13 +14,13 @@ interface Pattern {
   matches: ReadonlySet<TopicName>
 }
 
-/** The empty pattern matches nothing. Any other needs `load` first, and may throw VltavaError INVALID_REGULAR_EXPRESSION. */
+/** An empty regex matches no topic. Any other needs `load` first, and throws INVALID_REGULAR_EXPRESSION if invalid. */
 export class TopicPatterns {
   /** LRU cache, most recently used last. */
   readonly #cache = new Map<string, Pattern>()
   #engine: typeof RE2JS | null = null
 
-  /** Loads the RE2 engine lazily, because most brokers never see a regex subscription. */
+  /** RE2 is loaded lazily: most brokers never see a regex subscription. */
   async load(): Promise<void> {
     this.#engine ??= (await import('re2js')).RE2JS
   }

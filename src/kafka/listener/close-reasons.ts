@@ -1,4 +1,4 @@
-// Reasons for closing a connection. The client only sees the disconnect, so the log must give the cause and the fix.
+// A client only sees its connection close, so the log must give the cause and the fix.
 import { AssertionError } from '../../base/assert.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { KAFKA_FRAME_MAX_BYTES, MESSAGE_UNAUTHENTICATED_MAX_BYTES } from '../../model/limits.ts'
@@ -17,7 +17,7 @@ const REMEDIES = {
   'a native client': "This port speaks Kafka's protocol. Give the client the ws:// address (listener.port).",
 } as const
 
-/** Explains an invalid frame size, often caused by another protocol. @param bytes start with that size */
+/** Explains an invalid frame size, often caused by a non-Kafka client. @param bytes the frame's first bytes */
 export function badSizeReason(
   bytes: Uint8Array,
   isBeforeLogin = false,
@@ -42,7 +42,7 @@ export function truncatedReason(sizeBytes: number): CloseReason {
   }
 }
 
-/** Converts an error to a close reason. An AssertionError is rethrown to crash the process. */
+/** Rethrows an AssertionError, to crash the process. */
 export function errorReason(error: unknown): CloseReason {
   if (error instanceof AssertionError) throw error
   if (!(error instanceof VltavaError))

@@ -8,7 +8,6 @@ import type { KafkaCaller, KafkaHandler, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import type { KafkaThrottler } from './kafka-throttler.ts'
 
-/** Decodes a request frame, runs its handler and encodes the response. */
 export class Dispatcher implements KafkaRouter {
   readonly #routes = new Map<number, { readonly api: KafkaApi; readonly handler: KafkaHandler<KafkaApi> }>()
   readonly #authorization: KafkaAuthorization

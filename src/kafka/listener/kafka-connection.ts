@@ -19,7 +19,7 @@ import type { KafkaCaller } from '../serving/call.ts'
 import { badSizeReason, type CloseReason, errorReason, truncatedReason } from './close-reasons.ts'
 import type { Dispatcher } from './dispatch.ts'
 
-/** Smaller non-produce requests are exempt from the shared request memory, so consumers never wait for it. */
+/** Non-produce requests below this size bypass the node's request memory limit, so that consumers never wait for memory. */
 const CHARGED_REQUEST_MIN_BYTES = 4 * 1024
 
 export interface KafkaConnectionOptions {
@@ -48,7 +48,7 @@ export class KafkaConnection implements KafkaCaller {
   readonly #queued: Uint8Array[] = []
   readonly #closeCallbacks = new Set<() => void>()
   #pendingBytes = 0
-  /** The part of `#pendingBytes` charged to the shared request memory (except while muted). */
+  /** Bytes of pending requests that count against the node's request memory limit (except while muted). */
   #countedBytes = 0
   /** If set, the connection closes after the pending responses are sent. */
   #closeReason: CloseReason | null = null
@@ -135,7 +135,7 @@ export class KafkaConnection implements KafkaCaller {
     this.#stream.limitFrames?.(MESSAGE_UNAUTHENTICATED_MAX_BYTES)
   }
 
-  /** Lifts the limits after authentication. @throws VltavaError SERVER_BUSY if no connection slot is free */
+  /** Lifts the pre-authentication limits. @throws VltavaError SERVER_BUSY if no connection slot is free */
   admit(): void {
     if (!this.#isUnauthenticated) return
     if (this.#stream.admit?.() === false)

@@ -1,5 +1,3 @@
-// Accepts Kafka client connections, and wires up their limits, authentication and request dispatch.
-
 import { Sleeper } from '../../base/async/sleeper.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'

@@ -115,8 +115,8 @@ async function serveAndCharge(
 
 function serveOverQuota(throttled: ThrottledCall, account: QuotaAccount): Response {
   if (kafkaQuotaClass(throttled.api) !== 'fetch') return serveAndCharge(throttled, account, 0)
-  // Java accepts an empty fetch response only with a throttle time. Report half the real one, so that the client is queued again
-  // before others that share its quota use it up.
+  // Java accepts an empty fetch response only with a throttle time. Report half the real time, so that the client returns before
+  // others that share its quota use it up.
   return {
     responses: [],
     throttleTimeMs: Math.min(1 + Math.floor(account.throttleMs('fetch') / 2), FETCH_THROTTLE_MAX_MS),

@@ -45,7 +45,7 @@ export class SaslAuthenticator {
     if (authenticator.mode === 'required' && !connection.tls?.subject) this.#restrict()
   }
 
-  /** Like `Dispatcher.serve`. The connection never runs a SASL request concurrently with another request. */
+  /** Handles one request frame. A SASL request never runs concurrently with another on its connection. */
   serve(frame: Uint8Array): Promise<readonly Uint8Array[]> {
     if (this.#exchange?.isRaw) return this.#rawStep(frame)
     const key = (frame[0]! << 8) | frame[1]!

@@ -84,7 +84,7 @@ const CLUSTER: readonly Policy[] = [
     }
   }),
   authorizeRequest(describeQuorumApi, ACTIONS.describeCluster),
-  // Before version 3 there is no error field; clients read an empty response as this denial.
+  // Before version 3 there is no error field; clients treat an empty response as an authorization failure.
   authorizeRequest(describeLogDirsApi, ACTIONS.describeCluster),
   authorizeRequest(listPartitionReassignmentsApi, ACTIONS.describeCluster),
   authorizeRequest(alterPartitionReassignmentsApi, ACTIONS.alterCluster),

@@ -1,4 +1,4 @@
-// Wraps every Kafka handler in its authorization policy. An API without one is denied (SEC-29).
+// A Kafka API without an authorization policy is denied (SEC-29).
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { ACTIONS, type QuotaClass } from '../../guard/acl/actions.ts'
 import { apiVersionsApi } from '../../kafka-wire/apis/metadata.ts'

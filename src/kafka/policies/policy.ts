@@ -1,4 +1,4 @@
-// A policy removes unauthorized entries from a request, calls the handler, and adds their errors to the response.
+// An authorization policy removes denied resources from a request, calls the handler, and adds their errors to the response.
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { Action, PermissionCheck, TopicRef } from '../../guard/acl/actions.ts'
 import type { Permissions } from '../../guard/acl/permissions.ts'
@@ -26,7 +26,7 @@ export interface Policy {
   readonly authorize: (call: PolicyCall<KafkaApi, never>) => unknown
 }
 
-/** Declares the action of an API. `authorize` applies it to the resources that the request names. */
+/** Binds an API to the permission it requires. `authorize` checks it on the resources that a request names. */
 export function policy<A extends KafkaApi, Target>(
   api: A,
   action: Action<Target>,
@@ -35,7 +35,7 @@ export function policy<A extends KafkaApi, Target>(
   return { api, action, authorize } as unknown as Policy
 }
 
-/** Converts an authorization error, which already has Kafka's error code. */
+/** Authorization errors already have Kafka's error codes. */
 export function toErrorFields({ code, detail }: WireError): KafkaError {
   return { errorCode: code, errorMessage: detail }
 }
@@ -52,7 +52,7 @@ export function authorizeRequest<A extends KafkaApi>(
   })
 }
 
-/** Only this many denials per request carry a message, or two-byte entries could cause a huge response. */
+/** Only this many denials per request carry an error message, or a request of many tiny names could cause a huge response. */
 export const DENIAL_MESSAGES_MAX = 100
 
 export function splitAuthorized<Entry, Denied>(
@@ -71,7 +71,7 @@ export function splitAuthorized<Entry, Denied>(
   return [allowed, denied]
 }
 
-/** For APIs whose request and response both have a `topics` list, with named request entries. */
+/** Authorizes each topic by name, for APIs whose request and response both have a `topics` list. */
 export function authorizeTopics<Topic extends { readonly name: string }, Result>(
   api: KafkaApi<
     Field<{ readonly topics: readonly Topic[] }, unknown>,
@@ -87,7 +87,6 @@ export function authorizeTopics<Topic extends { readonly name: string }, Result>
   })
 }
 
-/** The response for a denied topic, with the error code on each partition. */
 export function partitionErrors(
   {
     name,

@@ -1,4 +1,4 @@
-// The ACL, SCRAM and quota APIs. Their alter responses have no top-level error code.
+// The responses that alter ACLs, SCRAM users and quotas have no top-level error code.
 import { ACTIONS } from '../../guard/acl/actions.ts'
 import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../kafka-wire/apis/acls.ts'
 import {

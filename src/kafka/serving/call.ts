@@ -1,4 +1,4 @@
-// The interfaces of Kafka request handlers, which translate to and from the broker's protocol-neutral handlers.
+// Kafka request handlers translate to and from the broker's protocol-neutral handlers.
 
 import type { Permissions } from '../../guard/acl/permissions.ts'
 import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
@@ -20,7 +20,7 @@ export interface KafkaCaller {
   readonly currentResponse?: PendingResponse | undefined
   /** Memory held by this connection's requests. */
   readonly heldBytes?: number
-  /** Stops reading and starting requests; meanwhile the caller accounts for `heldBytes`. @returns a function that unmutes */
+  /** Stops reading and starting requests. Until unmuted, the caller tracks their memory. @returns a function that unmutes */
   mute?(): () => void
 }
 

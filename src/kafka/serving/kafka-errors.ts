@@ -40,7 +40,7 @@ const ERROR_MAPPINGS = {
   produce: {
     known: ['REQUEST_TIMED_OUT', 'NOT_ENOUGH_REPLICAS', 'NOT_ENOUGH_REPLICAS_AFTER_APPEND'],
     retry: 'NOT_LEADER_OR_FOLLOWER',
-    // NOT_ENOUGH_REPLICAS also means that nothing was appended, and triggers no metadata refresh.
+    // NOT_ENOUGH_REPLICAS fits both errors below: it means that nothing was appended, and triggers no metadata refresh.
     except: { SERVER_BUSY: 'NOT_ENOUGH_REPLICAS', DISK_FULL: 'NOT_ENOUGH_REPLICAS' },
   },
   read: {

@@ -1,4 +1,4 @@
-// Broker metrics. Names and meanings follow Kafka's MBeans, as the Prometheus JMX exporter writes them.
+// Names and meanings follow Kafka's MBeans, as the Prometheus JMX exporter writes them.
 
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { TopicCounters } from '../../broker/common/broker-counters.ts'
@@ -69,7 +69,7 @@ function topicCounter(
   }
 }
 
-/** The largest lag, in records, of any local follower behind its leader's last reported high watermark. */
+/** In records, behind the high watermark that each leader last reported. */
 function maxLag(broker: BrokerNode): number {
   let lag = 0
   for (const { hosted } of hostedPartitions({ broker, controller: null })) {

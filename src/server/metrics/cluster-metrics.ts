@@ -11,7 +11,7 @@ function clusterMetric(
   return {
     ...row,
     type: 'gauge',
-    // An isolated broker does not learn that it was fenced and that another broker now reports these.
+    // Omit the metric on stale metadata: this broker may have been fenced, and another may be reporting it.
     needsCurrentMetadata: true,
     samples({ broker }) {
       if (broker === null) return []

@@ -1,4 +1,4 @@
-// Controller metrics. Only the active controller reports those from the metadata image, because standbys may lag.
+// Only the active controller reports metrics derived from cluster metadata, because standbys may lag.
 import type { ControllerNode } from '../../controller/controller-node.ts'
 import { type ClusterImage, votersOf } from '../../metadata/cluster-image.ts'
 import { partitionsOf } from '../../metadata/partition-change.ts'

@@ -1,5 +1,5 @@
-// Metrics of each group, reported by its coordinator. Dashboards know two families: that of kafka_exporter has the label
-// `consumergroup`, that of kafka-lag-exporter (`kafka_consumergroup_group_...`) has `group`.
+// Each group's coordinator reports its metrics, under the names of both kafka_exporter (label `consumergroup`) and
+// kafka-lag-exporter (`kafka_consumergroup_group_...`, label `group`).
 import type { GroupDescription, GroupPartition } from '../../client/admin/group-description.ts'
 import { countsForLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
 import type { MetricDefinition, Sample } from './metric-row.ts'
@@ -42,7 +42,7 @@ function perGroup(value: (group: GroupDescription) => number | null): MetricScop
   return { labels: [], values: (group) => [[{}, value(group)]] }
 }
 
-/** Aggregates a value over all partitions that the group currently consumes. */
+/** Covers only partitions that the group currently consumes. */
 function total(
   combine: (values: readonly (number | null)[]) => number | null,
   value: PartitionValue,

@@ -1,4 +1,4 @@
-// Measures the lag of the groups that this broker coordinates, for /metrics and the console.
+// Measures the lag of the groups that this broker coordinates.
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { buildDescription, type GroupDescription } from '../../client/admin/group-description.ts'
 import type { GroupView } from '../../groups/group-view.ts'
@@ -7,7 +7,6 @@ import type { TopicId } from '../../model/ids.ts'
 import { LAG_METRIC_PARTITIONS_MAX, LAG_SCAN_PARTITIONS_MAX } from '../../model/limits.ts'
 
 export interface GroupSurvey {
-  /** The groups in the form that `vltava group describe` reports. */
   readonly groups: readonly GroupDescription[]
   readonly isTruncated: boolean
 }

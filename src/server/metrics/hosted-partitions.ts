@@ -15,7 +15,7 @@ export interface LedPartition extends HostedPartition {
   readonly role: LeaderRole
 }
 
-/** Every partition with a replica on this broker whose topic is in the metadata. */
+/** Omits partitions whose topic is not in the metadata. */
 export function* hostedPartitions({ broker }: MetricsSource): Iterable<HostedPartition> {
   if (broker === null) return
   for (const hosted of broker.registry.hosted) {

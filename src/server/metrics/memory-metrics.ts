@@ -8,7 +8,7 @@ import { brokerMetric } from './broker-metrics.ts'
 import { countWhere } from './hosted-partitions.ts'
 import type { MetricDefinition, MetricsSource } from './metric-row.ts'
 
-/** Returns undefined if the node lacks the role or listener that uses this budget. */
+/** Reads the usage of one memory budget; undefined if this node lacks the component that uses it. */
 type MemoryReader = (node: MetricsSource) => MemoryUse | undefined
 
 const MEMORY_READERS: Readonly<Record<MemoryBudgetName, MemoryReader>> = {

@@ -1,5 +1,5 @@
-// Serves GET /metrics. prom-client is loaded on the first scrape, because it would add 56 ms to startup. It is loaded with
-// `require`, because Node caches a failed `import` forever, even after a transient EMFILE.
+// prom-client is loaded on the first scrape, to save 56 ms at startup, and with `require`, because Node caches a failed `import`
+// forever, even after a transient EMFILE.
 
 import { createRequire } from 'node:module'
 import type { Counter, Gauge, Registry } from 'prom-client'

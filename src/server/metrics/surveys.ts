@@ -1,4 +1,4 @@
-// Handles the console's statistics requests (the survey APIs), from the same sources as the metrics.
+// Handles the web console's statistics requests, from the same sources as the metrics.
 
 import type { Clock } from '../../base/clock.ts'
 import type { Process } from '../../base/process.ts'
@@ -44,7 +44,7 @@ export function addSurveyHandlers(router: Pick<Router, 'handle'>, node: Surveyed
     return { body: { metadataOffset, topics: isKnown ? null : [...topics.values()].map(topicHealth) } }
   })
   router.handle(surveyLogs, async ({ body }) => ({ body: { logs: await logStats(node.broker, body.topic) } }))
-  // Concurrent requests share one measurement.
+  // Concurrent requests share one consumer lag measurement.
   let lags: Promise<Lags> | null = null
   router.handle(surveyLags, async ({ body }) => {
     const { mayDescribe }: AuthorizedSurvey = body

@@ -1,6 +1,6 @@
 import type { GroupView } from '../../groups/group-view.ts'
 
-/** Filters groups, and the topics within them, to those that the client has Describe permission for. */
+/** Keeps the groups, and the topics in them, that the client may describe. */
 export function* visibleGroups(
   views: Iterable<GroupView>,
   mayDescribe: (resource: 'topic' | 'group', name: string) => boolean,

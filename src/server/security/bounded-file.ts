@@ -1,4 +1,4 @@
-// Reads a file up to a size limit. Counts while reading, because stat gives no size for a pipe or a device.
+// Counts bytes while reading, because stat gives no size for a pipe or a device.
 import { closeSync, createReadStream, openSync, readSync } from 'node:fs'
 
 const CHUNK_BYTES = 64 * 1024

@@ -1,4 +1,4 @@
-// Fetches an identity provider's key set (JWKS). Redirects are not followed (SEC-27).
+// Redirects from the identity provider are not followed (SEC-27).
 import { decodeText } from '../../base/text-encoding.ts'
 import { JWKS_MAX_BYTES } from '../../model/limits.ts'
 import { httpGet } from '../../net/node/http-get.ts'
@@ -8,7 +8,6 @@ import { loadCaFile } from './tls-files.ts'
 
 export interface JwksRequest {
   readonly url: URL
-  /** Path of the CA file (ssl.ca.location). */
   readonly caFile: string | null
   readonly headers: Headers
   readonly signal: AbortSignal

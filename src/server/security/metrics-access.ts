@@ -66,7 +66,7 @@ async function authenticate(
   }
 }
 
-/** Converts a Basic or Bearer Authorization header (RFC 7617, RFC 6750) to a SASL message; null for other schemes. */
+/** null unless the Authorization header is Basic (RFC 7617) or Bearer (RFC 6750). */
 function toSaslMessage(
   authorization: string,
 ): { readonly mechanism: string; readonly message: string } | null {

@@ -58,13 +58,11 @@ export class NodeTls {
     )
   }
 
-  /** Adds TLS to the transport for outgoing connections to other nodes. */
   secure(transport: Transport): Transport {
     const trusting = withCredentials(transport, () => this.#loaded.outgoing)
     return this.#options.config.dialsPlain ? trusting : onlyTls(trusting)
   }
 
-  /** Polls the files until `stop`. */
   start(): void {
     this.#timer = this.#options.clock.setTimer(RELOAD_INTERVAL_MS, () => {
       const again = (): void => {

@@ -22,13 +22,13 @@ interface Dependencies {
   readonly log: Log
 }
 
-/** Timeout of a JWKS request; shorter than the login timeout. */
+/** Must be shorter than the login timeout. */
 const REQUEST_TIMEOUT_MS = 3_000
 /** Logins with an unknown `kid`, or during an outage, trigger at most one JWKS request per cooldown. */
 const COOLDOWN_MS = 1_000
 /** A revoked key works for at most this long while the provider is reachable. */
 export const KEYS_MAX_AGE_MS = 300_000
-/** For this long after a failed refresh, a login waits only OUTAGE_WAIT_MS for the next one before using cached keys. */
+/** For this long after a failed key refresh, logins wait only briefly for a retry before using cached keys. */
 const OUTAGE_MS = 60_000
 export const OUTAGE_WAIT_MS = 500
 
