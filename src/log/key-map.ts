@@ -32,8 +32,8 @@ export class KeyMap {
   readonly #countMax: number
   readonly #chunksMax: number
   /**
-   * The hash table, in one array so that a lookup costs one cache miss. Each slot starts with two 32-bit words: the key's hash,
-   * and its address plus one (0 marks a free slot).
+   * The hash table, in one array so that a key touches one new memory page and costs one cache miss instead of three. Each slot
+   * starts with two 32-bit words: the key's hash, and its address plus one (0 marks a free slot).
    */
   readonly #words: Uint32Array
   /** A float64 view of the hash table; the second half of each slot holds the key's log offset. */

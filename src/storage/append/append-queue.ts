@@ -57,8 +57,9 @@ export class AppendQueue {
   }
 
   /**
-   * Queues an append, coalescing it with the previous ones if together they fit into `segmentBytes`. @returns a promise for their
-   * shared write.
+   * Queues an append, coalescing it with the previous ones if possible.
+   * @param segmentBytes `segment.bytes`: appends that are written together must fit into one segment.
+   * @returns a promise for their shared write.
    */
   push(append: Append, segmentBytes: number): Promise<void> {
     this.#queuedBytes += append.bytes.length

@@ -36,6 +36,7 @@ export interface VerifyReport {
   readonly inUseBy: number | null
   readonly checked: Readonly<VerifyProgress>
   readonly counts: FindingCounts
+  /** Only the first FINDINGS_MAX findings. */
   readonly findings: readonly Finding[]
 }
 

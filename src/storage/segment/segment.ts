@@ -112,6 +112,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     return this.#openSegment
   }
 
+  /** Whether the active segment must be rolled because its indexes use too much memory. */
   get isIndexFull(): boolean {
     return this.#context.cache.indexes.isFull(this.writable)
   }

@@ -19,7 +19,7 @@ import type { LogTrim } from './log-trim.ts'
 export interface LoadedCorruption {
   readonly file: CorruptRangesFile
   readonly ranges: readonly CorruptRange[]
-  /** Whether corruption destroyed the end of the log, now or before a restart. */
+  /** Whether flushed records may be missing from the end of the log, as found now or before a restart. */
   readonly endLost: boolean
   /** Whether recovery truncated possibly acknowledged bytes, now or before a restart. */
   readonly tailDropped: boolean
