@@ -47,6 +47,7 @@ export interface PartitionOffsets extends LogBounds {
   readonly logEndOffset: Offset
 }
 
+/** A topic and the broker list, from the same metadata response. */
 export interface TopicSnapshot {
   readonly view: ClusterView
   readonly topic: TopicView

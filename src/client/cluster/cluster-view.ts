@@ -81,6 +81,7 @@ export function offlineReason({
 export interface TopicView {
   readonly name: string
   readonly topicId: TopicId
+  /** Indexed by partition number. */
   readonly partitions: readonly PartitionView[]
   /** The partitions that have a leader, in order. */
   readonly available: readonly PartitionIndex[]

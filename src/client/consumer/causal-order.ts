@@ -35,7 +35,7 @@ export class CausalOrder {
    * Per partition: an offset that a dependent record waited for in vain. Later records do not wait while it stays unreachable.
    */
   readonly #overdue = new WeakMap<PartitionState, Offset>()
-  /** Per topic: the lowest partition that a dependency named but that never appeared in the metadata. It is not awaited again. */
+  /** Per topic: the lowest awaited partition that did not appear in the metadata in time. Later records do not wait for it. */
   readonly #missing = new Map<TopicId, PartitionIndex>()
   #unmetCount = 0
 

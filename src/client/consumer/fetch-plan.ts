@@ -108,7 +108,7 @@ export function fetchBytes(buffer: {
   return freeBytes < Math.min(maxPartitionBytes, shareBytes) ? null : Math.min(freeBytes, maxBytes)
 }
 
-/** With causal ordering, all partitions must fit in the buffer at once, so each gets a smaller byte limit per fetch. */
+/** With causal ordering, all partitions must be buffered at once, so they divide the half of the buffer kept for fetches. */
 export function causalLimits(
   options: Pick<FetchOptions, 'causal' | 'maxBufferedBytes' | 'maxPartitionBytes'>,
   { brokersCount, partitionsCount }: { readonly brokersCount: number; readonly partitionsCount: number },

@@ -10,7 +10,10 @@ export class PausedRecords {
   /** Each paused partition's position, and since when it has held buffer space at that position. */
   readonly #stalledAt = new WeakMap<PartitionState, { readonly offset: Offset; readonly sinceMs: number }>()
 
-  /** Drops the buffered records of long-paused partitions. @returns when to call again; Infinity if there is nothing to drop. */
+  /**
+   * Drops the buffered records of long-paused partitions. Call when another partition lacks buffer space for a fetch.
+   * @returns when to call again; Infinity if there is nothing to drop.
+   */
   evict(subscription: SubscriptionState, nowMs: number): number {
     let dueMs = Number.POSITIVE_INFINITY
     for (const state of subscription.partitions()) {

@@ -8,7 +8,10 @@ import type { GroupContext } from './group-context.ts'
 
 const HEADER_PREFIX = 'vltava-dead-letter-'
 
-/** Codecs to try in order until a dead letter fits. None suffices alone: gzip's window is 32 KiB, and zstd may be unavailable. */
+/**
+ * Codecs to try until a dead letter fits, most portable first. None suffices alone: gzip's window is 32 KiB, and zstd may be
+ * unavailable.
+ */
 const COMPRESSIONS: readonly CompressionType[] = ['none', 'gzip', 'zstd', 'lz4', 'snappy']
 
 export class DeadLetters {

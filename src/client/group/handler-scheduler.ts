@@ -8,7 +8,7 @@ import type { RecordHandler, ResolvedRunOptions } from './run-options.ts'
 
 export interface HandlerSchedulerOptions extends ResolvedRunOptions {
   readonly handler: RecordHandler
-  /** Whether the consumer has finished closing. @throws the consumer's fatal error. */
+  /** Whether the consumer has finished closing. @throws the error that ends `consumer.run()`. */
   readonly hasEnded: () => boolean
 }
 

@@ -167,8 +167,9 @@ export class JobQueue {
   }
 
   /**
-   * Queues the first job whose causal dependencies have been processed. They usually finish soon, so all reading stops meanwhile;
-   * during a retry backoff, only the blocked job's partition is paused. @returns whether a job was queued.
+   * Queues the first job whose causal dependencies have been processed. They usually finish soon, so all reading stops meanwhile,
+   * which is cheaper than pausing a partition. During a retry backoff, only the blocked job's partition is paused.
+   * @returns whether a job was queued.
    */
   #unblock(): boolean {
     for (const job of this.#blocked) {

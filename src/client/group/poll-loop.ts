@@ -6,7 +6,7 @@ import type { Delivery } from './owned-partition.ts'
 
 export interface PollLoopOptions<T> {
   readonly take: () => Delivery<T> | null
-  /** Whether the consumer has finished closing. @throws the consumer's fatal error. */
+  /** Whether the consumer has finished closing. @throws the error that ends the `for await` loop. */
   readonly hasEnded: () => boolean
   readonly onEnded: () => void
 }

@@ -43,8 +43,9 @@ export interface ReplicaResponse {
 }
 
 /**
- * Reads from one replica. A consistency token position that can never be reached causes one error and is then forgotten. @throws
- * VltavaError REPLICA_BEHIND, TOKEN_TRUNCATED, INVALID_TOKEN, LOG_TRUNCATED, or the request's error
+ * Reads from one replica. A consistency token position that can never be reached causes one error and is then removed from
+ * `marks`, so that the session can continue.
+ * @throws VltavaError REPLICA_BEHIND, TOKEN_TRUNCATED, INVALID_TOKEN, LOG_TRUNCATED, or the request's error
  */
 export async function readReplica(context: ClientContext, request: ReplicaRequest): Promise<ReplicaResponse> {
   const { clock } = context.environment

@@ -18,6 +18,7 @@ const AVOID_REPLICA_MS = 5_000
 
 export class ReadMetadata {
   readonly #context: ClientContext
+  /** Topic names, least recently used first. */
   readonly #cachedTopics = new Set<string>()
   readonly #avoidedUntilMs = new Map<NodeId, number>()
   readonly #sleepers = new Set<() => void>()
