@@ -82,6 +82,7 @@ export class RequestTable {
     return id
   }
 
+  /** Starts the timeout of a request. Call right after sending it, so that the count of sent bytes ends with this request. */
   add(correlationId: number, request: PendingRequest): void {
     const { timeoutMs, limitMs = Number.POSITIVE_INFINITY } = request
     const nowMs = this.#clock.monotonicMs()

@@ -124,6 +124,7 @@ export interface HttpRequest {
   readonly encodings?: readonly string[]
   /** Without the query string. */
   readonly path: string
+  /** The IP address of the client, not the Host header. */
   readonly host?: string | undefined
   readonly authorization?: string | undefined
   /** Absent or null without TLS. */

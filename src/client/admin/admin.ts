@@ -76,7 +76,7 @@ export interface ClusterDescription extends MaybeStale {
   /** null while there is no active controller. */
   readonly controllerId: NodeId | null
   readonly brokers: readonly BrokerView[]
-  /** The ids of the unfenced brokers that responded to this client. Set only if the metadata is stale (`isStale`). */
+  /** The ids of the unfenced brokers that responded to this client. Set only if stale metadata makes `fenced` unreliable. */
   readonly reachableBrokers?: readonly NodeId[]
 }
 

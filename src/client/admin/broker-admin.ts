@@ -19,6 +19,7 @@ import { freshestMetadata, type MaybeStale } from './metadata-freshness.ts'
 import { type ReassignmentStarted, toReassignmentResults } from './reassign-calls.ts'
 
 const REASSIGNMENTS_DEFAULT = 100
+/** The most reassignments that fit into one request. */
 const REASSIGNMENTS_MAX = 10_000
 
 export interface DrainOptions extends TimeoutOptions {
@@ -45,7 +46,7 @@ export interface BrokerListing extends MaybeStale {
   readonly url: string
   /** Whether the controller has lost contact with the broker. A fenced broker leads no partition and is in no ISR. */
   readonly isFenced: boolean
-  /** Whether the broker is unfenced and responded to this client. Set only if the metadata is stale (`isStale`). */
+  /** Whether the broker is unfenced and responded to this client. Set only if stale metadata makes `isFenced` unreliable. */
   readonly isReachable?: boolean
   readonly isController: boolean
   /** The broker's `broker.rack`; null if it has none. */

@@ -14,6 +14,7 @@ export interface RecordsDeletion {
   readonly deadlineMs: number
 }
 
+/** @returns the new log start offset */
 export async function deletePartitionRecords(
   calls: ClusterRequests,
   { topic, partition, before, deadlineMs }: RecordsDeletion,

@@ -21,7 +21,7 @@ export interface MaybeStale {
 interface MetadataFreshness {
   /** null if the metadata is stale. */
   readonly controllerId: NodeId | null
-  /** The brokers that responded to a metadata request. All are asked only if the metadata is stale. */
+  /** The brokers that responded to a metadata request. The list is complete only if the metadata is stale. */
   readonly reachableBrokers: readonly NodeId[]
 }
 

@@ -57,7 +57,7 @@ export async function replicaStates(
         for (const [i, { error, replicas }] of body.partitions.entries())
           if (error === null && partitions[i] !== undefined) states.set(partitions[i], replicas)
       } catch {
-        // The leader did not respond, so its partitions are omitted.
+        // The request to this leader failed, so its partitions are omitted.
       }
     }),
   )

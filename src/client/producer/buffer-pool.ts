@@ -15,7 +15,7 @@ export class BufferPool {
     return this.#free.pop() ?? new Uint8Array(this.#sizeBytes)
   }
 
-  /** Returns a buffer to the pool. No socket may still reference it. */
+  /** Returns a buffer obtained from `take` to the pool. No socket may still reference it. */
   release(buffer: Uint8Array): void {
     this.#free.push(buffer)
   }

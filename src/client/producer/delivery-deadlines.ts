@@ -19,7 +19,7 @@ export class DeliveryDeadlines {
     const frozenMs = nowMs - this.#nextRunMs
     if (frozenMs < FREEZE_THRESHOLD_MS) return
     const { accumulator, appender, options } = this.#options
-    // No deadline may end up more than one delivery timeout from now.
+    // Cap deadlines at one delivery timeout from now, since records enqueued after the pause lost no time to it.
     const latestMs = nowMs + options.deliveryTimeoutMs
     for (const { batches } of accumulator.active) {
       for (const batch of batches) batch.deadlineMs = Math.min(batch.deadlineMs + frozenMs, latestMs)

@@ -70,8 +70,8 @@ export function parseCredentials(
   const pairs = parseKeys(key, invalid).flatMap((one) =>
     all.filter((own) => own.checkPrivateKey(one.key)).map((own) => ({ own, pem: one.pem })),
   )
-  // If several certificates match a key, prefer a non-CA one, then a currently valid one: a file may hold old and renewed
-  // certificates.
+  // If several certificates match a key, prefer a non-CA one, then a currently valid one: the files may include a CA with its
+  // own key, or both an old and a renewed certificate.
   const rank = (own: X509Certificate): number =>
     (own.ca ? 2 : 0) + (validityProblem(own, nowMs) === null ? 0 : 1)
   const [pair] = pairs.toSorted((a, b) => rank(a.own) - rank(b.own))
