@@ -28,6 +28,7 @@ export function parseThrottle(text: string): number {
   return parseInteger(text, { option: '--throttle', min: RATE_MIN, max: Number.MAX_SAFE_INTEGER - 1 })
 }
 
+/** Sets the cluster-wide leader and follower replication throttles, which apply to replicas being added. */
 export async function setThrottle({ brokers }: ThrottleAdmin, bytesPerSecond: number): Promise<void> {
   await brokers.alterConfigs({ broker: null, set: throttleConfigs(bytesPerSecond) })
 }

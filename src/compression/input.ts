@@ -5,7 +5,7 @@ export function malformed(problem: string): CodecError {
   return new CodecError('broken', problem)
 }
 
-/** A read cursor over `bytes`; reading past `end` throws a CodecError. Cursors made by `part` share the same positions. */
+/** A read cursor; reading past `end` throws a CodecError. Positions index the whole of `bytes`, even in a cursor from `part`. */
 export class Input {
   readonly bytes: Uint8Array
   readonly view: DataView

@@ -36,6 +36,7 @@ export interface WorkloadOptions {
   readonly seed: number
   readonly recorder: HistoryRecorder
   readonly clock: Clock
+  /** Milliseconds since the start of the chaos test. */
   readonly nowMs: () => number
   /** Aborts the workload, including operations in flight. */
   readonly signal: AbortSignal

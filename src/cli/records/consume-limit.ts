@@ -3,6 +3,7 @@ import type { ConsumerBatch } from '../../client/consumer/consumer.ts'
 
 type Offsets = ReadonlyMap<number, number>
 
+/** How many more records --max-records allows. All topics share one instance. */
 export interface RecordBudget {
   left: number
 }
