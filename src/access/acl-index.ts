@@ -24,7 +24,7 @@ interface Prefix {
   readonly parent: Prefix | null
 }
 
-/** Appended to an ACL prefix to get a resource name that no longer or literal ACL matches: ACL names contain no newline. */
+/** Appended to an ACL prefix to get a resource name that no more specific ACL matches, as ACL names contain no newline. */
 const UNMATCHED_SUFFIX = '\n'
 
 /** An immutable snapshot of the ACLs. Each principal's ACLs are indexed on its first request, so an ACL change is cheap. */

@@ -1,7 +1,10 @@
 import { PrincipalIndex } from '../model/principal-matching.ts'
 import type { Quota } from '../model/quotas.ts'
 
-/** Maps a user to the names that its quotas may be stored under, as a certificate subject has several spellings. */
+/**
+ * Maps a user to the names that its quotas may be stored under, as a certificate subject has several spellings. All connections
+ * of a node share one index.
+ */
 export class QuotaUsers {
   #indexed: { readonly quotas: ReadonlyMap<string, Quota>; readonly index: PrincipalIndex } | null = null
 

@@ -16,8 +16,8 @@ interface CycleSearch {
 
 const G0: CycleSearch = { name: 'G0', kinds: EDGE.ww, closing: EDGE.ww }
 /**
- * Searches for G1c (cycles with a write-read edge): first without write-write edges, then with them, which is tolerated by
- * default.
+ * Searches for G1c (cycles with a write-read edge): first without write-write edges, then with them, because cycles that
+ * need them are tolerated by default.
  */
 const G1C: readonly CycleSearch[] = [
   { name: 'G1c', kinds: EDGE.wr, closing: EDGE.wr },

@@ -45,7 +45,7 @@ export interface HistoryIndex {
   readonly events: readonly HistoryEvent[]
   /** All operations, in invocation order. */
   readonly operations: readonly IndexedOperation[]
-  /** The operations in completion order. */
+  /** Only the operations that completed, in completion order. */
   readonly completed: readonly IndexedOperation[]
   readonly keys: ReadonlyMap<HistoryKey, ObservedLog>
   /** The event that starts the final reads, after all faults are healed; null if there is none. */

@@ -44,7 +44,7 @@ export const CONNECTIONS_MAX = 10_000
 export const KEEPALIVE_INTERVAL_MS = 5_000
 /** A connection that receives nothing for this long is dead; allows for three pings. */
 export const KEEPALIVE_TIMEOUT_MS = 15_000
-/** Bytes of a partly received message that must arrive per keepalive interval; only 13 kbit/s, to allow for slow networks. */
+/** Bytes of an incomplete message that must arrive per keepalive interval; only 13 kbit/s, as a slow network may be shared. */
 export const UNFINISHED_MESSAGE_PROGRESS_BYTES = 8 * 1024
 /** Time that a WebSocket waits for the other end's close frame before it destroys the socket. */
 export const CLOSE_TIMEOUT_MS = 2_000
@@ -106,7 +106,7 @@ export const QUOTA_BUDGETS_MAX = 30_000
 export const THROTTLE_MAX_MS = 300_000
 /** Throttled request bytes queued per connection and request kind: a producer's default buffer size. */
 export const THROTTLE_QUEUE_MAX_BYTES = 32 * 1024 * 1024
-/** Throttled request bytes that a connection may always queue, even if the node's memory for such requests is used up. */
+/** Throttled request bytes (a few fetches) that a connection may queue even if the node's memory for them is used up. */
 export const THROTTLE_QUEUE_MIN_BYTES = 16 * 1024
 /** ACLs that one request adds or deletes, as in Kafka. At 200 bytes each they fit in one Raft entry. */
 export const ACLS_PER_CHANGE_MAX = 10_000

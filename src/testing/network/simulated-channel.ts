@@ -16,6 +16,7 @@ export interface SimulatedChannelOptions {
   readonly remoteAddress: string
   /** The connecting end starts as `opening`, and opens when the handshake response arrives. */
   readonly state: 'opening' | 'open'
+  /** Called when opening has succeeded or failed. */
   readonly onOpened?: (channel: SimulatedChannel) => void
   /** Called once this end is closed and its process, if alive, has been notified. */
   readonly onGone: (channel: SimulatedChannel) => void

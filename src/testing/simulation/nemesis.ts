@@ -21,7 +21,7 @@ export interface FaultPlan {
   readonly faultLastsMs: number
   /** The network latency without faults. */
   readonly latency: Latency
-  /** The network bandwidth without faults. */
+  /** The bandwidth of each network link without faults. */
   readonly bytesPerMs: number
 }
 

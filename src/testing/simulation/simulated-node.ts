@@ -22,7 +22,7 @@ export interface SimulatedNodeOptions {
   readonly network: SimulatedNetwork
   readonly diskSpeed: DiskSpeed
   readonly onTrace: (line: string) => void
-  /** Reports a crash, or a failed start or stop. */
+  /** Called when a node crashes by itself (not by an injected kill), or fails to start or stop. */
   readonly onFailure: (failure: {
     readonly node: NodeId
     readonly reason: string
