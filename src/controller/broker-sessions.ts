@@ -156,7 +156,8 @@ export class BrokerSessions {
   }
 
   /**
-   * After one of a broker's connections closes, checks whether the broker is alive on another, e.g. one relayed by a third node.
+   * After one of a broker's connections closes, checks whether the broker is alive on another: a recovering direct connection may
+   * deliver old requests and then close while the broker still uses one relayed by a third node.
    * An open socket may belong to a dead broker, so only a response cancels the disconnect grace period.
    */
   #probe(peer: PeerIdentity, connection: Connection): void {

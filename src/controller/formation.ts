@@ -28,6 +28,7 @@ interface PeerResponse extends ProbeResponse {
 export interface FormationOptions {
   readonly environment: ControllerEnvironment
   readonly nodeId: NodeId
+  /** The configured voters, including this node. */
   readonly voters: readonly NodeId[]
   readonly directory: Omit<ControllerDirectory, 'openMetadataLog' | 'raiseMetadataVersion'>
   readonly metadataPath: string

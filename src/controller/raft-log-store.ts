@@ -41,6 +41,7 @@ const voterKeysSchema = list(voterKeySchema, VOTERS_ABSOLUTE_MAX)
 export interface StoredLog {
   readonly hardState: HardState
   readonly loaded: LoadedSnapshot | null
+  /** The log entries after the loaded snapshot. */
   readonly entries: readonly Entry[]
 }
 

@@ -24,6 +24,7 @@ export interface SnapshotId {
 }
 
 export interface LoadedSnapshot {
+  /** Its `voters` are filled in from the metadata image, because Raft needs them. */
   readonly snapshot: Snapshot
   readonly image: ClusterImage
 }

@@ -21,6 +21,7 @@ export interface SnapshotGeneratorOptions {
   readonly bytesBetweenSnapshots: number
   /** A snapshot is due at the first commit after this interval; 0 disables the time trigger. */
   readonly snapshotIntervalMs: number
+  /** Called once a snapshot is durable. */
   readonly onWritten: (snapshot: Snapshot) => void
 }
 

@@ -177,7 +177,10 @@ export const metadataRecordSchema = union({
     elr: replicas,
     /** Replicas that left both the ISR and the ELR since the ISR fell below min.insync.replicas. */
     lastKnownElr: replicas,
-    /** Whether all committed records are fsynced. Raising flush.messages clears it; the leader sets it again once they are. */
+    /**
+     * Whether records count toward the high watermark only once they are fsynced. Raising flush.messages clears it; the leader
+     * sets it again once all records are fsynced.
+     */
     synced: boolean(),
     /** ELR members whose log tail was truncated by crash recovery. They are elected only as a last resort. */
     droppedTails: droppedTailsSchema,

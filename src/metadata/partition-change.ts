@@ -173,7 +173,7 @@ export type PartitionState = Pick<PartitionImage, 'leader' | 'isr' | 'elr' | 'la
 
 /**
  * Completes the reassignment if there is a leader and all non-observer target replicas are in the ISR; otherwise returns `state`.
- * A leader outside the target replicas is replaced by the first electable one.
+ * A leader outside the target replicas is replaced by the first electable non-observer among them.
  */
 export function maybeCompleteReassignment(
   { partition, brokers }: { readonly partition: PartitionImage; readonly brokers: BrokerView },
@@ -261,6 +261,7 @@ export function* partitionsOf(image: ClusterImage): Iterable<PartitionTarget> {
   }
 }
 
+/** Compares two broker lists, ignoring order. Neither may contain duplicates. */
 export function sameMembers(a: readonly NodeId[], b: readonly NodeId[]): boolean {
   return a === b || (a.length === b.length && a.every((brokerId) => b.includes(brokerId)))
 }

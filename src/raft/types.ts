@@ -106,6 +106,7 @@ type TransferRejection =
   /** The target has not responded recently, or lags too far behind. */
   | 'not-caught-up'
 
+/** A started leadership transfer can still fail (see RaftNode.transferLeadership). */
 export type TransferResult =
   | { readonly kind: 'started' }
   | NotLeader
@@ -126,5 +127,6 @@ export interface FollowerView {
   readonly matchIndex: number
   /** Monotonic time of the follower's last response. */
   readonly lastContactMs: number
+  /** Whether the node is caught up enough to be promoted to voter. */
   readonly isCaughtUp: boolean
 }

@@ -82,7 +82,8 @@ export function decideRegisterBroker(
 }
 
 /**
- * Which of the broker's logs are known to have every record it acknowledged: all, only those that fsync before commit, or none.
+ * Which of the broker's logs are known to have every record it acknowledged: all, none, or only those of partitions
+ * with the `synced` flag, whose committed records are all fsynced.
  */
 type LogTrust = 'all' | 'synced' | 'none'
 

@@ -81,7 +81,10 @@ function promoteObserver(
   return forcedChangeRecord({ ...target, cause }, { ...partition, ...eligible, observers })
 }
 
-/** Makes a regular replica an observer, which leaves the ISR immediately. The rest must still satisfy min.insync.replicas. */
+/**
+ * Makes a regular replica an observer, which leaves the ISR immediately. The remaining ISR must still satisfy the effective
+ * min.insync.replicas from before the change.
+ */
 function demoteVoter(context: DecisionContext, target: PartitionTarget, brokerId: NodeId): PartitionChanged {
   const { topic, partition } = target
   if (partition.leader === brokerId) {

@@ -6,6 +6,7 @@ import { type BrokerImage, type ClusterImage, isActive, mayTakeReplicas } from '
 import { buildRing, type PlacementStart, placeReplicas, recoverStart } from './placement.ts'
 
 export interface NewPartitions {
+  /** The topic's total number of partitions, including existing ones. */
   readonly partitions: number
   /** Replicas per partition, including observers. Requires this many uncordoned brokers, at least one of them active. */
   readonly replicasCount: number
