@@ -17,7 +17,7 @@ function leftOut(): never {
 class WithoutCalls {}
 
 /** The page's consumers have no token to wait for. */
-export class TokenGate {
+export class ConsistencyTokenGate {
   isValidFor = (): boolean => true
   isOpen = (): boolean => true
 }
@@ -35,7 +35,7 @@ export {
   leftOut as isLogger,
   leftOut as toLog,
   leftOut as drainPlan,
-  leftOut as CausalRuns,
+  leftOut as CausalBatchSplitter,
   leftOut as ReplicaLagWatch,
   leftOut as GroupConsumer,
   leftOut as resolveGroupOptions,

@@ -15,13 +15,13 @@ interface OperationMasks {
   denied: number
 }
 
-type ByHost = Map<string, OperationMasks>
+type OperationsByHost = Map<string, OperationMasks>
 
-interface Prefix {
+interface PrefixAcls {
   readonly text: string
-  readonly hosts: ByHost
+  readonly hosts: OperationsByHost
   /** The longest other ACL prefix that this prefix starts with, or null. */
-  readonly parent: Prefix | null
+  readonly parent: PrefixAcls | null
 }
 
 /** Appended to an ACL prefix to get a resource name that no more specific ACL matches, as ACL names contain no newline. */
@@ -55,7 +55,7 @@ export class AclIndex {
   }
 
   /** Also considers resources that do not exist. */
-  allowsSome(requester: Requester, operation: Operation, resource: AclResource): boolean {
+  allowsAnyResource(requester: Requester, operation: Operation, resource: AclResource): boolean {
     const grants = (acl: Acl): boolean =>
       acl.resource === resource &&
       acl.permission === 'allow' &&
@@ -105,17 +105,17 @@ export class AclIndex {
 /** The ACLs of one principal for one resource type. */
 class ResourceAcls {
   readonly #resource: AclResource
-  readonly #literals = new Map<string, ByHost>()
+  readonly #literals = new Map<string, OperationsByHost>()
   /** The prefixed ACLs, sorted by prefix for binary search. */
-  readonly #prefixes: Prefix[] = []
+  readonly #prefixes: PrefixAcls[] = []
 
   constructor(resource: AclResource, acls: readonly Acl[]) {
     this.#resource = resource
-    const prefixes = new Map<string, ByHost>()
+    const prefixes = new Map<string, OperationsByHost>()
     for (const acl of acls) {
       if (acl.resource !== resource) continue
       const names = acl.pattern === 'literal' ? this.#literals : prefixes
-      const hosts: ByHost = names.get(acl.name) ?? new Map()
+      const hosts: OperationsByHost = names.get(acl.name) ?? new Map()
       const verdict = hosts.get(acl.host) ?? { allowed: 0, denied: 0 }
       if (acl.permission === 'allow') verdict.allowed |= allowedBy(acl.operation)
       else verdict.denied |= OPERATION_BITS[acl.operation]
@@ -127,14 +127,14 @@ class ResourceAcls {
 
   evaluate(name: string, host: string, verdict: OperationMasks): void {
     const open = grantableByPattern(this.#resource, name)
-    add(verdict, this.#literals.get(name), host, OPERATION_BITS.all)
-    add(verdict, this.#literals.get(ACL_WILDCARD), host, open)
+    addAclOperations(verdict, this.#literals.get(name), host, OPERATION_BITS.all)
+    addAclOperations(verdict, this.#literals.get(ACL_WILDCARD), host, open)
     for (let prefix = this.#longestPrefixOf(name); prefix !== null; prefix = prefix.parent)
-      add(verdict, prefix.hosts, host, open)
+      addAclOperations(verdict, prefix.hosts, host, open)
   }
 
   /** Finds the longest ACL prefix of `name`: binary search for the last prefix at or before it, then follow `parent`. */
-  #longestPrefixOf(name: string): Prefix | null {
+  #longestPrefixOf(name: string): PrefixAcls | null {
     let low = 0
     let high = this.#prefixes.length
     while (low < high) {
@@ -148,7 +148,12 @@ class ResourceAcls {
   }
 }
 
-function add(verdict: OperationMasks, hosts: ByHost | undefined, host: string, open: number): void {
+function addAclOperations(
+  verdict: OperationMasks,
+  hosts: OperationsByHost | undefined,
+  host: string,
+  open: number,
+): void {
   if (hosts === undefined) return
   const own = hosts.get(host)
   const any = hosts.get(ACL_WILDCARD)

@@ -22,11 +22,14 @@ export const OPERATIONS_BY_RESOURCE: Readonly<Record<AclResource, readonly Opera
 }
 
 /** Kafka's numeric code of the ACL operation `all`; the other operations follow consecutively. */
-const FIRST_CODE = 2
+const FIRST_OPERATION_CODE = 2
 
 /** Bit n is Kafka's operation code n, as in its `authorizedOperations` fields. */
 export const OPERATION_BITS = Object.fromEntries(
-  ACL_OPERATIONS.map((operation, i) => [operation, operation === 'all' ? -1 : 1 << (FIRST_CODE + i)]),
+  ACL_OPERATIONS.map((operation, i) => [
+    operation,
+    operation === 'all' ? -1 : 1 << (FIRST_OPERATION_CODE + i),
+  ]),
 ) as Readonly<Record<AclOperation, number>>
 
 /** The bit mask of an operation and those it implies (Read implies Describe). As in Kafka, only ALLOW ACLs imply. */

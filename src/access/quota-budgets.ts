@@ -20,7 +20,7 @@ export class QuotaBudgets {
    * Returns the token bucket for a quota. Do not cache it: it may be evicted.
    * @param share the client's quota, whose `value` is a rate per second
    */
-  of(share: ResolvedQuota, nowMs: number): ThrottleBudget {
+  bucketFor(share: ResolvedQuota, nowMs: number): ThrottleBudget {
     const budget = this.#budgets.get(share.key) ?? this.#add(share, nowMs)
     budget.setRate(Math.max(1, share.value), nowMs)
     return budget

@@ -6,15 +6,15 @@ import type { Quota } from '../model/quotas.ts'
  * of a node share one index.
  */
 export class QuotaUsers {
-  #indexed: { readonly quotas: ReadonlyMap<string, Quota>; readonly index: PrincipalIndex } | null = null
+  #cachedIndex: { readonly quotas: ReadonlyMap<string, Quota>; readonly index: PrincipalIndex } | null = null
 
   /** @returns the user's own name first, then other spellings of its certificate subject */
   quotaNames(user: string, quotas: ReadonlyMap<string, Quota>): readonly string[] {
     if (!user.includes('=')) return [user]
-    if (this.#indexed?.quotas !== quotas) {
+    if (this.#cachedIndex?.quotas !== quotas) {
       const users = [...quotas.values()].flatMap(({ entity }) => entity.user ?? [])
-      this.#indexed = { quotas, index: new PrincipalIndex(users) }
+      this.#cachedIndex = { quotas, index: new PrincipalIndex(users) }
     }
-    return this.#indexed.index.namesOfClient(user)
+    return this.#cachedIndex.index.namesOfClient(user)
   }
 }

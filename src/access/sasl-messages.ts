@@ -8,16 +8,16 @@ import { SCRAM_ITERATIONS_MAX, SCRAM_ITERATIONS_MIN } from '../model/limits.ts'
 /** Random bytes that each side contributes to the SCRAM nonce. */
 export const SCRAM_NONCE_BYTES = 24
 
-const NAME = '(?:[^=,\\0]|=2C|=3D){1,1024}'
+const SASL_NAME = '(?:[^=,\\0]|=2C|=3D){1,1024}'
 const NONCE = '[!-+\\--~]{1,1024}'
 const BASE64 = '[A-Za-z0-9+/]{1,2048}={0,2}'
 const EXTENSIONS = '(?:,[A-Za-z]+=[^,]*)*'
 /** The GS2 header. A client that requires channel binding (`p=`) does not match. */
-const HEADER = `[ny],(?:a=(${NAME}))?,`
-const CLIENT_FIRST = new RegExp(`^(${HEADER})(n=(${NAME}),r=(${NONCE})${EXTENSIONS})$`)
+const GS2_HEADER = `[ny],(?:a=(${SASL_NAME}))?,`
+const CLIENT_FIRST = new RegExp(`^(${GS2_HEADER})(n=(${SASL_NAME}),r=(${NONCE})${EXTENSIONS})$`)
 const SERVER_FIRST = new RegExp(`^r=(${NONCE}),s=(${BASE64}),i=(\\d{1,20})${EXTENSIONS}$`)
 const CLIENT_FINAL = new RegExp(`^(c=(${BASE64}),r=([^,]+)${EXTENSIONS}),p=(${BASE64})$`)
-const BEARER_HEADER = new RegExp(`^${HEADER}$`)
+const BEARER_HEADER = new RegExp(`^${GS2_HEADER}$`)
 
 export function authenticationFailed(detail: string): VltavaError {
   return new VltavaError('SASL_AUTHENTICATION_FAILED', detail)

@@ -5,7 +5,7 @@ import { printableLine } from './printable.ts'
 import { isError } from './type-checks.ts'
 
 const VALUE_MAX_CHARACTERS = 2_000
-const BARE_WORD = /^[\w.:/@+-]+$/
+const UNQUOTED_VALUE = /^[\w.:/@+-]+$/
 
 /** The event and its fields on one line: `vltava: handler-failed topic=orders offset=7 error="Error: declined"`. */
 export function eventLine(event: string, fields: LogFields): string {
@@ -52,7 +52,7 @@ function causeChain(error: Error): unknown[] {
 function formatValue(value: unknown): string {
   if (isError(value)) return JSON.stringify(causeChain(value).map(truncatedString).join('; caused by '))
   const text = truncatedString(value)
-  return typeof value !== 'string' || BARE_WORD.test(text) ? text : JSON.stringify(text)
+  return typeof value !== 'string' || UNQUOTED_VALUE.test(text) ? text : JSON.stringify(text)
 }
 
 function truncatedString(value: unknown): string {

@@ -14,7 +14,7 @@ export interface Logger {
 }
 
 type LogLevel = 'debug' | 'info' | 'warn' | 'error'
-type Write = (level: LogLevel, event: string, fields: LogFields) => void
+type WriteLogEvent = (level: LogLevel, event: string, fields: LogFields) => void
 
 const LEVELS: readonly LogLevel[] = ['debug', 'info', 'warn', 'error']
 /** Fields that pino, bunyan or winston write themselves; an event field of the same name would collide. */
@@ -43,7 +43,7 @@ export function toLog(logger: Logger | null): Log {
   })
 }
 
-export function createLog(write: Write, bound: LogFields = {}): Log {
+export function createLog(write: WriteLogEvent, bound: LogFields = {}): Log {
   return {
     debug: (event, fields) => write('debug', event, { ...bound, ...fields }),
     info: (event, fields) => write('info', event, { ...bound, ...fields }),
@@ -55,7 +55,7 @@ export function createLog(write: Write, bound: LogFields = {}): Log {
 
 /** Wraps a log: if it throws on an Error field (a cycle or BigInt in `JSON.stringify`), logs again with serialized errors. */
 function withPlainErrorFallback(log: Log): Log {
-  const write: Write = (level, event, fields) => {
+  const write: WriteLogEvent = (level, event, fields) => {
     try {
       log[level](event, fields)
     } catch (thrown) {

@@ -7,7 +7,7 @@ const INTERVAL_MS = 10_000
 export class RateLimitedLog {
   readonly #clock: Clock
   readonly #log: Log
-  readonly #nextMs = new Map<string, number>()
+  readonly #nextAllowedMs = new Map<string, number>()
 
   constructor({ clock, log }: { readonly clock: Clock; readonly log: Log }) {
     this.#clock = clock
@@ -17,8 +17,8 @@ export class RateLimitedLog {
   /** @param kind the rate-limit key; must come from a fixed set, never from input */
   warn(event: string, fields: LogFields, kind: string = event): void {
     const nowMs = this.#clock.monotonicMs()
-    if (nowMs < (this.#nextMs.get(kind) ?? nowMs)) return
-    this.#nextMs.set(kind, nowMs + INTERVAL_MS)
+    if (nowMs < (this.#nextAllowedMs.get(kind) ?? nowMs)) return
+    this.#nextAllowedMs.set(kind, nowMs + INTERVAL_MS)
     this.#log.warn(event, fields)
   }
 }

@@ -8,9 +8,9 @@ const WINDOW_MS = 1_000
 export class ThrottleBudget {
   /** The refill rate; null if unlimited. */
   #bytesPerSecond: number | null = null
-  /** Bytes available at `#countedAtMs`; negative when overdrawn. */
+  /** Bytes available at `#refilledAtMs`; negative when overdrawn. */
   #budget = 0
-  #countedAtMs = 0
+  #refilledAtMs = 0
 
   get isOn(): boolean {
     return this.#bytesPerSecond !== null
@@ -33,7 +33,7 @@ export class ThrottleBudget {
     this.#bytesPerSecond = bytesPerSecond
     if (bytesPerSecond === null) return
     this.#budget = wasOn ? Math.min(this.#budget, this.#capacity) : this.#capacity
-    this.#countedAtMs = nowMs
+    this.#refilledAtMs = nowMs
   }
 
   charge(bytes: number, nowMs: number): void {
@@ -60,8 +60,8 @@ export class ThrottleBudget {
   }
 
   #refill(nowMs: number): void {
-    const elapsedMs = Math.max(0, nowMs - this.#countedAtMs)
-    this.#countedAtMs = nowMs
+    const elapsedMs = Math.max(0, nowMs - this.#refilledAtMs)
+    this.#refilledAtMs = nowMs
     if (this.#bytesPerSecond === null) return
     this.#budget = Math.min(this.#capacity, this.#budget + (elapsedMs * this.#bytesPerSecond) / 1_000)
   }

@@ -1,4 +1,4 @@
-import type { Guard } from '../guard/guard.ts'
+import type { SecurityServices } from '../guard/guard.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import type { NodeId } from '../model/ids.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../protocol/api.ts'
@@ -26,7 +26,7 @@ export interface BrokerServices {
   readonly newestImage: ClusterImage
   readonly registry: PartitionRegistry
   readonly directory: LogDirectory
-  readonly guard: Guard
+  readonly guard: SecurityServices
   readonly groups: GroupCoordinator
   readonly metadataDelay: MetadataDelay
   readonly produce: ProduceHandler

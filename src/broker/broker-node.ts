@@ -6,13 +6,13 @@ import { Sleeper } from '../base/async/sleeper.ts'
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
 import type { Timer } from '../base/clock.ts'
 import { permissionsHandler } from '../guard/acl/native-authorization.ts'
-import type { Guard } from '../guard/guard.ts'
+import type { SecurityServices } from '../guard/guard.ts'
 import { type ClusterImage, isServing } from '../metadata/cluster-image.ts'
 import type { CurrentSettings } from '../metadata/settings/current-settings.ts'
 import { VltavaError } from '../model/errors.ts'
 import { type MetadataOffset, type NodeId, partitionKey } from '../model/ids.ts'
 import type { MemoryUse } from '../model/memory-budgets.ts'
-import { WAITS_FOR_CONTROLLER } from '../model/stale-metadata.ts'
+import { NO_METADATA_YET_MESSAGE } from '../model/stale-metadata.ts'
 import type { Connection } from '../net/connection.ts'
 import type { Router } from '../net/router.ts'
 import { clusterMetadata } from '../protocol/cluster-metadata.ts'
@@ -76,7 +76,7 @@ export interface BrokerNodeOptions {
   /** The node's settings. The broker applies dynamic config changes to them. */
   readonly current: CurrentSettings
   /** Authentication, ACLs and quotas. The broker feeds it each metadata image. */
-  readonly guard: Guard
+  readonly guard: SecurityServices
   readonly identity: BrokerIdentity
   readonly directory: LogDirectory
   readonly voters: readonly Omit<ControllerAddress, 'isVoter'>[]
@@ -102,22 +102,22 @@ export class BrokerNode {
   readonly #sleeper: Sleeper
   /** The ISR proposer's own sleeper, so that waking the heartbeat loop does not cut its backoff short. */
   readonly #proposerSleeper: Sleeper
-  readonly #link: ControllerLink
+  readonly #controllerLink: ControllerLink
   readonly #lifecycle: BrokerLifecycle
   readonly #metadata: MetadataFollower
   readonly #maintenance: LogMaintenance
   readonly #leaderThrottle: ReassignmentThrottle
   readonly #followerThrottle: ReassignmentThrottle
   readonly #followerFetch: FollowerFetch
-  readonly #notifier: MetadataNotifier
+  readonly #metadataNotifier: MetadataNotifier
   /** Requests that wait for this broker to apply a metadata offset. */
   readonly #offsetWaiters: ThresholdWaiters
   /** Whether the previous run flushed every log before it exited. */
   readonly #wasCleanShutdown: boolean
   readonly #running: Promise<void>[] = []
   readonly #lagCheck: LagCheck
-  readonly #contacts: FollowerContacts
-  readonly #prober: PeerProber
+  readonly #followerContacts: FollowerContacts
+  readonly #peerProber: PeerProber
   #wasDiskFull = false
   #checkpointTimer: Timer | null = null
   #checkpointing: Promise<void> = Promise.resolve()
@@ -136,13 +136,13 @@ export class BrokerNode {
     this.#options = options
     this.#wasCleanShutdown =
       directory.lastBrokerEpoch !== null && directory.cleanShutdownBrokerEpoch === directory.lastBrokerEpoch
-    this.#notifier = new MetadataNotifier(guard.authorizer)
+    this.#metadataNotifier = new MetadataNotifier(guard.authorizer)
     this.#sleeper = new Sleeper(clock)
     this.#proposerSleeper = new Sleeper(clock)
     this.#offsetWaiters = new ThresholdWaiters(clock)
     const voters = (): readonly ControllerAddress[] => knownControllers(options.voters, metadata.image)
     const link = new ControllerLink({ environment, connectPeer, connectVia, voters })
-    this.#link = link
+    this.#controllerLink = link
 
     const throttle = (bytesPerSecond: () => number | null): ReassignmentThrottle =>
       new ReassignmentThrottle({ clock, image: () => registry.applied, bytesPerSecond })
@@ -158,7 +158,7 @@ export class BrokerNode {
       throttle: this.#followerThrottle,
       isDiskFull: () => this.#isDiskFull,
     })
-    this.#prober = new PeerProber({
+    this.#peerProber = new PeerProber({
       clock,
       log,
       connect,
@@ -172,9 +172,9 @@ export class BrokerNode {
     const contacts = new FollowerContacts({
       clock,
       fetchWaitMaxMs: () => settings.replicaFetchWaitMaxMs,
-      onSilent: () => this.#prober.start(),
+      onSilent: () => this.#peerProber.start(),
     })
-    this.#contacts = contacts
+    this.#followerContacts = contacts
     const hosted = (): Iterable<Partition> => registry.hosted
     this.#lagCheck = new LagCheck(clock, hosted, () => this.#checkPeersAndDisk())
     const registry = new PartitionRegistry({
@@ -246,7 +246,7 @@ export class BrokerNode {
       directory,
       registry,
       sleeper: this.#sleeper,
-      prober: this.#prober,
+      prober: this.#peerProber,
       previousRun: {
         directoryId: directory.directoryId,
         brokerEpoch: directory.lastBrokerEpoch,
@@ -309,7 +309,7 @@ export class BrokerNode {
   }
 
   get isControllerRelayed(): boolean {
-    return this.#link.isRelayed
+    return this.#controllerLink.isRelayed
   }
 
   get compactionMemory(): MemoryUse {
@@ -348,7 +348,7 @@ export class BrokerNode {
   /** Throws until the broker has replayed its own registration: before that, clients may have newer metadata (REP-27). */
   requireMetadata(): void {
     if (this.registry.isOpened) return
-    const why = this.isMetadataStale ? ` ${WAITS_FOR_CONTROLLER}` : ''
+    const why = this.isMetadataStale ? ` ${NO_METADATA_YET_MESSAGE}` : ''
     throw new VltavaError('BROKER_FENCED', `Broker ${this.#options.identity.nodeId} is starting.${why}`)
   }
 
@@ -387,9 +387,13 @@ export class BrokerNode {
     router.handle(deleteRecords, async ({ body }) => ({ body: await flows.deleteRecords.handle(body) }))
     router.handle(clusterMetadata, ({ connection, body }) => {
       this.requireMetadata()
-      if (connection.identity === null) this.#notifier.subscribe(connection)
+      if (connection.identity === null) this.#metadataNotifier.subscribe(connection)
       const images = { applied: this.image, newest: this.#metadata.image }
-      const metadata = describeCluster(images, body, this.isMetadataStale ? null : this.#link.controllerId)
+      const metadata = describeCluster(
+        images,
+        body,
+        this.isMetadataStale ? null : this.#controllerLink.controllerId,
+      )
       const { nodeId, isUrlGuess = false } = this.#options.identity
       const response = isUrlGuess ? withDialedUrl(metadata, nodeId, connection.dialedUrl) : metadata
       return { body: connection.tls === null ? response : withTlsUrls(response) }
@@ -425,12 +429,12 @@ export class BrokerNode {
     this.groups.stop()
     this.#lagCheck.stop()
     this.lagTrends.stop()
-    this.#prober.stop()
+    this.#peerProber.stop()
     this.#checkpointTimer?.cancel()
     this.#metadata.stop()
     this.#sleeper.stop()
     this.#proposerSleeper.stop()
-    this.#link.close()
+    this.#controllerLink.close()
     this.#offsetWaiters.close()
     this.fetchers.stop()
     this.#leaderThrottle.stop()
@@ -450,8 +454,8 @@ export class BrokerNode {
 
   /** Checks for unreachable brokers and a full disk. A change of the disk state triggers a heartbeat. */
   #checkPeersAndDisk(): void {
-    this.#contacts.tick()
-    if (this.fetchers.checkLeaders(this.#prober.unreachable)) this.#prober.start()
+    this.#followerContacts.tick()
+    if (this.fetchers.checkLeaders(this.#peerProber.unreachable)) this.#peerProber.start()
     if (this.#isDiskFull === this.#wasDiskFull) return
     this.#wasDiskFull = this.#isDiskFull
     this.#lifecycle.heartbeatNow()
@@ -461,7 +465,7 @@ export class BrokerNode {
     this.#adoptClusterId(after)
     this.#applySettings(after)
     this.#options.guard.metadata.update(after)
-    this.#notifier.publish(this.#options.identity.nodeId, { before, after })
+    this.#metadataNotifier.publish(this.#options.identity.nodeId, { before, after })
     this.#rolesChanged()
     this.#offsetWaiters.reached(after.metadataOffset)
     // Heartbeat now: the controller acknowledges a user, ACL or quota change only once the brokers report it as applied.

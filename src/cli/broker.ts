@@ -18,7 +18,7 @@ interface ListOptions extends BootstrapOptions {
   readonly json?: boolean
 }
 
-type Change = 'cordon' | 'uncordon' | 'unregister'
+type BrokerChange = 'cordon' | 'uncordon' | 'unregister'
 
 interface DrainOptions extends BootstrapOptions {
   readonly atOnce: string
@@ -37,7 +37,7 @@ export function addBrokerCommands(broker: Command, terminal: Terminal, run: RunA
     .option('--at-once <count>', 'how many replicas may move at the same time', '10')
     .option('--dry-run', 'only show what would move')
     .action((id: string, options: DrainOptions) => run(() => drain(id, options, terminal)))
-  const change = (kind: Change, description: string): void => {
+  const change = (kind: BrokerChange, description: string): void => {
     withBootstrap(broker.command(`${kind} <broker>`))
       .description(description)
       .action((id: string, options: BootstrapOptions) =>
@@ -75,7 +75,7 @@ function brokerStateText({ isFenced, isController, isReachable }: BrokerListing)
 }
 
 async function changeBroker(
-  kind: Change,
+  kind: BrokerChange,
   { id, options }: { readonly id: string; readonly options: BootstrapOptions },
   terminal: Terminal,
 ): Promise<number> {
@@ -87,7 +87,7 @@ async function changeBroker(
   return EXIT.done
 }
 
-const DONE_MESSAGES: Readonly<Record<Change, (broker: number) => string>> = {
+const DONE_MESSAGES: Readonly<Record<BrokerChange, (broker: number) => string>> = {
   cordon: (broker) => `Broker ${broker} is cordoned: it keeps its replicas and gets no new ones.`,
   uncordon: (broker) => `Broker ${broker} may have new replicas.`,
   unregister: (broker) =>

@@ -150,7 +150,7 @@ async function createOrLoadCluster(options: UpOptions, config: NodeConfig): Prom
         `--base-port: the cluster in ${cluster.dataDir} runs with base port ${cluster.nodes[0]!.port}; stop it first`,
       )
     }
-    cluster.move(basePort)
+    cluster.reassignPorts(basePort)
   }
   await expectFreePorts(cluster.nodes.filter((node) => !cluster.isRunning(node)).map(({ port }) => port))
   return cluster

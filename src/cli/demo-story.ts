@@ -86,7 +86,7 @@ async function play(story: DemoStory, workers: DemoWorkers): Promise<DemoResult>
     return waitForNewLeader(story, leaderBefore)
   })
   const workerKilled = delay(KILL_WORKER_AFTER_MS, undefined, { signal: story.signal }).then(() =>
-    workers.killReader(),
+    workers.killActiveWorker(),
   )
   const [leaderAfter] = await Promise.all([killed, workerKilled, stream(story, acks)])
   const streamMs = performance.now() - startMs

@@ -36,9 +36,9 @@ interface WorkersOptions {
 export class DemoWorkers {
   readonly #options: WorkersOptions
   readonly #workers = new Map<number, ChildProcess>()
-  readonly #closed: Promise<unknown>[] = []
+  readonly #workerExits: Promise<unknown>[] = []
   readonly #offsets = new Set<number>()
-  #printed = 0
+  #printedCount = 0
   /** The id of the consumer process that last printed a record; 0 until one has. */
   #activeWorker = 0
   #killed: { readonly id: number; readonly atMs: number } | null = null
@@ -61,7 +61,7 @@ export class DemoWorkers {
     )
   }
 
-  async killReader(): Promise<void> {
+  async killActiveWorker(): Promise<void> {
     await this.#until('read', () => this.#activeWorker !== 0)
     const id = this.#activeWorker
     this.#killed = { id, atMs: performance.now() }
@@ -84,7 +84,7 @@ export class DemoWorkers {
     return {
       processed,
       lost,
-      repeated: this.#printed - processed,
+      repeated: this.#printedCount - processed,
       killedWorker: this.#killed!.id,
       takeoverMs: this.#takeoverMs,
     }
@@ -94,7 +94,7 @@ export class DemoWorkers {
   async stop(): Promise<void> {
     this.#failure ??= 'The workers were stopped.'
     this.#killAll()
-    await Promise.all(this.#closed)
+    await Promise.all(this.#workerExits)
     process.off('exit', this.#killAll)
   }
 
@@ -105,7 +105,7 @@ export class DemoWorkers {
       stdio: ['ignore', 'pipe', 'pipe'],
     })
     this.#workers.set(id, worker)
-    this.#closed.push(new Promise((resolve) => worker.on('close', resolve)))
+    this.#workerExits.push(new Promise((resolve) => worker.on('close', resolve)))
     let stderrTail = ''
     const appendStderr = (text: unknown): void => {
       stderrTail = `${stderrTail}${String(text)}`.slice(-STDERR_TAIL_CHARACTERS)
@@ -119,13 +119,13 @@ export class DemoWorkers {
     worker.stdout.setEncoding('latin1').on('data', (text: string) => {
       const lines = `${rest}${text}`.split('\n')
       rest = lines.pop()!
-      this.#processed(id, lines)
+      this.#recordOutput(id, lines)
     })
   }
 
-  #processed(id: number, lines: readonly string[]): void {
+  #recordOutput(id: number, lines: readonly string[]): void {
     for (const line of lines) this.#offsets.add(Number(line))
-    this.#printed += lines.length
+    this.#printedCount += lines.length
     this.#activeWorker = id
     if (this.#killed === null || this.#killed.id === id || this.#takeoverMs !== null) return
     this.#takeoverMs = Math.round(performance.now() - this.#killed.atMs)

@@ -23,7 +23,7 @@ interface DeleteOptions extends GroupOptions {
   readonly yes?: boolean
 }
 
-const VERDICTS_HELP = `
+const LAG_VERDICTS_HELP = `
 Verdicts:
   ok              no record has waited for 10 s
   catching up     one has, and the lag is not known to grow
@@ -41,7 +41,7 @@ export function addGroupCommands(group: Command, terminal: Terminal, run: RunAct
   withBootstrap(group.command('describe <group>'))
     .description('show members, positions, lag in records and seconds, and a verdict')
     .option('--json', 'print one JSON object')
-    .addHelpText('after', VERDICTS_HELP)
+    .addHelpText('after', LAG_VERDICTS_HELP)
     .action((name: string, options: GroupOptions) => run(() => describe(name, options, terminal)))
   withBootstrap(group.command('reset <group>'))
     .description('move the positions of a group that has no members')
@@ -83,7 +83,7 @@ async function describe(name: string, options: GroupOptions, terminal: Terminal)
 
 function groupText(group: GroupDescription): string {
   const lag = group.lag === null ? 'unknown' : plural(group.lag, 'record')
-  const head = `group ${printableLine(group.group)}: ${group.verdict}; lag ${lag}${trendText(group)}, ${plural(group.members.length, group.kind === 'classic' ? 'classic member' : 'member')}, ${group.state}, coordinator ${group.coordinator}\n`
+  const head = `group ${printableLine(group.group)}: ${group.verdict}; lag ${lag}${lagTrendText(group)}, ${plural(group.members.length, group.kind === 'classic' ? 'classic member' : 'member')}, ${group.state}, coordinator ${group.coordinator}\n`
   const partitions = group.partitions.map((one) => [
     one.topic,
     one.partition,
@@ -112,7 +112,7 @@ function groupText(group: GroupDescription): string {
     .join('\n')
 }
 
-function trendText({ verdict, lagGrowthPerSecond: growth }: GroupDescription): string {
+function lagTrendText({ verdict, lagGrowthPerSecond: growth }: GroupDescription): string {
   if (verdict === 'ok' || growth === null || growth === 0) return ''
   return ` (${growth > 0 ? 'growing' : 'shrinking'} by ${Math.abs(growth).toLocaleString('en-US')} a second)`
 }

@@ -177,7 +177,7 @@ async function verify(options: ReassignOptions, terminal: Terminal): Promise<num
   const { ongoing, throttle } = await withClient(options, terminal, ({ admin }) => removeIdleThrottle(admin))
   if (options.json === true) printJson(terminal, { ongoing, throttle })
   else {
-    show(ongoing, terminal)
+    printReassignments(ongoing, terminal)
     sayThrottle(throttle, terminal)
   }
   return EXIT.done
@@ -186,11 +186,11 @@ async function verify(options: ReassignOptions, terminal: Terminal): Promise<num
 async function list(options: ReassignOptions, terminal: Terminal): Promise<number> {
   const ongoing = await withClient(options, terminal, (client) => client.admin.listReassignments())
   if (options.json === true) printJson(terminal, ongoing)
-  else show(ongoing, terminal)
+  else printReassignments(ongoing, terminal)
   return EXIT.done
 }
 
-function show(ongoing: readonly OngoingReassignment[], terminal: Terminal): void {
+function printReassignments(ongoing: readonly OngoingReassignment[], terminal: Terminal): void {
   if (ongoing.length === 0) say(terminal, 'No replicas are being moved.')
   else terminal.stdout.write(`${columns([HEADER, ...ongoing.map(reassignmentRow)])}\n`)
 }

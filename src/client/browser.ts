@@ -8,7 +8,7 @@ import { createWebRandom } from '../platform/web/web-random.ts'
 import { Client } from './client.ts'
 import { type CreateClientOptions, resolveEntryOptions } from './common/client-options.ts'
 import { createDefaultLog } from './common/default-log.ts'
-import { expectNoCredentials } from './common/tls-option.ts'
+import { rejectNodeOnlyTlsOptions } from './common/tls-option.ts'
 
 export type { Log, LogFields } from '../base/log.ts'
 export type { Logger } from '../base/logger-adapter.ts'
@@ -133,7 +133,7 @@ export function createClient(options: CreateClientOptions): Client {
     options,
     createDefaultLog(clock, warnOnConsole),
   )
-  expectNoCredentials(tls)
+  rejectNodeOnlyTlsOptions(tls)
   const environment = {
     clock,
     random: createWebRandom(),

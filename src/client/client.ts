@@ -19,7 +19,7 @@ import { GroupConsumer } from './group/group-consumer.ts'
 import { type GroupConsumerOptions, resolveGroupOptions } from './group/group-options.ts'
 import { Producer } from './producer/producer.ts'
 import { type ProducerOptions, resolveProducerOptions } from './producer/producer-options.ts'
-import type { TokenMarks } from './reads/marks.ts'
+import type { TokenPositions } from './reads/marks.ts'
 import { PointReads, type ReadResult } from './session/point-reads.ts'
 import type { ReadOptions } from './session/read-options.ts'
 import { Session, type SessionOptions } from './session/session.ts'
@@ -157,7 +157,7 @@ export class Client {
 
   #consumer(
     options: ConsumerOptions | GroupConsumerOptions,
-    session: TokenMarks | null,
+    session: TokenPositions | null,
   ): Consumer | GroupConsumer {
     this.#checkOpen()
     if (isForGroupConsumer(options)) return this.#groupConsumer(options, session)
@@ -181,7 +181,7 @@ export class Client {
     await this.#closing
   }
 
-  #groupConsumer(options: GroupConsumerOptions, session: TokenMarks | null): GroupConsumer {
+  #groupConsumer(options: GroupConsumerOptions, session: TokenPositions | null): GroupConsumer {
     if (this.#closing !== null) throw closedError('client')
     const consumer = new GroupConsumer(this.#context, {
       options: resolveGroupOptions(options),

@@ -17,7 +17,7 @@ const CONTENT_CHECKSUM = 0x04
 /** The smallest of the four block size codes, which step by 0x10. */
 const BLOCKS_OF_64_KIB = 0x40
 /** This bit of a block's size field marks the block as uncompressed. */
-const STORED = 2 ** 31
+const UNCOMPRESSED_FLAG = 2 ** 31
 /** In an LZ4 sequence's first byte, a 4-bit length of this value means that more length bytes follow. */
 const LENGTH_CONTINUES = 15
 
@@ -37,12 +37,12 @@ function decompressFrame(input: Input, output: Output): void {
   const blockMaxBytes = 256 * 4 ** (sizeCode >> 4)
   const start = output.length
   for (let size = input.uint(4); size !== 0; size = input.uint(4)) {
-    const block = input.part(size & ~STORED)
+    const block = input.part(size & ~UNCOMPRESSED_FLAG)
     if (flags & BLOCK_CHECKSUMS)
       requireChecksum(xxhash32(block.view, block.position, block.end), input.uint(4))
     const blockStart = output.length
     output.windowStart = flags & INDEPENDENT_BLOCKS ? blockStart : start
-    if (size >= STORED) output.literals(block, block.remaining)
+    if (size >= UNCOMPRESSED_FLAG) output.literals(block, block.remaining)
     else decompressBlock(block, output)
     if (output.length - blockStart > blockMaxBytes) throw malformed('a block is larger than its frame allows')
   }
@@ -56,13 +56,13 @@ function decompressFrame(input: Input, output: Output): void {
 function decompressBlock(block: Input, output: Output): void {
   for (;;) {
     const token = block.byte()
-    output.literals(block, readCount(block, token >> 4))
+    output.literals(block, readLength(block, token >> 4))
     if (block.remaining === 0) return
-    output.match(block.uint16(), readCount(block, token & 15) + MATCH_MIN_BYTES)
+    output.match(block.uint16(), readLength(block, token & 15) + MATCH_MIN_BYTES)
   }
 }
 
-function readCount(block: Input, inToken: number): number {
+function readLength(block: Input, inToken: number): number {
   if (inToken < LENGTH_CONTINUES) return inToken
   for (let count = inToken; ; count += 255) {
     const byte = block.byte()
@@ -94,7 +94,7 @@ export function compressLz4(input: Input, output: Output, finder: MatchFinder): 
     // Store an incompressible block raw, or it could exceed the frame's block size.
     output.length = sizeAt
     block.position = position
-    output.uint(STORED + leftBytes, 4)
+    output.uint(UNCOMPRESSED_FLAG + leftBytes, 4)
     output.literals(block, leftBytes)
   }
   output.uint(0, 4)

@@ -25,12 +25,12 @@ export class Output {
     this.length = 0
     this.windowStart = 0
     this.#maxBytes = maxBytes
-    this.#use(this.bytes)
+    this.#setBuffer(this.bytes)
     try {
       write()
       return this.bytes.slice(0, this.length)
     } finally {
-      if (this.bytes.length > RETAINED_MAX_BYTES) this.#use(new Uint8Array(SLACK_BYTES))
+      if (this.bytes.length > RETAINED_MAX_BYTES) this.#setBuffer(new Uint8Array(SLACK_BYTES))
     }
   }
 
@@ -92,10 +92,10 @@ export class Output {
     if (wantedBytes > this.#maxBytes) throw new CodecError('too-large')
     const larger = new Uint8Array(Math.min(this.#maxBytes, 2 * wantedBytes) + SLACK_BYTES)
     larger.set(this.bytes.subarray(0, this.length))
-    this.#use(larger)
+    this.#setBuffer(larger)
   }
 
-  #use(bytes: Uint8Array): void {
+  #setBuffer(bytes: Uint8Array): void {
     this.bytes = bytes
     this.view = viewOf(bytes)
     this.#capacity = Math.min(this.#maxBytes, bytes.length - SLACK_BYTES)

@@ -22,7 +22,7 @@ interface Alphabet extends FseLimits {
   readonly predefined: CodeTable
 }
 
-function times(count: number, value: number): readonly number[] {
+function repeated(count: number, value: number): readonly number[] {
   return Array.from({ length: count }, () => value)
 }
 
@@ -32,19 +32,19 @@ const ALPHABETS: readonly Alphabet[] = [
     logMax: 9,
     symbolMax: 35,
     predefined: buildFseTable(
-      [4, 3, ...times(11, 2), 1, 1, 1, ...times(9, 2), 3, 2, ...times(5, 1), ...times(4, -1)],
+      [4, 3, ...repeated(11, 2), 1, 1, 1, ...repeated(9, 2), 3, 2, ...repeated(5, 1), ...repeated(4, -1)],
       6,
     ),
   },
   {
     logMax: 8,
     symbolMax: 31,
-    predefined: buildFseTable([...times(6, 1), 2, 2, 2, ...times(15, 1), ...times(5, -1)], 5),
+    predefined: buildFseTable([...repeated(6, 1), 2, 2, 2, ...repeated(15, 1), ...repeated(5, -1)], 5),
   },
   {
     logMax: 9,
     symbolMax: 52,
-    predefined: buildFseTable([1, 4, 3, ...times(6, 2), ...times(37, 1), ...times(7, -1)], 6),
+    predefined: buildFseTable([1, 4, 3, ...repeated(6, 2), ...repeated(37, 1), ...repeated(7, -1)], 6),
   },
 ]
 
@@ -59,9 +59,9 @@ function lengthCodes(smallest: number, extraBits: readonly number[]): Int32Array
 }
 
 const LITERAL_EXTRA_BITS = [1, 1, 1, 1, 2, 2, 3, 3, 4, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16] as const
-const LITERAL_CODES = lengthCodes(0, [...times(16, 0), ...LITERAL_EXTRA_BITS])
+const LITERAL_CODES = lengthCodes(0, [...repeated(16, 0), ...LITERAL_EXTRA_BITS])
 const MATCH_EXTRA_BITS = [1, 1, 1, 1, 2, 2, 3, 3, 4, 4, 5, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16] as const
-const MATCH_CODES = lengthCodes(3, [...times(32, 0), ...MATCH_EXTRA_BITS])
+const MATCH_CODES = lengthCodes(3, [...repeated(32, 0), ...MATCH_EXTRA_BITS])
 
 /** Decodes the compressed blocks of one frame, and keeps the tables and repeat offsets that later blocks reuse. */
 export class ZstdBlocks {

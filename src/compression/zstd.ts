@@ -19,7 +19,7 @@ const COMPRESSED_BLOCK = 2
  * Bounds CPU time: a tiny compressed block can require tables of 3,000 entries, so blocks after the first 16 must produce a
  * minimum of output on average. Kafka's clients write blocks of 16 KiB or more.
  */
-const FREE_BLOCKS = 16
+const UNCHECKED_BLOCKS = 16
 const BYTES_PER_BLOCK_MIN = 512
 
 export function decompressZstd(unpadded: Input, output: Output): void {
@@ -29,7 +29,7 @@ export function decompressZstd(unpadded: Input, output: Output): void {
   const input = padded.part(unpadded.bytes.length)
   let blocksCount = 0
   const countBlock = (): void => {
-    if (++blocksCount > FREE_BLOCKS + output.length / BYTES_PER_BLOCK_MIN) {
+    if (++blocksCount > UNCHECKED_BLOCKS + output.length / BYTES_PER_BLOCK_MIN) {
       throw malformed(`the compressed blocks hold less than ${BYTES_PER_BLOCK_MIN} bytes on average`)
     }
   }

@@ -23,7 +23,7 @@ import {
 import type { Controller } from './controller.ts'
 
 /** Maximum time to wait for brokers to apply a change before responding anyway. */
-const APPLIED_WAIT_MS = 2_000
+const BROKERS_APPLY_WAIT_MS = 2_000
 
 export interface AccessHandlerOptions {
   /** @throws VltavaError NOT_CONTROLLER */
@@ -81,7 +81,7 @@ async function commitChange<Response extends AccessChanged>(
   const deadlineMs = clock.monotonicMs() + timeoutMs
   const body = await controller.runOnce((context) => decide({ ...context, authorizer }), timeoutMs)
   // The change is committed. Wait at most half the remaining time, so that a slow broker cannot cause a request timeout.
-  const waitMs = Math.min(APPLIED_WAIT_MS, Math.max(0, deadlineMs - clock.monotonicMs()) / 2)
+  const waitMs = Math.min(BROKERS_APPLY_WAIT_MS, Math.max(0, deadlineMs - clock.monotonicMs()) / 2)
   await controller.sessions?.whenApplied(body.metadataOffset, waitMs)
   return { body }
 }

@@ -32,7 +32,7 @@ import { withoutCredentials } from './credential-secrecy.ts'
 export interface AdminHandlersOptions {
   readonly controller: Controller
   readonly random: Random
-  readonly awaited: (image: ClusterImage) => AwaitedBrokers
+  readonly awaitedBrokers: (image: ClusterImage) => AwaitedBrokers
   readonly log: Log
 }
 
@@ -46,7 +46,7 @@ export class AdminHandlers {
   }
 
   async createTopic({ body: request }: Call<typeof createTopic>): Reply<typeof createTopic> {
-    const { controller, random, awaited } = this.#options
+    const { controller, random, awaitedBrokers: awaited } = this.#options
     const body = await controller.runOnce(
       (context) => decideCreateTopic({ ...context, random, awaited: awaited(context.image) }, request),
       request.timeoutMs,
@@ -57,7 +57,7 @@ export class AdminHandlers {
   async createOffsetsTopic({
     body: request,
   }: Call<typeof createOffsetsTopic>): Reply<typeof createOffsetsTopic> {
-    const { controller, random, awaited } = this.#options
+    const { controller, random, awaitedBrokers: awaited } = this.#options
     const body = await controller.run(
       (context) => decideOffsetsTopic({ ...context, random, awaited: awaited(context.image) }, request),
       request.timeoutMs,
@@ -66,7 +66,7 @@ export class AdminHandlers {
   }
 
   async createPartitions({ body: request }: Call<typeof createPartitions>): Reply<typeof createPartitions> {
-    const { controller, random, awaited } = this.#options
+    const { controller, random, awaitedBrokers: awaited } = this.#options
     const body = await controller.runOnce(
       (context) => decideCreatePartitions({ ...context, random, awaited: awaited(context.image) }, request),
       request.timeoutMs,
@@ -75,7 +75,7 @@ export class AdminHandlers {
   }
 
   async changeTopic({ body: request }: Call<typeof changeTopic>): Reply<typeof changeTopic> {
-    const { controller, random, awaited } = this.#options
+    const { controller, random, awaitedBrokers: awaited } = this.#options
     const body = await controller.runOnce(
       (context) => decideChangeTopic({ ...context, random, awaited: awaited(context.image) }, request),
       request.timeoutMs,

@@ -36,7 +36,10 @@ type Reply<A> = Promise<{ readonly body: ResponseOf<A> }>
 export class BrokerHandlers {
   readonly #options: BrokerHandlersOptions
   /** The broker epoch and sequence number of each broker's latest AlterPartition request. */
-  readonly #isrRequests = new Map<NodeId, { readonly brokerEpoch: BrokerEpoch; readonly sequence: number }>()
+  readonly #lastIsrRequests = new Map<
+    NodeId,
+    { readonly brokerEpoch: BrokerEpoch; readonly sequence: number }
+  >()
 
   constructor(options: BrokerHandlersOptions) {
     this.#options = options
@@ -74,14 +77,14 @@ export class BrokerHandlers {
     // Renew the session synchronously, so that liveness does not depend on commit latency.
     sessions?.recordContact(identity, connection)
     sessions?.heartbeat({ brokerId, brokerEpoch: body.brokerEpoch }, body)
-    const appliedByOthers = sessions?.appliedByOthers(brokerId) ?? 0
+    const appliedByOthers = sessions?.minOffsetOfOthers(brokerId) ?? 0
     const decide: Decide<HeartbeatResponse> = (context) => {
       const decision = decideHeartbeat(context, { ...body, brokerId, appliedByOthers })
       // A heartbeat may report a full disk or unreachable peers, which requires moving partition leaders. If this heartbeat
       // already produces metadata records, the next one moves them.
       return sessions === null || decision.records.length > 0
         ? decision
-        : { ...decision, records: sessions.handOvers.decide(context).records }
+        : { ...decision, records: sessions.leaderHandover.decide(context).records }
     }
     return { body: await controller.run(decide) }
   }
@@ -161,12 +164,12 @@ export class BrokerHandlers {
    */
   #checkSequence(brokerId: NodeId, { brokerEpoch, sequence }: RequestOf<typeof alterPartition>): void {
     if (this.#options.controller.image.brokers.get(brokerId)?.brokerEpoch !== brokerEpoch) return
-    const newest = this.#isrRequests.get(brokerId)
+    const newest = this.#lastIsrRequests.get(brokerId)
     if (newest?.brokerEpoch === brokerEpoch && sequence < newest.sequence) {
       const detail = `Request ${sequence} of broker ${brokerId} arrived after its request ${newest.sequence}.`
       throw new VltavaError('REQUEST_TIMED_OUT', detail)
     }
-    this.#isrRequests.set(brokerId, { brokerEpoch, sequence })
+    this.#lastIsrRequests.set(brokerId, { brokerEpoch, sequence })
   }
 
   /**

@@ -13,13 +13,13 @@ import type { IncarnationId, MetadataOffset, NodeId } from '../model/ids.ts'
 import type { Connection, PeerIdentity } from '../net/connection.ts'
 import { describeReplicas } from '../protocol/describe-replicas.ts'
 
-const RETRY_PAUSE_MIN_MS = 50
+const FENCE_RETRY_MIN_MS = 50
 
 export interface BrokerSessionsOptions {
   readonly clock: Clock
   readonly settings: LivenessSettings
   /** Whether this node's connection to that broker incarnation closed or was refused. */
-  readonly isLinkDown: (broker: BrokerImage) => boolean
+  readonly isDisconnected: (broker: BrokerImage) => boolean
   /** Resolves to true once the broker is fenced or no longer needs to be. Never rejects. */
   readonly fence: (due: ExpiredBroker) => Promise<boolean>
 }
@@ -29,13 +29,13 @@ interface BrokerContact {
   connection: Connection
   lastRequestAtMs: number
   /** The broker process's open connections: several while it switches between a direct one and one relayed by another node. */
-  readonly open: Set<Connection>
+  readonly openConnections: Set<Connection>
 }
 
 export class BrokerSessions {
   readonly health = new BrokerHealth()
   /** Finds the partitions whose leader has a full disk or cannot reach its followers. */
-  readonly handOvers = new LeaderHandover(this.health)
+  readonly leaderHandover = new LeaderHandover(this.health)
   readonly #options: BrokerSessionsOptions
   readonly #liveness: BrokerLiveness
   readonly #appliedWaiters: ThresholdWaiters
@@ -60,9 +60,9 @@ export class BrokerSessions {
     const nowMs = options.clock.monotonicMs()
     this.#startedAtMs = nowMs
     for (const broker of this.#unfenced.values()) {
-      if (options.isLinkDown(broker)) this.#liveness.linkClosed(broker.brokerId, nowMs)
+      if (options.isDisconnected(broker)) this.#liveness.onDisconnect(broker.brokerId, nowMs)
     }
-    this.#schedule()
+    this.#scheduleExpiryCheck()
   }
 
   stop(): void {
@@ -87,30 +87,30 @@ export class BrokerSessions {
     this.#unfenced = unfenced
     this.#forgetOldIncarnations(image)
     this.#registered = image.brokers
-    this.#appliedWaiters.reached(this.appliedByOthers(null))
-    this.#schedule()
+    this.#appliedWaiters.reached(this.minOffsetOfOthers(null))
+    this.#scheduleExpiryCheck()
   }
 
   recordContact(peer: PeerIdentity, connection: Connection): void {
     const { nodeId, incarnationId } = peer
     const lastRequestAtMs = this.#options.clock.monotonicMs()
     const known = this.#contacts.get(incarnationId)
-    const contact = known ?? { connection, lastRequestAtMs, open: new Set<Connection>() }
+    const contact = known ?? { connection, lastRequestAtMs, openConnections: new Set<Connection>() }
     contact.lastRequestAtMs = lastRequestAtMs
     if (known?.connection === connection) return
     contact.connection = connection
     this.#contacts.set(incarnationId, contact)
-    if (this.#unfenced.get(nodeId)?.incarnationId === incarnationId) this.#liveness.linkRestored(nodeId)
-    if (contact.open.has(connection)) return
-    contact.open.add(connection)
+    if (this.#unfenced.get(nodeId)?.incarnationId === incarnationId) this.#liveness.onReconnect(nodeId)
+    if (contact.openConnections.has(connection)) return
+    contact.openConnections.add(connection)
     connection.onClose(() => {
-      contact.open.delete(connection)
+      contact.openConnections.delete(connection)
       if (this.#stopped || this.#contacts.get(incarnationId)?.connection !== connection) return
       if (this.#registered.get(nodeId)?.incarnationId !== incarnationId) this.#contacts.delete(incarnationId)
       if (this.#unfenced.get(nodeId)?.incarnationId !== incarnationId) return
-      this.#liveness.linkClosed(nodeId, this.#options.clock.monotonicMs())
-      this.#schedule()
-      for (const other of contact.open) this.#probe(peer, other)
+      this.#liveness.onDisconnect(nodeId, this.#options.clock.monotonicMs())
+      this.#scheduleExpiryCheck()
+      for (const other of contact.openConnections) this.#probeBroker(peer, other)
     })
   }
 
@@ -136,9 +136,9 @@ export class BrokerSessions {
   ): void {
     if (this.#unfenced.get(broker.brokerId)?.brokerEpoch !== broker.brokerEpoch) return
     this.#liveness.heartbeat(broker, this.#options.clock.monotonicMs())
-    this.#liveness.applied(broker.brokerId, report.metadataOffset)
+    this.#liveness.recordAppliedOffset(broker.brokerId, report.metadataOffset)
     this.health.report(broker.brokerId, report)
-    this.#appliedWaiters.reached(this.appliedByOthers(null))
+    this.#appliedWaiters.reached(this.minOffsetOfOthers(null))
   }
 
   /** Resolves when all unfenced brokers have applied the offset, on timeout, or when this controller steps down. */
@@ -147,7 +147,7 @@ export class BrokerSessions {
   }
 
   /** The lowest metadata offset applied by the other unfenced brokers; Infinity if there are none. */
-  appliedByOthers(brokerId: NodeId | null): MetadataOffset {
+  minOffsetOfOthers(brokerId: NodeId | null): MetadataOffset {
     let lowest = Number.POSITIVE_INFINITY
     for (const other of this.#unfenced.keys()) {
       if (other !== brokerId) lowest = Math.min(lowest, this.#liveness.appliedOffset(other))
@@ -160,7 +160,7 @@ export class BrokerSessions {
    * deliver old requests and then close while the broker still uses one relayed by a third node.
    * An open socket may belong to a dead broker, so only a response cancels the disconnect grace period.
    */
-  #probe(peer: PeerIdentity, connection: Connection): void {
+  #probeBroker(peer: PeerIdentity, connection: Connection): void {
     const timeoutMs = this.#options.settings.sessionTimeoutMs
     connection.request(describeReplicas, { partitions: [] }, { timeoutMs }).then(
       () => {
@@ -176,7 +176,7 @@ export class BrokerSessions {
     this.health.forget(broker.brokerId)
     // The connection may have closed before the broker was tracked.
     const isClosed = this.#contacts.get(broker.incarnationId)?.connection.isOpen === false
-    if (isClosed) this.#liveness.linkClosed(broker.brokerId, nowMs)
+    if (isClosed) this.#liveness.onDisconnect(broker.brokerId, nowMs)
   }
 
   /** Forgets broker processes that a restart replaced. One whose connection is still open is forgotten when it closes. */
@@ -187,7 +187,7 @@ export class BrokerSessions {
     }
   }
 
-  #schedule(): void {
+  #scheduleExpiryCheck(): void {
     this.#timer?.cancel()
     this.#timer = null
     const dueAtMs = this.#liveness.nextDueAtMs()
@@ -204,7 +204,7 @@ export class BrokerSessions {
       const retry = (): void => this.#retryFencing(due)
       this.#options.fence(due).then((done) => (done ? this.#restartSession(due) : retry()), retry)
     }
-    this.#schedule()
+    this.#scheduleExpiryCheck()
   }
 
   /** Starts a new session for a broker that was fenced and unfenced in one commit, which `onImage` cannot detect. */
@@ -212,7 +212,7 @@ export class BrokerSessions {
     const broker = this.#unfenced.get(brokerId)
     if (this.#stopped || broker === undefined || this.#liveness.isTracked(brokerId)) return
     this.#track(broker)
-    this.#schedule()
+    this.#scheduleExpiryCheck()
   }
 
   /** Retries a failed attempt to fence a broker after the disconnect grace period, but no sooner than FENCE_RETRY_MIN_MS. */
@@ -223,8 +223,8 @@ export class BrokerSessions {
     this.#liveness.track(broker, nowMs)
     // Without a minimum pause, retries could busy-loop during a leadership transfer or while Raft rejects proposals as
     // overloaded.
-    const pauseMs = Math.max(0, RETRY_PAUSE_MIN_MS - this.#options.settings.disconnectGraceMs)
-    this.#liveness.linkClosed(brokerId, nowMs + pauseMs)
-    this.#schedule()
+    const pauseMs = Math.max(0, FENCE_RETRY_MIN_MS - this.#options.settings.disconnectGraceMs)
+    this.#liveness.onDisconnect(brokerId, nowMs + pauseMs)
+    this.#scheduleExpiryCheck()
   }
 }

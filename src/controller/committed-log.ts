@@ -13,7 +13,7 @@ const READ_MAX_BYTES = 2 * 1024 * 1024
 const READ_MAX_ENTRIES = 10_000
 const ENTRY_OVERHEAD_BYTES = 5
 /** Estimated heap overhead per log entry, in CommittedLog and RaftLog together. */
-const ENTRY_OBJECTS_BYTES = 256
+const ENTRY_HEAP_OVERHEAD_BYTES = 256
 /** Maximum waiting fetches: two per node, because one from the previous connection may remain after a reconnect. */
 const WAITING_FETCHES_MAX = 2 * NODES_MAX
 
@@ -45,7 +45,7 @@ export class CommittedLog {
 
   /** Estimated memory use of the entries. Takes O(n) time. */
   get memoryBytes(): number {
-    return this.#entries.reduce((sum, data) => sum + ENTRY_OBJECTS_BYTES + (data?.length ?? 0), 0)
+    return this.#entries.reduce((sum, data) => sum + ENTRY_HEAP_OVERHEAD_BYTES + (data?.length ?? 0), 0)
   }
 
   /** The latest snapshot; its index is at least `startOffset - 1`. */

@@ -82,7 +82,7 @@ export class ControllerNode {
       directory,
       metadataPath,
       connectPeer: options.connectPeer,
-      prepareToVote: () => this.#hardState.prepare(),
+      createHardState: () => this.#hardState.prepare(),
     })
   }
 
@@ -139,7 +139,7 @@ export class ControllerNode {
       await this.#joinQuorum(membership)
       return
     }
-    this.#formationTask = this.#form().catch((error: unknown) => {
+    this.#formationTask = this.#formOrDiscoverCluster().catch((error: unknown) => {
       process.fail('the controller could not enter its cluster', error)
     })
   }
@@ -193,7 +193,7 @@ export class ControllerNode {
         wallMs: Math.max(0, this.#options.clock.wallMs()),
       },
     }))
-    router.handle(quorumProbe, () => ({ body: this.#handleProbe() }))
+    router.handle(quorumProbe, () => ({ body: this.#handleBootstrapProbe() }))
   }
 
   /** @throws VltavaError NOT_CONTROLLER if this node is not a running member of the quorum */
@@ -207,13 +207,13 @@ export class ControllerNode {
     throw new VltavaError('NOT_CONTROLLER', `Node ${this.#options.nodeId} ${why}.`)
   }
 
-  #handleProbe(): ResponseOf<typeof quorumProbe> {
+  #handleBootstrapProbe(): ResponseOf<typeof quorumProbe> {
     // Until the data directory is loaded, this node would wrongly report that it belongs to no cluster.
     if (!this.#isLoaded) throw new VltavaError('SERVER_BUSY', `Node ${this.#options.nodeId} is starting.`)
     return this.#formation.probeResponse()
   }
 
-  async #form(): Promise<void> {
+  async #formOrDiscoverCluster(): Promise<void> {
     const membership = await this.#formation.run()
     if (membership !== null) await this.#joinQuorum(membership)
   }

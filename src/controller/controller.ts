@@ -46,8 +46,8 @@ export interface ControllerOptions {
 /** The state that exists only while this node leads the quorum. */
 interface ActiveTerm {
   readonly term: number
-  readonly speculative: SpeculativeImage
-  readonly pending: PendingCommands
+  readonly speculativeImage: SpeculativeImage
+  readonly pendingCommands: PendingCommands
   readonly sessions: BrokerSessions
   readonly balancer: LeaderBalancer
 }
@@ -61,7 +61,7 @@ export class Controller implements StateMachine {
   readonly #snapshotGenerator: SnapshotGenerator
   readonly #imageListeners = new Set<(image: ClusterImage) => void>()
   #image: ClusterImage = EMPTY_IMAGE
-  #active: ActiveTerm | null = null
+  #activeTermState: ActiveTerm | null = null
 
   /** @param driver a getter, because the driver and the controller depend on each other */
   constructor(options: ControllerOptions, driver: () => RaftDriver) {
@@ -71,7 +71,7 @@ export class Controller implements StateMachine {
     if (options.loaded !== null) {
       this.#image = options.loaded.image
       this.committedLog.restore(options.loaded.snapshot)
-      this.#checkCluster()
+      this.#checkClusterId()
     }
     this.#snapshotGenerator = new SnapshotGenerator({
       ...options.environment,
@@ -106,12 +106,12 @@ export class Controller implements StateMachine {
 
   /** The term in which this node is the active controller; null on a standby. */
   get activeTerm(): number | null {
-    return this.#active?.term ?? null
+    return this.#activeTermState?.term ?? null
   }
 
   /** The broker heartbeat sessions; null on a standby controller. */
   get sessions(): BrokerSessions | null {
-    return this.#active?.sessions ?? null
+    return this.#activeTermState?.sessions ?? null
   }
 
   /** Calls the listener with each committed image. @returns a function that removes the listener */
@@ -121,7 +121,7 @@ export class Controller implements StateMachine {
   }
 
   restore(snapshot: Snapshot): void {
-    assert(this.#active === null, 'INV-21: the active controller loads a snapshot')
+    assert(this.#activeTermState === null, 'INV-21: the active controller loads a snapshot')
     const { environment } = this.#options
     this.#image = decodeSnapshot(snapshot, environment.cpu)
     if (snapshot.voters !== undefined) assertSameVoters(this.#image, snapshot.voters)
@@ -138,11 +138,11 @@ export class Controller implements StateMachine {
       this.committedLog.append(entry)
       if (entry.voters !== undefined) assertSameVoters(this.#image, entry.voters)
     }
-    this.#checkCluster()
+    this.#checkClusterId()
     this.#snapshotGenerator.maybeSnapshot(entries, { image: this.#image, term: entries.at(-1)!.term })
-    const active = this.#active
+    const active = this.#activeTermState
     if (active !== null) {
-      for (const { index, term } of entries) active.pending.settleUpTo(index, term)
+      for (const { index, term } of entries) active.pendingCommands.settleUpTo(index, term)
       active.sessions.onImage(this.#image)
     }
     this.#publishImage()
@@ -150,8 +150,9 @@ export class Controller implements StateMachine {
 
   updateRole(): void {
     const { isLeaderReady, term } = this.#driver()
-    if (this.#active !== null && !(isLeaderReady && term === this.#active.term)) this.#stepDown()
-    if (this.#active === null && isLeaderReady) this.#activate(term)
+    if (this.#activeTermState !== null && !(isLeaderReady && term === this.#activeTermState.term))
+      this.#stepDown()
+    if (this.#activeTermState === null && isLeaderReady) this.#activate(term)
   }
 
   /**
@@ -162,9 +163,9 @@ export class Controller implements StateMachine {
    * batch; UNSUPPORTED_VERSION if a node could not read them
    */
   async run<Response>(decide: Decide<Response>, timeoutMs = COMMAND_TIMEOUT_MS): Promise<Response> {
-    const active = this.#active
+    const active = this.#activeTermState
     if (active === null) throw this.notController()
-    const { speculative, pending } = active
+    const { speculativeImage: speculative, pendingCommands: pending } = active
     let outcome: Decision<Response> | VltavaError
     try {
       const context = this.#decisionContext(speculative)
@@ -213,14 +214,14 @@ export class Controller implements StateMachine {
 
   /** Steps down, and resolves when no snapshot write is in flight. */
   async stop(): Promise<void> {
-    if (this.#active !== null) this.#stepDown()
+    if (this.#activeTermState !== null) this.#stepDown()
     this.#imageListeners.clear()
     await this.#snapshotGenerator.stop()
   }
 
   /** The committed metadata image, plus the uncommitted records on the active controller. */
   get #latestImage(): ClusterImage {
-    return this.#active?.speculative.image ?? this.#image
+    return this.#activeTermState?.speculativeImage.image ?? this.#image
   }
 
   #otherMembers(): readonly QuorumMember[] {
@@ -232,13 +233,13 @@ export class Controller implements StateMachine {
   }
 
   #publishImage(): void {
-    this.#checkCluster()
+    this.#checkClusterId()
     this.committedLog.wakeAll()
     for (const listener of [...this.#imageListeners]) listener(this.#image)
-    this.#active?.balancer.onImage(this.#image)
+    this.#activeTermState?.balancer.onImage(this.#image)
   }
 
-  #checkCluster(): void {
+  #checkClusterId(): void {
     const { clusterId } = this.#image
     const expected = this.#options.formation.clusterId
     assert(
@@ -259,7 +260,10 @@ export class Controller implements StateMachine {
     }
   }
 
-  #propose({ speculative, term }: ActiveTerm, { records, voterChange }: Decision<unknown>): void {
+  #propose(
+    { speculativeImage: speculative, term }: ActiveTerm,
+    { records, voterChange }: Decision<unknown>,
+  ): void {
     const { entryMaxBytes } = this.#options
     const data = encodeWire(metadataBatchSchema, records)
     if (data.length > entryMaxBytes) {
@@ -290,16 +294,16 @@ export class Controller implements StateMachine {
         clock: environment.clock,
         settings,
         // This node has no connection to itself, so its own broker is down if the registered incarnation is not this process.
-        isLinkDown: ({ brokerId, incarnationId }) =>
+        isDisconnected: ({ brokerId, incarnationId }) =>
           brokerId === nodeId ? incarnationId !== own : peers.isDown(brokerId, incarnationId),
         fence: (due) => this.#fence(due).catch(this.#fail),
       },
       this.#image,
     )
-    this.#active = {
+    this.#activeTermState = {
       term,
-      speculative: new SpeculativeImage(this.#image),
-      pending: new PendingCommands(environment.clock, term),
+      speculativeImage: new SpeculativeImage(this.#image),
+      pendingCommands: new PendingCommands(environment.clock, term),
       sessions,
       balancer: this.#newBalancer(sessions),
     }
@@ -319,8 +323,8 @@ export class Controller implements StateMachine {
   }
 
   #stepDown(): void {
-    const { term, pending, sessions, balancer } = this.#active!
-    this.#active = null
+    const { term, pendingCommands: pending, sessions, balancer } = this.#activeTermState!
+    this.#activeTermState = null
     sessions.stop()
     balancer.stop()
     this.#options.environment.log.info('controller-standby', { term, leader: this.#driver().leader })

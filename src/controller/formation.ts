@@ -34,7 +34,7 @@ export interface FormationOptions {
   readonly metadataPath: string
   readonly connectPeer: ConnectPeer
   /** Creates the initial hard state (term 0, no vote) if there is none. */
-  readonly prepareToVote: () => Promise<void>
+  readonly createHardState: () => Promise<void>
 }
 
 export class ClusterFormation {
@@ -71,14 +71,14 @@ export class ClusterFormation {
           'files of two clusters were mixed. Restore the directory, or start with an empty one.',
       )
     }
-    await this.#adopt(membership)
+    await this.#adoptMembership(membership)
     return membership
   }
 
   /** Retries until the cluster is bootstrapped or discovered. Resolves to null after `stop`. */
   async run(): Promise<QuorumMembership | null> {
     for (let attempt = 1; !this.#sleeper.isStopped; attempt++) {
-      const membership = await this.#attempt()
+      const membership = await this.#tryJoinOrBootstrap()
       if (membership !== null) return membership
       const { random } = this.#options.environment
       await this.#sleeper.sleep(backoffMs({ attempt, maxMs: BACKOFF_MAX_MS, random }))
@@ -107,7 +107,7 @@ export class ClusterFormation {
     return { directoryId: directory.directoryId, voters, formation }
   }
 
-  async #attempt(): Promise<QuorumMembership | null> {
+  async #tryJoinOrBootstrap(): Promise<QuorumMembership | null> {
     const { voters, nodeId } = this.#options
     const others = voters.filter((voter) => voter !== nodeId)
     const responses = (await Promise.all(others.map((other) => this.#probe(other)))).filter(
@@ -116,7 +116,7 @@ export class ClusterFormation {
     if (this.#sleeper.isStopped) return null
     const formed = responses.filter(({ formation }) => formation !== null)
     if (formed.length > 0) return await this.#join(formed)
-    return await this.#formNew(responses)
+    return await this.#bootstrapCluster(responses)
   }
 
   async #probe(nodeId: NodeId): Promise<PeerResponse | null> {
@@ -160,7 +160,7 @@ export class ClusterFormation {
   }
 
   /** Bootstraps a new cluster if all voters responded with the same voter list and this node has the lowest id. */
-  async #formNew(responses: readonly PeerResponse[]): Promise<QuorumMembership | null> {
+  async #bootstrapCluster(responses: readonly PeerResponse[]): Promise<QuorumMembership | null> {
     const { voters, nodeId, directory, environment } = this.#options
     const disagreeing = responses.find((response) => !sameMembers(response.voters, voters))
     if (disagreeing !== undefined) {
@@ -199,9 +199,9 @@ export class ClusterFormation {
 
   async #persist(membership: QuorumMembership): Promise<QuorumMembership> {
     // Write order: Raft hard state, formation file, cluster id. If a later file exists without an earlier one, data was lost.
-    if (membership.takesPart) await this.#options.prepareToVote()
+    if (membership.takesPart) await this.#options.createHardState()
     await this.#file.write(membership)
-    await this.#adopt(membership)
+    await this.#adoptMembership(membership)
     const { clusterId, voters } = membership.formation
     this.#options.environment.log.info('cluster-joined', {
       clusterId,
@@ -211,7 +211,7 @@ export class ClusterFormation {
     return membership
   }
 
-  async #adopt(membership: QuorumMembership): Promise<void> {
+  async #adoptMembership(membership: QuorumMembership): Promise<void> {
     const { directory } = this.#options
     if (directory.clusterId === null) await directory.adoptClusterId(membership.formation.clusterId)
     this.#membership = membership

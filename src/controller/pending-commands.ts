@@ -42,7 +42,9 @@ export class PendingCommands {
       const timer = this.#clock.setTimer(timeoutMs, () => {
         const what = proposed ? 'The change was not committed' : 'The answer was not confirmed'
         const detail = `${what} within ${timeoutMs} ms; a majority of the voters must be reachable.`
-        settle(pending, () => reject(new VltavaError('REQUEST_TIMED_OUT', detail, { definite: !proposed })))
+        settleOnce(pending, () =>
+          reject(new VltavaError('REQUEST_TIMED_OUT', detail, { definite: !proposed })),
+        )
       })
       const pending: PendingCommand = { offset, proposed, timer, settled: false, resolve, reject }
       this.#pending.push(pending)
@@ -58,8 +60,8 @@ export class PendingCommands {
     for (const pending of this.#pending) {
       if (pending.offset > offset) break
       count++
-      if (term === this.#term) settle(pending, () => pending.resolve())
-      else settle(pending, () => pending.reject(lostLeadership(pending.proposed)))
+      if (term === this.#term) settleOnce(pending, () => pending.resolve())
+      else settleOnce(pending, () => pending.reject(leadershipLostError(pending.proposed)))
     }
     this.#pending.splice(0, count)
   }
@@ -68,19 +70,19 @@ export class PendingCommands {
     const pendings = this.#pending
     this.#pending = []
     for (const pending of pendings) {
-      settle(pending, () => pending.reject(lostLeadership(pending.proposed)))
+      settleOnce(pending, () => pending.reject(leadershipLostError(pending.proposed)))
     }
   }
 }
 
-function settle(pending: PendingCommand, outcome: () => void): void {
+function settleOnce(pending: PendingCommand, outcome: () => void): void {
   if (pending.settled) return
   pending.settled = true
   pending.timer.cancel()
   outcome()
 }
 
-function lostLeadership(proposed: boolean): VltavaError {
+function leadershipLostError(proposed: boolean): VltavaError {
   const detail = proposed
     ? 'This node stopped being the active controller before the change was committed; it may or may not take effect.'
     : 'This node stopped being the active controller before the answer was confirmed; nothing was changed.'

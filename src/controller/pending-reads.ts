@@ -10,7 +10,7 @@ interface PendingRead {
 
 export class PendingReads {
   readonly #clock: Clock
-  readonly #waiting = new Map<number, PendingRead>()
+  readonly #unconfirmedReads = new Map<number, PendingRead>()
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -23,29 +23,29 @@ export class PendingReads {
   wait(read: number, timeoutMs: number): Promise<void> {
     return new Promise((resolve, reject) => {
       const timer = this.#clock.setTimer(timeoutMs, () => {
-        this.#waiting.delete(read)
+        this.#unconfirmedReads.delete(read)
         const detail = `No majority of the voters confirmed this controller within ${timeoutMs} ms.`
         reject(new VltavaError('REQUEST_TIMED_OUT', detail, { definite: true }))
       })
-      this.#waiting.set(read, { timer, resolve, reject })
+      this.#unconfirmedReads.set(read, { timer, resolve, reject })
     })
   }
 
   resolve(reads: readonly number[]): void {
-    for (const read of reads) this.#take(read)?.resolve()
+    for (const read of reads) this.#removeRead(read)?.resolve()
   }
 
   failAll(): void {
-    for (const read of [...this.#waiting.keys()]) {
-      this.#take(read)?.reject(
+    for (const read of [...this.#unconfirmedReads.keys()]) {
+      this.#removeRead(read)?.reject(
         new VltavaError('NOT_CONTROLLER', 'This node is no longer the active controller.'),
       )
     }
   }
 
-  #take(read: number): PendingRead | undefined {
-    const waiting = this.#waiting.get(read)
-    this.#waiting.delete(read)
+  #removeRead(read: number): PendingRead | undefined {
+    const waiting = this.#unconfirmedReads.get(read)
+    this.#unconfirmedReads.delete(read)
     waiting?.timer.cancel()
     return waiting
   }

@@ -102,7 +102,7 @@ export class QuorumHandlers {
     log.info('controller-transfer', { to: nodeId, term: driver.term })
     const deadlineMs = clock.monotonicMs() + timeoutMs
     while (driver.leader !== nodeId) {
-      if (driver.isLeader && driver.transferringTo !== nodeId) throw transferAborted(nodeId)
+      if (driver.isLeader && driver.transferringTo !== nodeId) throw transferAbortedError(nodeId)
       if (clock.monotonicMs() >= deadlineMs) {
         throw new VltavaError('REQUEST_TIMED_OUT', `Node ${nodeId} did not lead within ${timeoutMs} ms.`)
       }
@@ -206,7 +206,7 @@ function decodeMessage(wire: unknown): Message {
   }
 }
 
-function transferAborted(nodeId: NodeId): VltavaError {
+function transferAbortedError(nodeId: NodeId): VltavaError {
   return new VltavaError(
     'REQUEST_TIMED_OUT',
     `Node ${nodeId} did not take over in time, so this controller goes on. See with "vltava quorum describe" whether it answers ` +

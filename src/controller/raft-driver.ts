@@ -78,7 +78,7 @@ export class RaftDriver {
   readonly #options: RaftDriverOptions
   readonly #node: RaftNode
   /** Queued Ready batches with state to persist, or with messages that must wait for earlier writes. */
-  #unwritten: Ready[] = []
+  #unwrittenReadys: Ready[] = []
   /** Set when a new snapshot allows compacting the stored log after the next write. */
   #mustCompact = false
   /** The running loop that persists Raft state; null while there is nothing to write. */
@@ -152,15 +152,15 @@ export class RaftDriver {
   }
 
   step(message: ReceivedMessage): void {
-    this.#drive(() => this.#node.step(message, this.#nowMs()))
+    this.#runAndFlush(() => this.#node.step(message, this.#nowMs()))
   }
 
   linkOpened(peer: number): void {
-    this.#drive(() => this.#node.linkOpened(peer, this.#nowMs()))
+    this.#runAndFlush(() => this.#node.linkOpened(peer, this.#nowMs()))
   }
 
   linkClosed(peer: number): void {
-    this.#drive(() => this.#node.linkClosed(peer, this.#nowMs()))
+    this.#runAndFlush(() => this.#node.linkClosed(peer, this.#nowMs()))
   }
 
   /**
@@ -231,7 +231,7 @@ export class RaftDriver {
 
   /** Hands leadership to the most up-to-date voter and stops applying entries. Resolves after the in-flight write. */
   async stop(): Promise<void> {
-    this.#drive(() => this.#node.resign(this.#nowMs()))
+    this.#runAndFlush(() => this.#node.resign(this.#nowMs()))
     this.#stopped = true
     this.#reads.failAll()
     this.#cancelTick()
@@ -246,7 +246,7 @@ export class RaftDriver {
     this.#options.peers.setVoters(voterSet.ids)
   }
 
-  #drive(change: () => void): void {
+  #runAndFlush(change: () => void): void {
     if (this.#stopped) return
     try {
       change()
@@ -260,9 +260,9 @@ export class RaftDriver {
 
   #tick(): void {
     this.#nextTick = null
-    this.#drive(() => {
+    this.#runAndFlush(() => {
       if (this.#writeLoop !== null && this.#nowMs() - this.#writingSinceMs >= this.#options.diskStallMs) {
-        this.#resignForDisk()
+        this.#resignOnDiskStall()
       }
       this.#node.tick(this.#nowMs())
     })
@@ -274,7 +274,7 @@ export class RaftDriver {
   }
 
   /** Resigns on a stalled disk. Heartbeats need no disk, so followers would not notice that nothing commits (RAFT-36). */
-  #resignForDisk(): void {
+  #resignOnDiskStall(): void {
     if (this.#node.role !== 'leader') return
     const stalledMs = Math.round(this.#nowMs() - this.#writingSinceMs)
     this.#options.log.warn('metadata-disk-stalled', { stalledMs, term: this.#node.term })
@@ -285,7 +285,7 @@ export class RaftDriver {
     const { peers, stateMachine } = this.#options
     for (const message of ready.messages) peers.send(message)
     if (ready.persistToken !== null || ready.messagesAfterPersist.length > 0) {
-      this.#unwritten.push(ready)
+      this.#unwrittenReadys.push(ready)
       this.#writeLoop ??= this.#write()
     }
     if (ready.restored !== null) stateMachine.restore(ready.restored)
@@ -297,10 +297,10 @@ export class RaftDriver {
   async #write(): Promise<void> {
     // Yield once, so that the caller assigns `#writeLoop` before this loop can reset it.
     await Promise.resolve()
-    while ((this.#unwritten.length > 0 || this.#mustCompact) && !this.#stopped) {
-      const readys = this.#unwritten
+    while ((this.#unwrittenReadys.length > 0 || this.#mustCompact) && !this.#stopped) {
+      const readys = this.#unwrittenReadys
       const mustCompact = this.#mustCompact
-      this.#unwritten = []
+      this.#unwrittenReadys = []
       this.#mustCompact = false
       this.#writingSinceMs = this.#nowMs()
       try {
@@ -311,7 +311,7 @@ export class RaftDriver {
           this.#fail('the metadata log could not be written', error)
           return
         }
-        this.#unwritten.unshift(withoutMessages(readys))
+        this.#unwrittenReadys.unshift(withoutMessages(readys))
         this.#mustCompact ||= mustCompact
         this.#onWriteFailed(error)
         await this.#sleeper.sleep(WRITE_RETRY_MS)
@@ -348,7 +348,7 @@ export class RaftDriver {
    * resigns immediately. The process keeps running, since a restart would not help.
    */
   #onWriteFailed(error: unknown): void {
-    if (this.#node.role === 'leader') this.#drive(() => this.#node.resign(this.#nowMs()))
+    if (this.#node.role === 'leader') this.#runAndFlush(() => this.#node.resign(this.#nowMs()))
     if (this.#isWriteFailing) return
     this.#isWriteFailing = true
     this.#options.log.error('metadata-log-stuck', {
@@ -360,12 +360,12 @@ export class RaftDriver {
 
   /** Sends the Raft messages that waited for these Ready batches to be durable, and reports the completion to the Raft node. */
   #onPersisted(readys: readonly Ready[]): void {
-    const token = lastTokenOf(readys)
+    const token = lastPersistToken(readys)
     for (const { messagesAfterPersist } of readys) {
       for (const message of messagesAfterPersist) this.#options.peers.send(message)
     }
     // Only the last write needs to be reported, since its PersistToken identifies the end of the whole log.
-    if (token !== null) this.#drive(() => this.#node.persisted(token, this.#nowMs()))
+    if (token !== null) this.#runAndFlush(() => this.#node.persisted(token, this.#nowMs()))
   }
 
   #fail(reason: string, error: unknown): void {
@@ -380,7 +380,7 @@ export class RaftDriver {
   }
 }
 
-function lastTokenOf(readys: readonly Ready[]): Ready['persistToken'] {
+function lastPersistToken(readys: readonly Ready[]): Ready['persistToken'] {
   return readys.findLast(({ persistToken }) => persistToken !== null)?.persistToken ?? null
 }
 
@@ -399,7 +399,7 @@ function withoutMessages(readys: readonly Ready[]): Ready {
     restored: null,
     committed: [],
     reads: [],
-    persistToken: lastTokenOf(readys),
+    persistToken: lastPersistToken(readys),
   }
 }
 

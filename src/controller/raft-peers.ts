@@ -10,17 +10,17 @@ import { type Message, raftMessageSchema } from '../raft/messages.ts'
 import type { ConnectPeer, ControllerEnvironment } from './controller-environment.ts'
 
 /** Maximum messages queued per disconnected peer; enough for the first election at startup. */
-const QUEUED_MAX = 32
+const QUEUED_MESSAGES_MAX = 32
 /** Messages are dropped while a connection's send buffer exceeds this. The leader detects the gap and resends. */
 const BUFFERED_MAX_BYTES = 16 * 1024 * 1024
 /** Maximum number of peer connections and of advertised URLs; far above any real quorum size. */
-const LINKS_MAX = 64
+const PEERS_MAX = 64
 /** These messages carry the sender's URL, because the receiver may not know it yet. */
 const MESSAGES_WITH_URL: ReadonlySet<Message['type']> = new Set(['join', 'pre-vote', 'vote'])
 /** Messages that deliver metadata or its commit index, and so require a compatible metadata version. */
 const LOG_MESSAGES: ReadonlySet<Message['type']> = new Set(['append', 'heartbeat', 'snapshot'])
 
-interface Link {
+interface PeerConnection {
   readonly nodeId: NodeId
   /** The open connection; null while connecting or backing off. */
   connection: Connection | null
@@ -53,7 +53,7 @@ export interface RaftPeersOptions {
 
 export class RaftPeers {
   readonly #options: RaftPeersOptions
-  readonly #links = new Map<NodeId, Link>()
+  readonly #peerConnections = new Map<NodeId, PeerConnection>()
   /** The voters and configured controllers, which are reconnected whenever their connection closes. */
   #permanentPeers: ReadonlySet<NodeId> = new Set()
   readonly #advertisedUrls = new Map<NodeId, string>()
@@ -72,11 +72,11 @@ export class RaftPeers {
     const { contacts, nodeId: own } = this.#options
     this.#permanentPeers = new Set([...voterIds, ...contacts].filter((nodeId) => nodeId !== own))
     if (this.#stopped) return
-    for (const nodeId of this.#permanentPeers) if (!this.#links.has(nodeId)) this.#open(nodeId)
+    for (const nodeId of this.#permanentPeers) if (!this.#peerConnections.has(nodeId)) this.#addPeer(nodeId)
   }
 
   recordUrl(nodeId: NodeId, url: string): void {
-    if (!this.#advertisedUrls.has(nodeId) && this.#advertisedUrls.size >= LINKS_MAX) return
+    if (!this.#advertisedUrls.has(nodeId) && this.#advertisedUrls.size >= PEERS_MAX) return
     this.#advertisedUrls.set(nodeId, url)
   }
 
@@ -87,13 +87,13 @@ export class RaftPeers {
 
   /** The highest metadata version that the node supports; null before the first connection to it. */
   metadataVersionOf(nodeId: NodeId): number | null {
-    return this.#links.get(nodeId)?.metadataVersion ?? null
+    return this.#peerConnections.get(nodeId)?.metadataVersion ?? null
   }
 
   /** Stops reconnecting. Open connections stay open, since `connectPeer` shares them with other components. */
   stop(): void {
     this.#stopped = true
-    for (const link of this.#links.values()) {
+    for (const link of this.#peerConnections.values()) {
       link.timer?.cancel()
       link.connection = null
     }
@@ -101,28 +101,28 @@ export class RaftPeers {
 
   send(message: Message): void {
     if (this.#stopped) return
-    const link = this.#links.get(message.to) ?? this.#open(message.to)
+    const link = this.#peerConnections.get(message.to) ?? this.#addPeer(message.to)
     if (link === null) return
     if (link.connection !== null) {
       this.#transmit(link, link.connection, message)
       return
     }
-    if (link.queued.length >= QUEUED_MAX) link.queued.shift()
+    if (link.queued.length >= QUEUED_MESSAGES_MAX) link.queued.shift()
     link.queued.push(message)
   }
 
   /** Whether the connection to this incarnation closed or was refused; false if none was attempted. */
   isDown(nodeId: NodeId, incarnationId: IncarnationId): boolean {
-    const link = this.#links.get(nodeId)
+    const link = this.#peerConnections.get(nodeId)
     if (link === undefined) return false
     if (link.connection === null) return link.failedAttempts > 0
     const incarnation = link.connection.identity?.incarnationId
     return incarnation !== undefined && incarnation !== incarnationId
   }
 
-  #open(nodeId: NodeId): Link | null {
-    if (this.#links.size >= LINKS_MAX) return null
-    const link: Link = {
+  #addPeer(nodeId: NodeId): PeerConnection | null {
+    if (this.#peerConnections.size >= PEERS_MAX) return null
+    const link: PeerConnection = {
       nodeId,
       connection: null,
       failedAttempts: 0,
@@ -131,12 +131,12 @@ export class RaftPeers {
       metadataVersion: null,
       isReportedTooOld: false,
     }
-    this.#links.set(nodeId, link)
+    this.#peerConnections.set(nodeId, link)
     this.#connect(link)
     return link
   }
 
-  #connect(link: Link): void {
+  #connect(link: PeerConnection): void {
     this.#options.connectPeer(link.nodeId, this.urlOf(link.nodeId)).then(
       (connection) => this.#onConnected(link, connection),
       (thrown: unknown) => {
@@ -144,15 +144,15 @@ export class RaftPeers {
         const attempt = link.failedAttempts + 1
         const { log } = this.#options.environment
         log.debug('voter-unreachable', { voterId: link.nodeId, attempt, code, reason: message })
-        this.#retry(link)
+        this.#scheduleReconnect(link)
       },
     )
   }
 
-  #onConnected(link: Link, connection: Connection): void {
+  #onConnected(link: PeerConnection, connection: Connection): void {
     if (this.#stopped) return
     if (!connection.isOpen) {
-      this.#retry(link)
+      this.#scheduleReconnect(link)
       return
     }
     link.connection = connection
@@ -163,24 +163,24 @@ export class RaftPeers {
       if (this.#stopped) return
       link.connection = null
       this.#options.onLinkClosed(link.nodeId)
-      this.#retry(link)
+      this.#scheduleReconnect(link)
     })
     for (const message of link.queued.splice(0)) this.#transmit(link, connection, message)
     this.#options.onLinkOpened(link.nodeId)
   }
 
-  #retry(link: Link): void {
+  #scheduleReconnect(link: PeerConnection): void {
     if (this.#stopped) return
     link.failedAttempts++
     const { clock, random } = this.#options.environment
     const delayMs = backoffMs({ attempt: link.failedAttempts, random })
     link.timer = clock.setTimer(delayMs, () => {
       if (this.#permanentPeers.has(link.nodeId) || link.queued.length > 0) this.#connect(link)
-      else this.#links.delete(link.nodeId)
+      else this.#peerConnections.delete(link.nodeId)
     })
   }
 
-  #transmit(link: Link, connection: Connection, message: Message): void {
+  #transmit(link: PeerConnection, connection: Connection, message: Message): void {
     if (connection.bufferedBytes > BUFFERED_MAX_BYTES) return
     // Unknown metadata records would crash the peer, so withhold the log until it is upgraded.
     const neededVersion = this.#options.metadataVersion()
@@ -202,7 +202,7 @@ export class RaftPeers {
     }
   }
 
-  #reportTooOld(link: Link, neededVersion: number): void {
+  #reportTooOld(link: PeerConnection, neededVersion: number): void {
     if (link.isReportedTooOld) return
     link.isReportedTooOld = true
     this.#options.environment.log.warn('node-too-old', {

@@ -14,8 +14,8 @@ import { readSmallFile, removeIfPresent, writeFully } from '../storage/files/fil
 import { type FileSystem, joinPath } from '../storage/files/file-system.ts'
 import { decodeSnapshot, voterKeysOf } from './metadata-snapshot.ts'
 
-const NAME = /^(\d{20})-(\d{10,16})\.checkpoint$/
-const TEMP_NAME = /^\d{20}-\d{10,16}\.checkpoint\.part$/
+const FILE_NAME_PATTERN = /^(\d{20})-(\d{10,16})\.checkpoint$/
+const TEMP_NAME_PATTERN = /^\d{20}-\d{10,16}\.checkpoint\.part$/
 const SNAPSHOTS_KEPT = 2
 
 export interface SnapshotId {
@@ -49,7 +49,7 @@ export class SnapshotFiles {
     const { fileSystem, path } = this.#options
     const ids: SnapshotId[] = []
     for (const { name, isDirectory } of await fileSystem.list(path)) {
-      const match = isDirectory ? null : NAME.exec(name)
+      const match = isDirectory ? null : FILE_NAME_PATTERN.exec(name)
       if (match !== null) ids.push({ index: Number(match[1]), term: Number(match[2]) })
     }
     return ids.sort((a, b) => b.index - a.index || b.term - a.term)
@@ -131,7 +131,7 @@ export class SnapshotFiles {
   async #removeTempFiles(): Promise<void> {
     const { fileSystem, path } = this.#options
     for (const { name } of await fileSystem.list(path)) {
-      if (TEMP_NAME.test(name)) await removeIfPresent(fileSystem, joinPath(path, name))
+      if (TEMP_NAME_PATTERN.test(name)) await removeIfPresent(fileSystem, joinPath(path, name))
     }
   }
 

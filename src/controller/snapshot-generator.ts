@@ -27,14 +27,14 @@ export interface SnapshotGeneratorOptions {
 
 export class SnapshotGenerator {
   readonly #options: SnapshotGeneratorOptions
-  #bytes = 0
-  #lastAtMs: number
+  #bytesSinceSnapshot = 0
+  #lastSnapshotAtMs: number
   #pendingWrite: Promise<void> | null = null
   #stopped = false
 
   constructor(options: SnapshotGeneratorOptions) {
     this.#options = options
-    this.#lastAtMs = options.clock.monotonicMs()
+    this.#lastSnapshotAtMs = options.clock.monotonicMs()
   }
 
   /**
@@ -42,12 +42,12 @@ export class SnapshotGenerator {
    * @param state the state after applying `entries`
    */
   maybeSnapshot(entries: readonly Entry[], state: SnapshotState): void {
-    for (const { data } of entries) this.#bytes += ENTRY_OVERHEAD_BYTES + (data?.length ?? 0)
+    for (const { data } of entries) this.#bytesSinceSnapshot += ENTRY_OVERHEAD_BYTES + (data?.length ?? 0)
     const { clock, bytesBetweenSnapshots, snapshotIntervalMs } = this.#options
     const nowMs = clock.monotonicMs()
     const isDue =
-      this.#bytes >= bytesBetweenSnapshots ||
-      (snapshotIntervalMs > 0 && nowMs - this.#lastAtMs >= snapshotIntervalMs)
+      this.#bytesSinceSnapshot >= bytesBetweenSnapshots ||
+      (snapshotIntervalMs > 0 && nowMs - this.#lastSnapshotAtMs >= snapshotIntervalMs)
     if (!isDue || this.#pendingWrite !== null || this.#stopped) return
     this.restartInterval()
     this.#pendingWrite = this.#writeSnapshot(state).finally(() => {
@@ -57,8 +57,8 @@ export class SnapshotGenerator {
 
   /** Resets the byte and time counters, when a snapshot starts locally or arrives from the leader. */
   restartInterval(): void {
-    this.#bytes = 0
-    this.#lastAtMs = this.#options.clock.monotonicMs()
+    this.#bytesSinceSnapshot = 0
+    this.#lastSnapshotAtMs = this.#options.clock.monotonicMs()
   }
 
   /** Resolves when no snapshot write is in flight. */

@@ -82,7 +82,7 @@ export class Voter {
     this.admin = new AdminHandlers({
       ...parts,
       random,
-      awaited: (image) => awaitedBrokers(image, { sinceMs: clock.monotonicMs() - startedAtMs, isNew }),
+      awaitedBrokers: (image) => awaitedBrokers(image, { sinceMs: clock.monotonicMs() - startedAtMs, isNew }),
     })
     this.brokers = new BrokerHandlers(parts)
     this.quorum = new QuorumHandlers({ ...parts, directoryId, url, clock })

@@ -20,7 +20,7 @@ export type TargetAssignment = ReadonlyMap<PartitionKey, string>
 interface Candidate {
   readonly member: Subscriber
   /** How many more assignment units the member gets from this pool. */
-  quota: number
+  share: number
   /** The member's unit count over all pools that are balanced together. */
   readonly load: { units: number }
 }
@@ -47,7 +47,7 @@ export interface AssignorInput {
 
 export function assign(assignor: AssignorName, input: AssignorInput): Map<PartitionKey, string> {
   const pools = buildPools(assignor, input)
-  setQuotas(pools)
+  balanceShares(pools)
   const target = new Map<PartitionKey, string>()
   for (const pool of pools) assignPool(pool, target)
   return target
@@ -74,7 +74,7 @@ function buildPools(
     const candidates = subscribers.get(topics[0]!.name)!.map(
       (i): Candidate => ({
         member: members[i]!,
-        quota: 0,
+        share: 0,
         load: assignor === 'range' ? { units: 0 } : loads[i]!,
       }),
     )
@@ -105,12 +105,12 @@ function groupPartitions(assignor: AssignorName, topics: readonly TopicInfo[]): 
   return bundles
 }
 
-function setQuotas(pools: readonly AssignmentPool[]): void {
+function balanceShares(pools: readonly AssignmentPool[]): void {
   for (const { units } of pools)
-    for (const { previous } of units) if (previous !== undefined) addQuota(previous, 1)
+    for (const { previous } of units) if (previous !== undefined) addShare(previous, 1)
   // Count each unowned unit towards the least loaded member's share, starting with the pools that have the fewest subscribers.
   for (const { units, candidates } of pools.toSorted((a, b) => a.candidates.length - b.candidates.length))
-    for (const { previous } of units) if (previous === undefined) addQuota(leastLoaded(candidates), 1)
+    for (const { previous } of units) if (previous === undefined) addShare(leastLoaded(candidates), 1)
   // Even out the members' shares of partitions. Terminates because each move lowers the sum of the squared loads.
   for (let hasMoved = true; hasMoved; ) {
     hasMoved = false
@@ -122,10 +122,10 @@ function moveOneUnit(candidates: readonly Candidate[]): boolean {
   const to = leastLoaded(candidates)
   let from = to
   for (const candidate of candidates)
-    if (candidate.quota > 0 && candidate.load.units > from.load.units) from = candidate
+    if (candidate.share > 0 && candidate.load.units > from.load.units) from = candidate
   if (from.load.units - to.load.units < 2) return false
-  addQuota(from, -1)
-  addQuota(to, 1)
+  addShare(from, -1)
+  addShare(to, 1)
   return true
 }
 
@@ -133,8 +133,8 @@ function leastLoaded(candidates: readonly Candidate[]): Candidate {
   return candidates.reduce((best, candidate) => (candidate.load.units < best.load.units ? candidate : best))
 }
 
-function addQuota(candidate: Candidate, units: number): void {
-  candidate.quota += units
+function addShare(candidate: Candidate, units: number): void {
+  candidate.share += units
   candidate.load.units += units
 }
 
@@ -149,16 +149,16 @@ function assignPool({ candidates, units }: AssignmentPool, target: Map<Partition
   const choices: readonly ((unit: AssignmentUnit) => Candidate | undefined)[] = [
     ({ previous, racks }) => (previous !== undefined && isRackLocal(previous, racks) ? previous : undefined),
     ({ racks }) =>
-      racks.map((rack) => nextWithQuota(inRack.get(rack)!)).find((candidate) => candidate !== undefined),
+      racks.map((rack) => nextWithRoom(inRack.get(rack)!)).find((candidate) => candidate !== undefined),
     ({ previous }) => previous,
-    () => nextWithQuota(all),
+    () => nextWithRoom(all),
   ]
   let left = units
   for (const choose of choices) {
     left = left.filter((unit) => {
       const candidate = choose(unit)
-      if (candidate === undefined || candidate.quota === 0) return true
-      candidate.quota--
+      if (candidate === undefined || candidate.share === 0) return true
+      candidate.share--
       for (const { key } of unit.partitions) target.set(key, candidate.member.memberId)
       return false
     })
@@ -166,8 +166,8 @@ function assignPool({ candidates, units }: AssignmentPool, target: Map<Partition
 }
 
 /** Pops members that have their full share of partitions, and returns the first that does not. */
-function nextWithQuota(stack: Candidate[]): Candidate | undefined {
-  while (stack.at(-1)?.quota === 0) stack.pop()
+function nextWithRoom(stack: Candidate[]): Candidate | undefined {
+  while (stack.at(-1)?.share === 0) stack.pop()
   return stack.at(-1)
 }
 

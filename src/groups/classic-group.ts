@@ -53,8 +53,8 @@ export class ClassicGroup {
   readonly #groupId: string
   readonly #members = new Map<string, Member>()
   /** Expiry time of each member id issued with MEMBER_ID_REQUIRED and not used yet. */
-  readonly #pendingIds = new Map<string, number>()
-  #stored: Generation | null
+  readonly #pendingMemberIds = new Map<string, number>()
+  #storedGeneration: Generation | null
   #phase: ClassicPhase
   #generation: number
   #protocolType: string
@@ -66,7 +66,7 @@ export class ClassicGroup {
   /** @param stored null for a new group. Stored members get a full session timeout to find this coordinator. */
   constructor(groupId: string, stored: Generation | null, ctx: CoordinatorContext) {
     this.#groupId = groupId
-    this.#stored = stored
+    this.#storedGeneration = stored
     this.#generation = stored?.generation ?? 0
     this.#protocolType = stored?.protocolType ?? ''
     this.#protocol = stored?.protocol ?? ''
@@ -113,7 +113,7 @@ export class ClassicGroup {
 
   /** When the last generation was stored (wall clock). */
   get changedAtMs(): number {
-    return this.#stored?.changedAtMs ?? 0
+    return this.#storedGeneration?.changedAtMs ?? 0
   }
 
   /** The subscribed topics; null if a subscription cannot be parsed. */
@@ -151,16 +151,16 @@ export class ClassicGroup {
     const isTakeover = isIdNew && info.instanceId !== null
     const skipsRebalance =
       previous !== undefined && protocol === this.#protocol && this.#keepsGeneration(previous, member)
-    if (isTakeover) this.#storeTakeover(member, skipsRebalance, ctx)
+    if (isTakeover) this.#storeStaticRejoin(member, skipsRebalance, ctx)
     this.#protocolType = request.protocolType
-    if (this.#stored === null) this.#storeGeneration([], ctx)
+    if (this.#storedGeneration === null) this.#storeGeneration([], ctx)
     if (isIdNew && !isTakeover && request.canConfirmId) {
       this.#addPendingId(member, ctx)
       return
     }
     const leaderId = this.#leaderId
     if (previous !== undefined) this.#replace(previous, member, ctx)
-    this.#pendingIds.delete(info.memberId)
+    this.#pendingMemberIds.delete(info.memberId)
     if (!skipsRebalance) this.#prepareRebalance(ctx)
     this.#members.set(info.memberId, member)
     if (!skipsRebalance) this.#onJoin(member, ctx)
@@ -206,7 +206,7 @@ export class ClassicGroup {
   leave(names: readonly MemberIdentity[], ctx: CoordinatorContext): readonly (VltavaError | null)[] {
     const { size } = this
     const outcomes = names.map((name) => {
-      if (this.#pendingIds.delete(name.memberId)) return null
+      if (this.#pendingMemberIds.delete(name.memberId)) return null
       const found = (name.memberId === '' ? this.#findStatic(name) : undefined) ?? this.#find(name)
       if (found instanceof VltavaError) return found
       this.#remove(found, 'it left', ctx)
@@ -267,7 +267,8 @@ export class ClassicGroup {
   /** The existing member that a JoinGroup replaces: the same member id, or a static member's previous process. */
   #replacedMember({ info, isIdNew }: JoinRequest, { nowMs }: CoordinatorContext): Member | undefined {
     if (isIdNew) return this.#findStatic(info)
-    if (info.instanceId === null && nowMs < (this.#pendingIds.get(info.memberId) ?? nowMs)) return undefined
+    if (info.instanceId === null && nowMs < (this.#pendingMemberIds.get(info.memberId) ?? nowMs))
+      return undefined
     const found = this.#find(info)
     if (found instanceof VltavaError) throw found
     if (found.info.instanceId !== info.instanceId) throw unknownMember(this.#groupId)
@@ -311,8 +312,8 @@ export class ClassicGroup {
   }
 
   /** Persists a restarted static member's new member id at once, or the next coordinator would fence it. */
-  #storeTakeover(member: Member, skipsRebalance: boolean, ctx: CoordinatorContext): void {
-    const stored = this.#stored
+  #storeStaticRejoin(member: Member, skipsRebalance: boolean, ctx: CoordinatorContext): void {
+    const stored = this.#storedGeneration
     const former = stored?.members.find(({ instanceId }) => instanceId === member.info.instanceId)
     if (stored === null || former === undefined) return
     const { subscription } = skipsRebalance ? this.#toStored(member) : former
@@ -325,10 +326,10 @@ export class ClassicGroup {
 
   /** Responds with MEMBER_ID_REQUIRED. Unlike in Kafka, rebalances do not wait for the client to rejoin with the id. */
   #addPendingId(member: Member, ctx: CoordinatorContext): void {
-    for (const [memberId, endMs] of this.#pendingIds)
-      if (endMs <= ctx.nowMs || this.#pendingIds.size >= MEMBERS_PER_GROUP_MAX)
-        this.#pendingIds.delete(memberId)
-    this.#pendingIds.set(member.info.memberId, member.sessionEndMs)
+    for (const [memberId, endMs] of this.#pendingMemberIds)
+      if (endMs <= ctx.nowMs || this.#pendingMemberIds.size >= MEMBERS_PER_GROUP_MAX)
+        this.#pendingMemberIds.delete(memberId)
+    this.#pendingMemberIds.set(member.info.memberId, member.sessionEndMs)
     reply(member, new VltavaError('MEMBER_ID_REQUIRED'), ctx)
   }
 
@@ -432,7 +433,7 @@ export class ClassicGroup {
 
   #store(value: Generation, { records }: CoordinatorContext): void {
     checkGroupBytes(this.#groupId, value.members.map(storedBytes))
-    this.#stored = value
+    this.#storedGeneration = value
     records.push({ type: 'classic', groupId: this.#groupId, value })
   }
 

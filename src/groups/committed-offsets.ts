@@ -15,7 +15,7 @@ export class CommittedOffsets {
   readonly #groupId: string
   readonly #topics: StoredGroup['offsets']
   /** Maps the name of a deleted topic that the group consumed to the recreated topic's id; null until it is recreated. */
-  readonly #currentIds = new Map<TopicName, TopicId | null>()
+  readonly #recreatedTopicIds = new Map<TopicName, TopicId | null>()
   #size = 0
   #offsetsBytes = 0
 
@@ -36,8 +36,8 @@ export class CommittedOffsets {
   }
 
   get byTopic(): ReadonlyMap<TopicName, ReadonlyMap<PartitionIndex, CommittedOffset>> {
-    if (this.#currentIds.size === 0) return this.#topics
-    return new Map([...this.#topics].filter(([topic]) => this.#currentIds.get(topic) !== null))
+    if (this.#recreatedTopicIds.size === 0) return this.#topics
+    return new Map([...this.#topics].filter(([topic]) => this.#recreatedTopicIds.get(topic) !== null))
   }
 
   hasTopic(topic: TopicName): boolean {
@@ -71,7 +71,7 @@ export class CommittedOffsets {
    */
   markDeletedTopics(ctx: CoordinatorContext): void {
     const deleted: { readonly topic: TopicName; readonly committedAtMs: number }[] = []
-    this.#currentIds.clear()
+    this.#recreatedTopicIds.clear()
     for (const [topic, offsets] of [...this.#topics]) {
       const successor = ctx.catalog.byName(topic)
       let newest: CommittedOffset | null = null
@@ -82,8 +82,8 @@ export class CommittedOffsets {
         )
           newest = committed
       if (newest === null) continue
-      this.#currentIds.set(topic, successor?.topicId ?? null)
-      this.#putMarkers({ topic, successor, newest }, ctx)
+      this.#recreatedTopicIds.set(topic, successor?.topicId ?? null)
+      this.#putPlaceholders({ topic, successor, newest }, ctx)
       if (successor === null) deleted.push({ topic, committedAtMs: newest.committedAtMs })
     }
     // Cap the number of deleted topics remembered, since a regex subscription may match many short-lived ones.
@@ -103,7 +103,7 @@ export class CommittedOffsets {
   all(): readonly OffsetView[] {
     return [...this.#topics].flatMap(([topic, offsets]) =>
       Array.from(offsets, ([partition, committed]) => {
-        const topicId = this.#currentIds.get(topic) ?? committed.topicId
+        const topicId = this.#recreatedTopicIds.get(topic) ?? committed.topicId
         return { topic, partition, ...committed, topicId }
       }).filter(({ offset }) => offset >= 0),
     )
@@ -126,7 +126,7 @@ export class CommittedOffsets {
    * Writes a deleted topic's placeholder offsets before its tombstones, so a partial write still shows that the group consumed
    * it.
    */
-  #putMarkers(
+  #putPlaceholders(
     {
       topic,
       successor,

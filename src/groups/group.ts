@@ -47,7 +47,7 @@ export interface LogEnd {
   readonly leaderEpoch: LeaderEpoch
 }
 
-export type LogEnds = ReadonlyMap<PartitionKey, LogEnd>
+export type LogEndsByPartition = ReadonlyMap<PartitionKey, LogEnd>
 
 export interface CommitError {
   readonly code: ErrorName
@@ -82,7 +82,7 @@ export class Group {
     return this.#classic
   }
 
-  get active(): Membership | ClassicGroup {
+  get activeMembership(): Membership | ClassicGroup {
     return this.#classic ?? this.#members
   }
 
@@ -142,7 +142,11 @@ export class Group {
   }
 
   /** @returns an error or null for each offset @throws VltavaError if the sender may not commit at all */
-  commit(request: Commit, ends: LogEnds, ctx: CoordinatorContext): readonly (CommitError | null)[] {
+  commit(
+    request: Commit,
+    ends: LogEndsByPartition,
+    ctx: CoordinatorContext,
+  ): readonly (CommitError | null)[] {
     const mayCommit = this.#commitFilter(request, ctx)
     const { positions, initial } = request
     let slotsLeft = PARTITIONS_PER_GROUP_MAX - this.offsets.size
@@ -187,7 +191,7 @@ export class Group {
     targets: readonly { readonly topic: TopicName; readonly partition: PartitionIndex }[],
     ctx: CoordinatorContext,
   ): ReadonlySet<TopicName> {
-    const { topics } = this.active
+    const { topics } = this.activeMembership
     if (topics === null) this.#requireEmpty('delete positions')
     for (const target of targets)
       if (!topics?.has(target.topic) && this.offsets.get(target.topic, target.partition) !== undefined)
@@ -202,7 +206,7 @@ export class Group {
 
   /** Deletes the offsets of topics with no subscriber or commit since `beforeMs`, then the group if nothing is left. */
   expireOffsets(beforeMs: number, ctx: CoordinatorContext): void {
-    const { active: members, offsets } = this
+    const { activeMembership: members, offsets } = this
     const { topics } = members
     if (topics === null) return
     // Keep offsets after a recent membership change, which may have removed a topic's last subscriber.
@@ -219,7 +223,7 @@ export class Group {
   }
 
   view(catalog: TopicCatalog): GroupView {
-    const { groupId, kind, active: members, offsets } = this
+    const { groupId, kind, activeMembership: members, offsets } = this
     const { state, epoch: groupEpoch, assignor } = members
     return {
       groupId,
@@ -269,7 +273,7 @@ export class Group {
   }
 
   #requireEmpty(purpose: string): void {
-    const count = this.active.size
+    const count = this.activeMembership.size
     if (count === 0) return
     throw new VltavaError(
       'NON_EMPTY_GROUP',
@@ -291,7 +295,7 @@ export class Group {
 function validateOffset(
   { topicId, partition, offset, leaderEpoch }: OffsetToCommit,
   topic: TopicInfo | null,
-  { mayCommit, ends }: { readonly mayCommit: CommitFilter; readonly ends: LogEnds },
+  { mayCommit, ends }: { readonly mayCommit: CommitFilter; readonly ends: LogEndsByPartition },
 ): CommitError | null {
   if (topic === null)
     return { code: 'UNKNOWN_TOPIC_ID', detail: `No topic has the id ${topicId}; it may have been deleted.` }

@@ -74,7 +74,7 @@ export class Membership {
   #target = new Map<PartitionKey, string>()
   #topics = new Set<TopicName>()
   /** The state of the subscribed topics when the target assignment was last computed. */
-  #fingerprint = ''
+  #topicsFingerprint = ''
   #epoch: number
   #changedAtMs: number
   #nextTargetAtMs = Number.NEGATIVE_INFINITY
@@ -154,7 +154,7 @@ export class Membership {
     const current = reconcile(member.current, isJoin ? { memberEpoch: this.#epoch, owned: [] } : request, {
       groupEpoch: this.#epoch,
       isInTarget: (key) => this.#target.get(key) === member.memberId,
-      free: member.target.filter((key) => !this.#ownedPartitions.has(key)),
+      unowned: member.target.filter((key) => !this.#ownedPartitions.has(key)),
     })
     if (isJoin || current !== member.current) this.#store(member, current, ctx)
     member.isConnected = true
@@ -202,14 +202,14 @@ export class Membership {
   }
 
   topicsChanged(ctx: CoordinatorContext): void {
-    if (topicsFingerprint(this.#topics, ctx.catalog) === this.#fingerprint) return
+    if (topicsFingerprint(this.#topics, ctx.catalog) === this.#topicsFingerprint) return
     this.#rebalance(ctx)
     // Notify all members: heartbeat responses also list the subscribed topics that do not exist.
     for (const member of this.#members.values()) notify(member, ctx)
   }
 
   validateMember(memberId: string, memberEpoch: number): MemberState {
-    const member = this.#require(memberId)
+    const member = this.#requireMember(memberId)
     if (memberEpoch > member.current.epoch) throw this.#fencedError(member, memberEpoch)
     return member
   }
@@ -245,7 +245,7 @@ export class Membership {
     if (owned.some(({ partitions }) => partitions.length > 0))
       throw new VltavaError('INVALID_REQUEST', 'A member that joins owns no partitions; drop them first.')
     const duplicate = this.#findSameInstance(memberId, metadata.instanceId)
-    if (duplicate?.isConnected) throw this.#instanceTaken('UNRELEASED_INSTANCE_ID', duplicate)
+    if (duplicate?.isConnected) throw this.#instanceInUseError('UNRELEASED_INSTANCE_ID', duplicate)
     const known = this.#members.get(memberId)
     if (known === undefined && duplicate === undefined && this.size >= MEMBERS_PER_GROUP_MAX) {
       const detail = `Group ${this.#groupId} has ${MEMBERS_PER_GROUP_MAX} members, the most allowed. Divide its topics among several groups.`
@@ -268,8 +268,8 @@ export class Membership {
     const duplicate = this.#members.has(request.memberId)
       ? undefined
       : this.#findSameInstance(request.memberId, metadata.instanceId)
-    if (duplicate !== undefined) throw this.#instanceTaken('FENCED_INSTANCE_ID', duplicate)
-    const member = this.#require(request.memberId)
+    if (duplicate !== undefined) throw this.#instanceInUseError('FENCED_INSTANCE_ID', duplicate)
+    const member = this.#requireMember(request.memberId)
     if (!isAcceptableEpoch(member.current, request)) throw this.#fencedError(member, request.memberEpoch)
     if (metadata.instanceId !== member.metadata.instanceId)
       throw new VltavaError(
@@ -408,13 +408,13 @@ export class Membership {
     const all = this.#memberList
     const members = all.map(({ memberId, metadata: { rack, topics } }) => ({ memberId, rack, topics }))
     this.#topics = subscribedTopics(all)
-    this.#fingerprint = topicsFingerprint(this.#topics, catalog)
+    this.#topicsFingerprint = topicsFingerprint(this.#topics, catalog)
     this.#target = assign(this.assignor, { members, catalog, previous: this.#target })
     for (const member of all) member.target = []
     for (const [key, memberId] of this.#target) this.#members.get(memberId)!.target.push(key)
   }
 
-  #require(memberId: string): Member {
+  #requireMember(memberId: string): Member {
     const member = this.#members.get(memberId)
     if (member !== undefined) return member
     throw new VltavaError(
@@ -432,7 +432,7 @@ export class Membership {
     )
   }
 
-  #instanceTaken(
+  #instanceInUseError(
     code: 'UNRELEASED_INSTANCE_ID' | 'FENCED_INSTANCE_ID',
     { memberId, metadata }: Member,
   ): VltavaError {

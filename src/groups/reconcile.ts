@@ -12,7 +12,7 @@ export interface ReportedState {
 export interface ReconcileTarget {
   readonly groupEpoch: number
   readonly isInTarget: (key: PartitionKey) => boolean
-  readonly free: readonly PartitionKey[]
+  readonly unowned: readonly PartitionKey[]
 }
 
 /** Accepts an older member epoch only if the member may just have missed heartbeat responses. */
@@ -29,7 +29,7 @@ export function isAcceptableEpoch(
 export function reconcile(
   current: CurrentAssignment,
   reported: ReportedState,
-  { groupEpoch, isInTarget, free }: ReconcileTarget,
+  { groupEpoch, isInTarget, unowned: free }: ReconcileTarget,
 ): CurrentAssignment {
   const toRevoke = filterEpochs(current.assigned, (key) => !isInTarget(key))
   if (toRevoke.size + current.revoking.size + free.length === 0) return current

@@ -7,7 +7,7 @@ import type { MetadataCache } from './common/metadata-cache.ts'
 import type { QuotaManager } from './quotas/quota-manager.ts'
 
 /** Other nodes, which authenticate with the cluster secret, bypass these services. */
-export interface Guard {
+export interface SecurityServices {
   readonly metadata: MetadataCache
   readonly quotas: QuotaManager
   readonly audit: AuditLog

@@ -10,17 +10,17 @@ interface ConsumedValue {
   readonly events: number[]
 }
 
-type Counts = Map<ObservedLog, Map<HistoryValue, ConsumedValue>>
+type ConsumeCounts = Map<ObservedLog, Map<HistoryValue, ConsumedValue>>
 
 export function checkConsumeCounts({ operations }: HistoryIndex, emit: EmitReport): void {
-  const counts = new Map<number, Counts>()
+  const counts = new Map<number, ConsumeCounts>()
   const subscribed = new Set<number>()
   for (const indexed of operations) {
     const { operation, process, type } = indexed
     if (operation.f === 'crash' || operation.f === 'assign') subscribed.delete(process)
     if (operation.f === 'subscribe' && type !== 'fail') subscribed.add(process)
     if (operation.f !== 'txn' || type !== 'ok' || !subscribed.has(process)) continue
-    const ofProcess: Counts = counts.get(process) ?? new Map()
+    const ofProcess: ConsumeCounts = counts.get(process) ?? new Map()
     counts.set(process, ofProcess)
     for (const { log, records } of indexed.reads) {
       const ofKey = ofProcess.get(log) ?? new Map<HistoryValue, ConsumedValue>()

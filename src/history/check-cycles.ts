@@ -25,7 +25,7 @@ const G1C: readonly CycleSearch[] = [
 ]
 
 /** Extra edge kinds to try in turn: none, process order, then real-time order too. A cycle with fewer is stronger evidence. */
-const ORDERS = [0, EDGE.process, EDGE.process | EDGE.realtime] as const
+const ORDERING_EDGE_MASKS = [0, EDGE.process, EDGE.process | EDGE.realtime] as const
 
 export function checkCycles(history: HistoryIndex, wwEdges: boolean, emit: EmitReport): void {
   const graph = operationGraph(history, wwEdges)
@@ -36,7 +36,7 @@ export function checkCycles(history: HistoryIndex, wwEdges: boolean, emit: EmitR
     // Nodes of the cycles already reported, so that each strongly connected component is reported once.
     const known = new Set<number>()
     for (const family of families) {
-      for (const order of ORDERS) {
+      for (const order of ORDERING_EDGE_MASKS) {
         const { kinds, closing } = family
         for (const cycle of findCycles(graph, { mask: kinds | order, closing, known })) {
           for (const { node } of cycle) known.add(node)
@@ -47,7 +47,7 @@ export function checkCycles(history: HistoryIndex, wwEdges: boolean, emit: EmitR
   }
 }
 
-interface Step {
+interface CycleStep {
   readonly node: number
   readonly edge: number
 }
@@ -56,7 +56,7 @@ interface Step {
 function* findCycles(
   graph: OperationGraph,
   search: { readonly mask: number; readonly closing: number; readonly known: ReadonlySet<number> },
-): Generator<readonly Step[]> {
+): Generator<readonly CycleStep[]> {
   const { nodesCount, starts, targets, kinds } = graph
   const { mask, closing, known } = search
   const components = strongComponents(graph, mask)
@@ -83,12 +83,12 @@ function shortestPath(
     readonly mask: number
     readonly components: Int32Array
   },
-): readonly Step[] {
+): readonly CycleStep[] {
   const { starts, targets, kinds, operations } = graph
   const { from, to, mask, components } = search
-  const cameBy = new Map<number, Step | null>()
+  const cameBy = new Map<number, CycleStep | null>()
   const isCompletion = (node: number): boolean => node >= operations.length
-  let level: { readonly node: number; readonly by: Step | null }[] = [{ node: from, by: null }]
+  let level: { readonly node: number; readonly by: CycleStep | null }[] = [{ node: from, by: null }]
   while (!cameBy.has(to)) {
     const next: typeof level = []
     // Nodes reached by zero-length edges are appended to `level`, so this loop visits them too.
@@ -105,14 +105,14 @@ function shortestPath(
     }
     level = next
   }
-  const path: Step[] = []
+  const path: CycleStep[] = []
   for (let step = cameBy.get(to)!; step !== null; step = cameBy.get(step.node)!) path.push(step)
   return path.toReversed()
 }
 
 function reportCycle(
   graph: OperationGraph,
-  found: { readonly family: CycleSearch; readonly cycle: readonly Step[] },
+  found: { readonly family: CycleSearch; readonly cycle: readonly CycleStep[] },
   emit: EmitReport,
 ): void {
   const edges = cycleEdges(graph, found.cycle)
@@ -135,7 +135,7 @@ function reportCycle(
 /** Converts a cycle to edges between operations, skipping the auxiliary nodes that encode real-time order. */
 function cycleEdges(
   { operations, kinds, reasons, targets }: OperationGraph,
-  cycle: readonly Step[],
+  cycle: readonly CycleStep[],
 ): readonly CycleEdge[] {
   const edges: CycleEdge[] = []
   let from = cycle[0]!.node

@@ -6,7 +6,7 @@ import { checkLag } from './check-lag.ts'
 import { checkLostWrites, checkUnseen } from './check-losses.ts'
 import { checkBetweenPolls, checkInsidePolls } from './check-poll-order.ts'
 import { checkSendOrder } from './check-send-order.ts'
-import { checkDuplicates, checkOffsets, checkPrecommittedReads, checkSources } from './check-values.ts'
+import { checkDuplicates, checkOffsets, checkPrecommittedReads, checkReadsWereSent } from './check-values.ts'
 import type { CheckName, EmitReport, Finding } from './finding.ts'
 import { type AnomalyCounts, FindingList, type FindingRules } from './finding-list.ts'
 import type { HistoryEvent, HistoryKey } from './history.ts'
@@ -70,7 +70,7 @@ export function checkHistory(events: readonly HistoryEvent[], options: CheckOpti
   const list = new FindingList(options)
   const emit: EmitReport = (report, exemption) => list.add(report, exemption)
   checkOffsets(history, emit)
-  checkSources(history, emit)
+  checkReadsWereSent(history, emit)
   const logStarts = options.logStartOffsets ?? new Map<HistoryKey, number>()
   const superseded = new SupersededRecords(history, options.recordKeyOf ?? null, logStarts)
   const lost = checkLostWrites(history, { logStarts, superseded }, emit)

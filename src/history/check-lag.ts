@@ -18,7 +18,7 @@ interface ReadPosition {
   readonly sinceMs: number
 }
 
-interface Reader {
+interface ConsumerState {
   readings: Map<ObservedLog, ReadPosition>
   assignedMs: ReadonlyMap<HistoryKey, number>
   lastPoll: IndexedOperation | null
@@ -30,7 +30,7 @@ interface Reader {
  */
 export function checkLag(history: HistoryIndex, maxMs: number | null, emit: EmitReport): number {
   const firstSeen = firstSeenTimes(history)
-  const readers = new Map<number, Reader>()
+  const readers = new Map<number, ConsumerState>()
   let worstMs = 0
   // Measures the lag at one position. Lag only grows while a consumer stays there, so only its last poll there matters.
   const settle = ({ log, position, sinceMs }: ReadPosition, poll: IndexedOperation | null): void => {
@@ -40,7 +40,7 @@ export function checkLag(history: HistoryIndex, maxMs: number | null, emit: Emit
     const { finalPhase } = history
     if (maxMs === null || finalPhase === null || poll.invoked.index < finalPhase.index) return
     const lagMs = poll.invoked.timeMs - Math.max(availableMs, finalPhase.timeMs)
-    if (lagMs > maxMs) reportLate(emit, { log, poll, position, lagMs, maxMs })
+    if (lagMs > maxMs) reportExcessiveLag(emit, { log, poll, position, lagMs, maxMs })
   }
   for (const operation of history.completed) {
     const { f } = operation.operation
@@ -52,9 +52,9 @@ export function checkLag(history: HistoryIndex, maxMs: number | null, emit: Emit
     }
     if (f === 'assign' || f === 'subscribe' || f === 'crash') {
       for (const reading of reader.readings.values()) settle(reading, reader.lastPoll)
-      assign(reader, operation, history)
+      applyAssignment(reader, operation, history)
     } else if ((f === 'poll' || f === 'txn') && operation.type === 'ok') {
-      read(reader, operation, settle)
+      applyPoll(reader, operation, settle)
     }
   }
   for (const { readings, lastPoll } of readers.values()) {
@@ -96,7 +96,11 @@ function firstSeenMs(firstSeen: FirstSeen | undefined, offset: number): number {
  * Applies an assign, subscribe or crash. Before its first read, a consumer's position is known only after a seek to the
  * beginning. Subscribed consumers are not checked, because the history may not show that a rebalance revoked a partition.
  */
-function assign(reader: Reader, { operation, completed }: IndexedOperation, { keys }: HistoryIndex): void {
+function applyAssignment(
+  reader: ConsumerState,
+  { operation, completed }: IndexedOperation,
+  { keys }: HistoryIndex,
+): void {
   const given = operation.f === 'assign' ? operation.keys : []
   const startsAnew = operation.f === 'assign' && operation.seekToBeginning === true
   const { timeMs } = completed!
@@ -112,8 +116,8 @@ function assign(reader: Reader, { operation, completed }: IndexedOperation, { ke
   reader.readings = readings
 }
 
-function read(
-  reader: Reader,
+function applyPoll(
+  reader: ConsumerState,
   poll: IndexedOperation,
   settle: (reading: ReadPosition, poll: IndexedOperation | null) => void,
 ): void {
@@ -127,7 +131,7 @@ function read(
   reader.lastPoll = poll
 }
 
-function reportLate(
+function reportExcessiveLag(
   emit: EmitReport,
   late: {
     readonly log: ObservedLog

@@ -7,13 +7,17 @@ import type { LogStarts, SupersededRecords } from './superseded.ts'
 export type LostValues = ReadonlyMap<ObservedLog, ReadonlySet<HistoryValue>>
 
 /** What is needed to tell whether retention or compaction may have removed a record. */
-export interface Removals {
+export interface CleanupState {
   readonly logStarts: LogStarts
   readonly superseded: SupersededRecords
 }
 
 /** Whether retention or compaction may have removed all copies of a value. */
-function mayBeDeleted(log: ObservedLog, value: HistoryValue, { logStarts, superseded }: Removals): boolean {
+function mayBeDeleted(
+  log: ObservedLog,
+  value: HistoryValue,
+  { logStarts, superseded }: CleanupState,
+): boolean {
   const rank = log.order.lastRankOf(value)
   const isBelow = rank !== undefined && log.order.offsetAt(rank) < (logStarts.get(log.key) ?? 0)
   return isBelow || superseded.has(log, value)
@@ -23,7 +27,11 @@ function mayBeDeleted(log: ObservedLog, value: HistoryValue, { logStarts, supers
  * CHK-4: a committed record was never read, although a later one was. A value counts as earlier only if all its copies are, so
  * that duplicates and conflicting offsets cause no false positives.
  */
-export function checkLostWrites({ keys }: HistoryIndex, removals: Removals, emit: EmitReport): LostValues {
+export function checkLostWrites(
+  { keys }: HistoryIndex,
+  removals: CleanupState,
+  emit: EmitReport,
+): LostValues {
   const lost = new Map<ObservedLog, Set<HistoryValue>>()
   for (const log of keys.values()) {
     const { key, order, okReads, writers } = log
@@ -64,10 +72,10 @@ export function checkLostWrites({ keys }: HistoryIndex, removals: Removals, emit
  */
 export function checkUnseen(
   history: HistoryIndex,
-  removals: Removals & { readonly lost: LostValues },
+  removals: CleanupState & { readonly lost: LostValues },
   emit: EmitReport,
 ): number {
-  const reread = rereadValues(history)
+  const reread = finalPhaseReads(history)
   let unseenCount = 0
   for (const log of history.keys.values()) {
     const again = reread.get(log)
@@ -100,7 +108,7 @@ export function checkUnseen(
 }
 
 /** The values read at the end of the test (the final phase), in partitions that were re-read from the beginning. */
-function rereadValues({
+function finalPhaseReads({
   operations,
   finalPhase,
 }: HistoryIndex): ReadonlyMap<ObservedLog, ReadonlySet<HistoryValue>> {

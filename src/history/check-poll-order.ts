@@ -40,7 +40,7 @@ interface LastRead {
 }
 
 /** The last record that a consumer read from each partition, counting only successful operations. */
-interface Reader {
+interface ConsumerState {
   lastReads: Map<ObservedLog, LastRead>
   isSubscribed: boolean
 }
@@ -51,7 +51,7 @@ export function checkBetweenPolls(
   superseded: SupersededRecords,
   emit: EmitReport,
 ): void {
-  const readers = new Map<number, Reader>()
+  const readers = new Map<number, ConsumerState>()
   for (const operation of operations) {
     let reader = readers.get(operation.process)
     if (reader === undefined) {
@@ -63,7 +63,7 @@ export function checkBetweenPolls(
       const lastRead = reader.lastReads.get(log)
       const next = records[0]!
       if (lastRead !== undefined && !isCompacted(superseded, log, [lastRead.record, next]))
-        checkStep(reader, { log, lastRead, operation, next }, emit)
+        checkPollContinuity(reader, { log, lastRead, operation, next }, emit)
       // After a failed operation the consumer must continue from its previous position.
       if (operation.type !== 'ok') continue
       reader.lastReads.set(log, { record: records[records.length - 1]!, event: eventIndex(operation) })
@@ -72,7 +72,7 @@ export function checkBetweenPolls(
 }
 
 /** Forgets the positions that an assignment, a subscription or a crash has reset. */
-function applyAssignment(reader: Reader, { operation, type }: IndexedOperation): void {
+function applyAssignment(reader: ConsumerState, { operation, type }: IndexedOperation): void {
   if (operation.f === 'crash') reader.lastReads = new Map()
   if (!('keys' in operation) || type === 'fail') return
   reader.isSubscribed = operation.f === 'subscribe'
@@ -80,8 +80,8 @@ function applyAssignment(reader: Reader, { operation, type }: IndexedOperation):
   reader.lastReads = new Map([...reader.lastReads].filter(([{ key }]) => covered.has(key)))
 }
 
-function checkStep(
-  { isSubscribed }: Reader,
+function checkPollContinuity(
+  { isSubscribed }: ConsumerState,
   step: {
     readonly log: ObservedLog
     readonly lastRead: LastRead

@@ -1,5 +1,5 @@
 // Checks that a process's records appear in the log in the order in which it sent them.
-import type { Removals } from './check-losses.ts'
+import type { CleanupState } from './check-losses.ts'
 import { describeGap, describeRecord, skippedRecords } from './check-poll-order.ts'
 import type { EmitReport } from './finding.ts'
 import type { SeenRecord } from './history.ts'
@@ -7,8 +7,8 @@ import {
   eventIndex,
   type HistoryIndex,
   type IndexedOperation,
-  type KeyWrite,
   type ObservedLog,
+  type PartitionWrite,
 } from './history-index.ts'
 
 interface SentRecord {
@@ -20,7 +20,7 @@ interface SentRecord {
 }
 
 /** Checks send order between a process's operations (CHK-10) and within one operation (CHK-11). Skips failed sends. */
-export function checkSendOrder({ operations }: HistoryIndex, removals: Removals, emit: EmitReport): void {
+export function checkSendOrder({ operations }: HistoryIndex, removals: CleanupState, emit: EmitReport): void {
   const lastSends = new Map<number, Map<ObservedLog, SentRecord>>()
   for (const operation of operations) {
     if (operation.writes.length === 0 || operation.type === 'fail') continue
@@ -40,20 +40,20 @@ export function checkSendOrder({ operations }: HistoryIndex, removals: Removals,
   }
 }
 
-interface Step {
+interface ConsecutiveSends {
   readonly log: ObservedLog
   readonly from: SentRecord | undefined
   readonly to: SentRecord
 }
 
-function orderedPair({ log, from, to }: Step) {
+function toRecordPair({ log, from, to }: ConsecutiveSends) {
   if (from === undefined || from.record === null || to.record === null || from.mayBeCopy) return null
   const delta = log.order.rankOf(to.record[0])! - log.order.rankOf(from.record[0])!
   return { from: from.record, to: to.record, delta }
 }
 
-function checkWithinOperation({ process }: IndexedOperation, step: Step, emit: EmitReport): void {
-  const pair = orderedPair(step)
+function checkWithinOperation({ process }: IndexedOperation, step: ConsecutiveSends, emit: EmitReport): void {
+  const pair = toRecordPair(step)
   if (pair === null || pair.delta === 1) return
   const { key } = step.log
   const origin = { key, process, events: [step.to.event] }
@@ -68,8 +68,12 @@ function checkWithinOperation({ process }: IndexedOperation, step: Step, emit: E
   }
 }
 
-function checkAcrossOperations({ process }: IndexedOperation, step: Step, emit: EmitReport): void {
-  const pair = orderedPair(step)
+function checkAcrossOperations(
+  { process }: IndexedOperation,
+  step: ConsecutiveSends,
+  emit: EmitReport,
+): void {
+  const pair = toRecordPair(step)
   if (pair === null || pair.delta >= 1) return
   const { key } = step.log
   emit({
@@ -83,7 +87,7 @@ function checkAcrossOperations({ process }: IndexedOperation, step: Step, emit: 
 }
 
 /** Finds a sent record in the log: at its acknowledged offset, or else the lowest offset at which it was read. */
-function locateWrite({ log, value, offset }: KeyWrite): SeenRecord | null {
+function locateWrite({ log, value, offset }: PartitionWrite): SeenRecord | null {
   if (offset !== null && log.order.rankOf(offset) !== undefined) return [offset, value]
   const rank = log.order.firstRankOf(value)
   return rank === undefined ? null : [log.order.offsetAt(rank), value]
@@ -93,6 +97,6 @@ function locateWrite({ log, value, offset }: KeyWrite): SeenRecord | null {
  * Whether the first known copy of a value may come from a retry. That is possible if the send was not acknowledged, and deletion
  * or compaction may have removed the original before it was read.
  */
-function mayBeCopy({ log, value, offset }: KeyWrite, { logStarts, superseded }: Removals): boolean {
+function mayBeCopy({ log, value, offset }: PartitionWrite, { logStarts, superseded }: CleanupState): boolean {
   return offset === null && ((logStarts.get(log.key) ?? 0) > 0 || superseded.mayLoseCopies(value))
 }

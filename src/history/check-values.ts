@@ -44,7 +44,7 @@ export function checkDuplicates({ keys }: HistoryIndex, emit: EmitReport): void 
 /**
  * CHK-3: a read of a value whose send definitely failed. CHK-14: a read of a value that was never sent. One finding per value.
  */
-export function checkSources({ operations }: HistoryIndex, emit: EmitReport): void {
+export function checkReadsWereSent({ operations }: HistoryIndex, emit: EmitReport): void {
   const reported = new Map<ObservedLog, Set<unknown>>()
   for (const operation of operations) {
     for (const { log, records } of operation.reads) {

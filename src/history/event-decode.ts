@@ -36,9 +36,9 @@ export function decodeEvent(json: unknown): HistoryEvent {
   const fields = decodeFields(json, { at: 'the event', allowed: EVENT_FIELDS })
   const type = oneOf(fields['type'], { at: 'type', allowed: TYPES })
   const event: HistoryEvent = {
-    index: natural(fields['index'], 'index'),
+    index: nonNegativeInteger(fields['index'], 'index'),
     timeMs: timeMs(fields['timeMs']),
-    process: natural(fields['process'], 'process'),
+    process: nonNegativeInteger(fields['process'], 'process'),
     type,
     operation: decodeOperation(fields['operation'], type),
   }
@@ -89,7 +89,7 @@ function decodeSend(parts: readonly unknown[], { at, type }: StepContext): SendS
   const value = historyValue(parts[2], `${at}[2]`)
   if (parts[3] === undefined || parts[3] === null) return ['send', key, value]
   if (type === 'invoke') reject(`${at}[3]`, 'must be absent: an offset is known only afterwards', parts[3])
-  return ['send', key, value, natural(parts[3], `${at}[3]`)]
+  return ['send', key, value, nonNegativeInteger(parts[3], `${at}[3]`)]
 }
 
 function decodePoll(parts: readonly unknown[], { at, type }: StepContext): HistoryStep {
@@ -114,7 +114,7 @@ function decodePoll(parts: readonly unknown[], { at, type }: StepContext): Histo
 function decodeRecord(json: unknown, at: string): SeenRecord {
   const parts = list(json, at)
   if (parts.length !== 2) reject(at, 'must be [offset, value]', json)
-  return [natural(parts[0], `${at}[0]`), historyValue(parts[1], `${at}[1]`)]
+  return [nonNegativeInteger(parts[0], `${at}[0]`), historyValue(parts[1], `${at}[1]`)]
 }
 
 function decodeFields(
@@ -146,7 +146,7 @@ function oneOf<T extends string>(
   return reject(at, allowed.length === 1 ? `must be ${names}` : `must be one of ${names}`, json)
 }
 
-function natural(json: unknown, at: string): number {
+function nonNegativeInteger(json: unknown, at: string): number {
   if (Number.isSafeInteger(json) && (json as number) >= 0) return json as number
   return reject(at, 'must be an integer from 0 to 2^53-1', json)
 }

@@ -1,9 +1,9 @@
 import { type CheckName, type Exemption, type Finding, type Report, toFinding } from './finding.ts'
 
 /** Anomalies that are tolerated by default, because interleaved transactions cause them legitimately (CHK-15). */
-const ALWAYS_ALLOWED: readonly CheckName[] = ['int-send-skip', 'G0', 'G0-process', 'G0-realtime']
+const ALLOWED_BY_DEFAULT: readonly CheckName[] = ['int-send-skip', 'G0', 'G0-process', 'G0-realtime']
 
-const EXEMPT: Readonly<Record<Exemption, readonly CheckName[]>> = {
+const EXEMPTED_CHECKS: Readonly<Record<Exemption, readonly CheckName[]>> = {
   rebalance: ['poll-skip', 'nonmonotonic-poll'],
   'write-order': ['G1c', 'G1c-process', 'G1c-realtime'],
 }
@@ -31,7 +31,7 @@ export class FindingList {
 
   constructor(rules: FindingRules) {
     this.#forbidden = new Set(rules.forbidden)
-    this.#allowed = new Set([...ALWAYS_ALLOWED, ...(rules.allowed ?? [])])
+    this.#allowed = new Set([...ALLOWED_BY_DEFAULT, ...(rules.allowed ?? [])])
     this.#findingsMax = rules.findingsMax ?? 100
   }
 
@@ -57,6 +57,6 @@ export class FindingList {
 
   #isAllowed(name: CheckName, exemption: Exemption | undefined): boolean {
     if (this.#forbidden.has(name)) return false
-    return this.#allowed.has(name) || (exemption !== undefined && EXEMPT[exemption].includes(name))
+    return this.#allowed.has(name) || (exemption !== undefined && EXEMPTED_CHECKS[exemption].includes(name))
   }
 }

@@ -33,8 +33,8 @@ export class HistoryParser {
   readonly #allowTornTail: boolean
   readonly #pairing = new HistoryPairing()
   readonly #events: HistoryEvent[] = []
-  #rest: string[] = []
-  #restCharacters = 0
+  #lineChunks: string[] = []
+  #lineCharacters = 0
   #linesCount = 0
   #hasHeader = false
   #isFinished = false
@@ -48,11 +48,11 @@ export class HistoryParser {
     assert(!this.#isFinished, 'a parser that has finished takes no more text')
     let start = 0
     for (let end = text.indexOf('\n'); end !== -1; end = text.indexOf('\n', start)) {
-      this.#keep(text.slice(start, end))
-      this.#line(this.#takeRest())
+      this.#bufferChunk(text.slice(start, end))
+      this.#parseLine(this.#takeBufferedLine())
       start = end + 1
     }
-    this.#keep(text.slice(start))
+    this.#bufferChunk(text.slice(start))
   }
 
   /** @throws VltavaError INVALID_ARGUMENT for a torn last line, and for a file without a header. */
@@ -60,10 +60,10 @@ export class HistoryParser {
     assert(!this.#isFinished, 'a parser finishes once')
     this.#isFinished = true
     let tornLine: number | null = null
-    if (this.#restCharacters > 0) {
-      const line = this.#takeRest()
-      if (isBlank(line) || isJson(line)) this.#line(line)
-      else tornLine = this.#torn()
+    if (this.#lineCharacters > 0) {
+      const line = this.#takeBufferedLine()
+      if (isBlank(line) || isJson(line)) this.#parseLine(line)
+      else tornLine = this.#handleTornLine()
     }
     if (!this.#hasHeader) {
       throw invalid(`it is empty; a history begins with the line ${HISTORY_HEADER.trimEnd()}`)
@@ -71,23 +71,23 @@ export class HistoryParser {
     return { events: this.#events, tornLine }
   }
 
-  #keep(piece: string): void {
+  #bufferChunk(piece: string): void {
     if (piece === '') return
-    this.#restCharacters += piece.length
-    if (this.#restCharacters > LINE_MAX_CHARACTERS) {
+    this.#lineCharacters += piece.length
+    if (this.#lineCharacters > LINE_MAX_CHARACTERS) {
       throw this.#invalidLine(this.#linesCount + 1, ` is longer than ${LINE_MAX_CHARACTERS} characters`)
     }
-    this.#rest.push(piece)
+    this.#lineChunks.push(piece)
   }
 
-  #takeRest(): string {
-    const line = this.#rest.length === 1 ? this.#rest[0]! : this.#rest.join('')
-    this.#rest = []
-    this.#restCharacters = 0
+  #takeBufferedLine(): string {
+    const line = this.#lineChunks.length === 1 ? this.#lineChunks[0]! : this.#lineChunks.join('')
+    this.#lineChunks = []
+    this.#lineCharacters = 0
     return line
   }
 
-  #line(line: string): void {
+  #parseLine(line: string): void {
     // Count blank lines too, so that line numbers in errors match the file.
     const number = ++this.#linesCount
     if (isBlank(line)) return
@@ -97,11 +97,11 @@ export class HistoryParser {
     } catch {
       throw this.#invalidLine(number, ` is not JSON: ${showJson(line)}`)
     }
-    if (!this.#hasHeader) this.#header(json, number)
-    else this.#event(json, number)
+    if (!this.#hasHeader) this.#parseHeader(json, number)
+    else this.#parseEvent(json, number)
   }
 
-  #header(json: unknown, number: number): void {
+  #parseHeader(json: unknown, number: number): void {
     const { format, version } = (json ?? {}) as { readonly format?: unknown; readonly version?: unknown }
     if (format !== FORMAT) {
       throw this.#invalidLine(
@@ -117,7 +117,7 @@ export class HistoryParser {
     throw this.#invalidLine(number, detail)
   }
 
-  #event(json: unknown, number: number): void {
+  #parseEvent(json: unknown, number: number): void {
     let event: HistoryEvent
     try {
       event = decodeEvent(json)
@@ -130,7 +130,7 @@ export class HistoryParser {
     this.#events.push(event)
   }
 
-  #torn(): number {
+  #handleTornLine(): number {
     const number = this.#linesCount + 1
     if (this.#allowTornTail && number > 1) return number
     throw this.#invalidLine(

@@ -16,12 +16,12 @@ export interface ObservedLog {
   readonly order: VersionOrder
 }
 
-interface KeyReads {
+interface PartitionReads {
   readonly log: ObservedLog
   readonly records: readonly SeenRecord[]
 }
 
-export interface KeyWrite {
+export interface PartitionWrite {
   readonly log: ObservedLog
   readonly value: HistoryValue
   readonly offset: number | null
@@ -35,8 +35,8 @@ export interface IndexedOperation {
   /** The operation with its results from the completion event, or as invoked if it never completed. */
   readonly operation: HistoryOperation
   readonly type: 'ok' | 'info' | 'fail'
-  readonly reads: readonly KeyReads[]
-  readonly writes: readonly KeyWrite[]
+  readonly reads: readonly PartitionReads[]
+  readonly writes: readonly PartitionWrite[]
   /** Whether the operation is known to have taken effect: it completed as `ok`, or one of its values was read. */
   isCommitted: boolean
 }
@@ -99,13 +99,14 @@ class IndexBuilder {
 
   add(invoked: HistoryEvent, completed: HistoryEvent | null): IndexedOperation {
     const { operation, type } = completed ?? invoked
-    const reads: KeyReads[] = []
-    const writes: KeyWrite[] = []
+    const reads: PartitionReads[] = []
+    const writes: PartitionWrite[] = []
     for (const step of 'steps' in operation ? operation.steps : []) {
       if (step[0] === 'send')
-        writes.push({ log: this.#key(step[1]), value: step[2], offset: step[3] ?? null })
+        writes.push({ log: this.#partitionLog(step[1]), value: step[2], offset: step[3] ?? null })
       else
-        for (const [key, records] of Object.entries(step[1] ?? {})) addReads(reads, this.#key(key), records)
+        for (const [key, records] of Object.entries(step[1] ?? {}))
+          addReads(reads, this.#partitionLog(key), records)
     }
     const indexed: IndexedOperation = {
       process: invoked.process,
@@ -141,7 +142,7 @@ class IndexBuilder {
     for (const { order } of this.keys.values()) order.seal()
   }
 
-  #key(key: HistoryKey): ObservedLog {
+  #partitionLog(key: HistoryKey): ObservedLog {
     let index = this.keys.get(key)
     if (index === undefined) {
       index = { key, writers: new Map(), okReads: new Set(), order: new VersionOrder() }
@@ -152,7 +153,7 @@ class IndexBuilder {
 }
 
 /** A transaction may poll a partition several times. Those reads are merged into one list. */
-function addReads(reads: KeyReads[], log: ObservedLog, records: readonly SeenRecord[]): void {
+function addReads(reads: PartitionReads[], log: ObservedLog, records: readonly SeenRecord[]): void {
   if (records.length === 0) return
   const at = reads.findIndex((other) => other.log === log)
   if (at === -1) reads.push({ log, records })

@@ -3,13 +3,13 @@
 import type { HistoryEvent, HistoryOperation, HistoryStep } from './history.ts'
 
 export class HistoryPairing {
-  readonly #open = new Map<number, HistoryEvent>()
+  readonly #pendingInvocations = new Map<number, HistoryEvent>()
   #nextIndex = 0
   #lastTimeMs = Number.NEGATIVE_INFINITY
 
   /** Pending invocations, by process. */
   get open(): ReadonlyMap<number, HistoryEvent> {
-    return this.#open
+    return this.#pendingInvocations
   }
 
   /** Validates and records the next event. @returns the violated rule, or null */
@@ -18,8 +18,8 @@ export class HistoryPairing {
     if (problem !== null) return problem
     this.#nextIndex++
     this.#lastTimeMs = event.timeMs
-    if (event.type === 'invoke') this.#open.set(event.process, event)
-    else this.#open.delete(event.process)
+    if (event.type === 'invoke') this.#pendingInvocations.set(event.process, event)
+    else this.#pendingInvocations.delete(event.process)
     return null
   }
 
@@ -31,7 +31,7 @@ export class HistoryPairing {
   }
 
   #pairProblem({ process, type, operation }: HistoryEvent): string | null {
-    const invoked = this.#open.get(process)
+    const invoked = this.#pendingInvocations.get(process)
     if (type === 'invoke') {
       if (invoked === undefined) return null
       return `process ${process} invokes ${operation.f}, but its ${invoked.operation.f} (event ${invoked.index}) has not completed`

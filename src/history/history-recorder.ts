@@ -33,7 +33,7 @@ export interface Completion {
 export class HistoryRecorder {
   readonly #events: HistoryEvent[] = []
   readonly #pairing = new HistoryPairing()
-  readonly #ended = new Set<number>()
+  readonly #retiredProcesses = new Set<number>()
   readonly #onEvent: (event: HistoryEvent) => void
   #nextProcess = 0
 
@@ -57,7 +57,10 @@ export class HistoryRecorder {
 
   /** @throws AssertionError if the process is busy or retired, or if time goes backwards */
   invoke({ process, timeMs, operation }: NewInvocation): Invocation {
-    assert(!this.#ended.has(process), `process ${process} is over: its last operation ended as info`)
+    assert(
+      !this.#retiredProcesses.has(process),
+      `process ${process} is over: its last operation ended as info`,
+    )
     this.#nextProcess = Math.max(this.#nextProcess, process + 1)
     return this.#add({ index: this.#events.length, timeMs, process, type: 'invoke', operation })
   }
@@ -67,7 +70,7 @@ export class HistoryRecorder {
     const { process, operation: invoked } = invocation
     const { type, timeMs, operation = invoked, error } = completion
     assert(this.#pairing.open.get(process) === invocation, `event ${invocation.index} has completed already`)
-    if (type === 'info') this.#ended.add(process)
+    if (type === 'info') this.#retiredProcesses.add(process)
     const event = { index: this.#events.length, timeMs, process, type, operation }
     return this.#add(error === undefined ? event : { ...event, error })
   }

@@ -11,7 +11,7 @@ export type LogStarts = ReadonlyMap<HistoryKey, number>
 export class SupersededRecords {
   readonly #recordKeyOf: RecordKeyOf | null
   /** Per partition and record key: the last position in the observed log that a record with this key may have had. */
-  readonly #last = new Map<ObservedLog, ReadonlyMap<string, number>>()
+  readonly #lastRankByKey = new Map<ObservedLog, ReadonlyMap<string, number>>()
 
   /** @param recordKeyOf null without compacted topics */
   constructor({ keys }: HistoryIndex, recordKeyOf: RecordKeyOf | null, logStarts: LogStarts) {
@@ -25,14 +25,14 @@ export class SupersededRecords {
       }
       for (const value of log.okReads) track(value, log.order.lastRankOf(value)!)
       trackDeleted(log, logStarts.get(log.key) ?? 0, track)
-      this.#last.set(log, last)
+      this.#lastRankByKey.set(log, last)
     }
   }
 
   /** Whether compaction may have removed all copies of this value. */
   has(log: ObservedLog, value: HistoryValue): boolean {
     const rank = log.order.lastRankOf(value)
-    return rank !== undefined && this.#hasAt(log, value, rank)
+    return rank !== undefined && this.#isSupersededAt(log, value, rank)
   }
 
   /** Whether compaction may remove earlier copies of a value that was written several times. */
@@ -44,14 +44,14 @@ export class SupersededRecords {
   hasAllBetween(log: ObservedLog, lowRank: number, highRank: number): boolean {
     if (this.#recordKeyOf === null) return false
     for (let rank = lowRank + 1; rank < highRank; rank++)
-      if (!log.order.valuesAt(rank).every(({ value }) => this.#hasAt(log, value, rank))) return false
+      if (!log.order.valuesAt(rank).every(({ value }) => this.#isSupersededAt(log, value, rank))) return false
     return true
   }
 
   /** Whether a later record has the same key. The last copy of a value supersedes its earlier copies. */
-  #hasAt(log: ObservedLog, value: HistoryValue, rank: number): boolean {
+  #isSupersededAt(log: ObservedLog, value: HistoryValue, rank: number): boolean {
     const recordKey = this.#recordKeyOf?.(value) ?? null
-    return recordKey !== null && (this.#last.get(log)!.get(recordKey) ?? -1) > rank
+    return recordKey !== null && (this.#lastRankByKey.get(log)!.get(recordKey) ?? -1) > rank
   }
 }
 

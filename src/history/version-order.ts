@@ -7,7 +7,7 @@ export interface Observation {
   readonly event: number
 }
 
-interface Slot extends Observation {
+interface OffsetObservations extends Observation {
   /** Conflicting values at the same offset, with their events; null in a correct log. */
   others: Map<HistoryValue, number> | null
 }
@@ -17,16 +17,16 @@ interface Slot extends Observation {
  * so checks compare ranks: the rank of an offset is its index among all observed offsets.
  */
 export class VersionOrder {
-  readonly #slots = new Map<number, Slot>()
+  readonly #byOffset = new Map<number, OffsetObservations>()
   #offsets: readonly number[] = []
   readonly #ranks = new Map<number, number>()
   readonly #firstRanks = new Map<HistoryValue, number>()
-  readonly #allRanks = new Map<HistoryValue, number[]>()
+  readonly #duplicateRanks = new Map<HistoryValue, number[]>()
 
   observe(offset: number, observation: Observation): void {
-    const slot = this.#slots.get(offset)
+    const slot = this.#byOffset.get(offset)
     if (slot === undefined) {
-      this.#slots.set(offset, { ...observation, others: null })
+      this.#byOffset.set(offset, { ...observation, others: null })
       return
     }
     const { value, event } = observation
@@ -38,9 +38,9 @@ export class VersionOrder {
   /** Sorts the offsets. Call it once, after the last `observe` and before any other method. */
   seal(): void {
     assert(this.#offsets.length === 0, 'an order is sealed once')
-    this.#offsets = [...this.#slots.keys()].sort((a, b) => a - b)
+    this.#offsets = [...this.#byOffset.keys()].sort((a, b) => a - b)
     for (const [rank, offset] of this.#offsets.entries()) {
-      const { value, others } = this.#slots.get(offset)!
+      const { value, others } = this.#byOffset.get(offset)!
       this.#ranks.set(offset, rank)
       this.#addRank(value, rank)
       for (const other of others?.keys() ?? []) this.#addRank(other, rank)
@@ -49,9 +49,9 @@ export class VersionOrder {
 
   #addRank(value: HistoryValue, rank: number): void {
     const first = this.#firstRanks.get(value)
-    const all = this.#allRanks.get(value)
+    const all = this.#duplicateRanks.get(value)
     if (first === undefined) this.#firstRanks.set(value, rank)
-    else if (all === undefined) this.#allRanks.set(value, [first, rank])
+    else if (all === undefined) this.#duplicateRanks.set(value, [first, rank])
     else all.push(rank)
   }
 
@@ -69,7 +69,7 @@ export class VersionOrder {
 
   /** All values observed at the offset with this rank (its index among the observed offsets). More than one is an anomaly. */
   valuesAt(rank: number): readonly Observation[] {
-    const { value, event, others } = this.#slots.get(this.#offsets[rank]!)!
+    const { value, event, others } = this.#byOffset.get(this.#offsets[rank]!)!
     return [
       { value, event },
       ...[...(others ?? [])].map(([other, seenBy]) => ({ value: other, event: seenBy })),
@@ -78,17 +78,17 @@ export class VersionOrder {
 
   /** The index of the history event that first observed this value at this log position. The value must be there. */
   eventOf(value: HistoryValue, rank: number): number {
-    const slot = this.#slots.get(this.#offsets[rank]!)!
+    const slot = this.#byOffset.get(this.#offsets[rank]!)!
     return slot.value === value ? slot.event : slot.others!.get(value)!
   }
 
   valueAt(rank: number): HistoryValue {
-    return this.#slots.get(this.#offsets[rank]!)!.value
+    return this.#byOffset.get(this.#offsets[rank]!)!.value
   }
 
   *conflicts(): Generator<number> {
     for (const [rank, offset] of this.#offsets.entries()) {
-      if (this.#slots.get(offset)!.others !== null) yield rank
+      if (this.#byOffset.get(offset)!.others !== null) yield rank
     }
   }
 
@@ -99,7 +99,7 @@ export class VersionOrder {
 
   /** The values that appear at several offsets, with the indexes of those among all observed offsets. */
   get duplicates(): ReadonlyMap<HistoryValue, readonly number[]> {
-    return this.#allRanks
+    return this.#duplicateRanks
   }
 
   firstRankOf(value: HistoryValue): number | undefined {
@@ -107,6 +107,6 @@ export class VersionOrder {
   }
 
   lastRankOf(value: HistoryValue): number | undefined {
-    return this.#allRanks.get(value)?.at(-1) ?? this.#firstRanks.get(value)
+    return this.#duplicateRanks.get(value)?.at(-1) ?? this.#firstRanks.get(value)
   }
 }

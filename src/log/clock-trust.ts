@@ -10,7 +10,7 @@ export const AHEAD_OF_RECORDS_MAX_MS = 30 * 24 * 60 * 60 * 1000
 export const JUMP_MAX_MS = 10 * 60 * 1000
 export const CLOCK_SKEW_MAX_MS = 60 * 1000
 /** After a jump, a record timestamp this close to the clock makes the clock trusted again. */
-const CONFIRMED_WITHIN_MS = 60 * 60 * 1000
+const RECORD_CONFIRMS_CLOCK_MS = 60 * 60 * 1000
 
 interface ClockReading {
   readonly wallMs: number
@@ -51,9 +51,9 @@ export class ClockTrust {
    */
   check(now: ClockReading, voters: readonly VoterTime[] = []): ClockProblem | null {
     const aheadMs = now.wallMs - now.newestRecordMs
-    const isCorrected = this.#isContradicted && isConfirmed(now, voters)
+    const isCorrected = this.#isContradicted && majorityAgreesWithClock(now, voters)
     if (this.#detectJump(now)) this.#hasJumped = true
-    if (isCorrected || Math.abs(aheadMs) <= CONFIRMED_WITHIN_MS) this.#hasJumped = false
+    if (isCorrected || Math.abs(aheadMs) <= RECORD_CONFIRMS_CLOCK_MS) this.#hasJumped = false
     const problem = checkAgainstVoters(now, voters)
     this.#isContradicted =
       !isCorrected && (this.#isContradicted || problem === 'controllers show another time')
@@ -74,7 +74,7 @@ export class ClockTrust {
 type ClockComparison = 'agrees' | 'differs' | 'untold' | 'unproven'
 
 /** The voters may include this node. */
-export function isConfirmed(
+export function majorityAgreesWithClock(
   now: Pick<ClockReading, 'wallMs' | 'monotonicMs'>,
   voters: readonly VoterTime[],
 ): boolean {
@@ -82,7 +82,7 @@ export function isConfirmed(
 }
 
 function checkAgainstVoters(now: ClockReading, voters: readonly VoterTime[]): ClockProblem | null {
-  if (voters.length === 0 || isConfirmed(now, voters)) return null
+  if (voters.length === 0 || majorityAgreesWithClock(now, voters)) return null
   const verdicts = voters.map((voter) => compareWithVoter(now, voter))
   if (verdicts.includes('differs')) return 'controllers show another time'
   // During a rolling upgrade, older controllers do not report their time; that must not block retention.

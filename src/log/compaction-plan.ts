@@ -9,7 +9,7 @@ export interface CleanableSegment {
   readonly maxTimestampMs: number
 }
 
-interface PlanInput<S extends CleanableSegment> {
+interface CompactionPlanInput<S extends CleanableSegment> {
   /** In offset order, without the active segment. */
   readonly segments: readonly S[]
   /** Records at or beyond the high watermark may still be truncated, so they are not compacted. */
@@ -41,7 +41,7 @@ export interface CompactionPlan<S extends CleanableSegment> {
  * Plans the compaction of whole sealed segments below the high watermark whose records are older than min.compaction.lag.ms. It
  * is due when more than min.cleanable.dirty.ratio of them is dirty, or a dirty record is older than max.compaction.lag.ms.
  */
-export function planCompaction<S extends CleanableSegment>(input: PlanInput<S>): CompactionPlan<S> {
+export function planCompaction<S extends CleanableSegment>(input: CompactionPlanInput<S>): CompactionPlan<S> {
   const { cleanedBelow, nowMs, settings } = input
   const segments = cleanableSegments(input)
   const dirty = segments.filter(({ endOffset }) => endOffset > cleanedBelow)
@@ -64,7 +64,7 @@ function cleanableSegments<S extends CleanableSegment>({
   highWatermark,
   nowMs,
   settings,
-}: PlanInput<S>): S[] {
+}: CompactionPlanInput<S>): S[] {
   const { minCompactionLagMs } = settings
   const isWithinMinLag = (timestampMs: number): boolean =>
     minCompactionLagMs > 0 && (nowMs === null || nowMs - timestampMs < minCompactionLagMs)

@@ -4,7 +4,7 @@
 import { PRODUCER_IDS_PER_BLOCK } from '../model/limits.ts'
 import type { ProducerEntry } from './producer-table.ts'
 
-export interface EvictedRange {
+export interface EvictedIdRange {
   firstProducerId: number
   lastProducerId: number
   maxTimestampMs: number
@@ -20,18 +20,18 @@ const TIMESTAMP_DISTANCE_MAX_MS = 3_600_000
 const RANGE_BYTES = 128
 
 export class EvictedProducers {
-  #openRanges: EvictedRange[] = []
+  #openRanges: EvictedIdRange[] = []
   /** Ranges that are no longer widened, so that they expire even while evictions continue. */
-  #closedRanges: EvictedRange[] = []
+  #closedRanges: EvictedIdRange[] = []
 
-  constructor(ranges: readonly EvictedRange[] = []) {
+  constructor(ranges: readonly EvictedIdRange[] = []) {
     for (const range of ranges) {
       if (this.#closedRanges.length < OPEN_RANGES_MAX) this.#closedRanges.push({ ...range })
       else this.#addRange({ ...range })
     }
   }
 
-  get ranges(): readonly EvictedRange[] {
+  get ranges(): readonly EvictedIdRange[] {
     return [...this.#closedRanges, ...this.#openRanges].map((range) => ({ ...range }))
   }
 
@@ -49,7 +49,7 @@ export class EvictedProducers {
 
   /** Whether a batch with this producer id and timestamp could be the retry of an evicted producer. */
   mayContain(producerId: number, timestampMs: number): boolean {
-    const covers = (range: EvictedRange): boolean =>
+    const covers = (range: EvictedIdRange): boolean =>
       range.firstProducerId <= producerId &&
       producerId <= range.lastProducerId &&
       timestampMs <= range.maxTimestampMs
@@ -58,7 +58,7 @@ export class EvictedProducers {
 
   expire(beforeMs: number): void {
     if (this.isEmpty) return
-    const isCurrent = ({ seenAtMs }: EvictedRange): boolean => seenAtMs >= beforeMs
+    const isCurrent = ({ seenAtMs }: EvictedIdRange): boolean => seenAtMs >= beforeMs
     this.#openRanges = this.#openRanges.filter(isCurrent)
     this.#closedRanges = this.#closedRanges.filter(isCurrent)
     if (this.#closedRanges.length > 0) return
@@ -67,13 +67,13 @@ export class EvictedProducers {
   }
 
   /** Adds a producer id range, or widens the nearest one. Widening is safe: it only makes more batches look like retries. */
-  #addRange(added: EvictedRange): void {
-    let nearest: EvictedRange | null = null
+  #addRange(added: EvictedIdRange): void {
+    let nearest: EvictedIdRange | null = null
     for (const range of this.#openRanges) {
-      if (nearest === null || distance(range, added) < distance(nearest, added)) nearest = range
+      if (nearest === null || mergeCost(range, added) < mergeCost(nearest, added)) nearest = range
     }
     const canAddRange = this.#openRanges.length < OPEN_RANGES_MAX
-    if (nearest === null || (canAddRange && distance(nearest, added) > TIMESTAMP_DISTANCE_MAX_MS)) {
+    if (nearest === null || (canAddRange && mergeCost(nearest, added) > TIMESTAMP_DISTANCE_MAX_MS)) {
       this.#openRanges.push(added)
       return
     }
@@ -88,7 +88,7 @@ export class EvictedProducers {
  * The cost of merging two producer id ranges. Ids are allocated in blocks, and a merge across blocks costs most, because it would
  * cover unassigned ids.
  */
-function distance(a: EvictedRange, b: EvictedRange): number {
+function mergeCost(a: EvictedIdRange, b: EvictedIdRange): number {
   const blocksApart = Math.abs(idBlock(a.lastProducerId) - idBlock(b.lastProducerId))
   return blocksApart * Number.MAX_SAFE_INTEGER + Math.abs(a.maxTimestampMs - b.maxTimestampMs)
 }

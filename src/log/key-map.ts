@@ -28,19 +28,19 @@ const SLOTS_MIN = 64
 
 export class KeyMap {
   readonly #seed: readonly [number, number]
-  readonly #mask: number
+  readonly #slotIndexMask: number
   readonly #countMax: number
   readonly #chunksMax: number
   /**
    * The hash table, in one array so that a key touches one new memory page and costs one cache miss instead of three. Each slot
    * starts with two 32-bit words: the key's hash, and its address plus one (0 marks a free slot).
    */
-  readonly #words: Uint32Array
+  readonly #slotWords: Uint32Array
   /** A float64 view of the hash table; the second half of each slot holds the key's log offset. */
   readonly #offsets: Float64Array
-  readonly #chunks: Uint8Array[] = []
+  readonly #keyChunks: Uint8Array[] = []
   /** Bytes used in the last key chunk. Starts as full, so that the first key allocates a chunk. */
-  #chunkBytes = CHUNK_BYTES
+  #lastChunkUsedBytes = CHUNK_BYTES
   #count = 0
 
   constructor(options: KeyMapOptions) {
@@ -50,12 +50,12 @@ export class KeyMap {
     const wantedSlots = Math.min(slotsMax, Math.ceil(options.keysMax / LOAD_FACTOR_MAX) + 1)
     const slots = 2 ** Math.floor(Math.log2(Math.max(SLOTS_MIN, Math.min(slotsMax, 2 * wantedSlots))))
     this.#seed = options.seed
-    this.#mask = slots - 1
+    this.#slotIndexMask = slots - 1
     this.#countMax = Math.floor(slots * LOAD_FACTOR_MAX)
     this.#chunksMax = Math.max(1, Math.floor((options.maxBytes - slots * SLOT_BYTES) / CHUNK_BYTES))
     // The table never grows: rehashing millions of entries would block the event loop.
     const table = new ArrayBuffer(slots * SLOT_BYTES)
-    this.#words = new Uint32Array(table)
+    this.#slotWords = new Uint32Array(table)
     this.#offsets = new Float64Array(table)
   }
 
@@ -71,39 +71,39 @@ export class KeyMap {
   put(key: KeySlice, offset: Offset): boolean {
     const hash = halfSipHash(key, this.#seed)
     const slot = this.#find(hash, key)
-    if (this.#words[addressIndex(slot)] !== 0) {
+    if (this.#slotWords[addressIndex(slot)] !== 0) {
       if (offset > this.#offsets[offsetIndex(slot)]!) this.#offsets[offsetIndex(slot)] = offset
       return true
     }
     if (this.#count === this.#countMax) return false
     const address = this.#store(key)
     if (address === null) return false
-    this.#words[hashIndex(slot)] = hash
-    this.#words[addressIndex(slot)] = address + 1
+    this.#slotWords[hashIndex(slot)] = hash
+    this.#slotWords[addressIndex(slot)] = address + 1
     this.#offsets[offsetIndex(slot)] = offset
     this.#count++
     return true
   }
 
   /** The highest offset of the key; -1 if unknown. */
-  latest(key: KeySlice): Offset {
+  latestOffset(key: KeySlice): Offset {
     const slot = this.#find(halfSipHash(key, this.#seed), key)
-    return this.#words[addressIndex(slot)] === 0 ? -1 : this.#offsets[offsetIndex(slot)]!
+    return this.#slotWords[addressIndex(slot)] === 0 ? -1 : this.#offsets[offsetIndex(slot)]!
   }
 
   /** The slot of the key, or the free slot where it belongs. LOAD_FACTOR_MAX guarantees a free one. */
   #find(hash: number, key: KeySlice): number {
-    let slot = hash & this.#mask
-    const words = this.#words
+    let slot = hash & this.#slotIndexMask
+    const words = this.#slotWords
     while (words[addressIndex(slot)] !== 0) {
       if (words[hashIndex(slot)] === hash && this.#isKeyAt(words[addressIndex(slot)]! - 1, key)) return slot
-      slot = (slot + 1) & this.#mask
+      slot = (slot + 1) & this.#slotIndexMask
     }
     return slot
   }
 
   #isKeyAt(address: number, { bytes, position, length }: KeySlice): boolean {
-    const chunk = this.#chunks[Math.floor(address / CHUNK_BYTES)]!
+    const chunk = this.#keyChunks[Math.floor(address / CHUNK_BYTES)]!
     const at = address % CHUNK_BYTES
     if (lengthAt(chunk, at) !== length) return false
     for (let i = 0; i < length; i++) if (chunk[at + LENGTH_BYTES + i] !== bytes[position + i]) return false
@@ -112,17 +112,17 @@ export class KeyMap {
 
   #store({ bytes, position, length }: KeySlice): number | null {
     assert(length <= COMPACTION_KEY_MAX_BYTES, 'the key is too long for the key map')
-    if (this.#chunkBytes + LENGTH_BYTES + length > CHUNK_BYTES) {
-      if (this.#chunks.length === this.#chunksMax) return null
-      this.#chunks.push(new Uint8Array(CHUNK_BYTES))
-      this.#chunkBytes = 0
+    if (this.#lastChunkUsedBytes + LENGTH_BYTES + length > CHUNK_BYTES) {
+      if (this.#keyChunks.length === this.#chunksMax) return null
+      this.#keyChunks.push(new Uint8Array(CHUNK_BYTES))
+      this.#lastChunkUsedBytes = 0
     }
-    const chunk = this.#chunks[this.#chunks.length - 1]!
-    const at = this.#chunkBytes
+    const chunk = this.#keyChunks[this.#keyChunks.length - 1]!
+    const at = this.#lastChunkUsedBytes
     for (let i = 0; i < LENGTH_BYTES; i++) chunk[at + i] = length >>> (8 * i)
     for (let i = 0; i < length; i++) chunk[at + LENGTH_BYTES + i] = bytes[position + i]!
-    this.#chunkBytes += LENGTH_BYTES + length
-    return (this.#chunks.length - 1) * CHUNK_BYTES + at
+    this.#lastChunkUsedBytes += LENGTH_BYTES + length
+    return (this.#keyChunks.length - 1) * CHUNK_BYTES + at
   }
 }
 

@@ -8,13 +8,13 @@ export interface EvictableState {
 }
 
 /** An eviction pass scans every log, so it frees at least this fraction of the budget. */
-const FREED_FRACTION = 1 / 64
+const EVICTION_MIN_FRACTION = 1 / 64
 
 export class ProducerBudget {
   readonly limitBytes: number
   /** Producers evicted before they expired, whether for this budget or for the limit of one partition. */
   evictedCount = 0
-  readonly #sizes = new Map<EvictableState, number>()
+  readonly #bytesByState = new Map<EvictableState, number>()
   #usedBytes = 0
   /**
    * The memory usage that triggers eviction. Raised above the limit while nothing is evictable, so appends do not keep trying.
@@ -31,7 +31,7 @@ export class ProducerBudget {
   }
 
   /** Call after a state has changed in size. May evict producers of any state, including this one. */
-  resized(state: EvictableState): void {
+  onStateResized(state: EvictableState): void {
     this.#setSize(state, state.sizeBytes)
     if (this.#usedBytes > this.#evictAboveBytes) this.#evict()
     else if (this.#usedBytes <= this.limitBytes) this.#evictAboveBytes = this.limitBytes
@@ -42,16 +42,16 @@ export class ProducerBudget {
   }
 
   #setSize(state: EvictableState, bytes: number): void {
-    const before = this.#sizes.get(state) ?? 0
+    const before = this.#bytesByState.get(state) ?? 0
     if (bytes === before) return
     this.#usedBytes += bytes - before
-    if (bytes === 0) this.#sizes.delete(state)
-    else this.#sizes.set(state, bytes)
+    if (bytes === 0) this.#bytesByState.delete(state)
+    else this.#bytesByState.set(state, bytes)
   }
 
   #evict(): void {
-    const targetBytes = this.limitBytes * (1 - FREED_FRACTION)
-    let candidates = [...this.#sizes.keys()]
+    const targetBytes = this.limitBytes * (1 - EVICTION_MIN_FRACTION)
+    let candidates = [...this.#bytesByState.keys()]
     while (this.#usedBytes > targetBytes && candidates.length > 0) {
       const meanBytes = candidates.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) / candidates.length
       candidates = candidates.filter((state) => {
@@ -62,6 +62,6 @@ export class ProducerBudget {
       })
     }
     const isExhausted = this.#usedBytes > this.limitBytes
-    this.#evictAboveBytes = isExhausted ? this.#usedBytes * (1 + FREED_FRACTION) : this.limitBytes
+    this.#evictAboveBytes = isExhausted ? this.#usedBytes * (1 + EVICTION_MIN_FRACTION) : this.limitBytes
   }
 }

@@ -11,7 +11,7 @@ import {
   maxTimestampOf,
 } from '../record/batch-format.ts'
 import { type BatchSequence, sequenceAfter, sequenceOf } from '../record/batch-sequence.ts'
-import { EvictedProducers, type EvictedRange } from './evicted-producers.ts'
+import { type EvictedIdRange, EvictedProducers } from './evicted-producers.ts'
 import type { EvictableState, ProducerBudget } from './producer-budget.ts'
 import {
   type BatchMetadata,
@@ -22,7 +22,7 @@ import {
 
 export interface ProducerStateSnapshot {
   readonly entries: ProducerEntries
-  readonly evicted: readonly EvictedRange[]
+  readonly evicted: readonly EvictedIdRange[]
 }
 
 export const NO_PRODUCERS: ProducerStateSnapshot = { entries: new Map(), evicted: [] }
@@ -31,10 +31,10 @@ export const NO_PRODUCERS: ProducerStateSnapshot = { entries: new Map(), evicted
 const EVICTED_FRACTION = 1 / 8
 
 export class ProducerState implements EvictableState {
-  #written = new ProducerTable()
+  #writtenProducers = new ProducerTable()
   #evicted = new EvictedProducers()
   /** By producer id, the state including appends that are queued for the disk and may still fail. */
-  readonly #queued = new Map<number, ProducerEntry>()
+  readonly #queuedProducers = new Map<number, ProducerEntry>()
   #budget: ProducerBudget | null
 
   constructor(budget: ProducerBudget | null = null) {
@@ -43,25 +43,25 @@ export class ProducerState implements EvictableState {
 
   /** The producers as of the last written batch; queued appends are not included. */
   get entries(): ProducerEntries {
-    return this.#written
+    return this.#writtenProducers
   }
 
   get isEmpty(): boolean {
-    return this.#written.size === 0 && this.#evicted.isEmpty
+    return this.#writtenProducers.size === 0 && this.#evicted.isEmpty
   }
 
   get sizeBytes(): number {
-    return this.#written.sizeBytes + this.#evicted.sizeBytes
+    return this.#writtenProducers.sizeBytes + this.#evicted.sizeBytes
   }
 
   snapshot(): ProducerStateSnapshot {
-    return { entries: this.#written.copy(), evicted: this.#evicted.ranges }
+    return { entries: this.#writtenProducers.copy(), evicted: this.#evicted.ranges }
   }
 
   restore({ entries, evicted }: ProducerStateSnapshot): void {
-    this.#written = new ProducerTable(entries)
+    this.#writtenProducers = new ProducerTable(entries)
     this.#evicted = new EvictedProducers(evicted)
-    this.#budget?.resized(this)
+    this.#budget?.onStateResized(this)
   }
 
   /** Returns the memory to the budget. Call when the log is closed. */
@@ -106,40 +106,40 @@ export class ProducerState implements EvictableState {
   }
 
   /** Records the sequence numbers of an accepted append that is still waiting to be written. */
-  queued(bytes: Uint8Array, nowMs: number): void {
+  onAppendQueued(bytes: Uint8Array, nowMs: number): void {
     forEachIdempotentBatch(bytes, ({ producerId, producerEpoch }, batch, maxTimestampMs) => {
       const update = { producerEpoch, nowMs, maxTimestampMs }
-      this.#queued.set(producerId, withBatch(this.#latestEntry(producerId), batch, update))
+      this.#queuedProducers.set(producerId, withBatch(this.#latestEntry(producerId), batch, update))
     })
   }
 
   /** Call when all queued appends have failed; other batches will get their offsets. */
   dropQueued(): void {
-    this.#queued.clear()
+    this.#queuedProducers.clear()
   }
 
   /**
    * Applies written batches without validation: the leader has already accepted them (TXN-02).
    * @param wallMs the fallback timestamp for a batch that compaction has emptied.
    */
-  written(bytes: Uint8Array, nowMs: number, wallMs = 0): void {
+  onBatchesWritten(bytes: Uint8Array, nowMs: number, wallMs = 0): void {
     const bytesBefore = this.sizeBytes
     forEachIdempotentBatch(bytes, ({ producerId, producerEpoch }, batch, maxTimestampMs) => {
       const update = { producerEpoch, nowMs, maxTimestampMs: maxTimestampMs < 0 ? wallMs : maxTimestampMs }
-      this.#written.set(producerId, withBatch(this.#written.get(producerId), batch, update))
-      if (this.#queued.get(producerId)?.batches.at(-1)?.baseOffset === batch.baseOffset)
-        this.#queued.delete(producerId)
-      if (this.#written.size > PRODUCERS_PER_PARTITION_MAX) this.evict()
+      this.#writtenProducers.set(producerId, withBatch(this.#writtenProducers.get(producerId), batch, update))
+      if (this.#queuedProducers.get(producerId)?.batches.at(-1)?.baseOffset === batch.baseOffset)
+        this.#queuedProducers.delete(producerId)
+      if (this.#writtenProducers.size > PRODUCERS_PER_PARTITION_MAX) this.evict()
     })
-    if (this.sizeBytes !== bytesBefore) this.#budget?.resized(this)
+    if (this.sizeBytes !== bytesBefore) this.#budget?.onStateResized(this)
   }
 
   evict(): boolean {
-    const { size } = this.#written
+    const { size } = this.#writtenProducers
     if (size <= 1) return false
     const count = Math.ceil(size * EVICTED_FRACTION)
     let left = count
-    this.#written.removeOldest((producerId, entry) => {
+    this.#writtenProducers.removeOldest((producerId, entry) => {
       if (left-- === 0) return false
       this.#evicted.add(producerId, entry)
       return true
@@ -154,7 +154,9 @@ export class ProducerState implements EvictableState {
     if (sequence === null) return false
     const baseOffset = baseOffsetOf(batch, 0)
     return (
-      this.#written.get(sequence.producerId)?.batches.some((kept) => kept.baseOffset === baseOffset) ?? false
+      this.#writtenProducers
+        .get(sequence.producerId)
+        ?.batches.some((kept) => kept.baseOffset === baseOffset) ?? false
     )
   }
 
@@ -163,7 +165,7 @@ export class ProducerState implements EvictableState {
    * be re-read, because a producer never retries a batch that five others have followed.
    */
   truncateTo(endOffset: Offset): void {
-    this.#rewrite((entry) => {
+    this.#mapEntries((entry) => {
       const firstTruncated = entry.batches.findIndex(({ baseOffset }) => baseOffset >= endOffset)
       if (firstTruncated < 0) return entry
       const nextSequence = entry.batches[firstTruncated]!.baseSequence
@@ -173,7 +175,7 @@ export class ProducerState implements EvictableState {
 
   /** Forgets the batches that start in a range, and each producer whose last batch does. @returns whether anything changed. */
   forget(fromOffset: Offset, endOffset: Offset): boolean {
-    return this.#rewrite((entry) => {
+    return this.#mapEntries((entry) => {
       const batches = entry.batches.filter(
         ({ baseOffset }) => baseOffset < fromOffset || baseOffset >= endOffset,
       )
@@ -183,23 +185,23 @@ export class ProducerState implements EvictableState {
   }
 
   expire(beforeMs: number): void {
-    this.#written.removeOldest((_producerId, { seenAtMs }) => seenAtMs < beforeMs)
+    this.#writtenProducers.removeOldest((_producerId, { seenAtMs }) => seenAtMs < beforeMs)
     this.#evicted.expire(beforeMs)
-    this.#budget?.resized(this)
+    this.#budget?.onStateResized(this)
   }
 
   /** Transforms each producer's entry in order; null removes it. @returns whether any entry changed. */
-  #rewrite(change: (entry: ProducerEntry) => ProducerEntry | null): boolean {
+  #mapEntries(change: (entry: ProducerEntry) => ProducerEntry | null): boolean {
     const rewritten = new ProducerTable()
     let hasChanged = false
-    for (const [producerId, entry] of this.#written) {
+    for (const [producerId, entry] of this.#writtenProducers) {
       const changed = change(entry)
       hasChanged ||= changed !== entry
       if (changed !== null) rewritten.set(producerId, changed)
     }
     if (!hasChanged) return false
-    this.#written = rewritten
-    this.#budget?.resized(this)
+    this.#writtenProducers = rewritten
+    this.#budget?.onStateResized(this)
     return true
   }
 
@@ -210,7 +212,7 @@ export class ProducerState implements EvictableState {
   }
 
   #latestEntry(producerId: number): ProducerEntry | undefined {
-    return this.#queued.get(producerId) ?? this.#written.get(producerId)
+    return this.#queuedProducers.get(producerId) ?? this.#writtenProducers.get(producerId)
   }
 }
 

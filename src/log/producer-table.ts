@@ -31,7 +31,7 @@ export interface ProducerEntries extends Iterable<readonly [number, ProducerEntr
 }
 
 /** Row layout: length (1 byte), live flag (1 byte), then the producer id and the entry's fields as varints. */
-const LIVE_POSITION = 1
+const LIVE_FLAG_POSITION = 1
 const ID_POSITION = 2
 /** A rebuild leaves a quarter more buffer than needed, and half of the index slots free. */
 const BUFFER_GROWTH = 1.25
@@ -86,7 +86,7 @@ export class ProducerTable implements ProducerEntries {
     const rows = this.#rows
     const start = this.#endPosition
     rows[start] = rowBytes
-    rows[start + LIVE_POSITION] = 1
+    rows[start + LIVE_FLAG_POSITION] = 1
     let position = start + ID_POSITION
     for (const value of values) position = writeVarlong(rows, position, value)
     this.#slots[index] = start + 1
@@ -99,7 +99,7 @@ export class ProducerTable implements ProducerEntries {
   /** Removes the least recently seen entries while the predicate returns true, and frees their memory. */
   removeOldest(removes: (producerId: number, entry: ProducerEntry) => boolean): void {
     const sizeBefore = this.#size
-    for (let at = this.#nextLive(0); at < this.#endPosition; at = this.#nextLive(at)) {
+    for (let at = this.#nextLiveRow(0); at < this.#endPosition; at = this.#nextLiveRow(at)) {
       if (!removes(this.#readId(at), this.#readEntry(at))) break
       this.#markDead(at)
     }
@@ -108,7 +108,7 @@ export class ProducerTable implements ProducerEntries {
 
   /** The table must not be modified during iteration. */
   *[Symbol.iterator](): Iterator<readonly [number, ProducerEntry]> {
-    for (let at = this.#nextLive(0); at < this.#endPosition; at = this.#nextLive(at + this.#rows[at]!))
+    for (let at = this.#nextLiveRow(0); at < this.#endPosition; at = this.#nextLiveRow(at + this.#rows[at]!))
       yield [this.#readId(at), this.#readEntry(at)]
   }
 
@@ -131,14 +131,14 @@ export class ProducerTable implements ProducerEntries {
     return index
   }
 
-  #nextLive(start: number): number {
+  #nextLiveRow(start: number): number {
     let at = start
-    while (at < this.#endPosition && this.#rows[at + LIVE_POSITION] === 0) at += this.#rows[at]!
+    while (at < this.#endPosition && this.#rows[at + LIVE_FLAG_POSITION] === 0) at += this.#rows[at]!
     return at
   }
 
   #markDead(at: number): void {
-    this.#rows[at + LIVE_POSITION] = 0
+    this.#rows[at + LIVE_FLAG_POSITION] = 0
     this.#liveBytes -= this.#rows[at]!
     this.#size--
   }
@@ -151,11 +151,11 @@ export class ProducerTable implements ProducerEntries {
       neededBytes === 0 ? 0 : Math.max(BUFFER_MIN_BYTES, Math.ceil(neededBytes * BUFFER_GROWTH))
     const slotsCount = neededBytes === 0 ? 0 : Math.max(SLOTS_MIN, (this.#size + 1) * SLOTS_PER_ROW)
     let end = 0
-    for (let at = this.#nextLive(0); at < this.#endPosition; ) {
+    for (let at = this.#nextLiveRow(0); at < this.#endPosition; ) {
       const rowBytes = old[at]!
       if (at !== end) old.copyWithin(end, at, at + rowBytes)
       end += rowBytes
-      at = this.#nextLive(at + rowBytes)
+      at = this.#nextLiveRow(at + rowBytes)
     }
     this.#endPosition = end
     if (bufferBytes !== old.length) {

@@ -4,7 +4,7 @@ import { COMPACTION_KEY_MAX_BYTES } from '../model/limits.ts'
 import type { RecordCursor } from '../record/record-cursor.ts'
 import type { KeyMap } from './key-map.ts'
 
-export interface CompactionMark {
+export interface FinishedCompaction {
   /** The exclusive end of the compacted offsets. */
   readonly below: Offset
   /** When the compaction ended, in Unix milliseconds. */
@@ -25,7 +25,7 @@ interface RecordFilterOptions {
 
 export class RecordFilter {
   readonly #options: RecordFilterOptions
-  #hasUnreadable = false
+  #sawUnreadableBatch = false
   #removedCount = 0
 
   constructor(options: RecordFilterOptions) {
@@ -37,7 +37,7 @@ export class RecordFilter {
    * tombstones were removed, so those are kept too.
    */
   markUnreadableBatch(): void {
-    this.#hasUnreadable = true
+    this.#sawUnreadableBatch = true
   }
 
   get removedCount(): number {
@@ -54,9 +54,9 @@ export class RecordFilter {
   #shouldKeep(record: RecordCursor): boolean {
     const { keys, mapEndOffset, tombstoneHorizon } = this.#options
     if (!hasCompactableKey(record) || record.offset >= mapEndOffset) return true
-    if (keys.latest(keySlice(record)) > record.offset) return false
+    if (keys.latestOffset(keySlice(record)) > record.offset) return false
     const isTombstone = record.valueBytes < 0
-    return !isTombstone || this.#hasUnreadable || record.offset >= tombstoneHorizon
+    return !isTombstone || this.#sawUnreadableBatch || record.offset >= tombstoneHorizon
   }
 }
 
@@ -80,7 +80,7 @@ export function keySlice({ bytes, keyPosition, keyBytes }: RecordCursor): {
  * @param at `nowMs` is null while the wall clock is not trusted; no tombstone is removed then.
  */
 export function tombstoneHorizon(
-  cleanings: readonly CompactionMark[],
+  cleanings: readonly FinishedCompaction[],
   at: { readonly nowMs: number | null; readonly deleteRetentionMs: number },
 ): Offset {
   let below = 0
@@ -95,10 +95,13 @@ export function tombstoneHorizon(
  * Adds a finished compaction to the history that times tombstone expiry. Obsolete and closely spaced entries are dropped, which
  * can only delay the removal of tombstones.
  */
-export function addCompactionMark(
-  cleanings: readonly CompactionMark[],
-  { cleaning, deleteRetentionMs }: { readonly cleaning: CompactionMark; readonly deleteRetentionMs: number },
-): readonly CompactionMark[] {
+export function addFinishedCompaction(
+  cleanings: readonly FinishedCompaction[],
+  {
+    cleaning,
+    deleteRetentionMs,
+  }: { readonly cleaning: FinishedCompaction; readonly deleteRetentionMs: number },
+): readonly FinishedCompaction[] {
   const horizon = tombstoneHorizon(cleanings, { nowMs: cleaning.atMs, deleteRetentionMs })
   const kept = cleanings.filter(({ below }) => below >= horizon)
   const [last, before] = [kept.at(-1), kept.at(-2)]

@@ -7,14 +7,14 @@ import type { ScramCredential, User } from '../model/users.ts'
 import type { AccessImage } from './cluster-image.ts'
 import type { MetadataRecordOf } from './metadata-records.ts'
 
-type StateRecord = MetadataRecordOf<'user-changed' | 'acl-added' | 'quota-changed'>
+type AccessRecord = MetadataRecordOf<'user-changed' | 'acl-added' | 'quota-changed'>
 
 export class AccessDraft {
   readonly #users: [string, User | null][] = []
   readonly #acls: [string, Acl | null][] = []
   readonly #quotas: [string, Quota | null][] = []
 
-  apply(record: StateRecord | MetadataRecordOf<'acl-removed'>): void {
+  apply(record: AccessRecord | MetadataRecordOf<'acl-removed'>): void {
     switch (record.type) {
       case 'user-changed': {
         const { name } = record
@@ -48,7 +48,7 @@ export class AccessDraft {
   }
 }
 
-export function* accessRecordsOf({ users, acls, quotas }: AccessImage): Generator<StateRecord> {
+export function* accessRecordsOf({ users, acls, quotas }: AccessImage): Generator<AccessRecord> {
   for (const user of users.values()) yield { type: 'user-changed', ...user }
   for (const acl of acls.values()) yield { type: 'acl-added', acl }
   for (const { entity, values } of quotas.values())

@@ -11,13 +11,13 @@ export interface HealthReport {
 
 export class BrokerHealth {
   readonly #reports = new Map<NodeId, HealthReport>()
-  readonly #impaired = new Set<NodeId>()
+  readonly #unhealthyBrokers = new Set<NodeId>()
   /** Each broker's replica limit. Kept for fenced brokers too, since they can still be assigned replicas. */
   readonly #replicasMax = new Map<NodeId, number>()
   #revision = 0
 
   get allHealthy(): boolean {
-    return this.#impaired.size === 0
+    return this.#unhealthyBrokers.size === 0
   }
 
   /** Incremented whenever a broker's reported health changes. */
@@ -35,30 +35,30 @@ export class BrokerHealth {
     if (before?.diskFull === diskFull && isSameList(before.unreachable, unreachable)) return
     this.#revision++
     this.#reports.set(brokerId, { unreachable, diskFull })
-    if (unreachable.length > 0 || diskFull) this.#impaired.add(brokerId)
-    else this.#impaired.delete(brokerId)
+    if (unreachable.length > 0 || diskFull) this.#unhealthyBrokers.add(brokerId)
+    else this.#unhealthyBrokers.delete(brokerId)
   }
 
   /** Drops a broker's health report when it is fenced or re-registers. */
   forget(brokerId: NodeId): void {
     if (this.#reports.delete(brokerId)) this.#revision++
-    this.#impaired.delete(brokerId)
+    this.#unhealthyBrokers.delete(brokerId)
   }
 
-  isKnown(brokerId: NodeId): boolean {
+  hasReported(brokerId: NodeId): boolean {
     return this.#reports.has(brokerId)
   }
 
-  isFull(brokerId: NodeId): boolean {
+  isDiskFull(brokerId: NodeId): boolean {
     return this.#reports.get(brokerId)?.diskFull ?? false
   }
 
   /** Whether both brokers report each other as unreachable. A one-sided report may just mean that the reporter stalled. */
-  isLinkLost(a: NodeId, b: NodeId): boolean {
+  bothReportUnreachable(a: NodeId, b: NodeId): boolean {
     return this.#cannotReach(a, b) && this.#cannotReach(b, a)
   }
 
-  isLinkSuspect(a: NodeId, b: NodeId): boolean {
+  eitherReportsUnreachable(a: NodeId, b: NodeId): boolean {
     return this.#cannotReach(a, b) || this.#cannotReach(b, a)
   }
 

@@ -20,7 +20,7 @@ export interface ExpiredBroker {
 interface Session {
   readonly brokerEpoch: BrokerEpoch
   lastHeartbeatMs: number
-  linkClosedAtMs: number | null
+  disconnectedAtMs: number | null
   appliedOffset: MetadataOffset
 }
 
@@ -39,7 +39,7 @@ export class BrokerLiveness {
     this.#sessions.set(broker.brokerId, {
       brokerEpoch: broker.brokerEpoch,
       lastHeartbeatMs: nowMs,
-      linkClosedAtMs: null,
+      disconnectedAtMs: null,
       appliedOffset: 0,
     })
   }
@@ -57,21 +57,21 @@ export class BrokerLiveness {
     const session = this.#sessions.get(broker.brokerId)
     if (session?.brokerEpoch !== broker.brokerEpoch) return
     session.lastHeartbeatMs = nowMs
-    session.linkClosedAtMs = null
+    session.disconnectedAtMs = null
   }
 
-  linkClosed(brokerId: NodeId, nowMs: number): void {
+  onDisconnect(brokerId: NodeId, nowMs: number): void {
     const session = this.#sessions.get(brokerId)
-    if (session !== undefined) session.linkClosedAtMs ??= nowMs
+    if (session !== undefined) session.disconnectedAtMs ??= nowMs
   }
 
   /** Cancels the grace period when the same broker process reconnects. */
-  linkRestored(brokerId: NodeId): void {
+  onReconnect(brokerId: NodeId): void {
     const session = this.#sessions.get(brokerId)
-    if (session !== undefined) session.linkClosedAtMs = null
+    if (session !== undefined) session.disconnectedAtMs = null
   }
 
-  applied(brokerId: NodeId, metadataOffset: MetadataOffset): void {
+  recordAppliedOffset(brokerId: NodeId, metadataOffset: MetadataOffset): void {
     const session = this.#sessions.get(brokerId)
     if (session !== undefined && metadataOffset > session.appliedOffset)
       session.appliedOffset = metadataOffset
@@ -87,7 +87,7 @@ export class BrokerLiveness {
     const expired: ExpiredBroker[] = []
     for (const [brokerId, session] of this.#sessions) {
       if (nowMs < this.#dueAtMs(session)) continue
-      const { brokerEpoch, lastHeartbeatMs, linkClosedAtMs } = session
+      const { brokerEpoch, lastHeartbeatMs, disconnectedAtMs: linkClosedAtMs } = session
       const silent = nowMs - lastHeartbeatMs >= this.#settings.sessionTimeoutMs
       expired.push({
         brokerId,
@@ -111,7 +111,7 @@ export class BrokerLiveness {
     return next
   }
 
-  #dueAtMs({ lastHeartbeatMs, linkClosedAtMs }: Session): number {
+  #dueAtMs({ lastHeartbeatMs, disconnectedAtMs: linkClosedAtMs }: Session): number {
     const sessionEndMs = lastHeartbeatMs + this.#settings.sessionTimeoutMs
     if (linkClosedAtMs === null) return sessionEndMs
     return Math.min(sessionEndMs, linkClosedAtMs + this.#settings.disconnectGraceMs)

@@ -17,11 +17,14 @@ export function withDroppedTail(tails: readonly DroppedTail[], tail: DroppedTail
 }
 
 /** Keeps only the truncation reports of ELR members: ISR members have caught up again, and other replicas cannot be elected. */
-export function tailsInElr(tails: readonly DroppedTail[], elr: readonly NodeId[]): readonly DroppedTail[] {
+export function truncationsOfElrMembers(
+  tails: readonly DroppedTail[],
+  elr: readonly NodeId[],
+): readonly DroppedTail[] {
   return tails.filter(({ brokerId }) => elr.includes(brokerId))
 }
 
-export function sameTails(a: readonly DroppedTail[], b: readonly DroppedTail[]): boolean {
+export function sameTruncations(a: readonly DroppedTail[], b: readonly DroppedTail[]): boolean {
   return (
     a.length === b.length &&
     a.every((tail, i) => {
@@ -62,28 +65,30 @@ export function electFromElr(election: ElrElection): ElrLeader | null {
   const leader = replicas.find((brokerId) => intact.includes(brokerId) && mayLead(brokerId))
   if (leader !== undefined) return { leader, longest: null }
   if (intact.length > 0) return null
-  const longest = longestLogs(tailsInElr(tails, elr)).filter(({ brokerId }) => mayLead(brokerId))
+  const longest = longestLogs(truncationsOfElrMembers(tails, elr)).filter(({ brokerId }) => mayLead(brokerId))
   const found = firstByPreference(longest, replicas)
   return found === undefined ? null : { leader: found.brokerId, longest: found }
 }
 
 /** The ELR members that a leaderless partition is waiting for: those with intact logs, otherwise those with the longest log. */
 export function awaitedReplicas({ elr, tails }: Pick<ElrElection, 'elr' | 'tails'>): readonly NodeId[] {
-  const dropped = tailsInElr(tails, elr)
+  const dropped = truncationsOfElrMembers(tails, elr)
   const intact = elr.filter((brokerId) => !dropped.some((tail) => tail.brokerId === brokerId))
   return intact.length > 0 ? intact : longestLogs(dropped).map(({ brokerId }) => brokerId)
 }
 
 /** The electable replica with the longest truncated log, if any. */
 export function longestLiveLog(election: ElrElection): NodeId | undefined {
-  const alive = tailsInElr(election.tails, election.elr).filter(({ brokerId }) => election.mayLead(brokerId))
+  const alive = truncationsOfElrMembers(election.tails, election.elr).filter(({ brokerId }) =>
+    election.mayLead(brokerId),
+  )
   return firstByPreference(longestLogs(alive), election.replicas)?.brokerId
 }
 
 function longestLogs(tails: readonly DroppedTail[]): readonly DroppedTail[] {
   let longest: readonly DroppedTail[] = []
   for (const tail of tails) {
-    const order = longest.length === 0 ? 1 : compare(tail, longest[0]!)
+    const order = longest.length === 0 ? 1 : compareLogEnds(tail, longest[0]!)
     if (order > 0) longest = [tail]
     else if (order === 0) longest = [...longest, tail]
   }
@@ -91,7 +96,7 @@ function longestLogs(tails: readonly DroppedTail[]): readonly DroppedTail[] {
 }
 
 /** Compares logs as Raft does: by last leader epoch, then by length. */
-function compare(a: DroppedTail, b: DroppedTail): number {
+function compareLogEnds(a: DroppedTail, b: DroppedTail): number {
   return a.leaderEpoch - b.leaderEpoch || a.endOffset - b.endOffset
 }
 

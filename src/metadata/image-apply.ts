@@ -25,7 +25,7 @@ export function applyBatch(
   )
   const draft = new ImageDraft(image)
   for (const record of records) applyRecord(draft, record, metadataOffset)
-  for (const { topic, partitions } of draft.touched()) {
+  for (const { topic, partitions } of draft.changedTopics()) {
     assert(topic.partitions.length > 0, `topic ${topic.name} has no partitions`)
     for (const partition of partitions) {
       assertMembersActive(draft, partition)
@@ -40,7 +40,7 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
   switch (record.type) {
     case 'cluster-formed':
       assert(draft.clusterId === null, 'a cluster is formed once')
-      draft.form({ clusterId: record.clusterId, voters: record.voters })
+      draft.initCluster({ clusterId: record.clusterId, voters: record.voters })
       return
     case 'voters-changed':
       assert(draft.clusterId !== null, 'the voters change before the cluster is formed')

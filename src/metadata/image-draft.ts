@@ -11,7 +11,7 @@ type Mutable<T> = { -readonly [Field in keyof T]: T[Field] }
 export class ImageDraft {
   readonly access = new AccessDraft()
   readonly #base: ClusterImage
-  readonly #header: Pick<Mutable<ClusterImage>, 'clusterId' | 'voters' | 'metadataVersion'>
+  readonly #clusterFields: Pick<Mutable<ClusterImage>, 'clusterId' | 'voters' | 'metadataVersion'>
   #brokers: Map<NodeId, BrokerImage> | null = null
   #topics: Map<TopicId, TopicImage> | null = null
   #topicIds: Map<TopicName, TopicId> | null = null
@@ -19,33 +19,33 @@ export class ImageDraft {
   #brokerConfigs: Map<NodeId | null, ReadonlyMap<string, string>> | null = null
   /** The partition arrays that were already copied from the base image and may be modified. */
   readonly #copiedPartitions = new Map<TopicId, PartitionImage[]>()
-  readonly #touched = new Map<TopicId, Set<number>>()
+  readonly #changedPartitions = new Map<TopicId, Set<number>>()
 
   constructor(base: ClusterImage) {
     this.#base = base
     const { clusterId, voters, metadataVersion } = base
-    this.#header = { clusterId, voters, metadataVersion }
+    this.#clusterFields = { clusterId, voters, metadataVersion }
   }
 
   get voters(): ClusterImage['voters'] {
-    return this.#header.voters
+    return this.#clusterFields.voters
   }
 
   get clusterId(): ClusterImage['clusterId'] {
-    return this.#header.clusterId
+    return this.#clusterFields.clusterId
   }
 
-  form(header: Pick<ClusterImage, 'clusterId' | 'voters'>): void {
-    this.#header.clusterId = header.clusterId
-    this.#header.voters = header.voters
+  initCluster(header: Pick<ClusterImage, 'clusterId' | 'voters'>): void {
+    this.#clusterFields.clusterId = header.clusterId
+    this.#clusterFields.voters = header.voters
   }
 
   requireVersion(metadataVersion: number): void {
-    this.#header.metadataVersion = Math.max(this.#header.metadataVersion, metadataVersion)
+    this.#clusterFields.metadataVersion = Math.max(this.#clusterFields.metadataVersion, metadataVersion)
   }
 
   setVoters(voters: ClusterImage['voters']): void {
-    this.#header.voters = voters
+    this.#clusterFields.voters = voters
   }
 
   broker(brokerId: NodeId): BrokerImage | undefined {
@@ -73,7 +73,7 @@ export class ImageDraft {
   addTopic(topic: Omit<TopicImage, 'partitions'>): void {
     const partitions: PartitionImage[] = []
     this.#copiedPartitions.set(topic.topicId, partitions)
-    this.#touched.set(topic.topicId, new Set())
+    this.#changedPartitions.set(topic.topicId, new Set())
     this.#writableTopics().set(topic.topicId, { ...topic, partitions })
     this.#writableTopicIds().set(topic.name, topic.topicId)
   }
@@ -84,7 +84,7 @@ export class ImageDraft {
     assert(topic !== undefined, `settings of unknown topic ${topicId}`)
     const partitions = this.#partitionsToChange(topic)
     this.#writableTopics().set(topicId, { ...topic, configs, partitions })
-    for (const { partition } of partitions) this.#touched.get(topicId)!.add(partition)
+    for (const { partition } of partitions) this.#changedPartitions.get(topicId)!.add(partition)
   }
 
   setBrokerConfigs(brokerId: NodeId | null, configs: ReadonlyMap<string, string>): void {
@@ -101,7 +101,7 @@ export class ImageDraft {
       this.#deletedTopics.delete(oldest!)
     }
     this.#copiedPartitions.delete(topic.topicId)
-    this.#touched.delete(topic.topicId)
+    this.#changedPartitions.delete(topic.topicId)
     this.#writableTopics().delete(topic.topicId)
     this.#writableTopicIds().delete(topic.name)
   }
@@ -116,15 +116,15 @@ export class ImageDraft {
     const partitions = this.#partitionsToChange(topic)
     assert(partition.partition <= partitions.length, `partition ${partition.partition} leaves a gap`)
     partitions[partition.partition] = partition
-    this.#touched.get(topicId)!.add(partition.partition)
+    this.#changedPartitions.get(topicId)!.add(partition.partition)
   }
 
   topics(): Iterable<TopicImage> {
     return (this.#topics ?? this.#base.topics).values()
   }
 
-  *touched(): Iterable<{ readonly topic: TopicImage; readonly partitions: readonly PartitionImage[] }> {
-    for (const [topicId, indexes] of this.#touched) {
+  *changedTopics(): Iterable<{ readonly topic: TopicImage; readonly partitions: readonly PartitionImage[] }> {
+    for (const [topicId, indexes] of this.#changedPartitions) {
       const topic = this.topic(topicId)!
       yield { topic, partitions: [...indexes].map((index) => topic.partitions[index]!) }
     }
@@ -134,7 +134,7 @@ export class ImageDraft {
   finish(metadataOffset: MetadataOffset): ClusterImage {
     return {
       metadataOffset,
-      ...this.#header,
+      ...this.#clusterFields,
       brokers: this.#brokers ?? this.#base.brokers,
       topics: this.#topics ?? this.#base.topics,
       topicIds: this.#topicIds ?? this.#base.topicIds,
@@ -150,7 +150,7 @@ export class ImageDraft {
     if (partitions === undefined) {
       partitions = [...topic.partitions]
       this.#copiedPartitions.set(topicId, partitions)
-      this.#touched.set(topicId, new Set())
+      this.#changedPartitions.set(topicId, new Set())
       this.#writableTopics().set(topicId, { ...topic, partitions })
     }
     return partitions

@@ -13,8 +13,8 @@ import {
   type ElrElection,
   electFromElr,
   longestLiveLog,
-  sameTails,
-  tailsInElr,
+  sameTruncations,
+  truncationsOfElrMembers,
 } from './dropped-tails.ts'
 import { computeElr, minIsrOf } from './eligible-replicas.ts'
 import type { Cause, MetadataRecordOf } from './metadata-records.ts'
@@ -85,19 +85,20 @@ export function changePartition(change: PartitionChange): PartitionChanged | nul
   const isr = partition.isr.filter((member) => brokers.serves(member) && !distrusted.includes(member))
   if (partition.leader !== null && isr.includes(partition.leader) && !handsOver) {
     const eligible = computeElr(partition, { isr, minIsr, distrusted })
-    return changeAndComplete(change, { leader: partition.leader, isr, ...eligible })
+    return changeAndFinishReassignment(change, { leader: partition.leader, isr, ...eligible })
   }
   const inIsr = replicas.find((brokerId) => isr.includes(brokerId) && brokers.mayLead(brokerId))
   if (inIsr !== undefined) {
     const eligible = computeElr(partition, { isr, minIsr, distrusted })
-    return changeAndComplete(change, { leader: inIsr, isr, ...eligible })
+    return changeAndFinishReassignment(change, { leader: inIsr, isr, ...eligible })
   }
   const { elr, lastKnownElr } = computeElr(partition, { isr: [], minIsr, distrusted })
   const tails = change.droppedTails ?? partition.droppedTails
   const election: ElrElection = { replicas, elr, tails, mayLead: brokers.mayLead }
   const inElr = electFromElr(election)
   if (inElr !== null) {
-    const cause = inElr.longest === null ? change.cause : longestLogCause(change.cause, inElr.longest, elr)
+    const cause =
+      inElr.longest === null ? change.cause : longestLogElectionCause(change.cause, inElr.longest, elr)
     return electSoleLeader({ ...change, cause }, inElr.leader)
   }
   const any = allowsUnclean(change)
@@ -114,7 +115,7 @@ function allowsUnclean({ topic, mayBeUnclean = true }: PartitionChange): boolean
 }
 
 /** Marks the election as possible data loss, since the truncated log tails may have held acknowledged records. */
-function longestLogCause(cause: Cause, longest: DroppedTail, elr: readonly NodeId[]): Cause {
+function longestLogElectionCause(cause: Cause, longest: DroppedTail, elr: readonly NodeId[]): Cause {
   const { brokerId, leaderEpoch, endOffset } = longest
   const detail =
     `possible data loss, if records in all of them were damaged: the logs of all eligible replicas [${elr.join(', ')}] were ` +
@@ -123,7 +124,10 @@ function longestLogCause(cause: Cause, longest: DroppedTail, elr: readonly NodeI
   return { ...cause, kind: 'longest-log', detail: detail.slice(0, DETAIL_MAX_CHARACTERS) }
 }
 
-function changeAndComplete(change: PartitionChange, state: PartitionState): PartitionChanged | null {
+function changeAndFinishReassignment(
+  change: PartitionChange,
+  state: PartitionState,
+): PartitionChanged | null {
   return changeRecord(change, maybeCompleteReassignment(change, state))
 }
 
@@ -131,7 +135,7 @@ function changeAndComplete(change: PartitionChange, state: PartitionState): Part
 function electSoleLeader(change: PartitionChange, leader: NodeId): PartitionChanged | null {
   const { topic, partition, distrusted = [] } = change
   const isr = [leader]
-  return changeAndComplete(change, {
+  return changeAndFinishReassignment(change, {
     leader,
     isr,
     ...computeElr(partition, { isr, minIsr: minIsrOf(topic, partition), distrusted }),
@@ -200,7 +204,7 @@ export function changeRecord(
   const { partition } = change
   const { leader, isr, elr, lastKnownElr } = state
   const { synced, observers, replicas, reassignment } = { ...partition, ...state }
-  const droppedTails = tailsInElr(change.droppedTails ?? partition.droppedTails, elr)
+  const droppedTails = truncationsOfElrMembers(change.droppedTails ?? partition.droppedTails, elr)
   const isSame =
     sameOrder(replicas, partition.replicas) &&
     reassignment === partition.reassignment &&
@@ -209,7 +213,7 @@ export function changeRecord(
     sameMembers(isr, partition.isr) &&
     sameMembers(elr, partition.elr) &&
     sameMembers(lastKnownElr, partition.lastKnownElr) &&
-    sameTails(droppedTails, partition.droppedTails) &&
+    sameTruncations(droppedTails, partition.droppedTails) &&
     sameMembers(observers, partition.observers)
   return isSame ? null : forcedChangeRecord(change, state)
 }
@@ -225,7 +229,7 @@ export function forcedChangeRecord(
   const { topic, partition, cause } = change
   const { leader, isr, elr, lastKnownElr } = state
   const { synced, observers, replicas, reassignment } = { ...partition, ...state }
-  const droppedTails = tailsInElr(change.droppedTails ?? partition.droppedTails, elr)
+  const droppedTails = truncationsOfElrMembers(change.droppedTails ?? partition.droppedTails, elr)
   const changesReplicas = !sameOrder(replicas, partition.replicas)
   const endsReassignment = partition.reassignment !== null && reassignment === null
   const endsLeadership = leader !== partition.leader || changesReplicas || endsReassignment

@@ -121,7 +121,7 @@ export class PartitionHistory {
     const replicas = this.#replicas
     this.#state = record
     this.#replicas = record.replicas ?? replicas
-    if (before === null) return firstSentences(record)
+    if (before === null) return describeInitialState(record)
     const sentences = [
       ...replicaSentences(replicas, this.#replicas),
       ...reassignmentSentences(before.reassignment, record.reassignment),
@@ -138,7 +138,7 @@ export class PartitionHistory {
 }
 
 /** Describes a partition's leader and ISR when its previous state is no longer in the metadata log. */
-function firstSentences({
+function describeInitialState({
   leader,
   leaderEpoch,
   isr,

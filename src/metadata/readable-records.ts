@@ -16,7 +16,7 @@ export type FormatChange =
   | { readonly record: RecordType }
 
 /** Returns the ids of the nodes that do not support a metadata version; empty if it may be written. */
-export type NodesBelow = (version: number) => readonly NodeId[]
+export type NodesBelowVersion = (version: number) => readonly NodeId[]
 
 interface NewCause {
   readonly version: number
@@ -54,10 +54,10 @@ const FORMAT_INDEX: FormatIndex = indexFormats(METADATA_FORMS satisfies readonly
 /** The lowest metadata version that can read this record. */
 export function versionNeeded(record: MetadataRecord, formats = FORMAT_INDEX): number {
   const causeVersion = 'cause' in record ? (formats.causes.get(record.cause.kind)?.version ?? 0) : 0
-  return Math.max(causeVersion, shapeVersion(record, formats))
+  return Math.max(causeVersion, versionForTypeAndFields(record, formats))
 }
 
-function shapeVersion(record: MetadataRecord, { records, fields }: FormatIndex): number {
+function versionForTypeAndFields(record: MetadataRecord, { records, fields }: FormatIndex): number {
   let version = records.get(record.type) ?? 0
   for (const { field, without, version: since } of fields.get(record.type) ?? []) {
     if ((record as unknown as Record<string, unknown>)[field] !== without) version = Math.max(version, since)
@@ -71,15 +71,15 @@ function shapeVersion(record: MetadataRecord, { records, fields }: FormatIndex):
  */
 export function downgradeRecords(
   records: readonly MetadataRecord[],
-  below: NodesBelow,
+  below: NodesBelowVersion,
   formats = FORMAT_INDEX,
 ): readonly MetadataRecord[] {
   if (records.every((record) => versionNeeded(record, formats) === 0)) return records
   return records.map((record) => {
-    const version = shapeVersion(record, formats)
+    const version = versionForTypeAndFields(record, formats)
     const outdated = version === 0 ? [] : below(version)
     if (outdated.length > 0) throw unsupportedVersion(record, outdated)
-    return 'cause' in record ? withKnownCause(record, below, formats) : record
+    return 'cause' in record ? downgradeCause(record, below, formats) : record
   })
 }
 
@@ -89,13 +89,17 @@ export function recordsForVersion(
   records: readonly MetadataRecord[],
   formats = FORMAT_INDEX,
 ): readonly MetadataRecord[] {
-  const below: NodesBelow = (wanted) => (wanted > version ? [0] : [])
+  const below: NodesBelowVersion = (wanted) => (wanted > version ? [0] : [])
   return records
     .filter(({ type }) => (formats.records.get(type) ?? 0) <= version)
-    .map((record) => ('cause' in record ? withKnownCause(record, below, formats) : record))
+    .map((record) => ('cause' in record ? downgradeCause(record, below, formats) : record))
 }
 
-function withKnownCause(record: RecordWithCause, below: NodesBelow, { causes }: FormatIndex): MetadataRecord {
+function downgradeCause(
+  record: RecordWithCause,
+  below: NodesBelowVersion,
+  { causes }: FormatIndex,
+): MetadataRecord {
   let { kind } = record.cause
   for (let form = causes.get(kind); form !== undefined; form = causes.get(kind)) {
     if (below(form.version).length === 0) break

@@ -6,7 +6,7 @@ const RESERVED_DESCRIPTORS = 64
 /** Upper bound on open log files; no broker writes to more at once. */
 const FILES_MAX = 8_192
 /** Minimum descriptors for files and for connections, even if that exceeds the process limit. */
-const SHARE_MIN = 8
+const DESCRIPTOR_SHARE_MIN = 8
 /** One in eight connections is reserved for other nodes, which need one each (two while reconnecting). */
 const PEER_SHARE_DIVISOR = 8
 
@@ -35,5 +35,5 @@ export function shareDescriptors(
 }
 
 function clamp(share: number, max: number): number {
-  return Math.max(SHARE_MIN, Math.min(share, max))
+  return Math.max(DESCRIPTOR_SHARE_MIN, Math.min(share, max))
 }

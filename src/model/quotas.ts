@@ -44,7 +44,7 @@ export interface QuotaChange {
   readonly removed: readonly QuotaName[]
 }
 
-export const QUOTA_PARTS = ['user', 'clientId', 'ip'] as const
+export const QUOTA_ENTITY_FIELDS = ['user', 'clientId', 'ip'] as const
 
 export const quotaEntitySchema: Schema<QuotaEntity> = struct({
   /** A user without `User:`, or `<default>`; null: the entity names no user. */

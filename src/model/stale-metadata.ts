@@ -10,5 +10,5 @@ export const STALE_METADATA_EFFECT =
 export const STALE_METADATA_WARNING = `The metadata is stale. ${STALE_METADATA_CAUSE} ${STALE_METADATA_EFFECT}`
 
 /** Explains why a broker that has just started has no metadata. */
-export const WAITS_FOR_CONTROLLER =
+export const NO_METADATA_YET_MESSAGE =
   'It finds no active controller, and takes no reads or writes until a majority of the controller quorum runs.'

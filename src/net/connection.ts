@@ -40,7 +40,7 @@ export interface PeerIdentity {
  * The handshake stage, which decides what the remote end may call: `new` only hello, `greeted` only authentication, `client`
  * client APIs, `peer` all.
  */
-export type SessionState = 'new' | 'greeted' | 'client' | 'peer'
+export type HandshakeStage = 'new' | 'greeted' | 'client' | 'peer'
 
 /** A message to send. The payload is not copied, so the caller must not modify it afterwards. */
 export interface OutgoingMessage<T> {
@@ -105,42 +105,42 @@ export class Connection {
   readonly #router: Dispatcher
   readonly #log: Log
   readonly #requests: RequestTable
-  readonly #control: LinkControl
+  readonly #linkControl: LinkControl
   readonly #closed: Deferred<CloseReason> = deferred()
   readonly #closeCallbacks = new Set<(reason: CloseReason) => void>()
   readonly #drainCallbacks = new Set<() => void>()
   readonly #throttleCallbacks = new Set<(apiKey: number, throttleMs: number) => void>()
   #isOpen = true
-  #session: SessionState
+  #handshakeStage: HandshakeStage
   #identity: PeerIdentity | null = null
   #headerMaxBytes: number
   #remoteVersions: ReadonlyMap<number, number> | null = null
   #closeReason: CloseReason | null = null
   #isChannelClosed = false
-  #responses = 0
-  #lateResponses = 0
+  #responseCount = 0
+  #lateResponseCount = 0
 
   constructor(options: ConnectionOptions) {
     const { channel, router, clock, log, side } = options
     this.#channel = channel
     this.#router = router
     this.#log = log
-    this.#control = new LinkControl({
+    this.#linkControl = new LinkControl({
       channel,
       clock,
       sendMessage: (parts) => this.#send(parts),
       nextCorrelationId: () => this.#requests.nextId(),
       onUploadProgress: () => this.#requests.uploadProgressed(),
     })
-    this.liveness = channel.liveness ?? (channel.hidesPartialMessages === true ? this.#control : null)
-    this.link = this.liveness === null ? null : this.#control.monitor
+    this.liveness = channel.liveness ?? (channel.hidesPartialMessages === true ? this.#linkControl : null)
+    this.link = this.liveness === null ? null : this.#linkControl.monitor
     this.#requests = new RequestTable(clock, this.link)
     this.remoteAddress = channel.remoteAddress
     this.dialedUrl = channel.dialedUrl ?? null
     this.tls = channel.tls ?? null
     this.served = new ServedRequests(channel)
     this.closed = this.#closed.promise
-    this.#session = side === 'accepted' ? 'new' : 'client'
+    this.#handshakeStage = side === 'accepted' ? 'new' : 'client'
     this.#headerMaxBytes = side === 'accepted' ? HEADER_UNAUTHENTICATED_MAX_BYTES : HEADER_MAX_BYTES
     if (side === 'accepted') channel.limitMessages(MESSAGE_UNAUTHENTICATED_MAX_BYTES)
     channel.start({
@@ -150,9 +150,9 @@ export class Connection {
         for (const callback of this.#drainCallbacks) callback()
       },
       onRead: (partialBytes) => {
-        if (this.isAdmitted) this.#control.read(partialBytes)
+        if (this.isAdmitted) this.#linkControl.onSocketRead(partialBytes)
       },
-      onStillPaused: () => this.#control.stillPaused(),
+      onStillPaused: () => this.#linkControl.keepAliveWhilePaused(),
     })
   }
 
@@ -161,12 +161,12 @@ export class Connection {
     return this.#isOpen
   }
 
-  get session(): SessionState {
-    return this.#session
+  get session(): HandshakeStage {
+    return this.#handshakeStage
   }
 
   get isAdmitted(): boolean {
-    return this.#session === 'client' || this.#session === 'peer'
+    return this.#handshakeStage === 'client' || this.#handshakeStage === 'peer'
   }
 
   get identity(): PeerIdentity | null {
@@ -184,21 +184,21 @@ export class Connection {
 
   /** Whether a large message may be in transit, in either direction. */
   get mayCarryLargeMessage(): boolean {
-    return this.#control.monitor.isUploading || this.#requests.awaitsPayload
+    return this.#linkControl.monitor.isUploading || this.#requests.awaitsPayload
   }
 
   get progressReports(): number {
-    return this.#control.progressReports
+    return this.#linkControl.progressReports
   }
 
   /** Number of responses received, including late ones. */
   get responses(): number {
-    return this.#responses
+    return this.#responseCount
   }
 
   /** Number of responses ignored because their request had already failed or never existed. */
   get lateResponses(): number {
-    return this.#lateResponses
+    return this.#lateResponseCount
   }
 
   /**
@@ -225,7 +225,7 @@ export class Connection {
         timeoutMs: options.timeoutMs,
         limitMs: options.limitMs,
         onUploadProgress: options.onUploadProgress,
-        onResponse: (response) => this.#settle(api, response, { resolve, reject }),
+        onResponse: (response) => this.#resolveWithResponse(api, response, { resolve, reject }),
         onFailure: reject,
       })
       if (options.payload !== undefined) this.link?.payloadSent()
@@ -246,7 +246,7 @@ export class Connection {
   /** Closes the connection. Requests in flight fail now with CONNECTION_LOST; `closed` resolves later. */
   close(code: SentCloseCodeName = 'NORMAL', detail: string = CLOSE_CODES[code].meaning): void {
     if (!this.#isOpen) return
-    this.#end({ code: CLOSE_CODES[code].code, reason: detail })
+    this.#markClosed({ code: CLOSE_CODES[code].code, reason: detail })
     this.#channel.close(CLOSE_CODES[code].code, detail)
   }
 
@@ -254,7 +254,7 @@ export class Connection {
   abort(code: CloseCodeName = 'ABNORMAL', detail: string = CLOSE_CODES[code].meaning): void {
     if (!this.#isOpen) return
     const reason = { code: CLOSE_CODES[code].code, reason: detail }
-    this.#end(reason)
+    this.#markClosed(reason)
     this.#channel.abort(reason)
   }
 
@@ -273,8 +273,8 @@ export class Connection {
 
   /** Handshake step: the remote end must still authenticate as a client or peer. Until then only small messages are accepted. */
   awaitAuthentication(): void {
-    assert(this.#session === 'new', 'a connection says hello once')
-    this.#session = 'greeted'
+    assert(this.#handshakeStage === 'new', 'a connection says hello once')
+    this.#handshakeStage = 'greeted'
   }
 
   /** Calls back with each throttle time received, which supersedes the previous one. @returns an unsubscribe function */
@@ -289,19 +289,19 @@ export class Connection {
     if (this.#channel.admit?.('client') === false) {
       throw new VltavaError('SERVER_BUSY', 'This node has as many connections of clients as it can serve.')
     }
-    this.#session = 'client'
+    this.#handshakeStage = 'client'
     this.#allowLargeMessages()
   }
 
   /** Handshake step: the remote end has proved the cluster secret and is served as a peer from now on. */
   admitPeer(identity: PeerIdentity): void {
     assert(
-      this.#session === 'greeted' || this.#session === 'client',
+      this.#handshakeStage === 'greeted' || this.#handshakeStage === 'client',
       'an identity is proved once, after the hello',
     )
     assert(this.#identity === null, 'an identity never changes')
     this.#identity = identity
-    this.#session = 'peer'
+    this.#handshakeStage = 'peer'
     this.#channel.admit?.('peer')
     this.#allowLargeMessages()
   }
@@ -317,7 +317,7 @@ export class Connection {
 
   handshakeCompleted(): void {
     // In a browser, this ping asks the broker to send large messages in chunks.
-    if (this.#channel.hidesPartialMessages === true) this.#control.ping()
+    if (this.#channel.hidesPartialMessages === true) this.#linkControl.ping()
   }
 
   /** Does nothing on a closed connection. @throws VltavaError MESSAGE_TOO_LARGE */
@@ -402,7 +402,7 @@ export class Connection {
       this.abort('OUTPUT_OVERFLOW', detail)
       return false
     }
-    this.#control.send(parts)
+    this.#linkControl.send(parts)
     return true
   }
 
@@ -425,30 +425,30 @@ export class Connection {
    * @throws VltavaError
    */
   #decode(bytes: Uint8Array): Frame | null {
-    const message = this.#control.assemble(bytes)
+    const message = this.#linkControl.assemble(bytes)
     if (message === null) return null
     const frame = decodeFrame(message, this.#headerMaxBytes)
     const isControl = frame.apiKey === LINK_CONTROL_KEY && this.isAdmitted
     this.link?.received(message.length, frame.kind === FRAME_KIND.response && !isControl)
     if (!isControl) return frame
-    this.#control.handle(frame)
+    this.#linkControl.handle(frame)
     this.#requests.expireOvertaken()
     return null
   }
 
   #receiveResponse(frame: Frame): void {
-    this.#responses++
+    this.#responseCount++
     if (frame.throttleMs !== undefined) {
       for (const callback of this.#throttleCallbacks)
         callback(frame.apiKey, Math.min(frame.throttleMs, THROTTLE_MAX_MS))
     }
     const request = this.#requests.take(frame.correlationId)
-    if (request === undefined) this.#lateResponses++
+    if (request === undefined) this.#lateResponseCount++
     else request.onResponse(frame)
     this.#requests.expireOvertaken()
   }
 
-  #settle<A extends AnyApi>(
+  #resolveWithResponse<A extends AnyApi>(
     api: A,
     response: Frame,
     promise: { resolve(value: ReceivedMessage<ResponseOf<A>>): void; reject(error: unknown): void },
@@ -482,7 +482,7 @@ export class Connection {
     this.close('PROTOCOL_VIOLATION', error.message)
   }
 
-  #end(reason: CloseReason): void {
+  #markClosed(reason: CloseReason): void {
     this.#isOpen = false
     this.#closeReason = reason
     this.#requests.failAll(({ api }) => lostError(api, this.remoteAddress, reason))
@@ -490,7 +490,7 @@ export class Connection {
   }
 
   #channelClosed(channelReason: CloseReason): void {
-    if (this.#isOpen) this.#end(channelReason)
+    if (this.#isOpen) this.#markClosed(channelReason)
     this.#isChannelClosed = true
     const reason = this.#closeReason ?? channelReason
     this.#closed.resolve(reason)

@@ -37,16 +37,16 @@ export interface LinkControlOptions {
 export class LinkControl implements Liveness {
   readonly monitor: LinkMonitor
   readonly #options: LinkControlOptions
-  #messageBytes = 0
-  #incoming: ChunkedMessage | null = null
+  #completedMessageBytes = 0
+  #incomingChunks: ChunkedMessage | null = null
   #sendsChunks = false
   /** Whether the remote end is a browser (it has asked for chunked messages), and so cannot see WebSocket pongs. */
   #remoteNeedsReports = false
   #requestedChunks = false
-  #pongs = 0
-  #progressReports = 0
+  #pongCount = 0
+  #progressReportCount = 0
   #isSupportedByRemote = false
-  #lastCheck = { atMs: Number.NEGATIVE_INFINITY, sentBytes: 0 }
+  #lastSilenceCheck = { atMs: Number.NEGATIVE_INFINITY, sentBytes: 0 }
   /** When to next tell the sender how much of its message has arrived; null between messages. */
   #reportDueMs: number | null = null
 
@@ -62,7 +62,7 @@ export class LinkControl implements Liveness {
   }
 
   get receivedBytes(): number {
-    return this.#messageBytes + (this.#incoming?.filledBytes ?? 0)
+    return this.#completedMessageBytes + (this.#incomingChunks?.filledBytes ?? 0)
   }
 
   get sentBytes(): number {
@@ -70,7 +70,7 @@ export class LinkControl implements Liveness {
   }
 
   get pongs(): number {
-    return this.#pongs
+    return this.#pongCount
   }
 
   /** True for older brokers, which do not split messages into chunks, so silence may just mean that a large one is in transit. */
@@ -79,7 +79,7 @@ export class LinkControl implements Liveness {
   }
 
   get progressReports(): number {
-    return this.#progressReports
+    return this.#progressReportCount
   }
 
   ping(): void {
@@ -104,10 +104,10 @@ export class LinkControl implements Liveness {
   assemble(bytes: Uint8Array): Uint8Array | null {
     if (this.#options.channel.hidesPartialMessages === true && bytes.length >= PROGRESS_BYTES)
       this.#pingIfSilent()
-    const message = this.#incoming === null ? bytes : this.#incoming.add(bytes)
+    const message = this.#incomingChunks === null ? bytes : this.#incomingChunks.add(bytes)
     if (message === null) return null
-    this.#incoming = null
-    this.#messageBytes += message.length
+    this.#incomingChunks = null
+    this.#completedMessageBytes += message.length
     if (this.#isSupportedByRemote && this.#wantsChunks !== this.#requestedChunks) this.ping()
     return message
   }
@@ -120,36 +120,36 @@ export class LinkControl implements Liveness {
     if (kind === FRAME_KIND.request) {
       this.#sendsChunks = decodeWire(pingSchema, body).wantsChunks
       this.#remoteNeedsReports ||= this.#sendsChunks
-      this.#report(correlationId, 0)
+      this.#sendReceivedBytes(correlationId, 0)
     } else if (kind === FRAME_KIND.oneWay) {
       if (this.#options.channel.hidesPartialMessages !== true)
         throw new VltavaError(
           'PROTOCOL_VIOLATION',
           'Chunks were announced, and this end has not asked for them.',
         )
-      this.#incoming = new ChunkedMessage(decodeWire(chunksFollowSchema, body).messageBytes)
+      this.#incomingChunks = new ChunkedMessage(decodeWire(chunksFollowSchema, body).messageBytes)
     } else if (correlationId !== 0) {
-      this.#pongs++
+      this.#pongCount++
       this.#isSupportedByRemote = errorCode === 0
       this.monitor.pongReceived(correlationId)
     } else if (this.monitor.progressReported(decodeWire(progressReportSchema, body).receivedBytes)) {
-      this.#progressReports++
+      this.#progressReportCount++
       this.#options.onUploadProgress()
     } else {
       // An unchanged count of received bytes serves as a pong: the remote end is alive but has paused reading.
-      this.#pongs++
+      this.#pongCount++
     }
   }
 
   /** Called after each socket read. @param partialBytes the bytes received of an incomplete message, or 0 */
-  read(partialBytes: number): void {
+  onSocketRead(partialBytes: number): void {
     if (partialBytes === 0) {
       this.#reportDueMs = null
       return
     }
     const nowMs = this.#options.clock.monotonicMs()
     if (this.#reportDueMs !== null && nowMs < this.#reportDueMs) return
-    if (this.#reportDueMs !== null) this.#report(0, partialBytes)
+    if (this.#reportDueMs !== null) this.#sendReceivedBytes(0, partialBytes)
     this.#reportDueMs = nowMs + REPORT_INTERVAL_MS
   }
 
@@ -157,20 +157,22 @@ export class LinkControl implements Liveness {
    * While reading is paused, shows a browser that this end is alive by sending the count of received bytes; it cannot see
    * WebSocket pongs.
    */
-  stillPaused(): void {
-    if (this.#remoteNeedsReports) this.#report(0, 0)
+  keepAliveWhilePaused(): void {
+    if (this.#remoteNeedsReports) this.#sendReceivedBytes(0, 0)
   }
 
   /** The broker's keepalive pings queue behind a long download, so the client must send something or be considered dead. */
   #pingIfSilent(): void {
     const nowMs = this.#options.clock.monotonicMs()
-    if (nowMs - this.#lastCheck.atMs < KEEPALIVE_INTERVAL_MS / 2) return
-    if (this.sentBytes === this.#lastCheck.sentBytes) this.ping()
-    this.#lastCheck = { atMs: nowMs, sentBytes: this.sentBytes }
+    if (nowMs - this.#lastSilenceCheck.atMs < KEEPALIVE_INTERVAL_MS / 2) return
+    if (this.sentBytes === this.#lastSilenceCheck.sentBytes) this.ping()
+    this.#lastSilenceCheck = { atMs: nowMs, sentBytes: this.sentBytes }
   }
 
-  #report(correlationId: number, partialBytes: number): void {
-    const body = encodeBody(progressReportSchema, { receivedBytes: this.#messageBytes + partialBytes })
+  #sendReceivedBytes(correlationId: number, partialBytes: number): void {
+    const body = encodeBody(progressReportSchema, {
+      receivedBytes: this.#completedMessageBytes + partialBytes,
+    })
     this.#options.sendMessage(controlFrame(FRAME_KIND.response, correlationId, body))
   }
 

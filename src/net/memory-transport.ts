@@ -29,7 +29,7 @@ interface OpenChannel {
 export class MemoryNetwork implements Transport, ListenerFactory {
   readonly #clock: Clock
   readonly #listeners = new Map<string, MemoryListener>()
-  readonly #links = new Set<OpenChannel>()
+  readonly #openChannels = new Set<OpenChannel>()
   #nextPort = FIRST_EPHEMERAL_PORT
 
   constructor(clock: Clock) {
@@ -54,7 +54,7 @@ export class MemoryNetwork implements Transport, ListenerFactory {
 
   /** Aborts the open channels between two endpoints, in both directions. New channels can be opened at once. */
   disconnect(nameA: string, nameB: string): void {
-    for (const { dialerName, listenerName, dialer } of [...this.#links]) {
+    for (const { dialerName, listenerName, dialer } of [...this.#openChannels]) {
       const isBetween =
         (dialerName === nameA && listenerName === nameB) || (dialerName === nameB && listenerName === nameA)
       if (isBetween) dialer.abort()
@@ -80,14 +80,14 @@ export class MemoryNetwork implements Transport, ListenerFactory {
         signal?.removeEventListener('abort', onAbort)
         if (signal?.aborted === true) return
         const listener = this.#listeners.get(key)
-        if (listener !== undefined) resolve(this.#link(name, listener))
+        if (listener !== undefined) resolve(this.#createChannelPair(name, listener))
         else
           reject(new VltavaError('CONNECTION_FAILED', `${url}: connection refused; nothing listens there.`))
       })
     })
   }
 
-  #link(dialerName: string, listener: MemoryListener): Channel {
+  #createChannelPair(dialerName: string, listener: MemoryListener): Channel {
     const clock = this.#clock
     const accepted = new MemoryChannel({
       clock,
@@ -97,10 +97,10 @@ export class MemoryNetwork implements Transport, ListenerFactory {
     const dialer = new MemoryChannel({
       clock,
       remoteAddress: addressKey(listener.options),
-      onClosed: () => this.#links.delete(link),
+      onClosed: () => this.#openChannels.delete(link),
     })
     const link = { dialerName, listenerName: listener.name, dialer }
-    this.#links.add(link)
+    this.#openChannels.add(link)
     MemoryChannel.join(dialer, accepted)
     listener.accept(accepted)
     return dialer

@@ -12,7 +12,7 @@ const PEERS_MAX = 100
  */
 export class PeerFailureLog {
   readonly #log: Log
-  readonly #codes = new Map<NodeId, string>()
+  readonly #loggedErrorCodes = new Map<NodeId, string>()
 
   constructor(log: Log) {
     this.#log = log
@@ -22,16 +22,17 @@ export class PeerFailureLog {
   failed(peer: NodeId, error: unknown, fields: LogFields): void {
     if (!(error instanceof VltavaError)) return
     const { code, message } = tlsFailureCause(error) ?? error
-    if (!PERMANENT_ERRORS.has(code) || this.#codes.get(peer) === code) return
-    const [oldest] = this.#codes.keys()
-    if (this.#codes.size >= PEERS_MAX && oldest !== undefined) this.#codes.delete(oldest)
-    this.#codes.set(peer, code)
+    if (!PERMANENT_ERRORS.has(code) || this.#loggedErrorCodes.get(peer) === code) return
+    const [oldest] = this.#loggedErrorCodes.keys()
+    if (this.#loggedErrorCodes.size >= PEERS_MAX && oldest !== undefined)
+      this.#loggedErrorCodes.delete(oldest)
+    this.#loggedErrorCodes.set(peer, code)
     const event = code === 'AUTHENTICATION_FAILED' ? 'peer-proof-wrong' : 'peer-refused'
     this.#log.warn(event, { ...fields, code, reason: message })
   }
 
   succeeded(peer: NodeId): void {
-    this.#codes.delete(peer)
+    this.#loggedErrorCodes.delete(peer)
   }
 }
 

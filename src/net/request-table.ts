@@ -27,17 +27,17 @@ interface RequestEntry {
   /** Set to null on removal, so that the request can be garbage-collected. */
   request: PendingRequest | null
   deadlineMs: number
-  readonly limitAtMs: number
+  readonly hardDeadlineMs: number
   /** Total bytes sent on the connection, up to and including this request. */
-  readonly endBytes: number
+  readonly sentBytesAtEnd: number
   /**
    * Total bytes sent when the request became overdue; null until then. It fails once the remote end acknowledges any later byte.
    */
-  barrierBytes: number | null
+  sentBytesWhenOverdue: number | null
   wasExtendedForPause: boolean
 }
 
-const CORRELATION_IDS = 2 ** 32
+const CORRELATION_ID_COUNT = 2 ** 32
 
 /** How often download progress is checked within a request's timeout. */
 const POLLS_PER_TIMEOUT = 4
@@ -56,7 +56,7 @@ export class RequestTable {
   #timer: Timer | null = null
   #timerDueMs = Number.POSITIVE_INFINITY
   /** No overdue request can fail by being overtaken until the remote end has acknowledged more than this many bytes. */
-  #firstBarrierBytes = Number.POSITIVE_INFINITY
+  #minSentBytesWhenOverdue = Number.POSITIVE_INFINITY
 
   /** @param link measures transfer progress; if null, deadlines are never extended */
   constructor(clock: Clock, link: LinkMonitor | null = null) {
@@ -90,9 +90,9 @@ export class RequestTable {
     this.#entries.set(correlationId, {
       request,
       deadlineMs,
-      limitAtMs: nowMs + limitMs,
-      endBytes: this.#link?.sentBytes ?? 0,
-      barrierBytes: null,
+      hardDeadlineMs: nowMs + limitMs,
+      sentBytesAtEnd: this.#link?.sentBytes ?? 0,
+      sentBytesWhenOverdue: null,
       wasExtendedForPause: false,
     })
     const dueMs = Math.min(deadlineMs, this.#nextPollMs(nowMs, timeoutMs))
@@ -104,23 +104,23 @@ export class RequestTable {
     const nowMs = this.#clock.monotonicMs()
     const confirmedBytes = this.#link?.confirmedBytes ?? 0
     for (const entry of this.#entries.values()) {
-      if (entry.endBytes <= confirmedBytes) continue
+      if (entry.sentBytesAtEnd <= confirmedBytes) continue
       entry.deadlineMs = nowMs + entry.request!.timeoutMs
-      entry.barrierBytes = null
+      entry.sentBytesWhenOverdue = null
       entry.request!.onUploadProgress?.()
     }
   }
 
   /** Call after a response or pong. Fails overdue requests whose responses should have arrived before it. */
   expireOvertaken(): void {
-    if (this.#link !== null && this.#link.confirmedBytes > this.#firstBarrierBytes) this.#expire()
+    if (this.#link !== null && this.#link.confirmedBytes > this.#minSentBytesWhenOverdue) this.#expire()
   }
 
   /** Removes and returns the request for a response; undefined for a late, duplicate or unknown response. */
   take(correlationId: number): PendingRequest | undefined {
     const entry = this.#entries.get(correlationId)
     if (entry === undefined) return undefined
-    this.#link?.confirm(entry.endBytes)
+    this.#link?.confirm(entry.sentBytesAtEnd)
     return this.#remove(correlationId, entry)
   }
 
@@ -156,7 +156,7 @@ export class RequestTable {
     this.#timer?.cancel()
     this.#timer = null
     this.#timerDueMs = Number.POSITIVE_INFINITY
-    this.#firstBarrierBytes = Number.POSITIVE_INFINITY
+    this.#minSentBytesWhenOverdue = Number.POSITIVE_INFINITY
     const downloadedAtMs = this.#link?.poll(nowMs) ?? Number.NEGATIVE_INFINITY
     const expired: { readonly request: PendingRequest; readonly isDelayed: boolean }[] = []
     let needsPing = false
@@ -164,20 +164,20 @@ export class RequestTable {
     for (const [id, entry] of this.#entries) {
       const { timeoutMs } = entry.request!
       if (this.#link !== null && lateMs >= FREEZE_THRESHOLD_MS) extendForPause(entry, { lateMs, nowMs })
-      const endMs = this.#endMs(entry, { nowMs, downloadedAtMs })
-      if (Math.min(endMs, entry.limitAtMs) <= nowMs) {
+      const endMs = this.#timeoutAtMs(entry, { nowMs, downloadedAtMs })
+      if (Math.min(endMs, entry.hardDeadlineMs) <= nowMs) {
         expired.push({ request: this.#remove(id, entry), isDelayed: endMs > nowMs })
         continue
       }
-      if (entry.deadlineMs <= nowMs && entry.barrierBytes === null) {
-        entry.barrierBytes = this.#link!.sentBytes
+      if (entry.deadlineMs <= nowMs && entry.sentBytesWhenOverdue === null) {
+        entry.sentBytesWhenOverdue = this.#link!.sentBytes
         needsPing = true
       }
-      this.#firstBarrierBytes = Math.min(
-        this.#firstBarrierBytes,
-        entry.barrierBytes ?? Number.POSITIVE_INFINITY,
+      this.#minSentBytesWhenOverdue = Math.min(
+        this.#minSentBytesWhenOverdue,
+        entry.sentBytesWhenOverdue ?? Number.POSITIVE_INFINITY,
       )
-      earliestMs = Math.min(earliestMs, endMs, entry.limitAtMs, this.#nextPollMs(nowMs, timeoutMs))
+      earliestMs = Math.min(earliestMs, endMs, entry.hardDeadlineMs, this.#nextPollMs(nowMs, timeoutMs))
     }
     if (earliestMs < this.#timerDueMs) this.#setTimer(earliestMs)
     if (needsPing) this.#link!.ping()
@@ -186,8 +186,11 @@ export class RequestTable {
   }
 
   /** When the request times out, unless more response bytes arrive. */
-  #endMs(entry: RequestEntry, times: { readonly nowMs: number; readonly downloadedAtMs: number }): number {
-    const { deadlineMs, barrierBytes, request } = entry
+  #timeoutAtMs(
+    entry: RequestEntry,
+    times: { readonly nowMs: number; readonly downloadedAtMs: number },
+  ): number {
+    const { deadlineMs, sentBytesWhenOverdue: barrierBytes, request } = entry
     const isOvertaken = barrierBytes !== null && this.#link!.confirmedBytes > barrierBytes
     if (deadlineMs > times.nowMs || isOvertaken) return deadlineMs
     return times.downloadedAtMs + request!.timeoutMs
@@ -229,5 +232,5 @@ export function isDelayedByLink(error: VltavaError): boolean {
 }
 
 function followingId(id: number): number {
-  return id + 1 === CORRELATION_IDS ? 1 : id + 1
+  return id + 1 === CORRELATION_ID_COUNT ? 1 : id + 1
 }

@@ -7,7 +7,7 @@ import type { Channel } from './transport.ts'
 /** Limits the incoming requests in progress on one connection, and accounts for the memory of their payloads. */
 export class ServedRequests implements ResponseOutput {
   readonly #channel: Channel
-  #requests = 0
+  #inFlightCount = 0
 
   constructor(channel: Channel) {
     this.#channel = channel
@@ -26,7 +26,7 @@ export class ServedRequests implements ResponseOutput {
   }
 
   get isNearLimit(): boolean {
-    return this.#requests >= 0.75 * REQUESTS_IN_FLIGHT_MAX
+    return this.#inFlightCount >= 0.75 * REQUESTS_IN_FLIGHT_MAX
   }
 
   setPaused(isPaused: boolean): void {
@@ -35,13 +35,13 @@ export class ServedRequests implements ResponseOutput {
 
   /** Counts a request as in flight. @returns false at REQUESTS_IN_FLIGHT_MAX */
   begin(): boolean {
-    if (this.#requests >= REQUESTS_IN_FLIGHT_MAX) return false
-    this.#requests++
+    if (this.#inFlightCount >= REQUESTS_IN_FLIGHT_MAX) return false
+    this.#inFlightCount++
     return true
   }
 
   end(): void {
-    this.#requests--
+    this.#inFlightCount--
   }
 
   /** Counts the payload of a request in progress against the request memory limit, until `free`. */

@@ -28,7 +28,7 @@ const GRACE_MS = 200
  */
 const RECHECKS_MAX = 5
 /** The fewest bytes that count as download progress; more than the notifications that can arrive while connecting. */
-const BURST_MIN_BYTES = 8 * 1024
+const DOWNLOAD_PROGRESS_MIN_BYTES = 8 * 1024
 /** Maximum concurrent connection attempts, so that the first one after an outage need not wait for hanging ones. */
 const DIALS_MAX = 4
 
@@ -99,27 +99,27 @@ interface ActivityCounters {
  */
 class ConnectionWatch {
   readonly #options: WatchOptions
-  readonly #ended = new AbortController()
+  readonly #stopController = new AbortController()
   readonly #sleeper: Sleeper
   #timer: Timer
   /** The activity count (pongs, responses, received data) when the connection was last active or idle. */
-  #activity = 0
+  #lastActivityCount = 0
   #sentBytes = 0
-  #pongs = 0
+  #pongCountAtLastCheck = 0
   #activeAtMs = 0
   #pingedAtMs: number | null = null
   #measuredTimeoutMs = PING_TIMEOUT_MIN_MS
   /** A raised ping timeout, so that the requests aborted with the previous connection have time to be resent. */
   #inheritedTimeoutMs: number
-  readonly #handshakeResponses: number
-  #responses: number
+  readonly #handshakeResponseCount: number
+  #responseCountAtLastCheck: number
   #checkDueMs = 0
-  #dials = 0
+  #dialsInFlight = 0
 
   constructor(options: WatchOptions) {
     this.#options = options
     this.#inheritedTimeoutMs = options.inheritedTimeoutMs
-    this.#handshakeResponses = this.#responses = options.connection.responses
+    this.#handshakeResponseCount = this.#responseCountAtLastCheck = options.connection.responses
     this.#sleeper = new Sleeper(options.clock)
     this.#timer = this.#scheduleCheck()
   }
@@ -127,7 +127,7 @@ class ConnectionWatch {
   stop(): void {
     this.#timer.cancel()
     this.#sleeper.stop()
-    this.#ended.abort()
+    this.#stopController.abort()
   }
 
   get #pingTimeoutMs(): number {
@@ -138,7 +138,7 @@ class ConnectionWatch {
    * A counter that grows with pongs, responses, upload progress and partial responses. A few bytes alone do not count: they may
    * be notifications, which do not prove that the remote end receives anything.
    */
-  get #currentActivity(): number {
+  get #activityCount(): number {
     const { connection, liveness } = this.#options
     const messages = liveness.pongs + connection.responses + connection.progressReports
     return messages + Math.floor(liveness.receivedBytes / PROGRESS_BYTES)
@@ -156,18 +156,20 @@ class ConnectionWatch {
     this.#timer = this.#scheduleCheck()
     if (liveness.hidesProgress === true) return
     const { sentBytes, pongs } = liveness
-    const activity = this.#currentActivity
+    const activity = this.#activityCount
     if (lateMs >= PAUSE_THRESHOLD_MS) this.#discountPause(lateMs)
-    if (pongs !== this.#pongs) this.#onPong(nowMs)
-    else if (activity !== this.#activity && connection.responses === this.#responses) this.#onProgress(nowMs)
-    this.#pongs = pongs
-    this.#responses = connection.responses
-    const hasCaughtUp = connection.requestsInFlight === 0 && connection.responses > this.#handshakeResponses
+    if (pongs !== this.#pongCountAtLastCheck) this.#onPong(nowMs)
+    else if (activity !== this.#lastActivityCount && connection.responses === this.#responseCountAtLastCheck)
+      this.#onProgress(nowMs)
+    this.#pongCountAtLastCheck = pongs
+    this.#responseCountAtLastCheck = connection.responses
+    const hasCaughtUp =
+      connection.requestsInFlight === 0 && connection.responses > this.#handshakeResponseCount
     if (hasCaughtUp && !connection.mayCarryLargeMessage) this.#inheritedTimeoutMs = 0
     const expectsResponse = sentBytes > this.#sentBytes || connection.requestsInFlight > 0
-    const isActive = activity !== this.#activity || !expectsResponse
+    const isActive = activity !== this.#lastActivityCount || !expectsResponse
     if (isActive) {
-      this.#activity = activity
+      this.#lastActivityCount = activity
       this.#sentBytes = sentBytes
       this.#activeAtMs = nowMs
     }
@@ -179,7 +181,7 @@ class ConnectionWatch {
       this.#pingedAtMs = nowMs
     } else if (!isActive) {
       const silentMs = nowMs - Math.max(this.#pingedAtMs, this.#activeAtMs)
-      if (silentMs >= this.#pingTimeoutMs && this.#dials < DIALS_MAX) this.#dialReplacement()
+      if (silentMs >= this.#pingTimeoutMs && this.#dialsInFlight < DIALS_MAX) this.#dialReplacement()
     }
   }
 
@@ -206,36 +208,39 @@ class ConnectionWatch {
     this.#activeAtMs += pausedMs
     if (this.#pingedAtMs !== null) this.#pingedAtMs += pausedMs
     // A busy process also runs timers late, so keep a raised ping timeout until this connection's first response.
-    if (this.#options.connection.responses === this.#handshakeResponses) return
+    if (this.#options.connection.responses === this.#handshakeResponseCount) return
     this.#measuredTimeoutMs = PING_TIMEOUT_MIN_MS
     this.#inheritedTimeoutMs = 0
   }
 
-  #counts(): ActivityCounters {
+  #readCounters(): ActivityCounters {
     const { connection, liveness } = this.#options
     const { responses, progressReports } = connection
     const { pongs, receivedBytes } = liveness
-    return { activity: this.#currentActivity, pongs, responses, progressReports, receivedBytes }
+    return { activity: this.#activityCount, pongs, responses, progressReports, receivedBytes }
   }
 
   /** Whether the connection has received a pong or part of a large message, or has uploaded more, since `before`. */
   #hasProgressedSince(before: ActivityCounters): boolean {
-    const now = this.#counts()
+    const now = this.#readCounters()
     if (now.pongs > before.pongs || now.progressReports > before.progressReports) return true
-    return now.responses === before.responses && now.receivedBytes - before.receivedBytes >= BURST_MIN_BYTES
+    return (
+      now.responses === before.responses &&
+      now.receivedBytes - before.receivedBytes >= DOWNLOAD_PROGRESS_MIN_BYTES
+    )
   }
 
   #dialReplacement(): void {
-    const before = this.#counts()
-    this.#dials++
+    const before = this.#readCounters()
+    this.#dialsInFlight++
     this.#options
-      .dial(this.#ended.signal)
+      .dial(this.#stopController.signal)
       // If connecting fails, the next periodic check tries again.
       .then(
         (successor) => this.#replaceIfSilent(successor, before),
         () => {},
       )
-      .finally(() => this.#dials--)
+      .finally(() => this.#dialsInFlight--)
   }
 
   /** Replaces the connection if it stays silent although `successor` works. @param before the counters before connecting */
@@ -244,7 +249,7 @@ class ConnectionWatch {
     for (let i = 0; i < RECHECKS_MAX; i++) {
       await this.#sleeper.sleep(GRACE_MS)
       if (this.#sleeper.isStopped || !successor.isOpen || this.#hasProgressedSince(before)) break
-      const latest = this.#currentActivity
+      const latest = this.#activityCount
       if (latest === activity) {
         this.#replace(successor)
         return
@@ -260,7 +265,7 @@ class ConnectionWatch {
     log.info('connection-replaced', { remoteAddress: connection.remoteAddress })
     // Give the replacement a longer ping timeout if the network may just be slow: a large message was in transit, or no response
     // ever came.
-    const mayBeSlow = connection.mayCarryLargeMessage || connection.responses === this.#handshakeResponses
+    const mayBeSlow = connection.mayCarryLargeMessage || connection.responses === this.#handshakeResponseCount
     onReplaced(successor, mayBeSlow ? PING_TIMEOUT_GROWTH * this.#pingTimeoutMs : 0)
     connection.abort('KEEPALIVE_TIMEOUT', 'no answer to a ping, while a new connection was answered')
   }

@@ -14,7 +14,7 @@ export interface FetchSessionReaderOptions<S> {
   readonly requestPartitionsMax?: number
 }
 
-interface KeyedState<S> {
+interface PartitionFetchState<S> {
   readonly key: PartitionKey
   readonly fetchState: S
 }
@@ -23,7 +23,7 @@ interface KeyedState<S> {
 export interface SessionRequest<S> {
   readonly number: number
   readonly session: { readonly id: number; readonly epoch: number } | null
-  readonly updates: readonly KeyedState<S>[]
+  readonly updates: readonly PartitionFetchState<S>[]
   readonly forgotten: readonly TopicPartition[]
 }
 
@@ -34,7 +34,7 @@ export interface SessionResponse {
 }
 
 /** The fetch offset and limits that a partition's response is for; null if they have changed since, so it must be ignored. */
-export type MatchedState<S> = KeyedState<S> | null
+export type MatchedState<S> = PartitionFetchState<S> | null
 
 export class FetchSessionReader<S> {
   readonly #id: number
@@ -42,12 +42,12 @@ export class FetchSessionReader<S> {
   readonly #sessionPartitionsMax: number
   readonly #requestPartitionsMax: number
   readonly #partitions = new Set<PartitionKey>()
-  readonly #sent = new Map<PartitionKey, { readonly fetchState: S; readonly number: number }>()
+  readonly #sentFetchStates = new Map<PartitionKey, { readonly fetchState: S; readonly number: number }>()
   /** Partitions whose fetch offset and limits must be sent next, oldest first. */
-  readonly #due = new Set<PartitionKey>()
+  readonly #partitionsToSend = new Set<PartitionKey>()
   /** Partitions whose fetch offset or limits may have changed; checked when the next request is built. */
-  readonly #maybeChanged = new Set<PartitionKey>()
-  readonly #forgotten = new Set<PartitionKey>()
+  readonly #maybeChangedPartitions = new Set<PartitionKey>()
+  readonly #partitionsToForget = new Set<PartitionKey>()
   /** Partitions in the broker's session cache, even if it needs a new fetch offset for them. */
   readonly #cachedByBroker = new Set<PartitionKey>()
   #requestNumber = 0
@@ -68,40 +68,40 @@ export class FetchSessionReader<S> {
   }
 
   /** Whether the broker has a valid fetch offset for any partition. */
-  get isWatching(): boolean {
-    return this.#sent.size > 0
+  get hasActivePartitions(): boolean {
+    return this.#sentFetchStates.size > 0
   }
 
-  get due(): Iterable<PartitionKey> {
-    return this.#due
+  get partitionsToSend(): Iterable<PartitionKey> {
+    return this.#partitionsToSend
   }
 
   /** Whether the partition's fetch offset was sent and no response has invalidated it. */
   isSent(key: PartitionKey): boolean {
-    return this.#sent.has(key)
+    return this.#sentFetchStates.has(key)
   }
 
   add(key: PartitionKey): void {
     this.#partitions.add(key)
-    this.#due.add(key)
+    this.#partitionsToSend.add(key)
   }
 
   remove(key: PartitionKey): void {
     this.#partitions.delete(key)
-    this.#due.delete(key)
-    this.#maybeChanged.delete(key)
-    this.#sent.delete(key)
-    if (this.#cachedByBroker.has(key)) this.#forgotten.add(key)
+    this.#partitionsToSend.delete(key)
+    this.#maybeChangedPartitions.delete(key)
+    this.#sentFetchStates.delete(key)
+    if (this.#cachedByBroker.has(key)) this.#partitionsToForget.add(key)
   }
 
   /** Schedules the partition's fetch offset and limits to be sent as soon as possible. */
   markDue(key: PartitionKey): void {
-    if (this.#partitions.has(key)) this.#due.add(key)
+    if (this.#partitions.has(key)) this.#partitionsToSend.add(key)
   }
 
   /** Notes that the partition's fetch offset or limits may have changed, without triggering a request. */
-  markTouched(key: PartitionKey): void {
-    if (this.#partitions.has(key)) this.#maybeChanged.add(key)
+  markMaybeChanged(key: PartitionKey): void {
+    if (this.#partitions.has(key)) this.#maybeChangedPartitions.add(key)
   }
 
   /**
@@ -109,11 +109,11 @@ export class FetchSessionReader<S> {
    * @returns whether a request is still needed now
    */
   pruneDue(current: (key: PartitionKey) => S | null): boolean {
-    for (const key of this.#due) {
+    for (const key of this.#partitionsToSend) {
       const fetchState = current(key)
       if (fetchState === null) continue
-      if (!this.#isKnown(key, fetchState)) return true
-      this.#due.delete(key)
+      if (!this.#isKnownToBroker(key, fetchState)) return true
+      this.#partitionsToSend.delete(key)
     }
     return false
   }
@@ -123,21 +123,26 @@ export class FetchSessionReader<S> {
     const isTooLarge = this.#partitions.size > this.#sessionPartitionsMax
     if (isTooLarge && this.#epoch > 0) this.reset()
     const number = ++this.#requestNumber
-    const updates = this.#collectUpdates(this.#due, { number, current, max: this.#requestPartitionsMax })
+    const updates = this.#collectUpdates(this.#partitionsToSend, {
+      number,
+      current,
+      max: this.#requestPartitionsMax,
+    })
     // While the session's first request is in flight, further requests are sessionless.
     if (isTooLarge || (this.#epoch > 0 && !this.#isOpen))
       return { number, session: null, updates, forgotten: [] }
     if (this.#epoch === 0) {
       this.#firstRequestNumber = number
-      this.#forgotten.clear()
+      this.#partitionsToForget.clear()
       this.#cachedByBroker.clear()
     }
     const max = this.#requestPartitionsMax - updates.length
     // A session's first request already lists all partitions.
-    if (this.#isOpen) updates.push(...this.#collectUpdates(this.#maybeChanged, { number, current, max }))
-    const forgotten = [...this.#forgotten].slice(0, this.#requestPartitionsMax)
+    if (this.#isOpen)
+      updates.push(...this.#collectUpdates(this.#maybeChangedPartitions, { number, current, max }))
+    const forgotten = [...this.#partitionsToForget].slice(0, this.#requestPartitionsMax)
     for (const key of forgotten) {
-      this.#forgotten.delete(key)
+      this.#partitionsToForget.delete(key)
       this.#cachedByBroker.delete(key)
     }
     for (const { key } of updates) this.#cachedByBroker.add(key)
@@ -161,13 +166,13 @@ export class FetchSessionReader<S> {
     this.#isOpen = true
     return response.about.map(({ topicId, partition }, i) => {
       const key = partitionKey(topicId, partition)
-      const found = this.#sent.get(key)
+      const found = this.#sentFetchStates.get(key)
       // The broker built this response before it received the partition's latest fetch offset.
       if (found === undefined || found.number > request.number) return null
       if (response.needsNewOffset[i]) {
-        this.#sent.delete(key)
-        this.#due.add(key)
-      } else this.#maybeChanged.add(key)
+        this.#sentFetchStates.delete(key)
+        this.#partitionsToSend.add(key)
+      } else this.#maybeChangedPartitions.add(key)
       return { key, fetchState: found.fetchState }
     })
   }
@@ -181,10 +186,10 @@ export class FetchSessionReader<S> {
 
   /** Ends the session, for example when its connection closes. The next session sends every partition again. */
   reset(): void {
-    for (const key of this.#sent.keys()) this.#due.add(key)
-    this.#sent.clear()
-    this.#maybeChanged.clear()
-    this.#forgotten.clear()
+    for (const key of this.#sentFetchStates.keys()) this.#partitionsToSend.add(key)
+    this.#sentFetchStates.clear()
+    this.#maybeChangedPartitions.clear()
+    this.#partitionsToForget.clear()
     this.#cachedByBroker.clear()
     this.#epoch = 0
     this.#firstRequestNumber = this.#requestNumber + 1
@@ -198,23 +203,23 @@ export class FetchSessionReader<S> {
       readonly current: (key: PartitionKey) => S | null
       readonly max: number
     },
-  ): KeyedState<S>[] {
-    const updates: KeyedState<S>[] = []
+  ): PartitionFetchState<S>[] {
+    const updates: PartitionFetchState<S>[] = []
     for (const key of keys) {
       if (updates.length === options.max) break
       const fetchState = options.current(key)
       if (fetchState === null) continue
       keys.delete(key)
-      if (this.#isKnown(key, fetchState)) continue
-      this.#sent.set(key, { fetchState, number: options.number })
-      this.#forgotten.delete(key)
+      if (this.#isKnownToBroker(key, fetchState)) continue
+      this.#sentFetchStates.set(key, { fetchState, number: options.number })
+      this.#partitionsToForget.delete(key)
       updates.push({ key, fetchState })
     }
     return updates
   }
 
-  #isKnown(key: PartitionKey, fetchState: S): boolean {
-    const found = this.#sent.get(key)
+  #isKnownToBroker(key: PartitionKey, fetchState: S): boolean {
+    const found = this.#sentFetchStates.get(key)
     return found !== undefined && this.#isSame(found.fetchState, fetchState)
   }
 
@@ -233,7 +238,7 @@ export class FetchSessionReader<S> {
       this.#isOpen = false
     }
     const matched = request.updates.map(({ key, fetchState }) =>
-      this.#sent.get(key)?.number === request.number ? { key, fetchState } : null,
+      this.#sentFetchStates.get(key)?.number === request.number ? { key, fetchState } : null,
     )
     // Requeue empty partitions first, so that those with records cannot starve them.
     request.updates.forEach(({ key }, i) => {
@@ -244,8 +249,8 @@ export class FetchSessionReader<S> {
   }
 
   #requeue(key: PartitionKey, number: number): void {
-    if (this.#sent.get(key)?.number !== number) return
-    this.#sent.delete(key)
-    this.#due.add(key)
+    if (this.#sentFetchStates.get(key)?.number !== number) return
+    this.#sentFetchStates.delete(key)
+    this.#partitionsToSend.add(key)
   }
 }

@@ -11,14 +11,14 @@ export interface EntryId {
   readonly term: number
 }
 
-const ORIGIN: EntryId = { index: 0, term: 0 }
+const BEFORE_FIRST_ENTRY: EntryId = { index: 0, term: 0 }
 
 export function entryBytes(entry: Entry): number {
   return ENTRY_OVERHEAD_BYTES + (entry.data?.length ?? 0)
 }
 
 function snapshotEntryId(snapshot: Snapshot | null): EntryId {
-  return snapshot === null ? ORIGIN : { index: snapshot.index, term: snapshot.term }
+  return snapshot === null ? BEFORE_FIRST_ENTRY : { index: snapshot.index, term: snapshot.term }
 }
 
 export class RaftLog {
@@ -193,7 +193,7 @@ export class RaftLog {
     return snapshot
   }
 
-  takeRestored(): Snapshot | null {
+  takeSnapshotToApply(): Snapshot | null {
     const snapshot = this.#unappliedSnapshot
     if (snapshot === null || this.isInstalling) return null
     this.#unappliedSnapshot = null

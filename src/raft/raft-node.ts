@@ -253,10 +253,10 @@ export class RaftNode {
     const snapshot = raft.log.takeUnwrittenSnapshot()
     const entries = raft.log.takeUnwritten()
     const { messages, messagesAfterPersist } = raft.takeMessages()
-    const restored = raft.log.takeRestored()
+    const restored = raft.log.takeSnapshotToApply()
     const committed = raft.log.takeCommitted()
     const { roleState } = raft
-    const reads = roleState.role === 'leader' ? roleState.reads.take(raft.log.appliedIndex) : []
+    const reads = roleState.role === 'leader' ? roleState.reads.takeServableReads(raft.log.appliedIndex) : []
     const mustPersist = hardState !== null || snapshot !== null || entries.length > 0
     const hasWork =
       messages.length + messagesAfterPersist.length + committed.length + reads.length > 0 || restored !== null

@@ -12,12 +12,12 @@ interface ReadRound {
 }
 
 export class ReadQueue {
-  #waiting: number[] = []
-  #rounds: ReadRound[] = []
+  #readsForNextRound: number[] = []
+  #unconfirmedRounds: ReadRound[] = []
   /** Reads whose heartbeat round a majority acknowledged, waiting for their read index to be applied. */
-  #confirmed: ReadRound[] = []
+  #confirmedRounds: ReadRound[] = []
   #round = 0
-  #size = 0
+  #readCount = 0
 
   /** The sequence number of the latest leadership check, sent in every heartbeat. */
   get round(): number {
@@ -25,39 +25,39 @@ export class ReadQueue {
   }
 
   get isFull(): boolean {
-    return this.#size >= READS_MAX
+    return this.#readCount >= READS_MAX
   }
 
   get needsRound(): boolean {
-    return this.#waiting.length > 0 && this.#rounds.length === 0
+    return this.#readsForNextRound.length > 0 && this.#unconfirmedRounds.length === 0
   }
 
   add(read: number): void {
-    this.#waiting.push(read)
-    this.#size += 1
+    this.#readsForNextRound.push(read)
+    this.#readCount += 1
   }
 
   /** Starts a leadership check for the waiting reads, if any. The caller must then send heartbeats. */
-  begin(commitIndex: number): void {
-    if (this.#waiting.length === 0) return
+  beginRound(commitIndex: number): void {
+    if (this.#readsForNextRound.length === 0) return
     this.#round += 1
-    this.#rounds.push({ round: this.#round, index: commitIndex, reads: this.#waiting })
-    this.#waiting = []
+    this.#unconfirmedRounds.push({ round: this.#round, index: commitIndex, reads: this.#readsForNextRound })
+    this.#readsForNextRound = []
   }
 
   /** Records that a majority, including this node, acknowledged the heartbeat round `round` or a later one. */
   confirm(round: number): void {
-    while (this.#rounds.length > 0 && this.#rounds[0]!.round <= round) {
-      this.#confirmed.push(this.#rounds.shift()!)
+    while (this.#unconfirmedRounds.length > 0 && this.#unconfirmedRounds[0]!.round <= round) {
+      this.#confirmedRounds.push(this.#unconfirmedRounds.shift()!)
     }
   }
 
-  take(appliedIndex: number): readonly number[] {
+  takeServableReads(appliedIndex: number): readonly number[] {
     const reads: number[] = []
-    while (this.#confirmed.length > 0 && this.#confirmed[0]!.index <= appliedIndex) {
-      reads.push(...this.#confirmed.shift()!.reads)
+    while (this.#confirmedRounds.length > 0 && this.#confirmedRounds[0]!.index <= appliedIndex) {
+      reads.push(...this.#confirmedRounds.shift()!.reads)
     }
-    this.#size -= reads.length
+    this.#readCount -= reads.length
     return reads
   }
 }

@@ -36,7 +36,7 @@ export function sendEmptyAppend(raft: RaftState, peer: number): void {
 export function beginReadRound(raft: RaftState): void {
   const { reads, startIndex } = raft.leadership
   if (!reads.needsRound || raft.log.commitIndex < startIndex) return
-  reads.begin(raft.log.commitIndex)
+  reads.beginRound(raft.log.commitIndex)
   sendHeartbeats(raft)
 }
 

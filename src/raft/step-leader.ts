@@ -96,7 +96,7 @@ export function tickLeader(raft: RaftState): void {
   if (nowMs >= leadership.heartbeatDueMs) {
     leadership.heartbeatDueMs = nowMs + config.heartbeatIntervalMs
     // Each heartbeat starts a new leadership check for waiting reads, so that a lost heartbeat does not block later reads.
-    if (raft.log.commitIndex >= leadership.startIndex) leadership.reads.begin(raft.log.commitIndex)
+    if (raft.log.commitIndex >= leadership.startIndex) leadership.reads.beginRound(raft.log.commitIndex)
     sendHeartbeats(raft)
   }
 }

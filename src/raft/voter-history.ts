@@ -19,39 +19,39 @@ export function createVoterSet(index: number, voters: readonly VoterKey[]): Vote
 }
 
 export class VoterHistory {
-  #sets: VoterSet[] = []
+  #voterSets: VoterSet[] = []
 
   /** The latest voter set; null if the initial voters never changed. */
   get latest(): VoterSet | null {
-    return this.#sets.at(-1) ?? null
+    return this.#voterSets.at(-1) ?? null
   }
 
   /** The voter set before `latest`; null if that was the initial set or has been compacted. */
   get previous(): VoterSet | null {
-    return this.#sets.at(-2) ?? null
+    return this.#voterSets.at(-2) ?? null
   }
 
   /** The voter set as of `index`, which must not be compacted; null for the initial voters. */
   at(index: number): VoterSet | null {
-    return this.#sets.findLast((set) => set.index <= index) ?? null
+    return this.#voterSets.findLast((set) => set.index <= index) ?? null
   }
 
   add(index: number, voters: readonly VoterKey[]): void {
     assert(index > (this.latest?.index ?? 0), `raft: a change of the voters at ${index} does not follow`)
-    this.#sets.push(createVoterSet(index, voters))
+    this.#voterSets.push(createVoterSet(index, voters))
   }
 
   truncateFrom(index: number): void {
-    this.#sets = this.#sets.filter((set) => set.index < index)
+    this.#voterSets = this.#voterSets.filter((set) => set.index < index)
   }
 
   /** Drops the voter sets that were superseded at or before `index`. */
   forgetBefore(index: number): void {
     const first = this.at(index)
-    if (first !== null) this.#sets = this.#sets.filter((set) => set.index >= first.index)
+    if (first !== null) this.#voterSets = this.#voterSets.filter((set) => set.index >= first.index)
   }
 
   clear(): void {
-    this.#sets = []
+    this.#voterSets = []
   }
 }

@@ -116,7 +116,7 @@ export class BatchBuilder {
       fieldBytes(value) +
       (hasHeaders ? this.#encodeHeaderKeys(headers) : 1)
     const end = this.#position + varintBytes(bodyBytes) + bodyBytes
-    if (end > this.#maxBytes && !this.#admitsOversize(end)) return false
+    if (end > this.#maxBytes && !this.#allowsOversizeRecord(end)) return false
     if (end > this.#bytes.length) this.#grow(end)
 
     const bytes = this.#bytes
@@ -161,7 +161,7 @@ export class BatchBuilder {
   }
 
   /** A record may exceed `maxBytes` only if it is alone in the batch, and only up to `singleRecordMaxBytes`. */
-  #admitsOversize(end: number): boolean {
+  #allowsOversizeRecord(end: number): boolean {
     const aloneBytes = HEADER_BYTES + end - this.#position
     if (aloneBytes > this.#singleRecordMaxBytes) {
       throw new VltavaError(

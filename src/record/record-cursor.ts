@@ -45,7 +45,7 @@ export class RecordCursor {
   recordPosition = 0
   recordEnd = 0
   #headersPosition = 0
-  #index = -1
+  #recordIndex = -1
   #offsetDelta = -1
   readonly #lastOffsetDelta: number
   readonly #end: number
@@ -53,7 +53,7 @@ export class RecordCursor {
   readonly #baseTimestampMs: number
   /** The timestamp of every record if the batch uses log append time, else -1. */
   readonly #appendTimeMs: number
-  readonly #read: VarintCursor
+  readonly #varintCursor: VarintCursor
   /** The constructor for views of `bytes`, so that views of a Buffer are Buffers. */
   readonly #View: ViewClass
   readonly #buffer: ArrayBufferLike
@@ -77,7 +77,7 @@ export class RecordCursor {
       )
     }
     this.bytes = compression === 'none' ? batch : decompressed!
-    this.#read = { position: compression === 'none' ? HEADER_BYTES : 0, value: 0 }
+    this.#varintCursor = { position: compression === 'none' ? HEADER_BYTES : 0, value: 0 }
     this.#end = this.bytes.length
     this.#View = Reflect.get(this.bytes.constructor, Symbol.species) as ViewClass
     this.#buffer = this.bytes.buffer
@@ -91,7 +91,7 @@ export class RecordCursor {
       throw new VltavaError('CORRUPT_MESSAGE', `A record batch has the base offset ${this.#baseOffset}.`)
     }
     // Validate the record count before any caller allocates memory based on it.
-    const recordsBytes = this.#end - this.#read.position
+    const recordsBytes = this.#end - this.#varintCursor.position
     if (this.recordsCount < 0 || this.recordsCount * RECORD_MIN_BYTES > recordsBytes) {
       throw new VltavaError(
         'INVALID_RECORD',
@@ -107,13 +107,13 @@ export class RecordCursor {
    * @throws VltavaError INVALID_RECORD if the record is malformed, or bytes follow the last one.
    */
   next(): boolean {
-    const index = this.#index + 1
+    const index = this.#recordIndex + 1
     if (index >= this.recordsCount) {
-      const trailingBytes = this.#end - this.#read.position
+      const trailingBytes = this.#end - this.#varintCursor.position
       if (trailingBytes !== 0) throw this.#malformedError(`${trailingBytes} bytes follow the last record`)
       return false
     }
-    this.#index = index
+    this.#recordIndex = index
     if (!this.#readFast(index)) this.#readSlow(index)
     return true
   }
@@ -124,7 +124,7 @@ export class RecordCursor {
    */
   #readFast(index: number): boolean {
     const bytes = this.bytes
-    const start = this.#read.position
+    const start = this.#varintCursor.position
     // Positions only grow, so one comparison with the end of the record bounds all fields.
     const body = peekVarint(bytes, start)
     let position = start + (body & 3)
@@ -154,16 +154,16 @@ export class RecordCursor {
     this.valuePosition = valuePosition
     if (bytes[position] === 0 && position + 1 === end) {
       this.headersCount = 0
-      this.#read.position = end
+      this.#varintCursor.position = end
     } else {
-      this.#read.position = position
+      this.#varintCursor.position = position
       this.#readHeaders(end, body >> 2)
     }
     return true
   }
 
   #readSlow(index: number): void {
-    const read = this.#read
+    const read = this.#varintCursor
     this.recordPosition = read.position
     const bodyBytes = this.#readVarint(this.#end, 'length')
     const end = read.position + bodyBytes
@@ -190,7 +190,7 @@ export class RecordCursor {
   }
 
   #readHeaders(end: number, bodyBytes: number): void {
-    const read = this.#read
+    const read = this.#varintCursor
     this.headersCount = this.#readVarint(end, 'headers count')
     this.#headersPosition = read.position
     if (this.headersCount !== 0) this.#skipHeaders(end)
@@ -235,7 +235,7 @@ export class RecordCursor {
 
   #checkOffsetDelta(offsetDelta: number): void {
     if (this.#lastOffsetDelta < this.recordsCount) {
-      throw this.#malformedError(`its offset delta is ${offsetDelta} instead of ${this.#index}`)
+      throw this.#malformedError(`its offset delta is ${offsetDelta} instead of ${this.#recordIndex}`)
     }
     if (offsetDelta > this.#offsetDelta && offsetDelta <= this.#lastOffsetDelta) return
     throw this.#malformedError(
@@ -244,22 +244,23 @@ export class RecordCursor {
   }
 
   #readVarint(end: number, fieldName: string): number {
-    if (!readVarint(this.bytes, this.#read, end)) throw this.#malformedError(`its ${fieldName} is malformed`)
-    return this.#read.value
+    if (!readVarint(this.bytes, this.#varintCursor, end))
+      throw this.#malformedError(`its ${fieldName} is malformed`)
+    return this.#varintCursor.value
   }
 
   /** @returns the length of the skipped field; -1 for null. */
   #skipField(end: number, fieldName: string): number {
-    if (!readVarint(this.bytes, this.#read, end))
+    if (!readVarint(this.bytes, this.#varintCursor, end))
       throw this.#malformedError(`its ${fieldName} length is malformed`)
-    const fieldBytes = this.#read.value
-    const leftBytes = end - this.#read.position
+    const fieldBytes = this.#varintCursor.value
+    const leftBytes = end - this.#varintCursor.position
     if (fieldBytes < -1 || fieldBytes > leftBytes) {
       throw this.#malformedError(
         `its ${fieldName} length is ${fieldBytes}; -1 (null) to ${leftBytes} is possible`,
       )
     }
-    if (fieldBytes > 0) this.#read.position += fieldBytes
+    if (fieldBytes > 0) this.#varintCursor.position += fieldBytes
     return fieldBytes
   }
 
@@ -274,7 +275,7 @@ export class RecordCursor {
   #malformedError(problem: string): VltavaError {
     return new VltavaError(
       'INVALID_RECORD',
-      `Record ${this.#index} of the ${this.recordsCount} in the batch with base offset ${this.#baseOffset} ` +
+      `Record ${this.#recordIndex} of the ${this.recordsCount} in the batch with base offset ${this.#baseOffset} ` +
         `breaks the format: ${problem}.`,
     )
   }

@@ -40,12 +40,12 @@ function wideVarlongBytes(value: number): number {
  */
 export function writeVarint(target: Uint8Array, position: number, value: number): number {
   const zigZag = (value << 1) ^ (value >> 31)
-  if (zigZag >>> 7 !== 0) return writeManyBytes(target, position, zigZag)
+  if (zigZag >>> 7 !== 0) return writeMultiByteVarint(target, position, zigZag)
   target[position] = zigZag
   return position + 1
 }
 
-function writeManyBytes(target: Uint8Array, start: number, zigZag: number): number {
+function writeMultiByteVarint(target: Uint8Array, start: number, zigZag: number): number {
   let position = start
   let rest = zigZag
   while (rest >>> 7 !== 0) {

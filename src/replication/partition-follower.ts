@@ -93,7 +93,7 @@ export class PartitionFollower {
   #flushedOffset: Offset
   #stepState: StepState = 'ready'
   /** The target offset of the truncation or restart in progress. */
-  #stepOffset: Offset = 0
+  #targetOffset: Offset = 0
   /** The highest high watermark received from the leader. It may exceed the local log end offset. */
   #leaderHighWatermark: Offset = 0
   #matchesLeader = false
@@ -185,7 +185,7 @@ export class PartitionFollower {
    */
   truncated(logEndOffset: Offset): void {
     this.#endStep('truncating')
-    assert(logEndOffset <= this.#stepOffset, 'a truncation must reach its offset')
+    assert(logEndOffset <= this.#targetOffset, 'a truncation must reach its offset')
     this.#logStartOffset = Math.min(this.#logStartOffset, logEndOffset)
     this.#logEndOffset = logEndOffset
     this.#flushedOffset = Math.min(this.#flushedOffset, logEndOffset)
@@ -195,9 +195,9 @@ export class PartitionFollower {
 
   restarted(): void {
     this.#endStep('restarting')
-    this.#logStartOffset = this.#stepOffset
-    this.#logEndOffset = this.#stepOffset
-    this.#flushedOffset = this.#stepOffset
+    this.#logStartOffset = this.#targetOffset
+    this.#logEndOffset = this.#targetOffset
+    this.#flushedOffset = this.#targetOffset
     this.#highWatermark = new HighWatermark(this.#highWatermark.offset, this)
   }
 
@@ -277,7 +277,7 @@ export class PartitionFollower {
 
   #beginStep(activity: StepState, offset: Offset): void {
     this.#stepState = activity
-    this.#stepOffset = offset
+    this.#targetOffset = offset
   }
 
   #endStep(activity: StepState): void {

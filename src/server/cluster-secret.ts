@@ -20,7 +20,7 @@ export function readClusterSecret({ texts, secretSource = '' }: NodeConfig, log:
   const raw = path === null ? Buffer.from(text ?? '') : readSecretFile(path, secretSource)
   const origin = path === null ? secretSource : `${secretSource}: ${path}`
   const secret = checkedSecret(raw, origin)
-  const ambiguity = findAmbiguity(raw)
+  const ambiguity = findEncodingProblem(raw)
   if (ambiguity === null) return secret
   const advice = 'Give all nodes the same file with one line of plain text, such as 32 random bytes in base64'
   const directory = texts['log.dir']
@@ -65,7 +65,7 @@ function normalizeSecret(raw: Buffer): Uint8Array {
 }
 
 /** Describes an encoding or quoting problem that could make the secret differ from what the operator intended; null if none. */
-function findAmbiguity(raw: Buffer): string | null {
+function findEncodingProblem(raw: Buffer): string | null {
   if (detectEncoding(raw) !== 'utf-8')
     return 'is saved as UTF-16, so that it differs from the same text in UTF-8'
   if (!isUtf8(raw))

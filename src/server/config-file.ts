@@ -177,8 +177,8 @@ function scalarNumber(scalar: Scalar): Value {
   return typeof scalar.value === 'number' ? scalar.value : scalarText(scalar)
 }
 
-const REPLACEMENT = '\ufffd'
+const REPLACEMENT_CHARACTER = '\ufffd'
 
 function hasInvalidBytes(text: string): boolean {
-  return text.includes(REPLACEMENT)
+  return text.includes(REPLACEMENT_CHARACTER)
 }

@@ -94,7 +94,7 @@ export function readConfig(sources: ConfigSources): NodeConfig {
     else texts[name] = given === null ? row.fallback : checkText(row, given)
   }
   const unknownNames = [...unknownFlags(sources.flags), ...unknownVariables(sources.environment)]
-  const config = checkRelations({
+  const config = checkSettingConflicts({
     integers: integers as NodeConfig['integers'],
     texts: texts as NodeConfig['texts'],
     named,
@@ -104,7 +104,7 @@ export function readConfig(sources: ConfigSources): NodeConfig {
   return withHomePaths(config)
 }
 
-function checkRelations(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers'>): NodeConfig {
+function checkSettingConflicts(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers'>): NodeConfig {
   const { integers, texts } = read
   const roles = (texts['process.roles'] ?? '').split(',')
   const config: NodeConfig = {
@@ -162,12 +162,12 @@ function checkRelations(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers'>): No
   return config
 }
 
-const PATHS = ['log.dir', 'cluster.secret.file', ...Object.values(TLS_FILE_SETTINGS)] as const
+const PATH_SETTINGS = ['log.dir', 'cluster.secret.file', ...Object.values(TLS_FILE_SETTINGS)] as const
 
 /** Expands `~` in paths. Shells do not expand it in files, variables and `--name=~/x`. */
 function withHomePaths(config: NodeConfig): NodeConfig {
   const texts = { ...config.texts }
-  for (const name of PATHS) texts[name] = texts[name] === null ? null : homePath(texts[name], name)
+  for (const name of PATH_SETTINGS) texts[name] = texts[name] === null ? null : homePath(texts[name], name)
   return { ...config, texts }
 }
 

@@ -22,7 +22,7 @@ function toPinoFields(fields: LogFields | undefined, taken: ReadonlySet<string>)
   return copy
 }
 
-function adapt(logger: Logger, taken: ReadonlySet<string>): Log {
+function wrapPino(logger: Logger, taken: ReadonlySet<string>): Log {
   return {
     debug: (event, fields) => logger.debug(toPinoFields(fields, taken), event),
     info: (event, fields) => logger.info(toPinoFields(fields, taken), event),
@@ -30,13 +30,13 @@ function adapt(logger: Logger, taken: ReadonlySet<string>): Log {
     error: (event, fields) => logger.error(toPinoFields(fields, taken), event),
     child: (fields) => {
       const bound = toPinoFields(fields, taken)
-      return adapt(logger.child(bound), new Set([...taken, ...Object.keys(bound)]))
+      return wrapPino(logger.child(bound), new Set([...taken, ...Object.keys(bound)]))
     },
   }
 }
 
 /** The warning that log lines were dropped, in pino's format. It is written at any log level. */
-function lostLines(lines: number): string {
+function droppedLinesWarning(lines: number): string {
   return `{"level":"warn"${pino.stdTimeFunctions.isoTime()},"lines":${lines},"event":"log-lines-lost"}\n`
 }
 
@@ -46,7 +46,7 @@ function lostLines(lines: number): string {
  * @param level debug, info, warn, error or silent.
  */
 export function createLogger(level: string): Log {
-  const sink = new LogSink({ fd: openStderr(), lostLines })
+  const sink = new LogSink({ fd: openStderr(), lostLines: droppedLinesWarning })
   const logger = pino(
     {
       level,
@@ -57,5 +57,5 @@ export function createLogger(level: string): Log {
     },
     isatty(STDERR) ? { write: (line: string) => sink.write(readableLine(line)) } : sink,
   )
-  return adapt(logger, PINO_FIELDS)
+  return wrapPino(logger, PINO_FIELDS)
 }

@@ -3,7 +3,7 @@ import { Authorizer } from '../guard/acl/authorizer.ts'
 import { Authenticator } from '../guard/authentication/authenticator.ts'
 import { AuditLog } from '../guard/common/audit-log.ts'
 import { MetadataCache } from '../guard/common/metadata-cache.ts'
-import type { Guard } from '../guard/guard.ts'
+import type { SecurityServices } from '../guard/guard.ts'
 import { QuotaManager } from '../guard/quotas/quota-manager.ts'
 import { CurrentSettings } from '../metadata/settings/current-settings.ts'
 import { budgetBytes } from '../model/memory-budgets.ts'
@@ -13,7 +13,7 @@ import type { Environment } from './node-environment.ts'
 import { createJwtCheck } from './security/jwt-check.ts'
 import { readLoginConfig } from './security/login-config.ts'
 
-export interface GuardOptions {
+export interface SecurityOptions {
   readonly environment: Environment
   readonly config: NodeConfig
   readonly secret: Uint8Array
@@ -21,7 +21,7 @@ export interface GuardOptions {
   readonly broker: () => BrokerNode | null
 }
 
-export function makeGuard(options: GuardOptions): Guard {
+export function makeSecurityServices(options: SecurityOptions): SecurityServices {
   const metadata = new MetadataCache()
   const audit = new AuditLog(options.environment)
   const authorizer = new Authorizer({ ...options.config.rules, metadata, audit })
@@ -30,8 +30,8 @@ export function makeGuard(options: GuardOptions): Guard {
 }
 
 function makeAuthenticator(
-  { environment, config, secret, broker }: GuardOptions,
-  shared: Pick<Guard, 'metadata' | 'audit'>,
+  { environment, config, secret, broker }: SecurityOptions,
+  shared: Pick<SecurityServices, 'metadata' | 'audit'>,
 ): Authenticator {
   const { provider, ...settings } = readLoginConfig(config)
   return new Authenticator({
@@ -46,7 +46,7 @@ function makeAuthenticator(
   })
 }
 
-function makeQuotaManager({ environment, config }: GuardOptions, metadata: MetadataCache): QuotaManager {
+function makeQuotaManager({ environment, config }: SecurityOptions, metadata: MetadataCache): QuotaManager {
   const { clock, log, process } = environment
   const current = new CurrentSettings(config)
   metadata.onImage((image) => void current.onImage(image))

@@ -8,7 +8,7 @@ import type { BrokerIdentity } from '../broker/common/broker-environment.ts'
 import { ControllerNode } from '../controller/controller-node.ts'
 import { nativeAuthorization } from '../guard/acl/native-authorization.ts'
 import { NativeAuthentication } from '../guard/authentication/native-authentication.ts'
-import type { Guard } from '../guard/guard.ts'
+import type { SecurityServices } from '../guard/guard.ts'
 import { NativeQuotas } from '../guard/quotas/native-quotas.ts'
 import { CurrentSettings } from '../metadata/settings/current-settings.ts'
 import { VltavaError } from '../model/errors.ts'
@@ -31,9 +31,9 @@ import { withMemoryDefaults } from './memory-defaults.ts'
 import { downConvert } from './metadata-batch.ts'
 import type { MetricsSource } from './metrics/metric-row.ts'
 import { MetricsEndpoint } from './metrics/metrics-endpoint.ts'
-import { addSurveyHandlers } from './metrics/surveys.ts'
+import { addStatsHandlers } from './metrics/surveys.ts'
 import type { Environment } from './node-environment.ts'
-import { makeGuard } from './node-guard.ts'
+import { makeSecurityServices } from './node-guard.ts'
 import { PeerConnections } from './peer-connections.ts'
 import { brokerSettings, storageSettings } from './role-settings.ts'
 import { type SecuredNetwork, secureNetwork } from './secured-network.ts'
@@ -67,7 +67,7 @@ interface Roles {
 }
 
 interface NodeComponents extends Roles {
-  readonly guard: Guard
+  readonly guard: SecurityServices
   readonly directory: LogDirectory
   readonly listeners: readonly Listener[]
   readonly peers: PeerConnections
@@ -233,7 +233,7 @@ async function assemble(
   const { directory, secret, current } = opened
   const { clock, log } = environment
   const identity = { nodeId: config.integers['node.id'], incarnationId: randomId(environment) }
-  const guard = makeGuard({ ...options, secret, broker: () => roles.broker })
+  const guard = makeSecurityServices({ ...options, secret, broker: () => roles.broker })
   const router = new Router(log, nativeAuthorization(guard.authorizer))
   router.setQuotas(new NativeQuotas(guard.quotas))
   const logins = new NativeAuthentication(guard, router)
@@ -284,7 +284,7 @@ async function assemble(
     addHandlers(logins.wrap(router), roles)
     kafka?.serve(roles.broker!)
     if (roles.broker !== null)
-      addSurveyHandlers(router, { ...options, ...identity, directory, broker: roles.broker })
+      addStatsHandlers(router, { ...options, ...identity, directory, broker: roles.broker })
     options.network?.start(guard.metadata)
     await roles.controller?.start()
     roles.broker?.start()
@@ -333,7 +333,7 @@ function makeRoles(parts: {
   readonly current: CurrentSettings
   readonly peers: PeerConnections
   readonly voters: readonly PeerAddress[]
-  readonly guard: Guard
+  readonly guard: SecurityServices
   readonly identity: BrokerIdentity
 }): Roles {
   const { directory, current, voters, guard, identity } = parts

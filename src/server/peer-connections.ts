@@ -28,7 +28,7 @@ export interface PeerConnectionsOptions {
 /** Keeps one shared, authenticated connection to each other node, opened on first use. Also relays connections between nodes. */
 export class PeerConnections {
   readonly #options: PeerConnectionsOptions
-  readonly #open = new Map<NodeId, Connection>()
+  readonly #connections = new Map<NodeId, Connection>()
   readonly #dialling = new Map<NodeId, Promise<Connection>>()
   readonly #failures: PeerFailureLog
   /** Aborted on close to cancel pending connection attempts, whose timers would keep the process alive. */
@@ -53,7 +53,7 @@ export class PeerConnections {
   connect(nodeId: NodeId, url: string | null = null): Promise<Connection> {
     if (this.#closing.signal.aborted)
       return Promise.reject(new VltavaError('SHUTTING_DOWN', 'The node is stopping.'))
-    const open = this.#open.get(nodeId)
+    const open = this.#connections.get(nodeId)
     if (open?.isOpen === true) return Promise.resolve(open)
     let dialling = this.#dialling.get(nodeId)
     if (dialling === undefined) {
@@ -71,7 +71,7 @@ export class PeerConnections {
    * @throws VltavaError CONNECTION_FAILED, or a handshake error.
    */
   async connectVia(nodeId: NodeId, viaNodeId: NodeId): Promise<Connection> {
-    const carrier = this.#open.get(viaNodeId)
+    const carrier = this.#connections.get(viaNodeId)
     if (carrier === undefined || [nodeId, viaNodeId].includes(this.#options.nodeId))
       throw new VltavaError('CONNECTION_FAILED', `Node ${viaNodeId} cannot relay to node ${nodeId}.`)
     const transport = this.#relays.transportTo(nodeId, carrier)
@@ -83,8 +83,8 @@ export class PeerConnections {
     this.#closing.abort()
     this.#relays.close()
     this.#stallDetector.stop()
-    for (const connection of this.#open.values()) connection.close('SHUTTING_DOWN')
-    this.#open.clear()
+    for (const connection of this.#connections.values()) connection.close('SHUTTING_DOWN')
+    this.#connections.clear()
   }
 
   async #dial(target: {
@@ -133,7 +133,7 @@ export class PeerConnections {
 
   /** Connects only to addresses of authenticated cluster nodes, so a caller cannot use this node as an open proxy. */
   async #dialForRelay(nodeId: NodeId): Promise<Channel> {
-    const open = this.#open.get(nodeId)
+    const open = this.#connections.get(nodeId)
     const url = open === undefined ? undefined : this.#urls.get(open)
     if (open === undefined || url === undefined)
       throw new VltavaError(
@@ -161,9 +161,9 @@ export class PeerConnections {
       connection.close('SHUTTING_DOWN')
       throw new VltavaError('SHUTTING_DOWN', 'The node is stopping.')
     }
-    this.#open.set(nodeId, connection)
+    this.#connections.set(nodeId, connection)
     connection.onClose(() => {
-      if (this.#open.get(nodeId) === connection) this.#open.delete(nodeId)
+      if (this.#connections.get(nodeId) === connection) this.#connections.delete(nodeId)
     })
     const onReplaced = (successor: Connection): void =>
       void this.#register({ ...link, connection: successor })

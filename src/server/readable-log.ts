@@ -3,10 +3,10 @@ import { printable, printableLine } from '../base/printable.ts'
 
 const LEVEL_WIDTH = 5
 
-const PLAIN = /^[\w./:@+-]+$/
+const UNQUOTED_VALUE = /^[\w./:@+-]+$/
 
 function formatValue(value: unknown): string {
-  return typeof value === 'string' && PLAIN.test(value)
+  return typeof value === 'string' && UNQUOTED_VALUE.test(value)
     ? value
     : printableLine(JSON.stringify(value) ?? 'undefined')
 }

@@ -110,7 +110,7 @@ export class LogDirectory {
   readonly #diskSpace: DiskSpaceMonitor
   readonly #partitions = new Map<PartitionKey, TopicPartition>()
   readonly #logs: Map<PartitionKey, PartitionLog>
-  readonly #opening = new Set<PartitionKey>()
+  readonly #openingPartitions = new Set<PartitionKey>()
   /** Newly created logs whose entry in the recovery point checkpoint may not be on disk yet. */
   readonly #uncheckpointed = new Set<PartitionKey>()
   /** The configs of logs that this process has closed cleanly. Their recovery points equal their log end offsets. */
@@ -318,7 +318,7 @@ export class LogDirectory {
       })
       this.#partitions.set(key, partition)
     }
-    if (!this.#files.isRecorded(key)) this.#uncheckpointed.add(key)
+    if (!this.#files.hasRecoveryPoint(key)) this.#uncheckpointed.add(key)
     const log = await this.#openLog({
       ...partition,
       ...options,
@@ -384,7 +384,7 @@ export class LogDirectory {
     if (log === undefined) return
     await log.close()
     this.#logs.delete(key)
-    this.#files.closed(key, log.flushedOffset)
+    this.#files.onLogClosed(key, log.flushedOffset)
     this.#cleanlyClosed.set(key, log.settings)
   }
 
@@ -430,8 +430,8 @@ export class LogDirectory {
     options: Omit<OpenLogOptions, 'recoveryPoint' | 'lowerRecoveryPoint' | 'logStart' | 'wasClosedCleanly'>,
   ): Promise<PartitionLog> {
     const key = partitionKey(options.topicId, options.partition)
-    assert(!this.#logs.has(key) && !this.#opening.has(key), `the log of ${key} is open already`)
-    this.#opening.add(key)
+    assert(!this.#logs.has(key) && !this.#openingPartitions.has(key), `the log of ${key} is open already`)
+    this.#openingPartitions.add(key)
     try {
       const log = await openLog(this.#environment, {
         ...options,
@@ -443,7 +443,7 @@ export class LogDirectory {
       this.#logs.set(key, log)
       return log
     } finally {
-      this.#opening.delete(key)
+      this.#openingPartitions.delete(key)
     }
   }
 

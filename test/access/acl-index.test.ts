@@ -47,10 +47,10 @@ describe('AclIndex', () => {
     expect(allowedOn(name, { name }, { name: '*', permission: 'deny' })).not.toContain('read')
   })
 
-  it('allowsSome: denials -> false only if they cover all that is allowed', () => {
+  it('allowsAnyResource: denials -> false only if they cover all that is allowed', () => {
     const prefix = { pattern: 'prefixed' } as const
     const deny = { permission: 'deny' } as const
-    const some = (...rules: Partial<Acl>[]): boolean => indexOf(rules).allowsSome(ANN, 'read', 'topic')
+    const some = (...rules: Partial<Acl>[]): boolean => indexOf(rules).allowsAnyResource(ANN, 'read', 'topic')
     expect([some(prefix, deny), some({ name: '*' }, deny), some({ principal: 'User:*' })]).toEqual([
       true,
       true,

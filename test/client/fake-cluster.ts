@@ -77,7 +77,7 @@ export class FakePartition {
       const batch = bytes.slice(position, position + sizeBytes)
       stampBatch(batch, 0, { baseOffset: this.logEndOffset, leaderEpoch: this.leaderEpoch })
       this.batches.push(batch)
-      this.producers.written(batch, 0)
+      this.producers.onBatchesWritten(batch, 0)
     })
     return baseOffset
   }

@@ -30,7 +30,7 @@ class Heartbeats {
     this.#image = this.#counting(image)
     const settings = CONTROLLER_DEFAULTS
     const sessions = new BrokerSessions(
-      { clock: new ManualClock(), settings, isLinkDown: () => false, fence: () => Promise.resolve(true) },
+      { clock: new ManualClock(), settings, isDisconnected: () => false, fence: () => Promise.resolve(true) },
       image,
     )
     const run = <Response>(decide: Decide<Response>): Promise<Response> => {

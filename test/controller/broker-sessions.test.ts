@@ -67,7 +67,7 @@ function sessionsOf(
   }
   const isLinkDown = options.isLinkDown ?? (() => false)
   const { settings = SETTINGS } = options
-  const sessions = new BrokerSessions({ clock, settings, isLinkDown, fence }, image)
+  const sessions = new BrokerSessions({ clock, settings, isDisconnected: isLinkDown, fence }, image)
   return { sessions, fenced }
 }
 
@@ -283,11 +283,11 @@ describe('the sessions of brokers', () => {
     const applied = (brokerId: NodeId, offset: number) =>
       sessions.heartbeat({ brokerId, brokerEpoch: epochOf(three, brokerId) }, heartbeatAt(offset))
     applied(2, 9)
-    expect(sessions.appliedByOthers(1)).toBe(0)
+    expect(sessions.minOffsetOfOthers(1)).toBe(0)
     applied(3, 7)
-    expect(sessions.appliedByOthers(1)).toBe(7)
-    expect(sessions.appliedByOthers(2)).toBe(0)
-    expect(sessionsOf(clock, clusterOf([1])).sessions.appliedByOthers(1)).toBe(Number.POSITIVE_INFINITY)
+    expect(sessions.minOffsetOfOthers(1)).toBe(7)
+    expect(sessions.minOffsetOfOthers(2)).toBe(0)
+    expect(sessionsOf(clock, clusterOf([1])).sessions.minOffsetOfOthers(1)).toBe(Number.POSITIVE_INFINITY)
   })
 })
 

@@ -346,7 +346,7 @@ function formationBeside(
       const body = { directoryId, voters, formation: clusterId === null ? null : { clusterId, voters: [] } }
       return { request: async () => ({ body }) } as unknown as Connection
     },
-    prepareToVote: async () => {},
+    createHardState: async () => {},
   })
   return { formation, log, clock }
 }

@@ -2,7 +2,7 @@
 import { type ChildProcess, spawn } from 'node:child_process'
 import { createInterface } from 'node:readline'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { formatToken, tokenTopic } from '../../src/client/common/token.ts'
+import { formatToken, topicIdentity } from '../../src/client/common/token.ts'
 import { startCluster, type TestCluster } from '../../src/testing/index.ts'
 import { REPOSITORY_ROOT } from '../tidy/real-tree.ts'
 import { readDocument } from './documents.ts'
@@ -82,7 +82,7 @@ describe('the guestbook', () => {
   })
 
   it('a cookie that is nonsense, cut or of another cluster -> 400, and a cookie that works', async () => {
-    const topic = tokenTopic('another', { name: TOPIC, topicId: 'A'.repeat(22) })
+    const topic = topicIdentity('another', { name: TOPIC, topicId: 'A'.repeat(22) })
     const foreign = formatToken([{ topic, partition: 0, leaderEpoch: 0, offset: 1 }])
     for (const token of ['<script>', foreign.slice(0, -1), foreign]) {
       const page = await visit(writer, `vltava=${token}`)

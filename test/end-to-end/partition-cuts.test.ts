@@ -81,7 +81,7 @@ describe('three real brokers and their network', () => {
         producer: { deliveryTimeoutMs: STEP_TIMEOUT_MS },
       })
       for (const [number, cut] of CUTS.entries()) {
-        const heal = cluster.network.disturb({ cut })
+        const heal = cluster.network.applyFault({ cut })
         // The cut-off broker has to be replaced or left out while the cut lasts: clients reach all three.
         for (const key of workload.keys) {
           const { type, error } = await probe.send(key, `probe-${number}`)
@@ -102,7 +102,7 @@ describe('three real brokers and their network', () => {
     } finally {
       await cluster.close()
     }
-    expect(cluster.unexpectedEnds).toEqual([])
+    expect(cluster.unexpectedExits).toEqual([])
 
     const { findings, statistics } = checkHistory(recorder.events)
     expect(findings.filter(({ isAllowed }) => !isAllowed)).toEqual([])

@@ -7,7 +7,7 @@ import {
   type TopicCatalog,
   type TopicInfo,
 } from '../../src/groups/context.ts'
-import { type Commit, Group, type LogEnds } from '../../src/groups/group.ts'
+import { type Commit, Group, type LogEndsByPartition } from '../../src/groups/group.ts'
 import { type GroupRecord, type MemberMetadata, StoredGroup } from '../../src/groups/group-records.ts'
 import type { HeartbeatResult } from '../../src/groups/membership.ts'
 import type { ReportedState } from '../../src/groups/reconcile.ts'
@@ -112,14 +112,14 @@ export class TestGroup {
   }
 
   disconnect(memberId: string): void {
-    this.run((ctx) => this.group.active.disconnected(memberId, ctx))
+    this.run((ctx) => this.group.activeMembership.disconnected(memberId, ctx))
   }
 
   /** @returns why members were removed */
   pass(ms: number): readonly string[] {
     this.nowMs += ms
     return this.run((ctx) => {
-      this.group.active.expire(ctx)
+      this.group.activeMembership.expire(ctx)
       return ctx.removed.map(({ memberId, reason }) => `${memberId}: ${reason}`)
     })
   }
@@ -128,7 +128,7 @@ export class TestGroup {
   commit(
     member: Commit['member'],
     offsets: Readonly<Record<number, number>>,
-    { initial = false, rewind = false, topic = 't', ends = new Map() as LogEnds } = {},
+    { initial = false, rewind = false, topic = 't', ends = new Map() as LogEndsByPartition } = {},
   ): readonly (string | null)[] {
     const { topicId } = this.catalog.byName(topic)!
     const positions = Object.entries(offsets).map(([partition, offset]) => ({

@@ -4,8 +4,8 @@ import {
   AHEAD_OF_RECORDS_MAX_MS,
   CLOCK_SKEW_MAX_MS,
   ClockTrust,
-  isConfirmed,
   JUMP_MAX_MS,
+  majorityAgreesWithClock,
   type VoterTime,
 } from '../../src/log/clock-trust.ts'
 
@@ -109,7 +109,8 @@ describe('clock trust: the voters of the quorum', () => {
   })
 
   it('within a minute -> agrees; an exchange that took long proves less', () => {
-    const agrees = (aheadMs: number, tookMs: number) => isConfirmed(NOW, votersOf([aheadMs], tookMs))
+    const agrees = (aheadMs: number, tookMs: number) =>
+      majorityAgreesWithClock(NOW, votersOf([aheadMs], tookMs))
     expect([agrees(CLOCK_SKEW_MAX_MS, 0), agrees(-CLOCK_SKEW_MAX_MS, 0)]).toEqual([true, true])
     expect([agrees(CLOCK_SKEW_MAX_MS + 1, 0), agrees(-CLOCK_SKEW_MAX_MS - 1, 0)]).toEqual([false, false])
     // The clock was read at any time between question and response, so by now it may show 10 s more.
@@ -188,7 +189,7 @@ describe('clock trust: the voters of the quorum', () => {
         const near = drawn.filter(
           ({ aheadMs, isSilent }) => !isSilent && Math.abs(aheadMs) <= CLOCK_SKEW_MAX_MS,
         )
-        if (isConfirmed(NOW, voters)) expect(2 * near.length).toBeGreaterThan(drawn.length)
+        if (majorityAgreesWithClock(NOW, voters)) expect(2 * near.length).toBeGreaterThan(drawn.length)
       }),
     )
   })

@@ -31,8 +31,8 @@ describe('KeyMap', () => {
           model.set(text, Math.max(model.get(text) ?? -1, offset))
         }
         expect(map.count).toBe(model.size)
-        for (const [text, offset] of model) expect(map.latest(placeOf(text))).toBe(offset)
-        expect(map.latest(placeOf('a key that never comes'.repeat(5)))).toBe(-1)
+        for (const [text, offset] of model) expect(map.latestOffset(placeOf(text))).toBe(offset)
+        expect(map.latestOffset(placeOf('a key that never comes'.repeat(5)))).toBe(-1)
       }),
     )
   })
@@ -40,7 +40,7 @@ describe('KeyMap', () => {
   it('an offset beyond 2^53/2 -> kept exactly', () => {
     const map = new KeyMap({ maxBytes: 1024 * 1024, keysMax: 1, seed: SEED })
     map.put(placeOf('k'), Number.MAX_SAFE_INTEGER)
-    expect(map.latest(placeOf('k'))).toBe(Number.MAX_SAFE_INTEGER)
+    expect(map.latestOffset(placeOf('k'))).toBe(Number.MAX_SAFE_INTEGER)
   })
 
   it.each([
@@ -54,8 +54,8 @@ describe('KeyMap', () => {
     expect(count).toBe(map.count)
     expect(count).toBeGreaterThan(15)
     expect(map.put(placeOf(textOf(0)), 10 ** 6)).toBe(true)
-    expect(map.latest(placeOf(textOf(0)))).toBe(10 ** 6)
-    for (let i = 1; i < count; i += 7) expect(map.latest(placeOf(textOf(i)))).toBe(i)
-    expect(map.latest(placeOf(textOf(count)))).toBe(-1)
+    expect(map.latestOffset(placeOf(textOf(0)))).toBe(10 ** 6)
+    for (let i = 1; i < count; i += 7) expect(map.latestOffset(placeOf(textOf(i)))).toBe(i)
+    expect(map.latestOffset(placeOf(textOf(count)))).toBe(-1)
   })
 })

@@ -25,7 +25,7 @@ function verdict(state: ProducerState, bytes: Uint8Array): string {
 function afterEvicting(producers: readonly (readonly [number, number])[]): ProducerState {
   const state = new ProducerState(new ProducerBudget(0))
   for (const [producerId, timestampMs] of [...producers, [2 ** 50, 0] as const]) {
-    state.written(batch(producerId, timestampMs), 0)
+    state.onBatchesWritten(batch(producerId, timestampMs), 0)
     state.evict()
   }
   return state
@@ -48,7 +48,7 @@ describe('producer budget', () => {
         const timestampMs = random.below(50) === 0 ? random.below(1_000) * HOUR_MS : 500 * HOUR_MS + i
         const bytes = batch(random.below(blocks) * PRODUCER_IDS_PER_BLOCK + i, timestampMs, 0, i)
         if (blocks === 3) expect(verdict(log, bytes)).toBe('append')
-        log.written(bytes, i)
+        log.onBatchesWritten(bytes, i)
         stored.push([log, bytes])
         if (random.below(1_000) === 0) log.restore(log.snapshot())
         expect(budget.usedBytes).toBeLessThanOrEqual(budget.limitBytes)
@@ -63,8 +63,8 @@ describe('producer budget', () => {
   it('a flood on one log -> a quiet log keeps its producers', () => {
     const budget = new ProducerBudget(10_000)
     const [quiet, flooded] = [new ProducerState(budget), new ProducerState(budget)]
-    for (let id = 0; id < 10; id++) quiet.written(batch(id, 1), 0)
-    for (let id = 10; id < 2_000; id++) flooded.written(batch(id, 2), 1)
+    for (let id = 0; id < 10; id++) quiet.onBatchesWritten(batch(id, 1), 0)
+    for (let id = 10; id < 2_000; id++) flooded.onBatchesWritten(batch(id, 2), 1)
     expect([quiet.entries.size, verdict(flooded, batch(10, 2))]).toEqual([10, EVICTED])
   })
 
@@ -87,14 +87,14 @@ describe('producer budget', () => {
 
   it('an evicted producer has written again -> the retry of its earlier batch is still refused as evicted', () => {
     const state = afterEvicting([[10, 1_000]])
-    state.written(batch(10, 2_000, 1, 5), 0)
+    state.onBatchesWritten(batch(10, 2_000, 1, 5), 0)
     expect(verdict(state, batch(10, 1_000))).toBe(EVICTED)
   })
 
   it('evictions go on -> older ranges expire all the same', () => {
     const state = afterEvicting([[10, 1_000]])
     state.expire(0)
-    for (const id of [11, 12]) state.written(batch(id, 1_000), 50)
+    for (const id of [11, 12]) state.onBatchesWritten(batch(id, 1_000), 50)
     while (state.evict());
     state.expire(1)
     expect([10, 11].map((id) => verdict(state, batch(id, 1_000)))).toEqual(['append', EVICTED])

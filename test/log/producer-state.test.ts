@@ -14,7 +14,8 @@ const at = (offset: number, producer: Numbers): Uint8Array =>
 /** Producer 7, epoch 1, has six batches of two records: sequences 0 to 11 at the offsets 100 to 111. */
 function sixBatches(): ProducerState {
   const state = new ProducerState()
-  for (let sequence = 0; sequence < 12; sequence += 2) state.written(at(100 + sequence, [7, 1, sequence]), 0)
+  for (let sequence = 0; sequence < 12; sequence += 2)
+    state.onBatchesWritten(at(100 + sequence, [7, 1, sequence]), 0)
   return state
 }
 
@@ -57,13 +58,13 @@ describe('producer state', () => {
     [2 ** 31 - 1, 1],
   ])('TXN-02: two records from sequence %i -> the next is %i', (sequence, next) => {
     const state = new ProducerState()
-    state.written(at(5, [7, 0, sequence]), 0)
+    state.onBatchesWritten(at(5, [7, 0, sequence]), 0)
     expect([sequence, next, next + 1].map((one) => verdict(state, [7, 0, one]))).toEqual([5, 'append', GAP])
   })
 
   it('TXN-02: a follower gets a gap and an older epoch -> it takes them', () => {
     const state = sixBatches()
-    state.written(joined([at(112, [7, 1, 50]), at(114, [7, 0, 9])]), 0)
+    state.onBatchesWritten(joined([at(112, [7, 1, 50]), at(114, [7, 0, 9])]), 0)
     expect([verdict(state, [7, 0, 9]), verdict(state, [7, 0, 11])]).toEqual([114, 'append'])
   })
 
@@ -78,9 +79,9 @@ describe('producer state', () => {
 
   it('queued batches -> they count at once, and no more when their write fails', () => {
     const state = sixBatches()
-    state.queued(at(112, [7, 1, 12]), 0)
-    state.queued(at(114, [7, 1, 14]), 0)
-    state.written(at(112, [7, 1, 12]), 0)
+    state.onAppendQueued(at(112, [7, 1, 12]), 0)
+    state.onAppendQueued(at(114, [7, 1, 14]), 0)
+    state.onBatchesWritten(at(112, [7, 1, 12]), 0)
     const verdicts = (): unknown => [12, 14, 16].map((sequence) => verdict(state, [7, 1, sequence]))
     expect(verdicts()).toEqual([112, 114, 'append'])
     state.dropQueued()
@@ -95,21 +96,23 @@ describe('producer state', () => {
 
   it('a repair brings old batches -> they take their places, and the newest stays the newest', () => {
     const state = new ProducerState()
-    for (const batch of [at(104, [7, 1, 2]), at(102, [7, 1, 0]), at(100, [7, 0, 8])]) state.written(batch, 0)
+    for (const batch of [at(104, [7, 1, 2]), at(102, [7, 1, 0]), at(100, [7, 0, 8])])
+      state.onBatchesWritten(batch, 0)
     expect([0, 2, 4].map((sequence) => verdict(state, [7, 1, sequence]))).toEqual([102, 104, 'append'])
   })
 
   it('TXN-05: expiry -> by the time of the last batch; the producer is unknown then', () => {
     const state = sixBatches()
-    state.written(at(112, [8, 0, 0]), 10)
-    state.written(at(114, [7, 1, 12]), 20)
+    state.onBatchesWritten(at(112, [8, 0, 0]), 10)
+    state.onBatchesWritten(at(114, [7, 1, 12]), 20)
     state.expire(20)
     expect([verdict(state, [8, 0, 40]), verdict(state, [7, 1, 12])]).toEqual(['append', 114])
   })
 
   it('SEC-43: one producer beyond the limit -> the least recently seen are evicted, and their retries refused', () => {
     const state = new ProducerState()
-    for (let id = 0; id <= PRODUCERS_PER_PARTITION_MAX; id++) state.written(at(2 * id, [id, 0, 0]), 0)
+    for (let id = 0; id <= PRODUCERS_PER_PARTITION_MAX; id++)
+      state.onBatchesWritten(at(2 * id, [id, 0, 0]), 0)
     expect(state.entries.size).toBe(17_500)
     expect([0, 2_500, 2_501].map((id) => verdict(state, [id, 0, 0]))).toEqual([EVICTED, EVICTED, 5_002])
   })

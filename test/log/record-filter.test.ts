@@ -2,8 +2,8 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { KeyMap } from '../../src/log/key-map.ts'
 import {
-  addCompactionMark,
-  type CompactionMark,
+  addFinishedCompaction,
+  type FinishedCompaction,
   hasCompactableKey,
   keySlice,
   RecordFilter,
@@ -167,7 +167,7 @@ describe('RecordSurvival', () => {
 })
 
 describe('tombstonesGoBelow', () => {
-  const cleanings: CompactionMark[] = [
+  const cleanings: FinishedCompaction[] = [
     { below: 10, atMs: 1_000 },
     { below: 20, atMs: 2_000 },
   ]
@@ -187,14 +187,14 @@ describe('withCleaning', () => {
     const retentionMs = 1_000
     fc.assert(
       fc.property(fc.array(fc.nat({ max: 120 }), { minLength: 1, maxLength: 300 }), (pauses) => {
-        const all: CompactionMark[] = []
-        let kept: readonly CompactionMark[] = []
+        const all: FinishedCompaction[] = []
+        let kept: readonly FinishedCompaction[] = []
         let nowMs = 0
         for (const [i, pauseMs] of pauses.entries()) {
           nowMs += pauseMs
           const cleaning = { below: i + 1, atMs: nowMs }
           all.push(cleaning)
-          kept = addCompactionMark(kept, { cleaning, deleteRetentionMs: retentionMs })
+          kept = addFinishedCompaction(kept, { cleaning, deleteRetentionMs: retentionMs })
           expect(kept.length).toBeLessThanOrEqual(2 * 32 + 3)
           const at = { nowMs, deleteRetentionMs: retentionMs }
           expect(tombstoneHorizon(kept, at)).toBeLessThanOrEqual(tombstoneHorizon(all, at))

@@ -31,8 +31,8 @@ describe('the liveness of a broker', () => {
 
   it('a closed link starts the grace, once', () => {
     const liveness = tracked()
-    liveness.linkClosed(1, 1_100)
-    liveness.linkClosed(1, 1_300)
+    liveness.onDisconnect(1, 1_100)
+    liveness.onDisconnect(1, 1_300)
     expect(dueAt(liveness)).toBe(1_350)
     expect(liveness.expired(1_400)).toEqual([
       {
@@ -45,19 +45,19 @@ describe('the liveness of a broker', () => {
 
   it.each<[string, (liveness: BrokerLiveness) => void, number | null]>([
     ['a heartbeat of the same run', (liveness) => liveness.heartbeat(RUN, 1_200), 4_200],
-    ['the link of the same incarnation', (liveness) => liveness.linkRestored(1), 4_000],
+    ['the link of the same incarnation', (liveness) => liveness.onReconnect(1), 4_000],
     ['a new run', (liveness) => liveness.track({ brokerId: 1, brokerEpoch: 20 }, 1_200), 4_200],
     ['the fencing', (liveness) => liveness.forget(1), null],
   ])('the grace ends with %s', (_what, event, dueAtMs) => {
     const liveness = tracked()
-    liveness.linkClosed(1, 1_100)
+    liveness.onDisconnect(1, 1_100)
     event(liveness)
     expect(liveness.nextDueAtMs()).toBe(dueAtMs)
   })
 
   it('a heartbeat of another run proves nothing', () => {
     const liveness = tracked()
-    liveness.linkClosed(1, 1_100)
+    liveness.onDisconnect(1, 1_100)
     liveness.heartbeat({ brokerId: 1, brokerEpoch: 9 }, 1_200)
     liveness.heartbeat({ brokerId: 2, brokerEpoch: 10 }, 1_200)
     expect(dueAt(liveness)).toBe(1_350)
@@ -65,16 +65,16 @@ describe('the liveness of a broker', () => {
 
   it('the session still ends when the grace would last longer', () => {
     const liveness = tracked()
-    liveness.linkClosed(1, 3_900)
+    liveness.onDisconnect(1, 3_900)
     expect(dueAt(liveness)).toBe(4_000)
     expect(liveness.expired(4_200)).toMatchObject([{ evidence: 'heartbeat-missed' }])
   })
 
   it('events of brokers that are not tracked are ignored', () => {
     const liveness = tracked()
-    liveness.linkClosed(7, 1_000)
-    liveness.linkRestored(7)
-    liveness.applied(7, 5)
+    liveness.onDisconnect(7, 1_000)
+    liveness.onReconnect(7)
+    liveness.recordAppliedOffset(7, 5)
     liveness.forget(7)
     expect(liveness.appliedOffset(7)).toBe(0)
     expect(dueAt(liveness)).toBe(4_000)
@@ -83,8 +83,8 @@ describe('the liveness of a broker', () => {
   it('the applied offset never falls', () => {
     const liveness = tracked()
     expect(liveness.appliedOffset(1)).toBe(0)
-    liveness.applied(1, 8)
-    liveness.applied(1, 5)
+    liveness.recordAppliedOffset(1, 8)
+    liveness.recordAppliedOffset(1, 5)
     expect(liveness.appliedOffset(1)).toBe(8)
   })
 
@@ -92,7 +92,7 @@ describe('the liveness of a broker', () => {
     const liveness = tracked()
     liveness.track({ brokerId: 2, brokerEpoch: 11 }, 500)
     expect(liveness.nextDueAtMs()).toBe(3_500)
-    liveness.linkClosed(1, 1_100)
+    liveness.onDisconnect(1, 1_100)
     expect(liveness.nextDueAtMs()).toBe(1_350)
     expect(liveness.expired(9_000).map(({ brokerId }) => brokerId)).toEqual([1, 2])
   })

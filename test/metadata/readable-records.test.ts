@@ -5,7 +5,7 @@ import {
   checkMetadataVersion,
   downgradeRecords,
   indexFormats,
-  type NodesBelow,
+  type NodesBelowVersion,
   nodesBelow,
   recordsForVersion,
   versionNeeded,
@@ -30,12 +30,12 @@ function fencing(kind: Cause['kind'], shuttingDown = false): MetadataRecord {
   return { type: 'broker-fencing-changed', ...state, cause: { ...CAUSE, kind } }
 }
 
-function readable(records: readonly MetadataRecord[], below: NodesBelow): readonly MetadataRecord[] {
+function readable(records: readonly MetadataRecord[], below: NodesBelowVersion): readonly MetadataRecord[] {
   return downgradeRecords(records, below, FORMS)
 }
 
 /** Node 1 reads everything, node 2 up to a version. */
-function secondReads(version: number): NodesBelow {
+function secondReads(version: number): NodesBelowVersion {
   return (wanted) => (wanted > version ? [2] : [])
 }
 

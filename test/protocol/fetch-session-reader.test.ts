@@ -79,8 +79,8 @@ describe('FetchSessionReader with a broker that keeps sessions', () => {
 
   it('touched: it waits for a request, and is stated where it says something else now', () => {
     const { reader, positions, next } = opened()
-    reader.markTouched(A)
-    reader.markTouched(B)
+    reader.markMaybeChanged(A)
+    reader.markMaybeChanged(B)
     positions.set(A, 1)
     expect(reader.pruneDue((key) => positions.get(key) ?? null)).toBe(false)
     expect(next().updates).toEqual([{ key: A, fetchState: 1 }])

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { EpochHistory } from '../../src/log/epoch-history.ts'
-import { checkToken } from '../../src/replication/token-check.ts'
+import { checkTokenPosition } from '../../src/replication/token-check.ts'
 
 // Epoch 1 wrote offsets 10 to 19 and epoch 3 offsets 20 to 29. The replica is in epoch 5, which has written nothing.
 const epochs = new EpochHistory([
@@ -9,7 +9,7 @@ const epochs = new EpochHistory([
 ])
 const LOG = { logStartOffset: 10, highWatermark: 25, logEndOffset: 30, leaderEpoch: 5, epochs }
 
-describe('checkToken at a follower, a new leader, and a leader whose past is final', () => {
+describe('checkTokenPosition at a follower, a new leader, and a leader whose past is final', () => {
   it.each([
     ['deleted', 0, 10, 'met met met'],
     ['the last of an epoch', 1, 20, 'met met met'],
@@ -25,8 +25,8 @@ describe('checkToken at a follower, a new leader, and a leader whose past is fin
     ['without an epoch, beyond the end', -1, 31, 'behind behind lost'],
   ])('%s', (_, leaderEpoch, offset, expected) => {
     const leaders = [null, { areOldEpochsFinal: false }, { areOldEpochsFinal: true }]
-    expect(leaders.map((leader) => checkToken({ leaderEpoch, offset }, { ...LOG, leader })).join(' ')).toBe(
-      expected,
-    )
+    expect(
+      leaders.map((leader) => checkTokenPosition({ leaderEpoch, offset }, { ...LOG, leader })).join(' '),
+    ).toBe(expected)
   })
 })

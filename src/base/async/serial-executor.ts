@@ -11,7 +11,7 @@ export class ExecutorClosedError extends Error {
 /** Runs asynchronous tasks one at a time, in order. A failed task rejects its own promise; later tasks still run. */
 export class SerialExecutor {
   readonly #waitingMax: number
-  readonly #waiting: (() => Promise<void>)[] = []
+  readonly #queuedTasks: (() => Promise<void>)[] = []
   #running = false
   #closed = false
   #idle = deferred<void>()
@@ -25,11 +25,11 @@ export class SerialExecutor {
   /** @throws ExecutorFullError, ExecutorClosedError (as rejections; the task then never starts). */
   run<T>(task: () => Promise<T>): Promise<T> {
     if (this.#closed) return Promise.reject(new ExecutorClosedError('the executor is closed'))
-    if (this.#waiting.length >= this.#waitingMax) {
+    if (this.#queuedTasks.length >= this.#waitingMax) {
       return Promise.reject(new ExecutorFullError(`${this.#waitingMax} tasks are waiting already`))
     }
     const result = deferred<T>()
-    this.#waiting.push(async () => {
+    this.#queuedTasks.push(async () => {
       try {
         result.resolve(await task())
       } catch (error) {
@@ -39,7 +39,7 @@ export class SerialExecutor {
     if (!this.#running) {
       this.#running = true
       this.#idle = deferred<void>()
-      this.#next()
+      this.#runNext()
     }
     return result.promise
   }
@@ -50,16 +50,16 @@ export class SerialExecutor {
     return this.#idle.promise
   }
 
-  #next(): void {
-    const task = this.#waiting.shift()
+  #runNext(): void {
+    const task = this.#queuedTasks.shift()
     if (task === undefined) {
       this.#running = false
       this.#idle.resolve()
       return
     }
     task().then(
-      () => this.#next(),
-      () => this.#next(),
+      () => this.#runNext(),
+      () => this.#runNext(),
     )
   }
 }

@@ -3,7 +3,7 @@ import type { Clock, Timer } from '../clock.ts'
 /** Sleeps that `wake` and `stop` can end early. */
 export class Sleeper {
   readonly #clock: Clock
-  readonly #sleeping = new Map<() => void, Timer>()
+  readonly #pendingSleeps = new Map<() => void, Timer>()
   #stopped = false
 
   constructor(clock: Clock) {
@@ -15,7 +15,7 @@ export class Sleeper {
   }
 
   get size(): number {
-    return this.#sleeping.size
+    return this.#pendingSleeps.size
   }
 
   /** Resolves after the delay, or immediately once stopped. */
@@ -23,17 +23,17 @@ export class Sleeper {
     if (this.#stopped) return Promise.resolve()
     return new Promise((resolve) => {
       const timer = this.#clock.setTimer(delayMs, () => {
-        this.#sleeping.delete(resolve)
+        this.#pendingSleeps.delete(resolve)
         resolve()
       })
-      this.#sleeping.set(resolve, timer)
+      this.#pendingSleeps.set(resolve, timer)
     })
   }
 
   /** Ends the current sleeps early. Later sleeps are not affected. */
   wake(): void {
-    const sleeping = [...this.#sleeping]
-    this.#sleeping.clear()
+    const sleeping = [...this.#pendingSleeps]
+    this.#pendingSleeps.clear()
     for (const [resolve, timer] of sleeping) {
       timer.cancel()
       resolve()

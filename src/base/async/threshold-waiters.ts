@@ -10,33 +10,33 @@ interface Waiter {
 export class ThresholdWaiters {
   readonly #clock: Clock
   readonly #waiters = new Set<Waiter>()
-  #reached: number
+  #currentValue: number
 
   constructor(clock: Clock, reached = 0) {
     this.#clock = clock
-    this.#reached = reached
+    this.#currentValue = reached
   }
 
   /** Resolves when the value reaches the threshold or the timeout expires. Waiters resolve in call order. */
   when(threshold: number, timeoutMs: number): Promise<void> {
-    if (threshold <= this.#reached) return Promise.resolve()
+    if (threshold <= this.#currentValue) return Promise.resolve()
     return new Promise((resolve) => {
-      const timer = this.#clock.setTimer(timeoutMs, () => this.#settle(waiter))
+      const timer = this.#clock.setTimer(timeoutMs, () => this.#resolveWaiter(waiter))
       const waiter: Waiter = { threshold, timer, resolve }
       this.#waiters.add(waiter)
     })
   }
 
   reached(value: number): void {
-    this.#reached = value
-    for (const waiter of this.#waiters) if (waiter.threshold <= value) this.#settle(waiter)
+    this.#currentValue = value
+    for (const waiter of this.#waiters) if (waiter.threshold <= value) this.#resolveWaiter(waiter)
   }
 
   close(): void {
-    for (const waiter of this.#waiters) this.#settle(waiter)
+    for (const waiter of this.#waiters) this.#resolveWaiter(waiter)
   }
 
-  #settle(waiter: Waiter): void {
+  #resolveWaiter(waiter: Waiter): void {
     this.#waiters.delete(waiter)
     waiter.timer.cancel()
     waiter.resolve()

@@ -19,9 +19,9 @@ const SHUTDOWN_POLL_MS = 20
  * How long a stopping broker waits for a controller majority, without which no leadership can move. Long enough for an election
  * or a one-second stall; Docker kills after 10 s.
  */
-const NO_MAJORITY_MAX_MS = 2_000
+const QUORUM_WAIT_MAX_MS = 2_000
 /** The heartbeat timeout during shutdown. It leaves time to query the other controllers afterwards. */
-const SHUTDOWN_HEARTBEAT_MAX_MS = NO_MAJORITY_MAX_MS / 2
+const SHUTDOWN_HEARTBEAT_MAX_MS = QUORUM_WAIT_MAX_MS / 2
 
 export const UNREGISTERED_REASON =
   'an operator unregistered this broker; a new start registers it as a new one'
@@ -119,8 +119,8 @@ export class BrokerLifecycle {
       const majorityAtMs = Math.max(startedAtMs, this.#respondedAtMs, link.majorityAtMs)
       if (nowMs - startedAtMs >= timeoutMs) {
         reason = `the leaderships did not move within controlled.shutdown.timeout.ms (${timeoutMs} ms)`
-      } else if (nowMs - majorityAtMs >= NO_MAJORITY_MAX_MS) {
-        reason = `no majority of the controllers has answered for ${NO_MAJORITY_MAX_MS} ms, and nothing else can move the leaderships`
+      } else if (nowMs - majorityAtMs >= QUORUM_WAIT_MAX_MS) {
+        reason = `no majority of the controllers has answered for ${QUORUM_WAIT_MAX_MS} ms, and nothing else can move the leaderships`
       } else {
         await link.pause(SHUTDOWN_POLL_MS)
         this.heartbeatNow()

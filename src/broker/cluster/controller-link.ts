@@ -77,8 +77,8 @@ export class ControllerLink {
   /** The voter that relayed the last connection to the controller; null if that was direct. */
   #lastViaNodeId: NodeId | null = null
   #discovery: Promise<Route | null> | null = null
-  #stopWatching: () => void = () => {}
-  #majorityAtMs = Number.NEGATIVE_INFINITY
+  #removeCloseListener: () => void = () => {}
+  #majorityRespondedAtMs = Number.NEGATIVE_INFINITY
   readonly #sleeper: Sleeper
   readonly #inFlight = new Map<(reason: string) => void, Route>()
   readonly #voterErrors = new Map<NodeId, string>()
@@ -107,7 +107,7 @@ export class ControllerLink {
 
   /** When a majority of the voters last responded to controller discovery. */
   get majorityAtMs(): number {
-    return this.#majorityAtMs
+    return this.#majorityRespondedAtMs
   }
 
   /**
@@ -140,7 +140,7 @@ export class ControllerLink {
         if (isDelayedByLink(lastError)) throw lastError
         const moved = lastError.code === 'NOT_CONTROLLER' || lastError.code === 'CONNECTION_FAILED'
         if (moved || lastError.code === 'CONNECTION_LOST' || lastError.code === 'REQUEST_TIMED_OUT') {
-          this.#forget(active)
+          this.#deactivateRoute(active)
         }
         if (lastError.code === 'REQUEST_TIMED_OUT' && active.viaNodeId !== null) this.#relay.discard(active)
         if (!moved || !lastError.definite) throw lastError
@@ -184,7 +184,7 @@ export class ControllerLink {
     })
   }
 
-  #forget(active: Route): void {
+  #deactivateRoute(active: Route): void {
     if (this.#activeRoute === active) this.#activeRoute = null
   }
 
@@ -198,8 +198,8 @@ export class ControllerLink {
     }
     this.#lastViaNodeId = viaNodeId
     this.#activeRoute = route
-    this.#stopWatching()
-    this.#stopWatching = connection.onClose(() => this.#forget(route))
+    this.#removeCloseListener()
+    this.#removeCloseListener = connection.onClose(() => this.#deactivateRoute(route))
     if (viaNodeId === null) return route
     for (const [abort, old] of [...this.#inFlight])
       if (old.controllerId === controllerId && old.connection !== connection)
@@ -231,7 +231,7 @@ export class ControllerLink {
           if (reply !== null && reply.controllerId !== null && (best === null || reply.term > best.term))
             best = { controllerId: reply.controllerId, term: reply.term }
           const isMajority = 2 * responded > votersCount
-          if (isMajority) this.#majorityAtMs = this.#environment.clock.monotonicMs()
+          if (isMajority) this.#majorityRespondedAtMs = this.#environment.clock.monotonicMs()
           if (left === 0 || (best !== null && isMajority)) resolve(best)
         }, reject)
       }

@@ -45,7 +45,7 @@ export class ControllerRelay {
   readonly #sleeper: Sleeper
   #attempt: RelayAttempt | null = null
   /** Relayed connections on which a request timed out. They are closed without waiting for their other requests. */
-  readonly #timedOut = new WeakSet<Route>()
+  readonly #timedOutRoutes = new WeakSet<Route>()
 
   constructor(options: ControllerRelayOptions) {
     this.#options = options
@@ -73,7 +73,7 @@ export class ControllerRelay {
 
   /** Stops reusing a relay after a request timeout, which the relaying voter may have caused. */
   discard(route: Route): void {
-    this.#timedOut.add(route)
+    this.#timedOutRoutes.add(route)
     if (this.#attempt?.route === route) this.#attempt = null
   }
 
@@ -112,7 +112,8 @@ export class ControllerRelay {
     let directProbes = 0
     let unusedChecks = 0
     const isNeeded = (): boolean =>
-      unusedChecks < UNUSED_CHECKS_MAX || (connection.requestsInFlight > 0 && !this.#timedOut.has(route))
+      unusedChecks < UNUSED_CHECKS_MAX ||
+      (connection.requestsInFlight > 0 && !this.#timedOutRoutes.has(route))
     while (connection.isOpen && isNeeded()) {
       await this.#sleeper.sleep(CHECK_INTERVAL_MS)
       if (this.#sleeper.isStopped) break

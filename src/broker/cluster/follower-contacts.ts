@@ -5,14 +5,14 @@ import type { FollowerHealth } from '../../replication/follower-progress.ts'
 /** At most this much of the time between two ticks counts as follower silence. The rest is a stall of this process. */
 const TICK_GAP_MAX_MS = 1_000
 /** A follower counts as down after this much silence, or a multiple of replica.fetch.wait.max.ms if that is longer. */
-const GONE_AFTER_MIN_MS = 2_000
-const GONE_AFTER_WAITS = 3
+const DOWN_AFTER_MIN_MS = 2_000
+const DOWN_AFTER_FETCH_WAITS = 3
 /** A follower that is silent for this long plus replica.fetch.wait.max.ms is probed for reachability. */
 const PROBE_AFTER_MS = 500
 
 interface Contact {
   readonly heardAtMs: number
-  readonly isFull: boolean
+  readonly isDiskFull: boolean
 }
 
 export interface FollowerContactsOptions {
@@ -39,11 +39,11 @@ export class FollowerContacts implements FollowerHealth {
   }
 
   get goneAfterMs(): number {
-    return Math.max(GONE_AFTER_MIN_MS, GONE_AFTER_WAITS * this.#options.fetchWaitMaxMs())
+    return Math.max(DOWN_AFTER_MIN_MS, DOWN_AFTER_FETCH_WAITS * this.#options.fetchWaitMaxMs())
   }
 
   recordContact(replicaId: NodeId, isFull: boolean): void {
-    this.#contacts.set(replicaId, { heardAtMs: this.#nowMs, isFull })
+    this.#contacts.set(replicaId, { heardAtMs: this.#nowMs, isDiskFull: isFull })
   }
 
   /** Call it several times a second, after pending socket input has been read. */
@@ -58,7 +58,7 @@ export class FollowerContacts implements FollowerHealth {
   }
 
   isFull(replicaId: NodeId): boolean {
-    return this.#contacts.get(replicaId)?.isFull ?? false
+    return this.#contacts.get(replicaId)?.isDiskFull ?? false
   }
 
   /** Calls `onSilent` if any of these followers, which commits are waiting for, is silent. */

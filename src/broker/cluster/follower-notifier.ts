@@ -20,7 +20,7 @@ export interface FollowerNotifierOptions {
 export class FollowerNotifier {
   readonly #options: FollowerNotifierOptions
   /** Pending notifications by follower, kept until the connection has opened or failed. */
-  readonly #unsent = new Map<NodeId, Map<PartitionKey, AwaitedPartition>>()
+  readonly #pendingByFollower = new Map<NodeId, Map<PartitionKey, AwaitedPartition>>()
 
   constructor(options: FollowerNotifierOptions) {
     this.#options = options
@@ -28,7 +28,7 @@ export class FollowerNotifier {
 
   /** The notification may be lost; the leader repeats it while a commit waits for the follower. */
   notify(followerId: NodeId, awaited: AwaitedPartition): void {
-    const unsent = this.#unsent.get(followerId) ?? this.#startBatch(followerId)
+    const unsent = this.#pendingByFollower.get(followerId) ?? this.#startBatch(followerId)
     if (unsent.size < PARTITIONS_PER_REQUEST_MAX)
       unsent.set(partitionKey(awaited.topicId, awaited.partition), awaited)
   }
@@ -36,10 +36,10 @@ export class FollowerNotifier {
   #startBatch(followerId: NodeId): Map<PartitionKey, AwaitedPartition> {
     const { clock, connect } = this.#options
     const unsent = new Map<PartitionKey, AwaitedPartition>()
-    this.#unsent.set(followerId, unsent)
+    this.#pendingByFollower.set(followerId, unsent)
     clock.afterPendingIo(() => {
       connect(followerId)
-        .finally(() => this.#unsent.delete(followerId))
+        .finally(() => this.#pendingByFollower.delete(followerId))
         .then((connection) => {
           const partitions = [...unsent.values()].map((awaited) => ({ ...awaited, highWatermark: 0 }))
           connection.notify(highWatermarkNote, { partitions })

@@ -10,7 +10,7 @@ import { describeReplicas } from '../../protocol/describe-replicas.ts'
 
 /** The time limit for connect, handshake and response together. */
 const PROBE_TIMEOUT_MS = 1_000
-const PAUSE_MS = 1_000
+const PROBE_PAUSE_MS = 1_000
 
 /** The errors that mean no response. Any other error came from the peer, which is therefore reachable. */
 const NO_RESPONSE_ERRORS: ReadonlySet<ErrorName> = new Set([
@@ -61,15 +61,15 @@ export class PeerProber {
   async #run(): Promise<void> {
     do {
       const peers = this.#options.peers()
-      this.#forgetOthers(peers)
+      this.#forgetFormerPeers(peers)
       await Promise.all(peers.map(async (nodeId) => this.#record(nodeId, await this.#probe(nodeId))))
-      await this.#sleeper.sleep(PAUSE_MS)
+      await this.#sleeper.sleep(PROBE_PAUSE_MS)
     } while (this.#unreachable.size > 0 && !this.#sleeper.isStopped)
     this.#isRunning = false
   }
 
   /** Forgets brokers that stopped serving, without logging them as reachable. */
-  #forgetOthers(peers: readonly NodeId[]): void {
+  #forgetFormerPeers(peers: readonly NodeId[]): void {
     const gone = [...this.#unreachable].filter((nodeId) => !peers.includes(nodeId))
     for (const nodeId of gone) this.#unreachable.delete(nodeId)
     if (gone.length > 0) this.#options.onChanged()

@@ -16,7 +16,7 @@ export interface VoterTimesOptions {
 
 export class VoterTimes {
   readonly #options: VoterTimesOptions
-  readonly #aborts = new Set<() => void>()
+  readonly #abortCallbacks = new Set<() => void>()
   #isStopped = false
 
   constructor(options: VoterTimesOptions) {
@@ -38,11 +38,11 @@ export class VoterTimes {
     return new Promise((resolve) => {
       const end = (): void => {
         timer.cancel()
-        this.#aborts.delete(end)
+        this.#abortCallbacks.delete(end)
         resolve(times())
       }
       const timer = clock.setTimer(TIMEOUT_MS, end)
-      this.#aborts.add(end)
+      this.#abortCallbacks.add(end)
       for (const voter of voters) {
         this.#queryVoter(voter).then((response) => {
           responses.set(voter.nodeId, response)
@@ -54,7 +54,7 @@ export class VoterTimes {
 
   stop(): void {
     this.#isStopped = true
-    for (const abort of [...this.#aborts]) abort()
+    for (const abort of [...this.#abortCallbacks]) abort()
   }
 
   async #queryVoter({ nodeId, url }: ControllerAddress): Promise<VoterTime['response']> {

@@ -30,7 +30,7 @@ import { type MemberLink, memberKey } from './member-links.ts'
 /** Caps the heartbeat interval, so that a member's session survives two lost heartbeats. */
 const HEARTBEATS_PER_SESSION_MIN = 3
 /** Waking the process costs more than handling a heartbeat, so members' heartbeats are aligned to this many time slots. */
-const WAKES_PER_HEARTBEAT_INTERVAL = 20
+const SLOTS_PER_HEARTBEAT_INTERVAL = 20
 
 export interface GroupCoordinatorOptions extends CoordinatorFinderOptions, LogEndLookupOptions {
   readonly registry: PartitionRegistry
@@ -107,7 +107,7 @@ export class GroupCoordinator {
     for (const { groups, hasEnded } of this.#shards.values())
       if (!hasEnded)
         for (const group of groups)
-          if (!withMembersOnly || group.active.size > 0) yield group.view(this.#catalog)
+          if (!withMembersOnly || group.activeMembership.size > 0) yield group.view(this.#catalog)
   }
 
   /** The heartbeat interval for a response that is sent now. */
@@ -118,7 +118,7 @@ export class GroupCoordinator {
       settings.sessionTimeoutMs / HEARTBEATS_PER_SESSION_MIN,
     )
     return Math.ceil(
-      intervalMs - (environment.clock.monotonicMs() % (intervalMs / WAKES_PER_HEARTBEAT_INTERVAL)),
+      intervalMs - (environment.clock.monotonicMs() % (intervalMs / SLOTS_PER_HEARTBEAT_INTERVAL)),
     )
   }
 
@@ -213,7 +213,7 @@ export class GroupCoordinator {
   }
 
   list(partition: PartitionIndex): Promise<readonly ListedGroup[]> {
-    return this.#shardAt(partition).list(({ groupId, kind, active }) => ({
+    return this.#shardAt(partition).list(({ groupId, kind, activeMembership: active }) => ({
       groupId,
       kind,
       state: active.state,

@@ -65,7 +65,7 @@ export class GroupMemory {
   update(group: Group, haveMembersChanged: boolean): void {
     const charge = this.#usage.get(group) ?? { groupBytes: 0, membersBytes: 0, members: 0 }
     if (charge.groupBytes === 0) this.#usage.set(group, charge)
-    const { memoryBytes, active } = group
+    const { memoryBytes, activeMembership: active } = group
     this.#groups.usedBytes += memoryBytes - charge.groupBytes
     charge.groupBytes = memoryBytes
     if (!haveMembersChanged && active.size === charge.members) return

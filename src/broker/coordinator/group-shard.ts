@@ -12,7 +12,7 @@ import type {
   SyncResult,
 } from '../../groups/classic-requests.ts'
 import { type CoordinatorContext, newContext, type TopicCatalog } from '../../groups/context.ts'
-import { type Commit, type CommitError, Group, type LogEnds } from '../../groups/group.ts'
+import { type Commit, type CommitError, Group, type LogEndsByPartition } from '../../groups/group.ts'
 import { StoredGroup } from '../../groups/group-records.ts'
 import type { Heartbeat, HeartbeatResult, LeaveRequest } from '../../groups/membership.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -56,10 +56,10 @@ export class GroupShard {
   readonly #options: GroupShardOptions
   readonly #groups = new Map<string, Group>()
   readonly #writer: GroupWriter
-  readonly #links = new MemberLinks((groupId, memberId) => this.#disconnected(groupId, memberId))
-  readonly #waiting = new WaitingRequests()
+  readonly #memberLinks = new MemberLinks((groupId, memberId) => this.#disconnected(groupId, memberId))
+  readonly #waitingRequests = new WaitingRequests()
   readonly #sleeper: Sleeper
-  readonly #expiry: WakeTimer
+  readonly #expiryTimer: WakeTimer
   #isLoaded = false
   #loadError: VltavaError | null = null
 
@@ -70,7 +70,7 @@ export class GroupShard {
     this.#writer = new GroupWriter(options)
     this.#sleeper = new Sleeper(clock)
     // Process pending I/O first: after an event loop stall, heartbeats are still unread.
-    this.#expiry = new WakeTimer(clock, () => clock.afterPendingIo(() => this.#expireMembers()))
+    this.#expiryTimer = new WakeTimer(clock, () => clock.afterPendingIo(() => this.#expireMembers()))
   }
 
   get isLoading(): boolean {
@@ -100,7 +100,7 @@ export class GroupShard {
       const ctx = this.#newContext()
       const group = new Group(groupId, stored, ctx)
       this.#applyEffects(group, ctx)
-      this.#expireAt(group.active.dueMs())
+      this.#expireAt(group.activeMembership.dueMs())
     }
     this.#isLoaded = true
     const tookMs = Math.round(environment.clock.monotonicMs() - startMs)
@@ -129,14 +129,14 @@ export class GroupShard {
     return this.apply(groupId, (group, ctx) => {
       const result = group.heartbeat(request, ctx)
       this.#groups.set(groupId, group)
-      this.#links.attach(groupId, memberId, link)
+      this.#memberLinks.attach(groupId, memberId, link)
       this.#expireAt(group.members.dueMs(memberId))
       return result
     })
   }
 
   leave(groupId: string, request: LeaveRequest): Promise<void> {
-    this.#links.detach(groupId, request.memberId)
+    this.#memberLinks.detach(groupId, request.memberId)
     return this.apply(groupId, (group, ctx) => group.members.leave(request, ctx))
   }
 
@@ -165,12 +165,16 @@ export class GroupShard {
   removeMembers(groupId: string, names: readonly MemberIdentity[]): Promise<readonly (VltavaError | null)[]> {
     return this.apply(groupId, (group, ctx) => {
       const outcomes = group.removeMembers(names, ctx)
-      this.#expireAt(group.active.dueMs())
+      this.#expireAt(group.activeMembership.dueMs())
       return outcomes
     })
   }
 
-  commit(groupId: string, request: Commit, ends: LogEnds): Promise<readonly (CommitError | null)[]> {
+  commit(
+    groupId: string,
+    request: Commit,
+    ends: LogEndsByPartition,
+  ): Promise<readonly (CommitError | null)[]> {
     this.#admitGroup(groupId)
     return this.apply(groupId, (group, ctx) => group.commit(request, ends, ctx))
   }
@@ -201,10 +205,10 @@ export class GroupShard {
 
   stop(): void {
     this.#sleeper.stop()
-    this.#expiry.cancel()
+    this.#expiryTimer.cancel()
     this.#writer.stop()
-    this.#links.detachAll()
-    this.#waiting.rejectAll()
+    this.#memberLinks.detachAll()
+    this.#waitingRequests.rejectAll()
     for (const group of this.#groups.values()) this.#options.memory.release(group)
   }
 
@@ -226,7 +230,10 @@ export class GroupShard {
 
   #admitMember(groupId: string, name: MemberIdentity): void {
     this.#admitGroup(groupId)
-    this.#options.memory.admitMember(groupId, () => this.find(groupId)?.active.includes(name) ?? false)
+    this.#options.memory.admitMember(
+      groupId,
+      () => this.find(groupId)?.activeMembership.includes(name) ?? false,
+    )
   }
 
   #admitGroup(groupId: string): void {
@@ -259,10 +266,10 @@ export class GroupShard {
     operation: (group: Group, requestId: RequestId, ctx: CoordinatorContext) => void,
   ): Promise<T> {
     try {
-      return await this.#waiting.wait<T>((requestId) =>
+      return await this.#waitingRequests.wait<T>((requestId) =>
         this.#applyNow(groupId, (group, ctx) => {
           operation(group, requestId, ctx)
-          this.#expireAt(group.active.dueMs())
+          this.#expireAt(group.activeMembership.dueMs())
         }),
       )
     } finally {
@@ -274,7 +281,7 @@ export class GroupShard {
    * Tracks the connection of a classic-protocol member. Not to be called inside `#applyNow`, which a closed connection re-enters.
    */
   #attachClassic(groupId: string, { memberId }: MemberIdentity, link: MemberLink): void {
-    if (this.find(groupId)?.classic?.has(memberId)) this.#links.attach(groupId, memberId, link)
+    if (this.find(groupId)?.classic?.has(memberId)) this.#memberLinks.attach(groupId, memberId, link)
   }
 
   #applyNow<T>(groupId: string, operation: Operation<T>): T {
@@ -302,28 +309,28 @@ export class GroupShard {
       if (type === 'offset' && value !== null) counts.commits++
       else if (type === 'epoch' && value !== null) counts.rebalances++
     }
-    this.#waiting.complete(replies)
-    for (const memberId of notified) this.#links.notify(groupId, memberId)
+    this.#waitingRequests.complete(replies)
+    for (const memberId of notified) this.#memberLinks.notify(groupId, memberId)
     for (const { memberId, reason } of removed) {
       environment.log.info('group-member-removed', { groupId, memberId, reason })
-      this.#links.notify(groupId, memberId)
-      this.#links.detach(groupId, memberId)
+      this.#memberLinks.notify(groupId, memberId)
+      this.#memberLinks.detach(groupId, memberId)
     }
   }
 
   #disconnected(groupId: string, memberId: string): void {
-    this.#applyNow(groupId, ({ active: members }, ctx) => {
+    this.#applyNow(groupId, ({ activeMembership: members }, ctx) => {
       members.disconnected(memberId, ctx)
       this.#expireAt(members.dueMs(memberId))
     })
   }
 
   #expireAt(dueMs: number): void {
-    this.#expiry.arm(Math.ceil(dueMs / EXPIRY_STEP_MS) * EXPIRY_STEP_MS)
+    this.#expiryTimer.arm(Math.ceil(dueMs / EXPIRY_STEP_MS) * EXPIRY_STEP_MS)
   }
 
   #expireMembers(): void {
-    this.forEachGroup(({ active: members }, ctx) => {
+    this.forEachGroup(({ activeMembership: members }, ctx) => {
       members.expire(ctx)
       this.#expireAt(members.dueMs())
     })

@@ -43,7 +43,7 @@ export class GroupWriter {
   constructor(options: GroupWriterOptions) {
     this.#options = options
     this.#sleeper = new Sleeper(options.environment.clock)
-    this.#deadline = new WakeTimer(options.environment.clock, () => this.#failLateRounds())
+    this.#deadline = new WakeTimer(options.environment.clock, () => this.#failOverdueWrites())
   }
 
   /** @throws VltavaError COORDINATOR_NOT_AVAILABLE if new records could not be committed now */
@@ -142,7 +142,7 @@ export class GroupWriter {
     return null
   }
 
-  #failLateRounds(): void {
+  #failOverdueWrites(): void {
     const { environment, role } = this.#options
     for (const round of [this.#inFlight, this.#pending]) {
       if (round === null) continue

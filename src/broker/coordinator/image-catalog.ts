@@ -5,7 +5,7 @@ import { partitionKey, type TopicId, type TopicName } from '../../model/ids.ts'
 /** Looks up topics in one metadata image for the group coordinator, and caches the results. */
 export class ImageCatalog implements TopicCatalog {
   readonly #image: ClusterImage
-  readonly #known = new Map<TopicId, TopicInfo>()
+  readonly #cache = new Map<TopicId, TopicInfo>()
 
   constructor(image: ClusterImage) {
     this.#image = image
@@ -16,7 +16,7 @@ export class ImageCatalog implements TopicCatalog {
   }
 
   byId(topicId: TopicId): TopicInfo | null {
-    const known = this.#known.get(topicId)
+    const known = this.#cache.get(topicId)
     if (known !== undefined) return known
     const { topics, brokers } = this.#image
     const topic = topics.get(topicId)
@@ -26,7 +26,7 @@ export class ImageCatalog implements TopicCatalog {
       racks: replicas.flatMap((brokerId) => brokers.get(brokerId)?.rack ?? []),
     }))
     const info = { topicId, name: topic.name, partitions }
-    this.#known.set(topicId, info)
+    this.#cache.set(topicId, info)
     return info
   }
 

@@ -56,20 +56,20 @@ interface TimedRecord extends RecordBytes {
  */
 class GroupReplay {
   readonly groups = new Map<string, StoredGroup>()
-  readonly #slots = new Map<number, TimedRecord>()
+  readonly #latestByKeyHash = new Map<number, TimedRecord>()
 
   add(cursor: RecordCursor): void {
     const key = cursor.key()!
     let slot = 0
     for (let i = 0; i < key.length; i++) slot = (slot * 257 + key[i]!) & 0xffff
-    const waiting = this.#slots.get(slot)
+    const waiting = this.#latestByKeyHash.get(slot)
     if (waiting !== undefined && !equalBytes(waiting.key, key)) this.#apply(waiting)
-    this.#slots.set(slot, { key, value: cursor.value(), timestampMs: cursor.timestampMs })
+    this.#latestByKeyHash.set(slot, { key, value: cursor.value(), timestampMs: cursor.timestampMs })
   }
 
   flush(): void {
-    for (const waiting of this.#slots.values()) this.#apply(waiting)
-    this.#slots.clear()
+    for (const waiting of this.#latestByKeyHash.values()) this.#apply(waiting)
+    this.#latestByKeyHash.clear()
   }
 
   #apply(bytes: TimedRecord): void {

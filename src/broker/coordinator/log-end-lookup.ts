@@ -1,7 +1,7 @@
 // Finds the log end offsets that commits are validated against, from a local replica or else from the leader. This is only a
 // sanity check, so an unresponsive leader delays a commit only briefly.
 import { settledWithin } from '../../base/async/settled-within.ts'
-import type { LogEnd, LogEnds, OffsetToCommit } from '../../groups/group.ts'
+import type { LogEnd, LogEndsByPartition, OffsetToCommit } from '../../groups/group.ts'
 import { partitionOf } from '../../metadata/cluster-image.ts'
 import { type NodeId, type PartitionKey, partitionKey, partitionOfKey } from '../../model/ids.ts'
 import { listOffsets } from '../../protocol/list-offsets.ts'
@@ -20,20 +20,20 @@ export interface LogEndLookupOptions {
 /** One ListOffsets request, shared by all commits that arrive before it is sent. */
 interface Lookup {
   readonly keys: Set<PartitionKey>
-  readonly found: Promise<LogEnds>
+  readonly found: Promise<LogEndsByPartition>
 }
 
 export class LogEndLookup {
   readonly #options: LogEndLookupOptions
-  readonly #unsent = new Map<NodeId, Lookup>()
-  readonly #inFlight = new Map<NodeId, Promise<LogEnds>>()
+  readonly #unsentLookups = new Map<NodeId, Lookup>()
+  readonly #inFlight = new Map<NodeId, Promise<LogEndsByPartition>>()
 
   constructor(options: LogEndLookupOptions) {
     this.#options = options
   }
 
   /** Returns the log end offsets of the partitions whose offset to commit may be beyond the log end. Never rejects. */
-  find(offsets: readonly OffsetToCommit[]): LogEnds | Promise<LogEnds> {
+  find(offsets: readonly OffsetToCommit[]): LogEndsByPartition | Promise<LogEndsByPartition> {
     const { registry } = this.#options
     const ends = new Map<PartitionKey, LogEnd>()
     const lookups: Promise<void>[] = []
@@ -45,7 +45,7 @@ export class LogEndLookup {
       if (hosted?.leader)
         ends.set(key, { logEndOffset: hosted.log.logEndOffset, leaderEpoch: hosted.leader.leaderEpoch })
       else if (leaderId !== null) {
-        const { keys, found } = this.#unsent.get(leaderId) ?? this.#newLookup(leaderId)
+        const { keys, found } = this.#unsentLookups.get(leaderId) ?? this.#newLookup(leaderId)
         keys.add(key)
         lookups.push(found.then((all) => void (all.has(key) && ends.set(key, all.get(key)!))))
       }
@@ -56,7 +56,7 @@ export class LogEndLookup {
   #newLookup(leaderId: NodeId): Lookup {
     const keys = new Set<PartitionKey>()
     const found = Promise.resolve(this.#inFlight.get(leaderId)).then(async () => {
-      this.#unsent.delete(leaderId)
+      this.#unsentLookups.delete(leaderId)
       const ends = new Map<PartitionKey, LogEnd>()
       await settledWithin(
         this.#options.environment.clock,
@@ -66,7 +66,7 @@ export class LogEndLookup {
       return ends
     })
     this.#inFlight.set(leaderId, found)
-    this.#unsent.set(leaderId, { keys, found })
+    this.#unsentLookups.set(leaderId, { keys, found })
     return { keys, found }
   }
 

@@ -6,7 +6,7 @@ export interface MemberLink {
   onClose(callback: () => void): () => void
 }
 
-interface Attachment {
+interface TrackedMember {
   readonly groupId: string
   readonly memberId: string
   readonly link: MemberLink
@@ -20,7 +20,7 @@ export function memberKey(groupId: string, memberId: string): string {
 
 /** Tracks the connection of each member's latest heartbeat, and reports only the close of that one. */
 export class MemberLinks {
-  readonly #attachments = new Map<string, Attachment>()
+  readonly #trackedMembers = new Map<string, TrackedMember>()
   readonly #onClosed: (groupId: string, memberId: string) => void
 
   constructor(onClosed: (groupId: string, memberId: string) => void) {
@@ -29,29 +29,29 @@ export class MemberLinks {
 
   attach(groupId: string, memberId: string, link: MemberLink): void {
     const key = memberKey(groupId, memberId)
-    const before = this.#attachments.get(key)
+    const before = this.#trackedMembers.get(key)
     if (before?.link === link) return
     before?.unsubscribe()
     const unsubscribe = link.onClose(() => this.#onClosed(groupId, memberId))
-    this.#attachments.set(key, { groupId, memberId, link, unsubscribe })
+    this.#trackedMembers.set(key, { groupId, memberId, link, unsubscribe })
   }
 
   notify(groupId: string, memberId: string): void {
-    this.#attachments.get(memberKey(groupId, memberId))?.link.notify?.(groupId, memberId)
+    this.#trackedMembers.get(memberKey(groupId, memberId))?.link.notify?.(groupId, memberId)
   }
 
   detach(groupId: string, memberId: string): void {
     const key = memberKey(groupId, memberId)
-    this.#attachments.get(key)?.unsubscribe()
-    this.#attachments.delete(key)
+    this.#trackedMembers.get(key)?.unsubscribe()
+    this.#trackedMembers.delete(key)
   }
 
   /** Stops tracking all members, and notifies each so that it looks up the new coordinator. */
   detachAll(): void {
-    for (const { groupId, memberId, link, unsubscribe } of this.#attachments.values()) {
+    for (const { groupId, memberId, link, unsubscribe } of this.#trackedMembers.values()) {
       unsubscribe()
       link.notify?.(groupId, memberId)
     }
-    this.#attachments.clear()
+    this.#trackedMembers.clear()
   }
 }

@@ -83,7 +83,7 @@ export class FetchHandler<
         const key = partitionKey(partition.topicId, partition.partition)
         session.update(key, position, strategy.servingRole(position), strategy.parkOn(position))
       }
-      for (const { request: statement } of session.takeUnconfirmed()) strategy.confirm?.(statement)
+      for (const { request: statement } of session.takeChangedUnlisted()) strategy.confirm?.(statement)
       return new Fetch(this.#options, { request, connection, response, context: session }).run()
     })
   }

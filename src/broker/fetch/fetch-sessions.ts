@@ -36,7 +36,7 @@ export class FetchSessions<Position> {
   readonly #servesFollowers: boolean
   readonly #byConnection = new Map<FetchConnection, Map<number, ServedSession<Position>>>()
   /** Running totals, because after a failover thousands of sessions start at once and each checks the memory limit. */
-  #count = 0
+  #sessionCount = 0
   #partitions = 0
 
   constructor(limitBytes: number, servesFollowers: boolean) {
@@ -45,7 +45,7 @@ export class FetchSessions<Position> {
   }
 
   get count(): number {
-    return this.#count
+    return this.#sessionCount
   }
 
   get partitions(): number {
@@ -53,7 +53,7 @@ export class FetchSessions<Position> {
   }
 
   get memory(): MemoryUse {
-    const usedBytes = this.#count * ITEM_BYTES.session + this.#partitions * ITEM_BYTES.sessionPartition
+    const usedBytes = this.#sessionCount * ITEM_BYTES.session + this.#partitions * ITEM_BYTES.sessionPartition
     return { usedBytes, limitBytes: this.#limitBytes }
   }
 
@@ -81,22 +81,22 @@ export class FetchSessions<Position> {
       throw new VltavaError('FETCH_SESSION_ID_NOT_FOUND')
     }
     found?.end()
-    if (sessions?.delete(id)) this.#count--
+    if (sessions?.delete(id)) this.#sessionCount--
     const isFull = (sessions?.size ?? 0) >= FETCH_SESSIONS_PER_CONNECTION_MAX
-    if (isFull || !connection.isOpen || !this.#fits(1, partitions.length)) return null
+    if (isFull || !connection.isOpen || !this.#hasRoomFor(1, partitions.length)) return null
     const created = new ServedSession<Position>(id, new ReaderPriority(this.#servesFollowers), {
-      canGrowBy: (added) => added === 0 || this.#fits(0, added),
+      canGrowBy: (added) => added === 0 || this.#hasRoomFor(0, added),
       onResized: (added) => {
         this.#partitions += added
       },
     })
     const connectionSessions = sessions ?? this.#addConnection(connection)
     connectionSessions.set(id, created)
-    this.#count++
+    this.#sessionCount++
     return created
   }
 
-  #fits(moreSessions: number, morePartitions: number): boolean {
+  #hasRoomFor(moreSessions: number, morePartitions: number): boolean {
     const moreBytes = moreSessions * ITEM_BYTES.session + morePartitions * ITEM_BYTES.sessionPartition
     return this.memory.usedBytes + moreBytes <= this.#limitBytes
   }
@@ -107,7 +107,7 @@ export class FetchSessions<Position> {
     connection.onClose(() => {
       for (const session of sessions.values()) {
         session.end()
-        this.#count--
+        this.#sessionCount--
       }
       sessions.clear()
       this.#byConnection.delete(connection)
@@ -164,13 +164,13 @@ export class ServedSession<Position> implements FetchContext<Position> {
   readonly id: number
   readonly priority: ReaderPriority
   readonly #quota: SessionQuota
-  readonly #core = new FetchSession<Position>({ partitionsMax: FETCH_SESSION_PARTITIONS_MAX })
+  readonly #state = new FetchSession<Position>({ partitionsMax: FETCH_SESSION_PARTITIONS_MAX })
   readonly #subscriptions = new Map<PartitionKey, Subscription>()
   readonly #parked = new ParkedFetches()
   readonly parkOn = [this.#parked]
   /** Resolves when the latest request has completed; null while none is in flight. */
   #lastRequest: Promise<void> | null = null
-  #queuedRequests = 0
+  #queuedRequestCount = 0
   #isEnded = false
   #reportedSize = 0
 
@@ -181,7 +181,7 @@ export class ServedSession<Position> implements FetchContext<Position> {
   }
 
   get size(): number {
-    return this.#isEnded ? 0 : this.#core.size
+    return this.#isEnded ? 0 : this.#state.size
   }
 
   get parked(): number {
@@ -189,7 +189,7 @@ export class ServedSession<Position> implements FetchContext<Position> {
   }
 
   get mustComplete(): boolean {
-    return this.#queuedRequests > 0 || this.#isEnded
+    return this.#queuedRequestCount > 0 || this.#isEnded
   }
 
   /** Serves requests one at a time, so that both ends agree on their order. A new request completes a parked one at once. */
@@ -207,11 +207,11 @@ export class ServedSession<Position> implements FetchContext<Position> {
   /** Validates the epoch and the size of a request, and removes its forgotten partitions. An error ends the session. */
   beginRequest({ session, partitions, forgotten }: FetchRequest): void {
     if (this.#isEnded) throw new VltavaError('FETCH_SESSION_ID_NOT_FOUND')
-    if (!this.#core.advance(session!.epoch)) this.#abort(new VltavaError('INVALID_FETCH_SESSION_EPOCH'))
-    const added = this.#core.countNew(
+    if (!this.#state.advance(session!.epoch)) this.#abort(new VltavaError('INVALID_FETCH_SESSION_EPOCH'))
+    const added = this.#state.countNew(
       partitions.map(({ topicId, partition }) => partitionKey(topicId, partition)),
     )
-    if (this.#core.size + added > FETCH_SESSION_PARTITIONS_MAX) {
+    if (this.#state.size + added > FETCH_SESSION_PARTITIONS_MAX) {
       const detail = `A fetch session has at most ${FETCH_SESSION_PARTITIONS_MAX} partitions; fetch without one.`
       this.#abort(new VltavaError('INVALID_REQUEST', detail))
     }
@@ -221,17 +221,17 @@ export class ServedSession<Position> implements FetchContext<Position> {
     }
     for (const { topicId, partition } of forgotten) {
       const key = partitionKey(topicId, partition)
-      if (this.#core.forget(key) !== null) this.#unwatch(key)
+      if (this.#state.forget(key) !== null) this.#unwatch(key)
     }
     this.#reportSize()
   }
 
   update(key: PartitionKey, position: Position, role: unknown, waitLists: readonly ParkedFetches[]): void {
     this.#unwatch(key)
-    this.#core.upsert(key, { request: position, source: role })
+    this.#state.upsert(key, { request: position, source: role })
     const watcher = {
       onChange: (): void => {
-        this.#core.markDirty(key)
+        this.#state.markDirty(key)
         this.#parked.wakeAll()
       },
     }
@@ -241,26 +241,26 @@ export class ServedSession<Position> implements FetchContext<Position> {
   }
 
   /** The partitions that changed since the previous fetch request and that the current one does not list. */
-  takeUnconfirmed(): readonly SessionPartition<Position>[] {
-    return this.#core.takeChanged()
+  takeChangedUnlisted(): readonly SessionPartition<Position>[] {
+    return this.#state.takeChanged()
   }
 
   takePartitions(): Iterable<SessionPartition<Position>> {
-    return this.#isEnded ? [] : this.#core.takeDirty()
+    return this.#isEnded ? [] : this.#state.takeDirty()
   }
 
   requeue(keys: readonly PartitionKey[]): void {
-    this.#core.requeue(keys)
+    this.#state.requeue(keys)
   }
 
   highWatermarkSent({ key }: SessionPartition<Position>, highWatermark: number): void {
-    this.#core.onHighWatermarkSent(key, highWatermark)
+    this.#state.onHighWatermarkSent(key, highWatermark)
   }
 
   responded({ key }: SessionPartition<Position>, data: PartitionData): void {
     const { highWatermark, logStartOffset } = data.bounds
     const ends = needsNewFetchOffset(data)
-    this.#core.onResponse(key, {
+    this.#state.onResponse(key, {
       lastSent: data.error === null ? { highWatermark, logStartOffset } : null,
       ends,
     })
@@ -277,13 +277,13 @@ export class ServedSession<Position> implements FetchContext<Position> {
   }
 
   #serveAfter<Result>(previous: Promise<void>, serve: () => Result | Promise<Result>): Promise<Result> {
-    if (this.#queuedRequests >= FETCH_SESSION_REQUESTS_MAX) {
+    if (this.#queuedRequestCount >= FETCH_SESSION_REQUESTS_MAX) {
       const detail = `${FETCH_SESSION_REQUESTS_MAX} requests of the fetch session wait for their turn already.`
       this.#abort(new VltavaError('INVALID_REQUEST', detail))
     }
-    this.#queuedRequests++
+    this.#queuedRequestCount++
     const result = previous.then(() => {
-      this.#queuedRequests--
+      this.#queuedRequestCount--
       return serve()
     })
     this.#parked.wakeAll()

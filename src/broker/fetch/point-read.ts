@@ -7,7 +7,7 @@ import type { PendingResponse } from '../../net/pending-response.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { read } from '../../protocol/fetch.ts'
 import { baseOffsetOf, batchSizeOf, nextOffsetOf, recordsCountOf } from '../../record/batch-format.ts'
-import { checkToken, type TokenVerdict } from '../../replication/token-check.ts'
+import { type ConsistencyVerdict, checkTokenPosition } from '../../replication/token-check.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ReadableReplica } from '../partition/readable-replica.ts'
@@ -27,7 +27,7 @@ interface Result {
 
 interface ReadyReplica {
   readonly replica: ReadableReplica
-  readonly verdicts: readonly TokenVerdict[]
+  readonly verdicts: readonly ConsistencyVerdict[]
   readonly divergence: EpochPosition | null
 }
 
@@ -122,7 +122,7 @@ function readiness(
   if (unavailable !== null) return unavailable.message
   const leader = partition.leader?.core ?? null
   const state = { logStartOffset, logEndOffset, epochs: log.epochs, highWatermark, leaderEpoch, leader }
-  const verdicts = after.map((mark) => checkToken(mark, state))
+  const verdicts = after.map((mark) => checkTokenPosition(mark, state))
   const ready = { replica, verdicts, divergence: null }
   if (verdicts.includes('lost') || verdicts.includes('unwritten')) return ready
   if (verdicts.includes('behind'))

@@ -1,7 +1,7 @@
 import type { ReadPriority } from './response-budget.ts'
 
 /** A consumer loses the priority of caught-up consumers after this many responses that leave records unread. */
-const BURST_RESPONSES_MAX = 4
+const RESPONSES_BEHIND_MAX = 4
 
 /**
  * The priority for response memory of a fetch session, or of a connection's sessionless fetches: followers, then caught-up
@@ -9,7 +9,7 @@ const BURST_RESPONSES_MAX = 4
  */
 export class ReaderPriority {
   readonly #isFollower: boolean
-  #responsesBehind = BURST_RESPONSES_MAX
+  #responsesBehind = RESPONSES_BEHIND_MAX
 
   constructor(isFollower: boolean) {
     this.#isFollower = isFollower
@@ -17,7 +17,7 @@ export class ReaderPriority {
 
   get current(): ReadPriority {
     if (this.#isFollower) return 'follower'
-    return this.#responsesBehind < BURST_RESPONSES_MAX ? 'tailing' : 'backlog'
+    return this.#responsesBehind < RESPONSES_BEHIND_MAX ? 'tailing' : 'backlog'
   }
 
   caughtUp(): void {

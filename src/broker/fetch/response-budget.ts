@@ -33,7 +33,7 @@ const CHECK_INTERVAL_MS = 1_000
 /** A client that timed out waiting for memory keeps its queue position if it fetches again within this time. */
 const QUEUE_POSITION_TTL_MS = 5_000
 
-interface Pool {
+interface PriorityPool {
   readonly priority: ReadPriority
   readonly reservedBytes: number
   usedBytes: number
@@ -46,7 +46,7 @@ interface Pool {
 /** The response memory that one connection holds at one priority. */
 interface MemoryAccount {
   readonly reader: FetchConnection
-  readonly pool: Pool
+  readonly pool: PriorityPool
   heldBytes: number
   readonly unsent: UnsentResponses
   /** One callback for each request that waits for memory, in arrival order. */
@@ -64,13 +64,13 @@ export class ResponseBudget {
   readonly limitBytes: number
   readonly #clock: Clock
   readonly #warnings: RateLimitedLog
-  readonly #pools: readonly Pool[]
-  #waiting = 0
-  #waits = 0
-  #disconnects = 0
-  #isAdmitting = false
+  readonly #pools: readonly PriorityPool[]
+  #waitingRequestCount = 0
+  #waitCount = 0
+  #disconnectCount = 0
+  #isResumingWaiters = false
   /** The connections that got less memory than they requested since the last check for slow consumers. */
-  readonly #contenders = new Set<FetchConnection>()
+  readonly #contendingReaders = new Set<FetchConnection>()
   #checkTimer: Timer | null = null
 
   constructor({ clock, log, maxBytes }: ResponseBudgetOptions) {
@@ -89,15 +89,15 @@ export class ResponseBudget {
   }
 
   get waiting(): number {
-    return this.#waiting
+    return this.#waitingRequestCount
   }
 
   get waits(): number {
-    return this.#waits
+    return this.#waitCount
   }
 
   get disconnects(): number {
-    return this.#disconnects
+    return this.#disconnectCount
   }
 
   /** Grants memory for one response. The caller must start its reads and call the lease's `hold` synchronously. */
@@ -131,13 +131,13 @@ export class ResponseBudget {
     const end = (): void => {
       if (!account.waiting.delete(end)) return
       timer.cancel()
-      this.#waiting--
+      this.#waitingRequestCount--
       account.lastWaitEndMs = this.#clock.monotonicMs()
       callback()
     }
     const timer = this.#clock.setTimer(reader.isOpen ? Math.max(timeoutMs, MEMORY_WAIT_MIN_MS) : 0, end)
-    this.#waiting++
-    this.#waits++
+    this.#waitingRequestCount++
+    this.#waitCount++
     account.waiting.add(end)
     if (reader.isOpen && this.#freeBytes(account.pool) <= 0) this.#enqueue(account)
     return end
@@ -159,7 +159,7 @@ export class ResponseBudget {
     pool.accounts.set(reader, account)
     // The connection's memory stays counted after the close, until its reads finish and the socket drops its unsent bytes.
     reader.onClose(() => {
-      this.#contenders.delete(reader)
+      this.#contendingReaders.delete(reader)
       pool.accounts.delete(reader)
       pool.queue.delete(account)
       for (const end of account.waiting) end()
@@ -170,7 +170,7 @@ export class ResponseBudget {
     return account
   }
 
-  #freeBytes(pool: Pool): number {
+  #freeBytes(pool: PriorityPool): number {
     let bytes = this.limitBytes
     for (const other of this.#pools)
       if (other !== pool) bytes -= Math.max(other.usedBytes, other.reservedBytes)
@@ -200,7 +200,7 @@ export class ResponseBudget {
     if (account.waiting.size === 0) {
       if (moreBytes > 0) pool.queue.delete(account)
     } else if (moreBytes < 0) this.#enqueue(account)
-    if (moreBytes < 0 && this.#waiting > 0) this.#admit()
+    if (moreBytes < 0 && this.#waitingRequestCount > 0) this.#resumeWaiters()
   }
 
   #enqueue(account: MemoryAccount): void {
@@ -209,17 +209,17 @@ export class ResponseBudget {
   }
 
   /** Resumes waiting requests one by one, so that each sees the memory that the previous ones took. */
-  #admit(): void {
-    if (this.#isAdmitting) return
-    this.#isAdmitting = true
+  #resumeWaiters(): void {
+    if (this.#isResumingWaiters) return
+    this.#isResumingWaiters = true
     try {
-      for (const pool of this.#pools) this.#admitFrom(pool)
+      for (const pool of this.#pools) this.#resumeWaitersIn(pool)
     } finally {
-      this.#isAdmitting = false
+      this.#isResumingWaiters = false
     }
   }
 
-  #admitFrom(pool: Pool): void {
+  #resumeWaitersIn(pool: PriorityPool): void {
     for (const account of pool.queue) {
       if (pool.priority !== 'follower' && this.#freeBytes(pool) <= 0) return
       const [end] = account.waiting
@@ -234,12 +234,12 @@ export class ResponseBudget {
 
   #recordContention(reader: FetchConnection): void {
     if (!reader.isOpen) return
-    this.#contenders.add(reader)
+    this.#contendingReaders.add(reader)
     // After an event loop stall, let socket I/O run first. Otherwise every reader would look stalled.
-    this.#checkTimer ??= setTimerAfterIo(this.#clock, CHECK_INTERVAL_MS, () => this.#check())
+    this.#checkTimer ??= setTimerAfterIo(this.#clock, CHECK_INTERVAL_MS, () => this.#checkContention())
   }
 
-  #check(): void {
+  #checkContention(): void {
     this.#checkTimer = null
     const nowMs = this.#clock.monotonicMs()
     for (const pool of this.#pools) {
@@ -248,25 +248,25 @@ export class ResponseBudget {
           pool.queue.delete(account)
       if (pool.priority !== 'follower') this.#disconnectSlowReaders(pool)
     }
-    this.#contenders.clear()
+    this.#contendingReaders.clear()
     for (const { queue } of this.#pools) for (const { reader } of queue) this.#recordContention(reader)
   }
 
-  #disconnectSlowReaders(pool: Pool): void {
+  #disconnectSlowReaders(pool: PriorityPool): void {
     let unsentBytes = 0
     for (const { unsent } of pool.active) unsentBytes += unsent.bytes
     // Disconnecting slow readers helps only if unsent responses hold at least half of the memory.
     if (unsentBytes < (this.#freeBytes(pool) + pool.usedBytes) / 2) return
     for (const { reader, unsent } of [...pool.active]) {
-      if (this.#contenders.size === Number(this.#contenders.has(reader))) continue
+      if (this.#contendingReaders.size === Number(this.#contendingReaders.has(reader))) continue
       const slowReader = unsent.disconnectIfSlow()
       if (slowReader === null) continue
-      this.#disconnects++
+      this.#disconnectCount++
       this.#warnings.warn('slow-reader-disconnected', slowReader)
     }
   }
 }
 
-function newPool(priority: ReadPriority, reservedBytes: number): Pool {
+function newPool(priority: ReadPriority, reservedBytes: number): PriorityPool {
   return { priority, reservedBytes, usedBytes: 0, accounts: new Map(), active: new Set(), queue: new Set() }
 }

@@ -15,7 +15,7 @@ export class UnsentResponses {
   #bytes = 0
   #output: ResponseOutput | null = null
   /** When the oldest response became the next one to be sent. */
-  #sinceMs = 0
+  #sendStartedAtMs = 0
   /** The send queue's progress counter, and when that value was first seen; null until the oldest response is first checked. */
   #lastProgress: { readonly progress: number; readonly atMs: number } | null = null
 
@@ -30,14 +30,14 @@ export class UnsentResponses {
   add(bytes: number, output: ResponseOutput): void {
     if (this.#bytes === 0) {
       this.#output = output
-      this.#restart()
+      this.#resetSendClock()
     }
     this.#bytes += bytes
   }
 
   remove(bytes: number): void {
     this.#bytes -= bytes
-    if (this.#bytes > 0) this.#restart()
+    if (this.#bytes > 0) this.#resetSendClock()
   }
 
   /** @returns the log fields if it disconnected the reader, else null */
@@ -47,7 +47,7 @@ export class UnsentResponses {
     const nowMs = this.#clock.monotonicMs()
     const progress = output.sendQueue?.progress ?? 0
     if (this.#lastProgress?.progress !== progress) this.#lastProgress = { progress, atMs: nowMs }
-    const unsentMs = Math.round(nowMs - this.#sinceMs)
+    const unsentMs = Math.round(nowMs - this.#sendStartedAtMs)
     if (nowMs - this.#lastProgress.atMs < STALLED_MAX_MS && unsentMs < RESPONSE_SEND_MAX_MS) return null
     const detail =
       `The client has not read a fetch response within ${unsentMs} ms, and other readers need the memory. ` +
@@ -58,8 +58,8 @@ export class UnsentResponses {
     return fields
   }
 
-  #restart(): void {
-    this.#sinceMs = this.#clock.monotonicMs()
+  #resetSendClock(): void {
+    this.#sendStartedAtMs = this.#clock.monotonicMs()
     this.#lastProgress = null
   }
 }

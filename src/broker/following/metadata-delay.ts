@@ -37,11 +37,11 @@ export class MetadataDelay {
     }
     // Also wait for leaders that are fenced in metadata that clients do not see yet: `lostLeaders` already omits them.
     const endMs = clock.monotonicMs() + DELAY_MAX_MS
-    while (clock.monotonicMs() < endMs && this.#beingFenced().some(isRelevant))
+    while (clock.monotonicMs() < endMs && this.#newlyFencedBrokers().some(isRelevant))
       await whenNextImage(endMs - clock.monotonicMs())
   }
 
-  #beingFenced(): readonly NodeId[] {
+  #newlyFencedBrokers(): readonly NodeId[] {
     const { applied, newest } = this.#options.images()
     if (applied.brokers === newest.brokers) return []
     return [...newest.brokers.values()]

@@ -23,7 +23,7 @@ export interface WaitList {
 export class ReassignmentThrottle {
   readonly #options: ReassignmentThrottleOptions
   readonly #budget = new ThrottleBudget()
-  readonly #waiting = new Set<WaitList>()
+  readonly #throttledWaitLists = new Set<WaitList>()
   #timer: Timer | null = null
   #isStopped = false
 
@@ -52,7 +52,7 @@ export class ReassignmentThrottle {
   /** Wakes the fetches once the throttle has budget again. */
   wakeLater(waiting: WaitList): void {
     if (this.#isStopped) return
-    this.#waiting.add(waiting)
+    this.#throttledWaitLists.add(waiting)
     if (this.#timer !== null) return
     const waitMs = Math.max(1, this.#budget.waitMs(this.#nowMs))
     this.#timer = this.#options.clock.setTimer(waitMs, () => this.wake())
@@ -62,14 +62,14 @@ export class ReassignmentThrottle {
   wake(): void {
     this.#timer?.cancel()
     this.#timer = null
-    const waiting = [...this.#waiting]
-    this.#waiting.clear()
+    const waiting = [...this.#throttledWaitLists]
+    this.#throttledWaitLists.clear()
     for (const fetches of waiting) fetches.wakeAll()
   }
 
   stop(): void {
     this.#isStopped = true
-    this.#waiting.clear()
+    this.#throttledWaitLists.clear()
     this.#timer?.cancel()
   }
 

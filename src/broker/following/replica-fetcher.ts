@@ -21,14 +21,14 @@ import type { PartitionReplica, ReassignmentThrottle } from './reassignment-thro
 const RESPONSE_GRACE_MS = 5_000
 const BACKOFF_MS = 50
 /** `maxWaitMs` of a second concurrent sessionless fetch. It is short, so that one fetch soon covers all partitions again. */
-const MERGE_WITHIN_MS = 50
+const SECOND_FETCH_WAIT_MAX_MS = 50
 /** How long the next fetch waits for the logs to apply a response. One slow log must not hold up the others. */
 const APPLY_WAIT_MS = 50
 const SESSION_ID = 1
 /**
  * A fetch requests at most this fraction of the connection's download allowance, so that it does not delay controller heartbeats.
  */
-const WINDOW_SHARE = 0.5
+const DOWNLOAD_FRACTION = 0.5
 /** If the fetcher has sent nothing for this long, on top of `maxWaitMs`, it sends a keepalive notification. */
 const KEEPALIVE_MS = 250
 /** A response is overdue after this long, on top of `maxWaitMs`. */
@@ -66,7 +66,7 @@ export interface ReplicaFetcherOptions {
  */
 export class ReplicaFetcher {
   readonly #options: ReplicaFetcherOptions
-  readonly #reader = new FetchSessionReader<FetchState>({ id: SESSION_ID, isSame: isSameFetchState })
+  readonly #sessionReader = new FetchSessionReader<FetchState>({ id: SESSION_ID, isSame: isSameFetchState })
   readonly #followed = new Map<PartitionKey, FollowedPartition>()
   readonly #inFlight = new Set<FetchInFlight>()
   readonly #sleeper: Sleeper
@@ -109,14 +109,14 @@ export class ReplicaFetcher {
 
   add(partition: Partition, role: FollowerRole): void {
     this.#followed.set(partition.key, { partition, role })
-    this.#reader.add(partition.key)
+    this.#sessionReader.add(partition.key)
     role.replica.setLeaderContact(this)
     this.#fetchIfUseful()
   }
 
   remove(partition: Partition): void {
     this.#followed.delete(partition.key)
-    this.#reader.remove(partition.key)
+    this.#sessionReader.remove(partition.key)
   }
 
   stop(): void {
@@ -126,7 +126,7 @@ export class ReplicaFetcher {
   }
 
   markChanged(partition: Partition): void {
-    this.#reader.markTouched(partition.key)
+    this.#sessionReader.markMaybeChanged(partition.key)
   }
 
   wake(): void {
@@ -159,7 +159,7 @@ export class ReplicaFetcher {
     this.markChanged(partition)
     const followed = this.#followed.get(partition.key)
     const session = this.#session
-    if (followed === undefined || session === null || !this.#reader.isSent(partition.key)) return
+    if (followed === undefined || session === null || !this.#sessionReader.isSent(partition.key)) return
     const { connection, brokerEpoch } = session
     if (!connection.isOpen || brokerEpoch !== this.#options.brokerEpoch()) return
     const { topicId, partition: index } = partition
@@ -171,11 +171,11 @@ export class ReplicaFetcher {
   /** Sends a fetch, unless two are in flight or there is nothing new to send. Safe to call at any time. */
   #fetchIfUseful(): void {
     if (this.#sleeper.isStopped || this.#isConnecting || this.#inFlight.size >= 2) return
-    const continuesSession = this.#inFlight.size === 0 && this.#reader.isWatching
-    if (!continuesSession && !this.#reader.pruneDue(this.#fetchState)) {
+    const continuesSession = this.#inFlight.size === 0 && this.#sessionReader.hasActivePartitions
+    if (!continuesSession && !this.#sessionReader.pruneDue(this.#fetchState)) {
       this.#fetchAfterBackoff()
       // Check again for fetchable partitions: no timer was set for a backoff that expired just now.
-      if (!this.#reader.pruneDue(this.#fetchState)) return
+      if (!this.#sessionReader.pruneDue(this.#fetchState)) return
     }
     this.#isConnecting = true
     this.#fetch().catch((error: unknown) => this.#fail(error))
@@ -199,7 +199,7 @@ export class ReplicaFetcher {
   /** Sets a timer for the earliest end of a partition's backoff or throttle delay. */
   #fetchAfterBackoff(): void {
     let shortestMs = Number.POSITIVE_INFINITY
-    for (const key of this.#reader.due) {
+    for (const key of this.#sessionReader.partitionsToSend) {
       const { role } = this.#followed.get(key)!
       const delayMs = Math.max(role.backoffMs, this.#options.throttle.waitMs(this.#replica(role)))
       if (delayMs > 0) shortestMs = Math.min(shortestMs, delayMs)
@@ -246,18 +246,20 @@ export class ReplicaFetcher {
     if (this.#sleeper.isStopped || brokerEpoch === null) return null
     const session = this.#session
     if (session?.connection !== connection || session.brokerEpoch !== brokerEpoch) {
-      this.#reader.reset()
+      this.#sessionReader.reset()
       this.#session = { connection, brokerEpoch }
     }
-    const request = this.#reader.nextRequest(this.#fetchState)
+    const request = this.#sessionReader.nextRequest(this.#fetchState)
     // An empty fetch outside a session would return at once and cause a busy loop.
     if (request.updates.length === 0 && (request.session === null || request.session.epoch === 0)) {
-      this.#reader.requestFailed(request)
+      this.#sessionReader.requestFailed(request)
       return null
     }
     const { replicaFetchWaitMaxMs } = this.#options.settings
     const isConcurrent = request.session === null && this.#inFlight.size > 0
-    const maxWaitMs = isConcurrent ? Math.min(replicaFetchWaitMaxMs, MERGE_WITHIN_MS) : replicaFetchWaitMaxMs
+    const maxWaitMs = isConcurrent
+      ? Math.min(replicaFetchWaitMaxMs, SECOND_FETCH_WAIT_MAX_MS)
+      : replicaFetchWaitMaxMs
     const sentAtMs = this.#options.environment.clock.monotonicMs()
     const prepared: FetchInFlight = { connection, request, brokerEpoch, maxWaitMs, sentAtMs }
     this.#inFlight.add(prepared)
@@ -267,7 +269,7 @@ export class ReplicaFetcher {
   async #sendFetch(prepared: FetchInFlight): Promise<void> {
     const { connection, request, brokerEpoch, maxWaitMs } = prepared
     const windowBytes = Math.ceil(
-      WINDOW_SHARE * (connection.link?.downloadShareBytes ?? Number.POSITIVE_INFINITY),
+      DOWNLOAD_FRACTION * (connection.link?.downloadShareBytes ?? Number.POSITIVE_INFINITY),
     )
     const maxBytes = Math.min(this.#options.settings.replicaFetchResponseMaxBytes, windowBytes)
     const { session, forgotten } = request
@@ -283,10 +285,10 @@ export class ReplicaFetcher {
         { timeoutMs: maxWaitMs + RESPONSE_GRACE_MS },
       )
       this.#heardAtMs = clock.monotonicMs()
-      this.#unansweredSinceMs = this.#otherSentAtMs(prepared)
+      this.#unansweredSinceMs = this.#otherFetchSentAtMs(prepared)
       steps = this.#handleResponse(request, body, payload)
     } catch (error) {
-      this.#reader.requestFailed(request)
+      this.#sessionReader.requestFailed(request)
       throw error
     } finally {
       this.#inFlight.delete(prepared)
@@ -297,7 +299,7 @@ export class ReplicaFetcher {
     this.#responsesInProgress--
   }
 
-  #otherSentAtMs(completed: FetchInFlight): number | null {
+  #otherFetchSentAtMs(completed: FetchInFlight): number | null {
     for (const prepared of this.#inFlight) if (prepared !== completed) return prepared.sentAtMs
     return null
   }
@@ -309,7 +311,7 @@ export class ReplicaFetcher {
     payload: Uint8Array,
   ): readonly Promise<void>[] {
     const { sessionId, about, partitions } = body
-    const states = this.#reader.handleResponse(request, {
+    const states = this.#sessionReader.handleResponse(request, {
       sessionId,
       about,
       needsNewOffset: partitions.map(needsNewFetchOffset),
@@ -328,12 +330,12 @@ export class ReplicaFetcher {
         this.#options.throttle.charge(this.#replica(role), batches.length)
       }
       const step = role.handleResponse(fetchState.request, toFetchResponse(response, batches))
-      if (step !== null) steps.push(this.#finishStep(key, role, step))
+      if (step !== null) steps.push(this.#finishLogOperation(key, role, step))
     })
     return steps
   }
 
-  async #finishStep(key: PartitionKey, role: FollowerRole, step: Promise<void>): Promise<void> {
+  async #finishLogOperation(key: PartitionKey, role: FollowerRole, step: Promise<void>): Promise<void> {
     const before = role.truncatedRecords
     try {
       await step
@@ -343,7 +345,7 @@ export class ReplicaFetcher {
     }
     const records = role.truncatedRecords - before
     if (records > 0) this.#options.counters.topic(role.topicId).truncatedRecords += records
-    this.#reader.markDue(key)
+    this.#sessionReader.markDue(key)
     // While another response is being written, do not fetch: the fetch after it will include this partition.
     if (this.#responsesInProgress === 0) this.#fetchIfUseful()
   }

@@ -77,7 +77,7 @@ export class PendingDeletions {
   }
 
   /** Includes the replicas whose log start offset is unknown. */
-  startBelow(offset: Offset, replicas: readonly NodeId[]): readonly NodeId[] {
+  replicasStartingBelow(offset: Offset, replicas: readonly NodeId[]): readonly NodeId[] {
     return replicas.filter((id) => this.#leader.logStartOf(id) < offset)
   }
 
@@ -94,7 +94,7 @@ export class PendingDeletions {
     if (this.#pending.size === 0 || this.#leader.isBelowMinIsr) return
     const replicas = followers()
     for (const deletion of [...this.#pending]) {
-      if (this.startBelow(deletion.offset, replicas).length > 0) continue
+      if (this.replicasStartingBelow(deletion.offset, replicas).length > 0) continue
       this.#pending.delete(deletion)
       deletion.settle(null)
     }

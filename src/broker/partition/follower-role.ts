@@ -47,11 +47,11 @@ export class FollowerRole implements TopicPartition {
   readonly #committedFetches: ParkedFetches
   #hasEnded = false
   /** The log operation in flight, such as an append; null when the partition can fetch. */
-  #step: Promise<void> | null = null
+  #logOperation: Promise<void> | null = null
   /** The log end offset after the append in flight; null without one. */
   #appendingTo: Offset | null = null
   #backoffUntilMs = 0
-  #failures = 0
+  #failureCount = 0
   /** The high watermark to report until the records below the leader's log start offset are deleted locally; otherwise null. */
   #frozenHighWatermark: Offset | null = null
   #truncatedRecords = 0
@@ -100,7 +100,7 @@ export class FollowerRole implements TopicPartition {
   async end(): Promise<void> {
     this.#hasEnded = true
     this.replica.end()
-    await this.#step
+    await this.#logOperation
   }
 
   nextFetch(): FetchRequest | null {
@@ -116,7 +116,7 @@ export class FollowerRole implements TopicPartition {
     const highWatermarkBefore = this.core.highWatermark
     const step = this.core.onFetchResponse(request, response)
     if (step.kind === 'idle') {
-      this.#failures = 0
+      this.#failureCount = 0
       this.replica.markProgress()
     }
     if (this.#trimOffset !== null) {
@@ -127,10 +127,10 @@ export class FollowerRole implements TopicPartition {
     this.replica.wakeIfChanged()
     if (done === null) return null
     const settled = done.finally(() => {
-      if (this.#step === settled) this.#step = null
+      if (this.#logOperation === settled) this.#logOperation = null
       this.replica.wakeIfChanged()
     })
-    this.#step = settled
+    this.#logOperation = settled
     return settled
   }
 
@@ -138,7 +138,7 @@ export class FollowerRole implements TopicPartition {
   written(endOffset: Offset): void {
     if (this.#appendingTo === null || endOffset < this.#appendingTo) return
     this.#appendingTo = null
-    this.#failures = 0
+    this.#failureCount = 0
     this.core.appended(endOffset)
     this.flushed(this.log.flushedOffset)
     this.replica.markProgress()
@@ -359,7 +359,7 @@ export class FollowerRole implements TopicPartition {
   #backOff(code: string, reason: string): void {
     this.replica.markStuck()
     const { topicId, partition } = this
-    const retryMs = Math.min(BACKOFF_MAX_MS, BACKOFF_MS * 2 ** this.#failures++)
+    const retryMs = Math.min(BACKOFF_MAX_MS, BACKOFF_MS * 2 ** this.#failureCount++)
     const backoffMs = code === 'DISK_FULL' ? DISK_FULL_RETRY_MS : retryMs
     this.#backoffUntilMs = this.#environment.clock.monotonicMs() + backoffMs
     this.#environment.log.debug('replica-fetch-refused', { topicId, partition, code, reason })

@@ -24,7 +24,7 @@ interface PendingImages {
 }
 
 /** The role changes, log creations and log deletions caused by the metadata records in (afterOffset, lastOffset]. */
-interface RecentWork {
+interface PartitionChanges {
   readonly afterOffset: MetadataOffset
   readonly lastOffset: MetadataOffset
   readonly done: Promise<void>
@@ -33,7 +33,7 @@ interface RecentWork {
 export class ImagePublisher {
   readonly #options: ImagePublisherOptions
   /** Unfinished partition changes, each kept for at most COMMAND_WAIT_MAX_MS. */
-  readonly #recent = new Set<RecentWork>()
+  readonly #unfinishedChanges = new Set<PartitionChanges>()
   #published: ClusterImage = EMPTY_IMAGE
   #newest: ClusterImage = EMPTY_IMAGE
   #pending: PendingImages | null = null
@@ -76,7 +76,7 @@ export class ImagePublisher {
 
   /** Resolves when the partitions have applied a published offset, or after COMMAND_WAIT_MAX_MS; null if nothing is pending. */
   workFor(offset: MetadataOffset): Promise<void> | null {
-    for (const { afterOffset, lastOffset, done } of this.#recent)
+    for (const { afterOffset, lastOffset, done } of this.#unfinishedChanges)
       if (afterOffset < offset && offset <= lastOffset) return done
     return null
   }
@@ -87,14 +87,14 @@ export class ImagePublisher {
   }
 
   #trackWork(images: Readonly<Record<'before' | 'after', ClusterImage>>, work: Promise<unknown>): void {
-    const recent: RecentWork = {
+    const recent: PartitionChanges = {
       afterOffset: images.before.metadataOffset,
       lastOffset: images.after.metadataOffset,
       done: settledWithin(this.#options.clock, [work], COMMAND_WAIT_MAX_MS).then(() => {
-        this.#recent.delete(recent)
+        this.#unfinishedChanges.delete(recent)
       }),
     }
-    this.#recent.add(recent)
+    this.#unfinishedChanges.add(recent)
   }
 
   #publish(): void {

@@ -39,7 +39,7 @@ export interface IsrProposerOptions {
  */
 export class IsrProposer {
   readonly #options: IsrProposerOptions
-  #waiting: QueuedProposal[] = []
+  #queuedProposals: QueuedProposal[] = []
   #sending = false
   #sequence = 0
 
@@ -48,7 +48,7 @@ export class IsrProposer {
   }
 
   propose(leader: ProposingLeader, proposal: IsrProposal): void {
-    this.#waiting.push({ leader, proposal })
+    this.#queuedProposals.push({ leader, proposal })
     if (this.#sending) return
     this.#sending = true
     // Defer the send, so that the caller finishes first and other partitions can join the request.
@@ -61,8 +61,8 @@ export class IsrProposer {
 
   async #drain(): Promise<void> {
     const { sleeper } = this.#options
-    while (this.#waiting.length > 0 && !sleeper.isStopped) {
-      const sent = this.#waiting
+    while (this.#queuedProposals.length > 0 && !sleeper.isStopped) {
+      const sent = this.#queuedProposals
         .splice(0, PARTITIONS_PER_REQUEST_MAX)
         .filter(({ leader }) => !leader.hasEnded)
       const results = await this.#send(sent)

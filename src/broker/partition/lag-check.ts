@@ -16,15 +16,15 @@ export interface Tickable {
 
 export class LagCheck {
   readonly #clock: Clock
-  readonly #all: () => Iterable<Tickable>
+  readonly #allPartitions: () => Iterable<Tickable>
   readonly #beforeCheck: () => void
   readonly #watched = new Set<Tickable>()
-  #checks = 0
+  #checkCount = 0
   #timer: Timer | null = null
 
   constructor(clock: Clock, all: () => Iterable<Tickable>, beforeCheck: () => void = () => {}) {
     this.#clock = clock
-    this.#all = all
+    this.#allPartitions = all
     this.#beforeCheck = beforeCheck
   }
 
@@ -42,10 +42,10 @@ export class LagCheck {
   }
 
   #check(): void {
-    const isFull = this.#checks % CHECKS_PER_FULL_CHECK === 0
-    this.#checks++
+    const isFull = this.#checkCount % CHECKS_PER_FULL_CHECK === 0
+    this.#checkCount++
     this.#beforeCheck()
-    for (const partition of isFull ? this.#all() : this.#watched) {
+    for (const partition of isFull ? this.#allPartitions() : this.#watched) {
       partition.tick()
       if (partition.isIdle) this.#watched.delete(partition)
       else if (isFull) this.#watched.add(partition)

@@ -29,9 +29,9 @@ import { areTruncationsReported, truncationReports } from './tail-reports.ts'
 /** The backoff after a failure for lack of disk space, file descriptors or permissions. */
 const RETRY_MS = 1_000
 /** Startup logs its progress after this many logs. Opening one takes from 0.1 ms to seconds. */
-const PROGRESS_EVERY = 1_000
+const LOGS_PER_PROGRESS_MESSAGE = 1_000
 /** Debounces the notification that partitions became leader or follower after their metadata was published. */
-const LATE_ROLES_DELAY_MS = 50
+const LATE_ROLES_DEBOUNCE_MS = 50
 
 export interface PartitionRegistryOptions extends LocalLogsOptions {
   readonly brokerEpoch: () => BrokerEpoch | null
@@ -48,7 +48,7 @@ export class PartitionRegistry {
   readonly #publisher: ImagePublisher
   readonly #hosted = new Map<PartitionKey, Partition>()
   /** Assigned partitions that are not yet open as leader or follower, with the produce requests that wait for them. */
-  readonly #pending = new Map<PartitionKey, ThresholdWaiters | null>()
+  readonly #pendingPartitions = new Map<PartitionKey, ThresholdWaiters | null>()
   /** Assigned partitions whose latest metadata change is not applied yet. */
   readonly #outdated = new Set<PartitionKey>()
   /** Partitions that committed metadata deleted or reassigned. No other partition's files may be deleted. */
@@ -56,9 +56,9 @@ export class PartitionRegistry {
   /** Topics whose deletion was committed since the last metadata image was applied. */
   readonly #deletedTopics = new Set<TopicId>()
   /** Partitions to retry: opening, updating or deleting them failed for lack of space, file descriptors or permissions. */
-  readonly #failed = new Set<PartitionKey>()
+  readonly #failedPartitions = new Set<PartitionKey>()
   /** Assigned logs that existed at startup and are not open yet. Until they are, the broker cannot tell which logs are lost. */
-  readonly #unopened = new Set<PartitionKey>()
+  readonly #unopenedLogs = new Set<PartitionKey>()
   #logsAtStartup = 0
   readonly #retryTimer: WakeTimer
   readonly #lateRolesTimer: WakeTimer
@@ -75,7 +75,7 @@ export class PartitionRegistry {
     this.#scheduler = new PartitionScheduler({ nextStep: (key) => this.#nextStep(key), onFailure })
     this.#publisher = new ImagePublisher({ clock, onPublished: options.onApplied, onFailure })
     this.#retryTimer = new WakeTimer(clock, () => {
-      for (const key of [...this.#failed]) this.#schedule(key).catch(this.#fail)
+      for (const key of [...this.#failedPartitions]) this.#schedule(key).catch(this.#fail)
     })
     this.#lateRolesTimer = new WakeTimer(clock, () => {
       if (this.#publisher.isCurrent) options.onLateRoles()
@@ -93,7 +93,7 @@ export class PartitionRegistry {
 
   /** Whether the broker has its metadata and has opened the logs that existed at startup, except corrupt ones. */
   get isOpened(): boolean {
-    return this.applied !== EMPTY_IMAGE && this.#unopened.size === 0
+    return this.applied !== EMPTY_IMAGE && this.#unopenedLogs.size === 0
   }
 
   get offlineLogs(): readonly TopicPartition[] | null {
@@ -114,7 +114,7 @@ export class PartitionRegistry {
   }
 
   get pendingLogs(): number {
-    return this.#pending.size + this.#toDelete.size
+    return this.#pendingPartitions.size + this.#toDelete.size
   }
 
   get hosted(): Iterable<Partition> {
@@ -138,7 +138,7 @@ export class PartitionRegistry {
 
   /** Raises the priority for creating a partition's log. @returns whether the log is still pending */
   prioritize(key: PartitionKey, priority: Priority): boolean {
-    if (!this.#pending.has(key)) return false
+    if (!this.#pendingPartitions.has(key)) return false
     this.#scheduler.prioritize(key, priority)
     return true
   }
@@ -149,10 +149,11 @@ export class PartitionRegistry {
    * fails, or after the timeout
    */
   whenLogCreated(key: PartitionKey, timeoutMs: number): Promise<void> | null {
-    if (this.#pending.size === 0 || !this.#pending.has(key) || !this.#isAboutToLead(key)) return null
+    if (this.#pendingPartitions.size === 0 || !this.#pendingPartitions.has(key) || !this.#isAboutToLead(key))
+      return null
     this.#scheduler.prioritize(key, 'write')
-    const waiters = this.#pending.get(key) ?? new ThresholdWaiters(this.#options.environment.clock)
-    this.#pending.set(key, waiters)
+    const waiters = this.#pendingPartitions.get(key) ?? new ThresholdWaiters(this.#options.environment.clock)
+    this.#pendingPartitions.set(key, waiters)
     return waiters.when(1, timeoutMs)
   }
 
@@ -188,7 +189,9 @@ export class PartitionRegistry {
     for (const key of [...removed, ...changed]) {
       // Publishing this image does not wait for disk I/O caused by an earlier image. At startup it waits only for existing logs.
       const isAwaited =
-        before === EMPTY_IMAGE ? this.#unopened.has(key) : this.#hosted.has(key) || !this.#scheduler.has(key)
+        before === EMPTY_IMAGE
+          ? this.#unopenedLogs.has(key)
+          : this.#hosted.has(key) || !this.#scheduler.has(key)
       const done = this.#schedule(key)
       if (isAwaited) awaited.push(done)
     }
@@ -208,7 +211,7 @@ export class PartitionRegistry {
     this.#publisher.stop()
     this.#retryTimer.cancel()
     this.#lateRolesTimer.cancel()
-    for (const waiters of this.#pending.values()) waiters?.close()
+    for (const waiters of this.#pendingPartitions.values()) waiters?.close()
     return this.#stopping
   }
 
@@ -240,7 +243,7 @@ export class PartitionRegistry {
     for (const key of removed) {
       if (this.#logs.has(key)) this.#toDelete.add(key)
       this.#outdated.delete(key)
-      this.#unopened.delete(key)
+      this.#unopenedLogs.delete(key)
       this.#endPending(key)
     }
     return removed
@@ -262,18 +265,18 @@ export class PartitionRegistry {
       this.#outdated.add(key)
       if (before === EMPTY_IMAGE) this.#logs.checkMissing(key, assignment)
       else this.#logs.releaseMissing(key, assignment)
-      if (before === EMPTY_IMAGE && this.#logs.onDisk.has(key)) this.#unopened.add(key)
-      if (!this.#hosted.has(key) && !this.#pending.has(key) && !this.#logs.isOffline(key))
-        this.#pending.set(key, null)
+      if (before === EMPTY_IMAGE && this.#logs.onDisk.has(key)) this.#unopenedLogs.add(key)
+      if (!this.#hosted.has(key) && !this.#pendingPartitions.has(key) && !this.#logs.isOffline(key))
+        this.#pendingPartitions.set(key, null)
     }
-    if (before === EMPTY_IMAGE) this.#logsAtStartup = this.#unopened.size
+    if (before === EMPTY_IMAGE) this.#logsAtStartup = this.#unopenedLogs.size
     return changed
   }
 
   #schedule(key: PartitionKey): Promise<void> {
     const done = this.#scheduler.schedule(key)
-    if (!this.#scheduler.has(key)) this.#failed.delete(key)
-    if (!this.#isAboutToLead(key)) this.#pending.get(key)?.close()
+    if (!this.#scheduler.has(key)) this.#failedPartitions.delete(key)
+    if (!this.#isAboutToLead(key)) this.#pendingPartitions.get(key)?.close()
     return done
   }
 
@@ -290,7 +293,7 @@ export class PartitionRegistry {
     }
     if (hosted === undefined) {
       if (this.#logs.isOffline(key)) return null
-      return step(this.#unopened.has(key) ? 'recover' : 'create', () => this.#open(key, assignment))
+      return step(this.#unopenedLogs.has(key) ? 'recover' : 'create', () => this.#open(key, assignment))
     }
     if (this.#outdated.has(key)) return step('role', () => this.#update(hosted, assignment))
     const { health } = hosted.log
@@ -304,18 +307,18 @@ export class PartitionRegistry {
     const { clock, log } = this.#options.environment
     try {
       await work()
-      this.#failed.delete(key)
+      this.#failedPartitions.delete(key)
       return true
     } catch (error) {
       if (!isOperatorFixable(error)) throw error
-      if (!this.#failed.has(key)) {
+      if (!this.#failedPartitions.has(key)) {
         const advice =
           'free space, raise the limit of open files, or correct the permissions; it goes on by itself'
         const event = this.#toDelete.has(key) ? 'partition-not-deleted' : 'partition-waits-for-disk'
         log.error(event, { key, error, advice })
       }
-      this.#failed.add(key)
-      this.#pending.get(key)?.close()
+      this.#failedPartitions.add(key)
+      this.#pendingPartitions.get(key)?.close()
       if (this.#stopping === null) this.#retryTimer.arm(clock.monotonicMs() + RETRY_MS)
       return false
     }
@@ -328,10 +331,10 @@ export class PartitionRegistry {
       this.#hosted.set(key, partition)
       if (partition.log.health.corruptRanges.length > 0) this.#options.onCorruption()
     }
-    if (!this.#unopened.delete(key)) return
+    if (!this.#unopenedLogs.delete(key)) return
     const total = this.#logsAtStartup
-    const opened = total - this.#unopened.size
-    if (opened % PROGRESS_EVERY === 0 || opened === total)
+    const opened = total - this.#unopenedLogs.size
+    if (opened % LOGS_PER_PROGRESS_MESSAGE === 0 || opened === total)
       this.#options.environment.log.info('logs-opened', { opened, total })
   }
 
@@ -357,7 +360,7 @@ export class PartitionRegistry {
     }
     this.#endPending(key)
     if (this.#publisher.isCurrent && this.#stopping === null)
-      this.#lateRolesTimer.arm(environment.clock.monotonicMs() + LATE_ROLES_DELAY_MS)
+      this.#lateRolesTimer.arm(environment.clock.monotonicMs() + LATE_ROLES_DEBOUNCE_MS)
   }
 
   #end(partition: Partition): Promise<void> {
@@ -375,8 +378,8 @@ export class PartitionRegistry {
   }
 
   #endPending(key: PartitionKey): void {
-    this.#pending.get(key)?.close()
-    this.#pending.delete(key)
+    this.#pendingPartitions.get(key)?.close()
+    this.#pendingPartitions.delete(key)
   }
 
   /** null if the target image assigns no replica of the partition to this broker. */
@@ -424,7 +427,7 @@ export class PartitionRegistry {
     const name = `partition ${partition} of topic ${topic.name}`
     return definite(
       'NOT_LEADER_OR_FOLLOWER',
-      this.#pending.has(key)
+      this.#pendingPartitions.has(key)
         ? `The log of ${name} is not ready on broker ${nodeId} yet; try again.`
         : `Broker ${nodeId} does not host ${name}.`,
     )

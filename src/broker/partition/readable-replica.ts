@@ -73,16 +73,16 @@ export class ReadableFollower implements ReadableReplica {
   #truncations = 0
   /** Whether the log still has records that the leader has deleted. They may differ from the committed ones. */
   #awaitsTrim = false
-  #contact: LeaderContact
+  #leaderContact: LeaderContact
   /** Since when replication has been failing although the leader responds; null while it makes progress. */
   #stuckSinceMs: number | null = null
-  #lastWoken: { readonly highWatermark: Offset; readonly isServed: boolean }
+  #stateAtLastWake: { readonly highWatermark: Offset; readonly isServed: boolean }
 
   constructor(options: ReadableFollowerOptions) {
     this.#options = options
     this.#servesConsumers = options.servesConsumers
-    this.#contact = { heardAtMs: options.clock.monotonicMs() }
-    this.#lastWoken = { highWatermark: this.highWatermark, isServed: false }
+    this.#leaderContact = { heardAtMs: options.clock.monotonicMs() }
+    this.#stateAtLastWake = { highWatermark: this.highWatermark, isServed: false }
   }
 
   get log(): PartitionLog {
@@ -149,7 +149,7 @@ export class ReadableFollower implements ReadableReplica {
   }
 
   setLeaderContact(contact: LeaderContact): void {
-    this.#contact = contact
+    this.#leaderContact = contact
   }
 
   setServesConsumers(servesConsumers: boolean): void {
@@ -178,12 +178,12 @@ export class ReadableFollower implements ReadableReplica {
   /** Wakes waiting consumers if the high watermark moved, or this replica started or stopped serving reads. */
   wakeIfChanged(): void {
     if (this.#hasEnded) return
-    const { highWatermark: previous, isServed: wasServed } = this.#lastWoken
+    const { highWatermark: previous, isServed: wasServed } = this.#stateAtLastWake
     // Consumers stay parked during a truncation or trim. If woken, they would get a transient error.
     const highWatermark = this.#isTruncating ? previous : this.highWatermark
     const isServed = this.#servesConsumers && this.#options.core.matchesLeader && !this.#isLeaderSilent()
     if (highWatermark === previous && isServed === wasServed) return
-    this.#lastWoken = { highWatermark, isServed }
+    this.#stateAtLastWake = { highWatermark, isServed }
     this.#options.committedFetches.wakeAll()
   }
 
@@ -197,7 +197,7 @@ export class ReadableFollower implements ReadableReplica {
 
   #isLeaderSilent(): boolean {
     const { clock, settings } = this.#options
-    const sinceMs = Math.min(this.#contact.heardAtMs, this.#stuckSinceMs ?? Number.POSITIVE_INFINITY)
+    const sinceMs = Math.min(this.#leaderContact.heardAtMs, this.#stuckSinceMs ?? Number.POSITIVE_INFINITY)
     return clock.monotonicMs() - sinceMs > settings.replicaLagTimeMaxMs
   }
 }

@@ -8,7 +8,7 @@ import type { LeaderRole } from './leader-role.ts'
 export type ReplicaLag = ResponseOf<typeof describeReplicas>['partitions'][number]['replicas'][number]
 
 /** Attempts to compute the lag in bytes, which fails if a segment is deleted meanwhile. */
-const ATTEMPTS = 3
+const LAG_BYTES_ATTEMPTS = 3
 
 /** The lag of all replicas, leader first, without `lagBytes`, which needs file access. */
 export function replicaOffsets(role: LeaderRole): readonly Omit<ReplicaLag, 'lagBytes'>[] {
@@ -53,7 +53,7 @@ async function bytesFrom(role: LeaderRole, offset: Offset): Promise<number> {
     try {
       return await role.log.retained.bytesFrom(offset)
     } catch (error) {
-      if (!(error instanceof SegmentRetiredError) || attempt === ATTEMPTS) throw error
+      if (!(error instanceof SegmentRetiredError) || attempt === LAG_BYTES_ATTEMPTS) throw error
     }
   }
 }

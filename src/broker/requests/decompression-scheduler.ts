@@ -14,7 +14,7 @@ type SchedulerClock = Pick<Clock, 'monotonicMs' | 'afterPendingIo'>
 export class DecompressionScheduler {
   readonly #clock: SchedulerClock
   /** Appends deferred to a later event loop iteration, by partition. While any are queued, that iteration is scheduled. */
-  readonly #waiting = new Map<string, (() => void)[]>()
+  readonly #queuedAppends = new Map<string, (() => void)[]>()
   #waitingCount = 0
   #waitingBytes = 0
   #spentMs = 0
@@ -28,7 +28,7 @@ export class DecompressionScheduler {
    * @throws VltavaError SERVER_BUSY
    */
   run<T>(partition: string, batches: Uint8Array, append: () => Promise<T>): Promise<T> {
-    const queue = this.#waiting.get(partition)
+    const queue = this.#queuedAppends.get(partition)
     if (queue === undefined) {
       if (!hasCompressedBatch(batches)) return append()
       if (this.#spentMs < TIME_SLICE_MS) return this.#timed(append)
@@ -50,7 +50,7 @@ export class DecompressionScheduler {
         this.#waitingBytes -= batches.length
         resolve(this.#timed(append))
       }
-      if (queue === undefined) this.#waiting.set(partition, [begin])
+      if (queue === undefined) this.#queuedAppends.set(partition, [begin])
       else queue.push(begin)
     })
   }
@@ -68,11 +68,11 @@ export class DecompressionScheduler {
   #nextSlice(): void {
     this.#spentMs = 0
     // The loop also visits the partitions that it re-inserts at the end of the map.
-    for (const [partition, queue] of this.#waiting) {
+    for (const [partition, queue] of this.#queuedAppends) {
       if (this.#spentMs >= TIME_SLICE_MS) return
       const begin = queue.shift()!
-      this.#waiting.delete(partition)
-      if (queue.length > 0) this.#waiting.set(partition, queue)
+      this.#queuedAppends.delete(partition)
+      if (queue.length > 0) this.#queuedAppends.set(partition, queue)
       begin()
     }
   }

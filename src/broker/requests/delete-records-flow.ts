@@ -73,7 +73,7 @@ export class DeleteRecordsHandler {
       }
       const timer = clock.setTimer(Math.max(0, deadlineMs - clock.monotonicMs()), () => {
         role.pendingDeletions.remove(deletion)
-        const missing = role.pendingDeletions.startBelow(offset, role.inSyncFollowers).join(', ')
+        const missing = role.pendingDeletions.replicasStartingBelow(offset, role.inSyncFollowers).join(', ')
         const detail = role.core.isBelowMinIsr
           ? `Deleted by the leader, but too few replicas are in sync to be sure that the records do not come back (${role.describeIsr()}).`
           : `Deleted by the leader, but not yet by the in-sync replicas ${missing}; they will follow.`

@@ -32,13 +32,13 @@ interface Measurement extends LeaderOffset {
 
 export class LagMeter {
   readonly #options: LagMeterOptions
-  readonly #times: RecordTimestampCache
+  readonly #timestampCache: RecordTimestampCache
   /** Serializes the reads of all requests, so that only one batch is in memory at a time. */
   #reading: Promise<unknown> = Promise.resolve()
 
   constructor(options: LagMeterOptions) {
     this.#options = options
-    this.#times = new RecordTimestampCache(options.environment.cpu)
+    this.#timestampCache = new RecordTimestampCache(options.environment.cpu)
   }
 
   /** The lag at each offset; null where unknown. Never rejects. */
@@ -59,7 +59,7 @@ export class LagMeter {
     }
     const relays = [...byLeader].map(async ([leaderId, indexes]) => {
       const relayed = indexes.map((i) => positions[i]!)
-      const results = await this.#relay(leaderId, { relay: false, positions: relayed, skipsAges })
+      const results = await this.#measureAtLeader(leaderId, { relay: false, positions: relayed, skipsAges })
       for (const [at, i] of indexes.entries()) lags[i] = results[at] ?? null
     })
     await settledWithin(
@@ -97,7 +97,8 @@ export class LagMeter {
     let sliceEndMs = clock.monotonicMs() + TIME_SLICE_MS
     for (const entry of waiting.toSorted((a, b) => b.result.lag - a.result.lag)) {
       const timestampMs =
-        this.#times.cached(entry) ?? (clock.monotonicMs() < deadlineMs ? await this.#times.read(entry) : null)
+        this.#timestampCache.cached(entry) ??
+        (clock.monotonicMs() < deadlineMs ? await this.#timestampCache.read(entry) : null)
       const nowMs = clock.wallMs()
       if (timestampMs !== null && timestampMs >= 0 && timestampMs <= nowMs + CLOCK_SKEW_MS)
         entry.result.lagMs = Math.max(0, Math.round(nowMs - timestampMs))
@@ -107,7 +108,10 @@ export class LagMeter {
     }
   }
 
-  async #relay(leaderId: NodeId, request: RequestOf<typeof measureLag>): Promise<readonly (Lag | null)[]> {
+  async #measureAtLeader(
+    leaderId: NodeId,
+    request: RequestOf<typeof measureLag>,
+  ): Promise<readonly (Lag | null)[]> {
     const { connectPeer, registry } = this.#options
     const connection = await connectPeer(leaderId, registry.applied.brokers.get(leaderId)?.url ?? null)
     const { body } = await connection.request(measureLag, request, { timeoutMs: TIMEOUT_MS })

@@ -12,7 +12,7 @@ type Request = RequestOf<typeof listOffsets>
 type PartitionRequest = Request['partitions'][number]
 type Response = ResponseOf<typeof listOffsets>
 type PartitionResponse = Response['partitions'][number]
-type Target = Omit<PartitionRequest, 'spec'>
+type TargetPartition = Omit<PartitionRequest, 'spec'>
 
 export type OffsetSpec = PartitionRequest['spec'] | { readonly type: 'max-timestamp' }
 
@@ -30,7 +30,7 @@ export class ListOffsetsHandler {
 
   /** Returns an offset with its leader epoch. The timestamp is -1 unless the lookup is by time. */
   async locate(
-    target: Target,
+    target: TargetPartition,
     spec: OffsetSpec,
   ): Promise<(TimestampAndOffset & { readonly leaderEpoch: LeaderEpoch }) | null> {
     const role = this.#requireLeader(target)
@@ -40,12 +40,12 @@ export class ListOffsetsHandler {
   }
 
   /** The end of the largest epoch at or below the given one; null if the log does not know the epoch yet. */
-  endOfEpoch(target: Target, leaderEpoch: LeaderEpoch): EpochEnd | null {
+  endOfEpoch(target: TargetPartition, leaderEpoch: LeaderEpoch): EpochEnd | null {
     const { log } = this.#requireLeader(target)
     return log.epochs.endOffsetFor(leaderEpoch, log.logEndOffset)
   }
 
-  #requireLeader({ topicId, partition, currentLeaderEpoch }: Target): LeaderRole {
+  #requireLeader({ topicId, partition, currentLeaderEpoch }: TargetPartition): LeaderRole {
     const role = this.#registry.require(partitionKey(topicId, partition)).requireLeader()
     role.checkEpoch(currentLeaderEpoch)
     return role

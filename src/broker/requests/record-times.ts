@@ -9,7 +9,7 @@ import { RecordCursor } from '../../record/record-cursor.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 
 /** The search for a record gives up after this many empty batches, which compaction leaves. */
-const BATCHES_MAX = 8
+const EMPTY_BATCHES_MAX = 8
 
 export interface LeaderOffset {
   readonly key: PartitionKey
@@ -23,8 +23,8 @@ const cacheKey = ({ key, role, offset }: LeaderOffset): string => `${key} ${role
 export class RecordTimestampCache {
   readonly #cpu: Cpu
   /** A two-generation cache: an entry is evicted if it was not used while the newer generation filled up. */
-  #newer = new Map<string, number>()
-  #older = new Map<string, number>()
+  #newGeneration = new Map<string, number>()
+  #oldGeneration = new Map<string, number>()
 
   constructor(cpu: Cpu) {
     this.#cpu = cpu
@@ -32,7 +32,7 @@ export class RecordTimestampCache {
 
   cached(target: LeaderOffset): number | null {
     const name = cacheKey(target)
-    const timestampMs = this.#newer.get(name) ?? this.#older.get(name)
+    const timestampMs = this.#newGeneration.get(name) ?? this.#oldGeneration.get(name)
     return timestampMs === undefined ? null : this.#store(name, timestampMs)
   }
 
@@ -41,7 +41,7 @@ export class RecordTimestampCache {
     const { role } = target
     let { offset } = target
     try {
-      for (let i = 0; i < BATCHES_MAX && !role.hasEnded; i++) {
+      for (let i = 0; i < EMPTY_BATCHES_MAX && !role.hasEnded; i++) {
         const read = await role.read({
           offset,
           isolation: 'highWatermark',
@@ -63,11 +63,11 @@ export class RecordTimestampCache {
   }
 
   #store(name: string, timestampMs: number): number {
-    if (this.#newer.size >= RECORD_TIMES_MAX) {
-      this.#older = this.#newer
-      this.#newer = new Map()
+    if (this.#newGeneration.size >= RECORD_TIMES_MAX) {
+      this.#oldGeneration = this.#newGeneration
+      this.#newGeneration = new Map()
     }
-    this.#newer.set(name, timestampMs)
+    this.#newGeneration.set(name, timestampMs)
     return timestampMs
   }
 }

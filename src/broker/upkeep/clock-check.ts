@@ -2,7 +2,12 @@
 // log/clock-trust.ts). Logs each change of that trust.
 import { AssertionError } from '../../base/assert.ts'
 import { utcText } from '../../base/utc-text.ts'
-import { type ClockProblem, ClockTrust, isConfirmed, type VoterTime } from '../../log/clock-trust.ts'
+import {
+  type ClockProblem,
+  ClockTrust,
+  majorityAgreesWithClock,
+  type VoterTime,
+} from '../../log/clock-trust.ts'
 import { type RetentionTime, wallTimeAt } from '../../log/retention-plan.ts'
 import type { VoterTimes } from '../cluster/voter-times.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
@@ -23,7 +28,7 @@ export class ClockCheck {
   /** The largest record timestamp seen since startup, including deleted segments; -1 before the first. */
   #newestRecordMs = -1
   /** The last verified wall clock reading; null if the last check failed. */
-  #trusted: RetentionTime | null = null
+  #lastTrustedTime: RetentionTime | null = null
   #distrustReason: ClockProblem | null = null
   #checking: Promise<RetentionTime> | null = null
 
@@ -33,7 +38,7 @@ export class ClockCheck {
 
   async now(): Promise<RetentionTime> {
     const monotonicMs = this.#options.environment.clock.monotonicMs()
-    const trusted = this.#trusted
+    const trusted = this.#lastTrustedTime
     if (trusted !== null && monotonicMs - trusted.monotonicMs < TRUSTED_FOR_MS)
       return { wallMs: wallTimeAt(trusted, monotonicMs)!, monotonicMs, isTrusted: true }
     this.#checking ??= this.#check().finally(() => {
@@ -45,17 +50,17 @@ export class ClockCheck {
   async #check(): Promise<RetentionTime> {
     await this.#findNewestRecord()
     const { voterTimes } = this.#options
-    const voters = await voterTimes.query((times) => isConfirmed(this.#read(), times))
-    const now = this.#read()
+    const voters = await voterTimes.query((times) => majorityAgreesWithClock(this.#readClocks(), times))
+    const now = this.#readClocks()
     const doubt = this.#trust.check({ ...now, newestRecordMs: this.#newestRecordMs }, voters)
     // Log nothing if there are no records to delete, or if the voters did not respond only because the broker is stopping.
     if (this.#newestRecordMs >= 0 && !voterTimes.isStopped) this.#logChange(doubt, { ...now, voters })
     const time = { ...now, isTrusted: doubt === null }
-    this.#trusted = time.isTrusted ? time : null
+    this.#lastTrustedTime = time.isTrusted ? time : null
     return time
   }
 
-  #read(): { readonly wallMs: number; readonly monotonicMs: number } {
+  #readClocks(): { readonly wallMs: number; readonly monotonicMs: number } {
     const { clock } = this.#options.environment
     return { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() }
   }

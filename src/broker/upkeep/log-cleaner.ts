@@ -29,7 +29,7 @@ export class LogCleaner {
   readonly #notBeforeMs = new Map<PartitionKey, number>()
   #running: Promise<void> | null = null
   /** How far the cleaner is ahead of the rate that `ioMaxBytesPerSecond` allows. */
-  #aheadMs = 0
+  #throttleDebtMs = 0
   #keyMapBytes = 0
 
   constructor(options: LogCleanerOptions) {
@@ -142,9 +142,9 @@ export class LogCleaner {
   async #pause(bytes: number): Promise<void> {
     const { environment, settings } = this.#options
     const { ioMaxBytesPerSecond } = settings
-    if (ioMaxBytesPerSecond !== null) this.#aheadMs += (bytes / ioMaxBytesPerSecond) * 1_000
-    const pauseMs = Math.floor(this.#aheadMs)
-    this.#aheadMs -= pauseMs
+    if (ioMaxBytesPerSecond !== null) this.#throttleDebtMs += (bytes / ioMaxBytesPerSecond) * 1_000
+    const pauseMs = Math.floor(this.#throttleDebtMs)
+    this.#throttleDebtMs -= pauseMs
     if (pauseMs >= 1) await this.#sleeper.sleep(pauseMs)
     else await new Promise<void>((resolve) => environment.clock.afterPendingIo(resolve))
   }

@@ -21,7 +21,7 @@ export class RetentionCheck {
   readonly #options: RetentionCheckOptions
   #timer: Timer | null = null
   #intervalMs = 0
-  #round: Promise<void> = Promise.resolve()
+  #runningCheck: Promise<void> = Promise.resolve()
   #isStopped = false
 
   constructor(options: RetentionCheckOptions) {
@@ -33,7 +33,7 @@ export class RetentionCheck {
     this.#intervalMs = settings.retentionCheckIntervalMs
     this.#timer = environment.clock.setTimer(this.#intervalMs, () => {
       this.#timer = null
-      this.#round = this.#check()
+      this.#runningCheck = this.#check()
         .catch((error: unknown) => environment.process.fail('the retention check stopped', error))
         .then(() => {
           if (!this.#isStopped) this.start()
@@ -52,7 +52,7 @@ export class RetentionCheck {
   async stop(): Promise<void> {
     this.#isStopped = true
     this.#timer?.cancel()
-    await this.#round
+    await this.#runningCheck
   }
 
   async #check(): Promise<void> {

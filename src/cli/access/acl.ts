@@ -37,7 +37,7 @@ function withAclOptions(command: Command): Command {
     .addHelpText('after', HELP)
 }
 
-function withFilter(command: Command): Command {
+function withFilterOptions(command: Command): Command {
   return withAclOptions(command)
     .option('--principal <name>', 'rules that allow or deny this principal', repeated)
     .option(
@@ -51,10 +51,10 @@ export function addAclCommands(acl: Command, terminal: Terminal, run: RunAction)
     .description('add rules')
     .option('--resource-pattern-type <type>', 'literal or prefixed, in place of a * behind each name')
     .action((options: Options) => run(() => add(options, terminal)))
-  withFilter(acl.command('list'))
+  withFilterOptions(acl.command('list'))
     .description('list rules; a name finds all rules that cover it')
     .action((options: Options) => run(() => list(options, terminal)))
-  withFilter(acl.command('remove').alias('delete'))
+  withFilterOptions(acl.command('remove').alias('delete'))
     .description('remove rules; a name finds only the rules with this very name')
     .option('--yes', 'needed: without it the rules are only shown')
     .action((options: Options) => run(() => remove(options, terminal)))
@@ -95,7 +95,7 @@ function subjectWarning(principal: string): string | null {
 
 async function list(options: Options, terminal: Terminal): Promise<number> {
   const filters = parseFilters(options, 'match')
-  print(await withClient(options, terminal, (client) => matching(client, filters)), options, terminal)
+  print(await withClient(options, terminal, (client) => listMatchingAcls(client, filters)), options, terminal)
   return EXIT.done
 }
 
@@ -104,7 +104,7 @@ async function remove(options: Options, terminal: Terminal): Promise<number> {
   if (filters.some(({ principal, resource }) => principal === undefined && resource === undefined))
     throw new UsageError('give a principal or a resource, such as --principal alice or --topic orders')
   const acls = await withClient(options, terminal, (client) =>
-    options.yes === true ? client.admin.acls.remove(filters) : matching(client, filters),
+    options.yes === true ? client.admin.acls.remove(filters) : listMatchingAcls(client, filters),
   )
   print(acls, options, terminal)
   // Fail if nothing matched, so that after a typo a script does not assume that the permission was revoked.
@@ -115,7 +115,7 @@ async function remove(options: Options, terminal: Terminal): Promise<number> {
   return EXIT.done
 }
 
-async function matching({ admin }: Client, filters: readonly AclFilter[]): Promise<readonly Acl[]> {
+async function listMatchingAcls({ admin }: Client, filters: readonly AclFilter[]): Promise<readonly Acl[]> {
   const found: (readonly Acl[])[] = []
   for (const filter of filters) found.push(await admin.acls.list(filter))
   return unique(found.flat())

@@ -21,7 +21,7 @@ interface QuotaOptions extends BootstrapOptions {
   readonly json?: boolean
 }
 
-const TYPES = ['user', 'client-id', 'ip'] as const
+const ENTITY_TYPES = ['user', 'client-id', 'ip'] as const
 const UNITS: readonly string[] = ['', 'KiB', 'MiB', 'GiB']
 
 const HELP = `
@@ -65,8 +65,10 @@ function parseEntity(options: QuotaOptions): Partial<QuotaEntity> {
     'client-id': clientId,
     ip,
   } = toUniqueRecord([
-    ...named.map(({ name, value }) => [parseChoice(name, TYPES, '--name'), value] as const),
-    ...(options.default ?? []).map((type) => [parseChoice(type, TYPES, '--default'), QUOTA_DEFAULT] as const),
+    ...named.map(({ name, value }) => [parseChoice(name, ENTITY_TYPES, '--name'), value] as const),
+    ...(options.default ?? []).map(
+      (type) => [parseChoice(type, ENTITY_TYPES, '--default'), QUOTA_DEFAULT] as const,
+    ),
   ])
   return {
     ...(user !== undefined && { user: userNameOf(user) }),

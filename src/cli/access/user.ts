@@ -26,7 +26,9 @@ export function addUserCommands(user: Command, terminal: Terminal, run: RunActio
       )
       .option('--mechanism <name>', `only ${SCRAM_MECHANISMS.join(' or ')} (default: both)`)
       .option('--json', 'print one JSON object')
-      .action((name: string, options: UserOptions) => run(() => store({ verb, name }, options, terminal)))
+      .action((name: string, options: UserOptions) =>
+        run(() => createOrUpdate({ verb, name }, options, terminal)),
+      )
   }
   withBootstrap(user.command('list'))
     .description('list the users')
@@ -56,7 +58,7 @@ async function readNewPassword(options: UserOptions, terminal: Terminal): Promis
   )
 }
 
-async function store(
+async function createOrUpdate(
   { verb, name }: { readonly verb: 'create' | 'update'; readonly name: string },
   options: UserOptions,
   terminal: Terminal,

@@ -13,7 +13,7 @@ export class BenchValues {
   readonly #values: readonly Buffer[]
   /** The benchmark's start time, which distinguishes its records from those of other producers. */
   readonly #runId = performance.timeOrigin + performance.now()
-  #taken = 0
+  #nextIndex = 0
 
   constructor(sizeBytes: number) {
     const length = Math.min(VALUES_MAX, Math.ceil(TEXT_BYTES / sizeBytes))
@@ -22,7 +22,7 @@ export class BenchValues {
   }
 
   next(): Buffer {
-    return this.#values[this.#taken++ % this.#values.length]!
+    return this.#values[this.#nextIndex++ % this.#values.length]!
   }
 
   stamped(dueMs: number): Buffer {

@@ -157,7 +157,7 @@ async function openConsumer(
   return consumer
 }
 
-interface Measurement {
+interface BenchmarkSpec {
   readonly settings: Readonly<Record<string, unknown>>
   readonly goal: string
   readonly producers: readonly Producer[]
@@ -167,7 +167,7 @@ interface Measurement {
 /** Runs a benchmark with a progress line, and prints the results even if it fails or is interrupted. */
 async function measure(
   { options, terminal }: BenchCommand<BenchOptions>,
-  { settings, goal, producers, run }: Measurement,
+  { settings, goal, producers, run }: BenchmarkSpec,
 ): Promise<number> {
   const stats = new BenchStats()
   const progress = new ProgressLine(terminal, () => liveText(stats.stats()))

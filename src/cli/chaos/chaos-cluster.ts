@@ -10,7 +10,7 @@ const WATCH_INTERVAL_MS = 100
 const STOP_TIMEOUT_MS = 30_000
 /** A node that has crashed this many times is not restarted again. */
 const UNEXPECTED_EXITS_MAX = 5
-const LAST_LINES = 5
+const CRASH_LOG_LINES = 5
 
 export interface ChaosClusterOptions {
   readonly dataDir: string
@@ -29,11 +29,11 @@ export class ChaosCluster {
   readonly #cluster: LocalCluster
   readonly #settings: Readonly<Record<string, string>>
   /** The ids of the nodes that should be running; an id is removed before a deliberate kill or stop. */
-  readonly #expected = new Set<number>()
+  readonly #shouldBeRunning = new Set<number>()
   readonly #paused = new Set<number>()
   readonly #unexpectedExits: UnexpectedExit[] = []
   readonly #hadToBeKilled: number[] = []
-  readonly #watch: NodeJS.Timeout
+  readonly #crashCheckTimer: NodeJS.Timeout
   readonly #removeExitHook: () => void
 
   private constructor(parts: {
@@ -44,7 +44,7 @@ export class ChaosCluster {
     this.#cluster = parts.cluster
     this.network = parts.network
     this.#settings = parts.settings
-    this.#watch = setInterval(() => this.#restartCrashed(), WATCH_INTERVAL_MS)
+    this.#crashCheckTimer = setInterval(() => this.#restartCrashed(), WATCH_INTERVAL_MS)
     // The nodes are detached processes, and would otherwise outlive this command if it crashed.
     this.#removeExitHook = parts.cluster.killAtExit()
   }
@@ -69,7 +69,7 @@ export class ChaosCluster {
     return this.nodes.map(({ id }) => this.#clientUrl(id)).join(',')
   }
 
-  get unexpectedEnds(): readonly UnexpectedExit[] {
+  get unexpectedExits(): readonly UnexpectedExit[] {
     return this.#unexpectedExits
   }
 
@@ -88,7 +88,7 @@ export class ChaosCluster {
       'controller.quorum.voters': this.#voterList(id),
       'advertised.url': this.#clientUrl(id),
     })
-    this.#expected.add(id)
+    this.#shouldBeRunning.add(id)
   }
 
   startAll(): void {
@@ -103,7 +103,7 @@ export class ChaosCluster {
   }
 
   async kill(id: number): Promise<void> {
-    this.#expected.delete(id)
+    this.#shouldBeRunning.delete(id)
     this.#paused.delete(id)
     this.#cluster.signal(id, 'SIGKILL')
     await this.#cluster.whenStopped(id, STOP_TIMEOUT_MS)
@@ -124,7 +124,7 @@ export class ChaosCluster {
   }
 
   async stop(id: number): Promise<void> {
-    this.#expected.delete(id)
+    this.#shouldBeRunning.delete(id)
     this.resume(id)
     this.#cluster.signal(id, 'SIGTERM')
     if (await this.#cluster.whenStopped(id, STOP_TIMEOUT_MS)) return
@@ -137,7 +137,7 @@ export class ChaosCluster {
   }
 
   async close(): Promise<void> {
-    clearInterval(this.#watch)
+    clearInterval(this.#crashCheckTimer)
     this.network.heal()
     await this.killAll()
     await this.network.close()
@@ -156,12 +156,12 @@ export class ChaosCluster {
   }
 
   #restartCrashed(): void {
-    for (const id of [...this.#expected]) {
+    for (const id of [...this.#shouldBeRunning]) {
       if (this.isRunning(id)) continue
-      this.#expected.delete(id)
+      this.#shouldBeRunning.delete(id)
       this.#unexpectedExits.push({
         node: id,
-        lastLines: lastLines(this.#cluster.node(id).logFile, LAST_LINES),
+        lastLines: lastLines(this.#cluster.node(id).logFile, CRASH_LOG_LINES),
       })
       const ends = this.#unexpectedExits.filter(({ node }) => node === id).length
       if (ends < UNEXPECTED_EXITS_MAX) this.start(id)

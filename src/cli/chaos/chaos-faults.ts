@@ -58,19 +58,19 @@ async function inject(fault: Fault, options: FaultsOptions): Promise<void> {
       for (const id of fault.paused) cluster.resume(id)
       return
     case 'partition': {
-      const end = network.disturb({ cut: fault.cut })
+      const end = network.applyFault({ cut: fault.cut })
       await sleep(fault.durationMs, signal)
       return end()
     }
     case 'reset': {
-      const end = network.disturb({ refuse: fault.refusedMs > 0 ? fault.dialled : [] })
+      const end = network.applyFault({ refuse: fault.refusedMs > 0 ? fault.dialled : [] })
       network.reset(fault.dialled, fault.afterBytes)
       await sleep(fault.refusedMs, signal)
       return end()
     }
     case 'slow': {
       const { between, delayMs, bytesPerSecond } = fault
-      const end = network.disturb({ slow: { between, delayMs, bytesPerSecond } })
+      const end = network.applyFault({ slow: { between, delayMs, bytesPerSecond } })
       await sleep(fault.durationMs, signal)
       return end()
     }

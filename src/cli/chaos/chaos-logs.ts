@@ -3,7 +3,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import type { LocalNode } from '../local/local-cluster.ts'
 
-const SHOWN_MAX = 240
+const SHOWN_LENGTH_MAX = 240
 
 export interface LogProblem {
   readonly node: number
@@ -57,5 +57,5 @@ function isStackFrame(trimmed: string): boolean {
 }
 
 function shortened(line: string): string {
-  return line.length > SHOWN_MAX ? `${line.slice(0, SHOWN_MAX)}...` : line
+  return line.length > SHOWN_LENGTH_MAX ? `${line.slice(0, SHOWN_LENGTH_MAX)}...` : line
 }

@@ -66,7 +66,7 @@ export class ChaosNetwork {
   }
 
   /** Applies a fault until the returned function or `heal` is called. */
-  disturb(fault: NetworkFault): () => void {
+  applyFault(fault: NetworkFault): () => void {
     this.#faults.add(fault)
     this.#apply()
     return () => {

@@ -38,7 +38,7 @@ export interface ChaosOptions {
 const HOUR_MS = 3_600_000
 
 /** Settings that the chaos run assigns to each node, and that --set may not override. */
-const RESERVED: readonly string[] = [
+const RESERVED_SETTINGS: readonly string[] = [
   'node.id',
   'log.dir',
   'listener.host',
@@ -85,7 +85,7 @@ export function parseFaults(text: string): readonly ChaosFaultName[] {
 function parseSettings(pairs: readonly string[]): Readonly<Record<string, string>> {
   const settings = pairs.map((pair) => parsePair(pair, '--set'))
   for (const { name } of settings) {
-    if (RESERVED.includes(name)) {
+    if (RESERVED_SETTINGS.includes(name)) {
       throw new UsageError(`--set: ${name} is given to each node by the run itself`)
     }
     if (!isNodeSetting(name)) {

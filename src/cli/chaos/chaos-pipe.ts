@@ -18,22 +18,22 @@ export interface PipeOptions {
   readonly to: Socket
   readonly conditions: PipeConditions
   /** Returns how many of the next bytes may be forwarded. If fewer than all, the connection is closed after them. */
-  readonly passable: (bytes: number) => number
+  readonly forwardableBytes: (bytes: number) => number
 }
 
-type Item =
+type QueuedEvent =
   | { readonly kind: 'bytes'; readonly bytes: Uint8Array; readonly arrivedMs: number }
   | { readonly kind: 'end' | 'reset'; readonly arrivedMs: number }
 
 export class ChaosPipe {
   readonly #options: PipeOptions
-  readonly #queue: Item[] = []
+  readonly #queue: QueuedEvent[] = []
   #conditions: PipeConditions
   #queuedBytes = 0
-  #isBlocked = false
+  #isAwaitingDrain = false
   #isReceiverClosed = false
   /** Under a bandwidth limit, the time at which the previous chunk counts as fully transmitted. */
-  #freeAtMs = 0
+  #busyUntilMs = 0
   #timer: NodeJS.Timeout | null = null
 
   constructor(options: PipeOptions) {
@@ -44,7 +44,7 @@ export class ChaosPipe {
     from.on('end', () => this.#add({ kind: 'end', arrivedMs: performance.now() }))
     from.on('error', () => this.#add({ kind: 'reset', arrivedMs: performance.now() }))
     to.on('drain', () => {
-      this.#isBlocked = false
+      this.#isAwaitingDrain = false
       this.#pump()
     })
     to.on('close', () => this.#drop())
@@ -57,7 +57,7 @@ export class ChaosPipe {
     this.#pump()
   }
 
-  #add(item: Item): void {
+  #add(item: QueuedEvent): void {
     if (this.#isReceiverClosed) return
     this.#queue.push(item)
     if (item.kind === 'bytes') this.#queuedBytes += item.bytes.length
@@ -75,32 +75,32 @@ export class ChaosPipe {
     if (this.#timer !== null) clearTimeout(this.#timer)
     this.#timer = null
     for (let item = this.#queue[0]; item !== undefined; item = this.#queue[0]) {
-      if (this.#conditions.isHeld || this.#isBlocked) return
-      const dueMs = Math.max(item.arrivedMs + this.#conditions.delayMs, this.#freeAtMs)
+      if (this.#conditions.isHeld || this.#isAwaitingDrain) return
+      const dueMs = Math.max(item.arrivedMs + this.#conditions.delayMs, this.#busyUntilMs)
       const waitMs = dueMs - performance.now()
       if (waitMs > 0) {
         this.#timer = setTimeout(() => this.#pump(), Math.ceil(waitMs))
         return
       }
       this.#queue.shift()
-      this.#pass(item)
+      this.#forward(item)
     }
   }
 
-  #pass(item: Item): void {
+  #forward(item: QueuedEvent): void {
     const { to } = this.#options
-    if (item.kind === 'bytes') this.#passBytes(item)
+    if (item.kind === 'bytes') this.#forwardBytes(item)
     else if (item.kind === 'end') to.end()
     else dropSocket(to)
   }
 
-  #passBytes({ bytes, arrivedMs }: Extract<Item, { kind: 'bytes' }>): void {
-    const { from, to, passable } = this.#options
+  #forwardBytes({ bytes, arrivedMs }: Extract<QueuedEvent, { kind: 'bytes' }>): void {
+    const { from, to, forwardableBytes: passable } = this.#options
     const { bytesPerSecond } = this.#conditions
     let piece = bytes
     if (bytesPerSecond !== null) {
       piece = bytes.subarray(0, Math.max(1, Math.floor((bytesPerSecond * CHUNK_MS) / 1_000)))
-      this.#freeAtMs = performance.now() + (piece.length / bytesPerSecond) * 1_000
+      this.#busyUntilMs = performance.now() + (piece.length / bytesPerSecond) * 1_000
       if (piece.length < bytes.length) {
         this.#queue.unshift({ kind: 'bytes', bytes: bytes.subarray(piece.length), arrivedMs })
       }
@@ -112,7 +112,7 @@ export class ChaosPipe {
       to.end(piece.subarray(0, passed), () => dropSocket(from))
       return
     }
-    this.#isBlocked = !to.write(piece)
+    this.#isAwaitingDrain = !to.write(piece)
     this.#updateBackpressure()
   }
 

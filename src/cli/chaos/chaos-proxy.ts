@@ -6,7 +6,7 @@ const HOST = '127.0.0.1'
 /**
  * How many new connections may queue during a network partition. Beyond that the oldest is reset; its client has retried by then.
  */
-const WAITING_MAX = 64
+const QUEUED_SOCKETS_MAX = 64
 
 /** The faults that a proxy applies. "Forward" means from the connecting side to the listening side. */
 export interface LinkConditions {
@@ -39,7 +39,7 @@ export class ChaosProxy {
   readonly port: number
   readonly #server: Server
   readonly #targetPort: number
-  readonly #waiting = new Set<Socket>()
+  readonly #queuedSockets = new Set<Socket>()
   readonly #dialling = new Set<SocketPair>()
   readonly #established = new Set<ProxiedConnection>()
   #conditions = HEALTHY_LINK
@@ -70,13 +70,13 @@ export class ChaosProxy {
     return this.#conditions
   }
 
-  get joinedCount(): number {
+  get establishedCount(): number {
     return this.#established.size
   }
 
   /** The number of new connections that are queued until the network partition ends. */
   get waitingCount(): number {
-    return this.#waiting.size
+    return this.#queuedSockets.size
   }
 
   setConditions(conditions: LinkConditions): void {
@@ -86,13 +86,13 @@ export class ChaosProxy {
       backward.setConditions(this.#pipeConditions(conditions.holdsBackward))
     }
     if (this.#isCut()) return
-    for (const socket of this.#waiting) this.#dial(socket)
-    this.#waiting.clear()
+    for (const socket of this.#queuedSockets) this.#dial(socket)
+    this.#queuedSockets.clear()
   }
 
   /** Resets all connections, including queued ones, and returns how many there were. */
   reset(): number {
-    const count = this.#established.size + this.#dialling.size + this.#waiting.size
+    const count = this.#established.size + this.#dialling.size + this.#queuedSockets.size
     for (const { inbound, outbound } of this.#established) {
       dropSocket(inbound)
       dropSocket(outbound)
@@ -102,10 +102,10 @@ export class ChaosProxy {
       // Destroy the socket instead of resetting it, because Node defers a TCP reset until the socket has connected.
       outbound.destroy()
     }
-    for (const socket of this.#waiting) dropSocket(socket)
+    for (const socket of this.#queuedSockets) dropSocket(socket)
     this.#established.clear()
     this.#dialling.clear()
-    this.#waiting.clear()
+    this.#queuedSockets.clear()
     return count
   }
 
@@ -135,9 +135,9 @@ export class ChaosProxy {
     else if (!this.#isCut()) this.#dial(inbound)
     else {
       // A TCP handshake needs both directions, so queue the connection while either is blocked.
-      this.#waiting.add(inbound)
-      inbound.once('close', () => this.#waiting.delete(inbound))
-      if (this.#waiting.size > WAITING_MAX) dropSocket([...this.#waiting][0]!)
+      this.#queuedSockets.add(inbound)
+      inbound.once('close', () => this.#queuedSockets.delete(inbound))
+      if (this.#queuedSockets.size > QUEUED_SOCKETS_MAX) dropSocket([...this.#queuedSockets][0]!)
     }
   }
 
@@ -158,11 +158,11 @@ export class ChaosProxy {
     outbound.once('connect', () => {
       this.#dialling.delete(pair)
       outbound.off('error', refused)
-      this.#join(pair)
+      this.#startForwarding(pair)
     })
   }
 
-  #join({ inbound, outbound }: SocketPair): void {
+  #startForwarding({ inbound, outbound }: SocketPair): void {
     const passable = (bytes: number): number => this.#bytesBeforeBreak(bytes)
     const { holdsForward, holdsBackward } = this.#conditions
     const joined: ProxiedConnection = {
@@ -172,13 +172,13 @@ export class ChaosProxy {
         from: inbound,
         to: outbound,
         conditions: this.#pipeConditions(holdsForward),
-        passable,
+        forwardableBytes: passable,
       }),
       backward: new ChaosPipe({
         from: outbound,
         to: inbound,
         conditions: this.#pipeConditions(holdsBackward),
-        passable,
+        forwardableBytes: passable,
       }),
     }
     this.#established.add(joined)

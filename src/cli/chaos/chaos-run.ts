@@ -109,13 +109,13 @@ class ChaosRun {
       nowMs: () => this.#nowMs(),
       signal,
     })
-    statistics.startGap(this.#nowMs())
+    statistics.startAckGapTimer(this.#nowMs())
     try {
       await this.#inject()
       if (!signal.aborted) await this.#recover(client, workload)
     } finally {
       await workload.stopProducing()
-      statistics.stopGap(this.#nowMs())
+      statistics.stopAckGapTimer(this.#nowMs())
       await workload.stopConsuming()
       this.#problems.push(...workload.failures)
     }
@@ -145,7 +145,7 @@ class ChaosRun {
     this.#cluster.network.heal()
     this.#cluster.startAll()
     announce('the faults are over: everything is healed and started')
-    await this.#attempt(() => this.#cluster.whenReady(RECOVERY_TIMEOUT_MS, signal))
+    await this.#runAndRecordError(() => this.#cluster.whenReady(RECOVERY_TIMEOUT_MS, signal))
     const missing = await whenInSync({ client, topic: TOPIC, timeoutMs: RECOVERY_TIMEOUT_MS, signal })
     const silent = await this.#whenAcknowledged(workload.keys)
     if (signal.aborted) return
@@ -191,7 +191,7 @@ class ChaosRun {
 
   #report(): ChaosReport {
     const { options, seed, dataDir, historyFile, signal, statistics } = this.#run
-    for (const { node, lastLines } of this.#cluster.unexpectedEnds) {
+    for (const { node, lastLines } of this.#cluster.unexpectedExits) {
       this.#problems.push(`node ${node} ended by itself; the end of its log:\n${lastLines.join('\n')}`)
     }
     for (const node of this.#cluster.hadToBeKilled) {
@@ -218,7 +218,7 @@ class ChaosRun {
     return performance.now() - this.#startMs
   }
 
-  async #attempt(step: () => Promise<void>): Promise<void> {
+  async #runAndRecordError(step: () => Promise<void>): Promise<void> {
     try {
       await step()
     } catch (thrown) {

@@ -122,7 +122,7 @@ class FaultGenerator {
       case 'kill-all': {
         if (free.length < this.#nodes.length) return null
         const downMs = this.#durationMs()
-        this.#occupy(this.#nodes, atMs + downMs)
+        this.#markBusy(this.#nodes, atMs + downMs)
         return { kind, downMs }
       }
       case 'pause-kill':
@@ -132,12 +132,12 @@ class FaultGenerator {
       case 'reset': {
         const afterBytes = this.#chance(2) ? this.#random.below(64 * 1024) : null
         const refusedMs = this.#chance(2) ? this.#durationMs() : 0
-        return { kind, dialled: this.#links(), afterBytes, refusedMs }
+        return { kind, dialled: this.#pickLinks(), afterBytes, refusedMs }
       }
       case 'slow': {
         const delayMs = this.#logUniform(1, 500)
         const bytesPerSecond = this.#chance(2) ? this.#logUniform(2_000, 1_000_000) : null
-        return { kind, between: this.#links(), delayMs, bytesPerSecond, durationMs: this.#durationMs() }
+        return { kind, between: this.#pickLinks(), delayMs, bytesPerSecond, durationMs: this.#durationMs() }
       }
     }
   }
@@ -155,7 +155,7 @@ class FaultGenerator {
     { node, atMs }: { readonly node: number; readonly atMs: number },
   ): Fault {
     const durationMs = this.#durationMs()
-    this.#occupy([node], atMs + durationMs)
+    this.#markBusy([node], atMs + durationMs)
     return kind === 'pause' ? { kind, node, pausedMs: durationMs } : { kind, node, downMs: durationMs }
   }
 
@@ -167,7 +167,7 @@ class FaultGenerator {
       this.#durationMs() / 3,
       this.#durationMs() / 3,
     ]
-    this.#occupy([killed!, ...paused], atMs + beforeMs + downMs + afterMs)
+    this.#markBusy([killed!, ...paused], atMs + beforeMs + downMs + afterMs)
     return { kind: 'pause-kill', paused, killed: killed!, beforeMs, downMs, afterMs }
   }
 
@@ -177,11 +177,11 @@ class FaultGenerator {
     const nodes = shuffled(this.#random, this.#nodes)
     const shapes = nodes.length < 2 ? ['clients'] : ['halves', 'alone', 'one-way', 'clients']
     if (nodes.length > 2) shapes.push('bridge')
-    const { shape, cut } = this.#shape(oneOf(this.#random, shapes), nodes)
+    const { shape, cut } = this.#partitionLayout(oneOf(this.#random, shapes), nodes)
     return { kind: 'partition', shape, cut, durationMs }
   }
 
-  #shape(
+  #partitionLayout(
     name: string,
     nodes: readonly number[],
   ): { readonly shape: string; readonly cut: readonly Direction[] } {
@@ -196,7 +196,10 @@ class FaultGenerator {
         // A "bridge" partition: two groups of nodes cannot reach each other, but both reach the first node.
         const half = Math.floor(rest.length / 2)
         const cut = cutBetween(rest.slice(0, half), rest.slice(half))
-        return { shape: `${names(rest.slice(0, half))} | ${names(rest.slice(half))} over ${first}`, cut }
+        return {
+          shape: `${endpointsText(rest.slice(0, half))} | ${endpointsText(rest.slice(half))} over ${first}`,
+          cut,
+        }
       }
       case 'one-way': {
         const hears = this.#chance(2)
@@ -217,18 +220,18 @@ class FaultGenerator {
   ): { readonly shape: string; readonly cut: readonly Direction[] } {
     const cut = cutBetween(left, right)
     const clientsSee = this.#random.below(3)
-    if (clientsSee === 0) return { shape: `${names(left)} | ${names(right)}`, cut }
+    if (clientsSee === 0) return { shape: `${endpointsText(left)} | ${endpointsText(right)}`, cut }
     const unseen = clientsSee === 1 ? right : left
     const sides: readonly (readonly Endpoint[])[] =
       clientsSee === 1 ? [['clients', ...left], right] : [left, ['clients', ...right]]
     return {
-      shape: sides.map((side) => names(side)).join(' | '),
+      shape: sides.map((side) => endpointsText(side)).join(' | '),
       cut: [...cut, ...cutBetween(['clients'], unseen)],
     }
   }
 
   /** Randomly picks the network links that a fault affects: those into one node, all of one node, a single one, or all. */
-  #links(): readonly DialDirection[] {
+  #pickLinks(): readonly DialDirection[] {
     const all = (['clients', ...this.#nodes] as const).flatMap((source) =>
       this.#nodes
         .filter((target) => target !== source)
@@ -247,7 +250,7 @@ class FaultGenerator {
     }
   }
 
-  #occupy(nodes: readonly number[], untilMs: number): void {
+  #markBusy(nodes: readonly number[], untilMs: number): void {
     for (const node of nodes) this.#busyUntilMs.set(node, untilMs)
   }
 
@@ -274,7 +277,7 @@ function cutBetween(left: readonly Endpoint[], right: readonly Endpoint[]): read
   )
 }
 
-function names(endpoints: readonly Endpoint[]): string {
+function endpointsText(endpoints: readonly Endpoint[]): string {
   return endpoints.map(String).toSorted().join(', ')
 }
 
@@ -291,7 +294,7 @@ export function describeFault(fault: Fault): string {
       return `pause node ${fault.node} for ${seconds(fault.pausedMs)}`
     case 'pause-kill': {
       const pausedMs = fault.beforeMs + fault.downMs + fault.afterMs
-      return `pause ${names(fault.paused)} for ${seconds(pausedMs)}, kill ${fault.killed} meanwhile and start it after ${seconds(fault.downMs)}`
+      return `pause ${endpointsText(fault.paused)} for ${seconds(pausedMs)}, kill ${fault.killed} meanwhile and start it after ${seconds(fault.downMs)}`
     }
     case 'partition':
       return `partition ${fault.shape} for ${seconds(fault.durationMs)}`

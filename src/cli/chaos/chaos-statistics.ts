@@ -12,7 +12,7 @@ export class ChaosStatistics {
   /** The longest time during which no send was acknowledged. */
   worstGapMs = 0
   readonly #lastAcknowledgedMs = new Map<HistoryKey, number>()
-  #gapSinceMs: number | null = null
+  #ackGapStartMs: number | null = null
 
   add({ type, operation, timeMs }: HistoryEvent): void {
     if (type === 'invoke') return
@@ -23,7 +23,7 @@ export class ChaosStatistics {
       } else if (type === 'ok') {
         this.acknowledged++
         this.#lastAcknowledgedMs.set(key, timeMs)
-        this.#endGap(timeMs)
+        this.#recordAckGap(timeMs)
       } else if (type === 'info') {
         this.indefinite++
       } else {
@@ -36,19 +36,19 @@ export class ChaosStatistics {
     return this.#lastAcknowledgedMs.get(key) ?? null
   }
 
-  startGap(nowMs: number): void {
-    this.#gapSinceMs = nowMs
+  startAckGapTimer(nowMs: number): void {
+    this.#ackGapStartMs = nowMs
   }
 
-  stopGap(nowMs: number): void {
-    this.#endGap(nowMs)
-    this.#gapSinceMs = null
+  stopAckGapTimer(nowMs: number): void {
+    this.#recordAckGap(nowMs)
+    this.#ackGapStartMs = null
   }
 
-  #endGap(nowMs: number): void {
-    if (this.#gapSinceMs === null) return
-    this.worstGapMs = Math.max(this.worstGapMs, nowMs - this.#gapSinceMs)
-    this.#gapSinceMs = nowMs
+  #recordAckGap(nowMs: number): void {
+    if (this.#ackGapStartMs === null) return
+    this.worstGapMs = Math.max(this.worstGapMs, nowMs - this.#ackGapStartMs)
+    this.#ackGapStartMs = nowMs
   }
 }
 

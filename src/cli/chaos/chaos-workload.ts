@@ -45,7 +45,7 @@ export interface WorkloadOptions {
 export class ChaosWorkload {
   readonly keys: readonly HistoryKey[]
   readonly #options: WorkloadOptions
-  readonly #recording: Pick<WorkloadOptions, 'recorder' | 'nowMs'>
+  readonly #recorderOptions: Pick<WorkloadOptions, 'recorder' | 'nowMs'>
   readonly #producersEnd = new AbortController()
   readonly #consumersEnd = new AbortController()
   readonly #failures: string[] = []
@@ -55,7 +55,7 @@ export class ChaosWorkload {
   constructor(options: WorkloadOptions) {
     const { recorder, nowMs, topic, partitions, seed } = options
     this.#options = options
-    this.#recording = { recorder, nowMs }
+    this.#recorderOptions = { recorder, nowMs }
     this.keys = Array.from({ length: partitions }, (_, partition) => historyKey(topic, partition))
     this.#producers = Array.from({ length: options.producers }, (_, i) =>
       this.#produce(`p${i + 1}`, seededRandom(seed + 1_000 + i)),
@@ -92,7 +92,7 @@ export class ChaosWorkload {
     const readers = clients.map((client) => this.#consumer(client, seededRandom(seed)))
     try {
       return await finalPhase({
-        ...this.#recording,
+        ...this.#recorderOptions,
         clock: abortableClock,
         keys: this.keys,
         timeoutMs,
@@ -114,7 +114,7 @@ export class ChaosWorkload {
 
   #consumer(client: Client, random: Random): RecordedConsumer {
     return new RecordedConsumer({
-      ...this.#recording,
+      ...this.#recorderOptions,
       client,
       clock: this.#options.clock,
       codec: paddedCodec(random, PADDING_MAX),
@@ -127,7 +127,7 @@ export class ChaosWorkload {
     const nextValue = (): string => `${name}-${++sent}`
     return this.#withCrashingClients(this.#producersEnd.signal, random, async (client, isRunning) => {
       const producer = new RecordedProducer({
-        ...this.#recording,
+        ...this.#recorderOptions,
         client,
         codec: paddedCodec(random, PADDING_MAX),
         producer: {

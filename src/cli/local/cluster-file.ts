@@ -63,7 +63,7 @@ export function readClusterFile(dataDir: string): ClusterContent {
       id,
       port,
       kafkaPort,
-      process: process !== null && !isCopy && isNode(process) ? process : null,
+      process: process !== null && !isCopy && isNodeProcess(process) ? process : null,
     }),
   )
   return { nodes, original: isCopy ? content.nodes.map((node) => node.process) : null }
@@ -90,7 +90,7 @@ function isCopyOf({ directory, nodes }: ClusterFile, dataDir: string): boolean {
 }
 
 /** Guards against pid reuse on systems that do not report a process's start time, by checking its command line. */
-function isNode({ pid, startTime }: NonNullable<LocalNode['process']>): boolean {
+function isNodeProcess({ pid, startTime }: NonNullable<LocalNode['process']>): boolean {
   if (startTime !== '' || process.platform === 'win32') return true
   try {
     return / serve .*--node-id /.test(

@@ -37,7 +37,7 @@ export type { LocalNode } from './cluster-file.ts'
 const LAUNCHER = packageFile('bin/vltava.cjs')
 const READY_POLL_MS = 25
 const STOP_POLL_MS = 25
-const LAST_LINES = 5
+const CRASH_LOG_LINES = 5
 
 export interface CreateClusterOptions {
   readonly dataDir: string
@@ -114,7 +114,7 @@ export class LocalCluster {
   }
 
   /** Assigns the nodes consecutive ports from `basePort` for their next start. All nodes must be stopped. */
-  move(basePort: number): void {
+  reassignPorts(basePort: number): void {
     this.#nodes = this.nodes.map((node, i) => localNode(this.dataDir, { ...node, port: basePort + i }))
   }
 
@@ -271,7 +271,7 @@ export class LocalCluster {
   }
 
   #exitMessage(node: LocalNode): string {
-    const lines = lastLines(node.logFile, LAST_LINES)
+    const lines = lastLines(node.logFile, CRASH_LOG_LINES)
     return `Node ${node.id} ended by itself. The end of ${node.logFile}:\n${lines.join('\n')}`
   }
 

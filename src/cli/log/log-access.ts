@@ -1,7 +1,7 @@
 import { fileErrorCodeOf } from '../../storage/files/file-system.ts'
 import { UsageError } from '../terminal/terminal.ts'
 
-const PROBLEMS: Readonly<Record<string, string>> = {
+const FILE_ERROR_MESSAGES: Readonly<Record<string, string>> = {
   ENOENT: 'there is no such file or directory',
   ENOTDIR: 'is a file, not a directory; give the directory it lies in',
   EISDIR: 'is a directory, not a file',
@@ -13,7 +13,7 @@ export async function withFileErrors<T>(path: string, read: () => Promise<T>): P
   try {
     return await read()
   } catch (error) {
-    const problem = PROBLEMS[fileErrorCodeOf(error) ?? '']
+    const problem = FILE_ERROR_MESSAGES[fileErrorCodeOf(error) ?? '']
     if (problem === undefined || !(error instanceof Error)) throw error
     const named = 'path' in error && typeof error.path === 'string' ? error.path : path
     throw new UsageError(`${named}: ${problem}`)

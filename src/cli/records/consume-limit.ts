@@ -10,8 +10,8 @@ export interface RecordBudget {
 
 /** Applies --max-records and --exit-at-end to the batches of one topic. */
 export class ConsumeLimit {
-  readonly #ends: Offsets | null
-  readonly #pending: Set<number>
+  readonly #endOffsets: Offsets | null
+  readonly #unfinishedPartitions: Set<number>
   readonly #budget: RecordBudget
 
   constructor(limit: {
@@ -22,26 +22,26 @@ export class ConsumeLimit {
     readonly quota: RecordBudget
   }) {
     const { ends, positions, quota } = limit
-    this.#ends = ends
+    this.#endOffsets = ends
     this.#budget = quota
     const isBehind = ([partition, end]: readonly [number, number]): boolean =>
       (positions.get(partition) ?? 0) < end
-    this.#pending = new Set([...(ends ?? [])].filter(isBehind).map(([partition]) => partition))
+    this.#unfinishedPartitions = new Set([...(ends ?? [])].filter(isBehind).map(([partition]) => partition))
   }
 
   get isReached(): boolean {
-    return this.#budget.left <= 0 || (this.#ends !== null && this.#pending.size === 0)
+    return this.#budget.left <= 0 || (this.#endOffsets !== null && this.#unfinishedPartitions.size === 0)
   }
 
   /** Returns the records of this batch that are within the limits. --exit-at-end skips partitions created after the start. */
   take(batch: Pick<ConsumerBatch, 'partition' | 'nextOffset' | 'records'>): readonly ConsumerRecord[] {
     const { partition, nextOffset } = batch
-    const end = this.#ends === null ? Number.POSITIVE_INFINITY : (this.#ends.get(partition) ?? 0)
+    const end = this.#endOffsets === null ? Number.POSITIVE_INFINITY : (this.#endOffsets.get(partition) ?? 0)
     const inRange = nextOffset > end ? batch.records.filter(({ offset }) => offset < end) : batch.records
     const { left } = this.#budget
     const records = inRange.length > left ? inRange.slice(0, left) : inRange
     this.#budget.left -= records.length
-    if (nextOffset >= end) this.#pending.delete(partition)
+    if (nextOffset >= end) this.#unfinishedPartitions.delete(partition)
     return records
   }
 }

@@ -37,7 +37,7 @@ class JsonInput {
   #start: Uint8Array | null = new Uint8Array(0)
   /** Splits the input into lines; null if the input is a JSON array. */
   #lines: RecordSplitter | null
-  #document: JsonSplitter | null = null
+  #multilineSplitter: JsonSplitter | null = null
   #line = 0
   #hasRecord = false
 
@@ -47,7 +47,7 @@ class JsonInput {
   }
 
   get isBroken(): boolean {
-    return this.#document?.isBroken === true
+    return this.#multilineSplitter?.isBroken === true
   }
 
   push(chunk: Uint8Array): JsonValue[] {
@@ -59,7 +59,7 @@ class JsonInput {
     if (isUndecided) return []
     if (ARRAY_START.test(text)) {
       this.#lines = null
-      this.#document = new JsonSplitter({ firstLine: 1, valueMaxBytes: this.#valueMaxBytes })
+      this.#multilineSplitter = new JsonSplitter({ firstLine: 1, valueMaxBytes: this.#valueMaxBytes })
     }
     return this.#split(start)
   }
@@ -67,11 +67,11 @@ class JsonInput {
   end(): JsonValue[] {
     const values = this.#start === null ? [] : this.#split(this.#start)
     const last = this.#lines?.end()
-    return values.concat(last === undefined ? [] : this.#readLine(last), this.#document?.end() ?? [])
+    return values.concat(last === undefined ? [] : this.#readLine(last), this.#multilineSplitter?.end() ?? [])
   }
 
   #split(chunk: Uint8Array): JsonValue[] {
-    if (this.#lines === null) return this.#document!.push(chunk)
+    if (this.#lines === null) return this.#multilineSplitter!.push(chunk)
     const values: JsonValue[] = []
     this.#lines.push(chunk, (line) => {
       for (const value of this.#readLine(line)) values.push(value)
@@ -81,16 +81,16 @@ class JsonInput {
 
   #readLine(bytes: Uint8Array | null): JsonValue[] {
     const line = ++this.#line
-    if (this.#document === null && bytes !== null) {
+    if (this.#multilineSplitter === null && bytes !== null) {
       if (bytes.every(isJsonSpace)) return []
       if (this.#startsDocument(bytes))
-        this.#document = new JsonSplitter({ firstLine: line, valueMaxBytes: this.#valueMaxBytes })
+        this.#multilineSplitter = new JsonSplitter({ firstLine: line, valueMaxBytes: this.#valueMaxBytes })
       this.#hasRecord = true
     }
     if (bytes === null)
-      return [{ line, element: undefined, bytes }, ...(this.#document?.push(LINE_END) ?? [])]
-    if (this.#document === null) return [{ line, element: undefined, bytes }]
-    return this.#document.push(bytes).concat(this.#document.push(LINE_END))
+      return [{ line, element: undefined, bytes }, ...(this.#multilineSplitter?.push(LINE_END) ?? [])]
+    if (this.#multilineSplitter === null) return [{ line, element: undefined, bytes }]
+    return this.#multilineSplitter.push(bytes).concat(this.#multilineSplitter.push(LINE_END))
   }
 
   #startsDocument(line: Uint8Array): boolean {

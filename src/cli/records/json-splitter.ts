@@ -34,7 +34,7 @@ export interface JsonValue {
 export class JsonSplitter {
   readonly #valueMaxBytes: number
   #line: number
-  #elements: number | null = null
+  #elementCount: number | null = null
   /** The line on which the current value started; null between values. */
   #valueLine: number | null = null
   #parts: Uint8Array[] = []
@@ -71,12 +71,12 @@ export class JsonSplitter {
       }
       const isSeparator = byte === COMMA || byte === LF || byte === CLOSE_BRACKET
       if (this.#valueLine !== null && this.#depth === 0 && isSeparator)
-        values.push(this.#take(chunk.subarray(start, at)))
+        values.push(this.#finishValue(chunk.subarray(start, at)))
       if (byte === LF) this.#line++
       if (this.#valueLine === null) {
-        if (this.#skips(byte)) continue
+        if (this.#skipSeparator(byte)) continue
         this.#valueLine = this.#line
-        if (this.#elements !== null) this.#elements++
+        if (this.#elementCount !== null) this.#elementCount++
         start = at
       }
       if (byte === QUOTE) this.#isInString = true
@@ -84,10 +84,10 @@ export class JsonSplitter {
       else if (byte === CLOSE_BRACE || byte === CLOSE_BRACKET) {
         this.#depth--
         if (this.#depth < 0) values.push(this.#failParsing(`a ${String.fromCharCode(byte)} closes nothing`))
-        else if (this.#depth === 0) values.push(this.#take(chunk.subarray(start, at + 1)))
+        else if (this.#depth === 0) values.push(this.#finishValue(chunk.subarray(start, at + 1)))
       }
     }
-    if (this.#valueLine !== null && !this.#isBroken) this.#keep(chunk.subarray(start))
+    if (this.#valueLine !== null && !this.#isBroken) this.#bufferPart(chunk.subarray(start))
     return values
   }
 
@@ -96,30 +96,30 @@ export class JsonSplitter {
     if (this.#isBroken) return []
     if (this.#depth > 0 || this.#isInString)
       return [this.#failParsing('the input ends before this record is closed')]
-    const values = this.#valueLine === null ? [] : [this.#take(new Uint8Array(0))]
-    if (this.#elements === null) return values
+    const values = this.#valueLine === null ? [] : [this.#finishValue(new Uint8Array(0))]
+    if (this.#elementCount === null) return values
     const problem = 'the input ends before the ] of its array, so records may be missing'
     return [...values, { line: this.#line, element: undefined, bytes: null, problem }]
   }
 
   /** Tracks the top-level array's brackets and separators. @returns false if the byte starts a JSON value instead */
-  #skips(byte: number): boolean {
-    if (byte === OPEN_BRACKET && this.#elements === null) this.#elements = 0
-    else if (byte === CLOSE_BRACKET && this.#elements !== null) this.#elements = null
+  #skipSeparator(byte: number): boolean {
+    if (byte === OPEN_BRACKET && this.#elementCount === null) this.#elementCount = 0
+    else if (byte === CLOSE_BRACKET && this.#elementCount !== null) this.#elementCount = null
     else return byte === COMMA || isJsonSpace(byte)
     return true
   }
 
-  #keep(part: Uint8Array): void {
+  #bufferPart(part: Uint8Array): void {
     this.#valueBytes += part.length
     if (this.#valueBytes <= this.#valueMaxBytes) this.#parts.push(part)
     else this.#parts = []
   }
 
-  #take(lastPart: Uint8Array): JsonValue {
-    this.#keep(lastPart)
+  #finishValue(lastPart: Uint8Array): JsonValue {
+    this.#bufferPart(lastPart)
     const bytes = this.#valueBytes > this.#valueMaxBytes ? null : concatBytes(this.#parts)
-    const value = { line: this.#valueLine!, element: this.#elements ?? undefined, bytes }
+    const value = { line: this.#valueLine!, element: this.#elementCount ?? undefined, bytes }
     this.#valueLine = null
     this.#parts = []
     this.#valueBytes = 0
@@ -128,7 +128,7 @@ export class JsonSplitter {
 
   #failParsing(problem: string): JsonValue {
     this.#isBroken = true
-    const location = { line: this.#valueLine!, element: this.#elements ?? undefined }
+    const location = { line: this.#valueLine!, element: this.#elementCount ?? undefined }
     return { ...location, bytes: null, problem: `it is not JSON: ${problem}; ${REST_NOT_SENT}` }
   }
 }

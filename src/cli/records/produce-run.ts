@@ -34,7 +34,7 @@ export class ProduceRun {
   #acknowledged = 0
   #acknowledgedBytes = 0
   #failed = 0
-  #unknown = 0
+  #unknownOutcomes = 0
 
   constructor(options: ProduceRunOptions) {
     this.#options = options
@@ -73,7 +73,7 @@ export class ProduceRun {
     const message = { ...record, topic, partition: partition ?? record.partition, dependsOn }
     const settled: OnSettled = (error, receipt) => {
       if (receipt !== null) written?.add(receipt)
-      this.#settled(error, { line, element, bytes })
+      this.#recordOutcome(error, { line, element, bytes })
     }
     try {
       while (!producer.enqueue(message, settled)) {
@@ -81,11 +81,11 @@ export class ProduceRun {
         await producer.writable()
       }
     } catch (thrown) {
-      this.#settled(toVltavaError(thrown), { line, element, bytes })
+      this.#recordOutcome(toVltavaError(thrown), { line, element, bytes })
     }
   }
 
-  #settled(error: VltavaError | null, read: InputLocation & { readonly bytes: number }): void {
+  #recordOutcome(error: VltavaError | null, read: InputLocation & { readonly bytes: number }): void {
     if (error === null) {
       this.#acknowledged++
       this.#acknowledgedBytes += read.bytes
@@ -99,7 +99,7 @@ export class ProduceRun {
     { message, definite }: Pick<VltavaError, 'message' | 'definite'>,
   ): void {
     this.#failed++
-    if (!definite) this.#unknown++
+    if (!definite) this.#unknownOutcomes++
     if (this.#failures.length === LISTED_FAILURES_MAX) return
     const location = element === undefined ? `line ${line}` : `line ${line}, array element ${element}`
     this.#failures.push(`${location}: ${withFlagNames(message)}`)
@@ -120,7 +120,7 @@ export class ProduceRun {
     const failed =
       this.#failed === 0
         ? ''
-        : `; ${count(this.#failed)} failed, of which ${count(this.#unknown)} may still appear`
+        : `; ${count(this.#failed)} failed, of which ${count(this.#unknownOutcomes)} may still appear`
     say(
       terminal,
       `${plural(this.#acknowledged, 'record')} ${verb}, ${byteSize(this.#acknowledgedBytes)} in ${seconds(elapsedMs)} (${count(rate)} records/s)${failed}`,
@@ -134,7 +134,7 @@ export class ProduceRun {
         recordsPerSecond: rate,
       }
       terminal.stdout.write(
-        `${JSON.stringify({ ...summary, failed: this.#failed, failedUnknown: this.#unknown, token })}\n`,
+        `${JSON.stringify({ ...summary, failed: this.#failed, failedUnknown: this.#unknownOutcomes, token })}\n`,
       )
     } else if (token !== undefined) terminal.stdout.write(`${token}\n`)
   }

@@ -6,7 +6,7 @@ import { parseDelimiter } from '../terminal/text-options.ts'
 
 /** Escapes record data for output. Not applied to the literal text of the format string. */
 type Escape = (bytes: Uint8Array) => Uint8Array
-type Part = (record: ConsumerRecord, nullText: Uint8Array, escaper: Escape) => Uint8Array
+type FormatPart = (record: ConsumerRecord, nullText: Uint8Array, escaper: Escape) => Uint8Array
 
 export const unchanged: Escape = (bytes) => bytes
 
@@ -41,7 +41,7 @@ export const PLACEHOLDER_HELP =
 export type RecordFormat = (record: ConsumerRecord, nullText?: Uint8Array, escaper?: Escape) => Uint8Array
 
 export function parseFormat(format: string): RecordFormat {
-  const parts = (format.match(/%(?:.|\n)?|[^%]+/g) ?? []).map((piece): Part => {
+  const parts = (format.match(/%(?:.|\n)?|[^%]+/g) ?? []).map((piece): FormatPart => {
     if (!piece.startsWith('%')) {
       const bytes = parseDelimiter(piece, '--format')
       return () => bytes

@@ -2,7 +2,7 @@
 import type { Client } from '../../client/client.ts'
 import type { Receipt } from '../../client/common/records.ts'
 import { parseToken } from '../../client/common/token.ts'
-import { TokenMarks } from '../../client/reads/marks.ts'
+import { TokenPositions } from '../../client/reads/marks.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import { UsageError } from '../terminal/terminal.ts'
 
@@ -27,7 +27,7 @@ export class TokenBuilder {
 
   /** Encodes the consistency token. @throws VltavaError TOKEN_TOO_LARGE */
   text(): string {
-    const marks = new TokenMarks()
+    const marks = new TokenPositions()
     for (const { token } of this.#receipts.values()) marks.addToken(token)
     return marks.token()
   }

@@ -22,7 +22,7 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
   const topic = await stage.topic('orders')
   const producer = stage.client.producer()
   await sendLabels(producer, topic.name, numbers(1, 50)).done
-  await stage.settled()
+  await stage.whenInSync()
   const { leader, leaderEpoch } = topic.state
   stage.narrate(`Broker ${leader} leads in epoch ${leaderEpoch}. Each election raises that number.`)
 
@@ -42,7 +42,7 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
   )
 
   stage.cluster.heal()
-  await stage.settled()
+  await stage.whenInSync()
   stage.narrate(
     `The link works again, and broker 3 catches up. Broker ${topic.state.leader} leads in epoch ${topic.state.leaderEpoch}.`,
   )

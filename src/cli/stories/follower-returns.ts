@@ -22,7 +22,7 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
   const topic = await stage.topic('orders')
   const producer = stage.client.producer()
   await sendLabels(producer, topic.name, numbers(1, 50)).done
-  await stage.settled()
+  await stage.whenInSync()
   stage.narrate('A producer writes 50 records to the leader. Both followers copy them: they are "in sync".')
 
   await stage.takeDown(3, 'crash')
@@ -40,7 +40,7 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
   stage.narrate(
     `Broker 3 starts and finds ${whileDown[2]} in its log. The log is its bookmark: it asks the leader for the records after that.`,
   )
-  await stage.settled()
+  await stage.whenInSync()
   const copiedBytes = topic.counters(3).replicationBytesIn
   stage.narrate(
     `It has fetched ${count(copiedBytes)} of the log's ${count(topic.bytes(1).length)} bytes and has caught up. Brokers ${topic.inSync} are in sync again.`,

@@ -10,8 +10,8 @@ export const READ_TIMEOUT_MS = 60_000
 
 /** Waits until all brokers serve the existing records, then disconnects broker 3 from the leader, broker 1. */
 export async function beginLag(stage: StoryCluster, topic: TopicInspector): Promise<void> {
-  await stage.settled()
-  await stage.until('the followers serve readers', () => topic.serves(2) && topic.serves(3))
+  await stage.whenInSync()
+  await stage.until('the followers serve readers', () => topic.servesWholeLog(2) && topic.servesWholeLog(3))
   stage.cluster.partition([1], [3])
 }
 

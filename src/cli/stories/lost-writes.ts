@@ -73,7 +73,7 @@ async function writeToLeaderOnly(
   const topic = await stage.topic(`acks-${acks}`)
   const producer = stage.client.producer({ acks })
   await sendLabels(producer, topic.name, numbers(1, 70)).done
-  await stage.settled()
+  await stage.whenInSync()
   stage.narrate(
     acks === 1
       ? "ACKS=1: the leader's own copy is enough for a write."
@@ -87,11 +87,11 @@ async function writeToLeaderOnly(
 
 async function crashLeader(stage: StoryCluster): Promise<void> {
   await stage.takeDown(1, 'crash')
-  await stage.settled([2, 3])
+  await stage.whenInSync([2, 3])
 }
 
 async function restartOldLeader(stage: StoryCluster): Promise<void> {
   stage.cluster.heal()
   await stage.restart(1)
-  await stage.settled()
+  await stage.whenInSync()
 }

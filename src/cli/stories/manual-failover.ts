@@ -6,7 +6,7 @@ import type { Check, Story } from './story.ts'
 
 /** The producer writes at least this many records between two admin operations of the demo. */
 const RECORDS_PER_STEP = 10
-const PACE_MS = 10
+const WRITE_INTERVAL_MS = 10
 
 export const manualFailover: Story = {
   name: 'manual-failover',
@@ -68,7 +68,7 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
   const back = await elect(1)
   stream.isEnding = true
   await writing
-  await stage.settled()
+  await stage.whenInSync()
   stage.narrate(
     `The operator tries again, and broker ${back.leader} leads. The slowest of ${count(stream.acknowledged)} writes took ${seconds(stream.longestMs)}.`,
   )
@@ -99,6 +99,6 @@ async function keepWriting(stage: StoryCluster, topic: string, stream: WriterSta
     await sendLabels(producer, topic, [String(stream.acknowledged + 1)]).done
     stream.longestMs = Math.max(stream.longestMs, performance.now() - startMs)
     stream.acknowledged++
-    await stage.sleep(PACE_MS)
+    await stage.sleep(WRITE_INTERVAL_MS)
   }
 }

@@ -26,7 +26,7 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
     'A news page is read from brokers 2 and 3 in turn. Broker 3 is an observer: no write waits for it. Now its link stalls.',
   )
   await sendLabels(producer, topic.name, numbers(6, 8)).done
-  await stage.until('broker 2 serves the news', () => topic.serves(2))
+  await stage.until('broker 2 serves the news', () => topic.servesWholeLog(2))
   stage.narrate('A reporter adds three items.')
 
   const page = { topic: topic.name, maxWaitMs: READ_TIMEOUT_MS }

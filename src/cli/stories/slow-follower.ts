@@ -48,7 +48,7 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
     cluster.heal()
   }
   await sendLabels(careful, topic.name, numbers(1, 50)).done
-  await stage.settled()
+  await stage.whenInSync()
   stage.narrate(
     `From now on the link to broker 3 stalls for about ${seconds(STALL_MS)} at each write. The rows show the moment of the acknowledgement.`,
   )
@@ -63,17 +63,17 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
     `ASYNCHRONOUS, acks=1: record 52 took ${asynchronous.took}. The leader waits for no follower, so its crash could lose the record.`,
   )
   await endStall()
-  await stage.settled()
+  await stage.whenInSync()
 
   await client.admin.demoteReplica({ topic: topic.name, partition: 0, broker: 3 })
-  await stage.settled()
+  await stage.whenInSync()
   stage.narrate('Broker 3 becomes an observer: it copies, but does not count.')
   const observed = await write(careful, '53')
   stage.narrate(
     `OBSERVER, acks=all: record 53 took ${observed.took}. It is on two disks, and the slow broker delays no write.`,
   )
   await endStall()
-  await stage.settled()
+  await stage.whenInSync()
   stage.narrate('The observer catches up in its own time.')
   return [
     {

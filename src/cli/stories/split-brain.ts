@@ -27,12 +27,12 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
   const topic = await stage.topic('orders')
   const alice = stage.client.producer()
   await sendLabels(alice, topic.name, numbers(1, 50)).done
-  await stage.settled()
+  await stage.whenInSync()
   stage.narrate(`Broker 1 leads in epoch ${topic.state.leaderEpoch}. Each election raises that number.`)
 
   cluster.partition([1, 'clients'], [2, 3, CONTROLLER])
   stage.narrate('The network splits. Only Alice still reaches broker 1.')
-  await stage.settled([2, 3])
+  await stage.whenInSync([2, 3])
   stage.narrate(
     `The controller gives up on it and elects broker ${topic.state.leader} in epoch ${topic.state.leaderEpoch}. The news cannot reach broker 1: now two act as leader.`,
   )
@@ -57,7 +57,7 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
 
   cluster.heal()
   await sending.done
-  await stage.settled()
+  await stage.whenInSync()
   stage.narrate(
     "Broker 1 learns of the new epoch, steps down and drops X. Alice's producer sends X again, to the true leader.",
   )

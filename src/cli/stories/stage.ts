@@ -31,7 +31,7 @@ type Print = (lines: readonly string[]) => void
 interface StoryClusterParts {
   readonly clock: StallFreeClock
   readonly print: Print
-  readonly alarms: ReadonlySet<string>
+  readonly unreachablePairs: ReadonlySet<string>
 }
 
 export class StoryCluster {
@@ -50,7 +50,7 @@ export class StoryCluster {
   /** The latest broker start or stop. It may still be writing files, so `close` waits for it. */
   #pendingStartOrStop: Promise<void> = Promise.resolve()
 
-  private constructor(cluster: TestCluster, { clock, print, alarms }: StoryClusterParts) {
+  private constructor(cluster: TestCluster, { clock, print, unreachablePairs: alarms }: StoryClusterParts) {
     this.#clock = clock
     this.cluster = cluster
     this.client = cluster.client()
@@ -73,7 +73,7 @@ export class StoryCluster {
       clock.stop()
       throw error
     })
-    return new StoryCluster(cluster, { clock, print, alarms })
+    return new StoryCluster(cluster, { clock, print, unreachablePairs: alarms })
   }
 
   /** Creates a topic, whose logs are printed with all further narration. Broker 1 leads partition 0, broker 2 partition 1. */
@@ -89,7 +89,7 @@ export class StoryCluster {
     for (let partition = 0; partition < partitions; partition++) {
       // With this replica order, broker 2 becomes the leader if broker 1 fails.
       await admin.reassignPartitions([{ topic: name, partition, replicas: BROKERS }])
-      await this.settled()
+      await this.whenInSync()
       const election = { kind: 'replica', replica: BROKERS[partition]! } as const
       const [elected] = await admin.electLeaders({ topic: name, partitions: [partition], election })
       if (elected!.error !== null) throw elected!.error
@@ -115,8 +115,8 @@ export class StoryCluster {
   }
 
   /** Waits until one of these brokers leads the demo's topic and the others have caught up. */
-  settled(ids: readonly NodeId[] = BROKERS): Promise<void> {
-    return this.until(`brokers ${ids.join(', ')} agree`, () => this.#topic!.isSettled(ids))
+  whenInSync(ids: readonly NodeId[] = BROKERS): Promise<void> {
+    return this.until(`brokers ${ids.join(', ')} agree`, () => this.#topic!.areInSync(ids))
   }
 
   /** Waits only to make a fault visible in the printed times. No check may depend on the duration. */

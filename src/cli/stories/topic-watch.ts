@@ -75,7 +75,7 @@ export class TopicInspector {
   }
 
   /** Whether these brokers have applied the latest metadata, are in the ISR or observers, and have caught up with the leader. */
-  isSettled(ids: readonly NodeId[]): boolean {
+  areInSync(ids: readonly NodeId[]): boolean {
     return this.partitions.every(({ partition, leader, leaderEpoch, partitionEpoch, isr, observers }) => {
       if (leader === null || !ids.includes(leader)) return false
       const endOffset = this.#replica(leader, partition)?.log.logEndOffset
@@ -94,7 +94,7 @@ export class TopicInspector {
   }
 
   /** Whether the broker's high watermark has reached its log end, so that it serves all its records. */
-  serves(id: NodeId): boolean {
+  servesWholeLog(id: NodeId): boolean {
     return this.partitions.every(({ partition }) => {
       const replica = this.#replica(id, partition)
       return (

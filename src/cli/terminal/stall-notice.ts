@@ -8,7 +8,7 @@ const NOTICE_AFTER_MS = 10_000
 /** While a producer is stalled, prints the reason every NOTICE_AFTER_MS. */
 export class StallNotice {
   readonly #timer: NodeJS.Timeout
-  #nextMs = NOTICE_AFTER_MS
+  #nextNoticeMs = NOTICE_AFTER_MS
 
   constructor(producer: { health(): ProducerHealth }, say: (line: string) => void) {
     this.#timer = setInterval(() => this.#check(producer.health(), say), CHECK_INTERVAL_MS)
@@ -20,9 +20,9 @@ export class StallNotice {
   }
 
   #check({ waitingForMs, bufferedRecords, lastError }: ProducerHealth, say: (line: string) => void): void {
-    if (waitingForMs < NOTICE_AFTER_MS) this.#nextMs = NOTICE_AFTER_MS
-    if (waitingForMs < this.#nextMs) return
-    this.#nextMs += NOTICE_AFTER_MS
+    if (waitingForMs < NOTICE_AFTER_MS) this.#nextNoticeMs = NOTICE_AFTER_MS
+    if (waitingForMs < this.#nextNoticeMs) return
+    this.#nextNoticeMs += NOTICE_AFTER_MS
     const why = lastError === null ? 'no broker has answered yet' : `${lastError.code}: ${lastError.message}`
     const waiting = `${plural(bufferedRecords, 'record')} ${bufferedRecords === 1 ? 'waits' : 'wait'}`
     say(`${waiting}, the first for ${Math.round(waitingForMs / 1_000)} s: ${why}`)

@@ -53,7 +53,7 @@ import {
 import { awaitPropagation, sendMutation, sendToController } from './controller-requests.ts'
 import { deletePartitionRecords } from './delete-records.ts'
 import { GroupAdmin } from './group-admin.ts'
-import { freshestMetadata, type MaybeStale, readFreshest, staleFlag } from './metadata-freshness.ts'
+import { freshestMetadata, type MaybeStale, readWithFreshMetadata, staleFlag } from './metadata-freshness.ts'
 import { fetchPermissions, type Permissions, type PermissionsOptions } from './permissions.ts'
 import { QuorumAdmin } from './quorum-admin.ts'
 import { QuotaAdmin } from './quota-admin.ts'
@@ -357,10 +357,10 @@ export class Admin {
       const found = await calls.topic(wanted, deadlineMs)
       return { ...found, controllerId: found.view.controllerId }
     }
-    let snapshot = await readFreshest(this.#context, read, deadlineMs)
+    let snapshot = await readWithFreshMetadata(this.#context, read, deadlineMs)
     let offsets = await this.#endOffsets(snapshot)
     if ([...offsets.values()].some(needsMetadataRefresh)) {
-      snapshot = await readFreshest(this.#context, read, deadlineMs)
+      snapshot = await readWithFreshMetadata(this.#context, read, deadlineMs)
       offsets = await this.#endOffsets(snapshot)
     }
     const { topic } = snapshot

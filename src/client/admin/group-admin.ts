@@ -91,7 +91,13 @@ export class GroupAdmin {
         ).lags,
       )
     }
-    const parts = { group, coordinator: coordinator.brokerId!, response, places, lags: lags.flat() }
+    const parts = {
+      group,
+      coordinator: coordinator.brokerId!,
+      response,
+      groupOffsets: places,
+      lags: lags.flat(),
+    }
     return { ...staleness, ...buildDescription(parts) }
   }
 
@@ -121,7 +127,7 @@ export class GroupAdmin {
         'INVALID_ARGUMENT',
         `Group "${group}" has no positions. Name the topics to reset.`,
       )
-    const plan = await planReset(calls, { to, chosen, stored, deadlineMs })
+    const plan = await planReset(calls, { to, selectors: chosen, committedOffsets: stored, deadlineMs })
     if (!dryRun) await this.#commitOffsets(group, plan, deadlineMs)
     return plan.map(({ topicId: _topicId, ...reset }) => reset)
   }

@@ -101,7 +101,7 @@ interface DescriptionParts {
   readonly group: string
   readonly coordinator: NodeId
   readonly response: DescribeGroupResponse
-  readonly places: readonly GroupOffset[]
+  readonly groupOffsets: readonly GroupOffset[]
   readonly lags: PartitionLags
 }
 
@@ -119,7 +119,7 @@ export function buildDescription(parts: DescriptionParts): GroupDescription {
     group,
     kind,
     state,
-    verdict: groupVerdict(members, partitions, growth),
+    verdict: groupHealthStatus(members, partitions, growth),
     coordinator,
     groupEpoch,
     assignor,
@@ -131,7 +131,7 @@ export function buildDescription(parts: DescriptionParts): GroupDescription {
   }
 }
 
-function groupVerdict(
+function groupHealthStatus(
   members: DescribeGroupResponse['members'],
   partitions: readonly GroupPartition[],
   lagGrowthPerSecond: number | null,
@@ -143,14 +143,18 @@ function groupVerdict(
   )
   const worst = GROUP_VERDICTS.findLast((verdict) => verdicts.has(verdict)) ?? 'ok'
   // A member alternates between its partitions, so one partition's lag may grow while the group's shrinks.
-  return worst === 'catching up' || worst === 'falling behind' ? verdictByTrend(lagGrowthPerSecond) : worst
+  return worst === 'catching up' || worst === 'falling behind' ? healthByLagTrend(lagGrowthPerSecond) : worst
 }
 
-function verdictByTrend(lagGrowthPerSecond: number | null): GroupVerdict {
+function healthByLagTrend(lagGrowthPerSecond: number | null): GroupVerdict {
   return (lagGrowthPerSecond ?? 0) > 0 ? 'falling behind' : 'catching up'
 }
 
-function describePartitions({ response, places, lags }: DescriptionParts): readonly GroupPartition[] {
+function describePartitions({
+  response,
+  groupOffsets: places,
+  lags,
+}: DescriptionParts): readonly GroupPartition[] {
   const { kind, members, nowMs, lagTrends } = response
   const owners = new Map(
     members.flatMap((member) =>
@@ -193,7 +197,7 @@ function describePartitions({ response, places, lags }: DescriptionParts): reado
       lagSeconds: lagMs === null ? null : lagMs / 1_000,
       lagGrowthPerSecond,
       isFormerTopic,
-      ...partitionVerdict({
+      ...partitionHealthStatus({
         isRead,
         isFormerTopic,
         counts,
@@ -219,7 +223,7 @@ function describeMember({
   }
 }
 
-function partitionVerdict(partition: {
+function partitionHealthStatus(partition: {
   readonly isRead: boolean
   readonly isFormerTopic: boolean
   readonly lagGrowthPerSecond: number | null
@@ -240,7 +244,7 @@ function partitionVerdict(partition: {
   if (Math.min(waitedMs, sinceCommitMs) >= STALLED_AFTER_MS)
     return { verdict: 'stalled', reason: `no commit for ${Math.round(sinceCommitMs / 1_000)} s` }
   return {
-    verdict: waitedMs < BEHIND_AFTER_MS ? 'ok' : verdictByTrend(partition.lagGrowthPerSecond),
+    verdict: waitedMs < BEHIND_AFTER_MS ? 'ok' : healthByLagTrend(partition.lagGrowthPerSecond),
     reason: null,
   }
 }

@@ -66,7 +66,7 @@ const RESET_OPTIONS = {
   ...TIMEOUT_OPTIONS,
 } as const
 
-const RESET = { call: 'groups.reset', required: ['group', 'to'] } as const
+const RESET_CALL = { call: 'groups.reset', required: ['group', 'to'] } as const
 
 export type ResetGroupOptions = OptionsInput<typeof RESET_OPTIONS> & {
   readonly group: string
@@ -74,8 +74,9 @@ export type ResetGroupOptions = OptionsInput<typeof RESET_OPTIONS> & {
 }
 
 export function resolveReset(input: ResetGroupOptions) {
-  const { group, to, ...rest } = requireObject(input, RESET)
-  if (isShift(to) || isStartPosition(to)) return { group, to, ...resolveOptions(RESET_OPTIONS, rest, RESET) }
+  const { group, to, ...rest } = requireObject(input, RESET_CALL)
+  if (isShift(to) || isStartPosition(to))
+    return { group, to, ...resolveOptions(RESET_OPTIONS, rest, RESET_CALL) }
   const allowed = '"beginning", "end", an offset, { timestampMs: t }, { last: n } or { by: n }'
   throw new VltavaError(
     'INVALID_ARGUMENT',
@@ -85,8 +86,8 @@ export function resolveReset(input: ResetGroupOptions) {
 
 interface ResetRequest {
   readonly to: ResetTarget
-  readonly chosen: readonly ResetSelector[]
-  readonly stored: readonly GroupOffset[]
+  readonly selectors: readonly ResetSelector[]
+  readonly committedOffsets: readonly GroupOffset[]
   readonly deadlineMs: number
 }
 
@@ -95,7 +96,7 @@ export async function planReset(
   calls: ClusterRequests,
   reset: ResetRequest,
 ): Promise<readonly PlannedReset[]> {
-  const topics = new Set(reset.chosen.map((one) => (typeof one === 'string' ? one : one.topic)))
+  const topics = new Set(reset.selectors.map((one) => (typeof one === 'string' ? one : one.topic)))
   const plan: PlannedReset[] = []
   for (const topic of [...topics].toSorted()) {
     plan.push(...(await planTopic(calls, topic, reset)))
@@ -111,7 +112,7 @@ async function planTopic(
   topic: string,
   reset: ResetRequest,
 ): Promise<readonly PlannedReset[]> {
-  const { to, chosen, stored, deadlineMs } = reset
+  const { to, selectors: chosen, committedOffsets: stored, deadlineMs } = reset
   const { topicId, partitions } = (await calls.topic(topic, deadlineMs)).topic
   const named = chosen.flatMap((one) =>
     typeof one !== 'string' && one.topic === topic ? [one.partition] : [],

@@ -35,11 +35,11 @@ export function freshestMetadata(
   topics: readonly string[] | null,
   deadlineMs: number,
 ): Promise<ResponseOf<typeof clusterMetadata> & MetadataFreshness> {
-  return readFreshest(context, () => context.calls.metadata(topics, deadlineMs), deadlineMs)
+  return readWithFreshMetadata(context, () => context.calls.metadata(topics, deadlineMs), deadlineMs)
 }
 
 /** Reads metadata, and reads it again if it was stale and another broker's is current. */
-export async function readFreshest<T extends Pick<MetadataFreshness, 'controllerId'>>(
+export async function readWithFreshMetadata<T extends Pick<MetadataFreshness, 'controllerId'>>(
   context: ClientContext,
   read: () => Promise<T>,
   deadlineMs: number,

@@ -27,24 +27,30 @@ export interface CreatedToken {
   readonly expiresAtMs: number
 }
 
-const CALL = 'admin.tokens.create'
+const CALL_NAME = 'admin.tokens.create'
 
-const required = <T>(allowed: string, check: (value: unknown) => boolean): Option<T> => ({ allowed, check })
+const requiredOption = <T>(allowed: string, check: (value: unknown) => boolean): Option<T> => ({
+  allowed,
+  check,
+})
 
-const OPTIONS = {
-  scopes: required<readonly TokenScope[]>('a list of { resource, name, access }', Array.isArray),
+const TOKEN_OPTIONS = {
+  scopes: requiredOption<readonly TokenScope[]>('a list of { resource, name, access }', Array.isArray),
   lifetimeMs: integerOption({ min: 1_000, max: TOKEN_LIFETIME_MAX_MS, fallback: 900_000 }),
   timeoutMs: integerOption({ min: 100, max: 300_000, fallback: 30_000 }),
 } as const
 
-const SCOPE = {
-  resource: required<Scope['resource']>(
+const SCOPE_FIELDS = {
+  resource: requiredOption<Scope['resource']>(
     '"topic" or "group"',
     (value) => value === 'topic' || value === 'group',
   ),
-  name: required<string>('text', (value) => typeof value === 'string'),
+  name: requiredOption<string>('text', (value) => typeof value === 'string'),
   isPrefix: booleanOption(false),
-  access: required<Scope['access']>('"read" or "write"', (value) => value === 'read' || value === 'write'),
+  access: requiredOption<Scope['access']>(
+    '"read" or "write"',
+    (value) => value === 'read' || value === 'write',
+  ),
 } as const
 
 /** Creates short-lived tokens for programs that must not hold a password, such as web pages: `client.admin.tokens`. */
@@ -61,10 +67,12 @@ export class TokenAdmin {
    * INVALID_REQUEST if the cluster does not accept tokens
    */
   async create(options: CreateTokenOptions): Promise<CreatedToken> {
-    const { scopes: input, lifetimeMs, timeoutMs } = resolveOptions(OPTIONS, options, CALL)
-    const scopes = input.map((scope, index) => resolveOptions(SCOPE, scope, `${CALL}: scopes[${index}]`))
+    const { scopes: input, lifetimeMs, timeoutMs } = resolveOptions(TOKEN_OPTIONS, options, CALL_NAME)
+    const scopes = input.map((scope, index) =>
+      resolveOptions(SCOPE_FIELDS, scope, `${CALL_NAME}: scopes[${index}]`),
+    )
     const problem = scopesProblem(scopes)
-    if (problem !== null) throw new VltavaError('INVALID_ARGUMENT', `${CALL}: ${problem}`)
+    if (problem !== null) throw new VltavaError('INVALID_ARGUMENT', `${CALL_NAME}: ${problem}`)
     const { calls } = this.#context
     const { body } = await calls.sendToAny(
       (connection, remainingMs) =>

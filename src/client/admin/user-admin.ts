@@ -20,7 +20,7 @@ import { fetchAllPages, REQUIRED_TEXT, throwIfProblem } from './access-calls.ts'
 import { resolveTimeoutMs, TIMEOUT_OPTIONS, type TimeoutOptions } from './admin-options.ts'
 import { sendMutation, sendToController } from './controller-requests.ts'
 
-const PASSWORD: Option<string> = {
+const PASSWORD_OPTION: Option<string> = {
   allowed: 'text that is not empty',
   check: (value) => typeof value === 'string' && value !== '',
   isSecret: true,
@@ -30,7 +30,7 @@ const USER_OPTIONS = {
   /** The user name, without `User:`. */
   name: REQUIRED_TEXT,
   /** Hashed in the client; never sent to the broker. */
-  password: PASSWORD,
+  password: PASSWORD_OPTION,
   /** The SCRAM mechanisms with which the user can authenticate. Default: both. */
   mechanisms: customOption<readonly ScramMechanism[]>({
     fallback: SCRAM_MECHANISMS,
@@ -62,12 +62,12 @@ export class UserAdmin {
 
   /** @throws VltavaError DUPLICATE_RESOURCE if the user exists; INVALID_ARGUMENT */
   create(options: UserOptions): Promise<void> {
-    return this.#store('create', options, 'users.create')
+    return this.#storeCredentials('create', options, 'users.create')
   }
 
   /** Replaces a user's credentials for all mechanisms. @throws VltavaError RESOURCE_NOT_FOUND */
   setPassword(options: UserOptions): Promise<void> {
-    return this.#store('replace', options, 'users.setPassword')
+    return this.#storeCredentials('replace', options, 'users.setPassword')
   }
 
   /**
@@ -97,7 +97,7 @@ export class UserAdmin {
     )
   }
 
-  async #store(mode: 'create' | 'replace', options: UserOptions, call: string): Promise<void> {
+  async #storeCredentials(mode: 'create' | 'replace', options: UserOptions, call: string): Promise<void> {
     // Check the type here, because the generic error message would print the password.
     throwIfProblem(
       typeof options !== 'object' || Array.isArray(options)

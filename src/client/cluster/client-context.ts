@@ -29,19 +29,19 @@ export interface MemberListener {
 
 /** Allocates fetch session ids, which must be unique among the consumers that share a connection. */
 export class FetchSessionIds {
-  readonly #taken = new Set<number>()
+  readonly #usedIds = new Set<number>()
 
   /** @returns null if no fetch session id is free; the consumer then fetches without a session */
   acquire(): number | null {
     for (let id = 1; id <= FETCH_SESSIONS_PER_CONNECTION_MAX; id++) {
-      if (this.#taken.has(id)) continue
-      this.#taken.add(id)
+      if (this.#usedIds.has(id)) continue
+      this.#usedIds.add(id)
       return id
     }
     return null
   }
 
   release(id: number | null): void {
-    if (id !== null) this.#taken.delete(id)
+    if (id !== null) this.#usedIds.delete(id)
   }
 }

@@ -72,7 +72,7 @@ export class ClientLogin {
     const token = typeof provider === 'string' ? checkedToken(provider) : await this.#getToken(provider)
     return async (connection, remainingMs) => {
       const endMs = await this.#sendToken(token, connection, remainingMs())
-      if (typeof provider !== 'string') this.#keepRenewed(connection, provider, endMs)
+      if (typeof provider !== 'string') this.#renewBeforeExpiry(connection, provider, endMs)
     }
   }
 
@@ -86,7 +86,7 @@ export class ClientLogin {
     return this.#options.environment.clock.monotonicMs() + (body.lifetimeMs ?? Number.POSITIVE_INFINITY)
   }
 
-  #keepRenewed(connection: Connection, provider: () => unknown, firstEndMs: number): void {
+  #renewBeforeExpiry(connection: Connection, provider: () => unknown, firstEndMs: number): void {
     const { environment, timeoutMs } = this.#options
     const { clock, log } = environment
     let endMs = firstEndMs

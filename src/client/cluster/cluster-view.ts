@@ -124,11 +124,11 @@ export function unknownTopicError(
 export class ClusterView {
   #clusterId: ClusterId | null = null
   #controllerId: NodeId | null = null
-  #brokersOffset: MetadataOffset = -1
+  #brokersMetadataOffset: MetadataOffset = -1
   #observedOffset: MetadataOffset = -1
   readonly #brokers = new Map<NodeId, BrokerView>()
   readonly #topics = new Map<string, TopicView>()
-  readonly #unknown = new Map<string, UnknownTopic>()
+  readonly #unknownTopics = new Map<string, UnknownTopic>()
   readonly #namesById = new Map<TopicId, string>()
 
   get clusterId(): ClusterId | null {
@@ -166,14 +166,14 @@ export class ClusterView {
   }
 
   unknownTopic(name: string): UnknownTopic | null {
-    return this.#unknown.get(name) ?? null
+    return this.#unknownTopics.get(name) ?? null
   }
 
   invalidate(name: string): void {
     const topic = this.#topics.get(name)
     if (topic !== undefined) this.#namesById.delete(topic.topicId)
     this.#topics.delete(name)
-    this.#unknown.delete(name)
+    this.#unknownTopics.delete(name)
   }
 
   /**
@@ -207,8 +207,8 @@ export class ClusterView {
   applyCluster(response: MetadataResponse): void {
     this.#clusterId = response.clusterId
     this.observeOffset(response.metadataOffset)
-    if (response.metadataOffset >= this.#brokersOffset) {
-      this.#brokersOffset = response.metadataOffset
+    if (response.metadataOffset >= this.#brokersMetadataOffset) {
+      this.#brokersMetadataOffset = response.metadataOffset
       this.#controllerId = response.controllerId
       this.#brokers.clear()
       for (const broker of response.brokers) this.#brokers.set(broker.brokerId, broker)
@@ -231,7 +231,7 @@ export class ClusterView {
   }
 
   /** Whether a broker's notification announces added partitions or changed configs, which require a metadata refresh. */
-  isIncomplete(change: MetadataChange): boolean {
+  needsRefreshAfter(change: MetadataChange): boolean {
     if (change.configuredTopics.some((topicId) => this.#namesById.has(topicId))) return true
     return change.partitions.some(({ topicId, partition }) => {
       const name = this.#namesById.get(topicId)
@@ -244,14 +244,14 @@ export class ClusterView {
     const known = this.#topics.get(response.name)
     if (known !== undefined && metadataOffset < known.metadataOffset) return
     if (response.error !== null) {
-      const sinceMs = this.#unknown.get(response.name)?.sinceMs ?? nowMs
+      const sinceMs = this.#unknownTopics.get(response.name)?.sinceMs ?? nowMs
       this.invalidate(response.name)
-      this.#unknown.set(response.name, { error: fromWireError(response.error), sinceMs })
+      this.#unknownTopics.set(response.name, { error: fromWireError(response.error), sinceMs })
       return
     }
     if (known !== undefined) this.#namesById.delete(known.topicId)
     const topic = toTopicView(response, { known, metadataOffset, nowMs })
-    this.#unknown.delete(topic.name)
+    this.#unknownTopics.delete(topic.name)
     this.#topics.set(topic.name, topic)
     this.#namesById.set(topic.topicId, topic.name)
   }

@@ -49,7 +49,7 @@ export class Connections {
   readonly #entries = new Map<string, PoolEntry>()
   readonly #sleeper: Sleeper
   readonly #abort = new AbortController()
-  readonly #stuckWatch: StuckWatch
+  readonly #stuckConnectionWatch: StuckWatch
   readonly #login: ClientLogin | null
 
   constructor(options: ConnectionsOptions) {
@@ -57,7 +57,7 @@ export class Connections {
     const { auth, connectTimeoutMs: timeoutMs } = options.settings
     this.#login =
       auth === null ? null : new ClientLogin(auth, { environment: options.environment, timeoutMs })
-    this.#stuckWatch = new StuckWatch(options.environment)
+    this.#stuckConnectionWatch = new StuckWatch(options.environment)
     this.#sleeper = new Sleeper(options.environment.clock)
     this.#router = new Router(options.environment.log)
     this.#router.handle(metadataChanged, ({ body }) => {
@@ -115,7 +115,7 @@ export class Connections {
   async close(): Promise<void> {
     this.#sleeper.stop()
     this.#abort.abort()
-    this.#stuckWatch.stop()
+    this.#stuckConnectionWatch.stop()
     this.#login?.close()
     const closing: Promise<unknown>[] = []
     for (const { connection, dialing } of this.#entries.values()) {
@@ -193,7 +193,7 @@ export class Connections {
     link.connection = connection
     link.nodeId = nodeId
     log.debug('connected', { url: link.url, nodeId })
-    this.#stuckWatch.add({
+    this.#stuckConnectionWatch.add({
       connection,
       dial: (signal) => this.#openReplacement(link, signal),
       onReplaced: (successor) => this.#opened(link, successor, nodeId),

@@ -38,7 +38,7 @@ export class MetadataCache {
   /** How many producers and consumers use each topic. */
   readonly #refCounts = new Map<string, number>()
   readonly #listeners = new Set<() => void>()
-  readonly #tryLast = new Set<NodeId>()
+  readonly #brokersToTryLast = new Set<NodeId>()
   #isRunning = false
   /** Set if the metadata request in flight omits a newly used topic or predates a known change. */
   #needsAnotherRefresh = false
@@ -51,7 +51,7 @@ export class MetadataCache {
   /** The last failure, if it was an authentication error. `retain` clears it, so that a new caller tries again. */
   #authError: VltavaError | null = null
   readonly #freezeWatch: FreezeWatch
-  #bootstrapStartAwakeMs: number | null = null
+  #bootstrapStartExcludingPausesMs: number | null = null
   #isClosed = false
 
   constructor(options: MetadataCacheOptions) {
@@ -66,7 +66,9 @@ export class MetadataCache {
   }
 
   get #bootstrapStartMs(): number | null {
-    return this.#bootstrapStartAwakeMs === null ? null : this.#bootstrapStartAwakeMs + this.frozenMs
+    return this.#bootstrapStartExcludingPausesMs === null
+      ? null
+      : this.#bootstrapStartExcludingPausesMs + this.frozenMs
   }
 
   get lastFailure(): VltavaError | null {
@@ -123,7 +125,7 @@ export class MetadataCache {
    * @param tryLast a broker that may have stale metadata
    */
   requestRefresh(tryLast: NodeId | null = null): void {
-    if (tryLast !== null) this.#tryLast.add(tryLast)
+    if (tryLast !== null) this.#brokersToTryLast.add(tryLast)
     if (this.#isClosed || this.#isRunning || this.#timer !== null) return
     const waitMs = this.#notBeforeMs - this.#options.clock.monotonicMs()
     if (waitMs <= 0) {
@@ -140,7 +142,7 @@ export class MetadataCache {
   /** Refreshes if another response showed more partitions of a topic than are cached. */
   refreshIfGrown(found: TopicView): void {
     const known = this.view.topic(found.name)
-    if (known !== null && found.partitions.length > known.partitions.length) this.#requestNewer()
+    if (known !== null && found.partitions.length > known.partitions.length) this.#requestNewerMetadata()
   }
 
   /** Invalidates a topic that this client changed with an admin call, so that producers wait for newer metadata. */
@@ -148,13 +150,13 @@ export class MetadataCache {
     this.view.invalidate(name)
     if (this.#isClosed || !this.#refCounts.has(name)) return
     this.#notify()
-    this.#requestNewer()
+    this.#requestNewerMetadata()
   }
 
   /** Applies a pushed notification. It does not describe added partitions or changed configs, so those trigger a refresh. */
   applyMetadataChange(change: RequestOf<typeof metadataChanged>): void {
     if (this.#isClosed) return
-    if (this.view.isIncomplete(change)) this.#requestNewer()
+    if (this.view.needsRefreshAfter(change)) this.#requestNewerMetadata()
     const changed = this.view.applyMetadataChange(change)
     if (changed.size === 0) return
     this.#unchangedResponses = 0
@@ -177,11 +179,11 @@ export class MetadataCache {
     if (clock.monotonicMs() < this.#notBeforeMs + settings.retryBackoffMaxMs) return
     this.#failures = 0
     this.#lastFailure = null
-    this.#bootstrapStartAwakeMs = null
+    this.#bootstrapStartExcludingPausesMs = null
   }
 
   /** Like `requestRefresh`, but does not rely on a request in flight, whose response may be too old. */
-  #requestNewer(): void {
+  #requestNewerMetadata(): void {
     if (this.#isRunning) this.#needsAnotherRefresh = true
     else this.requestRefresh()
   }
@@ -202,10 +204,10 @@ export class MetadataCache {
   async #refresh(): Promise<void> {
     const { clock, settings, anyBroker } = this.#options
     const startedMs = clock.monotonicMs()
-    this.#bootstrapStartAwakeMs ??= startedMs - this.frozenMs
+    this.#bootstrapStartExcludingPausesMs ??= startedMs - this.frozenMs
     const topics = [...this.#refCounts.keys()]
-    const tryLast = new Set(this.#tryLast)
-    this.#tryLast.clear()
+    const tryLast = new Set(this.#brokersToTryLast)
+    this.#brokersToTryLast.clear()
     const response = await anyBroker.send({
       request: metadataRequest(this.view, topics.length > TOPICS_PER_REQUEST_MAX ? null : topics),
       attemptTimeoutMs: Math.min(ATTEMPT_TIMEOUT_MS, settings.requestTimeoutMs),

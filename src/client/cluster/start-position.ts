@@ -40,7 +40,7 @@ export interface LogBounds {
   readonly highWatermark: Offset
 }
 
-export const ALLOWED_START =
+export const START_POSITION_HINT =
   '"beginning", "end", an offset, { offset: n, leaderEpoch: e }, { last: n }, { timestampMs: t }, or an object or Map with one of these for each partition'
 
 export function isStartPosition(value: unknown): value is StartPosition {

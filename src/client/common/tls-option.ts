@@ -64,7 +64,7 @@ function pemText(name: string, value: unknown): string {
 }
 
 /** @throws VltavaError INVALID_ARGUMENT if the option has fields that a browser cannot use */
-export function expectNoCredentials({ credentials }: ResolvedTls): void {
+export function rejectNodeOnlyTlsOptions({ credentials }: ResolvedTls): void {
   if (Object.keys(credentials).length === 0) return
   throw invalid(
     'only Node takes tls.ca, tls.cert, tls.key and tls.servername; give tls: true, and install the certificates in the browser (Bun: NODE_EXTRA_CA_CERTS)',

@@ -9,7 +9,7 @@ import type { ConsumerRecord } from './records.ts'
 
 export const DEPENDS_ON_HEADER = 'vltava-depends-on'
 
-export interface TokenTopic {
+export interface TopicIdentity {
   readonly topicId: TopicId
   /** A hash of the topic name, to distinguish a recreated topic from an unrelated one. */
   readonly nameTag: string
@@ -19,30 +19,30 @@ export interface TokenTopic {
 }
 
 /** One entry of a consistency token: the log position after a record. */
-export interface TokenMark extends EpochPosition {
-  readonly topic: TokenTopic
+export interface TokenPosition extends EpochPosition {
+  readonly topic: TopicIdentity
   readonly partition: PartitionIndex
 }
 
 const VERSION = 1
 const RADIX = 36
 const INT32_MAX = 2 ** 31 - 1
-const TOKEN = /^(v1\.((?:[\w-]{33})*)\.([0-9a-z_-]*))\.([0-9a-z]{7})$/
-const TOPIC = /(.{22})(.{7})(.{4})/g
-const MARK = /^[0-9a-z]{1,11}(-[0-9a-z]{1,11}){3}$/
+const TOKEN_PATTERN = /^(v1\.((?:[\w-]{33})*)\.([0-9a-z_-]*))\.([0-9a-z]{7})$/
+const TOPIC_PATTERN = /(.{22})(.{7})(.{4})/g
+const POSITION_PATTERN = /^[0-9a-z]{1,11}(-[0-9a-z]{1,11}){3}$/
 
 const hashClusterId = (clusterId: ClusterId): string => encodedCrc(clusterId).slice(-4)
 
-export function tokenTopic(
+export function topicIdentity(
   clusterId: ClusterId,
   topic: { readonly topicId: TopicId; readonly name: string },
-): TokenTopic {
+): TopicIdentity {
   const { topicId, name } = topic
   return { topicId, name, nameTag: encodedCrc(name), clusterTag: hashClusterId(clusterId) }
 }
 
 /** Encodes log positions as a consistency token, in order. The result may exceed TOKEN_MAX_CHARACTERS. */
-export function formatToken(marks: readonly TokenMark[]): string {
+export function formatToken(marks: readonly TokenPosition[]): string {
   const topics = new Map<string, number>()
   const entries = marks.map(({ topic, partition, leaderEpoch, offset }) => {
     const text = topic.topicId + topic.nameTag + topic.clusterTag
@@ -54,7 +54,7 @@ export function formatToken(marks: readonly TokenMark[]): string {
 }
 
 /** @throws VltavaError INVALID_TOKEN; INVALID_ARGUMENT if it is not a string */
-export function parseToken(input: string): readonly TokenMark[] {
+export function parseToken(input: string): readonly TokenPosition[] {
   if (typeof input !== 'string')
     throw new VltavaError(
       'INVALID_ARGUMENT',
@@ -71,26 +71,26 @@ export function parseToken(input: string): readonly TokenMark[] {
     throw invalid(`is a token of version ${version}; this client knows version ${VERSION}. Upgrade it.`)
   if (text.length > TOKEN_MAX_CHARACTERS)
     throw invalid(`has ${text.length} characters; a token has ${TOKEN_MAX_CHARACTERS} at most.`)
-  const marks = parseMarks(text)
+  const marks = parsePositions(text)
   if (marks === null)
     throw invalid('is a token that was cut or altered. Pass it on unchanged, or go on without it.')
   return marks
 }
 
-function parseMarks(text: string): readonly TokenMark[] | null {
-  const [, body = '', topicsText = '', entries = '', checksum] = TOKEN.exec(text) ?? []
+function parsePositions(text: string): readonly TokenPosition[] | null {
+  const [, body = '', topicsText = '', entries = '', checksum] = TOKEN_PATTERN.exec(text) ?? []
   if (checksum !== encodedCrc(body)) return null
-  const topics = [...topicsText.matchAll(TOPIC)].map(
-    ([, topicId = '', nameTag = '', clusterTag = '']): TokenTopic => ({
+  const topics = [...topicsText.matchAll(TOPIC_PATTERN)].map(
+    ([, topicId = '', nameTag = '', clusterTag = '']): TopicIdentity => ({
       topicId,
       nameTag,
       clusterTag,
       name: null,
     }),
   )
-  const marks: TokenMark[] = []
+  const marks: TokenPosition[] = []
   for (const entry of entries === '' ? [] : entries.split('_')) {
-    if (!MARK.test(entry)) return null
+    if (!POSITION_PATTERN.test(entry)) return null
     const [index = 0, partition = 0, epoch = 0, offset = 0] = entry
       .split('-')
       .map((n) => Number.parseInt(n, RADIX))
@@ -104,7 +104,7 @@ function parseMarks(text: string): readonly TokenMark[] | null {
 }
 
 /** @param topic the topic of the consumer that returned the record. @throws VltavaError INVALID_ARGUMENT */
-export function recordToken(record: ConsumerRecord, topic: TokenTopic | null): string {
+export function recordToken(record: ConsumerRecord, topic: TopicIdentity | null): string {
   const { topic: name, partition, offset, leaderEpoch } = requireObject(record, 'tokenOf')
   if (topic !== null && name === topic.name && [partition, offset, leaderEpoch].every(isNatural))
     return formatToken([{ topic, partition, leaderEpoch, offset: offset + 1 }])
@@ -123,7 +123,7 @@ export function tokenOption(): Option<string | null> {
 }
 
 /** @throws VltavaError INVALID_TOKEN if the consistency token is from another cluster */
-export function requireCluster(marks: readonly TokenMark[], clusterId: ClusterId): void {
+export function requireSameCluster(marks: readonly TokenPosition[], clusterId: ClusterId): void {
   const own = hashClusterId(clusterId)
   if (marks.every(({ topic }) => topic.clusterTag === own)) return
   const detail = `The token comes from another cluster than ${clusterId}. Check the bootstrap addresses, or go on without it.`

@@ -8,33 +8,33 @@ export const sum = (values: readonly number[]): number => values.reduce((total, 
 /** A snapshot of how a consumer's buffer is divided among its topics. `ownBytes` parameters are one topic's buffered bytes. */
 export class BufferShares {
   readonly usedBytes: number
-  readonly #equalBytes: number
-  readonly #reducedBytes: number
+  readonly #equalShareBytes: number
+  readonly #remainingShareBytes: number
   readonly #freeBytes: number
-  readonly #lendableBytes: number
+  readonly #overShareAllowanceBytes: number
 
   /** @param bufferedBytes one entry per topic. */
   constructor(maxBytes: number, bufferedBytes: readonly number[]) {
     this.usedBytes = sum(bufferedBytes)
-    this.#equalBytes = Math.floor(maxBytes / bufferedBytes.length)
-    const above = bufferedBytes.filter((bytes) => bytes > this.#equalBytes)
-    this.#reducedBytes = Math.floor((maxBytes - sum(above)) / (bufferedBytes.length - above.length))
+    this.#equalShareBytes = Math.floor(maxBytes / bufferedBytes.length)
+    const above = bufferedBytes.filter((bytes) => bytes > this.#equalShareBytes)
+    this.#remainingShareBytes = Math.floor((maxBytes - sum(above)) / (bufferedBytes.length - above.length))
     this.#freeBytes = maxBytes - this.usedBytes
-    this.#lendableBytes = Math.floor(maxBytes / 2) - sum(above)
+    this.#overShareAllowanceBytes = Math.floor(maxBytes / 2) - sum(above)
   }
 
   /** Whether some topics fill so much of the buffer that a topic with nothing buffered gets under half of its equal share. */
-  get isOverdrawn(): boolean {
-    return this.limitBytes(0) < this.#equalBytes / 2
+  get starvesEmptyTopics(): boolean {
+    return this.limitBytes(0) < this.#equalShareBytes / 2
   }
 
   isAboveShare(ownBytes: number): boolean {
-    return ownBytes > this.#equalBytes
+    return ownBytes > this.#equalShareBytes
   }
 
   limitBytes(ownBytes: number): number {
-    const shareBytes = ownBytes > this.#equalBytes ? this.#equalBytes : this.#reducedBytes
-    return Math.min(shareBytes, this.#equalBytes, this.#freeBytes + ownBytes)
+    const shareBytes = ownBytes > this.#equalShareBytes ? this.#equalShareBytes : this.#remainingShareBytes
+    return Math.min(shareBytes, this.#equalShareBytes, this.#freeBytes + ownBytes)
   }
 
   isFull(ownBytes: number): boolean {
@@ -47,7 +47,7 @@ export class BufferShares {
    */
   fetchBytes(allowedBytes: readonly number[], inFlightBytes: number): number {
     if (allowedBytes.length === 0) return 0
-    const pooledBytes = Math.min(sum(allowedBytes), this.#lendableBytes - inFlightBytes)
+    const pooledBytes = Math.min(sum(allowedBytes), this.#overShareAllowanceBytes - inFlightBytes)
     return Math.min(Math.max(Math.min(...allowedBytes), pooledBytes), this.#freeBytes - inFlightBytes)
   }
 }

@@ -4,7 +4,7 @@ import type { Cpu } from '../../base/cpu.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import { DEPENDS_ON_HEADER, parseToken, type TokenMark } from '../common/token.ts'
+import { DEPENDS_ON_HEADER, parseToken, type TokenPosition } from '../common/token.ts'
 import type { ConsumerProblem } from './consumer-options.ts'
 import type { DependencyWait, PartitionState } from './partition-state.ts'
 
@@ -12,11 +12,14 @@ export interface CausalOrderOptions {
   readonly cpu: Cpu
   readonly causalWaitMs: number
   /** Finds a dependency's partition. `'expected'`: it will be consumed once it is in the metadata. null: not consumed. */
-  readonly find: (mark: TokenMark) => PartitionState | 'expected' | null
+  readonly find: (mark: TokenPosition) => PartitionState | 'expected' | null
   readonly onUnmet: (problem: ConsumerProblem) => void
 }
 
-export function parseDependencies({ headers }: ConsumerRecord, cpu: Cpu): readonly TokenMark[] | VltavaError {
+export function parseDependencies(
+  { headers }: ConsumerRecord,
+  cpu: Cpu,
+): readonly TokenPosition[] | VltavaError {
   try {
     return headers.flatMap(({ key, value }) =>
       key === DEPENDS_ON_HEADER && value !== null ? parseToken(cpu.decodeUtf8(value)) : [],
@@ -28,15 +31,18 @@ export function parseDependencies({ headers }: ConsumerRecord, cpu: Cpu): readon
 
 export class CausalOrder {
   readonly #options: CausalOrderOptions
-  readonly #blocked = new Set<PartitionState>()
+  readonly #blockedPartitions = new Set<PartitionState>()
   /** Per partition: the dependencies that its next record has stopped waiting for, and that record's offset. */
-  readonly #waived = new WeakMap<PartitionState, { readonly offset: Offset; readonly marks: Set<string> }>()
+  readonly #waivedDependencies = new WeakMap<
+    PartitionState,
+    { readonly offset: Offset; readonly marks: Set<string> }
+  >()
   /**
    * Per partition: an offset that a dependent record waited for in vain. Later records do not wait while it stays unreachable.
    */
-  readonly #overdue = new WeakMap<PartitionState, Offset>()
+  readonly #timedOutOffsets = new WeakMap<PartitionState, Offset>()
   /** Per topic: the lowest awaited partition that did not appear in the metadata in time. Later records do not wait for it. */
-  readonly #missing = new Map<TopicId, PartitionIndex>()
+  readonly #missingPartitions = new Map<TopicId, PartitionIndex>()
   #unmetCount = 0
 
   constructor(options: CausalOrderOptions) {
@@ -48,7 +54,7 @@ export class CausalOrder {
   }
 
   get blocked(): ReadonlySet<PartitionState> {
-    return this.#blocked
+    return this.#blockedPartitions
   }
 
   isSatisfied(state: PartitionState, record: ConsumerRecord): boolean {
@@ -65,31 +71,31 @@ export class CausalOrder {
     const { topic, offset } = record
     const marks = parseDependencies(record, this.#options.cpu)
     if (marks instanceof VltavaError) {
-      this.#report(
+      this.#reportUnmetDependency(
         state,
         { topic, offset, forMs: 0 },
         `has an unreadable header ${DEPENDS_ON_HEADER}: ${marks.message}`,
       )
       return true
     }
-    const waived = this.#waived.get(state)
+    const waived = this.#waivedDependencies.get(state)
     for (const mark of marks) {
       if (this.#dependencyStatus(mark, state, record) === 'met') continue
-      if (waived?.offset === offset && waived.marks.has(markKey(mark))) continue
+      if (waived?.offset === offset && waived.marks.has(dependencyKey(mark))) continue
       state.blockedOn = { topic, offset, mark, sinceMs: nowMs, progressAtMs: nowMs, seenOffset: -1 }
-      this.#blocked.add(state)
+      this.#blockedPartitions.add(state)
       if (this.#isInCycle(state))
         this.#giveUp(state, nowMs, 'and that waits for this record: dependsOn has a cycle')
       else if (this.#keepsWaiting(state, nowMs)) return false
     }
-    this.#waived.delete(state)
+    this.#waivedDependencies.delete(state)
     return true
   }
 
   /** Unblocks partitions whose dependency is met or timed out. @returns the next timeout; Infinity if there is none. */
   checkWaits(nowMs: number): number {
     let dueMs = Number.POSITIVE_INFINITY
-    for (const state of this.#blocked) {
+    for (const state of this.#blockedPartitions) {
       if (this.#keepsWaiting(state, nowMs))
         dueMs = Math.min(dueMs, state.blockedOn!.progressAtMs + this.#options.causalWaitMs)
     }
@@ -99,9 +105,9 @@ export class CausalOrder {
   #keepsWaiting(state: PartitionState, nowMs: number): boolean {
     const { blockedOn } = state
     // Stop waiting after a seek, or if the partition is paused: its dependencies are checked again on resume.
-    if (blockedOn === null || state.isPaused) return this.#release(state)
+    if (blockedOn === null || state.isPaused) return this.#unblock(state)
     const status = this.#dependencyStatus(blockedOn.mark, state, blockedOn)
-    if (status === 'met') return this.#release(state)
+    if (status === 'met') return this.#unblock(state)
     if (status === 'lost') return this.#giveUp(state, nowMs, 'which was lost in a change of leader')
     const { causalWaitMs } = this.#options
     const target = this.#awaitedPartition(blockedOn)
@@ -114,15 +120,15 @@ export class CausalOrder {
     return true
   }
 
-  #markOverdue(target: PartitionState | null, { topic, partition, offset }: TokenMark): void {
-    if (target === null) this.#missing.set(topic.topicId, partition)
-    else this.#overdue.set(target, offset)
+  #markOverdue(target: PartitionState | null, { topic, partition, offset }: TokenPosition): void {
+    if (target === null) this.#missingPartitions.set(topic.topicId, partition)
+    else this.#timedOutOffsets.set(target, offset)
   }
 
-  #isOverdue(target: PartitionState | null, mark: TokenMark): boolean {
+  #isOverdue(target: PartitionState | null, mark: TokenPosition): boolean {
     if (target === null)
-      return mark.partition >= (this.#missing.get(mark.topic.topicId) ?? Number.POSITIVE_INFINITY)
-    const overdue = this.#overdue.get(target)
+      return mark.partition >= (this.#missingPartitions.get(mark.topic.topicId) ?? Number.POSITIVE_INFINITY)
+    const overdue = this.#timedOutOffsets.get(target)
     if (overdue === undefined || target.position.offset >= overdue) return false
     // A paused or failing partition delivers nothing, so waiting for it again is pointless.
     if (target.isPaused || target.lastError !== null) return true
@@ -131,7 +137,7 @@ export class CausalOrder {
 
   /** A dependency before the consumer's start offset, or in a partition that it does not consume, counts as met. */
   #dependencyStatus(
-    mark: TokenMark,
+    mark: TokenPosition,
     state: PartitionState,
     dependent: { readonly offset: Offset },
   ): 'met' | 'open' | 'lost' {
@@ -147,7 +153,11 @@ export class CausalOrder {
   /** Each blocked partition waits for exactly one other, so a cycle leads back to `start`. */
   #isInCycle(start: PartitionState): boolean {
     let state: PartitionState | null = start
-    for (let left = this.#blocked.size; left > 0 && state !== null && state.blockedOn !== null; left--) {
+    for (
+      let left = this.#blockedPartitions.size;
+      left > 0 && state !== null && state.blockedOn !== null;
+      left--
+    ) {
       if (this.#dependencyStatus(state.blockedOn.mark, state, state.blockedOn) !== 'open') return false
       state = this.#awaitedPartition(state.blockedOn)
       if (state === start) return true
@@ -162,18 +172,18 @@ export class CausalOrder {
 
   #giveUp(state: PartitionState, nowMs: number, reason: string): false {
     const { topic, offset, mark, sinceMs } = state.blockedOn!
-    const before = this.#waived.get(state)
+    const before = this.#waivedDependencies.get(state)
     const marks = before?.offset === offset ? before.marks : new Set<string>()
-    this.#waived.set(state, { offset, marks: marks.add(markKey(mark)) })
-    this.#report(
+    this.#waivedDependencies.set(state, { offset, marks: marks.add(dependencyKey(mark)) })
+    this.#reportUnmetDependency(
       state,
       { topic, offset, forMs: nowMs - sinceMs },
       `depends on offset ${mark.offset - 1} of partition ${mark.partition}, ${reason}.`,
     )
-    return this.#release(state)
+    return this.#unblock(state)
   }
 
-  #report(
+  #reportUnmetDependency(
     { partition }: PartitionState,
     record: { readonly topic: string; readonly offset: Offset; readonly forMs: number },
     reason: string,
@@ -183,9 +193,9 @@ export class CausalOrder {
     this.#options.onUnmet({ ...record, partition, error: new VltavaError('DEPENDENCY_NOT_MET', detail) })
   }
 
-  #release(state: PartitionState): false {
+  #unblock(state: PartitionState): false {
     state.blockedOn = null
-    this.#blocked.delete(state)
+    this.#blockedPartitions.delete(state)
     return false
   }
 }
@@ -201,6 +211,6 @@ function isMakingProgress(target: PartitionState, { mark, seenOffset }: Dependen
   )
 }
 
-function markKey({ topic, partition, leaderEpoch, offset }: TokenMark): string {
+function dependencyKey({ topic, partition, leaderEpoch, offset }: TokenPosition): string {
   return `${topic.topicId}/${partition}/${leaderEpoch}/${offset}`
 }

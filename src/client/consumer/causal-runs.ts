@@ -11,7 +11,7 @@ import type { PartitionState } from './partition-state.ts'
 import type { SubscriptionState, TakenBatch } from './subscription-state.ts'
 
 /** The records of a batch that precede the first unmet causal dependency. They end at `slice.nextOffset`. */
-export interface DeliverableRun {
+export interface DeliverableRecords {
   readonly slice: BatchSlice
   readonly records: readonly ConsumerRecord[]
 }
@@ -25,9 +25,9 @@ interface SavedCursor {
   readonly offset: Offset
 }
 
-export class CausalRuns {
+export class CausalBatchSplitter {
   readonly #environment: ClientEnvironment
-  readonly #order: CausalOrder
+  readonly #causalOrder: CausalOrder
   readonly #maxBufferedBytes: number
   readonly #timer: WakeTimer
   /** Without saved cursors, two interdependent partitions would decompress and rescan a batch for every record. */
@@ -45,25 +45,25 @@ export class CausalRuns {
       if (onProblem !== null) queueMicrotask(() => onProblem(problem))
     }
     this.#environment = environment
-    this.#order = new CausalOrder({ cpu: environment.cpu, causalWaitMs, find, onUnmet })
+    this.#causalOrder = new CausalOrder({ cpu: environment.cpu, causalWaitMs, find, onUnmet })
     this.#maxBufferedBytes = maxBufferedBytes
     this.#timer = new WakeTimer(environment.clock, onDue)
   }
 
   get unmetCount(): number {
-    return this.#order.unmetCount
+    return this.#causalOrder.unmetCount
   }
 
   /**
    * @param open decompresses the batch. @returns the records up to the first with an unmet dependency. Even if there are none,
    * the result may skip offsets removed by compaction. @throws VltavaError INVALID_RECORD
    */
-  next({ state, batch }: TakenBatch, open: () => BatchSlice): DeliverableRun {
-    const order = this.#order
+  next({ state, batch }: TakenBatch, open: () => BatchSlice): DeliverableRecords {
+    const order = this.#causalOrder
     const { firstOffset } = batch
     const kept = this.#takeSavedCursor(state)
     const bookmark =
-      kept?.slice.bytes === batch.bytes && kept.offset === firstOffset ? kept : this.#begin(open())
+      kept?.slice.bytes === batch.bytes && kept.offset === firstOffset ? kept : this.#openCursor(open())
     const { slice, cursor } = bookmark
     const records: ConsumerRecord[] = []
     let { record } = bookmark
@@ -86,7 +86,7 @@ export class CausalRuns {
 
   /** Unblocks partitions whose dependency is met or timed out; call before reading a batch. @returns whether there were any. */
   checkWaits(): boolean {
-    const order = this.#order
+    const order = this.#causalOrder
     const { size } = order.blocked
     if (size > 0) this.#timer.arm(order.checkWaits(this.#environment.clock.monotonicMs()))
     return order.blocked.size < size
@@ -97,7 +97,7 @@ export class CausalRuns {
    * @param maxBufferedBytes this topic's share of the buffer.
    */
   evictBlocked(subscription: SubscriptionState, maxBufferedBytes: number): void {
-    for (const state of this.#order.blocked) {
+    for (const state of this.#causalOrder.blocked) {
       if (subscription.bufferedBytes <= maxBufferedBytes / 2) return
       if (subscription.partition(state.partition) !== state) continue
       this.#takeSavedCursor(state)
@@ -113,7 +113,7 @@ export class CausalRuns {
     this.#timer.cancel()
   }
 
-  #begin(slice: BatchSlice): SavedCursor {
+  #openCursor(slice: BatchSlice): SavedCursor {
     const cursor = new BatchRecords(slice, this.#environment.cpu)
     return { slice, cursor, record: cursor.next(), offset: slice.firstOffset }
   }

@@ -21,7 +21,7 @@ export class ChangeNotifier {
     return this.#next.promise
   }
 
-  async unless<T>(isCancelled: () => boolean, work: Promise<T>): Promise<T | null> {
+  async awaitUnlessCancelled<T>(isCancelled: () => boolean, work: Promise<T>): Promise<T | null> {
     let isDone = false
     const done = (): void => {
       isDone = true

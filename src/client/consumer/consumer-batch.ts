@@ -75,7 +75,7 @@ export class ConsumerBatch {
 
   /** The offset of the first record; `nextOffset` if compaction has removed all of them. */
   get firstOffset(): Offset {
-    return this.#isUncompacted ? this.#firstUnread : (this.records[0]?.offset ?? this.nextOffset)
+    return this.#isUncompacted ? this.#firstUnreadOffset : (this.records[0]?.offset ?? this.nextOffset)
   }
 
   /** The offset after the last record, where the next batch begins. */
@@ -99,7 +99,7 @@ export class ConsumerBatch {
   }
 
   get recordsCount(): number {
-    return this.#isUncompacted ? this.nextOffset - this.#firstUnread : this.records.length
+    return this.#isUncompacted ? this.nextOffset - this.#firstUnreadOffset : this.records.length
   }
 
   /**
@@ -116,7 +116,7 @@ export class ConsumerBatch {
     return recordsCountOf(bytes, 0) > lastOffsetDeltaOf(bytes, 0)
   }
 
-  get #firstUnread(): Offset {
+  get #firstUnreadOffset(): Offset {
     return Math.max(this.#slice.firstOffset, baseOffsetOf(this.#slice.bytes, 0))
   }
 

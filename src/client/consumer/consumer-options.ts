@@ -2,7 +2,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { FETCH_RESPONSE_MAX_BYTES } from '../../model/limits.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
-import { ALLOWED_START, isStartPositions, type StartPositions } from '../cluster/start-position.ts'
+import { isStartPositions, START_POSITION_HINT, type StartPositions } from '../cluster/start-position.ts'
 import {
   booleanOption,
   choiceOption,
@@ -53,7 +53,11 @@ export const CONSUMER_OPTIONS = {
     check: isPartitions,
   }),
   /** Where to start, resolved on first use. Partitions added later start at their beginning. Default `'end'`, as in Kafka. */
-  from: customOption<StartPositions>({ fallback: 'end', allowed: ALLOWED_START, check: isStartPositions }),
+  from: customOption<StartPositions>({
+    fallback: 'end',
+    allowed: START_POSITION_HINT,
+    check: isStartPositions,
+  }),
   /**
    * Which replica to fetch from:
    * - `'leader'` (default).

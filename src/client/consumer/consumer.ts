@@ -7,7 +7,7 @@ import { parseSeekTarget, startingPositions } from '../cluster/start-position.ts
 import { closedError, showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
-import { TokenMarks } from '../reads/marks.ts'
+import { TokenPositions } from '../reads/marks.ts'
 import { ChangeNotifier } from './change-notifier.ts'
 import type { ConsumerBatch } from './consumer-batch.ts'
 import { type ConsumerHealth, consumerHealth } from './consumer-health.ts'
@@ -48,7 +48,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   #isClosed = false
   /** Seeks and pauses made before the partitions were known, in call order. */
   readonly #deferredChanges: ((subscription: SubscriptionState) => void)[] = []
-  #stopWatching: (() => void) | null = null
+  #removeAbortListener: (() => void) | null = null
 
   /** Internal; use `client.consumer()`. */
   constructor(
@@ -56,7 +56,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     consumer: {
       readonly options: ResolvedConsumerOptions
       readonly onClosed: (consumer: Consumer) => void
-      readonly session: TokenMarks | null
+      readonly session: TokenPositions | null
     },
   ) {
     this.#context = context
@@ -68,7 +68,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     this.#fetcher = new Fetcher({
       context,
       options,
-      marks: (session ?? new TokenMarks()).addToken(options.after),
+      marks: (session ?? new TokenPositions()).addToken(options.after),
       hasDynamicAssignment: false,
       reservedBytes: () => 0,
       onProgress,
@@ -80,7 +80,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     this.#reader = new Reader(this.#fetcher, { context, options, session, onDue: onProgress })
     const { signal } = this.#options
     if (signal?.aborted === true) this.#isClosed = true
-    else if (signal !== null) this.#stopWatching = context.abortWatch.add(signal, () => this.#close())
+    else if (signal !== null) this.#removeAbortListener = context.abortWatch.add(signal, () => this.#close())
   }
 
   get topic(): string {
@@ -191,7 +191,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
         `seek: the partition must be a number, got ${showValue(partition)}.`,
       )
     const position = parseSeekTarget(to)
-    this.#change((subscription) =>
+    this.#changeSubscription((subscription) =>
       subscription.seek(this.#requirePartition(subscription, partition), position),
     )
   }
@@ -218,7 +218,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
    * @throws VltavaError INVALID_ARGUMENT for any other record.
    */
   tokenOf(record: ConsumerRecord): string {
-    return recordToken(record, this.#topic?.tokenTopic ?? null)
+    return recordToken(record, this.#topic?.identity ?? null)
   }
 
   /** The consumer's status. It sends no request, so it is cheap to call. */
@@ -260,7 +260,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   #close(): void {
     if (this.#isClosed) return
     this.#isClosed = true
-    this.#stopWatching?.()
+    this.#removeAbortListener?.()
     this.#reader.close()
     if (this.#topic !== null) this.#fetcher.removeTopic(this.#topic)
     this.#notifier.notify()
@@ -309,7 +309,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     )
   }
 
-  #change(change: (subscription: SubscriptionState) => void): void {
+  #changeSubscription(change: (subscription: SubscriptionState) => void): void {
     if (this.#isClosed) throw closedError('consumer')
     const subscription = this.#subscription
     if (subscription === null) {
@@ -327,13 +327,13 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       const detail = `${isPaused ? 'pause' : 'resume'}: needs a list of partitions such as [0, 1], got ${showValue(partitions)}.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
-    this.#change((subscription) => {
+    this.#changeSubscription((subscription) => {
       const states =
         partitions === undefined
           ? [...subscription.partitions()]
           : partitions.map((partition) => this.#requirePartition(subscription, partition))
       for (const state of states) state.isPaused = isPaused
-      if (partitions === undefined) subscription.pausesAdded = isPaused
+      if (partitions === undefined) subscription.pausesNewPartitions = isPaused
     })
   }
 

@@ -26,7 +26,7 @@ export interface FetchPlan {
   readonly brokersCount: number
 }
 
-const STEP_BY_PHASE = { locating: 'locate', fetching: 'fetch' } as const
+const REQUEST_KIND_BY_PHASE = { locating: 'locate', fetching: 'fetch' } as const
 
 export function planFetches(
   partitions: Iterable<PartitionState>,
@@ -50,7 +50,7 @@ export function planFetches(
       brokers.add(fetch.inFlight.brokerId)
       continue
     }
-    const step = awaitsToken(state) ? 'confirm' : STEP_BY_PHASE[phase]
+    const step = awaitsToken(state) ? 'confirm' : REQUEST_KIND_BY_PHASE[phase]
     const broker = step === 'locate' ? leaderOf(view, topic, partition) : source.choose(context)
     if (broker !== null) brokers.add(broker.brokerId)
     if (fetch.retry.notBeforeMs > nowMs) {
@@ -62,7 +62,7 @@ export function planFetches(
     } else {
       const plan = byBroker.get(broker.brokerId) ?? { broker, locate: [], confirm: [], fetch: [] }
       byBroker.set(broker.brokerId, plan)
-      source.planned(broker.brokerId, broker.brokerId === topic.partitions[partition]?.leader)
+      source.setPlannedBroker(broker.brokerId, broker.brokerId === topic.partitions[partition]?.leader)
       plan[step].push(state)
       if (phase === 'fetching' && source.lacksReplica(context)) {
         lacksReplica = true
@@ -109,7 +109,7 @@ export function fetchBytes(buffer: {
 }
 
 /** With causal ordering, all partitions must be buffered at once, so they divide the half of the buffer kept for fetches. */
-export function causalLimits(
+export function causalFetchLimits(
   options: Pick<FetchOptions, 'causal' | 'maxBufferedBytes' | 'maxPartitionBytes'>,
   { brokersCount, partitionsCount }: { readonly brokersCount: number; readonly partitionsCount: number },
 ): { readonly brokersCount: number; readonly maxPartitionBytes: number } {
@@ -145,7 +145,7 @@ export interface FetchLimits {
 }
 
 /** The per-partition byte limit may grow to this multiple of the most that a partition got in the last response. */
-const PARTITION_GROWTH = 4
+const PARTITION_LIMIT_GROWTH_FACTOR = 4
 
 /**
  * Scales the fetch limits down to `windowBytes`, what the network link can transfer in a short time. The per-partition limit
@@ -153,7 +153,7 @@ const PARTITION_GROWTH = 4
  * return only one partition. @param largestPartitionBytes from the last response; lets a partition with a backlog fill the whole
  * fetch.
  */
-export function fitFetchLimits(
+export function scaleLimitsToBandwidth(
   limits: FetchLimits,
   link: { readonly windowBytes: number; readonly largestPartitionBytes: number },
 ): FetchLimits {
@@ -161,6 +161,6 @@ export function fitFetchLimits(
   const { maxBytes, maxPartitionBytes } = limits
   if (windowBytes >= maxBytes) return limits
   const proportionalBytes = Math.ceil((maxPartitionBytes * windowBytes) / maxBytes)
-  const partitionBytes = Math.max(proportionalBytes, PARTITION_GROWTH * largestPartitionBytes)
+  const partitionBytes = Math.max(proportionalBytes, PARTITION_LIMIT_GROWTH_FACTOR * largestPartitionBytes)
   return { maxBytes: Math.ceil(windowBytes), maxPartitionBytes: Math.min(maxPartitionBytes, partitionBytes) }
 }

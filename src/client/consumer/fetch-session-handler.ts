@@ -11,7 +11,7 @@ import {
   type SessionRequest,
   type SessionResponse,
 } from '../../protocol/fetch-session-reader.ts'
-import { type FetchLimits, fitFetchLimits } from './fetch-plan.ts'
+import { type FetchLimits, scaleLimitsToBandwidth } from './fetch-plan.ts'
 import type { PartitionRequest, PartitionState } from './partition-state.ts'
 
 export interface PendingRequest {
@@ -65,8 +65,8 @@ export class FetchSessionHandler {
   }
 
   /** Whether the fetch session contains partitions, so that a fetch that lists none can still return records. */
-  get isWatching(): boolean {
-    return this.#reader.isOpen && this.#reader.isWatching
+  get hasPartitions(): boolean {
+    return this.#reader.isOpen && this.#reader.hasActivePartitions
   }
 
   get isFollowerOnly(): boolean {
@@ -85,11 +85,11 @@ export class FetchSessionHandler {
   }
 
   /** Lowers the fetch limits to what the network link can transfer in a short time. */
-  fitToLink(limits: FetchLimits, minBytes: number): FetchLimits {
+  limitToBandwidth(limits: FetchLimits, minBytes: number): FetchLimits {
     const { link } = this.connection
     if (link === null) return limits
     // Keep the limits above `minBytes`, or every fetch would wait for `maxWaitMs`.
-    return fitFetchLimits(limits, {
+    return scaleLimitsToBandwidth(limits, {
       windowBytes: Math.max(link.downloadShareBytes, 2 * minBytes),
       largestPartitionBytes: Math.max(this.#largestPartitionBytes, minBytes),
     })
@@ -151,7 +151,7 @@ export class FetchSessionHandler {
     return matched
   }
 
-  recordSizes(partitions: readonly { readonly batchesBytes: number }[], payloadBytes: number): void {
+  trackResponseSizes(partitions: readonly { readonly batchesBytes: number }[], payloadBytes: number): void {
     this.expectsBacklog = payloadBytes >= LARGE_TRANSFER_BYTES / 2
     if (payloadBytes === 0) return
     this.#largestPartitionBytes = partitions.reduce((max, { batchesBytes }) => Math.max(max, batchesBytes), 0)

@@ -9,7 +9,13 @@ import { needsNewFetchOffset } from '../../protocol/fetch-session.ts'
 import type { SessionRequest } from '../../protocol/fetch-session-reader.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
 import { BufferShares, sum } from './buffer-shares.ts'
-import { type BrokerPlan, causalLimits, type FetchLimits, fetchBytes, fetchLimits } from './fetch-plan.ts'
+import {
+  type BrokerPlan,
+  causalFetchLimits,
+  type FetchLimits,
+  fetchBytes,
+  fetchLimits,
+} from './fetch-plan.ts'
 import { FetchSessionHandler, isCurrent, type PendingFetch } from './fetch-session-handler.ts'
 import { copyBytes, ResponseMemory } from './fetched-batches.ts'
 import type { PartitionState } from './partition-state.ts'
@@ -130,8 +136,8 @@ export class Fetcher {
     if (this.#loop === null) return
     for (const plans of byBroker.values()) this.#sendPlanned(plans)
     for (const session of this.#sessions.values()) {
-      if (!session.connection.isOpen) this.#drop(session)
-      if (!session.connection.isOpen || !session.isWatching) continue
+      if (!session.connection.isOpen) this.#dropSession(session)
+      if (!session.connection.isOpen || !session.hasPartitions) continue
       if (nowMs >= session.notBeforeMs) this.#fetch(session, new Map())
       else dueMs = Math.min(dueMs, session.notBeforeMs)
     }
@@ -156,13 +162,13 @@ export class Fetcher {
   #sessionFor(brokerId: NodeId, connection: Connection): FetchSessionHandler {
     const found = this.#sessions.get(brokerId)
     if (found?.connection === connection) return found
-    if (found !== undefined) this.#drop(found)
+    if (found !== undefined) this.#dropSession(found)
     const session = new FetchSessionHandler({ brokerId, connection, id: this.#sessionId })
     this.#sessions.set(brokerId, session)
     return session
   }
 
-  #drop(session: FetchSessionHandler): void {
+  #dropSession(session: FetchSessionHandler): void {
     if (this.#hasFetchInFlight(session)) return
     if (this.#sessions.get(session.brokerId) === session) this.#sessions.delete(session.brokerId)
     for (const pending of session.abandon()) if (isCurrent(pending)) pending.state.fetch.end()
@@ -179,7 +185,7 @@ export class Fetcher {
     if (session.isOpen && inSession.length >= FETCHES_PER_SESSION_MAX) return
     if (additions.size === 0 && inSession.some(isStillWanted)) return
     const shares = this.bufferShares()
-    if (shares.isOverdrawn) this.#evictAboveShare(shares)
+    if (shares.starvesEmptyTopics) this.#evictAboveShare(shares)
     const allowances = this.#topicLimits(session, additions, shares)
     if (additions.size > 0 && ![...additions.keys()].some((topic) => allowances.has(topic))) return
     const allowedBytes = [...allowances.values()].map(({ maxBytes }) => maxBytes)
@@ -188,7 +194,7 @@ export class Fetcher {
     if (limitBytes <= 0) return
 
     const fitted = (maxPartitionBytes: number): FetchLimits =>
-      session.fitToLink({ maxBytes: limitBytes, maxPartitionBytes }, options.minBytes)
+      session.limitToBandwidth({ maxBytes: limitBytes, maxPartitionBytes }, options.minBytes)
     const isIdle = hasDynamicAssignment && session.isIdle && additions.size === 0
     const { maxBytes, maxWaitMs } = fetchLimits(options, { limitBytes: fitted(limitBytes).maxBytes, isIdle })
     const totalBytes = sum(allowedBytes)
@@ -226,7 +232,7 @@ export class Fetcher {
   ): ReadonlyMap<TopicFetch, FetchLimits> {
     const earlier = [...this.#fetches]
       .filter(isStillWanted)
-      .map((one) => ({ session: one.session, reservedBytes: wantedReservations(one) }))
+      .map((one) => ({ session: one.session, reservedBytes: reservedBytesByTopic(one) }))
     const { options, hasDynamicAssignment } = this.#options
     const watched = session.isOpen ? [...session.topicIds()].map((id) => this.#topicsById.get(id)) : []
     const mayOverlap = session.isOpen && additions.size > 0
@@ -239,7 +245,7 @@ export class Fetcher {
       const { subscription, brokersCount } = topic
       const { bufferedBytes } = subscription
       const limits = { ...options, maxBufferedBytes: shares.limitBytes(bufferedBytes) }
-      const divided = causalLimits(limits, {
+      const divided = causalFetchLimits(limits, {
         // Leave half of the buffer share unreserved, so that a newly assigned partition need not wait for a long poll.
         brokersCount: hasDynamicAssignment ? 2 * Math.max(1, brokersCount) : brokersCount,
         partitionsCount: subscription.size,
@@ -284,7 +290,7 @@ export class Fetcher {
         this.#fetches.delete(inFlight)
         endDownload?.()
         // If a new connection has replaced this fetch session, free its partitions so that they are requested again.
-        if (this.#sessions.get(session.brokerId) !== session) this.#drop(session)
+        if (this.#sessions.get(session.brokerId) !== session) this.#dropSession(session)
         this.#notifyProgress()
       }, throwUncaught)
   }
@@ -303,7 +309,7 @@ export class Fetcher {
       this.#handleFailure(inFlight, new VltavaError('PROTOCOL_VIOLATION', detail))
       return
     }
-    session.recordSizes(partitions, payload.length)
+    session.trackResponseSizes(partitions, payload.length)
     const nowMs = this.#nowMs()
     const cameEarly = payload.length === 0 && nowMs - sentAtMs < this.#options.options.maxWaitMs
     session.isIdle = session.isOpen && payload.length === 0 && !cameEarly
@@ -358,7 +364,7 @@ export class Fetcher {
 }
 
 /** The buffer bytes that a fetch reserves per topic. Without a session, topics whose requests were all invalidated get none. */
-function wantedReservations({
+function reservedBytesByTopic({
   session,
   request,
   reservedBytes,

@@ -80,7 +80,7 @@ export class PartitionErrors {
     const { error, logStartOffset } = response
     if (position.fetchEpoch < 0 && fetchOffset >= logStartOffset) {
       const nowMs = clock.monotonicMs()
-      if (this.#isUnverified(fetch.markOutOfRange(nowMs), nowMs)) {
+      if (this.#isOutOfRangeUnconfirmed(fetch.markOutOfRange(nowMs), nowMs)) {
         this.#scheduleRetry(state, error)
         this.#refreshLeader(state)
         return
@@ -135,7 +135,7 @@ export class PartitionErrors {
   }
 
   /** OFFSET_OUT_OF_RANGE is trusted only after `verifyOutOfRangeMs` and a metadata refresh (awaited up to `requestTimeoutMs`). */
-  #isUnverified(sinceMs: number, nowMs: number): boolean {
+  #isOutOfRangeUnconfirmed(sinceMs: number, nowMs: number): boolean {
     const { verifyOutOfRangeMs, requestTimeoutMs } = this.#options
     const elapsedMs = nowMs - sinceMs
     if (elapsedMs < verifyOutOfRangeMs) return true

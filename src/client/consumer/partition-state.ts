@@ -5,8 +5,8 @@ import type { LeaderEpoch, NodeId, Offset, PartitionIndex } from '../../model/id
 import { type BrokerView, leaderOf } from '../cluster/cluster-view.ts'
 import { LeaderRetry } from '../cluster/retry.ts'
 import { type StartPosition, toEpochPosition } from '../cluster/start-position.ts'
-import type { TokenMark } from '../common/token.ts'
-import { lacksReplica, preferredReplicas, type ReplicaChoice } from '../reads/replica-choice.ts'
+import type { TokenPosition } from '../common/token.ts'
+import { lacksPreferredReplica, preferredReplicas, type ReplicaChoice } from '../reads/replica-choice.ts'
 import type { FetchedBatch } from './fetched-batches.ts'
 
 /** `locating`: the start offset is being looked up. `failed`: nothing is fetched until `seek`. */
@@ -113,7 +113,7 @@ class PartitionFetch {
 export interface DependencyWait {
   readonly topic: string
   readonly offset: Offset
-  readonly mark: TokenMark
+  readonly mark: TokenPosition
   readonly sinceMs: number
   /** When the awaited partition last advanced toward the dependency. `seenOffset` is its position at the last check. */
   progressAtMs: number
@@ -153,8 +153,8 @@ export class PartitionState {
 }
 
 /** A fallback to the leader lasts about 5 s, with jitter so that consumers do not all switch back at once. */
-const FROM_LEADER_MIN_MS = 4_000
-const FROM_LEADER_JITTER_MS = 2_000
+const LEADER_FALLBACK_MIN_MS = 4_000
+const LEADER_FALLBACK_JITTER_MS = 2_000
 
 export interface ReadSourceContext extends ReplicaChoice {
   readonly nowMs: number
@@ -173,9 +173,9 @@ const UNKNOWN_LAG: ReplicaLag = { lagRecords: null, lagMs: null }
 class ReadSource {
   readonly #partition: PartitionIndex
   #brokerId: NodeId | null = null
-  #chosenId: NodeId | null = null
+  #chosenReplicaId: NodeId | null = null
   #servedById: NodeId | null = null
-  #failedId: NodeId | null = null
+  #failedReplicaId: NodeId | null = null
   /** Fetch from the leader until this monotonic time, because a follower failed or none was in sync. */
   #leaderUntilMs = 0
   #lag = UNKNOWN_LAG
@@ -195,26 +195,26 @@ class ReadSource {
     if (leader === null || readFrom === 'leader' || nowMs < this.#leaderUntilMs) return leader
     const readable = preferredReplicas(this.#partition, context)
     if (typeof readFrom === 'number') return readable[0] ?? leader
-    const chosen = readable.find(({ brokerId }) => brokerId === this.#chosenId)
+    const chosen = readable.find(({ brokerId }) => brokerId === this.#chosenReplicaId)
     if (chosen !== undefined) return chosen
-    const others = readable.filter(({ brokerId }) => brokerId !== this.#failedId)
+    const others = readable.filter(({ brokerId }) => brokerId !== this.#failedReplicaId)
     const candidates = others.length > 0 ? others : readable
     if (candidates.length === 0) return leader
     const broker = candidates[random.below(candidates.length)]!
-    this.#chosenId = broker.brokerId
+    this.#chosenReplicaId = broker.brokerId
     return broker
   }
 
   /** Whether a metadata refresh is due because no preferred replica is in sync. False during a fallback to the leader. */
   lacksReplica(context: ReadSourceContext): boolean {
-    return context.nowMs >= this.#leaderUntilMs && lacksReplica(this.#partition, context)
+    return context.nowMs >= this.#leaderUntilMs && lacksPreferredReplica(this.#partition, context)
   }
 
   fallBackToLeader(nowMs: number, random: Random): void {
-    this.#leaderUntilMs = nowMs + FROM_LEADER_MIN_MS + random.below(FROM_LEADER_JITTER_MS)
+    this.#leaderUntilMs = nowMs + LEADER_FALLBACK_MIN_MS + random.below(LEADER_FALLBACK_JITTER_MS)
   }
 
-  planned(brokerId: NodeId, isLeader: boolean): void {
+  setPlannedBroker(brokerId: NodeId, isLeader: boolean): void {
     if (isLeader) this.#lag = NO_LAG
     else if (brokerId !== this.#brokerId) this.#lag = UNKNOWN_LAG
     this.#brokerId = brokerId
@@ -242,8 +242,8 @@ class ReadSource {
   /** Falls back to the leader for a while; afterwards a different follower is preferred. */
   replicaFailed(brokerId: NodeId, nowMs: number, random: Random): void {
     this.fallBackToLeader(nowMs, random)
-    this.#chosenId = null
+    this.#chosenReplicaId = null
     this.#servedById = null
-    this.#failedId = brokerId
+    this.#failedReplicaId = brokerId
   }
 }

@@ -4,11 +4,14 @@ import type { PartitionState } from './partition-state.ts'
 import type { SubscriptionState } from './subscription-state.ts'
 
 /** Evicted records must be refetched, so a short pause keeps its records. */
-const KEEP_MS = 1_000
+const EVICTION_DELAY_MS = 1_000
 
 export class PausedRecords {
   /** Each paused partition's position, and since when it has held buffer space at that position. */
-  readonly #stalledAt = new WeakMap<PartitionState, { readonly offset: Offset; readonly sinceMs: number }>()
+  readonly #pausedPositions = new WeakMap<
+    PartitionState,
+    { readonly offset: Offset; readonly sinceMs: number }
+  >()
 
   /**
    * Drops the buffered records of long-paused partitions. Call when another partition lacks buffer space for a fetch.
@@ -19,11 +22,11 @@ export class PausedRecords {
     for (const state of subscription.partitions()) {
       const { isPaused, position, failure } = state
       if (!isPaused || !position.hasBuffered || failure !== null) continue
-      const before = this.#stalledAt.get(state)
+      const before = this.#pausedPositions.get(state)
       const sinceMs = before?.offset === position.offset ? before.sinceMs : nowMs
-      this.#stalledAt.set(state, { offset: position.offset, sinceMs })
-      if (nowMs >= sinceMs + KEEP_MS) subscription.dropFetched(state)
-      dueMs = Math.min(dueMs, Math.max(nowMs, sinceMs + KEEP_MS))
+      this.#pausedPositions.set(state, { offset: position.offset, sinceMs })
+      if (nowMs >= sinceMs + EVICTION_DELAY_MS) subscription.dropFetched(state)
+      dueMs = Math.min(dueMs, Math.max(nowMs, sinceMs + EVICTION_DELAY_MS))
     }
     return dueMs
   }

@@ -4,9 +4,9 @@ import type { Offset } from '../../model/ids.ts'
 import { decompressRecords } from '../../record/batch-compression.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import type { TokenMark } from '../common/token.ts'
-import type { TokenMarks } from '../reads/marks.ts'
-import { CausalRuns } from './causal-runs.ts'
+import type { TokenPosition } from '../common/token.ts'
+import type { TokenPositions } from '../reads/marks.ts'
+import { CausalBatchSplitter } from './causal-runs.ts'
 import { BatchRecords, type BatchSlice, ConsumerBatch } from './consumer-batch.ts'
 import type { FetchOptions } from './consumer-options.ts'
 import type { Fetcher } from './fetcher.ts'
@@ -18,7 +18,7 @@ export interface ReaderOptions {
   readonly context: ClientContext
   readonly options: FetchOptions
   /** The read-your-writes state of the session that created the consumer; advanced by each delivery. */
-  readonly session: TokenMarks | null
+  readonly session: TokenPositions | null
   /** Called when a wait for a causal dependency may have timed out. */
   readonly onDue: () => void
 }
@@ -34,7 +34,7 @@ interface CurrentBatch {
 export class Reader {
   readonly #fetcher: Fetcher
   readonly #options: ReaderOptions
-  readonly #causal: CausalRuns | null
+  readonly #causal: CausalBatchSplitter | null
   /** The batch being delivered. It counts as buffered until the reader moves on to the next. */
   #current: CurrentBatch | null = null
 
@@ -42,8 +42,10 @@ export class Reader {
     const { context, options, onDue } = readerOptions
     this.#fetcher = fetcher
     this.#options = readerOptions
-    const find = this.#find.bind(this)
-    this.#causal = options.causal ? new CausalRuns(context.environment, options, { find, onDue }) : null
+    const find = this.#findDependencyPartition.bind(this)
+    this.#causal = options.causal
+      ? new CausalBatchSplitter(context.environment, options, { find, onDue })
+      : null
   }
 
   get unmetDependencies(): number {
@@ -190,7 +192,7 @@ export class Reader {
     topic.subscription.advance(taken, offset)
     const { partition, position } = taken.state
     this.#options.session?.add({
-      topic: topic.tokenTopic!,
+      topic: topic.identity!,
       partition,
       offset,
       leaderEpoch: position.leaderEpoch,
@@ -211,7 +213,10 @@ export class Reader {
     this.#fetcher.wake()
   }
 
-  #find({ topic: { topicId }, partition }: TokenMark): PartitionState | 'expected' | null {
+  #findDependencyPartition({
+    topic: { topicId },
+    partition,
+  }: TokenPosition): PartitionState | 'expected' | null {
     for (const topic of this.#fetcher.topics) {
       if (topic.topicId !== topicId) continue
       const state = topic.subscription.partition(partition)
@@ -239,7 +244,7 @@ export interface IteratorSource<T> {
 /** The async iterator for `for await`. Overlapping calls of `next` are served in order. */
 export class ConsumerIterator<T> implements AsyncIterableIterator<T> {
   readonly #source: IteratorSource<T>
-  #pending: Promise<unknown> | null = null
+  #pendingNext: Promise<unknown> | null = null
   #hasEnded = false
 
   constructor(reading: IteratorSource<T>) {
@@ -251,19 +256,19 @@ export class ConsumerIterator<T> implements AsyncIterableIterator<T> {
   }
 
   next(): Promise<IteratorResult<T>> {
-    if (this.#pending === null && !this.#hasEnded) {
+    if (this.#pendingNext === null && !this.#hasEnded) {
       const value = this.#source.ready()
       if (value !== null) return Promise.resolve({ value, done: false })
     }
-    const before = this.#pending ?? Promise.resolve()
+    const before = this.#pendingNext ?? Promise.resolve()
     // Wait for the previous `next` call, but ignore its error, which its own caller gets.
     const result = before.then(
       () => this.#next(),
       () => this.#next(),
     )
-    this.#pending = result
+    this.#pendingNext = result
     const clear = (): void => {
-      if (this.#pending === result) this.#pending = null
+      if (this.#pendingNext === result) this.#pendingNext = null
     }
     result.then(clear, clear)
     return result
@@ -271,7 +276,7 @@ export class ConsumerIterator<T> implements AsyncIterableIterator<T> {
 
   /** Waits for a pending call of `next`, as an async generator does. */
   async return(): Promise<IteratorResult<T>> {
-    await this.#pending?.catch(() => {})
+    await this.#pendingNext?.catch(() => {})
     this.#end()
     return { value: undefined, done: true }
   }

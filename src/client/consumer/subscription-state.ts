@@ -19,11 +19,11 @@ export class SubscriptionState {
   /** In fetch order: a partition that receives records moves to the end. */
   readonly #partitions = new Map<PartitionIndex, PartitionState>()
   /** The partitions that have buffered batches, in round-robin delivery order. */
-  readonly #ready: PartitionState[] = []
+  readonly #partitionsWithBatches: PartitionState[] = []
   #bufferedBytes = 0
   #decompressedBytes = 0
   /** Set by `pause()` without arguments. */
-  pausesAdded = false
+  pausesNewPartitions = false
 
   constructor(positions: ReadonlyMap<PartitionIndex, StartPosition>) {
     for (const [partition, start] of positions) this.add(partition, start)
@@ -32,7 +32,7 @@ export class SubscriptionState {
   add(partition: PartitionIndex, start: StartPosition): PartitionState {
     assert(!this.#partitions.has(partition), `partition ${partition} is read already`)
     const state = new PartitionState(partition, start)
-    state.isPaused = this.pausesAdded
+    state.isPaused = this.pausesNewPartitions
     this.#partitions.set(partition, state)
     return state
   }
@@ -67,10 +67,10 @@ export class SubscriptionState {
   }
 
   get hasDeliverable(): boolean {
-    return this.#ready.some(isDeliverable)
+    return this.#partitionsWithBatches.some(isDeliverable)
   }
 
-  located(state: PartitionState, offset: Offset): void {
+  setStartOffset(state: PartitionState, offset: Offset): void {
     assert(
       state.phase === 'locating' && state.batches.length === 0,
       'only a partition that is being located can be found',
@@ -86,11 +86,11 @@ export class SubscriptionState {
     position.start = start
   }
 
-  received(state: PartitionState, batches: readonly FetchedBatch[]): void {
+  addFetchedBatches(state: PartitionState, batches: readonly FetchedBatch[]): void {
     if (batches.length === 0) return
     const { position } = state
     assert(batches[0]!.firstOffset === position.fetchOffset, 'fetched batches continue the position')
-    if (state.batches.length === 0) this.#ready.push(state)
+    if (state.batches.length === 0) this.#partitionsWithBatches.push(state)
     for (const batch of batches) {
       if (batch.frame.retain()) this.#bufferedBytes += batch.frame.bytes
       state.batches.push(batch)
@@ -104,11 +104,11 @@ export class SubscriptionState {
 
   /** Takes the next batch, round-robin over the partitions; null if only paused or blocked partitions have any. */
   take(): TakenBatch | null {
-    const index = this.#ready.findIndex(isDeliverable)
+    const index = this.#partitionsWithBatches.findIndex(isDeliverable)
     if (index === -1) return null
-    const [state] = this.#ready.splice(index, 1)
+    const [state] = this.#partitionsWithBatches.splice(index, 1)
     const batch = state!.batches.shift()!
-    if (state!.batches.length > 0) this.#ready.push(state!)
+    if (state!.batches.length > 0) this.#partitionsWithBatches.push(state!)
     return { state: state!, batch, revision: state!.position.revision }
   }
 
@@ -138,7 +138,7 @@ export class SubscriptionState {
     this.#decompressedBytes = 0
     if (position.revision !== revision || position.offset >= batch.nextOffset)
       return this.#release(batch) || wasDecompressed
-    if (state.batches.length === 0) this.#ready.unshift(state)
+    if (state.batches.length === 0) this.#partitionsWithBatches.unshift(state)
     state.batches.unshift({ ...batch, firstOffset: Math.max(batch.firstOffset, position.offset) })
     return wasDecompressed
   }
@@ -163,8 +163,8 @@ export class SubscriptionState {
   seek(state: PartitionState, position: EpochPosition): void {
     for (const batch of state.batches) this.#release(batch)
     state.batches.length = 0
-    const index = this.#ready.indexOf(state)
-    if (index !== -1) this.#ready.splice(index, 1)
+    const index = this.#partitionsWithBatches.indexOf(state)
+    if (index !== -1) this.#partitionsWithBatches.splice(index, 1)
     state.position.revision++
     state.position.moveTo(position)
     state.failure = null

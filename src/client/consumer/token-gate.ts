@@ -2,17 +2,17 @@
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
-import type { TokenMarks } from '../reads/marks.ts'
+import type { TokenPositions } from '../reads/marks.ts'
 import { isTokenError, NO_RECORDS, REPLICA_WAIT_MAX_MS, readReplica } from '../reads/replica-read.ts'
-import { mismatchedMarks, verifyMarks } from '../reads/token-validation.ts'
+import { positionsContradictingMetadata, recheckTokenWithFreshMetadata } from '../reads/token-validation.ts'
 import { isCurrent, type PendingRequest } from './fetch-session-handler.ts'
 import type { PartitionState } from './partition-state.ts'
 
 const RESPONSE_GRACE_MS = 5_000
 
-export interface TokenGateOptions {
+export interface ConsistencyTokenGateOptions {
   readonly context: ClientContext
-  readonly marks: TokenMarks
+  readonly marks: TokenPositions
   /** The replica did not confirm the consistency token; a retry or the leader still may. */
   readonly onFailed: (pending: PendingRequest, error: VltavaError) => void
   /** The consistency token can never be satisfied. @param state null if it does not match the topic as a whole. */
@@ -20,12 +20,12 @@ export interface TokenGateOptions {
   readonly onProgress: () => void
 }
 
-export class TokenGate {
-  readonly #options: TokenGateOptions
-  readonly #passed = new WeakSet<PartitionState>()
+export class ConsistencyTokenGate {
+  readonly #options: ConsistencyTokenGateOptions
+  readonly #confirmedPartitions = new WeakSet<PartitionState>()
   #validation: 'unknown' | 'pending' | 'valid' = 'unknown'
 
-  constructor(options: TokenGateOptions) {
+  constructor(options: ConsistencyTokenGateOptions) {
     this.#options = options
   }
 
@@ -38,9 +38,9 @@ export class TokenGate {
   }
 
   isOpen(state: PartitionState, { topicId }: TopicView): boolean {
-    if (this.#passed.has(state)) return true
+    if (this.#confirmedPartitions.has(state)) return true
     if (this.#options.marks.forPartition(topicId, state.partition).length > 0) return false
-    this.#passed.add(state)
+    this.#confirmedPartitions.add(state)
     return true
   }
 
@@ -61,7 +61,7 @@ export class TokenGate {
     const isRejected = error !== null && isTokenError(error)
     if (!isRejected && !isCurrent(pending)) return
     state.fetch.end()
-    if (error === null) this.#passed.add(state)
+    if (error === null) this.#confirmedPartitions.add(state)
     else if (isRejected) onRejected(state, error)
     else onFailed(pending, error)
     onProgress()
@@ -70,10 +70,15 @@ export class TokenGate {
   async #validate(cached: TopicView): Promise<void> {
     const { context, marks } = this.#options
     const { metadata, calls } = context
-    const mismatched = mismatchedMarks(marks, cached, metadata.view.clusterId!)
+    const mismatched = positionsContradictingMetadata(marks, cached, metadata.view.clusterId!)
     this.#validation = mismatched.length === 0 ? 'valid' : 'pending'
     if (this.#validation === 'valid') return
-    await verifyMarks(context, { marks, mismatched, name: cached.name, deadlineMs: calls.deadlineMs() })
+    await recheckTokenWithFreshMetadata(context, {
+      marks,
+      mismatched,
+      name: cached.name,
+      deadlineMs: calls.deadlineMs(),
+    })
     this.#validation = 'unknown'
   }
 }

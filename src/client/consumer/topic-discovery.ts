@@ -23,7 +23,7 @@ export class TopicDiscovery implements TopicResolver {
   topicId: TopicId | null = null
   readonly #options: TopicDiscoveryOptions
   /** The deadline for the first metadata, excluding time in which the process was frozen. */
-  readonly #deadlineAwakeMs: number
+  readonly #deadlineExcludingPausesMs: number
   #partitionsCount = 0
 
   constructor(discovery: TopicDiscoveryOptions) {
@@ -31,7 +31,7 @@ export class TopicDiscovery implements TopicResolver {
     this.name = options.topic
     this.readsAllPartitions = readsAllPartitions(options.from, options.partitions)
     this.#options = discovery
-    this.#deadlineAwakeMs =
+    this.#deadlineExcludingPausesMs =
       context.environment.clock.monotonicMs() - context.metadata.frozenMs + options.requestTimeoutMs
   }
 
@@ -77,6 +77,6 @@ export class TopicDiscovery implements TopicResolver {
   }
 
   get #deadlineMs(): number {
-    return this.#deadlineAwakeMs + this.#options.context.metadata.frozenMs
+    return this.#deadlineExcludingPausesMs + this.#options.context.metadata.frozenMs
   }
 }

@@ -7,8 +7,8 @@ import type { fetch } from '../../protocol/fetch.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { resolveStartOffset, toOffsetSpec } from '../cluster/start-position.ts'
-import { type TokenTopic, tokenTopic } from '../common/token.ts'
-import type { TokenMarks } from '../reads/marks.ts'
+import { type TopicIdentity, topicIdentity } from '../common/token.ts'
+import type { TokenPositions } from '../reads/marks.ts'
 import type { FetchOptions } from './consumer-options.ts'
 import { type BrokerPlan, type FetchPlan, planFetches } from './fetch-plan.ts'
 import { isCurrent, type PendingRequest } from './fetch-session-handler.ts'
@@ -18,7 +18,7 @@ import type { PartitionState } from './partition-state.ts'
 import { PausedRecords } from './paused-records.ts'
 import { ReplicaLagWatch } from './replica-lag-watch.ts'
 import { SubscriptionState } from './subscription-state.ts'
-import { TokenGate } from './token-gate.ts'
+import { ConsistencyTokenGate } from './token-gate.ts'
 
 /** How a consumer binds a topic name to a topic and its partitions. An error that a method throws is fatal. */
 export interface TopicResolver {
@@ -35,7 +35,7 @@ export interface TopicFetchOptions {
   readonly context: ClientContext
   readonly options: FetchOptions
   /** The consistency token's log positions, which a replica must have before it is read. */
-  readonly marks: TokenMarks
+  readonly marks: TokenPositions
   readonly onProgress: () => void
   readonly onFatal: (error: VltavaError) => void
 }
@@ -45,12 +45,12 @@ export class TopicFetch {
   readonly readsAllPartitions: boolean
   readonly subscription: SubscriptionState = new SubscriptionState(new Map())
   /** Identifies the topic in consistency tokens; null until its metadata arrives. */
-  tokenTopic: TokenTopic | null = null
+  identity: TopicIdentity | null = null
   brokersCount = 0
   readonly #options: TopicFetchOptions
   readonly #resolver: TopicResolver
   readonly #errors: PartitionErrors
-  readonly #tokenGate: TokenGate
+  readonly #tokenGate: ConsistencyTokenGate
   readonly #paused = new PausedRecords()
   #lagWatch: ReplicaLagWatch | null = null
   #view: TopicView | null = null
@@ -63,7 +63,7 @@ export class TopicFetch {
     this.#resolver = resolver
     this.#options = topicOptions
     this.#errors = new PartitionErrors(context, { ...options, topic: this.name }, this.subscription)
-    this.#tokenGate = new TokenGate({
+    this.#tokenGate = new ConsistencyTokenGate({
       context,
       marks,
       onFailed: (pending, error) => this.requestFailed(pending, error),
@@ -152,7 +152,10 @@ export class TopicFetch {
     }
     try {
       const { fetchOffset } = state.position
-      this.subscription.received(state, readFetchedBatches(batches, { fetchOffset, leaderEpoch, frame, cpu }))
+      this.subscription.addFetchedBatches(
+        state,
+        readFetchedBatches(batches, { fetchOffset, leaderEpoch, frame, cpu }),
+      )
     } catch (thrown) {
       if (!(thrown instanceof VltavaError)) throw thrown
       this.requestFailed(pending, thrown)
@@ -199,7 +202,7 @@ export class TopicFetch {
       if (topic === null) return null
       metadata.refreshIfOld(topic, nowMs)
       if (!this.#tokenGate.isValidFor(topic)) return null
-      this.tokenTopic ??= tokenTopic(metadata.view.clusterId!, topic)
+      this.identity ??= topicIdentity(metadata.view.clusterId!, topic)
       this.#resolver.addPartitions?.(topic, this.subscription)
       return topic
     } catch (thrown) {
@@ -219,7 +222,7 @@ export class TopicFetch {
         state.fetch.end()
         const result = results.get(state.partition)!
         if (result instanceof VltavaError) this.#errors.leaderFailed(state, retriableIfCorrupt(result))
-        else this.subscription.located(state, resolveStartOffset(state.position.start!, result))
+        else this.subscription.setStartOffset(state, resolveStartOffset(state.position.start!, result))
       }
       onProgress()
     }, throwUncaught)

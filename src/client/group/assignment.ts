@@ -5,19 +5,19 @@ import type { EpochPosition } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import type { StartPosition } from '../cluster/start-position.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import type { TokenMark, TokenTopic } from '../common/token.ts'
+import type { TokenPosition, TopicIdentity } from '../common/token.ts'
 import { ConsumerBatch } from '../consumer/consumer-batch.ts'
 import { Fetcher } from '../consumer/fetcher.ts'
 import { Reader } from '../consumer/reader.ts'
 import type { SubscriptionState } from '../consumer/subscription-state.ts'
 import type { TopicFetch } from '../consumer/topic-fetch.ts'
-import { TokenMarks } from '../reads/marks.ts'
+import { TokenPositions } from '../reads/marks.ts'
 import type { GroupContext } from './group-context.ts'
 import {
   type AssignedPartition,
-  assignedKey,
   type Delivery,
   OwnedPartition,
+  partitionKeyOf,
   type TopicPartition,
 } from './owned-partition.ts'
 
@@ -45,13 +45,13 @@ export class Assignment {
   readonly #reader: Reader
   readonly #topics = new Map<string, OwnedTopic>()
   /** Topics that are no longer assigned. Kept for `tokenOf`, which a running handler may still call. */
-  readonly #formerTopics = new Map<string, TokenTopic | null>()
+  readonly #formerTopics = new Map<string, TopicIdentity | null>()
   readonly #inFlight = new Set<Delivery>()
   /** Whether the latest `consumer.run()` had `concurrency` above 1. Stays set afterwards: its handlers may still be running. */
   #isConcurrent = false
   #readAhead: ReadAheadMemory | null = null
   #revision = 0
-  #sequence = 0
+  #nextDeliverySequence = 0
   #pausesAll = false
   /** The `topic/partition` names that are paused or resumed individually, against `#pausesAll`. They survive rebalances. */
   readonly #pauseOverrides = new Set<string>()
@@ -61,7 +61,7 @@ export class Assignment {
    * @param session the read-your-writes state of the session that created the consumer. @param onProgress called when the offset
    * to commit may have moved.
    */
-  constructor(context: GroupContext, session: TokenMarks | null, onProgress: () => void) {
+  constructor(context: GroupContext, session: TokenPositions | null, onProgress: () => void) {
     const { client, options, changes, fail } = context
     this.#context = context
     this.#onProgress = () => {
@@ -71,7 +71,7 @@ export class Assignment {
     this.#fetcher = new Fetcher({
       context: client,
       options,
-      marks: (session ?? new TokenMarks()).addToken(options.after),
+      marks: (session ?? new TokenPositions()).addToken(options.after),
       hasDynamicAssignment: true,
       reservedBytes: () => this.#readAhead?.reservedBytes ?? 0,
       onProgress: this.#onProgress,
@@ -119,14 +119,14 @@ export class Assignment {
     return this.#topics.get(topic)?.partitions.get(partition) ?? null
   }
 
-  findByMark({ topic, partition }: TokenMark): OwnedPartition | null {
+  findByTokenPosition({ topic, partition }: TokenPosition): OwnedPartition | null {
     for (const { fetch, partitions } of this.#topics.values())
       if (fetch.topicId === topic.topicId) return partitions.get(partition) ?? null
     return null
   }
 
-  tokenTopic(topic: string): TokenTopic | null {
-    return this.#topics.get(topic)?.fetch.tokenTopic ?? this.#formerTopics.get(topic) ?? null
+  topicIdentity(topic: string): TopicIdentity | null {
+    return this.#topics.get(topic)?.fetch.identity ?? this.#formerTopics.get(topic) ?? null
   }
 
   /** Adds a partition, paused until `activate`. All partitions of an earlier topic with this name must have been released. */
@@ -163,7 +163,7 @@ export class Assignment {
     this.#reader.forget(state)
     if (partitions.size === 0) {
       this.#fetcher.removeTopic(fetch)
-      this.#formerTopics.set(topic, this.tokenTopic(topic))
+      this.#formerTopics.set(topic, this.topicIdentity(topic))
       this.#topics.delete(topic)
     }
     this.#fetcher.wake()
@@ -204,7 +204,7 @@ export class Assignment {
           continue
         }
       }
-      return owned.begin(record, record, this.#sequence++)
+      return owned.begin(record, record, this.#nextDeliverySequence++)
     }
     return null
   }
@@ -215,14 +215,14 @@ export class Assignment {
     const owned = this.find(batch)!
     // Discard any seek that was scheduled for when a certain record is reached: batches are not read record by record.
     owned.deferredSeek = null
-    return owned.begin(batch, ConsumerBatch.startOf(batch), this.#sequence++)
+    return owned.begin(batch, ConsumerBatch.startOf(batch), this.#nextDeliverySequence++)
   }
 
   start(delivery: Delivery, nowMs: number): void {
     const { clock, changes } = this.#context
     const { owned, pending } = delivery
     pending.startedAtMs = nowMs
-    owned.highestStarted = Math.max(owned.highestStarted, pending.offset)
+    owned.highestStartedOffset = Math.max(owned.highestStartedOffset, pending.offset)
     this.#inFlight.add(delivery)
     if (this.#timeSlice !== null) return
     const timer = clock.afterPendingIo(() => {
@@ -232,7 +232,7 @@ export class Assignment {
     this.#timeSlice = { endMs: nowMs + TIME_SLICE_MS, timer }
   }
 
-  settle(delivery: Delivery, isProcessed: boolean): void {
+  endDelivery(delivery: Delivery, isProcessed: boolean): void {
     const { owned, pending } = delivery
     this.#inFlight.delete(delivery)
     if (isProcessed) owned.finish(pending)
@@ -262,7 +262,7 @@ export class Assignment {
       return
     }
     // An offset that was never delivered (say, from `endOffsets()`) does not identify the handler that is seeking.
-    const named = recordOffset !== null && recordOffset <= owned.highestStarted ? recordOffset : null
+    const named = recordOffset !== null && recordOffset <= owned.highestStartedOffset ? recordOffset : null
     const callerOffset = named ?? this.#highestInFlight(owned)
     const keepBelow = Math.min(target.offset, Math.max(callerOffset, owned.lastStartedOffset + 1))
     if (named !== null && named < target.offset) owned.skip(named)
@@ -332,10 +332,10 @@ export class Assignment {
 
   /** The highest offset being processed, even by a handler from before the partition was lost and reassigned. */
   #highestInFlight(partition: OwnedPartition): Offset {
-    const key = assignedKey(partition)
+    const key = partitionKeyOf(partition)
     let highest = partition.failedOffset
     for (const { owned, pending } of this.#inFlight)
-      if (assignedKey(owned) === key) highest = Math.max(highest, pending.offset)
+      if (partitionKeyOf(owned) === key) highest = Math.max(highest, pending.offset)
     return highest
   }
 

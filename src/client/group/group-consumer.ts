@@ -13,7 +13,7 @@ import { recordToken } from '../common/token.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'
 import type { ConsumerBatch } from '../consumer/consumer-batch.ts'
 import { ConsumerIterator } from '../consumer/reader.ts'
-import type { TokenMarks } from '../reads/marks.ts'
+import type { TokenPositions } from '../reads/marks.ts'
 import { Assignment } from './assignment.ts'
 import { ConsumerCoordinator } from './consumer-coordinator.ts'
 import type { GroupContext } from './group-context.ts'
@@ -42,14 +42,14 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
   readonly #assignment: Assignment
   readonly #coordinator: ConsumerCoordinator
   #loop: PollLoop<unknown> | null = null
-  #stopWatching: (() => void) | null = null
+  #removeAbortListener: (() => void) | null = null
 
   /** Internal; use `client.consumer()`. */
   constructor(
     client: ClientContext,
     consumer: {
       readonly options: ResolvedGroupOptions
-      readonly session: TokenMarks | null
+      readonly session: TokenPositions | null
       readonly onClosed: (consumer: GroupConsumer) => void
     },
   ) {
@@ -59,13 +59,13 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     this.#context = { client, options, clock, log, cpu, changes: new ChangeNotifier(clock), fail }
     this.#assignment = new Assignment(this.#context, session, () => this.#coordinator.scheduleAutoCommit())
     this.#coordinator = new ConsumerCoordinator(this.#context, this.#assignment, () => {
-      this.#stopWatching?.()
+      this.#removeAbortListener?.()
       consumer.onClosed(this)
     })
     const { signal } = options
     if (signal?.aborted === true) this.#coordinator.beginClosing()
     else if (signal !== null)
-      this.#stopWatching = client.abortWatch.add(signal, () => this.#coordinator.beginClosing())
+      this.#removeAbortListener = client.abortWatch.add(signal, () => this.#coordinator.beginClosing())
   }
 
   get group(): string | null {
@@ -224,7 +224,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
    * @throws VltavaError INVALID_ARGUMENT for any other record.
    */
   tokenOf(record: ConsumerRecord): string {
-    return recordToken(record, this.#assignment.tokenTopic(requireObject(record, 'tokenOf').topic))
+    return recordToken(record, this.#assignment.topicIdentity(requireObject(record, 'tokenOf').topic))
   }
 
   /** The consumer's status. It sends no request, so it is cheap to call. */
@@ -239,7 +239,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
    */
   close(): Promise<void> {
     const delivery = this.#loop?.current ?? null
-    if (delivery !== null) this.#assignment.settle(delivery, false)
+    if (delivery !== null) this.#assignment.endDelivery(delivery, false)
     return this.#coordinator.close()
   }
 

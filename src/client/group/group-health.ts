@@ -62,7 +62,8 @@ export function groupHealth(
   const { isOpen, fatal, retryState, missingTopicError } = status
   const partitions = partitionsHealth(context, assignment)
   const stalled = isOpen
-    ? (userStall(context, assignment, status) ?? clusterStall(context, assignment, { ...status, partitions }))
+    ? (applicationStall(context, assignment, status) ??
+      clusterStall(context, assignment, { ...status, partitions }))
     : null
   const partitionError = partitions.find(({ lastError }) => lastError !== null)?.lastError ?? null
   return {
@@ -112,7 +113,7 @@ function ageSeconds(
   return timestampMs === null ? null : Math.max(0, wallMs - timestampMs) / 1_000
 }
 
-function userStall(
+function applicationStall(
   { clock, options }: GroupContext,
   assignment: Assignment,
   { unreadSinceMs }: CoordinatorStatus,

@@ -47,7 +47,8 @@ export class HandlerScheduler {
     const { concurrency, retry, hasEnded } = this.#options
     this.#assignment.beginReading(concurrency > 1, this.#readAhead)
     try {
-      if (retry.deadLetterTopic !== null) await changes.unless(hasEnded, this.#invoker.checkDeadLetterTopic())
+      if (retry.deadLetterTopic !== null)
+        await changes.awaitUnlessCancelled(hasEnded, this.#invoker.checkDeadLetterTopic())
       while (!hasEnded() && this.#failure === null) {
         // Get the change promise first: a handler started below may call `changes.notify()` synchronously.
         const changed = changes.next()
@@ -78,7 +79,7 @@ export class HandlerScheduler {
         clock.monotonicMs() < lastStartMs
       if (mayStart) this.#startHandlers()
       return (
-        !(mayStart && this.#queue.hasDue) &&
+        !(mayStart && this.#queue.hasReadyJobs) &&
         [...this.#assignment.inFlight].every(({ owned }) => owned.phase === 'released')
       )
     }, options.revokeTimeoutMs)
@@ -96,7 +97,7 @@ export class HandlerScheduler {
       const nowMs = clock.monotonicMs()
       const job = this.#assignment.mayStart(nowMs) ? this.#queue.next() : null
       if (job === null) return
-      if (this.#failure === null || isBefore(job, this.#failure)) this.#start(job, nowMs)
+      if (this.#failure === null || precedesFailedRecord(job, this.#failure)) this.#start(job, nowMs)
       else this.#queue.end(job, false)
     }
   }
@@ -105,25 +106,26 @@ export class HandlerScheduler {
     const { fail } = this.#context
     this.#runningCount++
     if (job.pending.startedAtMs === null) this.#assignment.start(job, nowMs)
-    this.#invoker.invoke(job, job.value!).then((outcome) => this.#settle(job, outcome), fail)
+    this.#invoker.invoke(job, job.value!).then((outcome) => this.#handleOutcome(job, outcome), fail)
   }
 
-  #settle(job: Job, outcome: HandlerOutcome): void {
+  #handleOutcome(job: Job, outcome: HandlerOutcome): void {
     this.#runningCount--
     if (this.#hasFinished) {
       // The handler outlived its `consumer.run()` call. Bypass that call's job queue, which could pause partitions of a later
       // call.
-      this.#assignment.settle(job, false)
+      this.#assignment.endDelivery(job, false)
     } else if (outcome === 'retry') {
       this.#queue.retry(job, this.#invoker.backoffMs(job.attempt))
     } else {
       const hasFailed = typeof outcome === 'object' && job.pending.status === 'open'
-      if (hasFailed && (this.#failure === null || isBefore(job, this.#failure))) this.#failure = outcome
+      if (hasFailed && (this.#failure === null || precedesFailedRecord(job, this.#failure)))
+        this.#failure = outcome
       this.#queue.end(job, outcome === 'processed')
     }
   }
 }
 
-function isBefore({ owned, pending }: Job, failure: HandlerFailure): boolean {
+function precedesFailedRecord({ owned, pending }: Job, failure: HandlerFailure): boolean {
   return owned === failure.owned && pending.offset < failure.pending.offset
 }

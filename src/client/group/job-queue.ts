@@ -22,10 +22,10 @@ export class JobQueue {
   /**
    * Jobs that wait for their causal dependencies to be processed. Each is its partition's newest, and not in `#jobsByKey` yet.
    */
-  readonly #blocked = new Set<Job>()
+  readonly #blockedJobs = new Set<Job>()
   /** The attempt number of each record that was dropped to save memory and is being refetched. */
   readonly #refetching = new WeakMap<OwnedPartition, { readonly offset: Offset; readonly attempt: number }>()
-  #seenRevision: number
+  #seenAssignmentRevision: number
   #isDraining = false
 
   constructor(
@@ -37,10 +37,10 @@ export class JobQueue {
     this.#assignment = assignment
     this.#readAhead = readAhead
     this.#isConcurrent = isConcurrent
-    this.#seenRevision = assignment.revision
+    this.#seenAssignmentRevision = assignment.revision
   }
 
-  get hasDue(): boolean {
+  get hasReadyJobs(): boolean {
     return this.#readyJobs.length > 0
   }
 
@@ -49,7 +49,7 @@ export class JobQueue {
     for (;;) {
       const job = this.#readyJobs.shift()
       if (job === undefined) {
-        if (this.#isDraining || !this.#take()) return null
+        if (this.#isDraining || !this.#queueNextRecord()) return null
       } else if (!this.#isObsolete(job) && job.value !== null) {
         return job
       } else {
@@ -74,33 +74,33 @@ export class JobQueue {
       changes.notify()
     })
     this.#backoffs.set(job, timer)
-    for (const delayed of job.lane === null ? [job] : this.#jobsByKey.get(job.lane)!)
+    for (const delayed of job.keyHash === null ? [job] : this.#jobsByKey.get(job.keyHash)!)
       this.#readAhead.delay(delayed)
     changes.notify()
   }
 
   /** Removes the job. @param isProcessed if false, commits do not pass its record, unless a seek has skipped it. */
   end(job: Job, isProcessed: boolean): void {
-    this.#assignment.settle(job, isProcessed)
+    this.#assignment.endDelivery(job, isProcessed)
     this.#readAhead.remove(job)
-    const lane = job.lane === null ? undefined : this.#jobsByKey.get(job.lane)
+    const lane = job.keyHash === null ? undefined : this.#jobsByKey.get(job.keyHash)
     if (lane?.[0] !== job) return
     lane.shift()
-    if (lane.length === 0) this.#jobsByKey.delete(job.lane!)
+    if (lane.length === 0) this.#jobsByKey.delete(job.keyHash!)
     else this.#readyJobs.push(lane[0]!)
   }
 
   /** Ends the jobs discarded by a seek or a rebalance, so that they block neither same-key records nor the rebalance. */
   removeObsolete(): void {
-    if (this.#seenRevision === this.#assignment.revision) return
-    this.#seenRevision = this.#assignment.revision
+    if (this.#seenAssignmentRevision === this.#assignment.revision) return
+    this.#seenAssignmentRevision = this.#assignment.revision
     for (const lane of this.#jobsByKey.values()) {
       for (const job of lane.splice(1)) {
         if (this.#isObsolete(job)) this.end(job, false)
         else lane.push(job)
       }
     }
-    for (const job of [...this.#backoffs.keys(), ...this.#blocked])
+    for (const job of [...this.#backoffs.keys(), ...this.#blockedJobs])
       if (this.#isObsolete(job)) this.#cancel(job)
     for (const owned of this.#assignment.partitions())
       if (owned.isThrottled) this.#readAhead.updateThrottle(owned)
@@ -108,13 +108,13 @@ export class JobQueue {
 
   drain(): void {
     this.#isDraining = true
-    for (const job of [...this.#backoffs.keys(), ...this.#blocked]) this.#cancel(job)
+    for (const job of [...this.#backoffs.keys(), ...this.#blockedJobs]) this.#cancel(job)
   }
 
   #cancel(job: Job): void {
     this.#backoffs.get(job)?.cancel()
     this.#backoffs.delete(job)
-    this.#blocked.delete(job)
+    this.#blockedJobs.delete(job)
     this.end(job, false)
   }
 
@@ -126,9 +126,9 @@ export class JobQueue {
   }
 
   /** @returns false if no record is available, or reading must wait for memory or a causal dependency. */
-  #take(): boolean {
-    if (this.#blocked.size > 0 && this.#unblock()) return true
-    if (!this.#readAhead.hasSpace || (this.#blocked.size > 0 && this.#backoffs.size === 0)) return false
+  #queueNextRecord(): boolean {
+    if (this.#blockedJobs.size > 0 && this.#unblock()) return true
+    if (!this.#readAhead.hasSpace || (this.#blockedJobs.size > 0 && this.#backoffs.size === 0)) return false
     const delivery = this.#assignment.takeRecord()
     if (delivery === null) return false
     const { value, owned, pending } = delivery
@@ -137,13 +137,13 @@ export class JobQueue {
       value,
       owned,
       pending,
-      lane,
+      keyHash: lane,
       attempt: this.#firstAttempt(owned, pending.offset),
       bytes: 0,
       isDelayed: false,
     }
     this.#readAhead.add(job)
-    if (this.#hasUnfinishedDependency(job)) this.#blocked.add(job)
+    if (this.#hasUnfinishedDependency(job)) this.#blockedJobs.add(job)
     else this.#enqueue(job)
     return true
   }
@@ -156,9 +156,9 @@ export class JobQueue {
   }
 
   #enqueue(job: Job): void {
-    const lane = job.lane === null ? undefined : this.#jobsByKey.get(job.lane)
+    const lane = job.keyHash === null ? undefined : this.#jobsByKey.get(job.keyHash)
     if (lane === undefined) {
-      if (job.lane !== null) this.#jobsByKey.set(job.lane, [job])
+      if (job.keyHash !== null) this.#jobsByKey.set(job.keyHash, [job])
       this.#readyJobs.push(job)
       return
     }
@@ -172,9 +172,9 @@ export class JobQueue {
    * @returns whether a job was queued.
    */
   #unblock(): boolean {
-    for (const job of this.#blocked) {
+    for (const job of this.#blockedJobs) {
       if (!this.#hasUnfinishedDependency(job)) {
-        this.#blocked.delete(job)
+        this.#blockedJobs.delete(job)
         this.#readAhead.release(job)
         this.#enqueue(job)
         return true
@@ -191,7 +191,7 @@ export class JobQueue {
     const dependencies = parseDependencies(value!, cpu)
     if (dependencies instanceof VltavaError) return false
     return dependencies.some((dependency) => {
-      const oldest = this.#assignment.findByMark(dependency)?.oldestUnfinished ?? null
+      const oldest = this.#assignment.findByTokenPosition(dependency)?.oldestUnfinished ?? null
       return oldest !== null && oldest.sequence < pending.sequence && oldest.offset < dependency.offset
     })
   }

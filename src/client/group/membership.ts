@@ -44,8 +44,8 @@ export class Membership implements MemberListener {
   #hardTimeoutMs = Number.POSITIVE_INFINITY
   /** Whether another heartbeat must follow the one in flight at once. */
   #isHeartbeatDue = false
-  #watched: { readonly connection: Connection; readonly stop: () => void } | null = null
-  #running: Promise<void> = Promise.resolve()
+  #watchedConnection: { readonly connection: Connection; readonly stop: () => void } | null = null
+  #heartbeatLoop: Promise<void> = Promise.resolve()
 
   constructor(context: GroupContext, groupId: string, listener: MembershipListener) {
     const { clock, random } = context.client.environment
@@ -69,7 +69,7 @@ export class Membership implements MemberListener {
 
   start(): void {
     this.#context.client.members.set(this.memberId, this)
-    this.#running = this.#run().catch(this.#context.fail)
+    this.#heartbeatLoop = this.#run().catch(this.#context.fail)
   }
 
   heartbeatNow(): void {
@@ -95,8 +95,8 @@ export class Membership implements MemberListener {
   async leave(): Promise<void> {
     const { client, clock } = this.#context
     this.#sleeper.stop()
-    if (this.#watched !== null) await settledWithin(clock, [this.#sendLeave()], LEAVE_TIMEOUT_MS)
-    this.#watched?.stop()
+    if (this.#watchedConnection !== null) await settledWithin(clock, [this.#sendLeave()], LEAVE_TIMEOUT_MS)
+    this.#watchedConnection?.stop()
     this.#memberEpoch = 0
     this.#coordinator.close()
     client.members.delete(this.memberId)
@@ -106,7 +106,7 @@ export class Membership implements MemberListener {
     const { client, options } = this.#context
     const deadlineMs = client.calls.deadlineMs(LEAVE_TIMEOUT_MS)
     // Wait for an in-flight join, which could otherwise undo the leave.
-    if (this.#memberEpoch === 0) await this.#running
+    if (this.#memberEpoch === 0) await this.#heartbeatLoop
     const body = { groupId: this.groupId, memberId: this.memberId, willReturn: options.instanceId !== null }
     await this.#coordinator.send(
       (connection, timeoutMs) => connection.request(leaveGroup, body, { timeoutMs }),
@@ -133,9 +133,9 @@ export class Membership implements MemberListener {
 
   async #heartbeat(connection: Connection): Promise<ResponseOf<typeof groupHeartbeat> | null> {
     if (this.#sleeper.isStopped) return null
-    if (this.#watched?.connection !== connection) {
-      this.#watched?.stop()
-      this.#watched = { connection, stop: connection.onClose(() => this.heartbeatNow()) }
+    if (this.#watchedConnection?.connection !== connection) {
+      this.#watchedConnection?.stop()
+      this.#watchedConnection = { connection, stop: connection.onClose(() => this.heartbeatNow()) }
     }
     const { client, options } = this.#context
     const { topics, instanceId, assignor } = options

@@ -86,7 +86,7 @@ export class OffsetCommitter {
   }
 
   #request(partitions: readonly OwnedPartition[]): readonly OwnedPartition[] {
-    for (const owned of partitions) owned.targetProcessed()
+    for (const owned of partitions) owned.updateCommitTarget()
     const uncommitted = partitions.filter(isUncommitted)
     if (uncommitted.length === 0) return uncommitted
     const isIdle = this.#completedSequence === this.#requestedSequence

@@ -57,11 +57,11 @@ export class OwnedPartition implements AssignedPartition {
   commitTarget: EpochPosition | null
   committed: EpochPosition | null
   /** The highest offset that the coordinator may have stored. To commit a lower one, the request must set its `rewind` flag. */
-  #highestSent: Offset
+  #highestSentOffset: Offset
   /** Whether the partition is paused because its record handlers are behind. */
   isThrottled = false
   /** The highest offset that the application has received, regardless of later seeks. */
-  highestStarted: Offset = -1
+  highestStartedOffset: Offset = -1
   /** The offset of the record whose handler made `consumer.run()` fail; -1 once another record is read. */
   failedOffset: Offset = -1
   /** A seek to `target` that is postponed until reading reaches `fromOffset`, because earlier records must not be skipped. */
@@ -78,7 +78,7 @@ export class OwnedPartition implements AssignedPartition {
     this.state = state
     this.commitTarget = committed
     this.committed = committed
-    this.#highestSent = committed?.offset ?? -1
+    this.#highestSentOffset = committed?.offset ?? -1
   }
 
   get name(): TopicPartition {
@@ -98,7 +98,7 @@ export class OwnedPartition implements AssignedPartition {
   }
 
   /** How many records or batches were read from the oldest unfinished one on. A crash repeats them all, even finished ones. */
-  get aheadCount(): number {
+  get uncommittableCount(): number {
     return this.#pending.length
   }
 
@@ -179,7 +179,7 @@ export class OwnedPartition implements AssignedPartition {
     this.#dropUnstarted(this.#pending.findLastIndex(({ startedAtMs }) => startedAtMs !== null) + 1)
   }
 
-  targetProcessed(): void {
+  updateCommitTarget(): void {
     // A released partition has forgotten its unfinished records, so committing now would skip them.
     if (this.phase === 'released') return
     const { processed } = this
@@ -188,13 +188,13 @@ export class OwnedPartition implements AssignedPartition {
 
   /** Call when a commit of this offset is sent. @returns whether it may move the committed offset backwards. */
   commitSent(offset: Offset): boolean {
-    this.#highestSent = Math.max(this.#highestSent, offset)
-    return offset < this.#highestSent
+    this.#highestSentOffset = Math.max(this.#highestSentOffset, offset)
+    return offset < this.#highestSentOffset
   }
 
   commitSucceeded(position: EpochPosition): void {
     this.committed = position
-    this.#highestSent = position.offset
+    this.#highestSentOffset = position.offset
     this.commitError = null
   }
 
@@ -230,7 +230,7 @@ export function describePartition({ topic, partition }: TopicPartition): string 
   return `partition ${partition} of topic "${topic}"`
 }
 
-export function assignedKey({ topicId, partition }: Omit<AssignedPartition, 'topic'>): PartitionKey {
+export function partitionKeyOf({ topicId, partition }: Omit<AssignedPartition, 'topic'>): PartitionKey {
   return partitionKey(topicId, partition)
 }
 

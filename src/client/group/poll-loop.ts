@@ -33,7 +33,7 @@ export class PollLoop<T> implements IteratorSource<T> {
 
   ready(): T | null {
     const { clock } = this.#context
-    this.#settle(true)
+    this.#endCurrentDelivery(true)
     const nowMs = clock.monotonicMs()
     try {
       if (this.#failure !== null || this.#options.hasEnded() || !this.#assignment.mayStart(nowMs)) return null
@@ -56,13 +56,13 @@ export class PollLoop<T> implements IteratorSource<T> {
   }
 
   onEnd(): void {
-    this.#settle(false)
+    this.#endCurrentDelivery(false)
     this.#assignment.endReading()
     this.#options.onEnded()
   }
 
-  #settle(isProcessed: boolean): void {
-    if (this.#current !== null) this.#assignment.settle(this.#current, isProcessed)
+  #endCurrentDelivery(isProcessed: boolean): void {
+    if (this.#current !== null) this.#assignment.endDelivery(this.#current, isProcessed)
     this.#current = null
   }
 }

@@ -15,7 +15,7 @@ export interface Job extends Delivery<ConsumerRecord | null> {
   /** null if the record was dropped to save memory: the job keeps its place in the queue, and the record is refetched for it. */
   value: ConsumerRecord | null
   /** The hash of the record key, for per-key ordering; null if unordered. A collision only reduces concurrency. */
-  readonly lane: number | null
+  readonly keyHash: number | null
   /** The number of the current or next attempt, from 1. */
   attempt: number
   /** The size of the job's own copy of the record; 0 if it has none. */
@@ -129,8 +129,8 @@ export class ReadAhead {
       delayed !== undefined && (!isConcurrent || delayed.barrier !== null || this.#isOverShare(delayed))
     // Resume only at half of `maxAheadRecords`, because each pause makes the reader decode its current batch again.
     const isTooFar = owned.isThrottled
-      ? owned.aheadCount > maxAheadRecords / 2
-      : owned.aheadCount >= maxAheadRecords
+      ? owned.uncommittableCount > maxAheadRecords / 2
+      : owned.uncommittableCount >= maxAheadRecords
     const isThrottled = isDelayed || (isConcurrent && isTooFar)
     if (isThrottled !== owned.isThrottled) this.#assignment.throttle(owned, isThrottled)
   }

@@ -7,7 +7,7 @@ import type { Assignment } from './assignment.ts'
 import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
 import { isFenced, type Membership } from './membership.ts'
 import { FINAL_COMMIT_MS, type OffsetCommitter } from './offset-committer.ts'
-import { type AssignedPartition, assignedKey, type OwnedPartition } from './owned-partition.ts'
+import { type AssignedPartition, type OwnedPartition, partitionKeyOf } from './owned-partition.ts'
 import type { StartOffsets } from './start-offsets.ts'
 import type { TopicWatcher } from './topic-watcher.ts'
 
@@ -30,8 +30,8 @@ export class Rebalancer {
   readonly #options: RebalancerOptions
   /** The target assignment, replaced on each change; null before the first and after the membership is lost. */
   #target: ReadonlyMap<PartitionKey, AssignedPartition> | null = null
-  readonly #lost = new Set<OwnedPartition>()
-  #running: Promise<void> | null = null
+  readonly #lostPartitions = new Set<OwnedPartition>()
+  #runningRebalance: Promise<void> | null = null
   #retryState: RetryState | null = null
   /** How many `onAssigned` and `onRevoked` calls are running, including timed-out ones. */
   #runningCallbacks = 0
@@ -43,7 +43,7 @@ export class Rebalancer {
   }
 
   get isSettled(): boolean {
-    return this.#target !== null && this.#running === null
+    return this.#target !== null && this.#runningRebalance === null
   }
 
   get isInCallback(): boolean {
@@ -62,12 +62,13 @@ export class Rebalancer {
   assign(partitions: readonly AssignedPartition[]): void {
     const { assignment, membership } = this.#options
     const before = this.#target
-    if (before?.size === partitions.length && partitions.every((one) => before.has(assignedKey(one)))) return
-    this.#target = new Map(partitions.map((one) => [assignedKey(one), one]))
+    if (before?.size === partitions.length && partitions.every((one) => before.has(partitionKeyOf(one))))
+      return
+    this.#target = new Map(partitions.map((one) => [partitionKeyOf(one), one]))
     this.#wake()
     // If a partition was unassigned before the consumer began to read it, tell the coordinator at once that it is free.
     const isFree = (one: AssignedPartition): boolean =>
-      !this.#target!.has(assignedKey(one)) && assignment.find(one) === null
+      !this.#target!.has(partitionKeyOf(one)) && assignment.find(one) === null
     if ([...(before?.values() ?? [])].some(isFree)) membership?.heartbeatNow()
   }
 
@@ -76,7 +77,7 @@ export class Rebalancer {
     const { assignment } = this.#options
     this.#target = null
     for (const owned of assignment.partitions()) {
-      if (!owned.isRevoked) this.#lost.add(owned)
+      if (!owned.isRevoked) this.#lostPartitions.add(owned)
       assignment.release(owned)
     }
     this.#wake()
@@ -86,16 +87,16 @@ export class Rebalancer {
   async close(): Promise<void> {
     this.#isClosing = true
     this.#wake()
-    await this.#running
+    await this.#runningRebalance
   }
 
   #wake(): void {
     const { changes, fail } = this.#context
     const { assignment } = this.#options
     for (const owned of assignment.partitions()) {
-      if (this.#isClosing || this.#target?.has(assignedKey(owned)) !== true) assignment.beginRevoke(owned)
+      if (this.#isClosing || this.#target?.has(partitionKeyOf(owned)) !== true) assignment.beginRevoke(owned)
     }
-    this.#running ??= Promise.resolve()
+    this.#runningRebalance ??= Promise.resolve()
       .then(() => this.#run())
       .catch(fail)
     changes.notify()
@@ -103,16 +104,16 @@ export class Rebalancer {
 
   async #run(): Promise<void> {
     for (let step = this.#nextStep(); step !== null; step = this.#nextStep()) await step
-    this.#running = null
+    this.#runningRebalance = null
     this.#retryState = null
     this.#context.changes.notify()
   }
 
   #nextStep(): Promise<unknown> | null {
     const { assignment } = this.#options
-    if (this.#lost.size > 0) {
-      const lost = [...this.#lost]
-      this.#lost.clear()
+    if (this.#lostPartitions.size > 0) {
+      const lost = [...this.#lostPartitions]
+      this.#lostPartitions.clear()
       return this.#notifyRevoked(lost, true)
     }
     const revoking = assignment.partitions().filter(({ phase }) => phase === 'revoking')
@@ -148,7 +149,7 @@ export class Rebalancer {
         : await this.#resolveOffsets(partitions, isOutdated)
     if (committed === null || isOutdated()) return
     const added = partitions.map((one) => {
-      const offset = committed.get(assignedKey(one)) ?? null
+      const offset = committed.get(partitionKeyOf(one)) ?? null
       const start = membership !== null || topicWatcher.isNew(one) ? 'beginning' : options.from
       return assignment.add(one, offset ?? start, offset)
     })
@@ -177,7 +178,7 @@ export class Rebalancer {
       await membership!.backOff(this.#retryState.failures)
       return null
     })
-    return await changes.unless(isOutdated, attempt)
+    return await changes.awaitUnlessCancelled(isOutdated, attempt)
   }
 
   #notifyRevoked(partitions: readonly OwnedPartition[], isLost: boolean): Promise<boolean> {

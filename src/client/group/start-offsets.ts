@@ -10,7 +10,12 @@ import { COORDINATOR_ATTEMPT_MS } from '../cluster/coordinator.ts'
 import { resolveStartOffset, type StartPosition, toOffsetSpec } from '../cluster/start-position.ts'
 import type { GroupContext } from './group-context.ts'
 import type { Membership } from './membership.ts'
-import { type AssignedPartition, assignedKey, groupByTopic, type TopicPosition } from './owned-partition.ts'
+import {
+  type AssignedPartition,
+  groupByTopic,
+  partitionKeyOf,
+  type TopicPosition,
+} from './owned-partition.ts'
 import type { TopicWatcher } from './topic-watcher.ts'
 
 const STARTS_AT_END =
@@ -46,7 +51,7 @@ export class StartOffsets {
     const committed = await this.#fetchCommitted(partitions)
     if (this.#context.options.from === 'beginning') return committed
     const unstarted = new Map(partitions.map(({ topicId, topic }) => [topicId, topic]))
-    for (const one of partitions) if (committed.has(assignedKey(one))) unstarted.delete(one.topicId)
+    for (const one of partitions) if (committed.has(partitionKeyOf(one))) unstarted.delete(one.topicId)
     await Promise.all([...unstarted].map(([topicId, topic]) => this.#commitInitial(topic, topicId)))
     if (this.#unloggedSkips.size > 0) await this.#warnOfStartsAtEnd()
     return unstarted.size === 0 ? committed : await this.#fetchCommitted(partitions)
@@ -62,8 +67,8 @@ export class StartOffsets {
     for (const start of sent) {
       const { topic, partition, offset, skippedAtEnd: skipped } = start
       // The coordinator ignores the initial commit for a re-created topic that the group consumed before.
-      const isCommitted = (committed.get(assignedKey(start))?.offset ?? 0) > 0
-      if (!this.#unloggedSkips.delete(assignedKey(start)) || !isCommitted) continue
+      const isCommitted = (committed.get(partitionKeyOf(start))?.offset ?? 0) > 0
+      if (!this.#unloggedSkips.delete(partitionKeyOf(start)) || !isCommitted) continue
       log.warn('group-starts-at-end', { group, topic, partition, offset, skipped, detail: STARTS_AT_END })
       positions.push({ topic, partition, offset, leaderEpoch: -1 })
     }
@@ -80,7 +85,10 @@ export class StartOffsets {
       connection.request(fetchPositions, request, { timeoutMs }),
     )
     return new Map(
-      body.positions.map((one) => [assignedKey(one), { offset: one.offset, leaderEpoch: one.leaderEpoch }]),
+      body.positions.map((one) => [
+        partitionKeyOf(one),
+        { offset: one.offset, leaderEpoch: one.leaderEpoch },
+      ]),
     )
   }
 
@@ -94,7 +102,7 @@ export class StartOffsets {
     const atEnd = starts.filter(({ skippedAtEnd }) => skippedAtEnd > 0)
     // The group may already have offsets for this topic if this member owns only partitions that were added later.
     if (atEnd.length > 0 && (await this.#fetchCommitted(starts)).size > 0) return
-    for (const start of atEnd) this.#unloggedSkips.set(assignedKey(start), start)
+    for (const start of atEnd) this.#unloggedSkips.set(partitionKeyOf(start), start)
     const positions = starts.map(({ offset, partition }) => ({
       topicId,
       partition,

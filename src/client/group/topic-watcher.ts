@@ -10,8 +10,8 @@ type InitialTopicState = { readonly topicId: TopicId; readonly partitionsCount: 
 export class TopicWatcher {
   readonly #context: GroupContext
   readonly #onChanged: () => void
-  readonly #present = new Map<string, TopicView>()
-  readonly #missing = new Map<string, VltavaError>()
+  readonly #existingTopics = new Map<string, TopicView>()
+  readonly #missingTopics = new Map<string, VltavaError>()
   /** Each topic as the consumer first saw it; null if it was missing. */
   readonly #firstSeen = new Map<string, InitialTopicState>()
   #stopListening: (() => void) | null = null
@@ -23,15 +23,15 @@ export class TopicWatcher {
   }
 
   get isComplete(): boolean {
-    return this.#present.size + this.#missing.size === this.#context.options.topics.length
+    return this.#existingTopics.size + this.#missingTopics.size === this.#context.options.topics.length
   }
 
   get missing(): VltavaError | null {
-    return this.#missing.size === 0 ? null : [...this.#missing.values()][0]!
+    return this.#missingTopics.size === 0 ? null : [...this.#missingTopics.values()][0]!
   }
 
   partitions(): readonly AssignedPartition[] {
-    return [...this.#present.values()].flatMap(({ name, topicId, partitions }) =>
+    return [...this.#existingTopics.values()].flatMap(({ name, topicId, partitions }) =>
       partitions.map(({ partition }) => ({ topic: name, topicId, partition })),
     )
   }
@@ -44,7 +44,8 @@ export class TopicWatcher {
 
   /** Refreshes metadata if the coordinator reports a known topic as missing, since brokers do not push topic deletions. */
   recheck(topics: readonly string[]): void {
-    if (topics.some((topic) => this.#present.has(topic))) this.#context.client.metadata.requestRefresh()
+    if (topics.some((topic) => this.#existingTopics.has(topic)))
+      this.#context.client.metadata.requestRefresh()
   }
 
   start(): void {
@@ -82,23 +83,23 @@ export class TopicWatcher {
     const { metadata } = client
     const topic = metadata.view.topic(name)
     if (topic !== null) {
-      const before = this.#present.get(name)
+      const before = this.#existingTopics.get(name)
       const { topicId, partitions } = topic
       if (!this.#firstSeen.has(name))
         this.#firstSeen.set(name, { topicId, partitionsCount: partitions.length })
-      this.#present.set(name, topic)
-      this.#missing.delete(name)
+      this.#existingTopics.set(name, topic)
+      this.#missingTopics.delete(name)
       return before?.topicId !== topicId || before.partitions.length !== partitions.length
     }
     metadata.requestRefresh()
     const unknown = metadata.view.unknownTopic(name)
-    if (unknown === null || this.#missing.has(name)) return false
+    if (unknown === null || this.#missingTopics.has(name)) return false
     if (!this.#firstSeen.has(name)) this.#firstSeen.set(name, null)
     const nowMs = clock.monotonicMs()
     const error = unknownTopicError(name, { unknown, nowMs, waitMs: UNKNOWN_TOPIC_WAIT_MS })
     if (error === null) return false
-    this.#present.delete(name)
-    this.#missing.set(name, error)
+    this.#existingTopics.delete(name)
+    this.#missingTopics.set(name, error)
     return true
   }
 }

@@ -29,7 +29,7 @@ export interface AccumulatorOptions {
  * A batch accepts records for at most 1/20 of the delivery timeout. All its records share the first one's deadline, so this
  * bounds how early the last one can time out.
  */
-const OPEN_TIME_DIVISOR = 20
+const BATCH_OPEN_TIME_DIVISOR = 20
 
 /**
  * Minimum linger of a partly filled batch while an earlier one is in flight. It saves requests to a nearby broker, yet avoids
@@ -42,11 +42,11 @@ const BURST_GAP_MS = 2
 
 export class Accumulator {
   readonly #options: AccumulatorOptions
-  readonly #openMs: number
-  readonly #active = new Set<PartitionQueue>()
+  readonly #batchOpenMaxMs: number
+  readonly #nonEmptyQueues = new Set<PartitionQueue>()
   /** The partition queues that may send a batch, in FIFO order. */
-  readonly #pending = new Set<PartitionQueue>()
-  readonly #pool: BufferPool
+  readonly #sendableQueues = new Set<PartitionQueue>()
+  readonly #bufferPool: BufferPool
   /** The latest batch that keyless records moved on to because the sticky partition's batch was full. */
   #overflowBatch: ProducerBatch | null = null
   #appendedAtMs = 0
@@ -58,8 +58,8 @@ export class Accumulator {
 
   constructor(options: AccumulatorOptions) {
     this.#options = options
-    this.#pool = new BufferPool(options.batchBytes)
-    this.#openMs = options.deliveryTimeoutMs / OPEN_TIME_DIVISOR
+    this.#bufferPool = new BufferPool(options.batchBytes)
+    this.#batchOpenMaxMs = options.deliveryTimeoutMs / BATCH_OPEN_TIME_DIVISOR
   }
 
   /** Bytes of the records not yet acknowledged or failed; an upper bound of their encoded size. */
@@ -75,12 +75,12 @@ export class Accumulator {
     return this.#inFlightRecords
   }
 
-  get pending(): ReadonlySet<PartitionQueue> {
-    return this.#pending
+  get sendableQueues(): ReadonlySet<PartitionQueue> {
+    return this.#sendableQueues
   }
 
-  get active(): ReadonlySet<PartitionQueue> {
-    return this.#active
+  get nonEmptyQueues(): ReadonlySet<PartitionQueue> {
+    return this.#nonEmptyQueues
   }
 
   hasCapacity(recordBytes: number): boolean {
@@ -121,7 +121,7 @@ export class Accumulator {
   }
 
   /** Whether this partition's open batch was started because keyless records filled another partition's batch. */
-  isBursting({ batches }: PartitionQueue): boolean {
+  isInKeylessBurst({ batches }: PartitionQueue): boolean {
     return batches.at(-1) === this.#overflowBatch && this.#overflowBatch?.isSealed === false
   }
 
@@ -139,7 +139,7 @@ export class Accumulator {
   }
 
   startAttempt(queue: PartitionQueue, leaderEpoch: LeaderEpoch): SendAttempt {
-    assert(this.#pending.has(queue), 'only a pending queue sends a batch')
+    assert(this.#sendableQueues.has(queue), 'only a pending queue sends a batch')
     const { batches, attempts } = queue
     const batch = batches[attempts.length]!
     const attempt = { queue, batch, isPipelined: attempts.length > 0, outcome: null }
@@ -150,8 +150,8 @@ export class Accumulator {
     batch.history.attemptStarted()
     this.#inFlightRecords += batch.recordsCount
     // Move the queue to the back, so that partitions share limited broker capacity fairly.
-    this.#pending.delete(queue)
-    this.#updatePending(queue)
+    this.#sendableQueues.delete(queue)
+    this.#updateSendable(queue)
     return attempt
   }
 
@@ -166,7 +166,7 @@ export class Accumulator {
     if (outcome instanceof VltavaError) batch.history.attemptFailed(outcome)
     else batch.history.attemptSucceeded()
     this.#inFlightRecords -= batch.recordsCount
-    this.#updatePending(queue)
+    this.#updateSendable(queue)
     return true
   }
 
@@ -178,7 +178,7 @@ export class Accumulator {
     )
     queue.attempts.length = 0
     queue.retry.waitUntil(notBeforeMs)
-    this.#updatePending(queue)
+    this.#updateSendable(queue)
   }
 
   /** Replaces a rejected first batch with its two halves, and retries immediately. */
@@ -197,16 +197,16 @@ export class Accumulator {
     this.#bufferedBytes -= batch.bufferedBytes
     this.#bufferedRecords -= batch.recordsCount
     assert(this.#bufferedBytes >= 0 && this.#bufferedRecords >= 0, 'the buffer counts no less than 0')
-    if (queue.batches.length === 0) this.#active.delete(queue)
+    if (queue.batches.length === 0) this.#nonEmptyQueues.delete(queue)
     if (batch === this.#overflowBatch) this.#overflowBatch = null
-    if (this.#active.size === 0) this.#pool.clear()
-    this.#updatePending(queue)
+    if (this.#nonEmptyQueues.size === 0) this.#bufferPool.clear()
+    this.#updateSendable(queue)
     return batch
   }
 
   /** Pools an acknowledged batch's buffer, unless it was retried: an earlier attempt may still be queued in a socket. */
   recycle({ buffer, history }: ProducerBatch): void {
-    if (buffer !== undefined && history.attempts === 1) this.#pool.release(buffer)
+    if (buffer !== undefined && history.attempts === 1) this.#bufferPool.release(buffer)
   }
 
   get nextDeadlineMs(): number {
@@ -217,7 +217,7 @@ export class Accumulator {
     if (nowMs < this.#nextDeadlineMs) return []
     const expired: PartitionQueue[] = []
     this.#nextDeadlineMs = Number.POSITIVE_INFINITY
-    for (const queue of this.#active) {
+    for (const queue of this.#nonEmptyQueues) {
       const { deadlineMs } = queue.batches[0]!
       if (deadlineMs <= nowMs) expired.push(queue)
       // Only the first batch matters: later ones have later deadlines and are checked once it is removed.
@@ -231,7 +231,7 @@ export class Accumulator {
     const { batches } = queue
     if (batches.length === 0) return 'closed'
     const last = batches[batches.length - 1]!
-    if (last.isSealed || entry.enqueuedAtMs - last.createdAtMs > this.#openMs) return 'closed'
+    if (last.isSealed || entry.enqueuedAtMs - last.createdAtMs > this.#batchOpenMaxMs) return 'closed'
     if (!last.tryAppend(entry.record, entry.onSettled)) return 'full'
     this.#countRecord(queue, last, entry)
     return 'appended'
@@ -243,7 +243,7 @@ export class Accumulator {
     const fits = batch.tryAppend(entry.record, entry.onSettled)
     assert(fits, 'an empty batch takes any record that is not too large')
     if (batch.sizeBytes > queue.topic.batchMaxBytes) requireCompressedFit(batch, queue.topic.batchMaxBytes)
-    this.#push(queue, batch)
+    this.#pushBatch(queue, batch)
     this.#countRecord(queue, batch, entry)
     return batch
   }
@@ -269,7 +269,7 @@ export class Accumulator {
       compression,
       maxBytes: Math.min(batchBytes, batchMaxBytes),
       singleRecordMaxBytes: compression === 'none' ? batchMaxBytes : BATCH_ABSOLUTE_MAX_BYTES,
-      buffer: this.#pool.take(lastBytes),
+      buffer: this.#bufferPool.take(lastBytes),
       // Add 1/8 headroom, because growing the buffer copies the batch.
       expectedBytes: lastBytes + (lastBytes >> 3),
       topic: topic.name,
@@ -279,16 +279,16 @@ export class Accumulator {
     })
   }
 
-  #push(queue: PartitionQueue, batch: ProducerBatch): void {
+  #pushBatch(queue: PartitionQueue, batch: ProducerBatch): void {
     queue.batches.push(batch)
     this.#nextDeadlineMs = Math.min(this.#nextDeadlineMs, batch.deadlineMs)
-    this.#active.add(queue)
-    this.#updatePending(queue)
+    this.#nonEmptyQueues.add(queue)
+    this.#updateSendable(queue)
   }
 
-  #updatePending(queue: PartitionQueue): void {
-    if (maySend(queue)) this.#pending.add(queue)
-    else this.#pending.delete(queue)
+  #updateSendable(queue: PartitionQueue): void {
+    if (maySend(queue)) this.#sendableQueues.add(queue)
+    else this.#sendableQueues.delete(queue)
   }
 }
 

@@ -37,11 +37,11 @@ const SEQUENCE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
 
 export class BatchOutcomes {
   readonly #options: BatchOutcomesOptions
-  readonly #ids: ProducerIds
+  readonly #producerIds: ProducerIds
 
   constructor(options: BatchOutcomesOptions, ids: ProducerIds) {
     this.#options = options
-    this.#ids = ids
+    this.#producerIds = ids
   }
 
   handleResponse(batches: readonly SentBatch[], results: ResponseOf<typeof produce>['partitions']): void {
@@ -67,28 +67,28 @@ export class BatchOutcomes {
   }
 
   attemptEnded(attempt: SendAttempt, outcome: BatchAck | VltavaError): void {
-    if (this.#options.accumulator.endAttempt(attempt, outcome)) this.#advance(attempt.queue)
+    if (this.#options.accumulator.endAttempt(attempt, outcome)) this.#handleResultsInOrder(attempt.queue)
   }
 
   /** Handles a partition's produce results in batch order. A failure waits until no later batch is in flight. */
-  #advance(queue: PartitionQueue): void {
+  #handleResultsInOrder(queue: PartitionQueue): void {
     const { attempts } = queue
     for (let first = attempts[0]; first !== undefined && first.outcome !== null; first = attempts[0]) {
-      if (!(first.outcome instanceof VltavaError)) this.#acknowledged(queue, first.outcome)
+      if (!(first.outcome instanceof VltavaError)) this.#handleAck(queue, first.outcome)
       else if (attempts.some(({ outcome }) => outcome === null)) return
-      else this.#failed(first, first.outcome)
+      else this.#handleFailure(first, first.outcome)
     }
   }
 
-  #acknowledged(queue: PartitionQueue, ack: BatchAck): void {
+  #handleAck(queue: PartitionQueue, ack: BatchAck): void {
     queue.sequence.acknowledged(queue.batches[0]!, queue.retry.triedEpoch)
     const { accumulator, options } = this.#options
     if (options.acks !== 0) accumulator.recycle(queue.batches[0]!)
-    this.#remove(queue).succeed(ack)
+    this.#removeFirstBatch(queue).succeed(ack)
     this.#options.onBufferFreed()
   }
 
-  #failed({ queue, batch, isPipelined }: SendAttempt, error: VltavaError): void {
+  #handleFailure({ queue, batch, isPipelined }: SendAttempt, error: VltavaError): void {
     const { accumulator, metadata } = this.#options
     if (SPLITTABLE_ERRORS.has(error.code) && batch.recordsCount > 1) {
       // The topic's configs may have changed since the metadata was fetched.
@@ -97,7 +97,7 @@ export class BatchOutcomes {
     } else if (SEQUENCE_ERRORS.has(error.code)) {
       // A pipelined batch may simply have arrived before its predecessor.
       if (isPipelined) accumulator.reenqueue(queue, 0)
-      else this.#outOfSequence(queue, error)
+      else this.#handleSequenceError(queue, error)
     } else {
       const action = retryAction(error)
       if (action === 'fail') this.failFirst(queue, error)
@@ -106,7 +106,7 @@ export class BatchOutcomes {
   }
 
   /** Retries with a new sequence only if the batch was definitely not appended; otherwise that could duplicate it. */
-  #outOfSequence(queue: PartitionQueue, rejection: VltavaError): void {
+  #handleSequenceError(queue: PartitionQueue, rejection: VltavaError): void {
     const { sequence, topic, partition, retry, batches } = queue
     const error = sequence.rejected(rejection, retry.triedEpoch)
     const { isDefinite } = batches[0]!.history
@@ -117,7 +117,7 @@ export class BatchOutcomes {
       partition,
       detail: messageWithCauses(error),
     })
-    if (error.code !== 'OUT_OF_ORDER_SEQUENCE_NUMBER') this.#ids.discard()
+    if (error.code !== 'OUT_OF_ORDER_SEQUENCE_NUMBER') this.#producerIds.discard()
     if (isDefinite) this.#retry(queue, error, 'retry')
     else this.failFirst(queue, error)
   }
@@ -156,7 +156,7 @@ export class BatchOutcomes {
 
   /** Notes an unreachable replica of the partition, so that a delivery error can name it. */
   notReachable(queue: PartitionQueue, broker: string): void {
-    queue.batches[0]?.history.notReachable(broker)
+    queue.batches[0]?.history.addUnreachableBroker(broker)
   }
 
   expire(nowMs: number): void {
@@ -165,7 +165,7 @@ export class BatchOutcomes {
       while (queue.batches.length > 0 && queue.batches[0]!.deadlineMs <= nowMs) {
         const batch = queue.batches[0]!
         this.#fail(queue, batch.history.timeoutError(batch, options.deliveryTimeoutMs))
-        this.#advance(queue)
+        this.#handleResultsInOrder(queue)
       }
     }
   }
@@ -184,13 +184,13 @@ export class BatchOutcomes {
 
   #fail(queue: PartitionQueue, error: VltavaError): void {
     queue.sequence.failed(queue.batches[0]!)
-    this.#remove(queue).fail(error)
+    this.#removeFirstBatch(queue).fail(error)
     this.#options.onBufferFreed()
   }
 
   /** Removes the first batch. Keyless records then move to another partition, unless a burst of them is filling this one. */
-  #remove(queue: PartitionQueue): ProducerBatch {
-    if (!this.#options.accumulator.isBursting(queue)) queue.topic.sticky.switchFrom(queue.partition)
+  #removeFirstBatch(queue: PartitionQueue): ProducerBatch {
+    if (!this.#options.accumulator.isInKeylessBurst(queue)) queue.topic.sticky.switchFrom(queue.partition)
     return this.#options.accumulator.remove(queue)
   }
 }

@@ -3,7 +3,7 @@
 /** Holds buffers of one size, and never more than were in use at one time. */
 export class BufferPool {
   readonly #sizeBytes: number
-  readonly #free: Uint8Array[] = []
+  readonly #freeBuffers: Uint8Array[] = []
 
   constructor(sizeBytes: number) {
     this.#sizeBytes = sizeBytes
@@ -12,15 +12,15 @@ export class BufferPool {
   /** @returns undefined if the batch would not fit, or would leave at least half of the buffer empty */
   take(expectedBytes: number): Uint8Array | undefined {
     if (2 * expectedBytes <= this.#sizeBytes || expectedBytes > this.#sizeBytes) return undefined
-    return this.#free.pop() ?? new Uint8Array(this.#sizeBytes)
+    return this.#freeBuffers.pop() ?? new Uint8Array(this.#sizeBytes)
   }
 
   /** Returns a buffer obtained from `take` to the pool. No socket may still reference it. */
   release(buffer: Uint8Array): void {
-    this.#free.push(buffer)
+    this.#freeBuffers.push(buffer)
   }
 
   clear(): void {
-    this.#free.length = 0
+    this.#freeBuffers.length = 0
   }
 }

@@ -21,10 +21,10 @@ export class DeliveryDeadlines {
     const { accumulator, appender, options } = this.#options
     // Cap deadlines at one delivery timeout from now, since records enqueued after the pause lost no time to it.
     const latestMs = nowMs + options.deliveryTimeoutMs
-    for (const { batches } of accumulator.active) {
+    for (const { batches } of accumulator.nonEmptyQueues) {
       for (const batch of batches) batch.deadlineMs = Math.min(batch.deadlineMs + frozenMs, latestMs)
     }
-    for (const topic of appender.unresolved()) topic.postponeWaiting(frozenMs, nowMs)
+    for (const topic of appender.topicsAwaitingMetadata()) topic.postponeWaiting(frozenMs, nowMs)
   }
 
   /**

@@ -15,7 +15,7 @@ export class DeliveryHistory {
   #isInFlight = false
   #maybeAppended = false
   #lastError: VltavaError | null = null
-  readonly #unreachable = new Set<string>()
+  readonly #unreachableBrokers = new Set<string>()
 
   copy(): DeliveryHistory {
     const copy = new DeliveryHistory()
@@ -23,7 +23,7 @@ export class DeliveryHistory {
     copy.#isInFlight = this.#isInFlight
     copy.#maybeAppended = this.#maybeAppended
     copy.#lastError = this.#lastError
-    for (const broker of this.#unreachable) copy.#unreachable.add(broker)
+    for (const broker of this.#unreachableBrokers) copy.#unreachableBrokers.add(broker)
     return copy
   }
 
@@ -58,11 +58,11 @@ export class DeliveryHistory {
   /** Records an error that prevented sending. @param broker the unreachable broker, if any */
   couldNotSend(error: VltavaError, broker?: string): void {
     this.#lastError = error
-    if (broker !== undefined) this.#unreachable.add(broker)
+    if (broker !== undefined) this.#unreachableBrokers.add(broker)
   }
 
-  notReachable(broker: string): void {
-    this.#unreachable.add(broker)
+  addUnreachableBroker(broker: string): void {
+    this.#unreachableBrokers.add(broker)
   }
 
   timeoutError(target: DeliveryTarget, deliveryTimeoutMs: number): VltavaError {
@@ -72,9 +72,10 @@ export class DeliveryHistory {
       `${describeTarget(target)}: not acknowledged within ${deliveryTimeoutMs} ms (deliveryTimeoutMs), after ${attempts}`,
       last === null ? 'no broker answered' : `the last error was ${last.code}: ${stripPeriod(last.message)}`,
     ]
-    if (this.#unreachable.size > 0) parts.push(`not reachable: ${[...this.#unreachable].join(', ')}`)
+    if (this.#unreachableBrokers.size > 0)
+      parts.push(`not reachable: ${[...this.#unreachableBrokers].join(', ')}`)
     parts.push(this.#outcome())
-    return new VltavaError('DELIVERY_TIMEOUT', `${parts.join('; ')}.`, this.#options(last))
+    return new VltavaError('DELIVERY_TIMEOUT', `${parts.join('; ')}.`, this.#errorOptions(last))
   }
 
   /** Wraps the error that permanently failed the batch with its partition and whether the outcome is known. */
@@ -84,13 +85,13 @@ export class DeliveryHistory {
       error.code,
       `${describeTarget(target)}: ${stripPeriod(error.message)}${outcome}.`,
       {
-        ...this.#options(error),
+        ...this.#errorOptions(error),
         retriable: error.retriable,
       },
     )
   }
 
-  #options(cause: VltavaError | null): { readonly definite: boolean; readonly cause?: unknown } {
+  #errorOptions(cause: VltavaError | null): { readonly definite: boolean; readonly cause?: unknown } {
     return cause === null ? { definite: this.isDefinite } : { definite: this.isDefinite, cause }
   }
 

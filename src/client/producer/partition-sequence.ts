@@ -15,50 +15,51 @@ export interface ProducerIdAndEpoch {
 }
 
 export class PartitionSequence {
-  #identity: ProducerIdAndEpoch | null = null
+  #idAndEpoch: ProducerIdAndEpoch | null = null
   #nextSequence = 0
   /** The reason for a possible sequence gap before the queue's first batch; null if there is none. */
   #gapReason: string | null = null
   /** The leader epoch in which a batch was last acknowledged. */
   #lastAckEpoch: LeaderEpoch = -1
-  #usedAtMs = 0
+  #lastAssignedAtMs = 0
 
   get isContiguous(): boolean {
     return this.#gapReason === null
   }
 
   /** Whether the queue's first batch needs a new producer epoch and can safely get one. */
-  mustRestart(first: ProducerBatch, nowMs: number): boolean {
-    if (this.#identity === null) return true
+  needsNewEpoch(first: ProducerBatch, nowMs: number): boolean {
+    if (this.#idAndEpoch === null) return true
     if (mustKeepSequence(first)) return false
     return (
-      this.#gapReason !== null || nowMs - (first.stamp?.atMs ?? this.#usedAtMs) >= this.#identity.validForMs
+      this.#gapReason !== null ||
+      nowMs - (first.stamp?.atMs ?? this.#lastAssignedAtMs) >= this.#idAndEpoch.validForMs
     )
   }
 
   /** Starts a new sequence. Its first batch makes the leader fence older epochs of the producer id. */
   restart(identity: ProducerIdAndEpoch, batches: readonly ProducerBatch[]): void {
-    this.#identity = identity
+    this.#idAndEpoch = identity
     this.#nextSequence = 0
     this.#gapReason = null
     for (const batch of batches) batch.stamp = null
   }
 
   /** Assigns the next sequence number to a batch that has none. No records may be added to it afterwards. */
-  stamp(batch: ProducerBatch, nowMs: number): void {
+  assignSequence(batch: ProducerBatch, nowMs: number): void {
     if (batch.stamp !== null) return
-    assert(this.#identity !== null, 'a sequence has an epoch before its first batch')
-    const { producerId, producerEpoch } = this.#identity
+    assert(this.#idAndEpoch !== null, 'a sequence has an epoch before its first batch')
+    const { producerId, producerEpoch } = this.#idAndEpoch
     batch.stamp = { producerId, producerEpoch, baseSequence: this.#nextSequence, atMs: nowMs }
     this.#nextSequence = sequenceAfter(this.#nextSequence, batch.recordsCount)
-    this.#usedAtMs = nowMs
+    this.#lastAssignedAtMs = nowMs
   }
 
   /** An error if retrying is unsafe, because the leader may have appended the batch and expired the producer's state (TXN-05). */
   expiryError(first: ProducerBatch, nowMs: number): VltavaError | null {
     if (!mustKeepSequence(first)) return null
     const { producerId, atMs } = first.stamp!
-    if (nowMs - atMs < this.#identity!.validForMs) return null
+    if (nowMs - atMs < this.#idAndEpoch!.validForMs) return null
     return new VltavaError(
       'UNKNOWN_PRODUCER_ID',
       `The batch was first sent ${Math.round(nowMs - atMs)} ms ago, so producer id ${producerId} may have expired and a retry ` +

@@ -47,11 +47,11 @@ export class ProducerBatch {
   readonly #cpu: Cpu
   readonly #compression: CompressionType
   readonly #builder: BatchBuilder
-  readonly #runs: RecordRun[] = []
-  #lastRun: RecordRun | null = null
-  readonly #afterSettled: (() => void)[] = []
+  readonly #recordRuns: RecordRun[] = []
+  #lastRecordRun: RecordRun | null = null
+  readonly #completionCallbacks: (() => void)[] = []
   #bytes: Uint8Array | null = null
-  #writtenStamp: ProducerStamp | null = null
+  #encodedSequence: ProducerStamp | null = null
   #isSettled = false
 
   constructor(options: ProducerBatchOptions) {
@@ -79,11 +79,11 @@ export class ProducerBatch {
   tryAppend(record: RecordInput, onSettled: OnSettled): boolean {
     if (this.isSealed || !this.#builder.tryAppend(record)) return false
     const { timestampMs } = record
-    if (this.#lastRun?.onSettled === onSettled && this.#lastRun.timestampMs === timestampMs) {
-      this.#lastRun.count++
+    if (this.#lastRecordRun?.onSettled === onSettled && this.#lastRecordRun.timestampMs === timestampMs) {
+      this.#lastRecordRun.count++
     } else {
-      this.#lastRun = { onSettled, timestampMs, count: 1 }
-      this.#runs.push(this.#lastRun)
+      this.#lastRecordRun = { onSettled, timestampMs, count: 1 }
+      this.#recordRuns.push(this.#lastRecordRun)
     }
     return true
   }
@@ -94,9 +94,9 @@ export class ProducerBatch {
     const stamp = this.stamp ?? NO_PRODUCER
     if (this.#bytes === null)
       this.#bytes = compressBatch(this.#builder.build(stamp), this.#compression, this.#cpu)
-    else if (stamp !== this.#writtenStamp)
+    else if (stamp !== this.#encodedSequence)
       this.#bytes = withProducer(this.#bytes, { ...stamp, cpu: this.#cpu })
-    this.#writtenStamp = stamp
+    this.#encodedSequence = stamp
     return this.#bytes
   }
 
@@ -128,37 +128,37 @@ export class ProducerBatch {
     parts[0].stamp = stamp
     parts[1].stamp = stamp && { ...stamp, baseSequence: sequenceAfter(stamp.baseSequence, firstCount) }
     // The second half settles last, so it inherits the completion callbacks.
-    parts[1].#afterSettled.push(...this.#afterSettled)
+    parts[1].#completionCallbacks.push(...this.#completionCallbacks)
     return parts
   }
 
   whenSettled(callback: () => void): void {
-    this.#afterSettled.push(callback)
+    this.#completionCallbacks.push(callback)
   }
 
   succeed({ offset, leaderEpoch, details }: BatchAck): void {
     // Avoid object spread: V8 reads the resulting fields slowly, which triples the cost of a receipt.
     const batch = { offset, leaderEpoch, details, topic: this.topic, partition: this.partition }
-    this.#settle(({ onSettled, timestampMs }, i) =>
+    this.#completeRecords(({ onSettled, timestampMs }, i) =>
       invokeCallback(onSettled, null, new BatchReceipt(batch, i, timestampMs)),
     )
   }
 
   fail(error: VltavaError): void {
-    this.#settle(({ onSettled }) => invokeCallback(onSettled, error, null))
+    this.#completeRecords(({ onSettled }) => invokeCallback(onSettled, error, null))
   }
 
   #forEachRecord(call: (run: RecordRun, index: number) => void): void {
     let index = 0
-    for (const run of this.#runs) for (let left = run.count; left > 0; left--) call(run, index++)
+    for (const run of this.#recordRuns) for (let left = run.count; left > 0; left--) call(run, index++)
   }
 
-  #settle(call: (run: RecordRun, index: number) => void): void {
+  #completeRecords(call: (run: RecordRun, index: number) => void): void {
     assert(!this.#isSettled, 'a batch is settled once')
     this.#isSettled = true
     this.isSealed = true
     this.#forEachRecord(call)
-    for (const callback of this.#afterSettled) callback()
+    for (const callback of this.#completionCallbacks) callback()
   }
 }
 

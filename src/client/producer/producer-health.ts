@@ -22,13 +22,13 @@ export function producerHealth(producer: {
   const { accumulator, unresolved, metadata, nowMs } = producer
   let oldestMs = nowMs
   let lastError: VltavaError | null = null
-  for (const { batches } of accumulator.active) {
+  for (const { batches } of accumulator.nonEmptyQueues) {
     const { createdAtMs, history } = batches[0]!
     if (createdAtMs >= oldestMs) continue
     oldestMs = createdAtMs
     lastError = history.lastError
   }
-  for (const { waiting } of unresolved) {
+  for (const { recordsAwaitingMetadata: waiting } of unresolved) {
     const enqueuedAtMs = waiting[0]?.enqueuedAtMs ?? nowMs
     if (enqueuedAtMs >= oldestMs) continue
     oldestMs = enqueuedAtMs

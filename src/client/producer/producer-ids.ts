@@ -10,7 +10,7 @@ import type { ProducerIdAndEpoch } from './partition-sequence.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
 
 /** The fraction of producer.id.expiration.ms that the client relies on. The rest is a margin for requests in transit. */
-const VALID_FRACTION = 0.5
+const ID_LIFETIME_FRACTION = 0.5
 
 /** Called when an init-producer-id request completes; `error` is null if the producer can continue. */
 type OnResponse = (broker: BrokerView, error: VltavaError | null) => void
@@ -20,11 +20,11 @@ export class ProducerIds {
   readonly #options: ResolvedProducerOptions
   readonly #onResponse: OnResponse
   /** Connections with an init-producer-id request in flight. Each leader is asked, so a hung broker blocks no other. */
-  readonly #requesting = new Set<Connection>()
+  readonly #requestingConnections = new Set<Connection>()
   /** Connections to brokers that cannot allocate ids until all nodes are upgraded. */
-  readonly #unsupported = new WeakSet<Connection>()
+  readonly #unsupportedConnections = new WeakSet<Connection>()
   /** The producer id with its next unused epoch; null until an id is obtained. */
-  #next: ProducerIdAndEpoch | null = null
+  #nextIdAndEpoch: ProducerIdAndEpoch | null = null
   #receivedAtMs = 0
   #hasWarned = false
 
@@ -35,9 +35,9 @@ export class ProducerIds {
   }
 
   /** Whether batches on this connection are idempotent. Warns once if the broker is too old for idempotence. */
-  isUsedOn(connection: Connection): boolean {
+  isIdempotentOn(connection: Connection): boolean {
     if (!this.#options.idempotence) return false
-    if (connection.supports(initProducerId) && !this.#unsupported.has(connection)) return true
+    if (connection.supports(initProducerId) && !this.#unsupportedConnections.has(connection)) return true
     if (!this.#hasWarned) {
       this.#environment.log.warn('idempotence-unavailable', {
         broker: connection.remoteAddress,
@@ -51,46 +51,52 @@ export class ProducerIds {
 
   /** Allocates an unused epoch. @returns null if there is no valid producer id, in which case it requests one from the broker */
   nextEpoch(broker: BrokerView, connection: Connection): ProducerIdAndEpoch | null {
-    const identity = this.#validIdentity
+    const identity = this.#unexpiredIdAndEpoch
     if (identity === null) {
       this.#requestId(broker, connection)
       return null
     }
     const { producerEpoch } = identity
-    this.#next =
+    this.#nextIdAndEpoch =
       producerEpoch === PRODUCER_EPOCH_MAX ? null : { ...identity, producerEpoch: producerEpoch + 1 }
     return identity
   }
 
   /** Makes new sequences use a new producer id. */
   discard(): void {
-    this.#next = null
+    this.#nextIdAndEpoch = null
   }
 
-  get #validIdentity(): ProducerIdAndEpoch | null {
+  get #unexpiredIdAndEpoch(): ProducerIdAndEpoch | null {
     const ageMs = this.#environment.clock.monotonicMs() - this.#receivedAtMs
-    return this.#next !== null && ageMs < this.#next.validForMs ? this.#next : null
+    return this.#nextIdAndEpoch !== null && ageMs < this.#nextIdAndEpoch.validForMs
+      ? this.#nextIdAndEpoch
+      : null
   }
 
   #requestId(broker: BrokerView, connection: Connection): void {
-    if (this.#requesting.has(connection)) return
-    this.#requesting.add(connection)
+    if (this.#requestingConnections.has(connection)) return
+    this.#requestingConnections.add(connection)
     const { requestTimeoutMs, deliveryTimeoutMs } = this.#options
     connection.request(initProducerId, {}, { timeoutMs: Math.min(requestTimeoutMs, deliveryTimeoutMs) }).then(
       ({ body: { producerId, expirationMs } }) => {
-        this.#requesting.delete(connection)
+        this.#requestingConnections.delete(connection)
         // Do not replace a valid producer id: only a newer epoch of the same id fences a failed batch.
-        if (this.#validIdentity === null) {
-          this.#next = { producerId, producerEpoch: 0, validForMs: expirationMs * VALID_FRACTION }
+        if (this.#unexpiredIdAndEpoch === null) {
+          this.#nextIdAndEpoch = {
+            producerId,
+            producerEpoch: 0,
+            validForMs: expirationMs * ID_LIFETIME_FRACTION,
+          }
           this.#receivedAtMs = this.#environment.clock.monotonicMs()
         }
         this.#onResponse(broker, null)
       },
       (thrown: unknown) => {
-        this.#requesting.delete(connection)
+        this.#requestingConnections.delete(connection)
         const error = toVltavaError(thrown)
         const isTooOld = error.code === 'UNSUPPORTED_VERSION'
-        if (isTooOld) this.#unsupported.add(connection)
+        if (isTooOld) this.#unsupportedConnections.add(connection)
         this.#onResponse(broker, isTooOld ? null : error)
       },
     )

@@ -32,7 +32,7 @@ export class Producer {
   readonly #accumulator: Accumulator
   readonly #appender: RecordAppender
   readonly #sender: Sender
-  readonly #waiters: BufferWaiters
+  readonly #bufferWaiters: BufferWaiters
   readonly #onClosed: (producer: Producer) => void
   #closing: Promise<void> | null = null
 
@@ -54,7 +54,7 @@ export class Producer {
     this.#accumulator = new Accumulator({ ...options, cpu, random })
     const accumulator = this.#accumulator
     this.#appender = new RecordAppender({ clock, cpu, log, metadata, accumulator, options })
-    this.#waiters = new BufferWaiters({ clock, ...options })
+    this.#bufferWaiters = new BufferWaiters({ clock, ...options })
     this.#sender = new Sender({
       environment,
       connections,
@@ -62,7 +62,7 @@ export class Producer {
       accumulator,
       appender: this.#appender,
       options,
-      onBufferFreed: () => this.#waiters.wake(),
+      onBufferFreed: () => this.#bufferWaiters.wake(),
     })
   }
 
@@ -91,7 +91,7 @@ export class Producer {
     const { environment, metadata } = this.#context
     return producerHealth({
       accumulator: this.#accumulator,
-      unresolved: this.#appender.unresolved(),
+      unresolved: this.#appender.topicsAwaitingMetadata(),
       metadata,
       nowMs: environment.clock.monotonicMs(),
     })
@@ -112,7 +112,7 @@ export class Producer {
       else reject(error)
     }
     if (!this.enqueue(record, onSettled)) {
-      this.#waiters.add(() => this.#append(record, onSettled), reject)
+      this.#bufferWaiters.add(() => this.#append(record, onSettled), reject)
     }
     return promise
   }
@@ -134,7 +134,7 @@ export class Producer {
       failInMicrotask(onSettled, closedError('producer'))
       return true
     }
-    return this.#waiters.isEmpty && this.#append(record, onSettled)
+    return this.#bufferWaiters.isEmpty && this.#append(record, onSettled)
   }
 
   /**
@@ -149,14 +149,14 @@ export class Producer {
       this.#appender.rejectedBytes,
       Math.min(batchBytes, Math.floor(bufferBytes / 4)),
     )
-    if (this.#waiters.isEmpty && this.#accumulator.hasCapacity(neededBytes)) return Promise.resolve()
+    if (this.#bufferWaiters.isEmpty && this.#accumulator.hasCapacity(neededBytes)) return Promise.resolve()
     const { promise, resolve, reject } = deferred<void>()
     const attempt = (): boolean => {
       if (!this.#accumulator.hasCapacity(neededBytes)) return false
       resolve()
       return true
     }
-    this.#waiters.add(attempt, reject)
+    this.#bufferWaiters.add(attempt, reject)
     return promise
   }
 
@@ -165,12 +165,14 @@ export class Producer {
    * `maxBlockMs` and `deliveryTimeoutMs`; never rejects.
    */
   async flush(): Promise<void> {
-    await this.#whenAccepted()
+    await this.#awaitBlockedSends()
     await Promise.all(
-      this.#appender.unresolved().map((topic) => new Promise<void>((resolve) => topic.whenDrained(resolve))),
+      this.#appender
+        .topicsAwaitingMetadata()
+        .map((topic) => new Promise<void>((resolve) => topic.whenDrained(resolve))),
     )
     const settled: Promise<void>[] = []
-    for (const { batches } of this.#accumulator.active) {
+    for (const { batches } of this.#accumulator.nonEmptyQueues) {
       // A partition's batches complete in order, so wait for the last one, and close it to later records.
       const last = batches[batches.length - 1]!
       last.isSealed = true
@@ -199,19 +201,19 @@ export class Producer {
     const error = closedError('producer')
     this.#sender.close(error)
     this.#appender.close(error)
-    this.#waiters.close(error)
+    this.#bufferWaiters.close(error)
     this.#onClosed(this)
   }
 
   /** Resolves when every call now waiting for buffer space has been accepted or has failed. */
-  async #whenAccepted(): Promise<void> {
-    if (this.#waiters.isEmpty) return
+  async #awaitBlockedSends(): Promise<void> {
+    if (this.#bufferWaiters.isEmpty) return
     const { promise, resolve } = deferred<void>()
     const attempt = (): boolean => {
       resolve()
       return true
     }
-    this.#waiters.add(attempt, () => resolve())
+    this.#bufferWaiters.add(attempt, () => resolve())
     await promise
   }
 

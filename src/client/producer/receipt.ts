@@ -2,7 +2,7 @@ import { assert } from '../../base/assert.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { Receipt, ReceiptReplica } from '../common/records.ts'
-import { formatToken, type TokenMark, tokenTopic } from '../common/token.ts'
+import { formatToken, type TokenPosition, topicIdentity } from '../common/token.ts'
 
 /** The acknowledgement of a batch, with the offset of its first record. */
 export interface BatchAck {
@@ -46,7 +46,7 @@ export class BatchReceipt implements Receipt {
    * The log position just after the record, for a consistency token.
    * @throws VltavaError INVALID_ARGUMENT with acks 0
    */
-  static markOf(receipt: Receipt): TokenMark {
+  static tokenPositionOf(receipt: Receipt): TokenPosition {
     assert(receipt instanceof BatchReceipt, 'receipts come from a producer')
     const details = receipt.#details
     if (details === undefined)
@@ -56,7 +56,7 @@ export class BatchReceipt implements Receipt {
       )
     const { topic: name, partition, leaderEpoch, offset } = receipt
     return {
-      topic: tokenTopic(details.clusterId, { name, topicId: details.topicId }),
+      topic: topicIdentity(details.clusterId, { name, topicId: details.topicId }),
       partition,
       leaderEpoch,
       offset: offset + 1,
@@ -68,6 +68,6 @@ export class BatchReceipt implements Receipt {
   }
 
   get token(): string {
-    return formatToken([BatchReceipt.markOf(this)])
+    return formatToken([BatchReceipt.tokenPositionOf(this)])
   }
 }

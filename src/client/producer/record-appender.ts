@@ -16,8 +16,8 @@ import {
   DEPENDS_ON_HEADER,
   formatToken,
   parseToken,
-  requireCluster,
-  type TokenMark,
+  requireSameCluster,
+  type TokenPosition,
 } from '../common/token.ts'
 import type { Accumulator } from './accumulator.ts'
 import { partitionForKey } from './partitioner.ts'
@@ -38,9 +38,9 @@ export interface RecordAppenderOptions {
 export class RecordAppender {
   readonly #options: RecordAppenderOptions
   readonly #topics = new Map<string, TopicQueue>()
-  readonly #unresolved = new Set<TopicQueue>()
+  readonly #topicsAwaitingMetadata = new Set<TopicQueue>()
   readonly #unknownFields: UnknownFields
-  readonly #waitMs: number
+  readonly #metadataWaitMs: number
   /** Clock readings cached from the last record; NaN forces a new reading. */
   #wallMs = Number.NaN
   #monotonicMs = 0
@@ -49,7 +49,7 @@ export class RecordAppender {
   constructor(options: RecordAppenderOptions) {
     this.#options = options
     this.#unknownFields = new UnknownFields(options.log)
-    this.#waitMs = Math.min(options.options.maxBlockMs, options.options.deliveryTimeoutMs)
+    this.#metadataWaitMs = Math.min(options.options.maxBlockMs, options.options.deliveryTimeoutMs)
   }
 
   /**
@@ -81,13 +81,13 @@ export class RecordAppender {
       enqueuedAtMs: this.#monotonicMs,
       onSettled,
     }
-    if (topic.view !== null && topic.waiting.length === 0) {
+    if (topic.view !== null && topic.recordsAwaitingMetadata.length === 0) {
       this.#partitionAndAppend(topic, topic.view, entry)
       return true
     }
     entry.record = copyCallerBytes(record, input)
-    topic.wait(entry)
-    this.#unresolved.add(topic)
+    topic.holdForMetadata(entry)
+    this.#topicsAwaitingMetadata.add(topic)
     accumulator.reserve(recordBytes)
     metadata.requestRefresh()
     return true
@@ -104,16 +104,16 @@ export class RecordAppender {
   }
 
   /** Applies the latest metadata, and appends or fails the records that were waiting for it. */
-  advance(nowMs: number): void {
+  applyMetadata(nowMs: number): void {
     const { metadata, options } = this.#options
     for (const topic of this.#topics.values()) {
       topic.setView(metadata.view.topic(topic.name), options.maxRequestBytes)
     }
     // Iterate over a copy: the callback of a failed record may send another one to the same topic.
-    for (const topic of [...this.#unresolved]) {
+    for (const topic of [...this.#topicsAwaitingMetadata]) {
       const { view } = topic
       if (view !== null) {
-        this.#unresolved.delete(topic)
+        this.#topicsAwaitingMetadata.delete(topic)
         topic.drainWaiting((record) => this.#appendOrFail(topic, view, record))
         continue
       }
@@ -121,14 +121,14 @@ export class RecordAppender {
       if (error !== null) this.failWaiting(topic, error)
       else this.#expire(topic, nowMs)
     }
-    if (this.#unresolved.size > 0) metadata.requestRefresh()
+    if (this.#topicsAwaitingMetadata.size > 0) metadata.requestRefresh()
   }
 
   /** When the first record that waits for metadata times out; Infinity if there is none. */
   get nextDeadlineMs(): number {
     let earliestMs = Number.POSITIVE_INFINITY
-    for (const { waiting } of this.#unresolved) {
-      earliestMs = Math.min(earliestMs, waiting[0]!.enqueuedAtMs + this.#waitMs)
+    for (const { recordsAwaitingMetadata: waiting } of this.#topicsAwaitingMetadata) {
+      earliestMs = Math.min(earliestMs, waiting[0]!.enqueuedAtMs + this.#metadataWaitMs)
     }
     return earliestMs
   }
@@ -144,7 +144,7 @@ export class RecordAppender {
 
   /** Fails the topic's records that are waiting for metadata, and drops the topic if it has no records left. */
   failWaiting(topic: TopicQueue, error: VltavaError): void {
-    this.#unresolved.delete(topic)
+    this.#topicsAwaitingMetadata.delete(topic)
     topic.drainWaiting(({ recordBytes, onSettled }) => {
       this.#options.accumulator.unreserve(recordBytes)
       invokeCallback(onSettled, error, null)
@@ -155,13 +155,13 @@ export class RecordAppender {
   }
 
   close(error: VltavaError): void {
-    for (const topic of [...this.#unresolved]) this.failWaiting(topic, error)
+    for (const topic of [...this.#topicsAwaitingMetadata]) this.failWaiting(topic, error)
     for (const name of this.#topics.keys()) this.#options.metadata.release(name)
     this.#topics.clear()
   }
 
-  unresolved(): readonly TopicQueue[] {
-    return [...this.#unresolved]
+  topicsAwaitingMetadata(): readonly TopicQueue[] {
+    return [...this.#topicsAwaitingMetadata]
   }
 
   /** Reading a clock costs as much as encoding a record, so the records of one millisecond share their monotonic time. */
@@ -189,7 +189,7 @@ export class RecordAppender {
     const { accumulator, metadata, options } = this.#options
     const partitionsCount = view.partitions.length
     const { record, dependsOn } = entry
-    if (dependsOn !== undefined) requireCluster(dependsOn, metadata.view.clusterId!)
+    if (dependsOn !== undefined) requireSameCluster(dependsOn, metadata.view.clusterId!)
     if (view.isCompacted && record.key === null) {
       // The cached cleanup.policy may be stale, so refresh it for the next record.
       metadata.requestRefresh()
@@ -225,7 +225,7 @@ export class RecordAppender {
 
   #expire(topic: TopicQueue, nowMs: number): void {
     const { metadata, options } = this.#options
-    if (topic.waiting[0]!.enqueuedAtMs + this.#waitMs > nowMs) return
+    if (topic.recordsAwaitingMetadata[0]!.enqueuedAtMs + this.#metadataWaitMs > nowMs) return
     const last = metadata.lastFailure
     const why = last === null ? 'no broker answered' : `the last error was ${last.code}: ${last.message}`
     const setting = options.maxBlockMs <= options.deliveryTimeoutMs ? 'maxBlockMs' : 'deliveryTimeoutMs'
@@ -233,7 +233,7 @@ export class RecordAppender {
       topic,
       new VltavaError(
         'DELIVERY_TIMEOUT',
-        `Topic "${topic.name}": no metadata of the topic within ${this.#waitMs} ms (${setting}); ${why}; ` +
+        `Topic "${topic.name}": no metadata of the topic within ${this.#metadataWaitMs} ms (${setting}); ${why}; ` +
           'the outcome is definite: never sent.',
         { definite: true, ...(last === null ? {} : { cause: last }) },
       ),
@@ -244,7 +244,7 @@ export class RecordAppender {
     const { cpu } = this.#options
     const { key = null, value, headers, partition, timestampMs = this.#wallMs } = input
     if (partition !== undefined && !(Number.isSafeInteger(partition) && partition >= 0)) {
-      throw invalid('partition', 'an integer from 0', partition)
+      throw invalidFieldError('partition', 'an integer from 0', partition)
     }
     return {
       key: typeof key === 'string' ? cpu.encodeUtf8(key) : bytesOrNull(key, 'key'),
@@ -254,15 +254,16 @@ export class RecordAppender {
     }
   }
 
-  #withDependsOnHeader(marks: readonly TokenMark[], record: RecordInput): RecordInput {
+  #withDependsOnHeader(marks: readonly TokenPosition[], record: RecordInput): RecordInput {
     const header = { key: DEPENDS_ON_HEADER, value: this.#options.cpu.encodeUtf8(formatToken(marks)) }
     return { ...record, headers: [...(record.headers ?? []), header] }
   }
 
   #encodeHeaders(headers: readonly ProducerHeader[]): readonly RecordHeader[] {
-    if (!Array.isArray(headers)) throw invalid('headers', 'a list of { key, value }', headers)
+    if (!Array.isArray(headers)) throw invalidFieldError('headers', 'a list of { key, value }', headers)
     return headers.map((header: ProducerHeader) => {
-      if (typeof header?.key !== 'string') throw invalid('headers', 'a list of { key: text, value }', header)
+      if (typeof header?.key !== 'string')
+        throw invalidFieldError('headers', 'a list of { key: text, value }', header)
       const { key, value } = header
       const { cpu } = this.#options
       return { key, value: typeof value === 'string' ? cpu.encodeUtf8(value) : bytesOrNull(value, 'headers') }
@@ -272,10 +273,10 @@ export class RecordAppender {
 
 function bytesOrNull(value: unknown, name: string): Uint8Array | null {
   if (value === null || isUint8Array(value)) return value
-  throw invalid(name, 'text, a Uint8Array or null', value)
+  throw invalidFieldError(name, 'text, a Uint8Array or null', value)
 }
 
-function invalid(name: string, allowed: string, value: unknown): VltavaError {
+function invalidFieldError(name: string, allowed: string, value: unknown): VltavaError {
   return new VltavaError(
     'INVALID_ARGUMENT',
     `The ${name} of a record must be ${allowed}, got ${showValue(value)}.`,

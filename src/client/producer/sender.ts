@@ -34,7 +34,7 @@ interface BrokerBatches {
   readonly connection: Connection
   readonly batches: SentBatch[]
   /** How many more bytes the network can take now. More would queue in buffers and delay heartbeats and fetches. */
-  readonly linkCapacityBytes: number
+  readonly uploadCapacityBytes: number
   bytes: number
 }
 
@@ -42,26 +42,26 @@ export class Sender {
   /** The sender loop. It runs in a microtask, so that records sent synchronously share batches. */
   readonly loop: WorkLoop
   readonly #options: SenderOptions
-  readonly #ids: ProducerIds
+  readonly #producerIds: ProducerIds
   readonly #outcomes: BatchOutcomes
   readonly #throttles: Throttles
   readonly #deadlines: DeliveryDeadlines
   readonly #wake = (): void => this.loop.wake()
   readonly #inFlight = new InFlightRequests()
-  readonly #draining = new Set<Connection>()
+  readonly #congestedConnections = new Set<Connection>()
   /** Attempts in flight to deposed leaders, and when each times out. */
   readonly #oldLeaderAttempts = new Map<SendAttempt, number>()
 
   constructor(options: SenderOptions) {
     const { environment, connections, metadata } = options
     this.#options = options
-    this.#ids = new ProducerIds(environment, options.options, (broker, error) => {
+    this.#producerIds = new ProducerIds(environment, options.options, (broker, error) => {
       if (error !== null) this.#onBrokerError(broker, error)
       this.loop.wake()
     })
     this.#throttles = new Throttles(environment, this.#wake)
     this.#deadlines = new DeliveryDeadlines(options)
-    this.#outcomes = new BatchOutcomes(options, this.#ids)
+    this.#outcomes = new BatchOutcomes(options, this.#producerIds)
     this.loop = new WorkLoop({
       clock: environment.clock,
       connections,
@@ -74,7 +74,7 @@ export class Sender {
   close(error: VltavaError): void {
     this.loop.close()
     this.#throttles.close()
-    for (const queue of [...this.#options.accumulator.active]) this.#outcomes.failAll(queue, error)
+    for (const queue of [...this.#options.accumulator.nonEmptyQueues]) this.#outcomes.failAll(queue, error)
   }
 
   #run(nowMs: number, metadataUpdated: boolean): void {
@@ -82,11 +82,12 @@ export class Sender {
     appender.resetClockCache()
     this.#deadlines.extendForPause(nowMs)
     if (metadataUpdated || nowMs >= appender.nextDeadlineMs) {
-      appender.advance(nowMs)
+      appender.applyMetadata(nowMs)
       this.#followNewLeaders(nowMs)
     }
     this.#expireOldLeaderAttempts(nowMs)
-    for (const queue of accumulator.expired(nowMs)) this.#throttles.postpone(queue, options.deliveryTimeoutMs)
+    for (const queue of accumulator.expired(nowMs))
+      this.#throttles.extendDeadlines(queue, options.deliveryTimeoutMs)
     this.#outcomes.expire(nowMs)
     let dueMs = Math.min(this.#sendAll(nowMs), this.#throttles.nextEndMs(nowMs))
     for (const untilMs of this.#oldLeaderAttempts.values()) dueMs = Math.min(dueMs, untilMs)
@@ -98,18 +99,18 @@ export class Sender {
   #sendAll(nowMs: number): number {
     const { accumulator } = this.#options
     // Each pass sends at most one batch per partition, which keeps its batches in order.
-    for (let queues = [...accumulator.pending]; queues.length > 0; ) {
+    for (let queues = [...accumulator.sendableQueues]; queues.length > 0; ) {
       const dispatches = new Map<NodeId, BrokerBatches>()
       const isDue = (queue: PartitionQueue): boolean =>
-        accumulator.pending.has(queue) && accumulator.dueMs(queue) <= nowMs
+        accumulator.sendableQueues.has(queue) && accumulator.dueMs(queue) <= nowMs
       const sending: PartitionQueue[] = []
       for (const queue of queues)
-        if (isDue(queue) && this.#route(queue, dispatches, nowMs)) sending.push(queue)
+        if (isDue(queue) && this.#addToLeaderBatches(queue, dispatches, nowMs)) sending.push(queue)
       for (const dispatch of dispatches.values()) this.#send(dispatch, nowMs)
       queues = sending.filter(({ attempts }) => attempts.length > 0)
     }
     let earliestMs = Number.POSITIVE_INFINITY
-    for (const queue of accumulator.pending) {
+    for (const queue of accumulator.sendableQueues) {
       // An overdue batch needs no timer: the sender is woken when a connection or capacity becomes available.
       const dueMs = accumulator.dueMs(queue)
       if (dueMs > nowMs) earliestMs = Math.min(earliestMs, dueMs)
@@ -121,10 +122,10 @@ export class Sender {
    * Adds the partition's next batch to those to send to its leader.
    * @returns false if it cannot be sent now
    */
-  #route(queue: PartitionQueue, dispatches: Map<NodeId, BrokerBatches>, nowMs: number): boolean {
+  #addToLeaderBatches(queue: PartitionQueue, dispatches: Map<NodeId, BrokerBatches>, nowMs: number): boolean {
     const { accumulator, connections, options } = this.#options
     const broker =
-      queue.attempts.length === 0 ? this.#findLeader(queue, nowMs) : this.#sameLeader(queue, nowMs)
+      queue.attempts.length === 0 ? this.#findLeader(queue, nowMs) : this.#leaderIfUnchanged(queue, nowMs)
     if (broker === null) return false
     let dispatch = dispatches.get(broker.brokerId)
     if (dispatch === undefined) {
@@ -134,13 +135,13 @@ export class Sender {
         return false
       }
       const linkCapacityBytes = connection.link?.uploadCapacityBytes ?? Number.POSITIVE_INFINITY
-      dispatch = { broker, connection, batches: [], linkCapacityBytes, bytes: 0 }
+      dispatch = { broker, connection, batches: [], uploadCapacityBytes: linkCapacityBytes, bytes: 0 }
       dispatches.set(broker.brokerId, dispatch)
     }
-    this.#throttles.postpone(queue, options.deliveryTimeoutMs)
+    this.#throttles.extendDeadlines(queue, options.deliveryTimeoutMs)
     const quotaBytes = this.#throttles.allowedBytes(dispatch.connection, nowMs)
     if (quotaBytes === 0) return false
-    if (!this.#fitsLink(dispatch)) {
+    if (!this.#hasUploadCapacity(dispatch)) {
       const link = dispatch.connection.link!
       this.#deadlines.restart(queue, link.uploadProgressAtMs)
       link.onUploadCapacity(this.#wake)
@@ -184,7 +185,7 @@ export class Sender {
   }
 
   /** The leader that the in-flight batches were sent to; null if the leader has changed since. */
-  #sameLeader({ topic, partition, view, retry }: PartitionQueue, nowMs: number): BrokerView | null {
+  #leaderIfUnchanged({ topic, partition, view, retry }: PartitionQueue, nowMs: number): BrokerView | null {
     const { metadata } = this.#options
     if (topic.view === null || view?.leaderEpoch !== retry.triedEpoch) return null
     metadata.refreshIfOld(topic.view, nowMs)
@@ -194,7 +195,7 @@ export class Sender {
   /** Assigns the next batch its sequence number, if idempotence is in use. @returns whether the batch may be sent */
   #assignSequence(queue: PartitionQueue, { broker, connection }: BrokerBatches, nowMs: number): boolean {
     const { sequence, batches, attempts } = queue
-    if (!this.#ids.isUsedOn(connection)) return attempts.length === 0
+    if (!this.#producerIds.isIdempotentOn(connection)) return attempts.length === 0
     if (attempts.length === 0) {
       const expired = sequence.expiryError(batches[0]!, nowMs)
       if (expired !== null) {
@@ -202,18 +203,18 @@ export class Sender {
         this.loop.wake()
         return false
       }
-      if (sequence.mustRestart(batches[0]!, nowMs)) {
-        const identity = this.#ids.nextEpoch(broker, connection)
+      if (sequence.needsNewEpoch(batches[0]!, nowMs)) {
+        const identity = this.#producerIds.nextEpoch(broker, connection)
         if (identity === null) return false
         sequence.restart(identity, batches)
       }
     }
-    sequence.stamp(batches[attempts.length]!, nowMs)
+    sequence.assignSequence(batches[attempts.length]!, nowMs)
     return true
   }
 
   /** Whether the network can take more bytes. One request is always allowed, so that another producer cannot starve this one. */
-  #fitsLink({ broker, bytes, linkCapacityBytes }: BrokerBatches): boolean {
+  #hasUploadCapacity({ broker, bytes, uploadCapacityBytes: linkCapacityBytes }: BrokerBatches): boolean {
     if (bytes < linkCapacityBytes) return true
     return bytes === 0 && this.#options.options.acks !== 0 && this.#inFlight.isIdle(broker.brokerId)
   }
@@ -225,12 +226,12 @@ export class Sender {
   }
 
   #wakeOnceDrained(connection: Connection): void {
-    if (this.#draining.has(connection)) return
-    this.#draining.add(connection)
+    if (this.#congestedConnections.has(connection)) return
+    this.#congestedConnections.add(connection)
     const resume = (): void => {
       stopDrain()
       stopClose()
-      this.#draining.delete(connection)
+      this.#congestedConnections.delete(connection)
       this.loop.wake()
     }
     const stopDrain = connection.onDrain(resume)
@@ -304,7 +305,7 @@ export class Sender {
     const name = `broker ${broker.brokerId} (${broker.url})`
     const isDenied = isAuthenticationError(error) || error.code === 'TOPIC_AUTHORIZATION_FAILED'
     // Iterate over a copy: the callback of a failed record may send again.
-    for (const queue of [...this.#options.accumulator.pending]) {
+    for (const queue of [...this.#options.accumulator.sendableQueues]) {
       const { view, attempts } = queue
       if (attempts.length > 0) continue
       if (view?.leader === broker.brokerId && isDenied) {
@@ -331,7 +332,7 @@ export class Sender {
 
   /** For partitions with a new leader: cancels the backoff, and limits the wait for the old leader's responses. */
   #followNewLeaders(nowMs: number): void {
-    for (const queue of this.#options.accumulator.active) {
+    for (const queue of this.#options.accumulator.nonEmptyQueues) {
       const { attempts, retry, view } = queue
       const leaderEpoch = view?.leaderEpoch ?? -1
       if (attempts.length === 0) retry.tryNewLeader(leaderEpoch, nowMs)

@@ -23,7 +23,7 @@ interface ThrottleState {
 export class Throttles {
   readonly #environment: ClientEnvironment
   readonly #onChange: () => void
-  readonly #watched = new Map<Connection, ThrottleState>()
+  readonly #stateByConnection = new Map<Connection, ThrottleState>()
 
   constructor(environment: ClientEnvironment, onChange: () => void) {
     this.#environment = environment
@@ -32,14 +32,15 @@ export class Throttles {
 
   /** The maximum bytes in flight on this connection; 0 while it is throttled. */
   allowedBytes(connection: Connection, nowMs: number): number {
-    const { untilMs } = this.#watched.get(connection) ?? this.#watch(connection)
+    const { untilMs } = this.#stateByConnection.get(connection) ?? this.#listenForThrottles(connection)
     if (nowMs < untilMs) return 0
     return nowMs < untilMs + COOLDOWN_MS ? COOLDOWN_BYTES : Number.POSITIVE_INFINITY
   }
 
   nextEndMs(nowMs: number): number {
     let endMs = Number.POSITIVE_INFINITY
-    for (const { untilMs } of this.#watched.values()) if (untilMs > nowMs) endMs = Math.min(endMs, untilMs)
+    for (const { untilMs } of this.#stateByConnection.values())
+      if (untilMs > nowMs) endMs = Math.min(endMs, untilMs)
     return endMs
   }
 
@@ -47,9 +48,9 @@ export class Throttles {
    * Restarts a partition's delivery timeout from the end of the last throttle time, unless it has had an unrelated error. A full
    * buffer takes five minutes at 100 KiB/s, so a quota would otherwise fail most records.
    */
-  postpone({ batches }: PartitionQueue, deliveryTimeoutMs: number): void {
+  extendDeadlines({ batches }: PartitionQueue, deliveryTimeoutMs: number): void {
     let deadlineMs = Number.NEGATIVE_INFINITY
-    for (const { untilMs } of this.#watched.values())
+    for (const { untilMs } of this.#stateByConnection.values())
       deadlineMs = Math.max(deadlineMs, untilMs + deliveryTimeoutMs)
     const first = batches[0]!
     const { lastError } = first.history
@@ -58,10 +59,10 @@ export class Throttles {
   }
 
   close(): void {
-    for (const { stop } of this.#watched.values()) stop()
+    for (const { stop } of this.#stateByConnection.values()) stop()
   }
 
-  #watch(connection: Connection): ThrottleState {
+  #listenForThrottles(connection: Connection): ThrottleState {
     const { clock, log } = this.#environment
     const stopListening = connection.onThrottle((apiKey, throttleMs) => {
       if (apiKey !== produce.key) return
@@ -73,14 +74,14 @@ export class Throttles {
     })
     const stopWaiting = connection.onClose(() => {
       if (this.allowedBytes(connection, clock.monotonicMs()) === 0) this.#onChange()
-      this.#watched.delete(connection)
+      this.#stateByConnection.delete(connection)
     })
     const stop = (): void => {
       stopListening()
       stopWaiting()
     }
     const watched: ThrottleState = { untilMs: Number.NEGATIVE_INFINITY, stop }
-    this.#watched.set(connection, watched)
+    this.#stateByConnection.set(connection, watched)
     return watched
   }
 }

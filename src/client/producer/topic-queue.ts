@@ -6,7 +6,7 @@ import { HEADER_BYTES } from '../../record/batch-format.ts'
 import type { PartitionView, TopicView } from '../cluster/cluster-view.ts'
 import { LeaderRetry } from '../cluster/retry.ts'
 import type { OnSettled } from '../common/records.ts'
-import type { TokenMark } from '../common/token.ts'
+import type { TokenPosition } from '../common/token.ts'
 import { PartitionSequence } from './partition-sequence.ts'
 import { StickyPartitioner } from './partitioner.ts'
 import type { ProducerBatch } from './producer-batch.ts'
@@ -18,7 +18,7 @@ export interface PendingRecord {
   readonly recordBytes: number
   /** null: the partitioner chooses. */
   readonly partition: PartitionIndex | null
-  readonly dependsOn?: readonly TokenMark[] | undefined
+  readonly dependsOn?: readonly TokenPosition[] | undefined
   readonly enqueuedAtMs: number
   readonly onSettled: OnSettled
 }
@@ -62,8 +62,8 @@ export class PartitionQueue {
 export class TopicQueue {
   readonly name: string
   readonly sticky = new StickyPartitioner()
-  #waiting: PendingRecord[] = []
-  #afterDrained: (() => void)[] = []
+  #recordsAwaitingMetadata: PendingRecord[] = []
+  #drainCallbacks: (() => void)[] = []
   #view: TopicView | null = null
   #batchMaxBytes = 0
   readonly #queues: (PartitionQueue | undefined)[] = []
@@ -82,17 +82,17 @@ export class TopicQueue {
   }
 
   /** Records that are waiting for metadata, in order. Their bytes are copies. */
-  get waiting(): readonly PendingRecord[] {
-    return this.#waiting
+  get recordsAwaitingMetadata(): readonly PendingRecord[] {
+    return this.#recordsAwaitingMetadata
   }
 
-  wait(record: PendingRecord): void {
-    this.#waiting.push(record)
+  holdForMetadata(record: PendingRecord): void {
+    this.#recordsAwaitingMetadata.push(record)
   }
 
   /** Shifts the enqueue time of the waiting records by `delayMs`, but not beyond now. */
   postponeWaiting(delayMs: number, nowMs: number): void {
-    this.#waiting = this.#waiting.map((one) => ({
+    this.#recordsAwaitingMetadata = this.#recordsAwaitingMetadata.map((one) => ({
       ...one,
       enqueuedAtMs: Math.min(one.enqueuedAtMs + delayMs, nowMs),
     }))
@@ -100,18 +100,18 @@ export class TopicQueue {
 
   /** Removes the records that wait for metadata, passing each to `handle`. */
   drainWaiting(handle: (record: PendingRecord) => void): void {
-    const waiting = this.#waiting
-    this.#waiting = []
+    const waiting = this.#recordsAwaitingMetadata
+    this.#recordsAwaitingMetadata = []
     for (const record of waiting) handle(record)
-    const callbacks = this.#afterDrained
-    this.#afterDrained = []
+    const callbacks = this.#drainCallbacks
+    this.#drainCallbacks = []
     for (const callback of callbacks) callback()
   }
 
   /** Calls back once the records now waiting for metadata are in batches or have failed; immediately if there are none. */
   whenDrained(callback: () => void): void {
-    if (this.#waiting.length === 0) callback()
-    else this.#afterDrained.push(callback)
+    if (this.#recordsAwaitingMetadata.length === 0) callback()
+    else this.#drainCallbacks.push(callback)
   }
 
   setView(view: TopicView | null, maxRequestBytes: number): void {
@@ -137,7 +137,10 @@ export class TopicQueue {
   }
 
   get isEmpty(): boolean {
-    return this.#waiting.length === 0 && this.#queues.every((queue) => (queue?.batches.length ?? 0) === 0)
+    return (
+      this.#recordsAwaitingMetadata.length === 0 &&
+      this.#queues.every((queue) => (queue?.batches.length ?? 0) === 0)
+    )
   }
 
   /** Bytes that the partition has buffered, those in flight included. */

@@ -21,7 +21,7 @@ const MISSPELLING_DISTANCE_MAX = 2
 
 export class UnknownFields {
   readonly #log: Log
-  readonly #reported = new Set<string>()
+  readonly #reportedNames = new Set<string>()
 
   constructor(log: Log) {
     this.#log = log
@@ -33,8 +33,8 @@ export class UnknownFields {
   }
 
   #report(name: string, record: ProducerRecord): void {
-    if (this.#reported.size === WARNINGS_MAX || this.#reported.has(name)) return
-    this.#reported.add(name)
+    if (this.#reportedNames.size === WARNINGS_MAX || this.#reportedNames.has(name)) return
+    this.#reportedNames.add(name)
     const meant = FIELDS.find((field) => isMisspelling(name, field))
     const remedy = meant === undefined ? `A record has ${FIELDS.join(', ')}.` : `Did you mean "${meant}"?`
     this.#log.warn('unknown-record-field', {

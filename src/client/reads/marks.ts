@@ -2,17 +2,17 @@
 import { VltavaError } from '../../model/errors.ts'
 import { type PartitionIndex, type PartitionKey, partitionKey, type TopicId } from '../../model/ids.ts'
 import { TOKEN_EPOCHS_MAX, TOKEN_MAX_CHARACTERS } from '../../model/limits.ts'
-import { formatToken, parseToken, type TokenMark } from '../common/token.ts'
+import { formatToken, parseToken, type TokenPosition } from '../common/token.ts'
 
-const NAMED_PARTITIONS_MAX = 10
+const PARTITIONS_IN_ERROR_MAX = 10
 
 /**
  * A consistency token's log positions. It keeps one per partition and leader epoch until a read confirms it, because a later
  * write does not prove that an earlier one survived a leader change.
  */
-export class TokenMarks {
+export class TokenPositions {
   /** Positions by partition, least recently used first. Each list is sorted by leader epoch. */
-  readonly #partitions = new Map<PartitionKey, readonly TokenMark[]>()
+  readonly #partitions = new Map<PartitionKey, readonly TokenPosition[]>()
 
   /** Treats an empty string (a cleared cookie) as no token. @throws VltavaError as `parseToken` does, adding nothing. */
   addToken(token: string | null): this {
@@ -20,7 +20,7 @@ export class TokenMarks {
     return this
   }
 
-  add(mark: TokenMark): void {
+  add(mark: TokenPosition): void {
     const { topic, partition, leaderEpoch, offset } = mark
     if (offset === 0) return
     const key = partitionKey(topic.topicId, partition)
@@ -34,22 +34,22 @@ export class TokenMarks {
     this.#partitions.set(key, marks.sort((a, b) => a.leaderEpoch - b.leaderEpoch).slice(-TOKEN_EPOCHS_MAX))
   }
 
-  forPartition(topicId: TopicId, partition: PartitionIndex): readonly TokenMark[] {
+  forPartition(topicId: TopicId, partition: PartitionIndex): readonly TokenPosition[] {
     return this.#partitions.get(partitionKey(topicId, partition)) ?? []
   }
 
-  all(): readonly TokenMark[] {
+  all(): readonly TokenPosition[] {
     return [...this.#partitions.values()].flat()
   }
 
   /** Replaces the token positions that a replica has checked with that replica's high watermark. */
-  replace(verified: readonly TokenMark[], committed: TokenMark): void {
+  replace(verified: readonly TokenPosition[], committed: TokenPosition): void {
     this.forget(verified)
     this.add(committed)
   }
 
   /** Removes these positions by object identity, so a newer one that has replaced one of them is kept. */
-  forget(marks: readonly TokenMark[]): void {
+  forget(marks: readonly TokenPosition[]): void {
     for (const mark of marks) {
       const key = partitionKey(mark.topic.topicId, mark.partition)
       const rest = this.#partitions.get(key)?.filter((other) => other !== mark) ?? []
@@ -73,7 +73,7 @@ export class TokenMarks {
     }
     if (dropOldest) return without(enough)
     const names = partitions
-      .slice(0, Math.min(enough, NAMED_PARTITIONS_MAX))
+      .slice(0, Math.min(enough, PARTITIONS_IN_ERROR_MAX))
       .map(([mark]) => this.#partitionName(mark!))
     const more = enough > names.length ? ` and ${enough - names.length} more` : ''
     throw new VltavaError(
@@ -83,7 +83,7 @@ export class TokenMarks {
     )
   }
 
-  #partitionName({ topic: { topicId }, partition }: TokenMark): string {
+  #partitionName({ topic: { topicId }, partition }: TokenPosition): string {
     const named = this.all().find(({ topic }) => topic.topicId === topicId && topic.name !== null)
     return `${named?.topic.name ?? topicId}/${partition}`
   }

@@ -39,7 +39,7 @@ export function preferredReplicas(partition: PartitionIndex, choice: ReplicaChoi
 }
 
 /** Whether `readFrom` prefers a replica, but none of those is known to be in sync. Fresh metadata may show one. */
-export function lacksReplica(partition: PartitionIndex, choice: ReplicaChoice): boolean {
+export function lacksPreferredReplica(partition: PartitionIndex, choice: ReplicaChoice): boolean {
   const replicas = choice.topic.partitions[partition]?.replicas ?? []
   return (
     replicas.some((id) => isPreferred(id, partition, choice)) &&

@@ -8,8 +8,8 @@ import type { RequestOf } from '../../protocol/api.ts'
 import { read } from '../../protocol/fetch.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
-import { type TokenMark, tokenTopic } from '../common/token.ts'
-import type { TokenMarks } from './marks.ts'
+import { type TokenPosition, topicIdentity } from '../common/token.ts'
+import type { TokenPositions } from './marks.ts'
 
 /** The longest that a read waits for a replica to catch up, so that the client can check with the leader between attempts. */
 export const REPLICA_WAIT_MAX_MS = 500
@@ -26,7 +26,7 @@ export interface ReplicaRequest {
   readonly broker: BrokerView
   readonly topic: TopicView
   readonly partition: PartitionIndex
-  readonly marks: TokenMarks
+  readonly marks: TokenPositions
   readonly range: ReadRange
   readonly maxWaitMs: number
   /** Timeout for connecting and the request together. */
@@ -35,8 +35,8 @@ export interface ReplicaRequest {
 
 export interface ReplicaResponse {
   /** The consistency token's positions that the replica has reached. */
-  readonly met: readonly TokenMark[]
-  readonly committed: TokenMark
+  readonly met: readonly TokenPosition[]
+  readonly committed: TokenPosition
   readonly leaderEpoch: LeaderEpoch
   readonly firstOffset: Offset
   readonly batches: Uint8Array
@@ -67,14 +67,17 @@ export async function readReplica(context: ClientContext, request: ReplicaReques
   )
   const { verdicts, firstOffset, divergence } = body
   const committed = {
-    topic: tokenTopic(context.metadata.view.clusterId!, topic),
+    topic: topicIdentity(context.metadata.view.clusterId!, topic),
     partition,
     ...body.committed,
   }
   const unmet = after.filter((_, i) => verdicts[i] === 'lost' || verdicts[i] === 'unwritten')
   if (unmet.length > 0) {
     marks.replace(unmet, committed)
-    throw unmetMarkError(unmet[0]!, { committed, isLost: verdicts[after.indexOf(unmet[0]!)] === 'lost' })
+    throw missingTokenRecordError(unmet[0]!, {
+      committed,
+      isLost: verdicts[after.indexOf(unmet[0]!)] === 'lost',
+    })
   }
   if (divergence !== null) {
     const detail = `The log has lost the record before "from". Read from the divergence of this error (offset ${divergence.offset}).`
@@ -88,9 +91,9 @@ export function isTokenError({ code }: VltavaError): boolean {
   return code === 'TOKEN_TRUNCATED' || code === 'INVALID_TOKEN'
 }
 
-function unmetMarkError(
-  { offset, leaderEpoch }: TokenMark,
-  found: { readonly committed: TokenMark; readonly isLost: boolean },
+function missingTokenRecordError(
+  { offset, leaderEpoch }: TokenPosition,
+  found: { readonly committed: TokenPosition; readonly isLost: boolean },
 ): VltavaError {
   const record = `The token's record (offset ${offset - 1}, leader epoch ${leaderEpoch})`
   return found.isLost

@@ -6,27 +6,27 @@ import { readMetadataLog } from '../../protocol/metadata-log.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { brokerTimeoutMs } from '../cluster/retry.ts'
-import { requireCluster, type TokenMark, tokenTopic } from '../common/token.ts'
-import type { TokenMarks } from './marks.ts'
+import { requireSameCluster, type TokenPosition, topicIdentity } from '../common/token.ts'
+import type { TokenPositions } from './marks.ts'
 
 /** How long to wait for metadata to reach a consistency token's leader epoch. By then a deposed controller has resigned. */
-const EPOCH_WAIT_MS = 4_000
+const METADATA_CATCH_UP_MS = 4_000
 
 /**
  * Returns the consistency token's positions in this topic that contradict its metadata. @throws VltavaError INVALID_TOKEN for
  * positions of another cluster, which are removed.
  */
-export function mismatchedMarks(
-  marks: TokenMarks,
+export function positionsContradictingMetadata(
+  marks: TokenPositions,
   topic: TopicView,
   clusterId: ClusterId,
-): readonly TokenMark[] {
+): readonly TokenPosition[] {
   const all = marks.all()
   if (all.length === 0) return all
-  const own = tokenTopic(clusterId, topic)
+  const own = topicIdentity(clusterId, topic)
   const foreign = all.filter((mark) => mark.topic.clusterTag !== own.clusterTag)
   marks.forget(foreign)
-  requireCluster(foreign, clusterId)
+  requireSameCluster(foreign, clusterId)
   return all.filter((mark) => mark.topic.nameTag === own.nameTag && mismatchReason(mark, topic) !== null)
 }
 
@@ -35,22 +35,22 @@ export function mismatchedMarks(
  * added later may be newer than any response, and are not checked. @returns fresh metadata that matches them. @throws VltavaError
  * INVALID_TOKEN, after removing the rejected positions; or the error of a metadata request.
  */
-export async function verifyMarks(
+export async function recheckTokenWithFreshMetadata(
   { calls, metadata }: ClientContext,
   check: {
-    readonly marks: TokenMarks
-    readonly mismatched: readonly TokenMark[]
+    readonly marks: TokenPositions
+    readonly mismatched: readonly TokenPosition[]
     readonly name: string
     readonly deadlineMs: number
   },
 ): Promise<TopicView> {
   const { marks, mismatched, name, deadlineMs } = check
-  const rejectedBy = (known: TopicView): readonly TokenMark[] =>
+  const rejectedBy = (known: TopicView): readonly TokenPosition[] =>
     mismatched.filter((mark) => mismatchReason(mark, known) !== null)
   let { topic } = await calls.topic(name, deadlineMs)
   const ahead = rejectedBy(topic).find((mark) => mark.topic.topicId === topic.topicId)
   if (ahead !== undefined) {
-    const waitEndMs = calls.deadlineMs(EPOCH_WAIT_MS)
+    const waitEndMs = calls.deadlineMs(METADATA_CATCH_UP_MS)
     await calls.poll(Math.min(deadlineMs, waitEndMs), async () => {
       // Ask a broker other than the leader, which may be deposed. The client then rejects any older metadata.
       metadata.requestRefresh(topic.partitions[ahead.partition]?.leader ?? null)
@@ -86,7 +86,7 @@ export async function verifyMarks(
 }
 
 function mismatchReason(
-  { topic, partition, leaderEpoch }: TokenMark,
+  { topic, partition, leaderEpoch }: TokenPosition,
   { topicId, name, partitions }: TopicView,
 ): string | null {
   if (topic.topicId !== topicId) return `belongs to a deleted topic; "${name}" was created again since`

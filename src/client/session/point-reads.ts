@@ -6,7 +6,7 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { BatchRecords } from '../consumer/consumer-batch.ts'
 import { ResponseMemory, readFetchedBatches } from '../consumer/fetched-batches.ts'
-import { TokenMarks } from '../reads/marks.ts'
+import { TokenPositions } from '../reads/marks.ts'
 import { ReadCall, type ReadResponse } from './read-call.ts'
 import { ReadMetadata } from './read-metadata.ts'
 import { type ReadOptions, type ResolvedReadOptions, resolveReadOptions } from './read-options.ts'
@@ -33,10 +33,10 @@ export class PointReads {
   }
 
   /** @param session a session's log positions, which the read waits for and then advances. */
-  async read(given: ReadOptions, session: TokenMarks | null): Promise<ReadResult> {
+  async read(given: ReadOptions, session: TokenPositions | null): Promise<ReadResult> {
     const context = this.#context
     const options = resolveReadOptions(given)
-    const own = new TokenMarks().addToken(options.after)
+    const own = new TokenPositions().addToken(options.after)
     const marks = session?.addToken(options.after) ?? own
     context.metadata.retain(options.topic)
     try {

@@ -6,25 +6,25 @@ import { type BrokerView, leaderOf, type TopicView } from '../cluster/cluster-vi
 import { brokerTimeoutMs, retryAction, retryDelayMs } from '../cluster/retry.ts'
 import { noSuchPartition } from '../cluster/start-position.ts'
 import { partitionForKey } from '../producer/partitioner.ts'
-import type { TokenMarks } from '../reads/marks.ts'
+import type { TokenPositions } from '../reads/marks.ts'
 import {
   isTokenError,
   REPLICA_WAIT_MAX_MS,
   type ReplicaResponse,
   readReplica,
 } from '../reads/replica-read.ts'
-import { mismatchedMarks, verifyMarks } from '../reads/token-validation.ts'
+import { positionsContradictingMetadata, recheckTokenWithFreshMetadata } from '../reads/token-validation.ts'
 import type { ReadMetadata } from './read-metadata.ts'
 import { type ResolvedReadOptions, toWireStart } from './read-options.ts'
 
 /** The timeout on top of the request's `maxWaitMs`. It doubles after each timeout, in case the network is slow. */
-const FIRST_GRACE_MS = 2_000
+const INITIAL_RESPONSE_GRACE_MS = 2_000
 
 export interface ReadCallOptions {
   readonly context: ClientContext
   readonly readMetadata: ReadMetadata
   readonly options: ResolvedReadOptions
-  readonly marks: TokenMarks
+  readonly marks: TokenPositions
 }
 
 interface ReadTarget {
@@ -37,7 +37,7 @@ export type ReadResponse = ReplicaResponse & { readonly brokerId: NodeId }
 export class ReadCall {
   readonly #call: ReadCallOptions
   readonly #deadlineMs: number
-  #graceMs = FIRST_GRACE_MS
+  #graceMs = INITIAL_RESPONSE_GRACE_MS
   #failures = 0
 
   constructor(call: ReadCallOptions) {
@@ -155,10 +155,15 @@ export class ReadCall {
     const { context, readMetadata, options, marks } = this.#call
     const { topic: name } = options
     const cached = await readMetadata.topic(name, this.#deadlineMs)
-    const mismatched = mismatchedMarks(marks, cached, context.metadata.view.clusterId!)
+    const mismatched = positionsContradictingMetadata(marks, cached, context.metadata.view.clusterId!)
     const guess = this.#partitionIn(cached)
     if (typeof guess === 'number' && mismatched.length === 0) return { topic: cached, partition: guess }
-    const topic = await verifyMarks(context, { marks, mismatched, name, deadlineMs: this.#deadlineMs })
+    const topic = await recheckTokenWithFreshMetadata(context, {
+      marks,
+      mismatched,
+      name,
+      deadlineMs: this.#deadlineMs,
+    })
     const partition = this.#partitionIn(topic)
     if (typeof partition !== 'number') throw partition
     return { topic, partition }

@@ -9,7 +9,7 @@ import {
   unknownTopicError,
 } from '../cluster/cluster-view.ts'
 import { closedError } from '../common/options.ts'
-import { lacksReplica, preferredReplicas, type ReadFrom } from '../reads/replica-choice.ts'
+import { lacksPreferredReplica, preferredReplicas, type ReadFrom } from '../reads/replica-choice.ts'
 
 const CACHED_TOPICS_MAX = 500
 
@@ -40,7 +40,7 @@ export class ReadMetadata {
       const topic = metadata.view.topic(name)
       if (topic !== null) {
         metadata.refreshIfOld(topic, nowMs)
-        this.#keep(name)
+        this.#cacheTopic(name)
         return topic
       }
       this.#forget(name)
@@ -57,7 +57,7 @@ export class ReadMetadata {
     const { metadata, settings, environment } = this.#context
     const nowMs = environment.clock.monotonicMs()
     const choice = { view: metadata.view, topic, readFrom, rack: settings.rack }
-    if (nowMs - topic.refreshedAtMs > AVOID_REPLICA_MS && lacksReplica(partition, choice))
+    if (nowMs - topic.refreshedAtMs > AVOID_REPLICA_MS && lacksPreferredReplica(partition, choice))
       metadata.requestRefresh()
     const replicas = preferredReplicas(partition, choice).filter(
       ({ brokerId }) => nowMs >= (this.#avoidedUntilMs.get(brokerId) ?? nowMs),
@@ -101,7 +101,7 @@ export class ReadMetadata {
     return metadata.lastFailure ?? new VltavaError('REQUEST_TIMED_OUT', detail, { definite: true })
   }
 
-  #keep(name: string): void {
+  #cacheTopic(name: string): void {
     if (!this.#cachedTopics.delete(name)) this.#context.metadata.retain(name)
     this.#cachedTopics.add(name)
     if (this.#cachedTopics.size > CACHED_TOPICS_MAX) this.#forget(this.#cachedTopics.values().next().value!)

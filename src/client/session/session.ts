@@ -9,7 +9,7 @@ import type { GroupConsumer } from '../group/group-consumer.ts'
 import type { GroupConsumerOptions } from '../group/group-options.ts'
 import { Producer } from '../producer/producer.ts'
 import { BatchReceipt } from '../producer/receipt.ts'
-import { TokenMarks } from '../reads/marks.ts'
+import { TokenPositions } from '../reads/marks.ts'
 import type { ReadResult } from './point-reads.ts'
 import type { ReadOptions } from './read-options.ts'
 
@@ -31,8 +31,8 @@ export type SessionOptions = OptionsInput<typeof SESSION_OPTIONS>
 
 export interface SessionCalls {
   producer(): Producer
-  read(options: ReadOptions, marks: TokenMarks): Promise<ReadResult>
-  consumer(options: ConsumerOptions | GroupConsumerOptions, marks: TokenMarks): Consumer | GroupConsumer
+  read(options: ReadOptions, marks: TokenPositions): Promise<ReadResult>
+  consumer(options: ConsumerOptions | GroupConsumerOptions, marks: TokenPositions): Consumer | GroupConsumer
 }
 
 /**
@@ -42,7 +42,7 @@ export interface SessionCalls {
 export class Session {
   readonly #calls: SessionCalls
   readonly #producer: Producer | null
-  readonly #marks = new TokenMarks()
+  readonly #tokenPositions = new TokenPositions()
 
   /** Internal; use `client.session()`. */
   constructor(calls: SessionCalls, options: SessionOptions) {
@@ -58,7 +58,7 @@ export class Session {
   /** Like `producer.send`. Reads that start after it resolves see the record. */
   async send(record: ProducerRecord): Promise<Receipt> {
     const receipt = await (this.#producer ?? this.#calls.producer()).send(record)
-    this.#marks.add(BatchReceipt.markOf(receipt))
+    this.#tokenPositions.add(BatchReceipt.tokenPositionOf(receipt))
     return receipt
   }
 
@@ -67,14 +67,14 @@ export class Session {
    * @throws VltavaError as `client.read` does. A lost record or a deleted topic is reported once; the next read continues.
    */
   read(options: ReadOptions): Promise<ReadResult> {
-    return this.#calls.read(options, this.#marks)
+    return this.#calls.read(options, this.#tokenPositions)
   }
 
   /** Like `client.consumer`, but waits for everything that the session has written or read. Delivered records count as read. */
   consumer(options: GroupConsumerOptions): GroupConsumer
   consumer(options: ConsumerOptions): Consumer
   consumer(options: ConsumerOptions | GroupConsumerOptions): Consumer | GroupConsumer {
-    return this.#calls.consumer(options, this.#marks)
+    return this.#calls.consumer(options, this.#tokenPositions)
   }
 
   /**
@@ -82,7 +82,7 @@ export class Session {
    * @throws VltavaError INVALID_TOKEN, INVALID_ARGUMENT; the session is then unchanged.
    */
   observe(token: string): void {
-    for (const mark of parseToken(token)) this.#marks.add(mark)
+    for (const mark of parseToken(token)) this.#tokenPositions.add(mark)
   }
 
   /**
@@ -90,6 +90,6 @@ export class Session {
    * @throws VltavaError TOKEN_TOO_LARGE, naming the oldest partitions, above 3,800 characters (about 300 partitions).
    */
   token(options: OptionsInput<typeof TOKEN_OPTIONS> = {}): string {
-    return this.#marks.token(resolveOptions(TOKEN_OPTIONS, options, 'session.token').dropOldest)
+    return this.#tokenPositions.token(resolveOptions(TOKEN_OPTIONS, options, 'session.token').dropOldest)
   }
 }

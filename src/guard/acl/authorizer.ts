@@ -23,7 +23,7 @@ export class Authorizer implements AclSource {
   readonly #metadata: MetadataCache
   readonly #superUserIndex: PrincipalIndex
   /** Caches whether a certificate subject is a super user, to avoid parsing it per request. */
-  readonly #superSubjects = new Map<string, boolean>()
+  readonly #superUserCache = new Map<string, boolean>()
   readonly #hosts = new WeakMap<Caller, string>()
   #aclCache: { readonly acls: ClusterImage['acls']; readonly index: AclIndex } | null = null
 
@@ -64,11 +64,11 @@ export class Authorizer implements AclSource {
 
   #isSuperUser(principal: string): boolean {
     if (!principal.includes('=')) return this.superUsers.has(principal)
-    let isSuperUser = this.#superSubjects.get(principal)
+    let isSuperUser = this.#superUserCache.get(principal)
     if (isSuperUser === undefined) {
       isSuperUser = this.#superUserIndex.namesOfClient(principal).some((name) => this.superUsers.has(name))
-      if (this.#superSubjects.size >= CACHED_SUBJECTS_MAX) this.#superSubjects.clear()
-      this.#superSubjects.set(principal, isSuperUser)
+      if (this.#superUserCache.size >= CACHED_SUBJECTS_MAX) this.#superUserCache.clear()
+      this.#superUserCache.set(principal, isSuperUser)
     }
     return isSuperUser
   }

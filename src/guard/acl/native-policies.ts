@@ -51,7 +51,7 @@ export interface AuthorizedPartition {
 }
 
 /** Consumer lag totals cannot be filtered afterwards, so the handler sums only groups and topics that the caller may describe. */
-export interface AuthorizedSurvey {
+export interface AuthorizedLagRequest {
   readonly mayDescribe?: (resource: 'topic' | 'group', name: string) => boolean
 }
 
@@ -186,7 +186,7 @@ const CLUSTER_POLICIES: readonly Policy[] = [
   ...authorizeAll(ACTIONS.readMetadataLog, [readMetadataLog]),
 ]
 
-const SURVEY_POLICIES: readonly Policy[] = [
+const STATS_POLICIES: readonly Policy[] = [
   policy(surveyTopics, ACTIONS.anyone, async ({ permissions, serve }) => {
     const { body } = await serve()
     return {
@@ -197,7 +197,7 @@ const SURVEY_POLICIES: readonly Policy[] = [
     body: { logs: (await serve()).body.logs.filter(({ topic }) => permissions.mayDescribe(topic)) },
   })),
   policy(surveyLags, ACTIONS.anyone, async ({ permissions, serve }) => {
-    const survey: AuthorizedSurvey = {
+    const survey: AuthorizedLagRequest = {
       mayDescribe: (resource, name) => permissions.may('describe', resource, name),
     }
     const { body } = await serve(survey)
@@ -213,7 +213,7 @@ const SURVEY_POLICIES: readonly Policy[] = [
 ]
 
 export const NATIVE_POLICIES: ReadonlyMap<AnyApi, Policy> = new Map(
-  [...RECORD_POLICIES, ...TOPIC_POLICIES, ...GROUP_POLICIES, ...SURVEY_POLICIES, ...CLUSTER_POLICIES].map(
+  [...RECORD_POLICIES, ...TOPIC_POLICIES, ...GROUP_POLICIES, ...STATS_POLICIES, ...CLUSTER_POLICIES].map(
     (each) => [each.api, each],
   ),
 )

@@ -133,7 +133,7 @@ export class Permissions {
     const { principal, scopes } = this.#request.caller.login
     if (scopes?.every(({ name }) => !this.#isInScope(operation, resource, name))) return false
     const client = { principal, host: this.#request.host }
-    return this.#source.aclsFor(principal)?.allowsSome(client, operation, resource) ?? true
+    return this.#source.aclsFor(principal)?.allowsAnyResource(client, operation, resource) ?? true
   }
 
   /** As in Kafka, `create` and `delete` on the cluster cover all topics. Unlike Kafka, a deny ACL on the topic still wins. */

@@ -36,14 +36,14 @@ export class GrantExpiry {
     if (isRevoked(grant, this.#metadata.image)) throw usersChangedError()
     const watched: WatchedGrant = { grant, onEnd, timer: null }
     this.#watched.add(watched)
-    const remainingMs = grant.expiresAtMs === null ? null : this.#arm(watched, grant.expiresAtMs)
+    const remainingMs = grant.expiresAtMs === null ? null : this.#scheduleExpiry(watched, grant.expiresAtMs)
     return { remainingMs, cancel: () => this.#unwatch(watched) }
   }
 
-  #arm(watched: WatchedGrant, expiresAtMs: number): number {
+  #scheduleExpiry(watched: WatchedGrant, expiresAtMs: number): number {
     const remainingMs = Math.max(1, Math.ceil(expiresAtMs - this.#clock.wallMs()))
     watched.timer = this.#clock.setTimer(Math.min(remainingMs, EXPIRY_CHECK_MS), () => {
-      if (this.#clock.wallMs() < expiresAtMs) this.#arm(watched, expiresAtMs)
+      if (this.#clock.wallMs() < expiresAtMs) this.#scheduleExpiry(watched, expiresAtMs)
       else this.#end(watched, 'The token or certificate of the login has expired.')
     })
     return remainingMs

@@ -26,7 +26,7 @@ export interface SaslReply {
   readonly lifetimeMs: number | null
 }
 
-const REMEDIES = {
+const LOGIN_HINTS = {
   native: 'Give the client a user and password or a token (the option auth; --user or --token-file).',
   kafka: 'Set security.protocol of the client to SASL_SSL or SASL_PLAINTEXT.',
 } as const
@@ -39,7 +39,7 @@ export class LoginSession {
   #lifetime: Lifetime | null = null
   #inProgress: { readonly attempt: LoginAttempt; readonly next: SaslExchange } | null = null
   #isBusy = false
-  #userChanges = 0
+  #pendingUserChanges = 0
   #endReason: string | null = null
 
   constructor(authenticator: Authenticator, options: LoginSessionOptions) {
@@ -60,7 +60,7 @@ export class LoginSession {
     if (grant !== null) this.#applyGrant(grant)
     else if (problem !== null) throw this.reject('certificate', problem)
     else if (this.#authenticator.mode === 'required')
-      throw this.reject('none', `This cluster needs a login. ${REMEDIES[protocol]}`)
+      throw this.reject('none', `This cluster needs a login. ${LOGIN_HINTS[protocol]}`)
   }
 
   /** Handles one (re-)authentication message. @throws VltavaError SASL_AUTHENTICATION_FAILED, or a retriable error */
@@ -91,11 +91,11 @@ export class LoginSession {
    * Awaits a request that alters users. If it revokes the caller's own login, permissions end at once but the response is sent.
    */
   async whileChangingUsers<T>(change: T | Promise<T>): Promise<T> {
-    this.#userChanges++
+    this.#pendingUserChanges++
     try {
       return await change
     } finally {
-      this.#userChanges--
+      this.#pendingUserChanges--
       const reason = this.#endReason
       if (reason !== null) this.#authenticator.clock.afterPendingIo(() => this.#options.end(reason))
     }
@@ -113,7 +113,7 @@ export class LoginSession {
     connection.login = { principal: grant.login.principal, scopes: [] }
     this.#grant = { ...grant, login: connection.login }
     this.#endReason = reason
-    if (this.#userChanges === 0) end(reason)
+    if (this.#pendingUserChanges === 0) end(reason)
   }
 
   #newAttempt(mechanism: string): LoginAttempt {

@@ -58,7 +58,7 @@ export class TokenSigner {
   }
 
   /** Fingerprints a credential with an HMAC, so that a token cannot be used for offline password guessing. */
-  passwordStamp(storedKey: Uint8Array): string {
+  passwordFingerprint(storedKey: Uint8Array): string {
     return this.#hmac(`stamp ${toBase64Url(storedKey)}`)
   }
 

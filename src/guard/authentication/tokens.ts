@@ -48,7 +48,7 @@ export class Tokens {
     const stamp =
       creator.password === null
         ? {}
-        : { stamp: this.#signer.passwordStamp(creator.password.credential.storedKey) }
+        : { stamp: this.#signer.passwordFingerprint(creator.password.credential.storedKey) }
     const token = this.#signer.sign({
       sub: principal,
       exp,
@@ -95,7 +95,7 @@ export class Tokens {
     const stamped = (): ScramCredential | undefined =>
       requireImage(metadata)
         .users.get(user)
-        ?.credentials.find((one) => this.#signer.passwordStamp(one.storedKey) === claims.stamp)
+        ?.credentials.find((one) => this.#signer.passwordFingerprint(one.storedKey) === claims.stamp)
     const credential = stamped() ?? (await catchUp().then(stamped))
     if (credential !== undefined) return { ...grant, password: { user, credential } }
     throw authenticationFailed('The maker of the token was deleted or has a new password. Get a new token.')

@@ -66,9 +66,9 @@ class EventLog {
   count = 0
   readonly #name: string
   readonly #environment: Environment
-  #addresses: string[] = []
-  #endMs = Number.NEGATIVE_INFINITY
-  #omitted = 0
+  #loggedAddresses: string[] = []
+  #intervalEndMs = Number.NEGATIVE_INFINITY
+  #omittedLines = 0
 
   constructor(name: string, environment: Environment) {
     this.#name = name
@@ -78,18 +78,18 @@ class EventLog {
   add(event: AuditEvent): void {
     this.count++
     const nowMs = this.#environment.clock.monotonicMs()
-    if (nowMs >= this.#endMs) {
-      this.#endMs = nowMs + INTERVAL_MS
-      this.#addresses = []
+    if (nowMs >= this.#intervalEndMs) {
+      this.#intervalEndMs = nowMs + INTERVAL_MS
+      this.#loggedAddresses = []
     }
-    const sameAddress = this.#addresses.filter((address) => address === event.remoteAddress)
-    if (this.#addresses.length >= LINES_MAX || sameAddress.length >= LINES_PER_ADDRESS_MAX) {
-      this.#omitted++
+    const sameAddress = this.#loggedAddresses.filter((address) => address === event.remoteAddress)
+    if (this.#loggedAddresses.length >= LINES_MAX || sameAddress.length >= LINES_PER_ADDRESS_MAX) {
+      this.#omittedLines++
       return
     }
-    this.#addresses.push(event.remoteAddress)
-    this.#environment.log.warn(this.#name, { ...truncateStrings(event), omitted: this.#omitted })
-    this.#omitted = 0
+    this.#loggedAddresses.push(event.remoteAddress)
+    this.#environment.log.warn(this.#name, { ...truncateStrings(event), omitted: this.#omittedLines })
+    this.#omittedLines = 0
   }
 }
 

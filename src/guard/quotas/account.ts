@@ -23,7 +23,7 @@ export interface FetchBounds {
 }
 
 /** The event loop time per second that one point of `request_percentage` allows. */
-const PERCENT_MICROSECONDS = 10_000
+const MICROSECONDS_PER_PERCENT = 10_000
 /** A flat charge for unmeasured work: socket I/O, decoding, and everything after a handler's first `await`. */
 const REQUEST_MICROSECONDS = 50
 /** As in Kafka, throttling for request time is capped, because a GC pause is charged to whichever request it interrupts. */
@@ -44,7 +44,7 @@ export class QuotaAccount {
   readonly clientId: string
   readonly #options: AccountOptions
   #quotas: ReadonlyMap<string, Quota> | null = null
-  #resolved: ResolvedQuotas = { produce: null, fetch: null, request: null }
+  #cachedQuotas: ResolvedQuotas = { produce: null, fetch: null, request: null }
 
   constructor(options: AccountOptions, principal: string, clientId: string) {
     this.#options = options
@@ -53,30 +53,30 @@ export class QuotaAccount {
   }
 
   quotasFor(usage: QuotaUsage): readonly ResolvedQuota[] {
-    const shares = this.#shares
+    const shares = this.#currentQuotas
     return [shares.request, usage === 'request' ? null : shares[usage]].filter((share) => share !== null)
   }
 
   bytesPerSecond(usage: 'produce' | 'fetch'): number {
-    return Math.ceil(this.#shares[usage]?.value ?? Number.POSITIVE_INFINITY)
+    return Math.ceil(this.#currentQuotas[usage]?.value ?? Number.POSITIVE_INFINITY)
   }
 
   throttleMs(usage: QuotaUsage): number {
-    const shares = this.#shares
+    const shares = this.#currentQuotas
     return Math.max(this.debtMs(shares.request), this.debtMs(shares[usage]))
   }
 
   debtMs(share: ResolvedQuota | null): number {
     if (share === null) return 0
     const nowMs = this.#options.clock.monotonicMs()
-    return this.#options.budgets.of(share, nowMs).waitMs(nowMs)
+    return this.#options.budgets.bucketFor(share, nowMs).waitMs(nowMs)
   }
 
   charge(usage: QuotaUsage, amount: number): void {
-    const share = this.#shares[usage]
+    const share = this.#currentQuotas[usage]
     if (share === null) return
     const nowMs = this.#options.clock.monotonicMs()
-    this.#options.budgets.of(share, nowMs).charge(amount, nowMs)
+    this.#options.budgets.bucketFor(share, nowMs).charge(amount, nowMs)
   }
 
   /** Runs a request of either protocol and charges its time and, for a produce, `sizeBytes`. */
@@ -102,7 +102,7 @@ export class QuotaAccount {
   }
 
   timed<T>(work: () => T): T {
-    const share = this.#shares.request
+    const share = this.#currentQuotas.request
     if (share === null) return work()
     const { clock } = this.#options
     const startMs = clock.monotonicMs()
@@ -115,20 +115,20 @@ export class QuotaAccount {
     }
   }
 
-  get #shares(): ResolvedQuotas {
+  get #currentQuotas(): ResolvedQuotas {
     const quotas = this.#options.metadata.image?.quotas ?? null
-    if (quotas === null || quotas === this.#quotas) return this.#resolved
+    if (quotas === null || quotas === this.#quotas) return this.#cachedQuotas
     // Kafka allows 32 KiB client ids. Truncate to one character over the longest quota name, so that it cannot match by accident.
     const clientId = this.clientId.slice(0, PRINCIPAL_MAX_CHARACTERS + 1)
     const client = { user: userNameOf(this.principal), clientId, ip: null }
     const names = this.#options.users.quotaNames(client.user, quotas)
     const time = resolveQuota(quotas, 'request_percentage', client, names)
     this.#quotas = quotas
-    this.#resolved = {
+    this.#cachedQuotas = {
       produce: resolveQuota(quotas, 'producer_byte_rate', client, names),
       fetch: resolveQuota(quotas, 'consumer_byte_rate', client, names),
-      request: time === null ? null : { ...time, value: time.value * PERCENT_MICROSECONDS },
+      request: time === null ? null : { ...time, value: time.value * MICROSECONDS_PER_PERCENT },
     }
-    return this.#resolved
+    return this.#cachedQuotas
   }
 }

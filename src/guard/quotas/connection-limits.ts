@@ -32,7 +32,7 @@ export class ConnectionLimits {
   readonly #warnings: RateLimitedLog
   readonly #byAddress = new Map<string, number>()
   readonly #byUser = new Map<string, number>()
-  readonly #creations = new ThrottleBudget()
+  readonly #creationBudget = new ThrottleBudget()
 
   constructor(options: ConnectionLimitsOptions) {
     this.#options = options
@@ -84,11 +84,13 @@ export class ConnectionLimits {
 
   #rates(ip: string, nowMs: number): readonly (readonly [Limit, ThrottleBudget])[] {
     const { settings, metadata, budgets } = this.#options
-    this.#creations.setRate(settings.perSecondMax, nowMs)
-    const nodeRate = ['max.connection.creation.rate', this.#creations] as const
+    this.#creationBudget.setRate(settings.perSecondMax, nowMs)
+    const nodeRate = ['max.connection.creation.rate', this.#creationBudget] as const
     const client = { user: null, clientId: null, ip }
     const share = metadata.image && resolveQuota(metadata.image.quotas, 'connection_creation_rate', client)
-    return share === null ? [nodeRate] : [['connection_creation_rate', budgets.of(share, nowMs)], nodeRate]
+    return share === null
+      ? [nodeRate]
+      : [['connection_creation_rate', budgets.bucketFor(share, nowMs)], nodeRate]
   }
 
   #reject(limit: Limit, remoteAddress: string, cause: string): VltavaError {

@@ -14,7 +14,7 @@ import { DelayQueue } from './delayed-requests.ts'
 import { maxDelayMs, type QuotaManager } from './quota-manager.ts'
 
 /** Estimated heap use besides the payload: a fixed overhead, and a multiple of the encoded body. */
-const REQUEST_BYTES = 1_024
+const REQUEST_OVERHEAD_BYTES = 1_024
 const DECODED_BODY_FACTOR = 8
 /** Cap on the reported throttle time, so that a client soon notices a raised quota. */
 const REPORTED_THROTTLE_MAX_MS = 10_000
@@ -40,7 +40,7 @@ export class NativeThrottler {
   readonly #account: QuotaAccount
   /** Each kind of request has its own queue, so that a heartbeat never waits behind a throttled produce. */
   readonly #queues: Partial<Record<QuotaClass | 'one-way', DelayQueue>> = {}
-  readonly #delayed = new WeakSet<Frame>()
+  readonly #delayedFrames = new WeakSet<Frame>()
   #backlogBytes = 0
 
   constructor(quotas: QuotaManager, account: QuotaAccount) {
@@ -71,13 +71,13 @@ export class NativeThrottler {
         payload.reduce((sum, part) => sum + part.length, 0),
       )
     if (quota === 'priority') return 0
-    const minMs = this.#delayed.has(call.frame) ? 1 : 0
+    const minMs = this.#delayedFrames.has(call.frame) ? 1 : 0
     return Math.min(Math.max(minMs, this.#throttleMs(quotaUsage(quota))), REPORTED_THROTTLE_MAX_MS)
   }
 
   #delay(queue: DelayQueue, throttled: ThrottledCall): void {
     const { connection, frame, quota, isOneWay } = throttled
-    this.#delayed.add(frame)
+    this.#delayedFrames.add(frame)
     this.#backlogBytes += frame.payload.length
     this.#quotas.delay(queue, {
       account: this.#account,
@@ -162,7 +162,7 @@ function delayLimitMs({ quota, body }: ThrottledCall): number {
 }
 
 function estimateMemory({ body, payload }: Frame): number {
-  return REQUEST_BYTES + DECODED_BODY_FACTOR * body.length + payload.length
+  return REQUEST_OVERHEAD_BYTES + DECODED_BODY_FACTOR * body.length + payload.length
 }
 
 function reduceTimeout(request: RequestOf<typeof produce>, waitedMs: number): RequestOf<typeof produce> {

@@ -20,7 +20,7 @@ import {
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../model/limits.ts'
 import { createAcls, deleteAcls } from '../../protocol/security/access-admin.ts'
-import { describeAccess } from './describe-access.ts'
+import { describeSecurityMetadata } from './describe-access.ts'
 import { type EntryResult, groupBy, SUCCESS, TOO_MANY_ENTRIES, toEntryResult } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
@@ -36,7 +36,7 @@ export function handleDescribeAcls(
   broker: BrokerServices,
   filter: Filter,
 ): ResponseOf<typeof describeAclsApi> {
-  return describeAccess(broker, ({ acls }) => {
+  return describeSecurityMetadata(broker, ({ acls }) => {
     const query = toAclQuery(filter)
     const found = query === null ? [] : [...acls.values()].filter(aclMatcher(query))
     const byResource = groupBy(found, ({ resource, pattern, name }) => `${resource} ${pattern} ${name}`)

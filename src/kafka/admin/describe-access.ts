@@ -4,7 +4,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { type EntryResult, toEntryResult } from './entries.ts'
 
 /** Reads users, ACLs or quotas. Fails until the metadata is loaded, since an empty list would be wrong (SEC-38). */
-export function describeAccess<Response>(
+export function describeSecurityMetadata<Response>(
   { guard }: BrokerServices,
   describe: (image: AccessImage) => Response,
 ): Response | EntryResult {

@@ -6,8 +6,8 @@ import { VltavaError } from '../../model/errors.ts'
 import {
   listedQuotaValues,
   QUOTA_DEFAULT,
+  QUOTA_ENTITY_FIELDS,
   QUOTA_NAMES,
-  QUOTA_PARTS,
   type Quota,
   type QuotaEntity,
   type QuotaName,
@@ -15,7 +15,7 @@ import {
   quotaMatcher,
 } from '../../model/quotas.ts'
 import { alterQuotas } from '../../protocol/security/access-admin.ts'
-import { describeAccess } from './describe-access.ts'
+import { describeSecurityMetadata } from './describe-access.ts'
 import { processEach, SUCCESS } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
@@ -29,9 +29,9 @@ export function handleDescribeQuotas(
   broker: BrokerServices,
   request: RequestOf<Describe>,
 ): ResponseOf<Describe> {
-  return describeAccess(broker, ({ quotas }) => ({
+  return describeSecurityMetadata(broker, ({ quotas }) => ({
     entries: [...quotas.values()].filter(toQuotaFilter(request)).map(({ entity, values }) => ({
-      entity: QUOTA_PARTS.filter((part) => entity[part] !== null).map((part) => ({
+      entity: QUOTA_ENTITY_FIELDS.filter((part) => entity[part] !== null).map((part) => ({
         entityType: TYPES[part],
         entityName: entity[part] === QUOTA_DEFAULT ? null : entity[part],
       })),
@@ -83,7 +83,7 @@ function toQuotaFilter({ components, strict }: RequestOf<Describe>): (quota: Quo
     throw invalid('A filter for addresses names no user and no client id.')
   return (quota) =>
     hasNames(quota) &&
-    QUOTA_PARTS.every((part) =>
+    QUOTA_ENTITY_FIELDS.every((part) =>
       named.has(TYPES[part]) ? quota.entity[part] !== null : !strict || quota.entity[part] === null,
     )
 }
@@ -92,11 +92,11 @@ function toEntity<Part extends { readonly entityType: string }>(
   parts: readonly Part[],
   getName: (part: Part) => string | null,
 ): QuotaEntity {
-  const known = QUOTA_PARTS.map((part) => parts.find(({ entityType }) => entityType === TYPES[part]))
+  const known = QUOTA_ENTITY_FIELDS.map((part) => parts.find(({ entityType }) => entityType === TYPES[part]))
   const invalidPart = parts.find((part) => !known.includes(part))
   if (invalidPart !== undefined)
     throw invalid(
-      `An entity has each of ${Object.values(TYPES).join(', ')} at most once, got ${shown(invalidPart.entityType)}.`,
+      `An entity has each of ${Object.values(TYPES).join(', ')} at most once, got ${quoteTruncated(invalidPart.entityType)}.`,
     )
   const [user = null, clientId = null, ip = null] = known.map((part) => part && getName(part))
   return { user, clientId, ip }
@@ -105,8 +105,8 @@ function toEntity<Part extends { readonly entityType: string }>(
 function parseQuotaName(key: string): QuotaName {
   const known = QUOTA_NAMES.find((name) => name === key)
   if (known !== undefined) return known
-  throw invalid(`There is no quota ${shown(key)}; there are ${QUOTA_NAMES.join(', ')}.`)
+  throw invalid(`There is no quota ${quoteTruncated(key)}; there are ${QUOTA_NAMES.join(', ')}.`)
 }
 
-const shown = (text: string): string => JSON.stringify(text.slice(0, 60))
+const quoteTruncated = (text: string): string => JSON.stringify(text.slice(0, 60))
 const invalid = (problem: string): VltavaError => new VltavaError('INVALID_REQUEST', problem)

@@ -17,7 +17,7 @@ import {
 import { keysFromSaltedPassword, SCRAM_HASHES } from '../../net/scram-keys.ts'
 import { alterUser } from '../../protocol/security/access-admin.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import { describeAccess } from './describe-access.ts'
+import { describeSecurityMetadata } from './describe-access.ts'
 import { type EntryResult, groupBy, processEach, SUCCESS } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
@@ -44,7 +44,7 @@ export function handleDescribeUsers(
   broker: BrokerServices,
   request: RequestOf<Describe>,
 ): ResponseOf<Describe> {
-  return describeAccess(broker, ({ users }) => {
+  return describeSecurityMetadata(broker, ({ users }) => {
     const requested = request.users?.map(({ name }) => name) ?? []
     const names = requested.length === 0 ? [...users.keys()].sort() : requested
     const results = [...groupBy(names, (name) => name)].map(([user, { length }]) => {

@@ -36,7 +36,7 @@ export function addMetadataHandler(router: KafkaRouter, broker: BrokerServices):
       }
     }
     await Promise.all(creating)
-    const response = (): Response => describe(broker, call, { errorsByName, ids })
+    const response = (): Response => buildResponse(broker, call, { errorsByName, ids })
     await broker.metadataDelay.whenSettled((nodeId) => hasLeader(response(), nodeId))
     return response()
   })
@@ -68,7 +68,7 @@ export function errorIfMissing(broker: BrokerServices, name: string, mayCreate: 
   return mayCreate ? null : KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
 }
 
-function describe(
+function buildResponse(
   broker: BrokerServices,
   { request, version, connection }: Call,
   requested: { readonly errorsByName: ReadonlyMap<string, number>; readonly ids: ReadonlySet<string> },

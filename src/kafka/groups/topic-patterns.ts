@@ -10,7 +10,7 @@ type Topics = ClusterImage['topicIds']
 
 interface Pattern {
   readonly program: RE2JS
-  tested: Topics
+  testedTopics: Topics
   matches: ReadonlySet<TopicName>
 }
 
@@ -28,12 +28,12 @@ export class TopicPatterns {
   matching(text: string, topics: Topics): Iterable<TopicName> {
     if (text === '') return []
     const pattern = this.#find(text)
-    const { program, tested, matches } = pattern
+    const { program, testedTopics: tested, matches } = pattern
     if (tested === topics) return matches
     pattern.matches = new Set(
       [...topics.keys()].filter((name) => (tested.has(name) ? matches.has(name) : isMatch(program, name))),
     )
-    pattern.tested = topics
+    pattern.testedTopics = topics
     // Frees the DFA state cache, which can take megabytes.
     program.reset()
     return pattern.matches
@@ -48,7 +48,7 @@ export class TopicPatterns {
   #find(text: string): Pattern {
     const pattern: Pattern = this.#cache.get(text) ?? {
       program: compile(this.#engine!, text),
-      tested: new Map(),
+      testedTopics: new Map(),
       matches: new Set(),
     }
     this.#cache.delete(text)

@@ -11,7 +11,7 @@ export interface CloseReason {
   readonly error?: unknown
 }
 
-const REMEDIES = {
+const PROTOCOL_HINTS = {
   TLS: 'This port has no TLS. Set security.protocol of the client to PLAINTEXT.',
   HTTP: "This port speaks Kafka's protocol. HTTP is served at listener.port.",
   'a native client': "This port speaks Kafka's protocol. Give the client the ws:// address (listener.port).",
@@ -24,7 +24,8 @@ export function badSizeReason(
   maxBytes = KAFKA_FRAME_MAX_BYTES,
 ): CloseReason {
   const looksLike = guessProtocol(bytes)
-  if (looksLike !== null && looksLike !== 'a Kafka client') return { looksLike, reason: REMEDIES[looksLike] }
+  if (looksLike !== null && looksLike !== 'a Kafka client')
+    return { looksLike, reason: PROTOCOL_HINTS[looksLike] }
   const size = new DataView(bytes.buffer, bytes.byteOffset).getInt32(0)
   const allowed = isBeforeLogin
     ? `${MESSAGE_UNAUTHENTICATED_MAX_BYTES} are allowed before the login`

@@ -49,7 +49,7 @@ export class KafkaConnection implements KafkaCaller {
   readonly #closeCallbacks = new Set<() => void>()
   #pendingBytes = 0
   /** Bytes of pending requests that count against the node's request memory limit (except while muted). */
-  #countedBytes = 0
+  #chargedBytes = 0
   /** If set, the connection closes after the pending responses are sent. */
   #closeReason: CloseReason | null = null
   /** Set after a failed request; no further request starts. */
@@ -94,19 +94,19 @@ export class KafkaConnection implements KafkaCaller {
     this.#stream.start({
       onFrame: (frame) => {
         this.#pendingBytes += frame.length
-        this.#countedBytes += countedBytes(frame)
-        if (!this.#isMuted) this.#stream.requestBytes.hold(countedBytes(frame))
+        this.#chargedBytes += chargedBytes(frame)
+        if (!this.#isMuted) this.#stream.requestBytes.hold(chargedBytes(frame))
         this.#queued.push(frame)
-        this.#advance()
+        this.#processQueue()
       },
       onBadSize: (bytes, maxBytes) => {
         this.#closeReason = badSizeReason(bytes, this.#isUnauthenticated, maxBytes)
-        this.#advance()
+        this.#processQueue()
       },
-      onDrain: () => this.#advance(),
+      onDrain: () => this.#processQueue(),
       onClose: (unfinishedBytes) => {
         this.#close(unfinishedBytes > 0 ? truncatedReason(unfinishedBytes) : null)
-        this.#advance()
+        this.#processQueue()
       },
     })
   }
@@ -147,16 +147,16 @@ export class KafkaConnection implements KafkaCaller {
   mute(): () => void {
     this.#isMuted = true
     this.#stream.setThrottled?.(true)
-    this.#stream.requestBytes.free(this.#countedBytes)
+    this.#stream.requestBytes.free(this.#chargedBytes)
     return () => {
       this.#isMuted = false
-      this.#stream.requestBytes.hold(this.#countedBytes)
+      this.#stream.requestBytes.hold(this.#chargedBytes)
       this.#stream.setThrottled?.(false)
-      this.#advance()
+      this.#processQueue()
     }
   }
 
-  #advance(): void {
+  #processQueue(): void {
     this.#sendCompleted()
     while (this.#queued.length > 0 && this.#canStart(this.#queued[0]!)) {
       const frame = this.#queued.shift()!
@@ -183,7 +183,7 @@ export class KafkaConnection implements KafkaCaller {
     this.#inFlight.push(request)
     const finish = (outcome: InFlightRequest['outcome']): void => {
       request.outcome = outcome
-      this.#advance()
+      this.#processQueue()
     }
     try {
       this.#options.dispatch
@@ -213,8 +213,8 @@ export class KafkaConnection implements KafkaCaller {
 
   #release(frame: Uint8Array): void {
     this.#pendingBytes -= frame.length
-    this.#countedBytes -= countedBytes(frame)
-    if (!this.#isMuted) this.#stream.requestBytes.free(countedBytes(frame))
+    this.#chargedBytes -= chargedBytes(frame)
+    if (!this.#isMuted) this.#stream.requestBytes.free(chargedBytes(frame))
   }
 
   /** A connection with a request in flight is not idle; one whose client does not read responses is. */
@@ -241,6 +241,6 @@ function isProduce(frame: Uint8Array): boolean {
   return frame[0] === 0 && frame[1] === 0
 }
 
-function countedBytes(frame: Uint8Array): number {
+function chargedBytes(frame: Uint8Array): number {
   return isProduce(frame) || frame.length >= CHARGED_REQUEST_MIN_BYTES ? frame.length : 0
 }

@@ -32,7 +32,7 @@ import {
 } from './policy.ts'
 import { SECURITY_POLICIES } from './security-policies.ts'
 
-const TOPICS: readonly Policy[] = [
+const TOPIC_POLICIES: readonly Policy[] = [
   authorizeTopics(createTopicsApi, ACTIONS.createTopic, ({ name }, error) => ({ name, ...error })),
   policy(createPartitionsApi, ACTIONS.alterTopic, async ({ request, check, serve }) => {
     const [topics, denied] = splitAuthorized(
@@ -59,7 +59,7 @@ const TOPICS: readonly Policy[] = [
   })),
 ]
 
-const CONFIGS: readonly Policy[] = [
+const CONFIG_POLICIES: readonly Policy[] = [
   policy(describeConfigsApi, ACTIONS.describeConfigs, async ({ request, check, serve }) => {
     const [resources, denied] = splitResources(request.resources, check)
     const { results = [] } = await serve({ resources })
@@ -74,7 +74,7 @@ const CONFIGS: readonly Policy[] = [
   ),
 ]
 
-const CLUSTER: readonly Policy[] = [
+const CLUSTER_POLICIES: readonly Policy[] = [
   // DescribeCluster needs no permission, since every client needs the broker list.
   policy(describeClusterApi, ACTIONS.anyone, async ({ permissions, serve }) => {
     const served = await serve()
@@ -105,7 +105,12 @@ const CLUSTER: readonly Policy[] = [
   })),
 ]
 
-export const ADMIN_POLICIES: readonly Policy[] = [...TOPICS, ...CONFIGS, ...CLUSTER, ...SECURITY_POLICIES]
+export const ADMIN_POLICIES: readonly Policy[] = [
+  ...TOPIC_POLICIES,
+  ...CONFIG_POLICIES,
+  ...CLUSTER_POLICIES,
+  ...SECURITY_POLICIES,
+]
 
 /** Every resource type other than topic is authorized as the cluster. */
 function splitResources<Entry extends NamedResource>(

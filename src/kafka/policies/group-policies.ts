@@ -27,7 +27,7 @@ type Offsets = NonNullable<ResponseOf<Fetch>['topics']>
 
 const NO_NODE = { nodeId: -1, port: -1 } as const
 
-const MEMBERS: readonly Policy[] = [
+const MEMBER_POLICIES: readonly Policy[] = [
   policy(
     findCoordinatorApi,
     ACTIONS.findCoordinator,
@@ -56,7 +56,7 @@ const MEMBERS: readonly Policy[] = [
   }),
 ]
 
-const OFFSETS: readonly Policy[] = [
+const OFFSET_POLICIES: readonly Policy[] = [
   policy(offsetFetchApi, ACTIONS.fetchOffsets, checkOffsetFetch),
   policy(offsetCommitApi, ACTIONS.consumeInGroup, async ({ request, check, permissions, serve }) => {
     const denial = check(request.groupId)
@@ -83,7 +83,7 @@ const OFFSETS: readonly Policy[] = [
   }),
 ]
 
-const ADMINISTRATION: readonly Policy[] = [
+const GROUP_ADMIN_POLICIES: readonly Policy[] = [
   policy(listGroupsApi, ACTIONS.anyone, async ({ permissions, serve }) => {
     const served = await serve()
     return {
@@ -123,7 +123,11 @@ const ADMINISTRATION: readonly Policy[] = [
   }),
 ]
 
-export const GROUP_POLICIES: readonly Policy[] = [...MEMBERS, ...OFFSETS, ...ADMINISTRATION]
+export const GROUP_POLICIES: readonly Policy[] = [
+  ...MEMBER_POLICIES,
+  ...OFFSET_POLICIES,
+  ...GROUP_ADMIN_POLICIES,
+]
 
 function checkDescribable(permissions: Permissions, topics: readonly string[]): WireError | null {
   const hidden = topics.find((name) => !permissions.mayDescribe(name))

@@ -150,7 +150,7 @@ function validateProposal({
   return (
     isrProblem(label, partition, isr) ??
     ineligibleMember(label, { brokers, partition, isr }) ??
-    syncProblem(label, { topic, partition, proposal })
+    checkSyncedFlag(label, { topic, partition, proposal })
   )
 }
 
@@ -193,7 +193,7 @@ function ineligibleMember(
  * Validates a proposal's `synced` flag (all committed records are fsynced); returns null if valid or unset. A correct leader
  * never fails this check, since it has applied the configs of this partition epoch.
  */
-function syncProblem(
+function checkSyncedFlag(
   label: string,
   { topic, partition, proposal }: Omit<ValidProposal, 'sender'>,
 ): Rejection | null {

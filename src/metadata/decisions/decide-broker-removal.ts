@@ -53,7 +53,8 @@ export function decideUnregisterBroker(
 ): Decision<BrokerChanged> {
   const broker = registeredBroker(context.image, brokerId)
   const problem =
-    hostingProblem(context.image, brokerId) ?? runningProblem(broker, contactState(broker.incarnationId))
+    hostsReplicasError(context.image, brokerId) ??
+    stillRunningError(broker, contactState(broker.incarnationId))
   if (problem !== null) throw new VltavaError('INVALID_REQUEST', `Broker ${brokerId} ${problem}`)
   const cause = causeOf(context, 'operator', `an operator unregistered broker ${brokerId}`)
   return {
@@ -73,7 +74,7 @@ function registeredBroker({ brokers }: ClusterImage, brokerId: NodeId): BrokerIm
 }
 
 /** Returns an error if the broker may still be running: its process would exit on being unregistered. */
-function runningProblem({ fenced, url }: BrokerImage, contact: ContactState): string | null {
+function stillRunningError({ fenced, url }: BrokerImage, contact: ContactState): string | null {
   if (!fenced) return 'is not fenced. Stop it first; the controller notices within broker.session.timeout.ms.'
   if (contact === 'silent') return null
   return contact === 'heard'
@@ -83,7 +84,7 @@ function runningProblem({ fenced, url }: BrokerImage, contact: ContactState): st
 }
 
 /** Returns an error if the broker still hosts replicas, which could never catch up once it is unregistered. */
-function hostingProblem(image: ClusterImage, brokerId: NodeId): string | null {
+function hostsReplicasError(image: ClusterImage, brokerId: NodeId): string | null {
   let replicas = 0
   let first: string | null = null
   for (const { topic, partition } of partitionsOf(image)) {

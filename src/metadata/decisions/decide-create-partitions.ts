@@ -54,7 +54,9 @@ export function decideCreatePartitions(
         replicasCount,
         replicationFactor,
       })
-    : placeNewPartitions(image, { partitions, replicasCount, first }, random).slice(existing)
+    : placeNewPartitions(image, { partitions, replicasCount, firstPartitionReplicas: first }, random).slice(
+        existing,
+      )
   checkBrokerLoad(context, placed)
   const cause = causeOf(
     context,

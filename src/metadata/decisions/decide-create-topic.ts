@@ -51,11 +51,14 @@ export interface PlacementContext extends DecisionContext {
  */
 export function decideCreateTopic(context: PlacementContext, request: CreateTopic): Decision<TopicCreated> {
   checkTopicName(request.name)
-  return decideNamedTopic(context, request)
+  return createWithoutNameCheck(context, request)
 }
 
 /** Like `decideCreateTopic`, without validating the name; used for internal topics. */
-export function decideNamedTopic(context: PlacementContext, request: CreateTopic): Decision<TopicCreated> {
+export function createWithoutNameCheck(
+  context: PlacementContext,
+  request: CreateTopic,
+): Decision<TopicCreated> {
   const { image, random } = context
   const { name } = request
   if (image.topicIds.has(name)) {
@@ -75,7 +78,7 @@ export function decideNamedTopic(context: PlacementContext, request: CreateTopic
   const replicasCount = replicationFactor + observersCount
   const placed = assignments
     ? checkedAssignments(image, assignments, { partitions, replicasCount, replicationFactor })
-    : placeNewPartitions(image, { partitions, replicasCount, first: null }, random)
+    : placeNewPartitions(image, { partitions, replicasCount, firstPartitionReplicas: null }, random)
   checkBrokerLoad(context, placed)
   const topicId = newTopicId(image, random)
   const cause = causeOf(context, 'topic-created', `topic ${name} was created`)

@@ -100,7 +100,7 @@ export function decidePreferredLeaders(context: DecisionContext, health: BrokerH
     for (const partition of topic.partitions) {
       const preferred = votersOf(partition)[0]!
       if (partition.leader === null || !mayLead(context.image, { topic, partition }, preferred)) continue
-      if (wouldHandOver(preferred, { partition, health })) continue
+      if (wouldLoseLeadership(preferred, { partition, health })) continue
       const record = changeRecord({ topic, partition, cause }, { ...partition, leader: preferred })
       if (record !== null) records.push(record)
     }
@@ -112,13 +112,13 @@ export function decidePreferredLeaders(context: DecisionContext, health: BrokerH
  * Whether the preferred replica would lose leadership again, because its disk is full or it cannot reach a replica that the
  * current leader can.
  */
-function wouldHandOver(
+function wouldLoseLeadership(
   preferred: NodeId,
   { partition, health }: { readonly partition: PartitionImage; readonly health: BrokerHealth },
 ): boolean {
   const isCutOffFrom = (voter: NodeId): boolean =>
-    health.isLinkLost(preferred, voter) && !health.isLinkLost(partition.leader!, voter)
-  return health.isFull(preferred) || votersOf(partition).some(isCutOffFrom)
+    health.bothReportUnreachable(preferred, voter) && !health.bothReportUnreachable(partition.leader!, voter)
+  return health.isDiskFull(preferred) || votersOf(partition).some(isCutOffFrom)
 }
 
 /** Whether some partition is led by another broker although its preferred replica is active (but possibly not in sync). */
@@ -147,7 +147,7 @@ function elect(
   const problem = electionProblem(context.image, target, wanted)
   if (problem !== null) {
     const code = isPreferred ? 'PREFERRED_LEADER_NOT_AVAILABLE' : 'ELIGIBLE_LEADERS_NOT_AVAILABLE'
-    return { error: { code, detail: `${describe(target)}: broker ${wanted} ${problem}` } }
+    return { error: { code, detail: `${describePartition(target)}: broker ${wanted} ${problem}` } }
   }
   const cause = causeOf(
     context,
@@ -167,7 +167,7 @@ function electUncleanly(
 ): ElectionOutcome {
   const { partition } = target
   const reject = (code: ErrorName, problem: string): ElectionOutcome => ({
-    error: { code, detail: `${describe(target)}: ${problem}` },
+    error: { code, detail: `${describePartition(target)}: ${problem}` },
   })
   if (partition.leader !== null) {
     const problem = `broker ${partition.leader} leads; an unclean election is only for a partition without a leader.`
@@ -227,7 +227,7 @@ function electionProblem(
     : 'is not in the ISR; wait until it has caught up.'
 }
 
-function describe({ topic, partition }: PartitionTarget): string {
+function describePartition({ topic, partition }: PartitionTarget): string {
   const { isr, elr } = partition
   return `${topic.name}/${partition.partition} (ISR [${isr.join(', ')}], ELR [${elr.join(', ')}])`
 }

@@ -69,13 +69,13 @@ function handOver(context: DecisionContext, handover: HandoverContext): Metadata
   const { leader, isr } = partition
   if (leader === null) return null
   const voters = votersOf(partition)
-  const isFull = health.isFull(leader)
-  const lost = voters.filter((brokerId) => health.isLinkLost(leader, brokerId))
+  const isFull = health.isDiskFull(leader)
+  const lost = voters.filter((brokerId) => health.bothReportUnreachable(leader, brokerId))
   if (!isFull && lost.length === 0) return null
   const brokers = brokerView(context.image)
   const alive = voters.filter(brokers.mayLead)
   const minIsr = minIsrOf(partition)
-  const usable = alive.filter((brokerId) => !health.isFull(brokerId) && !lost.includes(brokerId))
+  const usable = alive.filter((brokerId) => !health.isDiskFull(brokerId) && !lost.includes(brokerId))
   if (!isFull && usable.length >= minIsr) return null
   const successor = bestSuccessor(alive, handover)
   if (successor === null || successor.reachable.length < minIsr) return null
@@ -106,13 +106,14 @@ function handOver(context: DecisionContext, handover: HandoverContext): Metadata
 function bestSuccessor(alive: readonly NodeId[], { target, health }: HandoverContext): Candidate | null {
   const { partition } = target
   const leader = partition.leader!
-  const known = alive.filter((brokerId) => health.isKnown(brokerId) && !health.isFull(brokerId))
+  const known = alive.filter((brokerId) => health.hasReported(brokerId) && !health.isDiskFull(brokerId))
   let best: Candidate | null = null
   for (const brokerId of known) {
     if (brokerId === leader || !isEligible(partition, brokerId)) continue
     // Skip a candidate if only one of it and the leader reports the other as unreachable: the candidate may have stalled.
-    if (health.isLinkSuspect(brokerId, leader) && !health.isLinkLost(brokerId, leader)) continue
-    const reachable = known.filter((other) => !health.isLinkSuspect(brokerId, other))
+    if (health.eitherReportsUnreachable(brokerId, leader) && !health.bothReportUnreachable(brokerId, leader))
+      continue
+    const reachable = known.filter((other) => !health.eitherReportsUnreachable(brokerId, other))
     if (reachable.length > (best?.reachable.length ?? 0)) best = { brokerId, reachable }
   }
   return best

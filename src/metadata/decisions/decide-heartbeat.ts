@@ -57,9 +57,9 @@ export function decideHeartbeat(context: DecisionContext, heartbeat: Heartbeat):
     !broker.shuttingDown &&
     heartbeat.metadataOffset >= broker.brokerEpoch
   const serves = unfences || !broker.fenced
-  const changes = addressChanges(context, broker, heartbeat)
+  const changes = kafkaAddressRecords(context, broker, heartbeat)
   if (heartbeat.metadataVersion !== broker.metadataVersion) {
-    changes.push(versionRecord(context, broker, heartbeat))
+    changes.push(metadataVersionRecord(context, broker, heartbeat))
   }
   if (unfences) changes.push(fencingRecord(broker, { fenced: false, cause: caughtUpCause(context, broker) }))
   // Ignore the failed logs that a fenced broker reports: it reports them all again when it asks to be unfenced.
@@ -102,7 +102,7 @@ function fencingRecord(
 }
 
 /** Records the metadata version of a broker that registered with an older controller, which did not store it. */
-function versionRecord(
+function metadataVersionRecord(
   context: DecisionContext,
   broker: BrokerImage,
   { metadataVersion }: Heartbeat,
@@ -117,7 +117,7 @@ function versionRecord(
 /**
  * Records a changed Kafka listener address, once all nodes can read that record. Every heartbeat carries the address (ADR 32).
  */
-function addressChanges(
+function kafkaAddressRecords(
   context: DecisionContext,
   broker: BrokerImage,
   { kafkaAddress = null }: Heartbeat,

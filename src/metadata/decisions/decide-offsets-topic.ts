@@ -1,6 +1,6 @@
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
-import { type CreateTopic, decideNamedTopic, type PlacementContext } from './decide-create-topic.ts'
+import { type CreateTopic, createWithoutNameCheck, type PlacementContext } from './decide-create-topic.ts'
 import type { Decision } from './decision.ts'
 
 /** Small segments, because a new coordinator must replay the whole active segment, which is never compacted. */
@@ -19,7 +19,7 @@ export function decideOffsetsTopic(
   ]
   // Consumer groups cannot work without this topic, so it is exempt from the memory-based replica limit.
   const unlimited = { ...context, replicasMax: undefined }
-  const { records, response } = decideNamedTopic(unlimited, {
+  const { records, response } = createWithoutNameCheck(unlimited, {
     name: OFFSETS_TOPIC,
     partitions,
     replicationFactor,

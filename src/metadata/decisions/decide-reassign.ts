@@ -58,7 +58,7 @@ export function decideReassign(
   const records: MetadataRecord[] = []
   const partitions = request.map((wanted): PartitionReassigned => {
     const { topic: name, partition } = wanted
-    const outcome = reassign(context, { draft, load, wanted })
+    const outcome = reassign(context, { draft, replicaCounts: load, wanted })
     if (outcome === null) return { topic: name, partition, error: null }
     if ('code' in outcome) return { topic: name, partition, error: outcome }
     const before = draft.partition(outcome)!.replicas
@@ -75,13 +75,13 @@ export function decideReassign(
 
 interface ReassignStep {
   readonly draft: ImageDraft
-  readonly load: ReadonlyMap<NodeId, number>
+  readonly replicaCounts: ReadonlyMap<NodeId, number>
   readonly wanted: ReassignPartition
 }
 
 function reassign(
   context: DecisionContext,
-  { draft, load, wanted }: ReassignStep,
+  { draft, replicaCounts: load, wanted }: ReassignStep,
 ): ReassignmentError | PartitionChanged | null {
   const topicId = draft.topicIdOf(wanted.topic)
   const topic = topicId === undefined ? undefined : draft.topic(topicId)
@@ -179,7 +179,10 @@ function cancelReassignment(
 
 function assignmentProblem(
   context: DecisionContext,
-  wanted: PartitionTarget & { readonly replicas: readonly NodeId[]; readonly load: ReassignStep['load'] },
+  wanted: PartitionTarget & {
+    readonly replicas: readonly NodeId[]
+    readonly load: ReassignStep['replicaCounts']
+  },
 ): string | null {
   const { topic, partition, replicas, load } = wanted
   const shown = `[${replicas.join(', ')}]`
@@ -210,7 +213,7 @@ function brokerProblem(
   replica: {
     readonly brokerId: NodeId
     readonly partition: PartitionImage
-    readonly load: ReassignStep['load']
+    readonly load: ReassignStep['replicaCounts']
   },
 ): string | null {
   const { brokerId, partition, load } = replica

@@ -63,7 +63,7 @@ export function decideRegisterBroker(
   }
   const brokerEpoch: BrokerEpoch = context.nextOffset as number
   const trust = assessLogs(registered, request)
-  const detail = `broker ${brokerId} registered: ${trust === 'none' ? untrustedReason(registered, request) : 'it continues'}`
+  const detail = `broker ${brokerId} registered: ${trust === 'none' ? possibleDataLossReason(registered, request) : 'it continues'}`
   const records: MetadataRecord[] = [
     {
       type: 'broker-registered',
@@ -85,9 +85,9 @@ export function decideRegisterBroker(
  * Which of the broker's logs are known to have every record it acknowledged: all, none, or only those of partitions
  * with the `synced` flag, whose committed records are all fsynced.
  */
-type LogTrust = 'all' | 'synced' | 'none'
+type IntactLogs = 'all' | 'synced' | 'none'
 
-function assessLogs(registered: BrokerImage | undefined, request: RegisterBroker): LogTrust {
+function assessLogs(registered: BrokerImage | undefined, request: RegisterBroker): IntactLogs {
   if (registered === undefined || !hasAcknowledgedData(registered, request)) return 'none'
   // With flush.messages > 1, only a clean shutdown guarantees that acknowledged records were fsynced.
   return request.cleanShutdown ? 'all' : 'synced'
@@ -111,7 +111,7 @@ function hasAcknowledgedData(registered: BrokerImage, request: RegisterBroker): 
   return request.cleanShutdown && previousBrokerEpoch === registered.brokerEpoch
 }
 
-function untrustedReason(registered: BrokerImage | undefined, request: RegisterBroker): string {
+function possibleDataLossReason(registered: BrokerImage | undefined, request: RegisterBroker): string {
   if (registered === undefined) return 'it is new'
   if (request.directoryId !== registered.directoryId) {
     return `its data directory is ${request.directoryId}, the last run had ${registered.directoryId}`
@@ -129,7 +129,7 @@ function removeFromIsrs(
     brokerId,
     trust,
     detail,
-  }: { readonly brokerId: NodeId; readonly trust: LogTrust; readonly detail: string },
+  }: { readonly brokerId: NodeId; readonly trust: IntactLogs; readonly detail: string },
 ): MetadataRecord[] {
   const unsynced = `${detail}, but its last run did not stop cleanly, and flush.messages is above 1`
   const cause = causeOf(context, 'unclean-restart', trust === 'none' ? detail : unsynced)

@@ -3,7 +3,7 @@
 import type { DirectoryId, MetadataOffset, NodeId } from '../../model/ids.ts'
 import type { ClusterImage } from '../cluster-image.ts'
 import type { Cause, MetadataRecord } from '../metadata-records.ts'
-import type { NodesBelow } from '../readable-records.ts'
+import type { NodesBelowVersion } from '../readable-records.ts'
 
 export interface DecisionContext {
   /** The committed metadata plus every record proposed in this term. */
@@ -18,7 +18,7 @@ export interface DecisionContext {
    * Lists the nodes that do not support a metadata version, for commands that must check this themselves. readable-records.ts
    * downgrades the records of all other commands.
    */
-  readonly nodesBelow: NodesBelow
+  readonly nodesBelow: NodesBelowVersion
   /** Each broker's memory-based replica limit, if it has reported one in a heartbeat. */
   readonly replicasMax?: ReadonlyMap<NodeId, number> | undefined
 }

@@ -3,7 +3,7 @@
 import type { Random } from '../../base/random.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { type BrokerImage, type ClusterImage, isActive, mayTakeReplicas } from '../cluster-image.ts'
-import { buildRing, type PlacementStart, placeReplicas, recoverStart } from './placement.ts'
+import { buildRing, inferRoundRobinStart, type PlacementStart, placeReplicas } from './placement.ts'
 
 export interface NewPartitions {
   /** The topic's total number of partitions, including existing ones. */
@@ -11,20 +11,20 @@ export interface NewPartitions {
   /** Replicas per partition, including observers. Requires this many uncordoned brokers, at least one of them active. */
   readonly replicasCount: number
   /** The replicas of partition 0, whose placement pattern is continued; null for a new topic. */
-  readonly first: readonly NodeId[] | null
+  readonly firstPartitionReplicas: readonly NodeId[] | null
 }
 
 /** Returns each partition's replica list. The first replica is the preferred leader, which may be a fenced broker. */
 export function placeNewPartitions(
   image: ClusterImage,
-  { partitions, replicasCount, first }: NewPartitions,
+  { partitions, replicasCount, firstPartitionReplicas: first }: NewPartitions,
   random: Random,
 ): readonly (readonly NodeId[])[] {
   const all = [...image.brokers.values()].filter(mayTakeReplicas)
   const alive = all.filter(isActive)
   const isEnough = alive.length >= replicasCount
   const brokers = isEnough ? alive : all
-  const start = first === null ? null : recoverStart(first, brokers)
+  const start = first === null ? null : inferRoundRobinStart(first, brokers)
   return isEnough
     ? placeReplicas({ brokers, partitions, replicationFactor: replicasCount, start }, random)
     : placeOnAllAlive({ brokers, partitions, replicasCount, start }, random)
@@ -35,7 +35,7 @@ export function placeNewPartitions(
  * then the least loaded broker. Preferred leadership is spread over all brokers, including inactive ones.
  */
 function placeOnAllAlive(
-  plan: Omit<NewPartitions, 'first'> & {
+  plan: Omit<NewPartitions, 'firstPartitionReplicas'> & {
     readonly brokers: readonly BrokerImage[]
     readonly start: PlacementStart | null
   },

@@ -39,7 +39,7 @@ export interface BrokerRing {
  * Derives the round-robin start from partition 0's replicas, so that added partitions continue the pattern; null if those brokers
  * are no longer available.
  */
-export function recoverStart(
+export function inferRoundRobinStart(
   replicas: readonly NodeId[],
   brokers: readonly PlacementBroker[],
 ): PlacementStart | null {
@@ -133,7 +133,14 @@ function replicaPositions(
   while (positions.length < plan.replicationFactor) {
     const isRackLeft = positions.length < rackSizes.length
     const fewest = isRackLeft ? 0 : Math.min(...used.filter((replicas, rack) => replicas < rackSizes[rack]!))
-    skip = nextCandidate(first, { skip, isTaken, racks, used, fewest, loads: plan.loads })
+    skip = nextCandidate(first, {
+      skip,
+      isTaken,
+      racks,
+      replicasPerRack: used,
+      minReplicasPerRack: fewest,
+      loads: plan.loads,
+    })
     take((first + 1 + skip) % racks.length)
     skip++
   }
@@ -146,8 +153,8 @@ interface CandidateSearch {
   readonly isTaken: Uint8Array
   readonly racks: readonly number[]
   /** How many of the partition's replicas each rack already has. Only the racks with the fewest may take the next one. */
-  readonly used: readonly number[]
-  readonly fewest: number
+  readonly replicasPerRack: readonly number[]
+  readonly minReplicasPerRack: number
   readonly loads: readonly number[] | null
 }
 
@@ -157,7 +164,7 @@ interface CandidateSearch {
  */
 function nextCandidate(
   first: number,
-  { skip: start, isTaken, racks, used, fewest, loads }: CandidateSearch,
+  { skip: start, isTaken, racks, replicasPerRack: used, minReplicasPerRack: fewest, loads }: CandidateSearch,
 ): number {
   const size = racks.length
   let best = -1

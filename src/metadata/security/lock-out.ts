@@ -5,7 +5,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { PrincipalIndex } from '../../model/principal-matching.ts'
 import type { AccessContext } from './access-decision.ts'
 
-const REMEDY = 'First allow another principal to alter the cluster, or name one in super.users.'
+const LOCK_OUT_HINT = 'First allow another principal to alter the cluster, or name one in super.users.'
 
 /** @throws VltavaError POLICY_VIOLATION */
 export function checkAdministratorRemains(
@@ -25,7 +25,7 @@ export function checkAdministratorRemains(
   if (administrators(before).length === 0 || administrators(after).length > 0) return
   throw new VltavaError(
     'POLICY_VIOLATION',
-    `After this change no user could change the rules again. ${REMEDY}`,
+    `After this change no user could change the rules again. ${LOCK_OUT_HINT}`,
   )
 }
 
@@ -37,7 +37,7 @@ export function checkNotLastAdministrator({ image, authorizer }: AccessContext, 
   if (all.length === 0 || all.some(isOther)) return
   throw new VltavaError(
     'POLICY_VIOLATION',
-    `Only user ${JSON.stringify(name)} may change users and rules, so it cannot be deleted. ${REMEDY}`,
+    `Only user ${JSON.stringify(name)} may change users and rules, so it cannot be deleted. ${LOCK_OUT_HINT}`,
   )
 }
 

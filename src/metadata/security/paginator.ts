@@ -18,7 +18,7 @@ export class Paginator {
     const keys = this.#sortedKeys.get(map) ?? [...map.keys()].sort()
     this.#sortedKeys.set(map, keys)
     const entries: Value[] = []
-    let at = after === null ? 0 : firstAbove(keys, after)
+    let at = after === null ? 0 : indexAfterKey(keys, after)
     for (; at < keys.length && entries.length < ACCESS_PAGE_MAX; at++) {
       const value = map.get(keys[at]!)!
       if (matches(value)) entries.push(value)
@@ -27,7 +27,7 @@ export class Paginator {
   }
 }
 
-function firstAbove(keys: readonly string[], key: string): number {
+function indexAfterKey(keys: readonly string[], key: string): number {
   let low = 0
   for (let high = keys.length; low < high; ) {
     const middle = (low + high) >>> 1

@@ -48,7 +48,7 @@ export interface SettingsUpdate {
 type DynamicConfigs = ReadonlyMap<NodeId | null, ReadonlyMap<string, string>>
 
 const NO_UPDATE: SettingsUpdate = { changed: [], ignored: [] }
-const HIDDEN = '(hidden)'
+const MASKED_VALUE = '(hidden)'
 
 /** A node's effective settings. Precedence: per-node dynamic config, cluster-wide dynamic config, static setting. */
 export class CurrentSettings {
@@ -68,7 +68,7 @@ export class CurrentSettings {
     const values: Readonly<Record<string, number | string | null>> = { ...integers, ...texts }
     const value = values[name] ?? null
     return {
-      value: name === 'cluster.secret' && value !== null ? HIDDEN : value,
+      value: name === 'cluster.secret' && value !== null ? MASKED_VALUE : value,
       source: named.has(name) ? 'node' : 'default',
     }
   }

@@ -440,7 +440,7 @@ export type IntegerSettingName = SettingNameOf<IntegerSetting>
 export type TextSettingName = SettingNameOf<TextSetting>
 export type DynamicSettingName = SettingNameOf<{ readonly isLive: true }>
 
-type FieldOf<Name extends NodeSettingName, Part extends string> = Table[Name] extends {
+type ComponentFieldName<Name extends NodeSettingName, Part extends string> = Table[Name] extends {
   readonly usedAs: `${Part}.${infer Field}`
 }
   ? Field
@@ -448,7 +448,9 @@ type FieldOf<Name extends NodeSettingName, Part extends string> = Table[Name] ex
 
 /** One component's settings, keyed by the field names that it uses. Times are in milliseconds; null means no limit. */
 export type SettingsOf<Part extends string> = {
-  readonly [Name in NodeSettingName as FieldOf<Name, Part>]: Table[Name] extends { readonly noLimit: number }
+  readonly [Name in NodeSettingName as ComponentFieldName<Name, Part>]: Table[Name] extends {
+    readonly noLimit: number
+  }
     ? number | null
     : number
 }

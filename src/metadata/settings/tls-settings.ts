@@ -1,16 +1,16 @@
 // TLS settings; part of the table in node-settings.ts. PEM files use librdkafka's names, since Kafka brokers only have key
 // stores.
 
-const file = (doc: string) => ({ type: 'text', fallback: null, doc, clusterWide: false }) as const
+const filePathSetting = (doc: string) => ({ type: 'text', fallback: null, doc, clusterWide: false }) as const
 
 export const TLS_SETTINGS = {
-  'ssl.certificate.location': file(
+  'ssl.certificate.location': filePathSetting(
     "A PEM file with the certificate of this node and its intermediates (Kafka's ssl.keystore.location with ssl.keystore.type=PEM). It turns TLS on for both ports. A change of the three files needs no restart.",
   ),
-  'ssl.key.location': file(
+  'ssl.key.location': filePathSetting(
     'A PEM file with the private key, without a passphrase. It may be the file of the certificate.',
   ),
-  'ssl.ca.location': file(
+  'ssl.ca.location': filePathSetting(
     "A PEM file with the root or intermediate CAs that sign other nodes and clients (Kafka's ssl.truststore.location). Without it, nodes trust the CAs of Node. The identity provider may have a certificate of either.",
   ),
   'ssl.client.auth': {

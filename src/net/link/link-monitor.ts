@@ -26,26 +26,26 @@ export interface LinkMonitorOptions {
 
 export class LinkMonitor {
   readonly #options: LinkMonitorOptions
-  readonly #download = new TransferWindow()
-  readonly #upload = new TransferWindow()
+  readonly #downloadWindow = new TransferWindow()
+  readonly #uploadWindow = new TransferWindow()
   /** For each unanswered ping, by correlation id: the total bytes sent up to and including it. */
-  readonly #pings = new Map<number, number>()
+  readonly #sentBytesByPingId = new Map<number, number>()
   readonly #uploadWaiters = new Set<() => void>()
-  #downloads = 0
+  #largeFetchCount = 0
   #sentBytes = 0
   #confirmedBytes = 0
   #reportedBytes = 0
   #reportedAtMs = Number.NEGATIVE_INFINITY
-  #bytesAtMessage: number
+  #receivedBytesAtMessageEnd: number
   /** Received bytes other than responses. Notifications could arrive forever, so they do not count as progress. */
   #unrequestedBytes = 0
-  #bytesAtProgress: number
+  #receivedBytesAtLastProgress: number
   #polledAtMs = Number.NEGATIVE_INFINITY
   #downloadedAtMs = Number.NEGATIVE_INFINITY
 
   constructor(options: LinkMonitorOptions) {
     this.#options = options
-    this.#bytesAtMessage = this.#bytesAtProgress = options.receivedBytes()
+    this.#receivedBytesAtMessageEnd = this.#receivedBytesAtLastProgress = options.receivedBytes()
   }
 
   get sentBytes(): number {
@@ -62,7 +62,7 @@ export class LinkMonitor {
 
   /** Whether even the largest response would arrive within 500 ms, so that download progress need not be visible. */
   get isDownloadFast(): boolean {
-    return this.#download.bytes >= FAST_WINDOW_BYTES
+    return this.#downloadWindow.bytes >= FAST_WINDOW_BYTES
   }
 
   get isUploading(): boolean {
@@ -72,8 +72,11 @@ export class LinkMonitor {
   /** The `maxBytes` for the next fetch: the limit on incoming bytes in flight, divided among the large fetches. */
   get downloadShareBytes(): number {
     const { clock, receivedBytes } = this.#options
-    this.#download.transferred(receivedBytes(), clock.monotonicMs())
-    return Math.max(LARGE_TRANSFER_BYTES, Math.floor(this.#download.bytes / (this.#downloads + 1)))
+    this.#downloadWindow.transferred(receivedBytes(), clock.monotonicMs())
+    return Math.max(
+      LARGE_TRANSFER_BYTES,
+      Math.floor(this.#downloadWindow.bytes / (this.#largeFetchCount + 1)),
+    )
   }
 
   /**
@@ -81,20 +84,20 @@ export class LinkMonitor {
    * @returns a function to call when it completes
    */
   beginDownload(): () => void {
-    this.#downloads++
-    return () => void this.#downloads--
+    this.#largeFetchCount++
+    return () => void this.#largeFetchCount--
   }
 
   /** How many more bytes may be sent before earlier ones are confirmed. At 0 or less, wait for `onUploadCapacity`. */
   get uploadCapacityBytes(): number {
-    this.#upload.transferred(this.#confirmedBytes, this.#options.clock.monotonicMs())
-    return this.#upload.bytes - (this.#sentBytes - this.#confirmedBytes)
+    this.#uploadWindow.transferred(this.#confirmedBytes, this.#options.clock.monotonicMs())
+    return this.#uploadWindow.bytes - (this.#sentBytes - this.#confirmedBytes)
   }
 
   /** Calls back once, when more sent bytes are confirmed or the connection closes. */
   onUploadCapacity(callback: () => void): void {
     this.#uploadWaiters.add(callback)
-    this.#pingIfHalfFull()
+    this.#pingIfWindowHalfFull()
   }
 
   sent(bytes: number): void {
@@ -103,19 +106,20 @@ export class LinkMonitor {
 
   /** Called after sending record batches. Their response may be slow or never come, so a ping confirms their arrival. */
   payloadSent(): void {
-    this.#pingIfHalfFull()
+    this.#pingIfWindowHalfFull()
   }
 
   received(bytes: number, isRequested: boolean): void {
-    this.#bytesAtMessage = this.#options.receivedBytes()
+    this.#receivedBytesAtMessageEnd = this.#options.receivedBytes()
     if (!isRequested) this.#unrequestedBytes += bytes + FRAME_HEADER_BYTES
   }
 
   confirm(bytes: number): void {
     if (bytes <= this.#confirmedBytes) return
     this.#confirmedBytes = Math.min(bytes, this.#sentBytes)
-    if (this.#pings.size > 0) {
-      for (const [id, endBytes] of this.#pings) if (endBytes <= bytes) this.#pings.delete(id)
+    if (this.#sentBytesByPingId.size > 0) {
+      for (const [id, endBytes] of this.#sentBytesByPingId)
+        if (endBytes <= bytes) this.#sentBytesByPingId.delete(id)
     }
     if (this.#uploadWaiters.size > 0) this.wakeUploaders()
   }
@@ -123,11 +127,11 @@ export class LinkMonitor {
   /** Sends a ping. Its pong arrives after all data that either end has sent so far. */
   ping(): void {
     const id = this.#options.sendPing()
-    if (id !== null) this.#pings.set(id, this.#sentBytes)
+    if (id !== null) this.#sentBytesByPingId.set(id, this.#sentBytes)
   }
 
   pongReceived(correlationId: number): void {
-    this.confirm(this.#pings.get(correlationId) ?? 0)
+    this.confirm(this.#sentBytesByPingId.get(correlationId) ?? 0)
   }
 
   /**
@@ -137,10 +141,10 @@ export class LinkMonitor {
   progressReported(receivedBytes: number): boolean {
     if (receivedBytes <= Math.max(this.#confirmedBytes, this.#reportedBytes)) return false
     const nowMs = this.#options.clock.monotonicMs()
-    if (nowMs - this.#reportedAtMs > OBSERVATION_GAP_MAX_MS) this.#upload.drained()
+    if (nowMs - this.#reportedAtMs > OBSERVATION_GAP_MAX_MS) this.#uploadWindow.endSaturation()
     this.#reportedBytes = receivedBytes
     this.#reportedAtMs = nowMs
-    this.#upload.saturated(receivedBytes, nowMs)
+    this.#uploadWindow.recordSaturation(receivedBytes, nowMs)
     this.confirm(receivedBytes)
     return true
   }
@@ -152,12 +156,14 @@ export class LinkMonitor {
   poll(nowMs: number): number {
     const receivedBytes = this.#options.receivedBytes()
     const requestedBytes = receivedBytes - this.#unrequestedBytes
-    const hasProgressed = requestedBytes - this.#bytesAtProgress >= PROGRESS_BYTES
+    const hasProgressed = requestedBytes - this.#receivedBytesAtLastProgress >= PROGRESS_BYTES
     if (hasProgressed) this.#downloadedAtMs = this.#polledAtMs
-    if (hasProgressed || requestedBytes < this.#bytesAtProgress) this.#bytesAtProgress = requestedBytes
-    if (nowMs - this.#polledAtMs > OBSERVATION_GAP_MAX_MS) this.#download.drained()
-    if (receivedBytes - this.#bytesAtMessage >= PROGRESS_BYTES) this.#download.saturated(receivedBytes, nowMs)
-    else this.#download.drained()
+    if (hasProgressed || requestedBytes < this.#receivedBytesAtLastProgress)
+      this.#receivedBytesAtLastProgress = requestedBytes
+    if (nowMs - this.#polledAtMs > OBSERVATION_GAP_MAX_MS) this.#downloadWindow.endSaturation()
+    if (receivedBytes - this.#receivedBytesAtMessageEnd >= PROGRESS_BYTES)
+      this.#downloadWindow.recordSaturation(receivedBytes, nowMs)
+    else this.#downloadWindow.endSaturation()
     this.#polledAtMs = nowMs
     return this.#downloadedAtMs
   }
@@ -166,8 +172,8 @@ export class LinkMonitor {
    * Lowers the limits on bytes in flight after a request timeout, which may be the only sign that the network has slowed down.
    */
   timedOut(nowMs: number): void {
-    this.#download.reset(this.#options.receivedBytes(), nowMs)
-    this.#upload.reset(this.#confirmedBytes, nowMs)
+    this.#downloadWindow.reset(this.#options.receivedBytes(), nowMs)
+    this.#uploadWindow.reset(this.#confirmedBytes, nowMs)
   }
 
   wakeUploaders(): void {
@@ -176,8 +182,11 @@ export class LinkMonitor {
     for (const callback of waiters) callback()
   }
 
-  #pingIfHalfFull(): void {
-    if (this.#pings.size === 0 && this.#sentBytes - this.#confirmedBytes >= this.#upload.bytes / 2)
+  #pingIfWindowHalfFull(): void {
+    if (
+      this.#sentBytesByPingId.size === 0 &&
+      this.#sentBytes - this.#confirmedBytes >= this.#uploadWindow.bytes / 2
+    )
       this.ping()
   }
 }

@@ -23,7 +23,7 @@ export class TransferWindow {
   #sampleStartBytes = 0
   #sampleMinMs = STARTUP_SAMPLE_MS
   /** When the network became the bottleneck; null while it is not. */
-  #saturated: { readonly sinceMs: number; readonly totalBytes: number } | null = null
+  #saturationStart: { readonly sinceMs: number; readonly totalBytes: number } | null = null
 
   get bytes(): number {
     return this.#bytes
@@ -38,18 +38,18 @@ export class TransferWindow {
   }
 
   /** Called while a message is partly transferred. If that lasts for SAMPLE_MS, the measured rate is the network's capacity. */
-  saturated(totalBytes: number, nowMs: number): void {
-    this.#saturated ??= { sinceMs: nowMs, totalBytes }
-    const elapsedMs = nowMs - this.#saturated.sinceMs
+  recordSaturation(totalBytes: number, nowMs: number): void {
+    this.#saturationStart ??= { sinceMs: nowMs, totalBytes }
+    const elapsedMs = nowMs - this.#saturationStart.sinceMs
     if (elapsedMs < SAMPLE_MS) return
     this.#sampleMinMs = SAMPLE_MS
-    this.#bytes = Math.max(MIN_BYTES, windowAtRate(totalBytes - this.#saturated.totalBytes, elapsedMs))
-    this.#saturated = { sinceMs: nowMs, totalBytes }
+    this.#bytes = Math.max(MIN_BYTES, windowAtRate(totalBytes - this.#saturationStart.totalBytes, elapsedMs))
+    this.#saturationStart = { sinceMs: nowMs, totalBytes }
     this.#startSample(totalBytes, nowMs)
   }
 
-  drained(): void {
-    this.#saturated = null
+  endSaturation(): void {
+    this.#saturationStart = null
   }
 
   reset(totalBytes: number, nowMs: number): void {

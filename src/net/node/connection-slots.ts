@@ -15,7 +15,7 @@ export class ConnectionSlots {
   /** Sockets that have not completed the handshake, oldest first; includes plain HTTP ones. */
   readonly #pendingHandshakes = new Set<Socket>()
   readonly #sockets = new Set<Socket>()
-  #clients = 0
+  #clientCount = 0
 
   constructor(options: ConnectionSlotsOptions) {
     this.#options = options
@@ -24,7 +24,7 @@ export class ConnectionSlots {
   get memory(): MemoryUse {
     const { total, forPeers } = this.#options
     return {
-      usedBytes: this.#clients * ITEM_BYTES.connection,
+      usedBytes: this.#clientCount * ITEM_BYTES.connection,
       limitBytes: (total - forPeers) * ITEM_BYTES.connection,
     }
   }
@@ -52,9 +52,9 @@ export class ConnectionSlots {
    */
   admit(socket: Socket, caller: 'client' | 'peer'): boolean {
     if (caller === 'client') {
-      if (this.#clients >= this.#options.total - this.#options.forPeers) return false
-      this.#clients++
-      socket.once('close', () => this.#clients--)
+      if (this.#clientCount >= this.#options.total - this.#options.forPeers) return false
+      this.#clientCount++
+      socket.once('close', () => this.#clientCount--)
     }
     this.#pendingHandshakes.delete(socket)
     return true

@@ -14,7 +14,7 @@ export class FrameHeaderParser {
   #payloadBytes = 0
   #remainingBytes = 0
   #messageBytes = 0
-  #messages = 0
+  #messageCount = 0
 
   /** The size of the incomplete message according to its frame headers so far; 0 between messages. */
   get unfinishedBytes(): number {
@@ -31,7 +31,7 @@ export class FrameHeaderParser {
   }
 
   get messages(): number {
-    return this.#messages
+    return this.#messageCount
   }
 
   read(chunk: Uint8Array, end: number = chunk.length): void {
@@ -60,7 +60,7 @@ export class FrameHeaderParser {
   #frameEnded(): void {
     if (this.#isControl || (this.#header[0]! & IS_FINAL) === 0) return
     this.#messageBytes = 0
-    this.#messages++
+    this.#messageCount++
   }
 }
 

@@ -12,7 +12,7 @@ const SCRATCH_BYTES = 16 * 1024
 export class FrameReadBuffers {
   readonly #scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
   /** The WebSocket frame header parser; null until the HTTP upgrade. */
-  #headers: FrameHeaderParser | null = null
+  #headerParser: FrameHeaderParser | null = null
   /** The partly received frame payload. The buffer is uninitialized, so it is passed on only when full. */
   #payload: Buffer | null = null
   #target: Buffer = this.#scratch
@@ -23,12 +23,12 @@ export class FrameReadBuffers {
 
   /** Called after the HTTP upgrade: the next read starts with a WebSocket frame. */
   beginFrames(): void {
-    this.#headers = new FrameHeaderParser()
+    this.#headerParser = new FrameHeaderParser()
   }
 
   /** Called after a read into `target`. @returns the bytes to forward; null while a payload is incomplete */
   take(readBytes: number): Buffer | null {
-    const headers = this.#headers
+    const headers = this.#headerParser
     headers?.read(this.#target, readBytes)
     const payload = this.#payload
     if (payload !== null) {
@@ -59,7 +59,7 @@ export class FrameReadBuffers {
   }
 }
 
-export function dialWith(
+export function connectWithReadBuffers(
   reads: FrameReadBuffers,
   address: { readonly host: string; readonly port: number },
 ): Socket {

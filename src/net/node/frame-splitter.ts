@@ -7,7 +7,7 @@ type Receiver = Pick<FrameHandlers, 'onFrame' | 'onBadSize'>
 /** Splits socket reads into size-prefixed frames. A frame within one read is a view of it; a longer one is copied once. */
 export class FrameSplitter {
   maxBytes: number
-  #partial: Buffer | null = null
+  #partialFrameStart: Buffer | null = null
   /** The buffer of an incomplete frame. Allocated only on the frame's second read, once the request memory limit allows it. */
   #frame: Buffer | null = null
   #filledBytes = 0
@@ -19,19 +19,19 @@ export class FrameSplitter {
 
   /** The full size of the partly received frame; 0 between frames. */
   get unfinishedBytes(): number {
-    if (this.#partial === null) return this.#frame?.length ?? 0
-    return this.#partial.length < SIZE_BYTES ? SIZE_BYTES : this.#partial.readInt32BE(0)
+    if (this.#partialFrameStart === null) return this.#frame?.length ?? 0
+    return this.#partialFrameStart.length < SIZE_BYTES ? SIZE_BYTES : this.#partialFrameStart.readInt32BE(0)
   }
 
   stop(): void {
     this.#isStopped = true
-    this.#partial = null
+    this.#partialFrameStart = null
     this.#frame = null
   }
 
   /** @returns whether a frame ended in this read. */
   push(read: Buffer, receiver: Receiver): boolean {
-    const bytes = this.#continueWith(read)
+    const bytes = this.#joinPartialFrame(read)
     let at = 0
     const frame = this.#frame
     if (frame !== null) {
@@ -48,7 +48,7 @@ export class FrameSplitter {
         this.stop()
         receiver.onBadSize(bytes.subarray(at), this.maxBytes)
       } else if (end > bytes.length) {
-        this.#partial = bytes.subarray(at)
+        this.#partialFrameStart = bytes.subarray(at)
         break
       } else {
         receiver.onFrame(bytes.subarray(at + SIZE_BYTES, end))
@@ -59,10 +59,10 @@ export class FrameSplitter {
   }
 
   /** Combines the buffered start of a frame with the next socket read. */
-  #continueWith(read: Buffer): Buffer {
-    const partial = this.#partial
+  #joinPartialFrame(read: Buffer): Buffer {
+    const partial = this.#partialFrameStart
     if (partial === null) return read
-    this.#partial = null
+    this.#partialFrameStart = null
     if (partial.length < SIZE_BYTES) return Buffer.concat([partial, read])
     this.#frame = Buffer.allocUnsafeSlow(partial.readInt32BE(0))
     this.#filledBytes = partial.copy(this.#frame, 0, SIZE_BYTES)

@@ -23,10 +23,10 @@ export class Keepalive {
   readonly #options: KeepaliveOptions
   #timer: Timer
   #aliveAtMs: number
-  #bytesAtTick = 0
-  #writtenAtTick = 0
-  #messages = 0
-  #controls = 0
+  #bytesReadAtTick = 0
+  #bytesWrittenAtTick = 0
+  #messagesSinceTick = 0
+  #controlFramesSinceTick = 0
   #controlBytes = 0
   /** Bytes received of the incomplete message; an estimate, since ws does not expose them. */
   #unfinishedBytes = 0
@@ -34,12 +34,12 @@ export class Keepalive {
   constructor(options: KeepaliveOptions) {
     this.#options = options
     this.#aliveAtMs = options.clock.monotonicMs()
-    this.#bytesAtTick = options.bytesRead()
+    this.#bytesReadAtTick = options.bytesRead()
     this.#timer = this.#nextTick()
   }
 
   messageReceived(): void {
-    this.#messages++
+    this.#messagesSinceTick++
   }
 
   /**
@@ -47,7 +47,7 @@ export class Keepalive {
    * @param bytes its size including the frame header
    */
   controlReceived(bytes: number): void {
-    this.#controls++
+    this.#controlFramesSinceTick++
     this.#controlBytes += bytes
   }
 
@@ -63,11 +63,11 @@ export class Keepalive {
     const { clock, bytesRead, bytesWritten, ping, onDead } = this.#options
     const nowMs = clock.monotonicMs()
     const bytes = bytesRead()
-    if (this.#isAlive(bytes - this.#bytesAtTick - this.#controlBytes)) this.#aliveAtMs = nowMs
-    const isQuiet = this.#messages === 0
-    this.#bytesAtTick = bytes
-    this.#messages = 0
-    this.#controls = 0
+    if (this.#isAlive(bytes - this.#bytesReadAtTick - this.#controlBytes)) this.#aliveAtMs = nowMs
+    const isQuiet = this.#messagesSinceTick === 0
+    this.#bytesReadAtTick = bytes
+    this.#messagesSinceTick = 0
+    this.#controlFramesSinceTick = 0
     this.#controlBytes = 0
     if (nowMs - this.#aliveAtMs >= KEEPALIVE_TIMEOUT_MS) {
       const silence = `${Math.round(nowMs - this.#aliveAtMs)} ms`
@@ -79,20 +79,20 @@ export class Keepalive {
       return
     }
     // The remote end's pings may be queued behind a long download, so it needs our pings to know that this end is alive.
-    if (isQuiet || bytesWritten?.() === this.#writtenAtTick) ping()
-    this.#writtenAtTick = bytesWritten?.() ?? 0
+    if (isQuiet || bytesWritten?.() === this.#bytesWrittenAtTick) ping()
+    this.#bytesWrittenAtTick = bytesWritten?.() ?? 0
     this.#timer = this.#nextTick()
   }
 
   /** @param dataBytes bytes received since the last tick, without pings and pongs */
   #isAlive(dataBytes: number): boolean {
-    if (this.#messages > 0) {
+    if (this.#messagesSinceTick > 0) {
       // A message has completed. Bytes of the next one in the same socket read (at most 64 KiB) go uncounted.
       this.#unfinishedBytes = 0
       return true
     }
     this.#unfinishedBytes += dataBytes
     if (this.#unfinishedBytes > 0) return dataBytes >= UNFINISHED_MESSAGE_PROGRESS_BYTES
-    return this.#controls > 0
+    return this.#controlFramesSinceTick > 0
   }
 }

@@ -8,7 +8,7 @@ import type { MemoryUse } from '../../model/memory-budgets.ts'
 /** Approximate size of the objects that Node allocates per queued write. */
 const WRITE_OVERHEAD_BYTES = 256
 /** On overflow, connections are closed until usage falls to this fraction of the limit, to keep such checks rare. */
-const SHRINK_TO = 0.75
+const SHRINK_TARGET_FRACTION = 0.75
 /** One response counts as at most this fraction of the limit; otherwise a very large one could never be sent. */
 const RESPONSE_FRACTION_MAX = 0.5
 
@@ -31,7 +31,7 @@ interface UnsentBytes {
 export class OutputBuffers {
   readonly #limitBytes: number
   readonly #warnings: Pick<RateLimitedLog, 'warn'>
-  readonly #queues = new Map<SendingSocket, UnsentBytes>()
+  readonly #unsentBySocket = new Map<SendingSocket, UnsentBytes>()
   #countedBytes = 0
 
   constructor(limitBytes: number, warnings: Pick<RateLimitedLog, 'warn'>) {
@@ -50,25 +50,25 @@ export class OutputBuffers {
    */
   add(socket: SendingSocket, parts: readonly { readonly length: number }[]): void {
     if (socket.destroyed) return
-    const queue = this.#queues.get(socket) ?? this.#open(socket)
+    const queue = this.#unsentBySocket.get(socket) ?? this.#trackSocket(socket)
     const bytes =
       WRITE_OVERHEAD_BYTES + Math.min(parts[0]?.length ?? 0, this.#limitBytes * RESPONSE_FRACTION_MAX)
     queue.countedBytes += bytes
     for (const { length } of parts) queue.totalBytes += length
     this.#countedBytes += bytes
-    if (this.#countedBytes > this.#limitBytes) this.#shrink()
+    if (this.#countedBytes > this.#limitBytes) this.#closeLargestBacklogs()
   }
 
-  #open(socket: SendingSocket): UnsentBytes {
+  #trackSocket(socket: SendingSocket): UnsentBytes {
     const queue = { countedBytes: 0, totalBytes: 0 }
-    this.#queues.set(socket, queue)
+    this.#unsentBySocket.set(socket, queue)
     socket.once('close', () => this.#remove(socket))
     return queue
   }
 
   #remove(socket: SendingSocket): void {
-    this.#countedBytes -= this.#queues.get(socket)?.countedBytes ?? 0
-    this.#queues.delete(socket)
+    this.#countedBytes -= this.#unsentBySocket.get(socket)?.countedBytes ?? 0
+    this.#unsentBySocket.delete(socket)
   }
 
   /**
@@ -77,7 +77,7 @@ export class OutputBuffers {
    */
   #subtractSent(): void {
     this.#countedBytes = 0
-    for (const [{ writableLength }, queue] of this.#queues) {
+    for (const [{ writableLength }, queue] of this.#unsentBySocket) {
       if (writableLength < queue.totalBytes) {
         queue.countedBytes = Math.ceil((queue.countedBytes * writableLength) / queue.totalBytes)
         queue.totalBytes = writableLength
@@ -86,13 +86,13 @@ export class OutputBuffers {
     }
   }
 
-  #shrink(): void {
+  #closeLargestBacklogs(): void {
     // Flush corked writes first; the kernel may accept them all.
-    for (const socket of this.#queues.keys()) socket.uncork()
+    for (const socket of this.#unsentBySocket.keys()) socket.uncork()
     this.#subtractSent()
-    const targetBytes = this.#limitBytes * SHRINK_TO
+    const targetBytes = this.#limitBytes * SHRINK_TARGET_FRACTION
     if (this.#countedBytes <= targetBytes) return
-    const largestFirst = [...this.#queues].toSorted(([, a], [, b]) => b.countedBytes - a.countedBytes)
+    const largestFirst = [...this.#unsentBySocket].toSorted(([, a], [, b]) => b.countedBytes - a.countedBytes)
     for (const [socket] of largestFirst) {
       if (this.#countedBytes <= targetBytes) return
       this.#warnings.warn('connection-output-overflow', {

@@ -36,8 +36,8 @@ export class RequestMemoryPool {
   readonly #clock: Clock
   readonly #maxBytes: number
   #bytes = 0
-  readonly #waiting = new Set<PooledReader>()
-  readonly #receivingSinceMs = new Map<PooledReader, number>()
+  readonly #readersAwaitingMemory = new Set<PooledReader>()
+  readonly #messageStartMsByReader = new Map<PooledReader, number>()
   #isTickScheduled = false
 
   constructor({ clock, maxBytes }: RequestMemoryOptions) {
@@ -69,28 +69,28 @@ export class RequestMemoryPool {
 
   free(bytes: number): void {
     this.#bytes -= bytes
-    for (const reader of this.#waiting) {
+    for (const reader of this.#readersAwaitingMemory) {
       if (this.isFull) return
-      this.#waiting.delete(reader)
+      this.#readersAwaitingMemory.delete(reader)
       reader.admit()
     }
   }
 
-  began(reader: PooledReader): void {
-    this.#receivingSinceMs.set(reader, this.#clock.monotonicMs())
+  messageStarted(reader: PooledReader): void {
+    this.#messageStartMsByReader.set(reader, this.#clock.monotonicMs())
   }
 
-  ended(reader: PooledReader): void {
-    this.#receivingSinceMs.delete(reader)
+  messageEnded(reader: PooledReader): void {
+    this.#messageStartMsByReader.delete(reader)
   }
 
   wait(reader: PooledReader): void {
-    this.#waiting.add(reader)
+    this.#readersAwaitingMemory.add(reader)
     this.#scheduleTick()
   }
 
   cancelWait(reader: PooledReader): void {
-    this.#waiting.delete(reader)
+    this.#readersAwaitingMemory.delete(reader)
   }
 
   #scheduleTick(): void {
@@ -98,14 +98,14 @@ export class RequestMemoryPool {
     this.#isTickScheduled = true
     setTimerAfterIo(this.#clock, PAUSED_KEEPALIVE_MS, () => {
       this.#isTickScheduled = false
-      for (const reader of this.#waiting) reader.source.sendKeepalive()
-      if (this.#waiting.size > 0) this.#abortSlowest()
-      if (this.#waiting.size > 0) this.#scheduleTick()
+      for (const reader of this.#readersAwaitingMemory) reader.source.sendKeepalive()
+      if (this.#readersAwaitingMemory.size > 0) this.#abortSlowest()
+      if (this.#readersAwaitingMemory.size > 0) this.#scheduleTick()
     })
   }
 
   #abortSlowest(): void {
-    const [first] = this.#receivingSinceMs
+    const [first] = this.#messageStartMsByReader
     if (first === undefined) return
     const [reader, sinceMs] = first
     if (this.#clock.monotonicMs() - sinceMs >= RECEIVE_MAX_MS) reader.source.abort()
@@ -117,8 +117,8 @@ export class PooledReader implements RequestBytes {
   readonly source: PausableSocket
   readonly #pool: RequestMemoryPool
   #receivingBytes = 0
-  #servedBytes = 0
-  #waitingBytes: number | null = null
+  #inProgressRequestBytes = 0
+  #bytesAwaitingMemory: number | null = null
   #isThrottled = false
 
   constructor(pool: RequestMemoryPool, source: PausableSocket) {
@@ -127,12 +127,12 @@ export class PooledReader implements RequestBytes {
   }
 
   hold(bytes: number): void {
-    this.#servedBytes += bytes
+    this.#inProgressRequestBytes += bytes
     this.#pool.hold(bytes)
   }
 
   free(bytes: number): void {
-    this.#servedBytes -= bytes
+    this.#inProgressRequestBytes -= bytes
     this.#pool.free(bytes)
   }
 
@@ -142,19 +142,19 @@ export class PooledReader implements RequestBytes {
    * @param hasMessageEnded whether a message ended since the last call
    */
   read(unfinishedBytes: number, hasMessageEnded: boolean): void {
-    if (this.#waitingBytes !== null) {
+    if (this.#bytesAwaitingMemory !== null) {
       // The socket is already paused, but delivered bytes that it had read before.
-      this.#waitingBytes = unfinishedBytes
+      this.#bytesAwaitingMemory = unfinishedBytes
       return
     }
-    if (hasMessageEnded) this.#receive(0)
-    const needsMemory = unfinishedBytes + this.#servedBytes > 0
+    if (hasMessageEnded) this.#setReceivingBytes(0)
+    const needsMemory = unfinishedBytes + this.#inProgressRequestBytes > 0
     if (this.#receivingBytes === 0 && needsMemory && (this.#pool.isFull || this.#isThrottled)) {
-      this.#waitingBytes = unfinishedBytes
+      this.#bytesAwaitingMemory = unfinishedBytes
       this.source.pause()
       if (!this.#isThrottled) this.#pool.wait(this)
     } else if (unfinishedBytes !== this.#receivingBytes) {
-      this.#receive(unfinishedBytes)
+      this.#setReceivingBytes(unfinishedBytes)
     }
   }
 
@@ -164,32 +164,32 @@ export class PooledReader implements RequestBytes {
     if (isThrottled) {
       this.#pool.cancelWait(this)
       if (this.#receivingBytes > 0) this.read(this.#receivingBytes, true)
-    } else if (this.#waitingBytes !== null) {
+    } else if (this.#bytesAwaitingMemory !== null) {
       if (this.#pool.isFull) this.#pool.wait(this)
       else this.admit()
     }
   }
 
   admit(): void {
-    const bytes = this.#waitingBytes ?? 0
-    this.#waitingBytes = null
-    this.#receive(bytes)
+    const bytes = this.#bytesAwaitingMemory ?? 0
+    this.#bytesAwaitingMemory = null
+    this.#setReceivingBytes(bytes)
     this.source.resume()
   }
 
   /** Called when the connection closes. Requests in progress keep their memory until they complete. */
   stop(): void {
     this.#pool.cancelWait(this)
-    if (this.#waitingBytes !== null) this.source.resume()
-    this.#waitingBytes = null
-    this.#receive(0)
+    if (this.#bytesAwaitingMemory !== null) this.source.resume()
+    this.#bytesAwaitingMemory = null
+    this.#setReceivingBytes(0)
   }
 
-  #receive(bytes: number): void {
+  #setReceivingBytes(bytes: number): void {
     const before = this.#receivingBytes
     this.#receivingBytes = bytes
-    if (before === 0 && bytes > 0) this.#pool.began(this)
-    if (before > 0 && bytes === 0) this.#pool.ended(this)
+    if (before === 0 && bytes > 0) this.#pool.messageStarted(this)
+    if (before > 0 && bytes === 0) this.#pool.messageEnded(this)
     if (bytes > before) this.#pool.hold(bytes - before)
     else if (bytes < before) this.#pool.free(before - bytes)
   }

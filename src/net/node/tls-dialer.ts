@@ -6,12 +6,12 @@ import { secureContextOptions } from './tls-credentials.ts'
 
 /** Opens TLS connections. Node verifies the chain and the host name before it sends any application data. */
 export class TlsDialer {
-  #parsed: { readonly from: TlsCredentials | undefined; readonly context: SecureContext } | null = null
+  #cachedContext: { readonly from: TlsCredentials | undefined; readonly context: SecureContext } | null = null
 
   /** @returns the TLS socket and the underlying TCP socket, since only the latter can be reset */
   dial({ host, port }: ServerUrl, credentials?: TlsCredentials): { socket: Socket; tcp: Socket } {
-    if (this.#parsed === null || this.#parsed.from !== credentials)
-      this.#parsed = {
+    if (this.#cachedContext === null || this.#cachedContext.from !== credentials)
+      this.#cachedContext = {
         from: credentials,
         context: createSecureContext(secureContextOptions(credentials ?? {})),
       }
@@ -21,7 +21,7 @@ export class TlsDialer {
     const socket = connect({
       socket: tcp,
       host: name,
-      secureContext: this.#parsed.context,
+      secureContext: this.#cachedContext.context,
       // RFC 6066 does not allow an IP address in SNI.
       ...(isIP(name) === 0 && credentials?.servername !== '' ? { servername: name } : {}),
       // NODE_TLS_REJECT_UNAUTHORIZED=0 affects only clients without TLS options, as in release 0.1.0.

@@ -42,7 +42,7 @@ export class TlsTerminator {
   /** This server never listens. It exists because a tls.Server verifies client certificates and a bare TLSSocket does not. */
   readonly #server: Server
   /** TLS handshakes in progress, keyed by address because a TLSSocket hides its TCP socket. Bounded by the connection limit. */
-  readonly #pending = new Map<string, PendingHandshake>()
+  readonly #pendingHandshakes = new Map<string, PendingHandshake>()
   #credentials: TlsCredentials
 
   constructor(options: TlsTerminatorOptions) {
@@ -74,19 +74,19 @@ export class TlsTerminator {
       this.#warn('timeout', remoteAddress, `no handshake within ${TLS_HANDSHAKE_TIMEOUT_MS} ms.`)
       tcp.destroy()
     })
-    this.#pending.set(addresses, { tcp, deadline })
+    this.#pendingHandshakes.set(addresses, { tcp, deadline })
     tcp.once('close', () => {
       deadline.cancel()
-      if (this.#pending.get(addresses)?.tcp === tcp) this.#pending.delete(addresses)
+      if (this.#pendingHandshakes.get(addresses)?.tcp === tcp) this.#pendingHandshakes.delete(addresses)
     })
-    tcp.once('readable', () => this.#begin(tcp))
+    tcp.once('readable', () => this.#beginHandshake(tcp))
   }
 
   close(): void {
-    for (const { tcp } of this.#pending.values()) tcp.destroy()
+    for (const { tcp } of this.#pendingHandshakes.values()) tcp.destroy()
   }
 
-  #begin(tcp: Socket): void {
+  #beginHandshake(tcp: Socket): void {
     const first = tcp.read() as Buffer | null
     if (first === null) {
       tcp.destroy()
@@ -139,12 +139,12 @@ export class TlsTerminator {
 
   #accepted(socket: Socket, tls: TlsInfo | null): void {
     const addresses = socketKey(socket)
-    const pending = this.#pending.get(addresses)
+    const pending = this.#pendingHandshakes.get(addresses)
     if (pending === undefined || pending.tcp.destroyed) {
       socket.destroy()
       return
     }
-    this.#pending.delete(addresses)
+    this.#pendingHandshakes.delete(addresses)
     pending.deadline.cancel()
     this.#options.onAccepted({ socket, tcp: pending.tcp, tls })
   }

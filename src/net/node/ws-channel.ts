@@ -61,18 +61,18 @@ export class WsChannel implements Channel, Liveness {
   readonly #outputBuffers: OutputBuffers | undefined
   readonly #frameHeaders = new FrameHeaderParser()
   /** Accounts for this connection's request memory; set only on the server side of client connections. */
-  #reader: PooledReader | null = null
+  #pooledReader: PooledReader | null = null
   #handlers: ChannelHandlers | null = null
   /** False once this end has closed; no more messages are delivered. */
   #isDelivering = true
   #messageMaxBytes = MESSAGE_MAX_BYTES
   #bytesSinceMessage = 0
-  #pongs = 0
+  #pongCount = 0
   readonly #clock: Clock
   readonly #pausedBy = { owner: false, memoryPool: false }
   #pausedTimer: Timer | null = null
   #closeTimer: Timer | null = null
-  #localReason: CloseReason | null = null
+  #localCloseReason: CloseReason | null = null
   #error: unknown
 
   constructor(options: WsChannelOptions) {
@@ -103,7 +103,7 @@ export class WsChannel implements Channel, Liveness {
     ws.on('message', (data, isBinary) => this.#received(data as Buffer, isBinary))
     ws.on('ping', (data) => this.#keepalive.controlReceived(controlHeaderBytes + data.length))
     ws.on('pong', (data) => {
-      this.#pongs++
+      this.#pongCount++
       this.#keepalive.controlReceived(controlHeaderBytes + data.length)
     })
     ws.on('error', (error) => {
@@ -111,7 +111,7 @@ export class WsChannel implements Channel, Liveness {
     })
     ws.on('close', (code, reason) => this.#closed(code, reason))
     // ws registered its listener first, so it has already emitted every message that this chunk completes.
-    if (this.#memoryPool !== undefined) socket.on('data', this.#watchReads)
+    if (this.#memoryPool !== undefined) socket.on('data', this.#trackPartialMessage)
     socket.on('drain', () => {
       if (this.#isDelivering) this.#handlers?.onDrain?.()
     })
@@ -135,7 +135,7 @@ export class WsChannel implements Channel, Liveness {
   }
 
   get pongs(): number {
-    return this.#pongs
+    return this.#pongCount
   }
 
   ping(): void {
@@ -143,13 +143,13 @@ export class WsChannel implements Channel, Liveness {
   }
 
   get requestBytes(): RequestBytes | undefined {
-    return this.#reader ?? undefined
+    return this.#pooledReader ?? undefined
   }
 
   admit(caller: 'client' | 'peer'): boolean {
     if (this.#admit?.(caller) === false) return false
     if (caller === 'client' && this.#memoryPool !== undefined) {
-      this.#reader = new PooledReader(this.#memoryPool, {
+      this.#pooledReader = new PooledReader(this.#memoryPool, {
         pause: () => this.#pause('memoryPool', true),
         resume: () => this.#pause('memoryPool', false),
         sendKeepalive: () => this.#sendKeepalive(),
@@ -169,7 +169,7 @@ export class WsChannel implements Channel, Liveness {
   setPaused(isPaused: boolean): void {
     if (isPaused === this.#pausedBy.owner || !this.#isDelivering) return
     this.#pause('owner', isPaused)
-    this.#reader?.setThrottled(isPaused)
+    this.#pooledReader?.setThrottled(isPaused)
     if (isPaused) this.#keepAliveWhilePaused()
     else this.#pausedTimer?.cancel()
   }
@@ -188,9 +188,9 @@ export class WsChannel implements Channel, Liveness {
   limitMessages(maxBytes: number): void {
     this.#messageMaxBytes = maxBytes
     this.#bytesSinceMessage = 0
-    this.#socket.off('data', this.#watchSize)
+    this.#socket.off('data', this.#enforceSizeLimit)
     // ws fixes maxPayload when the socket opens, so a lower limit is enforced here.
-    if (maxBytes < MESSAGE_MAX_BYTES) this.#socket.on('data', this.#watchSize)
+    if (maxBytes < MESSAGE_MAX_BYTES) this.#socket.on('data', this.#enforceSizeLimit)
   }
 
   send(parts: readonly Uint8Array[]): void {
@@ -202,7 +202,7 @@ export class WsChannel implements Channel, Liveness {
       this.#writer.write(parts)
     }
     // Only client connections count against the limit on unsent responses: a peer's is never closed to save memory.
-    if (this.#reader !== null) this.#outputBuffers?.add(this.#socket, parts)
+    if (this.#pooledReader !== null) this.#outputBuffers?.add(this.#socket, parts)
   }
 
   close(code: number, reason: string): void {
@@ -216,7 +216,7 @@ export class WsChannel implements Channel, Liveness {
 
   abort(reason?: CloseReason): void {
     this.#isDelivering = false
-    this.#localReason ??= reason ?? null
+    this.#localCloseReason ??= reason ?? null
     // libuv rejects a reset while a shutdown is in progress, and Node then never closes the socket.
     const { writableEnded, writableLength, writableFinished } = this.#socket
     const isEnding = writableEnded && writableLength === 0 && !writableFinished
@@ -234,11 +234,11 @@ export class WsChannel implements Channel, Liveness {
     else this.#handlers?.onMessage(data)
   }
 
-  readonly #watchReads = (chunk: Buffer): void => {
+  readonly #trackPartialMessage = (chunk: Buffer): void => {
     const { messages } = this.#frameHeaders
     this.#frameHeaders.read(chunk)
     const { unfinishedBytes, remainingBytes } = this.#frameHeaders
-    this.#reader?.read(unfinishedBytes, this.#frameHeaders.messages !== messages)
+    this.#pooledReader?.read(unfinishedBytes, this.#frameHeaders.messages !== messages)
     if (this.#isDelivering) this.#handlers?.onRead?.(Math.max(0, unfinishedBytes - remainingBytes))
   }
 
@@ -250,7 +250,7 @@ export class WsChannel implements Channel, Liveness {
   }
 
   // Enforces the size limit on partial messages. A chunk may include the previous message's tail, so allow one extra read.
-  readonly #watchSize = (chunk: Buffer): void => {
+  readonly #enforceSizeLimit = (chunk: Buffer): void => {
     this.#bytesSinceMessage += chunk.length
     if (this.#isDelivering && this.#bytesSinceMessage > this.#messageMaxBytes + READ_MAX_BYTES) {
       this.#tooLarge(this.#bytesSinceMessage)
@@ -269,8 +269,11 @@ export class WsChannel implements Channel, Liveness {
     this.#keepalive.stop()
     this.#pausedTimer?.cancel()
     this.#closeTimer?.cancel()
-    this.#reader?.stop()
-    const closeReason = this.#localReason ?? { code, reason: sanitizeCloseReason(reason.toString('latin1')) }
+    this.#pooledReader?.stop()
+    const closeReason = this.#localCloseReason ?? {
+      code,
+      reason: sanitizeCloseReason(reason.toString('latin1')),
+    }
     this.#handlers?.onClose(this.#error === undefined ? closeReason : { ...closeReason, error: this.#error })
     this.#onClosed?.(this)
   }

@@ -118,7 +118,7 @@ class WsListener implements Listener {
     this.#server.close(() => {
       timer.cancel()
       this.#isServerClosed = true
-      this.#settleClose()
+      this.#resolveIfFullyClosed()
     })
     this.#tlsTerminator?.close()
     const { code, meaning } = CLOSE_CODES.SHUTTING_DOWN
@@ -153,7 +153,7 @@ class WsListener implements Listener {
     return NEEDS_TLS
   }
 
-  #settleClose(): void {
+  #resolveIfFullyClosed(): void {
     if (this.#isServerClosed && this.#channels.size === 0) this.#closed?.resolve()
   }
 
@@ -224,7 +224,7 @@ class WsListener implements Listener {
       },
       onClosed: (closed) => {
         this.#channels.delete(closed)
-        this.#settleClose()
+        this.#resolveIfFullyClosed()
       },
     })
     this.#channels.add(channel)

@@ -7,7 +7,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { isLoopbackHost, parseServerUrl, type ServerUrl } from '../server-address.ts'
 import { TLS_PROBLEM_HEADER } from '../tls.ts'
 import { type Channel, type ConnectOptions, SUBPROTOCOL, type Transport } from '../transport.ts'
-import { dialWith, FrameReadBuffers } from './frame-reads.ts'
+import { connectWithReadBuffers, FrameReadBuffers } from './frame-reads.ts'
 import { TlsDialer } from './tls-dialer.ts'
 import { dialProblem } from './tls-problems.ts'
 import { WsChannel } from './ws-channel.ts'
@@ -31,7 +31,7 @@ export class WsTransport implements Transport {
       const reads = address.isSecure ? null : new FrameReadBuffers()
       let sockets: { readonly socket: Socket; readonly tcp: Socket }
       const dial = (): Socket => {
-        const plain = reads === null ? null : dialWith(reads, address)
+        const plain = reads === null ? null : connectWithReadBuffers(reads, address)
         sockets =
           plain === null ? this.#tls.dial(address, options.credentials) : { socket: plain, tcp: plain }
         return sockets.socket
@@ -54,7 +54,7 @@ export class WsTransport implements Transport {
         fail(problem, new VltavaError('TLS_FAILED', `${url}: ${problem}`, { cause }))
       const onError = (error: Error): void => {
         const problem = dialProblem(error, options.isPeer)
-        if (problem === null) fail(explain(error), error)
+        if (problem === null) fail(describeConnectError(error), error)
         else failTls(problem, error)
       }
       const onResponse = (_request: unknown, response: IncomingMessage): void => {
@@ -114,7 +114,7 @@ const CONNECT_ERROR_TEXTS: Readonly<Record<string, string>> = {
   ETIMEDOUT: 'the host does not answer.',
 }
 
-function explain(error: Error): string {
+function describeConnectError(error: Error): string {
   const code = 'code' in error ? String(error.code) : ''
   const known = CONNECT_ERROR_TEXTS[code]
   if (known !== undefined) return known

@@ -27,7 +27,7 @@ export class Relays {
     this.#options = options
     const { router } = options
     router.handle(openRelay, async (call) => {
-      await this.#serve(call)
+      await this.#handleOpenRelay(call)
       return { body: {} }
     })
     router.handle(relayMessage, ({ connection, body, payload }) => {
@@ -70,7 +70,7 @@ export class Relays {
       for (const channel of [...channels.values()]) channel.abort()
   }
 
-  async #serve({ connection, body }: Call<typeof openRelay>): Promise<void> {
+  async #handleOpenRelay({ connection, body }: Call<typeof openRelay>): Promise<void> {
     const caller = this.#add(connection, body.relayId, connection.remoteAddress)
     let target: Channel
     try {
@@ -92,7 +92,7 @@ export class Relays {
   #add(carrier: Connection, relayId: number, remoteAddress: string): RelayChannel {
     if (!carrier.isOpen)
       throw new VltavaError('CONNECTION_FAILED', `The link to ${carrier.remoteAddress} is closed.`)
-    const channels = this.#channels.get(carrier) ?? this.#watch(carrier)
+    const channels = this.#channels.get(carrier) ?? this.#trackConnection(carrier)
     if (channels.has(relayId)) throw new VltavaError('INVALID_REQUEST', `Relay ${relayId} is open already.`)
     if (channels.size >= RELAYS_PER_CONNECTION_MAX)
       throw new VltavaError('SERVER_BUSY', `This connection carries ${channels.size} relays already.`)
@@ -102,7 +102,7 @@ export class Relays {
     return channel
   }
 
-  #watch(carrier: Connection): Map<number, RelayChannel> {
+  #trackConnection(carrier: Connection): Map<number, RelayChannel> {
     const channels = new Map<number, RelayChannel>()
     this.#channels.set(carrier, channels)
     carrier.onClose(() => {

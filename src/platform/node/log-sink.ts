@@ -27,7 +27,7 @@ export class LogSink {
   readonly #write: (fd: number, bytes: Uint8Array) => number
   readonly #pending: Uint8Array[] = []
   #pendingBytes = 0
-  #lost = 0
+  #droppedLines = 0
   #retry: NodeJS.Timeout | null = null
   readonly #onExit = (): void => this.#flushAtExit()
 
@@ -40,8 +40,8 @@ export class LogSink {
     const bytes = Buffer.from(line)
     // An empty buffer accepts a line of any length.
     const isFull = this.#pending.length > 0 && this.#pendingBytes + bytes.length > PENDING_MAX_BYTES
-    if (isFull || this.#lost > 0) {
-      this.#lost++
+    if (isFull || this.#droppedLines > 0) {
+      this.#droppedLines++
       return
     }
     this.#add(bytes)
@@ -71,10 +71,10 @@ export class LogSink {
   /** @returns the write error; null if all lines were written. */
   #writePending(): unknown {
     try {
-      while (this.#pending.length > 0 || this.#lost > 0) {
+      while (this.#pending.length > 0 || this.#droppedLines > 0) {
         if (this.#pending.length === 0) {
-          this.#add(Buffer.from(this.#options.lostLines(this.#lost)))
-          this.#lost = 0
+          this.#add(Buffer.from(this.#options.lostLines(this.#droppedLines)))
+          this.#droppedLines = 0
         }
         const line = this.#pending[0]!
         const written = this.#write(this.#options.fd, line)

@@ -12,13 +12,13 @@ const UPDATE_INTERVAL_MS = 1_000
 /** This value of --heap-growing-percent restores V8's own heuristic. */
 const UNSET = 0
 
-export interface Engine {
+export interface JsEngine {
   readonly flags: readonly string[]
   heapBytes(): number
   setFlag(flag: string): void
 }
 
-const V8: Engine = {
+const V8: JsEngine = {
   flags: process.execArgv,
   heapBytes: () => getHeapStatistics().used_heap_size,
   // Bun does not use V8, and would throw.
@@ -29,7 +29,7 @@ const V8: Engine = {
  * Makes full GCs rarer by letting a small heap grow by a fixed amount between them, until cancelled. Does nothing for a larger
  * heap, or if the user set --heap-growing-percent.
  */
-export function keepHeapHeadroom(memoryMaxBytes: number, engine: Engine = V8): Timer {
+export function keepHeapHeadroom(memoryMaxBytes: number, engine: JsEngine = V8): Timer {
   if (engine.flags.some((flag) => /^--heap[-_]growing[-_]percent/.test(flag))) return { cancel: () => {} }
   const headroomBytes = Math.min(HEADROOM_MAX_BYTES, memoryMaxBytes / HEADROOM_SHARE_OF_MEMORY)
   const set = (percent: number): void => engine.setFlag(`--heap-growing-percent=${percent}`)

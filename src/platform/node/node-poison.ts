@@ -39,9 +39,9 @@ const CLASSES = [
 ] as const
 
 /** Marks the wrapper functions that this module installs; shared by all copies of the module. */
-const MARK = Symbol.for('vltava.poison')
+const WRAPPER_TAG = Symbol.for('vltava.poison')
 
-const REMEDY = 'Take time, timers, randomness and I/O from the simulation.'
+const FIX_HINT = 'Take time, timers, randomness and I/O from the simulation.'
 
 /** Simulated code called a nondeterministic API; the stack trace shows where. */
 export class PoisonError extends Error {
@@ -71,7 +71,7 @@ export class NodePoison {
 
   /** Whether the globals are already patched. A second instance could restore them in the wrong order. */
   static get isInstalled(): boolean {
-    return Object.hasOwn(globalThis.setTimeout, MARK)
+    return Object.hasOwn(globalThis.setTimeout, WRAPPER_TAG)
   }
 
   /** Makes every wrapped nondeterministic API throw a PoisonError. */
@@ -90,7 +90,7 @@ export class NodePoison {
 
   #throwIfOn(name: string): void {
     if (!this.#isOn) return
-    const error = new PoisonError(`${name} was used inside of a simulation. ${REMEDY}`)
+    const error = new PoisonError(`${name} was used inside of a simulation. ${FIX_HINT}`)
     this.#onUse(error)
     throw error
   }
@@ -115,7 +115,7 @@ export class NodePoison {
       else if (typeof value === 'function')
         own[key] = { ...own[key], value: this.#wrap(value as AnyFunction, `${String(key)} of ${label}`) }
     }
-    Object.defineProperties(trap, { ...own, [MARK]: { value: true } })
+    Object.defineProperties(trap, { ...own, [WRAPPER_TAG]: { value: true } })
     return trap
   }
 

@@ -1,14 +1,14 @@
 // Node's real timers, even when a test runner fakes or removes the global ones. Brokers and clients would hang otherwise.
 import timers from 'node:timers'
 import { promisify } from 'node:util'
-import { withoutFake } from '../../base/async/microtask.ts'
+import { unwrapFakeTimer } from '../../base/async/microtask.ts'
 
 type TimerName = 'setTimeout' | 'clearTimeout' | 'setImmediate' | 'clearImmediate'
 
 /** Test runners also fake node:timers, so its functions are captured when this module loads. */
 function realTimer<Name extends TimerName>(name: Name): (typeof timers)[Name] {
   const setter = name.endsWith('Timeout') ? 'setTimeout' : 'setImmediate'
-  if (promisify.custom in withoutFake(timers[setter], setter)) return withoutFake(timers[name], name)
+  if (promisify.custom in unwrapFakeTimer(timers[setter], setter)) return unwrapFakeTimer(timers[name], name)
   // node:test's timer mocks hide the original, so look the function up on each call; this works once the mocks are reset.
   return ((...args: unknown[]): unknown =>
     Reflect.apply(timers[name], undefined, args)) as (typeof timers)[Name]
@@ -18,7 +18,7 @@ export const setTimeout = realTimer('setTimeout')
 export const clearTimeout = realTimer('clearTimeout')
 export const setImmediate = realTimer('setImmediate')
 export const clearImmediate = realTimer('clearImmediate')
-export const nextTick = withoutFake(Reflect.get(process, 'nextTick'), 'nextTick')
+export const nextTick = unwrapFakeTimer(Reflect.get(process, 'nextTick'), 'nextTick')
 
 /** False while fake timers that were enabled before this module loaded hide the real ones. */
 export function hasRealTimers(): boolean {

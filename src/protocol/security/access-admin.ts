@@ -45,7 +45,7 @@ const aclFilter = struct({
   pattern: nullable(oneOf(['match', ...ACL_PATTERNS])),
 })
 
-const FORWARDED = {
+const FORWARDED_API_FIELDS = {
   version: 0,
   caller: 'client',
   servedBy: 'controller through any broker',
@@ -57,7 +57,7 @@ const CHANGE_ERRORS = ['INVALID_REQUEST', 'UNSUPPORTED_VERSION', 'SERVER_BUSY', 
 export const describeUsers = defineApi({
   key: 105,
   name: 'describe-users',
-  ...FORWARDED,
+  ...FORWARDED_API_FIELDS,
   doc: 'Lists a page of the users by name, without salts and keys.',
   request: struct({
     /** `next` of the previous page; null for the first page. */
@@ -92,7 +92,7 @@ export const describeUsers = defineApi({
 export const alterUser = defineApi({
   key: 106,
   name: 'alter-user',
-  ...FORWARDED,
+  ...FORWARDED_API_FIELDS,
   respondsAfterApply: true,
   doc: 'Creates, changes or deletes a user. The client derives the keys, so the password is never sent.',
   request: struct({
@@ -119,7 +119,7 @@ export const alterUser = defineApi({
 export const describeAcls = defineApi({
   key: 107,
   name: 'describe-acls',
-  ...FORWARDED,
+  ...FORWARDED_API_FIELDS,
   doc: 'Lists a page of the ACLs, sorted by resource.',
   request: struct({
     /** Selects the ACLs to list. */
@@ -140,7 +140,7 @@ export const describeAcls = defineApi({
 export const createAcls = defineApi({
   key: 108,
   name: 'create-acls',
-  ...FORWARDED,
+  ...FORWARDED_API_FIELDS,
   respondsAfterApply: true,
   doc: 'Creates ACLs atomically.',
   request: struct({
@@ -155,7 +155,7 @@ export const createAcls = defineApi({
 export const deleteAcls = defineApi({
   key: 109,
   name: 'delete-acls',
-  ...FORWARDED,
+  ...FORWARDED_API_FIELDS,
   respondsAfterApply: true,
   doc: 'Atomically deletes all ACLs that match any of the filters.',
   request: struct({
@@ -175,7 +175,7 @@ export const deleteAcls = defineApi({
 export const describeQuotas = defineApi({
   key: 110,
   name: 'describe-quotas',
-  ...FORWARDED,
+  ...FORWARDED_API_FIELDS,
   doc: 'Lists a page of the stored quotas.',
   request: struct({
     /** Selects entities with this user, client id or IP address; other parts may differ. */
@@ -204,7 +204,7 @@ export const describeQuotas = defineApi({
 export const alterQuotas = defineApi({
   key: 111,
   name: 'alter-quotas',
-  ...FORWARDED,
+  ...FORWARDED_API_FIELDS,
   respondsAfterApply: true,
   doc: 'Sets and removes quotas of one entity. Its other quotas stay.',
   request: struct({

@@ -15,7 +15,7 @@ import {
 import { defineApi } from '../api.ts'
 import { groupIdSchema } from '../groups/group-schemas.ts'
 
-const amount = integer(0, Number.MAX_SAFE_INTEGER)
+const nonNegativeInteger = integer(0, Number.MAX_SAFE_INTEGER)
 const topicName = text(TOPIC_NAME_MAX_CHARACTERS)
 
 /** Partition health, best first. `at minimum`: a replica is out of sync and the ISR cannot lose another. */
@@ -28,7 +28,7 @@ export const PARTITION_CONDITIONS = [
 ] as const
 
 /** 0.2.0 clients reject any other group health status, so `falling behind` has its own field. */
-const WIRE_VERDICTS = ['ok', 'catching up', 'stalled', 'stopped'] as const
+const WIRE_HEALTH_STATUSES = ['ok', 'catching up', 'stalled', 'stopped'] as const
 
 export const surveyBroker = defineApi({
   key: 120,
@@ -43,29 +43,29 @@ export const surveyBroker = defineApi({
     /** Software name and version. */
     software: text(200),
     /** Total disk space; null if unknown. */
-    diskBytes: nullable(amount),
+    diskBytes: nullable(nonNegativeInteger),
     /** Free disk space; null if unknown. */
-    diskFreeBytes: nullable(amount),
+    diskFreeBytes: nullable(nonNegativeInteger),
     /** Resident memory of the process; null if unknown. */
-    memoryBytes: nullable(amount),
+    memoryBytes: nullable(nonNegativeInteger),
     /** Whether disk usage has passed the warning threshold. */
     isRoomScarce: boolean(),
     /** Whether the broker rejects records because its disk is full. */
     isDiskFull: boolean(),
     /** Number of corrupt or missing logs. */
-    offlineLogs: amount,
+    offlineLogs: nonNegativeInteger,
     /** Number of partitions that the broker leads. */
-    leaders: amount,
+    leaders: nonNegativeInteger,
     /** The broker's monotonic clock, for computing rates. The counters decrease after a restart or a topic deletion. */
-    clockMs: amount,
+    clockMs: nonNegativeInteger,
     /** Records received from producers. */
-    recordsIn: amount,
+    recordsIn: nonNegativeInteger,
     /** Records in the batches sent to consumers. */
-    recordsOut: amount,
+    recordsOut: nonNegativeInteger,
     /** Bytes received from producers. */
-    bytesIn: amount,
+    bytesIn: nonNegativeInteger,
     /** Bytes sent to consumers. */
-    bytesOut: amount,
+    bytesOut: nonNegativeInteger,
   }),
   errors: [],
 })
@@ -91,17 +91,17 @@ export const surveyTopics = defineApi({
           name: topicName,
           topicId: topicIdSchema,
           /** The number of partitions. */
-          partitions: amount,
+          partitions: nonNegativeInteger,
           /** The number of non-observer replicas of the first partition. */
-          replicationFactor: amount,
+          replicationFactor: nonNegativeInteger,
           /** Partitions without a leader. */
-          offline: amount,
+          offline: nonNegativeInteger,
           /** Online partitions with a replica outside the ISR. */
-          underReplicated: amount,
+          underReplicated: nonNegativeInteger,
           /** Online partitions that cannot lose another in-sync replica. */
-          atMinimum: amount,
+          atMinimum: nonNegativeInteger,
           /** Online partitions that reject acks=all. */
-          belowMinimum: amount,
+          belowMinimum: nonNegativeInteger,
           /** The condition of the worst partition. */
           condition: oneOf(PARTITION_CONDITIONS),
           /** The first of the partitions with the worst health. */
@@ -135,11 +135,11 @@ export const surveyLogs = defineApi({
         /** null in a per-topic row. */
         partition: nullable(partitionIndexSchema),
         /** The number of partitions summed in this row. */
-        partitions: amount,
+        partitions: nonNegativeInteger,
         /** Offsets from the log start to the high watermark. A compacted log has fewer records than that. */
-        offsets: amount,
+        offsets: nonNegativeInteger,
         /** Bytes from the log start on. */
-        bytes: amount,
+        bytes: nonNegativeInteger,
       }),
       SURVEY_ROWS_MAX,
     ),
@@ -166,18 +166,18 @@ export const surveyLags = defineApi({
         /** The group's state; `reconciling` means that a partition is moving to another member. */
         state: oneOf(GROUP_STATES),
         /** The number of members. */
-        members: amount,
+        members: nonNegativeInteger,
         /** The group's health status, as in `vltava group describe`; see also `isFallingBehind`. */
-        verdict: oneOf(WIRE_VERDICTS),
+        verdict: oneOf(WIRE_HEALTH_STATUSES),
         /** The subscribed topics; for a group without members, those with committed offsets. */
         topics: list(
           struct({
             /** The name of the topic. */
             topic: topicName,
             /** The lag in offsets; null if unknown for any partition. */
-            lag: nullable(amount),
+            lag: nullable(nonNegativeInteger),
             /** The age of the oldest unprocessed record; null if unknown. */
-            lagMs: nullable(amount),
+            lagMs: nullable(nonNegativeInteger),
           }),
           LAG_METRIC_PARTITIONS_MAX,
         ),
@@ -187,7 +187,7 @@ export const surveyLags = defineApi({
       LAG_METRIC_PARTITIONS_MAX,
     ),
     /** The number of committed offsets measured, which indicates the cost of the request. */
-    positions: amount,
+    positions: nonNegativeInteger,
     /** Whether groups were omitted because there are too many committed offsets. */
     isTruncated: boolean(),
   }),

@@ -5,10 +5,10 @@ import type { TopicCounters } from '../../broker/common/broker-counters.ts'
 import {
   countWhere,
   hostedPartitions,
+  isrAboveMinimum,
   isUnderReplicated,
   type LedPartition,
   ledPartitions,
-  spareReplicas,
 } from './hosted-partitions.ts'
 import type { MetricDefinition } from './metric-row.ts'
 
@@ -92,12 +92,12 @@ export const BROKER_METRICS: readonly MetricDefinition[] = [
   leaderCountMetric(
     'kafka_server_replicamanager_underminisrpartitioncount',
     'Partitions led here with fewer in-sync replicas than min.insync.replicas: acks=all is refused.',
-    (partition) => spareReplicas(partition) < 0,
+    (partition) => isrAboveMinimum(partition) < 0,
   ),
   leaderCountMetric(
     'kafka_server_replicamanager_atminisrpartitioncount',
     'Partitions led here that cannot lose another in-sync replica.',
-    (partition) => spareReplicas(partition) === 0,
+    (partition) => isrAboveMinimum(partition) === 0,
   ),
   brokerMetric(
     'kafka_server_replicamanager_offlinereplicacount',

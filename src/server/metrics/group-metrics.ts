@@ -43,7 +43,7 @@ function perGroup(value: (group: GroupDescription) => number | null): MetricScop
 }
 
 /** Covers only partitions that the group currently consumes. */
-function total(
+function groupAggregate(
   combine: (values: readonly (number | null)[]) => number | null,
   value: PartitionValue,
 ): MetricScope {
@@ -99,9 +99,13 @@ export const GROUP_METRICS: readonly MetricDefinition[] = [
   gauge('lag_sum', 'Sum of the lags in the topic.', sumByTopic(offsetLag)),
   gauge('group_lag', 'The same as kafka_consumergroup_lag.', byPartition(offsetLag)),
   gauge('group_lag_seconds', 'Age of the first waiting record, by its timestamp.', byPartition(timeLag)),
-  gauge('group_sum_lag', 'Sum of all lags of the group.', total(sumOfLags, offsetLag)),
-  gauge('group_max_lag', 'Largest lag of a partition.', total(largestLag, offsetLag)),
-  gauge('group_max_lag_seconds', 'Largest lag of a partition in seconds.', total(largestLag, timeLag)),
+  gauge('group_sum_lag', 'Sum of all lags of the group.', groupAggregate(sumOfLags, offsetLag)),
+  gauge('group_max_lag', 'Largest lag of a partition.', groupAggregate(largestLag, offsetLag)),
+  gauge(
+    'group_max_lag_seconds',
+    'Largest lag of a partition in seconds.',
+    groupAggregate(largestLag, timeLag),
+  ),
   {
     name: 'vltava_group_falling_behind',
     help: '1 when the verdict of the group is "falling behind": records have waited for 10 s, and the lag grows.',

@@ -6,16 +6,16 @@ import { groupOffsets, topicsOfGroup } from '../../model/group-lag.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { LAG_METRIC_PARTITIONS_MAX, LAG_SCAN_PARTITIONS_MAX } from '../../model/limits.ts'
 
-export interface GroupSurvey {
+export interface GroupLagReport {
   readonly groups: readonly GroupDescription[]
   readonly isTruncated: boolean
 }
 
 /** @param views defaults to all groups, with all their topics. */
-export async function surveyGroups(
+export async function measureGroupLag(
   broker: BrokerNode | null,
   views?: Iterable<GroupView>,
-): Promise<GroupSurvey> {
+): Promise<GroupLagReport> {
   if (broker === null) return { groups: [], isTruncated: false }
   const { nodeId, environment } = broker.flows
   const partitionsCount = (topicId: TopicId): number =>
@@ -36,7 +36,7 @@ export async function surveyGroups(
       group: view.groupId,
       coordinator: nodeId,
       response: { ...view, nowMs, lagTrends: broker.lagTrends.forGroup(view.groupId) },
-      places,
+      groupOffsets: places,
       lags: lags.slice(end - places.length, end),
     })
   })

@@ -38,7 +38,7 @@ export function isUnderReplicated({ image }: Pick<HostedPartition, 'image'>): bo
 }
 
 /** ISR size minus `min.insync.replicas`; negative when under min ISR. */
-export function spareReplicas({ topic, image }: HostedPartition): number {
+export function isrAboveMinimum({ topic, image }: HostedPartition): number {
   return image.isr.length - minIsrOf(topic, image)
 }
 

@@ -1,13 +1,13 @@
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { ControllerNode } from '../../controller/controller-node.ts'
-import type { Guard } from '../../guard/guard.ts'
+import type { SecurityServices } from '../../guard/guard.ts'
 import type { ListenerCapacity } from '../../net/node/listening.ts'
-import type { GroupSurvey } from './group-survey.ts'
+import type { GroupLagReport } from './group-survey.ts'
 
 export interface MetricsSource {
   readonly broker: BrokerNode | null
   readonly controller: ControllerNode | null
-  readonly guard?: Guard
+  readonly guard?: SecurityServices
   readonly capacity?: ListenerCapacity | undefined
 }
 
@@ -27,6 +27,6 @@ export interface MetricDefinition {
   readonly needsCurrentMetadata?: boolean
   readonly samples: (
     node: MetricsSource,
-    survey: () => Promise<GroupSurvey>,
+    survey: () => Promise<GroupLagReport>,
   ) => Iterable<Sample> | Promise<Iterable<Sample>>
 }

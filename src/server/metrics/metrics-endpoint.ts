@@ -9,7 +9,7 @@ import { BROKER_METRICS } from './broker-metrics.ts'
 import { CLUSTER_METRICS } from './cluster-metrics.ts'
 import { CONTROLLER_METRICS } from './controller-metrics.ts'
 import { GROUP_METRICS } from './group-metrics.ts'
-import { type GroupSurvey, surveyGroups } from './group-survey.ts'
+import { type GroupLagReport, measureGroupLag } from './group-survey.ts'
 import { MEMORY_METRICS } from './memory-metrics.ts'
 import type { MetricDefinition, MetricsSource } from './metric-row.ts'
 import { PARTITION_METRICS } from './partition-metrics.ts'
@@ -32,7 +32,7 @@ export class MetricsEndpoint {
   readonly #node: MetricsSource
   readonly #load: () => Prometheus
   #registry: Registry | null = null
-  #survey: Promise<GroupSurvey> | null = null
+  #groupLag: Promise<GroupLagReport> | null = null
   #scrape: Promise<string> | null = null
 
   /** @param node read on each scrape, because its broker and controller are created later. */
@@ -47,7 +47,7 @@ export class MetricsEndpoint {
     // Concurrent scrapes share one rendering, to bound memory.
     this.#scrape ??= render(registry).finally(() => {
       this.#scrape = null
-      this.#survey = null
+      this.#groupLag = null
     })
     return { status: 200, body: await this.#scrape, contentType: registry.contentType }
   }
@@ -58,9 +58,9 @@ export class MetricsEndpoint {
     prometheus.collectDefaultMetrics({ register: registry })
     const node = this.#node
     // Group lag is measured once per scrape, for all metrics.
-    const survey = (): Promise<GroupSurvey> => {
-      this.#survey ??= surveyGroups(node.broker)
-      return this.#survey
+    const survey = (): Promise<GroupLagReport> => {
+      this.#groupLag ??= measureGroupLag(node.broker)
+      return this.#groupLag
     }
     for (const { name, help, type, labels, needsCurrentMetadata, samples } of METRIC_DEFINITIONS) {
       const metric = {

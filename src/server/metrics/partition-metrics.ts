@@ -12,8 +12,8 @@ import {
 } from './hosted-partitions.ts'
 import type { MetricDefinition, MetricsSource, Sample } from './metric-row.ts'
 
-const PARTITION = ['topic', 'partition'] as const
-const REPLICA = ['topic', 'partition', 'replica'] as const
+const PARTITION_LABELS = ['topic', 'partition'] as const
+const REPLICA_LABELS = ['topic', 'partition', 'replica'] as const
 
 function leaderMetric(
   name: string,
@@ -24,7 +24,7 @@ function leaderMetric(
     name,
     help,
     type: 'gauge',
-    labels: PARTITION,
+    labels: PARTITION_LABELS,
     *samples(node) {
       for (const partition of ledPartitions(node))
         yield { labels: partitionLabels(partition), value: value(partition) }
@@ -57,7 +57,7 @@ function replicaMetric<Lag extends { readonly brokerId: NodeId }>(
     }
     return found
   }
-  return { ...row, type: 'gauge', labels: REPLICA, samples }
+  return { ...row, type: 'gauge', labels: REPLICA_LABELS, samples }
 }
 
 export const PARTITION_METRICS: readonly MetricDefinition[] = [
@@ -124,7 +124,7 @@ export const PARTITION_METRICS: readonly MetricDefinition[] = [
     name: 'kafka_log_log_logendoffset',
     help: 'Log end of the replica on this broker.',
     type: 'gauge',
-    labels: PARTITION,
+    labels: PARTITION_LABELS,
     *samples(node) {
       for (const partition of hostedPartitions(node))
         yield { labels: partitionLabels(partition), value: partition.hosted.log.logEndOffset }

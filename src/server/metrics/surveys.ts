@@ -5,7 +5,7 @@ import type { Process } from '../../base/process.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { GroupDescription, GroupPartition } from '../../client/admin/group-description.ts'
 import type { GroupView } from '../../groups/group-view.ts'
-import type { AuthorizedSurvey } from '../../guard/acl/native-policies.ts'
+import type { AuthorizedLagRequest } from '../../guard/acl/native-policies.ts'
 import { type TopicImage, votersOf } from '../../metadata/cluster-image.ts'
 import { minIsrLookup } from '../../metadata/eligible-replicas.ts'
 import { countsForLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
@@ -20,11 +20,11 @@ import {
   surveyTopics,
 } from '../../protocol/surveys/surveys.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
-import { surveyGroups } from './group-survey.ts'
+import { measureGroupLag } from './group-survey.ts'
 import { countWhere, isUnderReplicated, ledPartitions } from './hosted-partitions.ts'
 import { visibleGroups } from './visible-groups.ts'
 
-export interface SurveyedNode {
+export interface StatsSource {
   readonly software: string
   readonly broker: BrokerNode
   readonly directory: LogDirectory
@@ -35,7 +35,7 @@ type TopicRow = NonNullable<ResponseOf<typeof surveyTopics>['topics']>[number]
 type LogRow = ResponseOf<typeof surveyLogs>['logs'][number]
 type Lags = ResponseOf<typeof surveyLags>
 
-export function addSurveyHandlers(router: Pick<Router, 'handle'>, node: SurveyedNode): void {
+export function addStatsHandlers(router: Pick<Router, 'handle'>, node: StatsSource): void {
   router.handle(surveyBroker, () => ({ body: brokerStats(node) }))
   router.handle(surveyTopics, ({ body }) => {
     node.broker.requireMetadata()
@@ -47,7 +47,7 @@ export function addSurveyHandlers(router: Pick<Router, 'handle'>, node: Surveyed
   // Concurrent requests share one consumer lag measurement.
   let lags: Promise<Lags> | null = null
   router.handle(surveyLags, async ({ body }) => {
-    const { mayDescribe }: AuthorizedSurvey = body
+    const { mayDescribe }: AuthorizedLagRequest = body
     if (mayDescribe !== undefined)
       return { body: await groupLags(node, visibleGroups(node.broker.groups.views(), mayDescribe)) }
     lags ??= groupLags(node, node.broker.groups.views()).finally(() => {
@@ -62,7 +62,7 @@ function brokerStats({
   directory,
   environment,
   software,
-}: SurveyedNode): ResponseOf<typeof surveyBroker> {
+}: StatsSource): ResponseOf<typeof surveyBroker> {
   const traffic = { recordsIn: 0, recordsOut: 0, bytesIn: 0, bytesOut: 0 }
   const internalId = broker.image.topicIds.get(OFFSETS_TOPIC)
   for (const [topicId, counted] of broker.counters.topics) {
@@ -139,8 +139,8 @@ async function logStats(broker: BrokerNode, wanted: string | null): Promise<read
   return [...rows.values()]
 }
 
-async function groupLags({ broker }: SurveyedNode, views: Iterable<GroupView>): Promise<Lags> {
-  const survey = await surveyGroups(broker, views)
+async function groupLags({ broker }: StatsSource, views: Iterable<GroupView>): Promise<Lags> {
+  const survey = await measureGroupLag(broker, views)
   const groups = survey.groups.map((description): Lags['groups'][number] => {
     const { group: groupId, kind, state, members, verdict } = description
     return {

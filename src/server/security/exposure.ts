@@ -6,7 +6,7 @@ import type { StaticSettings } from '../../metadata/settings/current-settings.ts
 import { VltavaError } from '../../model/errors.ts'
 import { isLoopbackHost } from '../../net/server-address.ts'
 
-const REMEDY =
+const TLS_HINT =
   'Set ssl.certificate.location and ssl.key.location, or allow.plaintext.listeners=true on a trusted network.'
 
 export class ExposureCheck {
@@ -72,7 +72,7 @@ export class ExposureCheck {
         ? `${plain} too. Remove allow.plaintext.listeners once all callers use TLS.`
         : null
     if (this.#hasUsersOrAcls)
-      return `${plain}, and will not start so again, because the cluster has users or rules. ${REMEDY}`
+      return `${plain}, and will not start so again, because the cluster has users or rules. ${TLS_HINT}`
     return `${plain}, so the network can read and change all traffic. Set ssl.certificate.location and ssl.key.location.`
   }
 
@@ -85,7 +85,7 @@ export class ExposureCheck {
   #configError(because: string): VltavaError {
     return new VltavaError(
       'INVALID_CONFIG',
-      `listener.host: the node may not listen on ${this.#host} without TLS, because ${because}. ${REMEDY}`,
+      `listener.host: the node may not listen on ${this.#host} without TLS, because ${because}. ${TLS_HINT}`,
     )
   }
 }

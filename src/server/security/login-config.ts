@@ -6,9 +6,9 @@ import { JWKS_MAX_BYTES } from '../../model/limits.ts'
 import { readBoundedFileSync } from './bounded-file.ts'
 import type { IdentityProvider } from './jwt-check.ts'
 
-const KEYS = 'sasl.oauthbearer.jwks.endpoint.url'
-const ISSUER = 'sasl.oauthbearer.expected.issuer'
-const AUDIENCE = 'sasl.oauthbearer.expected.audience'
+const JWKS_URL_SETTING = 'sasl.oauthbearer.jwks.endpoint.url'
+const ISSUER_SETTING = 'sasl.oauthbearer.expected.issuer'
+const AUDIENCE_SETTING = 'sasl.oauthbearer.expected.audience'
 
 export interface LoginConfig {
   readonly mode: LoginMode
@@ -35,16 +35,19 @@ export function readLoginConfig({ texts, named }: StaticSettings): LoginConfig {
   const mechanisms = [
     ...new Set(splitCommas(texts['sasl.enabled.mechanisms']).map((name) => name.toUpperCase())),
   ]
-  const missing = ([KEYS, ISSUER, AUDIENCE] as const).filter((name) => splitCommas(texts[name]).length === 0)
+  const missing = ([JWKS_URL_SETTING, ISSUER_SETTING, AUDIENCE_SETTING] as const).filter(
+    (name) => splitCommas(texts[name]).length === 0,
+  )
   if (missing.length === 3) return { mode, mechanisms, provider: null }
   if (missing.length > 0)
     throw invalid(missing[0]!, 'is needed too; a JWT counts only with the right keys, issuer and audience')
-  if (!mechanisms.includes('OAUTHBEARER')) throw invalid(KEYS, 'needs OAUTHBEARER in sasl.enabled.mechanisms')
+  if (!mechanisms.includes('OAUTHBEARER'))
+    throw invalid(JWKS_URL_SETTING, 'needs OAUTHBEARER in sasl.enabled.mechanisms')
   const provider = {
-    keysUrl: checkedKeysUrl(texts[KEYS]!),
+    keysUrl: checkedKeysUrl(texts[JWKS_URL_SETTING]!),
     caFile: texts['ssl.ca.location'],
-    issuer: texts[ISSUER]!,
-    audiences: splitCommas(texts[AUDIENCE]),
+    issuer: texts[ISSUER_SETTING]!,
+    audiences: splitCommas(texts[AUDIENCE_SETTING]),
     userClaim: texts['sasl.oauthbearer.sub.claim.name']!,
   }
   return { mode, mechanisms, provider }
@@ -62,7 +65,7 @@ function checkedKeysUrl(text: string): URL {
   } catch (error) {
     // Do not report a SyntaxError: it quotes the file, which may be a private key.
     if (!(error instanceof SyntaxError))
-      throw invalid(KEYS, `cannot read ${text}: ${toVltavaError(error).message}`)
+      throw invalid(JWKS_URL_SETTING, `cannot read ${text}: ${toVltavaError(error).message}`)
   }
-  throw invalid(KEYS, `${text} must hold JSON of the form {"keys": [...]}`)
+  throw invalid(JWKS_URL_SETTING, `${text} must hold JSON of the form {"keys": [...]}`)
 }

@@ -4,7 +4,7 @@ import { assert } from '../../base/assert.ts'
 import type { Authenticator, LoginAttempt } from '../../guard/authentication/authenticator.ts'
 import { certificateGrant, certificateProblem } from '../../guard/authentication/grant.ts'
 import { remoteIp } from '../../guard/common/remote-ip.ts'
-import type { Guard } from '../../guard/guard.ts'
+import type { SecurityServices } from '../../guard/guard.ts'
 import type { StaticSettings } from '../../metadata/settings/current-settings.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Login } from '../../model/login.ts'
@@ -15,7 +15,7 @@ const NEEDS_LOGIN =
   'The metrics need a login: a user and password (Basic, over TLS), a Bearer token or a certificate. metrics.access=anyone opens them.'
 
 export function guardedMetrics(
-  { authenticator, authorizer }: Guard,
+  { authenticator, authorizer }: SecurityServices,
   { texts }: StaticSettings,
   scrape: () => Promise<HttpResponse>,
 ): (request: HttpRequest) => Promise<HttpResponse> {
@@ -28,13 +28,13 @@ export function guardedMetrics(
       const denial = authorizer
         .permissionsFor({ login, host }, 'http', '/metrics')
         .check('describe', 'cluster')
-      if (denial !== null) return text(403, fromWireError(denial).message)
+      if (denial !== null) return textResponse(403, fromWireError(denial).message)
     } catch (error) {
       if (!(error instanceof VltavaError)) throw error
-      if (error.retriable) return text(503, error.message)
+      if (error.retriable) return textResponse(503, error.message)
       // Offer Basic only over TLS, because it makes a browser prompt for the password and send it.
       const challenge = request.tls ? 'Basic realm="vltava", charset="UTF-8"' : 'Bearer realm="vltava"'
-      return { ...text(401, error.message), headers: { 'WWW-Authenticate': challenge } }
+      return { ...textResponse(401, error.message), headers: { 'WWW-Authenticate': challenge } }
     }
     return scrape()
   }
@@ -76,6 +76,6 @@ function toSaslMessage(
   return { mechanism: 'PLAIN', message: `\0${Buffer.from(value, 'base64').toString().replace(':', '\0')}` }
 }
 
-function text(status: number, line: string): HttpResponse {
+function textResponse(status: number, line: string): HttpResponse {
   return { status, body: `${line}\n`, contentType: 'text/plain; charset=utf-8' }
 }

@@ -41,8 +41,8 @@ export class ProviderKeys {
   readonly #url: URL
   readonly #warnings: RateLimitedLog
   /** Fetches and validates the key set, and tracks its age. */
-  readonly #remote: ReturnType<Jose['createRemoteJWKSet']>
-  #lastGood: JWTVerifyGetKey | null = null
+  readonly #remoteKeySet: ReturnType<Jose['createRemoteJWKSet']>
+  #lastGoodKeys: JWTVerifyGetKey | null = null
   #request: { readonly done: Promise<void>; readonly briefly: Promise<void> } | null = null
   /** When the last JWKS request failed; null if it succeeded. */
   #failedAtMs: number | null = null
@@ -52,7 +52,7 @@ export class ProviderKeys {
     this.#deps = deps
     this.#url = url
     this.#warnings = new RateLimitedLog(deps)
-    this.#remote = jose.createRemoteJWKSet(url, {
+    this.#remoteKeySet = jose.createRemoteJWKSet(url, {
       timeoutDuration: REQUEST_TIMEOUT_MS,
       cooldownDuration: COOLDOWN_MS,
       cacheMaxAge: KEYS_MAX_AGE_MS,
@@ -63,11 +63,11 @@ export class ProviderKeys {
 
   /** @throws VltavaError SASL_AUTHENTICATION_FAILED, LOGIN_UNAVAILABLE */
   async find(...lookup: Lookup): Promise<Key> {
-    if (this.#lastGood === null) await this.#refresh('done')
-    else if (!this.#remote.fresh && !this.#failedWithin(COOLDOWN_MS))
+    if (this.#lastGoodKeys === null) await this.#refresh('done')
+    else if (!this.#remoteKeySet.fresh && !this.#failedWithin(COOLDOWN_MS))
       await this.#refresh(this.#failedWithin(OUTAGE_MS) ? 'briefly' : 'done')
     let key = await this.#lookUp(lookup)
-    if (key === null && !this.#remote.coolingDown && !this.#failedWithin(COOLDOWN_MS)) {
+    if (key === null && !this.#remoteKeySet.coolingDown && !this.#failedWithin(COOLDOWN_MS)) {
       await this.#refresh('done')
       key = await this.#lookUp(lookup)
     }
@@ -79,9 +79,9 @@ export class ProviderKeys {
 
   async #lookUp(lookup: Lookup): Promise<Key | null> {
     const { errors } = this.#jose
-    if (this.#lastGood === null) throw unavailable()
+    if (this.#lastGoodKeys === null) throw unavailable()
     try {
-      return await this.#lastGood(...lookup)
+      return await this.#lastGoodKeys(...lookup)
     } catch (error) {
       if (error instanceof errors.JWKSNoMatchingKey) return null
       if (error instanceof errors.JWKSMultipleMatchingKeys)
@@ -106,13 +106,13 @@ export class ProviderKeys {
 
   async #load(): Promise<void> {
     try {
-      await this.#remote.reload()
-      this.#lastGood = this.#jose.createLocalJWKSet(this.#remote.jwks()!)
+      await this.#remoteKeySet.reload()
+      this.#lastGoodKeys = this.#jose.createLocalJWKSet(this.#remoteKeySet.jwks()!)
       if (this.#failedAtMs !== null) this.#deps.log.info('jwks-available', { url: this.#url.href })
       this.#failedAtMs = null
     } catch (error) {
       this.#failedAtMs = this.#deps.clock.wallMs()
-      this.#warn(error, this.#lastGood !== null)
+      this.#warn(error, this.#lastGoodKeys !== null)
     }
   }
 

@@ -64,7 +64,7 @@ export class AppendQueue {
   push(append: Append, segmentBytes: number): Promise<void> {
     this.#queuedBytes += append.bytes.length
     const last = this.#items.at(-1)
-    if (last?.kind === 'write' && canJoin(last, append, segmentBytes)) {
+    if (last?.kind === 'write' && canCoalesce(last, append, segmentBytes)) {
       last.appends.push(append)
       last.sizeBytes += append.bytes.length
       last.endOffset = append.endOffset
@@ -93,7 +93,7 @@ export class AppendQueue {
     return this.#items.shift()
   }
 
-  done(group: WriteGroup): void {
+  markDone(group: WriteGroup): void {
     this.#queuedBytes -= group.sizeBytes
   }
 
@@ -109,7 +109,7 @@ export class AppendQueue {
 }
 
 /** Appends coalesced into one write go into one segment, so they must fit its index's 31-bit relative offsets. */
-function canJoin(group: WriteGroup, append: Append, segmentBytes: number): boolean {
+function canCoalesce(group: WriteGroup, append: Append, segmentBytes: number): boolean {
   return (
     group.sizeBytes + append.bytes.length <= Math.min(WRITE_GROUP_MAX_BYTES, segmentBytes) &&
     append.endOffset - group.baseOffset <= RELATIVE_OFFSET_MAX

@@ -88,7 +88,7 @@ export class DerivedStateManager {
     const content = await file.read()
     const data = content.status === 'ok' ? content.data : null
     const id = decodeSnapshotId(data)
-    const confirmedOffset = id === null ? null : this.#confirmedOffset(id, startOffset)
+    const confirmedOffset = id === null ? null : this.#snapshotValidUpTo(id, startOffset)
     if (id === null || confirmedOffset === null || !this.#state.restore(data)) {
       const isDiverged = id !== null && confirmedOffset === null
       const reason = isDiverged ? 'the log no longer has its last record' : 'it cannot be read'
@@ -126,7 +126,7 @@ export class DerivedStateManager {
     this.#save()
   }
 
-  async settled(): Promise<void> {
+  async waitForSaves(): Promise<void> {
     await this.#saving
   }
 
@@ -185,7 +185,7 @@ export class DerivedStateManager {
    * The offset up to which the log matches the snapshot, or null. Two logs that have a record of the same leader epoch at the same
    * offset are identical up to that offset.
    */
-  #confirmedOffset({ endOffset, leaderEpoch }: SnapshotId, startOffset: Offset): Offset | null {
+  #snapshotValidUpTo({ endOffset, leaderEpoch }: SnapshotId, startOffset: Offset): Offset | null {
     const { epochs, segments } = this.#options
     if (endOffset <= startOffset) return endOffset === startOffset ? startOffset : null
     const epochEnd = epochs.endOffsetFor(leaderEpoch, segments.active.endOffset)

@@ -23,7 +23,7 @@ export class Flusher {
   #writtenOffset: Offset
   #flushedOffset: Offset
   /** An fsync was requested after the last one started. */
-  #isRequested = false
+  #isFlushRequested = false
   #isPaused = false
   #isRunning = false
   #flushing: Promise<void> = Promise.resolve()
@@ -40,13 +40,13 @@ export class Flusher {
     return this.#flushedOffset
   }
 
-  written(endOffset: Offset): void {
+  onWritten(endOffset: Offset): void {
     this.#writtenOffset = endOffset
   }
 
   /** Requests an fsync of everything written so far, unless it is already flushed. */
   request(): void {
-    this.#isRequested = true
+    this.#isFlushRequested = true
     this.#start()
   }
 
@@ -82,11 +82,11 @@ export class Flusher {
 
   resume(): void {
     this.#isPaused = false
-    if (this.#isRequested) this.#start()
+    if (this.#isFlushRequested) this.#start()
   }
 
   /** Lowers the written and flushed offsets before a truncation. Call while paused. */
-  lower(endOffset: Offset): void {
+  lowerOffsets(endOffset: Offset): void {
     this.#writtenOffset = Math.min(this.#writtenOffset, endOffset)
     this.#flushedOffset = Math.min(this.#flushedOffset, endOffset)
   }
@@ -102,7 +102,7 @@ export class Flusher {
     const isProgress = endOffset > this.#flushedOffset
     this.#writtenOffset = endOffset
     this.#flushedOffset = endOffset
-    this.#isRequested = false
+    this.#isFlushRequested = false
     if (isProgress) this.#options.observer.onFlushed?.(endOffset)
     this.#resolveWaiters(Number.POSITIVE_INFINITY)
   }
@@ -120,7 +120,7 @@ export class Flusher {
   }
 
   #mayFlush(): boolean {
-    const isNeeded = this.#isRequested && this.#flushedOffset < this.#writtenOffset
+    const isNeeded = this.#isFlushRequested && this.#flushedOffset < this.#writtenOffset
     return isNeeded && !this.#isPaused && !this.#options.failure.isTripped
   }
 
@@ -130,7 +130,7 @@ export class Flusher {
       while (this.#mayFlush()) {
         let coveredOffset = this.#flushedOffset
         await localLog.sync(() => {
-          this.#isRequested = false
+          this.#isFlushRequested = false
           coveredOffset = this.#writtenOffset
         })
         if (failure.isTripped) return

@@ -9,12 +9,12 @@ export class LeaderEpochsFile {
   readonly #file: AtomicFile
   readonly #history: EpochHistory
   /** The epochs as last written to the file; the same array as `#history.entries` unless there are unsaved changes. */
-  #saved: readonly EpochEntry[]
+  #savedEpochs: readonly EpochEntry[]
 
   constructor(file: AtomicFile, entries: readonly EpochEntry[]) {
     this.#file = file
     this.#history = new EpochHistory(entries)
-    this.#saved = this.#history.entries
+    this.#savedEpochs = this.#history.entries
   }
 
   get view(): EpochView {
@@ -23,7 +23,7 @@ export class LeaderEpochsFile {
 
   /** Whether the file has all epochs. This must be true before a record of the latest epoch is written. */
   get isSaved(): boolean {
-    return this.#saved === this.#history.entries
+    return this.#savedEpochs === this.#history.entries
   }
 
   /**
@@ -73,7 +73,7 @@ export class LeaderEpochsFile {
     const mustWrite = copy.entries.length < this.#history.entries.length
     if (mustWrite) await this.#file.write(encodeEpochs(copy.entries))
     this.#history.truncateFromStart(startOffset)
-    if (mustWrite || isSaved) this.#saved = this.#history.entries
+    if (mustWrite || isSaved) this.#savedEpochs = this.#history.entries
   }
 
   /** Applies the change to a copy and persists that first, so that memory never drops an epoch that is still in the file. */
@@ -82,12 +82,12 @@ export class LeaderEpochsFile {
     if (!change(copy)) return
     await this.#write(copy.entries)
     change(this.#history)
-    this.#saved = this.#history.entries
+    this.#savedEpochs = this.#history.entries
   }
 
   async #write(entries: readonly EpochEntry[]): Promise<void> {
     await this.#file.write(encodeEpochs(entries))
-    this.#saved = entries
+    this.#savedEpochs = entries
   }
 }
 

@@ -22,8 +22,8 @@ export class LogProducers implements DerivedState {
     this.#clock = options.clock
   }
 
-  queued(batches: Uint8Array): void {
-    this.state.queued(batches, this.#clock.monotonicMs())
+  onAppendQueued(batches: Uint8Array): void {
+    this.state.onAppendQueued(batches, this.#clock.monotonicMs())
   }
 
   /** Forgets batches that may never have been committed, so that a retry of one is not treated as a duplicate. */
@@ -47,7 +47,7 @@ export class LogProducers implements DerivedState {
   }
 
   apply(batches: Uint8Array): void {
-    this.state.written(batches, this.#clock.monotonicMs(), this.#clock.wallMs())
+    this.state.onBatchesWritten(batches, this.#clock.monotonicMs(), this.#clock.wallMs())
   }
 
   truncateTo(endOffset: Offset): void {

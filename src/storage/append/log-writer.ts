@@ -40,7 +40,7 @@ export class LogWriter {
   #assignedEndOffset: Offset
   #assignedEpoch: LeaderEpoch
   #endOffset: Offset
-  #lastWritten: Promise<void> | null = null
+  #lastWritePromise: Promise<void> | null = null
   #isDraining = false
 
   constructor(options: LogWriterOptions) {
@@ -105,14 +105,14 @@ export class LogWriter {
     this.#assignedEndOffset = append.endOffset
     this.#assignedEpoch = append.newEpochs.at(-1)?.epoch ?? this.#assignedEpoch
     const written = this.#queue.push(append, this.#settings.segmentBytes)
-    this.#lastWritten = written
+    this.#lastWritePromise = written
     this.#start()
     return written
   }
 
   /** Resolves when the queued records below `endOffset` are written; rejects if their write fails. */
   async whenWritten(endOffset: Offset): Promise<void> {
-    if (endOffset > this.#endOffset) await this.#lastWritten
+    if (endOffset > this.#endOffset) await this.#lastWritePromise
   }
 
   /** Queues a task that runs while no write is in flight, after all earlier appends are written or rejected. */
@@ -208,9 +208,9 @@ export class LogWriter {
       derived.apply(append.bytes, append.endOffset)
       tailCache.add(append)
     }
-    this.#queue.done(group)
+    this.#queue.markDone(group)
     this.#endOffset = group.endOffset
-    flusher.written(group.endOffset)
+    flusher.onWritten(group.endOffset)
     this.#flushIfDue()
     observer.onWritten?.(group.endOffset)
     group.written.resolve()
@@ -227,7 +227,7 @@ export class LogWriter {
   #reject(group: WriteGroup, cause: unknown): void {
     const { failure } = this.#options
     const error = failure.isTripped ? failure.indefiniteError() : writeFailedError(cause)
-    this.#queue.done(group)
+    this.#queue.markDone(group)
     this.#rejectQueued(error)
     group.written.reject(error)
   }
@@ -242,7 +242,7 @@ export class LogWriter {
     epochs.discardBeyond(this.#endOffset)
     this.#assignedEpoch = epochs.view.latestEpoch
     for (const group of groups) {
-      this.#queue.done(group)
+      this.#queue.markDone(group)
       group.written.reject(error)
     }
   }

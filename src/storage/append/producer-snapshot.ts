@@ -1,5 +1,5 @@
 // The format of the `producer-state` file: the idempotent producers of a log as of one offset.
-import type { EvictedRange } from '../../log/evicted-producers.ts'
+import type { EvictedIdRange } from '../../log/evicted-producers.ts'
 import type { ProducerStateSnapshot } from '../../log/producer-state.ts'
 import { type BatchMetadata, ProducerTable } from '../../log/producer-table.ts'
 import { BATCHES_IN_FLIGHT_MAX } from '../../model/limits.ts'
@@ -16,7 +16,7 @@ export function encodeProducers(
   { endOffset, leaderEpoch, entries, evicted }: ProducerSnapshot,
   nowMs: number,
 ): unknown {
-  const producers: Row[][] = []
+  const producers: NumberQuad[][] = []
   const maxTimestamps: number[] = []
   for (const [producerId, { epoch, nextSequence, seenAtMs, batches, maxTimestampMs }] of entries) {
     producers.push([
@@ -44,11 +44,12 @@ export function decodeProducers(data: unknown, nowMs: number, wallMs = 0): Produ
   if (id === null || !isObject(data)) return null
   const { producers, maxTimestamps = [], evicted = [] } = data
   if (!Array.isArray(producers)) return null
-  if (!Array.isArray(maxTimestamps) || !maxTimestamps.every(isCount) || !isRows(evicted)) return null
+  if (!Array.isArray(maxTimestamps) || !maxTimestamps.every(isCount) || !isNumberQuadList(evicted))
+    return null
   const wholeNowMs = Math.floor(nowMs)
   const entries = new ProducerTable()
   for (const [i, rows] of (producers as unknown[]).entries()) {
-    if (!isRows(rows) || rows.length === 0 || rows.length > 1 + BATCHES_IN_FLIGHT_MAX) return null
+    if (!isNumberQuadList(rows) || rows.length === 0 || rows.length > 1 + BATCHES_IN_FLIGHT_MAX) return null
     const [producerId, epoch, nextSequence, idleMs] = rows[0]!
     entries.set(producerId, {
       epoch,
@@ -61,23 +62,23 @@ export function decodeProducers(data: unknown, nowMs: number, wallMs = 0): Produ
   return { ...id, entries, evicted: evicted.map((row) => decodeEvictedRow(row, wholeNowMs)) }
 }
 
-type Row = readonly [number, number, number, number]
+type NumberQuad = readonly [number, number, number, number]
 
-function isRows(rows: unknown): rows is readonly Row[] {
+function isNumberQuadList(rows: unknown): rows is readonly NumberQuad[] {
   return (
     Array.isArray(rows) && rows.every((row) => Array.isArray(row) && row.length === 4 && row.every(isCount))
   )
 }
 
-function encodeBatchRow({ baseSequence, count, baseOffset, leaderEpoch }: BatchMetadata): Row {
+function encodeBatchRow({ baseSequence, count, baseOffset, leaderEpoch }: BatchMetadata): NumberQuad {
   return [baseSequence, count, baseOffset, leaderEpoch]
 }
 
-function decodeBatchRow([baseSequence, count, baseOffset, leaderEpoch]: Row): BatchMetadata {
+function decodeBatchRow([baseSequence, count, baseOffset, leaderEpoch]: NumberQuad): BatchMetadata {
   return { baseSequence, count, baseOffset, leaderEpoch }
 }
 
-function encodeEvictedRow(range: EvictedRange, nowMs: number): Row {
+function encodeEvictedRow(range: EvictedIdRange, nowMs: number): NumberQuad {
   return [
     range.firstProducerId,
     range.lastProducerId,
@@ -87,8 +88,8 @@ function encodeEvictedRow(range: EvictedRange, nowMs: number): Row {
 }
 
 function decodeEvictedRow(
-  [firstProducerId, lastProducerId, maxTimestampMs, idleMs]: Row,
+  [firstProducerId, lastProducerId, maxTimestampMs, idleMs]: NumberQuad,
   nowMs: number,
-): EvictedRange {
+): EvictedIdRange {
   return { firstProducerId, lastProducerId, maxTimestampMs, seenAtMs: nowMs - idleMs }
 }

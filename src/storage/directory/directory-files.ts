@@ -39,7 +39,7 @@ export class DirectoryFiles {
   #recoveryPoints = new Map<PartitionKey, Offset>()
   #highWatermarks = new Map<PartitionKey, Offset>()
   /** Checkpoints whose last write failed: their files are older than memory. */
-  readonly #unsaved = new Set<OffsetCheckpoint>()
+  readonly #unsavedCheckpoints = new Set<OffsetCheckpoint>()
   #logStarts = new Map<PartitionKey, Offset>()
   #meta: DirectoryMeta | null = null
   #brokerEpoch: BrokerEpoch | null = null
@@ -128,7 +128,7 @@ export class DirectoryFiles {
     return this.#recoveryPoints.has(key) || this.#recoveryPointsFile.wasCorrupt
   }
 
-  isRecorded(key: PartitionKey): boolean {
+  hasRecoveryPoint(key: PartitionKey): boolean {
     return this.#recoveryPoints.has(key)
   }
 
@@ -159,13 +159,13 @@ export class DirectoryFiles {
     await this.#save(this.#highWatermarksFile)
   }
 
-  closed(key: PartitionKey, flushedOffset: Offset): void {
+  onLogClosed(key: PartitionKey, flushedOffset: Offset): void {
     this.#recoveryPoints.set(key, flushedOffset)
   }
 
   /** Durably lowers the recovery point of an open log. Its flushed offset must already be lowered to `offset`. */
   async lowerRecoveryPoint(key: PartitionKey, offset: Offset): Promise<void> {
-    const isUnsaved = this.#unsaved.has(this.#recoveryPointsFile)
+    const isUnsaved = this.#unsavedCheckpoints.has(this.#recoveryPointsFile)
     if (isUnsaved || this.recoveryPoint(key) > offset) await this.#save(this.#recoveryPointsFile)
   }
 
@@ -177,7 +177,7 @@ export class DirectoryFiles {
   }
 
   async #saveIfChanged(isChanged: boolean, checkpoint: OffsetCheckpoint): Promise<void> {
-    if (isChanged || this.#unsaved.has(checkpoint)) await this.#save(checkpoint)
+    if (isChanged || this.#unsavedCheckpoints.has(checkpoint)) await this.#save(checkpoint)
   }
 
   /** On failure, such as a full disk, the old log start offset stays, also in memory. */
@@ -206,9 +206,9 @@ export class DirectoryFiles {
     const { failure } = this.#options
     try {
       await checkpoint.save()
-      this.#unsaved.delete(checkpoint)
+      this.#unsavedCheckpoints.delete(checkpoint)
     } catch (error) {
-      this.#unsaved.add(checkpoint)
+      this.#unsavedCheckpoints.add(checkpoint)
       if (isTransientError(error) && !failure.isTripped) throw storageError(error)
       failure.trip(error)
     }

@@ -50,9 +50,9 @@ export class DirectoryLock {
   /** Locks an existing directory. @throws VltavaError INVALID_REQUEST if a running process holds the lock. */
   static async acquire(options: DirectoryLockOptions): Promise<DirectoryLock> {
     const lock = new DirectoryLock(options)
-    const claim = joinPath(options.directory, lock.#claimName)
+    const claim = joinPath(options.directory, lock.#tempLockName)
     try {
-      await lock.#writeClaim(claim)
+      await lock.#writeTempLock(claim)
       while (!(await lock.#tryAcquire(claim)));
     } finally {
       await removeIfPresent(options.fileSystem, claim)
@@ -69,11 +69,11 @@ export class DirectoryLock {
     if (owner?.id === this.#owner.id) await this.#options.fileSystem.remove(this.#path)
   }
 
-  get #claimName(): string {
+  get #tempLockName(): string {
     return `lock.${this.#owner.id}.tmp`
   }
 
-  async #writeClaim(path: string): Promise<void> {
+  async #writeTempLock(path: string): Promise<void> {
     const { fileSystem, cpu } = this.#options
     const handle = await fileSystem.open(path, 'create')
     try {
@@ -159,7 +159,7 @@ export class DirectoryLock {
    */
   async #isCopyOf(original: string, owner: LockOwner): Promise<boolean> {
     try {
-      if (await this.#options.fileSystem.exists(joinPath(original, this.#claimName))) return false
+      if (await this.#options.fileSystem.exists(joinPath(original, this.#tempLockName))) return false
       return (await this.#read(joinPath(original, 'lock')))?.id === owner.id
     } catch {
       // If the other directory cannot be read, report this one as in use.

@@ -50,12 +50,12 @@ export class OffsetCheckpoint {
     const { promise } = this.#nextSave
     if (!this.#isSaving) {
       this.#isSaving = true
-      this.#saveWhileWaiting().catch(() => {})
+      this.#runPendingSaves().catch(() => {})
     }
     return promise
   }
 
-  async #saveWhileWaiting(): Promise<void> {
+  async #runPendingSaves(): Promise<void> {
     while (this.#nextSave !== null) {
       const saved = this.#nextSave
       this.#nextSave = null

@@ -29,7 +29,7 @@ interface AtomicFileOptions {
 const CRC_START = '{"crc32c":"'
 const CRC_END = '",'
 const CRC_DIGITS = 8
-const COVERED_FROM = CRC_START.length + CRC_DIGITS + CRC_END.length
+const CRC_COVERAGE_START = CRC_START.length + CRC_DIGITS + CRC_END.length
 
 /** Calls of `write` must not overlap. */
 export class AtomicFile {
@@ -88,8 +88,8 @@ export class AtomicFile {
   }
 
   #parse(bytes: Uint8Array): AtomicFileContent {
-    if (bytes.length <= COVERED_FROM) return corrupt(`it has ${bytes.length} bytes`)
-    const crc = toHex(this.#cpu.crc32c(bytes.subarray(COVERED_FROM)))
+    if (bytes.length <= CRC_COVERAGE_START) return corrupt(`it has ${bytes.length} bytes`)
+    const crc = toHex(this.#cpu.crc32c(bytes.subarray(CRC_COVERAGE_START)))
     const json = this.#cpu.decodeUtf8(bytes)
     if (!json.startsWith(`${CRC_START}${crc}${CRC_END}`)) return corrupt('its checksum is wrong')
     const document: unknown = JSON.parse(json)

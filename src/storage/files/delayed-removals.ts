@@ -60,7 +60,7 @@ export class DelayedRemovals {
   #startLater(removal: Removal, delayMs: number): void {
     const pending: PendingRemoval = { removal, dueMs: this.#clock.monotonicMs() + delayMs, timer: null }
     this.#pending.add(pending)
-    this.#wait(pending)
+    this.#armTimer(pending)
   }
 
   /** Cancels pending removals, which the next startup redoes, and waits for running ones. */
@@ -72,11 +72,11 @@ export class DelayedRemovals {
   }
 
   /** Re-arms the timer until the removal is due: the delay may exceed the maximum timer delay. */
-  #wait(pending: PendingRemoval): void {
+  #armTimer(pending: PendingRemoval): void {
     const leftMs = pending.dueMs - this.#clock.monotonicMs()
     pending.timer = this.#clock.setTimer(Math.min(leftMs, TIMER_DELAY_MAX_MS), () => {
       if (this.#clock.monotonicMs() < pending.dueMs) {
-        this.#wait(pending)
+        this.#armTimer(pending)
         return
       }
       this.#pending.delete(pending)

@@ -15,13 +15,13 @@ export interface GuardedFileSystem extends FileSystem {
   open(path: string, mode: OpenMode): Promise<GuardedFileHandle>
 }
 
-export interface FsyncGuard {
+export interface FsyncControls {
   /** Marked as failed by the first failed fsync; no fsync runs after that. */
   readonly failure: StorageFailure
   readonly limiter: FlushLimiter
 }
 
-export function guardFileSystem(fileSystem: FileSystem, guard: FsyncGuard): GuardedFileSystem {
+export function guardFileSystem(fileSystem: FileSystem, guard: FsyncControls): GuardedFileSystem {
   const guardedSync = (sync: () => Promise<void>): Promise<void> =>
     guard.limiter.run(async () => {
       guard.failure.check()
@@ -74,7 +74,7 @@ function guardHandle(
  */
 export class FlushLimiter {
   readonly #runningMax: number
-  readonly #waiting: (() => void)[] = []
+  readonly #permitWaiters: (() => void)[] = []
   #running = 0
 
   /** @param runningMax 1 or more, and less than UV_THREADPOOL_SIZE (4 unless set). */
@@ -85,12 +85,12 @@ export class FlushLimiter {
 
   async run(flush: () => Promise<void>): Promise<void> {
     if (this.#running < this.#runningMax) this.#running++
-    else await new Promise<void>((resolve) => this.#waiting.push(resolve))
+    else await new Promise<void>((resolve) => this.#permitWaiters.push(resolve))
     try {
       await flush()
     } finally {
       // Hand the permit directly to the next waiter, so that no newer call can overtake it.
-      const next = this.#waiting.shift()
+      const next = this.#permitWaiters.shift()
       if (next === undefined) this.#running--
       else next()
     }

@@ -57,16 +57,16 @@ export function posixError(code: string, path: string): Error {
 
 type Node = MemoryFile | MemoryDirectory
 /** Directory entries that change atomically; null removes an entry. */
-type NameChange = readonly (readonly [name: string, node: Node | null])[]
+type DirectoryEntryChange = readonly (readonly [name: string, node: Node | null])[]
 
 class MemoryDirectory {
   readonly names = new Map<string, Node>()
   /** The entries that survive power loss; `unsynced` has the later changes. */
   readonly durable = new Map<string, Node>()
-  readonly unsynced: { readonly version: number; readonly change: NameChange }[] = []
+  readonly unsynced: { readonly version: number; readonly change: DirectoryEntryChange }[] = []
   version = 0
 
-  change(change: NameChange): void {
+  change(change: DirectoryEntryChange): void {
     this.unsynced.push({ version: ++this.version, change })
     applyChange(this.names, change)
   }
@@ -78,7 +78,7 @@ class MemoryDirectory {
   }
 }
 
-function applyChange(names: Map<string, Node>, change: NameChange): void {
+function applyChange(names: Map<string, Node>, change: DirectoryEntryChange): void {
   for (const [name, node] of change) {
     if (node === null) names.delete(name)
     else names.set(name, node)
@@ -389,13 +389,13 @@ class MemoryFileHandle implements FileHandle {
   }
 
   async read(target: Uint8Array, position: number): Promise<number> {
-    await this.#gate('read')
+    await this.#beginOperation('read')
     return this.#file.read(target, position)
   }
 
   /** Copies the bytes on completion, not on call, which exposes callers that modify their buffers too early. */
   async write(parts: readonly Uint8Array[], position: number): Promise<number> {
-    const fault = await this.#gate('write')
+    const fault = await this.#beginOperation('write')
     if (!this.#writable) throw posixError('EBADF', this.#path)
     const wantedBytes = parts.reduce((bytes, part) => bytes + part.length, 0)
     if (position + wantedBytes > FILE_MAX_BYTES) throw posixError('EFBIG', this.#path)
@@ -416,14 +416,14 @@ class MemoryFileHandle implements FileHandle {
 
   async sync(): Promise<void> {
     const capture = this.#file.beginSync()
-    const fault = await this.#gate('sync')
+    const fault = await this.#beginOperation('sync')
     if (!(fault instanceof Error)) return this.#file.completeSync(capture)
     this.#file.failSync(capture)
     throw fault
   }
 
   async truncate(sizeBytes: number): Promise<void> {
-    await this.#gate('truncate')
+    await this.#beginOperation('truncate')
     if (!this.#writable) throw posixError('EBADF', this.#path)
     if (sizeBytes > FILE_MAX_BYTES) throw posixError('EFBIG', this.#path)
     if (sizeBytes > this.#file.sizeBytes + this.#fileSystem.roomAt(this.#file, this.#file.sizeBytes))
@@ -432,18 +432,18 @@ class MemoryFileHandle implements FileHandle {
   }
 
   async size(): Promise<number> {
-    await this.#gate('size')
+    await this.#beginOperation('size')
     return this.#file.sizeBytes
   }
 
   async close(): Promise<void> {
-    await this.#gate('close')
+    await this.#beginOperation('close')
     if (this.#closed) throw posixError('EBADF', this.#path)
     this.#closed = true
     this.#onClose()
   }
 
-  #gate(kind: keyof FileHandle): Promise<InjectedFault> {
+  #beginOperation(kind: keyof FileHandle): Promise<InjectedFault> {
     if (this.#closed) return Promise.reject(posixError('EBADF', this.#path))
     return this.#fileSystem.gate(kind, this.#path)
   }

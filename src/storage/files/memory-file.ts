@@ -14,7 +14,7 @@ export interface FilePowerLoss {
 }
 
 /** The content at the start of a sync, which is durable once the sync completes. */
-interface SyncCapture {
+interface SyncSnapshot {
   readonly version: number
   readonly sizeBytes: number
   readonly sectors: ReadonlyMap<number, { readonly version: number; readonly bytes: Uint8Array }>
@@ -28,10 +28,10 @@ export class MemoryFile {
   /** Counts changes, so that overlapping syncs that complete out of order never restore older bytes. */
   #version = 0
   #durableVersion = 0
-  readonly #dirty = new Map<number, number>()
+  readonly #dirtySectorVersions = new Map<number, number>()
   readonly #durableSectors = new Map<number, number>()
   /** Injected bit flips by position: the byte as written, and as it reads now. */
-  readonly #flips = new Map<number, { readonly written: number; readonly flipped: number }>()
+  readonly #bitFlips = new Map<number, { readonly written: number; readonly flipped: number }>()
 
   get sizeBytes(): number {
     return this.#sizeBytes
@@ -47,7 +47,7 @@ export class MemoryFile {
     const flips = this.flippedPositions
     if (flips.length === 0) return this.view
     const bytes = this.view.slice()
-    for (const position of flips) bytes[position] = this.#flips.get(position)!.written
+    for (const position of flips) bytes[position] = this.#bitFlips.get(position)!.written
     return bytes
   }
 
@@ -56,20 +56,21 @@ export class MemoryFile {
   }
 
   flip(position: number, mask: number): boolean {
-    const isSynced = position < this.#durable.length && !this.#dirty.has(Math.floor(position / SECTOR_BYTES))
+    const isSynced =
+      position < this.#durable.length && !this.#dirtySectorVersions.has(Math.floor(position / SECTOR_BYTES))
     if (position >= this.#sizeBytes || !isSynced) return false
     const written = this.#bytes[position]!
     const flipped = written ^ mask
-    this.#flips.set(position, { written, flipped })
+    this.#bitFlips.set(position, { written, flipped })
     this.#bytes[position] = flipped
     this.#durable[position] = flipped
     return true
   }
 
   get flippedPositions(): readonly number[] {
-    return [...this.#flips.keys()].filter(
+    return [...this.#bitFlips.keys()].filter(
       (position) =>
-        position < this.#sizeBytes && this.#bytes[position] === this.#flips.get(position)!.flipped,
+        position < this.#sizeBytes && this.#bytes[position] === this.#bitFlips.get(position)!.flipped,
     )
   }
 
@@ -96,12 +97,12 @@ export class MemoryFile {
 
   truncate(sizeBytes: number): void {
     this.#reserve(sizeBytes)
-    for (const position of this.#flips.keys()) if (position >= sizeBytes) this.#flips.delete(position)
+    for (const position of this.#bitFlips.keys()) if (position >= sizeBytes) this.#bitFlips.delete(position)
     const before = this.#sizeBytes
     if (sizeBytes < before) {
       this.#bytes.fill(0, sizeBytes, before)
-      for (const sector of this.#dirty.keys()) {
-        if (sector * SECTOR_BYTES >= sizeBytes) this.#dirty.delete(sector)
+      for (const sector of this.#dirtySectorVersions.keys()) {
+        if (sector * SECTOR_BYTES >= sizeBytes) this.#dirtySectorVersions.delete(sector)
       }
       if (sizeBytes % SECTOR_BYTES !== 0) this.#markDirty(sizeBytes - 1, sizeBytes)
     } else this.#markDirty(before, sizeBytes)
@@ -109,20 +110,20 @@ export class MemoryFile {
     this.#sizeBytes = sizeBytes
   }
 
-  beginSync(): SyncCapture {
+  beginSync(): SyncSnapshot {
     const sectors = new Map<number, { version: number; bytes: Uint8Array }>()
-    for (const [sector, version] of this.#dirty)
+    for (const [sector, version] of this.#dirtySectorVersions)
       sectors.set(sector, { version, bytes: this.#sectorBytes(sector) })
     return { version: this.#version, sizeBytes: this.#sizeBytes, sectors }
   }
 
-  completeSync(capture: SyncCapture): void {
+  completeSync(capture: SyncSnapshot): void {
     if (capture.version >= this.#durableVersion) {
       this.#durableVersion = capture.version
       this.#durable = resized(this.#durable, capture.sizeBytes)
     }
     for (const [sector, { version, bytes }] of capture.sectors) {
-      if (this.#dirty.get(sector) === version) this.#dirty.delete(sector)
+      if (this.#dirtySectorVersions.get(sector) === version) this.#dirtySectorVersions.delete(sector)
       if ((this.#durableSectors.get(sector) ?? -1) >= version) continue
       this.#durableSectors.set(sector, version)
       const start = sector * SECTOR_BYTES
@@ -132,9 +133,9 @@ export class MemoryFile {
   }
 
   /** Simulates a failed fsync on Linux: the bytes stay readable and are marked clean, but never reach the disk. */
-  failSync(capture: SyncCapture): void {
+  failSync(capture: SyncSnapshot): void {
     for (const [sector, { version }] of capture.sectors) {
-      if (this.#dirty.get(sector) === version) this.#dirty.delete(sector)
+      if (this.#dirtySectorVersions.get(sector) === version) this.#dirtySectorVersions.delete(sector)
     }
   }
 
@@ -147,7 +148,7 @@ export class MemoryFile {
     this.#copyFlips(file)
     file.#version = this.#version
     file.#durableVersion = this.#durableVersion
-    for (const [sector, version] of this.#dirty) file.#dirty.set(sector, version)
+    for (const [sector, version] of this.#dirtySectorVersions) file.#dirtySectorVersions.set(sector, version)
     for (const [sector, version] of this.#durableSectors) file.#durableSectors.set(sector, version)
     return file
   }
@@ -158,7 +159,7 @@ export class MemoryFile {
         ? this.#sizeBytes
         : loss.size(this.#durable.length, this.#sizeBytes)
     const bytes = resized(this.#durable, sizeBytes)
-    for (const sector of [...this.#dirty.keys()].sort((a, b) => a - b)) {
+    for (const sector of [...this.#dirtySectorVersions.keys()].sort((a, b) => a - b)) {
       const start = sector * SECTOR_BYTES
       if (start >= sizeBytes) continue
       const target = bytes.subarray(start, start + SECTOR_BYTES)
@@ -176,7 +177,7 @@ export class MemoryFile {
   }
 
   #copyFlips(to: MemoryFile): void {
-    for (const [position, flip] of this.#flips) to.#flips.set(position, flip)
+    for (const [position, flip] of this.#bitFlips) to.#bitFlips.set(position, flip)
   }
 
   #sectorBytes(sector: number): Uint8Array {
@@ -187,7 +188,7 @@ export class MemoryFile {
   #markDirty(start: number, end: number): void {
     this.#version++
     for (let sector = Math.floor(start / SECTOR_BYTES); sector * SECTOR_BYTES < end; sector++) {
-      this.#dirty.set(sector, this.#version)
+      this.#dirtySectorVersions.set(sector, this.#version)
     }
   }
 

@@ -50,7 +50,7 @@ const CALL_MAX_BYTES = 2 ** 30
 
 type BytesCallback = (error: Error | null, bytes: number) => void
 
-function settle(resolve: (bytes: number) => void, reject: (error: Error) => void): BytesCallback {
+function promiseCallback(resolve: (bytes: number) => void, reject: (error: Error) => void): BytesCallback {
   return (error, bytes) => (error === null ? resolve(bytes) : reject(error))
 }
 
@@ -64,14 +64,14 @@ class NodeFileHandle implements FileHandle {
   read(target: Uint8Array, position: number): Promise<number> {
     return new Promise((resolve, reject) => {
       const length = Math.min(target.length, CALL_MAX_BYTES)
-      read(this.#descriptor(), target, 0, length, position, settle(resolve, reject))
+      read(this.#descriptor(), target, 0, length, position, promiseCallback(resolve, reject))
     })
   }
 
   write(parts: readonly Uint8Array[], position: number): Promise<number> {
     return new Promise((resolve, reject) => {
       const fd = this.#descriptor()
-      const settled = settle(resolve, reject)
+      const settled = promiseCallback(resolve, reject)
       // libuv splits a vector above IOV_MAX itself, and reports a short write if a later part fails.
       if (parts.length === 1) write(fd, parts[0]!, 0, parts[0]!.length, position, settled)
       else writev(fd, parts, position, settled)
@@ -218,7 +218,7 @@ type QueryBlockSize = (path: string) => Promise<number | null>
  */
 export class BlockSizes {
   readonly #query: QueryBlockSize
-  readonly #known = new Map<string, number | null>()
+  readonly #blockSizeByPath = new Map<string, number | null>()
 
   constructor(query: QueryBlockSize) {
     this.#query = query
@@ -226,14 +226,14 @@ export class BlockSizes {
 
   async of(path: string, { bsize, frsize }: StatFsSizes): Promise<number> {
     if (frsize !== undefined && frsize > 0) return frsize
-    if (!this.#known.has(path)) {
+    if (!this.#blockSizeByPath.has(path)) {
       try {
-        this.#known.set(path, await this.#query(path))
+        this.#blockSizeByPath.set(path, await this.#query(path))
       } catch {
         // `stat` could not be spawned, perhaps for lack of memory or descriptors. The next check retries.
         return bsize
       }
     }
-    return this.#known.get(path) ?? bsize
+    return this.#blockSizeByPath.get(path) ?? bsize
   }
 }

@@ -30,16 +30,16 @@ interface BatchWalkOptions {
 }
 
 /** Bytes of batches that are buffered before they are yielded. */
-const STEP_MAX_BYTES = 4 * 1024 * 1024
+const READ_AHEAD_MAX_BYTES = 4 * 1024 * 1024
 /** The read-ahead right after invalid bytes; small, because further corruption would discard it again. */
-const STEP_MIN_BYTES = 16 * 1024
+const READ_AHEAD_MIN_BYTES = 16 * 1024
 const CHUNK_MAX_BYTES = 1024 * 1024
 
 /** Every byte of the range belongs to exactly one yielded item. */
 export async function* walkBatches(options: BatchWalkOptions): AsyncGenerator<FoundBatch | InvalidBytes> {
   const { handle, cpu, endPosition } = options
   let start: ScanPoint = { position: options.position, offset: 0, leaderEpoch: -1 }
-  let stepBytes = STEP_MAX_BYTES
+  let stepBytes = READ_AHEAD_MAX_BYTES
   while (start.position < endPosition) {
     const batches: FoundBatch[] = []
     const scan = scanBatches({
@@ -61,7 +61,7 @@ export async function* walkBatches(options: BatchWalkOptions): AsyncGenerator<Fo
     yield* batches
     const { end, corruption } = await scan
     start = end
-    stepBytes = corruption === null ? Math.min(2 * stepBytes, STEP_MAX_BYTES) : STEP_MIN_BYTES
+    stepBytes = corruption === null ? Math.min(2 * stepBytes, READ_AHEAD_MAX_BYTES) : READ_AHEAD_MIN_BYTES
     if (corruption === null) continue
     start = { ...end, position: await nextValidPosition(options, end) }
     yield { kind: 'garbage', position: end.position, endPosition: start.position, reason: corruption }
@@ -72,7 +72,11 @@ async function nextValidPosition(
   { handle, cpu, endPosition }: BatchWalkOptions,
   corruption: ScanPoint,
 ): Promise<number> {
-  const headers = findHeaders({ handle, sizeBytes: endPosition, corruption }, () => true, STEP_MIN_BYTES)
+  const headers = findHeaders(
+    { handle, sizeBytes: endPosition, corruption },
+    () => true,
+    READ_AHEAD_MIN_BYTES,
+  )
   for await (const { position, sizeBytes } of headers) {
     const bytes = await readRange(handle, { position, endPosition: position + sizeBytes })
     if (hasValidCrc({ bytes, at: 0, sizeBytes }, cpu)) return position

@@ -96,7 +96,7 @@ interface SegmentInput {
 class SegmentCheck {
   readonly #options: SegmentCheckOptions
   readonly #input: SegmentInput
-  readonly #runs: EpochRun[] = []
+  readonly #epochRuns: EpochRun[] = []
   #end: ScanPoint
   /** Once the segment is corrupt, index errors are not reported, since they probably have the same cause. */
   #hasCorruption = false
@@ -125,7 +125,7 @@ class SegmentCheck {
     }
     this.#checkEnd()
     this.#reportIndexes()
-    return { endOffset: this.#end.offset, leaderEpoch: this.#end.leaderEpoch, runs: this.#runs }
+    return { endOffset: this.#end.offset, leaderEpoch: this.#end.leaderEpoch, runs: this.#epochRuns }
   }
 
   #validateBatch(found: FoundBatch | InvalidBytes): string | null {
@@ -153,10 +153,10 @@ class SegmentCheck {
   #addBatch(batch: FoundBatch): void {
     const { files, onBatch } = this.#options
     const { baseOffset, nextOffset, leaderEpoch, position, sizeBytes } = batch
-    const last = this.#runs.at(-1)
+    const last = this.#epochRuns.at(-1)
     if (last?.epoch === leaderEpoch) last.lastOffset = nextOffset - 1
     else {
-      this.#runs.push({
+      this.#epochRuns.push({
         epoch: leaderEpoch,
         startOffset: baseOffset,
         path: files.log,

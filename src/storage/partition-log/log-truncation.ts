@@ -109,7 +109,7 @@ export class LogTruncation {
     const lastKept = localLog.floor(offset)!
     // Wait for producer snapshot writes: one could take the last file descriptor, and a truncation that fails midway takes the
     // data directory offline.
-    await derived.settled()
+    await derived.waitForSaves()
     await this.#lowerRecoveryPoint(boundary.offset)
     health.truncateTo(boundary.offset)
     this.#lowerEndOffset(boundary.offset)
@@ -126,7 +126,7 @@ export class LogTruncation {
     health.truncateTo(0)
     this.#lowerEndOffset(endOffset)
     tailCache.truncate(0)
-    flusher.lower(0)
+    flusher.lowerOffsets(0)
     await localLog.truncateFully(endOffset, async () => {
       await derived.truncateFully(endOffset)
       if (!keepsStart) await trim.restartAt(endOffset)
@@ -148,7 +148,7 @@ export class LogTruncation {
     const { flusher, writer, lowerRecoveryPoint } = this.#options
     const before = { writtenOffset: writer.endOffset, flushedOffset: flusher.flushedOffset }
     // Lower the flushed offset first: every checkpoint stores it, including one that another log triggers concurrently.
-    flusher.lower(offset)
+    flusher.lowerOffsets(offset)
     try {
       await lowerRecoveryPoint(offset)
     } catch (error) {
@@ -160,7 +160,7 @@ export class LogTruncation {
   #lowerEndOffset(endOffset: Offset): void {
     const { writer, flusher, tailCache } = this.#options
     writer.resetEndOffset(endOffset)
-    flusher.lower(endOffset)
+    flusher.lowerOffsets(endOffset)
     tailCache.truncate(endOffset)
   }
 

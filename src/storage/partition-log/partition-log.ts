@@ -228,7 +228,7 @@ export class PartitionLog {
     const endOffset = stampBatches(batches, { baseOffset: assignedEndOffset, leaderEpoch })
     const newEpochs =
       leaderEpoch > assignedEpoch ? [{ epoch: leaderEpoch, startOffset: assignedEndOffset }] : []
-    this.producers.queued(batches)
+    this.producers.onAppendQueued(batches)
     const { baseOffset, written } = this.#append({
       bytes: batches,
       baseOffset: assignedEndOffset,

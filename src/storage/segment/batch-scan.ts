@@ -62,13 +62,13 @@ export interface ScanResult {
   readonly corruption: string | null
 }
 
-const WHOLE_CHUNK_BYTES = 1024 * 1024
+const FULL_SCAN_CHUNK_BYTES = 1024 * 1024
 /** Reading this much costs little more than reading one header, and covers many small batches. */
 const HEADER_CHUNK_BYTES = 64 * 1024
 
 export async function scanBatches(options: ScanOptions): Promise<ScanResult> {
   const { handle, endPosition, wholeBatches, checksContinuity = true, visit } = options
-  const chunkBytes = options.chunkBytes ?? (wholeBatches ? WHOLE_CHUNK_BYTES : HEADER_CHUNK_BYTES)
+  const chunkBytes = options.chunkBytes ?? (wholeBatches ? FULL_SCAN_CHUNK_BYTES : HEADER_CHUNK_BYTES)
   let bytes = new Uint8Array(Math.min(chunkBytes, Math.max(0, endPosition - options.start.position)))
   let bytesPosition = options.start.position
   let filledBytes = 0

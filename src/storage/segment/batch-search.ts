@@ -41,7 +41,7 @@ export interface BatchSearch {
  * record value does not qualify, because the rest of the record follows it.
  */
 export async function findLaterBatch(search: BatchSearch): Promise<ScannedBatch | null> {
-  for await (const batch of candidateHeaders(search)) if (await reachesEnd(search, batch)) return batch
+  for await (const batch of candidateHeaders(search)) if (await isValidUpToEnd(search, batch)) return batch
   return null
 }
 
@@ -49,7 +49,7 @@ export async function findLaterBatch(search: BatchSearch): Promise<ScannedBatch 
  * Finds the valid batch that starts exactly where the corrupt one ends according to its length field. Such a match is reliable,
  * so the rest of the file need not be valid.
  */
-export async function findFramedBatch(search: BatchSearch): Promise<ScannedBatch | null> {
+export async function findBatchByLength(search: BatchSearch): Promise<ScannedBatch | null> {
   const { handle, sizeBytes, corruption, validation } = search
   const header = await readHeader(handle, corruption.position)
   if (header === null) return null
@@ -142,7 +142,7 @@ async function readHeader(handle: ReadableFile, position: number): Promise<Uint8
 }
 
 /** Whether the file has only valid batches from `first` to the end of the search. Checks lengths before the costly checksums. */
-async function reachesEnd(search: BatchSearch, first: ScannedBatch): Promise<boolean> {
+async function isValidUpToEnd(search: BatchSearch, first: ScannedBatch): Promise<boolean> {
   const { handle, sizeBytes, validation, untilOffset = Number.POSITIVE_INFINITY } = search
   const start = { position: first.position, offset: first.baseOffset, leaderEpoch: first.leaderEpoch }
   // The first batch's base offset may be corrupt, so it ends the search only if it equals `untilOffset` exactly.

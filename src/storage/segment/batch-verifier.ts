@@ -17,7 +17,7 @@ import {
   type ValidationContext,
   validateStoredBatch,
 } from './batch-scan.ts'
-import { findFramedBatch, findLaterBatch } from './batch-search.ts'
+import { findBatchByLength, findLaterBatch } from './batch-search.ts'
 import type { SegmentView } from './log-segment.ts'
 
 /** A corrupt byte range of a log file, and the offsets that it should hold. */
@@ -95,7 +95,7 @@ async function findResumePoint(options: VerifyOptions, corruption: ScanPoint): P
     untilOffset: endOffset,
   }
   const later =
-    (await findFramedBatch({ ...search, corruption })) ??
+    (await findBatchByLength({ ...search, corruption })) ??
     (await findLaterBatch({ ...search, corruption: { ...corruption, offset: corruption.offset + 1 } }))
   // `validateStoredBatch` checks the exact leader epoch, so the scan only needs a lower bound.
   return later === null

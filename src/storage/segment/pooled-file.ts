@@ -25,7 +25,7 @@ export class PooledFile implements GuardedFileHandle {
   readonly #owner: FileOwner
   #mode: OpenMode = 'read'
   #handle: GuardedFileHandle | null = null
-  #openOrClose: Promise<void> | null = null
+  #pendingOpenOrClose: Promise<void> | null = null
   #callsInFlight = 0
   #writes = 0
   /** How many of the completed writes and truncations (`#writes`) have been fsynced. */
@@ -82,7 +82,7 @@ export class PooledFile implements GuardedFileHandle {
   }
 
   async syncWhenAdmitted(onStart: () => void): Promise<void> {
-    this.#begin()
+    this.#beginCall()
     try {
       await this.settled()
       if (this.#failure !== null) throw this.#failure.error
@@ -90,14 +90,14 @@ export class PooledFile implements GuardedFileHandle {
       if (this.#handle === null) onStart()
       else await this.#sync(this.#handle, onStart)
     } finally {
-      this.#end()
+      this.#endCall()
     }
   }
 
   async settled(): Promise<void> {
-    while (this.#openOrClose !== null) {
+    while (this.#pendingOpenOrClose !== null) {
       try {
-        await this.#openOrClose
+        await this.#pendingOpenOrClose
       } catch {
         // Ignore a failed open or close here: the next use of the file reports it.
       }
@@ -123,19 +123,19 @@ export class PooledFile implements GuardedFileHandle {
   }
 
   async #use<T>(work: (handle: GuardedFileHandle) => Promise<T>): Promise<T> {
-    this.#begin()
+    this.#beginCall()
     try {
       return await work(this.#handle ?? (await this.#ensureOpen()))
     } finally {
-      this.#end()
+      this.#endCall()
     }
   }
 
-  #begin(): void {
+  #beginCall(): void {
     if (this.#callsInFlight++ === 0) this.#pool.markBusy(this)
   }
 
-  #end(): void {
+  #endCall(): void {
     if (--this.#callsInFlight === 0 && this.#handle !== null) this.idleSinceSweep = this.#pool.markIdle(this)
   }
 
@@ -144,7 +144,7 @@ export class PooledFile implements GuardedFileHandle {
       if (this.#failure !== null) throw this.#failure.error
       if (this.#isClosed) throw Object.assign(new Error('EBADF: the file is closed'), { code: 'EBADF' })
       if (this.#owner.isRetired) throw new SegmentRetiredError(this.#path)
-      await (this.#openOrClose ?? this.#trackOpenOrClose(this.#open()))
+      await (this.#pendingOpenOrClose ?? this.#trackOpenOrClose(this.#open()))
     }
     return this.#handle
   }
@@ -177,9 +177,9 @@ export class PooledFile implements GuardedFileHandle {
 
   #trackOpenOrClose(change: Promise<void>): Promise<void> {
     const ended = change.finally(() => {
-      this.#openOrClose = null
+      this.#pendingOpenOrClose = null
     })
-    this.#openOrClose = ended
+    this.#pendingOpenOrClose = ended
     return ended
   }
 }

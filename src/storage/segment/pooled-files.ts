@@ -26,10 +26,10 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
   readonly #options: FilePoolOptions
   /** Idle open files, least recently used first. */
   readonly #idle = new Set<PooledFile>()
-  readonly #waiting: Deferred<void>[] = []
+  readonly #descriptorWaiters: Deferred<void>[] = []
   #openFiles = 0
   /** Counts `closeUnused` calls, by which idle time is measured. */
-  #sweeps = 0
+  #idleSweepCount = 0
 
   constructor(options: FilePoolOptions) {
     this.#options = options
@@ -45,14 +45,14 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
     const { log } = this.#options
     let closed = 0
     for (const file of this.#idle) {
-      if (file.idleSinceSweep >= this.#sweeps) break
+      if (file.idleSinceSweep >= this.#idleSweepCount) break
       // Keep an unsynced file open: closing it would force an fsync earlier than the flush config asks for.
       if (!file.isSynced) continue
       await file.evict()
       closed++
     }
     if (closed > 0) log.debug('unused-files-closed', { closed, open: this.#openFiles })
-    this.#sweeps++
+    this.#idleSweepCount++
   }
 
   async acquire(path: string, mode: OpenMode): Promise<GuardedFileHandle> {
@@ -80,8 +80,8 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
 
   markIdle(file: PooledFile): number {
     this.#idle.add(file)
-    this.#waiting.shift()?.resolve()
-    return this.#sweeps
+    this.#descriptorWaiters.shift()?.resolve()
+    return this.#idleSweepCount
   }
 
   list(directory: string) {
@@ -122,7 +122,7 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
 
   #onClosed(): void {
     this.#openFiles--
-    this.#waiting.shift()?.resolve()
+    this.#descriptorWaiters.shift()?.resolve()
   }
 
   /** Closes an idle file, or waits until one becomes idle or is closed. Every file operation ends, so this cannot deadlock. */
@@ -130,7 +130,7 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
     const [oldest] = this.#idle
     if (oldest !== undefined) return oldest.evict()
     const waiter = deferred<void>()
-    this.#waiting.push(waiter)
+    this.#descriptorWaiters.push(waiter)
     return waiter.promise
   }
 

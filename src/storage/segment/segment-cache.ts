@@ -12,7 +12,7 @@ export class SegmentCache {
   readonly indexes: IndexBudget
   readonly #openMax: number
   readonly #log: Log
-  readonly #open = new Set<CachedSegment>()
+  readonly #openSegments = new Set<CachedSegment>()
 
   /**
    * @param openMax segments that stay open without a read; each has its indexes in memory.
@@ -25,8 +25,8 @@ export class SegmentCache {
   }
 
   touch(segment: CachedSegment): void {
-    this.#open.delete(segment)
-    this.#open.add(segment)
+    this.#openSegments.delete(segment)
+    this.#openSegments.add(segment)
     this.#evict(segment)
   }
 
@@ -37,12 +37,12 @@ export class SegmentCache {
 
   /** Call when the segment is closed or becomes active. */
   untrack(segment: CachedSegment): void {
-    this.#open.delete(segment)
+    this.#openSegments.delete(segment)
   }
 
   #evict(kept: CachedSegment | null): void {
-    for (const oldest of this.#open) {
-      if (this.#open.size <= this.#openMax) break
+    for (const oldest of this.#openSegments) {
+      if (this.#openSegments.size <= this.#openMax) break
       if (!oldest.isUnused || oldest === kept) continue
       oldest.close().catch((error: unknown) => {
         this.#log.warn('segment-close-failed', { path: oldest.path, error })

@@ -79,22 +79,22 @@ class SegmentRead {
     while (first.nextOffset <= range.offset) {
       this.#position += first.sizeBytes
       this.#offset = first.nextOffset
-      if (this.#leftBytes() < HEADER_BYTES) await this.#fill(readBytes)
+      if (this.#remainingBytes() < HEADER_BYTES) await this.#fill(readBytes)
       first = this.#nextOrThrow()
     }
     if (first.sizeBytes > range.maxBytes && !range.atLeastOneBatch) return []
-    if (this.#leftBytes() < first.sizeBytes) await this.#fill(Math.max(first.sizeBytes, range.maxBytes))
-    if (this.#leftBytes() < first.sizeBytes) throw this.#corruptError('the file ends within the batch')
+    if (this.#remainingBytes() < first.sizeBytes) await this.#fill(Math.max(first.sizeBytes, range.maxBytes))
+    if (this.#remainingBytes() < first.sizeBytes) throw this.#corruptError('the file ends within the batch')
     const problem = this.#validateBatch(first)
     if (problem !== null) throw this.#corruptError(problem)
     if (first.nextOffset > this.#options.segmentEndOffset)
       throw this.#corruptError('it reaches into the next segment')
     if (first.nextOffset > range.endOffset) return []
-    return [this.#collect(first, range)]
+    return [this.#collectBatches(first, range)]
   }
 
   /** Returns the verified first batch plus the valid batches of the range that follow it in the buffer. */
-  #collect(first: ScannedBatch, range: ReadRange): Uint8Array {
+  #collectBatches(first: ScannedBatch, range: ReadRange): Uint8Array {
     const startPosition = this.#position
     const bytes = this.#bytes.subarray(startPosition - this.#bytesPosition)
     let batch: ScannedBatch | string = first
@@ -121,7 +121,7 @@ class SegmentRead {
     )
   }
 
-  #leftBytes(): number {
+  #remainingBytes(): number {
     return this.#bytes.length - (this.#position - this.#bytesPosition)
   }
 
@@ -136,7 +136,7 @@ class SegmentRead {
   /** The header of the next batch, or the reason why no batch with the expected offset starts here. */
   #next(): ScannedBatch | string {
     const at = this.#position - this.#bytesPosition
-    if (this.#leftBytes() < HEADER_BYTES) return 'the file ends'
+    if (this.#remainingBytes() < HEADER_BYTES) return 'the file ends'
     const batch = parseBatchHeader({ bytes: this.#bytes, at, position: this.#position })
     if (typeof batch === 'string' || batch.baseOffset === this.#offset) return batch
     return `its base offset is ${batch.baseOffset} instead of ${this.#offset}`

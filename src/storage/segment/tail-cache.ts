@@ -112,7 +112,7 @@ export class TailCache {
     if (last !== undefined && last.endOffset !== baseOffset) this.truncate(0)
     const previous = this.#entries.at(-1)
     if (previous !== undefined && bytes.length <= previous.spareBytes) {
-      extend(previous, bytes, endOffset)
+      appendToChunk(previous, bytes, endOffset)
       return
     }
     const isSmall = bytes.length <= SMALL_APPEND_MAX_BYTES
@@ -201,7 +201,7 @@ function copyToNewChunk(bytes: Uint8Array, previous: TailEntry | undefined): Uin
   return chunk.subarray(0, bytes.length)
 }
 
-function extend(chunk: TailEntry, bytes: Uint8Array, endOffset: Offset): void {
+function appendToChunk(chunk: TailEntry, bytes: Uint8Array, endOffset: Offset): void {
   const usedBytes = chunk.bytes.length
   chunk.bytes = new Uint8Array(chunk.bytes.buffer, 0, usedBytes + bytes.length)
   chunk.bytes.set(bytes, usedBytes)

@@ -9,7 +9,7 @@ import { HEADER_BYTES } from '../../record/batch-format.ts'
 import { readFully, readRange } from '../files/file-io.ts'
 import type { ReadableFile } from '../files/file-system.ts'
 import { parseBatchHeader, type ScannedBatch, type ScanPoint } from './batch-scan.ts'
-import { type BatchSearch, findBatchByChecksum, findFramedBatch, findLaterBatch } from './batch-search.ts'
+import { type BatchSearch, findBatchByChecksum, findBatchByLength, findLaterBatch } from './batch-search.ts'
 
 const SECTOR_BYTES = 512
 const CHUNK_BYTES = 1024 * 1024
@@ -19,7 +19,7 @@ export async function findBatchAfterCorruption(search: BatchSearch): Promise<Sca
   const { handle, corruption } = search
   // Try the checksum first: it finds the end of the batch even if the length field is corrupt.
   const byChecksum = await findBatchByChecksum(search)
-  const later = byChecksum ?? (await findFramedBatch(search)) ?? (await findLaterBatch(search))
+  const later = byChecksum ?? (await findBatchByLength(search)) ?? (await findLaterBatch(search))
   if (later === null) return null
   const framedEnd = byChecksum === null ? await corruptBatchEnd(search) : null
   const lost = await hasLostSector(handle, {

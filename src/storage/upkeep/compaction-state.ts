@@ -9,7 +9,7 @@
 //
 // A log that was never compacted, nor replicated from a compacted one, has no such file.
 import type { Log } from '../../base/log.ts'
-import { addCompactionMark, type CompactionMark } from '../../log/record-filter.ts'
+import { addFinishedCompaction, type FinishedCompaction } from '../../log/record-filter.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { type AtomicFile, isCount, isObject } from '../files/atomic-file.ts'
@@ -20,7 +20,7 @@ export const COMPACTION_VERSION = 1
 export interface CompactionProgress {
   readonly compactedBelow: Offset
   readonly cleanedBelow: Offset
-  readonly cleanings: readonly CompactionMark[]
+  readonly cleanings: readonly FinishedCompaction[]
 }
 
 const NEVER_COMPACTED: CompactionProgress = { compactedBelow: 0, cleanedBelow: 0, cleanings: [] }
@@ -83,7 +83,7 @@ export class CompactionState {
     return this.#progress.cleanedBelow
   }
 
-  get cleanings(): readonly CompactionMark[] {
+  get cleanings(): readonly FinishedCompaction[] {
     return this.#progress.cleanings
   }
 
@@ -105,7 +105,7 @@ export class CompactionState {
     const cleanings =
       atMs === null
         ? this.cleanings
-        : addCompactionMark(this.cleanings, { cleaning: { below, atMs }, deleteRetentionMs })
+        : addFinishedCompaction(this.cleanings, { cleaning: { below, atMs }, deleteRetentionMs })
     await this.#write({ ...this.#progress, cleanedBelow: below, cleanings })
   }
 
@@ -128,7 +128,7 @@ export function decodeCompaction(data: unknown): CompactionProgress | null {
   if (!isObject(data)) return null
   const { compactedBelow, cleanedBelow } = data
   if (!isCount(compactedBelow) || !isCount(cleanedBelow) || !Array.isArray(data['cleanings'])) return null
-  const cleanings: CompactionMark[] = []
+  const cleanings: FinishedCompaction[] = []
   for (const pair of data['cleanings'] as unknown[]) {
     if (!Array.isArray(pair)) return null
     const [below, atMs] = pair as unknown[]

@@ -265,7 +265,7 @@ export class LogCompaction {
   async #loadStats(segment: LogSegment): Promise<SealedSegment | null> {
     try {
       const { baseOffset, endOffset } = segment
-      const stats = { ...(await this.#measure(segment)), baseOffset, endOffset, segment }
+      const stats = { ...(await this.#readSegmentStats(segment)), baseOffset, endOffset, segment }
       this.#statsCache.set(segment, stats)
       return stats
     } catch (error) {
@@ -274,7 +274,9 @@ export class LogCompaction {
     }
   }
 
-  #measure(segment: LogSegment): Promise<Omit<SealedSegment, 'baseOffset' | 'endOffset' | 'segment'>> {
+  #readSegmentStats(
+    segment: LogSegment,
+  ): Promise<Omit<SealedSegment, 'baseOffset' | 'endOffset' | 'segment'>> {
     return segment.use(async (open) => {
       let firstTimestampMs = -1
       await scanBatches({

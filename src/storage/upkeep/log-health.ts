@@ -38,8 +38,8 @@ export class LogHealth {
   readonly #options: LogHealthOptions
   readonly #ranges: CorruptRanges
   /** Verifications in flight; concurrent calls for one segment share one. */
-  readonly #checks = new Map<LogSegment, Promise<boolean>>()
-  #changes = 0
+  readonly #runningVerifications = new Map<LogSegment, Promise<boolean>>()
+  #rangeChangeCount = 0
   #endLost: boolean
   #tailDropped: boolean
   #isClosed = false
@@ -72,7 +72,7 @@ export class LogHealth {
 
   /** Incremented when the corrupt ranges change. */
   get changes(): number {
-    return this.#changes
+    return this.#rangeChangeCount
   }
 
   isSegmentCorrupt({ baseOffset }: LogSegment): boolean {
@@ -133,10 +133,10 @@ export class LogHealth {
    * @returns whether the segment is corrupt.
    */
   check(segment: LogSegment): Promise<boolean> {
-    let check = this.#checks.get(segment)
+    let check = this.#runningVerifications.get(segment)
     if (check === undefined) {
-      check = this.#check(segment).finally(() => this.#checks.delete(segment))
-      this.#checks.set(segment, check)
+      check = this.#check(segment).finally(() => this.#runningVerifications.delete(segment))
+      this.#runningVerifications.set(segment, check)
     }
     return check
   }
@@ -225,7 +225,7 @@ export class LogHealth {
   }
 
   #changed(): void {
-    this.#changes++
+    this.#rangeChangeCount++
     this.#save()
     this.#options.observer.onCorruptionChanged?.()
   }
@@ -275,7 +275,7 @@ async function unlessRetired<T>(read: Promise<T>): Promise<T | null> {
 }
 
 /** Bytes verified between two throttling pauses. */
-const STEP_BYTES = 256 * 1024
+const SCRUB_STEP_BYTES = 256 * 1024
 
 async function verifyStep(
   segment: LogSegment,
@@ -291,7 +291,8 @@ async function verifyStep(
       endPosition: sizeBytes,
       wholeBatches: true,
       visit(batch) {
-        if (batch.baseOffset >= endOffset || batch.position - start.position >= STEP_BYTES) return 'stop'
+        if (batch.baseOffset >= endOffset || batch.position - start.position >= SCRUB_STEP_BYTES)
+          return 'stop'
         const problem = validateStoredBatch(batch, validation)
         return problem === null ? undefined : { corruption: problem }
       },

@@ -18,7 +18,7 @@ import type { CompactionState } from './compaction-state.ts'
 import type { CorruptRange } from './corrupt-ranges.ts'
 import type { LogHealth } from './log-health.ts'
 
-const COPY_BYTES = 1024 * 1024
+const COPY_CHUNK_BYTES = 1024 * 1024
 /** A larger corrupt range is repaired by copying the segment. A single batch is always below this limit. */
 const IN_PLACE_MAX_BYTES = 2 * BATCH_ABSOLUTE_MAX_BYTES
 
@@ -281,7 +281,7 @@ async function copyFileRange(
   const { endPosition } = range
   let { position } = range
   let targetPosition = target.position
-  const chunk = new Uint8Array(Math.max(0, Math.min(COPY_BYTES, endPosition - position)))
+  const chunk = new Uint8Array(Math.max(0, Math.min(COPY_CHUNK_BYTES, endPosition - position)))
   while (position < endPosition) {
     const filled = await readFully(
       source,

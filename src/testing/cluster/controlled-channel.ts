@@ -4,7 +4,7 @@ import { KEEPALIVE_TIMEOUT_MS } from '../../model/limits.ts'
 import { CLOSE_CODES } from '../../net/close-codes.ts'
 import type { Channel, ChannelHandlers, CloseReason } from '../../net/transport.ts'
 
-const ABNORMAL: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: '' }
+const ABNORMAL_CLOSE: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: '' }
 const KEEPALIVE_TIMEOUT: CloseReason = {
   code: CLOSE_CODES.KEEPALIVE_TIMEOUT.code,
   reason: `no sign of life for ${KEEPALIVE_TIMEOUT_MS} ms`,
@@ -29,10 +29,10 @@ export class ControlledChannel implements Channel {
   #handlers: ChannelHandlers | null = null
   #isBlocked = false
   /** Counts the times the channel was blocked, so that a delayed unblock does not undo a later block. */
-  #holdGeneration = 0
+  #blockGeneration = 0
   #keepaliveTimer: Timer | null = null
   /** Events received while blocked, in order. `release` delivers them. */
-  readonly #arrived: (() => void)[] = []
+  readonly #heldEvents: (() => void)[] = []
   readonly #unsent: (readonly Uint8Array[])[] = []
   #unsentBytes = 0
   /** A close requested while the channel was blocked, to run once it is unblocked. */
@@ -59,9 +59,9 @@ export class ControlledChannel implements Channel {
     assert(this.#handlers === null, 'a channel is started once')
     this.#handlers = handlers
     this.#channel.start({
-      onMessage: (bytes) => this.#arrive(() => this.#message(bytes)),
-      onClose: (reason) => this.#arrive(() => this.#closed(reason)),
-      onDrain: () => this.#arrive(() => this.#drained()),
+      onMessage: (bytes) => this.#deliverOrHold(() => this.#deliverMessage(bytes)),
+      onClose: (reason) => this.#deliverOrHold(() => this.#handleClose(reason)),
+      onDrain: () => this.#deliverOrHold(() => this.#notifyDrain()),
     })
   }
 
@@ -86,7 +86,7 @@ export class ControlledChannel implements Channel {
     else this.#channel.close(code, reason)
   }
 
-  abort(reason: CloseReason = ABNORMAL): void {
+  abort(reason: CloseReason = ABNORMAL_CLOSE): void {
     if (this.#state === 'gone') return
     this.#state = 'closing'
     if (this.#isBlocked) this.#closeWhileBlocked(reason, () => this.#channel.abort())
@@ -96,18 +96,18 @@ export class ControlledChannel implements Channel {
   /** Blocks the channel: all messages are buffered until `release`. */
   hold(): void {
     this.#isBlocked = true
-    this.#holdGeneration++
+    this.#blockGeneration++
     this.#keepaliveTimer ??= this.#clock.setTimer(KEEPALIVE_TIMEOUT_MS, () => this.abort(KEEPALIVE_TIMEOUT))
   }
 
   /** Delivers the buffered messages in a later event loop turn. */
   release(): void {
-    const holds = this.#holdGeneration
+    const holds = this.#blockGeneration
     this.#clock.afterPendingIo(() => {
-      if (!this.#isBlocked || holds !== this.#holdGeneration) return
+      if (!this.#isBlocked || holds !== this.#blockGeneration) return
       this.#unblock()
       this.#flushUnsent()
-      for (const deliver of this.#arrived.splice(0)) deliver()
+      for (const deliver of this.#heldEvents.splice(0)) deliver()
     })
   }
 
@@ -138,20 +138,20 @@ export class ControlledChannel implements Channel {
     if (this.#handlers === null) this.start({ onMessage() {}, onClose() {} })
   }
 
-  #arrive(deliver: () => void): void {
-    if (this.#isBlocked) this.#arrived.push(deliver)
+  #deliverOrHold(deliver: () => void): void {
+    if (this.#isBlocked) this.#heldEvents.push(deliver)
     else deliver()
   }
 
-  #message(bytes: Uint8Array): void {
+  #deliverMessage(bytes: Uint8Array): void {
     if (this.#state === 'open') this.#handlers!.onMessage(bytes)
   }
 
-  #drained(): void {
+  #notifyDrain(): void {
     if (this.#state === 'open') this.#handlers!.onDrain?.()
   }
 
-  #closed(reason: CloseReason): void {
+  #handleClose(reason: CloseReason): void {
     if (this.#isClosed) return
     this.#isClosed = true
     const shouldNotify = this.#state !== 'gone'
@@ -176,6 +176,6 @@ export class ControlledChannel implements Channel {
     for (const parts of this.#unsent.splice(0)) this.#channel.send(parts)
     this.#unsentBytes = 0
     if (this.#deferredClose !== null) this.#deferredClose()
-    else if (hadUnsent && this.#channel.bufferedBytes === 0) this.#drained()
+    else if (hadUnsent && this.#channel.bufferedBytes === 0) this.#notifyDrain()
   }
 }

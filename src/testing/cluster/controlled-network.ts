@@ -17,7 +17,7 @@ export interface ControlledNetworkOptions {
   readonly endpoint: (party: string) => Transport & ListenerFactory
 }
 
-interface Link {
+interface TrackedChannel {
   readonly from: string
   readonly to: string
   readonly channel: ControlledChannel
@@ -26,17 +26,17 @@ interface Link {
 /** Enforces partitions at the connecting end of each channel, where both hosts are known. External clients are unaffected. */
 export class ControlledNetwork {
   readonly #options: ControlledNetworkOptions
-  readonly #owners = new Map<string, string>()
-  readonly #cuts = new Set<string>()
-  readonly #links = new Set<Link>()
-  readonly #waiting = new Set<() => void>()
+  readonly #nodeByAddress = new Map<string, string>()
+  readonly #blockedLinks = new Set<string>()
+  readonly #trackedChannels = new Set<TrackedChannel>()
+  readonly #blockedConnects = new Set<() => void>()
 
   constructor(options: ControlledNetworkOptions) {
     this.#options = options
   }
 
   setOwner(url: string, party: string): void {
-    this.#owners.set(hostPort(url), party)
+    this.#nodeByAddress.set(hostPort(url), party)
   }
 
   /** Creates the network interface for one node process or one client. */
@@ -45,42 +45,42 @@ export class ControlledNetwork {
     return new ControlledEndpoint({
       clock,
       network: endpoint(party),
-      whenOpen: (url, options) => this.#whenOpen(party, url, options),
+      whenOpen: (url, options) => this.#whenReachable(party, url, options),
       onDialled: (url, channel) => this.#trackChannel(party, url, channel),
       onGone: (channel) => this.#forget(channel),
     })
   }
 
   partition(groupA: readonly string[], groupB: readonly string[]): void {
-    for (const a of groupA) for (const b of groupB) this.#cuts.add(linkKey(a, b))
-    for (const { from, to, channel } of this.#links) if (this.#isCut(from, to)) channel.hold()
+    for (const a of groupA) for (const b of groupB) this.#blockedLinks.add(linkKey(a, b))
+    for (const { from, to, channel } of this.#trackedChannels) if (this.#isCut(from, to)) channel.hold()
   }
 
   heal(): void {
-    this.#cuts.clear()
-    for (const { channel } of [...this.#links]) channel.release()
-    for (const resume of [...this.#waiting]) resume()
+    this.#blockedLinks.clear()
+    for (const { channel } of [...this.#trackedChannels]) channel.release()
+    for (const resume of [...this.#blockedConnects]) resume()
   }
 
   destroy(): void {
-    for (const { channel } of [...this.#links]) channel.destroy()
+    for (const { channel } of [...this.#trackedChannels]) channel.destroy()
   }
 
   #isCut(source: string, target: string | undefined): boolean {
-    return target !== undefined && this.#cuts.has(linkKey(source, target))
+    return target !== undefined && this.#blockedLinks.has(linkKey(source, target))
   }
 
   /** Waits until no network partition blocks the connection. Resolves to the remaining connect timeout in milliseconds. */
-  #whenOpen(source: string, url: string, options: ConnectOptions): Promise<number> {
+  #whenReachable(source: string, url: string, options: ConnectOptions): Promise<number> {
     const { timeoutMs, signal } = options
-    const target = this.#owners.get(hostPort(url))
+    const target = this.#nodeByAddress.get(hostPort(url))
     if (!this.#isCut(source, target)) return Promise.resolve(timeoutMs)
     const { clock } = this.#options
     const startMs = clock.monotonicMs()
     return new Promise((resolve, reject) => {
       const settle = (): void => {
         timer.cancel()
-        this.#waiting.delete(resume)
+        this.#blockedConnects.delete(resume)
         signal?.removeEventListener('abort', onAbort)
       }
       const fail = (problem: string): void => {
@@ -93,21 +93,21 @@ export class ControlledNetwork {
       }
       const onAbort = (): void => fail('the caller gave up.')
       const timer = clock.setTimer(timeoutMs, () => fail(`no channel was opened within ${timeoutMs} ms.`))
-      this.#waiting.add(resume)
+      this.#blockedConnects.add(resume)
       signal?.addEventListener('abort', onAbort)
       if (signal?.aborted === true) onAbort()
     })
   }
 
   #trackChannel(source: string, url: string, channel: ControlledChannel): void {
-    const target = this.#owners.get(hostPort(url))
+    const target = this.#nodeByAddress.get(hostPort(url))
     if (target === undefined) return
-    this.#links.add({ from: source, to: target, channel })
+    this.#trackedChannels.add({ from: source, to: target, channel })
     if (this.#isCut(source, target)) channel.hold()
   }
 
   #forget(channel: ControlledChannel): void {
-    for (const link of this.#links) if (link.channel === channel) this.#links.delete(link)
+    for (const link of this.#trackedChannels) if (link.channel === channel) this.#trackedChannels.delete(link)
   }
 }
 
@@ -150,7 +150,7 @@ export class ControlledEndpoint implements Transport, ListenerFactory {
       const opening = this.#options.network.listen({
         ...options,
         onChannel: (channel) => {
-          const controlled = this.#control(channel)
+          const controlled = this.#wrapChannel(channel)
           if (this.#isDead) controlled.die()
           else options.onChannel(controlled)
         },
@@ -190,7 +190,7 @@ export class ControlledEndpoint implements Transport, ListenerFactory {
     try {
       const timeoutMs = await whenOpen(url, { ...rest, signal: dial.signal })
       const opened = await network.connect(url, { ...rest, timeoutMs, signal: dial.signal })
-      const channel = this.#control(opened)
+      const channel = this.#wrapChannel(opened)
       onDialled(url, channel)
       if (!this.#isDead) return channel
       channel.die()
@@ -201,7 +201,7 @@ export class ControlledEndpoint implements Transport, ListenerFactory {
     }
   }
 
-  #control(channel: Channel): ControlledChannel {
+  #wrapChannel(channel: Channel): ControlledChannel {
     const controlled = new ControlledChannel({
       channel,
       clock: this.#options.clock,

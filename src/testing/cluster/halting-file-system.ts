@@ -10,7 +10,7 @@ import type {
 /** Wraps a real file system to simulate a killed process: once halted, it starts no operation and settles no promise. */
 export class HaltingFileSystem implements FileSystem {
   readonly #fileSystem: FileSystem
-  readonly #open = new Set<FileHandle>()
+  readonly #openHandles = new Set<FileHandle>()
   #isHalted = false
   #inFlight = 0
   readonly #idle = deferred<void>()
@@ -23,15 +23,15 @@ export class HaltingFileSystem implements FileSystem {
   async halt(): Promise<void> {
     this.#isHalted = true
     if (this.#inFlight > 0) await this.#idle.promise
-    await Promise.all([...this.#open].map((handle) => handle.close()))
-    this.#open.clear()
+    await Promise.all([...this.#openHandles].map((handle) => handle.close()))
+    this.#openHandles.clear()
   }
 
   open(path: string, mode: OpenMode): Promise<FileHandle> {
     return this.#run(async () => {
       const handle = await this.#fileSystem.open(path, mode)
-      this.#open.add(handle)
-      return this.#guard(handle)
+      this.#openHandles.add(handle)
+      return this.#wrapHandle(handle)
     })
   }
 
@@ -71,7 +71,7 @@ export class HaltingFileSystem implements FileSystem {
     return this.#run(() => this.#fileSystem.space(path))
   }
 
-  #guard(handle: FileHandle): FileHandle {
+  #wrapHandle(handle: FileHandle): FileHandle {
     return {
       read: (target, position) => this.#run(() => handle.read(target, position)),
       write: (parts, position) => this.#run(() => handle.write(parts, position)),
@@ -80,7 +80,7 @@ export class HaltingFileSystem implements FileSystem {
       size: () => this.#run(() => handle.size()),
       close: () =>
         this.#run(() => {
-          this.#open.delete(handle)
+          this.#openHandles.delete(handle)
           return handle.close()
         }),
     }

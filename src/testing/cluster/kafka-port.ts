@@ -10,7 +10,7 @@ export class KafkaPort {
   readonly #clock: Clock
   readonly #listeners: FrameListenerFactory
   #port: number | null = null
-  #opened: Promise<Listener> | null = null
+  #listenerPromise: Promise<Listener> | null = null
 
   constructor(ports: { readonly clock: Clock; readonly log: Log }) {
     this.#clock = ports.clock
@@ -24,8 +24,8 @@ export class KafkaPort {
         if (!isAlive()) return new Promise<never>(() => {})
         const open = (): Promise<Listener> =>
           this.#listeners.listen({ ...options, port: this.#port ?? options.port })
-        this.#opened = this.#port === null ? open() : reopen(this.#clock, open)
-        const listener = await this.#opened
+        this.#listenerPromise = this.#port === null ? open() : reopen(this.#clock, open)
+        const listener = await this.#listenerPromise
         this.#port = listener.port
         return listener
       },
@@ -34,7 +34,7 @@ export class KafkaPort {
 
   /** Closes the listener of a killed node. Ignores a failure to listen, which startup has already reported. */
   async close(): Promise<void> {
-    await this.#opened?.then(
+    await this.#listenerPromise?.then(
       (listener) => listener.close(),
       () => {},
     )

@@ -26,13 +26,13 @@ export class NodeLifecycle<State extends { readonly clock: Clock }> {
   readonly machine = new MemoryMachine()
   /** null while the node is down. */
   run: (NodeRun & State) | null = null
-  #runs = 0
+  #startCount = 0
 
   /** @param onFail called if the server terminates its own process after a fatal error */
   begin(state: State, onFail: (failure: ProcessFailure) => void): NodeRun & State {
     const process = new MemoryProcess({ machine: this.machine, onFail })
     const timers = new HaltableClock(state.clock)
-    this.run = { ...state, number: ++this.#runs, timers, process, server: null }
+    this.run = { ...state, number: ++this.#startCount, timers, process, server: null }
     return this.run
   }
 

@@ -22,7 +22,7 @@ export class NodePort implements ListenerFactory {
   readonly #options: NodePortOptions
   readonly #queue: AcceptQueue
   /** null once the node has taken the listener over. */
-  #reserved: Listener | null
+  #reservedListener: Listener | null
 
   private constructor(
     options: NodePortOptions,
@@ -30,7 +30,7 @@ export class NodePort implements ListenerFactory {
   ) {
     this.#options = options
     this.#queue = reserved.queue
-    this.#reserved = reserved.listener
+    this.#reservedListener = reserved.listener
     this.port = reserved.listener.port
   }
 
@@ -49,17 +49,17 @@ export class NodePort implements ListenerFactory {
   }
 
   async listen(options: ListenOptions): Promise<Listener> {
-    const reserved = this.#reserved
+    const reserved = this.#reservedListener
     if (reserved === null)
       return await reopen(this.#options.clock, () => this.#options.listeners.listen(options))
-    this.#reserved = null
+    this.#reservedListener = null
     this.#queue.open(options)
     return reserved
   }
 
   /** Closes the port if the node never started. */
   async close(): Promise<void> {
-    await this.#reserved?.close()
+    await this.#reservedListener?.close()
   }
 }
 
@@ -78,16 +78,16 @@ export async function reopen(clock: Clock, listen: () => Promise<Listener>): Pro
 }
 
 class AcceptQueue {
-  readonly #waiting: Channel[] = []
+  readonly #queuedChannels: Channel[] = []
   owner: ListenOptions | null = null
 
   accept(channel: Channel): void {
-    if (this.owner === null) this.#waiting.push(channel)
+    if (this.owner === null) this.#queuedChannels.push(channel)
     else this.owner.onChannel(channel)
   }
 
   open(owner: ListenOptions): void {
     this.owner = owner
-    for (const channel of this.#waiting.splice(0)) owner.onChannel(channel)
+    for (const channel of this.#queuedChannels.splice(0)) owner.onChannel(channel)
   }
 }

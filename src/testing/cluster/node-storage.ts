@@ -56,7 +56,7 @@ export interface DirectoryStorageOptions {
 export class DirectoryStorage implements NodeStorage {
   readonly #options: DirectoryStorageOptions
   #fileSystem: HaltingFileSystem
-  #disks = 1
+  #diskCount = 1
 
   constructor(options: DirectoryStorageOptions) {
     this.#options = options
@@ -65,7 +65,7 @@ export class DirectoryStorage implements NodeStorage {
 
   get path(): string {
     const { directory, name } = this.#options
-    return `${directory}/${name}${this.#disks === 1 ? '' : `-disk-${this.#disks}`}`
+    return `${directory}/${name}${this.#diskCount === 1 ? '' : `-disk-${this.#diskCount}`}`
   }
 
   get fileSystem(): FileSystem {
@@ -86,6 +86,6 @@ export class DirectoryStorage implements NodeStorage {
   }
 
   replace(): void {
-    this.#disks++
+    this.#diskCount++
   }
 }

@@ -211,7 +211,7 @@ export class TestCluster {
    * @throws VltavaError INVALID_ARGUMENT if a member is unknown or in both groups; CLOSED after `stop`
    */
   partition(groupA: readonly Party[], groupB: readonly Party[]): void {
-    checkGroups(groupA, groupB)
+    checkDisjointGroups(groupA, groupB)
     this.#network.partition(this.#partyNames(groupA), this.#partyNames(groupB))
   }
 
@@ -298,7 +298,7 @@ export class TestCluster {
 }
 
 /** @throws VltavaError INVALID_ARGUMENT if the two sides of a network partition overlap */
-export function checkGroups(
+export function checkDisjointGroups(
   groupA: readonly (NodeId | string)[],
   groupB: readonly (NodeId | string)[],
 ): void {

@@ -25,8 +25,8 @@ export class ChannelPair {
   readonly dialer: SimulatedChannel
   readonly accepted: SimulatedChannel
   readonly #options: ChannelPairOptions
-  readonly #forward: Pipe
-  readonly #back: Pipe
+  readonly #forwardPipe: Pipe
+  readonly #backwardPipe: Pipe
 
   constructor(options: ChannelPairOptions) {
     this.#options = options
@@ -51,7 +51,7 @@ export class ChannelPair {
     })
     const link = links.get(dialer.name, acceptor.name)
     const backLink = links.get(acceptor.name, dialer.name)
-    this.#forward = new Pipe({
+    this.#forwardPipe = new Pipe({
       context,
       route: `${dialer.name}>${acceptor.name} #${number}`,
       source: this.dialer,
@@ -59,7 +59,7 @@ export class ChannelPair {
       link,
       backLink,
     })
-    this.#back = new Pipe({
+    this.#backwardPipe = new Pipe({
       context,
       route: `${acceptor.name}>${dialer.name} #${number}`,
       source: this.accepted,
@@ -67,15 +67,15 @@ export class ChannelPair {
       link: backLink,
       backLink: link,
     })
-    Pipe.join(this.#forward, this.#back)
-    this.dialer.attach({ outgoing: this.#forward, incoming: this.#back })
-    this.accepted.attach({ outgoing: this.#back, incoming: this.#forward })
-    this.#back.put({ kind: 'opened' })
+    Pipe.join(this.#forwardPipe, this.#backwardPipe)
+    this.dialer.attach({ outgoing: this.#forwardPipe, incoming: this.#backwardPipe })
+    this.accepted.attach({ outgoing: this.#backwardPipe, incoming: this.#forwardPipe })
+    this.#backwardPipe.put({ kind: 'opened' })
   }
 
   get isIntact(): boolean {
     const { dialer, accepted } = this
-    return !dialer.isGone && !accepted.isGone && !this.#forward.hasReset && !this.#back.hasReset
+    return !dialer.isGone && !accepted.isGone && !this.#forwardPipe.hasReset && !this.#backwardPipe.hasReset
   }
 
   get names(): readonly [dialer: string, acceptor: string] {
@@ -86,15 +86,15 @@ export class ChannelPair {
   break(): void {
     const { context } = this.#options
     context.counts.channelsBroken++
-    context.trace?.event(`break ${this.#forward.route}`)
-    this.#forward.break()
-    this.#back.break()
+    context.trace?.event(`break ${this.#forwardPipe.route}`)
+    this.#forwardPipe.break()
+    this.#backwardPipe.break()
   }
 
   /** Updates delivery in both directions after a change to the network, a machine or an end of the connection. */
   refresh(): void {
-    this.#forward.refresh()
-    this.#back.refresh()
+    this.#forwardPipe.refresh()
+    this.#backwardPipe.refresh()
   }
 
   partyEnded(party: NetworkProcess): void {

@@ -78,7 +78,7 @@ export class ConnectAttempt {
   /** Abandons the attempt if the connecting process has terminated, or restarts it if the target process has. */
   partyEnded(party: NetworkProcess): void {
     if (this.#party === party) {
-      this.#settle()
+      this.#finishAttempt()
     } else if (this.#state === 'requested' && this.#destination === party) {
       this.#retry()
     }
@@ -108,7 +108,7 @@ export class ConnectAttempt {
   #arrive(listener: SimulatedListener): void {
     const isLost = this.#options.route().forward.blocked || listener.isClosed
     if (this.#state === 'over') {
-      if (!isLost) this.#arriveLate(listener)
+      if (!isLost) this.#acceptAfterTimeout(listener)
     } else if (isLost) {
       this.#retry()
     } else {
@@ -118,7 +118,7 @@ export class ConnectAttempt {
   }
 
   /** Handles a request that arrives after the connecting side gave up. The listener sees a channel that closes at once. */
-  #arriveLate(listener: SimulatedListener): void {
+  #acceptAfterTimeout(listener: SimulatedListener): void {
     this.#options.context.counts.lateAccepts++
     const channel = this.#accept(listener)
     if (this.#party.isAlive) channel.abort()
@@ -141,21 +141,21 @@ export class ConnectAttempt {
       this.#fail('the connection was reset before it was open.')
       return
     }
-    this.#settle()
+    this.#finishAttempt()
     this.#trace('open')
     this.#options.resolve(channel)
   }
 
   #fail(problem: string): void {
     const channel = this.#channel
-    this.#settle()
+    this.#finishAttempt()
     channel?.abort()
     this.#trace('dial-failed')
     this.#options.reject(new VltavaError('CONNECTION_FAILED', `${this.#options.url}: ${problem}`))
   }
 
   /** Ends the connection attempt. An upgrade request already in flight still reaches the listener. */
-  #settle(): void {
+  #finishAttempt(): void {
     this.#state = 'over'
     this.#timeout.cancel()
     this.#handshake?.cancel()

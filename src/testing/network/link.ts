@@ -32,7 +32,7 @@ export class Link {
   #state: LinkState
 
   constructor(state: LinkState) {
-    this.#state = checked(state)
+    this.#state = validateLinkState(state)
   }
 
   get blocked(): boolean {
@@ -48,7 +48,7 @@ export class Link {
   }
 
   set(change: Partial<LinkState>): void {
-    this.#state = checked({ ...this.#state, ...change })
+    this.#state = validateLinkState({ ...this.#state, ...change })
   }
 
   /** Samples a one-way latency, rounded to microseconds to keep traces readable. */
@@ -65,7 +65,7 @@ export class LinkTable {
   readonly #links = new Map<string, Map<string, Link>>()
 
   constructor(defaults: Partial<LinkState> = {}) {
-    this.#defaults = checked({ ...LINK_DEFAULTS, ...defaults })
+    this.#defaults = validateLinkState({ ...LINK_DEFAULTS, ...defaults })
   }
 
   get(source: string, target: string): Link {
@@ -87,7 +87,7 @@ export class LinkTable {
   }
 }
 
-function checked(state: LinkState): LinkState {
+function validateLinkState(state: LinkState): LinkState {
   const { minMs, meanMs } = state.latency
   assert(minMs >= 0 && Number.isFinite(minMs), `latency.minMs must be 0 or more, got ${minMs}`)
   assert(meanMs >= minMs && Number.isFinite(meanMs), `latency.meanMs must be at least minMs, got ${meanMs}`)

@@ -15,8 +15,8 @@ export interface PipeOptions {
 }
 
 /** After an outage, TCP retransmits within this time; with backoff, within the duration of the outage. */
-const NEXT_ATTEMPT_MAX_MS = 200
-const BREAK_SPREAD_MS = 100
+const RETRANSMIT_DELAY_MAX_MS = 200
+const RESET_DELAY_MAX_MS = 100
 /** With limited bandwidth, the receiver reads the next part of a long message at this interval. */
 const READ_INTERVAL_MS = 100
 const NEVER_MS = Number.NEGATIVE_INFINITY
@@ -40,10 +40,10 @@ export class Pipe {
   /** When `#timer` is due. Stored because a drifting clock may read slightly less than this when the timer fires. */
   #timerDueMs = 0
   /** When the queued bytes are fully transmitted. All times here are on the receiver's clock. */
-  #sentUntilMs = NEVER_MS
+  #transmitEndMs = NEVER_MS
   #isHeld: boolean
   /** When the network link was last blocked; meaningless if it never was. */
-  #heldAtMs: number
+  #blockedAtMs: number
   /** When TCP retransmits the packets that a network partition dropped. */
   #retransmitAtMs = NEVER_MS
   #hasReset = false
@@ -57,7 +57,7 @@ export class Pipe {
     this.#link = options.link
     this.#backLink = backLink
     this.#isHeld = options.link.blocked
-    this.#heldAtMs = options.target.party.clock.monotonicMs()
+    this.#blockedAtMs = options.target.party.clock.monotonicMs()
     this.#window = new SendWindow({ context, route, source, backLink, isStalled: () => this.#isStalled })
   }
 
@@ -125,7 +125,7 @@ export class Pipe {
   }
 
   sourceAborted(): void {
-    if (this.#isLost) this.#dropFrom(0)
+    if (this.#awaitsRetransmit) this.#dropFrom(0)
     this.sourceClosed()
   }
 
@@ -144,8 +144,8 @@ export class Pipe {
   /** Breaks the connection: some packets in flight still arrive, then a reset. */
   break(): void {
     const { random } = this.#context
-    this.#dropFrom(this.#isLost ? 0 : random.below(this.#queue.length + 1))
-    const delayMs = this.#link.randomLatencyMs(random) + random.below(BREAK_SPREAD_MS)
+    this.#dropFrom(this.#awaitsRetransmit ? 0 : random.below(this.#queue.length + 1))
+    const delayMs = this.#link.randomLatencyMs(random) + random.below(RESET_DELAY_MAX_MS)
     this.#putReset({ isLocal: true, delayMs })
   }
 
@@ -163,12 +163,12 @@ export class Pipe {
     }
     this.#window.resume()
     if (this.#target.isGone && this.#window.hasUnacknowledged) {
-      this.#resetSource(this.#context.random.below(NEXT_ATTEMPT_MAX_MS))
+      this.#resetSource(this.#context.random.below(RETRANSMIT_DELAY_MAX_MS))
     }
   }
 
   /** Whether a network partition dropped the packets in flight, which now await retransmission. */
-  get #isLost(): boolean {
+  get #awaitsRetransmit(): boolean {
     return this.#link.blocked || this.#target.party.clock.monotonicMs() < this.#retransmitAtMs
   }
 
@@ -178,8 +178,8 @@ export class Pipe {
 
   #arrivalMs(bytes: number, latencyMs: number): number {
     const nowMs = this.#target.party.clock.monotonicMs()
-    this.#sentUntilMs = Math.max(this.#sentUntilMs, nowMs) + bytes / this.#link.bytesPerMs
-    return this.#sentUntilMs + latencyMs
+    this.#transmitEndMs = Math.max(this.#transmitEndMs, nowMs) + bytes / this.#link.bytesPerMs
+    return this.#transmitEndMs + latencyMs
   }
 
   #arm(): void {
@@ -214,7 +214,7 @@ export class Pipe {
   }
 
   #hold(): void {
-    this.#heldAtMs = this.#target.party.clock.monotonicMs()
+    this.#blockedAtMs = this.#target.party.clock.monotonicMs()
     for (const { content } of this.#queue) this.#context.counts.bytesHeld += wireBytes(content)
     // A broken connection cannot retransmit, so a network partition loses its packets in flight.
     if (isLocalReset(this.#queue.at(-1)?.content)) this.#dropFrom(0)
@@ -223,10 +223,10 @@ export class Pipe {
 
   #release(): void {
     const { random, backsOff } = this.#context
-    const heldMs = Math.floor(this.#target.party.clock.monotonicMs() - this.#heldAtMs)
-    const nextAttemptMaxMs = backsOff ? Math.max(NEXT_ATTEMPT_MAX_MS, heldMs) : NEXT_ATTEMPT_MAX_MS
+    const heldMs = Math.floor(this.#target.party.clock.monotonicMs() - this.#blockedAtMs)
+    const nextAttemptMaxMs = backsOff ? Math.max(RETRANSMIT_DELAY_MAX_MS, heldMs) : RETRANSMIT_DELAY_MAX_MS
     const delayMs = this.#link.randomLatencyMs(random) + random.below(nextAttemptMaxMs)
-    this.#sentUntilMs = NEVER_MS
+    this.#transmitEndMs = NEVER_MS
     this.#retransmitAtMs = this.#target.party.clock.monotonicMs() + delayMs
     for (const packet of this.#queue) packet.arrivalMs = this.#arrivalMs(wireBytes(packet.content), delayMs)
     this.#rearm()
@@ -258,7 +258,7 @@ export class Pipe {
     const last = lost.at(-1)
     for (const { content } of lost) this.#lose(content)
     if (last?.content.kind === 'reset') this.#queue.push(last)
-    this.#sentUntilMs = NEVER_MS
+    this.#transmitEndMs = NEVER_MS
     this.#rearm()
   }
 

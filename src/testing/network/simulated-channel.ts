@@ -22,7 +22,7 @@ export interface SimulatedChannelOptions {
   readonly onGone: (channel: SimulatedChannel) => void
 }
 
-const ABNORMAL: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: '' }
+const ABNORMAL_CLOSE: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: '' }
 
 /** One end of a simulated WebSocket, with closing handshake and keepalive. Its pipes simulate TCP. */
 export class SimulatedChannel implements Channel, Liveness, PipeEnd {
@@ -102,7 +102,7 @@ export class SimulatedChannel implements Channel, Liveness, PipeEnd {
     this.#closeTimer = setProcessTimer(this.party, { delayMs: CLOSE_TIMEOUT_MS, callback })
   }
 
-  abort(reason: CloseReason = ABNORMAL): void {
+  abort(reason: CloseReason = ABNORMAL_CLOSE): void {
     if (this.#state === 'gone') return
     this.#context.trace?.event(`abort ${this.#outgoing.route}`)
     this.#outgoing.sourceAborted()
@@ -146,7 +146,7 @@ export class SimulatedChannel implements Channel, Liveness, PipeEnd {
         break
       case 'reset':
         this.#context.trace?.event(`reset ${this.#incoming.route}`)
-        this.#finish(ABNORMAL)
+        this.#finish(ABNORMAL_CLOSE)
         break
       default:
         unreachable(arrival)
@@ -163,7 +163,7 @@ export class SimulatedChannel implements Channel, Liveness, PipeEnd {
 
   retransmitTimedOut(): void {
     this.#outgoing.sourceGaveUp()
-    this.#finish(ABNORMAL)
+    this.#finish(ABNORMAL_CLOSE)
   }
 
   #received(message: { readonly number: number; readonly bytes: Uint8Array }): void {

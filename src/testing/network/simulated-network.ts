@@ -46,9 +46,9 @@ export class SimulatedNetwork {
   readonly #context: NetworkContext
   readonly #links: LinkTable
   readonly #machines = new Map<string, Machine>()
-  readonly #parties = new Set<NetworkProcess>()
+  readonly #processes = new Set<NetworkProcess>()
   readonly #listeners = new ListenerTable()
-  readonly #pairs = new Set<ChannelPair>()
+  readonly #connections = new Set<ChannelPair>()
   readonly #dials = new Set<ConnectAttempt>()
   #dialsMade = 0
 
@@ -77,7 +77,7 @@ export class SimulatedNetwork {
 
   /** The number of channels with at least one live end. */
   get openChannels(): number {
-    return this.#pairs.size
+    return this.#connections.size
   }
 
   get hasCutLinks(): boolean {
@@ -105,7 +105,7 @@ export class SimulatedNetwork {
     const machine = this.#machine(name)
     assert(!machine.isOff, `${name} has no power; call poweredOn first`)
     const party: NetworkProcess = { name, clock, machine, isAlive: true }
-    this.#parties.add(party)
+    this.#processes.add(party)
     return {
       connect: (url, options) => this.#connect({ party, url, options }),
       listen: (options) => this.#listeners.listen(party, options),
@@ -115,7 +115,7 @@ export class SimulatedNetwork {
   /** Changes the link from one named host to another. The hosts need not exist yet. */
   setLink(source: string, target: string, change: Partial<LinkState>): void {
     this.#links.get(source, target).set(change)
-    this.#event(`link ${source}>${target} ${JSON.stringify(change)}`)
+    this.#traceEvent(`link ${source}>${target} ${JSON.stringify(change)}`)
     this.#refresh()
   }
 
@@ -131,14 +131,14 @@ export class SimulatedNetwork {
         for (const from of group) for (const to of other) this.#links.get(from, to).set({ blocked: true })
       }
     }
-    this.#event(`partition ${groups.map((group) => group.join(',')).join(' | ')}`)
+    this.#traceEvent(`partition ${groups.map((group) => group.join(',')).join(' | ')}`)
     this.#refresh()
   }
 
   /** Unblocks all links and stops refusing connections. Latency and bandwidth are unchanged. */
   heal(): void {
     for (const link of this.#links.all()) link.set({ blocked: false, refuseDials: false })
-    this.#event('heal')
+    this.#traceEvent('heal')
     this.#refresh()
   }
 
@@ -147,7 +147,7 @@ export class SimulatedNetwork {
    * @returns the number of channels reset
    */
   breakChannels(nameA: string, nameB: string): number {
-    const between = [...this.#pairs].filter(({ isIntact: isWhole, names: [dialer, acceptor] }) => {
+    const between = [...this.#connections].filter(({ isIntact: isWhole, names: [dialer, acceptor] }) => {
       return isWhole && ((dialer === nameA && acceptor === nameB) || (dialer === nameB && acceptor === nameA))
     })
     for (const pair of between) pair.break()
@@ -156,7 +156,7 @@ export class SimulatedNetwork {
 
   /** Resets one random open channel. @returns the host names of its two ends; null if no channel is open */
   breakOne(): readonly [string, string] | null {
-    const intact = [...this.#pairs].filter(({ isIntact: isWhole }) => isWhole)
+    const intact = [...this.#connections].filter(({ isIntact: isWhole }) => isWhole)
     if (intact.length === 0) return null
     const pair = intact[this.#context.random.below(intact.length)]!
     pair.break()
@@ -168,20 +168,20 @@ export class SimulatedNetwork {
    * connections.
    */
   killed(name: string): void {
-    this.#event(`killed ${name}`)
-    this.#end(name)
+    this.#traceEvent(`killed ${name}`)
+    this.#terminateProcesses(name)
   }
 
   /** Turns off a machine. Its peers get no reset, and messages to it are lost. */
   powerLost(name: string): void {
-    this.#event(`power-lost ${name}`)
+    this.#traceEvent(`power-lost ${name}`)
     this.#machine(name).isOff = true
-    this.#end(name)
+    this.#terminateProcesses(name)
   }
 
   /** Turns a machine on again. It resets connections from before the outage when their peers send. */
   poweredOn(name: string): void {
-    this.#event(`powered-on ${name}`)
+    this.#traceEvent(`powered-on ${name}`)
     this.#machine(name).isOff = false
     this.#refresh()
   }
@@ -195,20 +195,20 @@ export class SimulatedNetwork {
     return machine
   }
 
-  #end(name: string): void {
-    const ended = [...this.#parties].filter((party) => party.name === name)
+  #terminateProcesses(name: string): void {
+    const ended = [...this.#processes].filter((party) => party.name === name)
     for (const party of ended) {
       party.isAlive = false
-      this.#parties.delete(party)
+      this.#processes.delete(party)
       this.#listeners.partyEnded(party)
       for (const dial of [...this.#dials]) dial.partyEnded(party)
-      for (const pair of [...this.#pairs]) pair.partyEnded(party)
+      for (const pair of [...this.#connections]) pair.partyEnded(party)
     }
     this.#refresh()
   }
 
   #refresh(): void {
-    for (const pair of [...this.#pairs]) pair.refresh()
+    for (const pair of [...this.#connections]) pair.refresh()
     for (const dial of [...this.#dials]) dial.refresh()
   }
 
@@ -234,7 +234,8 @@ export class SimulatedNetwork {
         options,
         label: `${party.name}>${address.host}:${address.port} #${number}`,
         route: () => this.#route(party, address),
-        accept: (listener, onOpened) => this.#join({ number, party, address, listener, onOpened }),
+        accept: (listener, onOpened) =>
+          this.#createConnection({ number, party, address, listener, onOpened }),
         onOver: () => this.#dials.delete(attempt),
         resolve,
         reject,
@@ -256,7 +257,7 @@ export class SimulatedNetwork {
     }
   }
 
-  #join(ends: {
+  #createConnection(ends: {
     readonly number: number
     readonly party: NetworkProcess
     readonly address: Address
@@ -273,14 +274,14 @@ export class SimulatedNetwork {
       address: `${address.host}:${address.port}`,
       onDialerOpened: ends.onOpened,
       onAcceptedGone: (channel) => listener.forget(channel),
-      onOver: (over) => this.#pairs.delete(over),
+      onOver: (over) => this.#connections.delete(over),
     })
-    this.#pairs.add(pair)
+    this.#connections.add(pair)
     listener.accept(pair.accepted)
     return pair.dialer
   }
 
-  #event(text: string): void {
+  #traceEvent(text: string): void {
     this.#context.trace?.event(text)
   }
 }

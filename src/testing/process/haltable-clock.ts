@@ -31,14 +31,14 @@ export class HaltableClock implements Clock {
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {
-    return this.#set(callback, (fire) => this.#clock.setTimer(delayMs, fire))
+    return this.#trackTimer(callback, (fire) => this.#clock.setTimer(delayMs, fire))
   }
 
   afterPendingIo(callback: () => void): Timer {
-    return this.#set(callback, (fire) => this.#clock.afterPendingIo(fire))
+    return this.#trackTimer(callback, (fire) => this.#clock.afterPendingIo(fire))
   }
 
-  #set(callback: () => void, start: (fire: () => void) => Timer): Timer {
+  #trackTimer(callback: () => void, start: (fire: () => void) => Timer): Timer {
     if (this.#halted) return { cancel() {} }
     const started = start(() => {
       this.#timers.delete(timer)

@@ -25,7 +25,7 @@ const CALLBACKS_PER_INSTANT_MAX = 100_000
 export class ManualClock implements Clock {
   #monotonicMs: number
   #wallMinusMonotonicMs: number
-  #created = 0
+  #timersCreated = 0
   #advancing = false
   /** Sorted by due time, then by creation. */
   readonly #timers: ManualTimer[] = []
@@ -45,14 +45,14 @@ export class ManualClock implements Clock {
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {
-    const timer = this.#createIn(this.#timers, clampTimerDelayMs(delayMs), callback)
+    const timer = this.#enqueueTimer(this.#timers, clampTimerDelayMs(delayMs), callback)
     const later = this.#timers.findIndex((other) => other.dueMs > timer.dueMs)
     this.#timers.splice(later === -1 ? this.#timers.length : later, 0, timer)
     return timer
   }
 
   afterPendingIo(callback: () => void): Timer {
-    const timer = this.#createIn(this.#afterIo, 0, callback)
+    const timer = this.#enqueueTimer(this.#afterIo, 0, callback)
     this.#afterIo.push(timer)
     return timer
   }
@@ -93,7 +93,7 @@ export class ManualClock implements Clock {
 
   /** Runs the queued `afterPendingIo` callbacks in order. Callbacks that they add wait for the next call. */
   runPending(): void {
-    const created = this.#created
+    const created = this.#timersCreated
     this.#run(() => {
       for (
         let next = this.#afterIo[0];
@@ -121,9 +121,9 @@ export class ManualClock implements Clock {
     }
   }
 
-  #createIn(queue: ManualTimer[], delayMs: number, callback: () => void): ManualTimer {
+  #enqueueTimer(queue: ManualTimer[], delayMs: number, callback: () => void): ManualTimer {
     const timer: ManualTimer = {
-      number: ++this.#created,
+      number: ++this.#timersCreated,
       dueMs: this.#monotonicMs + delayMs,
       callback,
       cancel() {

@@ -4,16 +4,16 @@ import type { Process, ProcessIdentity } from '../../base/process.ts'
 /** A fake machine that tracks which `MemoryProcess` instances are running. */
 export class MemoryMachine {
   #boots = 1
-  #started = 0
+  #processesStarted = 0
   readonly #startTimes = new Map<number, string>()
 
   /** @param pid a free process id; default: a new one */
   start(pid?: number): ProcessIdentity {
-    this.#started++
+    this.#processesStarted++
     const identity = {
       bootId: this.#bootId,
-      pid: pid ?? 1000 + this.#started,
-      startTime: String(this.#started),
+      pid: pid ?? 1000 + this.#processesStarted,
+      startTime: String(this.#processesStarted),
     }
     assert(!this.#startTimes.has(identity.pid), `process ${identity.pid} runs already`)
     this.#startTimes.set(identity.pid, identity.startTime)

@@ -31,7 +31,7 @@ export interface DrainResult {
   readonly behind: ReadonlyMap<HistoryKey, { readonly position: number; readonly largestOffset: number }>
 }
 
-const NO_ENDS: ReadonlyMap<HistoryKey, Offset> = new Map()
+const NO_END_OFFSETS: ReadonlyMap<HistoryKey, Offset> = new Map()
 
 /**
  * Reads each partition from the beginning to its end offset (`ends`) and to the largest offset in the history, which other
@@ -39,7 +39,7 @@ const NO_ENDS: ReadonlyMap<HistoryKey, Offset> = new Map()
  */
 export async function drain(consumer: RecordedConsumer, options: DrainOptions): Promise<DrainResult> {
   const { recorder, clock, timeoutMs = 200_000, restartMs = 10_000, pollMs = 1_000 } = options
-  const { ends = NO_ENDS, isDeleted: isGone = () => false } = options
+  const { ends = NO_END_OFFSETS, isDeleted: isGone = () => false } = options
   const largest = new LargestOffsets()
   const deadlineMs = clock.monotonicMs() + timeoutMs
   for (;;) {

@@ -55,7 +55,7 @@ export class RecordedConsumer {
   readonly #codec: ValueCodec
   #keys: readonly HistoryKey[] = []
   /** The logical client id (Jepsen's process) under which the last assignment was recorded. */
-  #assignedAs: number
+  #assignedProcessId: number
   /** Where to start in partitions that have not been read yet. */
   #start: 'beginning' | 'end' = 'beginning'
   readonly #positions = new Map<HistoryKey, Offset>()
@@ -68,7 +68,7 @@ export class RecordedConsumer {
     this.#options = options
     this.#process = new RecordedProcess(options)
     this.#codec = options.codec ?? textCodec
-    this.#assignedAs = this.#process.id
+    this.#assignedProcessId = this.#process.id
   }
 
   /** The logical client id (Jepsen's process) under which the next operation is recorded. */
@@ -103,7 +103,7 @@ export class RecordedConsumer {
   async poll(options: PollOptions = {}): Promise<PollOutcome> {
     const { timeoutMs = 1_000, recordsMax = 1_000 } = options
     // After an operation with an unknown outcome the client has a new id in the history, so record its assignment again.
-    if (this.#assignedAs !== this.#process.id) await this.#assign(this.#keys, false)
+    if (this.#assignedProcessId !== this.#process.id) await this.#assign(this.#keys, false)
     const records: Records = new Map()
     const outcome = await this.#process.run({ f: 'poll', steps: [['poll']] }, () =>
       this.#poll(records, { timeoutMs, recordsMax }),
@@ -118,7 +118,7 @@ export class RecordedConsumer {
     await this.#closeFeeds()
     this.#keys = []
     this.#positions.clear()
-    this.#assignedAs = this.#process.id
+    this.#assignedProcessId = this.#process.id
   }
 
   /** Closes the consumers without recording an event. A later poll reopens them at the same positions. */
@@ -136,12 +136,12 @@ export class RecordedConsumer {
         return { type: 'ok', error: null }
       },
     )
-    this.#assignedAs = this.#process.id
+    this.#assignedProcessId = this.#process.id
   }
 
   async #poll(records: Records, limits: Required<PollOptions>): Promise<OperationResult> {
     const notOpened = this.#openFeeds()
-    await this.#gather(records, limits)
+    await this.#collectRecords(records, limits)
     const failure = notOpened ?? (await this.#closeFailed())
     if (failure !== null && records.size === 0) throw failure
     return {
@@ -151,7 +151,7 @@ export class RecordedConsumer {
     }
   }
 
-  async #gather(records: Records, { timeoutMs, recordsMax }: Required<PollOptions>): Promise<void> {
+  async #collectRecords(records: Records, { timeoutMs, recordsMax }: Required<PollOptions>): Promise<void> {
     const { clock } = this.#options
     let isOver = false
     const over = (): void => {
@@ -164,7 +164,7 @@ export class RecordedConsumer {
       for (;;) {
         this.#wake = deferred<void>()
         const before = left
-        for (const feed of [...this.#feeds.values()]) left -= this.#take(records, feed, left)
+        for (const feed of [...this.#feeds.values()]) left -= this.#takeBuffered(records, feed, left)
         if (left === 0 || isOver) return
         if (before === recordsMax && left < before) {
           // The first record has arrived. Collect whatever else is available without waiting.
@@ -179,7 +179,7 @@ export class RecordedConsumer {
     }
   }
 
-  #take(records: Records, feed: TopicFeed, recordsMax: number): number {
+  #takeBuffered(records: Records, feed: TopicFeed, recordsMax: number): number {
     const taken = feed.take(recordsMax)
     if (taken.length > 0) {
       // Move the topic to the back of the queue, so that a busy topic does not starve the others.

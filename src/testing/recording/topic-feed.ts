@@ -17,7 +17,7 @@ export class TopicFeed {
   readonly #batches: AsyncIterator<ConsumerBatch>
   readonly #onReady: () => void
   #records: readonly ConsumerRecord[] = []
-  #taken = 0
+  #nextRecordIndex = 0
   #isRequesting = false
   #failure: unknown = null
 
@@ -37,9 +37,9 @@ export class TopicFeed {
 
   /** Returns up to `recordsMax` buffered records, and requests the next batch once the buffer is empty. */
   take(recordsMax: number): readonly ConsumerRecord[] {
-    const records = this.#records.slice(this.#taken, this.#taken + recordsMax)
-    this.#taken += records.length
-    if (this.#taken === this.#records.length) this.#requestBatch()
+    const records = this.#records.slice(this.#nextRecordIndex, this.#nextRecordIndex + recordsMax)
+    this.#nextRecordIndex += records.length
+    if (this.#nextRecordIndex === this.#records.length) this.#requestBatch()
     return records
   }
 
@@ -55,7 +55,7 @@ export class TopicFeed {
       .then(({ value, done }) => {
         if (done === true) throw new VltavaError('CLOSED', 'The consumer was closed.')
         this.#records = value.records
-        this.#taken = 0
+        this.#nextRecordIndex = 0
       })
       .catch((thrown: unknown) => {
         this.#failure = thrown

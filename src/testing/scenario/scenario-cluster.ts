@@ -1,11 +1,11 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { checkGroups } from '../cluster/test-cluster.ts'
+import { checkDisjointGroups } from '../cluster/test-cluster.ts'
 import type { SimulatedNode } from '../simulation/simulated-node.ts'
 import type { World } from '../simulation/world.ts'
 
 /** The simulated host on which the clients from `sim.client()` run. */
-export const SCENARIO = 'scenario'
+export const SCENARIO_HOST = 'scenario'
 
 export interface ScenarioClusterOptions {
   readonly world: World
@@ -73,7 +73,7 @@ export class ScenarioCluster {
    * @throws VltavaError INVALID_ARGUMENT if a member is unknown or in both groups
    */
   partition(groupA: readonly (NodeId | string)[], groupB: readonly (NodeId | string)[]): void {
-    checkGroups(groupA, groupB)
+    checkDisjointGroups(groupA, groupB)
     const [a, b] = [
       groupA.map((party) => this.#partyName(party)),
       groupB.map((party) => this.#partyName(party)),
@@ -97,7 +97,7 @@ export class ScenarioCluster {
 
   #partyName(party: NodeId | string): string {
     if (typeof party === 'number') return this.#node(party).name
-    const names = [SCENARIO, ...this.#processes()]
+    const names = [SCENARIO_HOST, ...this.#processes()]
     if (names.includes(party)) return party
     const detail = `There is no party "${party}"; there are the ids of the brokers, and ${names.join(', ')}.`
     throw new VltavaError('INVALID_ARGUMENT', detail)

@@ -53,12 +53,12 @@ interface Problem {
 
 export class ScenarioRun<T> {
   readonly #options: ScenarioRunOptions<T>
-  readonly #poison: NodePoison
+  readonly #realIoTrap: NodePoison
   readonly #world: World
   readonly #processes: ScenarioProcess[] = []
   readonly #crasher: ProcessCrasher
   readonly #faults: Record<string, number> = {}
-  #isInTurn = false
+  #isSimulating = false
   #problem: Problem | null = null
 
   constructor(options: ScenarioRunOptions<T>) {
@@ -74,7 +74,7 @@ export class ScenarioRun<T> {
       settings: settings as Readonly<Record<string, string | number>>,
       faultHooks: { onFault },
       onLine: onLine ?? undefined,
-      onTurn: { begin: () => this.#turn(true), end: () => this.#turn(false) },
+      onTurn: { begin: () => this.#setSimulating(true), end: () => this.#setSimulating(false) },
       onStray: () => this.#failOnRealIo(),
       onFailure: ({ node, reason, error }) => {
         const world = this.#world
@@ -84,7 +84,7 @@ export class ScenarioRun<T> {
     })
     this.#world.log(`seed ${seed} ${JSON.stringify(this.#world.plan)}`)
     this.#crasher = new ProcessCrasher({ world: this.#world, processes: this.#processes, onFault })
-    this.#poison = new NodePoison((error) => this.#fail(this.#describe(error), error))
+    this.#realIoTrap = new NodePoison((error) => this.#fail(this.#describe(error), error))
   }
 
   /** @throws SimulationError on any failure. The patched globals are always restored. */
@@ -118,7 +118,7 @@ export class ScenarioRun<T> {
     } catch (thrown) {
       throw this.#asSimulationError(thrown)
     } finally {
-      this.#poison.remove()
+      this.#realIoTrap.remove()
       this.#tearDown()
     }
   }
@@ -155,7 +155,7 @@ export class ScenarioRun<T> {
     kernel.schedule(kernel.nowMs, () => {
       work().then(
         (value) => {
-          if (!this.#isInTurn) this.#failOnRealIo()
+          if (!this.#isSimulating) this.#failOnRealIo()
           outcome = { value }
         },
         (error: unknown) => this.#fail(`${what} threw ${showError(error)}`, error),
@@ -185,10 +185,10 @@ export class ScenarioRun<T> {
     if (this.#problem !== null) throw new Error(this.#problem.what, { cause: this.#problem.cause })
   }
 
-  #turn(isBeginning: boolean): void {
-    this.#isInTurn = isBeginning
-    if (isBeginning) this.#poison.begin()
-    else this.#poison.end()
+  #setSimulating(isBeginning: boolean): void {
+    this.#isSimulating = isBeginning
+    if (isBeginning) this.#realIoTrap.begin()
+    else this.#realIoTrap.end()
   }
 
   #endFaults(): void {

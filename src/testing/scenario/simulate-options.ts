@@ -42,13 +42,13 @@ const seedOption: Option<number> = {
 }
 
 const isFunctionOrNull = (value: unknown): boolean => value === null || typeof value === 'function'
-const isMeanOrNull = (value: unknown): boolean =>
+const isMeanDurationOrNull = (value: unknown): boolean =>
   value === null ||
   (Number.isInteger(value) && (value as number) >= 10 && (value as number) <= 10 * MINUTE_MS)
-const meanOption = customOption<number | null>({
+const meanDurationOption = customOption<number | null>({
   fallback: null,
   allowed: `an integer from 10 to ${10 * MINUTE_MS}, or null`,
-  check: isMeanOrNull,
+  check: isMeanDurationOrNull,
 })
 
 const SCENARIO_OPTIONS = {
@@ -69,12 +69,12 @@ const SCENARIO_OPTIONS = {
       Array.isArray(value) && value.every((topic) => typeof topic === 'object' && topic !== null),
   }),
   /** Mean virtual milliseconds between two faults, 10 to 600,000. Default null: the seed chooses 1,000, 2,000 or 5,000. */
-  faultEveryMs: meanOption,
+  faultEveryMs: meanDurationOption,
   /**
    * Mean virtual milliseconds until a fault ends or a dead process restarts, 10 to 600,000. Default null: the seed chooses 300,
    * 1,000 or 3,000.
    */
-  faultLastsMs: meanOption,
+  faultLastsMs: meanDurationOption,
   /** The simulation fails if the scenario takes more virtual milliseconds than this. 1,000 to 86,400,000, default 300,000. */
   limitMs: integerOption({ min: 1_000, max: 1_440 * MINUTE_MS, fallback: 5 * MINUTE_MS }),
   /** Receives each line of the trace; pass `console.log` to debug a seed. */

@@ -50,12 +50,12 @@ function reproCall(options: SimulateOptions): string {
 }
 
 /** This package's directory (src or dist) as it appears in stack traces. */
-const OWN_CODE = decodeURIComponent(new URL('../..', import.meta.url).pathname)
+const PACKAGE_DIRECTORY = decodeURIComponent(new URL('../..', import.meta.url).pathname)
 
 /** The first stack frame outside this package and Node, as `file:line:column`; null if there is none. */
 export function userCodeLocation(error: Error): string | null {
   for (const line of (error.stack ?? '').split('\n')) {
-    if (!/^\s+at /.test(line) || line.includes(OWN_CODE) || /\bnode:/.test(line)) continue
+    if (!/^\s+at /.test(line) || line.includes(PACKAGE_DIRECTORY) || /\bnode:/.test(line)) continue
     const place = /\(?((?:file:\/\/)?[^\s()]+:\d+:\d+)\)?$/.exec(line)?.[1]
     if (place !== undefined) return place
   }

@@ -5,7 +5,7 @@ import type { TestClientOptions } from '../cluster/test-client.ts'
 import { healthProblem } from '../simulation/cluster-health.ts'
 import { SimulatedClock } from '../simulation/simulated-clock.ts'
 import type { World } from '../simulation/world.ts'
-import { SCENARIO, ScenarioCluster } from './scenario-cluster.ts'
+import { SCENARIO_HOST, ScenarioCluster } from './scenario-cluster.ts'
 import { type ProcessMain, type ProcessOptions, ScenarioProcess } from './scenario-process.ts'
 import { type SimulationClock, withSleep } from './simulation-clock.ts'
 
@@ -57,7 +57,7 @@ export class Simulation {
 
   /** Creates a client that faults never kill. @throws VltavaError INVALID_ARGUMENT for an invalid option */
   client(options: TestClientOptions = {}): Client {
-    return this.#world.cluster.client({ name: SCENARIO, clock: this.#clock, options }).client
+    return this.#world.cluster.client({ name: SCENARIO_HOST, clock: this.#clock, options }).client
   }
 
   /** Resolves after `ms` of virtual time. */
@@ -73,7 +73,7 @@ export class Simulation {
    */
   process(name: string, main: ProcessMain, options: ProcessOptions = {}): ScenarioProcess {
     const { onError = 'fail' } = options
-    if (!PROCESS_NAME.test(name) || name === SCENARIO || /^(node|client)-\d+$/.test(name)) {
+    if (!PROCESS_NAME.test(name) || name === SCENARIO_HOST || /^(node|client)-\d+$/.test(name)) {
       const allowed =
         'small letters, digits and hyphens, up to 41, and not "scenario", "node-1" or "client-1"'
       throw new VltavaError(

@@ -59,12 +59,12 @@ const BLACKOUT_MIN_MS = 3_000
 const BLACKOUT_MAX_MS = 12_000
 
 /** Mean time from SIGTERM to a power loss during shutdown. */
-const STOP_MS = 100
+const POWER_LOSS_DELAY_MS = 100
 
 export class Nemesis {
   readonly #options: NemesisOptions
   #isStopped = false
-  #wiped: NodeId | null = null
+  #wipedNodeId: NodeId | null = null
 
   constructor(options: NemesisOptions) {
     this.#options = options
@@ -95,7 +95,7 @@ export class Nemesis {
     const { kernel, random, plan } = this.#options
     kernel.schedule(kernel.nowMs + plan.faultEveryMs * exponential(random), () => {
       if (this.#isStopped) return
-      if (this.#wiped === null || this.#options.mayInjectAfterWipe?.(this.#wiped) !== false)
+      if (this.#wipedNodeId === null || this.#options.mayInjectAfterWipe?.(this.#wipedNodeId) !== false)
         this.#inject(oneOf(random, plan.faults))
       this.#scheduleNext()
     })
@@ -115,11 +115,11 @@ export class Nemesis {
       case 'kill':
         return this.#kill(node)
       case 'kill-all':
-        return this.#all((each) => this.#kill(each))
+        return this.#applyToAllNodes((each) => this.#kill(each))
       case 'power-loss':
         return this.#losePower(node)
       case 'power-loss-all':
-        return this.#all((each) => this.#losePower(each))
+        return this.#applyToAllNodes((each) => this.#losePower(each))
       case 'restart':
         return this.#restart(node)
       case 'restart-all':
@@ -169,7 +169,7 @@ export class Nemesis {
     const { run } = node
     if (run === null || !this.#restart(node)) return false
     const { kernel, random } = this.#options
-    kernel.schedule(kernel.nowMs + STOP_MS * exponential(random), () => {
+    kernel.schedule(kernel.nowMs + POWER_LOSS_DELAY_MS * exponential(random), () => {
       if (!this.#isStopped && node.run === run) this.#losePower(node)
     })
     return true
@@ -214,7 +214,7 @@ export class Nemesis {
     return this.#kill(node)
   }
 
-  #all(act: (node: SimulatedNode) => boolean): boolean {
+  #applyToAllNodes(act: (node: SimulatedNode) => boolean): boolean {
     return this.#options.cluster.nodes.map(act).includes(true)
   }
 
@@ -294,7 +294,7 @@ export class Nemesis {
 
   #wipe(node: SimulatedNode): boolean {
     if (!this.#options.mayWipe?.(node.id)) return false
-    this.#wiped = node.id
+    this.#wipedNodeId = node.id
     if (node.run !== null) node.kill()
     node.wipe()
     this.#options.onWiped?.(node.id)

@@ -56,11 +56,15 @@ export class SimulatedClock implements Clock {
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {
-    return this.#set(this.#toKernelTime(this.monotonicMs() + clampTimerDelayMs(delayMs)), callback, 'random')
+    return this.#schedule(
+      this.#toKernelTime(this.monotonicMs() + clampTimerDelayMs(delayMs)),
+      callback,
+      'random',
+    )
   }
 
   afterPendingIo(callback: () => void): Timer {
-    return this.#set(this.#kernel.nowMs, callback, 'last')
+    return this.#schedule(this.#kernel.nowMs, callback, 'last')
   }
 
   /** Moves the wall clock forward, or back with a negative number. Timers are not affected. */
@@ -97,8 +101,8 @@ export class SimulatedClock implements Clock {
     return atMs
   }
 
-  #set(atMs: number, callback: () => void, order: 'random' | 'last'): Timer {
-    if (this.#state === 'halted') return DEAD_TIMER
+  #schedule(atMs: number, callback: () => void, order: 'random' | 'last'): Timer {
+    if (this.#state === 'halted') return NOOP_TIMER
     let isCancelled = false
     const call = (): void => {
       this.#pending.delete(event)
@@ -122,4 +126,4 @@ export class SimulatedClock implements Clock {
   }
 }
 
-const DEAD_TIMER: Timer = { cancel() {} }
+const NOOP_TIMER: Timer = { cancel() {} }

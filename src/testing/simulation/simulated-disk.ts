@@ -46,7 +46,11 @@ export interface SimulatedDiskOptions {
   readonly onFault: (name: DiskFaultName) => void
 }
 
-const NEEDS_SPACE: ReadonlySet<FileOperation['kind']> = new Set(['write', 'makeDirectory', 'link'])
+const OPERATIONS_NEEDING_SPACE: ReadonlySet<FileOperation['kind']> = new Set([
+  'write',
+  'makeDirectory',
+  'link',
+])
 const SEGMENT_FILE = /\/topics\/.*\.log$/
 /** The share of operations other than fsync that take no virtual time, as if served by the page cache. */
 const INSTANT_PERCENT = 40
@@ -60,7 +64,7 @@ export class SimulatedDisk {
 
   constructor(options: SimulatedDiskOptions) {
     this.#options = options
-    this.#fileSystem = this.#empty()
+    this.#fileSystem = this.#createEmptyFileSystem()
   }
 
   get fileSystem(): MemoryFileSystem {
@@ -88,10 +92,10 @@ export class SimulatedDisk {
 
   replace(): void {
     this.#fileSystem.halt()
-    this.#fileSystem = this.#empty()
+    this.#fileSystem = this.#createEmptyFileSystem()
   }
 
-  #empty(): MemoryFileSystem {
+  #createEmptyFileSystem(): MemoryFileSystem {
     return new MemoryFileSystem({ onOperation: (operation) => this.#onOperation(operation) })
   }
 
@@ -109,7 +113,10 @@ export class SimulatedDisk {
   #randomFault(kind: FileOperation['kind'], path: string): InjectedFault {
     const { random, onFault } = this.#options
     const { shortWrites, failedSyncs, full, fullForRecords } = this.faults
-    if ((full && NEEDS_SPACE.has(kind)) || (fullForRecords && kind === 'write' && SEGMENT_FILE.test(path))) {
+    if (
+      (full && OPERATIONS_NEEDING_SPACE.has(kind)) ||
+      (fullForRecords && kind === 'write' && SEGMENT_FILE.test(path))
+    ) {
       onFault('disk-full')
       return posixError('ENOSPC', path)
     }

@@ -87,7 +87,7 @@ export class SimulationKernel {
     assert(!this.#isRunning, 'the kernel runs already')
     this.#isRunning = true
     return new Promise((resolve, reject) => {
-      const run = new Run({
+      const run = new EventLoopDriver({
         options,
         next: () => this.#next(options),
         fence: this.#options.fence,
@@ -142,12 +142,12 @@ interface RunParts {
 }
 
 /** Drives one call of `SimulationKernel.run`, with up to EVENTS_PER_TURN events per turn of the real event loop. */
-class Run {
+class EventLoopDriver {
   readonly #parts: RunParts
   readonly #steps: readonly (() => void)[]
   #reason: StopReason | null = null
   #error: { readonly thrown: unknown } | null = null
-  #isFirst = true
+  #isFirstStep = true
 
   constructor(parts: RunParts) {
     this.#parts = parts
@@ -171,12 +171,12 @@ class Run {
   #step(): void {
     if (this.#isOver) return
     try {
-      if (this.#isFirst) this.#parts.onTurn(true)
+      if (this.#isFirstStep) this.#parts.onTurn(true)
       else if (this.#parts.options.afterEvent?.() === true) {
         this.#reason = 'condition'
         return
       }
-      this.#isFirst = false
+      this.#isFirstStep = false
       this.#reason = this.#parts.next()
     } catch (thrown) {
       this.#error = { thrown }
@@ -193,7 +193,7 @@ class Run {
   }
 
   #endTurn(): void {
-    this.#isFirst = true
+    this.#isFirstStep = true
     this.#parts.onTurn(false)
     if (this.#isOver) this.#parts.onEnd({ reason: this.#reason ?? 'condition', error: this.#error })
     else this.#parts.fence(this.#steps)

@@ -17,7 +17,7 @@ export interface TraceOptions {
 export class Trace {
   readonly #options: TraceOptions
   readonly #recent: string[] = []
-  readonly #prefixes: string[] = []
+  readonly #intermediateDigests: string[] = []
   /** Lines not hashed yet. Hashing one long string is faster than many short ones. */
   #unhashed = ''
   #lines = 0
@@ -32,7 +32,7 @@ export class Trace {
 
   /** The running digest after every 1,000 trace lines. */
   get prefixes(): readonly string[] {
-    return this.#prefixes
+    return this.#intermediateDigests
   }
 
   get recent(): readonly string[] {
@@ -47,7 +47,7 @@ export class Trace {
     this.#recent[this.#lines % LINES_SHOWN] = line
     this.#unhashed += `${line}\n`
     this.#lines++
-    if (this.#lines % LINES_PER_DIGEST === 0) this.#prefixes.push(this.digest())
+    if (this.#lines % LINES_PER_DIGEST === 0) this.#intermediateDigests.push(this.digest())
     this.#options.onLine?.(line)
     return line
   }

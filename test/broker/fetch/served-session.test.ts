@@ -339,7 +339,7 @@ async function run(leader: Leader, follower: Follower, step: Step): Promise<void
       return
     case 'touch':
       for (const partition of follower.followed.keys())
-        follower.reader.markTouched(partitionKey(TOPIC, partition))
+        follower.reader.markMaybeChanged(partitionKey(TOPIC, partition))
       return
     case 'disk':
       for (const read of leader.cold.splice(0)) read()

@@ -15,7 +15,7 @@ describe('PendingDeletions', () => {
     const deletions = new PendingDeletions(leader)
     const outcomes = deletionAt(deletions, 5)
     deletions.release(() => [2, 3])
-    expect([outcomes, deletions.startBelow(5, [2, 3])]).toEqual([[], [3]])
+    expect([outcomes, deletions.replicasStartingBelow(5, [2, 3])]).toEqual([[], [3]])
     starts.set(3, 4)
     deletions.release(() => [2, 3])
     expect(outcomes).toEqual([])

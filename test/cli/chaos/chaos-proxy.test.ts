@@ -210,11 +210,11 @@ describe('ChaosProxy', () => {
     near.socket.write('hello')
     const other = await join()
     await roundTrip(other.near, other.far)
-    expect([proxy.waitingCount, proxy.joinedCount, target.peers.length]).toEqual([1, 0, 0])
+    expect([proxy.waitingCount, proxy.establishedCount, target.peers.length]).toEqual([1, 0, 0])
     const arrival = target.arrival()
     proxy.setConditions(HEALTHY_LINK)
     await (await arrival).whenReceived('hello')
-    expect([proxy.waitingCount, proxy.joinedCount]).toEqual([0, 1])
+    expect([proxy.waitingCount, proxy.establishedCount]).toEqual([0, 1])
   })
 
   it('reset -> both sides lose the connection, and a new one can be made', async () => {
@@ -222,7 +222,7 @@ describe('ChaosProxy', () => {
     expect(proxy.reset()).toBe(1)
     await near.when(({ state }) => state === 'reset')
     await far.when(({ state }) => state === 'reset')
-    expect(proxy.joinedCount).toBe(0)
+    expect(proxy.establishedCount).toBe(0)
     const arrival = target.arrival()
     const again = dial(proxy)
     again.socket.write('again')
@@ -254,7 +254,7 @@ describe('ChaosProxy', () => {
     await target.close()
     const near = dial(proxy)
     await near.when(({ state }) => state === 'reset')
-    expect(proxy.joinedCount).toBe(0)
+    expect(proxy.establishedCount).toBe(0)
   })
 
   it('the far side dies -> the near side is told, though not before a cut is over', async () => {

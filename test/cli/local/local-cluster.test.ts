@@ -29,7 +29,7 @@ describe('local cluster', () => {
 
   it('moved to other ports -> the same nodes, each at its new one', () => {
     const cluster = LocalCluster.create({ dataDir: scratch, brokers: 2, ports: [7101, 7102] })
-    cluster.move(7201)
+    cluster.reassignPorts(7201)
     expect(cluster.nodes.map(({ id, url }) => [id, url])).toEqual([
       [1, 'ws://127.0.0.1:7201'],
       [2, 'ws://127.0.0.1:7202'],

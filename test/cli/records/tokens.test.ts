@@ -29,7 +29,7 @@ describe('tokens in produce and consume', () => {
   it('--after with -e, a record that is not committed yet -> the end includes it', async () => {
     const { stage, run } = await openStage()
     const topic = await stage.topic('t')
-    await stage.settled()
+    await stage.whenInSync()
     stage.cluster.partition([1], [3])
     const token = lastLine(await run('produce t mine --acks 1 --print-token'))
     const reading = run(`consume t -e --after ${token}`)

@@ -141,13 +141,13 @@ describe('cluster view', () => {
       [2, 3],
     ])
     const told = (partition: number, topicId: string = ID) =>
-      view.isIncomplete({
+      view.needsRefreshAfter({
         ...{ metadataOffset: 5, configuredTopics: [] },
         partitions: [{ topicId, partition, leader: 1, leaderEpoch: 9 }],
       })
     expect([told(0), told(7), told(7, 'another')]).toEqual([false, true, false])
     const configured = (topicId: string) =>
-      view.isIncomplete({ metadataOffset: 5, partitions: [], configuredTopics: [topicId] })
+      view.needsRefreshAfter({ metadataOffset: 5, partitions: [], configuredTopics: [topicId] })
     expect([configured(ID), configured('another')]).toEqual([true, false])
     expect([hint(0, 1, 4), hint(0, 1, 3), hint(7, 1, 9), hint(0, 1, 9, 'another')]).toEqual([[], [], [], []])
     expect(leaders()).toEqual([

@@ -55,7 +55,7 @@ describe('FetchSessionHandler', () => {
 
   it('idle partitions: asked for once', () => {
     const { session } = watching()
-    expect(session.isWatching).toBe(true)
+    expect(session.hasPartitions).toBe(true)
     expect(partitionsOf(session.nextRequest())).toEqual([])
   })
 
@@ -104,7 +104,7 @@ describe('FetchSessionHandler', () => {
   it('a request fails: the partitions that the leader watched get no answer', () => {
     const { session, states } = watching()
     expect(session.handleFailure(session.nextRequest()).map(({ state }) => state)).toEqual(states)
-    expect(session.isWatching).toBe(false)
+    expect(session.hasPartitions).toBe(false)
   })
 
   it.each([1, null])('session %s: a void fetch that fails late leaves the newer request alone', (id) => {

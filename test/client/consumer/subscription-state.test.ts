@@ -34,7 +34,7 @@ function deliver(
     }),
   )
   const frame = new ResponseMemory(bytes.length)
-  subscription.received(
+  subscription.addFetchedBatches(
     state,
     readFetchedBatches(bytes, {
       fetchOffset: state.position.fetchOffset,
@@ -213,9 +213,9 @@ describe('subscription state', () => {
     subscription.putBack(taken)
     subscription.relocate(state, 'end')
     expect([state.phase, state.position.start]).toEqual(['locating', 'end'])
-    subscription.located(state, 40)
+    subscription.setStartOffset(state, 40)
     expect([state.phase, state.position.offset, state.position.fetchOffset]).toEqual(['fetching', 40, 40])
-    expect(() => subscription.located(state, 41)).toThrowError(/being located/)
+    expect(() => subscription.setStartOffset(state, 41)).toThrowError(/being located/)
   })
 
   it('failures: told once what was fetched before is handed out; again when nothing else is read', () => {
@@ -313,7 +313,7 @@ describe('partitions that are added', () => {
       position: { start: 'beginning', offset: -1 },
     })
     expect([...subscription.partitions()].map(({ partition }) => partition)).toEqual([0, 1])
-    subscription.located(added, 3)
+    subscription.setStartOffset(added, 3)
     deliver(subscription, added, [1, 1])
     const taken: (readonly [number, number])[] = []
     for (let next = subscription.take(); next !== null; next = subscription.take()) {
@@ -332,9 +332,9 @@ describe('partitions that are added', () => {
 
   it('while all is paused -> they are too, and later ones are not', () => {
     const subscription = reading({ 0: 0 })
-    subscription.pausesAdded = true
+    subscription.pausesNewPartitions = true
     subscription.add(1, 'beginning')
-    subscription.pausesAdded = false
+    subscription.pausesNewPartitions = false
     subscription.add(2, 'beginning')
     expect([...subscription.partitions()].map(({ isPaused }) => isPaused)).toEqual([false, true, false])
   })

@@ -100,7 +100,10 @@ describe('accumulator', () => {
     const attempt = accumulator.startAttempt(queue, 4)
     const { batch } = attempt
     expect([queue.attempts.length, queue.retry.triedEpoch, accumulator.inFlightRecords]).toEqual([1, 4, 1])
-    expect([accumulator.pending.has(queue), accumulator.active.has(queue)]).toEqual([false, true])
+    expect([accumulator.sendableQueues.has(queue), accumulator.nonEmptyQueues.has(queue)]).toEqual([
+      false,
+      true,
+    ])
     accumulator.append(queue, taken('b'))
     expect(() => accumulator.startAttempt(queue, 4)).toThrowError(/only a pending queue/)
     const bytes = batch.bytes()
@@ -143,14 +146,14 @@ describe('accumulator', () => {
     accumulator.startAttempt(queue, 0)
     accumulator.append(queue, taken('b'))
     accumulator.remove(queue)
-    expect([accumulator.bufferedRecords, accumulator.pending.has(queue), queue.attempts.length]).toEqual([
-      1,
-      true,
-      0,
-    ])
+    expect([
+      accumulator.bufferedRecords,
+      accumulator.sendableQueues.has(queue),
+      queue.attempts.length,
+    ]).toEqual([1, true, 0])
     accumulator.remove(queue)
     expect([accumulator.bufferedRecords, accumulator.bufferedBytes, queue.bufferedBytes]).toEqual([0, 0, 0])
-    expect([accumulator.pending.size, accumulator.active.size]).toEqual([0, 0])
+    expect([accumulator.sendableQueues.size, accumulator.nonEmptyQueues.size]).toEqual([0, 0])
   })
 
   it.each([
@@ -247,11 +250,11 @@ describe('accumulator', () => {
             waiting.reduce((sum, batch) => sum + batch.recordsCount, 0),
           )
           expect(accumulator.bufferedBytes).toBe(waiting.reduce((sum, batch) => sum + batch.bufferedBytes, 0))
-          expect([...accumulator.active]).toEqual(
+          expect([...accumulator.nonEmptyQueues]).toEqual(
             expect.arrayContaining(queues.filter((q) => q.batches.length > 0)),
           )
           for (const q of queues) {
-            expect(accumulator.pending.has(q)).toBe(q.batches.length > 0 && q.attempts.length === 0)
+            expect(accumulator.sendableQueues.has(q)).toBe(q.batches.length > 0 && q.attempts.length === 0)
           }
         }
         for (const queue of queues) {

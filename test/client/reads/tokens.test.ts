@@ -1,13 +1,18 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { formatToken, parseToken, type TokenMark, tokenTopic } from '../../../src/client/common/token.ts'
-import { TokenMarks } from '../../../src/client/reads/marks.ts'
+import {
+  formatToken,
+  parseToken,
+  type TokenPosition,
+  topicIdentity,
+} from '../../../src/client/common/token.ts'
+import { TokenPositions } from '../../../src/client/reads/marks.ts'
 import { TOKEN_EPOCHS_MAX, TOKEN_MAX_CHARACTERS } from '../../../src/model/limits.ts'
 
 const CLUSTER = 'C'.repeat(22)
-const ORDERS = tokenTopic(CLUSTER, { name: 'orders', topicId: 'A-_'.padEnd(22, 'a') })
-const BILLS = tokenTopic(CLUSTER, { name: 'bills', topicId: 'B'.repeat(22) })
-const mark = (partition: number, leaderEpoch: number, offset: number): TokenMark => ({
+const ORDERS = topicIdentity(CLUSTER, { name: 'orders', topicId: 'A-_'.padEnd(22, 'a') })
+const BILLS = topicIdentity(CLUSTER, { name: 'bills', topicId: 'B'.repeat(22) })
+const mark = (partition: number, leaderEpoch: number, offset: number): TokenPosition => ({
   topic: ORDERS,
   partition,
   leaderEpoch,
@@ -59,7 +64,7 @@ describe('the text of a token', () => {
 
 describe('marks', () => {
   it('keep the highest offset of each of the newest epochs', () => {
-    const marks = new TokenMarks()
+    const marks = new TokenPositions()
     for (const one of [mark(0, 2, 5), mark(0, 1, 9), mark(0, 2, 7), mark(0, 2, 6)]) marks.add(one)
     expect(marks.forPartition(ORDERS.topicId, 0)).toEqual([mark(0, 1, 9), mark(0, 2, 7)])
     for (let epoch = 3; epoch < 20; epoch++) marks.add(mark(0, epoch, 10))
@@ -67,7 +72,7 @@ describe('marks', () => {
   })
 
   it('a read replaces the marks that it checked, but not a write that ended meanwhile', () => {
-    const marks = new TokenMarks().addToken(formatToken([mark(0, 1, 3), mark(0, 2, 5)]))
+    const marks = new TokenPositions().addToken(formatToken([mark(0, 1, 3), mark(0, 2, 5)]))
     const checked = marks.forPartition(ORDERS.topicId, 0)
     marks.add(mark(0, 2, 9))
     marks.replace(checked, mark(0, 2, 6))
@@ -75,7 +80,7 @@ describe('marks', () => {
   })
 
   it('too many partitions -> the error names the oldest, and dropOldest leaves out no more than it must', () => {
-    const marks = new TokenMarks()
+    const marks = new TokenPositions()
     for (let partition = 0; partition < 10_000; partition++) marks.add(mark(partition, 0, 1_000_000))
     marks.add(mark(0, 0, 1))
     expect(() => marks.token()).toThrow(/10000 partitions .* do not fit: orders\/1, orders\/2, .* more/)

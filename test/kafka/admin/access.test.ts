@@ -3,7 +3,7 @@ import { createHash, createHmac, pbkdf2Sync } from 'node:crypto'
 import kafkajs from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { BrokerServices } from '../../../src/broker/broker-flows.ts'
-import { describeAccess } from '../../../src/kafka/admin/describe-access.ts'
+import { describeSecurityMetadata } from '../../../src/kafka/admin/describe-access.ts'
 import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../../src/kafka-wire/apis/acls.ts'
 import {
   alterClientQuotasApi,
@@ -127,7 +127,7 @@ describe('rules', () => {
 
   it('SEC-38: a broker without metadata -> an error that clients retry, and no empty list', () => {
     const starting = { guard: { metadata: { image: null } } } as BrokerServices
-    expect(describeAccess(starting, () => [])).toMatchObject({ errorCode: 7 })
+    expect(describeSecurityMetadata(starting, () => [])).toMatchObject({ errorCode: 7 })
   })
 })
 

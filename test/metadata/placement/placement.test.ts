@@ -2,10 +2,10 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import {
+  inferRoundRobinStart,
   type Placement,
   type PlacementBroker,
   placeReplicas,
-  recoverStart,
 } from '../../../src/metadata/placement/placement.ts'
 
 const withoutRacks = (ids: readonly number[]): readonly PlacementBroker[] =>
@@ -220,7 +220,7 @@ describe('placement with racks', () => {
       fc.property(rackCases, fc.integer({ min: 0, max: 40 }), ({ seed, ...placement }, more) => {
         const before = placeReplicas(placement, seededRandom(seed))
         const partitions = placement.partitions + more
-        const start = recoverStart(before[0]!, placement.brokers)
+        const start = inferRoundRobinStart(before[0]!, placement.brokers)
         const after = placeReplicas({ ...placement, partitions, start }, seededRandom(seed + 1))
         expect(after).toEqual(placeReplicas({ ...placement, partitions }, seededRandom(seed)))
       }),
@@ -230,9 +230,9 @@ describe('placement with racks', () => {
 
   it('the first partition is on brokers that are gone -> no start', () => {
     const brokers = [1, 2, 3].map((brokerId) => ({ brokerId, rack: `rack ${brokerId}` }))
-    expect(recoverStart([4, 1], brokers)).toBe(null)
-    expect(recoverStart([1, 4], brokers)).toBe(null)
-    expect(recoverStart([], brokers)).toBe(null)
+    expect(inferRoundRobinStart([4, 1], brokers)).toBe(null)
+    expect(inferRoundRobinStart([1, 4], brokers)).toBe(null)
+    expect(inferRoundRobinStart([], brokers)).toBe(null)
   })
 
   it('two racks of three brokers -> the followers of one leader take turns in the other rack', () => {

@@ -19,17 +19,17 @@ describe('transfer window', () => {
 
   it('the link becomes slow -> holds two seconds of it', () => {
     const window = fastWindow()
-    window.saturated(100 * MB, 2_000)
-    window.saturated(100.25 * MB, 3_000)
+    window.recordSaturation(100 * MB, 2_000)
+    window.recordSaturation(100.25 * MB, 3_000)
     window.transferred(100.3 * MB, 3_050)
     expect(window.bytes).toBe(0.5 * MB)
   })
 
   it('two unfinished messages with an idle link between them -> no sign of a slow link', () => {
     const window = fastWindow()
-    window.saturated(100 * MB, 2_000)
-    window.drained()
-    window.saturated(100.25 * MB, 3_000)
+    window.recordSaturation(100 * MB, 2_000)
+    window.endSaturation()
+    window.recordSaturation(100.25 * MB, 3_000)
     expect(window.bytes).toBe(200 * MB)
   })
 

@@ -2,7 +2,7 @@
 import { expect } from 'vitest'
 import type { Client } from '../../../src/client/client.ts'
 import type { ConsumerRecord, Receipt } from '../../../src/client/common/records.ts'
-import { formatToken, parseToken, type TokenMark } from '../../../src/client/common/token.ts'
+import { formatToken, parseToken, type TokenPosition } from '../../../src/client/common/token.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { sleep } from '../../simulation/run/operator.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
@@ -101,5 +101,5 @@ export const failureOf = (work: Promise<unknown>): Promise<string> =>
   )
 
 /** A well-formed token that no broker gave out. */
-export const forged = (token: string, change: Partial<TokenMark>): string =>
+export const forged = (token: string, change: Partial<TokenPosition>): string =>
   formatToken([{ ...parseToken(token)[0]!, ...change }])

@@ -30,8 +30,8 @@ export const GRAY_MUTANTS: readonly Mutant[] = [
     item: 'GRAY',
     edit: {
       file: 'src/metadata/decisions/decide-hand-over.ts',
-      text: 'const isFull = health.isFull(leader)',
-      replacement: 'const isFull = health.isFull(leader) && health.allHealthy',
+      text: 'const isFull = health.isDiskFull(leader)',
+      replacement: 'const isFull = health.isDiskFull(leader) && health.allHealthy',
     },
     killer: { kind: 'simulation', expected: /GRAY\b.*full leader/ },
   },

@@ -54,8 +54,8 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     item: 'TXN-15',
     edit: {
       file: 'src/broker/coordinator/load-groups.ts',
-      text: 'this.#slots.set(slot, {',
-      replacement: 'if (waiting === undefined) this.#slots.set(slot, {',
+      text: 'this.#latestByKeyHash.set(slot, {',
+      replacement: 'if (waiting === undefined) this.#latestByKeyHash.set(slot, {',
     },
     killer: { kind: 'simulation', expected: /TXN-15/ },
   },
