@@ -169,7 +169,7 @@ async function compactUnderLoad(logs: {
           ioMaxBytesPerSecond: Number.MAX_SAFE_INTEGER,
         },
         registry: {
-          get hosted() {
+          get hostedPartitions() {
             const partition = { key: 'compacted', log: compacted, highWatermark: compacted.logEndOffset }
             return outcome === null ? [partition] : []
           },

@@ -66,7 +66,7 @@ export async function benchmarkLogin({
 
 /** The median server-side time of both SCRAM steps in microseconds, without network I/O. */
 async function measureScramUs(cluster: TestCluster, logins: number): Promise<number> {
-  const { guard, environment } = cluster.server(1).broker!.flows
+  const { guard, environment } = cluster.server(1).broker!.services
   const client = new ScramClient(environment.hashing, USER)
   const timesMs: number[] = []
   for (let login = 0; login < logins; login++) {
@@ -80,7 +80,7 @@ async function measureScramUs(cluster: TestCluster, logins: number): Promise<num
     let spentMs = 0
     await client.prove(buildClientFirst(USER.user, String(login)), async (message) => {
       const startMs = performance.now()
-      const reply = await session.step(client.mechanism, message)
+      const reply = await session.handleSaslMessage(client.mechanism, message)
       spentMs += performance.now() - startMs
       return reply.message
     })

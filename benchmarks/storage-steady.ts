@@ -27,17 +27,13 @@ interface Sample {
   readonly files: number
 }
 
-/** `trimTo` is optional so that the benchmark also runs, without deleting segments, on builds that lack retention. */
-type TrimmableLog = PartitionLog & { trimTo?(offset: number): Promise<void> }
-
 export async function benchmarkSteady(options: BenchmarkOptions): Promise<Readonly<Record<string, unknown>>> {
   const durationMs = options.small ? 3_000 : MINUTES * 60_000
   return withDirectory(async (path) => {
     const settings = { segmentBytes: options.small ? 4 * MEBIBYTE : SEGMENT_BYTES }
     const { fileSystem } = countingFileSystem()
     const { log, close } = await openBenchLog({ fileSystem, path, settings })
-    const isTrimmed = (log as TrimmableLog).trimTo !== undefined
-    const { samples, megabytes } = await run(log, { durationMs, isTrimmed })
+    const { samples, megabytes } = await run(log, durationMs)
     await close()
     // Skip the first third, which warms up caches and the JIT.
     const settled = samples.slice(Math.floor(samples.length / 3))
@@ -51,15 +47,13 @@ export async function benchmarkSteady(options: BenchmarkOptions): Promise<Readon
     )
     const { rssMebibytes, files } = samples.at(-1)!
     const seconds = round(durationMs / 1_000, 0)
-    const trimming = isTrimmed ? `${KEPT_SEGMENTS} segments kept` : 'nothing dropped: this build cannot trim'
     options.print(
-      `storage-steady: ${round(megabytes / seconds, 1)} MB/s for ${seconds} s, ${trimming}; RSS ${rssMebibytes} MiB, ` +
+      `storage-steady: ${round(megabytes / seconds, 1)} MB/s for ${seconds} s, ${KEPT_SEGMENTS} segments kept; RSS ${rssMebibytes} MiB, ` +
         `${rssSlope} MiB a minute; ${files} open files, ${filesSlope} a minute`,
     )
     return {
       seconds,
       megabytesPerSecond: megabytes / seconds,
-      isTrimmed,
       rssMebibytes,
       rssSlope,
       files,
@@ -70,7 +64,7 @@ export async function benchmarkSteady(options: BenchmarkOptions): Promise<Readon
 
 async function run(
   log: TrimmableLog,
-  { durationMs, isTrimmed }: { readonly durationMs: number; readonly isTrimmed: boolean },
+  durationMs: number,
 ): Promise<{ readonly samples: readonly Sample[]; readonly megabytes: number }> {
   const [batch] = makeBatches(1, BATCH_BYTES)
   const samples: Sample[] = []
@@ -87,7 +81,7 @@ async function run(
     await Promise.all(waiting)
     if (elapsedMs - sampledMs >= SAMPLE_MS) {
       sampledMs = elapsedMs
-      if (isTrimmed) await log.trimTo!(retainedStartOffset(log))
+      await log.deleteRecordsBefore(retainedStartOffset(log))
       const rssMebibytes = Math.round(process.memoryUsage.rss() / MEBIBYTE)
       samples.push({ minutes: elapsedMs / 60_000, rssMebibytes, files: readdirSync('/proc/self/fd').length })
     }

@@ -25,9 +25,9 @@ const withoutApiDocs: Plugin = {
 
 /** Imports of the client that the page never uses. */
 const LEFT_OUT = [
-  /^\.\/(group\/group-(consumer|options)|session\/session|causal-runs|drain-plan|(acl|quota|token|user)-admin)\.ts$/,
-  /^(\.\/common\/default-log|\.\.\/\.\.\/base\/logger-adapter|\.\/unknown-fields)\.ts$/,
-  /^\.\/(token-gate|replica-lag-watch)\.ts$/,
+  /^\.\/(group\/group-(consumer|options)|session\/session|causal-batch-splitter|drain-plan|(acl|quota|token|user)-admin)\.ts$/,
+  /^(\.\/common\/default-log|\.\.\/\.\.\/base\/logger-adapter|\.\/unknown-field-warner)\.ts$/,
+  /^\.\/(consistency-token-waiter|replica-lag-poller)\.ts$/,
   /^\.\.\/protocol\/wire\/api-table\.ts$/,
 ]
 

@@ -1,6 +1,6 @@
 // The console in Chromium: its first view, a busy tail, a large cluster, and the cost of an open page to the broker.
 import { setTimeout as delay } from 'node:timers/promises'
-import { count } from '../../dist/cli/terminal/output.js'
+import { formatCount } from '../../dist/cli/terminal/output.js'
 import type { Client } from '../../dist/client/node.js'
 import type { Benchmark } from '../benchmark.js'
 import { median } from '../cluster.js'
@@ -95,11 +95,11 @@ async function measureTail(tab: Tab, { size, client, brokerPid, print }: Run): P
     busyPercent(),
   ])
   const afterKb = Math.round((await tab.memoryBytes(size.rounds)) / 1_000)
-  await tab.page.getByText(`${count(warming + sent)} new records`).waitFor()
+  await tab.page.getByText(`${formatCount(warming + sent)} new records`).waitFor()
   print(
-    `  a tail of ${count(RECORDS_PER_SECOND)} records/s of 200 bytes for ${count(size.tailMs)} ms, all counted`,
+    `  a tail of ${formatCount(RECORDS_PER_SECOND)} records/s of 200 bytes for ${formatCount(size.tailMs)} ms, all counted`,
   )
-  print(`    longest pause ${pauseMs} ms; memory from ${count(beforeKb)} to ${count(afterKb)} kB`)
+  print(`    longest pause ${pauseMs} ms; memory from ${formatCount(beforeKb)} to ${formatCount(afterKb)} kB`)
   // An unknown address shows no view, so the broker has only its producer. This comes second: a cold broker would flatter the tail.
   await tab.show('/nothing', '.empty a')
   const [unseen, alonePercent] = await Promise.all([produceFor(client, size.tailMs), busyPercent()])
@@ -110,7 +110,9 @@ async function measureTail(tab: Tab, { size, client, brokerPid, print }: Run): P
   const startMs = performance.now()
   await tab.show(`/topics/${TOPIC}/records?key=none`, '.empty p a')
   const scanMs = Math.round(performance.now() - startMs)
-  print(`  a search for a key through ${count(unseen + warming + sent)} records: ${count(scanMs)} ms`)
+  print(
+    `  a search for a key through ${formatCount(unseen + warming + sent)} records: ${formatCount(scanMs)} ms`,
+  )
   return { tailPauseMs: pauseMs, tailBeforeKb: beforeKb, tailAfterKb: afterKb, busyTailPercent, scanMs }
 }
 
@@ -139,7 +141,7 @@ async function measureLarge(tab: Tab, run: Run): Promise<Figures> {
   const figures: Figures = {}
   const percents = new Map<string, number>()
   print(
-    `  ${count(size.topics * PARTITIONS)} partitions in ${count(size.topics)} topics, each with a group that lags`,
+    `  ${formatCount(size.topics * PARTITIONS)} partitions in ${formatCount(size.topics)} topics, each with a group that lags`,
   )
   for (const [name, [view, selector]] of Object.entries(VIEWS)) {
     await tab.show(view, selector)

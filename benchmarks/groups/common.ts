@@ -1,7 +1,7 @@
 // The parts that the benchmarks of groups share.
 import { setTimeout as delay } from 'node:timers/promises'
 import type { LocalCluster } from '../../dist/cli/local/local-cluster.js'
-import { count } from '../../dist/cli/terminal/output.js'
+import { formatCount } from '../../dist/cli/terminal/output.js'
 import { type Client, createClient } from '../../dist/client/node.js'
 import { withReadyCluster } from '../cluster.js'
 
@@ -84,5 +84,5 @@ export function againstGoal(
 ): string {
   const [limit, isMet] =
     'atMost' in goal ? [goal.atMost, figure <= goal.atMost] : [goal.atLeast, figure >= goal.atLeast]
-  return `${figure < 10 ? Number(figure.toFixed(1)) : count(figure)} ${unit} (goal ${count(limit)}: ${isMet ? 'met' : 'missed'})`
+  return `${figure < 10 ? Number(figure.toFixed(1)) : formatCount(figure)} ${unit} (goal ${formatCount(limit)}: ${isMet ? 'met' : 'missed'})`
 }

@@ -1,5 +1,5 @@
 // The processor time of a broker that coordinates many groups while no record comes.
-import { count } from '../../dist/cli/terminal/output.js'
+import { formatCount } from '../../dist/cli/terminal/output.js'
 import type { GroupConsumer } from '../../dist/client/node.js'
 import type { Benchmark } from '../benchmark.js'
 import { corePercent } from '../cpu-time.js'
@@ -30,7 +30,7 @@ export const benchmarkIdle: Benchmark = ({ small, print }) =>
       ? { groups: 5, durationMs: 50 }
       : { groups: 1_000, durationMs: 30_000 }
     print(
-      `groups-idle: one broker, ${count(groups)} groups of ${MEMBERS} members with an empty partition each, ${GROUPS_PER_CONNECTION} groups on a connection; the broker's processor time over ${durationMs} ms`,
+      `groups-idle: one broker, ${formatCount(groups)} groups of ${MEMBERS} members with an empty partition each, ${GROUPS_PER_CONNECTION} groups on a connection; the broker's processor time over ${durationMs} ms`,
     )
     const { process: broker, port } = stage.cluster.node(1)
     const rows: { readonly members: string; readonly percent: number; readonly wholeGroups: number }[] = []
@@ -42,7 +42,7 @@ export const benchmarkIdle: Benchmark = ({ small, print }) =>
         (one) => one.members === MEMBERS,
       ).length
       print(
-        `  ${members}: ${againstGoal(percent, '% of a core', { atMost: 15 })}; ${count(wholeGroups)} groups are whole`,
+        `  ${members}: ${againstGoal(percent, '% of a core', { atMost: 15 })}; ${formatCount(wholeGroups)} groups are whole`,
       )
       if (isSaturated) print('    the process of the members did not keep up, so the true figure is higher')
       rows.push({ members, percent, wholeGroups })
@@ -55,6 +55,6 @@ export const benchmarkIdle: Benchmark = ({ small, print }) =>
     const startMs = performance.now()
     const { length: scrapeBytes } = await (await fetch(`http://127.0.0.1:${port}/metrics`)).text()
     const scrapeMs = Math.round(performance.now() - startMs)
-    print(`  the first GET /metrics: ${scrapeMs} ms for ${count(scrapeBytes)} bytes`)
+    print(`  the first GET /metrics: ${scrapeMs} ms for ${formatCount(scrapeBytes)} bytes`)
     return { groups, rows, scrapeMs, scrapeBytes }
   })

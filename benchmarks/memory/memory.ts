@@ -1,6 +1,6 @@
 // Whether brokers with a memory limit of 256 MiB stay within it, and within the sizing formula of docs/operations.md, under a
 // mixed workload. The benchmark fails if one does not, if a client gets an error, or if an acknowledged record is missing.
-import { count } from '../../dist/cli/terminal/output.js'
+import { formatCount } from '../../dist/cli/terminal/output.js'
 import { createClient } from '../../dist/client/node.js'
 import type { MemoryBudgetName } from '../../dist/model/memory-budgets.js'
 import type { Benchmark } from '../benchmark.js'
@@ -86,13 +86,13 @@ export const benchmarkBrokerMemory: Benchmark = ({ small, print }) =>
       ]
       const rounds = await Promise.all(activities.map((activity) => repeat(activity, endMs)))
       await closeResidents()
-      print(`  ${activities.map(({ name }, i) => `${count(rounds[i]!)} ${name}`).join(', ')}`)
+      print(`  ${activities.map(({ name }, i) => `${formatCount(rounds[i]!)} ${name}`).join(', ')}`)
       const missing = await stage.ledger.countMissing(client)
       await scrape()
       const { acknowledgedRecords, acknowledgedBytes } = stage.ledger
       const cpuSeconds = cluster.nodes.reduce((sum, node) => sum + processCpuSeconds(node.process!.pid), 0)
       print(
-        `  ${count(acknowledgedRecords)} records with ${count(acknowledgedBytes / 1e6)} MB were acknowledged, ${missing} are missing; the brokers took ${count(cpuSeconds)} s of processor time`,
+        `  ${formatCount(acknowledgedRecords)} records with ${formatCount(acknowledgedBytes / 1e6)} MB were acknowledged, ${missing} are missing; the brokers took ${formatCount(cpuSeconds)} s of processor time`,
       )
       if (missing > 0) throw new Error(`${missing} acknowledged records are missing.`)
       return { seconds: durationMs / 1_000, acknowledgedRecords, ...judge(samples, print) }

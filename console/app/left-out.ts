@@ -1,6 +1,8 @@
 // The page joins no group, has no session or causal order, consumes only from leaders, drains no broker, manages no access and
 // keeps no log. vite.config.ts puts this file in place of those parts of the client, which keeps the page below 150 KB.
 import { type Log, silentLog } from '../../src/base/log.ts'
+import type { ConsistencyTokenWaiter as RealTokenWaiter } from '../../src/client/consumer/consistency-token-waiter.ts'
+import type { UnknownFieldWarner as RealFieldWarner } from '../../src/client/producer/unknown-field-warner.ts'
 import type { AnyApi } from '../../src/protocol/api.ts'
 import { metadataChanged } from '../../src/protocol/cluster-metadata.ts'
 import { groupChanged } from '../../src/protocol/groups/membership.ts'
@@ -17,9 +19,9 @@ function leftOut(): never {
 class WithoutCalls {}
 
 /** The page's consumers have no token to wait for. */
-export class ConsistencyTokenGate {
+export class ConsistencyTokenWaiter implements Pick<RealTokenWaiter, 'isValidFor' | 'mayFetchPartition'> {
   isValidFor = (): boolean => true
-  isOpen = (): boolean => true
+  mayFetchPartition = (): boolean => true
 }
 
 export function createDefaultLog(): Log {
@@ -27,7 +29,7 @@ export function createDefaultLog(): Log {
 }
 
 /** Its warnings would go to the log. */
-export class UnknownFields {
+export class UnknownFieldWarner implements Pick<RealFieldWarner, 'check'> {
   check(): void {}
 }
 
@@ -36,7 +38,7 @@ export {
   leftOut as toLog,
   leftOut as drainPlan,
   leftOut as CausalBatchSplitter,
-  leftOut as ReplicaLagWatch,
+  leftOut as ReplicaLagPoller,
   leftOut as GroupConsumer,
   leftOut as resolveGroupOptions,
   leftOut as Session,

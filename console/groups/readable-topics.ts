@@ -1,6 +1,6 @@
 import { useCallback } from 'preact/hooks'
 import type { GroupPartition } from '../../src/client/browser.ts'
-import { PERMISSION_NAMES_MAX } from '../../src/model/limits.ts'
+import { PERMISSION_QUERY_RESOURCES_MAX } from '../../src/model/limits.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { PERMISSIONS_POLL_MS, usePermissions } from '../app/permissions.ts'
 import { usePoll } from '../app/poll.ts'
@@ -15,9 +15,9 @@ export function useReadableTopics(partitions: readonly GroupPartition[]): readon
   const topics = [...new Set(partitions.map(({ topic }) => topic))]
   const load = useCallback(async () => {
     const readable: string[] = []
-    for (let at = 0; isEnforced && at < topics.length; at += PERMISSION_NAMES_MAX) {
+    for (let at = 0; isEnforced && at < topics.length; at += PERMISSION_QUERY_RESOURCES_MAX) {
       const response = await admin.permissions({
-        topics: topics.slice(at, at + PERMISSION_NAMES_MAX),
+        topics: topics.slice(at, at + PERMISSION_QUERY_RESOURCES_MAX),
         ...SHORT_TIMEOUT,
       })
       for (const [topic, operations] of response.topics) if (operations.includes('read')) readable.push(topic)

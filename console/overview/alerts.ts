@@ -1,7 +1,7 @@
 // Derives the overview's alerts from the cluster state. No I/O.
 import { printableLine } from '../../src/base/printable.ts'
+import type { BrokerResult, BrokerStats, TopicHealth } from '../../src/client/admin/cluster-summary-admin.ts'
 import type { QuorumMember } from '../../src/client/admin/quorum-admin.ts'
-import type { BrokerResult, BrokerStats, TopicHealth } from '../../src/client/admin/survey-admin.ts'
 import { byteSize, plural } from '../ui/format.ts'
 
 /** A voter that is silent for this long (many Raft heartbeats) raises an alert. */

@@ -1,5 +1,5 @@
 import type { VNode } from 'preact'
-import type { BrokerResult, BrokerStats } from '../../src/client/admin/survey-admin.ts'
+import type { BrokerResult, BrokerStats } from '../../src/client/admin/cluster-summary-admin.ts'
 import { byteSize, count } from '../ui/format.ts'
 import { Badge, Card } from '../ui/page.tsx'
 import { type Column, Table } from '../ui/table.tsx'

@@ -6,7 +6,7 @@ import {
   type MetadataRecordOf,
   metadataBatchSchema,
 } from '../../src/metadata/metadata-records.ts'
-import { fencingSentence, PartitionHistory } from '../../src/metadata/partition-history.ts'
+import { describeFencingChange, PartitionHistory } from '../../src/metadata/partition-history.ts'
 import type { NodeId, TopicId, TopicPartition } from '../../src/model/ids.ts'
 import { decodeWire } from '../../src/protocol/wire/codec.ts'
 import { plural } from '../ui/format.ts'
@@ -62,7 +62,7 @@ export class EventFeed {
     for (const record of records) {
       if (record.type === 'topic-deleted') this.#partitions.delete(record.topicId)
       if (record.type === 'broker-fencing-changed')
-        added.push({ partition: null, description: fencingSentence(record), cause: record.cause })
+        added.push({ partition: null, description: describeFencingChange(record), cause: record.cause })
       if (record.type !== 'partition-created' && record.type !== 'partition-changed') continue
       const partitions = this.#partitions.get(record.topicId) ?? new Map<number, PartitionState>()
       const before = partitions.get(record.partition)

@@ -1,7 +1,7 @@
 import type { VNode } from 'preact'
 import { useMemo, useRef } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
-import type { TopicsSurvey } from '../../src/client/admin/survey-admin.ts'
+import type { TopicHealthSnapshot } from '../../src/client/admin/cluster-summary-admin.ts'
 import { useClient } from '../app/client.ts'
 import { usePoll } from '../app/poll.ts'
 import { useTimeZone } from '../app/preferences.ts'
@@ -12,7 +12,7 @@ import { Empty, Loaded } from '../ui/states.tsx'
 import { type Column, Table } from '../ui/table.tsx'
 import { type ClusterEvent, EventFeed } from './event-feed.ts'
 
-export function Events({ survey }: { readonly survey: TopicsSurvey }): VNode {
+export function Events({ survey }: { readonly survey: TopicHealthSnapshot }): VNode {
   const { admin } = useClient()
   const zone = useTimeZone()
   const time = useMemo(() => timeFormat(zone), [zone])

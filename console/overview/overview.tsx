@@ -1,6 +1,10 @@
 import type { VNode } from 'preact'
 import { useCallback } from 'preact/hooks'
-import type { BrokerResult, BrokerStats, TopicsSurvey } from '../../src/client/admin/survey-admin.ts'
+import type {
+  BrokerResult,
+  BrokerStats,
+  TopicHealthSnapshot,
+} from '../../src/client/admin/cluster-summary-admin.ts'
 import { type Admin, type GroupVerdict, VltavaError } from '../../src/client/browser.ts'
 import { SHORT_TIMEOUT, useClient } from '../app/client.ts'
 import { type Freshness, useFreshness } from '../app/freshness.tsx'
@@ -23,7 +27,7 @@ const SAMPLES_MAX = 150
 interface Cluster {
   readonly controllerId: number | null
   readonly brokers: readonly BrokerResult<BrokerStats>[]
-  readonly survey: TopicsSurvey
+  readonly survey: TopicHealthSnapshot
   readonly samples: readonly { readonly timeMs: number; readonly rates: Rates | null }[]
 }
 

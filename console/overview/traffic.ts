@@ -1,5 +1,5 @@
 // Computes throughput rates from the brokers' counters. No I/O.
-import type { BrokerStats } from '../../src/client/admin/survey-admin.ts'
+import type { BrokerStats } from '../../src/client/admin/cluster-summary-admin.ts'
 
 const COUNTERS = ['recordsIn', 'recordsOut', 'bytesIn', 'bytesOut'] as const
 

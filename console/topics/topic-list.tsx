@@ -1,7 +1,7 @@
 import type { VNode } from 'preact'
 import { useCallback, useMemo, useState } from 'preact/hooks'
 import { printableLine } from '../../src/base/printable.ts'
-import type { TopicHealth, TopicsSurvey } from '../../src/client/admin/survey-admin.ts'
+import type { TopicHealth, TopicHealthSnapshot } from '../../src/client/admin/cluster-summary-admin.ts'
 import { OFFSETS_TOPIC } from '../../src/model/group-names.ts'
 import { PARTITION_CONDITIONS } from '../../src/protocol/surveys/surveys.ts'
 import { useClient } from '../app/client.ts'
@@ -76,7 +76,7 @@ export function TopicList(): VNode {
   const { surveys } = useClient().admin
   const { mayCreateTopics } = usePermissions()
   const [isCreating, setCreating] = useState(false)
-  const polled = usePoll(useCallback((last: TopicsSurvey | null) => surveys.topics(last), [surveys]))
+  const polled = usePoll(useCallback((last: TopicHealthSnapshot | null) => surveys.topics(last), [surveys]))
   const logs = usePoll(
     useCallback(
       async () => (await surveys.logs(null)).flatMap(({ answer }) => answer?.logs ?? []),

@@ -1,6 +1,6 @@
 import { Fragment, type VNode } from 'preact'
 import { useCallback, useState } from 'preact/hooks'
-import type { TopicsSurvey } from '../../src/client/admin/survey-admin.ts'
+import type { TopicHealthSnapshot } from '../../src/client/admin/cluster-summary-admin.ts'
 import { OFFSETS_TOPIC } from '../../src/model/group-names.ts'
 import { useClient } from '../app/client.ts'
 import { useOperations } from '../app/permissions.ts'
@@ -33,7 +33,7 @@ export function TopicPage({
   readonly tab: string | undefined
 }): VNode {
   const { surveys } = useClient().admin
-  const polled = usePoll(useCallback((last: TopicsSurvey | null) => surveys.topics(last), [surveys]))
+  const polled = usePoll(useCallback((last: TopicHealthSnapshot | null) => surveys.topics(last), [surveys]))
   const found = polled.value?.topics.find(({ name }) => name === topic)
   const allowed = useOperations('topic', topic) ?? []
   const [action, setAction] = useState<(typeof ACTIONS)[number] | null>(null)

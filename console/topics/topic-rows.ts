@@ -1,5 +1,5 @@
 // Joins topic health, log sizes and group lags into the rows of the topic list. No I/O.
-import type { TopicHealth } from '../../src/client/admin/survey-admin.ts'
+import type { TopicHealth } from '../../src/client/admin/cluster-summary-admin.ts'
 
 export interface TopicRow extends TopicHealth {
   /** null unless every partition was measured, because a partial sum would look like lost records. */

@@ -1,8 +1,13 @@
 // Evaluates ACLs. An operation is denied unless an ACL allows it, and a DENY ACL overrides any ALLOW.
 import { ACL_WILDCARD, type Acl, type AclResource, ANY_PRINCIPAL } from '../model/acls.ts'
-import { CACHED_SUBJECTS_MAX } from '../model/limits.ts'
+import { CACHED_CERT_SUBJECTS_MAX } from '../model/limits.ts'
 import { PrincipalIndex } from '../model/principal-matching.ts'
-import { allowedBy, grantableByPattern, OPERATION_BITS, type Operation } from './operations.ts'
+import {
+  impliedOperationBits,
+  OPERATION_BITS,
+  type Operation,
+  patternGrantableOperationBits,
+} from './operations.ts'
 
 export interface Requester {
   readonly principal: string
@@ -59,7 +64,7 @@ export class AclIndex {
     const grants = (acl: Acl): boolean =>
       acl.resource === resource &&
       acl.permission === 'allow' &&
-      (allowedBy(acl.operation) & OPERATION_BITS[operation]) !== 0 &&
+      (impliedOperationBits(acl.operation) & OPERATION_BITS[operation]) !== 0 &&
       this.allows(
         requester,
         operation,
@@ -84,7 +89,7 @@ export class AclIndex {
     if (spellings === undefined) {
       this.#principals ??= new PrincipalIndex(this.#acls.keys())
       spellings = this.#principals.namesOfClient(principal)
-      if (this.#principalsBySubject.size >= CACHED_SUBJECTS_MAX) this.#principalsBySubject.clear()
+      if (this.#principalsBySubject.size >= CACHED_CERT_SUBJECTS_MAX) this.#principalsBySubject.clear()
       this.#principalsBySubject.set(principal, spellings)
     }
     return spellings
@@ -117,7 +122,7 @@ class ResourceAcls {
       const names = acl.pattern === 'literal' ? this.#literals : prefixes
       const hosts: OperationsByHost = names.get(acl.name) ?? new Map()
       const verdict = hosts.get(acl.host) ?? { allowed: 0, denied: 0 }
-      if (acl.permission === 'allow') verdict.allowed |= allowedBy(acl.operation)
+      if (acl.permission === 'allow') verdict.allowed |= impliedOperationBits(acl.operation)
       else verdict.denied |= OPERATION_BITS[acl.operation]
       names.set(acl.name, hosts.set(acl.host, verdict))
     }
@@ -126,7 +131,7 @@ class ResourceAcls {
   }
 
   evaluate(name: string, host: string, verdict: OperationMasks): void {
-    const open = grantableByPattern(this.#resource, name)
+    const open = patternGrantableOperationBits(this.#resource, name)
     addAclOperations(verdict, this.#literals.get(name), host, OPERATION_BITS.all)
     addAclOperations(verdict, this.#literals.get(ACL_WILDCARD), host, open)
     for (let prefix = this.#longestPrefixOf(name); prefix !== null; prefix = prefix.parent)

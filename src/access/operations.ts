@@ -33,7 +33,7 @@ export const OPERATION_BITS = Object.fromEntries(
 ) as Readonly<Record<AclOperation, number>>
 
 /** The bit mask of an operation and those it implies (Read implies Describe). As in Kafka, only ALLOW ACLs imply. */
-export function allowedBy(operation: AclOperation): number {
+export function impliedOperationBits(operation: AclOperation): number {
   const bits = OPERATION_BITS[operation]
   if (operation === 'alter-configs') return bits | OPERATION_BITS['describe-configs']
   return bits & (OPERATION_BITS.read | OPERATION_BITS.write | OPERATION_BITS.delete | OPERATION_BITS.alter)
@@ -42,20 +42,20 @@ export function allowedBy(operation: AclOperation): number {
 }
 
 /** Operations that a prefix or wildcard may grant: never Read on `__consumer_offsets` (SEC-22). */
-export function grantableByPattern(resource: AclResource, name: string): number {
+export function patternGrantableOperationBits(resource: AclResource, name: string): number {
   return resource === 'topic' && name === OFFSETS_TOPIC ? ~OPERATION_BITS.read : OPERATION_BITS.all
 }
 
 /** The operations that an auth token's scopes allow, as a bit mask. `*` is literal, as scopes may contain user input. */
-export function allowedByScopes(scopes: readonly Scope[], resource: AclResource, name: string): number {
+export function operationBitsOfScopes(scopes: readonly Scope[], resource: AclResource, name: string): number {
   let bits = 0
   for (const scope of scopes) {
     if (scope.resource !== resource) continue
     // Groups have no `write` operation: committing offsets needs `read`.
-    const granted = allowedBy(resource === 'group' ? 'read' : scope.access)
+    const granted = impliedOperationBits(resource === 'group' ? 'read' : scope.access)
     if (name === scope.name) bits |= granted
     else if (scope.isPrefix && name.startsWith(scope.name))
-      bits |= granted & grantableByPattern(resource, name)
+      bits |= granted & patternGrantableOperationBits(resource, name)
   }
   return bits
 }

@@ -29,7 +29,7 @@ function matchMessage(form: RegExp, message: string, name: string): RegExpExecAr
   return parts
 }
 
-const unescaped = (name: string): string => name.replaceAll('=2C', ',').replaceAll('=3D', '=')
+const unescapeSaslName = (name: string): string => name.replaceAll('=2C', ',').replaceAll('=3D', '=')
 
 /** Rejects impersonation: the SASL authorization id must be empty or equal to the user. */
 export function checkAuthzid(actsAs: string, user: string): void {
@@ -61,7 +61,7 @@ export function readClientFirst(message: string): ClientFirst {
     'first message of SCRAM',
   )
   checkAuthzid(actsAs, user!)
-  return { header: header!, bare: bare!, user: unescaped(user!), nonce: nonce! }
+  return { header: header!, bare: bare!, user: unescapeSaslName(user!), nonce: nonce! }
 }
 
 export function buildServerFirst(nonce: string, { salt, iterations }: Pbkdf2Params): string {
@@ -127,5 +127,5 @@ export function readBearer(message: string): { readonly token: string; readonly 
   const [, actsAs = ''] = matchMessage(BEARER_HEADER, header!, 'message of OAUTHBEARER')
   const auth = pairs.find((pair) => pair.startsWith('auth=')) ?? ''
   const [, token] = matchMessage(/^auth=Bearer +([^ ][^\0]*)$/i, auth, 'message of OAUTHBEARER')
-  return { token: token!, actsAs: unescaped(actsAs) }
+  return { token: token!, actsAs: unescapeSaslName(actsAs) }
 }

@@ -30,10 +30,10 @@ export function toLog(logger: Logger | null): Log {
   if (logger === null) return silentLog
   if (takesFieldsFirst(logger)) {
     const target = logger as unknown as Record<LogLevel, (fields: LogFields, event: string) => void>
-    return createLog((level, event, fields) => target[level](serializable(fields), event))
+    return createLog((level, event, fields) => target[level](toSerializableFields(fields), event))
   }
   if (isWinston(logger))
-    return createLog((level, event, fields) => logger[level](event, serializable(fields)))
+    return createLog((level, event, fields) => logger[level](event, toSerializableFields(fields)))
   if (typeof logger.child === 'function') return withPlainErrorFallback(logger as Log)
   // Skip debug events for `console`: it has no log level, and in Node it would print every retry to stdout.
   const hasDebug = !('table' in logger && 'dir' in logger)
@@ -60,7 +60,7 @@ function withPlainErrorFallback(log: Log): Log {
       log[level](event, fields)
     } catch (thrown) {
       if (!Object.values(fields).some(isError)) throw thrown
-      log[level](event, serializable(fields))
+      log[level](event, toSerializableFields(fields))
     }
   }
   return { ...createLog(write), child: (fields) => withPlainErrorFallback(log.child(fields)) }
@@ -76,7 +76,7 @@ function isWinston(logger: Logger): boolean {
   return 'transports' in logger && 'exceptions' in logger
 }
 
-function serializable(fields: LogFields): LogFields {
+function toSerializableFields(fields: LogFields): LogFields {
   return Object.fromEntries(
     Object.entries(fields).map(([name, value]) => [
       RESERVED_FIELDS.has(name) ? `other${name.charAt(0).toUpperCase()}${name.slice(1)}` : name,

@@ -3,16 +3,16 @@
 import { assert } from './assert.ts'
 
 /** The bucket holds this much time's worth of budget, which limits the burst after an idle period. */
-const WINDOW_MS = 1_000
+const BURST_WINDOW_MS = 1_000
 
 export class ThrottleBudget {
   /** The refill rate; null if unlimited. */
   #bytesPerSecond: number | null = null
   /** Bytes available at `#refilledAtMs`; negative when overdrawn. */
-  #budget = 0
+  #availableBytes = 0
   #refilledAtMs = 0
 
-  get isOn(): boolean {
+  get hasRateLimit(): boolean {
     return this.#bytesPerSecond !== null
   }
 
@@ -28,41 +28,46 @@ export class ThrottleBudget {
   setRate(bytesPerSecond: number | null, nowMs: number): void {
     assert(bytesPerSecond === null || bytesPerSecond >= 1, 'a rate must be 1 byte per second or more')
     if (bytesPerSecond === this.#bytesPerSecond) return
-    const wasOn = this.isOn
+    const wasOn = this.hasRateLimit
     this.#refill(nowMs)
     this.#bytesPerSecond = bytesPerSecond
     if (bytesPerSecond === null) return
-    this.#budget = wasOn ? Math.min(this.#budget, this.#capacity) : this.#capacity
+    this.#availableBytes = wasOn ? Math.min(this.#availableBytes, this.#capacity) : this.#capacity
     this.#refilledAtMs = nowMs
   }
 
   charge(bytes: number, nowMs: number): void {
-    if (!this.isOn) return
+    if (!this.hasRateLimit) return
     this.#refill(nowMs)
-    this.#budget -= bytes
+    this.#availableBytes -= bytes
   }
 
   /** Milliseconds until budget is available; 0 if it is now. */
   waitMs(nowMs: number): number {
     if (this.#bytesPerSecond === null) return 0
     this.#refill(nowMs)
-    return this.#budget >= 1 ? 0 : Math.ceil(((1 - this.#budget) * 1_000) / this.#bytesPerSecond)
+    return this.#availableBytes >= 1
+      ? 0
+      : Math.ceil(((1 - this.#availableBytes) * 1_000) / this.#bytesPerSecond)
   }
 
   /** Whether the bucket is full. It then behaves like a new one, so the caller may discard it. */
   isFull(nowMs: number): boolean {
     this.#refill(nowMs)
-    return this.#budget >= this.#capacity
+    return this.#availableBytes >= this.#capacity
   }
 
   get #capacity(): number {
-    return ((this.#bytesPerSecond ?? 0) * WINDOW_MS) / 1_000
+    return ((this.#bytesPerSecond ?? 0) * BURST_WINDOW_MS) / 1_000
   }
 
   #refill(nowMs: number): void {
     const elapsedMs = Math.max(0, nowMs - this.#refilledAtMs)
     this.#refilledAtMs = nowMs
     if (this.#bytesPerSecond === null) return
-    this.#budget = Math.min(this.#capacity, this.#budget + (elapsedMs * this.#bytesPerSecond) / 1_000)
+    this.#availableBytes = Math.min(
+      this.#capacity,
+      this.#availableBytes + (elapsedMs * this.#bytesPerSecond) / 1_000,
+    )
   }
 }

@@ -7,7 +7,7 @@ import type { LogDirectory } from '../storage/log-directory.ts'
 import type { BrokerEnvironment, BrokerSettings } from './common/broker-environment.ts'
 import type { GroupCoordinator } from './coordinator/group-coordinator.ts'
 import type { ConsumerFetch } from './fetch/consumer-fetch.ts'
-import type { MetadataDelay } from './following/metadata-delay.ts'
+import type { FailoverMetadataDelay } from './following/failover-metadata-delay.ts'
 import type { PartitionRegistry } from './partition/partition-registry.ts'
 import type { DeleteRecordsHandler } from './requests/delete-records-flow.ts'
 import type { DescribeReplicasHandler } from './requests/describe-replicas-flow.ts'
@@ -28,7 +28,7 @@ export interface BrokerServices {
   readonly directory: LogDirectory
   readonly guard: SecurityServices
   readonly groups: GroupCoordinator
-  readonly metadataDelay: MetadataDelay
+  readonly metadataDelay: FailoverMetadataDelay
   readonly produce: ProduceHandler
   readonly producerIds: ProducerIdAllocator
   readonly fetch: ConsumerFetch

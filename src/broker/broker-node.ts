@@ -2,12 +2,12 @@
 // clients and followers, `partition/` hosts the replicas, `following/` fetches from leaders, `cluster/` talks to the controller
 // and other brokers, `upkeep/` maintains the logs, and `coordinator/` serves consumer groups.
 
-import { Sleeper } from '../base/async/sleeper.ts'
+import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { ThresholdWaiters } from '../base/async/threshold-waiters.ts'
 import type { Timer } from '../base/clock.ts'
 import { permissionsHandler } from '../guard/acl/native-authorization.ts'
 import type { SecurityServices } from '../guard/guard.ts'
-import { type ClusterImage, isServing } from '../metadata/cluster-image.ts'
+import { type ClusterImage, isBrokerUnfenced } from '../metadata/cluster-image.ts'
 import type { CurrentSettings } from '../metadata/settings/current-settings.ts'
 import { VltavaError } from '../model/errors.ts'
 import { type MetadataOffset, type NodeId, partitionKey } from '../model/ids.ts'
@@ -30,9 +30,9 @@ import { APIS } from '../protocol/wire/api-table.ts'
 import type { LogDirectory } from '../storage/log-directory.ts'
 import type { BrokerServices } from './broker-flows.ts'
 import { BrokerLifecycle } from './cluster/broker-lifecycle.ts'
-import { type ControllerAddress, ControllerLink, knownControllers } from './cluster/controller-link.ts'
-import type { ConnectVia } from './cluster/controller-relay.ts'
-import { FollowerContacts } from './cluster/follower-contacts.ts'
+import { type ControllerAddress, ControllerChannel, knownControllers } from './cluster/controller-channel.ts'
+import type { ConnectViaRelay } from './cluster/controller-relay.ts'
+import { FollowerLivenessTracker } from './cluster/follower-liveness-tracker.ts'
 import { FollowerNotifier } from './cluster/follower-notifier.ts'
 import { MetadataFollower } from './cluster/metadata-follower.ts'
 import { MetadataNotifier } from './cluster/metadata-notifier.ts'
@@ -51,8 +51,8 @@ import { ConsumerFetch } from './fetch/consumer-fetch.ts'
 import { FollowerFetch } from './fetch/follower-fetch.ts'
 import { PointRead } from './fetch/point-read.ts'
 import { RepairRead } from './fetch/repair-read.ts'
-import { ResponseBudget } from './fetch/response-budget.ts'
-import { MetadataDelay } from './following/metadata-delay.ts'
+import { ResponseMemoryBudget } from './fetch/response-memory-budget.ts'
+import { FailoverMetadataDelay } from './following/failover-metadata-delay.ts'
 import { ReassignmentThrottle } from './following/reassignment-throttle.ts'
 import { ReplicaFetchers } from './following/replica-fetchers.ts'
 import { IsrProposer } from './partition/isr-proposer.ts'
@@ -74,14 +74,14 @@ export interface BrokerNodeOptions {
   readonly environment: BrokerEnvironment
   readonly settings: BrokerSettings
   /** The node's settings. The broker applies dynamic config changes to them. */
-  readonly current: CurrentSettings
+  readonly currentSettings: CurrentSettings
   /** Authentication, ACLs and quotas. The broker feeds it each metadata image. */
   readonly guard: SecurityServices
   readonly identity: BrokerIdentity
   readonly directory: LogDirectory
   readonly voters: readonly Omit<ControllerAddress, 'isVoter'>[]
   readonly connectPeer: ConnectPeer
-  readonly connectVia: ConnectVia
+  readonly connectVia: ConnectViaRelay
   /**
    * Whether the broker writes the cluster id to the data directory. On a combined node only the controller does, because a node
    * that finds a cluster id but no Raft state assumes that it lost its vote, and never votes again.
@@ -95,36 +95,45 @@ export class BrokerNode {
   readonly lagMeter: LagMeter
   readonly lagTrends: LagTrends
   readonly counters = new BrokerCounters()
-  readonly responseBudget: ResponseBudget
+  readonly responseBudget: ResponseMemoryBudget
   readonly groups: GroupCoordinator
-  readonly flows: BrokerServices
+  readonly services: BrokerServices
   readonly #options: BrokerNodeOptions
-  readonly #sleeper: Sleeper
+  readonly #sleeper: InterruptibleSleep
   /** The ISR proposer's own sleeper, so that waking the heartbeat loop does not cut its backoff short. */
-  readonly #proposerSleeper: Sleeper
-  readonly #controllerLink: ControllerLink
+  readonly #isrProposerSleeper: InterruptibleSleep
+  readonly #controllerChannel: ControllerChannel
   readonly #lifecycle: BrokerLifecycle
-  readonly #metadata: MetadataFollower
+  readonly #metadataFollower: MetadataFollower
   readonly #maintenance: LogMaintenance
   readonly #leaderThrottle: ReassignmentThrottle
   readonly #followerThrottle: ReassignmentThrottle
-  readonly #followerFetch: FollowerFetch
+  readonly #followerFetchHandler: FollowerFetch
   readonly #metadataNotifier: MetadataNotifier
   /** Requests that wait for this broker to apply a metadata offset. */
-  readonly #offsetWaiters: ThresholdWaiters
+  readonly #metadataOffsetWaiters: ThresholdWaiters
   /** Whether the previous run flushed every log before it exited. */
   readonly #wasCleanShutdown: boolean
-  readonly #running: Promise<void>[] = []
+  readonly #backgroundLoops: Promise<void>[] = []
   readonly #lagCheck: LagCheck
-  readonly #followerContacts: FollowerContacts
+  readonly #followerLiveness: FollowerLivenessTracker
   readonly #peerProber: PeerProber
   #wasDiskFull = false
   #checkpointTimer: Timer | null = null
-  #checkpointing: Promise<void> = Promise.resolve()
+  #checkpointInFlight: Promise<void> = Promise.resolve()
   #stopped = false
 
   constructor(options: BrokerNodeOptions) {
-    const { environment, settings, identity, directory, current, guard, connectPeer, connectVia } = options
+    const {
+      environment,
+      settings,
+      identity,
+      directory,
+      currentSettings: current,
+      guard,
+      connectPeer,
+      connectVia,
+    } = options
     const { clock, log } = environment
     const { nodeId } = identity
     const { counters } = this
@@ -132,20 +141,20 @@ export class BrokerNode {
     const connect = (peerId: NodeId): Promise<Connection> =>
       connectPeer(peerId, metadata.image.brokers.get(peerId)?.url ?? null)
     const whenApplied = (offset: MetadataOffset, timeoutMs: number): Promise<void> =>
-      this.#whenApplied(offset, timeoutMs)
+      this.#whenMetadataApplied(offset, timeoutMs)
     this.#options = options
     this.#wasCleanShutdown =
       directory.lastBrokerEpoch !== null && directory.cleanShutdownBrokerEpoch === directory.lastBrokerEpoch
     this.#metadataNotifier = new MetadataNotifier(guard.authorizer)
-    this.#sleeper = new Sleeper(clock)
-    this.#proposerSleeper = new Sleeper(clock)
-    this.#offsetWaiters = new ThresholdWaiters(clock)
+    this.#sleeper = new InterruptibleSleep(clock)
+    this.#isrProposerSleeper = new InterruptibleSleep(clock)
+    this.#metadataOffsetWaiters = new ThresholdWaiters(clock)
     const voters = (): readonly ControllerAddress[] => knownControllers(options.voters, metadata.image)
-    const link = new ControllerLink({ environment, connectPeer, connectVia, voters })
-    this.#controllerLink = link
+    const link = new ControllerChannel({ environment, connectPeer, connectVia, voters })
+    this.#controllerChannel = link
 
     const throttle = (bytesPerSecond: () => number | null): ReassignmentThrottle =>
-      new ReassignmentThrottle({ clock, image: () => registry.applied, bytesPerSecond })
+      new ReassignmentThrottle({ clock, image: () => registry.appliedImage, bytesPerSecond })
     this.#leaderThrottle = throttle(() => settings.leaderThrottledBytesPerSecond)
     this.#followerThrottle = throttle(() => settings.followerThrottledBytesPerSecond)
     this.fetchers = new ReplicaFetchers({
@@ -164,18 +173,18 @@ export class BrokerNode {
       connect,
       peers: () =>
         [...this.image.brokers.values()]
-          .filter((broker) => isServing(broker) && broker.brokerId !== nodeId)
+          .filter((broker) => isBrokerUnfenced(broker) && broker.brokerId !== nodeId)
           .map(({ brokerId }) => brokerId),
       onChanged: () => this.#lifecycle.heartbeatNow(),
       onError: (error) => environment.process.fail('asking the other brokers stopped', error),
     })
-    const contacts = new FollowerContacts({
+    const contacts = new FollowerLivenessTracker({
       clock,
       fetchWaitMaxMs: () => settings.replicaFetchWaitMaxMs,
-      onSilent: () => this.#peerProber.start(),
+      onFollowerSilent: () => this.#peerProber.start(),
     })
-    this.#followerContacts = contacts
-    const hosted = (): Iterable<Partition> => registry.hosted
+    this.#followerLiveness = contacts
+    const hosted = (): Iterable<Partition> => registry.hostedPartitions
     this.#lagCheck = new LagCheck(clock, hosted, () => this.#checkPeersAndDisk())
     const registry = new PartitionRegistry({
       nodeId,
@@ -183,11 +192,11 @@ export class BrokerNode {
       settings,
       directory,
       brokerEpoch,
-      contacts,
+      followerLiveness: contacts,
       isrProposer: new IsrProposer({
         environment,
-        link,
-        sleeper: this.#proposerSleeper,
+        controllerChannel: link,
+        sleeper: this.#isrProposerSleeper,
         brokerEpoch,
         counters,
       }),
@@ -195,7 +204,7 @@ export class BrokerNode {
       fetchers: this.fetchers,
       lagCheck: this.#lagCheck,
       onApplied: (before, after) => this.#onImagePublished(before, after),
-      onLateRoles: () => this.#rolesChanged(),
+      onRoleChangeAfterPublish: () => this.#rolesChanged(),
       onCorruption: () => {
         this.#lifecycle.heartbeatNow()
         this.#maintenance.startRepair()
@@ -203,16 +212,20 @@ export class BrokerNode {
     })
     this.registry = registry
 
-    const budget = new ResponseBudget({ clock, log, maxBytes: settings.responsesMaxBytes })
+    const budget = new ResponseMemoryBudget({ clock, log, maxBytes: settings.responsesMaxBytes })
     this.responseBudget = budget
     const reading = { environment, registry, counters, budget }
     this.lagMeter = new LagMeter({ environment, registry, connectPeer })
-    this.#followerFetch = new FollowerFetch({ ...reading, throttle: this.#leaderThrottle, contacts })
+    this.#followerFetchHandler = new FollowerFetch({
+      ...reading,
+      throttle: this.#leaderThrottle,
+      followerLiveness: contacts,
+    })
 
     this.#maintenance = new LogMaintenance({ ...options, registry })
     const metadata = new MetadataFollower({
       environment,
-      link,
+      controllerChannel: link,
       onImage: ({ after, deletedTopics }) => {
         directory.raiseMetadataVersion(after.metadataVersion)
         for (const topicId of deletedTopics) {
@@ -222,13 +235,13 @@ export class BrokerNode {
         registry.apply(after)
       },
     })
-    this.#metadata = metadata
+    this.#metadataFollower = metadata
     this.groups = new GroupCoordinator({
       environment,
       connectPeer,
       settings: settings.groups,
       registry,
-      link,
+      controllerChannel: link,
       clockCheck: this.#maintenance.clockCheck,
       whenApplied,
     })
@@ -242,7 +255,7 @@ export class BrokerNode {
       environment,
       settings,
       identity,
-      link,
+      controllerChannel: link,
       directory,
       registry,
       sleeper: this.#sleeper,
@@ -254,7 +267,7 @@ export class BrokerNode {
       },
     })
 
-    this.flows = {
+    this.services = {
       nodeId,
       environment,
       settings,
@@ -262,35 +275,37 @@ export class BrokerNode {
       directory,
       guard,
       get image() {
-        return registry.applied
+        return registry.appliedImage
       },
       get newestImage() {
         return metadata.image
       },
       groups: this.groups,
-      metadataDelay: new MetadataDelay({
+      metadataDelay: new FailoverMetadataDelay({
         clock,
-        lostLeaders: () => this.fetchers.lostLeaders,
-        images: () => ({ applied: registry.applied, newest: metadata.image }),
-        whenNextImage: (timeoutMs) => this.#offsetWaiters.when(this.image.metadataOffset + 1, timeoutMs),
+        disconnectedLeaders: () => this.fetchers.disconnectedLeaders,
+        images: () => ({ applied: registry.appliedImage, newest: metadata.image }),
+        whenNextImage: (timeoutMs) =>
+          this.#metadataOffsetWaiters.waitUntilReached(this.image.metadataOffset + 1, timeoutMs),
       }),
       produce: new ProduceHandler({ environment, registry, counters }),
-      producerIds: new ProducerIdAllocator({ lifecycle: this.#lifecycle, link, settings }),
+      producerIds: new ProducerIdAllocator({ lifecycle: this.#lifecycle, controllerChannel: link, settings }),
       fetch: new ConsumerFetch(reading),
       listOffsets: new ListOffsetsHandler({ registry }),
       describeReplicas: new DescribeReplicasHandler({ registry }),
       deleteRecords: new DeleteRecordsHandler({ environment, registry }),
       describeConfigs: (request) => {
         this.requireMetadata()
-        return describeResourceConfigs({ nodeId, image: this.image, current }, request)
+        return describeResourceConfigs({ nodeId, image: this.image, currentSettings: current }, request)
       },
-      forward: (api, request) => forwardToController(api, request, { clock, link, whenApplied }),
+      forward: (api, request) =>
+        forwardToController(api, request, { clock, controllerChannel: link, whenApplied }),
     }
   }
 
   /** The metadata image that clients see. It may be older than the newest one fetched. */
   get image(): ClusterImage {
-    return this.registry.applied
+    return this.registry.appliedImage
   }
 
   get brokerEpoch(): number | null {
@@ -302,14 +317,14 @@ export class BrokerNode {
    * unclean, and this run has not opened all logs yet.
    */
   get cleanBrokerEpoch(): number | null {
-    if (!this.registry.isOpened && !this.#wasCleanShutdown) return null
+    if (!this.registry.areStartupLogsOpen && !this.#wasCleanShutdown) return null
     return (
       this.#lifecycle.brokerEpoch ?? (this.#wasCleanShutdown ? this.#options.directory.lastBrokerEpoch : null)
     )
   }
 
   get isControllerRelayed(): boolean {
-    return this.#controllerLink.isRelayed
+    return this.#controllerChannel.isRelayed
   }
 
   get compactionMemory(): MemoryUse {
@@ -317,7 +332,7 @@ export class BrokerNode {
   }
 
   get fetchSessions(): { readonly count: number; readonly partitions: number; readonly parked: number } {
-    const all = [this.flows.fetch.sessions, this.#followerFetch.sessions]
+    const all = [this.services.fetch.sessions, this.#followerFetchHandler.sessions]
     const sum = (count: 'count' | 'partitions' | 'parked'): number =>
       all.reduce((total, sessions) => total + sessions[count], 0)
     return { count: sum('count'), partitions: sum('partitions'), parked: sum('parked') }
@@ -329,7 +344,7 @@ export class BrokerNode {
   }
 
   get isMetadataStale(): boolean {
-    return this.#metadata.isStale
+    return this.#metadataFollower.isStale
   }
 
   get isStopped(): boolean {
@@ -340,14 +355,14 @@ export class BrokerNode {
     return {
       registered: this.#lifecycle.brokerEpoch !== null,
       // The broker has replayed its own registration and opened the logs of that image.
-      caughtUp: this.registry.isOpened,
+      caughtUp: this.registry.areStartupLogsOpen,
       unfenced: !this.#lifecycle.isFenced && this.#isUnfencedInImage(),
     }
   }
 
   /** Throws until the broker has replayed its own registration: before that, clients may have newer metadata (REP-27). */
   requireMetadata(): void {
-    if (this.registry.isOpened) return
+    if (this.registry.areStartupLogsOpen) return
     const why = this.isMetadataStale ? ` ${NO_METADATA_YET_MESSAGE}` : ''
     throw new VltavaError('BROKER_FENCED', `Broker ${this.#options.identity.nodeId} is starting.${why}`)
   }
@@ -356,20 +371,20 @@ export class BrokerNode {
   start(): void {
     const { environment, settings } = this.#options
     const onFatal = (task: string) => (error: unknown) => environment.process.fail(`${task} stopped`, error)
-    this.#running.push(this.#lifecycle.run().catch(onFatal('the broker session')))
-    this.#running.push(this.#maintenance.run().catch(onFatal('the care for damaged logs')))
-    this.#running.push(this.#metadata.run().catch(onFatal('following the metadata')))
+    this.#backgroundLoops.push(this.#lifecycle.run().catch(onFatal('the broker session')))
+    this.#backgroundLoops.push(this.#maintenance.run().catch(onFatal('the care for damaged logs')))
+    this.#backgroundLoops.push(this.#metadataFollower.run().catch(onFatal('following the metadata')))
     this.#lagCheck.start()
     this.lagTrends.start()
     const checkpoint = (): void => {
-      this.#checkpointing = this.#checkpoint()
+      this.#checkpointInFlight = this.#checkpoint()
       this.#checkpointTimer = environment.clock.setTimer(settings.checkpointIntervalMs, checkpoint)
     }
     this.#checkpointTimer = environment.clock.setTimer(settings.checkpointIntervalMs, checkpoint)
   }
 
   addHandlers(router: Pick<Router, 'handle'>): void {
-    const { flows, counters } = this
+    const { services: flows, counters } = this
     const { environment, settings, registry } = flows
     for (const api of APIS) {
       if (api.servedBy !== 'controller through any broker') continue
@@ -388,11 +403,11 @@ export class BrokerNode {
     router.handle(clusterMetadata, ({ connection, body }) => {
       this.requireMetadata()
       if (connection.identity === null) this.#metadataNotifier.subscribe(connection)
-      const images = { applied: this.image, newest: this.#metadata.image }
+      const images = { applied: this.image, newest: this.#metadataFollower.image }
       const metadata = describeCluster(
         images,
         body,
-        this.isMetadataStale ? null : this.#controllerLink.controllerId,
+        this.isMetadataStale ? null : this.#controllerChannel.controllerId,
       )
       const { nodeId, isUrlGuess = false } = this.#options.identity
       const response = isUrlGuess ? withDialedUrl(metadata, nodeId, connection.dialedUrl) : metadata
@@ -401,12 +416,12 @@ export class BrokerNode {
     router.handle(describePermissions, permissionsHandler(flows.guard.authorizer))
     router.handle(describeConfigs, ({ body }) => ({ body: flows.describeConfigs(body) }))
     router.handle(replicaFetch, (call) =>
-      this.#followerFetch.handle(call.body, call.connection, call.response),
+      this.#followerFetchHandler.handle(call.body, call.connection, call.response),
     )
     const repairRead = new RepairRead(registry, this.responseBudget)
     router.handle(replicaRead, (call) => repairRead.handle(call))
     router.handle(flushedNote, ({ connection, body }) => {
-      this.#followerFetch.flushed(body, connection.identity!.nodeId)
+      this.#followerFetchHandler.handleFlushNotification(body, connection.identity!.nodeId)
       return null
     })
     router.handle(highWatermarkNote, ({ connection, body }) => {
@@ -431,18 +446,18 @@ export class BrokerNode {
     this.lagTrends.stop()
     this.#peerProber.stop()
     this.#checkpointTimer?.cancel()
-    this.#metadata.stop()
+    this.#metadataFollower.stop()
     this.#sleeper.stop()
-    this.#proposerSleeper.stop()
-    this.#controllerLink.close()
-    this.#offsetWaiters.close()
+    this.#isrProposerSleeper.stop()
+    this.#controllerChannel.close()
+    this.#metadataOffsetWaiters.close()
     this.fetchers.stop()
     this.#leaderThrottle.stop()
     const maintenanceStopped = this.#maintenance.stop()
     await this.registry.stop()
-    await Promise.all(this.#running)
+    await Promise.all(this.#backgroundLoops)
     await maintenanceStopped
-    await this.#checkpointing
+    await this.#checkpointInFlight
     // Checkpoint before the logs close, so that the clean-shutdown marker never comes with stale high watermarks.
     await this.#checkpoint()
     await this.registry.close()
@@ -454,8 +469,8 @@ export class BrokerNode {
 
   /** Checks for unreachable brokers and a full disk. A change of the disk state triggers a heartbeat. */
   #checkPeersAndDisk(): void {
-    this.#followerContacts.tick()
-    if (this.fetchers.checkLeaders(this.#peerProber.unreachable)) this.#peerProber.start()
+    this.#followerLiveness.tick()
+    if (this.fetchers.checkLeaders(this.#peerProber.unreachablePeers)) this.#peerProber.start()
     if (this.#isDiskFull === this.#wasDiskFull) return
     this.#wasDiskFull = this.#isDiskFull
     this.#lifecycle.heartbeatNow()
@@ -467,7 +482,7 @@ export class BrokerNode {
     this.#options.guard.metadata.update(after)
     this.#metadataNotifier.publish(this.#options.identity.nodeId, { before, after })
     this.#rolesChanged()
-    this.#offsetWaiters.reached(after.metadataOffset)
+    this.#metadataOffsetWaiters.advanceTo(after.metadataOffset)
     // Heartbeat now: the controller acknowledges a user, ACL or quota change only once the brokers report it as applied.
     if (before.users !== after.users || before.acls !== after.acls || before.quotas !== after.quotas)
       this.#lifecycle.heartbeatNow()
@@ -481,15 +496,15 @@ export class BrokerNode {
   }
 
   /** Waits until clients see the metadata up to the offset and, unless the disk is slow, its new logs exist; or times out. */
-  async #whenApplied(offset: MetadataOffset, timeoutMs: number): Promise<void> {
+  async #whenMetadataApplied(offset: MetadataOffset, timeoutMs: number): Promise<void> {
     const { clock } = this.#options.environment
     const deadlineMs = clock.monotonicMs() + timeoutMs
-    await this.#offsetWaiters.when(offset, timeoutMs)
-    await this.registry.whenLogsSettled(offset, Math.max(0, deadlineMs - clock.monotonicMs()))
+    await this.#metadataOffsetWaiters.waitUntilReached(offset, timeoutMs)
+    await this.registry.whenLogChangesApplied(offset, Math.max(0, deadlineMs - clock.monotonicMs()))
   }
 
   #applySettings(image: ClusterImage): void {
-    const { current, environment } = this.#options
+    const { currentSettings: current, environment } = this.#options
     const { changed, ignored } = current.onImage(image)
     for (const setting of changed) environment.log.info('setting-changed', { ...setting })
     // This release rejects a dynamic setting's value, which a newer release may have written.
@@ -518,11 +533,11 @@ export class BrokerNode {
   async #checkpoint(): Promise<void> {
     const { directory, environment, settings } = this.#options
     const highWatermarks = new Map(
-      [...this.registry.hosted].map(({ key, highWatermark }) => [key, highWatermark]),
+      [...this.registry.hostedPartitions].map(({ key, highWatermark }) => [key, highWatermark]),
     )
     try {
       await directory.checkpoint(highWatermarks)
-      for (const { log } of [...this.registry.hosted])
+      for (const { log } of [...this.registry.hostedPartitions])
         await log.producers.checkpoint(settings.producerIdExpirationMs)
     } catch (error) {
       environment.log.error('checkpoint-failed', { error })

@@ -4,14 +4,14 @@ import type { BrokerListing, Drained } from '../client/admin/broker-admin.ts'
 import type { Client } from '../client/client.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
-import { columns, plural } from './terminal/output.ts'
+import { formatColumns, plural } from './terminal/output.ts'
 import { ProgressLine } from './terminal/progress-line.ts'
-import { EXIT, printJson, type RunAction, say, type Terminal } from './terminal/terminal.ts'
+import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from './terminal/terminal.ts'
 import { parseInteger } from './terminal/text-options.ts'
 
 /** Request timeout; shorter than the client's default because the command is interactive. */
 const REQUEST_TIMEOUT_MS = 15_000
-const MOVES_MAX = 10_000
+const CONCURRENT_REASSIGNMENTS_MAX = 10_000
 const POLL_INTERVAL_MS = 500
 
 interface ListOptions extends BootstrapOptions {
@@ -52,7 +52,7 @@ export function addBrokerCommands(broker: Command, terminal: Terminal, run: RunA
 async function list(options: ListOptions, terminal: Terminal): Promise<number> {
   const brokers = await withClient(options, terminal, ({ admin }) => admin.brokers.list())
   if (options.json === true) printJson(terminal, brokers)
-  else terminal.stdout.write(`${columns(brokerTable(brokers))}\n`)
+  else terminal.stdout.write(`${formatColumns(brokerTable(brokers))}\n`)
   return EXIT.done
 }
 
@@ -83,7 +83,7 @@ async function changeBroker(
   await withClient(options, terminal, ({ admin }) =>
     admin.brokers[kind]({ broker, timeoutMs: REQUEST_TIMEOUT_MS }),
   )
-  say(terminal, DONE_MESSAGES[kind](broker))
+  printToStderr(terminal, DONE_MESSAGES[kind](broker))
   return EXIT.done
 }
 
@@ -100,14 +100,21 @@ function parseBrokerId(id: string): number {
 
 async function drain(id: string, options: DrainOptions, terminal: Terminal): Promise<number> {
   const broker = parseBrokerId(id)
-  const movesMax = parseInteger(options.atOnce, { option: '--at-once', min: 1, max: MOVES_MAX })
+  const movesMax = parseInteger(options.atOnce, {
+    option: '--at-once',
+    min: 1,
+    max: CONCURRENT_REASSIGNMENTS_MAX,
+  })
   return withClient(options, terminal, async (client) => {
     if (options.dryRun !== true) return drainAll(client, { broker, movesMax }, terminal)
     const plan = await client.admin.brokers.drain({ broker, movesMax: 0 })
     for (const { topic, partition, replicas } of plan.moves)
       terminal.stdout.write(`${topic}/${partition} to ${replicas!.join(',')}\n`)
-    reportStuck(plan, terminal)
-    say(terminal, `${plural(plan.moves.length, 'replica')} would move, ${plan.underWay} are moving already.`)
+    reportUnmovablePartitions(plan, terminal)
+    printToStderr(
+      terminal,
+      `${plural(plan.moves.length, 'replica')} would move, ${plan.underWay} are moving already.`,
+    )
     return plan.stuck.length > 0 ? EXIT.failed : EXIT.done
   })
 }
@@ -135,7 +142,7 @@ async function drainAll(
   } finally {
     progress.end()
   }
-  say(
+  printToStderr(
     terminal,
     `${plural(left, 'replica')} left on broker ${broker}; what has begun goes on. Run it again to go on.`,
   )
@@ -161,16 +168,16 @@ function reportOutcome(
   terminal: Terminal,
 ): number {
   if (outcome === 'drained') {
-    say(
+    printToStderr(
       terminal,
       `Broker ${broker} hosts no replicas, and gets no new ones. To take it away, remove its vote if it votes in the quorum, stop it, ` +
         `and run "vltava broker unregister ${broker}"; to keep it, run "vltava broker uncordon ${broker}".`,
     )
     return EXIT.done
   }
-  for (const { error } of drained.results) if (error !== null) say(terminal, error.message)
-  reportStuck(drained, terminal)
-  say(
+  for (const { error } of drained.results) if (error !== null) printToStderr(terminal, error.message)
+  reportUnmovablePartitions(drained, terminal)
+  printToStderr(
     terminal,
     `Broker ${broker} still hosts ${plural(drained.moves.length + drained.stuck.length, 'replica')}, and gets no new ones until ` +
       `"vltava broker uncordon ${broker}".`,
@@ -178,6 +185,7 @@ function reportOutcome(
   return EXIT.failed
 }
 
-function reportStuck({ stuck }: Pick<Drained, 'stuck'>, terminal: Terminal): void {
-  for (const { topic, partition, reason } of stuck) say(terminal, `${topic}/${partition} stays: ${reason}.`)
+function reportUnmovablePartitions({ stuck }: Pick<Drained, 'stuck'>, terminal: Terminal): void {
+  for (const { topic, partition, reason } of stuck)
+    printToStderr(terminal, `${topic}/${partition} stays: ${reason}.`)
 }

@@ -6,24 +6,24 @@ import type { ClusterDescription } from '../client/admin/admin.ts'
 import { createClient } from '../client/node.ts'
 import { VltavaError } from '../model/errors.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'
-import { homePath, type NodeConfig } from '../server/config.ts'
+import { expandTilde, type NodeConfig } from '../server/config.ts'
 import { printLogs } from './local/cluster-logs.ts'
 import { chooseKafkaPorts, kafkaAddressOf } from './local/kafka-ports.ts'
 import { LocalCluster } from './local/local-cluster.ts'
 import { enableAuth, loginAdvice, requiresAuth, secretFilePath } from './local/local-lock.ts'
 import { localClientTls, trustAdvice } from './local/local-tls.ts'
-import { deleteClusterFiles, expectNoForeignTls } from './local/own-files.ts'
-import { expectFreePorts, probeNode } from './local/port-probe.ts'
+import { deleteClusterFiles, rejectUnrelatedTlsDirectory } from './local/own-files.ts'
+import { expectFreePorts, fetchReadyz } from './local/port-probe.ts'
 import { expectDistinctAddresses, parseUpSettings } from './local/up-settings.ts'
 import { operatorAuth } from './terminal/login-options.ts'
-import { columns, plural } from './terminal/output.ts'
+import { formatColumns, plural } from './terminal/output.ts'
 import { warnOfStaleMetadata } from './terminal/stale-warning.ts'
 import {
   EXIT,
   printJson,
+  printLinesToStderr,
+  printToStderr,
   type RunAction,
-  say,
-  sayLines,
   type Terminal,
   UsageError,
 } from './terminal/terminal.ts'
@@ -33,7 +33,7 @@ import { DEFAULT_DATA_DIR } from './terminal/tls-options.ts'
 const READY_TIMEOUT_MS = 30_000
 const STOP_TIMEOUT_MS = 15_000
 const STATUS_TIMEOUT_MS = 2_000
-const WATCH_INTERVAL_MS = 500
+const BROKER_EXIT_POLL_MS = 500
 const PORT_MAX = 65_535
 
 interface BrokerStatus {
@@ -73,7 +73,7 @@ interface LogsCommandOptions {
 
 /** Expands ~, which shells do not do in --data-dir=~/cluster. An empty path means the default. */
 const parseDataDir = (path: string): string =>
-  path.trim() === '' ? DEFAULT_DATA_DIR : homePath(path, '--data-dir')
+  path.trim() === '' ? DEFAULT_DATA_DIR : expandTilde(path, '--data-dir')
 
 export function addClusterCommands(cluster: Command, terminal: Terminal, run: RunAction): void {
   cluster
@@ -132,7 +132,7 @@ async function createOrLoadCluster(options: UpOptions, config: NodeConfig): Prom
     const ports = Array.from({ length: brokers ?? 3 }, (_, i) => (basePort ?? 7101) + i)
     // Validate the addresses before creating any directory, so that the user can retry with other options.
     expectDistinctAddresses(config, ports.length)
-    expectNoForeignTls(options.dataDir)
+    rejectUnrelatedTlsDirectory(options.dataDir)
     await expectFreePorts(ports)
     return LocalCluster.create({ dataDir: options.dataDir, brokers: brokers ?? 3, ports })
   }
@@ -170,9 +170,12 @@ function prepareTls(cluster: LocalCluster): void {
 
 async function up(options: UpOptions, terminal: Terminal): Promise<number> {
   terminal.requireGracefulStop((signal) =>
-    say(terminal, terminal.interrupted.aborted ? 'Still stopping ...' : `${signal} ignored: no terminal`),
+    printToStderr(
+      terminal,
+      terminal.interrupted.aborted ? 'Still stopping ...' : `${signal} ignored: no terminal`,
+    ),
   )
-  const { given: settings, config } = parseUpSettings(options.set, terminal.env)
+  const { fromSetFlags: settings, config } = parseUpSettings(options.set, terminal.env)
   const firstKafkaPort = config.named.has('kafka.listener.port') ? config.integers['kafka.listener.port'] : 0
   const kafkaPort = parseInteger(String(firstKafkaPort), {
     option: 'kafka.listener.port',
@@ -185,7 +188,10 @@ async function up(options: UpOptions, terminal: Terminal): Promise<number> {
   await chooseKafkaPorts(cluster, kafkaPort)
   const started = cluster.nodes.filter((node) => !cluster.isRunning(node))
   if (started.length === 0) {
-    say(terminal, `All ${plural(cluster.nodes.length, 'broker')} of ${cluster.dataDir} run already.`)
+    printToStderr(
+      terminal,
+      `All ${plural(cluster.nodes.length, 'broker')} of ${cluster.dataDir} run already.`,
+    )
     return EXIT.done
   }
   const stopStarted = async (): Promise<void> => {
@@ -200,37 +206,41 @@ async function up(options: UpOptions, terminal: Terminal): Promise<number> {
     await stopStarted()
     throw error
   }
-  say(terminal, `${plural(cluster.nodes.length, 'broker')} up in ${cluster.dataDir}: ${cluster.bootstrap}`)
+  printToStderr(
+    terminal,
+    `${plural(cluster.nodes.length, 'broker')} up in ${cluster.dataDir}: ${cluster.bootstrap}`,
+  )
   const kafka = cluster.nodes.flatMap((node) => kafkaAddressOf(node) ?? [])
-  if (kafka.length > 0) say(terminal, `Kafka's clients connect to ${kafka.join(',')}`)
+  if (kafka.length > 0) printToStderr(terminal, `Kafka's clients connect to ${kafka.join(',')}`)
   if (config.texts['console.enable'] === 'true')
-    say(terminal, `The console is at ${cluster.nodes[0]!.url.replace(/^ws/, 'http')}/`)
-  if (cluster.hasTls) sayLines(terminal, trustAdvice(cluster.dataDir))
-  if (requiresAuth(cluster.dataDir)) sayLines(terminal, loginAdvice(cluster))
-  for (const warning of await fetchWarnings(cluster)) say(terminal, `Warning: ${warning}`)
+    printToStderr(terminal, `The console is at ${cluster.nodes[0]!.url.replace(/^ws/, 'http')}/`)
+  if (cluster.hasTls) printLinesToStderr(terminal, trustAdvice(cluster.dataDir))
+  if (requiresAuth(cluster.dataDir)) printLinesToStderr(terminal, loginAdvice(cluster))
+  for (const warning of await fetchWarnings(cluster)) printToStderr(terminal, `Warning: ${warning}`)
   if (options.detach === true) {
-    say(terminal, `Stop them with: vltava cluster down --data-dir ${options.dataDir}`)
+    printToStderr(terminal, `Stop them with: vltava cluster down --data-dir ${options.dataDir}`)
     return EXIT.done
   }
-  say(terminal, 'Press Ctrl-C to stop.')
-  return watch(cluster, terminal)
+  printToStderr(terminal, 'Press Ctrl-C to stop.')
+  return reportExitsUntilInterrupted(cluster, terminal)
 }
 
 /** Waits for an interrupt, and reports brokers that exit on their own. */
-async function watch(cluster: LocalCluster, terminal: Terminal): Promise<number> {
+async function reportExitsUntilInterrupted(cluster: LocalCluster, terminal: Terminal): Promise<number> {
   const alive = new Set(cluster.nodes)
   while (!terminal.interrupted.aborted && alive.size > 0) {
-    await delay(WATCH_INTERVAL_MS, undefined, { signal: terminal.interrupted }).catch(() => {})
+    await delay(BROKER_EXIT_POLL_MS, undefined, { signal: terminal.interrupted }).catch(() => {})
     for (const node of alive) {
       if (cluster.isRunning(node)) continue
       alive.delete(node)
-      if (!terminal.interrupted.aborted) say(terminal, `Broker ${node.id} ended; its log is ${node.logFile}`)
+      if (!terminal.interrupted.aborted)
+        printToStderr(terminal, `Broker ${node.id} ended; its log is ${node.logFile}`)
     }
   }
   if (!terminal.interrupted.aborted) return EXIT.failed
-  say(terminal, 'Stopping ...')
+  printToStderr(terminal, 'Stopping ...')
   const killed = await cluster.stop(STOP_TIMEOUT_MS)
-  say(
+  printToStderr(
     terminal,
     killed.length === 0 ? 'All brokers stopped.' : `Brokers ${killed.join(', ')} had to be killed.`,
   )
@@ -274,7 +284,7 @@ export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatu
 
 async function fetchWarnings(cluster: LocalCluster): Promise<readonly string[]> {
   const running = cluster.nodes.filter((node) => cluster.isRunning(node))
-  const responses = await Promise.all(running.map(({ port }) => probeNode(port)))
+  const responses = await Promise.all(running.map(({ port }) => fetchReadyz(port)))
   return responses.flatMap((response, i) =>
     typeof response === 'string'
       ? []
@@ -347,7 +357,7 @@ async function status(options: { dataDir: string; json?: boolean }, terminal: Te
   terminal.stdout.write(
     `cluster ${found.clusterId ?? '(not reachable)'}, controller ${found.controller ?? '(none)'}\n`,
   )
-  terminal.stdout.write(`${columns([['BROKER', 'URL', 'PID', 'STATE'], ...rows])}\n`)
+  terminal.stdout.write(`${formatColumns([['BROKER', 'URL', 'PID', 'STATE'], ...rows])}\n`)
   // Print the Kafka addresses below the table, because scripts expect each row to end with the broker's state.
   const kafka = found.brokers.flatMap((broker) => broker.kafka ?? [])
   if (kafka.length > 0) terminal.stdout.write(`Kafka's clients connect to ${kafka.join(',')}\n`)
@@ -368,9 +378,9 @@ async function down(
   const running = cluster.nodes.filter((node) => cluster.isRunning(node)).length
   const killed = await cluster.stop(STOP_TIMEOUT_MS)
   if (options.deleteData === true && !deleteClusterFiles(cluster))
-    say(terminal, `${cluster.dataDir} stays, because it has files that are not the cluster's.`)
-  if (running === 0) say(terminal, 'No broker was running.')
-  else if (killed.length === 0) say(terminal, `${plural(running, 'broker')} stopped.`)
-  else say(terminal, `Brokers ${killed.join(', ')} did not stop in time and were killed.`)
+    printToStderr(terminal, `${cluster.dataDir} stays, because it has files that are not the cluster's.`)
+  if (running === 0) printToStderr(terminal, 'No broker was running.')
+  else if (killed.length === 0) printToStderr(terminal, `${plural(running, 'broker')} stopped.`)
+  else printToStderr(terminal, `Brokers ${killed.join(', ')} did not stop in time and were killed.`)
   return EXIT.done
 }

@@ -3,8 +3,15 @@ import type { ConfigDescription } from '../client/admin/config-calls.ts'
 import type { Client } from '../client/client.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
-import { columns } from './terminal/output.ts'
-import { EXIT, printJson, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
+import { formatColumns } from './terminal/output.ts'
+import {
+  EXIT,
+  printJson,
+  printToStderr,
+  type RunAction,
+  type Terminal,
+  UsageError,
+} from './terminal/terminal.ts'
 import { parseInteger, parsePair } from './terminal/text-options.ts'
 
 /** Selects the topic or brokers whose configs are meant. Exactly one option must be given. */
@@ -71,7 +78,7 @@ async function describe(options: DescribeOptions, terminal: Terminal): Promise<n
       : admin.brokers.describeConfigs(resource.broker),
   )
   if (options.json === true) printJson(terminal, configs)
-  else terminal.stdout.write(`${columns(configRows(resource, configs))}\n`)
+  else terminal.stdout.write(`${formatColumns(configRows(resource, configs))}\n`)
   return EXIT.done
 }
 
@@ -106,7 +113,7 @@ async function alter(options: AlterOptions, terminal: Terminal): Promise<number>
   await withClient(options, terminal, ({ admin }) => alterResource(admin, resource, change))
   if (options.json === true) printJson(terminal, { ...resource, ...change })
   else
-    say(
+    printToStderr(
       terminal,
       validateOnly ? 'The change would be taken.' : `Changed the settings of ${resourceName(resource)}.`,
     )

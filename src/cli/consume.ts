@@ -8,21 +8,21 @@ import type { Consumer } from '../client/consumer/consumer.ts'
 import type { ReadFrom } from '../client/reads/replica-choice.ts'
 import { GroupReader } from './records/group-reader.ts'
 import {
+  noEscaping,
   PLACEHOLDER_HELP,
   parseFormat,
   printableBytes,
   type RecordFormat,
-  unchanged,
 } from './records/record-format.ts'
 import { recordToJson } from './records/record-json.ts'
-import { parseTokenOption, whenCommitted } from './records/tokens.ts'
+import { parseTokenOption, whenTokenOffsetsCommitted } from './records/tokens.ts'
 import { readTopics } from './records/topic-reader.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
 import {
   EXIT,
   isOutputTty,
+  printToStderr,
   type RunAction,
-  say,
   type Terminal,
   UsageError,
   wallMs,
@@ -144,7 +144,7 @@ async function consume(
   return withClient(options, terminal, async (client) => {
     const { after, partition } = parsed
     if (after !== undefined && parsed.exitAtEnd)
-      await Promise.all(topics.map((topic) => whenCommitted(client, { topic, after, partition })))
+      await Promise.all(topics.map((topic) => whenTokenOffsetsCommitted(client, { topic, after, partition })))
     const { group } = options
     if (group !== undefined) {
       const isCommitted = await new GroupReader(client, { ...parsed, group, topics }, terminal).run()
@@ -183,7 +183,7 @@ function openConsumer(
     causal: parsed.causal,
     signal: terminal.interrupted,
     onProblem: ({ partition, error, forMs }) =>
-      say(
+      printToStderr(
         terminal,
         error.code === 'DEPENDENCY_NOT_MET'
           ? error.message
@@ -224,9 +224,9 @@ export function createRenderer(
 function plainFormat(options: Pick<ConsumeOptions, 'delimiter' | 'keySeparator'>): RecordFormat {
   const delimiter = parseDelimiter(options.delimiter, '--delimiter')
   if (options.keySeparator === undefined)
-    return ({ value }, nullText = EMPTY, show = unchanged) =>
+    return ({ value }, nullText = EMPTY, show = noEscaping) =>
       Buffer.concat([show(value ?? nullText), delimiter])
   const separator = parseDelimiter(options.keySeparator, '--key-separator')
-  return ({ key, value }, nullText = EMPTY, show = unchanged) =>
+  return ({ key, value }, nullText = EMPTY, show = noEscaping) =>
     Buffer.concat([show(key ?? nullText), separator, show(value ?? nullText), delimiter])
 }

@@ -1,16 +1,16 @@
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Client } from '../client/client.ts'
 import { VltavaError } from '../model/errors.ts'
-import { type DemoGroupResult, DemoWorkers } from './demo-workers.ts'
+import { DemoConsumerProcesses, type DemoGroupResult } from './demo-consumer-processes.ts'
 import type { LocalCluster } from './local/local-cluster.ts'
-import { count, seconds } from './terminal/output.ts'
+import { formatCount, formatSeconds } from './terminal/output.ts'
 
 const TOPIC = 'demo'
 /** How long the demo produces: long enough to show traffic before and after the leader is killed. */
-const STREAM_MS = 6_000
-const KILL_AFTER_MS = STREAM_MS / 2
+const PRODUCE_DURATION_MS = 6_000
+const KILL_LEADER_AFTER_MS = PRODUCE_DURATION_MS / 2
 /** When one of the two group consumers is killed: early enough that the other takes over before the broker is killed. */
-const KILL_WORKER_AFTER_MS = 1_000
+const KILL_CONSUMER_AFTER_MS = 1_000
 /** Well below the cluster's capacity, so that the pause in acknowledgements measures the failover and not queueing. */
 const RECORDS_PER_SECOND = 20_000
 const SEND_INTERVAL_MS = 10
@@ -34,7 +34,7 @@ export interface DemoResult {
   readonly group: DemoGroupResult
 }
 
-export interface DemoStory {
+export interface FailoverDemoContext {
   readonly client: Client
   readonly cluster: LocalCluster
   readonly lines: readonly Uint8Array[]
@@ -42,33 +42,36 @@ export interface DemoStory {
   readonly signal: AbortSignal
 }
 
-class Acknowledgements {
-  readonly numbers = new Set<number>()
+class AcknowledgementTracker {
+  readonly recordNumbers = new Set<number>()
   bytes = 0
-  failed = 0
+  failedCount = 0
   longestGapMs = 0
-  #lastMs = performance.now()
+  #lastAckMs = performance.now()
 
-  acknowledged(number: number, bytes: number): void {
+  recordAck(number: number, bytes: number): void {
     const nowMs = performance.now()
-    this.longestGapMs = Math.max(this.longestGapMs, nowMs - this.#lastMs)
-    this.#lastMs = nowMs
-    this.numbers.add(number)
+    this.longestGapMs = Math.max(this.longestGapMs, nowMs - this.#lastAckMs)
+    this.#lastAckMs = nowMs
+    this.recordNumbers.add(number)
     this.bytes += bytes
   }
 }
 
 /** Produces numbered records, kills a group consumer and then the leader, restarts it, and checks that nothing was lost. */
-export async function runDemoStory(story: DemoStory): Promise<DemoResult> {
-  const workers = new DemoWorkers({ ...story, bootstrap: story.cluster.bootstrap, topic: TOPIC })
+export async function runFailoverDemo(story: FailoverDemoContext): Promise<DemoResult> {
+  const workers = new DemoConsumerProcesses({ ...story, bootstrap: story.cluster.bootstrap, topic: TOPIC })
   try {
-    return await play(story, workers)
+    return await produceAndKillLeader(story, workers)
   } finally {
     await workers.stop()
   }
 }
 
-async function play(story: DemoStory, workers: DemoWorkers): Promise<DemoResult> {
+async function produceAndKillLeader(
+  story: FailoverDemoContext,
+  workers: DemoConsumerProcesses,
+): Promise<DemoResult> {
   const { client, cluster, narrate } = story
   await client.admin.createTopic({ name: TOPIC, partitions: 1, replicationFactor: 3 })
   await workers.start()
@@ -76,30 +79,30 @@ async function play(story: DemoStory, workers: DemoWorkers): Promise<DemoResult>
   narrate(
     `topic "${TOPIC}": 1 partition, 3 replicas, acks=all, fsync before each acknowledgement; broker ${leaderBefore} leads`,
   )
-  const acks = new Acknowledgements()
+  const acks = new AcknowledgementTracker()
   const startMs = performance.now()
-  const killed = delay(KILL_AFTER_MS, undefined, { signal: story.signal }).then(() => {
+  const killed = delay(KILL_LEADER_AFTER_MS, undefined, { signal: story.signal }).then(() => {
     cluster.signal(leaderBefore, 'SIGKILL')
     narrate(
-      `SIGKILL to broker ${leaderBefore}, the leader, after ${count(acks.numbers.size)} acknowledged records`,
+      `SIGKILL to broker ${leaderBefore}, the leader, after ${formatCount(acks.recordNumbers.size)} acknowledged records`,
     )
     return waitForNewLeader(story, leaderBefore)
   })
-  const workerKilled = delay(KILL_WORKER_AFTER_MS, undefined, { signal: story.signal }).then(() =>
-    workers.killActiveWorker(),
+  const workerKilled = delay(KILL_CONSUMER_AFTER_MS, undefined, { signal: story.signal }).then(() =>
+    workers.killActiveConsumer(),
   )
-  const [leaderAfter] = await Promise.all([killed, workerKilled, stream(story, acks)])
+  const [leaderAfter] = await Promise.all([killed, workerKilled, produceNumberedRecords(story, acks)])
   const streamMs = performance.now() - startMs
   narrate(
-    `stream ended: ${count(acks.numbers.size)} records acknowledged, the longest gap was ${seconds(acks.longestGapMs)}`,
+    `stream ended: ${formatCount(acks.recordNumbers.size)} records acknowledged, the longest gap was ${formatSeconds(acks.longestGapMs)}`,
   )
-  const rejoinMs = await rejoin(story, leaderBefore)
-  const read = await readBack(story, acks)
+  const rejoinMs = await restartAndAwaitIsrRejoin(story, leaderBefore)
+  const read = await verifyAcknowledgedRecords(story, acks)
   return {
     ...read,
-    acknowledged: acks.numbers.size,
+    acknowledged: acks.recordNumbers.size,
     bytes: acks.bytes,
-    failed: acks.failed,
+    failed: acks.failedCount,
     leaderBefore,
     leaderAfter,
     longestGapMs: Math.round(acks.longestGapMs),
@@ -116,13 +119,16 @@ async function currentLeader(client: Client): Promise<number> {
   return leader
 }
 
-async function waitForNewLeader({ client, narrate, signal }: DemoStory, previous: number): Promise<number> {
+async function waitForNewLeader(
+  { client, narrate, signal }: FailoverDemoContext,
+  previous: number,
+): Promise<number> {
   const startMs = performance.now()
   while (performance.now() - startMs < LEADER_TIMEOUT_MS) {
     signal.throwIfAborted()
     const leader = await currentLeader(client).catch(() => previous)
     if (leader !== previous) {
-      narrate(`broker ${leader} leads, ${seconds(performance.now() - startMs)} after the kill`)
+      narrate(`broker ${leader} leads, ${formatSeconds(performance.now() - startMs)} after the kill`)
       return leader
     }
     await delay(20)
@@ -133,11 +139,14 @@ async function waitForNewLeader({ client, narrate, signal }: DemoStory, previous
   )
 }
 
-async function stream({ client, lines, signal }: DemoStory, acks: Acknowledgements): Promise<void> {
+async function produceNumberedRecords(
+  { client, lines, signal }: FailoverDemoContext,
+  acks: AcknowledgementTracker,
+): Promise<void> {
   const producer = client.producer({ acks: 'all' })
   const startMs = performance.now()
   let number = 0
-  for (let elapsedMs = 0; elapsedMs < STREAM_MS; elapsedMs = performance.now() - startMs) {
+  for (let elapsedMs = 0; elapsedMs < PRODUCE_DURATION_MS; elapsedMs = performance.now() - startMs) {
     signal.throwIfAborted()
     const due = Math.floor((elapsedMs * RECORDS_PER_SECOND) / 1_000)
     while (number < due) {
@@ -145,8 +154,8 @@ async function stream({ client, lines, signal }: DemoStory, acks: Acknowledgemen
       const value = Buffer.concat([Buffer.from(`${number} `), line])
       const sent = number
       const isQueued = producer.enqueue({ topic: TOPIC, value }, (error) => {
-        if (error === null) acks.acknowledged(sent, value.length)
-        else acks.failed++
+        if (error === null) acks.recordAck(sent, value.length)
+        else acks.failedCount++
       })
       if (!isQueued) break
       number++
@@ -158,7 +167,10 @@ async function stream({ client, lines, signal }: DemoStory, acks: Acknowledgemen
 }
 
 /** Restarts the killed broker and returns how long it took to rejoin the ISR. */
-async function rejoin({ client, cluster, narrate, signal }: DemoStory, id: number): Promise<number> {
+async function restartAndAwaitIsrRejoin(
+  { client, cluster, narrate, signal }: FailoverDemoContext,
+  id: number,
+): Promise<number> {
   const startMs = performance.now()
   cluster.start(id)
   while (performance.now() - startMs < REJOIN_TIMEOUT_MS) {
@@ -166,7 +178,7 @@ async function rejoin({ client, cluster, narrate, signal }: DemoStory, id: numbe
     const topic = await client.admin.describeTopic(TOPIC).catch(() => null)
     if (topic?.partitions[0]?.isr.includes(id) === true) {
       const tookMs = performance.now() - startMs
-      narrate(`broker ${id} was started again and is back in the in-sync set after ${seconds(tookMs)}`)
+      narrate(`broker ${id} was started again and is back in the in-sync set after ${formatSeconds(tookMs)}`)
       return tookMs
     }
     await delay(20)
@@ -177,9 +189,9 @@ async function rejoin({ client, cluster, narrate, signal }: DemoStory, id: numbe
   )
 }
 
-async function readBack(
-  { client, narrate }: DemoStory,
-  acks: Acknowledgements,
+async function verifyAcknowledgedRecords(
+  { client, narrate }: FailoverDemoContext,
+  acks: AcknowledgementTracker,
 ): Promise<Pick<DemoResult, 'lost' | 'duplicates' | 'reordered'>> {
   const consumer = client.consumer({ topic: TOPIC, from: 'beginning' })
   const end = (await consumer.endOffsets()).get(0) ?? 0
@@ -200,7 +212,7 @@ async function readBack(
   }
   await consumer.close()
   let lost = 0
-  for (const number of acks.numbers) if (!seen.has(number)) lost++
-  narrate(`read back ${count(end)} records and compared them with the acknowledgements`)
+  for (const number of acks.recordNumbers) if (!seen.has(number)) lost++
+  narrate(`read back ${formatCount(end)} records and compared them with the acknowledgements`)
   return { lost, duplicates, reordered }
 }

@@ -6,15 +6,15 @@ import { join } from 'node:path'
 import { Argument, type Command, Option } from 'commander'
 import { createClient } from '../client/node.ts'
 import { packageFile } from '../server/package-files.ts'
-import { type DemoResult, runDemoStory } from './demo-story.ts'
+import { type DemoResult, runFailoverDemo } from './demo-story.ts'
 import { freePorts } from './local/free-ports.ts'
 import { LocalCluster } from './local/local-cluster.ts'
 import { RecordSplitter } from './records/record-splitter.ts'
-import { STORIES, storyList, storyNamed } from './stories/catalog.ts'
-import type { Story } from './stories/story.ts'
+import { DEMO_SCENARIOS, findScenarioByName, formatScenarioList } from './stories/catalog.ts'
+import type { DemoScenario } from './stories/story.ts'
 import { stripBom } from './terminal/bom-text.ts'
-import { byteSize, count, plural, seconds } from './terminal/output.ts'
-import { EXIT, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
+import { byteSize, formatCount, formatSeconds, plural } from './terminal/output.ts'
+import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
 
 const BROKERS = 3
 const READY_TIMEOUT_MS = 60_000
@@ -31,8 +31,8 @@ interface DemoOptions {
 export function addDemoCommand(command: Command, terminal: Terminal, run: RunAction): void {
   // Commander's choices() feeds help and completion; argParser() replaces its validation to suggest the closest name.
   const story = new Argument('[story]', 'play this story instead')
-    .choices(STORIES.map(({ name }) => name))
-    .argParser(storyNamed)
+    .choices(DEMO_SCENARIOS.map(({ name }) => name))
+    .argParser(findScenarioByName)
   command
     .addArgument(story)
     .addOption(new Option('--list', 'list the stories').conflicts(['file', 'json', 'keep']))
@@ -42,20 +42,26 @@ export function addDemoCommand(command: Command, terminal: Terminal, run: RunAct
     )
     .option('--json', 'print the result as one JSON object')
     .option('--keep', 'keep the data directory')
-    .action((named: Story | undefined, options: DemoOptions) => run(() => dispatch(named, options, terminal)))
+    .action((named: DemoScenario | undefined, options: DemoOptions) =>
+      run(() => runDemoCommand(named, options, terminal)),
+    )
 }
 
-async function dispatch(story: Story | undefined, options: DemoOptions, terminal: Terminal): Promise<number> {
+async function runDemoCommand(
+  story: DemoScenario | undefined,
+  options: DemoOptions,
+  terminal: Terminal,
+): Promise<number> {
   if (story === undefined) {
     if (options.list !== true) return demo(options, terminal)
-    terminal.stdout.write(storyList())
+    terminal.stdout.write(formatScenarioList())
     return EXIT.done
   }
   const [option] = Object.keys(options)
   if (option !== undefined)
     throw new UsageError(`a story takes no options; leave out --${option} or ${story.name}`)
   // Imported lazily, because only the named demo scenarios run brokers inside this process.
-  const { playStory } = await import('./stories/play-story.ts')
+  const { runDemoScenario: playStory } = await import('./stories/play-story.ts')
   return playStory(story, terminal)
 }
 
@@ -103,14 +109,14 @@ async function demo(options: DemoOptions, terminal: Terminal): Promise<number> {
   const cancelKillAtExit = cluster.killAtExit()
   const startMs = performance.now()
   const narrate = (text: string): void =>
-    say(terminal, `${((performance.now() - startMs) / 1_000).toFixed(2).padStart(6)} s  ${text}`)
+    printToStderr(terminal, `${((performance.now() - startMs) / 1_000).toFixed(2).padStart(6)} s  ${text}`)
   try {
     for (const node of cluster.nodes) cluster.start(node.id)
     await cluster.whenReady(READY_TIMEOUT_MS, terminal.interrupted)
     narrate(`${plural(BROKERS, 'broker')} up, each a process of its own: ${cluster.bootstrap}`)
     const client = createClient({ bootstrap: cluster.bootstrap, log: null })
     try {
-      const result = await runDemoStory({ client, cluster, lines, narrate, signal: terminal.interrupted })
+      const result = await runFailoverDemo({ client, cluster, lines, narrate, signal: terminal.interrupted })
       report(result, { terminal, isJson: options.json === true })
       const violations = result.lost + result.duplicates + result.reordered + result.group.lost
       return violations === 0 ? EXIT.done : EXIT.failed
@@ -120,7 +126,7 @@ async function demo(options: DemoOptions, terminal: Terminal): Promise<number> {
   } finally {
     await cluster.stop(STOP_TIMEOUT_MS)
     cancelKillAtExit()
-    if (options.keep === true) say(terminal, `The data is in ${dataDir}`)
+    if (options.keep === true) printToStderr(terminal, `The data is in ${dataDir}`)
     else rmSync(dataDir, { recursive: true, force: true })
   }
 }
@@ -133,16 +139,16 @@ function report(result: DemoResult, to: { readonly terminal: Terminal; readonly 
   const { group } = result
   const lines = [
     '',
-    `acknowledged       ${count(result.acknowledged)} records, ${byteSize(result.bytes)} in ${seconds(result.streamMs)}`,
-    `lost               ${count(result.lost)} acknowledged records that could not be read back${result.lost === 0 ? '' : '  <- a bug'}`,
-    `duplicates         ${count(result.duplicates)}`,
-    `out of order       ${count(result.reordered)}`,
-    `not acknowledged   ${count(result.failed)}`,
+    `acknowledged       ${formatCount(result.acknowledged)} records, ${byteSize(result.bytes)} in ${formatSeconds(result.streamMs)}`,
+    `lost               ${formatCount(result.lost)} acknowledged records that could not be read back${result.lost === 0 ? '' : '  <- a bug'}`,
+    `duplicates         ${formatCount(result.duplicates)}`,
+    `out of order       ${formatCount(result.reordered)}`,
+    `not acknowledged   ${formatCount(result.failed)}`,
     `leader             broker ${result.leaderBefore} was killed, broker ${result.leaderAfter} took over`,
-    `longest gap        ${seconds(result.longestGapMs)} without an acknowledgement`,
-    `killed broker      back in the in-sync set ${seconds(result.rejoinMs)} after its restart`,
-    `consumer group     processed ${count(group.processed)} records, missed ${count(group.lost)}${group.lost === 0 ? '' : '  <- a bug'}`,
-    `killed worker      ${group.takeoverMs === null ? 'had finished' : `replaced after ${seconds(group.takeoverMs)}`}; ${plural(group.repeated, 'record')} since its last commit came again`,
+    `longest gap        ${formatSeconds(result.longestGapMs)} without an acknowledgement`,
+    `killed broker      back in the in-sync set ${formatSeconds(result.rejoinMs)} after its restart`,
+    `consumer group     processed ${formatCount(group.processed)} records, missed ${formatCount(group.lost)}${group.lost === 0 ? '' : '  <- a bug'}`,
+    `killed worker      ${group.takeoverMs === null ? 'had finished' : `replaced after ${formatSeconds(group.takeoverMs)}`}; ${plural(group.repeated, 'record')} since its last commit came again`,
     '',
   ]
   to.terminal.stdout.write(`${lines.join('\n')}\n`)

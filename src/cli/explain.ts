@@ -13,8 +13,8 @@ import { parsePartitionName } from './terminal/partition-name.ts'
 import {
   EXIT,
   printJson,
+  printToStderr,
   type RunAction,
-  say,
   type Terminal,
   UsageError,
   wallMs,
@@ -57,12 +57,12 @@ async function explain(name: string, options: ExplainOptions, terminal: Terminal
     return EXIT.done
   }
   if (startOffset > 1)
-    say(
+    printToStderr(
       terminal,
       `The story begins at metadata offset ${startOffset}: what was before is in a snapshot, and its causes are gone.`,
     )
   if (events.length === 0)
-    say(terminal, sinceMs === null ? 'Nothing is told of it.' : 'Nothing happened since then.')
+    printToStderr(terminal, sinceMs === null ? 'Nothing is told of it.' : 'Nothing happened since then.')
   for (const event of events) terminal.stdout.write(`${formatEvent(event)}\n`)
   return EXIT.done
 }

@@ -5,7 +5,14 @@ import type { ResetTarget } from '../client/admin/group-reset.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
 import { jsonLine, plural, table } from './terminal/output.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
-import { EXIT, type RunAction, say, type Terminal, UsageError, wallMs } from './terminal/terminal.ts'
+import {
+  EXIT,
+  printToStderr,
+  type RunAction,
+  type Terminal,
+  UsageError,
+  wallMs,
+} from './terminal/terminal.ts'
 import { parseFrom, parseInteger } from './terminal/text-options.ts'
 
 interface GroupOptions extends BootstrapOptions {
@@ -23,7 +30,7 @@ interface DeleteOptions extends GroupOptions {
   readonly yes?: boolean
 }
 
-const LAG_VERDICTS_HELP = `
+const LAG_STATUS_HELP = `
 Verdicts:
   ok              no record has waited for 10 s
   catching up     one has, and the lag is not known to grow
@@ -41,7 +48,7 @@ export function addGroupCommands(group: Command, terminal: Terminal, run: RunAct
   withBootstrap(group.command('describe <group>'))
     .description('show members, positions, lag in records and seconds, and a verdict')
     .option('--json', 'print one JSON object')
-    .addHelpText('after', LAG_VERDICTS_HELP)
+    .addHelpText('after', LAG_STATUS_HELP)
     .action((name: string, options: GroupOptions) => run(() => describe(name, options, terminal)))
   withBootstrap(group.command('reset <group>'))
     .description('move the positions of a group that has no members')
@@ -70,7 +77,7 @@ async function list(options: GroupOptions, terminal: Terminal): Promise<number> 
   const rows = groups.map(({ group, state, members, kind }) => [group, state, members, kind])
   if (options.json === true) terminal.stdout.write(jsonLine(groups))
   else if (rows.length === 0)
-    say(terminal, 'There is no group. "vltava consume <topic> --group <name>" makes one.')
+    printToStderr(terminal, 'There is no group. "vltava consume <topic> --group <name>" makes one.')
   else terminal.stdout.write(table('GROUP STATE MEMBERS KIND', rows))
   return EXIT.done
 }
@@ -138,7 +145,7 @@ async function reset(group: string, options: ResetOptions, terminal: Terminal): 
   }
   const rows = partitions.map((one) => [one.topic, one.partition, one.before, one.position, one.lag])
   terminal.stdout.write(table('TOPIC PARTITION BEFORE POSITION LAG', rows))
-  say(
+  printToStderr(
     terminal,
     dryRun
       ? 'Nothing has changed. Leave out --dry-run to store these positions.'
@@ -154,6 +161,6 @@ async function remove(group: string, options: DeleteOptions, terminal: Terminal)
     )
   await withClient(options, terminal, ({ admin }) => admin.groups.delete(group))
   if (options.json === true) terminal.stdout.write(jsonLine({ group, deleted: true }))
-  else say(terminal, `Deleted group ${printableLine(group)}.`)
+  else printToStderr(terminal, `Deleted group ${printableLine(group)}.`)
   return EXIT.done
 }

@@ -9,9 +9,9 @@ import { commandName } from './terminal/command-entry.ts'
 import { withFlagNames } from './terminal/flag-names.ts'
 import {
   EXIT,
+  printLinesToStderr,
   processTerminal,
   type RunAction,
-  sayLines,
   type Terminal,
   UsageError,
 } from './terminal/terminal.ts'
@@ -78,13 +78,13 @@ function exitCodeOf(thrown: unknown, terminal: Terminal): number {
   if (terminal.isOutputClosed()) return EXIT.done
   if (terminal.interrupted.aborted) return EXIT.interrupted
   if (thrown instanceof UsageError) {
-    sayLines(terminal, `vltava: ${thrown.message}`)
+    printLinesToStderr(terminal, `vltava: ${thrown.message}`)
     return EXIT.usage
   }
   const error = toVltavaError(thrown)
-  sayLines(terminal, `vltava: ${withFlagNames(error.message)}`)
+  printLinesToStderr(terminal, `vltava: ${withFlagNames(error.message)}`)
   if (error.code === 'UNKNOWN_SERVER_ERROR' && thrown instanceof Error && !(thrown instanceof VltavaError)) {
-    sayLines(terminal, stackWithCauses(thrown))
+    printLinesToStderr(terminal, stackWithCauses(thrown))
   }
   return error.code === 'INVALID_ARGUMENT' || error.code === 'INVALID_CONFIG' ? EXIT.usage : EXIT.failed
 }

@@ -4,10 +4,17 @@ import { INT32_MAX } from '../model/id-schemas.ts'
 import { addReassignCommand } from './reassign.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
-import { EXIT, printJson, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
+import {
+  EXIT,
+  printJson,
+  printToStderr,
+  type RunAction,
+  type Terminal,
+  UsageError,
+} from './terminal/terminal.ts'
 import { parseInteger } from './terminal/text-options.ts'
 
-export const UNCLEAN_RISK =
+export const UNCLEAN_ELECTION_WARNING =
   'an unclean election makes a replica the leader that may lack acknowledged records. Records that only the other replicas have ' +
   'are lost for good, also when these come back later. Start the brokers of the ISR and the ELR instead if you can ' +
   '(vltava topic describe shows them); if you cannot, add --yes'
@@ -62,7 +69,7 @@ export function parseElection(options: ElectOptions): LeaderElection {
       'give one of --preferred, --to <broker> or --unclean (with or without --to <broker>)',
     )
   }
-  if (unclean && options.yes !== true) throw new UsageError(UNCLEAN_RISK)
+  if (unclean && options.yes !== true) throw new UsageError(UNCLEAN_ELECTION_WARNING)
   if (preferred) return { kind: 'preferred' }
   if (unclean) return { kind: 'unclean', replica }
   return { kind: 'replica', replica: replica! }
@@ -82,9 +89,9 @@ async function elect(topic: string, options: ElectOptions, terminal: Terminal): 
     printJson(terminal, { topic, partitions: shown })
   } else {
     for (const { partition, leader, error, unclean } of results) {
-      if (error !== null) say(terminal, `Partition ${partition}: ${error.message}`)
+      if (error !== null) printToStderr(terminal, `Partition ${partition}: ${error.message}`)
       else
-        say(
+        printToStderr(
           terminal,
           `Partition ${partition}: broker ${leader} leads${unclean ? ', elected uncleanly' : ''}.`,
         )
@@ -104,7 +111,7 @@ async function changeRole(
   await withClient(options, terminal, ({ admin }) =>
     role === 'voter' ? admin.promoteReplica({ ...which, broker }) : admin.demoteReplica({ ...which, broker }),
   )
-  say(
+  printToStderr(
     terminal,
     role === 'voter'
       ? `Broker ${broker} is a voter of ${name}; it joins the in-sync replicas once it has caught up.`

@@ -10,10 +10,10 @@ import type { CompressionType } from '../record/batch-format.ts'
 import { expectsLf, withLineEndWarning } from './records/line-ends.ts'
 import { ProduceRun } from './records/produce-run.ts'
 import { type RecordReader, recordReader } from './records/record-reader.ts'
-import { parseTokenOption, TokenBuilder } from './records/tokens.ts'
+import { ConsistencyTokenBuilder, parseTokenOption } from './records/tokens.ts'
 import { crlfToLf, detectBom, looksLikeUtf16, stripBom } from './terminal/bom-text.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
-import { type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
+import { printToStderr, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
 import {
   COMPRESSION_OPTION,
   parseAcks,
@@ -154,7 +154,7 @@ async function produce(command: {
       verb: parsed.acks === 0 ? 'sent' : 'acknowledged',
       isJson: options.json === true,
       dependsOn: parsed.dependsOn,
-      written: options.printToken === true ? new TokenBuilder() : undefined,
+      written: options.printToken === true ? new ConsistencyTokenBuilder() : undefined,
     })
     return run.run(readInput({ records, options, terminal }, parsed))
   })
@@ -179,14 +179,14 @@ async function* readInput(
   // A read from stdin can block forever, so destroy the stream on interrupt.
   terminal.interrupted.addEventListener('abort', () => input.destroy(), { once: true })
   if (terminal.isInputTty && options.file === undefined)
-    say(terminal, 'Type one record on each line. Ctrl-D ends the input.')
+    printToStderr(terminal, 'Type one record on each line. Ctrl-D ends the input.')
   const isText = options.input === undefined ? options.file !== undefined : options.input !== 'bytes'
   const watched = withEncodingWarning(input, { keepsBom: !isText }, terminal)
   const readLines: StreamReader = (bytes) => {
     if (options.stripCr === true) return read(crlfToLf(bytes))
     // Do not warn about CRLF line endings in JSON, where CR is whitespace, or with --input bytes, which keeps CR on purpose.
     const warns = expectsLf(delimiter) && options.input !== 'json' && options.input !== 'bytes'
-    return read(warns ? withLineEndWarning(bytes, (text) => say(terminal, text)) : bytes)
+    return read(warns ? withLineEndWarning(bytes, (text) => printToStderr(terminal, text)) : bytes)
   }
   try {
     yield* isText ? readText(watched, { read: readLines, delimiter }, terminal) : readLines(watched)
@@ -208,7 +208,7 @@ async function* readText(
     stripBom(input, {
       convertCrlf: delimiter.length === 1 && delimiter[0] === 0x0a,
       onBom: (bom) => {
-        if (bom !== 'UTF-8') say(terminal, `The text is ${bom}; its records are stored as UTF-8.`)
+        if (bom !== 'UTF-8') printToStderr(terminal, `The text is ${bom}; its records are stored as UTF-8.`)
       },
       onTruncated: (problem) => problems.push(problem),
     }),
@@ -227,12 +227,12 @@ async function* withEncodingWarning(
   for await (const chunk of input) {
     const bom = isFirst && keepsMark ? detectBom(chunk) : null
     if (bom !== null)
-      say(
+      printToStderr(
         terminal,
         `The input begins with the byte-order mark of ${bom}, which is kept; --input text takes it away.`,
       )
     if (isFirst && looksLikeUtf16(chunk))
-      say(
+      printToStderr(
         terminal,
         'The input looks like UTF-16 without a byte-order mark, and is not converted; save text as UTF-8.',
       )

@@ -2,8 +2,8 @@ import type { Command } from 'commander'
 import type { QuorumDescription, QuorumMember } from '../client/admin/quorum-admin.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
-import { columns, count, seconds } from './terminal/output.ts'
-import { EXIT, printJson, type RunAction, say, type Terminal } from './terminal/terminal.ts'
+import { formatColumns, formatCount, formatSeconds } from './terminal/output.ts'
+import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from './terminal/terminal.ts'
 import { parseInteger } from './terminal/text-options.ts'
 
 /** Request timeout; shorter than the client's default because the command is interactive. */
@@ -48,15 +48,15 @@ export function formatQuorum(description: QuorumDescription): string {
     String(member.nodeId),
     roleOf(member, leaderId),
     member.directoryId,
-    count(member.endOffset),
-    count(Math.max(0, committedOffset - member.endOffset)),
-    member.silentMs === null ? 'never' : `${seconds(member.silentMs)} ago`,
+    formatCount(member.endOffset),
+    formatCount(Math.max(0, committedOffset - member.endOffset)),
+    member.silentMs === null ? 'never' : `${formatSeconds(member.silentMs)} ago`,
     member.url ?? '-',
   ])
   const header = ['NODE', 'ROLE', 'DIRECTORY', 'END', 'LAG', 'HEARD', 'ADDRESS']
   return (
-    `Node ${leaderId} is the active controller of term ${term}; metadata offset ${count(committedOffset)} is committed.\n` +
-    columns([header, ...rows]) +
+    `Node ${leaderId} is the active controller of term ${term}; metadata offset ${formatCount(committedOffset)} is committed.\n` +
+    formatColumns([header, ...rows]) +
     outdatedNodesText(heldBackBy)
   )
 }
@@ -98,7 +98,10 @@ async function changeVoter(
   )
   if (options.json === true) printJson(terminal, { voters })
   else
-    say(terminal, `Controller ${nodeId} was ${kind === 'add' ? 'added' : 'removed'}. ${votersText(voters)}`)
+    printToStderr(
+      terminal,
+      `Controller ${nodeId} was ${kind === 'add' ? 'added' : 'removed'}. ${votersText(voters)}`,
+    )
   return EXIT.done
 }
 
@@ -121,7 +124,7 @@ async function transfer(node: string, options: QuorumOptions, terminal: Terminal
     client.admin.quorum.transferController({ nodeId, timeoutMs: REQUEST_TIMEOUT_MS }),
   )
   if (options.json === true) printJson(terminal, { controllerId: nodeId })
-  else say(terminal, `Node ${nodeId} is the active controller.`)
+  else printToStderr(terminal, `Node ${nodeId} is the active controller.`)
   return EXIT.done
 }
 

@@ -8,13 +8,20 @@ import type {
 } from '../client/admin/reassign-calls.ts'
 import type { Client } from '../client/client.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'
-import { PLAN_FILE_MAX_BYTES } from '../model/limits.ts'
+import { REASSIGNMENT_FILE_MAX_BYTES } from '../model/limits.ts'
 import { readBoundedFile } from '../server/security/bounded-file.ts'
 import { parseThrottle, removeIdleThrottle, setThrottle, type ThrottleState } from './move-throttle.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
-import { columns } from './terminal/output.ts'
+import { formatColumns } from './terminal/output.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
-import { EXIT, printJson, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
+import {
+  EXIT,
+  printJson,
+  printToStderr,
+  type RunAction,
+  type Terminal,
+  UsageError,
+} from './terminal/terminal.ts'
 import { parseInteger } from './terminal/text-options.ts'
 
 interface ReassignOptions extends BootstrapOptions {
@@ -68,8 +75,8 @@ async function reassign(
     const done =
       options.cancel === true ? 'back to the replicas of before.' : 'the move is under way or done.'
     for (const { topic, partition, error } of results)
-      say(terminal, error?.message ?? `${topic}/${partition}: ${done}`)
-    sayThrottle(throttle, terminal)
+      printToStderr(terminal, error?.message ?? `${topic}/${partition}: ${done}`)
+    printThrottleState(throttle, terminal)
   }
   return results.some(({ error }) => error !== null) ? EXIT.failed : EXIT.done
 }
@@ -103,10 +110,10 @@ export function parseThrottleOption(
   return parseThrottle(throttle)
 }
 
-function sayThrottle(throttle: ThrottleState, terminal: Terminal): void {
-  if (throttle === 'removed') say(terminal, 'The throttle was taken away.')
+function printThrottleState(throttle: ThrottleState, terminal: Terminal): void {
+  if (throttle === 'removed') printToStderr(terminal, 'The throttle was taken away.')
   if (throttle === 'kept')
-    say(
+    printToStderr(
       terminal,
       'The throttle stays: "vltava partition reassign --verify" takes it away when nothing moves.',
     )
@@ -114,7 +121,7 @@ function sayThrottle(throttle: ThrottleState, terminal: Terminal): void {
 
 async function planText(path: string): Promise<string> {
   try {
-    return decodeText(await readBoundedFile(path, PLAN_FILE_MAX_BYTES))
+    return decodeText(await readBoundedFile(path, REASSIGNMENT_FILE_MAX_BYTES))
   } catch (error) {
     throw new UsageError(`--file: ${path} cannot be read: ${(error as Error).message}`)
   }
@@ -130,7 +137,7 @@ export function parseReassignments(args: PartitionArgs, planText: string | null)
   if (planText !== null) {
     if (name !== undefined || replicas !== undefined)
       throw new UsageError('--file stands for <topic>/<partition> and --replicas; give one or the other')
-    return parsePlan(planText).map((wanted) => (cancel ? { ...wanted, replicas: null } : wanted))
+    return parseReassignmentFile(planText).map((wanted) => (cancel ? { ...wanted, replicas: null } : wanted))
   }
   if (name === undefined || (replicas === undefined) === !cancel) {
     throw new UsageError(
@@ -146,7 +153,7 @@ function parseBrokerIds(text: string): readonly number[] {
   return ids.map((id) => parseInteger(id, { option: '--replicas', min: 0, max: INT32_MAX }))
 }
 
-function parsePlan(text: string): readonly WantedReplicas[] {
+function parseReassignmentFile(text: string): readonly WantedReplicas[] {
   const isIndex = (value: unknown): boolean =>
     Number.isInteger(value) && (value as number) >= 0 && (value as number) <= INT32_MAX
   let plan: unknown
@@ -178,7 +185,7 @@ async function verify(options: ReassignOptions, terminal: Terminal): Promise<num
   if (options.json === true) printJson(terminal, { ongoing, throttle })
   else {
     printReassignments(ongoing, terminal)
-    sayThrottle(throttle, terminal)
+    printThrottleState(throttle, terminal)
   }
   return EXIT.done
 }
@@ -191,8 +198,8 @@ async function list(options: ReassignOptions, terminal: Terminal): Promise<numbe
 }
 
 function printReassignments(ongoing: readonly OngoingReassignment[], terminal: Terminal): void {
-  if (ongoing.length === 0) say(terminal, 'No replicas are being moved.')
-  else terminal.stdout.write(`${columns([HEADER, ...ongoing.map(reassignmentRow)])}\n`)
+  if (ongoing.length === 0) printToStderr(terminal, 'No replicas are being moved.')
+  else terminal.stdout.write(`${formatColumns([HEADER, ...ongoing.map(reassignmentRow)])}\n`)
 }
 
 const HEADER: readonly string[] = ['TOPIC', 'PARTITION', 'LEADER', 'FROM', 'TO', 'ISR', 'WAITS-FOR']

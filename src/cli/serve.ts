@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import { VERSION } from '../base/version.ts'
 import { NODE_SETTINGS } from '../metadata/settings/node-settings.ts'
 import { readClusterSecret } from '../server/cluster-secret.ts'
-import { homePath, type NodeConfig, readConfig } from '../server/config.ts'
+import { expandTilde, type NodeConfig, readConfig } from '../server/config.ts'
 import { readConfigFile } from '../server/config-file.ts'
 import type { ConfigSource } from '../server/config-sources.ts'
 import { createLogger } from '../server/logger.ts'
@@ -88,7 +88,7 @@ function flagSettings(options: ServeOptions): ConfigSource {
 
 async function serve(options: ServeOptions, terminal: Terminal): Promise<number> {
   const { config: path = '' } = options
-  const file = path.trim() === '' ? null : await readConfigFile(homePath(path, '--config'))
+  const file = path.trim() === '' ? null : await readConfigFile(expandTilde(path, '--config'))
   const config = readConfig({ flags: flagSettings(options), environment: terminal.env, file })
   const log = createLogger(config.texts['log.level'] ?? 'info').child({ nodeId: config.integers['node.id'] })
   terminal.requireGracefulStop((signal) =>

@@ -3,8 +3,15 @@ import type { Command } from 'commander'
 import type { Admin, TopicDescription } from '../client/admin/admin.ts'
 import { offlineReason } from '../client/cluster/cluster-view.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
-import { byteSize, columns, plural, seconds } from './terminal/output.ts'
-import { EXIT, printJson, type RunAction, say, type Terminal, UsageError } from './terminal/terminal.ts'
+import { byteSize, formatColumns, formatSeconds, plural } from './terminal/output.ts'
+import {
+  EXIT,
+  printJson,
+  printToStderr,
+  type RunAction,
+  type Terminal,
+  UsageError,
+} from './terminal/terminal.ts'
 import { parseInteger, parsePair } from './terminal/text-options.ts'
 
 const INT32 = { min: -(2 ** 31), max: 2 ** 31 - 1 } as const
@@ -83,7 +90,7 @@ async function alter(
 ): Promise<number> {
   const partitions = parseInteger(options.partitions, { option: '--partitions', ...INT32 })
   await withClient(options, terminal, (client) => client.admin.createPartitions(name, partitions))
-  say(terminal, `Topic ${name} has ${plural(partitions, 'partition')}.`)
+  printToStderr(terminal, `Topic ${name} has ${plural(partitions, 'partition')}.`)
   return EXIT.done
 }
 
@@ -115,12 +122,12 @@ async function create(name: string, options: CreateOptions, terminal: Terminal):
       replicationFactor: created.replicationFactor,
     })
   } else {
-    say(
+    printToStderr(
       terminal,
       `${options.ifNotExists === true ? 'There is' : 'Created'} ${name}: ${plural(created.partitions, 'partition')}, replication factor ${created.replicationFactor}.`,
     )
     if (offline.length > 0) {
-      say(
+      printToStderr(
         terminal,
         `Replicas on brokers that are away (${offline.join(', ')}) get the records once these are back.`,
       )
@@ -211,9 +218,9 @@ async function describe(
     ...(hasObservers ? [partition.observers.join(',') || '-'] : []),
   ])
   const stale = topic.isStale ? ' (stale metadata: leaders and ISR as last known)' : ''
-  terminal.stdout.write(`topic ${topic.name}, id ${topic.id}${stale}\n${columns([header, ...rows])}\n`)
+  terminal.stdout.write(`topic ${topic.name}, id ${topic.id}${stale}\n${formatColumns([header, ...rows])}\n`)
   const lagging = lagRows(topic)
-  if (lagging.length > 0) terminal.stdout.write(`\n${columns([LAG_HEADER, ...lagging])}\n`)
+  if (lagging.length > 0) terminal.stdout.write(`\n${formatColumns([LAG_HEADER, ...lagging])}\n`)
   for (const partition of topic.partitions) {
     if (partition.leader === null)
       terminal.stdout.write(`partition ${partition.partition}: ${offlineReason(partition)}\n`)
@@ -238,7 +245,7 @@ function lagRows({ partitions }: TopicDescription): readonly (readonly string[])
         shown(logEndOffset),
         shown(lagRecords),
         shown(lagBytes, byteSize),
-        shown(lagMs, seconds),
+        shown(lagMs, formatSeconds),
       ]),
   )
 }
@@ -254,7 +261,7 @@ async function remove(
     )
   }
   await withClient(options, terminal, (client) => client.admin.deleteTopic(name))
-  say(terminal, `Deleted ${name}.`)
+  printToStderr(terminal, `Deleted ${name}.`)
   return EXIT.done
 }
 
@@ -277,6 +284,6 @@ async function deleteRecords(
   const { logStartOffset } = await withClient(options, terminal, (client) =>
     client.admin.deleteRecords({ topic, partition, before }),
   )
-  say(terminal, `Partition ${partition} of ${topic} starts at offset ${logStartOffset} now.`)
+  printToStderr(terminal, `Partition ${partition} of ${topic} starts at offset ${logStartOffset} now.`)
   return EXIT.done
 }

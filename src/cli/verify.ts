@@ -5,24 +5,24 @@ import type { Readable } from 'node:stream'
 import type { Command } from 'commander'
 import { printable, printableLine } from '../base/printable.ts'
 import { splitList } from '../base/text-list.ts'
+import { CHECK_ID_BY_NAME, CHECK_NAMES, type CheckName, type ClassifiedAnomaly } from '../history/anomaly.ts'
 import { type CheckedHistory, checkHistory, type HistoryStatistics } from '../history/check-history.ts'
-import { CHECK_NAMES, CHECKS, type CheckName, type Finding } from '../history/finding.ts'
 import { type HistoryFile, HistoryParser } from '../history/history-file.ts'
 import { VltavaError } from '../model/errors.ts'
 import { stripBom } from './terminal/bom-text.ts'
-import { columns, count, plural, seconds } from './terminal/output.ts'
+import { formatColumns, formatCount, formatSeconds, plural } from './terminal/output.ts'
 import {
   EXIT,
   jsonForOutput,
+  printToStderr,
   type RunAction,
-  say,
   type Terminal,
   UsageError,
   write,
 } from './terminal/terminal.ts'
 import { parseInteger } from './terminal/text-options.ts'
 
-const FINDINGS_SHOWN = 20
+const VIOLATIONS_SHOWN_MAX = 20
 
 interface VerifyOptions {
   readonly allow?: string
@@ -59,7 +59,7 @@ async function verify(path: string, options: VerifyOptions, terminal: Terminal):
   const file = await readHistory(source, { path, allowTornTail: options.allowTornTail === true, terminal })
   const checked = checkHistory(file.events, rules)
   const text = options.json === true ? jsonForOutput(terminal, asJson(file, checked)) : asText(checked)
-  if (file.tornLine !== null) say(terminal, `Line ${file.tornLine} was cut off and is left out.`)
+  if (file.tornLine !== null) printToStderr(terminal, `Line ${file.tornLine} was cut off and is left out.`)
   await write(terminal.stdout, text)
   return checked.valid ? EXIT.done : EXIT.failed
 }
@@ -113,18 +113,18 @@ function asJson(file: HistoryFile, checked: CheckedHistory): string {
 function asText({ valid, findings, counts, statistics }: CheckedHistory): string {
   const parts = [formatSummary(statistics)]
   const errors = findings.filter(({ isAllowed }) => !isAllowed)
-  if (errors.length > 0) parts.push(errors.slice(0, FINDINGS_SHOWN).map(formatFinding).join('\n'))
+  if (errors.length > 0) parts.push(errors.slice(0, VIOLATIONS_SHOWN_MAX).map(formatViolation).join('\n'))
   const rows = [...counts].map(([name, { errors: wrong, allowed }]) => [
-    CHECKS[name],
+    CHECK_ID_BY_NAME[name],
     name,
     [
       ...(wrong > 0 ? [plural(wrong, 'error')] : []),
-      ...(allowed > 0 ? [`${count(allowed)} allowed`] : []),
+      ...(allowed > 0 ? [`${formatCount(allowed)} allowed`] : []),
     ].join(', '),
   ])
-  if (rows.length > 0) parts.push(columns(rows))
-  const hidden = errors.length - FINDINGS_SHOWN
-  if (hidden > 0) parts.push(`The first ${FINDINGS_SHOWN} errors are shown; --json has more of them.`)
+  if (rows.length > 0) parts.push(formatColumns(rows))
+  const hidden = errors.length - VIOLATIONS_SHOWN_MAX
+  if (hidden > 0) parts.push(`The first ${VIOLATIONS_SHOWN_MAX} errors are shown; --json has more of them.`)
   parts.push(
     valid ? 'Nothing is wrong with this history.' : 'This history is not what a correct log would show.',
   )
@@ -135,14 +135,14 @@ function formatSummary(statistics: HistoryStatistics): string {
   const { operations, processes, keys, durationMs } = statistics
   const { sent, acknowledged, failed, indefinite, read, unread, open, worstLagMs } = statistics
   const lines = [
-    `${plural(operations, 'operation')} of ${count(processes)} ${processes === 1 ? 'process' : 'processes'} on ${plural(keys, 'key')} in ${seconds(durationMs)}`,
-    `sent ${count(sent)}: ${count(acknowledged)} acknowledged, ${count(failed)} failed for sure, ${count(indefinite)} unknown`,
-    `read ${count(read)}; ${count(unread)} acknowledged and not read; readers were behind by ${seconds(worstLagMs)} at most`,
+    `${plural(operations, 'operation')} of ${formatCount(processes)} ${processes === 1 ? 'process' : 'processes'} on ${plural(keys, 'key')} in ${formatSeconds(durationMs)}`,
+    `sent ${formatCount(sent)}: ${formatCount(acknowledged)} acknowledged, ${formatCount(failed)} failed for sure, ${formatCount(indefinite)} unknown`,
+    `read ${formatCount(read)}; ${formatCount(unread)} acknowledged and not read; readers were behind by ${formatSeconds(worstLagMs)} at most`,
   ]
   if (open > 0) lines.push(`${plural(open, 'operation')} never ended`)
   return lines.join('\n')
 }
 
-function formatFinding({ check, name, message }: Finding): string {
+function formatViolation({ check, name, message }: ClassifiedAnomaly): string {
   return `${check} ${name}: ${printableLine(message)}`
 }

@@ -6,7 +6,7 @@ import { createWebCpu } from '../platform/web/web-cpu.ts'
 import { createWebHashing } from '../platform/web/web-hashing.ts'
 import { createWebRandom } from '../platform/web/web-random.ts'
 import { Client } from './client.ts'
-import { type CreateClientOptions, resolveEntryOptions } from './common/client-options.ts'
+import { type CreateClientOptions, resolveCreateClientOptions } from './common/client-options.ts'
 import { createDefaultLog } from './common/default-log.ts'
 import { rejectNodeOnlyTlsOptions } from './common/tls-option.ts'
 
@@ -115,7 +115,7 @@ export type { Producer } from './producer/producer.ts'
 export type { ProducerHealth } from './producer/producer-health.ts'
 export type { ProducerOptions } from './producer/producer-options.ts'
 export type { ReadFrom } from './reads/replica-choice.ts'
-export type { ReadResult } from './session/point-reads.ts'
+export type { ReadResult } from './session/one-shot-reader.ts'
 export type { ReadOptions } from './session/read-options.ts'
 export type { Session, SessionOptions } from './session/session.ts'
 
@@ -129,7 +129,7 @@ declare const WebSocket: BrowserWebSocketConstructor
  */
 export function createClient(options: CreateClientOptions): Client {
   const clock = createWebClock()
-  const { bootstrap, log, settings, tls } = resolveEntryOptions(
+  const { bootstrap, log, settings, tls } = resolveCreateClientOptions(
     options,
     createDefaultLog(clock, warnOnConsole),
   )

@@ -10,17 +10,17 @@ import { ClusterRequests } from './cluster/cluster-calls.ts'
 import { ClusterView } from './cluster/cluster-view.ts'
 import { Connections } from './cluster/connections.ts'
 import { MetadataCache } from './cluster/metadata-cache.ts'
-import { AbortWatch } from './common/abort-watch.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from './common/client-options.ts'
 import { closedError, integerOption, resolveOptions } from './common/options.ts'
+import { SharedAbortListeners } from './common/shared-abort-listeners.ts'
 import { Consumer } from './consumer/consumer.ts'
 import { type ConsumerOptions, resolveConsumerOptions } from './consumer/consumer-options.ts'
 import { GroupConsumer } from './group/group-consumer.ts'
 import { type GroupConsumerOptions, resolveGroupOptions } from './group/group-options.ts'
 import { Producer } from './producer/producer.ts'
 import { type ProducerOptions, resolveProducerOptions } from './producer/producer-options.ts'
-import type { TokenPositions } from './reads/marks.ts'
-import { PointReads, type ReadResult } from './session/point-reads.ts'
+import type { TokenPositions } from './reads/token-positions.ts'
+import { OneShotReader, type ReadResult } from './session/one-shot-reader.ts'
 import type { ReadOptions } from './session/read-options.ts'
 import { Session, type SessionOptions } from './session/session.ts'
 
@@ -50,7 +50,7 @@ export class Client {
   readonly #producers = new Set<Producer>()
   readonly #consumers = new Set<Consumer>()
   readonly #groupConsumers = new Set<GroupConsumer>()
-  readonly #reads: PointReads
+  readonly #oneShotReader: OneShotReader
   #sessionProducer: Producer | null = null
   /** Stays true until group consumers have closed, because their last handlers may still use the client. */
   #isOpen = true
@@ -91,10 +91,10 @@ export class Client {
       metadata,
       calls,
       sessionIds: new FetchSessionIds(),
-      abortWatch: new AbortWatch(),
+      abortListeners: new SharedAbortListeners(),
       members: new Map(),
     }
-    this.#reads = new PointReads(this.#context)
+    this.#oneShotReader = new OneShotReader(this.#context)
     this.admin = new Admin(this.#context)
   }
 
@@ -133,7 +133,7 @@ export class Client {
    * LOG_TRUNCATED, UNKNOWN_TOPIC_OR_PARTITION, INVALID_ARGUMENT, CLOSED, or the last error after `timeoutMs`
    */
   read(options: ReadOptions): Promise<ReadResult> {
-    return this.#reads.read(options, null)
+    return this.#oneShotReader.read(options, null)
   }
 
   /**
@@ -146,7 +146,7 @@ export class Client {
     const session = new Session(
       {
         producer: () => (this.#sessionProducer ??= this.producer()),
-        read: (given, marks) => this.#reads.read(given, marks),
+        read: (given, marks) => this.#oneShotReader.read(given, marks),
         consumer: (given, marks) => this.#consumer(given, marks),
       },
       options,
@@ -195,7 +195,7 @@ export class Client {
   async #close(timeoutMs: number): Promise<void> {
     if (this.#groupConsumers.size > 0) await Promise.all([...this.#groupConsumers].map((one) => one.close()))
     this.#isOpen = false
-    this.#reads.close()
+    this.#oneShotReader.close()
     const closing = [...this.#consumers].map((consumer) => consumer.close())
     for (const producer of this.#producers) closing.push(producer.close({ timeoutMs }))
     await Promise.all(closing)

@@ -9,7 +9,7 @@ import { createNodeRandom } from '../platform/node/node-crypto.ts'
 import { createNodeHashing } from '../platform/node/node-hashing.ts'
 import { warnOnConsole } from '../platform/web/web-console.ts'
 import { Client } from './client.ts'
-import { type CreateClientOptions, resolveEntryOptions } from './common/client-options.ts'
+import { type CreateClientOptions, resolveCreateClientOptions } from './common/client-options.ts'
 import { createDefaultLog } from './common/default-log.ts'
 
 export { ERRORS } from '../model/error-codes.ts'
@@ -23,7 +23,7 @@ export type * from './browser.ts'
  */
 export function createClient(options: CreateClientOptions): Client {
   const clock = createNodeClock()
-  const { bootstrap, log, settings, tls } = resolveEntryOptions(
+  const { bootstrap, log, settings, tls } = resolveCreateClientOptions(
     options,
     createDefaultLog(clock, warnOnConsole),
   )

@@ -1,8 +1,8 @@
 // LZ4 frames (doc/lz4_Frame_format.md and doc/lz4_Block_format.md of lz4/lz4). Reads any frame without a dictionary. Writes
 // independent blocks of 64 KiB, because Kafka's Java client rejects dependent ones.
-import { forEachFrame, type Input, malformed } from './input.ts'
+import { type CodecInput, forEachFrame, malformedDataError } from './codec-input.ts'
+import type { CodecOutput } from './codec-output.ts'
 import { MATCH_MIN_BYTES, type MatchFinder } from './match-finder.ts'
-import type { Output } from './output.ts'
 import { xxhash32 } from './xxhash32.ts'
 
 const MAGIC = 0x184d2204
@@ -21,48 +21,49 @@ const UNCOMPRESSED_FLAG = 2 ** 31
 /** In an LZ4 sequence's first byte, a 4-bit length of this value means that more length bytes follow. */
 const LENGTH_CONTINUES = 15
 
-export function decompressLz4(input: Input, output: Output): void {
+export function decompressLz4(input: CodecInput, output: CodecOutput): void {
   forEachFrame(input, MAGIC, () => decompressFrame(input, output))
 }
 
-function decompressFrame(input: Input, output: Output): void {
+function decompressFrame(input: CodecInput, output: CodecOutput): void {
   const headerStart = input.position
   const flags = input.byte()
   const sizeCode = input.byte()
   if ((flags & FIXED_FLAGS_MASK) !== VERSION_1 || (sizeCode & ~0x30) !== BLOCKS_OF_64_KIB) {
-    throw malformed('a frame has an unknown version or needs a dictionary')
+    throw malformedDataError('a frame has an unknown version or needs a dictionary')
   }
   const declaredBytes = flags & CONTENT_SIZE ? input.uint(8) : 0
   requireChecksum(headerChecksum(input.view, headerStart, input.position), input.byte())
   const blockMaxBytes = 256 * 4 ** (sizeCode >> 4)
   const start = output.length
   for (let size = input.uint(4); size !== 0; size = input.uint(4)) {
-    const block = input.part(size & ~UNCOMPRESSED_FLAG)
+    const block = input.readSlice(size & ~UNCOMPRESSED_FLAG)
     if (flags & BLOCK_CHECKSUMS)
       requireChecksum(xxhash32(block.view, block.position, block.end), input.uint(4))
     const blockStart = output.length
     output.windowStart = flags & INDEPENDENT_BLOCKS ? blockStart : start
-    if (size >= UNCOMPRESSED_FLAG) output.literals(block, block.remaining)
+    if (size >= UNCOMPRESSED_FLAG) output.copyLiterals(block, block.remaining)
     else decompressBlock(block, output)
-    if (output.length - blockStart > blockMaxBytes) throw malformed('a block is larger than its frame allows')
+    if (output.length - blockStart > blockMaxBytes)
+      throw malformedDataError('a block is larger than its frame allows')
   }
   if (flags & CONTENT_CHECKSUM) requireChecksum(xxhash32(output.view, start, output.length), input.uint(4))
   // liblz4 treats a content size of 0 as unknown.
   if (declaredBytes !== 0 && declaredBytes !== output.length - start) {
-    throw malformed(`a frame states ${declaredBytes} bytes and holds ${output.length - start}`)
+    throw malformedDataError(`a frame states ${declaredBytes} bytes and holds ${output.length - start}`)
   }
 }
 
-function decompressBlock(block: Input, output: Output): void {
+function decompressBlock(block: CodecInput, output: CodecOutput): void {
   for (;;) {
     const token = block.byte()
-    output.literals(block, readLength(block, token >> 4))
+    output.copyLiterals(block, readLength(block, token >> 4))
     if (block.remaining === 0) return
-    output.match(block.uint16(), readLength(block, token & 15) + MATCH_MIN_BYTES)
+    output.copyMatch(block.uint16(), readLength(block, token & 15) + MATCH_MIN_BYTES)
   }
 }
 
-function readLength(block: Input, inToken: number): number {
+function readLength(block: CodecInput, inToken: number): number {
   if (inToken < LENGTH_CONTINUES) return inToken
   for (let count = inToken; ; count += 255) {
     const byte = block.byte()
@@ -75,10 +76,10 @@ function headerChecksum(view: DataView, start: number, end: number): number {
 }
 
 function requireChecksum(computed: number, stated: number): void {
-  if (computed !== stated) throw malformed('a checksum is wrong')
+  if (computed !== stated) throw malformedDataError('a checksum is wrong')
 }
 
-export function compressLz4(input: Input, output: Output, finder: MatchFinder): void {
+export function compressLz4(input: CodecInput, output: CodecOutput, finder: MatchFinder): void {
   output.uint(MAGIC, 4)
   output.byte(VERSION_1 | INDEPENDENT_BLOCKS)
   output.byte(BLOCKS_OF_64_KIB)
@@ -95,19 +96,19 @@ export function compressLz4(input: Input, output: Output, finder: MatchFinder): 
     output.length = sizeAt
     block.position = position
     output.uint(UNCOMPRESSED_FLAG + leftBytes, 4)
-    output.literals(block, leftBytes)
+    output.copyLiterals(block, leftBytes)
   }
   output.uint(0, 4)
 }
 
-function compressBlock(block: Input, output: Output, finder: MatchFinder): void {
+function compressBlock(block: CodecInput, output: CodecOutput, finder: MatchFinder): void {
   for (;;) {
     const hasMatch = finder.next(block)
     const literalBytes = hasMatch ? finder.literalBytes : block.remaining
     const matchCount = hasMatch ? finder.matchBytes - MATCH_MIN_BYTES : 0
     output.byte((Math.min(literalBytes, LENGTH_CONTINUES) << 4) | Math.min(matchCount, LENGTH_CONTINUES))
     writeExtraLength(output, literalBytes)
-    output.literals(block, literalBytes)
+    output.copyLiterals(block, literalBytes)
     if (!hasMatch) return
     output.uint(finder.distance, 2)
     writeExtraLength(output, matchCount)
@@ -115,6 +116,6 @@ function compressBlock(block: Input, output: Output, finder: MatchFinder): void 
   }
 }
 
-function writeExtraLength(output: Output, count: number): void {
+function writeExtraLength(output: CodecOutput, count: number): void {
   for (let left = count - LENGTH_CONTINUES; left >= 0; left -= 255) output.byte(Math.min(left, 255))
 }

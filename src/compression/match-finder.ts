@@ -1,12 +1,12 @@
 // Greedy LZ77 match finder for the Snappy and LZ4 compressors, with one candidate per hash.
-import type { Input } from './input.ts'
+import type { CodecInput } from './codec-input.ts'
 
 /** Maximum block size, so that positions and distances fit in 16 bits. */
 const BLOCK_BYTES = 64 * 1024
 export const MATCH_MIN_BYTES = 4
 
 /** LZ4 demands that no match begins in the last 12 bytes of a block, and that its last 5 bytes are literals. */
-const LAST_MATCH_BYTES = 12
+const NO_MATCH_AT_END_BYTES = 12
 const LAST_LITERALS_BYTES = 5
 const HASH_BITS = 13
 
@@ -15,23 +15,23 @@ export class MatchFinder {
   literalBytes = 0
   distance = 0
   matchBytes = 0
-  readonly #positions = new Uint16Array(1 << HASH_BITS)
+  readonly #positionsByHash = new Uint16Array(1 << HASH_BITS)
   #blockStart = 0
 
   /** Consumes the next block of the input and resets the hash table. */
-  takeBlock(input: Input): Input {
-    this.#positions.fill(0)
+  takeBlock(input: CodecInput): CodecInput {
+    this.#positionsByHash.fill(0)
     this.#blockStart = input.position
-    return input.part(Math.min(BLOCK_BYTES, input.remaining))
+    return input.readSlice(Math.min(BLOCK_BYTES, input.remaining))
   }
 
   /** Looks for the next repeat of earlier bytes, without advancing `block`. @returns whether one was found. */
-  next(block: Input): boolean {
+  next(block: CodecInput): boolean {
     const { view, position, end } = block
-    const positions = this.#positions
+    const positions = this.#positionsByHash
     const start = this.#blockStart
     // The step grows while nothing matches, so incompressible data is skipped quickly.
-    for (let at = position, misses = 0; at < end - LAST_MATCH_BYTES; at += 1 + (misses++ >> 5)) {
+    for (let at = position, misses = 0; at < end - NO_MATCH_AT_END_BYTES; at += 1 + (misses++ >> 5)) {
       const word = view.getInt32(at, true)
       // Hash six bytes rather than four, which finds fewer but longer matches.
       const hash =
@@ -47,7 +47,7 @@ export class MatchFinder {
     return false
   }
 
-  #extend({ bytes, view, position, end }: Input, at: number, distance: number): void {
+  #extend({ bytes, view, position, end }: CodecInput, at: number, distance: number): void {
     const limit = end - LAST_LITERALS_BYTES
     let to = at + MATCH_MIN_BYTES
     while (to + 4 <= limit && view.getInt32(to, true) === view.getInt32(to - distance, true)) to += 4

@@ -1,9 +1,9 @@
 // Snappy (format_description.txt of google/snappy). Kafka's Java client wraps raw blocks in the framing of xerial/snappy-java;
 // librdkafka sends one raw block. Clients read both, so this file writes the shorter raw form.
 import { equalBytes } from '../base/bytes.ts'
-import { type Input, malformed } from './input.ts'
+import { type CodecInput, malformedDataError } from './codec-input.ts'
+import type { CodecOutput } from './codec-output.ts'
 import { MATCH_MIN_BYTES, type MatchFinder } from './match-finder.ts'
-import type { Output } from './output.ts'
 
 /** Identifies the xerial framing. A raw Snappy block cannot start this way, as it would begin with a back-reference. */
 const XERIAL_MAGIC = Uint8Array.of(0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0)
@@ -18,19 +18,19 @@ const MATCH_16_BITS = 2
 const TAG_LITERALS_MAX = 60
 const MATCH_MAX_BYTES = 64
 
-export function decompressSnappy(input: Input, output: Output): void {
+export function decompressSnappy(input: CodecInput, output: CodecOutput): void {
   if (!isAtXerialHeader(input)) decompressBlock(input, output)
   while (input.remaining > 0) {
     if (isAtXerialHeader(input)) input.skip(XERIAL_HEADER_BYTES)
-    else decompressBlock(input.part(input.view.getUint32(input.skip(4))), output)
+    else decompressBlock(input.readSlice(input.view.getUint32(input.skip(4))), output)
   }
 }
 
-function isAtXerialHeader({ bytes, position }: Input): boolean {
+function isAtXerialHeader({ bytes, position }: CodecInput): boolean {
   return equalBytes(bytes.subarray(position, position + XERIAL_MAGIC.length), XERIAL_MAGIC)
 }
 
-function decompressBlock(block: Input, output: Output): void {
+function decompressBlock(block: CodecInput, output: CodecOutput): void {
   const declaredBytes = readLength(block)
   output.windowStart = output.length
   while (block.remaining > 0) {
@@ -38,28 +38,28 @@ function decompressBlock(block: Input, output: Output): void {
     const kind = tag & 3
     const count = (tag >> 2) + 1
     if (kind === LITERALS) {
-      output.literals(block, count <= TAG_LITERALS_MAX ? count : block.uint(count - TAG_LITERALS_MAX) + 1)
+      output.copyLiterals(block, count <= TAG_LITERALS_MAX ? count : block.uint(count - TAG_LITERALS_MAX) + 1)
     } else if (kind === MATCH_11_BITS) {
-      output.match(((tag >> 5) << 8) | block.byte(), ((tag >> 2) & 7) + MATCH_MIN_BYTES)
+      output.copyMatch(((tag >> 5) << 8) | block.byte(), ((tag >> 2) & 7) + MATCH_MIN_BYTES)
     } else {
-      output.match(kind === MATCH_16_BITS ? block.uint16() : block.uint(4), count)
+      output.copyMatch(kind === MATCH_16_BITS ? block.uint16() : block.uint(4), count)
     }
   }
   const foundBytes = output.length - output.windowStart
   if (foundBytes !== declaredBytes)
-    throw malformed(`a block states ${declaredBytes} bytes and holds ${foundBytes}`)
+    throw malformedDataError(`a block states ${declaredBytes} bytes and holds ${foundBytes}`)
 }
 
-function readLength(block: Input): number {
+function readLength(block: CodecInput): number {
   for (let shift = 0, length = 0; shift < 32; shift += 7) {
     const byte = block.byte()
     length += (byte & 0x7f) * 2 ** shift
     if (byte < 0x80) return length
   }
-  throw malformed('the length of a block is malformed')
+  throw malformedDataError('the length of a block is malformed')
 }
 
-export function compressSnappy(input: Input, output: Output, finder: MatchFinder): void {
+export function compressSnappy(input: CodecInput, output: CodecOutput, finder: MatchFinder): void {
   let length = input.remaining
   for (; length >= 0x80; length >>>= 7) output.byte(length | 0x80)
   output.byte(length)
@@ -74,14 +74,14 @@ export function compressSnappy(input: Input, output: Output, finder: MatchFinder
   }
 }
 
-function writeLiterals(block: Input, output: Output, count: number): void {
+function writeLiterals(block: CodecInput, output: CodecOutput, count: number): void {
   if (count === 0) return
   if (count <= TAG_LITERALS_MAX) output.byte((count - 1) << 2)
   else output.uint(((TAG_LITERALS_MAX + 1) << 2) | ((count - 1) << 8), 3)
-  output.literals(block, count)
+  output.copyLiterals(block, count)
 }
 
-function writeMatch(output: Output, { distance, matchBytes }: MatchFinder): void {
+function writeMatch(output: CodecOutput, { distance, matchBytes }: MatchFinder): void {
   if (matchBytes < MATCH_MIN_BYTES + 8 && distance < 2 ** 11) {
     output.byte(MATCH_11_BITS | ((matchBytes - MATCH_MIN_BYTES) << 2) | ((distance >> 8) << 5))
     output.byte(distance)

@@ -1,5 +1,5 @@
 // The two entropy codes of Zstandard (RFC 8878 section 4): finite state entropy (FSE) and Huffman.
-import { type Input, malformed } from './input.ts'
+import { type CodecInput, malformedDataError } from './codec-input.ts'
 
 /**
  * The input needs this many spare bytes on both sides: bits are read as whole words, and an overrun is detected only after a
@@ -16,14 +16,14 @@ const WEIGHTS_MAX = 255
  * An FSE or Huffman decoding table. Entries are `base << 16 | bits << 8 | symbol`; the next FSE state is `base` plus the next
  * `bits` input bits.
  */
-export interface CodeTable {
+export interface EntropyDecodingTable {
   /** The table has 2^log entries. */
-  readonly log: number
+  readonly sizeLog2: number
   readonly entries: Int32Array
 }
 
 export interface FseLimits {
-  readonly logMax: number
+  readonly sizeLog2Max: number
   readonly symbolMax: number
 }
 
@@ -36,47 +36,47 @@ function bitsAt(view: DataView, bit: number, count: number): number {
 }
 
 /** Reads the remaining input backwards as a bit stream. The highest set bit of the last byte marks its start. */
-export class BackwardBits {
+export class BackwardBitReader {
   readonly #view: DataView
   readonly #firstBit: number
-  #bit = 0
+  #bitPosition = 0
 
-  constructor({ bytes, view, position, end }: Input) {
-    if (position === end || bytes[end - 1] === 0) throw malformed('a bit stream has no end mark')
+  constructor({ bytes, view, position, end }: CodecInput) {
+    if (position === end || bytes[end - 1] === 0) throw malformedDataError('a bit stream has no end mark')
     this.#view = view
     this.#firstBit = 8 * position
-    this.#bit = 8 * (end - 1) + highestBit(bytes[end - 1]!)
+    this.#bitPosition = 8 * (end - 1) + highestBit(bytes[end - 1]!)
   }
 
   /** Negative after a read beyond the stream. */
   get remainingBits(): number {
-    return this.#bit - this.#firstBit
+    return this.#bitPosition - this.#firstBit
   }
 
   read(count: number): number {
-    this.#bit -= count
-    return bitsAt(this.#view, this.#bit, count)
+    this.#bitPosition -= count
+    return bitsAt(this.#view, this.#bitPosition, count)
   }
 
   /** Reads the next FSE state and returns its table entry. */
-  nextEntry(table: CodeTable, entry: number): number {
+  nextEntry(table: EntropyDecodingTable, entry: number): number {
     return table.entries[(entry >> 16) + this.read((entry >> 8) & 0xff)]!
   }
 
   /** Decodes the whole bit stream as Huffman codes, whose symbols must fill `target` exactly. */
-  readHuffman({ log, entries }: CodeTable, target: Uint8Array): void {
-    let bit = this.#bit
+  readHuffman({ sizeLog2: log, entries }: EntropyDecodingTable, target: Uint8Array): void {
+    let bit = this.#bitPosition
     for (let i = 0; i < target.length && bit >= this.#firstBit; i++) {
       const entry = entries[bitsAt(this.#view, bit - log, log)]!
       target[i] = entry
       bit -= entry >> 8
     }
-    if (bit !== this.#firstBit) throw malformed('the literals do not fit their bit stream')
+    if (bit !== this.#firstBit) throw malformedDataError('the literals do not fit their bit stream')
   }
 }
 
 /** @param counts the normalized count of each symbol, summing to 2^log; -1 means "less than 1" and takes one state. */
-export function buildFseTable(counts: readonly number[], log: number): CodeTable {
+export function buildFseTable(counts: readonly number[], log: number): EntropyDecodingTable {
   const size = 1 << log
   const entries = new Int32Array(size)
   let rareFrom = size
@@ -96,19 +96,22 @@ export function buildFseTable(counts: readonly number[], log: number): CodeTable
     const bits = log - highestBit(rank)
     entries[state] = (((rank << bits) - size) << 16) | (bits << 8) | symbol
   }
-  return { log, entries }
+  return { sizeLog2: log, entries }
 }
 
 /** Reads an FSE table description (RFC 8878 section 4.1.1). */
-export function readFseTable(input: Input, { logMax, symbolMax }: FseLimits): CodeTable {
+export function readFseTable(
+  input: CodecInput,
+  { sizeLog2Max: logMax, symbolMax }: FseLimits,
+): EntropyDecodingTable {
   let bit = 8 * input.position
   const read = (count: number): number => {
     bit += count
-    if (bit > 8 * input.end) throw malformed('a table ends too early')
+    if (bit > 8 * input.end) throw malformedDataError('a table ends too early')
     return bitsAt(input.view, bit - count, count)
   }
   const log = 5 + read(4)
-  if (log > logMax) throw malformed('a table has too many states')
+  if (log > logMax) throw malformedDataError('a table has too many states')
   const counts: number[] = []
   for (let left = 1 << log; left > 0; ) {
     // The next symbol count is encoded as a value from 0 to `left` + 1; the smallest values take one bit less.
@@ -122,21 +125,22 @@ export function readFseTable(input: Input, { logMax, symbolMax }: FseLimits): Co
       zeros = read(2)
       for (let i = 0; i < zeros; i++) counts.push(0)
     }
-    if (counts.length > symbolMax + 1) throw malformed('a table has too many symbols')
+    if (counts.length > symbolMax + 1) throw malformedDataError('a table has too many symbols')
   }
   input.position = (bit + 7) >> 3
   return buildFseTable(counts, log)
 }
 
 /** Reads a Huffman table (RFC 8878 section 4.2.1). Weight w takes 2^(w-1) entries; the last symbol takes the rest. */
-export function readHuffmanTable(input: Input): CodeTable {
+export function readHuffmanTable(input: CodecInput): EntropyDecodingTable {
   const header = input.byte()
-  const weights = header < 128 ? readCodedWeights(input.part(header)) : readPlainWeights(input, header - 127)
+  const weights =
+    header < 128 ? readCodedWeights(input.readSlice(header)) : readPlainWeights(input, header - 127)
   const taken = weights.reduce((sum, weight) => sum + ((1 << weight) >> 1), 0)
   const log = highestBit(taken) + 1
   const rest = (1 << log) - taken
   if (taken === 0 || log > HUFFMAN_BITS_MAX || (rest & (rest - 1)) !== 0)
-    throw malformed('the weights give no Huffman code')
+    throw malformedDataError('the weights give no Huffman code')
   weights.push(highestBit(rest) + 1)
   const entries = new Int32Array(1 << log)
   for (let weight = 1, at = 0; weight <= log; weight++) {
@@ -145,24 +149,24 @@ export function readHuffmanTable(input: Input): CodeTable {
       for (let i = 1 << (weight - 1); i > 0; i--) entries[at++] = ((log + 1 - weight) << 8) | symbol
     }
   }
-  return { log, entries }
+  return { sizeLog2: log, entries }
 }
 
-function readPlainWeights(input: Input, count: number): number[] {
+function readPlainWeights(input: CodecInput, count: number): number[] {
   const start = input.skip((count + 1) >> 1)
   return Array.from({ length: count }, (_, i) => (input.bytes[start + (i >> 1)]! >> (i & 1 ? 0 : 4)) & 15)
 }
 
 /** Decodes FSE-compressed Huffman weights: two states alternate until one reads past the end of the stream. */
-function readCodedWeights(input: Input): number[] {
-  const table = readFseTable(input, { logMax: 6, symbolMax: HUFFMAN_BITS_MAX })
-  const bits = new BackwardBits(input)
-  const states = [table.entries[bits.read(table.log)]!, table.entries[bits.read(table.log)]!]
+function readCodedWeights(input: CodecInput): number[] {
+  const table = readFseTable(input, { sizeLog2Max: 6, symbolMax: HUFFMAN_BITS_MAX })
+  const bits = new BackwardBitReader(input)
+  const states = [table.entries[bits.read(table.sizeLog2)]!, table.entries[bits.read(table.sizeLog2)]!]
   const weights: number[] = []
   for (let turn = 0; weights.length < WEIGHTS_MAX; turn ^= 1) {
     weights.push(states[turn]! & 0xff)
     if (bits.remainingBits < 0) return weights
     states[turn] = bits.nextEntry(table, states[turn]!)
   }
-  throw malformed('a Huffman code has too many weights')
+  throw malformedDataError('a Huffman code has too many weights')
 }

@@ -1,15 +1,15 @@
 // Decompresses Zstandard frames without a dictionary (RFC 8878 section 3.1). Matches are copied straight from the output buffer,
 // so the window and content sizes that a frame declares cause no allocation.
-import { forEachFrame, Input, malformed } from './input.ts'
-import type { Output } from './output.ts'
-import { BLOCK_MAX_BYTES, ZstdBlocks } from './zstd-block.ts'
+import { CodecInput, forEachFrame, malformedDataError } from './codec-input.ts'
+import type { CodecOutput } from './codec-output.ts'
+import { BLOCK_MAX_BYTES, ZstdBlockDecoder } from './zstd-block.ts'
 import { PADDING_BYTES } from './zstd-entropy.ts'
 
 const MAGIC = 0xfd2fb528
 
-const SINGLE_SEGMENT = 0x20
-const RESERVED = 0x08
-const CHECKSUM = 0x04
+const SINGLE_SEGMENT_FLAG = 0x20
+const RESERVED_FLAG = 0x08
+const CHECKSUM_FLAG = 0x04
 
 const RAW_BLOCK = 0
 const RLE_BLOCK = 1
@@ -19,27 +19,27 @@ const COMPRESSED_BLOCK = 2
  * Bounds CPU time: a tiny compressed block can require tables of 3,000 entries, so blocks after the first 16 must produce a
  * minimum of output on average. Kafka's clients write blocks of 16 KiB or more.
  */
-const UNCHECKED_BLOCKS = 16
+const BLOCKS_BEFORE_MIN_SIZE_CHECK = 16
 const BYTES_PER_BLOCK_MIN = 512
 
-export function decompressZstd(unpadded: Input, output: Output): void {
-  const padded = new Input(new Uint8Array(unpadded.bytes.length + 2 * PADDING_BYTES))
+export function decompressZstd(unpadded: CodecInput, output: CodecOutput): void {
+  const padded = new CodecInput(new Uint8Array(unpadded.bytes.length + 2 * PADDING_BYTES))
   padded.bytes.set(unpadded.bytes, PADDING_BYTES)
   padded.skip(PADDING_BYTES)
-  const input = padded.part(unpadded.bytes.length)
+  const input = padded.readSlice(unpadded.bytes.length)
   let blocksCount = 0
   const countBlock = (): void => {
-    if (++blocksCount > UNCHECKED_BLOCKS + output.length / BYTES_PER_BLOCK_MIN) {
-      throw malformed(`the compressed blocks hold less than ${BYTES_PER_BLOCK_MIN} bytes on average`)
+    if (++blocksCount > BLOCKS_BEFORE_MIN_SIZE_CHECK + output.length / BYTES_PER_BLOCK_MIN) {
+      throw malformedDataError(`the compressed blocks hold less than ${BYTES_PER_BLOCK_MIN} bytes on average`)
     }
   }
   forEachFrame(input, MAGIC, () => decompressFrame(input, output, countBlock))
 }
 
-function decompressFrame(input: Input, output: Output, countBlock: () => void): void {
+function decompressFrame(input: CodecInput, output: CodecOutput, countBlock: () => void): void {
   const flags = input.byte()
   const declaredBytes = readHeader(input, flags)
-  const blocks = new ZstdBlocks(output)
+  const blocks = new ZstdBlockDecoder(output)
   output.windowStart = output.length
   for (let isLast = false; !isLast; ) {
     const header = input.uint(3)
@@ -47,28 +47,28 @@ function decompressFrame(input: Input, output: Output, countBlock: () => void): 
     const size = header >> 3
     const start = output.length
     isLast = (header & 1) === 1
-    if (type === RAW_BLOCK) output.literals(input, size)
+    if (type === RAW_BLOCK) output.copyLiterals(input, size)
     else if (type === RLE_BLOCK) output.fill(input.byte(), size)
     else if (type === COMPRESSED_BLOCK) {
       countBlock()
-      blocks.decompress(input.part(size))
-    } else throw malformed('a block has a reserved type')
+      blocks.decompress(input.readSlice(size))
+    } else throw malformedDataError('a block has a reserved type')
     if (Math.max(size, output.length - start) > BLOCK_MAX_BYTES)
-      throw malformed('a block is larger than 128 KiB')
+      throw malformedDataError('a block is larger than 128 KiB')
   }
   // Skip the checksum: XXH64 is slow without 64-bit integers, and the batch CRC covers the frame.
-  if (flags & CHECKSUM) input.skip(4)
+  if (flags & CHECKSUM_FLAG) input.skip(4)
   const foundBytes = output.length - output.windowStart
   if (declaredBytes !== null && declaredBytes !== foundBytes)
-    throw malformed(`a frame states ${declaredBytes} bytes and holds ${foundBytes}`)
+    throw malformedDataError(`a frame states ${declaredBytes} bytes and holds ${foundBytes}`)
 }
 
 /** Reads the frame header and returns the decompressed size; null if the frame does not declare it. */
-function readHeader(input: Input, flags: number): number | null {
-  if (flags & RESERVED) throw malformed('a frame has a reserved bit set')
-  const hasWindowSize = (flags & SINGLE_SEGMENT) === 0
+function readHeader(input: CodecInput, flags: number): number | null {
+  if (flags & RESERVED_FLAG) throw malformedDataError('a frame has a reserved bit set')
+  const hasWindowSize = (flags & SINGLE_SEGMENT_FLAG) === 0
   if (hasWindowSize) input.skip(1)
-  if (input.uint((1 << (flags & 3)) >> 1) !== 0) throw malformed('a frame needs a dictionary')
+  if (input.uint((1 << (flags & 3)) >> 1) !== 0) throw malformedDataError('a frame needs a dictionary')
   const sizeBytes = 1 << (flags >> 6)
   if (sizeBytes === 1 && hasWindowSize) return null
   return input.uint(sizeBytes) + (sizeBytes === 2 ? 256 : 0)

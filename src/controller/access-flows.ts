@@ -51,16 +51,16 @@ export function addAccessHandlers(router: Pick<Router, 'handle'>, options: Acces
     return { body: { ...page, entries } }
   })
   router.handle(alterUser, ({ body }) =>
-    commitChange(options, body, (context) => decideAlterUser(context, body)),
+    commitAccessChange(options, body, (context) => decideAlterUser(context, body)),
   )
   router.handle(createAcls, ({ body }) =>
-    commitChange(options, body, (context) => decideCreateAcls(context, body.acls)),
+    commitAccessChange(options, body, (context) => decideCreateAcls(context, body.acls)),
   )
   router.handle(deleteAcls, ({ body }) =>
-    commitChange(options, body, (context) => decideDeleteAcls(context, body.filters)),
+    commitAccessChange(options, body, (context) => decideDeleteAcls(context, body.filters)),
   )
   router.handle(alterQuotas, ({ body }) =>
-    commitChange(options, body, (context) => decideAlterQuotas(context, body)),
+    commitAccessChange(options, body, (context) => decideAlterQuotas(context, body)),
   )
 }
 
@@ -72,16 +72,16 @@ function readImage({ controller }: AccessHandlerOptions, { timeoutMs }: WithTime
  * Commits a change and responds once the unfenced brokers have applied it. Clients treat failed authentication as fatal, so a new
  * user must not connect before the broker knows it. Waiting on the server also covers Kafka's tools.
  */
-async function commitChange<Response extends AccessChanged>(
+async function commitAccessChange<Response extends AccessChanged>(
   { controller: current, clock, authorizer }: AccessHandlerOptions,
   { timeoutMs }: WithTimeout,
   decide: (context: AccessContext) => Decision<Response>,
 ): Promise<{ readonly body: Response }> {
   const controller = current()
   const deadlineMs = clock.monotonicMs() + timeoutMs
-  const body = await controller.runOnce((context) => decide({ ...context, authorizer }), timeoutMs)
+  const body = await controller.runNonIdempotent((context) => decide({ ...context, authorizer }), timeoutMs)
   // The change is committed. Wait at most half the remaining time, so that a slow broker cannot cause a request timeout.
   const waitMs = Math.min(BROKERS_APPLY_WAIT_MS, Math.max(0, deadlineMs - clock.monotonicMs()) / 2)
-  await controller.sessions?.whenApplied(body.metadataOffset, waitMs)
+  await controller.sessions?.whenAppliedByAllBrokers(body.metadataOffset, waitMs)
   return { body }
 }

@@ -12,7 +12,7 @@ import { decideElectLeaders } from '../metadata/decisions/decide-elect-leader.ts
 import { decideOffsetsTopic } from '../metadata/decisions/decide-offsets-topic.ts'
 import { decideReassign } from '../metadata/decisions/decide-reassign.ts'
 import { decideReplicaRole } from '../metadata/decisions/decide-replica-role.ts'
-import type { AwaitedBrokers } from '../metadata/placement/awaited-brokers.ts'
+import type { BrokersExpectedToRegister } from '../metadata/placement/awaited-brokers.ts'
 import { reassignmentsOf } from '../metadata/reassignment.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../model/limits.ts'
 import type { Call } from '../net/router.ts'
@@ -32,7 +32,7 @@ import { withoutCredentials } from './credential-secrecy.ts'
 export interface AdminHandlersOptions {
   readonly controller: Controller
   readonly random: Random
-  readonly awaitedBrokers: (image: ClusterImage) => AwaitedBrokers
+  readonly brokersExpectedToRegister: (image: ClusterImage) => BrokersExpectedToRegister
   readonly log: Log
 }
 
@@ -46,8 +46,8 @@ export class AdminHandlers {
   }
 
   async createTopic({ body: request }: Call<typeof createTopic>): Reply<typeof createTopic> {
-    const { controller, random, awaitedBrokers: awaited } = this.#options
-    const body = await controller.runOnce(
+    const { controller, random, brokersExpectedToRegister: awaited } = this.#options
+    const body = await controller.runNonIdempotent(
       (context) => decideCreateTopic({ ...context, random, awaited: awaited(context.image) }, request),
       request.timeoutMs,
     )
@@ -57,7 +57,7 @@ export class AdminHandlers {
   async createOffsetsTopic({
     body: request,
   }: Call<typeof createOffsetsTopic>): Reply<typeof createOffsetsTopic> {
-    const { controller, random, awaitedBrokers: awaited } = this.#options
+    const { controller, random, brokersExpectedToRegister: awaited } = this.#options
     const body = await controller.run(
       (context) => decideOffsetsTopic({ ...context, random, awaited: awaited(context.image) }, request),
       request.timeoutMs,
@@ -66,8 +66,8 @@ export class AdminHandlers {
   }
 
   async createPartitions({ body: request }: Call<typeof createPartitions>): Reply<typeof createPartitions> {
-    const { controller, random, awaitedBrokers: awaited } = this.#options
-    const body = await controller.runOnce(
+    const { controller, random, brokersExpectedToRegister: awaited } = this.#options
+    const body = await controller.runNonIdempotent(
       (context) => decideCreatePartitions({ ...context, random, awaited: awaited(context.image) }, request),
       request.timeoutMs,
     )
@@ -75,8 +75,8 @@ export class AdminHandlers {
   }
 
   async changeTopic({ body: request }: Call<typeof changeTopic>): Reply<typeof changeTopic> {
-    const { controller, random, awaitedBrokers: awaited } = this.#options
-    const body = await controller.runOnce(
+    const { controller, random, brokersExpectedToRegister: awaited } = this.#options
+    const body = await controller.runNonIdempotent(
       (context) => decideChangeTopic({ ...context, random, awaited: awaited(context.image) }, request),
       request.timeoutMs,
     )
@@ -86,13 +86,16 @@ export class AdminHandlers {
   async deleteTopic({ body: request }: Call<typeof deleteTopic>): Reply<typeof deleteTopic> {
     const { controller } = this.#options
     return {
-      body: await controller.runOnce((context) => decideDeleteTopic(context, request), request.timeoutMs),
+      body: await controller.runNonIdempotent(
+        (context) => decideDeleteTopic(context, request),
+        request.timeoutMs,
+      ),
     }
   }
 
   async electLeaders({ body: request }: Call<typeof electLeaders>): Reply<typeof electLeaders> {
     const { controller, log } = this.#options
-    const { metadataOffset, partitions } = await controller.runOnce(
+    const { metadataOffset, partitions } = await controller.runNonIdempotent(
       (context) => decideElectLeaders(context, request),
       request.timeoutMs,
     )
@@ -105,7 +108,7 @@ export class AdminHandlers {
 
   async alterConfigs({ body: request }: Call<typeof alterConfigs>): Reply<typeof alterConfigs> {
     const { resource, name, changes, validateOnly, timeoutMs } = request
-    const body = await this.#options.controller.runOnce(
+    const body = await this.#options.controller.runNonIdempotent(
       (context) =>
         resource === 'broker'
           ? decideAlterBrokerConfigs(context, { name, changes, validateOnly })
@@ -120,14 +123,17 @@ export class AdminHandlers {
   }: Call<typeof changeReplicaRole>): Reply<typeof changeReplicaRole> {
     const { controller } = this.#options
     return {
-      body: await controller.runOnce((context) => decideReplicaRole(context, request), request.timeoutMs),
+      body: await controller.runNonIdempotent(
+        (context) => decideReplicaRole(context, request),
+        request.timeoutMs,
+      ),
     }
   }
 
   async alterPartitionReassignments({
     body: request,
   }: Call<typeof alterPartitionReassignments>): Reply<typeof alterPartitionReassignments> {
-    const { metadataOffset, partitions } = await this.#options.controller.runOnce(
+    const { metadataOffset, partitions } = await this.#options.controller.runNonIdempotent(
       (context) => decideReassign(context, request.partitions),
       request.timeoutMs,
     )
@@ -153,7 +159,10 @@ export class AdminHandlers {
     body: { timeoutMs, ...request },
   }: Call<typeof cordonBroker>): Reply<typeof cordonBroker> {
     const { controller, log } = this.#options
-    const body = await controller.runOnce((context) => decideCordonBroker(context, request), timeoutMs)
+    const body = await controller.runNonIdempotent(
+      (context) => decideCordonBroker(context, request),
+      timeoutMs,
+    )
     log.info(request.cordoned ? 'broker-cordoned' : 'broker-uncordoned', { brokerId: request.brokerId })
     return { body }
   }
@@ -162,11 +171,11 @@ export class AdminHandlers {
     body: { brokerId, timeoutMs },
   }: Call<typeof unregisterBroker>): Reply<typeof unregisterBroker> {
     const { controller, log } = this.#options
-    const body = await controller.runOnce(
+    const body = await controller.runNonIdempotent(
       (context) =>
         decideUnregisterBroker(context, {
           brokerId,
-          contactState: (id) => controller.sessions?.contactState(id) ?? 'unknown',
+          incarnationLiveness: (id) => controller.sessions?.incarnationLiveness(id) ?? 'unknown',
         }),
       timeoutMs,
     )
@@ -178,7 +187,7 @@ export class AdminHandlers {
   readMetadataLog({ body }: Call<typeof readMetadataLog>): { body: ResponseOf<typeof readMetadataLog> } {
     const { controller } = this.#options
     const { committedLog } = controller
-    if (controller.activeTerm === null) throw controller.notController()
+    if (controller.activeTerm === null) throw controller.notControllerError()
     const { startOffset, endOffset } = committedLog
     const fromOffset = Math.max(startOffset, Math.min(body.fromOffset, endOffset + 1))
     const entries = committedLog.read({ fromOffset, maxBytes: body.maxBytes }).map(withoutCredentials)

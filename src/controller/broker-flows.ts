@@ -23,7 +23,7 @@ import type {
 import { wireError } from '../protocol/error-schema.ts'
 import type { allocateProducerIds } from '../protocol/produce.ts'
 import type { Snapshot } from '../raft/types.ts'
-import type { Controller, Decide } from './controller.ts'
+import type { Controller, DecideCommand } from './controller.ts'
 
 export interface BrokerHandlersOptions {
   readonly nodeId: NodeId
@@ -55,7 +55,7 @@ export class BrokerHandlers {
       )
     }
     const { controller, log } = this.#options
-    controller.sessions?.recordContact(identity, connection)
+    controller.sessions?.recordBrokerRequest(identity, connection)
     const isRunning = (incarnation: IncarnationId): boolean =>
       controller.sessions?.isAlive(incarnation) ?? false
     const response = await controller.run((context) =>
@@ -75,10 +75,10 @@ export class BrokerHandlers {
     const { nodeId: brokerId } = identity
     const { sessions } = controller
     // Renew the session synchronously, so that liveness does not depend on commit latency.
-    sessions?.recordContact(identity, connection)
+    sessions?.recordBrokerRequest(identity, connection)
     sessions?.heartbeat({ brokerId, brokerEpoch: body.brokerEpoch }, body)
-    const appliedByOthers = sessions?.minOffsetOfOthers(brokerId) ?? 0
-    const decide: Decide<HeartbeatResponse> = (context) => {
+    const appliedByOthers = sessions?.minAppliedOffsetExcluding(brokerId) ?? 0
+    const decide: DecideCommand<HeartbeatResponse> = (context) => {
       const decision = decideHeartbeat(context, { ...body, brokerId, appliedByOthers })
       // A heartbeat may report a full disk or unreachable peers, which requires moving partition leaders. If this heartbeat
       // already produces metadata records, the next one moves them.
@@ -91,7 +91,7 @@ export class BrokerHandlers {
 
   async alterPartition({ body, connection }: Call<typeof alterPartition>): Reply<typeof alterPartition> {
     const { nodeId: brokerId } = peerIdentity(connection)
-    this.#checkSequence(brokerId, body)
+    this.#checkIsrRequestSequence(brokerId, body)
     const results = await this.#options.controller.run((context) =>
       decideAlterPartition(context, { ...body, brokerId }),
     )
@@ -110,8 +110,8 @@ export class BrokerHandlers {
     const { controller, nodeId } = this.#options
     const { committedLog, activeTerm } = controller
     const { fromOffset } = body
-    if (activeTerm === null) throw controller.notController()
-    controller.sessions?.recordContact(peerIdentity(connection), connection)
+    if (activeTerm === null) throw controller.notControllerError()
+    controller.sessions?.recordBrokerRequest(peerIdentity(connection), connection)
     this.#checkMetadataVersion(call)
     if (fromOffset < 1 || fromOffset > committedLog.endOffset + 1) {
       throw new VltavaError(
@@ -119,8 +119,8 @@ export class BrokerHandlers {
         `Metadata offset ${fromOffset} is outside of the log, which has 1 to ${committedLog.endOffset}.`,
       )
     }
-    await committedLog.waitFor(fromOffset, body.maxWaitMs)
-    if (controller.activeTerm !== activeTerm) throw controller.notController()
+    await committedLog.waitForEntries(fromOffset, body.maxWaitMs)
+    if (controller.activeTerm !== activeTerm) throw controller.notControllerError()
     this.#checkMetadataVersion(call)
     const isCompacted = fromOffset < committedLog.startOffset
     return {
@@ -139,8 +139,8 @@ export class BrokerHandlers {
   } {
     const { body, connection } = call
     const { controller } = this.#options
-    if (controller.activeTerm === null) throw controller.notController()
-    controller.sessions?.recordContact(peerIdentity(connection), connection)
+    if (controller.activeTerm === null) throw controller.notControllerError()
+    controller.sessions?.recordBrokerRequest(peerIdentity(connection), connection)
     this.#checkMetadataVersion(call)
     const { snapshot } = controller.committedLog
     const { metadataOffset, term, position, maxBytes } = body
@@ -162,7 +162,10 @@ export class BrokerHandlers {
    * Rejects a delayed AlterPartition request that arrives after its retry. If the retry was rejected, the leader has stopped
    * waiting for the proposed replica, so the old request could add a replica that lacks committed records to the ISR.
    */
-  #checkSequence(brokerId: NodeId, { brokerEpoch, sequence }: RequestOf<typeof alterPartition>): void {
+  #checkIsrRequestSequence(
+    brokerId: NodeId,
+    { brokerEpoch, sequence }: RequestOf<typeof alterPartition>,
+  ): void {
     if (this.#options.controller.image.brokers.get(brokerId)?.brokerEpoch !== brokerEpoch) return
     const newest = this.#lastIsrRequests.get(brokerId)
     if (newest?.brokerEpoch === brokerEpoch && sequence < newest.sequence) {

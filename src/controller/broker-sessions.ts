@@ -7,7 +7,7 @@ import type { Clock, Timer } from '../base/clock.ts'
 import { BrokerHealth, type HealthReport } from '../metadata/broker-health.ts'
 import { BrokerLiveness, type ExpiredBroker, type LivenessSettings } from '../metadata/broker-liveness.ts'
 import type { BrokerImage, ClusterImage } from '../metadata/cluster-image.ts'
-import type { ContactState } from '../metadata/decisions/decide-broker-removal.ts'
+import type { IncarnationLiveness } from '../metadata/decisions/decide-broker-removal.ts'
 import { LeaderHandover } from '../metadata/decisions/decide-hand-over.ts'
 import type { IncarnationId, MetadataOffset, NodeId } from '../model/ids.ts'
 import type { Connection, PeerIdentity } from '../net/connection.ts'
@@ -25,7 +25,7 @@ export interface BrokerSessionsOptions {
 }
 
 /** The time and connection (possibly closed since) of a broker incarnation's last request. */
-interface BrokerContact {
+interface BrokerConnectionActivity {
   connection: Connection
   lastRequestAtMs: number
   /** The broker process's open connections: several while it switches between a direct one and one relayed by another node. */
@@ -38,14 +38,14 @@ export class BrokerSessions {
   readonly leaderHandover = new LeaderHandover(this.health)
   readonly #options: BrokerSessionsOptions
   readonly #liveness: BrokerLiveness
-  readonly #appliedWaiters: ThresholdWaiters
+  readonly #appliedOffsetWaiters: ThresholdWaiters
   /** Keyed by incarnation id, because a request from a dead broker process may arrive after one from its replacement. */
-  readonly #contacts = new Map<IncarnationId, BrokerContact>()
+  readonly #activityByIncarnation = new Map<IncarnationId, BrokerConnectionActivity>()
   /** All registered brokers, fenced ones included. */
-  #registered: ClusterImage['brokers'] = new Map()
-  #unfenced = new Map<NodeId, BrokerImage>()
+  #registeredBrokers: ClusterImage['brokers'] = new Map()
+  #unfencedBrokers = new Map<NodeId, BrokerImage>()
   readonly #startedAtMs: number
-  #timer: Timer | null = null
+  #expiryCheckTimer: Timer | null = null
   #stopped = false
 
   /**
@@ -55,11 +55,11 @@ export class BrokerSessions {
   constructor(options: BrokerSessionsOptions, image: ClusterImage) {
     this.#options = options
     this.#liveness = new BrokerLiveness(options.settings)
-    this.#appliedWaiters = new ThresholdWaiters(options.clock)
+    this.#appliedOffsetWaiters = new ThresholdWaiters(options.clock)
     this.onImage(image)
     const nowMs = options.clock.monotonicMs()
     this.#startedAtMs = nowMs
-    for (const broker of this.#unfenced.values()) {
+    for (const broker of this.#unfencedBrokers.values()) {
       if (options.isDisconnected(broker)) this.#liveness.onDisconnect(broker.brokerId, nowMs)
     }
     this.#scheduleExpiryCheck()
@@ -67,8 +67,8 @@ export class BrokerSessions {
 
   stop(): void {
     this.#stopped = true
-    this.#appliedWaiters.close()
-    this.#timer?.cancel()
+    this.#appliedOffsetWaiters.close()
+    this.#expiryCheckTimer?.cancel()
   }
 
   /** Updates the broker sessions from new metadata. A new broker epoch starts with a full session timeout. */
@@ -77,53 +77,55 @@ export class BrokerSessions {
     for (const broker of image.brokers.values()) {
       if (broker.fenced) continue
       unfenced.set(broker.brokerId, broker)
-      if (this.#unfenced.get(broker.brokerId)?.brokerEpoch !== broker.brokerEpoch) this.#track(broker)
+      if (this.#unfencedBrokers.get(broker.brokerId)?.brokerEpoch !== broker.brokerEpoch)
+        this.#startTrackingBroker(broker)
     }
-    for (const brokerId of this.#unfenced.keys()) {
+    for (const brokerId of this.#unfencedBrokers.keys()) {
       if (unfenced.has(brokerId)) continue
       this.#liveness.forget(brokerId)
       this.health.forget(brokerId)
     }
-    this.#unfenced = unfenced
+    this.#unfencedBrokers = unfenced
     this.#forgetOldIncarnations(image)
-    this.#registered = image.brokers
-    this.#appliedWaiters.reached(this.minOffsetOfOthers(null))
+    this.#registeredBrokers = image.brokers
+    this.#appliedOffsetWaiters.advanceTo(this.minAppliedOffsetExcluding(null))
     this.#scheduleExpiryCheck()
   }
 
-  recordContact(peer: PeerIdentity, connection: Connection): void {
+  recordBrokerRequest(peer: PeerIdentity, connection: Connection): void {
     const { nodeId, incarnationId } = peer
     const lastRequestAtMs = this.#options.clock.monotonicMs()
-    const known = this.#contacts.get(incarnationId)
+    const known = this.#activityByIncarnation.get(incarnationId)
     const contact = known ?? { connection, lastRequestAtMs, openConnections: new Set<Connection>() }
     contact.lastRequestAtMs = lastRequestAtMs
     if (known?.connection === connection) return
     contact.connection = connection
-    this.#contacts.set(incarnationId, contact)
-    if (this.#unfenced.get(nodeId)?.incarnationId === incarnationId) this.#liveness.onReconnect(nodeId)
+    this.#activityByIncarnation.set(incarnationId, contact)
+    if (this.#unfencedBrokers.get(nodeId)?.incarnationId === incarnationId) this.#liveness.onReconnect(nodeId)
     if (contact.openConnections.has(connection)) return
     contact.openConnections.add(connection)
     connection.onClose(() => {
       contact.openConnections.delete(connection)
-      if (this.#stopped || this.#contacts.get(incarnationId)?.connection !== connection) return
-      if (this.#registered.get(nodeId)?.incarnationId !== incarnationId) this.#contacts.delete(incarnationId)
-      if (this.#unfenced.get(nodeId)?.incarnationId !== incarnationId) return
+      if (this.#stopped || this.#activityByIncarnation.get(incarnationId)?.connection !== connection) return
+      if (this.#registeredBrokers.get(nodeId)?.incarnationId !== incarnationId)
+        this.#activityByIncarnation.delete(incarnationId)
+      if (this.#unfencedBrokers.get(nodeId)?.incarnationId !== incarnationId) return
       this.#liveness.onDisconnect(nodeId, this.#options.clock.monotonicMs())
       this.#scheduleExpiryCheck()
-      for (const other of contact.openConnections) this.#probeBroker(peer, other)
+      for (const other of contact.openConnections) this.#checkAliveOnConnection(peer, other)
     })
   }
 
   /** Whether the incarnation, fenced or not, sent a request within the session timeout on a connection that is still open. */
   isAlive(incarnationId: IncarnationId): boolean {
-    const contact = this.#contacts.get(incarnationId)
+    const contact = this.#activityByIncarnation.get(incarnationId)
     if (contact === undefined || !contact.connection.isOpen) return false
     const { clock, settings } = this.#options
     return clock.monotonicMs() - contact.lastRequestAtMs < settings.sessionTimeoutMs
   }
 
   /** Like `isAlive`, but returns `unknown` instead of `silent` until this controller has been active for a session timeout. */
-  contactState(incarnationId: IncarnationId): ContactState {
+  incarnationLiveness(incarnationId: IncarnationId): IncarnationLiveness {
     if (this.isAlive(incarnationId)) return 'heard'
     const { clock, settings } = this.#options
     return clock.monotonicMs() - this.#startedAtMs < settings.sessionTimeoutMs ? 'unknown' : 'silent'
@@ -134,22 +136,22 @@ export class BrokerSessions {
     broker: { readonly brokerId: NodeId; readonly brokerEpoch: number },
     report: HealthReport & { readonly metadataOffset: MetadataOffset },
   ): void {
-    if (this.#unfenced.get(broker.brokerId)?.brokerEpoch !== broker.brokerEpoch) return
+    if (this.#unfencedBrokers.get(broker.brokerId)?.brokerEpoch !== broker.brokerEpoch) return
     this.#liveness.heartbeat(broker, this.#options.clock.monotonicMs())
     this.#liveness.recordAppliedOffset(broker.brokerId, report.metadataOffset)
     this.health.report(broker.brokerId, report)
-    this.#appliedWaiters.reached(this.minOffsetOfOthers(null))
+    this.#appliedOffsetWaiters.advanceTo(this.minAppliedOffsetExcluding(null))
   }
 
   /** Resolves when all unfenced brokers have applied the offset, on timeout, or when this controller steps down. */
-  whenApplied(metadataOffset: MetadataOffset, timeoutMs: number): Promise<void> {
-    return this.#appliedWaiters.when(metadataOffset, timeoutMs)
+  whenAppliedByAllBrokers(metadataOffset: MetadataOffset, timeoutMs: number): Promise<void> {
+    return this.#appliedOffsetWaiters.waitUntilReached(metadataOffset, timeoutMs)
   }
 
   /** The lowest metadata offset applied by the other unfenced brokers; Infinity if there are none. */
-  minOffsetOfOthers(brokerId: NodeId | null): MetadataOffset {
+  minAppliedOffsetExcluding(brokerId: NodeId | null): MetadataOffset {
     let lowest = Number.POSITIVE_INFINITY
-    for (const other of this.#unfenced.keys()) {
+    for (const other of this.#unfencedBrokers.keys()) {
       if (other !== brokerId) lowest = Math.min(lowest, this.#liveness.appliedOffset(other))
     }
     return lowest
@@ -160,44 +162,47 @@ export class BrokerSessions {
    * deliver old requests and then close while the broker still uses one relayed by a third node.
    * An open socket may belong to a dead broker, so only a response cancels the disconnect grace period.
    */
-  #probeBroker(peer: PeerIdentity, connection: Connection): void {
+  #checkAliveOnConnection(peer: PeerIdentity, connection: Connection): void {
     const timeoutMs = this.#options.settings.sessionTimeoutMs
     connection.request(describeReplicas, { partitions: [] }, { timeoutMs }).then(
       () => {
-        if (!this.#stopped && connection.isOpen) this.recordContact(peer, connection)
+        if (!this.#stopped && connection.isOpen) this.recordBrokerRequest(peer, connection)
       },
       () => {},
     )
   }
 
-  #track(broker: BrokerImage): void {
+  #startTrackingBroker(broker: BrokerImage): void {
     const nowMs = this.#options.clock.monotonicMs()
     this.#liveness.track(broker, nowMs)
     this.health.forget(broker.brokerId)
     // The connection may have closed before the broker was tracked.
-    const isClosed = this.#contacts.get(broker.incarnationId)?.connection.isOpen === false
+    const isClosed = this.#activityByIncarnation.get(broker.incarnationId)?.connection.isOpen === false
     if (isClosed) this.#liveness.onDisconnect(broker.brokerId, nowMs)
   }
 
   /** Forgets broker processes that a restart replaced. One whose connection is still open is forgotten when it closes. */
   #forgetOldIncarnations(image: ClusterImage): void {
-    for (const { brokerId, incarnationId } of this.#registered.values()) {
+    for (const { brokerId, incarnationId } of this.#registeredBrokers.values()) {
       if (image.brokers.get(brokerId)?.incarnationId === incarnationId) continue
-      if (this.#contacts.get(incarnationId)?.connection.isOpen === false) this.#contacts.delete(incarnationId)
+      if (this.#activityByIncarnation.get(incarnationId)?.connection.isOpen === false)
+        this.#activityByIncarnation.delete(incarnationId)
     }
   }
 
   #scheduleExpiryCheck(): void {
-    this.#timer?.cancel()
-    this.#timer = null
+    this.#expiryCheckTimer?.cancel()
+    this.#expiryCheckTimer = null
     const dueAtMs = this.#liveness.nextDueAtMs()
     if (dueAtMs === null || this.#stopped) return
     const { clock } = this.#options
-    this.#timer = setTimerAfterIo(clock, dueAtMs - clock.monotonicMs(), () => this.#fenceExpired())
+    this.#expiryCheckTimer = setTimerAfterIo(clock, dueAtMs - clock.monotonicMs(), () =>
+      this.#fenceExpiredBrokers(),
+    )
   }
 
-  #fenceExpired(): void {
-    this.#timer = null
+  #fenceExpiredBrokers(): void {
+    this.#expiryCheckTimer = null
     for (const due of this.#liveness.expired(this.#options.clock.monotonicMs())) {
       // Stop tracking the broker, so that it is not fenced twice concurrently.
       this.#liveness.forget(due.brokerId)
@@ -209,15 +214,15 @@ export class BrokerSessions {
 
   /** Starts a new session for a broker that was fenced and unfenced in one commit, which `onImage` cannot detect. */
   #restartSession({ brokerId }: ExpiredBroker): void {
-    const broker = this.#unfenced.get(brokerId)
+    const broker = this.#unfencedBrokers.get(brokerId)
     if (this.#stopped || broker === undefined || this.#liveness.isTracked(brokerId)) return
-    this.#track(broker)
+    this.#startTrackingBroker(broker)
     this.#scheduleExpiryCheck()
   }
 
   /** Retries a failed attempt to fence a broker after the disconnect grace period, but no sooner than FENCE_RETRY_MIN_MS. */
   #retryFencing({ brokerId, brokerEpoch }: ExpiredBroker): void {
-    const broker = this.#unfenced.get(brokerId)
+    const broker = this.#unfencedBrokers.get(brokerId)
     if (this.#stopped || broker?.brokerEpoch !== brokerEpoch) return
     const nowMs = this.#options.clock.monotonicMs()
     this.#liveness.track(broker, nowMs)

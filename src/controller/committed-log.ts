@@ -1,7 +1,7 @@
 // The committed metadata log in memory, and the long-polling fetches that wait on it. A few entries from before the latest
 // snapshot are retained; a broker that needs older ones fetches the snapshot.
 import { assert } from '../base/assert.ts'
-import { Sleeper } from '../base/async/sleeper.ts'
+import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import type { Clock } from '../base/clock.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset } from '../model/ids.ts'
@@ -27,10 +27,10 @@ export class CommittedLog {
   #entries: (Uint8Array | null)[] = []
   #startOffset: MetadataOffset = 1
   #snapshot: Snapshot | null = null
-  readonly #waitingFetches: Sleeper
+  readonly #waitingFetches: InterruptibleSleep
 
   constructor(clock: Clock) {
-    this.#waitingFetches = new Sleeper(clock)
+    this.#waitingFetches = new InterruptibleSleep(clock)
   }
 
   /** The last committed offset; 0 before the first. */
@@ -98,10 +98,10 @@ export class CommittedLog {
   }
 
   /**
-   * Resolves when the log reaches the offset, on timeout, or on `wakeAll`.
+   * Resolves when the log reaches the offset, on timeout, or on `wakeWaitingFetches`.
    * @throws VltavaError SERVER_BUSY if too many fetches are waiting
    */
-  waitFor(fromOffset: MetadataOffset, maxWaitMs: number): Promise<void> {
+  waitForEntries(fromOffset: MetadataOffset, maxWaitMs: number): Promise<void> {
     if (this.endOffset >= fromOffset || maxWaitMs === 0) return Promise.resolve()
     if (this.#waitingFetches.size >= WAITING_FETCHES_MAX) {
       throw new VltavaError(
@@ -113,7 +113,7 @@ export class CommittedLog {
   }
 
   /** Wakes all long-polling fetches, after a commit or a loss of leadership. */
-  wakeAll(): void {
+  wakeWaitingFetches(): void {
     this.#waitingFetches.wake()
   }
 }

@@ -3,7 +3,7 @@ import type { Cpu } from '../base/cpu.ts'
 import type { Log } from '../base/log.ts'
 import type { Process } from '../base/process.ts'
 import type { Random } from '../base/random.ts'
-import type { SettingsOf } from '../metadata/settings/node-settings.ts'
+import type { ComponentSettings } from '../metadata/settings/node-settings.ts'
 import type { NodeId } from '../model/ids.ts'
 import type { Connection } from '../net/connection.ts'
 import type { FileSystem } from '../storage/files/file-system.ts'
@@ -19,7 +19,7 @@ export interface ControllerEnvironment {
 }
 
 /** The controller's settings from src/metadata/settings/node-settings.ts. Each field is a getter for the current value. */
-export type ControllerSettings = SettingsOf<'controller'>
+export type ControllerSettings = ComponentSettings<'controller'>
 
 export type ControllerDirectory = Pick<
   LogDirectory,

@@ -6,7 +6,7 @@ import { type ClusterImage, EMPTY_IMAGE } from '../metadata/cluster-image.ts'
 import type { AuthorizerConfig } from '../metadata/security/access-decision.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { ClusterId, IncarnationId, NodeId } from '../model/ids.ts'
-import { METADATA_LOG_FACTOR, type MemoryUse } from '../model/memory-budgets.ts'
+import { METADATA_LOG_MEMORY_FACTOR, type MemoryUse } from '../model/memory-budgets.ts'
 import type { Router } from '../net/router.ts'
 import { alterPartition } from '../protocol/alter-partition.ts'
 import type { ResponseOf } from '../protocol/api.ts'
@@ -36,7 +36,7 @@ import type {
   ControllerEnvironment,
   ControllerSettings,
 } from './controller-environment.ts'
-import { restrictWhenUsersExist } from './credential-secrecy.ts'
+import { restrictDirectoryIfUsersExist } from './credential-secrecy.ts'
 import { ClusterFormation } from './formation.ts'
 import type { Formation, QuorumMembership } from './formation-file.ts'
 import { HardStateFile } from './hard-state-file.ts'
@@ -61,11 +61,11 @@ export class ControllerNode {
   readonly #options: ControllerNodeOptions
   readonly #formation: ClusterFormation
   readonly #hardState: HardStateFile
-  readonly #formed = deferred<ClusterId>()
+  readonly #clusterFormed = deferred<ClusterId>()
   readonly #imageListeners = new Set<(image: ClusterImage) => void>()
   #voter: Voter | null = null
   #formationTask: Promise<void> = Promise.resolve()
-  #isLoaded = false
+  #isDirectoryLoaded = false
   #stopped = false
 
   constructor(options: ControllerNodeOptions) {
@@ -82,13 +82,13 @@ export class ControllerNode {
       directory,
       metadataPath,
       connectPeer: options.connectPeer,
-      createHardState: () => this.#hardState.prepare(),
+      createHardState: () => this.#hardState.createIfAbsent(),
     })
   }
 
   /** Resolves with the cluster id once the cluster has been bootstrapped or discovered. */
   get formed(): Promise<ClusterId> {
-    return this.#formed.promise
+    return this.#clusterFormed.promise
   }
 
   get controllerId(): NodeId | null {
@@ -113,7 +113,10 @@ export class ControllerNode {
 
   get logMemory(): MemoryUse {
     const usedBytes = this.#voter?.controller.committedLog.memoryBytes ?? 0
-    return { usedBytes, limitBytes: METADATA_LOG_FACTOR * this.#options.settings.bytesBetweenSnapshots }
+    return {
+      usedBytes,
+      limitBytes: METADATA_LOG_MEMORY_FACTOR * this.#options.settings.bytesBetweenSnapshots,
+    }
   }
 
   get image(): ClusterImage {
@@ -134,7 +137,7 @@ export class ControllerNode {
     const { fileSystem, directory, process } = this.#options
     await makeDurableDirectory(fileSystem, metadataPathOf(directory))
     const membership = await this.#formation.load()
-    this.#isLoaded = true
+    this.#isDirectoryLoaded = true
     if (membership !== null) {
       await this.#joinQuorum(membership)
       return
@@ -184,7 +187,7 @@ export class ControllerNode {
     router.handle(describeQuorum, (call) => this.#requireVoter().quorum.describe(call))
     router.handle(addVoter, (call) => this.#requireVoter().quorum.addVoter(call))
     router.handle(removeVoter, (call) => this.#requireVoter().quorum.removeVoter(call))
-    router.handle(transferController, (call) => this.#requireVoter().quorum.transfer(call))
+    router.handle(transferController, (call) => this.#requireVoter().quorum.transferLeadership(call))
     router.handle(raftMessage, (call) => this.#voter?.quorum.raftMessage(call) ?? null)
     router.handle(findController, () => ({
       body: {
@@ -193,7 +196,7 @@ export class ControllerNode {
         wallMs: Math.max(0, this.#options.clock.wallMs()),
       },
     }))
-    router.handle(quorumProbe, () => ({ body: this.#handleBootstrapProbe() }))
+    router.handle(quorumProbe, () => ({ body: this.#handleDiscoveryRequest() }))
   }
 
   /** @throws VltavaError NOT_CONTROLLER if this node is not a running member of the quorum */
@@ -207,10 +210,11 @@ export class ControllerNode {
     throw new VltavaError('NOT_CONTROLLER', `Node ${this.#options.nodeId} ${why}.`)
   }
 
-  #handleBootstrapProbe(): ResponseOf<typeof quorumProbe> {
+  #handleDiscoveryRequest(): ResponseOf<typeof quorumProbe> {
     // Until the data directory is loaded, this node would wrongly report that it belongs to no cluster.
-    if (!this.#isLoaded) throw new VltavaError('SERVER_BUSY', `Node ${this.#options.nodeId} is starting.`)
-    return this.#formation.probeResponse()
+    if (!this.#isDirectoryLoaded)
+      throw new VltavaError('SERVER_BUSY', `Node ${this.#options.nodeId} is starting.`)
+    return this.#formation.discoveryResponse()
   }
 
   async #formOrDiscoverCluster(): Promise<void> {
@@ -229,18 +233,18 @@ export class ControllerNode {
         snapshots: snapshotFiles,
         segmentBytes: segmentBytesFor(settings.bytesBetweenSnapshots),
       })
-      const stored = await store.open()
+      const storedLog = await store.open()
       if (this.#stopped) return
-      this.#voter = this.#newVoter({ formation, store, stored, snapshotFiles })
+      this.#voter = this.#newVoter({ formation, store, storedLog, snapshotFiles })
       this.#voter.start()
     }
-    this.#formed.resolve(formation.clusterId)
+    this.#clusterFormed.resolve(formation.clusterId)
   }
 
   #newVoter(parts: {
     readonly formation: Formation
     readonly store: RaftLogStore
-    readonly stored: StoredLog
+    readonly storedLog: StoredLog
     readonly snapshotFiles: SnapshotFiles
   }): Voter {
     const { nodeId, incarnationId, settings, connectPeer, url, directory, voters } = this.#options
@@ -255,7 +259,7 @@ export class ControllerNode {
       connectPeer,
       ...parts,
     })
-    voter.controller.onImage(restrictWhenUsersExist(this.#options, metadataPathOf(directory)))
+    voter.controller.onImage(restrictDirectoryIfUsersExist(this.#options, metadataPathOf(directory)))
     voter.controller.onImage((image) => {
       directory.raiseMetadataVersion(image.metadataVersion)
       for (const listener of [...this.#imageListeners]) listener(image)

@@ -9,7 +9,11 @@ import { decideFormCluster, type Formation } from '../metadata/decisions/decide-
 import type { Decision, DecisionContext } from '../metadata/decisions/decision.ts'
 import { applyBatch } from '../metadata/image-apply.ts'
 import { metadataBatchSchema } from '../metadata/metadata-records.ts'
-import { downgradeRecords, nodesBelow, type QuorumMember } from '../metadata/readable-records.ts'
+import {
+  downgradeRecords,
+  nodesBelowMetadataVersion,
+  type QuorumMember,
+} from '../metadata/readable-records.ts'
 import { SpeculativeImage } from '../metadata/speculative-image.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { IncarnationId, MetadataOffset, NodeId } from '../model/ids.ts'
@@ -26,7 +30,7 @@ import { LeaderBalancer } from './leader-balancer.ts'
 import { decodeSnapshot, voterKeysOf } from './metadata-snapshot.ts'
 import { PendingCommands } from './pending-commands.ts'
 import type { RaftDriver, StateMachine } from './raft-driver.ts'
-import { proposalError } from './raft-errors.ts'
+import { proposalRejectedError } from './raft-errors.ts'
 import type { RaftPeers } from './raft-peers.ts'
 import type { LoadedSnapshot, SnapshotFiles } from './snapshot-files.ts'
 import { SnapshotGenerator } from './snapshot-generator.ts'
@@ -44,7 +48,7 @@ export interface ControllerOptions {
 }
 
 /** The state that exists only while this node leads the quorum. */
-interface ActiveTerm {
+interface ActiveControllerState {
   readonly term: number
   readonly speculativeImage: SpeculativeImage
   readonly pendingCommands: PendingCommands
@@ -52,7 +56,7 @@ interface ActiveTerm {
   readonly balancer: LeaderBalancer
 }
 
-export type Decide<Response> = (context: DecisionContext) => Decision<Response>
+export type DecideCommand<Response> = (context: DecisionContext) => Decision<Response>
 
 export class Controller implements StateMachine {
   readonly committedLog: CommittedLog
@@ -61,7 +65,7 @@ export class Controller implements StateMachine {
   readonly #snapshotGenerator: SnapshotGenerator
   readonly #imageListeners = new Set<(image: ClusterImage) => void>()
   #image: ClusterImage = EMPTY_IMAGE
-  #activeTermState: ActiveTerm | null = null
+  #activeTermState: ActiveControllerState | null = null
 
   /** @param driver a getter, because the driver and the controller depend on each other */
   constructor(options: ControllerOptions, driver: () => RaftDriver) {
@@ -94,8 +98,8 @@ export class Controller implements StateMachine {
   }
 
   /** The nodes that cannot read metadata of this version. */
-  nodesBelow(version: number): readonly NodeId[] {
-    return nodesBelow(this.#latestImage, version, this.#otherMembers())
+  nodesBelowMetadataVersion(version: number): readonly NodeId[] {
+    return nodesBelowMetadataVersion(this.#latestImage, version, this.#otherQuorumMembers())
   }
 
   /** A node's URL from its voter entry, falling back to its broker registration. */
@@ -162,9 +166,9 @@ export class Controller implements StateMachine {
    * records were proposed); REQUEST_TIMED_OUT; SERVER_BUSY if too much is uncommitted; INVALID_REQUEST if the records exceed one
    * batch; UNSUPPORTED_VERSION if a node could not read them
    */
-  async run<Response>(decide: Decide<Response>, timeoutMs = COMMAND_TIMEOUT_MS): Promise<Response> {
+  async run<Response>(decide: DecideCommand<Response>, timeoutMs = COMMAND_TIMEOUT_MS): Promise<Response> {
     const active = this.#activeTermState
-    if (active === null) throw this.notController()
+    if (active === null) throw this.notControllerError()
     const { speculativeImage: speculative, pendingCommands: pending } = active
     let outcome: Decision<Response> | VltavaError
     try {
@@ -190,7 +194,7 @@ export class Controller implements StateMachine {
    * Like `run`, for non-idempotent commands. Clients retry NOT_CONTROLLER, so losing leadership after the records were proposed
    * is reported as REQUEST_TIMED_OUT (outcome unknown) instead.
    */
-  async runOnce<Response>(decide: Decide<Response>, timeoutMs: number): Promise<Response> {
+  async runNonIdempotent<Response>(decide: DecideCommand<Response>, timeoutMs: number): Promise<Response> {
     try {
       return await this.run(decide, timeoutMs)
     } catch (thrown) {
@@ -200,7 +204,7 @@ export class Controller implements StateMachine {
     }
   }
 
-  notController(): VltavaError {
+  notControllerError(): VltavaError {
     const { nodeId } = this.#options
     const { leader } = this.#driver()
     const where =
@@ -224,7 +228,7 @@ export class Controller implements StateMachine {
     return this.#activeTermState?.speculativeImage.image ?? this.#image
   }
 
-  #otherMembers(): readonly QuorumMember[] {
+  #otherQuorumMembers(): readonly QuorumMember[] {
     const { nodeId: own, peers } = this.#options
     const { voterSet, followers } = this.#driver()
     const ids = new Set([...voterSet.ids, ...followers.map(({ id }) => id)])
@@ -234,7 +238,7 @@ export class Controller implements StateMachine {
 
   #publishImage(): void {
     this.#checkClusterId()
-    this.committedLog.wakeAll()
+    this.committedLog.wakeWaitingFetches()
     for (const listener of [...this.#imageListeners]) listener(this.#image)
     this.#activeTermState?.balancer.onImage(this.#image)
   }
@@ -255,13 +259,13 @@ export class Controller implements StateMachine {
       nextOffset,
       observerId: this.#options.nodeId,
       wallMs: this.#options.environment.clock.wallMs(),
-      nodesBelow: (version) => this.nodesBelow(version),
+      nodesBelow: (version) => this.nodesBelowMetadataVersion(version),
       replicasMax: this.sessions?.health.replicasMax,
     }
   }
 
   #propose(
-    { speculativeImage: speculative, term }: ActiveTerm,
+    { speculativeImage: speculative, term }: ActiveControllerState,
     { records, voterChange }: Decision<unknown>,
   ): void {
     const { entryMaxBytes } = this.#options
@@ -273,10 +277,10 @@ export class Controller implements StateMachine {
           'Ask for less at once, for example for fewer partitions.',
       )
     }
-    const preview = speculative.preview(records)
+    const preview = speculative.imageAfterRecords(records)
     const result = this.#driver().propose(data, voterChange)
-    if (result.kind === 'not-leader') throw this.notController()
-    if (result.kind !== 'accepted') throw proposalError(result)
+    if (result.kind === 'not-leader') throw this.notControllerError()
+    if (result.kind !== 'accepted') throw proposalRejectedError(result)
     assertExpectedIndex({ offset: speculative.nextOffset, term }, result)
     speculative.accept(preview)
   }
@@ -296,7 +300,7 @@ export class Controller implements StateMachine {
         // This node has no connection to itself, so its own broker is down if the registered incarnation is not this process.
         isDisconnected: ({ brokerId, incarnationId }) =>
           brokerId === nodeId ? incarnationId !== own : peers.isDown(brokerId, incarnationId),
-        fence: (due) => this.#fence(due).catch(this.#fail),
+        fence: (due) => this.#fenceBroker(due).catch(this.#fail),
       },
       this.#image,
     )
@@ -309,15 +313,17 @@ export class Controller implements StateMachine {
     }
     environment.log.info('controller-active', { term, metadataOffset: lastIndex })
     if (this.#image.clusterId === null) {
-      this.#runInternal('form-cluster', (context) => decideFormCluster(context, formation)).catch(this.#fail)
+      this.#runInternalCommand('form-cluster', (context) => decideFormCluster(context, formation)).catch(
+        this.#fail,
+      )
     }
   }
 
   #newBalancer({ health }: BrokerSessions): LeaderBalancer {
     const { environment, settings } = this.#options
-    const decide: Decide<null> = (context) => decidePreferredLeaders(context, health)
+    const decide: DecideCommand<null> = (context) => decidePreferredLeaders(context, health)
     const balance = (): void => {
-      this.#runInternal('balance-leaders', decide).catch(this.#fail)
+      this.#runInternalCommand('balance-leaders', decide).catch(this.#fail)
     }
     return new LeaderBalancer({ clock: environment.clock, settings, balance }, this.#image)
   }
@@ -329,17 +335,17 @@ export class Controller implements StateMachine {
     balancer.stop()
     this.#options.environment.log.info('controller-standby', { term, leader: this.#driver().leader })
     pending.failAll()
-    this.committedLog.wakeAll()
+    this.committedLog.wakeWaitingFetches()
   }
 
-  async #fence(due: ExpiredBroker): Promise<boolean> {
+  async #fenceBroker(due: ExpiredBroker): Promise<boolean> {
     const { brokerId, brokerEpoch, evidence, detail } = due
     this.#options.environment.log.warn('broker-fenced', { brokerId, brokerEpoch, evidence, detail })
-    return await this.#runInternal('fence-broker', (context) => decideFenceBroker(context, due))
+    return await this.#runInternalCommand('fence-broker', (context) => decideFenceBroker(context, due))
   }
 
   /** Runs a command that the controller itself initiated. @returns whether it was committed */
-  async #runInternal(what: string, decide: Decide<unknown>): Promise<boolean> {
+  async #runInternalCommand(what: string, decide: DecideCommand<unknown>): Promise<boolean> {
     try {
       await this.run(decide)
       return true

@@ -30,7 +30,7 @@ function redact(record: MetadataRecord): MetadataRecord {
  * Returns an image listener that makes the directory owner-only once the cluster has users. Until then the permissions stay,
  * since backups may run under another account. Some mounts do not support chmod, so a failure is only logged.
  */
-export function restrictWhenUsersExist(
+export function restrictDirectoryIfUsersExist(
   { fileSystem, log }: Pick<ControllerEnvironment, 'fileSystem' | 'log'>,
   path: string,
 ): (image: Pick<ClusterImage, 'users'>) => void {

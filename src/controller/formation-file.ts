@@ -1,13 +1,13 @@
 // The metadata/formation file: the cluster id, the initial voters, and whether this node may vote.
 import { VltavaError } from '../model/errors.ts'
 import type { NodeId } from '../model/ids.ts'
-import { formationSchema } from '../protocol/quorum.ts'
+import { clusterBootstrapSchema } from '../protocol/quorum.ts'
 import { type Infer, SchemaError } from '../schema/schema.ts'
 import { AtomicFile, isObject } from '../storage/files/atomic-file.ts'
 import { joinPath } from '../storage/files/file-system.ts'
 import type { ControllerEnvironment } from './controller-environment.ts'
 
-export type Formation = Infer<typeof formationSchema>
+export type Formation = Infer<typeof clusterBootstrapSchema>
 
 export interface QuorumMembership {
   readonly formation: Formation
@@ -41,9 +41,13 @@ export class FormationFile {
       case 'ok':
         return this.#parse(content.data)
       case 'newer':
-        throw this.#error(`has version ${content.version}, which a later release wrote; start that release`)
+        throw this.#storageError(
+          `has version ${content.version}, which a later release wrote; start that release`,
+        )
       case 'damaged':
-        throw this.#error(`is damaged (${content.reason}); restore it, or start with an empty data directory`)
+        throw this.#storageError(
+          `is damaged (${content.reason}); restore it, or start with an empty data directory`,
+        )
     }
   }
 
@@ -59,18 +63,18 @@ export class FormationFile {
     >
     const { clusterId, voters, isVoter, takesPart } = fields
     if (typeof isVoter !== 'boolean' || typeof takesPart !== 'boolean' || !Array.isArray(voters))
-      throw this.#error('does not hold a formation')
+      throw this.#storageError('does not hold a formation')
     const wireVoters = voters.map((voter: unknown) => (isObject(voter) ? Object.values(voter) : null))
     try {
-      const formation = formationSchema.decode([clusterId, wireVoters], 'formation')
+      const formation = clusterBootstrapSchema.decode([clusterId, wireVoters], 'formation')
       return { formation, isVoter, takesPart }
     } catch (error) {
       if (!(error instanceof SchemaError)) throw error
-      throw this.#error(`does not hold a formation (${error.message})`)
+      throw this.#storageError(`does not hold a formation (${error.message})`)
     }
   }
 
-  #error(problem: string): VltavaError {
+  #storageError(problem: string): VltavaError {
     return new VltavaError('STORAGE_ERROR', `${this.#file.path} ${problem}.`, {
       definite: true,
       retriable: false,

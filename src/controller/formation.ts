@@ -2,7 +2,7 @@
 // respond, are empty, and have the same voter list. The lowest node id then generates the cluster id, and the others copy it from
 // its probe responses. The voter set is durable before any other node learns it (RAFT-23). An empty node that finds an existing
 // cluster joins as a learner until an operator adds it as a voter.
-import { Sleeper } from '../base/async/sleeper.ts'
+import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { toBase64Url } from '../base/bytes.ts'
 import { sameMembers } from '../metadata/partition-change.ts'
 import { toVltavaError, VltavaError } from '../model/errors.ts'
@@ -13,15 +13,15 @@ import { quorumProbe } from '../protocol/quorum.ts'
 import type { ConnectPeer, ControllerDirectory, ControllerEnvironment } from './controller-environment.ts'
 import { type Formation, FormationFile, type QuorumMembership } from './formation-file.ts'
 
-const PROBE_TIMEOUT_MS = 1_000
+const VOTER_DISCOVERY_TIMEOUT_MS = 1_000
 /** Maximum backoff between polls of the other voters, and thus the bootstrap delay after the last node has started. */
 const BACKOFF_MAX_MS = 500
 const WARNING_INTERVAL_MS = 10_000
 const CLUSTER_ID_BYTES = 16
 
-type ProbeResponse = ResponseOf<typeof quorumProbe>
+type DiscoveryResponse = ResponseOf<typeof quorumProbe>
 
-interface PeerResponse extends ProbeResponse {
+interface PeerDiscoveryResponse extends DiscoveryResponse {
   readonly nodeId: NodeId
 }
 
@@ -40,14 +40,14 @@ export interface FormationOptions {
 export class ClusterFormation {
   readonly #options: FormationOptions
   readonly #file: FormationFile
-  readonly #sleeper: Sleeper
+  readonly #retryBackoffSleeper: InterruptibleSleep
   #membership: QuorumMembership | null = null
   #lastWarning = { text: '', atMs: 0 }
 
   constructor(options: FormationOptions) {
     this.#options = options
     this.#file = new FormationFile(options.environment, options.metadataPath)
-    this.#sleeper = new Sleeper(options.environment.clock)
+    this.#retryBackoffSleeper = new InterruptibleSleep(options.environment.clock)
   }
 
   /** This node's stored quorum membership; null until the cluster is bootstrapped or discovered. */
@@ -77,17 +77,17 @@ export class ClusterFormation {
 
   /** Retries until the cluster is bootstrapped or discovered. Resolves to null after `stop`. */
   async run(): Promise<QuorumMembership | null> {
-    for (let attempt = 1; !this.#sleeper.isStopped; attempt++) {
+    for (let attempt = 1; !this.#retryBackoffSleeper.isStopped; attempt++) {
       const membership = await this.#tryJoinOrBootstrap()
       if (membership !== null) return membership
       const { random } = this.#options.environment
-      await this.#sleeper.sleep(backoffMs({ attempt, maxMs: BACKOFF_MAX_MS, random }))
+      await this.#retryBackoffSleeper.sleep(backoffMs({ attempt, maxMs: BACKOFF_MAX_MS, random }))
     }
     return null
   }
 
   stop(): void {
-    this.#sleeper.stop()
+    this.#retryBackoffSleeper.stop()
   }
 
   /**
@@ -95,7 +95,7 @@ export class ClusterFormation {
    * @throws VltavaError INCONSISTENT_CLUSTER_ID if the directory has a cluster id but no formation file; reporting it as empty
    * could bootstrap a second cluster
    */
-  probeResponse(): ProbeResponse {
+  discoveryResponse(): DiscoveryResponse {
     const { directory, voters } = this.#options
     if (this.#membership === null && directory.clusterId !== null) {
       throw new VltavaError(
@@ -110,21 +110,23 @@ export class ClusterFormation {
   async #tryJoinOrBootstrap(): Promise<QuorumMembership | null> {
     const { voters, nodeId } = this.#options
     const others = voters.filter((voter) => voter !== nodeId)
-    const responses = (await Promise.all(others.map((other) => this.#probe(other)))).filter(
+    const responses = (await Promise.all(others.map((other) => this.#queryVoterClusterState(other)))).filter(
       (response) => response !== null,
     )
-    if (this.#sleeper.isStopped) return null
+    if (this.#retryBackoffSleeper.isStopped) return null
     const formed = responses.filter(({ formation }) => formation !== null)
-    if (formed.length > 0) return await this.#join(formed)
+    if (formed.length > 0) return await this.#joinExistingCluster(formed)
     return await this.#bootstrapCluster(responses)
   }
 
-  async #probe(nodeId: NodeId): Promise<PeerResponse | null> {
+  async #queryVoterClusterState(nodeId: NodeId): Promise<PeerDiscoveryResponse | null> {
     const { connectPeer, directory, voters, environment } = this.#options
     try {
       const connection = await connectPeer(nodeId)
       const request = { directoryId: directory.directoryId, voters }
-      const { body } = await connection.request(quorumProbe, request, { timeoutMs: PROBE_TIMEOUT_MS })
+      const { body } = await connection.request(quorumProbe, request, {
+        timeoutMs: VOTER_DISCOVERY_TIMEOUT_MS,
+      })
       return { nodeId, ...body }
     } catch (thrown) {
       const { code, message } = toVltavaError(thrown)
@@ -134,7 +136,7 @@ export class ClusterFormation {
   }
 
   /** Joins an existing cluster: as an initial voter, as a learner, or outside the quorum if the Raft state was lost. */
-  async #join(responses: readonly PeerResponse[]): Promise<QuorumMembership | null> {
+  async #joinExistingCluster(responses: readonly PeerDiscoveryResponse[]): Promise<QuorumMembership | null> {
     const { nodeId, directory } = this.#options
     const formation = responses[0]!.formation!
     const clusters = new Map(
@@ -160,7 +162,7 @@ export class ClusterFormation {
   }
 
   /** Bootstraps a new cluster if all voters responded with the same voter list and this node has the lowest id. */
-  async #bootstrapCluster(responses: readonly PeerResponse[]): Promise<QuorumMembership | null> {
+  async #bootstrapCluster(responses: readonly PeerDiscoveryResponse[]): Promise<QuorumMembership | null> {
     const { voters, nodeId, directory, environment } = this.#options
     const disagreeing = responses.find((response) => !sameMembers(response.voters, voters))
     if (disagreeing !== undefined) {

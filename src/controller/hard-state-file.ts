@@ -2,7 +2,7 @@
 // corrupt file is fatal (RAFT-02).
 import { VltavaError } from '../model/errors.ts'
 import type { HardState } from '../raft/types.ts'
-import { AtomicFile, isCount, isObject } from '../storage/files/atomic-file.ts'
+import { AtomicFile, isNonNegativeInteger, isObject } from '../storage/files/atomic-file.ts'
 import { joinPath } from '../storage/files/file-system.ts'
 import type { ControllerEnvironment } from './controller-environment.ts'
 
@@ -21,7 +21,7 @@ export class HardStateFile {
   }
 
   /** Creates the file with term 0 and no vote, unless it exists. Call before the node joins the quorum. */
-  async prepare(): Promise<void> {
+  async createIfAbsent(): Promise<void> {
     const content = await this.#file.read()
     if (content.status === 'absent') await this.write(INITIAL_HARD_STATE)
   }
@@ -33,11 +33,11 @@ export class HardStateFile {
       case 'ok':
         return this.#parse(content.data)
       case 'absent':
-        throw this.#error('is missing')
+        throw this.#storageError('is missing')
       case 'newer':
-        throw this.#error(`has version ${content.version}, which a later release wrote`)
+        throw this.#storageError(`has version ${content.version}, which a later release wrote`)
       case 'damaged':
-        throw this.#error(`is damaged: ${content.reason}`)
+        throw this.#storageError(`is damaged: ${content.reason}`)
     }
   }
 
@@ -49,12 +49,13 @@ export class HardStateFile {
   #parse(data: unknown): HardState {
     if (isObject(data)) {
       const { term, votedFor } = data as { readonly term?: unknown; readonly votedFor?: unknown }
-      if (isCount(term) && (votedFor === null || isCount(votedFor))) return { term, votedFor }
+      if (isNonNegativeInteger(term) && (votedFor === null || isNonNegativeInteger(votedFor)))
+        return { term, votedFor }
     }
-    throw this.#error('does not hold a term and a vote')
+    throw this.#storageError('does not hold a term and a vote')
   }
 
-  #error(problem: string): VltavaError {
+  #storageError(problem: string): VltavaError {
     const detail =
       `${this.#file.path} ${problem}. Without it this node could vote twice in one term, so it does not start. ` +
       'Restore the file, or start with an empty data directory: the node then comes back without a vote.'

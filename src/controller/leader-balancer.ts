@@ -1,7 +1,7 @@
 // Automatic preferred leader election, run periodically and shortly after brokers return. Without it, a restarted broker would
 // never get its leaderships back.
 import type { Clock, Timer } from '../base/clock.ts'
-import { type ClusterImage, isActive } from '../metadata/cluster-image.ts'
+import { type ClusterImage, isBrokerActive } from '../metadata/cluster-image.ts'
 import { hasLeaderImbalance } from '../metadata/decisions/decide-elect-leader.ts'
 import type { ControllerSettings } from './controller-environment.ts'
 
@@ -32,8 +32,8 @@ export class LeaderBalancer {
   constructor(options: LeaderBalancerOptions, image: ClusterImage) {
     this.#options = options
     this.#image = image
-    this.#schedule()
-    this.#debounce()
+    this.#schedulePeriodicBalance()
+    this.#scheduleDebouncedBalance()
   }
 
   /** Call with each committed metadata image. Restarts the timers if the rebalance interval or a broker's state changed. */
@@ -41,8 +41,8 @@ export class LeaderBalancer {
     const { brokers } = this.#image
     this.#image = image
     const intervalChanged = this.#options.settings.balanceIntervalMs !== this.#intervalMs
-    if (intervalChanged) this.#schedule()
-    if (intervalChanged || image.brokers !== brokers) this.#debounce()
+    if (intervalChanged) this.#schedulePeriodicBalance()
+    if (intervalChanged || image.brokers !== brokers) this.#scheduleDebouncedBalance()
   }
 
   stop(): void {
@@ -50,28 +50,28 @@ export class LeaderBalancer {
     this.#debounceTimer?.cancel()
   }
 
-  #schedule(): void {
+  #schedulePeriodicBalance(): void {
     const { clock, settings, balance } = this.#options
     this.#timer?.cancel()
     this.#intervalMs = settings.balanceIntervalMs
     if (this.#intervalMs === 0) return
     this.#timer = clock.setTimer(this.#intervalMs, () => {
       this.#debounceMs = DEBOUNCE_MS
-      this.#schedule()
+      this.#schedulePeriodicBalance()
       balance()
     })
   }
 
-  #debounce(): void {
+  #scheduleDebouncedBalance(): void {
     this.#debounceTimer?.cancel()
     if (this.#intervalMs === 0) return
-    const allActive = [...this.#image.brokers.values()].every(isActive)
+    const allActive = [...this.#image.brokers.values()].every(isBrokerActive)
     const pauseMs = Math.max(this.#debounceMs, allActive ? DEBOUNCE_MS : DEBOUNCE_DEGRADED_MS)
     this.#debounceTimer = this.#options.clock.setTimer(pauseMs, () => {
       if (!hasLeaderImbalance(this.#image)) return
       this.#debounceMs = Math.min(this.#debounceMs * 2, DEBOUNCE_MAX_MS)
       // Check again later for preferred replicas that are not in the ISR yet.
-      this.#debounce()
+      this.#scheduleDebouncedBalance()
       this.#options.balance()
     })
   }

@@ -15,7 +15,7 @@ interface PendingCommand {
   reject(error: VltavaError): void
 }
 
-export interface CommitWait {
+export interface CommitWaitOptions {
   readonly offset: MetadataOffset
   readonly proposed: boolean
   readonly timeoutMs: number
@@ -36,7 +36,7 @@ export class PendingCommands {
    * Resolves when the entry of this term at the offset is committed.
    * @throws VltavaError REQUEST_TIMED_OUT, NOT_CONTROLLER; the outcome is unknown if records were proposed
    */
-  wait({ offset, proposed, timeoutMs }: CommitWait): Promise<void> {
+  wait({ offset, proposed, timeoutMs }: CommitWaitOptions): Promise<void> {
     assert(offset >= (this.#pending.at(-1)?.offset ?? 0), 'commands wait in the order of the log')
     return new Promise((resolve, reject) => {
       const timer = this.#clock.setTimer(timeoutMs, () => {

@@ -1,11 +1,11 @@
-import { Sleeper } from '../base/async/sleeper.ts'
+import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import type { Clock } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
 import { decideChangeVoters, type VotersChanged } from '../metadata/decisions/decide-change-voters.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { DirectoryId, NodeId } from '../model/ids.ts'
 import { QUORUM_MEMBERS_MAX } from '../model/limits.ts'
-import { METADATA_VERSION } from '../model/metadata-forms.ts'
+import { METADATA_VERSION } from '../model/metadata-format-changes.ts'
 import type { Call } from '../net/router.ts'
 import type { RequestOf, ResponseOf } from '../protocol/api.ts'
 import type { raftMessage } from '../protocol/quorum.ts'
@@ -15,10 +15,10 @@ import { SchemaError } from '../schema/schema.ts'
 import { peerIdentity } from './broker-flows.ts'
 import type { Controller } from './controller.ts'
 import type { RaftDriver } from './raft-driver.ts'
-import { transferError } from './raft-errors.ts'
+import { leaderTransferRefusedError } from './raft-errors.ts'
 import type { RaftPeers } from './raft-peers.ts'
 
-const TRANSFER_POLL_MS = 5
+const LEADER_TRANSFER_POLL_MS = 5
 
 export interface QuorumHandlersOptions {
   readonly nodeId: NodeId
@@ -32,26 +32,26 @@ export interface QuorumHandlersOptions {
 }
 
 type Reply<A> = Promise<{ readonly body: ResponseOf<A> }>
-type Member = ResponseOf<typeof describeQuorum>['members'][number]
+type QuorumMemberDescription = ResponseOf<typeof describeQuorum>['members'][number]
 
 export class QuorumHandlers {
   readonly #options: QuorumHandlersOptions
-  readonly #sleeper: Sleeper
+  readonly #leaderTransferPollSleeper: InterruptibleSleep
 
   constructor(options: QuorumHandlersOptions) {
     this.#options = options
-    this.#sleeper = new Sleeper(options.clock)
+    this.#leaderTransferPollSleeper = new InterruptibleSleep(options.clock)
   }
 
   /** Aborts the requests that are waiting for a leadership transfer. */
   stop(): void {
-    this.#sleeper.stop()
+    this.#leaderTransferPollSleeper.stop()
   }
 
   /** A linearizable read: the response reflects everything committed before the request arrived (RAFT-31). */
   async describe({ body }: Call<typeof describeQuorum>): Reply<typeof describeQuorum> {
     const { controller, driver, nodeId } = this.#options
-    this.#requireActive()
+    this.#requireActiveController()
     await driver.readBarrier(body.timeoutMs)
     const { term } = driver
     return {
@@ -59,15 +59,15 @@ export class QuorumHandlers {
         leaderId: nodeId,
         term,
         committedOffset: controller.image.metadataOffset,
-        members: this.#members(),
+        members: this.#describeQuorumMembers(),
         metadataVersion: controller.metadataVersion,
-        heldBackBy: controller.nodesBelow(METADATA_VERSION),
+        heldBackBy: controller.nodesBelowMetadataVersion(METADATA_VERSION),
       },
     }
   }
 
   async addVoter({ body }: Call<typeof addVoter>): Reply<typeof addVoter> {
-    this.#requireActive()
+    this.#requireActiveController()
     const { driver, peers } = this.#options
     const { nodeId } = body
     const directoryId = body.directoryId ?? driver.followers.find(({ id }) => id === nodeId)?.directoryId
@@ -82,7 +82,7 @@ export class QuorumHandlers {
   }
 
   async removeVoter({ body }: Call<typeof removeVoter>): Reply<typeof removeVoter> {
-    this.#requireActive()
+    this.#requireActiveController()
     const { nodeId } = body
     const { voters } = this.#options.controller.image
     const directoryId = body.directoryId ?? voters.find((voter) => voter.nodeId === nodeId)?.directoryId
@@ -92,22 +92,23 @@ export class QuorumHandlers {
     return await this.#changeVoters('remove', { ...body, directoryId, url: null })
   }
 
-  async transfer({ body }: Call<typeof transferController>): Reply<typeof transferController> {
+  async transferLeadership({ body }: Call<typeof transferController>): Reply<typeof transferController> {
     const { controller, driver, clock, log } = this.#options
-    this.#requireActive()
+    this.#requireActiveController()
     const { nodeId, timeoutMs } = body
     const result = driver.transferLeadership(nodeId)
-    if (result.kind === 'not-leader') throw controller.notController()
-    if (result.kind === 'refused') throw transferError(result, nodeId)
+    if (result.kind === 'not-leader') throw controller.notControllerError()
+    if (result.kind === 'refused') throw leaderTransferRefusedError(result, nodeId)
     log.info('controller-transfer', { to: nodeId, term: driver.term })
     const deadlineMs = clock.monotonicMs() + timeoutMs
     while (driver.leader !== nodeId) {
-      if (driver.isLeader && driver.transferringTo !== nodeId) throw transferAbortedError(nodeId)
+      if (driver.isLeader && driver.leaderTransferTarget !== nodeId) throw leaderTransferAbortedError(nodeId)
       if (clock.monotonicMs() >= deadlineMs) {
         throw new VltavaError('REQUEST_TIMED_OUT', `Node ${nodeId} did not lead within ${timeoutMs} ms.`)
       }
-      if (this.#sleeper.isStopped) throw new VltavaError('SHUTTING_DOWN', 'The controller is stopping.')
-      await this.#sleeper.sleep(TRANSFER_POLL_MS)
+      if (this.#leaderTransferPollSleeper.isStopped)
+        throw new VltavaError('SHUTTING_DOWN', 'The controller is stopping.')
+      await this.#leaderTransferPollSleeper.sleep(LEADER_TRANSFER_POLL_MS)
     }
     return { body: { controllerId: nodeId, term: driver.term } }
   }
@@ -142,7 +143,7 @@ export class QuorumHandlers {
   ): Promise<{ readonly body: VotersChanged }> {
     const { controller, log } = this.#options
     const { nodeId, directoryId, url, timeoutMs } = request
-    const body = await controller.runOnce(
+    const body = await controller.runNonIdempotent(
       (context) => decideChangeVoters(context, { kind, nodeId, directoryId, url }),
       timeoutMs,
     )
@@ -152,10 +153,10 @@ export class QuorumHandlers {
   }
 
   /** Lists the quorum members, voters first. A voter that responds with a different directory id is shown as never heard from. */
-  #members(): readonly Member[] {
+  #describeQuorumMembers(): readonly QuorumMemberDescription[] {
     const { controller, driver, peers, nodeId, directoryId, url, clock } = this.#options
     const nowMs = clock.monotonicMs()
-    const own: Member = {
+    const own: QuorumMemberDescription = {
       nodeId,
       directoryId,
       url: url ?? peers.urlOf(nodeId),
@@ -165,7 +166,7 @@ export class QuorumHandlers {
       isCaughtUp: true,
     }
     const followers = driver.followers.map(
-      (follower): Member => ({
+      (follower): QuorumMemberDescription => ({
         nodeId: follower.id,
         directoryId: follower.directoryId,
         url: peers.urlOf(follower.id),
@@ -178,15 +179,23 @@ export class QuorumHandlers {
     const known = [own, ...followers]
     const missing = controller.image.voters
       .filter((voter) => !known.some((member) => member.directoryId === voter.directoryId))
-      .map((voter): Member => ({ ...voter, isVoter: true, endOffset: 0, silentMs: null, isCaughtUp: false }))
+      .map(
+        (voter): QuorumMemberDescription => ({
+          ...voter,
+          isVoter: true,
+          endOffset: 0,
+          silentMs: null,
+          isCaughtUp: false,
+        }),
+      )
     return [...known, ...missing]
       .toSorted((a, b) => Number(b.isVoter) - Number(a.isVoter) || a.nodeId - b.nodeId)
       .slice(0, QUORUM_MEMBERS_MAX)
   }
 
-  #requireActive(): void {
+  #requireActiveController(): void {
     const { controller } = this.#options
-    if (controller.activeTerm === null) throw controller.notController()
+    if (controller.activeTerm === null) throw controller.notControllerError()
   }
 }
 
@@ -206,7 +215,7 @@ function decodeMessage(wire: unknown): Message {
   }
 }
 
-function transferAbortedError(nodeId: NodeId): VltavaError {
+function leaderTransferAbortedError(nodeId: NodeId): VltavaError {
   return new VltavaError(
     'REQUEST_TIMED_OUT',
     `Node ${nodeId} did not take over in time, so this controller goes on. See with "vltava quorum describe" whether it answers ` +

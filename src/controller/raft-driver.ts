@@ -1,7 +1,7 @@
 // Runs RaftNode against real I/O: feeds it messages, time and write completions, and processes each Ready. Writes run
 // asynchronously, one at a time and in order. Messages that depend on durable state, such as votes, wait for their write
 // (RAFT-01).
-import { Sleeper } from '../base/async/sleeper.ts'
+import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../base/async/wake-timer.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
@@ -11,11 +11,11 @@ import type { ReceivedMessage } from '../raft/messages.ts'
 import type { RaftNode } from '../raft/raft-node.ts'
 import type {
   Entry,
-  FollowerView,
+  FollowerStatus,
   HardState,
+  LeaderTransferResult,
   Ready,
   Snapshot,
-  TransferResult,
   VoterChange,
   VoterChangeResult,
 } from '../raft/types.ts'
@@ -68,7 +68,7 @@ export interface RaftDriverOptions {
 }
 
 /** A `VoterChange` with the field names used in metadata records. */
-export interface NamedVoterChange {
+export interface MetadataVoterChange {
   readonly kind: VoterChange['kind']
   readonly nodeId: number
   readonly directoryId: string
@@ -85,8 +85,8 @@ export class RaftDriver {
   #writeLoop: Promise<void> | null = null
   #writingSinceMs = 0
   #isWriteFailing = false
-  readonly #sleeper: Sleeper
-  readonly #reads: PendingReads
+  readonly #writeRetrySleeper: InterruptibleSleep
+  readonly #pendingReads: PendingReads
   #flushing = false
   #stopped = false
   #lastVoterSet: VoterSet | null = null
@@ -97,8 +97,8 @@ export class RaftDriver {
   constructor(options: RaftDriverOptions) {
     this.#options = options
     this.#node = options.node
-    this.#sleeper = new Sleeper(options.clock)
-    this.#reads = new PendingReads(options.clock)
+    this.#writeRetrySleeper = new InterruptibleSleep(options.clock)
+    this.#pendingReads = new PendingReads(options.clock)
     // After a local stall, the leader's heartbeats are queued in the socket. Process them before checking the election timeout.
     this.#wakeTimer = new WakeTimer(options.clock, () => {
       this.#nextTick = options.clock.afterPendingIo(() => this.#tick())
@@ -138,12 +138,12 @@ export class RaftDriver {
     return this.#node.isVoter
   }
 
-  get transferringTo(): number | null {
-    return this.#node.transferringTo
+  get leaderTransferTarget(): number | null {
+    return this.#node.leaderTransferTarget
   }
 
   /** Replication status of each follower; empty on a non-leader. */
-  get followers(): readonly FollowerView[] {
+  get followers(): readonly FollowerStatus[] {
     return this.#node.followers
   }
 
@@ -155,12 +155,12 @@ export class RaftDriver {
     this.#runAndFlush(() => this.#node.step(message, this.#nowMs()))
   }
 
-  linkOpened(peer: number): void {
-    this.#runAndFlush(() => this.#node.linkOpened(peer, this.#nowMs()))
+  onPeerConnected(peer: number): void {
+    this.#runAndFlush(() => this.#node.onPeerConnected(peer, this.#nowMs()))
   }
 
-  linkClosed(peer: number): void {
-    this.#runAndFlush(() => this.#node.linkClosed(peer, this.#nowMs()))
+  onPeerDisconnected(peer: number): void {
+    this.#runAndFlush(() => this.#node.onPeerDisconnected(peer, this.#nowMs()))
   }
 
   /**
@@ -168,7 +168,7 @@ export class RaftDriver {
    * the accepted entry first.
    * @param voterChange present if the entry changes the voters
    */
-  propose(data: Uint8Array, voterChange?: NamedVoterChange): VoterChangeResult {
+  propose(data: Uint8Array, voterChange?: MetadataVoterChange): VoterChangeResult {
     if (this.#stopped) return { kind: 'not-leader', leader: null }
     if (voterChange === undefined) return this.#node.propose(data, this.#nowMs())
     const { kind, nodeId: id, directoryId } = voterChange
@@ -177,7 +177,7 @@ export class RaftDriver {
   }
 
   /** Starts a leadership transfer; poll `leader` for the result. It is aborted after an election timeout. */
-  transferLeadership(to: number): TransferResult {
+  transferLeadership(to: number): LeaderTransferResult {
     if (this.#stopped) return { kind: 'not-leader', leader: null }
     const result = this.#node.transferLeadership(to, this.#nowMs())
     this.flush()
@@ -193,7 +193,7 @@ export class RaftDriver {
     const result = this.#node.readIndex(this.#nowMs())
     if (result.kind === 'not-leader') throw new VltavaError('NOT_CONTROLLER')
     if (result.kind === 'overloaded') throw new VltavaError('SERVER_BUSY', 'Too many reads wait already.')
-    const confirmed = this.#reads.wait(result.read, timeoutMs)
+    const confirmed = this.#pendingReads.wait(result.read, timeoutMs)
     this.flush()
     await confirmed
   }
@@ -206,7 +206,7 @@ export class RaftDriver {
     if (this.#stopped || snapshot.index <= this.#node.snapshotIndex) return null
     const index = this.#node.compact(snapshot)
     this.#mustCompact = true
-    this.#writeLoop ??= this.#write()
+    this.#writeLoop ??= this.#runWriteLoop()
     return index
   }
 
@@ -222,9 +222,9 @@ export class RaftDriver {
     } finally {
       this.#flushing = false
     }
-    if (this.#node.role !== 'leader') this.#reads.failAll()
+    if (this.#node.role !== 'leader') this.#pendingReads.failAll()
     if (this.#stopped) return
-    if (this.#nextTick === null) this.#wakeTimer.arm(this.#node.dueMs)
+    if (this.#nextTick === null) this.#wakeTimer.arm(this.#node.nextTickDueMs)
     this.#options.stateMachine.updateRole()
     this.#updatePeers()
   }
@@ -233,9 +233,9 @@ export class RaftDriver {
   async stop(): Promise<void> {
     this.#runAndFlush(() => this.#node.resign(this.#nowMs()))
     this.#stopped = true
-    this.#reads.failAll()
+    this.#pendingReads.failAll()
     this.#cancelTick()
-    this.#sleeper.stop()
+    this.#writeRetrySleeper.stop()
     await this.#writeLoop
   }
 
@@ -286,15 +286,15 @@ export class RaftDriver {
     for (const message of ready.messages) peers.send(message)
     if (ready.persistToken !== null || ready.messagesAfterPersist.length > 0) {
       this.#unwrittenReadys.push(ready)
-      this.#writeLoop ??= this.#write()
+      this.#writeLoop ??= this.#runWriteLoop()
     }
     if (ready.restored !== null) stateMachine.restore(ready.restored)
     if (ready.committed.length > 0) stateMachine.apply(ready.committed)
-    this.#reads.resolve(ready.reads)
+    this.#pendingReads.resolve(ready.reads)
   }
 
   /** Persists the queued Ready batches in order. Those that arrive during a write are merged into the next write. */
-  async #write(): Promise<void> {
+  async #runWriteLoop(): Promise<void> {
     // Yield once, so that the caller assigns `#writeLoop` before this loop can reset it.
     await Promise.resolve()
     while ((this.#unwrittenReadys.length > 0 || this.#mustCompact) && !this.#stopped) {
@@ -304,17 +304,17 @@ export class RaftDriver {
       this.#mustCompact = false
       this.#writingSinceMs = this.#nowMs()
       try {
-        const state = mergedState(readys)
+        const state = mergedStateToPersist(readys)
         if (state !== null) await this.#options.store.persist(state)
       } catch (error) {
         if (!isTransientFailure(error)) {
           this.#fail('the metadata log could not be written', error)
           return
         }
-        this.#unwrittenReadys.unshift(withoutMessages(readys))
+        this.#unwrittenReadys.unshift(mergeReadysWithoutMessages(readys))
         this.#mustCompact ||= mustCompact
         this.#onWriteFailed(error)
-        await this.#sleeper.sleep(WRITE_RETRY_MS)
+        await this.#writeRetrySleeper.sleep(WRITE_RETRY_MS)
         continue
       }
       if (this.#stopped) return
@@ -365,12 +365,12 @@ export class RaftDriver {
       for (const message of messagesAfterPersist) this.#options.peers.send(message)
     }
     // Only the last write needs to be reported, since its PersistToken identifies the end of the whole log.
-    if (token !== null) this.#runAndFlush(() => this.#node.persisted(token, this.#nowMs()))
+    if (token !== null) this.#runAndFlush(() => this.#node.onPersisted(token, this.#nowMs()))
   }
 
   #fail(reason: string, error: unknown): void {
     this.#stopped = true
-    this.#reads.failAll()
+    this.#pendingReads.failAll()
     this.#cancelTick()
     this.#options.process.fail(reason, error)
   }
@@ -388,8 +388,8 @@ function lastPersistToken(readys: readonly Ready[]): Ready['persistToken'] {
  * Merges the Readys of a failed write for the retry. Their messages are dropped, which Raft tolerates; otherwise they would pile
  * up while the disk is full.
  */
-function withoutMessages(readys: readonly Ready[]): Ready {
-  const state = mergedState(readys)
+function mergeReadysWithoutMessages(readys: readonly Ready[]): Ready {
+  const state = mergedStateToPersist(readys)
   return {
     hardState: state?.hardState ?? null,
     snapshot: state?.snapshot ?? null,
@@ -404,7 +404,7 @@ function withoutMessages(readys: readonly Ready[]): Ready {
 }
 
 /** Merges Readys into one write: the latest hard state, the latest snapshot, and the entries not overwritten by later ones. */
-function mergedState(readys: readonly Ready[]): PersistedState | null {
+function mergedStateToPersist(readys: readonly Ready[]): PersistedState | null {
   let hardState: HardState | null = null
   let snapshot: Snapshot | null = null
   const entries: Entry[] = []

@@ -1,9 +1,9 @@
 import { VltavaError } from '../model/errors.ts'
-import type { TransferResult, VoterChangeRejection, VoterChangeResult } from '../raft/types.ts'
+import type { LeaderTransferResult, VoterChangeRejection, VoterChangeResult } from '../raft/types.ts'
 
 type RejectedProposal = Exclude<VoterChangeResult, { readonly kind: 'accepted' | 'not-leader' }>
 
-export function proposalError(result: RejectedProposal): VltavaError {
+export function proposalRejectedError(result: RejectedProposal): VltavaError {
   switch (result.kind) {
     case 'overloaded':
       return new VltavaError('SERVER_BUSY', 'Too many metadata changes wait for a majority of the voters.')
@@ -13,11 +13,11 @@ export function proposalError(result: RejectedProposal): VltavaError {
         `Leadership of the quorum is moving to node ${result.to}; try again.`,
       )
     case 'refused':
-      return voterChangeError(result.reason)
+      return voterChangeRefusedError(result.reason)
   }
 }
 
-function voterChangeError(reason: VoterChangeRejection): VltavaError {
+function voterChangeRefusedError(reason: VoterChangeRejection): VltavaError {
   switch (reason) {
     case 'term-not-committed':
     case 'change-pending':
@@ -48,8 +48,8 @@ function voterChangeError(reason: VoterChangeRejection): VltavaError {
   }
 }
 
-export function transferError(
-  result: Extract<TransferResult, { readonly kind: 'refused' }>,
+export function leaderTransferRefusedError(
+  result: Extract<LeaderTransferResult, { readonly kind: 'refused' }>,
   nodeId: number,
 ): VltavaError {
   switch (result.reason) {

@@ -73,9 +73,9 @@ export class RaftLogStore implements RaftStore {
     const log = await directory.openMetadataLog({ settings: { ...METADATA_LOG_SETTINGS, segmentBytes } })
     this.#log = log
     const baseIndex = loaded?.snapshot.index ?? 0
-    if (log.logStartOffset > baseIndex) throw this.#gapError(log.logStartOffset, baseIndex)
+    if (log.logStartOffset > baseIndex) throw this.#gapAfterSnapshotError(log.logStartOffset, baseIndex)
     // The node crashed after storing the leader's snapshot but before deleting the old log.
-    if (loaded !== null && !continuesSnapshot(log, loaded.snapshot))
+    if (loaded !== null && !logContinuesFromSnapshot(log, loaded.snapshot))
       await log.truncateFullyAndStartAt(baseIndex)
     return { hardState, loaded, entries: await this.#readEntries(log, baseIndex) }
   }
@@ -105,10 +105,10 @@ export class RaftLogStore implements RaftStore {
   /** Deletes all but the two latest snapshots, and the segments that neither needs. Must not run concurrently with `persist`. */
   async compact(): Promise<void> {
     const index = await this.#options.snapshots.removeOld()
-    await this.#requireLog().trimSegmentsTo(index)
+    await this.#requireLog().deleteSegmentsBefore(index)
   }
 
-  #gapError(logStart: number, snapshotIndex: number): VltavaError {
+  #gapAfterSnapshotError(logStart: number, snapshotIndex: number): VltavaError {
     const detail =
       `The metadata log begins behind offset ${logStart}, but ` +
       (snapshotIndex === 0
@@ -173,7 +173,7 @@ export function segmentBytesFor(bytesBetweenSnapshots: number): number {
 }
 
 /** Whether the log contains the snapshot's last entry or starts right after it. */
-function continuesSnapshot(log: PartitionLog, { index, term }: Snapshot): boolean {
+function logContinuesFromSnapshot(log: PartitionLog, { index, term }: Snapshot): boolean {
   if (log.logStartOffset === index) return true
   return index <= log.logEndOffset && log.epochs.epochAt(index - 1) === term
 }

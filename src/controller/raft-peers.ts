@@ -18,7 +18,11 @@ const PEERS_MAX = 64
 /** These messages carry the sender's URL, because the receiver may not know it yet. */
 const MESSAGES_WITH_URL: ReadonlySet<Message['type']> = new Set(['join', 'pre-vote', 'vote'])
 /** Messages that deliver metadata or its commit index, and so require a compatible metadata version. */
-const LOG_MESSAGES: ReadonlySet<Message['type']> = new Set(['append', 'heartbeat', 'snapshot'])
+const LOG_REPLICATION_MESSAGE_TYPES: ReadonlySet<Message['type']> = new Set([
+  'append',
+  'heartbeat',
+  'snapshot',
+])
 
 interface PeerConnection {
   readonly nodeId: NodeId
@@ -26,12 +30,12 @@ interface PeerConnection {
   connection: Connection | null
   /** Failures since the last successful connect. A closed connection counts as one. */
   failedAttempts: number
-  timer: Timer | null
-  readonly queued: Message[]
+  reconnectTimer: Timer | null
+  readonly queuedMessages: Message[]
   /** The highest metadata version that the peer supports, negotiated per connection; null until first connected. */
   metadataVersion: number | null
   /** Whether this connection already logged the warning that the peer is too old to read the metadata. */
-  isReportedTooOld: boolean
+  hasWarnedVersionTooOld: boolean
 }
 
 export interface RaftPeersOptions {
@@ -42,20 +46,20 @@ export interface RaftPeersOptions {
   readonly url: string | null
   readonly voterIds: readonly NodeId[]
   /** Nodes to always stay connected to, because they may know the current voters. May include this node. */
-  readonly contacts: readonly NodeId[]
+  readonly bootstrapNodeIds: readonly NodeId[]
   readonly connectPeer: ConnectPeer
   readonly urlInMetadata: (nodeId: NodeId) => string | null
   /** The metadata version that a peer must support to receive the log. */
   readonly metadataVersion: () => number
-  readonly onLinkOpened: (nodeId: NodeId) => void
-  readonly onLinkClosed: (nodeId: NodeId) => void
+  readonly onPeerConnected: (nodeId: NodeId) => void
+  readonly onPeerDisconnected: (nodeId: NodeId) => void
 }
 
 export class RaftPeers {
   readonly #options: RaftPeersOptions
   readonly #peerConnections = new Map<NodeId, PeerConnection>()
   /** The voters and configured controllers, which are reconnected whenever their connection closes. */
-  #permanentPeers: ReadonlySet<NodeId> = new Set()
+  #alwaysReconnectedPeers: ReadonlySet<NodeId> = new Set()
   readonly #advertisedUrls = new Map<NodeId, string>()
   #stopped = false
 
@@ -69,10 +73,11 @@ export class RaftPeers {
 
   /** Maintains connections to these voters and the configured controllers. Other connections are not reopened once they close. */
   setVoters(voterIds: readonly NodeId[]): void {
-    const { contacts, nodeId: own } = this.#options
-    this.#permanentPeers = new Set([...voterIds, ...contacts].filter((nodeId) => nodeId !== own))
+    const { bootstrapNodeIds: contacts, nodeId: own } = this.#options
+    this.#alwaysReconnectedPeers = new Set([...voterIds, ...contacts].filter((nodeId) => nodeId !== own))
     if (this.#stopped) return
-    for (const nodeId of this.#permanentPeers) if (!this.#peerConnections.has(nodeId)) this.#addPeer(nodeId)
+    for (const nodeId of this.#alwaysReconnectedPeers)
+      if (!this.#peerConnections.has(nodeId)) this.#addPeer(nodeId)
   }
 
   recordUrl(nodeId: NodeId, url: string): void {
@@ -94,7 +99,7 @@ export class RaftPeers {
   stop(): void {
     this.#stopped = true
     for (const link of this.#peerConnections.values()) {
-      link.timer?.cancel()
+      link.reconnectTimer?.cancel()
       link.connection = null
     }
   }
@@ -107,8 +112,8 @@ export class RaftPeers {
       this.#transmit(link, link.connection, message)
       return
     }
-    if (link.queued.length >= QUEUED_MESSAGES_MAX) link.queued.shift()
-    link.queued.push(message)
+    if (link.queuedMessages.length >= QUEUED_MESSAGES_MAX) link.queuedMessages.shift()
+    link.queuedMessages.push(message)
   }
 
   /** Whether the connection to this incarnation closed or was refused; false if none was attempted. */
@@ -126,10 +131,10 @@ export class RaftPeers {
       nodeId,
       connection: null,
       failedAttempts: 0,
-      timer: null,
-      queued: [],
+      reconnectTimer: null,
+      queuedMessages: [],
       metadataVersion: null,
-      isReportedTooOld: false,
+      hasWarnedVersionTooOld: false,
     }
     this.#peerConnections.set(nodeId, link)
     this.#connect(link)
@@ -158,15 +163,15 @@ export class RaftPeers {
     link.connection = connection
     link.failedAttempts = 0
     link.metadataVersion = connection.versionFor(raftMessage)
-    link.isReportedTooOld = false
+    link.hasWarnedVersionTooOld = false
     connection.onClose(() => {
       if (this.#stopped) return
       link.connection = null
-      this.#options.onLinkClosed(link.nodeId)
+      this.#options.onPeerDisconnected(link.nodeId)
       this.#scheduleReconnect(link)
     })
-    for (const message of link.queued.splice(0)) this.#transmit(link, connection, message)
-    this.#options.onLinkOpened(link.nodeId)
+    for (const message of link.queuedMessages.splice(0)) this.#transmit(link, connection, message)
+    this.#options.onPeerConnected(link.nodeId)
   }
 
   #scheduleReconnect(link: PeerConnection): void {
@@ -174,8 +179,8 @@ export class RaftPeers {
     link.failedAttempts++
     const { clock, random } = this.#options.environment
     const delayMs = backoffMs({ attempt: link.failedAttempts, random })
-    link.timer = clock.setTimer(delayMs, () => {
-      if (this.#permanentPeers.has(link.nodeId) || link.queued.length > 0) this.#connect(link)
+    link.reconnectTimer = clock.setTimer(delayMs, () => {
+      if (this.#alwaysReconnectedPeers.has(link.nodeId) || link.queuedMessages.length > 0) this.#connect(link)
       else this.#peerConnections.delete(link.nodeId)
     })
   }
@@ -185,8 +190,8 @@ export class RaftPeers {
     // Unknown metadata records would crash the peer, so withhold the log until it is upgraded.
     const neededVersion = this.#options.metadataVersion()
     const readVersion = link.metadataVersion ?? neededVersion
-    if (LOG_MESSAGES.has(message.type) && readVersion < neededVersion) {
-      this.#reportTooOld(link, neededVersion)
+    if (LOG_REPLICATION_MESSAGE_TYPES.has(message.type) && readVersion < neededVersion) {
+      this.#warnPeerVersionTooOld(link, neededVersion)
       return
     }
     try {
@@ -202,9 +207,9 @@ export class RaftPeers {
     }
   }
 
-  #reportTooOld(link: PeerConnection, neededVersion: number): void {
-    if (link.isReportedTooOld) return
-    link.isReportedTooOld = true
+  #warnPeerVersionTooOld(link: PeerConnection, neededVersion: number): void {
+    if (link.hasWarnedVersionTooOld) return
+    link.hasWarnedVersionTooOld = true
     this.#options.environment.log.warn('node-too-old', {
       nodeId: link.nodeId,
       reason: `it reads metadata up to version ${link.metadataVersion}, this cluster has written version ${neededVersion}`,

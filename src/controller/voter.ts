@@ -1,6 +1,6 @@
 // Wires up one running member (voter or learner) of the controller quorum: Raft node, log store, peer connections, controller and
 // request handlers.
-import { awaitedBrokers } from '../metadata/placement/awaited-brokers.ts'
+import { brokersExpectedToRegister } from '../metadata/placement/awaited-brokers.ts'
 import type { DirectoryId, IncarnationId, NodeId } from '../model/ids.ts'
 import { RAFT_DEFAULTS, type RaftConfig } from '../raft/config.ts'
 import { APPEND_ABSOLUTE_MAX_BYTES, ENTRY_ABSOLUTE_MAX_BYTES } from '../raft/messages.ts'
@@ -17,7 +17,7 @@ import { RaftPeers } from './raft-peers.ts'
 import type { SnapshotFiles } from './snapshot-files.ts'
 
 /** The leader steps down if a disk write takes longer than this many election timeouts. */
-const DISK_STALL_ELECTIONS = 5
+const DISK_STALL_ELECTION_TIMEOUTS = 5
 
 const TYPICAL_ENTRY_BYTES = 1_024
 
@@ -34,7 +34,7 @@ export interface VoterOptions {
   readonly formation: Formation
   readonly connectPeer: ConnectPeer
   readonly store: RaftStore
-  readonly stored: StoredLog
+  readonly storedLog: StoredLog
   readonly snapshotFiles: SnapshotFiles
 }
 
@@ -47,7 +47,7 @@ export class Voter {
   readonly #peers: RaftPeers
 
   constructor(options: VoterOptions) {
-    const { environment, settings, nodeId, directoryId, url, stored } = options
+    const { environment, settings, nodeId, directoryId, url, storedLog: stored } = options
     const { clock, random, log } = environment
     const config = toRaftConfig(settings)
     const peers = new RaftPeers({
@@ -57,11 +57,11 @@ export class Voter {
       url,
       connectPeer: options.connectPeer,
       voterIds: voterIdsOf(options.formation),
-      contacts: options.configuredVoters,
+      bootstrapNodeIds: options.configuredVoters,
       urlInMetadata: (id) => this.controller.urlOf(id),
       metadataVersion: () => this.controller.metadataVersion,
-      onLinkOpened: (peer) => this.driver.linkOpened(peer),
-      onLinkClosed: (peer) => this.driver.linkClosed(peer),
+      onPeerConnected: (peer) => this.driver.onPeerConnected(peer),
+      onPeerDisconnected: (peer) => this.driver.onPeerDisconnected(peer),
     })
     this.#peers = peers
     this.controller = new Controller(
@@ -74,7 +74,7 @@ export class Voter {
       store: options.store,
       peers,
       stateMachine: this.controller,
-      diskStallMs: settings.electionTimeoutMs * DISK_STALL_ELECTIONS,
+      diskStallMs: settings.electionTimeoutMs * DISK_STALL_ELECTION_TIMEOUTS,
     })
     const parts = { nodeId, controller: this.controller, driver: this.driver, peers, log }
     const startedAtMs = clock.monotonicMs()
@@ -82,7 +82,8 @@ export class Voter {
     this.admin = new AdminHandlers({
       ...parts,
       random,
-      awaitedBrokers: (image) => awaitedBrokers(image, { sinceMs: clock.monotonicMs() - startedAtMs, isNew }),
+      brokersExpectedToRegister: (image) =>
+        brokersExpectedToRegister(image, { sinceMs: clock.monotonicMs() - startedAtMs, isNew }),
     })
     this.brokers = new BrokerHandlers(parts)
     this.quorum = new QuorumHandlers({ ...parts, directoryId, url, clock })
@@ -105,7 +106,7 @@ export class Voter {
 }
 
 function createRaftNode(options: VoterOptions, config: RaftConfig): RaftNode {
-  const { environment, nodeId, directoryId, configuredVoters, formation, stored } = options
+  const { environment, nodeId, directoryId, configuredVoters, formation, storedLog: stored } = options
   return new RaftNode({
     id: nodeId,
     directoryId,

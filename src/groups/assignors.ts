@@ -17,26 +17,26 @@ export interface Subscriber {
 /** The id of the member that should own each partition. */
 export type TargetAssignment = ReadonlyMap<PartitionKey, string>
 
-interface Candidate {
+interface CandidateMember {
   readonly member: Subscriber
   /** How many more assignment units the member gets from this pool. */
-  share: number
+  unitsToReceive: number
   /** The member's unit count over all pools that are balanced together. */
   readonly load: { units: number }
 }
 
 /** Partitions that go to the same member. */
-interface AssignmentUnit {
+interface CoAssignedPartitions {
   readonly partitions: readonly PartitionInfo[]
   /** The racks that have a replica of every partition in this unit. */
   readonly racks: readonly string[]
-  readonly previous: Candidate | undefined
+  readonly previousOwner: CandidateMember | undefined
 }
 
 /** Assignment units whose topics have the same subscribers. */
-interface AssignmentPool {
-  readonly candidates: readonly Candidate[]
-  readonly units: readonly AssignmentUnit[]
+interface SameSubscribersPool {
+  readonly candidates: readonly CandidateMember[]
+  readonly units: readonly CoAssignedPartitions[]
 }
 
 export interface AssignorInput {
@@ -47,7 +47,7 @@ export interface AssignorInput {
 
 export function assign(assignor: AssignorName, input: AssignorInput): Map<PartitionKey, string> {
   const pools = buildPools(assignor, input)
-  balanceShares(pools)
+  balanceMemberLoads(pools)
   const target = new Map<PartitionKey, string>()
   for (const pool of pools) assignPool(pool, target)
   return target
@@ -56,7 +56,7 @@ export function assign(assignor: AssignorName, input: AssignorInput): Map<Partit
 function buildPools(
   assignor: AssignorName,
   { members, catalog, previous }: AssignorInput,
-): readonly AssignmentPool[] {
+): readonly SameSubscribersPool[] {
   const subscribers = new Map<TopicName, number[]>()
   for (const [i, { topics }] of members.entries())
     for (const name of topics) getOrAdd(subscribers, name).push(i)
@@ -72,30 +72,33 @@ function buildPools(
   const loads = members.map(() => ({ units: 0 }))
   return Array.from(similarTopics.values(), (topics) => {
     const candidates = subscribers.get(topics[0]!.name)!.map(
-      (i): Candidate => ({
+      (i): CandidateMember => ({
         member: members[i]!,
-        share: 0,
+        unitsToReceive: 0,
         load: assignor === 'range' ? { units: 0 } : loads[i]!,
       }),
     )
-    const byMemberId = new Map<string | undefined, Candidate>(
+    const byMemberId = new Map<string | undefined, CandidateMember>(
       candidates.map((candidate) => [candidate.member.memberId, candidate]),
     )
-    const units = groupPartitions(assignor, topics).map((partitions): AssignmentUnit => {
+    const units = groupCoAssignedPartitions(assignor, topics).map((partitions): CoAssignedPartitions => {
       let { racks } = partitions[0]!
-      let candidate: Candidate | undefined
+      let candidate: CandidateMember | undefined
       for (const partition of partitions) {
         candidate ??= byMemberId.get(previous.get(partition.key))
         if (partition.racks !== racks) racks = racks.filter((rack) => partition.racks.includes(rack))
       }
-      return { partitions, racks, previous: candidate }
+      return { partitions, racks, previousOwner: candidate }
     })
     return { candidates, units }
   })
 }
 
 /** Splits partitions into sets that go to one member, ordered by partition index so that consecutive sets span all topics. */
-function groupPartitions(assignor: AssignorName, topics: readonly TopicInfo[]): readonly PartitionInfo[][] {
+function groupCoAssignedPartitions(
+  assignor: AssignorName,
+  topics: readonly TopicInfo[],
+): readonly PartitionInfo[][] {
   const bundles: PartitionInfo[][] = []
   for (let index = 0, left = topics; left.length > 0; index++) {
     if (assignor === 'range') bundles.push(left.map(({ partitions }) => partitions[index]!))
@@ -105,60 +108,63 @@ function groupPartitions(assignor: AssignorName, topics: readonly TopicInfo[]): 
   return bundles
 }
 
-function balanceShares(pools: readonly AssignmentPool[]): void {
+function balanceMemberLoads(pools: readonly SameSubscribersPool[]): void {
   for (const { units } of pools)
-    for (const { previous } of units) if (previous !== undefined) addShare(previous, 1)
+    for (const { previousOwner: previous } of units)
+      if (previous !== undefined) addUnitsToReceive(previous, 1)
   // Count each unowned unit towards the least loaded member's share, starting with the pools that have the fewest subscribers.
   for (const { units, candidates } of pools.toSorted((a, b) => a.candidates.length - b.candidates.length))
-    for (const { previous } of units) if (previous === undefined) addShare(leastLoaded(candidates), 1)
+    for (const { previousOwner: previous } of units)
+      if (previous === undefined) addUnitsToReceive(leastLoaded(candidates), 1)
   // Even out the members' shares of partitions. Terminates because each move lowers the sum of the squared loads.
   for (let hasMoved = true; hasMoved; ) {
     hasMoved = false
-    for (const { candidates } of pools) while (moveOneUnit(candidates)) hasMoved = true
+    for (const { candidates } of pools) while (moveUnitToLeastLoaded(candidates)) hasMoved = true
   }
 }
 
-function moveOneUnit(candidates: readonly Candidate[]): boolean {
+function moveUnitToLeastLoaded(candidates: readonly CandidateMember[]): boolean {
   const to = leastLoaded(candidates)
   let from = to
   for (const candidate of candidates)
-    if (candidate.share > 0 && candidate.load.units > from.load.units) from = candidate
+    if (candidate.unitsToReceive > 0 && candidate.load.units > from.load.units) from = candidate
   if (from.load.units - to.load.units < 2) return false
-  addShare(from, -1)
-  addShare(to, 1)
+  addUnitsToReceive(from, -1)
+  addUnitsToReceive(to, 1)
   return true
 }
 
-function leastLoaded(candidates: readonly Candidate[]): Candidate {
+function leastLoaded(candidates: readonly CandidateMember[]): CandidateMember {
   return candidates.reduce((best, candidate) => (candidate.load.units < best.load.units ? candidate : best))
 }
 
-function addShare(candidate: Candidate, units: number): void {
-  candidate.share += units
+function addUnitsToReceive(candidate: CandidateMember, units: number): void {
+  candidate.unitsToReceive += units
   candidate.load.units += units
 }
 
-function assignPool({ candidates, units }: AssignmentPool, target: Map<PartitionKey, string>): void {
-  const inRack = new Map<string | null, Candidate[]>()
+function assignPool({ candidates, units }: SameSubscribersPool, target: Map<PartitionKey, string>): void {
+  const inRack = new Map<string | null, CandidateMember[]>()
   for (const { racks } of units) for (const rack of racks) getOrAdd(inRack, rack)
   const all = candidates.toReversed()
   for (const candidate of all) inRack.get(candidate.member.rack)?.push(candidate)
   // If the member's rack holds no replica at all, every partition counts as rack-local for it.
-  const isRackLocal = ({ member: { rack } }: Candidate, racks: readonly string[]): boolean =>
+  const isRackLocal = ({ member: { rack } }: CandidateMember, racks: readonly string[]): boolean =>
     rack === null || !inRack.has(rack) || racks.includes(rack)
-  const choices: readonly ((unit: AssignmentUnit) => Candidate | undefined)[] = [
-    ({ previous, racks }) => (previous !== undefined && isRackLocal(previous, racks) ? previous : undefined),
+  const choices: readonly ((unit: CoAssignedPartitions) => CandidateMember | undefined)[] = [
+    ({ previousOwner: previous, racks }) =>
+      previous !== undefined && isRackLocal(previous, racks) ? previous : undefined,
     ({ racks }) =>
-      racks.map((rack) => nextWithRoom(inRack.get(rack)!)).find((candidate) => candidate !== undefined),
-    ({ previous }) => previous,
-    () => nextWithRoom(all),
+      racks.map((rack) => nextUnfilledMember(inRack.get(rack)!)).find((candidate) => candidate !== undefined),
+    ({ previousOwner: previous }) => previous,
+    () => nextUnfilledMember(all),
   ]
   let left = units
   for (const choose of choices) {
     left = left.filter((unit) => {
       const candidate = choose(unit)
-      if (candidate === undefined || candidate.share === 0) return true
-      candidate.share--
+      if (candidate === undefined || candidate.unitsToReceive === 0) return true
+      candidate.unitsToReceive--
       for (const { key } of unit.partitions) target.set(key, candidate.member.memberId)
       return false
     })
@@ -166,8 +172,8 @@ function assignPool({ candidates, units }: AssignmentPool, target: Map<Partition
 }
 
 /** Pops members that have their full share of partitions, and returns the first that does not. */
-function nextWithRoom(stack: Candidate[]): Candidate | undefined {
-  while (stack.at(-1)?.share === 0) stack.pop()
+function nextUnfilledMember(stack: CandidateMember[]): CandidateMember | undefined {
+  while (stack.at(-1)?.unitsToReceive === 0) stack.pop()
   return stack.at(-1)
 }
 

@@ -15,12 +15,12 @@ import {
   storedBytes,
 } from './classic-members.ts'
 import type {
+  JoinOrSyncReply,
   JoinRequest,
   JoinResult,
   MemberGeneration,
   MemberIdentity,
   Protocol,
-  Reply,
   RequestId,
   SyncRequest,
   SyncResult,
@@ -28,7 +28,7 @@ import type {
 import type { CoordinatorContext, TopicCatalog } from './context.ts'
 import type { ClassicMemberInfo, Generation, GenerationMember } from './group-records.ts'
 import type { MemberView } from './group-view.ts'
-import { BUFFER_BYTES, MEMBER_BYTES } from './memory-sizes.ts'
+import { BUFFER_OVERHEAD_BYTES, HEAP_BYTES_PER_MEMBER } from './memory-sizes.ts'
 
 export type ClassicPhase = 'empty' | 'joining' | 'syncing' | 'stable'
 
@@ -36,10 +36,10 @@ interface Member {
   readonly info: ClassicMemberInfo
   readonly protocols: readonly Protocol[]
   /** Stored size with the member's largest protocol metadata, excluding the assignment. */
-  readonly bytes: number
+  readonly storedSizeBytes: number
   assignment: Uint8Array
   /** A member cannot heartbeat while this JoinGroup or SyncGroup is pending. */
-  requestId: RequestId | null
+  pendingRequestId: RequestId | null
   /** Whether the member has not been in any generation yet, and so owns no partitions. */
   isNew: boolean
   isConnected: boolean
@@ -85,8 +85,8 @@ export class ClassicGroup {
   get memoryBytes(): number {
     let bytes = 0
     for (const { protocols, assignment } of this.#members.values()) {
-      bytes += MEMBER_BYTES + BUFFER_BYTES + assignment.length
-      for (const { metadata } of protocols) bytes += BUFFER_BYTES + metadata.length
+      bytes += HEAP_BYTES_PER_MEMBER + BUFFER_OVERHEAD_BYTES + assignment.length
+      for (const { metadata } of protocols) bytes += BUFFER_OVERHEAD_BYTES + metadata.length
     }
     return bytes
   }
@@ -123,7 +123,7 @@ export class ClassicGroup {
   }
 
   get storedMembers(): readonly GenerationMember[] {
-    return this.#memberList.map((member) => this.#toStored(member))
+    return this.#memberList.map((member) => this.#toGenerationMember(member))
   }
 
   has(memberId: string): boolean {
@@ -131,10 +131,10 @@ export class ClassicGroup {
   }
 
   includes(name: MemberIdentity): boolean {
-    return this.has(name.memberId) || this.#findStatic(name) !== undefined
+    return this.has(name.memberId) || this.#findStaticMember(name) !== undefined
   }
 
-  dueMs(): number {
+  nextExpiryMs(): number {
     return Math.min(
       this.#joinDeadlineMs,
       this.#initialDelayEndMs ?? NEVER,
@@ -146,7 +146,7 @@ export class ClassicGroup {
     const { info, protocols, isIdNew } = request
     checkSessionTimeout(info, ctx)
     const previous = this.#replacedMember(request, ctx)
-    const member = { ...newMember(info, protocols, ctx), requestId }
+    const member: Member = { ...newMember(info, protocols, ctx), pendingRequestId: requestId }
     const protocol = this.#checkCompatible(request, member, previous)
     const isTakeover = isIdNew && info.instanceId !== null
     const skipsRebalance =
@@ -154,8 +154,8 @@ export class ClassicGroup {
     if (isTakeover) this.#storeStaticRejoin(member, skipsRebalance, ctx)
     this.#protocolType = request.protocolType
     if (this.#storedGeneration === null) this.#storeGeneration([], ctx)
-    if (isIdNew && !isTakeover && request.canConfirmId) {
-      this.#addPendingId(member, ctx)
+    if (isIdNew && !isTakeover && request.supportsMemberIdRequired) {
+      this.#addPendingMemberId(member, ctx)
       return
     }
     const leaderId = this.#leaderId
@@ -164,11 +164,11 @@ export class ClassicGroup {
     if (!skipsRebalance) this.#prepareRebalance(ctx)
     this.#members.set(info.memberId, member)
     if (!skipsRebalance) this.#onJoin(member, ctx)
-    else if (!isTakeover) reply(member, this.#joinResult(member), ctx)
+    else if (!isTakeover) respond(member, this.#joinResult(member), ctx)
     else if (request.canSkipAssignment)
-      reply(member, { ...this.#joinResult(member), skipAssignment: this.#isLeader(member) }, ctx)
+      respond(member, { ...this.#joinResult(member), skipAssignment: this.#isLeader(member) }, ctx)
     // Clients before KIP-814 get the previous leader id, so that they do not compute an assignment that would be ignored.
-    else reply(member, { ...this.#joinResult(member), leaderId, members: [] }, ctx)
+    else respond(member, { ...this.#joinResult(member), leaderId, members: [] }, ctx)
   }
 
   /** @throws VltavaError REBALANCE_IN_PROGRESS, INCONSISTENT_GROUP_PROTOCOL, GROUP_MAX_SIZE_REACHED, or as `heartbeat` */
@@ -180,11 +180,11 @@ export class ClassicGroup {
       (request.protocol ?? this.#protocol) !== this.#protocol
     )
       throw this.#protocolError(`uses the protocol ${this.#protocol} of type ${this.#protocolType}`)
-    if (this.#phase === 'syncing' && this.#isLeader(member)) this.#assign(request, ctx)
-    if (member.requestId !== null) reply(member, this.#rebalanceError(), ctx)
-    member.requestId = requestId
+    if (this.#phase === 'syncing' && this.#isLeader(member)) this.#applyLeaderAssignments(request, ctx)
+    if (member.pendingRequestId !== null) respond(member, this.#rebalanceError(), ctx)
+    member.pendingRequestId = requestId
     member.syncDeadlineMs = NEVER
-    if (this.#phase === 'stable') reply(member, this.#syncResult(member), ctx)
+    if (this.#phase === 'stable') respond(member, this.#syncResult(member), ctx)
   }
 
   /** @returns whether the member must rejoin @throws VltavaError UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION */
@@ -207,7 +207,7 @@ export class ClassicGroup {
     const { size } = this
     const outcomes = names.map((name) => {
       if (this.#pendingMemberIds.delete(name.memberId)) return null
-      const found = (name.memberId === '' ? this.#findStatic(name) : undefined) ?? this.#find(name)
+      const found = (name.memberId === '' ? this.#findStaticMember(name) : undefined) ?? this.#find(name)
       if (found instanceof VltavaError) return found
       this.#remove(found, 'it left', ctx)
       return null
@@ -217,7 +217,7 @@ export class ClassicGroup {
   }
 
   /** Kafka clients keep consuming after a disconnect, so only members that own no partitions yet are removed. */
-  disconnected(memberId: string, ctx: CoordinatorContext): void {
+  onDisconnect(memberId: string, ctx: CoordinatorContext): void {
     const member = this.#members.get(memberId)
     if (member === undefined) return
     member.isConnected = false
@@ -230,7 +230,7 @@ export class ClassicGroup {
     const { size } = this
     const { nowMs } = ctx
     for (const member of this.#memberList) {
-      if (member.requestId !== null) continue
+      if (member.pendingRequestId !== null) continue
       if (member.sessionEndMs <= nowMs) this.#remove(member, 'it sent no heartbeat', ctx)
       else if (member.syncDeadlineMs <= nowMs)
         this.#remove(member, 'it did not fetch its assignment in time', ctx)
@@ -241,9 +241,10 @@ export class ClassicGroup {
     else if (this.size < size || this.#phase === 'joining') this.#rebalance(ctx)
   }
 
-  views(catalog: TopicCatalog): readonly MemberView[] {
+  memberViews(catalog: TopicCatalog): readonly MemberView[] {
     return this.#memberList.map((member) => {
-      const { memberId, instanceId, clientId, host, subscription, assignment } = this.#toStored(member)
+      const { memberId, instanceId, clientId, host, subscription, assignment } =
+        this.#toGenerationMember(member)
       const { topics = [], rack = null } = parseSubscription(this.#protocolType, subscription) ?? {}
       return {
         memberId,
@@ -266,12 +267,12 @@ export class ClassicGroup {
 
   /** The existing member that a JoinGroup replaces: the same member id, or a static member's previous process. */
   #replacedMember({ info, isIdNew }: JoinRequest, { nowMs }: CoordinatorContext): Member | undefined {
-    if (isIdNew) return this.#findStatic(info)
+    if (isIdNew) return this.#findStaticMember(info)
     if (info.instanceId === null && nowMs < (this.#pendingMemberIds.get(info.memberId) ?? nowMs))
       return undefined
     const found = this.#find(info)
     if (found instanceof VltavaError) throw found
-    if (found.info.instanceId !== info.instanceId) throw unknownMember(this.#groupId)
+    if (found.info.instanceId !== info.instanceId) throw unknownMemberError(this.#groupId)
     return found
   }
 
@@ -289,7 +290,7 @@ export class ClassicGroup {
     const members = [...others, member]
     checkGroupBytes(
       this.#groupId,
-      members.map(({ bytes }) => bytes),
+      members.map(({ storedSizeBytes: bytes }) => bytes),
     )
     const protocol = selectProtocol(members, this.#protocol)
     if (protocol !== null) return protocol
@@ -316,21 +317,21 @@ export class ClassicGroup {
     const stored = this.#storedGeneration
     const former = stored?.members.find(({ instanceId }) => instanceId === member.info.instanceId)
     if (stored === null || former === undefined) return
-    const { subscription } = skipsRebalance ? this.#toStored(member) : former
+    const { subscription } = skipsRebalance ? this.#toGenerationMember(member) : former
     const members = stored.members.map((each) =>
       each === former ? { ...former, ...member.info, subscription } : each,
     )
     const leaderId = stored.leaderId === former.memberId ? member.info.memberId : stored.leaderId
-    this.#store({ ...stored, leaderId, members }, ctx)
+    this.#writeGenerationRecord({ ...stored, leaderId, members }, ctx)
   }
 
   /** Responds with MEMBER_ID_REQUIRED. Unlike in Kafka, rebalances do not wait for the client to rejoin with the id. */
-  #addPendingId(member: Member, ctx: CoordinatorContext): void {
+  #addPendingMemberId(member: Member, ctx: CoordinatorContext): void {
     for (const [memberId, endMs] of this.#pendingMemberIds)
       if (endMs <= ctx.nowMs || this.#pendingMemberIds.size >= MEMBERS_PER_GROUP_MAX)
         this.#pendingMemberIds.delete(memberId)
     this.#pendingMemberIds.set(member.info.memberId, member.sessionEndMs)
-    reply(member, new VltavaError('MEMBER_ID_REQUIRED'), ctx)
+    respond(member, new VltavaError('MEMBER_ID_REQUIRED'), ctx)
   }
 
   #replace(previous: Member, member: Member, ctx: CoordinatorContext): void {
@@ -339,15 +340,15 @@ export class ClassicGroup {
     member.assignment = previous.assignment
     member.isNew = previous.isNew
     if (this.#isLeader(previous)) this.#leaderId = memberId
-    if (previous.requestId !== null)
-      reply(previous, isSame ? this.#rebalanceError() : this.#fencedError(member), ctx)
+    if (previous.pendingRequestId !== null)
+      respond(previous, isSame ? this.#rebalanceError() : this.#fencedError(member), ctx)
     if (isSame) member.syncDeadlineMs = previous.syncDeadlineMs
     else this.#remove(previous, `member ${memberId} took over its instance id`, ctx)
   }
 
   #remove(member: Member, reason: string, ctx: CoordinatorContext): void {
     const { memberId } = member.info
-    if (member.requestId !== null) reply(member, unknownMember(this.#groupId), ctx)
+    if (member.pendingRequestId !== null) respond(member, unknownMemberError(this.#groupId), ctx)
     this.#members.delete(memberId)
     ctx.removed.push({ memberId, reason })
   }
@@ -358,7 +359,7 @@ export class ClassicGroup {
     this.#phase = 'joining'
     for (const member of this.#members.values()) {
       member.syncDeadlineMs = NEVER
-      if (member.requestId !== null) reply(member, this.#rebalanceError(), ctx)
+      if (member.pendingRequestId !== null) respond(member, this.#rebalanceError(), ctx)
     }
   }
 
@@ -373,13 +374,14 @@ export class ClassicGroup {
     this.#prepareRebalance(ctx)
     if (this.#joinDeadlineMs === NEVER) this.#joinDeadlineMs = this.#rebalanceEndMs(ctx)
     const isDelayed = this.size > 0 && ctx.nowMs < (this.#initialDelayEndMs ?? ctx.nowMs)
-    if (!isDelayed && this.#memberList.every(({ requestId }) => requestId !== null)) this.#completeJoin(ctx)
+    if (!isDelayed && this.#memberList.every(({ pendingRequestId: requestId }) => requestId !== null))
+      this.#completeJoin(ctx)
   }
 
   /** Static members that have not rejoined stay in the generation, but cannot be its leader. */
   #completeJoin(ctx: CoordinatorContext): void {
     const all = this.#memberList
-    const joined = all.filter(({ requestId }) => requestId !== null)
+    const joined = all.filter(({ pendingRequestId: requestId }) => requestId !== null)
     const endMs = this.#rebalanceEndMs(ctx)
     if (joined.length === 0 && all.length > 0) {
       this.#joinDeadlineMs = endMs
@@ -395,7 +397,7 @@ export class ClassicGroup {
     for (const member of joined) {
       member.isNew = false
       member.syncDeadlineMs = endMs
-      reply(member, this.#joinResult(member), ctx)
+      respond(member, this.#joinResult(member), ctx)
     }
   }
 
@@ -403,7 +405,7 @@ export class ClassicGroup {
     return nowMs + Math.max(1, ...this.#memberList.map(({ info }) => info.rebalanceTimeoutMs))
   }
 
-  #assign({ assignments }: SyncRequest, ctx: CoordinatorContext): void {
+  #applyLeaderAssignments({ assignments }: SyncRequest, ctx: CoordinatorContext): void {
     const members = this.storedMembers.map((entry) => ({
       ...entry,
       assignment: assignments.get(entry.memberId) ?? new Uint8Array(),
@@ -412,13 +414,13 @@ export class ClassicGroup {
     this.#phase = 'stable'
     for (const [i, member] of this.#memberList.entries()) {
       member.assignment = members[i]!.assignment
-      reply(member, this.#syncResult(member), ctx)
+      respond(member, this.#syncResult(member), ctx)
     }
   }
 
   #storeGeneration(members: readonly GenerationMember[], ctx: CoordinatorContext): void {
     const { protocolType, epoch: generation, assignor: protocol } = this
-    this.#store(
+    this.#writeGenerationRecord(
       {
         protocolType,
         generation,
@@ -431,19 +433,19 @@ export class ClassicGroup {
     )
   }
 
-  #store(value: Generation, { records }: CoordinatorContext): void {
+  #writeGenerationRecord(value: Generation, { records }: CoordinatorContext): void {
     checkGroupBytes(this.#groupId, value.members.map(storedBytes))
     this.#storedGeneration = value
     records.push({ type: 'classic', groupId: this.#groupId, value })
   }
 
-  #toStored({ info, protocols, assignment }: Member): GenerationMember {
+  #toGenerationMember({ info, protocols, assignment }: Member): GenerationMember {
     const { metadata } = protocols.find(({ name }) => name === this.#protocol) ?? protocols[0]!
     return { ...info, subscription: metadata, assignment }
   }
 
   #memberTopics(member: Member): readonly TopicName[] | undefined {
-    return parseSubscription(this.#protocolType, this.#toStored(member).subscription)?.topics
+    return parseSubscription(this.#protocolType, this.#toGenerationMember(member).subscription)?.topics
   }
 
   #isLeader({ info }: Member): boolean {
@@ -460,7 +462,7 @@ export class ClassicGroup {
     return { protocolType: this.#protocolType, protocol: this.#protocol, assignment }
   }
 
-  #findStatic({ instanceId }: MemberIdentity): Member | undefined {
+  #findStaticMember({ instanceId }: MemberIdentity): Member | undefined {
     return instanceId === null
       ? undefined
       : this.#memberList.find(({ info }) => info.instanceId === instanceId)
@@ -471,8 +473,8 @@ export class ClassicGroup {
     const member = this.#members.get(name.memberId)
     if (member !== undefined && (name.instanceId === null || name.instanceId === member.info.instanceId))
       return member
-    const owner = this.#findStatic(name)
-    return owner === undefined ? unknownMember(this.#groupId) : this.#fencedError(owner)
+    const owner = this.#findStaticMember(name)
+    return owner === undefined ? unknownMemberError(this.#groupId) : this.#fencedError(owner)
   }
 
   #validateMember(request: MemberGeneration): Member {
@@ -500,7 +502,7 @@ export class ClassicGroup {
   }
 }
 
-export function unknownMember(groupId: string): VltavaError {
+export function unknownMemberError(groupId: string): VltavaError {
   return new VltavaError(
     'UNKNOWN_MEMBER_ID',
     `Group ${groupId} has no such member: it left or was removed. Drop its partitions and join again.`,
@@ -525,9 +527,9 @@ function newMember(
   return {
     info,
     protocols,
-    bytes: memberInfoBytes(info) + Math.max(0, ...protocols.map(({ metadata }) => metadata.length)),
+    storedSizeBytes: memberInfoBytes(info) + Math.max(0, ...protocols.map(({ metadata }) => metadata.length)),
     assignment: new Uint8Array(),
-    requestId: null,
+    pendingRequestId: null,
     isNew: true,
     isConnected: true,
     sessionEndMs: nowMs + info.sessionTimeoutMs,
@@ -535,7 +537,7 @@ function newMember(
   }
 }
 
-function deadlineMs({ requestId, sessionEndMs, syncDeadlineMs }: Member): number {
+function deadlineMs({ pendingRequestId: requestId, sessionEndMs, syncDeadlineMs }: Member): number {
   return requestId === null ? Math.min(sessionEndMs, syncDeadlineMs) : NEVER
 }
 
@@ -543,9 +545,9 @@ function renewSession(member: Member, { nowMs }: CoordinatorContext): void {
   member.sessionEndMs = nowMs + member.info.sessionTimeoutMs
 }
 
-function reply(member: Member, outcome: Reply['outcome'], ctx: CoordinatorContext): void {
-  if (member.requestId === null) return
-  ctx.replies.push({ requestId: member.requestId, outcome })
-  member.requestId = null
+function respond(member: Member, outcome: JoinOrSyncReply['outcome'], ctx: CoordinatorContext): void {
+  if (member.pendingRequestId === null) return
+  ctx.replies.push({ requestId: member.pendingRequestId, outcome })
+  member.pendingRequestId = null
   renewSession(member, ctx)
 }

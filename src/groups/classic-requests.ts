@@ -15,7 +15,7 @@ export interface JoinRequest {
   /** Whether the coordinator just generated the member id, because the request had none. */
   readonly isIdNew: boolean
   /** The client supports MEMBER_ID_REQUIRED, so a lost response leaves no ghost member (KIP-394). */
-  readonly canConfirmId: boolean
+  readonly supportsMemberIdRequired: boolean
   /** The client can be leader without computing an assignment (KIP-814). */
   readonly canSkipAssignment: boolean
   readonly protocolType: string
@@ -52,7 +52,7 @@ export interface SyncResult {
   readonly assignment: Uint8Array
 }
 
-export interface Reply {
+export interface JoinOrSyncReply {
   readonly requestId: RequestId
   readonly outcome: JoinResult | SyncResult | VltavaError
 }

@@ -8,7 +8,7 @@ import { PARTITIONS_PER_GROUP_MAX, TOPICS_PER_GROUP_MAX } from '../model/limits.
 import type { CoordinatorContext, TopicInfo } from './context.ts'
 import type { CommittedOffset, StoredGroup } from './group-records.ts'
 import type { OffsetView } from './group-view.ts'
-import { COMMITTED_TOPIC_BYTES, committedOffsetBytes } from './memory-sizes.ts'
+import { committedOffsetBytes, HEAP_BYTES_PER_OFFSETS_TOPIC } from './memory-sizes.ts'
 import type { PartitionSet } from './partition-sets.ts'
 
 export class CommittedOffsets {
@@ -28,7 +28,7 @@ export class CommittedOffsets {
   }
 
   get memoryBytes(): number {
-    return this.#topics.size * COMMITTED_TOPIC_BYTES + this.#offsetsBytes
+    return this.#topics.size * HEAP_BYTES_PER_OFFSETS_TOPIC + this.#offsetsBytes
   }
 
   get size(): number {
@@ -83,7 +83,7 @@ export class CommittedOffsets {
           newest = committed
       if (newest === null) continue
       this.#recreatedTopicIds.set(topic, successor?.topicId ?? null)
-      this.#putPlaceholders({ topic, successor, newest }, ctx)
+      this.#putDeletedTopicPlaceholders({ topic, successor, newest }, ctx)
       if (successor === null) deleted.push({ topic, committedAtMs: newest.committedAtMs })
     }
     // Cap the number of deleted topics remembered, since a regex subscription may match many short-lived ones.
@@ -126,7 +126,7 @@ export class CommittedOffsets {
    * Writes a deleted topic's placeholder offsets before its tombstones, so a partial write still shows that the group consumed
    * it.
    */
-  #putPlaceholders(
+  #putDeletedTopicPlaceholders(
     {
       topic,
       successor,

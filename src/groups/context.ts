@@ -1,7 +1,7 @@
 // The group state machine is pure. Each operation gets a context that supplies the time and metadata and collects the effects. An
 // operation that throws has changed nothing.
 import type { PartitionKey, TopicId, TopicName } from '../model/ids.ts'
-import type { Reply } from './classic-requests.ts'
+import type { JoinOrSyncReply } from './classic-requests.ts'
 import type { GroupRecord } from './group-records.ts'
 
 export interface PartitionInfo {
@@ -44,7 +44,7 @@ export interface CoordinatorContext {
   /** Ids of the members to ask for an immediate heartbeat. */
   readonly notified: string[]
   readonly removed: { readonly memberId: string; readonly reason: string }[]
-  readonly replies: Reply[]
+  readonly replies: JoinOrSyncReply[]
 }
 
 export function newContext(

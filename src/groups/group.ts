@@ -12,14 +12,14 @@ import type {
   TopicPartition,
 } from '../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX } from '../model/limits.ts'
-import { ClassicGroup, unknownMember } from './classic-group.ts'
+import { ClassicGroup, unknownMemberError } from './classic-group.ts'
 import type { JoinRequest, MemberIdentity, RequestId } from './classic-requests.ts'
 import { CommittedOffsets } from './committed-offsets.ts'
 import type { CoordinatorContext, TopicCatalog, TopicInfo } from './context.ts'
 import { StoredGroup } from './group-records.ts'
 import type { GroupView } from './group-view.ts'
 import { type Heartbeat, type HeartbeatResult, Membership } from './membership.ts'
-import { committedOffsetBytes, GROUP_BYTES } from './memory-sizes.ts'
+import { committedOffsetBytes, HEAP_BYTES_PER_GROUP } from './memory-sizes.ts'
 
 export interface OffsetToCommit extends TopicPartition {
   readonly offset: Offset
@@ -29,7 +29,7 @@ export interface OffsetToCommit extends TopicPartition {
   readonly metadata?: string | undefined
 }
 
-export interface Commit {
+export interface OffsetCommitRequest {
   /** null for an admin commit. For a classic member, the epoch is the generation. */
   readonly member: {
     readonly memberId: string
@@ -54,21 +54,22 @@ export interface CommitError {
   readonly detail: string
 }
 
-type CommitFilter = (topic: TopicInfo, key: PartitionKey) => boolean
+type MayCommitPredicate = (topic: TopicInfo, key: PartitionKey) => boolean
 
 export class Group {
   readonly groupId: string
   readonly offsets: CommittedOffsets
   #members: Membership
-  #classic: ClassicGroup | null
+  #classicGroup: ClassicGroup | null
 
   /** @param stored the replayed state; the group takes ownership and mutates it */
   constructor(groupId: string, stored: StoredGroup, ctx: CoordinatorContext) {
     this.groupId = groupId
     this.#members = new Membership(groupId, stored, ctx)
-    this.#classic = stored.classic && new ClassicGroup(groupId, stored.classic, ctx)
+    this.#classicGroup = stored.classic && new ClassicGroup(groupId, stored.classic, ctx)
     // Records of both protocols can coexist if a tombstone was compacted before this replica fetched it. The newer protocol wins.
-    if (stored.classic !== null && stored.changedAtMs > stored.classic.changedAtMs) this.#dropClassic(ctx)
+    if (stored.classic !== null && stored.changedAtMs > stored.classic.changedAtMs)
+      this.#dropClassicGroup(ctx)
     else if (stored.classic !== null) this.#dropMembers(ctx)
     this.offsets = new CommittedOffsets(groupId, stored)
     this.offsets.markDeletedTopics(ctx)
@@ -79,52 +80,53 @@ export class Group {
   }
 
   get classic(): ClassicGroup | null {
-    return this.#classic
+    return this.#classicGroup
   }
 
   get activeMembership(): Membership | ClassicGroup {
-    return this.#classic ?? this.#members
+    return this.#classicGroup ?? this.#members
   }
 
   get kind(): GroupKind {
-    return this.#classic === null ? 'consumer' : 'classic'
+    return this.#classicGroup === null ? 'consumer' : 'classic'
   }
 
   get exists(): boolean {
-    return this.members.epoch > 0 || this.offsets.size > 0 || this.#classic !== null
+    return this.members.epoch > 0 || this.offsets.size > 0 || this.#classicGroup !== null
   }
 
   get memoryBytes(): number {
-    return GROUP_BYTES + this.offsets.memoryBytes
+    return HEAP_BYTES_PER_GROUP + this.offsets.memoryBytes
   }
 
   heartbeat(request: Heartbeat, ctx: CoordinatorContext): HeartbeatResult {
-    if (this.#classic !== null && this.#classic.size > 0)
-      throw this.#protocolConflict(`Kafka's classic protocol (type ${this.#classic.protocolType})`)
+    if (this.#classicGroup !== null && this.#classicGroup.size > 0)
+      throw this.#protocolConflictError(`Kafka's classic protocol (type ${this.#classicGroup.protocolType})`)
     const result = this.#members.heartbeat(request, ctx)
-    this.#dropClassic(ctx)
+    this.#dropClassicGroup(ctx)
     return result
   }
 
   join(request: JoinRequest, requestId: RequestId, ctx: CoordinatorContext): void {
-    if (this.#members.size > 0) throw this.#protocolConflict("Vltava's protocol or group.protocol=consumer")
-    const classic = this.#classic ?? new ClassicGroup(this.groupId, null, ctx)
+    if (this.#members.size > 0)
+      throw this.#protocolConflictError("Vltava's protocol or group.protocol=consumer")
+    const classic = this.#classicGroup ?? new ClassicGroup(this.groupId, null, ctx)
     classic.join(request, requestId, ctx)
-    this.#classic = classic
+    this.#classicGroup = classic
     this.#dropMembers(ctx)
   }
 
   /** LeaveGroup. Kafka admin clients also use it to remove members of consumer-protocol groups. */
   removeMembers(names: readonly MemberIdentity[], ctx: CoordinatorContext): readonly (VltavaError | null)[] {
-    if (this.#classic !== null) return this.#classic.leave(names, ctx)
-    const members = this.#members.views(ctx.catalog)
+    if (this.#classicGroup !== null) return this.#classicGroup.leave(names, ctx)
+    const members = this.#members.memberViews(ctx.catalog)
     return names.map((name) => {
       const found = members.find(({ memberId, instanceId }) =>
         name.memberId === ''
           ? instanceId !== null && instanceId === name.instanceId
           : memberId === name.memberId,
       )
-      if (found === undefined) return unknownMember(this.groupId)
+      if (found === undefined) return unknownMemberError(this.groupId)
       this.#members.leave({ memberId: found.memberId, willReturn: false }, ctx)
       return null
     })
@@ -137,17 +139,17 @@ export class Group {
 
   /** @throws VltavaError UNKNOWN_MEMBER_ID if the group is not classic; the client then rejoins and learns the real cause */
   requireClassic(): ClassicGroup {
-    if (this.#classic === null) throw unknownMember(this.groupId)
-    return this.#classic
+    if (this.#classicGroup === null) throw unknownMemberError(this.groupId)
+    return this.#classicGroup
   }
 
   /** @returns an error or null for each offset @throws VltavaError if the sender may not commit at all */
   commit(
-    request: Commit,
+    request: OffsetCommitRequest,
     ends: LogEndsByPartition,
     ctx: CoordinatorContext,
   ): readonly (CommitError | null)[] {
-    const mayCommit = this.#commitFilter(request, ctx)
+    const mayCommit = this.#mayCommitPredicate(request, ctx)
     const { positions, initial } = request
     let slotsLeft = PARTITIONS_PER_GROUP_MAX - this.offsets.size
     let freeBytes = ctx.freeOffsetBytes ?? Number.POSITIVE_INFINITY
@@ -157,11 +159,11 @@ export class Group {
       if (initial && this.offsets.hasTopic(topic)) return null
       let error = validateOffset(entry, info, { mayCommit, ends })
       const stored = this.offsets.get(topic, entry.partition)
-      if (error === null && stored === undefined && slotsLeft-- <= 0) error = this.#tooManyOffsets()
+      if (error === null && stored === undefined && slotsLeft-- <= 0) error = this.#tooManyOffsetsError()
       const addedBytes = committedOffsetBytes(entry) - committedOffsetBytes(stored)
       if (error === null && addedBytes > 0) {
         freeBytes -= addedBytes
-        if (freeBytes < 0) error = this.#outOfMemory()
+        if (freeBytes < 0) error = this.#outOfMemoryError()
       }
       return { topic, entry, error }
     })
@@ -219,7 +221,7 @@ export class Group {
     this.#requireEmpty('delete it')
     this.offsets.dropTopics(() => true, ctx)
     this.#dropMembers(ctx)
-    this.#dropClassic(ctx)
+    this.#dropClassicGroup(ctx)
   }
 
   view(catalog: TopicCatalog): GroupView {
@@ -231,37 +233,37 @@ export class Group {
       state,
       groupEpoch,
       assignor,
-      members: members.views(catalog),
+      members: members.memberViews(catalog),
       positions: offsets.all(),
     }
   }
 
-  #dropClassic({ records }: CoordinatorContext): void {
-    if (this.#classic !== null) records.push({ type: 'classic', groupId: this.groupId, value: null })
-    this.#classic = null
+  #dropClassicGroup({ records }: CoordinatorContext): void {
+    if (this.#classicGroup !== null) records.push({ type: 'classic', groupId: this.groupId, value: null })
+    this.#classicGroup = null
   }
 
   #dropMembers(ctx: CoordinatorContext): void {
     if (this.#members.epoch === 0) return
-    for (const { memberId } of this.#members.views(ctx.catalog))
+    for (const { memberId } of this.#members.memberViews(ctx.catalog))
       this.#members.leave({ memberId, willReturn: false }, ctx)
     ctx.records.push({ type: 'epoch', groupId: this.groupId, value: null })
     this.#members = new Membership(this.groupId, new StoredGroup(), ctx)
   }
 
-  #protocolConflict(protocol: string): VltavaError {
+  #protocolConflictError(protocol: string): VltavaError {
     const detail = `Group ${this.groupId} has members that use ${protocol}. Stop them all first, or choose another group name.`
     return new VltavaError('INCONSISTENT_GROUP_PROTOCOL', detail)
   }
 
-  #commitFilter({ member, initial }: Commit, ctx: CoordinatorContext): CommitFilter {
+  #mayCommitPredicate({ member, initial }: OffsetCommitRequest, ctx: CoordinatorContext): MayCommitPredicate {
     if (member === null) {
       this.#requireEmpty('change its positions')
       return () => true
     }
-    if (this.#classic !== null) {
+    if (this.#classicGroup !== null) {
       const { memberId, instanceId = null, memberEpoch: generation } = member
-      this.#classic.validateCommit({ memberId, instanceId, generation }, ctx)
+      this.#classicGroup.validateCommit({ memberId, instanceId, generation }, ctx)
       return () => true
     }
     const { current, metadata } = this.members.validateMember(member.memberId, member.memberEpoch)
@@ -281,12 +283,12 @@ export class Group {
     )
   }
 
-  #tooManyOffsets(): CommitError {
+  #tooManyOffsetsError(): CommitError {
     const detail = `Group ${this.groupId} may have ${PARTITIONS_PER_GROUP_MAX} positions at most. Divide its topics among several groups.`
     return { code: 'GROUP_MAX_SIZE_REACHED', detail }
   }
 
-  #outOfMemory(): CommitError {
+  #outOfMemoryError(): CommitError {
     const detail = `The coordinator has no memory for more committed offsets of group ${this.groupId}. Delete unused groups, lower offsets.retention.minutes, or give the brokers more memory.`
     return { code: 'GROUP_MAX_SIZE_REACHED', detail }
   }
@@ -295,7 +297,7 @@ export class Group {
 function validateOffset(
   { topicId, partition, offset, leaderEpoch }: OffsetToCommit,
   topic: TopicInfo | null,
-  { mayCommit, ends }: { readonly mayCommit: CommitFilter; readonly ends: LogEndsByPartition },
+  { mayCommit, ends }: { readonly mayCommit: MayCommitPredicate; readonly ends: LogEndsByPartition },
 ): CommitError | null {
   if (topic === null)
     return { code: 'UNKNOWN_TOPIC_ID', detail: `No topic has the id ${topicId}; it may have been deleted.` }

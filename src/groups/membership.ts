@@ -15,9 +15,15 @@ import {
   type StoredGroup,
 } from './group-records.ts'
 import type { AssignedTopic, MemberView } from './group-view.ts'
-import { ASSIGNED_PARTITION_BYTES, MEMBER_BYTES, subscriptionBytes } from './memory-sizes.ts'
+import { ASSIGNED_PARTITION_BYTES, HEAP_BYTES_PER_MEMBER, subscriptionBytes } from './memory-sizes.ts'
 import { toAssignedTopics } from './partition-sets.ts'
-import { filterEpochs, isAcceptableEpoch, ownedKeys, type ReportedState, reconcile } from './reconcile.ts'
+import {
+  filterEpochs,
+  isAcceptableEpoch,
+  type MemberReportedState,
+  ownedKeys,
+  reconcile,
+} from './reconcile.ts'
 import {
   checkSubscription,
   isSameSubscription,
@@ -26,7 +32,7 @@ import {
   topicsFingerprint,
 } from './subscriptions.ts'
 
-export interface Heartbeat extends ReportedState {
+export interface Heartbeat extends MemberReportedState {
   readonly memberId: string
   readonly metadata: MemberMetadata
 }
@@ -51,7 +57,7 @@ interface Member {
   target: PartitionKey[]
   isConnected: boolean
   /** Whether the coordinator has already asked the member to send its next heartbeat early. */
-  isNotified: boolean
+  isHeartbeatRequested: boolean
   sessionEndMs: number
   revokeDeadlineMs: number
   assignedAtMs: number
@@ -64,20 +70,20 @@ const NEVER = Number.POSITIVE_INFINITY
  * Groups with more partitions plus subscribed topics than this rate-limit the assignor to about a tenth of the time (it takes 1
  * µs per item). Otherwise a thousand simultaneous joins would stall the broker for seconds.
  */
-const LARGE_GROUP_ITEMS = 500
-const PAUSE_PER_ITEM_MS = 0.01
+const UNTHROTTLED_ASSIGNOR_ITEMS_MAX = 500
+const ASSIGNOR_PAUSE_PER_ITEM_MS = 0.01
 
 export class Membership {
   readonly #groupId: string
   readonly #members = new Map<string, Member>()
   readonly #ownedPartitions = new Set<PartitionKey>()
-  #target = new Map<PartitionKey, string>()
+  #targetAssignment = new Map<PartitionKey, string>()
   #topics = new Set<TopicName>()
   /** The state of the subscribed topics when the target assignment was last computed. */
   #topicsFingerprint = ''
   #epoch: number
   #changedAtMs: number
-  #nextTargetAtMs = Number.NEGATIVE_INFINITY
+  #nextAssignorRunAtMs = Number.NEGATIVE_INFINITY
   #isTargetStale = false
 
   /** Stored members keep their epochs and partitions, and get time to find this coordinator. */
@@ -94,7 +100,7 @@ export class Membership {
     }
     for (const memberId of new Set([...stored.members.keys(), ...stored.assignments.keys()]))
       if (!this.#members.has(memberId)) this.#writeTombstones(memberId, ctx)
-    this.#target = new Map(
+    this.#targetAssignment = new Map(
       this.#memberList.flatMap(({ memberId, current }) =>
         Array.from(current.assigned.keys(), (key) => [key, memberId] as const),
       ),
@@ -108,8 +114,8 @@ export class Membership {
   }
 
   get memoryBytes(): number {
-    let bytes = this.#target.size * ASSIGNED_PARTITION_BYTES
-    for (const member of this.#members.values()) bytes += MEMBER_BYTES + member.subscriptionBytes
+    let bytes = this.#targetAssignment.size * ASSIGNED_PARTITION_BYTES
+    for (const member of this.#members.values()) bytes += HEAP_BYTES_PER_MEMBER + member.subscriptionBytes
     return bytes
   }
 
@@ -132,16 +138,16 @@ export class Membership {
 
   get state(): GroupState {
     if (this.size === 0) return 'empty'
-    return !this.#isTargetStale && this.#memberList.every(isAtTarget) ? 'stable' : 'reconciling'
+    return !this.#isTargetStale && this.#memberList.every(hasTargetAssignment) ? 'stable' : 'reconciling'
   }
 
   /** When the rate-limited assignor must run next; Infinity if the target assignment is current. */
-  get targetDueMs(): number {
-    return this.#isTargetStale ? this.#nextTargetAtMs : NEVER
+  get assignorRunDueMs(): number {
+    return this.#isTargetStale ? this.#nextAssignorRunAtMs : NEVER
   }
 
   /** When this member expires; without an id, the earliest of all members. */
-  dueMs(memberId?: string): number {
+  nextExpiryMs(memberId?: string): number {
     if (memberId === undefined) return Math.min(...this.#memberList.map(deadlineMs))
     const member = this.#members.get(memberId)
     return member === undefined ? NEVER : deadlineMs(member)
@@ -150,15 +156,15 @@ export class Membership {
   heartbeat(request: Heartbeat, ctx: CoordinatorContext): HeartbeatResult {
     const metadata = { ...request.metadata, topics: [...new Set(request.metadata.topics)].toSorted() }
     const isJoin = request.memberEpoch === 0
-    const member = isJoin ? this.#join(request, metadata, ctx) : this.#resume(request, metadata, ctx)
+    const member = isJoin ? this.#join(request, metadata, ctx) : this.#resumeMember(request, metadata, ctx)
     const current = reconcile(member.current, isJoin ? { memberEpoch: this.#epoch, owned: [] } : request, {
       groupEpoch: this.#epoch,
-      isInTarget: (key) => this.#target.get(key) === member.memberId,
+      isInTarget: (key) => this.#targetAssignment.get(key) === member.memberId,
       unowned: member.target.filter((key) => !this.#ownedPartitions.has(key)),
     })
-    if (isJoin || current !== member.current) this.#store(member, current, ctx)
+    if (isJoin || current !== member.current) this.#storeAssignment(member, current, ctx)
     member.isConnected = true
-    member.isNotified = false
+    member.isHeartbeatRequested = false
     member.sessionEndMs = ctx.nowMs + ctx.timeouts.sessionTimeoutMs
     return {
       memberEpoch: current.epoch,
@@ -180,7 +186,7 @@ export class Membership {
     this.#rebalance(ctx)
   }
 
-  disconnected(memberId: string, { nowMs, timeouts }: CoordinatorContext): void {
+  onDisconnect(memberId: string, { nowMs, timeouts }: CoordinatorContext): void {
     const member = this.#members.get(memberId)
     if (member === undefined) return
     member.isConnected = false
@@ -198,14 +204,14 @@ export class Membership {
         ctx,
       )
     }
-    if (due.length > 0 || this.targetDueMs <= ctx.nowMs) this.#rebalance(ctx)
+    if (due.length > 0 || this.assignorRunDueMs <= ctx.nowMs) this.#rebalance(ctx)
   }
 
   topicsChanged(ctx: CoordinatorContext): void {
     if (topicsFingerprint(this.#topics, ctx.catalog) === this.#topicsFingerprint) return
     this.#rebalance(ctx)
     // Notify all members: heartbeat responses also list the subscribed topics that do not exist.
-    for (const member of this.#members.values()) notify(member, ctx)
+    for (const member of this.#members.values()) requestEarlyHeartbeat(member, ctx)
   }
 
   validateMember(memberId: string, memberEpoch: number): MemberState {
@@ -225,10 +231,10 @@ export class Membership {
 
   isReconciled(memberId: string): boolean {
     const member = this.#members.get(memberId)
-    return member !== undefined && !this.#isTargetStale && isAtTarget(member)
+    return member !== undefined && !this.#isTargetStale && hasTargetAssignment(member)
   }
 
-  views(catalog: TopicCatalog): readonly MemberView[] {
+  memberViews(catalog: TopicCatalog): readonly MemberView[] {
     return this.#memberList.map(({ memberId, metadata, current, isConnected, assignedAtMs }) => {
       const { instanceId, clientId, host, rack, topics } = metadata
       const assignment = toAssignedTopics(ownedKeys(current), catalog)
@@ -254,7 +260,7 @@ export class Membership {
     this.#checkSubscription(metadata, known ?? duplicate, ctx)
     if (duplicate !== undefined) {
       this.#remove(duplicate, `member ${memberId} took over its instance id`, ctx)
-      for (const key of duplicate.target) this.#target.set(key, memberId)
+      for (const key of duplicate.target) this.#targetAssignment.set(key, memberId)
     }
     if (known !== undefined) this.#setAssignment(known, emptyAssignment(0), ctx)
     const member = this.#add(memberId, metadata, ctx)
@@ -264,7 +270,7 @@ export class Membership {
     return member
   }
 
-  #resume(request: Heartbeat, metadata: MemberMetadata, ctx: CoordinatorContext): Member {
+  #resumeMember(request: Heartbeat, metadata: MemberMetadata, ctx: CoordinatorContext): Member {
     const duplicate = this.#members.has(request.memberId)
       ? undefined
       : this.#findSameInstance(request.memberId, metadata.instanceId)
@@ -279,7 +285,7 @@ export class Membership {
     const isSame = isSameSubscription(member.metadata, metadata)
     if (!isSame) this.#checkSubscription(metadata, member, ctx)
     // Do not ask this member for another heartbeat: the response to this one carries all changes.
-    member.isNotified = true
+    member.isHeartbeatRequested = true
     if (!isSame) this.#updateMetadata(member, metadata, ctx)
     return member
   }
@@ -309,7 +315,7 @@ export class Membership {
       current: emptyAssignment(0),
       target: [],
       isConnected: false,
-      isNotified: false,
+      isHeartbeatRequested: false,
       sessionEndMs:
         nowMs + (survivesDisconnect(metadata) ? timeouts.sessionTimeoutMs : timeouts.failoverGraceMs),
       revokeDeadlineMs: NEVER,
@@ -356,12 +362,12 @@ export class Membership {
     for (const key of ownedKeys(before)) {
       const nextOwner = this.#ownedPartitions.has(key)
         ? undefined
-        : this.#members.get(this.#target.get(key) ?? '')
-      if (nextOwner !== undefined && nextOwner !== member) notify(nextOwner, ctx)
+        : this.#members.get(this.#targetAssignment.get(key) ?? '')
+      if (nextOwner !== undefined && nextOwner !== member) requestEarlyHeartbeat(nextOwner, ctx)
     }
   }
 
-  #store(member: Member, current: CurrentAssignment, ctx: CoordinatorContext): void {
+  #storeAssignment(member: Member, current: CurrentAssignment, ctx: CoordinatorContext): void {
     this.#setAssignment(member, current, ctx)
     ctx.records.push({
       type: 'assignment',
@@ -374,26 +380,27 @@ export class Membership {
   /** A static member that has left consumes nothing, so its partitions are revoked without acknowledgement. */
   #storeStaticLeave(member: Member, ctx: CoordinatorContext): void {
     const { current, memberId } = member
-    const assigned = filterEpochs(current.assigned, (key) => this.#target.get(key) === memberId)
+    const assigned = filterEpochs(current.assigned, (key) => this.#targetAssignment.get(key) === memberId)
     if (current.epoch !== STATIC_LEAVE_EPOCH || assigned.size < current.assigned.size)
-      this.#store(member, { ...emptyAssignment(STATIC_LEAVE_EPOCH), assigned }, ctx)
+      this.#storeAssignment(member, { ...emptyAssignment(STATIC_LEAVE_EPOCH), assigned }, ctx)
   }
 
   #rebalance(ctx: CoordinatorContext): void {
     this.#epoch++
     this.#changedAtMs = ctx.wallMs
     ctx.records.push({ type: 'epoch', groupId: this.#groupId, value: this.#epoch })
-    this.#isTargetStale = ctx.nowMs < this.#nextTargetAtMs && this.size > 0
+    this.#isTargetStale = ctx.nowMs < this.#nextAssignorRunAtMs && this.size > 0
     if (this.#isTargetStale) return
     this.#computeTarget(ctx.catalog)
     const items = this.#memberList.reduce(
       (sum, { metadata }) => sum + metadata.topics.length,
-      this.#target.size,
+      this.#targetAssignment.size,
     )
-    this.#nextTargetAtMs = ctx.nowMs + (items > LARGE_GROUP_ITEMS ? items * PAUSE_PER_ITEM_MS : 0)
+    this.#nextAssignorRunAtMs =
+      ctx.nowMs + (items > UNTHROTTLED_ASSIGNOR_ITEMS_MAX ? items * ASSIGNOR_PAUSE_PER_ITEM_MS : 0)
     for (const member of this.#members.values()) {
       if (member.current.epoch === STATIC_LEAVE_EPOCH) this.#storeStaticLeave(member, ctx)
-      else if (!member.isNotified && this.#canReconcile(member)) notify(member, ctx)
+      else if (!member.isHeartbeatRequested && this.#canReconcile(member)) requestEarlyHeartbeat(member, ctx)
     }
   }
 
@@ -409,9 +416,9 @@ export class Membership {
     const members = all.map(({ memberId, metadata: { rack, topics } }) => ({ memberId, rack, topics }))
     this.#topics = subscribedTopics(all)
     this.#topicsFingerprint = topicsFingerprint(this.#topics, catalog)
-    this.#target = assign(this.assignor, { members, catalog, previous: this.#target })
+    this.#targetAssignment = assign(this.assignor, { members, catalog, previous: this.#targetAssignment })
     for (const member of all) member.target = []
-    for (const [key, memberId] of this.#target) this.#members.get(memberId)!.target.push(key)
+    for (const [key, memberId] of this.#targetAssignment) this.#members.get(memberId)!.target.push(key)
   }
 
   #requireMember(memberId: string): Member {
@@ -456,12 +463,12 @@ function deadlineMs({ sessionEndMs, revokeDeadlineMs }: Member): number {
   return Math.min(sessionEndMs, revokeDeadlineMs)
 }
 
-function isAtTarget({ target, current: { assigned, revoking } }: Member): boolean {
+function hasTargetAssignment({ target, current: { assigned, revoking } }: Member): boolean {
   return revoking.size === 0 && assigned.size === target.length && target.every((key) => assigned.has(key))
 }
 
-function notify(member: Member, ctx: CoordinatorContext): void {
-  if (member.isNotified || !member.isConnected) return
-  member.isNotified = true
+function requestEarlyHeartbeat(member: Member, ctx: CoordinatorContext): void {
+  if (member.isHeartbeatRequested || !member.isConnected) return
+  member.isHeartbeatRequested = true
   ctx.notified.push(member.memberId)
 }

@@ -2,28 +2,28 @@
 import type { MemberMetadata } from './group-records.ts'
 
 /** Per group, excluding members and offsets. */
-export const GROUP_BYTES = 1_536
-export const COMMITTED_TOPIC_BYTES = 256
+export const HEAP_BYTES_PER_GROUP = 1_536
+export const HEAP_BYTES_PER_OFFSETS_TOPIC = 256
 /** Per member, including its ids and connection state. */
-export const MEMBER_BYTES = 2_048
+export const HEAP_BYTES_PER_MEMBER = 2_048
 /** Per partition, in both the target and the current assignment. */
 export const ASSIGNED_PARTITION_BYTES = 160
 /** Overhead of a Uint8Array, excluding its contents. */
-export const BUFFER_BYTES = 256
+export const BUFFER_OVERHEAD_BYTES = 256
 
-const OFFSET_BYTES = 192
-const STRING_BYTES = 48
+const HEAP_BYTES_PER_OFFSET = 192
+const STRING_OVERHEAD_BYTES = 48
 /** Offset metadata length is rounded up to a multiple of this, so that small changes need no extra memory budget. */
-const METADATA_STEP_CHARACTERS = 64
+const METADATA_ROUNDING_CHARACTERS = 64
 
 export function committedOffsetBytes(
   committed: { readonly metadata?: string | undefined } | null | undefined,
 ): number {
   if (committed === null || committed === undefined) return 0
-  const steps = Math.ceil((committed.metadata?.length ?? 0) / METADATA_STEP_CHARACTERS)
-  return OFFSET_BYTES + 2 * METADATA_STEP_CHARACTERS * steps
+  const steps = Math.ceil((committed.metadata?.length ?? 0) / METADATA_ROUNDING_CHARACTERS)
+  return HEAP_BYTES_PER_OFFSET + 2 * METADATA_ROUNDING_CHARACTERS * steps
 }
 
 export function subscriptionBytes({ topics, pattern = '' }: MemberMetadata): number {
-  return topics.reduce((sum, { length }) => sum + STRING_BYTES + length, pattern.length)
+  return topics.reduce((sum, { length }) => sum + STRING_OVERHEAD_BYTES + length, pattern.length)
 }

@@ -4,7 +4,7 @@ import type { PartitionKey } from '../model/ids.ts'
 import type { CurrentAssignment, PartitionEpochs } from './group-records.ts'
 import { type PartitionSet, toKeys } from './partition-sets.ts'
 
-export interface ReportedState {
+export interface MemberReportedState {
   readonly memberEpoch: number
   readonly owned: PartitionSet
 }
@@ -18,7 +18,7 @@ export interface ReconcileTarget {
 /** Accepts an older member epoch only if the member may just have missed heartbeat responses. */
 export function isAcceptableEpoch(
   current: CurrentAssignment,
-  { memberEpoch, owned }: ReportedState,
+  { memberEpoch, owned }: MemberReportedState,
 ): boolean {
   if (memberEpoch === current.epoch) return true
   if (memberEpoch > current.epoch || memberEpoch < current.previousEpoch) return false
@@ -28,7 +28,7 @@ export function isAcceptableEpoch(
 /** @returns `current` itself if nothing changes, so that unaffected members write no record */
 export function reconcile(
   current: CurrentAssignment,
-  reported: ReportedState,
+  reported: MemberReportedState,
   { groupEpoch, isInTarget, unowned: free }: ReconcileTarget,
 ): CurrentAssignment {
   const toRevoke = filterEpochs(current.assigned, (key) => !isInTarget(key))

@@ -1,7 +1,7 @@
 // The records of __consumer_offsets, in the formats of Kafka 4.4 (common/message/*.json in its kafka-group-coordinator jar).
 // A key starts with its record type, a value with its schema version.
 import { Decoder } from '../kafka-wire/codec/decode.ts'
-import { Encoder, SMALL_BYTES } from '../kafka-wire/codec/encode.ts'
+import { Encoder, ON_HEAP_BUFFER_MAX_BYTES } from '../kafka-wire/codec/encode.ts'
 import {
   array,
   bytes,
@@ -37,8 +37,8 @@ import { byTopic } from './partition-sets.ts'
  */
 const KEY_TYPES = { offset: 1, classic: 2, epoch: 3, member: 5, assignment: 8 } as const
 /** The schema versions that Vltava writes. Offset version 4 (Kafka 4.1) adds the topic id. */
-const VERSIONS = { offset: 4, classic: 3, epoch: 0, member: 0, assignment: 0 } as const
-const CLASSIC_FLEXIBLE_FROM = 4
+const VALUE_VERSIONS = { offset: 4, classic: 3, epoch: 0, member: 0, assignment: 0 } as const
+const CLASSIC_FLEXIBLE_FROM_VERSION = 4
 const MEMBER_STATES = { stable: 0, unrevoked: 1 } as const
 
 const INT16 = int16()
@@ -105,7 +105,7 @@ export function partitionForGroup(groupId: string, partitions: number): Partitio
 }
 
 export function encodeRecord(record: GroupRecord): RecordBytes {
-  const key = new Encoder(SMALL_BYTES).write(INT16, KEY_TYPES[record.type], 0, false)
+  const key = new Encoder(ON_HEAP_BUFFER_MAX_BYTES).write(INT16, KEY_TYPES[record.type], 0, false)
   key.write(STRING, record.groupId, 0, false)
   if (record.type === 'offset')
     key.write(STRING, record.topic, 0, false).write(INT32, record.partition, 0, false)
@@ -115,8 +115,8 @@ export function encodeRecord(record: GroupRecord): RecordBytes {
 
 function encodeValue({ type, value }: GroupRecord): Encoder | null {
   if (value === null) return null
-  const version = VERSIONS[type]
-  const encoder = new Encoder(SMALL_BYTES).write(INT16, version, 0, false)
+  const version = VALUE_VERSIONS[type]
+  const encoder = new Encoder(ON_HEAP_BUFFER_MAX_BYTES).write(INT16, version, 0, false)
   switch (type) {
     case 'offset':
       return encoder.write(OFFSET_VALUE, value, version, true)
@@ -145,7 +145,8 @@ function toTopicLists(epochs: PartitionEpochs): Encodable<typeof TOPIC_PARTITION
 /** @returns null for an unknown record type, which Kafka skips too (KIP-915) @throws VltavaError if it is malformed */
 export function decodeRecord({ key, value }: RecordBytes): GroupRecord | null {
   const decoder = new Decoder(key, 0, '', 0, false)
-  const read = <F extends Field>(field: F): Decoded<F> => orInvalidRecord(key, () => decoder.read(field))
+  const read = <F extends Field>(field: F): Decoded<F> =>
+    readOrThrowInvalidRecord(key, () => decoder.read(field))
   const name = (): string => read(STRING) ?? ''
   switch (read(INT16)) {
     case KEY_TYPES.offset:
@@ -154,7 +155,7 @@ export function decodeRecord({ key, value }: RecordBytes): GroupRecord | null {
         groupId: name(),
         topic: name(),
         partition: read(INT32),
-        value: value && decodeValue(value, VERSIONS.offset, readOffset),
+        value: value && decodeValue(value, VALUE_VERSIONS.offset, readOffset),
       }
     case KEY_TYPES.classic:
       return { type: 'classic', groupId: name(), value: value && decodeClassic(value) }
@@ -162,21 +163,21 @@ export function decodeRecord({ key, value }: RecordBytes): GroupRecord | null {
       return {
         type: 'epoch',
         groupId: name(),
-        value: value && decodeValue(value, VERSIONS.epoch, (body) => body.read(INT32)),
+        value: value && decodeValue(value, VALUE_VERSIONS.epoch, (body) => body.read(INT32)),
       }
     case KEY_TYPES.member:
       return {
         type: 'member',
         groupId: name(),
         memberId: name(),
-        value: value && decodeValue(value, VERSIONS.member, readMember),
+        value: value && decodeValue(value, VALUE_VERSIONS.member, readMember),
       }
     case KEY_TYPES.assignment:
       return {
         type: 'assignment',
         groupId: name(),
         memberId: name(),
-        value: value && decodeValue(value, VERSIONS.assignment, readAssignment),
+        value: value && decodeValue(value, VALUE_VERSIONS.assignment, readAssignment),
       }
     default:
       return null
@@ -186,13 +187,13 @@ export function decodeRecord({ key, value }: RecordBytes): GroupRecord | null {
 function decodeValue<T>(value: Uint8Array, version: number, read: (body: Decoder) => T): T {
   // Disable the decoder's element limit, which is meant for requests. A stored record must load whatever its size.
   const decoder = new Decoder(value, 0, '', version, true, Number.POSITIVE_INFINITY)
-  const found = orInvalidRecord(value, () => decoder.read(INT16))
-  if (found === version) return orInvalidRecord(value, () => read(decoder))
+  const found = readOrThrowInvalidRecord(value, () => decoder.read(INT16))
+  if (found === version) return readOrThrowInvalidRecord(value, () => read(decoder))
   const detail = `A record of a group has version ${found}; this release reads ${version}. Upgrade the broker.`
   throw new VltavaError('INVALID_RECORD', detail)
 }
 
-function orInvalidRecord<T>({ length }: Uint8Array, read: () => T): T {
+function readOrThrowInvalidRecord<T>({ length }: Uint8Array, read: () => T): T {
   try {
     return read()
   } catch (error) {
@@ -234,6 +235,12 @@ function decodeClassic(value: Uint8Array): Generation {
   const subject = 'The record of a classic group'
   const version = new Decoder(value, 0, subject, 0, false).read(INT16)
   // Members keep subarrays of the value. Copy it, so that they do not pin the whole buffer read from the log.
-  const decoder = new Decoder(new Uint8Array(value), 2, subject, version, version >= CLASSIC_FLEXIBLE_FROM)
+  const decoder = new Decoder(
+    new Uint8Array(value),
+    2,
+    subject,
+    version,
+    version >= CLASSIC_FLEXIBLE_FROM_VERSION,
+  )
   return decoder.read(CLASSIC_VALUE)
 }

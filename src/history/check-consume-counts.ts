@@ -1,18 +1,18 @@
 // CHK-17: checks that the committed transactions of a group consumer consume no record twice.
-import { type EmitReport, EVIDENCE_MAX, listed, show } from './finding.ts'
+import { type EmitAnomaly, EVIDENCE_ITEMS_MAX, formatHistoryValue, formatTruncatedList } from './anomaly.ts'
 import type { HistoryValue } from './history.ts'
 import { eventIndex, type HistoryIndex, type ObservedLog } from './history-index.ts'
 
 interface ConsumedValue {
   readonly offset: number
   count: number
-  /** The indexes of the first history events that consumed this value, up to `EVIDENCE_MAX`. */
+  /** The indexes of the first history events that consumed this value, up to `EVIDENCE_ITEMS_MAX`. */
   readonly events: number[]
 }
 
 type ConsumeCounts = Map<ObservedLog, Map<HistoryValue, ConsumedValue>>
 
-export function checkConsumeCounts({ operations }: HistoryIndex, emit: EmitReport): void {
+export function checkConsumeCounts({ operations }: HistoryIndex, emit: EmitAnomaly): void {
   const counts = new Map<number, ConsumeCounts>()
   const subscribed = new Set<number>()
   for (const indexed of operations) {
@@ -29,7 +29,7 @@ export function checkConsumeCounts({ operations }: HistoryIndex, emit: EmitRepor
         const consumed = ofKey.get(value) ?? { offset, count: 0, events: [] }
         ofKey.set(value, consumed)
         consumed.count++
-        if (consumed.events.length < EVIDENCE_MAX) consumed.events.push(eventIndex(indexed))
+        if (consumed.events.length < EVIDENCE_ITEMS_MAX) consumed.events.push(eventIndex(indexed))
       }
     }
   }
@@ -43,7 +43,7 @@ export function checkConsumeCounts({ operations }: HistoryIndex, emit: EmitRepor
           process,
           events,
           evidence: { value, offset, count },
-          message: `${key}: committed transactions of process ${process} consumed ${show(value)} at offset ${offset} ${count} times (events ${listed(events, count)}); exactly once is right.`,
+          message: `${key}: committed transactions of process ${process} consumed ${formatHistoryValue(value)} at offset ${offset} ${count} times (events ${formatTruncatedList(events, count)}); exactly once is right.`,
         })
       }
     }

@@ -1,43 +1,56 @@
 // CHK-15: finds dependency cycles between operations, which no correct log can produce. In Adya's terms, G0 is a cycle of
 // write-write edges, and G1c a cycle with write-read edges. The suffix -process means that the cycle also needs the order within
 // a process, and -realtime that it needs real-time order.
-import type { CycleEdge, CycleName, EmitReport, Exemption, Report } from './finding.ts'
+import type { AnomalyExemption, AnomalyReport, CycleAnomalyName, CycleEdge, EmitAnomaly } from './anomaly.ts'
 import { eventIndex, type HistoryIndex } from './history-index.ts'
-import { EDGE, type OperationGraph, operationGraph } from './operation-graph.ts'
+import { EDGE_KIND_BITS, type OperationGraph, operationGraph } from './operation-graph.ts'
 import { strongComponents } from './strong-components.ts'
 
 interface CycleSearch {
   readonly name: 'G0' | 'G1c'
-  readonly kinds: number
+  readonly edgeKindMask: number
   /** The edge kind that a cycle must contain to count as this anomaly. */
-  readonly closing: number
-  readonly exemption?: Exemption
+  readonly requiredEdgeKind: number
+  readonly exemption?: AnomalyExemption
 }
 
-const G0: CycleSearch = { name: 'G0', kinds: EDGE.ww, closing: EDGE.ww }
+const G0_WRITE_CYCLE_SEARCH: CycleSearch = {
+  name: 'G0',
+  edgeKindMask: EDGE_KIND_BITS.ww,
+  requiredEdgeKind: EDGE_KIND_BITS.ww,
+}
 /**
  * Searches for G1c (cycles with a write-read edge): first without write-write edges, then with them, because cycles that
  * need them are tolerated by default.
  */
-const G1C: readonly CycleSearch[] = [
-  { name: 'G1c', kinds: EDGE.wr, closing: EDGE.wr },
-  { name: 'G1c', kinds: EDGE.ww | EDGE.wr, closing: EDGE.wr, exemption: 'write-order' },
+const G1C_READ_CYCLE_SEARCHES: readonly CycleSearch[] = [
+  { name: 'G1c', edgeKindMask: EDGE_KIND_BITS.wr, requiredEdgeKind: EDGE_KIND_BITS.wr },
+  {
+    name: 'G1c',
+    edgeKindMask: EDGE_KIND_BITS.ww | EDGE_KIND_BITS.wr,
+    requiredEdgeKind: EDGE_KIND_BITS.wr,
+    exemption: 'write-order',
+  },
 ]
 
 /** Extra edge kinds to try in turn: none, process order, then real-time order too. A cycle with fewer is stronger evidence. */
-const ORDERING_EDGE_MASKS = [0, EDGE.process, EDGE.process | EDGE.realtime] as const
+const ORDERING_EDGE_MASKS = [
+  0,
+  EDGE_KIND_BITS.process,
+  EDGE_KIND_BITS.process | EDGE_KIND_BITS.realtime,
+] as const
 
-export function checkCycles(history: HistoryIndex, wwEdges: boolean, emit: EmitReport): void {
+export function checkCycles(history: HistoryIndex, wwEdges: boolean, emit: EmitAnomaly): void {
   const graph = operationGraph(history, wwEdges)
   // If the full graph is acyclic, so is every subgraph.
-  const all = EDGE.ww | EDGE.wr | EDGE.process | EDGE.realtime
+  const all = EDGE_KIND_BITS.ww | EDGE_KIND_BITS.wr | EDGE_KIND_BITS.process | EDGE_KIND_BITS.realtime
   if (strongComponents(graph, all).every((component) => component === -1)) return
-  for (const families of [[G0], G1C]) {
+  for (const families of [[G0_WRITE_CYCLE_SEARCH], G1C_READ_CYCLE_SEARCHES]) {
     // Nodes of the cycles already reported, so that each strongly connected component is reported once.
     const known = new Set<number>()
     for (const family of families) {
       for (const order of ORDERING_EDGE_MASKS) {
-        const { kinds, closing } = family
+        const { edgeKindMask: kinds, requiredEdgeKind: closing } = family
         for (const cycle of findCycles(graph, { mask: kinds | order, closing, known })) {
           for (const { node } of cycle) known.add(node)
           reportCycle(graph, { family, cycle }, emit)
@@ -47,7 +60,7 @@ export function checkCycles(history: HistoryIndex, wwEdges: boolean, emit: EmitR
   }
 }
 
-interface CycleStep {
+interface NodeAndOutgoingEdge {
   readonly node: number
   readonly edge: number
 }
@@ -56,8 +69,8 @@ interface CycleStep {
 function* findCycles(
   graph: OperationGraph,
   search: { readonly mask: number; readonly closing: number; readonly known: ReadonlySet<number> },
-): Generator<readonly CycleStep[]> {
-  const { nodesCount, starts, targets, kinds } = graph
+): Generator<readonly NodeAndOutgoingEdge[]> {
+  const { nodesCount, firstEdgeIndexByNode: starts, targets, kinds } = graph
   const { mask, closing, known } = search
   const components = strongComponents(graph, mask)
   const done = new Set([...known].map((node) => components[node]!))
@@ -83,12 +96,12 @@ function shortestPath(
     readonly mask: number
     readonly components: Int32Array
   },
-): readonly CycleStep[] {
-  const { starts, targets, kinds, operations } = graph
+): readonly NodeAndOutgoingEdge[] {
+  const { firstEdgeIndexByNode: starts, targets, kinds, operations } = graph
   const { from, to, mask, components } = search
-  const cameBy = new Map<number, CycleStep | null>()
+  const cameBy = new Map<number, NodeAndOutgoingEdge | null>()
   const isCompletion = (node: number): boolean => node >= operations.length
-  let level: { readonly node: number; readonly by: CycleStep | null }[] = [{ node: from, by: null }]
+  let level: { readonly node: number; readonly by: NodeAndOutgoingEdge | null }[] = [{ node: from, by: null }]
   while (!cameBy.has(to)) {
     const next: typeof level = []
     // Nodes reached by zero-length edges are appended to `level`, so this loop visits them too.
@@ -105,23 +118,23 @@ function shortestPath(
     }
     level = next
   }
-  const path: CycleStep[] = []
+  const path: NodeAndOutgoingEdge[] = []
   for (let step = cameBy.get(to)!; step !== null; step = cameBy.get(step.node)!) path.push(step)
   return path.toReversed()
 }
 
 function reportCycle(
   graph: OperationGraph,
-  found: { readonly family: CycleSearch; readonly cycle: readonly CycleStep[] },
-  emit: EmitReport,
+  found: { readonly family: CycleSearch; readonly cycle: readonly NodeAndOutgoingEdge[] },
+  emit: EmitAnomaly,
 ): void {
   const edges = cycleEdges(graph, found.cycle)
   const types = new Set(edges.map(({ type }) => type))
   const suffix = types.has('realtime') ? '-realtime' : types.has('process') ? '-process' : ''
-  const name: CycleName = `${found.family.name}${suffix}`
+  const name: CycleAnomalyName = `${found.family.name}${suffix}`
   const keys = new Set(edges.flatMap(({ key }) => (key === undefined ? [] : [key])))
   const events = [...new Set(edges.map(({ from }) => from))]
-  const report: Report = {
+  const report: AnomalyReport = {
     name,
     key: keys.size === 1 ? [...keys][0]! : null,
     process: null,
@@ -135,7 +148,7 @@ function reportCycle(
 /** Converts a cycle to edges between operations, skipping the auxiliary nodes that encode real-time order. */
 function cycleEdges(
   { operations, kinds, reasons, targets }: OperationGraph,
-  cycle: readonly CycleStep[],
+  cycle: readonly NodeAndOutgoingEdge[],
 ): readonly CycleEdge[] {
   const edges: CycleEdge[] = []
   let from = cycle[0]!.node
@@ -152,9 +165,9 @@ function cycleEdges(
 }
 
 function edgeType(kind: number): CycleEdge['type'] {
-  if (kind === EDGE.ww) return 'ww'
-  if (kind === EDGE.wr) return 'wr'
-  return kind === EDGE.process ? 'process' : 'realtime'
+  if (kind === EDGE_KIND_BITS.ww) return 'ww'
+  if (kind === EDGE_KIND_BITS.wr) return 'wr'
+  return kind === EDGE_KIND_BITS.process ? 'process' : 'realtime'
 }
 
 function describeEdge({ type, from, to, key, value }: CycleEdge): string {

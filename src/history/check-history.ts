@@ -1,26 +1,32 @@
 // Runs all checks over one history. The simulator, the chaos command and `vltava verify` share them. The checks are those of Jepsen's
 // Kafka workload (jepsen-io/jepsen, tests/kafka.clj).
+
+import type { CheckName, ClassifiedAnomaly, EmitAnomaly } from './anomaly.ts'
+import { AnomalyCollector, type AnomalyCounts, type AnomalyToleranceRules } from './anomaly-collector.ts'
 import { checkConsumeCounts } from './check-consume-counts.ts'
 import { checkCycles } from './check-cycles.ts'
 import { checkLag } from './check-lag.ts'
-import { checkLostWrites, checkUnseen } from './check-losses.ts'
-import { checkBetweenPolls, checkInsidePolls } from './check-poll-order.ts'
+import { checkLostWrites, checkUnreadValues } from './check-losses.ts'
+import { checkOrderBetweenPolls, checkOrderWithinPolls } from './check-poll-order.ts'
 import { checkSendOrder } from './check-send-order.ts'
-import { checkDuplicates, checkOffsets, checkPrecommittedReads, checkReadsWereSent } from './check-values.ts'
-import type { CheckName, EmitReport, Finding } from './finding.ts'
-import { type AnomalyCounts, FindingList, type FindingRules } from './finding-list.ts'
-import type { HistoryEvent, HistoryKey } from './history.ts'
+import {
+  checkDuplicates,
+  checkOneValuePerOffset,
+  checkPrecommittedReads,
+  checkReadsWereSent,
+} from './check-values.ts'
+import type { HistoryEvent, TopicPartitionKey } from './history.ts'
 import { type HistoryIndex, indexHistory } from './history-index.ts'
 import { type RecordKeyOf, SupersededRecords } from './superseded.ts'
 
-export interface CheckOptions extends FindingRules {
+export interface CheckOptions extends AnomalyToleranceRules {
   /**
    * Whether cycle detection also uses write-write edges (the offset order of writes). Cycles that need them are errors only if
    * listed in `forbidden`. Default false.
    */
   readonly wwEdges?: boolean
   /** The final log start offset of each partition. Records below it may have been deleted. Default: nothing was deleted. */
-  readonly logStartOffsets?: ReadonlyMap<HistoryKey, number>
+  readonly logStartOffsets?: ReadonlyMap<TopicPartitionKey, number>
   /** For compacted topics: maps a value to its record key. A record may be missing if a later one has the same key. */
   readonly recordKeyOf?: RecordKeyOf
   /** The maximum consumer lag during the final reads, after all faults are healed. Default: no limit. */
@@ -54,7 +60,7 @@ export interface CheckedHistory {
   /** True if no finding is an error. */
   readonly valid: boolean
   /** The anomalies, errors first. Each kind has at most `findingsMax` errors and `findingsMax` tolerated ones. */
-  readonly findings: readonly Finding[]
+  readonly findings: readonly ClassifiedAnomaly[]
   /** The number of anomalies of each kind, including those omitted from `findings`. */
   readonly counts: ReadonlyMap<CheckName, AnomalyCounts>
   readonly statistics: HistoryStatistics
@@ -67,25 +73,25 @@ export interface CheckedHistory {
  */
 export function checkHistory(events: readonly HistoryEvent[], options: CheckOptions = {}): CheckedHistory {
   const history = indexHistory(events)
-  const list = new FindingList(options)
-  const emit: EmitReport = (report, exemption) => list.add(report, exemption)
-  checkOffsets(history, emit)
+  const list = new AnomalyCollector(options)
+  const emit: EmitAnomaly = (report, exemption) => list.add(report, exemption)
+  checkOneValuePerOffset(history, emit)
   checkReadsWereSent(history, emit)
-  const logStarts = options.logStartOffsets ?? new Map<HistoryKey, number>()
+  const logStarts = options.logStartOffsets ?? new Map<TopicPartitionKey, number>()
   const superseded = new SupersededRecords(history, options.recordKeyOf ?? null, logStarts)
   const lost = checkLostWrites(history, { logStarts, superseded }, emit)
   checkDuplicates(history, emit)
-  checkInsidePolls(history, superseded, emit)
-  checkBetweenPolls(history, superseded, emit)
+  checkOrderWithinPolls(history, superseded, emit)
+  checkOrderBetweenPolls(history, superseded, emit)
   checkSendOrder(history, { logStarts, superseded }, emit)
   checkPrecommittedReads(history, emit)
-  const unread = checkUnseen(history, { lost, logStarts, superseded }, emit)
+  const unread = checkUnreadValues(history, { lost, logStarts, superseded }, emit)
   checkCycles(history, options.wwEdges ?? false, emit)
   const worstLagMs = checkLag(history, options.finalLagMaxMs ?? null, emit)
   checkConsumeCounts(history, emit)
   return {
     valid: !list.hasErrors,
-    findings: list.findings,
+    findings: list.anomalies,
     counts: list.counts,
     statistics: { ...countOperations(history), unread, worstLagMs },
   }
@@ -94,7 +100,7 @@ export function checkHistory(events: readonly HistoryEvent[], options: CheckOpti
 function countOperations({
   events,
   operations,
-  keys,
+  logsByPartition: keys,
 }: HistoryIndex): Omit<HistoryStatistics, 'unread' | 'worstLagMs'> {
   const values = { ok: 0, fail: 0, info: 0 }
   let open = 0
@@ -103,7 +109,7 @@ function countOperations({
     if (completed === null) open++
   }
   let read = 0
-  for (const { okReads } of keys.values()) read += okReads.size
+  for (const { successfullyReadValues: okReads } of keys.values()) read += okReads.size
   return {
     events: events.length,
     operations: operations.length,

@@ -1,11 +1,11 @@
 // CHK-16: a lower bound on consumer lag. A record is known to exist once any event has shown it or a later offset. If a poll
 // starts after that and does not return the record, the consumer lags by at least the time in between.
-import type { EmitReport } from './finding.ts'
-import type { HistoryKey } from './history.ts'
+import type { EmitAnomaly } from './anomaly.ts'
+import type { TopicPartitionKey } from './history.ts'
 import { eventIndex, type HistoryIndex, type IndexedOperation, type ObservedLog } from './history-index.ts'
 
 /** Parallel ascending lists: offsets, and the time by which each is known to have existed. */
-interface FirstSeen {
+interface OffsetFirstSeenTimes {
   readonly offsets: number[]
   readonly timesMs: number[]
 }
@@ -15,12 +15,12 @@ interface ReadPosition {
   /** The last offset read; -1 if the consumer has been reset to the beginning and has read nothing yet. */
   readonly position: number
   /** When the partition was assigned. Lag is not counted from before this. */
-  readonly sinceMs: number
+  readonly assignedAtMs: number
 }
 
 interface ConsumerState {
-  readings: Map<ObservedLog, ReadPosition>
-  assignedMs: ReadonlyMap<HistoryKey, number>
+  readPositions: Map<ObservedLog, ReadPosition>
+  assignedMs: ReadonlyMap<TopicPartitionKey, number>
   lastPoll: IndexedOperation | null
 }
 
@@ -28,43 +28,48 @@ interface ConsumerState {
  * @param maxMs the lag allowed in the final phase, counted from no earlier than the start of that phase; null for no limit
  * @returns the worst lag of any consumer
  */
-export function checkLag(history: HistoryIndex, maxMs: number | null, emit: EmitReport): number {
+export function checkLag(history: HistoryIndex, maxMs: number | null, emit: EmitAnomaly): number {
   const firstSeen = firstSeenTimes(history)
   const readers = new Map<number, ConsumerState>()
   let worstMs = 0
   // Measures the lag at one position. Lag only grows while a consumer stays there, so only its last poll there matters.
-  const settle = ({ log, position, sinceMs }: ReadPosition, poll: IndexedOperation | null): void => {
+  const settle = (
+    { log, position, assignedAtMs: sinceMs }: ReadPosition,
+    poll: IndexedOperation | null,
+  ): void => {
     if (poll === null) return
     const availableMs = Math.max(sinceMs, firstSeenMs(firstSeen.get(log), position + 1))
     worstMs = Math.max(worstMs, poll.invoked.timeMs - availableMs)
-    const { finalPhase } = history
+    const { finalReadsStartEvent: finalPhase } = history
     if (maxMs === null || finalPhase === null || poll.invoked.index < finalPhase.index) return
     const lagMs = poll.invoked.timeMs - Math.max(availableMs, finalPhase.timeMs)
     if (lagMs > maxMs) reportExcessiveLag(emit, { log, poll, position, lagMs, maxMs })
   }
-  for (const operation of history.completed) {
+  for (const operation of history.completedOperations) {
     const { f } = operation.operation
     if (operation.type === 'fail') continue
     let reader = readers.get(operation.process)
     if (reader === undefined) {
-      reader = { readings: new Map(), assignedMs: new Map(), lastPoll: null }
+      reader = { readPositions: new Map(), assignedMs: new Map(), lastPoll: null }
       readers.set(operation.process, reader)
     }
     if (f === 'assign' || f === 'subscribe' || f === 'crash') {
-      for (const reading of reader.readings.values()) settle(reading, reader.lastPoll)
+      for (const reading of reader.readPositions.values()) settle(reading, reader.lastPoll)
       applyAssignment(reader, operation, history)
     } else if ((f === 'poll' || f === 'txn') && operation.type === 'ok') {
       applyPoll(reader, operation, settle)
     }
   }
-  for (const { readings, lastPoll } of readers.values()) {
+  for (const { readPositions: readings, lastPoll } of readers.values()) {
     for (const reading of readings.values()) settle(reading, lastPoll)
   }
   return worstMs
 }
 
-function firstSeenTimes({ completed }: HistoryIndex): ReadonlyMap<ObservedLog, FirstSeen> {
-  const firstSeen = new Map<ObservedLog, FirstSeen>()
+function firstSeenTimes({
+  completedOperations: completed,
+}: HistoryIndex): ReadonlyMap<ObservedLog, OffsetFirstSeenTimes> {
+  const firstSeen = new Map<ObservedLog, OffsetFirstSeenTimes>()
   const see = (log: ObservedLog, offset: number, timeMs: number): void => {
     const { offsets, timesMs } = firstSeen.get(log) ?? { offsets: [], timesMs: [] }
     if (offset <= (offsets.at(-1) ?? -1)) return
@@ -81,7 +86,7 @@ function firstSeenTimes({ completed }: HistoryIndex): ReadonlyMap<ObservedLog, F
 }
 
 /** When this offset or a later one was first observed; Infinity if never. */
-function firstSeenMs(firstSeen: FirstSeen | undefined, offset: number): number {
+function firstSeenMs(firstSeen: OffsetFirstSeenTimes | undefined, offset: number): number {
   if (firstSeen === undefined) return Number.POSITIVE_INFINITY
   let [low, high] = [0, firstSeen.offsets.length]
   while (low < high) {
@@ -99,21 +104,21 @@ function firstSeenMs(firstSeen: FirstSeen | undefined, offset: number): number {
 function applyAssignment(
   reader: ConsumerState,
   { operation, completed }: IndexedOperation,
-  { keys }: HistoryIndex,
+  { logsByPartition: keys }: HistoryIndex,
 ): void {
   const given = operation.f === 'assign' ? operation.keys : []
   const startsAnew = operation.f === 'assign' && operation.seekToBeginning === true
   const { timeMs } = completed!
-  const before = startsAnew ? new Map<HistoryKey, number>() : reader.assignedMs
+  const before = startsAnew ? new Map<TopicPartitionKey, number>() : reader.assignedMs
   reader.assignedMs = new Map(given.map((key) => [key, before.get(key) ?? timeMs]))
   const readings = new Map<ObservedLog, ReadPosition>()
   for (const key of given) {
     const log = keys.get(key)
     if (log === undefined) continue
-    const reading = startsAnew ? { log, position: -1, sinceMs: timeMs } : reader.readings.get(log)
+    const reading = startsAnew ? { log, position: -1, assignedAtMs: timeMs } : reader.readPositions.get(log)
     if (reading !== undefined) readings.set(log, reading)
   }
-  reader.readings = readings
+  reader.readPositions = readings
 }
 
 function applyPoll(
@@ -124,15 +129,15 @@ function applyPoll(
   for (const { log, records } of poll.reads) {
     const sinceMs = reader.assignedMs.get(log.key)
     if (sinceMs === undefined) continue
-    const before = reader.readings.get(log)
+    const before = reader.readPositions.get(log)
     if (before !== undefined) settle(before, reader.lastPoll)
-    reader.readings.set(log, { log, position: records[records.length - 1]![0], sinceMs })
+    reader.readPositions.set(log, { log, position: records[records.length - 1]![0], assignedAtMs: sinceMs })
   }
   reader.lastPoll = poll
 }
 
 function reportExcessiveLag(
-  emit: EmitReport,
+  emit: EmitAnomaly,
   late: {
     readonly log: ObservedLog
     readonly poll: IndexedOperation

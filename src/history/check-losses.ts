@@ -1,14 +1,14 @@
-import { type EmitReport, EVIDENCE_MAX, listed, show } from './finding.ts'
+import { type EmitAnomaly, EVIDENCE_ITEMS_MAX, formatHistoryValue, formatTruncatedList } from './anomaly.ts'
 import type { HistoryValue } from './history.ts'
 import { eventIndex, type HistoryIndex, type ObservedLog } from './history-index.ts'
-import type { LogStarts, SupersededRecords } from './superseded.ts'
+import type { LogStartOffsets, SupersededRecords } from './superseded.ts'
 
 /** Lost values must not be reported as unread too. */
 export type LostValues = ReadonlyMap<ObservedLog, ReadonlySet<HistoryValue>>
 
 /** What is needed to tell whether retention or compaction may have removed a record. */
-export interface CleanupState {
-  readonly logStarts: LogStarts
+export interface LogCleanupState {
+  readonly logStarts: LogStartOffsets
   readonly superseded: SupersededRecords
 }
 
@@ -16,11 +16,11 @@ export interface CleanupState {
 function mayBeDeleted(
   log: ObservedLog,
   value: HistoryValue,
-  { logStarts, superseded }: CleanupState,
+  { logStarts, superseded }: LogCleanupState,
 ): boolean {
   const rank = log.order.lastRankOf(value)
   const isBelow = rank !== undefined && log.order.offsetAt(rank) < (logStarts.get(log.key) ?? 0)
-  return isBelow || superseded.has(log, value)
+  return isBelow || superseded.mayBeCompactedAway(log, value)
 }
 
 /**
@@ -28,13 +28,13 @@ function mayBeDeleted(
  * that duplicates and conflicting offsets cause no false positives.
  */
 export function checkLostWrites(
-  { keys }: HistoryIndex,
-  removals: CleanupState,
-  emit: EmitReport,
+  { logsByPartition: keys }: HistoryIndex,
+  removals: LogCleanupState,
+  emit: EmitAnomaly,
 ): LostValues {
   const lost = new Map<ObservedLog, Set<HistoryValue>>()
   for (const log of keys.values()) {
-    const { key, order, okReads, writers } = log
+    const { key, order, successfullyReadValues: okReads, writers } = log
     let bound = -1
     let boundValue: HistoryValue = ''
     for (const value of okReads) {
@@ -58,7 +58,7 @@ export function checkLostWrites(
         process: writer.process,
         events: [sendEvent],
         evidence: { value, offset, sendEvent, readUpTo },
-        message: `${key}: ${show(value)} ${how} at offset ${offset} (event ${sendEvent}); readers got as far as offset ${readUpTo[0]}, but no process ever read it.`,
+        message: `${key}: ${formatHistoryValue(value)} ${how} at offset ${offset} (event ${sendEvent}); readers got as far as offset ${readUpTo[0]}, but no process ever read it.`,
       })
     }
   }
@@ -70,19 +70,19 @@ export function checkLostWrites(
  * it must also find every value that was read earlier: a record must not disappear once it was seen.
  * @returns the number of acknowledged values that were never read
  */
-export function checkUnseen(
+export function checkUnreadValues(
   history: HistoryIndex,
-  removals: CleanupState & { readonly lost: LostValues },
-  emit: EmitReport,
+  removals: LogCleanupState & { readonly lost: LostValues },
+  emit: EmitAnomaly,
 ): number {
   const reread = finalPhaseReads(history)
   let unseenCount = 0
-  for (const log of history.keys.values()) {
+  for (const log of history.logsByPartition.values()) {
     const again = reread.get(log)
     const unseen: { readonly value: HistoryValue; readonly event: number }[] = []
     for (const [value, writer] of log.writers) {
       if (!writer.isCommitted) continue
-      if (log.okReads.has(value)) {
+      if (log.successfullyReadValues.has(value)) {
         if (again === undefined || again.has(value)) continue
       } else {
         if (writer.type !== 'ok') continue
@@ -92,16 +92,16 @@ export function checkUnseen(
       if (mayBeDeleted(log, value, removals)) continue
       unseen.push({ value, event: eventIndex(writer) })
     }
-    if (history.finalPhase === null || unseen.length === 0) continue
-    const list = unseen.slice(0, EVIDENCE_MAX)
-    const values = list.map(({ value, event }) => `${show(value)} (event ${event})`)
+    if (history.finalReadsStartEvent === null || unseen.length === 0) continue
+    const list = unseen.slice(0, EVIDENCE_ITEMS_MAX)
+    const values = list.map(({ value, event }) => `${formatHistoryValue(value)} (event ${event})`)
     emit({
       name: 'unseen',
       key: log.key,
       process: null,
       events: list.map(({ event }) => event).toSorted((a, b) => a - b),
       evidence: { values: list, count: unseen.length },
-      message: `${log.key}: the final phase ended without a read of ${listed(values, unseen.length)}: lost, or not readable any more.`,
+      message: `${log.key}: the final phase ended without a read of ${formatTruncatedList(values, unseen.length)}: lost, or not readable any more.`,
     })
   }
   return unseenCount
@@ -110,7 +110,7 @@ export function checkUnseen(
 /** The values read at the end of the test (the final phase), in partitions that were re-read from the beginning. */
 function finalPhaseReads({
   operations,
-  finalPhase,
+  finalReadsStartEvent: finalPhase,
 }: HistoryIndex): ReadonlyMap<ObservedLog, ReadonlySet<HistoryValue>> {
   const keys = new Set<string>()
   const reread = new Map<ObservedLog, Set<HistoryValue>>()

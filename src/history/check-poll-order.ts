@@ -1,14 +1,21 @@
 // Checks that a consumer gets the records of a partition in order, without gaps or repeats.
-import { type EmitReport, EVIDENCE_MAX, type Gap, listed, type RecordPair, show } from './finding.ts'
-import type { HistoryKey, SeenRecord } from './history.ts'
+import {
+  type ConsecutiveRecords,
+  type EmitAnomaly,
+  EVIDENCE_ITEMS_MAX,
+  formatHistoryValue,
+  formatTruncatedList,
+  type SkippedRecordsGap,
+} from './anomaly.ts'
+import type { SeenRecord, TopicPartitionKey } from './history.ts'
 import { eventIndex, type HistoryIndex, type IndexedOperation, type ObservedLog } from './history-index.ts'
 import type { SupersededRecords } from './superseded.ts'
 
 /** CHK-6 and CHK-7: skipped records and backward jumps within one operation. */
-export function checkInsidePolls(
+export function checkOrderWithinPolls(
   { operations }: HistoryIndex,
   superseded: SupersededRecords,
-  emit: EmitReport,
+  emit: EmitAnomaly,
 ): void {
   for (const operation of operations) {
     if (operation.reads.length === 0) continue
@@ -16,8 +23,8 @@ export function checkInsidePolls(
     for (const { log, records } of operation.reads) {
       if (rebalanced.includes(log.key)) continue
       for (let i = 1; i < records.length; i++) {
-        const delta = rankDelta(log, records[i - 1]!, records[i]!)
-        if (delta === 1 || isCompacted(superseded, log, [records[i - 1]!, records[i]!])) continue
+        const delta = distanceInObservedLog(log, records[i - 1]!, records[i]!)
+        if (delta === 1 || isGapDueToCompaction(superseded, log, [records[i - 1]!, records[i]!])) continue
         const pair = { from: records[i - 1]!, to: records[i]!, delta }
         const where = `${log.key}: one poll of process ${operation.process} (event ${eventIndex(operation)})`
         const origin = { key: log.key, process: operation.process, events: [eventIndex(operation)] }
@@ -46,10 +53,10 @@ interface ConsumerState {
 }
 
 /** CHK-8 and CHK-9: skipped records and backward jumps between two operations of a process. */
-export function checkBetweenPolls(
+export function checkOrderBetweenPolls(
   { operations }: HistoryIndex,
   superseded: SupersededRecords,
-  emit: EmitReport,
+  emit: EmitAnomaly,
 ): void {
   const readers = new Map<number, ConsumerState>()
   for (const operation of operations) {
@@ -62,7 +69,7 @@ export function checkBetweenPolls(
     for (const { log, records } of operation.reads) {
       const lastRead = reader.lastReads.get(log)
       const next = records[0]!
-      if (lastRead !== undefined && !isCompacted(superseded, log, [lastRead.record, next]))
+      if (lastRead !== undefined && !isGapDueToCompaction(superseded, log, [lastRead.record, next]))
         checkPollContinuity(reader, { log, lastRead, operation, next }, emit)
       // After a failed operation the consumer must continue from its previous position.
       if (operation.type !== 'ok') continue
@@ -76,7 +83,7 @@ function applyAssignment(reader: ConsumerState, { operation, type }: IndexedOper
   if (operation.f === 'crash') reader.lastReads = new Map()
   if (!('keys' in operation) || type === 'fail') return
   reader.isSubscribed = operation.f === 'subscribe'
-  const covered = new Set<HistoryKey>(operation.seekToBeginning === true ? [] : operation.keys)
+  const covered = new Set<TopicPartitionKey>(operation.seekToBeginning === true ? [] : operation.keys)
   reader.lastReads = new Map([...reader.lastReads].filter(([{ key }]) => covered.has(key)))
 }
 
@@ -88,10 +95,10 @@ function checkPollContinuity(
     readonly operation: IndexedOperation
     readonly next: SeenRecord
   },
-  emit: EmitReport,
+  emit: EmitAnomaly,
 ): void {
   const { log, lastRead, operation, next } = step
-  const delta = rankDelta(log, lastRead.record, next)
+  const delta = distanceInObservedLog(log, lastRead.record, next)
   if (delta === 1) return
   const exemption = isSubscribed ? 'rebalance' : undefined
   const event = eventIndex(operation)
@@ -108,39 +115,39 @@ function checkPollContinuity(
   }
 }
 
-const NO_KEYS: readonly HistoryKey[] = []
+const NO_KEYS: readonly TopicPartitionKey[] = []
 
-function rebalancedKeys({ operation }: IndexedOperation): readonly HistoryKey[] {
+function rebalancedKeys({ operation }: IndexedOperation): readonly TopicPartitionKey[] {
   return 'rebalanced' in operation ? (operation.rebalanced ?? NO_KEYS) : NO_KEYS
 }
 
-function isCompacted(
+function isGapDueToCompaction(
   superseded: SupersededRecords,
   log: ObservedLog,
   [from, to]: readonly [SeenRecord, SeenRecord],
 ): boolean {
   const [fromRank, toRank] = [log.order.rankOf(from[0])!, log.order.rankOf(to[0])!]
-  return toRank > fromRank && superseded.hasAllBetween(log, fromRank, toRank)
+  return toRank > fromRank && superseded.areAllSupersededBetween(log, fromRank, toRank)
 }
 
 /** The distance between two records in the log, ignoring offsets with no known record; 1 if they are adjacent. */
-function rankDelta({ order }: ObservedLog, previous: SeenRecord, next: SeenRecord): number {
+function distanceInObservedLog({ order }: ObservedLog, previous: SeenRecord, next: SeenRecord): number {
   return order.rankOf(next[0])! - order.rankOf(previous[0])!
 }
 
-export function skippedRecords({ order }: ObservedLog, pair: RecordPair): Gap {
+export function skippedRecords({ order }: ObservedLog, pair: ConsecutiveRecords): SkippedRecordsGap {
   const start = order.rankOf(pair.from[0])! + 1
   const skippedCount = pair.delta - 1
-  const skipped = Array.from({ length: Math.min(skippedCount, EVIDENCE_MAX) }, (_, i): SeenRecord => {
+  const skipped = Array.from({ length: Math.min(skippedCount, EVIDENCE_ITEMS_MAX) }, (_, i): SeenRecord => {
     return [order.offsetAt(start + i), order.valueAt(start + i)]
   })
   return { ...pair, skipped, skippedCount }
 }
 
-export function describeGap({ skipped, skippedCount }: Gap): string {
-  return listed(skipped.map(describeRecord), skippedCount)
+export function describeGap({ skipped, skippedCount }: SkippedRecordsGap): string {
+  return formatTruncatedList(skipped.map(describeRecord), skippedCount)
 }
 
 export function describeRecord([offset, value]: SeenRecord): string {
-  return `${show(value)} at offset ${offset}`
+  return `${formatHistoryValue(value)} at offset ${offset}`
 }

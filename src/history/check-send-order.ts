@@ -1,7 +1,8 @@
 // Checks that a process's records appear in the log in the order in which it sent them.
-import type { CleanupState } from './check-losses.ts'
+
+import type { EmitAnomaly } from './anomaly.ts'
+import type { LogCleanupState } from './check-losses.ts'
 import { describeGap, describeRecord, skippedRecords } from './check-poll-order.ts'
-import type { EmitReport } from './finding.ts'
 import type { SeenRecord } from './history.ts'
 import {
   eventIndex,
@@ -15,12 +16,16 @@ interface SentRecord {
   /** The offset and value of the sent record; null if the offset is unknown. */
   readonly record: SeenRecord | null
   /** Whether this may be a duplicate written by a retry, in which case later sends may legitimately precede it. */
-  readonly mayBeCopy: boolean
+  readonly mayBeRetryDuplicate: boolean
   readonly event: number
 }
 
 /** Checks send order between a process's operations (CHK-10) and within one operation (CHK-11). Skips failed sends. */
-export function checkSendOrder({ operations }: HistoryIndex, removals: CleanupState, emit: EmitReport): void {
+export function checkSendOrder(
+  { operations }: HistoryIndex,
+  removals: LogCleanupState,
+  emit: EmitAnomaly,
+): void {
   const lastSends = new Map<number, Map<ObservedLog, SentRecord>>()
   for (const operation of operations) {
     if (operation.writes.length === 0 || operation.type === 'fail') continue
@@ -29,7 +34,11 @@ export function checkSendOrder({ operations }: HistoryIndex, removals: CleanupSt
     const now = new Map<ObservedLog, SentRecord>()
     const event = eventIndex(operation)
     for (const write of operation.writes) {
-      const sent = { record: locateWrite(write), mayBeCopy: mayBeCopy(write, removals), event }
+      const sent = {
+        record: locateWrite(write),
+        mayBeRetryDuplicate: mayBeRetryDuplicate(write, removals),
+        event,
+      }
       const inside = now.get(write.log)
       if (inside !== undefined)
         checkWithinOperation(operation, { log: write.log, from: inside, to: sent }, emit)
@@ -46,14 +55,19 @@ interface ConsecutiveSends {
   readonly to: SentRecord
 }
 
-function toRecordPair({ log, from, to }: ConsecutiveSends) {
-  if (from === undefined || from.record === null || to.record === null || from.mayBeCopy) return null
+function toConsecutiveRecords({ log, from, to }: ConsecutiveSends) {
+  if (from === undefined || from.record === null || to.record === null || from.mayBeRetryDuplicate)
+    return null
   const delta = log.order.rankOf(to.record[0])! - log.order.rankOf(from.record[0])!
   return { from: from.record, to: to.record, delta }
 }
 
-function checkWithinOperation({ process }: IndexedOperation, step: ConsecutiveSends, emit: EmitReport): void {
-  const pair = toRecordPair(step)
+function checkWithinOperation(
+  { process }: IndexedOperation,
+  step: ConsecutiveSends,
+  emit: EmitAnomaly,
+): void {
+  const pair = toConsecutiveRecords(step)
   if (pair === null || pair.delta === 1) return
   const { key } = step.log
   const origin = { key, process, events: [step.to.event] }
@@ -71,9 +85,9 @@ function checkWithinOperation({ process }: IndexedOperation, step: ConsecutiveSe
 function checkAcrossOperations(
   { process }: IndexedOperation,
   step: ConsecutiveSends,
-  emit: EmitReport,
+  emit: EmitAnomaly,
 ): void {
-  const pair = toRecordPair(step)
+  const pair = toConsecutiveRecords(step)
   if (pair === null || pair.delta >= 1) return
   const { key } = step.log
   emit({
@@ -97,6 +111,9 @@ function locateWrite({ log, value, offset }: PartitionWrite): SeenRecord | null 
  * Whether the first known copy of a value may come from a retry. That is possible if the send was not acknowledged, and deletion
  * or compaction may have removed the original before it was read.
  */
-function mayBeCopy({ log, value, offset }: PartitionWrite, { logStarts, superseded }: CleanupState): boolean {
-  return offset === null && ((logStarts.get(log.key) ?? 0) > 0 || superseded.mayLoseCopies(value))
+function mayBeRetryDuplicate(
+  { log, value, offset }: PartitionWrite,
+  { logStarts, superseded }: LogCleanupState,
+): boolean {
+  return offset === null && ((logStarts.get(log.key) ?? 0) > 0 || superseded.mayCompactDuplicates(value))
 }

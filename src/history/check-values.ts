@@ -1,41 +1,41 @@
 // Checks that each offset has one value, each value has one offset, and each value that was read was also sent.
-import { type EmitReport, EVIDENCE_MAX, listed, show } from './finding.ts'
+import { type EmitAnomaly, EVIDENCE_ITEMS_MAX, formatHistoryValue, formatTruncatedList } from './anomaly.ts'
 import type { SeenRecord } from './history.ts'
 import { eventIndex, type HistoryIndex, type IndexedOperation, type ObservedLog } from './history-index.ts'
 
 /** CHK-2: an offset with several values. */
-export function checkOffsets({ keys }: HistoryIndex, emit: EmitReport): void {
+export function checkOneValuePerOffset({ logsByPartition: keys }: HistoryIndex, emit: EmitAnomaly): void {
   for (const { key, order } of keys.values()) {
-    for (const rank of order.conflicts()) {
+    for (const rank of order.ranksWithConflictingValues()) {
       const offset = order.offsetAt(rank)
       const all = order.valuesAt(rank)
-      const values = all.slice(0, EVIDENCE_MAX)
-      const list = values.map(({ value, event }) => `${show(value)} (event ${event})`)
+      const values = all.slice(0, EVIDENCE_ITEMS_MAX)
+      const list = values.map(({ value, event }) => `${formatHistoryValue(value)} (event ${event})`)
       emit({
         name: 'inconsistent-offsets',
         key,
         process: null,
         events: values.map(({ event }) => event).toSorted((a, b) => a - b),
         evidence: { offset, values, count: all.length },
-        message: `${key}: offset ${offset} holds different values: ${listed(list, all.length)}. An offset is given to one record only.`,
+        message: `${key}: offset ${offset} holds different values: ${formatTruncatedList(list, all.length)}. An offset is given to one record only.`,
       })
     }
   }
 }
 
 /** CHK-5: a value at several offsets of its partition. */
-export function checkDuplicates({ keys }: HistoryIndex, emit: EmitReport): void {
+export function checkDuplicates({ logsByPartition: keys }: HistoryIndex, emit: EmitAnomaly): void {
   for (const { key, order } of keys.values()) {
     for (const [value, ranks] of order.duplicates) {
-      const shown = ranks.slice(0, EVIDENCE_MAX)
+      const shown = ranks.slice(0, EVIDENCE_ITEMS_MAX)
       const offsets = shown.map((rank) => order.offsetAt(rank))
       emit({
         name: 'duplicate',
         key,
         process: null,
-        events: shown.map((rank) => order.eventOf(value, rank)).toSorted((a, b) => a - b),
+        events: shown.map((rank) => order.firstObservingEventIndex(value, rank)).toSorted((a, b) => a - b),
         evidence: { value, offsets, count: ranks.length },
-        message: `${key}: ${show(value)} was sent once and stands at the offsets ${listed(offsets, ranks.length)}.`,
+        message: `${key}: ${formatHistoryValue(value)} was sent once and stands at the offsets ${formatTruncatedList(offsets, ranks.length)}.`,
       })
     }
   }
@@ -44,7 +44,7 @@ export function checkDuplicates({ keys }: HistoryIndex, emit: EmitReport): void 
 /**
  * CHK-3: a read of a value whose send definitely failed. CHK-14: a read of a value that was never sent. One finding per value.
  */
-export function checkReadsWereSent({ operations }: HistoryIndex, emit: EmitReport): void {
+export function checkReadsWereSent({ operations }: HistoryIndex, emit: EmitAnomaly): void {
   const reported = new Map<ObservedLog, Set<unknown>>()
   for (const operation of operations) {
     for (const { log, records } of operation.reads) {
@@ -55,8 +55,8 @@ export function checkReadsWereSent({ operations }: HistoryIndex, emit: EmitRepor
         reported.set(log, values)
         if (values.has(record[1])) continue
         values.add(record[1])
-        if (writer === undefined) reportPhantom(emit, { log, record, operation })
-        else reportAborted(emit, { log, record, operation, writer })
+        if (writer === undefined) reportNeverSentRead(emit, { log, record, operation })
+        else reportAbortedRead(emit, { log, record, operation, writer })
       }
     }
   }
@@ -68,7 +68,7 @@ interface SeenValue {
   readonly operation: IndexedOperation
 }
 
-function reportPhantom(emit: EmitReport, { log, record, operation }: SeenValue): void {
+function reportNeverSentRead(emit: EmitAnomaly, { log, record, operation }: SeenValue): void {
   const [offset, value] = record
   const event = eventIndex(operation)
   emit({
@@ -77,11 +77,11 @@ function reportPhantom(emit: EmitReport, { log, record, operation }: SeenValue):
     process: operation.process,
     events: [event],
     evidence: { offset, value },
-    message: `${log.key}: process ${operation.process} read ${show(value)} at offset ${offset} (event ${event}), which no process has sent to this key.`,
+    message: `${log.key}: process ${operation.process} read ${formatHistoryValue(value)} at offset ${offset} (event ${event}), which no process has sent to this key.`,
   })
 }
 
-function reportAborted(emit: EmitReport, seen: SeenValue & { readonly writer: IndexedOperation }): void {
+function reportAbortedRead(emit: EmitAnomaly, seen: SeenValue & { readonly writer: IndexedOperation }): void {
   const { log, record, operation, writer } = seen
   const [offset, value] = record
   const [event, sendEvent] = [eventIndex(operation), eventIndex(writer)]
@@ -91,12 +91,12 @@ function reportAborted(emit: EmitReport, seen: SeenValue & { readonly writer: In
     process: operation.process,
     events: [sendEvent, event].toSorted((a, b) => a - b),
     evidence: { offset, value, sendEvent },
-    message: `${log.key}: process ${operation.process} read ${show(value)} at offset ${offset} (event ${event}), though its send had failed for sure (event ${sendEvent}).`,
+    message: `${log.key}: process ${operation.process} read ${formatHistoryValue(value)} at offset ${offset} (event ${event}), though its send had failed for sure (event ${sendEvent}).`,
   })
 }
 
 /** CHK-12: a transaction reads its own value before it is committed. */
-export function checkPrecommittedReads({ operations }: HistoryIndex, emit: EmitReport): void {
+export function checkPrecommittedReads({ operations }: HistoryIndex, emit: EmitAnomaly): void {
   for (const operation of operations) {
     if (operation.writes.length === 0) continue
     for (const { log, records } of operation.reads) {
@@ -109,7 +109,7 @@ export function checkPrecommittedReads({ operations }: HistoryIndex, emit: EmitR
           process: operation.process,
           events: [event],
           evidence: { offset, value },
-          message: `${log.key}: the transaction of process ${operation.process} (event ${event}) read its own ${show(value)} at offset ${offset} before it was committed.`,
+          message: `${log.key}: the transaction of process ${operation.process} (event ${event}) read its own ${formatHistoryValue(value)} at offset ${offset} before it was committed.`,
         })
       }
     }

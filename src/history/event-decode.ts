@@ -2,12 +2,12 @@
 import type {
   HistoryEvent,
   HistoryEventType,
-  HistoryKey,
   HistoryOperation,
-  HistoryStep,
   HistoryValue,
   SeenRecord,
-  SendStep,
+  SendMicroOp,
+  SendOrPollMicroOp,
+  TopicPartitionKey,
 } from './history.ts'
 
 /** The message begins with the path of the invalid field. */
@@ -15,9 +15,9 @@ export class DecodeError extends Error {
   override readonly name = 'DecodeError'
 }
 
-type Fields = Readonly<Record<string, unknown>>
+type JsonObject = Readonly<Record<string, unknown>>
 
-const TYPES: readonly HistoryEventType[] = ['invoke', 'ok', 'fail', 'info']
+const EVENT_TYPES: readonly HistoryEventType[] = ['invoke', 'ok', 'fail', 'info']
 const EVENT_FIELDS = ['index', 'timeMs', 'process', 'type', 'operation', 'error'] as const
 
 /** The allowed fields of each operation type, besides the type tag `f`. */
@@ -34,24 +34,25 @@ const OPERATION_FIELDS: Readonly<Record<HistoryOperation['f'], readonly string[]
 /** @throws DecodeError */
 export function decodeEvent(json: unknown): HistoryEvent {
   const fields = decodeFields(json, { at: 'the event', allowed: EVENT_FIELDS })
-  const type = oneOf(fields['type'], { at: 'type', allowed: TYPES })
+  const type = decodeEnum(fields['type'], { at: 'type', allowed: EVENT_TYPES })
   const event: HistoryEvent = {
     index: nonNegativeInteger(fields['index'], 'index'),
-    timeMs: timeMs(fields['timeMs']),
+    timeMs: decodeTimeMs(fields['timeMs']),
     process: nonNegativeInteger(fields['process'], 'process'),
     type,
     operation: decodeOperation(fields['operation'], type),
   }
   const { error } = fields as { readonly error?: unknown }
   if (error === undefined) return event
-  if (type === 'invoke' || type === 'ok') reject('error', 'must be absent where nothing failed', error)
-  return { ...event, error: text(error, 'error') }
+  if (type === 'invoke' || type === 'ok')
+    throwDecodeError('error', 'must be absent where nothing failed', error)
+  return { ...event, error: decodeString(error, 'error') }
 }
 
 function decodeOperation(json: unknown, type: HistoryEventType): HistoryOperation {
   const all = Object.keys(OPERATION_FIELDS) as readonly HistoryOperation['f'][]
-  const any = object(json, 'operation')
-  const f = oneOf(any['f'], { at: 'operation.f', allowed: all })
+  const any = decodeObject(json, 'operation')
+  const f = decodeEnum(any['f'], { at: 'operation.f', allowed: all })
   const fields = decodeFields(json, { at: 'operation', allowed: ['f', ...OPERATION_FIELDS[f]] })
   if (f === 'crash' || f === 'final-phase') return { f }
   if (f === 'assign' || f === 'subscribe') {
@@ -59,122 +60,127 @@ function decodeOperation(json: unknown, type: HistoryEventType): HistoryOperatio
     const { seekToBeginning } = fields as { readonly seekToBeginning?: unknown }
     if (seekToBeginning === undefined) return { f, keys }
     if (typeof seekToBeginning === 'boolean') return { f, keys, seekToBeginning }
-    return reject('operation.seekToBeginning', 'must be true or false', seekToBeginning)
+    return throwDecodeError('operation.seekToBeginning', 'must be true or false', seekToBeginning)
   }
-  const steps = list(fields['steps'], 'operation.steps').map((step, i) =>
-    decodeStep(step, { at: `operation.steps[${i}]`, f, type }),
+  const steps = decodeArray(fields['steps'], 'operation.steps').map((step, i) =>
+    decodeSendOrPoll(step, { jsonPath: `operation.steps[${i}]`, f, type }),
   )
   const { rebalanced } = fields as { readonly rebalanced?: unknown }
   if (rebalanced === undefined) return { f, steps }
   return { f, steps, rebalanced: decodeKeys(rebalanced, 'operation.rebalanced') }
 }
 
-interface StepContext {
-  readonly at: string
+interface SendOrPollDecodeContext {
+  readonly jsonPath: string
   readonly f: 'send' | 'poll' | 'txn'
   readonly type: HistoryEventType
 }
 
-function decodeStep(json: unknown, context: StepContext): HistoryStep {
-  const { at, f } = context
-  const parts = list(json, at)
-  const kind = oneOf(parts[0], { at: `${at}[0]`, allowed: f === 'txn' ? ['send', 'poll'] : [f] })
+function decodeSendOrPoll(json: unknown, context: SendOrPollDecodeContext): SendOrPollMicroOp {
+  const { jsonPath: at, f } = context
+  const parts = decodeArray(json, at)
+  const kind = decodeEnum(parts[0], { at: `${at}[0]`, allowed: f === 'txn' ? ['send', 'poll'] : [f] })
   return kind === 'send' ? decodeSend(parts, context) : decodePoll(parts, context)
 }
 
-function decodeSend(parts: readonly unknown[], { at, type }: StepContext): SendStep {
+function decodeSend(parts: readonly unknown[], { jsonPath: at, type }: SendOrPollDecodeContext): SendMicroOp {
   if (parts.length < 3 || parts.length > 4)
-    reject(at, 'must be ["send", key, value] or have an offset behind', parts)
+    throwDecodeError(at, 'must be ["send", key, value] or have an offset behind', parts)
   const key = decodeKey(parts[1], `${at}[1]`)
-  const value = historyValue(parts[2], `${at}[2]`)
+  const value = decodeHistoryValue(parts[2], `${at}[2]`)
   if (parts[3] === undefined || parts[3] === null) return ['send', key, value]
-  if (type === 'invoke') reject(`${at}[3]`, 'must be absent: an offset is known only afterwards', parts[3])
+  if (type === 'invoke')
+    throwDecodeError(`${at}[3]`, 'must be absent: an offset is known only afterwards', parts[3])
   return ['send', key, value, nonNegativeInteger(parts[3], `${at}[3]`)]
 }
 
-function decodePoll(parts: readonly unknown[], { at, type }: StepContext): HistoryStep {
-  if (parts.length > 2) reject(at, 'must be ["poll"] or ["poll", {key: [[offset, value], ...]}]', parts)
+function decodePoll(
+  parts: readonly unknown[],
+  { jsonPath: at, type }: SendOrPollDecodeContext,
+): SendOrPollMicroOp {
+  if (parts.length > 2)
+    throwDecodeError(at, 'must be ["poll"] or ["poll", {key: [[offset, value], ...]}]', parts)
   if (parts[1] === undefined) {
-    if (type === 'ok') reject(at, 'must say what it returned, an empty object for nothing', parts)
+    if (type === 'ok') throwDecodeError(at, 'must say what it returned, an empty object for nothing', parts)
     return ['poll']
   }
   if (type === 'invoke')
-    reject(`${at}[1]`, 'must be absent: what a poll returns is known only afterwards', parts[1])
-  const records: [HistoryKey, readonly SeenRecord[]][] = []
-  for (const [key, seen] of Object.entries(object(parts[1], `${at}[1]`))) {
+    throwDecodeError(`${at}[1]`, 'must be absent: what a poll returns is known only afterwards', parts[1])
+  const records: [TopicPartitionKey, readonly SeenRecord[]][] = []
+  for (const [key, seen] of Object.entries(decodeObject(parts[1], `${at}[1]`))) {
     const path = `${at}[1][${JSON.stringify(key)}]`
     records.push([
       decodeKey(key, path),
-      list(seen, path).map((record, i) => decodeRecord(record, `${path}[${i}]`)),
+      decodeArray(seen, path).map((record, i) => decodeRecord(record, `${path}[${i}]`)),
     ])
   }
   return ['poll', Object.fromEntries(records)]
 }
 
 function decodeRecord(json: unknown, at: string): SeenRecord {
-  const parts = list(json, at)
-  if (parts.length !== 2) reject(at, 'must be [offset, value]', json)
-  return [nonNegativeInteger(parts[0], `${at}[0]`), historyValue(parts[1], `${at}[1]`)]
+  const parts = decodeArray(json, at)
+  if (parts.length !== 2) throwDecodeError(at, 'must be [offset, value]', json)
+  return [nonNegativeInteger(parts[0], `${at}[0]`), decodeHistoryValue(parts[1], `${at}[1]`)]
 }
 
 function decodeFields(
   json: unknown,
   rule: { readonly at: string; readonly allowed: readonly string[] },
-): Fields {
-  const fields = object(json, rule.at)
+): JsonObject {
+  const fields = decodeObject(json, rule.at)
   const unknown = Object.keys(fields).find((name) => !rule.allowed.includes(name))
   if (unknown === undefined) return fields
-  return reject(rule.at, `must have no fields but ${rule.allowed.join(', ')}`, unknown)
+  return throwDecodeError(rule.at, `must have no fields but ${rule.allowed.join(', ')}`, unknown)
 }
 
-function object(json: unknown, at: string): Fields {
-  if (typeof json === 'object' && json !== null && !Array.isArray(json)) return json as Fields
-  return reject(at, 'must be an object', json)
+function decodeObject(json: unknown, at: string): JsonObject {
+  if (typeof json === 'object' && json !== null && !Array.isArray(json)) return json as JsonObject
+  return throwDecodeError(at, 'must be an object', json)
 }
 
-function list(json: unknown, at: string): readonly unknown[] {
-  return Array.isArray(json) ? json : reject(at, 'must be a list', json)
+function decodeArray(json: unknown, at: string): readonly unknown[] {
+  return Array.isArray(json) ? json : throwDecodeError(at, 'must be a list', json)
 }
 
-function oneOf<T extends string>(
+function decodeEnum<T extends string>(
   json: unknown,
   rule: { readonly at: string; readonly allowed: readonly T[] },
 ): T {
   const { at, allowed } = rule
   if (allowed.includes(json as T)) return json as T
   const names = allowed.map((name) => JSON.stringify(name)).join(', ')
-  return reject(at, allowed.length === 1 ? `must be ${names}` : `must be one of ${names}`, json)
+  return throwDecodeError(at, allowed.length === 1 ? `must be ${names}` : `must be one of ${names}`, json)
 }
 
 function nonNegativeInteger(json: unknown, at: string): number {
   if (Number.isSafeInteger(json) && (json as number) >= 0) return json as number
-  return reject(at, 'must be an integer from 0 to 2^53-1', json)
+  return throwDecodeError(at, 'must be an integer from 0 to 2^53-1', json)
 }
 
-function timeMs(json: unknown): number {
+function decodeTimeMs(json: unknown): number {
   if (typeof json === 'number' && json >= 0) return json
-  return reject('timeMs', 'must be a number of milliseconds from 0', json)
+  return throwDecodeError('timeMs', 'must be a number of milliseconds from 0', json)
 }
 
-function decodeKeys(json: unknown, at: string): readonly HistoryKey[] {
-  return list(json, at).map((key, i) => decodeKey(key, `${at}[${i}]`))
+function decodeKeys(json: unknown, at: string): readonly TopicPartitionKey[] {
+  return decodeArray(json, at).map((key, i) => decodeKey(key, `${at}[${i}]`))
 }
 
-function decodeKey(json: unknown, at: string): HistoryKey {
+function decodeKey(json: unknown, at: string): TopicPartitionKey {
   if (typeof json === 'string' && json !== '') return json
-  return reject(at, 'must be a key: text such as "orders/0"', json)
+  return throwDecodeError(at, 'must be a key: text such as "orders/0"', json)
 }
 
-function historyValue(json: unknown, at: string): HistoryValue {
+function decodeHistoryValue(json: unknown, at: string): HistoryValue {
   if (typeof json === 'string' || typeof json === 'number') return json
-  return reject(at, 'must be a value: text or a number', json)
+  return throwDecodeError(at, 'must be a value: text or a number', json)
 }
 
-function text(json: unknown, at: string): string {
-  return typeof json === 'string' ? json : reject(at, 'must be text', json)
+function decodeString(json: unknown, at: string): string {
+  return typeof json === 'string' ? json : throwDecodeError(at, 'must be text', json)
 }
 
-function reject(at: string, rule: string, got: unknown): never {
+function throwDecodeError(at: string, rule: string, got: unknown): never {
   throw new DecodeError(`${at} ${rule}, got ${showJson(got)}`)
 }
 

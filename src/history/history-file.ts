@@ -3,8 +3,8 @@
 import { assert } from '../base/assert.ts'
 import { VltavaError } from '../model/errors.ts'
 import { DecodeError, decodeEvent, showJson } from './event-decode.ts'
+import { EventOrderValidator } from './event-order-validator.ts'
 import type { HistoryEvent } from './history.ts'
-import { HistoryPairing } from './history-pairing.ts'
 
 const FORMAT = 'vltava-history'
 const VERSION = 1
@@ -31,7 +31,7 @@ export interface HistoryFile {
 /** A streaming parser, so that the whole file never has to be in memory. */
 export class HistoryParser {
   readonly #allowTornTail: boolean
-  readonly #pairing = new HistoryPairing()
+  readonly #orderValidator = new EventOrderValidator()
   readonly #events: HistoryEvent[] = []
   #lineChunks: string[] = []
   #lineCharacters = 0
@@ -66,7 +66,7 @@ export class HistoryParser {
       else tornLine = this.#handleTornLine()
     }
     if (!this.#hasHeader) {
-      throw invalid(`it is empty; a history begins with the line ${HISTORY_HEADER.trimEnd()}`)
+      throw unreadableHistoryError(`it is empty; a history begins with the line ${HISTORY_HEADER.trimEnd()}`)
     }
     return { events: this.#events, tornLine }
   }
@@ -93,7 +93,7 @@ export class HistoryParser {
     if (isBlank(line)) return
     let json: unknown
     try {
-      json = JSON.parse(withExactNumbers(line))
+      json = JSON.parse(quoteImpreciseNumbers(line))
     } catch {
       throw this.#invalidLine(number, ` is not JSON: ${showJson(line)}`)
     }
@@ -125,7 +125,7 @@ export class HistoryParser {
       if (!(thrown instanceof DecodeError)) throw thrown
       throw this.#invalidLine(number, `: ${thrown.message}`)
     }
-    const problem = this.#pairing.add(event)
+    const problem = this.#orderValidator.add(event)
     if (problem !== null) throw this.#invalidLine(number, `: ${problem}`)
     this.#events.push(event)
   }
@@ -140,7 +140,7 @@ export class HistoryParser {
   }
 
   #invalidLine(number: number, detail: string): VltavaError {
-    return invalid(`line ${number}${detail}`)
+    return unreadableHistoryError(`line ${number}${detail}`)
   }
 }
 
@@ -159,21 +159,21 @@ function isBlank(line: string): boolean {
   return line.length < 100 && line.trim() === ''
 }
 
-const TEXT_OR_NUMBER = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
+const JSON_STRING_OR_NUMBER_PATTERN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 
 /**
  * Turns numbers that a double cannot represent into strings. Otherwise distinct values, such as nanosecond timestamps, could
  * compare equal.
  */
-function withExactNumbers(line: string): string {
+function quoteImpreciseNumbers(line: string): string {
   if (!/[\d.]{16}/.test(line)) return line
-  return line.replace(TEXT_OR_NUMBER, (token) =>
-    token.startsWith('"') || isExact(token) ? token : JSON.stringify(token),
+  return line.replace(JSON_STRING_OR_NUMBER_PATTERN, (token) =>
+    token.startsWith('"') || fitsInDouble(token) ? token : JSON.stringify(token),
   )
 }
 
 /** Whether a number can stay a double: a safe integer, or a decimal with at most 17 significant digits. */
-function isExact(number: string): boolean {
+function fitsInDouble(number: string): boolean {
   if (/^-?\d+$/.test(number)) return Number.isSafeInteger(Number(number))
   return (
     number
@@ -192,6 +192,6 @@ function isJson(text: string): boolean {
   }
 }
 
-function invalid(detail: string): VltavaError {
+function unreadableHistoryError(detail: string): VltavaError {
   return new VltavaError('INVALID_ARGUMENT', `The history cannot be read: ${detail}.`)
 }

@@ -1,18 +1,24 @@
 // The index that all checks share, built in two passes: the operations with their outcomes, and for each partition its writers,
 // reads and reconstructed log.
 import { VltavaError } from '../model/errors.ts'
-import { show } from './finding.ts'
-import type { HistoryEvent, HistoryKey, HistoryOperation, HistoryValue, SeenRecord } from './history.ts'
-import { HistoryPairing } from './history-pairing.ts'
+import { formatHistoryValue } from './anomaly.ts'
+import { EventOrderValidator } from './event-order-validator.ts'
+import type {
+  HistoryEvent,
+  HistoryOperation,
+  HistoryValue,
+  SeenRecord,
+  TopicPartitionKey,
+} from './history.ts'
 import { VersionOrder } from './version-order.ts'
 
 /** The log of one partition, reconstructed from the history. */
 export interface ObservedLog {
-  readonly key: HistoryKey
+  readonly key: TopicPartitionKey
   /** The operation that sent each value, with any outcome. */
   readonly writers: Map<HistoryValue, IndexedOperation>
   /** The values that successful polls returned. */
-  readonly okReads: Set<HistoryValue>
+  readonly successfullyReadValues: Set<HistoryValue>
   readonly order: VersionOrder
 }
 
@@ -46,10 +52,10 @@ export interface HistoryIndex {
   /** All operations, in invocation order. */
   readonly operations: readonly IndexedOperation[]
   /** Only the operations that completed, in completion order. */
-  readonly completed: readonly IndexedOperation[]
-  readonly keys: ReadonlyMap<HistoryKey, ObservedLog>
+  readonly completedOperations: readonly IndexedOperation[]
+  readonly logsByPartition: ReadonlyMap<TopicPartitionKey, ObservedLog>
   /** The event that starts the final reads, after all faults are healed; null if there is none. */
-  readonly finalPhase: HistoryEvent | null
+  readonly finalReadsStartEvent: HistoryEvent | null
 }
 
 /** The index of an operation's completion event, or of its invocation if it never completed. */
@@ -71,22 +77,22 @@ export function indexHistory(events: readonly HistoryEvent[]): HistoryIndex {
     byInvocation.set(event.index, indexed)
     if (event.operation.f === 'final-phase') finalPhase ??= event
   }
-  builder.seal(operations)
+  builder.reconstructLogs(operations)
   return {
     events,
     operations,
-    completed: [...ends.keys()].map((invocation) => byInvocation.get(invocation)!),
-    keys: builder.keys,
-    finalPhase,
+    completedOperations: [...ends.keys()].map((invocation) => byInvocation.get(invocation)!),
+    logsByPartition: builder.logsByPartition,
+    finalReadsStartEvent: finalPhase,
   }
 }
 
 /** The result is in completion order. */
 function completionsByInvocation(events: readonly HistoryEvent[]): ReadonlyMap<number, HistoryEvent> {
-  const pairing = new HistoryPairing()
+  const pairing = new EventOrderValidator()
   const ends = new Map<number, HistoryEvent>()
   for (const event of events) {
-    const invoked = pairing.open.get(event.process)
+    const invoked = pairing.pendingInvocations.get(event.process)
     const problem = pairing.add(event)
     if (problem !== null) throw new VltavaError('INVALID_ARGUMENT', `Event ${event.index}: ${problem}.`)
     if (event.type !== 'invoke') ends.set(invoked!.index, event)
@@ -95,7 +101,7 @@ function completionsByInvocation(events: readonly HistoryEvent[]): ReadonlyMap<n
 }
 
 class IndexBuilder {
-  readonly keys = new Map<HistoryKey, ObservedLog>()
+  readonly logsByPartition = new Map<TopicPartitionKey, ObservedLog>()
 
   add(invoked: HistoryEvent, completed: HistoryEvent | null): IndexedOperation {
     const { operation, type } = completed ?? invoked
@@ -120,16 +126,19 @@ class IndexBuilder {
     }
     for (const { log, value } of writes) addWriter(log, value, indexed)
     if (type === 'ok') {
-      for (const { log, records } of reads) for (const [, value] of records) log.okReads.add(value)
+      for (const { log, records } of reads)
+        for (const [, value] of records) log.successfullyReadValues.add(value)
     }
     return indexed
   }
 
   /** Determines which operations took effect, and reconstructs each partition's log from them. */
-  seal(operations: readonly IndexedOperation[]): void {
+  reconstructLogs(operations: readonly IndexedOperation[]): void {
     for (const operation of operations) {
       if (operation.type === 'info') {
-        operation.isCommitted = operation.writes.some(({ log, value }) => log.okReads.has(value))
+        operation.isCommitted = operation.writes.some(({ log, value }) =>
+          log.successfullyReadValues.has(value),
+        )
       }
       const event = eventIndex(operation)
       for (const { log, records } of operation.reads) {
@@ -139,14 +148,14 @@ class IndexBuilder {
       for (const { log, value, offset } of operation.writes)
         if (offset !== null) log.order.observe(offset, { value, event })
     }
-    for (const { order } of this.keys.values()) order.seal()
+    for (const { order } of this.logsByPartition.values()) order.sortAndRankOffsets()
   }
 
-  #partitionLog(key: HistoryKey): ObservedLog {
-    let index = this.keys.get(key)
+  #partitionLog(key: TopicPartitionKey): ObservedLog {
+    let index = this.logsByPartition.get(key)
     if (index === undefined) {
-      index = { key, writers: new Map(), okReads: new Set(), order: new VersionOrder() }
-      this.keys.set(key, index)
+      index = { key, writers: new Map(), successfullyReadValues: new Set(), order: new VersionOrder() }
+      this.logsByPartition.set(key, index)
     }
     return index
   }
@@ -165,7 +174,7 @@ function addWriter(log: ObservedLog, value: HistoryValue, operation: IndexedOper
   if (other !== undefined) {
     throw new VltavaError(
       'INVALID_ARGUMENT',
-      `Event ${operation.invoked.index} sends ${show(value)} to ${log.key}, as event ${other.invoked.index} did: ` +
+      `Event ${operation.invoked.index} sends ${formatHistoryValue(value)} to ${log.key}, as event ${other.invoked.index} did: ` +
         'nothing can be said about records that look the same; every value that is sent to a key must be different.',
     )
   }

@@ -1,14 +1,14 @@
 // A history identifies a partition by the key `topic/partition`. Topic names contain no '/'.
 import { VltavaError } from '../model/errors.ts'
 import type { PartitionIndex, TopicName } from '../model/ids.ts'
-import type { HistoryKey } from './history.ts'
+import type { TopicPartitionKey } from './history.ts'
 
-export function historyKey(topic: TopicName, partition: PartitionIndex): HistoryKey {
+export function topicPartitionKey(topic: TopicName, partition: PartitionIndex): TopicPartitionKey {
   return `${topic}/${partition}`
 }
 
 /** @throws VltavaError INVALID_ARGUMENT unless the key has the form `topic/partition`. */
-export function parseHistoryKey(key: HistoryKey): {
+export function parseTopicPartitionKey(key: TopicPartitionKey): {
   readonly topic: TopicName
   readonly partition: PartitionIndex
 } {

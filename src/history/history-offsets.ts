@@ -1,13 +1,13 @@
-import type { HistoryEvent, HistoryKey } from './history.ts'
+import type { HistoryEvent, TopicPartitionKey } from './history.ts'
 
 /** Tracks the largest acknowledged or read offset of each partition, which a consumer must reach to have seen everything. */
 export class LargestOffsets {
-  readonly #largest = new Map<HistoryKey, number>()
+  readonly #largestByPartition = new Map<TopicPartitionKey, number>()
   #eventsProcessed = 0
 
   /** The largest offset by partition; -1 for a partition that was used but has no known offset. */
-  get byKey(): ReadonlyMap<HistoryKey, number> {
-    return this.#largest
+  get byPartition(): ReadonlyMap<TopicPartitionKey, number> {
+    return this.#largestByPartition
   }
 
   update(events: readonly HistoryEvent[]): void {
@@ -28,8 +28,8 @@ export class LargestOffsets {
     }
   }
 
-  #observeOffset(key: HistoryKey, offset: number): void {
-    const before = this.#largest.get(key)
-    if (before === undefined || offset > before) this.#largest.set(key, offset)
+  #observeOffset(key: TopicPartitionKey, offset: number): void {
+    const before = this.#largestByPartition.get(key)
+    if (before === undefined || offset > before) this.#largestByPartition.set(key, offset)
   }
 }

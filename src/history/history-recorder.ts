@@ -1,6 +1,6 @@
 import { assert } from '../base/assert.ts'
+import { EventOrderValidator } from './event-order-validator.ts'
 import type { HistoryEvent, HistoryEventType, HistoryOperation } from './history.ts'
-import { HistoryPairing } from './history-pairing.ts'
 
 /** The event that begins an operation. Pass it to `complete`. */
 export type Invocation = HistoryEvent & { readonly type: 'invoke' }
@@ -32,10 +32,10 @@ export interface Completion {
  */
 export class HistoryRecorder {
   readonly #events: HistoryEvent[] = []
-  readonly #pairing = new HistoryPairing()
+  readonly #orderValidator = new EventOrderValidator()
   readonly #retiredProcesses = new Set<number>()
   readonly #onEvent: (event: HistoryEvent) => void
-  #nextProcess = 0
+  #nextProcessId = 0
 
   constructor(options: HistoryRecorderOptions = {}) {
     this.#onEvent = options.onEvent ?? (() => {})
@@ -47,12 +47,12 @@ export class HistoryRecorder {
   }
 
   /** Operations that have not completed, by process. */
-  get open(): ReadonlyMap<number, HistoryEvent> {
-    return this.#pairing.open
+  get pendingInvocations(): ReadonlyMap<number, HistoryEvent> {
+    return this.#orderValidator.pendingInvocations
   }
 
   newProcess(): number {
-    return this.#nextProcess++
+    return this.#nextProcessId++
   }
 
   /** @throws AssertionError if the process is busy or retired, or if time goes backwards */
@@ -61,7 +61,7 @@ export class HistoryRecorder {
       !this.#retiredProcesses.has(process),
       `process ${process} is over: its last operation ended as info`,
     )
-    this.#nextProcess = Math.max(this.#nextProcess, process + 1)
+    this.#nextProcessId = Math.max(this.#nextProcessId, process + 1)
     return this.#add({ index: this.#events.length, timeMs, process, type: 'invoke', operation })
   }
 
@@ -69,7 +69,10 @@ export class HistoryRecorder {
   complete(invocation: Invocation, completion: Completion): HistoryEvent {
     const { process, operation: invoked } = invocation
     const { type, timeMs, operation = invoked, error } = completion
-    assert(this.#pairing.open.get(process) === invocation, `event ${invocation.index} has completed already`)
+    assert(
+      this.#orderValidator.pendingInvocations.get(process) === invocation,
+      `event ${invocation.index} has completed already`,
+    )
     if (type === 'info') this.#retiredProcesses.add(process)
     const event = { index: this.#events.length, timeMs, process, type, operation }
     return this.#add(error === undefined ? event : { ...event, error })
@@ -81,7 +84,7 @@ export class HistoryRecorder {
   }
 
   #add<T extends HistoryEvent>(event: T): T {
-    const problem = this.#pairing.add(event)
+    const problem = this.#orderValidator.add(event)
     assert(problem === null, `event ${event.index} does not fit: ${problem}`)
     this.#events.push(event)
     this.#onEvent(event)

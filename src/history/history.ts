@@ -2,7 +2,7 @@
 // jepsen/src/jepsen/tests/kafka.clj). The simulator, the chaos command and users record it, and `checkHistory` checks it.
 
 /** A topic partition, such as `orders/0`. Jepsen calls it a key; it is not a record key. */
-export type HistoryKey = string
+export type TopicPartitionKey = string
 
 /** The value of a record. It must be unique within its partition. */
 export type HistoryValue = string | number
@@ -11,23 +11,23 @@ export type HistoryValue = string | number
 export type SeenRecord = readonly [offset: number, value: HistoryValue]
 
 /** A send. The offset is absent if unknown. A known offset counts even if the operation did not complete as `ok`. */
-export type SendStep = readonly ['send', HistoryKey, HistoryValue, (number | null)?]
+export type SendMicroOp = readonly ['send', TopicPartitionKey, HistoryValue, (number | null)?]
 
 /** A poll and, once it has completed, the records that it returned, by partition and in order. */
-type PollStep = readonly ['poll', Readonly<Record<HistoryKey, readonly SeenRecord[]>>?]
+type PollMicroOp = readonly ['poll', Readonly<Record<TopicPartitionKey, readonly SeenRecord[]>>?]
 
-export type HistoryStep = SendStep | PollStep
+export type SendOrPollMicroOp = SendMicroOp | PollMicroOp
 
 export type HistoryOperation =
   | {
       readonly f: 'send' | 'poll' | 'txn'
-      readonly steps: readonly HistoryStep[]
+      readonly steps: readonly SendOrPollMicroOp[]
       /** Partitions that a rebalance assigned to or revoked from this process during the operation. */
-      readonly rebalanced?: readonly HistoryKey[]
+      readonly rebalanced?: readonly TopicPartitionKey[]
     }
   | {
       readonly f: 'assign' | 'subscribe'
-      readonly keys: readonly HistoryKey[]
+      readonly keys: readonly TopicPartitionKey[]
       readonly seekToBeginning?: boolean
     }
   /** The process discarded its client, and with it its read positions. */

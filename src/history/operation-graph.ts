@@ -1,20 +1,20 @@
 // The graph of operations. An edge means that one operation must precede another (CHK-15, after Elle by K. Kingsbury).
-import type { HistoryKey, HistoryValue } from './history.ts'
+import type { HistoryValue, TopicPartitionKey } from './history.ts'
 import type { HistoryIndex, IndexedOperation } from './history-index.ts'
-import type { EdgeLists } from './strong-components.ts'
+import type { CompressedSparseRowGraph } from './strong-components.ts'
 
-export const EDGE = { ww: 1, wr: 2, process: 4, realtime: 8 } as const
+export const EDGE_KIND_BITS = { ww: 1, wr: 2, process: 4, realtime: 8 } as const
 
 /** The record that proves a write-write or write-read dependency. */
-interface EdgeReason {
-  readonly key: HistoryKey
+interface DependencyEvidence {
+  readonly key: TopicPartitionKey
   readonly value: HistoryValue
 }
 
-export interface OperationGraph extends EdgeLists {
+export interface OperationGraph extends CompressedSparseRowGraph {
   /** Graph node i is `operations[i]`. Higher node numbers are auxiliary nodes that encode real-time order. */
   readonly operations: readonly IndexedOperation[]
-  readonly reasons: readonly (EdgeReason | null)[]
+  readonly reasons: readonly (DependencyEvidence | null)[]
 }
 
 /**
@@ -30,24 +30,26 @@ export function operationGraph(history: HistoryIndex, wwEdges: boolean): Operati
   const nodes = new Map<IndexedOperation, number>()
   for (const [node, operation] of operations.entries()) nodes.set(operation, node)
   // An operation with an unknown outcome may take effect at any later time, so it has no outgoing real-time edge.
-  const ended = history.completed.filter((operation) => operation.type === 'ok' && nodes.has(operation))
+  const ended = history.completedOperations.filter(
+    (operation) => operation.type === 'ok' && nodes.has(operation),
+  )
   const edges = new EdgeCollector()
   if (wwEdges) addWriteEdges(history, nodes, edges)
   addReadEdges(operations, nodes, edges)
   addProcessEdges(operations, edges)
   addRealtimeEdges({ operations, ended, nodes }, edges)
-  return { ...edges.lists(operations.length + ended.length), operations }
+  return { ...edges.toSparseRowGraph(operations.length + ended.length), operations }
 }
 
 class EdgeCollector {
   readonly #from: number[] = []
   readonly #to: number[] = []
   readonly #kinds: number[] = []
-  readonly #reasons: (EdgeReason | null)[] = []
+  readonly #reasons: (DependencyEvidence | null)[] = []
 
   add(
     edge: { readonly from: number; readonly to: number; readonly kind: number },
-    reason?: EdgeReason,
+    reason?: DependencyEvidence,
   ): void {
     this.#from.push(edge.from)
     this.#to.push(edge.to)
@@ -55,7 +57,9 @@ class EdgeCollector {
     this.#reasons.push(reason ?? null)
   }
 
-  lists(nodesCount: number): EdgeLists & { readonly reasons: readonly (EdgeReason | null)[] } {
+  toSparseRowGraph(
+    nodesCount: number,
+  ): CompressedSparseRowGraph & { readonly reasons: readonly (DependencyEvidence | null)[] } {
     const count = this.#from.length
     const starts = new Int32Array(nodesCount + 1)
     for (const from of this.#from) starts[from + 1]!++
@@ -63,20 +67,24 @@ class EdgeCollector {
     const free = starts.slice(0, nodesCount)
     const targets = new Int32Array(count)
     const kinds = new Uint8Array(count)
-    const reasons = new Array<EdgeReason | null>(count).fill(null)
+    const reasons = new Array<DependencyEvidence | null>(count).fill(null)
     for (let i = 0; i < count; i++) {
       const at = free[this.#from[i]!]!++
       targets[at] = this.#to[i]!
       kinds[at] = this.#kinds[i]!
       reasons[at] = this.#reasons[i]!
     }
-    return { nodesCount, starts, targets, kinds, reasons }
+    return { nodesCount, firstEdgeIndexByNode: starts, targets, kinds, reasons }
   }
 }
 
-type Nodes = ReadonlyMap<IndexedOperation, number>
+type GraphNodeByOperation = ReadonlyMap<IndexedOperation, number>
 
-function addWriteEdges({ keys }: HistoryIndex, nodes: Nodes, edges: EdgeCollector): void {
+function addWriteEdges(
+  { logsByPartition: keys }: HistoryIndex,
+  nodes: GraphNodeByOperation,
+  edges: EdgeCollector,
+): void {
   for (const { key, order, writers } of keys.values()) {
     let before: number | null = null
     // Only the first copy of a value counts: a duplicate does not show when the value was written.
@@ -84,13 +92,17 @@ function addWriteEdges({ keys }: HistoryIndex, nodes: Nodes, edges: EdgeCollecto
       const node = nodes.get(writers.get(value)!)
       if (node === undefined) continue
       if (before !== null && before !== node)
-        edges.add({ from: before, to: node, kind: EDGE.ww }, { key, value })
+        edges.add({ from: before, to: node, kind: EDGE_KIND_BITS.ww }, { key, value })
       before = node
     }
   }
 }
 
-function addReadEdges(operations: readonly IndexedOperation[], nodes: Nodes, edges: EdgeCollector): void {
+function addReadEdges(
+  operations: readonly IndexedOperation[],
+  nodes: GraphNodeByOperation,
+  edges: EdgeCollector,
+): void {
   for (const [to, operation] of operations.entries()) {
     if (operation.type !== 'ok') continue
     for (const { log, records } of operation.reads) {
@@ -99,7 +111,7 @@ function addReadEdges(operations: readonly IndexedOperation[], nodes: Nodes, edg
         const from = nodes.get(log.writers.get(value)!)
         // Consecutive values often have the same writer; skip the repeated edge.
         if (from === undefined || from === to || from === before) continue
-        edges.add({ from, to, kind: EDGE.wr }, { key: log.key, value })
+        edges.add({ from, to, kind: EDGE_KIND_BITS.wr }, { key: log.key, value })
         before = from
       }
     }
@@ -110,7 +122,7 @@ function addProcessEdges(operations: readonly IndexedOperation[], edges: EdgeCol
   const last = new Map<number, number>()
   for (const [to, { process, type }] of operations.entries()) {
     const from = last.get(process)
-    if (from !== undefined) edges.add({ from, to, kind: EDGE.process })
+    if (from !== undefined) edges.add({ from, to, kind: EDGE_KIND_BITS.process })
     if (type === 'ok') last.set(process, to)
     else last.delete(process)
   }
@@ -120,12 +132,12 @@ function addRealtimeEdges(
   graph: {
     readonly operations: readonly IndexedOperation[]
     readonly ended: readonly IndexedOperation[]
-    readonly nodes: Nodes
+    readonly nodes: GraphNodeByOperation
   },
   edges: EdgeCollector,
 ): void {
   const { operations, ended, nodes } = graph
-  const kind = EDGE.realtime
+  const kind = EDGE_KIND_BITS.realtime
   const endNode = (i: number): number => operations.length + i
   for (const [i, operation] of ended.entries()) {
     edges.add({ from: nodes.get(operation)!, to: endNode(i), kind })

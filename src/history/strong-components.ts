@@ -1,7 +1,7 @@
 /** A graph in compressed sparse row form: the edges of node n are at the indexes from `starts[n]` up to `starts[n + 1]`. */
-export interface EdgeLists {
+export interface CompressedSparseRowGraph {
   readonly nodesCount: number
-  readonly starts: Int32Array
+  readonly firstEdgeIndexByNode: Int32Array
   readonly targets: Int32Array
   /** The kind of each edge, as one bit. */
   readonly kinds: Uint8Array
@@ -12,8 +12,8 @@ export interface EdgeLists {
  * history can be a path of 200,000 operations.
  * @returns the component number of each node; -1 for a node that is on no cycle
  */
-export function strongComponents(graph: EdgeLists, mask: number): Int32Array {
-  const { nodesCount, starts, targets, kinds } = graph
+export function strongComponents(graph: CompressedSparseRowGraph, mask: number): Int32Array {
+  const { nodesCount, firstEdgeIndexByNode: starts, targets, kinds } = graph
   const components = new Int32Array(nodesCount).fill(-1)
   const numbers = new Int32Array(nodesCount)
   const lows = new Int32Array(nodesCount)

@@ -1,12 +1,12 @@
 // Log compaction may remove a record once a later one has the same key. The checks must not report such a record as lost.
-import type { HistoryKey, HistoryValue } from './history.ts'
+import type { HistoryValue, TopicPartitionKey } from './history.ts'
 import type { HistoryIndex, ObservedLog } from './history-index.ts'
 
 /** Returns the key of the record with this value; null for records without a key, which compaction keeps. */
 export type RecordKeyOf = (value: HistoryValue) => string | null
 
 /** Each partition's final log start offset. */
-export type LogStarts = ReadonlyMap<HistoryKey, number>
+export type LogStartOffsets = ReadonlyMap<TopicPartitionKey, number>
 
 export class SupersededRecords {
   readonly #recordKeyOf: RecordKeyOf | null
@@ -14,7 +14,11 @@ export class SupersededRecords {
   readonly #lastRankByKey = new Map<ObservedLog, ReadonlyMap<string, number>>()
 
   /** @param recordKeyOf null without compacted topics */
-  constructor({ keys }: HistoryIndex, recordKeyOf: RecordKeyOf | null, logStarts: LogStarts) {
+  constructor(
+    { logsByPartition: keys }: HistoryIndex,
+    recordKeyOf: RecordKeyOf | null,
+    logStarts: LogStartOffsets,
+  ) {
     this.#recordKeyOf = recordKeyOf
     if (recordKeyOf === null) return
     for (const log of keys.values()) {
@@ -23,25 +27,25 @@ export class SupersededRecords {
         const recordKey = recordKeyOf(value)
         if (recordKey !== null) last.set(recordKey, Math.max(rank, last.get(recordKey) ?? -1))
       }
-      for (const value of log.okReads) track(value, log.order.lastRankOf(value)!)
-      trackDeleted(log, logStarts.get(log.key) ?? 0, track)
+      for (const value of log.successfullyReadValues) track(value, log.order.lastRankOf(value)!)
+      visitRecordsBelowLogStart(log, logStarts.get(log.key) ?? 0, track)
       this.#lastRankByKey.set(log, last)
     }
   }
 
   /** Whether compaction may have removed all copies of this value. */
-  has(log: ObservedLog, value: HistoryValue): boolean {
+  mayBeCompactedAway(log: ObservedLog, value: HistoryValue): boolean {
     const rank = log.order.lastRankOf(value)
     return rank !== undefined && this.#isSupersededAt(log, value, rank)
   }
 
   /** Whether compaction may remove earlier copies of a value that was written several times. */
-  mayLoseCopies(value: HistoryValue): boolean {
+  mayCompactDuplicates(value: HistoryValue): boolean {
     return (this.#recordKeyOf?.(value) ?? null) !== null
   }
 
   /** Whether compaction may have removed every record strictly between two ranks (indexes among the observed offsets). */
-  hasAllBetween(log: ObservedLog, lowRank: number, highRank: number): boolean {
+  areAllSupersededBetween(log: ObservedLog, lowRank: number, highRank: number): boolean {
     if (this.#recordKeyOf === null) return false
     for (let rank = lowRank + 1; rank < highRank; rank++)
       if (!log.order.valuesAt(rank).every(({ value }) => this.#isSupersededAt(log, value, rank))) return false
@@ -59,7 +63,7 @@ export class SupersededRecords {
  * A deleted record below the log start offset may have superseded earlier ones, even if no client read it. A value that was
  * neither acknowledged nor read has no known rank, so it counts as the last deleted record.
  */
-function trackDeleted(
+function visitRecordsBelowLogStart(
   { order, writers }: ObservedLog,
   logStart: number,
   track: (value: HistoryValue, rank: number) => void,

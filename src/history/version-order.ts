@@ -2,14 +2,14 @@ import { assert } from '../base/assert.ts'
 import type { HistoryValue } from './history.ts'
 
 /** A value at an offset, and the event that first observed it. */
-export interface Observation {
+export interface ObservedValue {
   readonly value: HistoryValue
   readonly event: number
 }
 
-interface OffsetObservations extends Observation {
+interface OffsetObservations extends ObservedValue {
   /** Conflicting values at the same offset, with their events; null in a correct log. */
-  others: Map<HistoryValue, number> | null
+  conflictingValues: Map<HistoryValue, number> | null
 }
 
 /**
@@ -19,38 +19,38 @@ interface OffsetObservations extends Observation {
 export class VersionOrder {
   readonly #byOffset = new Map<number, OffsetObservations>()
   #offsets: readonly number[] = []
-  readonly #ranks = new Map<number, number>()
-  readonly #firstRanks = new Map<HistoryValue, number>()
+  readonly #rankByOffset = new Map<number, number>()
+  readonly #firstRankByValue = new Map<HistoryValue, number>()
   readonly #duplicateRanks = new Map<HistoryValue, number[]>()
 
-  observe(offset: number, observation: Observation): void {
+  observe(offset: number, observation: ObservedValue): void {
     const slot = this.#byOffset.get(offset)
     if (slot === undefined) {
-      this.#byOffset.set(offset, { ...observation, others: null })
+      this.#byOffset.set(offset, { ...observation, conflictingValues: null })
       return
     }
     const { value, event } = observation
-    if (slot.value === value || slot.others?.has(value) === true) return
-    slot.others ??= new Map()
-    slot.others.set(value, event)
+    if (slot.value === value || slot.conflictingValues?.has(value) === true) return
+    slot.conflictingValues ??= new Map()
+    slot.conflictingValues.set(value, event)
   }
 
   /** Sorts the offsets. Call it once, after the last `observe` and before any other method. */
-  seal(): void {
+  sortAndRankOffsets(): void {
     assert(this.#offsets.length === 0, 'an order is sealed once')
     this.#offsets = [...this.#byOffset.keys()].sort((a, b) => a - b)
     for (const [rank, offset] of this.#offsets.entries()) {
-      const { value, others } = this.#byOffset.get(offset)!
-      this.#ranks.set(offset, rank)
+      const { value, conflictingValues: others } = this.#byOffset.get(offset)!
+      this.#rankByOffset.set(offset, rank)
       this.#addRank(value, rank)
       for (const other of others?.keys() ?? []) this.#addRank(other, rank)
     }
   }
 
   #addRank(value: HistoryValue, rank: number): void {
-    const first = this.#firstRanks.get(value)
+    const first = this.#firstRankByValue.get(value)
     const all = this.#duplicateRanks.get(value)
-    if (first === undefined) this.#firstRanks.set(value, rank)
+    if (first === undefined) this.#firstRankByValue.set(value, rank)
     else if (all === undefined) this.#duplicateRanks.set(value, [first, rank])
     else all.push(rank)
   }
@@ -64,12 +64,12 @@ export class VersionOrder {
   }
 
   rankOf(offset: number): number | undefined {
-    return this.#ranks.get(offset)
+    return this.#rankByOffset.get(offset)
   }
 
   /** All values observed at the offset with this rank (its index among the observed offsets). More than one is an anomaly. */
-  valuesAt(rank: number): readonly Observation[] {
-    const { value, event, others } = this.#byOffset.get(this.#offsets[rank]!)!
+  valuesAt(rank: number): readonly ObservedValue[] {
+    const { value, event, conflictingValues: others } = this.#byOffset.get(this.#offsets[rank]!)!
     return [
       { value, event },
       ...[...(others ?? [])].map(([other, seenBy]) => ({ value: other, event: seenBy })),
@@ -77,24 +77,24 @@ export class VersionOrder {
   }
 
   /** The index of the history event that first observed this value at this log position. The value must be there. */
-  eventOf(value: HistoryValue, rank: number): number {
+  firstObservingEventIndex(value: HistoryValue, rank: number): number {
     const slot = this.#byOffset.get(this.#offsets[rank]!)!
-    return slot.value === value ? slot.event : slot.others!.get(value)!
+    return slot.value === value ? slot.event : slot.conflictingValues!.get(value)!
   }
 
   valueAt(rank: number): HistoryValue {
     return this.#byOffset.get(this.#offsets[rank]!)!.value
   }
 
-  *conflicts(): Generator<number> {
+  *ranksWithConflictingValues(): Generator<number> {
     for (const [rank, offset] of this.#offsets.entries()) {
-      if (this.#byOffset.get(offset)!.others !== null) yield rank
+      if (this.#byOffset.get(offset)!.conflictingValues !== null) yield rank
     }
   }
 
   /** The distinct values, ordered by the lowest offset of each. */
   values(): Iterable<HistoryValue> {
-    return this.#firstRanks.keys()
+    return this.#firstRankByValue.keys()
   }
 
   /** The values that appear at several offsets, with the indexes of those among all observed offsets. */
@@ -103,10 +103,10 @@ export class VersionOrder {
   }
 
   firstRankOf(value: HistoryValue): number | undefined {
-    return this.#firstRanks.get(value)
+    return this.#firstRankByValue.get(value)
   }
 
   lastRankOf(value: HistoryValue): number | undefined {
-    return this.#duplicateRanks.get(value)?.at(-1) ?? this.#firstRanks.get(value)
+    return this.#duplicateRanks.get(value)?.at(-1) ?? this.#firstRankByValue.get(value)
   }
 }

@@ -30,7 +30,7 @@ export interface CompactionPlan<S extends CleanableSegment> {
   /** The segments to rewrite, in order: clean ones, then dirty ones. */
   readonly segments: readonly S[]
   /** The suffix of `segments` with records that no compaction has seen yet. */
-  readonly dirty: readonly S[]
+  readonly dirtySegments: readonly S[]
   readonly cleanBytes: number
   readonly dirtyBytes: number
   readonly dirtyRatio: number
@@ -56,7 +56,7 @@ export function planCompaction<S extends CleanableSegment>(input: CompactionPlan
       ({ firstTimestampMs }) => firstTimestampMs >= 0 && nowMs - firstTimestampMs > maxCompactionLagMs,
     )
   const isDue = dirtyBytes > 0 && (dirtyRatio > minCleanableDirtyRatio || exceedsMaxLag)
-  return { segments, dirty, cleanBytes, dirtyBytes, dirtyRatio, isDue }
+  return { segments, dirtySegments: dirty, cleanBytes, dirtyBytes, dirtyRatio, isDue }
 }
 
 function cleanableSegments<S extends CleanableSegment>({

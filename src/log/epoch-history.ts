@@ -19,7 +19,7 @@ export interface EpochEnd {
 }
 
 /** A live, read-only view of a log's leader epoch history. */
-export interface EpochView {
+export interface ReadonlyEpochHistory {
   /** -1 if the history is empty. */
   readonly latestEpoch: LeaderEpoch
   /** Epochs and start offsets both strictly ascend. The array is immutable; a change replaces it. */
@@ -37,7 +37,7 @@ export interface EpochView {
 }
 
 /** Each mutator returns whether the entries changed, so that the owner persists them only then. */
-export class EpochHistory implements EpochView {
+export class EpochHistory implements ReadonlyEpochHistory {
   #entries: readonly EpochEntry[]
 
   constructor(entries: readonly EpochEntry[]) {

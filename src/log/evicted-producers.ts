@@ -13,26 +13,26 @@ export interface EvictedIdRange {
 }
 
 /** The most producer id ranges that may still be widened. Each broker's block of ids usually makes one range. */
-const OPEN_RANGES_MAX = 64
+const GROWABLE_ID_RANGES_MAX = 64
 /** An evicted producer whose timestamp is further than this from every id range gets a new range, in case its clock is wrong. */
-const TIMESTAMP_DISTANCE_MAX_MS = 3_600_000
+const RANGE_MERGE_TIMESTAMP_GAP_MAX_MS = 3_600_000
 /** Estimate for an object with four boxed numbers, plus its array slot. */
-const RANGE_BYTES = 128
+const ID_RANGE_MEMORY_BYTES = 128
 
 export class EvictedProducers {
-  #openRanges: EvictedIdRange[] = []
+  #growableIdRanges: EvictedIdRange[] = []
   /** Ranges that are no longer widened, so that they expire even while evictions continue. */
-  #closedRanges: EvictedIdRange[] = []
+  #frozenIdRanges: EvictedIdRange[] = []
 
   constructor(ranges: readonly EvictedIdRange[] = []) {
     for (const range of ranges) {
-      if (this.#closedRanges.length < OPEN_RANGES_MAX) this.#closedRanges.push({ ...range })
+      if (this.#frozenIdRanges.length < GROWABLE_ID_RANGES_MAX) this.#frozenIdRanges.push({ ...range })
       else this.#addRange({ ...range })
     }
   }
 
   get ranges(): readonly EvictedIdRange[] {
-    return [...this.#closedRanges, ...this.#openRanges].map((range) => ({ ...range }))
+    return [...this.#frozenIdRanges, ...this.#growableIdRanges].map((range) => ({ ...range }))
   }
 
   get isEmpty(): boolean {
@@ -40,7 +40,7 @@ export class EvictedProducers {
   }
 
   get sizeBytes(): number {
-    return (this.#openRanges.length + this.#closedRanges.length) * RANGE_BYTES
+    return (this.#growableIdRanges.length + this.#frozenIdRanges.length) * ID_RANGE_MEMORY_BYTES
   }
 
   add(producerId: number, { maxTimestampMs, seenAtMs }: ProducerEntry): void {
@@ -53,28 +53,32 @@ export class EvictedProducers {
       range.firstProducerId <= producerId &&
       producerId <= range.lastProducerId &&
       timestampMs <= range.maxTimestampMs
-    return this.#openRanges.some(covers) || this.#closedRanges.some(covers)
+    return this.#growableIdRanges.some(covers) || this.#frozenIdRanges.some(covers)
   }
 
   expire(beforeMs: number): void {
     if (this.isEmpty) return
     const isCurrent = ({ seenAtMs }: EvictedIdRange): boolean => seenAtMs >= beforeMs
-    this.#openRanges = this.#openRanges.filter(isCurrent)
-    this.#closedRanges = this.#closedRanges.filter(isCurrent)
-    if (this.#closedRanges.length > 0) return
-    this.#closedRanges = this.#openRanges
-    this.#openRanges = []
+    this.#growableIdRanges = this.#growableIdRanges.filter(isCurrent)
+    this.#frozenIdRanges = this.#frozenIdRanges.filter(isCurrent)
+    if (this.#frozenIdRanges.length > 0) return
+    this.#frozenIdRanges = this.#growableIdRanges
+    this.#growableIdRanges = []
   }
 
   /** Adds a producer id range, or widens the nearest one. Widening is safe: it only makes more batches look like retries. */
   #addRange(added: EvictedIdRange): void {
     let nearest: EvictedIdRange | null = null
-    for (const range of this.#openRanges) {
-      if (nearest === null || mergeCost(range, added) < mergeCost(nearest, added)) nearest = range
+    for (const range of this.#growableIdRanges) {
+      if (nearest === null || idRangeMergeCost(range, added) < idRangeMergeCost(nearest, added))
+        nearest = range
     }
-    const canAddRange = this.#openRanges.length < OPEN_RANGES_MAX
-    if (nearest === null || (canAddRange && mergeCost(nearest, added) > TIMESTAMP_DISTANCE_MAX_MS)) {
-      this.#openRanges.push(added)
+    const canAddRange = this.#growableIdRanges.length < GROWABLE_ID_RANGES_MAX
+    if (
+      nearest === null ||
+      (canAddRange && idRangeMergeCost(nearest, added) > RANGE_MERGE_TIMESTAMP_GAP_MAX_MS)
+    ) {
+      this.#growableIdRanges.push(added)
       return
     }
     nearest.firstProducerId = Math.min(nearest.firstProducerId, added.firstProducerId)
@@ -88,11 +92,13 @@ export class EvictedProducers {
  * The cost of merging two producer id ranges. Ids are allocated in blocks, and a merge across blocks costs most, because it would
  * cover unassigned ids.
  */
-function mergeCost(a: EvictedIdRange, b: EvictedIdRange): number {
-  const blocksApart = Math.abs(idBlock(a.lastProducerId) - idBlock(b.lastProducerId))
+function idRangeMergeCost(a: EvictedIdRange, b: EvictedIdRange): number {
+  const blocksApart = Math.abs(
+    producerIdBlockIndex(a.lastProducerId) - producerIdBlockIndex(b.lastProducerId),
+  )
   return blocksApart * Number.MAX_SAFE_INTEGER + Math.abs(a.maxTimestampMs - b.maxTimestampMs)
 }
 
-function idBlock(producerId: number): number {
+function producerIdBlockIndex(producerId: number): number {
   return Math.floor(producerId / PRODUCER_IDS_PER_BLOCK)
 }

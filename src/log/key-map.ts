@@ -19,44 +19,47 @@ interface KeySlice {
   readonly length: number
 }
 
-const SLOT_BYTES = 16
-const CHUNK_BYTES = 1024 * 1024
-const LENGTH_BYTES = 4
+const HASH_SLOT_BYTES = 16
+const KEY_CHUNK_BYTES = 1024 * 1024
+const KEY_LENGTH_PREFIX_BYTES = 4
 /** Linear probing gets slow above this load factor. */
 const LOAD_FACTOR_MAX = 0.75
-const SLOTS_MIN = 64
+const HASH_SLOTS_MIN = 64
 
 export class KeyMap {
-  readonly #seed: readonly [number, number]
+  readonly #hashSeed: readonly [number, number]
   readonly #slotIndexMask: number
-  readonly #countMax: number
-  readonly #chunksMax: number
+  readonly #keyCountMax: number
+  readonly #keyChunksMax: number
   /**
    * The hash table, in one array so that a key touches one new memory page and costs one cache miss instead of three. Each slot
    * starts with two 32-bit words: the key's hash, and its address plus one (0 marks a free slot).
    */
-  readonly #slotWords: Uint32Array
+  readonly #hashTableUint32View: Uint32Array
   /** A float64 view of the hash table; the second half of each slot holds the key's log offset. */
-  readonly #offsets: Float64Array
+  readonly #hashTableFloat64View: Float64Array
   readonly #keyChunks: Uint8Array[] = []
   /** Bytes used in the last key chunk. Starts as full, so that the first key allocates a chunk. */
-  #lastChunkUsedBytes = CHUNK_BYTES
+  #lastChunkUsedBytes = KEY_CHUNK_BYTES
   #count = 0
 
   constructor(options: KeyMapOptions) {
-    assert(options.maxBytes >= CHUNK_BYTES, 'a key map has at least 1 MiB')
+    assert(options.maxBytes >= KEY_CHUNK_BYTES, 'a key map has at least 1 MiB')
     // Half of the memory is for the table and half for the keys; both fill up together at keys of about 20 bytes.
-    const slotsMax = options.maxBytes / 2 / SLOT_BYTES
+    const slotsMax = options.maxBytes / 2 / HASH_SLOT_BYTES
     const wantedSlots = Math.min(slotsMax, Math.ceil(options.keysMax / LOAD_FACTOR_MAX) + 1)
-    const slots = 2 ** Math.floor(Math.log2(Math.max(SLOTS_MIN, Math.min(slotsMax, 2 * wantedSlots))))
-    this.#seed = options.seed
+    const slots = 2 ** Math.floor(Math.log2(Math.max(HASH_SLOTS_MIN, Math.min(slotsMax, 2 * wantedSlots))))
+    this.#hashSeed = options.seed
     this.#slotIndexMask = slots - 1
-    this.#countMax = Math.floor(slots * LOAD_FACTOR_MAX)
-    this.#chunksMax = Math.max(1, Math.floor((options.maxBytes - slots * SLOT_BYTES) / CHUNK_BYTES))
+    this.#keyCountMax = Math.floor(slots * LOAD_FACTOR_MAX)
+    this.#keyChunksMax = Math.max(
+      1,
+      Math.floor((options.maxBytes - slots * HASH_SLOT_BYTES) / KEY_CHUNK_BYTES),
+    )
     // The table never grows: rehashing millions of entries would block the event loop.
-    const table = new ArrayBuffer(slots * SLOT_BYTES)
-    this.#slotWords = new Uint32Array(table)
-    this.#offsets = new Float64Array(table)
+    const table = new ArrayBuffer(slots * HASH_SLOT_BYTES)
+    this.#hashTableUint32View = new Uint32Array(table)
+    this.#hashTableFloat64View = new Float64Array(table)
   }
 
   get count(): number {
@@ -69,76 +72,81 @@ export class KeyMap {
    * @returns false, with nothing changed, if the map is full.
    */
   put(key: KeySlice, offset: Offset): boolean {
-    const hash = halfSipHash(key, this.#seed)
-    const slot = this.#find(hash, key)
-    if (this.#slotWords[addressIndex(slot)] !== 0) {
-      if (offset > this.#offsets[offsetIndex(slot)]!) this.#offsets[offsetIndex(slot)] = offset
+    const hash = halfSipHash(key, this.#hashSeed)
+    const slot = this.#findHashSlot(hash, key)
+    if (this.#hashTableUint32View[keyAddressFieldIndex(slot)] !== 0) {
+      if (offset > this.#hashTableFloat64View[logOffsetFieldIndex(slot)]!)
+        this.#hashTableFloat64View[logOffsetFieldIndex(slot)] = offset
       return true
     }
-    if (this.#count === this.#countMax) return false
-    const address = this.#store(key)
+    if (this.#count === this.#keyCountMax) return false
+    const address = this.#storeKeyBytes(key)
     if (address === null) return false
-    this.#slotWords[hashIndex(slot)] = hash
-    this.#slotWords[addressIndex(slot)] = address + 1
-    this.#offsets[offsetIndex(slot)] = offset
+    this.#hashTableUint32View[hashFieldIndex(slot)] = hash
+    this.#hashTableUint32View[keyAddressFieldIndex(slot)] = address + 1
+    this.#hashTableFloat64View[logOffsetFieldIndex(slot)] = offset
     this.#count++
     return true
   }
 
   /** The highest offset of the key; -1 if unknown. */
   latestOffset(key: KeySlice): Offset {
-    const slot = this.#find(halfSipHash(key, this.#seed), key)
-    return this.#slotWords[addressIndex(slot)] === 0 ? -1 : this.#offsets[offsetIndex(slot)]!
+    const slot = this.#findHashSlot(halfSipHash(key, this.#hashSeed), key)
+    return this.#hashTableUint32View[keyAddressFieldIndex(slot)] === 0
+      ? -1
+      : this.#hashTableFloat64View[logOffsetFieldIndex(slot)]!
   }
 
   /** The slot of the key, or the free slot where it belongs. LOAD_FACTOR_MAX guarantees a free one. */
-  #find(hash: number, key: KeySlice): number {
+  #findHashSlot(hash: number, key: KeySlice): number {
     let slot = hash & this.#slotIndexMask
-    const words = this.#slotWords
-    while (words[addressIndex(slot)] !== 0) {
-      if (words[hashIndex(slot)] === hash && this.#isKeyAt(words[addressIndex(slot)]! - 1, key)) return slot
+    const words = this.#hashTableUint32View
+    while (words[keyAddressFieldIndex(slot)] !== 0) {
+      if (words[hashFieldIndex(slot)] === hash && this.#isKeyAt(words[keyAddressFieldIndex(slot)]! - 1, key))
+        return slot
       slot = (slot + 1) & this.#slotIndexMask
     }
     return slot
   }
 
   #isKeyAt(address: number, { bytes, position, length }: KeySlice): boolean {
-    const chunk = this.#keyChunks[Math.floor(address / CHUNK_BYTES)]!
-    const at = address % CHUNK_BYTES
-    if (lengthAt(chunk, at) !== length) return false
-    for (let i = 0; i < length; i++) if (chunk[at + LENGTH_BYTES + i] !== bytes[position + i]) return false
+    const chunk = this.#keyChunks[Math.floor(address / KEY_CHUNK_BYTES)]!
+    const at = address % KEY_CHUNK_BYTES
+    if (keyLengthAt(chunk, at) !== length) return false
+    for (let i = 0; i < length; i++)
+      if (chunk[at + KEY_LENGTH_PREFIX_BYTES + i] !== bytes[position + i]) return false
     return true
   }
 
-  #store({ bytes, position, length }: KeySlice): number | null {
+  #storeKeyBytes({ bytes, position, length }: KeySlice): number | null {
     assert(length <= COMPACTION_KEY_MAX_BYTES, 'the key is too long for the key map')
-    if (this.#lastChunkUsedBytes + LENGTH_BYTES + length > CHUNK_BYTES) {
-      if (this.#keyChunks.length === this.#chunksMax) return null
-      this.#keyChunks.push(new Uint8Array(CHUNK_BYTES))
+    if (this.#lastChunkUsedBytes + KEY_LENGTH_PREFIX_BYTES + length > KEY_CHUNK_BYTES) {
+      if (this.#keyChunks.length === this.#keyChunksMax) return null
+      this.#keyChunks.push(new Uint8Array(KEY_CHUNK_BYTES))
       this.#lastChunkUsedBytes = 0
     }
     const chunk = this.#keyChunks[this.#keyChunks.length - 1]!
     const at = this.#lastChunkUsedBytes
-    for (let i = 0; i < LENGTH_BYTES; i++) chunk[at + i] = length >>> (8 * i)
-    for (let i = 0; i < length; i++) chunk[at + LENGTH_BYTES + i] = bytes[position + i]!
-    this.#lastChunkUsedBytes += LENGTH_BYTES + length
-    return (this.#keyChunks.length - 1) * CHUNK_BYTES + at
+    for (let i = 0; i < KEY_LENGTH_PREFIX_BYTES; i++) chunk[at + i] = length >>> (8 * i)
+    for (let i = 0; i < length; i++) chunk[at + KEY_LENGTH_PREFIX_BYTES + i] = bytes[position + i]!
+    this.#lastChunkUsedBytes += KEY_LENGTH_PREFIX_BYTES + length
+    return (this.#keyChunks.length - 1) * KEY_CHUNK_BYTES + at
   }
 }
 
-function hashIndex(slot: number): number {
+function hashFieldIndex(slot: number): number {
   return slot * 4
 }
 
-function addressIndex(slot: number): number {
+function keyAddressFieldIndex(slot: number): number {
   return slot * 4 + 1
 }
 
-function offsetIndex(slot: number): number {
+function logOffsetFieldIndex(slot: number): number {
   return slot * 2 + 1
 }
 
-function lengthAt(chunk: Uint8Array, at: number): number {
+function keyLengthAt(chunk: Uint8Array, at: number): number {
   return chunk[at]! | (chunk[at + 1]! << 8) | (chunk[at + 2]! << 16) | (chunk[at + 3]! << 24)
 }
 

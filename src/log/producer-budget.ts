@@ -1,7 +1,7 @@
 // The memory budget for the producer state of all logs of a broker. When it is exceeded, the largest states evict their least
 // recently seen producers, so a flood of short-lived producers on one topic does not displace the few producers of another.
 
-export interface EvictableState {
+export interface EvictableProducerState {
   readonly sizeBytes: number
   /** Evicts some of the least recently seen producers, never the last one. @returns whether it evicted any. */
   evict(): boolean
@@ -14,7 +14,7 @@ export class ProducerBudget {
   readonly limitBytes: number
   /** Producers evicted before they expired, whether for this budget or for the limit of one partition. */
   evictedCount = 0
-  readonly #bytesByState = new Map<EvictableState, number>()
+  readonly #bytesByProducerState = new Map<EvictableProducerState, number>()
   #usedBytes = 0
   /**
    * The memory usage that triggers eviction. Raised above the limit while nothing is evictable, so appends do not keep trying.
@@ -31,27 +31,27 @@ export class ProducerBudget {
   }
 
   /** Call after a state has changed in size. May evict producers of any state, including this one. */
-  onStateResized(state: EvictableState): void {
+  onStateResized(state: EvictableProducerState): void {
     this.#setSize(state, state.sizeBytes)
     if (this.#usedBytes > this.#evictAboveBytes) this.#evict()
     else if (this.#usedBytes <= this.limitBytes) this.#evictAboveBytes = this.limitBytes
   }
 
-  release(state: EvictableState): void {
+  release(state: EvictableProducerState): void {
     this.#setSize(state, 0)
   }
 
-  #setSize(state: EvictableState, bytes: number): void {
-    const before = this.#bytesByState.get(state) ?? 0
+  #setSize(state: EvictableProducerState, bytes: number): void {
+    const before = this.#bytesByProducerState.get(state) ?? 0
     if (bytes === before) return
     this.#usedBytes += bytes - before
-    if (bytes === 0) this.#bytesByState.delete(state)
-    else this.#bytesByState.set(state, bytes)
+    if (bytes === 0) this.#bytesByProducerState.delete(state)
+    else this.#bytesByProducerState.set(state, bytes)
   }
 
   #evict(): void {
     const targetBytes = this.limitBytes * (1 - EVICTION_MIN_FRACTION)
-    let candidates = [...this.#bytesByState.keys()]
+    let candidates = [...this.#bytesByProducerState.keys()]
     while (this.#usedBytes > targetBytes && candidates.length > 0) {
       const meanBytes = candidates.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0) / candidates.length
       candidates = candidates.filter((state) => {

@@ -12,7 +12,7 @@ import {
 } from '../record/batch-format.ts'
 import { type BatchSequence, sequenceAfter, sequenceOf } from '../record/batch-sequence.ts'
 import { type EvictedIdRange, EvictedProducers } from './evicted-producers.ts'
-import type { EvictableState, ProducerBudget } from './producer-budget.ts'
+import type { EvictableProducerState, ProducerBudget } from './producer-budget.ts'
 import {
   type BatchMetadata,
   type ProducerEntries,
@@ -28,13 +28,13 @@ export interface ProducerStateSnapshot {
 export const NO_PRODUCERS: ProducerStateSnapshot = { entries: new Map(), evicted: [] }
 
 /** The fraction of producers evicted at once; evicting singly would rebuild the table each time. */
-const EVICTED_FRACTION = 1 / 8
+const PRODUCERS_PER_EVICTION_FRACTION = 1 / 8
 
-export class ProducerState implements EvictableState {
-  #writtenProducers = new ProducerTable()
-  #evicted = new EvictedProducers()
+export class ProducerState implements EvictableProducerState {
+  #producersAsOfLastWrite = new ProducerTable()
+  #evictedProducers = new EvictedProducers()
   /** By producer id, the state including appends that are queued for the disk and may still fail. */
-  readonly #queuedProducers = new Map<number, ProducerEntry>()
+  readonly #producersWithQueuedAppends = new Map<number, ProducerEntry>()
   #budget: ProducerBudget | null
 
   constructor(budget: ProducerBudget | null = null) {
@@ -43,24 +43,24 @@ export class ProducerState implements EvictableState {
 
   /** The producers as of the last written batch; queued appends are not included. */
   get entries(): ProducerEntries {
-    return this.#writtenProducers
+    return this.#producersAsOfLastWrite
   }
 
   get isEmpty(): boolean {
-    return this.#writtenProducers.size === 0 && this.#evicted.isEmpty
+    return this.#producersAsOfLastWrite.size === 0 && this.#evictedProducers.isEmpty
   }
 
   get sizeBytes(): number {
-    return this.#writtenProducers.sizeBytes + this.#evicted.sizeBytes
+    return this.#producersAsOfLastWrite.sizeBytes + this.#evictedProducers.sizeBytes
   }
 
   snapshot(): ProducerStateSnapshot {
-    return { entries: this.#writtenProducers.copy(), evicted: this.#evicted.ranges }
+    return { entries: this.#producersAsOfLastWrite.copy(), evicted: this.#evictedProducers.ranges }
   }
 
   restore({ entries, evicted }: ProducerStateSnapshot): void {
-    this.#writtenProducers = new ProducerTable(entries)
-    this.#evicted = new EvictedProducers(evicted)
+    this.#producersAsOfLastWrite = new ProducerTable(entries)
+    this.#evictedProducers = new EvictedProducers(evicted)
     this.#budget?.onStateResized(this)
   }
 
@@ -80,7 +80,7 @@ export class ProducerState implements EvictableState {
    * @throws VltavaError INVALID_PRODUCER_EPOCH, OUT_OF_ORDER_SEQUENCE_NUMBER, UNKNOWN_PRODUCER_ID, INVALID_RECORD
    */
   check(bytes: Uint8Array, isPipelined: boolean): BatchMetadata | null {
-    const sequence = singleBatchSequence(bytes)
+    const sequence = sequenceOfOnlyBatch(bytes)
     if (sequence === null) return null
     const { producerId, producerEpoch, baseSequence, count } = sequence
     const entry = this.#latestEntry(producerId)
@@ -109,13 +109,16 @@ export class ProducerState implements EvictableState {
   onAppendQueued(bytes: Uint8Array, nowMs: number): void {
     forEachIdempotentBatch(bytes, ({ producerId, producerEpoch }, batch, maxTimestampMs) => {
       const update = { producerEpoch, nowMs, maxTimestampMs }
-      this.#queuedProducers.set(producerId, withBatch(this.#latestEntry(producerId), batch, update))
+      this.#producersWithQueuedAppends.set(
+        producerId,
+        entryWithBatchAdded(this.#latestEntry(producerId), batch, update),
+      )
     })
   }
 
   /** Call when all queued appends have failed; other batches will get their offsets. */
-  dropQueued(): void {
-    this.#queuedProducers.clear()
+  discardQueuedAppends(): void {
+    this.#producersWithQueuedAppends.clear()
   }
 
   /**
@@ -126,22 +129,25 @@ export class ProducerState implements EvictableState {
     const bytesBefore = this.sizeBytes
     forEachIdempotentBatch(bytes, ({ producerId, producerEpoch }, batch, maxTimestampMs) => {
       const update = { producerEpoch, nowMs, maxTimestampMs: maxTimestampMs < 0 ? wallMs : maxTimestampMs }
-      this.#writtenProducers.set(producerId, withBatch(this.#writtenProducers.get(producerId), batch, update))
-      if (this.#queuedProducers.get(producerId)?.batches.at(-1)?.baseOffset === batch.baseOffset)
-        this.#queuedProducers.delete(producerId)
-      if (this.#writtenProducers.size > PRODUCERS_PER_PARTITION_MAX) this.evict()
+      this.#producersAsOfLastWrite.set(
+        producerId,
+        entryWithBatchAdded(this.#producersAsOfLastWrite.get(producerId), batch, update),
+      )
+      if (this.#producersWithQueuedAppends.get(producerId)?.batches.at(-1)?.baseOffset === batch.baseOffset)
+        this.#producersWithQueuedAppends.delete(producerId)
+      if (this.#producersAsOfLastWrite.size > PRODUCERS_PER_PARTITION_MAX) this.evict()
     })
     if (this.sizeBytes !== bytesBefore) this.#budget?.onStateResized(this)
   }
 
   evict(): boolean {
-    const { size } = this.#writtenProducers
+    const { size } = this.#producersAsOfLastWrite
     if (size <= 1) return false
-    const count = Math.ceil(size * EVICTED_FRACTION)
+    const count = Math.ceil(size * PRODUCERS_PER_EVICTION_FRACTION)
     let left = count
-    this.#writtenProducers.removeOldest((producerId, entry) => {
+    this.#producersAsOfLastWrite.removeOldest((producerId, entry) => {
       if (left-- === 0) return false
-      this.#evicted.add(producerId, entry)
+      this.#evictedProducers.add(producerId, entry)
       return true
     })
     if (this.#budget !== null) this.#budget.evictedCount += count
@@ -154,7 +160,7 @@ export class ProducerState implements EvictableState {
     if (sequence === null) return false
     const baseOffset = baseOffsetOf(batch, 0)
     return (
-      this.#writtenProducers
+      this.#producersAsOfLastWrite
         .get(sequence.producerId)
         ?.batches.some((kept) => kept.baseOffset === baseOffset) ?? false
     )
@@ -174,7 +180,7 @@ export class ProducerState implements EvictableState {
   }
 
   /** Forgets the batches that start in a range, and each producer whose last batch does. @returns whether anything changed. */
-  forget(fromOffset: Offset, endOffset: Offset): boolean {
+  forgetBatchesInRange(fromOffset: Offset, endOffset: Offset): boolean {
     return this.#mapEntries((entry) => {
       const batches = entry.batches.filter(
         ({ baseOffset }) => baseOffset < fromOffset || baseOffset >= endOffset,
@@ -185,8 +191,8 @@ export class ProducerState implements EvictableState {
   }
 
   expire(beforeMs: number): void {
-    this.#writtenProducers.removeOldest((_producerId, { seenAtMs }) => seenAtMs < beforeMs)
-    this.#evicted.expire(beforeMs)
+    this.#producersAsOfLastWrite.removeOldest((_producerId, { seenAtMs }) => seenAtMs < beforeMs)
+    this.#evictedProducers.expire(beforeMs)
     this.#budget?.onStateResized(this)
   }
 
@@ -194,13 +200,13 @@ export class ProducerState implements EvictableState {
   #mapEntries(change: (entry: ProducerEntry) => ProducerEntry | null): boolean {
     const rewritten = new ProducerTable()
     let hasChanged = false
-    for (const [producerId, entry] of this.#writtenProducers) {
+    for (const [producerId, entry] of this.#producersAsOfLastWrite) {
       const changed = change(entry)
       hasChanged ||= changed !== entry
       if (changed !== null) rewritten.set(producerId, changed)
     }
     if (!hasChanged) return false
-    this.#writtenProducers = rewritten
+    this.#producersAsOfLastWrite = rewritten
     this.#budget?.onStateResized(this)
     return true
   }
@@ -208,16 +214,16 @@ export class ProducerState implements EvictableState {
   #rejectIfEvicted(batch: Uint8Array, producerId: number): void {
     // Compaction may have lowered the stored batch's max timestamp, so also compare the retry's first timestamp.
     const timestampMs = Math.min(baseTimestampOf(batch, 0), maxTimestampOf(batch, 0))
-    if (this.#evicted.mayContain(producerId, timestampMs)) throw evictedProducerError(producerId)
+    if (this.#evictedProducers.mayContain(producerId, timestampMs)) throw evictedProducerError(producerId)
   }
 
   #latestEntry(producerId: number): ProducerEntry | undefined {
-    return this.#queuedProducers.get(producerId) ?? this.#writtenProducers.get(producerId)
+    return this.#producersWithQueuedAppends.get(producerId) ?? this.#producersAsOfLastWrite.get(producerId)
   }
 }
 
 /** Batches are added in offset order, except repaired ones. */
-function withBatch(
+function entryWithBatchAdded(
   entry: ProducerEntry | undefined,
   batch: BatchMetadata,
   update: { readonly producerEpoch: number; readonly nowMs: number; readonly maxTimestampMs: number },
@@ -261,7 +267,7 @@ function forEachIdempotentBatch(
 }
 
 /** Requires an idempotent batch to be alone: a produce response has one offset, so it cannot report a partial duplicate. */
-function singleBatchSequence(bytes: Uint8Array): BatchSequence | null {
+function sequenceOfOnlyBatch(bytes: Uint8Array): BatchSequence | null {
   if (batchSizeOf(bytes, 0) === bytes.length) return sequenceOf(bytes, 0)
   forEachIdempotentBatch(bytes, ({ producerId }) => {
     throw new VltavaError(

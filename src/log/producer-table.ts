@@ -31,25 +31,25 @@ export interface ProducerEntries extends Iterable<readonly [number, ProducerEntr
 }
 
 /** Row layout: length (1 byte), live flag (1 byte), then the producer id and the entry's fields as varints. */
-const LIVE_FLAG_POSITION = 1
-const ID_POSITION = 2
+const ROW_LIVE_FLAG_POSITION = 1
+const ROW_PRODUCER_ID_POSITION = 2
 /** A rebuild leaves a quarter more buffer than needed, and half of the index slots free. */
-const BUFFER_GROWTH = 1.25
-const SLOTS_PER_ROW = 2
-const INDEX_LOAD_MAX = 0.75
+const BUFFER_GROWTH_FACTOR = 1.25
+const HASH_SLOTS_PER_ROW = 2
+const HASH_LOAD_FACTOR_MAX = 0.75
 /** Without a minimum size, a log with one producer would rebuild its table for every batch. */
 const BUFFER_MIN_BYTES = 256
-const SLOTS_MIN = 4
+const HASH_SLOTS_MIN = 4
 
 const NO_ROWS = new Uint8Array(0)
-const NO_SLOTS = new Uint32Array(0)
+const NO_HASH_SLOTS = new Uint32Array(0)
 
 export class ProducerTable implements ProducerEntries {
   #rows: Uint8Array = NO_ROWS
   /** A hash index with linear probing. A slot holds the position of a live row plus one, or 0 while it is free. */
-  #slots: Uint32Array = NO_SLOTS
+  #hashSlots: Uint32Array = NO_HASH_SLOTS
   #endPosition = 0
-  #liveBytes = 0
+  #liveRowBytes = 0
   #size = 0
   /** Caches the decoded last row. An entry is read three times per batch, and decoding it would double the cost. */
   #lastRowCache: { readonly producerId: number; readonly entry: ProducerEntry } | null = null
@@ -64,34 +64,34 @@ export class ProducerTable implements ProducerEntries {
   }
 
   get sizeBytes(): number {
-    return this.#rows.byteLength + this.#slots.byteLength
+    return this.#rows.byteLength + this.#hashSlots.byteLength
   }
 
   get(producerId: number): ProducerEntry | undefined {
     if (this.#size === 0) return undefined
     if (this.#lastRowCache?.producerId === producerId) return this.#lastRowCache.entry
-    const slot = this.#slots[this.#findSlot(producerId)]!
+    const slot = this.#hashSlots[this.#findHashSlot(producerId)]!
     return slot === 0 ? undefined : this.#readEntry(slot - 1)
   }
 
   /** The producer becomes the most recently seen one. */
   set(producerId: number, entry: ProducerEntry): void {
     const values = rowValues(producerId, entry)
-    let rowBytes = ID_POSITION
+    let rowBytes = ROW_PRODUCER_ID_POSITION
     for (const value of values) rowBytes += varlongBytes(value)
     const isFull = this.#endPosition + rowBytes > this.#rows.length
-    if (isFull || this.#size + 1 > this.#slots.length * INDEX_LOAD_MAX) this.#rebuild(rowBytes)
-    const index = this.#findSlot(producerId)
-    if (this.#slots[index] !== 0) this.#markDead(this.#slots[index]! - 1)
+    if (isFull || this.#size + 1 > this.#hashSlots.length * HASH_LOAD_FACTOR_MAX) this.#rebuild(rowBytes)
+    const index = this.#findHashSlot(producerId)
+    if (this.#hashSlots[index] !== 0) this.#markRowDeleted(this.#hashSlots[index]! - 1)
     const rows = this.#rows
     const start = this.#endPosition
     rows[start] = rowBytes
-    rows[start + LIVE_FLAG_POSITION] = 1
-    let position = start + ID_POSITION
+    rows[start + ROW_LIVE_FLAG_POSITION] = 1
+    let position = start + ROW_PRODUCER_ID_POSITION
     for (const value of values) position = writeVarlong(rows, position, value)
-    this.#slots[index] = start + 1
+    this.#hashSlots[index] = start + 1
     this.#endPosition = position
-    this.#liveBytes += rowBytes
+    this.#liveRowBytes += rowBytes
     this.#size++
     this.#lastRowCache = { producerId, entry }
   }
@@ -101,7 +101,7 @@ export class ProducerTable implements ProducerEntries {
     const sizeBefore = this.#size
     for (let at = this.#nextLiveRow(0); at < this.#endPosition; at = this.#nextLiveRow(at)) {
       if (!removes(this.#readId(at), this.#readEntry(at))) break
-      this.#markDead(at)
+      this.#markRowDeleted(at)
     }
     if (this.#size < sizeBefore) this.#rebuild(0)
   }
@@ -115,16 +115,16 @@ export class ProducerTable implements ProducerEntries {
   copy(): ProducerTable {
     const copy = new ProducerTable()
     copy.#rows = this.#rows.slice(0, this.#endPosition)
-    copy.#slots = this.#slots.slice()
+    copy.#hashSlots = this.#hashSlots.slice()
     copy.#endPosition = this.#endPosition
-    copy.#liveBytes = this.#liveBytes
+    copy.#liveRowBytes = this.#liveRowBytes
     copy.#size = this.#size
     return copy
   }
 
   /** The hash slot of this producer, or the free slot where it belongs. */
-  #findSlot(producerId: number): number {
-    const slots = this.#slots
+  #findHashSlot(producerId: number): number {
+    const slots = this.#hashSlots
     let index = hashProducerId(producerId) % slots.length
     while (slots[index] !== 0 && this.#readId(slots[index]! - 1) !== producerId)
       index = index + 1 === slots.length ? 0 : index + 1
@@ -133,23 +133,23 @@ export class ProducerTable implements ProducerEntries {
 
   #nextLiveRow(start: number): number {
     let at = start
-    while (at < this.#endPosition && this.#rows[at + LIVE_FLAG_POSITION] === 0) at += this.#rows[at]!
+    while (at < this.#endPosition && this.#rows[at + ROW_LIVE_FLAG_POSITION] === 0) at += this.#rows[at]!
     return at
   }
 
-  #markDead(at: number): void {
-    this.#rows[at + LIVE_FLAG_POSITION] = 0
-    this.#liveBytes -= this.#rows[at]!
+  #markRowDeleted(at: number): void {
+    this.#rows[at + ROW_LIVE_FLAG_POSITION] = 0
+    this.#liveRowBytes -= this.#rows[at]!
     this.#size--
   }
 
   /** Drops the dead rows, and resizes the buffer and the index for the live rows plus one of `extraBytes`. */
   #rebuild(extraBytes: number): void {
     const old = this.#rows
-    const neededBytes = this.#liveBytes + extraBytes
+    const neededBytes = this.#liveRowBytes + extraBytes
     const bufferBytes =
-      neededBytes === 0 ? 0 : Math.max(BUFFER_MIN_BYTES, Math.ceil(neededBytes * BUFFER_GROWTH))
-    const slotsCount = neededBytes === 0 ? 0 : Math.max(SLOTS_MIN, (this.#size + 1) * SLOTS_PER_ROW)
+      neededBytes === 0 ? 0 : Math.max(BUFFER_MIN_BYTES, Math.ceil(neededBytes * BUFFER_GROWTH_FACTOR))
+    const slotsCount = neededBytes === 0 ? 0 : Math.max(HASH_SLOTS_MIN, (this.#size + 1) * HASH_SLOTS_PER_ROW)
     let end = 0
     for (let at = this.#nextLiveRow(0); at < this.#endPosition; ) {
       const rowBytes = old[at]!
@@ -162,34 +162,36 @@ export class ProducerTable implements ProducerEntries {
       this.#rows = new Uint8Array(bufferBytes)
       this.#rows.set(old.subarray(0, end))
     }
-    this.#slots = slotsCount === this.#slots.length ? this.#slots.fill(0) : new Uint32Array(slotsCount)
-    for (let at = 0; at < end; at += this.#rows[at]!) this.#slots[this.#findSlot(this.#readId(at))] = at + 1
+    this.#hashSlots =
+      slotsCount === this.#hashSlots.length ? this.#hashSlots.fill(0) : new Uint32Array(slotsCount)
+    for (let at = 0; at < end; at += this.#rows[at]!)
+      this.#hashSlots[this.#findHashSlot(this.#readId(at))] = at + 1
   }
 
   #readId(at: number): number {
-    this.#cursor.position = at + ID_POSITION
-    return this.#readNext()
+    this.#cursor.position = at + ROW_PRODUCER_ID_POSITION
+    return this.#readNextVarlong()
   }
 
   #readEntry(at: number): ProducerEntry {
     this.#readId(at)
-    const epoch = this.#readNext()
-    const nextSequence = this.#readNext()
-    const seenAtMs = this.#readNext()
-    const maxTimestampMs = this.#readNext()
+    const epoch = this.#readNextVarlong()
+    const nextSequence = this.#readNextVarlong()
+    const seenAtMs = this.#readNextVarlong()
+    const maxTimestampMs = this.#readNextVarlong()
     const batches: BatchMetadata[] = []
     while (this.#cursor.position < at + this.#rows[at]!) {
       batches.push({
-        baseSequence: this.#readNext(),
-        count: this.#readNext(),
-        baseOffset: this.#readNext(),
-        leaderEpoch: this.#readNext(),
+        baseSequence: this.#readNextVarlong(),
+        count: this.#readNextVarlong(),
+        baseOffset: this.#readNextVarlong(),
+        leaderEpoch: this.#readNextVarlong(),
       })
     }
     return { epoch, nextSequence, batches, seenAtMs, maxTimestampMs }
   }
 
-  #readNext(): number {
+  #readNextVarlong(): number {
     readVarlong(this.#rows, this.#cursor, this.#endPosition)
     return this.#cursor.value
   }

@@ -2,7 +2,7 @@
 // watermark. Without a trusted timestamp, a segment's age counts from when this process first saw it.
 import type { Offset } from '../model/ids.ts'
 
-export interface RetainedSegment {
+export interface SegmentRetentionInfo {
   readonly baseOffset: Offset
   readonly endOffset: Offset
   readonly sizeBytes: number
@@ -17,7 +17,7 @@ export interface RetentionLimits {
   readonly retentionBytes: number | null
 }
 
-export interface RetentionTime {
+export interface RetentionClockReading {
   readonly wallMs: number
   readonly monotonicMs: number
   readonly isTrusted: boolean
@@ -27,7 +27,7 @@ export interface RetentionTime {
  * Extrapolates the wall time to a later monotonic time, ignoring clock jumps since; null if the clock was not trusted. Rounded
  * down, because the state files store only integers.
  */
-export function wallTimeAt(time: RetentionTime, monotonicMs: number): number | null {
+export function wallTimeAt(time: RetentionClockReading, monotonicMs: number): number | null {
   return time.isTrusted ? Math.floor(time.wallMs + monotonicMs - time.monotonicMs) : null
 }
 
@@ -48,8 +48,8 @@ export const TIMESTAMP_AHEAD_MAX_MS = 60 * 60 * 1000
  * keep a segment forever.
  */
 export function isExpired(
-  segment: RetainedSegment,
-  { retentionMs, time }: { readonly retentionMs: number | null; readonly time: RetentionTime },
+  segment: SegmentRetentionInfo,
+  { retentionMs, time }: { readonly retentionMs: number | null; readonly time: RetentionClockReading },
 ): boolean {
   const { maxTimestampMs, baseOffset, endOffset } = segment
   if (retentionMs === null || maxTimestampMs === null || baseOffset === endOffset) return false
@@ -65,11 +65,11 @@ export function isExpired(
  */
 export function planRetention(
   log: {
-    readonly segments: readonly RetainedSegment[]
+    readonly segments: readonly SegmentRetentionInfo[]
     readonly logStartOffset: Offset
     readonly highWatermark: Offset
   },
-  limits: RetentionLimits & { readonly time: RetentionTime },
+  limits: RetentionLimits & { readonly time: RetentionClockReading },
 ): RetentionPlan | null {
   const { segments, highWatermark, logStartOffset } = log
   const { retentionBytes } = limits

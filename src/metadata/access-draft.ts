@@ -1,6 +1,6 @@
 // Pending changes to the users, ACLs and quotas of a metadata image, from log records or snapshot records.
 import { unreachable } from '../base/assert.ts'
-import { changedMap } from '../base/shared-map.ts'
+import { copyMapWithChanges } from '../base/sharded-immutable-map.ts'
 import { type Acl, aclKey } from '../model/acls.ts'
 import { listedQuotaValues, type Quota, quotaKey, toQuotaValues } from '../model/quotas.ts'
 import type { ScramCredential, User } from '../model/users.ts'
@@ -41,9 +41,9 @@ export class AccessDraft {
 
   finish(base: AccessImage): AccessImage {
     return {
-      users: changedMap(base.users, this.#users),
-      acls: changedMap(base.acls, this.#acls),
-      quotas: changedMap(base.quotas, this.#quotas),
+      users: copyMapWithChanges(base.users, this.#users),
+      acls: copyMapWithChanges(base.acls, this.#acls),
+      quotas: copyMapWithChanges(base.quotas, this.#quotas),
     }
   }
 }

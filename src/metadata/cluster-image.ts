@@ -19,7 +19,7 @@ import type {
 } from '../model/ids.ts'
 import type { Quota } from '../model/quotas.ts'
 import type { User } from '../model/users.ts'
-import type { DroppedTail } from './dropped-tails.ts'
+import type { TruncatedLogEnd } from './truncated-log-ends.ts'
 
 export interface VoterImage {
   readonly nodeId: NodeId
@@ -79,7 +79,7 @@ export interface PartitionImage {
    */
   readonly synced: boolean
   /** ELR members whose log tail was truncated by crash recovery. They are elected only as a last resort. */
-  readonly droppedTails: readonly DroppedTail[]
+  readonly droppedTails: readonly TruncatedLogEnd[]
   /**
    * Asynchronous replicas, which are never in the ISR or ELR and do not count toward min.insync.replicas. The other replicas are
    * called voters; a partition has at least one.
@@ -139,12 +139,12 @@ export const EMPTY_IMAGE: ClusterImage = {
 }
 
 /** Whether a broker may be elected and may join an ISR. */
-export function isActive(broker: BrokerImage | undefined): boolean {
+export function isBrokerActive(broker: BrokerImage | undefined): boolean {
   return broker !== undefined && !broker.fenced && !broker.shuttingDown
 }
 
 /** Whether a broker is registered and unfenced, even if it is shutting down. */
-export function isServing(broker: BrokerImage | undefined): boolean {
+export function isBrokerUnfenced(broker: BrokerImage | undefined): boolean {
   return broker?.fenced === false
 }
 
@@ -154,7 +154,7 @@ export function mayTakeReplicas(broker: BrokerImage): boolean {
 }
 
 /** The non-observer replicas, in assignment order. */
-export function votersOf({
+export function nonObserverReplicas({
   replicas,
   observers,
 }: Pick<PartitionImage, 'replicas' | 'observers'>): readonly NodeId[] {
@@ -162,7 +162,7 @@ export function votersOf({
 }
 
 /** Whether a replica is in the ISR or ELR, and can thus be elected without losing committed records. */
-export function isEligible({ isr, elr }: PartitionImage, brokerId: NodeId): boolean {
+export function isInIsrOrElr({ isr, elr }: PartitionImage, brokerId: NodeId): boolean {
   return isr.includes(brokerId) || elr.includes(brokerId)
 }
 
@@ -180,6 +180,6 @@ export function topicNamed(image: ClusterImage, name: string): TopicImage {
   throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', `There is no topic ${JSON.stringify(name)}.`)
 }
 
-export function noSuchPartition(topic: TopicImage, index: PartitionIndex): string {
+export function noSuchPartitionMessage(topic: TopicImage, index: PartitionIndex): string {
   return `Topic ${topic.name} has ${topic.partitions.length} partitions, none with index ${index}.`
 }

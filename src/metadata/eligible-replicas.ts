@@ -1,7 +1,7 @@
 // Eligible leader replicas (ELR, KIP-966). The high watermark does not advance while the ISR is below min.insync.replicas, so a
 // replica that leaves the ISR then still has every committed record.
 import type { NodeId } from '../model/ids.ts'
-import { type PartitionImage, type TopicImage, votersOf } from './cluster-image.ts'
+import { nonObserverReplicas, type PartitionImage, type TopicImage } from './cluster-image.ts'
 import { effectiveMinInsyncReplicas, type TopicConfig, topicConfigOf } from './settings/topic-configs.ts'
 
 export interface ElrState {
@@ -22,7 +22,7 @@ export function minIsrLookup(topic: TopicImage): (partition: PartitionImage) => 
   let config: TopicConfig | null = null
   return ({ reassignment, replicas, observers }) => {
     config ??= topicConfigOf(topic.configs)
-    const voters = votersOf({ replicas: reassignment?.original ?? replicas, observers })
+    const voters = nonObserverReplicas({ replicas: reassignment?.original ?? replicas, observers })
     return effectiveMinInsyncReplicas(config, voters.length)
   }
 }

@@ -2,11 +2,11 @@
 // controller applies each batch before proposing it, so the assertions keep an invalid batch out of the log.
 import { assert, unreachable } from '../base/assert.ts'
 import type { MetadataOffset, NodeId } from '../model/ids.ts'
-import { type ClusterImage, isActive, type PartitionImage, type TopicImage } from './cluster-image.ts'
+import { type ClusterImage, isBrokerActive, type PartitionImage, type TopicImage } from './cluster-image.ts'
 import { minIsrOf } from './eligible-replicas.ts'
 import { ImageDraft } from './image-draft.ts'
 import type { MetadataRecord, MetadataRecordOf } from './metadata-records.ts'
-import { versionNeeded } from './readable-records.ts'
+import { metadataVersionNeeded } from './readable-records.ts'
 
 /**
  * Applies one batch atomically and returns the new image.
@@ -36,7 +36,7 @@ export function applyBatch(
 }
 
 export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataOffset: MetadataOffset): void {
-  draft.requireVersion(versionNeeded(record))
+  draft.raiseMetadataVersion(metadataVersionNeeded(record))
   switch (record.type) {
     case 'cluster-formed':
       assert(draft.clusterId === null, 'a cluster is formed once')
@@ -285,7 +285,7 @@ function assertMembersActive(draft: ImageDraft, { partition, isr, elr, leader }:
     `the leader ${leader} of partition ${partition} is fenced or not registered`,
   )
   assert(
-    isr.every((brokerId) => isActive(draft.broker(brokerId))) ||
+    isr.every((brokerId) => isBrokerActive(draft.broker(brokerId))) ||
       (isr.length === 1 && (leader !== null || elr.length === 0)),
     `the ISR ${isr.join(',')} of partition ${partition} has an inactive member that is not its last one`,
   )

@@ -34,7 +34,7 @@ export interface ImageDelta {
   readonly brokers: readonly NodeId[]
 }
 
-export function deltaFor(brokerId: NodeId, before: ClusterImage, after: ClusterImage): ImageDelta {
+export function imageDeltaForBroker(brokerId: NodeId, before: ClusterImage, after: ClusterImage): ImageDelta {
   const lead: PartitionDelta[] = []
   const follow: PartitionDelta[] = []
   const stop: RemovedPartition[] = []

@@ -40,7 +40,7 @@ export class ImageDraft {
     this.#clusterFields.voters = header.voters
   }
 
-  requireVersion(metadataVersion: number): void {
+  raiseMetadataVersion(metadataVersion: number): void {
     this.#clusterFields.metadataVersion = Math.max(this.#clusterFields.metadataVersion, metadataVersion)
   }
 

@@ -16,7 +16,7 @@ import {
 } from '../model/id-schemas.ts'
 import { kafkaAddressSchema } from '../model/kafka-address.ts'
 import { REPLICAS_MAX, TOPIC_NAME_MAX_CHARACTERS, VOTERS_MAX } from '../model/limits.ts'
-import { metadataVersionSchema } from '../model/metadata-forms.ts'
+import { metadataVersionSchema } from '../model/metadata-format-changes.ts'
 import { quotaEntitySchema, quotaValuesSchema } from '../model/quotas.ts'
 import { rackSchema } from '../model/rack.ts'
 import { credentialsSchema, userNameSchema } from '../model/users.ts'
@@ -68,7 +68,7 @@ export type Cause = Infer<typeof causeSchema>
 
 const replicas = list(nodeIdSchema, REPLICAS_MAX)
 
-export const droppedTailsSchema = list(
+export const truncatedLogEndsSchema = list(
   struct({
     brokerId: nodeIdSchema,
     /** The leader epoch of the last remaining batch; -1 if the log is empty. */
@@ -183,7 +183,7 @@ export const metadataRecordSchema = union({
      */
     synced: boolean(),
     /** ELR members whose log tail was truncated by crash recovery. They are elected only as a last resort. */
-    droppedTails: droppedTailsSchema,
+    droppedTails: truncatedLogEndsSchema,
     /** The replicas that replicate asynchronously and never join the ISR. */
     observers: replicas,
     /** The new replica list, which also bumps the leader epoch; null if unchanged. */

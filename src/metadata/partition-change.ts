@@ -2,45 +2,45 @@
 import type { NodeId } from '../model/ids.ts'
 import {
   type ClusterImage,
-  isActive,
-  isServing,
+  isBrokerActive,
+  isBrokerUnfenced,
+  nonObserverReplicas,
   type PartitionImage,
   type TopicImage,
-  votersOf,
 } from './cluster-image.ts'
-import {
-  type DroppedTail,
-  type ElrElection,
-  electFromElr,
-  longestLiveLog,
-  sameTruncations,
-  truncationsOfElrMembers,
-} from './dropped-tails.ts'
 import { computeElr, minIsrOf } from './eligible-replicas.ts'
 import type { Cause, MetadataRecordOf } from './metadata-records.ts'
 import { topicConfigOf } from './settings/topic-configs.ts'
+import {
+  type ElrElection,
+  electableReplicaWithLongestLog,
+  electFromElr,
+  sameTruncations,
+  type TruncatedLogEnd,
+  truncationsOfElrMembers,
+} from './truncated-log-ends.ts'
 
 export type PartitionChanged = MetadataRecordOf<'partition-changed'>
 
-export interface PartitionTarget {
+export interface TopicAndPartitionImage {
   readonly topic: TopicImage
   readonly partition: PartitionImage
 }
 
 /** The broker states as they will be after the whole batch is applied. */
-export interface BrokerView {
+export interface BrokerEligibility {
   /** Whether the broker may remain in the ISR and remain leader. */
   readonly serves: (brokerId: NodeId) => boolean
   /** Whether the broker may be elected: unfenced and not shutting down. */
   readonly mayLead: (brokerId: NodeId) => boolean
 }
 
-export interface PartitionChange extends PartitionTarget {
-  readonly brokers: BrokerView
+export interface PartitionChange extends TopicAndPartitionImage {
+  readonly brokers: BrokerEligibility
   /** Brokers whose logs may lack committed records; they are removed from the ISR and ELR. */
   readonly distrusted?: readonly NodeId[]
   /** The replicas whose logs crash recovery truncated, including newly reported ones; replaces the partition's list. */
-  readonly droppedTails?: readonly DroppedTail[]
+  readonly droppedTails?: readonly TruncatedLogEnd[]
   /** Whether to honor the topic's `unclean.leader.election.enable`. Default true. */
   readonly mayBeUnclean?: boolean
   /** Elect a new leader even though the current one stays in the ISR. Default false. */
@@ -48,22 +48,22 @@ export interface PartitionChange extends PartitionTarget {
   readonly cause: Cause
 }
 
-export function brokerView(image: ClusterImage): BrokerView {
+export function brokerEligibility(image: ClusterImage): BrokerEligibility {
   return {
-    serves: (brokerId) => isServing(image.brokers.get(brokerId)),
-    mayLead: (brokerId) => isActive(image.brokers.get(brokerId)),
+    serves: (brokerId) => isBrokerUnfenced(image.brokers.get(brokerId)),
+    mayLead: (brokerId) => isBrokerActive(image.brokers.get(brokerId)),
   }
 }
 
 /** The broker states of a metadata image, with one broker's state overridden. */
-export function brokerViewWith(
+export function brokerEligibilityWithOverride(
   image: ClusterImage,
   changed: { readonly brokerId: NodeId; readonly serves: boolean; readonly mayLead: boolean },
-): BrokerView {
+): BrokerEligibility {
   const { brokerId, serves, mayLead } = changed
   return {
-    serves: (candidate) => (candidate === brokerId ? serves : isServing(image.brokers.get(candidate))),
-    mayLead: (candidate) => (candidate === brokerId ? mayLead : isActive(image.brokers.get(candidate))),
+    serves: (candidate) => (candidate === brokerId ? serves : isBrokerUnfenced(image.brokers.get(candidate))),
+    mayLead: (candidate) => (candidate === brokerId ? mayLead : isBrokerActive(image.brokers.get(candidate))),
   }
 }
 
@@ -99,23 +99,25 @@ export function changePartition(change: PartitionChange): PartitionChanged | nul
   if (inElr !== null) {
     const cause =
       inElr.longest === null ? change.cause : longestLogElectionCause(change.cause, inElr.longest, elr)
-    return electSoleLeader({ ...change, cause }, inElr.leader)
+    return electAsOnlyIsrMember({ ...change, cause }, inElr.leader)
   }
-  const any = allowsUnclean(change)
-    ? (longestLiveLog(election) ??
-      votersOf(partition).find((brokerId) => brokers.mayLead(brokerId) && !distrusted.includes(brokerId)))
+  const any = allowsUncleanElection(change)
+    ? (electableReplicaWithLongestLog(election) ??
+      nonObserverReplicas(partition).find(
+        (brokerId) => brokers.mayLead(brokerId) && !distrusted.includes(brokerId),
+      ))
     : undefined
   return any === undefined
-    ? changeRecord(change, { leader: null, isr: [], elr, lastKnownElr })
+    ? changeRecordIfDifferent(change, { leader: null, isr: [], elr, lastKnownElr })
     : electUnclean(change, any)
 }
 
-function allowsUnclean({ topic, mayBeUnclean = true }: PartitionChange): boolean {
+function allowsUncleanElection({ topic, mayBeUnclean = true }: PartitionChange): boolean {
   return mayBeUnclean && topicConfigOf(topic.configs).uncleanLeaderElection
 }
 
 /** Marks the election as possible data loss, since the truncated log tails may have held acknowledged records. */
-function longestLogElectionCause(cause: Cause, longest: DroppedTail, elr: readonly NodeId[]): Cause {
+function longestLogElectionCause(cause: Cause, longest: TruncatedLogEnd, elr: readonly NodeId[]): Cause {
   const { brokerId, leaderEpoch, endOffset } = longest
   const detail =
     `possible data loss, if records in all of them were damaged: the logs of all eligible replicas [${elr.join(', ')}] were ` +
@@ -128,11 +130,11 @@ function changeAndFinishReassignment(
   change: PartitionChange,
   state: PartitionState,
 ): PartitionChanged | null {
-  return changeRecord(change, maybeCompleteReassignment(change, state))
+  return changeRecordIfDifferent(change, maybeCompleteReassignment(change, state))
 }
 
 /** Elects an ISR or ELR member as the leader and only member of the ISR. */
-function electSoleLeader(change: PartitionChange, leader: NodeId): PartitionChanged | null {
+function electAsOnlyIsrMember(change: PartitionChange, leader: NodeId): PartitionChanged | null {
   const { topic, partition, distrusted = [] } = change
   const isr = [leader]
   return changeAndFinishReassignment(change, {
@@ -147,7 +149,7 @@ function electSoleLeader(change: PartitionChange, leader: NodeId): PartitionChan
  * and move to `lastKnownElr`. An elected observer becomes a regular replica.
  */
 export function electUnclean(
-  change: PartitionTarget & { readonly cause: Cause },
+  change: TopicAndPartitionImage & { readonly cause: Cause },
   leader: NodeId,
 ): PartitionChanged | null {
   const { topic, partition, cause } = change
@@ -166,7 +168,10 @@ export function electUnclean(
     kind: 'unclean-election',
     detail: detail.slice(0, DETAIL_MAX_CHARACTERS),
   }
-  return changeRecord({ ...change, cause: unclean }, { leader, isr, elr: [], lastKnownElr, observers })
+  return changeRecordIfDifferent(
+    { ...change, cause: unclean },
+    { leader, isr, elr: [], lastKnownElr, observers },
+  )
 }
 
 const DETAIL_MAX_CHARACTERS = 300
@@ -180,13 +185,13 @@ export type PartitionState = Pick<PartitionImage, 'leader' | 'isr' | 'elr' | 'la
  * A leader outside the target replicas is replaced by the first electable non-observer among them.
  */
 export function maybeCompleteReassignment(
-  { partition, brokers }: { readonly partition: PartitionImage; readonly brokers: BrokerView },
+  { partition, brokers }: { readonly partition: PartitionImage; readonly brokers: BrokerEligibility },
   state: PartitionState,
 ): PartitionState {
   const { reassignment, leader: current, observers } = { ...partition, ...state }
   if (reassignment === null || current === null) return state
   const { target } = reassignment
-  const voters = votersOf({ replicas: target, observers })
+  const voters = nonObserverReplicas({ replicas: target, observers })
   if (!voters.every((brokerId) => state.isr.includes(brokerId))) return state
   const leader = voters.includes(current) ? current : voters.find(brokers.mayLead)
   if (leader === undefined) return state
@@ -197,8 +202,8 @@ export function maybeCompleteReassignment(
 }
 
 /** Returns the record that moves a partition to `state`, or null if nothing changes. */
-export function changeRecord(
-  change: PartitionTarget & Pick<PartitionChange, 'cause' | 'droppedTails'>,
+export function changeRecordIfDifferent(
+  change: TopicAndPartitionImage & Pick<PartitionChange, 'cause' | 'droppedTails'>,
   state: PartitionState,
 ): PartitionChanged | null {
   const { partition } = change
@@ -215,15 +220,15 @@ export function changeRecord(
     sameMembers(lastKnownElr, partition.lastKnownElr) &&
     sameTruncations(droppedTails, partition.droppedTails) &&
     sameMembers(observers, partition.observers)
-  return isSame ? null : forcedChangeRecord(change, state)
+  return isSame ? null : unconditionalChangeRecord(change, state)
 }
 
 /**
  * Returns the record that moves a partition to `state`, even if nothing changes. It always bumps the partition epoch, which
  * invalidates the leader's in-flight ISR proposals.
  */
-export function forcedChangeRecord(
-  change: PartitionTarget & Pick<PartitionChange, 'cause' | 'droppedTails'>,
+export function unconditionalChangeRecord(
+  change: TopicAndPartitionImage & Pick<PartitionChange, 'cause' | 'droppedTails'>,
   state: PartitionState,
 ): PartitionChanged {
   const { topic, partition, cause } = change
@@ -259,7 +264,7 @@ function sameOrder(a: readonly NodeId[], b: readonly NodeId[]): boolean {
 }
 
 /** Every partition of the cluster, in the order the topics were created. */
-export function* partitionsOf(image: ClusterImage): Iterable<PartitionTarget> {
+export function* partitionsOf(image: ClusterImage): Iterable<TopicAndPartitionImage> {
   for (const topic of image.topics.values()) {
     for (const partition of topic.partitions) yield { topic, partition }
   }

@@ -92,7 +92,7 @@ export class PartitionHistory {
           ? [`Broker ${record.brokerId} registered a new run, at ${record.url}.`]
           : []
       case 'broker-fencing-changed':
-        return this.#isReplica(record.brokerId) ? [fencingSentence(record)] : []
+        return this.#isReplica(record.brokerId) ? [describeFencingChange(record)] : []
       default:
         return []
     }
@@ -111,7 +111,7 @@ export class PartitionHistory {
     this.#replicas = replicas
     this.#state = { isr, elr: [], leader, leaderEpoch: 0, synced, observers, reassignment: null }
     return [
-      `${this.#topicName}/${record.partition} was created with replicas ${listOf(replicas)}.`,
+      `${this.#topicName}/${record.partition} was created with replicas ${formatNodeIdList(replicas)}.`,
       leader === null ? 'The partition has no leader.' : `Broker ${leader} leads in leader epoch 0.`,
     ]
   }
@@ -123,13 +123,13 @@ export class PartitionHistory {
     this.#replicas = record.replicas ?? replicas
     if (before === null) return describeInitialState(record)
     const sentences = [
-      ...replicaSentences(replicas, this.#replicas),
-      ...reassignmentSentences(before.reassignment, record.reassignment),
-      ...roleSentences(before.observers, record.observers, this.#replicas),
-      ...leaderSentences(before, record),
-      ...isrSentences(before.isr, record.isr),
-      ...elrSentences(before.elr, record.elr),
-      ...syncSentences(before.synced, record.synced),
+      ...describeReplicasChange(replicas, this.#replicas),
+      ...describeReassignmentChange(before.reassignment, record.reassignment),
+      ...describeReplicaRoleChange(before.observers, record.observers, this.#replicas),
+      ...describeLeaderChange(before, record),
+      ...describeIsrChange(before.isr, record.isr),
+      ...describeElrChange(before.elr, record.elr),
+      ...describeFsyncedFlagChange(before.synced, record.synced),
     ]
     return sentences.length > 0
       ? sentences
@@ -147,18 +147,18 @@ function describeInitialState({
     leader === null
       ? 'The partition has no leader.'
       : `Broker ${leader} leads in leader epoch ${leaderEpoch}.`,
-    `The in-sync set is ${isr.length === 0 ? 'empty' : listOf(isr)}.`,
+    `The in-sync set is ${isr.length === 0 ? 'empty' : formatNodeIdList(isr)}.`,
   ]
 }
 
-function elrSentences(before: readonly NodeId[], after: readonly NodeId[]): readonly string[] {
+function describeElrChange(before: readonly NodeId[], after: readonly NodeId[]): readonly string[] {
   if (sameMembers(before, after)) return []
   return after.length === 0
     ? ['No other replica is eligible any more.']
     : [`Outside of the in-sync set ${brokersText(after)} may be elected as well.`]
 }
 
-function replicaSentences(before: readonly NodeId[], after: readonly NodeId[]): readonly string[] {
+function describeReplicasChange(before: readonly NodeId[], after: readonly NodeId[]): readonly string[] {
   if (before === after) return []
   const added = after.filter((id) => !before.includes(id))
   const removed = before.filter((id) => !after.includes(id))
@@ -167,17 +167,20 @@ function replicaSentences(before: readonly NodeId[], after: readonly NodeId[]): 
     ...(removed.length === 0 ? [] : [`${brokersText(removed)} left the replicas`]),
   ]
   return changes.length === 0
-    ? [`The order of the replicas is ${listOf(after)} now.`]
-    : [`${capitalize(changes.join(' and '))}, which are ${listOf(after)} now.`]
+    ? [`The order of the replicas is ${formatNodeIdList(after)} now.`]
+    : [`${capitalize(changes.join(' and '))}, which are ${formatNodeIdList(after)} now.`]
 }
 
-function reassignmentSentences(before: Reassignment | null, after: Reassignment | null): readonly string[] {
+function describeReassignmentChange(
+  before: Reassignment | null,
+  after: Reassignment | null,
+): readonly string[] {
   if (after === null) return before === null ? [] : ['The move of the replicas ended.']
   if (before !== null) return []
-  return [`The replicas move from ${listOf(after.original)} to ${listOf(after.target)}.`]
+  return [`The replicas move from ${formatNodeIdList(after.original)} to ${formatNodeIdList(after.target)}.`]
 }
 
-function roleSentences(
+function describeReplicaRoleChange(
   before: readonly NodeId[],
   after: readonly NodeId[],
   replicas: readonly NodeId[],
@@ -189,14 +192,14 @@ function roleSentences(
   ]
 }
 
-function syncSentences(before: boolean, after: boolean): readonly string[] {
+function describeFsyncedFlagChange(before: boolean, after: boolean): readonly string[] {
   if (before === after) return []
   return after
     ? ['Every record that counts is fsynced where it counts.']
     : ['Records may count that are only written.']
 }
 
-function leaderSentences(
+function describeLeaderChange(
   before: PartitionState,
   { leader, leaderEpoch, isr, elr }: MetadataRecordOf<'partition-changed'>,
 ): readonly string[] {
@@ -206,14 +209,14 @@ function leaderSentences(
   }
   if (leader === null) {
     return [
-      `Broker ${before.leader ?? '-'} leads no more, and no broker does: the partition waits for ${listOf([...isr, ...elr]) || 'an order by an operator'}.`,
+      `Broker ${before.leader ?? '-'} leads no more, and no broker does: the partition waits for ${formatNodeIdList([...isr, ...elr]) || 'an order by an operator'}.`,
     ]
   }
   const instead = before.leader === null ? '; no broker led before' : `, in place of broker ${before.leader}`
   return [`Broker ${leader} leads in leader epoch ${leaderEpoch}${instead}.`]
 }
 
-function isrSentences(before: readonly NodeId[], after: readonly NodeId[]): readonly string[] {
+function describeIsrChange(before: readonly NodeId[], after: readonly NodeId[]): readonly string[] {
   const joined = after.filter((id) => !before.includes(id))
   const left = before.filter((id) => !after.includes(id))
   if (joined.length === 0 && left.length === 0) return []
@@ -222,11 +225,11 @@ function isrSentences(before: readonly NodeId[], after: readonly NodeId[]): read
     ...(joined.length === 0 ? [] : [`${brokersText(joined)} joined the in-sync set`]),
   ]
   return [
-    `${capitalize(changes.join(' and '))}, which is ${after.length === 0 ? 'empty' : listOf(after)} now.`,
+    `${capitalize(changes.join(' and '))}, which is ${after.length === 0 ? 'empty' : formatNodeIdList(after)} now.`,
   ]
 }
 
-export function fencingSentence(record: MetadataRecordOf<'broker-fencing-changed'>): string {
+export function describeFencingChange(record: MetadataRecordOf<'broker-fencing-changed'>): string {
   const { brokerId, fenced, shuttingDown, metadataVersion } = record
   if (metadataVersion !== null) return `Broker ${brokerId} runs a newer release than before.`
   if (fenced) return `Broker ${brokerId} was fenced.`
@@ -234,10 +237,10 @@ export function fencingSentence(record: MetadataRecordOf<'broker-fencing-changed
 }
 
 function brokersText(ids: readonly NodeId[]): string {
-  return `${ids.length === 1 ? 'broker' : 'brokers'} ${listOf(ids)}`
+  return `${ids.length === 1 ? 'broker' : 'brokers'} ${formatNodeIdList(ids)}`
 }
 
-function listOf(ids: readonly NodeId[]): string {
+function formatNodeIdList(ids: readonly NodeId[]): string {
   return ids.join(', ')
 }
 

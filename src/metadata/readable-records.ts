@@ -2,14 +2,14 @@
 // to what the oldest node can read, or rejects the change and names the nodes to upgrade.
 import { VltavaError } from '../model/errors.ts'
 import type { NodeId } from '../model/ids.ts'
-import { METADATA_FORMS } from '../model/metadata-forms.ts'
+import { METADATA_FORMAT_CHANGES } from '../model/metadata-format-changes.ts'
 import type { ClusterImage } from './cluster-image.ts'
 import type { Cause, MetadataRecord } from './metadata-records.ts'
 
 type RecordType = MetadataRecord['type']
 type RecordWithCause = Extract<MetadataRecord, { readonly cause: Cause }>
 
-/** What one metadata version added: a record type, a field or a cause kind. Type-checks METADATA_FORMS against the schemas. */
+/** What one metadata version added: a record type, a field or a cause kind. Type-checks METADATA_FORMAT_CHANGES against the schemas. */
 export type FormatChange =
   | { readonly cause: Cause['kind']; readonly before: Cause['kind'] }
   | { readonly record: RecordType; readonly field: string; readonly without: unknown }
@@ -18,28 +18,28 @@ export type FormatChange =
 /** Returns the ids of the nodes that do not support a metadata version; empty if it may be written. */
 export type NodesBelowVersion = (version: number) => readonly NodeId[]
 
-interface NewCause {
+interface VersionedCauseKind {
   readonly version: number
   readonly before: Cause['kind']
 }
 
-interface NewField {
+interface VersionedRecordField {
   readonly version: number
   readonly field: string
   readonly without: unknown
 }
 
 /** The metadata version that introduced each cause kind, record type and record field. */
-export interface FormatIndex {
-  readonly causes: ReadonlyMap<Cause['kind'], NewCause>
+export interface FormatVersionIndex {
+  readonly causes: ReadonlyMap<Cause['kind'], VersionedCauseKind>
   readonly records: ReadonlyMap<RecordType, number>
-  readonly fields: ReadonlyMap<RecordType, readonly NewField[]>
+  readonly fields: ReadonlyMap<RecordType, readonly VersionedRecordField[]>
 }
 
-export function indexFormats(table: readonly FormatChange[]): FormatIndex {
-  const causes = new Map<Cause['kind'], NewCause>()
+export function buildFormatVersionIndex(table: readonly FormatChange[]): FormatVersionIndex {
+  const causes = new Map<Cause['kind'], VersionedCauseKind>()
   const records = new Map<RecordType, number>()
-  const fields = new Map<RecordType, readonly NewField[]>()
+  const fields = new Map<RecordType, readonly VersionedRecordField[]>()
   for (const [i, form] of table.entries()) {
     const version = i + 1
     if ('cause' in form) causes.set(form.cause, { version, before: form.before })
@@ -49,15 +49,17 @@ export function indexFormats(table: readonly FormatChange[]): FormatIndex {
   return { causes, records, fields }
 }
 
-const FORMAT_INDEX: FormatIndex = indexFormats(METADATA_FORMS satisfies readonly FormatChange[])
+const FORMAT_VERSION_INDEX: FormatVersionIndex = buildFormatVersionIndex(
+  METADATA_FORMAT_CHANGES satisfies readonly FormatChange[],
+)
 
 /** The lowest metadata version that can read this record. */
-export function versionNeeded(record: MetadataRecord, formats = FORMAT_INDEX): number {
+export function metadataVersionNeeded(record: MetadataRecord, formats = FORMAT_VERSION_INDEX): number {
   const causeVersion = 'cause' in record ? (formats.causes.get(record.cause.kind)?.version ?? 0) : 0
   return Math.max(causeVersion, versionForTypeAndFields(record, formats))
 }
 
-function versionForTypeAndFields(record: MetadataRecord, { records, fields }: FormatIndex): number {
+function versionForTypeAndFields(record: MetadataRecord, { records, fields }: FormatVersionIndex): number {
   let version = records.get(record.type) ?? 0
   for (const { field, without, version: since } of fields.get(record.type) ?? []) {
     if ((record as unknown as Record<string, unknown>)[field] !== without) version = Math.max(version, since)
@@ -72,13 +74,13 @@ function versionForTypeAndFields(record: MetadataRecord, { records, fields }: Fo
 export function downgradeRecords(
   records: readonly MetadataRecord[],
   below: NodesBelowVersion,
-  formats = FORMAT_INDEX,
+  formats = FORMAT_VERSION_INDEX,
 ): readonly MetadataRecord[] {
-  if (records.every((record) => versionNeeded(record, formats) === 0)) return records
+  if (records.every((record) => metadataVersionNeeded(record, formats) === 0)) return records
   return records.map((record) => {
     const version = versionForTypeAndFields(record, formats)
     const outdated = version === 0 ? [] : below(version)
-    if (outdated.length > 0) throw unsupportedVersion(record, outdated)
+    if (outdated.length > 0) throw unsupportedVersionError(record, outdated)
     return 'cause' in record ? downgradeCause(record, below, formats) : record
   })
 }
@@ -87,7 +89,7 @@ export function downgradeRecords(
 export function recordsForVersion(
   version: number,
   records: readonly MetadataRecord[],
-  formats = FORMAT_INDEX,
+  formats = FORMAT_VERSION_INDEX,
 ): readonly MetadataRecord[] {
   const below: NodesBelowVersion = (wanted) => (wanted > version ? [0] : [])
   return records
@@ -98,7 +100,7 @@ export function recordsForVersion(
 function downgradeCause(
   record: RecordWithCause,
   below: NodesBelowVersion,
-  { causes }: FormatIndex,
+  { causes }: FormatVersionIndex,
 ): MetadataRecord {
   let { kind } = record.cause
   for (let form = causes.get(kind); form !== undefined; form = causes.get(kind)) {
@@ -119,7 +121,7 @@ export interface QuorumMember {
  * The brokers and quorum members that do not support a metadata version. Empty once the log contains that version, since older
  * nodes are rejected from then on.
  */
-export function nodesBelow(
+export function nodesBelowMetadataVersion(
   image: ClusterImage,
   version: number,
   members: readonly QuorumMember[],
@@ -150,7 +152,7 @@ export function checkMetadataVersion(
   )
 }
 
-function unsupportedVersion({ type }: MetadataRecord, outdated: readonly NodeId[]): VltavaError {
+function unsupportedVersionError({ type }: MetadataRecord, outdated: readonly NodeId[]): VltavaError {
   const nodes = `${outdated.length === 1 ? 'Node' : 'Nodes'} ${outdated.join(', ')}`
   return new VltavaError(
     'UNSUPPORTED_VERSION',

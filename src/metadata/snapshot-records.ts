@@ -15,7 +15,7 @@ import {
 import type { BrokerEpoch } from '../model/ids.ts'
 import { kafkaAddressSchema } from '../model/kafka-address.ts'
 import { REPLICAS_MAX, TOPIC_NAME_MAX_CHARACTERS, VOTERS_MAX } from '../model/limits.ts'
-import { metadataVersionSchema } from '../model/metadata-forms.ts'
+import { metadataVersionSchema } from '../model/metadata-format-changes.ts'
 import { rackSchema } from '../model/rack.ts'
 import {
   boolean,
@@ -32,8 +32,8 @@ import {
 import type { BrokerImage, PartitionImage, VoterImage } from './cluster-image.ts'
 import {
   aclRecordSchema,
-  droppedTailsSchema,
   quotaRecordSchema,
+  truncatedLogEndsSchema,
   userRecordSchema,
 } from './metadata-records.ts'
 
@@ -75,7 +75,7 @@ const partitionFields: FieldsOf<PartitionImage> = {
   elr: replicas,
   lastKnownElr: replicas,
   synced: boolean(),
-  droppedTails: droppedTailsSchema,
+  droppedTails: truncatedLogEndsSchema,
   observers: replicas,
   reassignment: nullable(struct({ original: replicas, target: replicas })),
 }

@@ -25,7 +25,7 @@ export class SpeculativeImage {
    * Returns the image with this batch applied, without making it current, since Raft may still reject the batch.
    * @throws AssertionError if the batch violates an invariant and must not be proposed
    */
-  preview(records: readonly MetadataRecord[]): ClusterImage {
+  imageAfterRecords(records: readonly MetadataRecord[]): ClusterImage {
     return applyBatch(this.#image, records, this.nextOffset)
   }
 

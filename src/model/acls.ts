@@ -2,7 +2,7 @@
 import { oneOf, type Schema, struct, text } from '../schema/schema.ts'
 import { canonicalIp } from './ip-address.ts'
 import { IP_ADDRESS_MAX_CHARACTERS, PRINCIPAL_MAX_CHARACTERS, TOPIC_NAME_MAX_CHARACTERS } from './limits.ts'
-import { nameProblem } from './plain-name.ts'
+import { nameValidationError } from './plain-name.ts'
 
 // The ACL enums are in Kafka's order. The metadata log stores their indexes, so only append to them.
 export const ACL_RESOURCES = ['topic', 'group', 'cluster', 'transactional-id'] as const
@@ -71,11 +71,11 @@ export function aclKey({ resource, name, pattern, principal, host, operation, pe
 }
 
 /** Returns a validation error, or null. An ACL that can never match is invalid, because such a DENY would protect nothing. */
-export function aclProblem({ principal, host, resource, name, pattern }: Acl): string | null {
+export function aclValidationError({ principal, host, resource, name, pattern }: Acl): string | null {
   const problem =
-    nameProblem('A principal', principal, PRINCIPAL_MAX_CHARACTERS) ??
-    nameProblem(`The name of the ${resource}`, name, TOPIC_NAME_MAX_CHARACTERS) ??
-    nameProblem('A host', host, IP_ADDRESS_MAX_CHARACTERS)
+    nameValidationError('A principal', principal, PRINCIPAL_MAX_CHARACTERS) ??
+    nameValidationError(`The name of the ${resource}`, name, TOPIC_NAME_MAX_CHARACTERS) ??
+    nameValidationError('A host', host, IP_ADDRESS_MAX_CHARACTERS)
   if (problem !== null) return problem
   if (!/^User:\S/.test(principal))
     return `A principal reads User:NAME, or User:* for all, got "${principal}".`

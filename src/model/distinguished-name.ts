@@ -79,7 +79,7 @@ export function parseDistinguishedName(text: string, uid: 'openssl' | 'ldap'): D
   do {
     const [, name, quoted, bare, separator] = attribute.exec(source) ?? []
     if (name === undefined) return null
-    const value = quoted === undefined ? bareValue(bare!) : unescaped(quoted)
+    const value = quoted === undefined ? parseUnquotedValue(bare!) : unescapeAttributeValue(quoted)
     if (value === null) return null
     rdns.at(-1)!.push({ type: name === 'uid' && uid === 'openssl' ? name : attributeType(name), value })
     if (separator === ',' || separator === ';') rdns.push([])
@@ -123,18 +123,18 @@ function attributeType(name: string): string {
   return TYPES_BY_SPELLING.get(bare.toLowerCase()) ?? bare
 }
 
-function bareValue(text: string): string | null {
+function parseUnquotedValue(text: string): string | null {
   let end = text.length
   while (text[end - 1] === ' ') end--
   let backslashes = 0
   while (text[end - 1 - backslashes] === '\\') backslashes++
   // After an odd number of backslashes, the first of the trailing spaces is escaped and stays.
   const trimmed = text.slice(0, end + (backslashes % 2))
-  return /^#(?:[\da-f]{2})+$/i.test(trimmed) ? derString(trimmed.slice(1)) : unescaped(trimmed)
+  return /^#(?:[\da-f]{2})+$/i.test(trimmed) ? derString(trimmed.slice(1)) : unescapeAttributeValue(trimmed)
 }
 
 /** Decodes escapes: `\,` is a comma, and `\C5\99` is a UTF-8 byte sequence. */
-function unescaped(text: string): string | null {
+function unescapeAttributeValue(text: string): string | null {
   try {
     return text.replace(/(?:\\[\da-f]{2})+|\\(.)/gis, (bytes, character?: string) =>
       character === undefined ? decodeURIComponent(bytes.replaceAll('\\', '%')) : character,
@@ -151,7 +151,8 @@ function derString(hex: string): string | null {
   const content = rest.slice(sizeBytes)
   if (hex.length < 4 || content.length !== (sizeBytes === 0 ? size : bigEndian(rest.slice(0, sizeBytes))))
     return null
-  if (tag === UTF8_STRING_TAG) return unescaped(hex.slice(4 + 2 * sizeBytes).replace(/../g, '\\$&'))
+  if (tag === UTF8_STRING_TAG)
+    return unescapeAttributeValue(hex.slice(4 + 2 * sizeBytes).replace(/../g, '\\$&'))
   const width = CHARACTER_BYTES[tag!]
   if (width === undefined || content.length % width !== 0) return null
   const codePoints = Array.from({ length: content.length / width }, (_, i) =>

@@ -3,7 +3,7 @@ import type { GroupKind } from './group-names.ts'
 import type { Offset, PartitionIndex, TopicId, TopicName } from './ids.ts'
 
 /** Health states of a consumer group, from best to worst. */
-export const GROUP_VERDICTS = ['ok', 'catching up', 'falling behind', 'stalled', 'stopped'] as const
+export const GROUP_HEALTH_STATUSES = ['ok', 'catching up', 'falling behind', 'stalled', 'stopped'] as const
 
 export interface GroupOffset {
   readonly topic: TopicName
@@ -62,7 +62,7 @@ export function groupOffsets(
 }
 
 /** Without a committed offset, a classic consumer starts at its `auto.offset.reset`, so the partition's lag is unknown. */
-export function countsForLag(
+export function isIncludedInLag(
   kind: GroupKind,
   { committedAtMs }: Pick<GroupOffset, 'committedAtMs'>,
 ): boolean {
@@ -73,7 +73,7 @@ export function countsForLag(
  * Returns a predicate for topics that the group has committed offsets for but no longer subscribes to; these have no lag. A group
  * without members has no such topics, since it may resume any of them.
  */
-export function isFormerTopicOf(group: {
+export function unsubscribedTopicMatcher(group: {
   readonly kind: GroupKind
   readonly members: readonly {
     readonly topics: readonly TopicName[]

@@ -19,7 +19,7 @@ export const HEADER_ELEMENTS_MAX = 2 ** 20
  * Fragments of one WebSocket message. Chrome fragments at 131,000 bytes, on Android at 64 KiB, so the largest message needs about
  * 400. Memory is bounded by MESSAGE_MAX_BYTES, not by this.
  */
-export const FRAGMENTS_MAX = 1_024
+export const WEBSOCKET_FRAGMENTS_MAX = 1_024
 /** Socket reads buffered for one incomplete WebSocket message: MESSAGE_MAX_BYTES in TCP segments of 1,400 bytes. */
 export const BUFFERED_CHUNKS_MAX = 18_000
 /** In-flight requests per connection and direction; further ones are rejected. */
@@ -63,7 +63,7 @@ export const CONFIG_FILE_ENTRIES_MAX = 10_000
 /** Size of the cluster secret file, so that a wrong path cannot exhaust memory. */
 export const SECRET_FILE_MAX_BYTES = 16 * 1024 * 1024
 /** Size of a reassignment plan, which the CLI holds in memory: enough for 300,000 partitions. */
-export const PLAN_FILE_MAX_BYTES = 64 * 1024 * 1024
+export const REASSIGNMENT_FILE_MAX_BYTES = 64 * 1024 * 1024
 /** Total size and number of the headers of an HTTP request. */
 export const HTTP_HEADER_MAX_BYTES = 16 * 1024
 export const HTTP_HEADERS_MAX = 100
@@ -113,13 +113,13 @@ export const ACLS_PER_CHANGE_MAX = 10_000
 /** Filter-to-ACL comparisons per delete request, which block the controller's heartbeats. */
 export const ACL_COMPARISONS_MAX = 1_000_000
 /** Users, ACLs or quotas per native response. With the longest names, 3 KB each, they fit in a frame header. */
-export const ACCESS_PAGE_MAX = 1_000
+export const SECURITY_ENTRIES_PER_PAGE_MAX = 1_000
 /** The length that SASL PLAIN must support (RFC 4616). */
 export const USER_NAME_MAX_CHARACTERS = 255
 /** Length of a principal in an ACL, or of a name in a quota; fits a certificate subject. */
 export const PRINCIPAL_MAX_CHARACTERS = 512
 /** Certificate subjects whose matching principals a node caches, about 200 bytes each. */
-export const CACHED_SUBJECTS_MAX = 10_000
+export const CACHED_CERT_SUBJECTS_MAX = 10_000
 /** Length of the longest IPv6 notation. */
 export const IP_ADDRESS_MAX_CHARACTERS = 45
 /** PBKDF2 iterations of a credential: Kafka's bounds, which its clients also check. */
@@ -138,7 +138,7 @@ export const QUORUM_MEMBERS_MAX = 64
 /** Nodes per cluster. */
 export const NODES_MAX = 1_000
 /** Logs that one heartbeat reports as truncated after an unclean shutdown; after a power loss this can be all of them. */
-export const DROPPED_TAILS_MAX = 80_000
+export const REPORTED_TRUNCATED_LOGS_MAX = 80_000
 /** Partitions in one produce, fetch or list-offsets request. */
 export const PARTITIONS_PER_REQUEST_MAX = 10_000
 /** Fetch sessions per connection. Beyond the limit, clients fetch without a session. */
@@ -152,9 +152,9 @@ export const FETCH_SESSION_REQUESTS_MAX = 4
 /** Records returned by one read request, which reads from an offset without a consumer. */
 export const READ_RECORDS_MAX = 100_000
 /** Length of a consistency token. It must fit in a cookie of 4,096 bytes with name and attributes (RFC 6265, 6.1). */
-export const TOKEN_MAX_CHARACTERS = 3_800
+export const CONSISTENCY_TOKEN_MAX_CHARACTERS = 3_800
 /** Leader epochs per partition in a consistency token. Data loss in older epochs is not reported; reads stay ordered. */
-export const TOKEN_EPOCHS_MAX = 8
+export const CONSISTENCY_TOKEN_EPOCHS_MAX = 8
 /** In-flight batches per producer and partition. A log keeps this many per producer for deduplication, as in Kafka. */
 export const BATCHES_IN_FLIGHT_MAX = 5
 /** Idempotent producers tracked per partition, which bounds its snapshot. The least recently seen are evicted. */
@@ -171,9 +171,9 @@ export const LAG_METRIC_PARTITIONS_MAX = PARTITIONS_PER_REQUEST_MAX
 export const LAG_SCAN_PARTITIONS_MAX = 100_000
 
 /** Topics or partitions in one statistics response for the console; ten times the cluster size it is designed for. */
-export const SURVEY_ROWS_MAX = 100_000
+export const STATS_RESPONSE_ROWS_MAX = 100_000
 /** Record timestamps that a leader caches to compute lag in seconds, about 2 MB. The cache holds two such sets. */
-export const RECORD_TIMES_MAX = 20_000
+export const CACHED_RECORD_TIMESTAMPS_MAX = 20_000
 /** Members per group. Every membership change recomputes the whole assignment. */
 export const MEMBERS_PER_GROUP_MAX = 1_000
 /** Topics that the members of one group subscribe to. */
@@ -208,7 +208,7 @@ export const KAFKA_DESCRIBED_PRODUCERS_MAX = 200_000
 export const TOPICS_PER_REQUEST_MAX = 1_000
 
 /** Topics, and groups, in one query of a client's permissions. At eight ACL checks each, it takes a few milliseconds. */
-export const PERMISSION_NAMES_MAX = 1_000
+export const PERMISSION_QUERY_RESOURCES_MAX = 1_000
 /** Size of a record batch, compressed or decompressed; no config can exceed it. It bounds the buffers for reading a batch. */
 export const BATCH_ABSOLUTE_MAX_BYTES = 8 * 1024 * 1024
 /** Compressed batches per partition in a request. Each costs the leader a codec initialization; clients send one. */

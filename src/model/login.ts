@@ -1,6 +1,6 @@
 // The authenticated identity of a client, for both the native and the Kafka protocol.
 import { GROUP_NAME_MAX_CHARACTERS, TOKEN_SCOPES_MAX } from './limits.ts'
-import { nameProblem } from './plain-name.ts'
+import { nameValidationError } from './plain-name.ts'
 
 export const ANONYMOUS_PRINCIPAL = 'User:ANONYMOUS'
 
@@ -27,13 +27,13 @@ export interface Login {
 
 export const ANONYMOUS: Login = { principal: ANONYMOUS_PRINCIPAL, scopes: null }
 
-export function scopesProblem(scopes: readonly Scope[]): string | null {
+export function scopesValidationError(scopes: readonly Scope[]): string | null {
   if (scopes.length === 0 || scopes.length > TOKEN_SCOPES_MAX)
     return `A token has 1 to ${TOKEN_SCOPES_MAX} scopes, got ${scopes.length}.`
   for (const { resource, name, access } of scopes) {
     if (resource === 'group' && access === 'write')
       return 'A group has only the access read, which includes commits.'
-    const problem = nameProblem('The name in a scope', name, GROUP_NAME_MAX_CHARACTERS)
+    const problem = nameValidationError('The name in a scope', name, GROUP_NAME_MAX_CHARACTERS)
     if (problem !== null) return problem
     if (resource === 'topic' && /[^\w.-]/.test(name)) {
       return `No topic has ${JSON.stringify(name)} in its name. A scope has no wildcards; give the start of the names as a prefix.`

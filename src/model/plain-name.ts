@@ -2,7 +2,7 @@
 
 const INVALID_CHARACTERS = /[\p{Cc}\p{Cs}\p{Zl}\p{Zp}\p{Bidi_Control}]|^\s|\s$/u
 
-export function nameProblem(subject: string, name: string, charactersMax: number): string | null {
+export function nameValidationError(subject: string, name: string, charactersMax: number): string | null {
   if (name.length === 0 || name.length > charactersMax) {
     return `${subject} has 1 to ${charactersMax} characters, got ${name.length}.`
   }

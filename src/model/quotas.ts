@@ -2,7 +2,7 @@
 import { decimal, list, nullable, oneOf, type Schema, struct, text } from '../schema/schema.ts'
 import { canonicalIp } from './ip-address.ts'
 import { IP_ADDRESS_MAX_CHARACTERS, PRINCIPAL_MAX_CHARACTERS } from './limits.ts'
-import { nameProblem } from './plain-name.ts'
+import { nameValidationError } from './plain-name.ts'
 import { principalMatcher } from './principal-matching.ts'
 
 /** The metadata log stores the indexes, so only append to this list. */
@@ -92,8 +92,8 @@ export function quotaMatcher(filter: QuotaEntity): (quota: Quota) => boolean {
     (isUser === null || (entity.user !== null && isUser(entity.user)))
 }
 
-export function quotaChangeProblem({ entity, values, removed }: QuotaChange): string | null {
-  const problem = entityProblem(entity)
+export function quotaChangeValidationError({ entity, values, removed }: QuotaChange): string | null {
+  const problem = entityValidationError(entity)
   if (problem !== null) return problem
   const named = [...values.map(({ name }) => name), ...removed]
   if (new Set(named).size < named.length) return 'The change names a quota twice; name it once.'
@@ -109,7 +109,7 @@ export function quotaChangeProblem({ entity, values, removed }: QuotaChange): st
   return null
 }
 
-function entityProblem({ user, clientId, ip }: QuotaEntity): string | null {
+function entityValidationError({ user, clientId, ip }: QuotaEntity): string | null {
   if ((ip === null) === (user === null && clientId === null))
     return 'A quota is for a user, a client id, both, or an address alone.'
   if (ip !== null && ip !== QUOTA_DEFAULT && canonicalIp(ip) === null) {
@@ -118,7 +118,7 @@ function entityProblem({ user, clientId, ip }: QuotaEntity): string | null {
   if (user === '*' || user?.startsWith('User:'))
     return `A quota names a user without "User:", and all users as ${QUOTA_DEFAULT}.`
   return (
-    (user === null ? null : nameProblem('A user name', user, PRINCIPAL_MAX_CHARACTERS)) ??
-    (clientId === null ? null : nameProblem('A client id', clientId, PRINCIPAL_MAX_CHARACTERS))
+    (user === null ? null : nameValidationError('A user name', user, PRINCIPAL_MAX_CHARACTERS)) ??
+    (clientId === null ? null : nameValidationError('A client id', clientId, PRINCIPAL_MAX_CHARACTERS))
   )
 }

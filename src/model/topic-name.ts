@@ -9,12 +9,12 @@ import { TOPIC_NAME_MAX_CHARACTERS } from './limits.ts'
  * @throws VltavaError INVALID_TOPIC
  */
 export function checkTopicName(name: string): TopicName {
-  const problem = topicNameProblem(name)
+  const problem = topicNameValidationError(name)
   if (problem !== null) throw new VltavaError('INVALID_TOPIC', problem)
   return name
 }
 
-export function topicNameProblem(name: string): string | null {
+export function topicNameValidationError(name: string): string | null {
   const shown = JSON.stringify(name.length > 60 ? `${name.slice(0, 60)}...` : name)
   if (name.length === 0) return 'The topic name is empty.'
   if (name.length > TOPIC_NAME_MAX_CHARACTERS)

@@ -7,7 +7,7 @@ import {
   USER_NAME_MAX_CHARACTERS,
 } from './limits.ts'
 import { ANONYMOUS_PRINCIPAL } from './login.ts'
-import { nameProblem } from './plain-name.ts'
+import { nameValidationError } from './plain-name.ts'
 
 export const SCRAM_MECHANISMS = ['SCRAM-SHA-256', 'SCRAM-SHA-512'] as const
 export type ScramMechanism = (typeof SCRAM_MECHANISMS)[number]
@@ -63,15 +63,15 @@ export const credentialsSchema: Schema<readonly ScramCredential[]> = list(
   SCRAM_MECHANISMS.length,
 )
 
-export function userNameProblem(name: string): string | null {
+export function userNameValidationError(name: string): string | null {
   if (name === '*' || `User:${name}` === ANONYMOUS_PRINCIPAL) {
     return `The user name ${name} has a meaning of its own in rules. Choose another.`
   }
   if (name.startsWith('User:')) return 'A user name has no "User:" in front; only principals in rules have.'
-  return nameProblem('A user name', name, USER_NAME_MAX_CHARACTERS)
+  return nameValidationError('A user name', name, USER_NAME_MAX_CHARACTERS)
 }
 
-export function credentialProblem(credential: ScramCredential): string | null {
+export function credentialValidationError(credential: ScramCredential): string | null {
   const { mechanism, iterations, salt, storedKey, serverKey } = credential
   if (iterations < SCRAM_ITERATIONS_MIN || iterations > SCRAM_ITERATIONS_MAX) {
     return `A credential has ${SCRAM_ITERATIONS_MIN} to ${SCRAM_ITERATIONS_MAX} iterations, got ${iterations}.`

@@ -20,15 +20,15 @@ import { ANONYMOUS, type Login } from '../model/login.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../protocol/api.ts'
 import { DETAIL_MAX_CHARACTERS } from '../protocol/error-schema.ts'
 import { decodeDetail, decodeResponseBody, encodeBody } from '../protocol/wire/codec.ts'
+import { CONTROL_MESSAGE_API_KEY } from '../protocol/wire/control-messages.ts'
 import { decodeFrame, encodeFrame, FRAME_KIND, type Frame } from '../protocol/wire/frame.ts'
-import { LINK_CONTROL_KEY } from '../protocol/wire/link-control.ts'
 import { CLOSE_CODES, type CloseCodeName, describeClose, type SentCloseCodeName } from './close-codes.ts'
-import type { LinkMonitor } from './link/link-monitor.ts'
-import { LinkControl } from './link-control.ts'
+import { ControlMessageHandler } from './control-message-handler.ts'
+import { InboundRequestTracker } from './inbound-request-tracker.ts'
+import type { TransferMonitor } from './link/transfer-monitor.ts'
 import { RequestTable } from './request-table.ts'
-import { ServedRequests } from './served-requests.ts'
 import type { TlsInfo } from './tls.ts'
-import type { Channel, CloseReason, Liveness } from './transport.ts'
+import type { Channel, CloseReason, LivenessSignals } from './transport.ts'
 
 /** A remote node that has proved it knows the cluster secret. Fixed for the life of a connection. */
 export interface PeerIdentity {
@@ -91,10 +91,10 @@ export class Connection {
   /** Set on the accepting side of a connection with TLS. */
   readonly tls: TlsInfo | null
   /** Pings and byte counters for detecting a dead connection; null for in-process channels. */
-  readonly liveness: Liveness | null
+  readonly liveness: LivenessSignals | null
   /** Measures throughput and transfer progress; null for in-process channels. */
-  readonly link: LinkMonitor | null
-  readonly served: ServedRequests
+  readonly transferMonitor: TransferMonitor | null
+  readonly inboundRequests: InboundRequestTracker
   clientId = ''
   /** Resolves when the channel has closed; never rejects. */
   readonly closed: Promise<CloseReason>
@@ -105,7 +105,7 @@ export class Connection {
   readonly #router: Dispatcher
   readonly #log: Log
   readonly #requests: RequestTable
-  readonly #linkControl: LinkControl
+  readonly #controlMessages: ControlMessageHandler
   readonly #closed: Deferred<CloseReason> = deferred()
   readonly #closeCallbacks = new Set<(reason: CloseReason) => void>()
   readonly #drainCallbacks = new Set<() => void>()
@@ -125,20 +125,20 @@ export class Connection {
     this.#channel = channel
     this.#router = router
     this.#log = log
-    this.#linkControl = new LinkControl({
+    this.#controlMessages = new ControlMessageHandler({
       channel,
       clock,
       sendMessage: (parts) => this.#send(parts),
       nextCorrelationId: () => this.#requests.nextId(),
       onUploadProgress: () => this.#requests.uploadProgressed(),
     })
-    this.liveness = channel.liveness ?? (channel.hidesPartialMessages === true ? this.#linkControl : null)
-    this.link = this.liveness === null ? null : this.#linkControl.monitor
-    this.#requests = new RequestTable(clock, this.link)
+    this.liveness = channel.liveness ?? (channel.hidesPartialMessages === true ? this.#controlMessages : null)
+    this.transferMonitor = this.liveness === null ? null : this.#controlMessages.monitor
+    this.#requests = new RequestTable(clock, this.transferMonitor)
     this.remoteAddress = channel.remoteAddress
     this.dialedUrl = channel.dialedUrl ?? null
     this.tls = channel.tls ?? null
-    this.served = new ServedRequests(channel)
+    this.inboundRequests = new InboundRequestTracker(channel)
     this.closed = this.#closed.promise
     this.#handshakeStage = side === 'accepted' ? 'new' : 'client'
     this.#headerMaxBytes = side === 'accepted' ? HEADER_UNAUTHENTICATED_MAX_BYTES : HEADER_MAX_BYTES
@@ -150,9 +150,9 @@ export class Connection {
         for (const callback of this.#drainCallbacks) callback()
       },
       onRead: (partialBytes) => {
-        if (this.isAdmitted) this.#linkControl.onSocketRead(partialBytes)
+        if (this.isAdmitted) this.#controlMessages.onSocketRead(partialBytes)
       },
-      onStillPaused: () => this.#linkControl.keepAliveWhilePaused(),
+      onStillPaused: () => this.#controlMessages.keepAliveWhilePaused(),
     })
   }
 
@@ -161,7 +161,7 @@ export class Connection {
     return this.#isOpen
   }
 
-  get session(): HandshakeStage {
+  get handshakeStage(): HandshakeStage {
     return this.#handshakeStage
   }
 
@@ -184,20 +184,20 @@ export class Connection {
 
   /** Whether a large message may be in transit, in either direction. */
   get mayCarryLargeMessage(): boolean {
-    return this.#linkControl.monitor.isUploading || this.#requests.awaitsPayload
+    return this.#controlMessages.monitor.isUploading || this.#requests.awaitsPayload
   }
 
-  get progressReports(): number {
-    return this.#linkControl.progressReports
+  get progressReportCount(): number {
+    return this.#controlMessages.progressReportCount
   }
 
   /** Number of responses received, including late ones. */
-  get responses(): number {
+  get responseCount(): number {
     return this.#responseCount
   }
 
   /** Number of responses ignored because their request had already failed or never existed. */
-  get lateResponses(): number {
+  get lateResponseCount(): number {
     return this.#lateResponseCount
   }
 
@@ -228,7 +228,7 @@ export class Connection {
         onResponse: (response) => this.#resolveWithResponse(api, response, { resolve, reject }),
         onFailure: reject,
       })
-      if (options.payload !== undefined) this.link?.payloadSent()
+      if (options.payload !== undefined) this.transferMonitor?.payloadSent()
     })
   }
 
@@ -239,7 +239,7 @@ export class Connection {
    */
   notify<A extends AnyApi>(api: A, body: RequestOf<A>, payload?: readonly Uint8Array[]): boolean {
     const isSent = this.#sendCall({ kind: FRAME_KIND.oneWay, api, correlationId: 0, body, payload })
-    if (payload !== undefined) this.link?.payloadSent()
+    if (payload !== undefined) this.transferMonitor?.payloadSent()
     return isSent
   }
 
@@ -317,7 +317,7 @@ export class Connection {
 
   handshakeCompleted(): void {
     // In a browser, this ping asks the broker to send large messages in chunks.
-    if (this.#channel.hidesPartialMessages === true) this.#linkControl.ping()
+    if (this.#channel.hidesPartialMessages === true) this.#controlMessages.ping()
   }
 
   /** Does nothing on a closed connection. @throws VltavaError MESSAGE_TOO_LARGE */
@@ -402,7 +402,7 @@ export class Connection {
       this.abort('OUTPUT_OVERFLOW', detail)
       return false
     }
-    this.#linkControl.send(parts)
+    this.#controlMessages.send(parts)
     return true
   }
 
@@ -425,14 +425,14 @@ export class Connection {
    * @throws VltavaError
    */
   #decode(bytes: Uint8Array): Frame | null {
-    const message = this.#linkControl.assemble(bytes)
+    const message = this.#controlMessages.reassembleChunks(bytes)
     if (message === null) return null
     const frame = decodeFrame(message, this.#headerMaxBytes)
-    const isControl = frame.apiKey === LINK_CONTROL_KEY && this.isAdmitted
-    this.link?.received(message.length, frame.kind === FRAME_KIND.response && !isControl)
+    const isControl = frame.apiKey === CONTROL_MESSAGE_API_KEY && this.isAdmitted
+    this.transferMonitor?.recordReceived(message.length, frame.kind === FRAME_KIND.response && !isControl)
     if (!isControl) return frame
-    this.#linkControl.handle(frame)
-    this.#requests.expireOvertaken()
+    this.#controlMessages.handle(frame)
+    this.#requests.failOverdueRequests()
     return null
   }
 
@@ -445,7 +445,7 @@ export class Connection {
     const request = this.#requests.take(frame.correlationId)
     if (request === undefined) this.#lateResponseCount++
     else request.onResponse(frame)
-    this.#requests.expireOvertaken()
+    this.#requests.failOverdueRequests()
   }
 
   #resolveWithResponse<A extends AnyApi>(
@@ -485,8 +485,8 @@ export class Connection {
   #markClosed(reason: CloseReason): void {
     this.#isOpen = false
     this.#closeReason = reason
-    this.#requests.failAll(({ api }) => lostError(api, this.remoteAddress, reason))
-    this.link?.wakeUploaders()
+    this.#requests.failAll(({ api }) => connectionLostError(api, this.remoteAddress, reason))
+    this.transferMonitor?.wakeUploaders()
   }
 
   #channelClosed(channelReason: CloseReason): void {
@@ -501,7 +501,7 @@ export class Connection {
   }
 }
 
-function lostError(api: AnyApi, remoteAddress: string, reason: CloseReason): VltavaError {
+function connectionLostError(api: AnyApi, remoteAddress: string, reason: CloseReason): VltavaError {
   const detail = `The connection to ${remoteAddress} ended while ${api.name} was under way (${describeClose(reason)}).`
   return new VltavaError('CONNECTION_LOST', detail, { definite: false, cause: reason.error })
 }

@@ -1,7 +1,7 @@
 // The network interface of the Kafka listener: streams of frames, each prefixed with its size as a big-endian int32.
 import type { SendQueue } from './pending-response.ts'
 import type { ListenerTls, TlsInfo } from './tls.ts'
-import type { Listener, RequestBytes } from './transport.ts'
+import type { Listener, RequestMemoryTracker } from './transport.ts'
 
 export interface FrameHandlers {
   /** Receives each frame without its size prefix. The handler owns the bytes, which can be a view of a larger buffer. */
@@ -21,7 +21,7 @@ export interface FrameStream {
   readonly tls?: TlsInfo | null
   /** Whether the client reads more slowly than the broker sends. */
   readonly isCongested: boolean
-  readonly requestBytes: RequestBytes
+  readonly requestBytes: RequestMemoryTracker
   /** Tracks when written bytes leave the process; absent if the stream does not buffer them. */
   readonly sendQueue?: SendQueue
   readonly unfinishedBytes?: number

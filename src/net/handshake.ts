@@ -22,14 +22,14 @@ import {
   computeProof,
   freshNonce,
   type ProofTranscript,
-  WRONG_PROOF,
+  WRONG_SECRET_CLOSE_REASON,
 } from './peer-proof.ts'
 import type { Call, Router } from './router.ts'
 import type { Channel } from './transport.ts'
 
 type HelloResponse = ResponseOf<typeof hello>
 
-type PeerClaim = NonNullable<RequestOf<typeof hello>['peer']>
+type PeerIdentityClaim = NonNullable<RequestOf<typeof hello>['peer']>
 
 /** Checks each client's hello request. A client that says it will log in is served only after it has. */
 export interface ClientAdmission {
@@ -85,7 +85,7 @@ export function registerHandshake(options: AcceptorOptions): Acceptor {
   const onAuthenticate = (call: Call<typeof authenticate>): ResponseOf<typeof authenticate> => {
     const claim = claims.get(call.connection)
     try {
-      const response = checkProof({ options, claims, call })
+      const response = verifyClusterSecretProof({ options, claims, call })
       if (claim !== undefined) failureLog.succeeded(claim.dialer.nodeId)
       return response
     } catch (error) {
@@ -103,23 +103,23 @@ export function registerHandshake(options: AcceptorOptions): Acceptor {
     connection.onClose(({ reason }) => {
       timer.cancel()
       const claim = claims.get(connection)
-      if (claim !== undefined && reason === WRONG_PROOF)
+      if (claim !== undefined && reason === WRONG_SECRET_CLOSE_REASON)
         logFailure(connection, claim.dialer.nodeId, wrongSecretError(claim.dialer.nodeId, nodeId))
     })
     return connection
   }
 }
 
-interface HandshakeStep<A extends typeof hello | typeof authenticate> {
+interface HandshakeCallContext<A extends typeof hello | typeof authenticate> {
   readonly options: AcceptorOptions
   readonly claims: WeakMap<Connection, ProofTranscript>
   readonly call: Call<A>
 }
 
-function handleHello(step: HandshakeStep<typeof hello>): HelloResponse {
+function handleHello(step: HandshakeCallContext<typeof hello>): HelloResponse {
   const { options, claims, call } = step
   const { connection, body: request } = call
-  if (connection.session !== 'new') {
+  if (connection.handshakeStage !== 'new') {
     throw new VltavaError('INVALID_REQUEST', 'A connection says hello once.')
   }
   const clusterId = options.clusterId()
@@ -127,7 +127,8 @@ function handleHello(step: HandshakeStep<typeof hello>): HelloResponse {
   connection.clientId = request.clientId
   const caller = `${peer === null ? 'the client' : `node ${peer.nodeId}`} at ${connection.remoteAddress}`
   checkClusterId({ name: `Node ${options.nodeId}`, clusterId }, { name: caller, clusterId: otherId })
-  const proof = request.peer === null ? null : handleClaim({ step, claim: request.peer, clusterId })
+  const proof =
+    request.peer === null ? null : handlePeerIdentityClaim({ step, claim: request.peer, clusterId })
   if (proof === null) options.admission?.checkHello(connection, request.logsIn)
   if (proof !== null || request.logsIn) connection.awaitAuthentication()
   else connection.admit()
@@ -145,9 +146,9 @@ function handleHello(step: HandshakeStep<typeof hello>): HelloResponse {
   }
 }
 
-function handleClaim(input: {
-  readonly step: HandshakeStep<typeof hello>
-  readonly claim: PeerClaim
+function handlePeerIdentityClaim(input: {
+  readonly step: HandshakeCallContext<typeof hello>
+  readonly claim: PeerIdentityClaim
   readonly clusterId: ClusterId | null
 }): { readonly transcript: ProofTranscript; readonly mac: Uint8Array } {
   const { claim, clusterId } = input
@@ -178,7 +179,9 @@ function handleClaim(input: {
   return { transcript, mac: computeProof({ mac, secret, prover: 'acceptor', transcript }) }
 }
 
-function checkProof(step: HandshakeStep<typeof authenticate>): ResponseOf<typeof authenticate> {
+function verifyClusterSecretProof(
+  step: HandshakeCallContext<typeof authenticate>,
+): ResponseOf<typeof authenticate> {
   const { options, claims, call } = step
   const { connection, body } = call
   const transcript = claims.get(connection)

@@ -15,12 +15,12 @@ import {
   computeProof,
   freshNonce,
   type ProofTranscript,
-  WRONG_PROOF,
+  WRONG_SECRET_CLOSE_REASON,
 } from './peer-proof.ts'
 import type { Router } from './router.ts'
 import type { Transport } from './transport.ts'
 
-type PeerClaim = NonNullable<RequestOf<typeof hello>['peer']>
+type PeerIdentityClaim = NonNullable<RequestOf<typeof hello>['peer']>
 
 export type HelloResponse = ResponseOf<typeof hello>
 
@@ -87,7 +87,7 @@ export async function openConnection(options: OpenOptions): Promise<OpenedConnec
     return { connection, server }
   } catch (error) {
     const isWrongProof = error instanceof VltavaError && error.code === 'AUTHENTICATION_FAILED'
-    connection.close('REFUSED', isWrongProof ? WRONG_PROOF : 'the handshake failed')
+    connection.close('REFUSED', isWrongProof ? WRONG_SECRET_CLOSE_REASON : 'the handshake failed')
     throw handshakeError(error, options)
   } finally {
     signal?.removeEventListener('abort', onAbort)
@@ -102,7 +102,7 @@ async function performHandshake(input: {
   const { options, connection, deadlineMs } = input
   const { clock, software, clusterId, asPeer, url, clientId = CLIENT_ID_DEFAULT } = options
   const remainingMs = (): number => Math.max(0, deadlineMs - clock.monotonicMs())
-  const claim = asPeer === null ? null : createClaim(asPeer)
+  const claim = asPeer === null ? null : createPeerIdentityClaim(asPeer)
   const request = { software, clusterId, peer: claim, logsIn: options.logIn !== undefined, clientId }
   const { body: server } = await connection.request(hello, request, { timeoutMs: remainingMs() })
   const caller = asPeer === null ? 'This client' : `Node ${asPeer.nodeId}`
@@ -126,7 +126,7 @@ async function performHandshake(input: {
   return server
 }
 
-function createClaim(asPeer: PeerCredentials): PeerClaim {
+function createPeerIdentityClaim(asPeer: PeerCredentials): PeerIdentityClaim {
   const { nodeId, incarnationId, expectedNodeId, random } = asPeer
   return { nodeId, incarnationId, expectedNodeId, nonce: freshNonce(random) }
 }
@@ -134,7 +134,7 @@ function createClaim(asPeer: PeerCredentials): PeerClaim {
 function verifiedTranscript(input: {
   readonly options: OpenOptions
   readonly asPeer: PeerCredentials
-  readonly claim: PeerClaim
+  readonly claim: PeerIdentityClaim
   readonly server: HelloResponse
 }): ProofTranscript {
   const { options, asPeer, claim, server } = input

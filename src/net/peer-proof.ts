@@ -11,9 +11,9 @@ import { CLUSTER_SECRET_MIN_BYTES } from '../model/limits.ts'
 import { NONCE_BYTES } from '../protocol/hello.ts'
 
 /** The close reason that tells the accepting node that its proof of the cluster secret was wrong. */
-export const WRONG_PROOF = 'the proof of the cluster secret is wrong'
+export const WRONG_SECRET_CLOSE_REASON = 'the proof of the cluster secret is wrong'
 
-export interface ProofParty {
+export interface HandshakeParticipant {
   readonly nodeId: NodeId
   readonly incarnationId: IncarnationId
   /** As exchanged in hello; null before the cluster is formed. */
@@ -22,13 +22,13 @@ export interface ProofParty {
 }
 
 export interface ProofTranscript {
-  readonly dialer: ProofParty
-  readonly acceptor: ProofParty
+  readonly dialer: HandshakeParticipant
+  readonly acceptor: HandshakeParticipant
 }
 
 export type Prover = keyof ProofTranscript
 
-const LABELS: Readonly<Record<Prover, string>> = {
+const HMAC_LABEL_BY_PROVER: Readonly<Record<Prover, string>> = {
   dialer: 'vltava.v1 proof of the dialer',
   acceptor: 'vltava.v1 proof of the acceptor',
 }
@@ -41,9 +41,9 @@ export function computeProof(options: {
 }): Uint8Array {
   const { mac, secret, prover, transcript } = options
   const fields = [
-    ascii(LABELS[prover]),
-    ...partyFields(transcript.dialer),
-    ...partyFields(transcript.acceptor),
+    ascii(HMAC_LABEL_BY_PROVER[prover]),
+    ...encodeParticipantFields(transcript.dialer),
+    ...encodeParticipantFields(transcript.acceptor),
   ]
   // Length-prefix each field to make the encoding unambiguous.
   return mac.hmacSha256(secret, concatBytes(fields.flatMap((field) => [lengthPrefix(field), field])))
@@ -64,7 +64,7 @@ export function freshNonce(random: Random): Uint8Array {
   return nonce
 }
 
-function partyFields(party: ProofParty): readonly Uint8Array[] {
+function encodeParticipantFields(party: HandshakeParticipant): readonly Uint8Array[] {
   const { nodeId, incarnationId, clusterId, nonce } = party
   return [ascii(String(nodeId)), ascii(incarnationId), ascii(clusterId ?? ''), nonce]
 }

@@ -5,13 +5,13 @@
 //    barrier: its pong arrives after everything that the remote end had sent by then.
 // 3. The request fails when the pong or a later request's response arrives first, or when nothing arrives for `timeoutMs`.
 import { assert } from '../base/assert.ts'
-import { FREEZE_THRESHOLD_MS } from '../base/async/freeze-watch.ts'
+import { FREEZE_THRESHOLD_MS } from '../base/async/process-freeze-detector.ts'
 import { setTimerAfterIo } from '../base/async/timer-after-io.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { AnyApi } from '../protocol/api.ts'
 import type { Frame } from '../protocol/wire/frame.ts'
-import type { LinkMonitor } from './link/link-monitor.ts'
+import type { TransferMonitor } from './link/transfer-monitor.ts'
 
 export interface PendingRequest {
   readonly api: AnyApi
@@ -50,7 +50,7 @@ const POLL_INTERVAL_MAX_MS = 500
  */
 export class RequestTable {
   readonly #clock: Clock
-  readonly #link: LinkMonitor | null
+  readonly #transferMonitor: TransferMonitor | null
   readonly #entries = new Map<number, RequestEntry>()
   #nextId = 1
   #timer: Timer | null = null
@@ -59,9 +59,9 @@ export class RequestTable {
   #minSentBytesWhenOverdue = Number.POSITIVE_INFINITY
 
   /** @param link measures transfer progress; if null, deadlines are never extended */
-  constructor(clock: Clock, link: LinkMonitor | null = null) {
+  constructor(clock: Clock, link: TransferMonitor | null = null) {
     this.#clock = clock
-    this.#link = link
+    this.#transferMonitor = link
   }
 
   get awaitsPayload(): boolean {
@@ -91,7 +91,7 @@ export class RequestTable {
       request,
       deadlineMs,
       hardDeadlineMs: nowMs + limitMs,
-      sentBytesAtEnd: this.#link?.sentBytes ?? 0,
+      sentBytesAtEnd: this.#transferMonitor?.sentBytes ?? 0,
       sentBytesWhenOverdue: null,
       wasExtendedForPause: false,
     })
@@ -102,7 +102,7 @@ export class RequestTable {
   /** Called when the remote end reports more received bytes. Restarts the timeout of requests that it has not fully received. */
   uploadProgressed(): void {
     const nowMs = this.#clock.monotonicMs()
-    const confirmedBytes = this.#link?.confirmedBytes ?? 0
+    const confirmedBytes = this.#transferMonitor?.confirmedBytes ?? 0
     for (const entry of this.#entries.values()) {
       if (entry.sentBytesAtEnd <= confirmedBytes) continue
       entry.deadlineMs = nowMs + entry.request!.timeoutMs
@@ -112,15 +112,19 @@ export class RequestTable {
   }
 
   /** Call after a response or pong. Fails overdue requests whose responses should have arrived before it. */
-  expireOvertaken(): void {
-    if (this.#link !== null && this.#link.confirmedBytes > this.#minSentBytesWhenOverdue) this.#expire()
+  failOverdueRequests(): void {
+    if (
+      this.#transferMonitor !== null &&
+      this.#transferMonitor.confirmedBytes > this.#minSentBytesWhenOverdue
+    )
+      this.#expire()
   }
 
   /** Removes and returns the request for a response; undefined for a late, duplicate or unknown response. */
   take(correlationId: number): PendingRequest | undefined {
     const entry = this.#entries.get(correlationId)
     if (entry === undefined) return undefined
-    this.#link?.confirm(entry.sentBytesAtEnd)
+    this.#transferMonitor?.confirmDelivered(entry.sentBytesAtEnd)
     return this.#remove(correlationId, entry)
   }
 
@@ -157,20 +161,21 @@ export class RequestTable {
     this.#timer = null
     this.#timerDueMs = Number.POSITIVE_INFINITY
     this.#minSentBytesWhenOverdue = Number.POSITIVE_INFINITY
-    const downloadedAtMs = this.#link?.poll(nowMs) ?? Number.NEGATIVE_INFINITY
+    const downloadedAtMs = this.#transferMonitor?.pollDownloadProgress(nowMs) ?? Number.NEGATIVE_INFINITY
     const expired: { readonly request: PendingRequest; readonly isDelayed: boolean }[] = []
     let needsPing = false
     let earliestMs = Number.POSITIVE_INFINITY
     for (const [id, entry] of this.#entries) {
       const { timeoutMs } = entry.request!
-      if (this.#link !== null && lateMs >= FREEZE_THRESHOLD_MS) extendForPause(entry, { lateMs, nowMs })
+      if (this.#transferMonitor !== null && lateMs >= FREEZE_THRESHOLD_MS)
+        extendDeadlineForProcessPause(entry, { lateMs, nowMs })
       const endMs = this.#timeoutAtMs(entry, { nowMs, downloadedAtMs })
       if (Math.min(endMs, entry.hardDeadlineMs) <= nowMs) {
         expired.push({ request: this.#remove(id, entry), isDelayed: endMs > nowMs })
         continue
       }
       if (entry.deadlineMs <= nowMs && entry.sentBytesWhenOverdue === null) {
-        entry.sentBytesWhenOverdue = this.#link!.sentBytes
+        entry.sentBytesWhenOverdue = this.#transferMonitor!.sentBytes
         needsPing = true
       }
       this.#minSentBytesWhenOverdue = Math.min(
@@ -180,8 +185,8 @@ export class RequestTable {
       earliestMs = Math.min(earliestMs, endMs, entry.hardDeadlineMs, this.#nextPollMs(nowMs, timeoutMs))
     }
     if (earliestMs < this.#timerDueMs) this.#setTimer(earliestMs)
-    if (needsPing) this.#link!.ping()
-    if (expired.length > 0) this.#link?.timedOut(nowMs)
+    if (needsPing) this.#transferMonitor!.ping()
+    if (expired.length > 0) this.#transferMonitor?.onRequestTimeout(nowMs)
     for (const { request, isDelayed } of expired) request.onFailure(timeoutError(request, isDelayed))
   }
 
@@ -191,13 +196,13 @@ export class RequestTable {
     times: { readonly nowMs: number; readonly downloadedAtMs: number },
   ): number {
     const { deadlineMs, sentBytesWhenOverdue: barrierBytes, request } = entry
-    const isOvertaken = barrierBytes !== null && this.#link!.confirmedBytes > barrierBytes
+    const isOvertaken = barrierBytes !== null && this.#transferMonitor!.confirmedBytes > barrierBytes
     if (deadlineMs > times.nowMs || isOvertaken) return deadlineMs
     return times.downloadedAtMs + request!.timeoutMs
   }
 
   #nextPollMs(nowMs: number, timeoutMs: number): number {
-    if (this.#link === null) return Number.POSITIVE_INFINITY
+    if (this.#transferMonitor === null) return Number.POSITIVE_INFINITY
     return (
       nowMs + Math.min(POLL_INTERVAL_MAX_MS, Math.max(POLL_INTERVAL_MIN_MS, timeoutMs / POLLS_PER_TIMEOUT))
     )
@@ -205,7 +210,7 @@ export class RequestTable {
 }
 
 /** Extends a deadline by the time the process was paused. Only once, since a hidden browser tab always runs timers late. */
-function extendForPause(
+function extendDeadlineForProcessPause(
   entry: RequestEntry,
   { lateMs, nowMs }: { readonly lateMs: number; readonly nowMs: number },
 ): void {
@@ -214,7 +219,7 @@ function extendForPause(
   entry.deadlineMs = Math.min(entry.deadlineMs + lateMs, nowMs + entry.request!.timeoutMs)
 }
 
-const SLOW_LINK = 'slow link'
+const SLOW_NETWORK_CAUSE = 'slow link'
 
 function timeoutError({ api, timeoutMs, limitMs }: PendingRequest, isDelayed: boolean): VltavaError {
   const detail = isDelayed
@@ -222,13 +227,13 @@ function timeoutError({ api, timeoutMs, limitMs }: PendingRequest, isDelayed: bo
     : `${api.name} was not answered within ${timeoutMs} ms.`
   return new VltavaError('REQUEST_TIMED_OUT', detail, {
     definite: false,
-    ...(isDelayed && { cause: SLOW_LINK }),
+    ...(isDelayed && { cause: SLOW_NETWORK_CAUSE }),
   })
 }
 
 /** Whether a request hit its hard timeout while data was still flowing, so that the network is at fault, not the remote node. */
-export function isDelayedByLink(error: VltavaError): boolean {
-  return error.cause === SLOW_LINK
+export function isSlowNetworkTimeout(error: VltavaError): boolean {
+  return error.cause === SLOW_NETWORK_CAUSE
 }
 
 function followingId(id: number): number {

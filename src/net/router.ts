@@ -117,13 +117,13 @@ export class Router implements Dispatcher {
 
   #run(call: RoutedCall, body: unknown): void {
     const { connection, frame, route } = call
-    if (!connection.served.begin()) {
+    if (!connection.inboundRequests.begin()) {
       const detail = `${REQUESTS_IN_FLIGHT_MAX} requests of this connection are being served already.`
       this.#fail({ ...call, error: new VltavaError('SERVER_BUSY', detail) })
       return
     }
     const { payload, apiVersion } = frame
-    const response = new PendingResponse(connection.served)
+    const response = new PendingResponse(connection.inboundRequests)
     let isParked = false
     try {
       const result = route.handler({ connection, body, payload, apiVersion, response })
@@ -134,7 +134,7 @@ export class Router implements Dispatcher {
       this.#fail({ ...call, error })
     } finally {
       if (!isParked) {
-        connection.served.end()
+        connection.inboundRequests.end()
         response.finish()
       }
     }
@@ -142,11 +142,11 @@ export class Router implements Dispatcher {
 
   #awaitHandler(call: RoutedCall, parked: Promise<HandlerResult<AnyApi>>, response: PendingResponse): void {
     const { connection, frame } = call
-    connection.served.hold(frame)
+    connection.inboundRequests.reservePayloadMemory(frame)
     parked.then(
       (result) => {
-        connection.served.free(frame)
-        connection.served.end()
+        connection.inboundRequests.releasePayloadMemory(frame)
+        connection.inboundRequests.end()
         try {
           this.#respond(call, result)
         } catch (error) {
@@ -155,8 +155,8 @@ export class Router implements Dispatcher {
         response.finish()
       },
       (error: unknown) => {
-        connection.served.free(frame)
-        connection.served.end()
+        connection.inboundRequests.releasePayloadMemory(frame)
+        connection.inboundRequests.end()
         this.#fail({ ...call, error })
         response.finish()
       },
@@ -210,16 +210,16 @@ export class Router implements Dispatcher {
 
 function mayCall(connection: Connection, api: AnyApi | undefined): boolean {
   // Claiming to be a peer must not bypass authentication (SEC-32).
-  if (connection.session === 'greeted') return api === logIn || api === authenticate || api === hello
+  if (connection.handshakeStage === 'greeted') return api === logIn || api === authenticate || api === hello
   // Before the hello request, an unknown API is treated as forbidden rather than reported as unknown.
-  if (api === undefined) return connection.session !== 'new'
+  if (api === undefined) return connection.handshakeStage !== 'new'
   switch (api.caller) {
     case 'anyone':
       return true
     case 'client':
-      return connection.session !== 'new'
+      return connection.handshakeStage !== 'new'
     case 'peer':
-      return connection.session === 'peer' && connection.identity !== null
+      return connection.handshakeStage === 'peer' && connection.identity !== null
   }
 }
 

@@ -33,7 +33,7 @@ export interface ChannelHandlers {
 export const DRAIN_THRESHOLD_BYTES = 64 * 1024
 
 /** Transport-level counters and pings that show whether the remote end is alive. */
-export interface Liveness {
+export interface LivenessSignals {
   /** Total bytes received, including pongs and incomplete messages. */
   readonly receivedBytes: number
   readonly sentBytes: number
@@ -45,7 +45,7 @@ export interface Liveness {
 }
 
 /** Accounts for the payload memory of requests that are being handled. */
-export interface RequestBytes {
+export interface RequestMemoryTracker {
   hold(bytes: number): void
   free(bytes: number): void
 }
@@ -65,11 +65,11 @@ export interface Channel {
    */
   readonly bufferedBytes: number
   /** Absent if the platform has no pings: in browsers and for in-process channels. */
-  readonly liveness?: Liveness
+  readonly liveness?: LivenessSignals
   /** Absent if the channel cannot tell when sent bytes have left the process. */
   readonly sendQueue?: SendQueue
   /** Accounts for the memory of requests in progress; absent if that is not limited. */
-  readonly requestBytes?: RequestBytes | undefined
+  readonly requestBytes?: RequestMemoryTracker | undefined
   /**
    * Tells the listener whether an accepted channel is a client or a peer. Only clients are paused while request memory is full,
    * and part of the connection limit is reserved for peers. Absent if both are treated alike.

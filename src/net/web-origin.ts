@@ -1,5 +1,5 @@
 /** Browsers send this origin for pages from a file or a sandbox. */
-const OPAQUE = 'null'
+const OPAQUE_ORIGIN = 'null'
 
 /**
  * Normalizes a web origin to the form that browsers send: lower case, without default port or trailing `/`. The string `null`
@@ -7,7 +7,7 @@ const OPAQUE = 'null'
  * @returns null for a string that no browser sends, such as a bare host, a path, a wildcard or a WebSocket URL
  */
 export function parseOrigin(text: string): string | null {
-  if (text === OPAQUE) return text
+  if (text === OPAQUE_ORIGIN) return text
   if (!/^(?!wss?:)[a-z][a-z0-9+.-]*:\/\/[^\s,/?#@*]+\/?$/i.test(text)) return null
   let url: URL
   try {
@@ -16,7 +16,7 @@ export function parseOrigin(text: string): string | null {
     return null
   }
   // The URL standard gives apps and browser extensions an opaque origin, but browsers send scheme and host.
-  return url.origin === OPAQUE ? `${url.protocol}//${url.host}` : url.origin
+  return url.origin === OPAQUE_ORIGIN ? `${url.protocol}//${url.host}` : url.origin
 }
 
 /** The web origins of a broker's console, derived from its advertised URL. */

@@ -11,13 +11,13 @@ import {
 } from '../model/id-schemas.ts'
 import { kafkaAddressSchema } from '../model/kafka-address.ts'
 import {
-  DROPPED_TAILS_MAX,
   METADATA_SNAPSHOT_MAX_BYTES,
   NODES_MAX,
   PARTITIONS_PER_REQUEST_MAX,
   REPLICAS_PER_BROKER_MAX,
+  REPORTED_TRUNCATED_LOGS_MAX,
 } from '../model/limits.ts'
-import { METADATA_VERSION, metadataVersionSchema } from '../model/metadata-forms.ts'
+import { METADATA_VERSION, metadataVersionSchema } from '../model/metadata-format-changes.ts'
 import { rackSchema } from '../model/rack.ts'
 import {
   boolean,
@@ -107,7 +107,7 @@ export const brokerHeartbeat = defineApi({
         /** The log end offset after the truncation. */
         endOffset: offsetSchema,
       }),
-      DROPPED_TAILS_MAX,
+      REPORTED_TRUNCATED_LOGS_MAX,
     ),
     /** The highest metadata version that the broker supports; an older controller may not have stored it at registration. */
     metadataVersion: withFallback(metadataVersionSchema, 0),

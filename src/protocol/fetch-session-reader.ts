@@ -34,7 +34,7 @@ export interface SessionResponse {
 }
 
 /** The fetch offset and limits that a partition's response is for; null if they have changed since, so it must be ignored. */
-export type MatchedState<S> = PartitionFetchState<S> | null
+export type RespondedFetchState<S> = PartitionFetchState<S> | null
 
 export class FetchSessionReader<S> {
   readonly #id: number
@@ -49,7 +49,7 @@ export class FetchSessionReader<S> {
   readonly #maybeChangedPartitions = new Set<PartitionKey>()
   readonly #partitionsToForget = new Set<PartitionKey>()
   /** Partitions in the broker's session cache, even if it needs a new fetch offset for them. */
-  readonly #cachedByBroker = new Set<PartitionKey>()
+  readonly #partitionsCachedByBroker = new Set<PartitionKey>()
   #requestNumber = 0
   /** The number of the session's first request; responses to earlier requests belong to a previous session. */
   #firstRequestNumber = 0
@@ -91,11 +91,11 @@ export class FetchSessionReader<S> {
     this.#partitionsToSend.delete(key)
     this.#maybeChangedPartitions.delete(key)
     this.#sentFetchStates.delete(key)
-    if (this.#cachedByBroker.has(key)) this.#partitionsToForget.add(key)
+    if (this.#partitionsCachedByBroker.has(key)) this.#partitionsToForget.add(key)
   }
 
   /** Schedules the partition's fetch offset and limits to be sent as soon as possible. */
-  markDue(key: PartitionKey): void {
+  markForSending(key: PartitionKey): void {
     if (this.#partitions.has(key)) this.#partitionsToSend.add(key)
   }
 
@@ -108,7 +108,7 @@ export class FetchSessionReader<S> {
    * Unschedules partitions whose current fetch offset and limits the broker already has.
    * @returns whether a request is still needed now
    */
-  pruneDue(current: (key: PartitionKey) => S | null): boolean {
+  pruneUnchangedPartitions(current: (key: PartitionKey) => S | null): boolean {
     for (const key of this.#partitionsToSend) {
       const fetchState = current(key)
       if (fetchState === null) continue
@@ -134,7 +134,7 @@ export class FetchSessionReader<S> {
     if (this.#epoch === 0) {
       this.#firstRequestNumber = number
       this.#partitionsToForget.clear()
-      this.#cachedByBroker.clear()
+      this.#partitionsCachedByBroker.clear()
     }
     const max = this.#requestPartitionsMax - updates.length
     // A session's first request already lists all partitions.
@@ -143,9 +143,9 @@ export class FetchSessionReader<S> {
     const forgotten = [...this.#partitionsToForget].slice(0, this.#requestPartitionsMax)
     for (const key of forgotten) {
       this.#partitionsToForget.delete(key)
-      this.#cachedByBroker.delete(key)
+      this.#partitionsCachedByBroker.delete(key)
     }
-    for (const { key } of updates) this.#cachedByBroker.add(key)
+    for (const { key } of updates) this.#partitionsCachedByBroker.add(key)
     const session = { id: this.#id, epoch: this.#epoch++ }
     return { number, session, updates, forgotten: forgotten.map(partitionOfKey) }
   }
@@ -154,8 +154,11 @@ export class FetchSessionReader<S> {
    * @returns the fetch state for each partition of the response, in order; null if the response does not match the request, in
    * which case the session is reset and the whole response must be discarded
    */
-  handleResponse(request: SessionRequest<S>, response: SessionResponse): readonly MatchedState<S>[] | null {
-    if (response.sessionId === null) return this.#handleSessionless(request, response)
+  handleResponse(
+    request: SessionRequest<S>,
+    response: SessionResponse,
+  ): readonly RespondedFetchState<S>[] | null {
+    if (response.sessionId === null) return this.#handleSessionlessResponse(request, response)
     const isMatching =
       response.sessionId === request.session?.id && response.about.length === response.needsNewOffset.length
     if (!isMatching) {
@@ -190,7 +193,7 @@ export class FetchSessionReader<S> {
     this.#sentFetchStates.clear()
     this.#maybeChangedPartitions.clear()
     this.#partitionsToForget.clear()
-    this.#cachedByBroker.clear()
+    this.#partitionsCachedByBroker.clear()
     this.#epoch = 0
     this.#firstRequestNumber = this.#requestNumber + 1
     this.#isOpen = false
@@ -224,10 +227,10 @@ export class FetchSessionReader<S> {
   }
 
   /** Handles a sessionless response: its partitions are in request order, and the broker remembers none of them. */
-  #handleSessionless(
+  #handleSessionlessResponse(
     request: SessionRequest<S>,
     response: SessionResponse,
-  ): readonly MatchedState<S>[] | null {
+  ): readonly RespondedFetchState<S>[] | null {
     const isMidSession = request.session !== null && request.session.epoch > 0 && this.#isOpen
     if (isMidSession || response.needsNewOffset.length !== request.updates.length) {
       this.requestFailed(request)

@@ -6,10 +6,10 @@ import {
 } from '../model/id-schemas.ts'
 import {
   BATCH_ABSOLUTE_MAX_BYTES,
+  CONSISTENCY_TOKEN_EPOCHS_MAX,
   FETCH_RESPONSE_MAX_BYTES,
   PARTITIONS_PER_REQUEST_MAX,
   READ_RECORDS_MAX,
-  TOKEN_EPOCHS_MAX,
 } from '../model/limits.ts'
 import {
   boolean,
@@ -112,7 +112,7 @@ export const read = defineApi({
     /** The leader epoch known to the client; -1 skips the check. */
     currentLeaderEpoch: leaderEpochOrNoneSchema,
     /** Log positions that the replica must have committed before it responds. */
-    after: list(logPositionSchema, TOKEN_EPOCHS_MAX),
+    after: list(logPositionSchema, CONSISTENCY_TOKEN_EPOCHS_MAX),
     /** Maximum wait for the replica to commit the log positions in `after`. The request never waits for newer records. */
     maxWaitMs: integer(0, 300_000),
     /** Where to start reading. */
@@ -142,7 +142,7 @@ export const read = defineApi({
      * For each log position in the request's `after`, whether the replica has committed it. If any is `lost` or `unwritten`, no
      * records are returned.
      */
-    verdicts: list(oneOf(['met', 'behind', 'lost', 'unwritten']), TOKEN_EPOCHS_MAX),
+    verdicts: list(oneOf(['met', 'behind', 'lost', 'unwritten']), CONSISTENCY_TOKEN_EPOCHS_MAX),
     /** The replica's high watermark. For monotonic reads, pass it in the next request's `after`. */
     committed: logPositionSchema,
     /** The offset at which the read started. The first batch may begin below it. */

@@ -1,5 +1,5 @@
 import { metadataOffsetSchema } from '../model/id-schemas.ts'
-import { METADATA_VERSION } from '../model/metadata-forms.ts'
+import { METADATA_VERSION } from '../model/metadata-format-changes.ts'
 import { bytes, integer, list, nullable, struct } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 

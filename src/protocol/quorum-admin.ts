@@ -1,6 +1,6 @@
 import { directoryIdSchema, metadataOffsetSchema, nodeIdSchema } from '../model/id-schemas.ts'
 import { NODES_MAX, QUORUM_MEMBERS_MAX, VOTERS_MAX } from '../model/limits.ts'
-import { metadataVersionSchema } from '../model/metadata-forms.ts'
+import { metadataVersionSchema } from '../model/metadata-format-changes.ts'
 import { boolean, integer, list, nullable, struct, text, withFallback } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 

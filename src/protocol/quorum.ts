@@ -1,11 +1,11 @@
 import { clusterIdSchema, directoryIdSchema, nodeIdSchema } from '../model/id-schemas.ts'
 import { VOTERS_MAX } from '../model/limits.ts'
-import { METADATA_VERSION } from '../model/metadata-forms.ts'
+import { METADATA_VERSION } from '../model/metadata-format-changes.ts'
 import { integer, list, nullable, struct, text, wire, withFallback } from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 
 /** The cluster id and the initial voters, each bound to a data directory (RAFT-23). It never changes. */
-export const formationSchema = struct({
+export const clusterBootstrapSchema = struct({
   clusterId: clusterIdSchema,
   voters: list(struct({ nodeId: nodeIdSchema, directoryId: directoryIdSchema }), VOTERS_MAX),
 })
@@ -27,7 +27,7 @@ export const quorumProbe = defineApi({
   response: struct({
     directoryId: directoryIdSchema,
     voters: list(nodeIdSchema, VOTERS_MAX),
-    formation: nullable(formationSchema),
+    formation: nullable(clusterBootstrapSchema),
   }),
   errors: [],
 })

@@ -4,12 +4,12 @@
 import type { Message, ReceivedMessage, VoterKey } from './messages.ts'
 import { Progress } from './progress.ts'
 import type { RaftState } from './raft-state.ts'
-import type { FollowerView } from './types.ts'
+import type { FollowerStatus } from './types.ts'
 
 /** Learners beyond this limit are ignored and keep retrying. */
 export const LEARNERS_MAX = 16
 /** The leader drops a learner that has not responded for this many election timeouts. */
-const LEARNER_EXPIRY_TIMEOUTS = 10
+const LEARNER_EXPIRY_ELECTION_TIMEOUTS = 10
 
 /** A new leader assumes that the other voters have its whole log, until they reject an append. */
 export function initialFollowers(raft: RaftState, startIndex: number): Map<number, Progress> {
@@ -40,7 +40,7 @@ export function senderProgress(raft: RaftState, { from, directoryId }: ReceivedM
   return other
 }
 
-export function onJoin(raft: RaftState, message: ReceivedMessage): void {
+export function onLearnerJoinRequest(raft: RaftState, message: ReceivedMessage): void {
   const live = raft.leadership.followers.get(message.from)
   if (live !== undefined && live.directoryId !== message.directoryId) {
     // If the follower still responds under its known directory id, another node is using the same node id. Ignore that one.
@@ -65,13 +65,13 @@ export function addLearner(raft: RaftState, { from, directoryId }: ReceivedMessa
 /** A learner without a leader sends a join request to every node that might be the leader. */
 export function sendJoinRequests(raft: RaftState): void {
   const { id: from, term } = raft
-  for (const to of new Set([...raft.voters, ...raft.contacts])) {
+  for (const to of new Set([...raft.voters, ...raft.bootstrapNodeIds])) {
     if (to !== from) raft.send({ type: 'join', from, to, term } satisfies Message)
   }
 }
 
 export function dropExpiredLearners(raft: RaftState): void {
-  const silentSinceMs = raft.nowMs - raft.config.electionTimeoutMs * LEARNER_EXPIRY_TIMEOUTS
+  const silentSinceMs = raft.nowMs - raft.config.electionTimeoutMs * LEARNER_EXPIRY_ELECTION_TIMEOUTS
   const { voters, leadership } = raft
   for (const [id, { lastContactMs }] of leadership.followers) {
     if (lastContactMs < silentSinceMs && !voters.includes(id)) leadership.followers.delete(id)
@@ -108,11 +108,11 @@ export function isCaughtUp(raft: RaftState, progress: Progress): boolean {
   return (
     progress.state === 'replicate' &&
     nowMs - progress.lastContactMs < config.electionTimeoutMs &&
-    progress.matchIndex >= leadership.catchUp.index
+    progress.matchIndex >= leadership.learnerCatchUpTarget.index
   )
 }
 
-export function followerViews(raft: RaftState): readonly FollowerView[] {
+export function followerStatuses(raft: RaftState): readonly FollowerStatus[] {
   return [...raft.leadership.followers].map(([id, progress]) => {
     const { directoryId, matchIndex, lastContactMs } = progress
     const isVoter = raft.voterSet.voters.some((voter) => voter.id === id && voter.directoryId === directoryId)

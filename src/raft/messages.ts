@@ -86,25 +86,25 @@ function withOptionalVoters(schema: Schema<WireEntry>): Schema<Entry> {
 }
 
 /** `term` is always the sender's current term, even in pre-vote requests and responses. */
-const envelope = { from: nodeId, to: nodeId, term } as const
-const electedEnvelope = { ...envelope, term: electionTerm } as const
+const envelopeFields = { from: nodeId, to: nodeId, term } as const
+const nonZeroTermEnvelopeFields = { ...envelopeFields, term: electionTerm } as const
 
-const variants = union({
+const messageVariantsSchema = union({
   /** Asks whether the receiver would vote for the sender in campaignTerm. Changes no term and no vote. */
-  'pre-vote': struct({ ...envelope, campaignTerm: electionTerm, lastIndex: index, lastTerm: term }),
+  'pre-vote': struct({ ...envelopeFields, campaignTerm: electionTerm, lastIndex: index, lastTerm: term }),
   /** Echoes campaignTerm, so that the candidate can discard responses to earlier requests. */
-  'pre-vote-response': struct({ ...envelope, campaignTerm: electionTerm, granted: boolean() }),
+  'pre-vote-response': struct({ ...envelopeFields, campaignTerm: electionTerm, granted: boolean() }),
   vote: struct({
-    ...electedEnvelope,
+    ...nonZeroTermEnvelopeFields,
     lastIndex: index,
     lastTerm: term,
     /** Set in a leadership transfer: voters grant the vote even though the leader is alive. */
     forced: boolean(),
   }),
-  'vote-response': struct({ ...envelope, granted: boolean() }),
+  'vote-response': struct({ ...envelopeFields, granted: boolean() }),
   /** AppendEntries: the entries after prevIndex and prevTerm. An empty append probes for that entry. */
   append: struct({
-    ...electedEnvelope,
+    ...nonZeroTermEnvelopeFields,
     prevIndex: index,
     prevTerm: term,
     commitIndex: index,
@@ -115,13 +115,13 @@ const variants = union({
    * rejected prevIndex, and conflict is the follower's last entry up to it with a term of at most prevTerm.
    */
   'append-response': struct({
-    ...envelope,
+    ...envelopeFields,
     index,
     conflict: nullable(struct({ index, term })),
   }),
   /** The leader's heartbeat. commitIndex is capped at the match index of the follower with toDirectoryId. */
   heartbeat: struct({
-    ...electedEnvelope,
+    ...nonZeroTermEnvelopeFields,
     commitIndex: index,
     /** Sequence number of the leadership check for linearizable reads; echoed in the response. */
     round: index,
@@ -130,7 +130,7 @@ const variants = union({
   }),
   /** Sent without waiting for pending log writes, so that a slow disk does not look like a dead node. */
   'heartbeat-response': struct({
-    ...envelope,
+    ...envelopeFields,
     /** The sequence number of the heartbeat's leadership check, echoed for linearizable reads. */
     round: index,
   }),
@@ -139,7 +139,7 @@ const variants = union({
    * time. An empty chunk queries the follower's position.
    */
   snapshot: struct({
-    ...electedEnvelope,
+    ...nonZeroTermEnvelopeFields,
     /** The index of the last entry in the snapshot. */
     snapshotIndex: integer(1, Number.MAX_SAFE_INTEGER),
     /** The term of the last entry in the snapshot. */
@@ -155,31 +155,31 @@ const variants = union({
   }),
   /** Reports how many bytes of the snapshot were received. An append-response follows once it is durable. */
   'snapshot-response': struct({
-    ...envelope,
+    ...envelopeFields,
     /** The last log index of the snapshot being received. */
     snapshotIndex: integer(1, Number.MAX_SAFE_INTEGER),
     /** The number of bytes received. */
     position: integer(0, SNAPSHOT_MAX_BYTES),
   }),
   /** A learner asks the leader to replicate to it. Other nodes ignore the message. */
-  join: struct(envelope),
+  join: struct(envelopeFields),
   /** Leadership transfer: tells a fully caught-up voter to start an election immediately. */
-  'timeout-now': struct(electedEnvelope),
+  'timeout-now': struct(nonZeroTermEnvelopeFields),
 })
 
-export type Message = Infer<typeof variants>
+export type Message = Infer<typeof messageVariantsSchema>
 export type MessageOf<T extends Message['type']> = Extract<Message, { readonly type: T }>
 /** A received message, plus the sender's directory id, which the Raft driver adds. */
 export type ReceivedMessage = Message & { readonly directoryId: string }
-export type ReceivedOf<T extends Message['type']> = Extract<ReceivedMessage, { readonly type: T }>
+export type ReceivedMessageOf<T extends Message['type']> = Extract<ReceivedMessage, { readonly type: T }>
 export type LogConflict = NonNullable<MessageOf<'append-response'>['conflict']>
 
 export const raftMessageSchema: Schema<Message> = {
-  ...variants,
+  ...messageVariantsSchema,
   decode(wire, path) {
-    const message = variants.decode(wire, path)
+    const message = messageVariantsSchema.decode(wire, path)
     if (message.type === 'append') checkEntries(message, path)
-    if (message.type === 'snapshot') checkChunk(message, path)
+    if (message.type === 'snapshot') checkSnapshotChunk(message, path)
     return message
   },
 }
@@ -201,7 +201,7 @@ function checkEntries(append: MessageOf<'append'>, path: string): void {
   }
 }
 
-function checkChunk(message: MessageOf<'snapshot'>, path: string): void {
+function checkSnapshotChunk(message: MessageOf<'snapshot'>, path: string): void {
   const { term, snapshotTerm, sizeBytes, position, part } = message
   if (position + part.length > sizeBytes) {
     throw new SchemaError(

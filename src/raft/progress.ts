@@ -23,17 +23,17 @@ export class Progress {
   #matchIndex = 0
   // The next log index to send; above matchIndex. In the replicate state, all earlier entries have been sent.
   #nextIndex: number
-  #transfer: SnapshotTransfer | null = null
+  #snapshotTransfer: SnapshotTransfer | null = null
   /** In probe and snapshot state: sending is paused until the follower responds to the last message or to a heartbeat. */
   #probeSent = false
   /** In the replicate state: the last log index of each unacknowledged, non-empty append, ascending. */
-  #inflight: number[] = []
+  #inflightAppendLastIndexes: number[] = []
   /** The highest commit index conveyed by the messages sent so far. */
   #commitIndexSent = 0
   readonly #inflightMax: number
   lastContactMs: number
   /** The latest heartbeat sequence number that the follower acknowledged, which confirms linearizable reads. */
-  round = 0
+  ackedHeartbeatSequence = 0
 
   constructor(options: {
     directoryId: string
@@ -62,7 +62,9 @@ export class Progress {
 
   /** Whether the leader must wait for a response before sending more entries. */
   get paused(): boolean {
-    return this.#state === 'replicate' ? this.#inflight.length >= this.#inflightMax : this.#probeSent
+    return this.#state === 'replicate'
+      ? this.#inflightAppendLastIndexes.length >= this.#inflightMax
+      : this.#probeSent
   }
 
   /** Whether an empty append would advance the follower's commit index. */
@@ -71,25 +73,25 @@ export class Progress {
   }
 
   /** The snapshot that is being sent; only in state snapshot. */
-  get transfer(): Readonly<SnapshotTransfer> {
-    assert(this.#transfer !== null, 'raft: no snapshot is being sent')
-    return this.#transfer
+  get snapshotTransfer(): Readonly<SnapshotTransfer> {
+    assert(this.#snapshotTransfer !== null, 'raft: no snapshot is being sent')
+    return this.#snapshotTransfer
   }
 
   startSnapshot(snapshot: Snapshot): void {
     this.#restartProbe()
     this.#state = 'snapshot'
-    this.#transfer = { snapshot, position: 0, sentAtMs: 0 }
+    this.#snapshotTransfer = { snapshot, position: 0, sentAtMs: 0 }
   }
 
   onChunkSent(nowMs: number): void {
     this.#probeSent = true
-    this.#transfer!.sentAtMs = nowMs
+    this.#snapshotTransfer!.sentAtMs = nowMs
   }
 
   /** Records that the follower has the snapshot up to `position`. Ignores duplicates and responses for another snapshot. */
   onChunkAcked(snapshotIndex: number, position: number): void {
-    const transfer = this.#transfer
+    const transfer = this.#snapshotTransfer
     if (transfer === null || transfer.snapshot.index !== snapshotIndex || transfer.position === position)
       return
     if (position > transfer.snapshot.data.length) return
@@ -103,7 +105,7 @@ export class Progress {
     if (this.#state === 'probe') {
       this.#probeSent = true
     } else if (lastIndex >= this.#nextIndex) {
-      this.#inflight.push(lastIndex)
+      this.#inflightAppendLastIndexes.push(lastIndex)
       this.#nextIndex = lastIndex + 1
     }
   }
@@ -117,14 +119,15 @@ export class Progress {
     const grew = index > this.#matchIndex
     this.#matchIndex = index
     // An acknowledgement below the snapshot index is stale: the entries after it are compacted.
-    if (this.#state === 'snapshot' && index < this.#transfer!.snapshot.index) return grew
+    if (this.#state === 'snapshot' && index < this.#snapshotTransfer!.snapshot.index) return grew
     if (this.#state !== 'replicate') {
       this.#state = 'replicate'
-      this.#transfer = null
+      this.#snapshotTransfer = null
       this.#nextIndex = index + 1
     } else {
       this.#nextIndex = Math.max(this.#nextIndex, index + 1)
-      while (this.#inflight.length > 0 && this.#inflight[0]! <= index) this.#inflight.shift()
+      while (this.#inflightAppendLastIndexes.length > 0 && this.#inflightAppendLastIndexes[0]! <= index)
+        this.#inflightAppendLastIndexes.shift()
     }
     return grew
   }
@@ -146,22 +149,23 @@ export class Progress {
    * after `chunkLostBeforeMs` may just be slow, and is not resent yet.
    */
   resumeProbe(chunkLostBeforeMs: number): void {
-    if (this.#transfer === null || this.#transfer.sentAtMs <= chunkLostBeforeMs) this.#probeSent = false
+    if (this.#snapshotTransfer === null || this.#snapshotTransfer.sentAtMs <= chunkLostBeforeMs)
+      this.#probeSent = false
   }
 
   /**
    * In-flight appends may be lost with the connection, so fall back to the probe state. An unanswered probe is not resent yet.
    */
-  linkClosed(): void {
+  onPeerDisconnected(): void {
     if (this.#state !== 'probe') this.#restartProbe()
   }
 
   #restartProbe(): void {
     this.#state = 'probe'
     this.#nextIndex = this.#matchIndex + 1
-    this.#transfer = null
+    this.#snapshotTransfer = null
     this.#probeSent = false
-    this.#inflight = []
+    this.#inflightAppendLastIndexes = []
     this.#commitIndexSent = 0
   }
 }

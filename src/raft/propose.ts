@@ -19,7 +19,7 @@ export function propose(raft: RaftState, { data, voters }: Proposal): ProposeRes
     `raft: an entry has at most ${config.entryMaxBytes} bytes, got ${data.length}`,
   )
   if (roleState.role !== 'leader') return { kind: 'not-leader', leader }
-  if (roleState.transfer !== null) return { kind: 'transferring', to: roleState.transfer.to }
+  if (roleState.leaderTransfer !== null) return { kind: 'transferring', to: roleState.leaderTransfer.to }
   const entry: Entry = { index: log.last.index + 1, term, data, ...(voters === undefined ? {} : { voters }) }
   const uncommittedBytes = roleState.uncommittedBytes + entryBytes(entry)
   if (uncommittedBytes > config.uncommittedMaxBytes) return { kind: 'overloaded' }
@@ -51,7 +51,7 @@ function votersAfter(voters: readonly VoterKey[], { kind, voter }: VoterChange):
 function checkVoterChange(raft: RaftState, change: VoterChange): VoterChangeRejection | null {
   const { log, leadership, voterSet } = raft
   // Until an entry of this term is committed, a previous leader's membership change could still overwrite this log.
-  if (log.commitIndex < leadership.startIndex) return 'term-not-committed'
+  if (log.commitIndex < leadership.termStartIndex) return 'term-not-committed'
   if (voterSet.index > log.commitIndex) return 'change-pending'
   const { id, directoryId } = change.voter
   const existing = voterSet.voters.find((voter) => voter.id === id)

@@ -23,7 +23,7 @@ function snapshotEntryId(snapshot: Snapshot | null): EntryId {
 
 export class RaftLog {
   /** The entry just before the first retained entry. */
-  #base: EntryId
+  #idBeforeFirstEntry: EntryId
   /** Entry i is at position i - 1 - base.index. */
   readonly #entries: Entry[] = []
   readonly #voterHistory = new VoterHistory()
@@ -45,9 +45,9 @@ export class RaftLog {
    */
   constructor(durable: readonly Entry[], snapshot: Snapshot | null = null) {
     this.#snapshot = snapshot
-    this.#base = snapshotEntryId(snapshot)
-    this.#commitIndex = this.#base.index
-    this.#appliedIndex = this.#base.index
+    this.#idBeforeFirstEntry = snapshotEntryId(snapshot)
+    this.#commitIndex = this.#idBeforeFirstEntry.index
+    this.#appliedIndex = this.#idBeforeFirstEntry.index
     if (snapshot?.voters !== undefined) this.#voterHistory.add(snapshot.index, snapshot.voters)
     for (const entry of durable) this.#push(entry)
     this.#writtenIndex = this.last.index
@@ -56,21 +56,21 @@ export class RaftLog {
 
   /** The last entry, even if compacted; index 0 and term 0 if the log is empty. */
   get last(): EntryId {
-    return this.#entries.at(-1) ?? this.#base
+    return this.#entries.at(-1) ?? this.#idBeforeFirstEntry
   }
 
-  get base(): EntryId {
-    return this.#base
+  get idBeforeFirstEntry(): EntryId {
+    return this.#idBeforeFirstEntry
   }
 
-  /** The latest snapshot. It is durable unless `isInstalling`. */
+  /** The latest snapshot. It is durable unless `isInstallingSnapshot`. */
   get snapshot(): Snapshot | null {
     return this.#snapshot
   }
 
   /** Whether a snapshot from the leader is still being persisted. Meanwhile this log starts beyond the end of the log on disk. */
-  get isInstalling(): boolean {
-    return this.#durableIndex < this.#base.index
+  get isInstallingSnapshot(): boolean {
+    return this.#durableIndex < this.#idBeforeFirstEntry.index
   }
 
   /** Entries up to this index survive a crash. */
@@ -99,7 +99,7 @@ export class RaftLog {
 
   /** The term of an entry; 0 for index 0, null if the entry is compacted or beyond the log end. */
   termAt(index: number): number | null {
-    if (index === this.#base.index) return this.#base.term
+    if (index === this.#idBeforeFirstEntry.index) return this.#idBeforeFirstEntry.term
     return this.#entryAt(index)?.term ?? null
   }
 
@@ -118,7 +118,7 @@ export class RaftLog {
    * to skip entries that cannot match, at least one whole term per round trip.
    */
   findConflictByTerm(bound: EntryId): EntryId {
-    const base = this.#base
+    const base = this.#idBeforeFirstEntry
     // The requested index is already compacted, so the follower will need a snapshot.
     if (bound.index < base.index) return bound
     if (base.term > bound.term) return { index: base.index - 1, term: bound.term }
@@ -180,7 +180,7 @@ export class RaftLog {
   }
 
   /** Returns the entries not yet handed to storage, and marks them as written. */
-  takeUnwritten(): readonly Entry[] {
+  takeUnwrittenEntries(): readonly Entry[] {
     const entries = this.#entries.slice(this.#arrayIndex(this.#writtenIndex + 1))
     this.#writtenIndex = this.last.index
     return entries
@@ -195,7 +195,7 @@ export class RaftLog {
 
   takeSnapshotToApply(): Snapshot | null {
     const snapshot = this.#unappliedSnapshot
-    if (snapshot === null || this.isInstalling) return null
+    if (snapshot === null || this.isInstallingSnapshot) return null
     this.#unappliedSnapshot = null
     this.#appliedIndex = snapshot.index
     return snapshot
@@ -212,7 +212,7 @@ export class RaftLog {
     )
     this.#durableIndex = Math.min(this.#durableIndex, this.#commitIndex)
     this.#entries.length = 0
-    this.#base = snapshotEntryId(snapshot)
+    this.#idBeforeFirstEntry = snapshotEntryId(snapshot)
     this.#voterHistory.clear()
     if (snapshot.voters !== undefined) this.#voterHistory.add(snapshot.index, snapshot.voters)
     this.#snapshot = snapshot
@@ -235,10 +235,10 @@ export class RaftLog {
     const voters = this.#voterHistory.at(snapshot.index)?.voters
     this.#snapshot = voters === undefined ? snapshot : { ...snapshot, voters }
     const index = snapshot.index - trailingEntries
-    if (index > this.#base.index) {
+    if (index > this.#idBeforeFirstEntry.index) {
       const term = this.termAt(index)!
-      this.#entries.splice(0, index - this.#base.index)
-      this.#base = { index, term }
+      this.#entries.splice(0, index - this.#idBeforeFirstEntry.index)
+      this.#idBeforeFirstEntry = { index, term }
       this.#voterHistory.forgetBefore(index)
     }
     return true
@@ -265,14 +265,14 @@ export class RaftLog {
 
   #arrayIndex(index: number): number {
     assert(
-      index > this.#base.index,
-      `raft: entry ${index} is not kept, the log begins at ${this.#base.index + 1}`,
+      index > this.#idBeforeFirstEntry.index,
+      `raft: entry ${index} is not kept, the log begins at ${this.#idBeforeFirstEntry.index + 1}`,
     )
-    return index - 1 - this.#base.index
+    return index - 1 - this.#idBeforeFirstEntry.index
   }
 
   #entryAt(index: number): Entry | undefined {
-    return index > this.#base.index ? this.#entries[this.#arrayIndex(index)] : undefined
+    return index > this.#idBeforeFirstEntry.index ? this.#entries[this.#arrayIndex(index)] : undefined
   }
 
   #push(entry: Entry): void {

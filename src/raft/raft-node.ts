@@ -3,15 +3,15 @@
 import { assert } from '../base/assert.ts'
 import type { Random } from '../base/random.ts'
 import { type RaftConfig, validateConfig } from './config.ts'
-import { followerViews, sendJoinRequests } from './followers.ts'
+import { followerStatuses, sendJoinRequests } from './followers.ts'
 import type { ReceivedMessage, VoterKey } from './messages.ts'
 import { changeVoters, propose } from './propose.ts'
 import { RaftLog } from './raft-log.ts'
 import { RaftState } from './raft-state.ts'
-import { beginReadRound, replicate } from './replicate.ts'
+import { beginReadIndexHeartbeats, replicate } from './replicate.ts'
 import { advanceCommit, confirmReads, tickLeader } from './step-leader.ts'
 import { stepMessage } from './step-message.ts'
-import { advanceTransfer, resignLeadership, startTransfer } from './transfer.ts'
+import { advanceLeaderTransfer, resignLeadership, startLeaderTransfer } from './transfer.ts'
 import { recordVote, startPreVote } from './transitions.ts'
 import type * as types from './types.ts'
 import type { Entry, HardState, PersistToken, ProposeResult, Ready, Role, Snapshot } from './types.ts'
@@ -63,7 +63,7 @@ export class RaftNode {
       log.last.term <= hardState.term,
       `raft: the log ends in term ${log.last.term} but the stored term is ${hardState.term}: was the vote lost?`,
     )
-    this.#raft = new RaftState({ ...options, contacts: options.contacts ?? [], log })
+    this.#raft = new RaftState({ ...options, bootstrapNodeIds: options.contacts ?? [], log })
     // A sole voter campaigns immediately, and a learner sends its join requests immediately.
     if (this.#raft.voters.length === 1 || !this.#raft.isVoter) this.#raft.electionDueMs = options.nowMs
   }
@@ -94,7 +94,7 @@ export class RaftNode {
 
   /** The index of the first retained entry; lastIndex + 1 if there is none. */
   get firstIndex(): number {
-    return this.#raft.log.base.index + 1
+    return this.#raft.log.idBeforeFirstEntry.index + 1
   }
 
   /** The last entry covered by the newest snapshot; 0 without a snapshot. */
@@ -105,7 +105,7 @@ export class RaftNode {
   /** Whether this node is the leader and has applied an entry of its own term, and thus every earlier committed entry. */
   get leaderReady(): boolean {
     const { roleState, log } = this.#raft
-    return roleState.role === 'leader' && log.appliedIndex >= roleState.startIndex
+    return roleState.role === 'leader' && log.appliedIndex >= roleState.termStartIndex
   }
 
   get voterSet(): VoterSet {
@@ -116,14 +116,14 @@ export class RaftNode {
     return this.#raft.isVoter
   }
 
-  get transferringTo(): number | null {
+  get leaderTransferTarget(): number | null {
     const { roleState } = this.#raft
-    return roleState.role === 'leader' ? (roleState.transfer?.to ?? null) : null
+    return roleState.role === 'leader' ? (roleState.leaderTransfer?.to ?? null) : null
   }
 
   /** Replication status of each follower; empty on a non-leader. */
-  get followers(): readonly types.FollowerView[] {
-    return this.role === 'leader' ? followerViews(this.#raft) : []
+  get followers(): readonly types.FollowerStatus[] {
+    return this.role === 'leader' ? followerStatuses(this.#raft) : []
   }
 
   /**
@@ -139,7 +139,7 @@ export class RaftNode {
   }
 
   /** When `tick` is next due; any call may change it. Infinity while a non-leader's hard state is being persisted. */
-  get dueMs(): number {
+  get nextTickDueMs(): number {
     const { roleState, electionDueMs, hardStateIsDurable } = this.#raft
     if (roleState.role === 'leader') return roleState.heartbeatDueMs
     return hardStateIsDurable ? electionDueMs : Number.POSITIVE_INFINITY
@@ -186,12 +186,12 @@ export class RaftNode {
    * Transfers leadership to a voter once it has caught up; proposals are rejected meanwhile. The transfer is aborted after an
    * election timeout.
    */
-  transferLeadership(to: number, nowMs: number): types.TransferResult {
-    return startTransfer(this.#advanceTo(nowMs), to)
+  transferLeadership(to: number, nowMs: number): types.LeaderTransferResult {
+    return startLeaderTransfer(this.#advanceTo(nowMs), to)
   }
 
   /** Requests a linearizable read. Serve it once `Ready.reads` contains the returned id. */
-  readIndex(nowMs: number): types.ReadResult {
+  readIndex(nowMs: number): types.ReadIndexResult {
     const raft = this.#advanceTo(nowMs)
     if (raft.roleState.role !== 'leader') return { kind: 'not-leader', leader: raft.leader }
     const { reads } = raft.roleState
@@ -202,16 +202,16 @@ export class RaftNode {
   }
 
   /** Handles a closed connection. A follower that lost its leader campaigns immediately; a leader probes that follower again. */
-  linkClosed(peer: number, nowMs: number): void {
+  onPeerDisconnected(peer: number, nowMs: number): void {
     const raft = this.#advanceTo(nowMs)
     if (raft.roleState.role === 'leader') {
-      raft.roleState.followers.get(peer)?.linkClosed()
+      raft.roleState.followers.get(peer)?.onPeerDisconnected()
     } else if (raft.leader === peer) {
       raft.leader = null
       // After one election timeout the old leader's lease has expired on all voters, and the normal timer is enough.
-      raft.fastRetryUntilMs = raft.nowMs + raft.config.electionTimeoutMs
+      raft.fastElectionRetryUntilMs = raft.nowMs + raft.config.electionTimeoutMs
       if (raft.mayCampaign) startPreVote(raft)
-      else raft.scheduleFastRetry()
+      else raft.scheduleFastElectionRetry()
     }
   }
 
@@ -219,7 +219,7 @@ export class RaftNode {
    * Handles a new connection. Without a known leader, a majority may just have become reachable (at startup, or when a network
    * partition heals), so start a pre-vote early. Voters reject it if a leader is alive.
    */
-  linkOpened(peer: number, nowMs: number): void {
+  onPeerConnected(peer: number, nowMs: number): void {
     const raft = this.#advanceTo(nowMs)
     const { role } = raft.roleState
     if (raft.leader !== null) return
@@ -227,8 +227,8 @@ export class RaftNode {
     if (!raft.isVoter) raft.electionDueMs = raft.nowMs
     if (!raft.isVoter || !raft.peers.includes(peer)) return
     if (role !== 'follower' && role !== 'pre-candidate') return
-    raft.fastRetryUntilMs = raft.nowMs + raft.config.electionTimeoutMs
-    raft.scheduleFastRetry()
+    raft.fastElectionRetryUntilMs = raft.nowMs + raft.config.electionTimeoutMs
+    raft.scheduleFastElectionRetry()
   }
 
   /**
@@ -245,13 +245,13 @@ export class RaftNode {
     const raft = this.#raft
     this.#ifLeader((leading) => {
       replicate(leading)
-      advanceTransfer(leading)
-      beginReadRound(leading)
+      advanceLeaderTransfer(leading)
+      beginReadIndexHeartbeats(leading)
       confirmReads(leading)
     })
     const hardState = raft.takeHardState()
     const snapshot = raft.log.takeUnwrittenSnapshot()
-    const entries = raft.log.takeUnwritten()
+    const entries = raft.log.takeUnwrittenEntries()
     const { messages, messagesAfterPersist } = raft.takeMessages()
     const restored = raft.log.takeSnapshotToApply()
     const committed = raft.log.takeCommitted()
@@ -279,7 +279,7 @@ export class RaftNode {
    * Reports that a Ready and all earlier ones are durable. Reports from earlier terms are ignored: their entries may have been
    * overwritten and then appended again by a write that is still in flight (the ABA problem).
    */
-  persisted(token: PersistToken, nowMs: number): void {
+  onPersisted(token: PersistToken, nowMs: number): void {
     const raft = this.#advanceTo(nowMs)
     assert(token.term <= raft.term, `raft: term ${token.term} cannot be durable before it began`)
     if (token.term < raft.term) return
@@ -301,7 +301,7 @@ export class RaftNode {
   compact(snapshot: Snapshot): number {
     const { log, config } = this.#raft
     log.compact(snapshot, config.trailingEntries)
-    return log.base.index
+    return log.idBeforeFirstEntry.index
   }
 
   #advanceTo(nowMs: number): RaftState {

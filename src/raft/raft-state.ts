@@ -2,7 +2,7 @@
 import { assert } from '../base/assert.ts'
 import type { Random } from '../base/random.ts'
 import type { RaftConfig } from './config.ts'
-import type { Message, ReceivedOf, VoterKey } from './messages.ts'
+import type { Message, ReceivedMessageOf, VoterKey } from './messages.ts'
 import type { Progress } from './progress.ts'
 import type { RaftLog } from './raft-log.ts'
 import type { ReadQueue } from './read-queue.ts'
@@ -14,17 +14,17 @@ export interface Leadership {
   /** The other voters and the learners, by node id. */
   readonly followers: Map<number, Progress>
   /** The index of this term's no-op entry. Once it is committed, so are all earlier entries. */
-  readonly startIndex: number
+  readonly termStartIndex: number
   heartbeatDueMs: number
   uncommittedBytes: number
-  readonly catchUp: CatchUpTarget
+  readonly learnerCatchUpTarget: LearnerCatchUpTarget
   /** The leadership transfer in progress; proposals are rejected meanwhile. */
-  transfer: LeaderTransfer | null
+  leaderTransfer: LeaderTransfer | null
   readonly reads: ReadQueue
 }
 
 /** A learner is caught up once it reaches `index`, the leader's last index as of one to two election timeouts ago. */
-interface CatchUpTarget {
+interface LearnerCatchUpTarget {
   index: number
   nextIndex: number
   /** When the catch-up target next moves forward, from `index` to `nextIndex`. */
@@ -56,7 +56,7 @@ export interface RaftStateOptions {
   readonly id: number
   readonly directoryId: string
   readonly voters: readonly VoterKey[]
-  readonly contacts: readonly number[]
+  readonly bootstrapNodeIds: readonly number[]
   readonly hardState: HardState
   readonly log: RaftLog
   readonly config: RaftConfig
@@ -68,7 +68,7 @@ export class RaftState {
   readonly id: number
   readonly directoryId: string
   /** Nodes that a learner sends join requests to, in addition to the known voters. */
-  readonly contacts: readonly number[]
+  readonly bootstrapNodeIds: readonly number[]
   readonly #initialVoters: VoterSet
   readonly config: RaftConfig
   readonly log: RaftLog
@@ -84,7 +84,7 @@ export class RaftState {
   leaderHeardAtMs = 0
   electionDueMs: number
   /** Until this time a failed campaign is retried quickly, because a connection event suggests that there is no leader. */
-  fastRetryUntilMs = Number.NEGATIVE_INFINITY
+  fastElectionRetryUntilMs = Number.NEGATIVE_INFINITY
   incomingSnapshot: IncomingSnapshot | null = null
   durableHardState: HardState
   /** The hard state last handed to storage; possibly not durable yet. */
@@ -95,7 +95,7 @@ export class RaftState {
   constructor(options: RaftStateOptions) {
     this.id = options.id
     this.directoryId = options.directoryId
-    this.contacts = options.contacts
+    this.bootstrapNodeIds = options.bootstrapNodeIds
     this.#initialVoters = createVoterSet(0, options.voters)
     this.config = options.config
     this.log = options.log
@@ -132,7 +132,7 @@ export class RaftState {
   }
 
   /** Whether both the node id and the directory id of the sender belong to a voter (RAFT-23). */
-  isFromVoter(message: ReceivedOf<'vote-response' | 'pre-vote-response'>): boolean {
+  isFromVoter(message: ReceivedMessageOf<'vote-response' | 'pre-vote-response'>): boolean {
     return includesVoter(this.voterSet, { id: message.from, directoryId: message.directoryId })
   }
 
@@ -141,7 +141,7 @@ export class RaftState {
    * an uncommitted voter change, since possibly only the nodes that have the change can commit it.
    */
   get mayCampaign(): boolean {
-    return (this.isVoter || this.isBeingRemoved) && !this.log.isInstalling
+    return (this.isVoter || this.isBeingRemoved) && !this.log.isInstallingSnapshot
   }
 
   get peers(): readonly number[] {
@@ -170,8 +170,8 @@ export class RaftState {
    * Shortens the election timer just after a connection event suggested that there is no leader. Other voters notice that within
    * milliseconds, or split the vote by campaigning simultaneously, so a full timeout would be wasted.
    */
-  scheduleFastRetry(): void {
-    if (this.nowMs >= this.fastRetryUntilMs) return
+  scheduleFastElectionRetry(): void {
+    if (this.nowMs >= this.fastElectionRetryUntilMs) return
     const { fastRetryMinMs, fastRetryMaxMs } = this.config
     const delayMs = fastRetryMinMs + this.#random.below(fastRetryMaxMs - fastRetryMinMs + 1)
     this.electionDueMs = Math.min(this.electionDueMs, this.nowMs + delayMs)
@@ -184,7 +184,7 @@ export class RaftState {
     )
     this.leader = leader
     this.leaderHeardAtMs = this.nowMs
-    this.fastRetryUntilMs = Number.NEGATIVE_INFINITY
+    this.fastElectionRetryUntilMs = Number.NEGATIVE_INFINITY
     this.resetElectionTimer()
   }
 

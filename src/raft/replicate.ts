@@ -33,10 +33,10 @@ export function sendEmptyAppend(raft: RaftState, peer: number): void {
 }
 
 /** Starts a heartbeat round to confirm leadership, if reads are waiting and no round is in flight. */
-export function beginReadRound(raft: RaftState): void {
-  const { reads, startIndex } = raft.leadership
-  if (!reads.needsRound || raft.log.commitIndex < startIndex) return
-  reads.beginRound(raft.log.commitIndex)
+export function beginReadIndexHeartbeats(raft: RaftState): void {
+  const { reads, termStartIndex: startIndex } = raft.leadership
+  if (!reads.needsLeadershipCheck || raft.log.commitIndex < startIndex) return
+  reads.beginLeadershipCheck(raft.log.commitIndex)
   sendHeartbeats(raft)
 }
 
@@ -45,20 +45,20 @@ export function sendHeartbeats(raft: RaftState): void {
   const { id: from, term, log, leadership } = raft
   for (const [to, progress] of leadership.followers) {
     const commitIndex = Math.min(progress.matchIndex, log.commitIndex)
-    const { round } = leadership.reads
+    const { heartbeatSequence: round } = leadership.reads
     const toDirectoryId = progress.directoryId
     raft.send({ type: 'heartbeat', from, to, term, commitIndex, round, toDirectoryId })
   }
 }
 
 function needsSnapshot({ log }: RaftState, progress: Progress): boolean {
-  return progress.state !== 'snapshot' && progress.nextIndex <= log.base.index
+  return progress.state !== 'snapshot' && progress.nextIndex <= log.idBeforeFirstEntry.index
 }
 
 function sendSnapshotChunk(raft: RaftState, to: number): void {
   const { id: from, term, config, nowMs } = raft
   const progress = raft.leadership.followers.get(to)!
-  const { snapshot, position } = progress.transfer
+  const { snapshot, position } = progress.snapshotTransfer
   const { index: snapshotIndex, term: snapshotTerm, data, voters = null } = snapshot
   const part = data.subarray(position, position + config.snapshotChunkBytes)
   const envelope = { type: 'snapshot', from, to, term } as const

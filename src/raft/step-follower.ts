@@ -12,7 +12,7 @@ function onAppend(raft: RaftState, message: MessageOf<'append'>): void {
   const { log } = raft
   const reply = { type: 'append-response', from: raft.id, to: message.from, term: raft.term } as const
   const prev = { index: message.prevIndex, term: message.prevTerm }
-  if (prev.index < log.base.index) {
+  if (prev.index < log.idBeforeFirstEntry.index) {
     // A delayed append. Entries covered by the snapshot are committed, so they match the leader's.
     raft.send({ ...reply, index: log.commitIndex, conflict: null })
     return

@@ -1,20 +1,20 @@
 import { assert } from '../base/assert.ts'
 import { dropExpiredLearners, mapVoterProgress, senderProgress } from './followers.ts'
-import type { ReceivedOf } from './messages.ts'
+import type { ReceivedMessageOf } from './messages.ts'
 import type { Progress } from './progress.ts'
 import { majorityValue } from './quorum.ts'
 import type { RaftState } from './raft-state.ts'
 import { sendEmptyAppend, sendHeartbeats } from './replicate.ts'
-import { abortExpiredTransfer, resignLeadership } from './transfer.ts'
+import { abortExpiredLeaderTransfer, resignLeadership } from './transfer.ts'
 import { becomeFollower } from './transitions.ts'
 
 /** The leader steps down after this many election timeouts without responses from a majority (CheckQuorum). */
-const CHECK_QUORUM_TIMEOUTS = 1.5
+const CHECK_QUORUM_ELECTION_TIMEOUTS = 1.5
 
 /** Handles a response of the current term. Ignores senders that are not followers. */
 export function stepLeader(
   raft: RaftState,
-  message: ReceivedOf<'append-response' | 'heartbeat-response' | 'snapshot-response'>,
+  message: ReceivedMessageOf<'append-response' | 'heartbeat-response' | 'snapshot-response'>,
 ): void {
   const progress = senderProgress(raft, message)
   if (progress === null) return
@@ -24,14 +24,18 @@ export function stepLeader(
   } else if (message.type === 'snapshot-response') {
     progress.onChunkAcked(message.snapshotIndex, message.position)
   } else {
-    progress.round = Math.max(progress.round, message.round)
+    progress.ackedHeartbeatSequence = Math.max(progress.ackedHeartbeatSequence, message.round)
     confirmReads(raft)
     progress.resumeProbe(raft.nowMs - raft.config.electionTimeoutMs)
     if (progress.matchIndex < raft.log.last.index) sendEmptyAppend(raft, message.from)
   }
 }
 
-function onAppendResponse(raft: RaftState, progress: Progress, message: ReceivedOf<'append-response'>): void {
+function onAppendResponse(
+  raft: RaftState,
+  progress: Progress,
+  message: ReceivedMessageOf<'append-response'>,
+): void {
   const { log } = raft
   if (message.conflict !== null) {
     progress.onAppendRejected(message.index, log.findConflictByTerm(message.conflict).index)
@@ -68,9 +72,12 @@ export function advanceCommit(raft: RaftState): void {
 /** Confirms the reads whose heartbeat round a majority acknowledged: no other node was leader when it started (RAFT-31). */
 export function confirmReads(raft: RaftState): void {
   const { reads } = raft.leadership
-  reads.confirm(
-    majorityValue(mapVoterProgress(raft, { own: reads.round, unheard: 0, measure: ({ round }) => round })),
-  )
+  const acknowledged = mapVoterProgress(raft, {
+    own: reads.heartbeatSequence,
+    unheard: 0,
+    measure: (progress) => progress.ackedHeartbeatSequence,
+  })
+  reads.confirmLeadership(majorityValue(acknowledged))
 }
 
 /** Steps down without a quorum, so that clients try another node; otherwise sends heartbeats when due. */
@@ -82,21 +89,26 @@ export function tickLeader(raft: RaftState): void {
     measure: (progress) => progress.lastContactMs,
   })
   const silentMs = nowMs - majorityValue(lastContactMs)
-  if (silentMs >= config.electionTimeoutMs * CHECK_QUORUM_TIMEOUTS) {
+  if (silentMs >= config.electionTimeoutMs * CHECK_QUORUM_ELECTION_TIMEOUTS) {
     becomeFollower(raft, { term: raft.term, leader: null })
     return
   }
-  abortExpiredTransfer(raft)
-  if (nowMs >= leadership.catchUp.dueMs) {
-    const { nextIndex } = leadership.catchUp
+  abortExpiredLeaderTransfer(raft)
+  if (nowMs >= leadership.learnerCatchUpTarget.dueMs) {
+    const { nextIndex } = leadership.learnerCatchUpTarget
     const dueMs = nowMs + config.electionTimeoutMs
-    Object.assign(leadership.catchUp, { index: nextIndex, nextIndex: raft.log.last.index, dueMs })
+    Object.assign(leadership.learnerCatchUpTarget, {
+      index: nextIndex,
+      nextIndex: raft.log.last.index,
+      dueMs,
+    })
     dropExpiredLearners(raft)
   }
   if (nowMs >= leadership.heartbeatDueMs) {
     leadership.heartbeatDueMs = nowMs + config.heartbeatIntervalMs
     // Each heartbeat starts a new leadership check for waiting reads, so that a lost heartbeat does not block later reads.
-    if (raft.log.commitIndex >= leadership.startIndex) leadership.reads.beginRound(raft.log.commitIndex)
+    if (raft.log.commitIndex >= leadership.termStartIndex)
+      leadership.reads.beginLeadershipCheck(raft.log.commitIndex)
     sendHeartbeats(raft)
   }
 }

@@ -1,7 +1,7 @@
 // Dispatches a message by its term, then by its type.
 import { assert, unreachable } from '../base/assert.ts'
-import { onJoin } from './followers.ts'
-import type { ReceivedMessage, ReceivedOf } from './messages.ts'
+import { onLearnerJoinRequest } from './followers.ts'
+import type { ReceivedMessage, ReceivedMessageOf } from './messages.ts'
 import type { RaftState } from './raft-state.ts'
 import { stepFollower } from './step-follower.ts'
 import { stepLeader } from './step-leader.ts'
@@ -9,7 +9,7 @@ import { stepSnapshot } from './step-snapshot.ts'
 import { becomeFollower, startElection } from './transitions.ts'
 import { handlePreVote, handleVote, stepCandidate } from './vote.ts'
 
-type TermBoundMessage = Exclude<ReceivedMessage, ReceivedOf<'pre-vote' | 'vote' | 'join'>>
+type TermCheckedMessage = Exclude<ReceivedMessage, ReceivedMessageOf<'pre-vote' | 'vote' | 'join'>>
 
 export function stepMessage(raft: RaftState, message: ReceivedMessage): void {
   // Vote requests have their own term handling.
@@ -20,14 +20,14 @@ export function stepMessage(raft: RaftState, message: ReceivedMessage): void {
 
 function stepWithTerm(
   raft: RaftState,
-  message: Exclude<ReceivedMessage, ReceivedOf<'pre-vote' | 'vote'>>,
+  message: Exclude<ReceivedMessage, ReceivedMessageOf<'pre-vote' | 'vote'>>,
 ): void {
   if (message.term > raft.term) {
     becomeFollower(raft, { term: message.term, leader: isLeaderMessage(message) ? message.from : null })
   }
   if (message.type === 'join') {
     // Accept a learner's join request of any term, because it may not know the current one.
-    if (raft.roleState.role === 'leader') onJoin(raft, message)
+    if (raft.roleState.role === 'leader') onLearnerJoinRequest(raft, message)
   } else if (message.term < raft.term) {
     stepStaleTerm(raft, message)
   } else {
@@ -35,7 +35,7 @@ function stepWithTerm(
   }
 }
 
-function stepStaleTerm(raft: RaftState, message: TermBoundMessage): void {
+function stepStaleTerm(raft: RaftState, message: TermCheckedMessage): void {
   if (isLeaderMessage(message)) {
     // The sender is a stale leader whose followers will not vote for this node while they hear from it. Responding with the newer
     // term makes it step down; otherwise this node could never rejoin.
@@ -46,7 +46,7 @@ function stepStaleTerm(raft: RaftState, message: TermBoundMessage): void {
   }
 }
 
-function stepCurrentTerm(raft: RaftState, message: TermBoundMessage): void {
+function stepCurrentTerm(raft: RaftState, message: TermCheckedMessage): void {
   const { role } = raft.roleState
   switch (message.type) {
     case 'append':

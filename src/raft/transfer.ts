@@ -4,26 +4,26 @@ import { isCaughtUp, progressOfVoter } from './followers.ts'
 import type { Progress } from './progress.ts'
 import type { RaftState } from './raft-state.ts'
 import { becomeFollower } from './transitions.ts'
-import type { TransferResult } from './types.ts'
+import type { LeaderTransferResult } from './types.ts'
 
 /**
  * Proposals are rejected during a transfer so that the target can catch up. A lagging or unresponsive target is rejected, because
  * it would block proposals for too long.
  */
-export function startTransfer(raft: RaftState, to: number): TransferResult {
+export function startLeaderTransfer(raft: RaftState, to: number): LeaderTransferResult {
   const { roleState, nowMs, config } = raft
   if (roleState.role !== 'leader') return { kind: 'not-leader', leader: raft.leader }
   if (to === raft.id) return { kind: 'refused', reason: 'is-leader' }
   if (!raft.peers.includes(to)) return { kind: 'refused', reason: 'unknown-voter' }
-  if (roleState.transfer !== null) return { kind: 'refused', reason: 'transferring' }
+  if (roleState.leaderTransfer !== null) return { kind: 'refused', reason: 'transferring' }
   if (!isCaughtUpVoter(raft, to)) return { kind: 'refused', reason: 'not-caught-up' }
-  roleState.transfer = { to, dueMs: nowMs + config.electionTimeoutMs, timeoutNowSent: false }
+  roleState.leaderTransfer = { to, dueMs: nowMs + config.electionTimeoutMs, timeoutNowSent: false }
   return { kind: 'started' }
 }
 
 /** Sends timeout-now once the target has the whole log. */
-export function advanceTransfer(raft: RaftState): void {
-  const { transfer } = raft.leadership
+export function advanceLeaderTransfer(raft: RaftState): void {
+  const { leaderTransfer: transfer } = raft.leadership
   if (transfer === null || transfer.timeoutNowSent || matchIndexOf(raft, transfer.to) < raft.log.last.index)
     return
   transfer.timeoutNowSent = true
@@ -31,9 +31,10 @@ export function advanceTransfer(raft: RaftState): void {
 }
 
 /** Aborts the transfer after an election timeout, e.g. if the target is down. This node remains leader. */
-export function abortExpiredTransfer(raft: RaftState): void {
+export function abortExpiredLeaderTransfer(raft: RaftState): void {
   const { leadership, nowMs } = raft
-  if (leadership.transfer !== null && nowMs >= leadership.transfer.dueMs) leadership.transfer = null
+  if (leadership.leaderTransfer !== null && nowMs >= leadership.leaderTransfer.dueMs)
+    leadership.leaderTransfer = null
 }
 
 /** Steps down and tells the most up-to-date voter to campaign. If none is caught up, a normal election follows. */

@@ -21,7 +21,7 @@ export function becomeFollower(raft: RaftState, next: { term: number; leader: nu
   }
   raft.roleState = { role: 'follower' }
   if (next.leader !== null) raft.heardFromLeader(next.leader)
-  else raft.scheduleFastRetry()
+  else raft.scheduleFastElectionRetry()
 }
 
 /**
@@ -70,7 +70,7 @@ export function recordVote(raft: RaftState, vote: { voter: number; granted: bool
     return
   }
   if (outcome === 'lost') becomeFollower(raft, { term: raft.term, leader: null })
-  else if (!vote.granted) raft.scheduleFastRetry()
+  else if (!vote.granted) raft.scheduleFastElectionRetry()
 }
 
 function becomeLeader(raft: RaftState): void {
@@ -81,13 +81,17 @@ function becomeLeader(raft: RaftState): void {
   raft.roleState = {
     role: 'leader',
     followers,
-    startIndex,
+    termStartIndex: startIndex,
     heartbeatDueMs: nowMs + config.heartbeatIntervalMs,
     uncommittedBytes: log.bytesBetween(log.commitIndex, startIndex),
-    catchUp: { index: startIndex, nextIndex: startIndex, dueMs: nowMs + config.electionTimeoutMs },
-    transfer: null,
+    learnerCatchUpTarget: {
+      index: startIndex,
+      nextIndex: startIndex,
+      dueMs: nowMs + config.electionTimeoutMs,
+    },
+    leaderTransfer: null,
     reads: new ReadQueue(),
   }
   raft.leader = raft.id
-  raft.fastRetryUntilMs = Number.NEGATIVE_INFINITY
+  raft.fastElectionRetryUntilMs = Number.NEGATIVE_INFINITY
 }

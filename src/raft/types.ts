@@ -99,7 +99,7 @@ export type VoterChangeResult =
   | ProposeResult
   | { readonly kind: 'refused'; readonly reason: VoterChangeRejection }
 
-type TransferRejection =
+type LeaderTransferRejection =
   | 'unknown-voter'
   | 'is-leader'
   | 'transferring'
@@ -107,19 +107,19 @@ type TransferRejection =
   | 'not-caught-up'
 
 /** A started leadership transfer can still fail (see RaftNode.transferLeadership). */
-export type TransferResult =
+export type LeaderTransferResult =
   | { readonly kind: 'started' }
   | NotLeader
-  | { readonly kind: 'refused'; readonly reason: TransferRejection }
+  | { readonly kind: 'refused'; readonly reason: LeaderTransferRejection }
 
 /** `accepted`: `Ready.reads` will contain the id, unless leadership is lost. `overloaded`: too many pending reads. */
-export type ReadResult =
+export type ReadIndexResult =
   | { readonly kind: 'accepted'; readonly read: number }
   | NotLeader
   | { readonly kind: 'overloaded' }
 
 /** The leader's view of a follower, for status reports. */
-export interface FollowerView {
+export interface FollowerStatus {
   readonly id: number
   readonly directoryId: string
   readonly isVoter: boolean

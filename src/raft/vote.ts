@@ -1,15 +1,15 @@
 // Vote and pre-vote handling. Learners respond too, since a voter change that they have not yet seen may have promoted them.
 import { addLearner } from './followers.ts'
-import type { MessageOf, ReceivedOf } from './messages.ts'
+import type { MessageOf, ReceivedMessageOf } from './messages.ts'
 import type { RaftState } from './raft-state.ts'
 import { becomeFollower, recordVote } from './transitions.ts'
 
 /** Responds whether this node would vote for the sender, without changing term, vote or timer. */
-export function handlePreVote(raft: RaftState, message: ReceivedOf<'pre-vote'>): void {
+export function handlePreVote(raft: RaftState, message: ReceivedMessageOf<'pre-vote'>): void {
   const { from, campaignTerm } = message
   // The sender may have been removed from the voters while unreachable. Replicate to it, or it would campaign forever.
   if (raft.roleState.role === 'leader') addLearner(raft, message)
-  clearStaleLease(raft, { candidate: from, term: campaignTerm })
+  clearStaleLeaderLease(raft, { candidate: from, term: campaignTerm })
   const granted =
     campaignTerm > raft.term &&
     !inLeaderLease(raft) &&
@@ -23,7 +23,7 @@ export function handlePreVote(raft: RaftState, message: ReceivedOf<'pre-vote'>):
  */
 export function handleVote(raft: RaftState, message: MessageOf<'vote'>): void {
   const { from, term } = message
-  clearStaleLease(raft, { candidate: from, term })
+  clearStaleLeaderLease(raft, { candidate: from, term })
   if (term > raft.term) {
     if (inLeaderLease(raft) && !message.forced) return
     becomeFollower(raft, { term, leader: null })
@@ -49,14 +49,14 @@ function inLeaderLease(raft: RaftState): boolean {
  * A leader that campaigns for a later term has restarted and no longer leads. Clear its lease, or its former followers would
  * reject all candidates for a whole election timeout.
  */
-function clearStaleLease(raft: RaftState, campaign: { candidate: number; term: number }): void {
+function clearStaleLeaderLease(raft: RaftState, campaign: { candidate: number; term: number }): void {
   if (campaign.candidate === raft.leader && campaign.term > raft.term) raft.leader = null
 }
 
 /** Counts a vote response, unless it belongs to an earlier campaign or comes from a non-voter. */
 export function stepCandidate(
   raft: RaftState,
-  message: ReceivedOf<'pre-vote-response' | 'vote-response'>,
+  message: ReceivedMessageOf<'pre-vote-response' | 'vote-response'>,
 ): void {
   const { role } = raft.roleState
   const isCurrent =

@@ -5,7 +5,13 @@ import type { Cpu } from '../base/cpu.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../model/limits.ts'
-import { ATTRIBUTES_POSITION, HEADER_BYTES, writeBatchSize, writeCrc, writeFields } from './batch-format.ts'
+import {
+  ATTRIBUTES_POSITION,
+  HEADER_BYTES,
+  writeBatchSize,
+  writeCrc,
+  writeHeaderFields,
+} from './batch-format.ts'
 import {
   VARINT_MAX_BYTES,
   VARLONG_MAX_BYTES,
@@ -43,7 +49,7 @@ export interface BatchBuilderOptions {
   readonly buffer?: Uint8Array | undefined
 }
 
-export interface BatchStamp {
+export interface AssignedBatchHeaderFields {
   /** Default 0; the leader assigns the real offset. */
   readonly baseOffset?: Offset
   /** Default -1; the leader assigns the real epoch. */
@@ -73,7 +79,7 @@ export class BatchBuilder {
   #recordsCount = 0
   #baseTimestampMs = 0
   #maxTimestampMs = 0
-  #built = false
+  #isBuilt = false
 
   constructor(options: BatchBuilderOptions) {
     const { cpu, maxBytes, singleRecordMaxBytes = maxBytes, expectedBytes = EXPECTED_BYTES_DEFAULT } = options
@@ -102,7 +108,7 @@ export class BatchBuilder {
    * from 0 to 2^53-1.
    */
   tryAppend(record: RecordInput): boolean {
-    assert(!this.#built, 'a batch builder that has built its batch takes no more records')
+    assert(!this.#isBuilt, 'a batch builder that has built its batch takes no more records')
     const { key, value, headers, timestampMs } = record
     if (!(timestampMs >= 0 && Number.isSafeInteger(timestampMs))) throw badTimestamp(timestampMs)
     const offsetDelta = this.#recordsCount
@@ -138,12 +144,12 @@ export class BatchBuilder {
   }
 
   /** Writes the header and the CRC. The batch must have at least one record. */
-  build(stamp: BatchStamp = {}): Uint8Array {
-    assert(!this.#built, 'a batch builder builds one batch')
+  build(stamp: AssignedBatchHeaderFields = {}): Uint8Array {
+    assert(!this.#isBuilt, 'a batch builder builds one batch')
     assert(this.#recordsCount > 0, 'a record batch has at least one record')
-    this.#built = true
+    this.#isBuilt = true
     const batch = this.#bytes.subarray(0, this.#position)
-    writeFields(batch, 0, {
+    writeHeaderFields(batch, 0, {
       baseOffset: stamp.baseOffset ?? 0,
       leaderEpoch: stamp.leaderEpoch ?? -1,
       attributes: 0,

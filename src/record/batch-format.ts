@@ -211,7 +211,7 @@ export function recordsCountOf(bytes: Uint8Array, position: number): number {
  * Sets the base offset and leader epoch in place. The CRC does not cover them, so it stays valid.
  * @param stamp `baseOffset` 0 to 2^53-1, `leaderEpoch` -1 to 2^31-1.
  */
-export function stampBatch(
+export function writeBaseOffsetAndEpoch(
   bytes: Uint8Array,
   position: number,
   stamp: { readonly baseOffset: Offset; readonly leaderEpoch: LeaderEpoch },
@@ -224,7 +224,7 @@ export function stampBatch(
 }
 
 /** The caller must recompute the CRC. */
-export function writeProducer(
+export function writeProducerFields(
   bytes: Uint8Array,
   position: number,
   producer: Pick<BatchFields, 'producerId' | 'producerEpoch' | 'baseSequence'>,
@@ -258,14 +258,14 @@ export function writeMaxTimestamp(bytes: Uint8Array, position: number, maxTimest
   writeInt64(bytes, position + MAX_TIMESTAMP_POSITION, maxTimestampMs)
 }
 
-export function writeFields(bytes: Uint8Array, position: number, fields: BatchFields): void {
-  stampBatch(bytes, position, fields)
+export function writeHeaderFields(bytes: Uint8Array, position: number, fields: BatchFields): void {
+  writeBaseOffsetAndEpoch(bytes, position, fields)
   bytes[position + MAGIC_POSITION] = MAGIC
   writeAttributes(bytes, position, fields.attributes)
   writeInt32(bytes, position + LAST_OFFSET_DELTA_POSITION, fields.lastOffsetDelta)
   writeInt64(bytes, position + BASE_TIMESTAMP_POSITION, fields.baseTimestampMs)
   writeInt64(bytes, position + MAX_TIMESTAMP_POSITION, fields.maxTimestampMs)
-  writeProducer(bytes, position, fields)
+  writeProducerFields(bytes, position, fields)
   writeInt32(bytes, position + RECORDS_COUNT_POSITION, fields.recordsCount)
 }
 

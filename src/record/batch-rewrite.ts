@@ -11,7 +11,7 @@ import {
   writeAttributes,
   writeBatchSize,
   writeCrc,
-  writeProducer,
+  writeProducerFields,
 } from './batch-format.ts'
 
 export function recordBytes(batch: Uint8Array): Uint8Array {
@@ -41,7 +41,7 @@ export function withProducer(
 ): Uint8Array {
   // Not slice(): Buffer's slice returns a view, not a copy.
   const copy = new Uint8Array(batch)
-  writeProducer(copy, 0, options)
+  writeProducerFields(copy, 0, options)
   return withCrc(copy, options.cpu)
 }
 

@@ -7,9 +7,9 @@ import {
   producerIdOf,
 } from './batch-format.ts'
 
-export type ProducerStamp = Pick<BatchFields, 'producerId' | 'producerEpoch' | 'baseSequence'>
+export type ProducerHeaderFields = Pick<BatchFields, 'producerId' | 'producerEpoch' | 'baseSequence'>
 
-export interface BatchSequence extends ProducerStamp {
+export interface BatchSequence extends ProducerHeaderFields {
   /** The number of records that the producer sent in the batch. Compaction does not change it. */
   readonly count: number
 }

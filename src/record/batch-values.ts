@@ -12,14 +12,14 @@ import { validateBatch } from './batch-validation.ts'
 /** The size of a batch, unless a single value is larger. */
 const PACKED_BATCH_BYTES = 256 * 1024
 
-interface PackOptions {
+interface PackValuesOptions {
   readonly cpu: Cpu
   readonly leaderEpoch: LeaderEpoch
   readonly timestampMs: number
 }
 
 /** Yields batches from offset 0 on, with one keyless record per value. Each value must be smaller than 8 MiB. */
-export function* packValues(values: Iterable<Uint8Array>, options: PackOptions): Generator<Uint8Array> {
+export function* packValues(values: Iterable<Uint8Array>, options: PackValuesOptions): Generator<Uint8Array> {
   const { cpu, leaderEpoch, timestampMs } = options
   const newBuilder = (): BatchBuilder =>
     new BatchBuilder({

@@ -14,15 +14,15 @@ import {
   recordsCountOf,
   writeBatchSize,
   writeCrc,
-  writeFields,
+  writeHeaderFields,
 } from './batch-format.ts'
-import type { ProducerStamp } from './batch-sequence.ts'
+import type { ProducerHeaderFields } from './batch-sequence.ts'
 
 /** The last offset delta is an int32, and so are the offsets in a segment index. */
 export const EMPTY_BATCH_OFFSETS_MAX = 2 ** 31 - 1
 
 /** A range of offsets within one leader epoch; `nextOffset` is exclusive. */
-export interface EmptyRange {
+export interface EmptyBatchOffsetRange {
   readonly baseOffset: Offset
   readonly nextOffset: Offset
   readonly leaderEpoch: LeaderEpoch
@@ -30,9 +30,9 @@ export interface EmptyRange {
 
 /** Builds a batch that covers these offsets with no records. Its timestamps are -1. */
 export function emptyBatch(
-  { baseOffset, nextOffset, leaderEpoch }: EmptyRange,
+  { baseOffset, nextOffset, leaderEpoch }: EmptyBatchOffsetRange,
   cpu: Cpu,
-  producer: ProducerStamp | null = null,
+  producer: ProducerHeaderFields | null = null,
 ): Uint8Array {
   const offsets = nextOffset - baseOffset
   assert(
@@ -40,7 +40,7 @@ export function emptyBatch(
     `an empty batch has 1 to ${EMPTY_BATCH_OFFSETS_MAX} offsets, not ${offsets}`,
   )
   const batch = new Uint8Array(HEADER_BYTES)
-  writeFields(batch, 0, {
+  writeHeaderFields(batch, 0, {
     baseOffset,
     leaderEpoch,
     attributes: 0,
@@ -78,7 +78,7 @@ export function clipEmptyBatch(
  * be an empty one that starts before that offset; it is then clipped.
  * @param bytes whole validated batches.
  */
-export function alignToOffset(bytes: Uint8Array, offset: Offset, cpu: Cpu): readonly Uint8Array[] {
+export function clipLeadingEmptyBatch(bytes: Uint8Array, offset: Offset, cpu: Cpu): readonly Uint8Array[] {
   if (bytes.length < HEADER_BYTES || !isEmptyBatch(bytes, 0)) return [bytes]
   if (baseOffsetOf(bytes, 0) >= offset || nextOffsetOf(bytes, 0) <= offset) return [bytes]
   const sizeBytes = batchSizeOf(bytes, 0)

@@ -15,12 +15,12 @@ import {
   maxTimestampOf,
   recordsCountOf,
 } from './batch-format.ts'
-import { NO_SHORT_VARINT, peekVarint, readVarint, readVarlong, type VarintCursor } from './varint.ts'
+import { PEEK_VARINT_FAILED, peekVarint, readVarint, readVarlong, type VarintCursor } from './varint.ts'
 
 /** One byte each for length, attributes, timestamp delta, offset delta, null key, null value and header count. */
 const RECORD_MIN_BYTES = 7
 
-type ViewClass = new (buffer: ArrayBufferLike, byteOffset: number, length: number) => Uint8Array
+type ByteViewConstructor = new (buffer: ArrayBufferLike, byteOffset: number, length: number) => Uint8Array
 
 const NO_HEADERS: readonly RecordHeader[] = Object.freeze([])
 
@@ -55,7 +55,7 @@ export class RecordCursor {
   readonly #appendTimeMs: number
   readonly #varintCursor: VarintCursor
   /** The constructor for views of `bytes`, so that views of a Buffer are Buffers. */
-  readonly #View: ViewClass
+  readonly #ByteViewConstructor: ByteViewConstructor
   readonly #buffer: ArrayBufferLike
   readonly #byteOffset: number
 
@@ -79,7 +79,7 @@ export class RecordCursor {
     this.bytes = compression === 'none' ? batch : decompressed!
     this.#varintCursor = { position: compression === 'none' ? HEADER_BYTES : 0, value: 0 }
     this.#end = this.bytes.length
-    this.#View = Reflect.get(this.bytes.constructor, Symbol.species) as ViewClass
+    this.#ByteViewConstructor = Reflect.get(this.bytes.constructor, Symbol.species) as ByteViewConstructor
     this.#buffer = this.bytes.buffer
     this.#byteOffset = this.bytes.byteOffset
     this.recordsCount = recordsCountOf(batch, 0)
@@ -114,15 +114,15 @@ export class RecordCursor {
       return false
     }
     this.#recordIndex = index
-    if (!this.#readFast(index)) this.#readSlow(index)
+    if (!this.#tryReadRecordFastPath(index)) this.#readRecordSlowPath(index)
     return true
   }
 
   /**
-   * The fast path, three times as fast as `#readSlow`: a valid record with short varints and no offset gap.
+   * The fast path, three times as fast as `#readRecordSlowPath`: a valid record with short varints and no offset gap.
    * @returns false, with the cursor unchanged, for any other record.
    */
-  #readFast(index: number): boolean {
+  #tryReadRecordFastPath(index: number): boolean {
     const bytes = this.bytes
     const start = this.#varintCursor.position
     // Positions only grow, so one comparison with the end of the record bounds all fields.
@@ -140,7 +140,7 @@ export class RecordCursor {
     const valuePosition = position + (value & 3)
     position = valuePosition + Math.max(0, value >> 2)
     if (position >= end || end > this.#end || key >> 2 < -1 || value >> 2 < -1) return false
-    if (time === NO_SHORT_VARINT || delta >> 2 !== index || index <= this.#offsetDelta) return false
+    if (time === PEEK_VARINT_FAILED || delta >> 2 !== index || index <= this.#offsetDelta) return false
     const timestampMs = this.#appendTimeMs >= 0 ? this.#appendTimeMs : this.#baseTimestampMs + (time >> 2)
     if (!(timestampMs >= 0 && timestampMs <= Number.MAX_SAFE_INTEGER)) return false
     this.recordPosition = start
@@ -162,7 +162,7 @@ export class RecordCursor {
     return true
   }
 
-  #readSlow(index: number): void {
+  #readRecordSlowPath(index: number): void {
     const read = this.#varintCursor
     this.recordPosition = read.position
     const bodyBytes = this.#readVarint(this.#end, 'length')
@@ -211,7 +211,7 @@ export class RecordCursor {
 
   /** Like `bytes.subarray`, but without looking up the constructor, buffer and offset each time. */
   #view(position: number, length: number): Uint8Array {
-    return new this.#View(this.#buffer, this.#byteOffset + position, length)
+    return new this.#ByteViewConstructor(this.#buffer, this.#byteOffset + position, length)
   }
 
   headers(cpu: Cpu): readonly RecordHeader[] {

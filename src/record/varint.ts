@@ -81,11 +81,11 @@ function writeWideVarlong(target: Uint8Array, start: number, value: number): num
 }
 
 /** Returned by `peekVarint` if there is no short varint. It decodes as 0 bytes and a value below any valid length or delta. */
-export const NO_SHORT_VARINT = -(2 ** 30)
+export const PEEK_VARINT_FAILED = -(2 ** 30)
 
 /**
  * Reads a varint of one or two bytes without a cursor.
- * @returns `value << 2 | bytes`; NO_SHORT_VARINT if the varint is longer, or cut off by the end of `bytes`.
+ * @returns `value << 2 | bytes`; PEEK_VARINT_FAILED if the varint is longer, or cut off by the end of `bytes`.
  */
 export function peekVarint(bytes: Uint8Array, position: number): number {
   // An out-of-bounds read yields undefined, for which both comparisons below are false.
@@ -93,7 +93,7 @@ export function peekVarint(bytes: Uint8Array, position: number): number {
   const sign = -(first & 1)
   if (first < 0x80) return (((first >> 1) ^ sign) << 2) | 1
   const second = bytes[position + 1]!
-  return second < 0x80 ? (((((first & 0x7f) >> 1) | (second << 6)) ^ sign) << 2) | 2 : NO_SHORT_VARINT
+  return second < 0x80 ? (((((first & 0x7f) >> 1) | (second << 6)) ^ sign) << 2) | 2 : PEEK_VARINT_FAILED
 }
 
 /**

@@ -1,6 +1,6 @@
 // Validates a fetch before the log is read: the leader epoch must be current, and the fetcher's log must match ours up to the
 // fetch offset (REP-07, REP-14).
-import type { EpochView } from '../log/epoch-history.ts'
+import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
 import type { LeaderEpoch, Offset } from '../model/ids.ts'
 
 export type LeaderEpochError = 'FENCED_LEADER_EPOCH' | 'UNKNOWN_LEADER_EPOCH'
@@ -8,7 +8,7 @@ export type LeaderEpochError = 'FENCED_LEADER_EPOCH' | 'UNKNOWN_LEADER_EPOCH'
 export interface LogBounds {
   readonly logStartOffset: Offset
   readonly logEndOffset: Offset
-  readonly epochs: EpochView
+  readonly epochs: ReadonlyEpochHistory
 }
 
 export interface FetchPosition {

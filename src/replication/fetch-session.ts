@@ -19,7 +19,7 @@ export interface SessionPartition<S> {
   readonly isActive: boolean
 }
 
-interface Entry<S> extends SessionPartition<S> {
+interface SessionPartitionEntry<S> extends SessionPartition<S> {
   request: S
   hasResponse: boolean
   lastSent: SentOffsets | null
@@ -29,10 +29,10 @@ interface Entry<S> extends SessionPartition<S> {
 
 export class FetchSession<S> {
   readonly #partitionsMax: number
-  readonly #partitions = new Map<PartitionKey, Entry<S>>()
+  readonly #partitions = new Map<PartitionKey, SessionPartitionEntry<S>>()
   /** Partitions that may have something to send, oldest first. */
-  readonly #dirty = new Set<Entry<S>>()
-  readonly #changedSinceRequest = new Set<Entry<S>>()
+  readonly #dirtyPartitions = new Set<SessionPartitionEntry<S>>()
+  readonly #changedSinceRequest = new Set<SessionPartitionEntry<S>>()
   #nextEpoch = 0
 
   constructor(options: { readonly partitionsMax: number }) {
@@ -71,17 +71,25 @@ export class FetchSession<S> {
    */
   upsert(key: PartitionKey, update: { readonly request: S; readonly source: unknown }): SessionPartition<S> {
     const before = this.#partitions.get(key)
-    const entry: Entry<S> = before ?? { key, ...update, hasResponse: false, lastSent: null, isActive: true }
+    const entry: SessionPartitionEntry<S> = before ?? {
+      key,
+      ...update,
+      hasResponse: false,
+      lastSent: null,
+      isActive: true,
+    }
     if (before === undefined) {
       this.#partitions.set(key, entry)
       assert(this.#partitions.size <= this.#partitionsMax, 'a fetch session must keep to its limit')
     } else {
       if (before.source !== update.source) before.lastSent = null
-      Object.assign(before, update, { hasResponse: false, isActive: true } satisfies Partial<Entry<S>>)
-      this.#dirty.delete(before)
+      Object.assign(before, update, { hasResponse: false, isActive: true } satisfies Partial<
+        SessionPartitionEntry<S>
+      >)
+      this.#dirtyPartitions.delete(before)
       this.#changedSinceRequest.delete(before)
     }
-    this.#dirty.add(entry)
+    this.#dirtyPartitions.add(entry)
     return entry
   }
 
@@ -90,7 +98,7 @@ export class FetchSession<S> {
     const entry = this.#partitions.get(key)
     if (entry === undefined) return null
     this.#partitions.delete(key)
-    this.#dirty.delete(entry)
+    this.#dirtyPartitions.delete(entry)
     this.#changedSinceRequest.delete(entry)
     entry.isActive = false
     return entry
@@ -100,7 +108,7 @@ export class FetchSession<S> {
   markDirty(key: PartitionKey): void {
     const entry = this.#partitions.get(key)
     if (entry?.isActive !== true) return
-    this.#dirty.add(entry)
+    this.#dirtyPartitions.add(entry)
     this.#changedSinceRequest.add(entry)
   }
 
@@ -113,23 +121,23 @@ export class FetchSession<S> {
 
   /** Dequeues the dirty partitions in order. Use `requeue` to put one back. */
   *takeDirty(): Generator<SessionPartition<S>> {
-    for (const entry of this.#dirty) {
-      this.#dirty.delete(entry)
+    for (const entry of this.#dirtyPartitions) {
+      this.#dirtyPartitions.delete(entry)
       if (entry.isActive) yield entry
     }
   }
 
   requeue(keys: Iterable<PartitionKey>): void {
-    const requeued: Entry<S>[] = []
+    const requeued: SessionPartitionEntry<S>[] = []
     for (const key of keys) {
       const entry = this.#partitions.get(key)
       if (entry?.isActive === true) requeued.push(entry)
     }
     // Requeued partitions go first, since they have waited longer.
-    const newer = [...this.#dirty]
-    this.#dirty.clear()
-    for (const entry of requeued) this.#dirty.add(entry)
-    for (const entry of newer) this.#dirty.add(entry)
+    const newer = [...this.#dirtyPartitions]
+    this.#dirtyPartitions.clear()
+    for (const entry of requeued) this.#dirtyPartitions.add(entry)
+    for (const entry of newer) this.#dirtyPartitions.add(entry)
   }
 
   /** Records a high watermark that was sent in a notification rather than in a fetch response. */
@@ -150,7 +158,7 @@ export class FetchSession<S> {
     entry.lastSent = sent.lastSent
     if (!sent.ends) return
     entry.isActive = false
-    this.#dirty.delete(entry)
+    this.#dirtyPartitions.delete(entry)
     this.#changedSinceRequest.delete(entry)
   }
 }

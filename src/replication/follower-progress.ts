@@ -19,14 +19,14 @@ export class FollowerProgress {
   #flushedOffset: Offset = UNKNOWN
   #logStartOffset: Offset = UNKNOWN
   #caughtUpAtMs: number
-  #countsWritten = false
+  #acksBeforeFsync = false
   /**
    * An earlier log end offset of the leader, with its time. When the follower reaches it, the follower was caught up as of that
    * time, and the target moves to the current log end. It must not move on every fetch: a healthy follower whose fsync takes
    * longer than its next fetch would never reach it and would drop out of the ISR.
    */
-  #targetOffset: Offset = UNKNOWN
-  #targetAtMs = 0
+  #catchUpTargetOffset: Offset = UNKNOWN
+  #catchUpTargetSetAtMs = 0
   #mustFetchToRejoin = false
   /** An observer replicates like a follower, but never joins the ISR or delays a commit. */
   isObserver = false
@@ -58,7 +58,7 @@ export class FollowerProgress {
     return this.#logStartOffset
   }
 
-  /** When `countedOffset` last reached the leader's log end offset (Kafka's lastCaughtUpTimeMs). */
+  /** When `replicatedOffset` last reached the leader's log end offset (Kafka's lastCaughtUpTimeMs). */
   get caughtUpAtMs(): number {
     return this.#caughtUpAtMs
   }
@@ -67,8 +67,8 @@ export class FollowerProgress {
    * The offset up to which this follower counts toward the high watermark: its fsynced offset, or its log end offset if
    * flush.messages > 1. UNKNOWN until the first non-diverging fetch.
    */
-  get countedOffset(): Offset {
-    return this.#countsWritten ? this.#fetchOffset : Math.min(this.#fetchOffset, this.#flushedOffset)
+  get replicatedOffset(): Offset {
+    return this.#acksBeforeFsync ? this.#fetchOffset : Math.min(this.#fetchOffset, this.#flushedOffset)
   }
 
   /**
@@ -80,8 +80,8 @@ export class FollowerProgress {
   }
 
   /** @param countsWritten true if flush.messages > 1, where records count toward the high watermark before their fsync. */
-  setCountsWritten(countsWritten: boolean): void {
-    this.#countsWritten = countsWritten
+  setAcksBeforeFsync(countsWritten: boolean): void {
+    this.#acksBeforeFsync = countsWritten
   }
 
   /** A newer broker epoch means that the follower restarted and may have lost data, so its offsets are reset. */
@@ -91,7 +91,7 @@ export class FollowerProgress {
     this.#fetchOffset = UNKNOWN
     this.#flushedOffset = UNKNOWN
     this.#logStartOffset = UNKNOWN
-    this.#targetOffset = UNKNOWN
+    this.#catchUpTargetOffset = UNKNOWN
   }
 
   /** A follower that joins the ISR gets the full replica.lag.time.max.ms to reach the log end. */
@@ -130,37 +130,37 @@ export class FollowerProgress {
 
   /** Call before the log end advances: a caught-up follower starts lagging only now, however long the log was idle. */
   beforeLeaderAppend(leader: LeaderLogEnd): void {
-    if (this.countedOffset >= leader.logEndOffset) this.#caughtUpAtMs = leader.nowMs
+    if (this.replicatedOffset >= leader.logEndOffset) this.#caughtUpAtMs = leader.nowMs
   }
 
   /** Whether the follower is caught up, or was within the last `windowMs`. */
   hasBeenCaughtUp(leader: LeaderLogEnd, windowMs: number): boolean {
-    return this.countedOffset >= leader.logEndOffset || leader.nowMs - this.#caughtUpAtMs <= windowMs
+    return this.replicatedOffset >= leader.logEndOffset || leader.nowMs - this.#caughtUpAtMs <= windowMs
   }
 
   #updateCaughtUp(leader: LeaderLogEnd): void {
-    const counted = this.countedOffset
+    const counted = this.replicatedOffset
     if (counted >= leader.logEndOffset) this.#caughtUpAtMs = leader.nowMs
-    else if (this.#targetOffset !== UNKNOWN) {
-      if (counted < this.#targetOffset) return
-      this.#caughtUpAtMs = Math.max(this.#caughtUpAtMs, this.#targetAtMs)
+    else if (this.#catchUpTargetOffset !== UNKNOWN) {
+      if (counted < this.#catchUpTargetOffset) return
+      this.#caughtUpAtMs = Math.max(this.#caughtUpAtMs, this.#catchUpTargetSetAtMs)
     }
-    this.#targetOffset = leader.logEndOffset
-    this.#targetAtMs = leader.nowMs
+    this.#catchUpTargetOffset = leader.logEndOffset
+    this.#catchUpTargetSetAtMs = leader.nowMs
   }
 }
 
 /** Per-broker health of followers, derived from their fetches and notifications across all partitions. */
 export interface FollowerHealth {
   /** A lagging broker that is silent for this long is considered down rather than slow. */
-  readonly goneAfterMs: number
+  readonly silenceUntilDownMs: number
   /** Time since the broker's last fetch or notification; Infinity before the first. */
   silentMs(replicaId: NodeId): number
-  isFull(replicaId: NodeId): boolean
+  isDiskFull(replicaId: NodeId): boolean
 }
 
 export const ALL_HEALTHY: FollowerHealth = {
-  goneAfterMs: Number.POSITIVE_INFINITY,
+  silenceUntilDownMs: Number.POSITIVE_INFINITY,
   silentMs: () => 0,
-  isFull: () => false,
+  isDiskFull: () => false,
 }

@@ -21,7 +21,7 @@ import { type BrokerStates, ISR_BACKOFF_MS, JoinEligibility } from './join-eligi
  * shouldWaitForReplicaToJoinIsr). Otherwise a follower under constant load would stay one fsync behind and never join. Kafka
  * waits up to replica.lag.time.max.ms; one second is enough, and limits the delay caused by a stopped follower.
  */
-export const JOIN_WAIT_MAX_MS = 1_000
+export const ISR_JOIN_WAIT_MAX_MS = 1_000
 
 /** The limit of the reason field in the metadata log. */
 const REASON_CHARACTERS_MAX = 300
@@ -57,10 +57,10 @@ export class IsrManager {
   readonly #health: FollowerHealth
   #state: IsrState
   /** Whether all committed records are known to be fsynced on the ISR. */
-  #isSynced: boolean
+  #areCommittedRecordsFsynced: boolean
   #lagTimeMaxMs: number
   #shrinkBackoffUntilMs = Number.NEGATIVE_INFINITY
-  #syncBackoffUntilMs = Number.NEGATIVE_INFINITY
+  #fsyncProposalBackoffUntilMs = Number.NEGATIVE_INFINITY
 
   /** @param followers all replicas except the leader. This object updates their broker epochs and ISR membership. */
   constructor(options: IsrManagerOptions, followers: readonly FollowerProgress[]) {
@@ -69,7 +69,7 @@ export class IsrManager {
     this.#eligibility = new JoinEligibility(options.brokers)
     this.#health = options.health ?? ALL_HEALTHY
     this.#state = committedIsr(options.partitionEpoch, options.isr)
-    this.#isSynced = options.synced ?? true
+    this.#areCommittedRecordsFsynced = options.synced ?? true
     this.#lagTimeMaxMs = options.lagTimeMaxMs
     this.#checkMembers()
     this.#updateBrokerEpochs()
@@ -92,7 +92,7 @@ export class IsrManager {
   onCommitted(commit: IsrCommit, nowMs: number): void {
     if (commit.leaderEpoch !== this.#options.leaderEpoch) return
     const state = applyCommitted(this.#state, commit)
-    if (state !== this.#state) this.#isSynced = commit.synced ?? true
+    if (state !== this.#state) this.#areCommittedRecordsFsynced = commit.synced ?? true
     this.#setState(state, nowMs)
   }
 
@@ -103,7 +103,7 @@ export class IsrManager {
     const { state, outcome } = applyResponse(this.#state, response)
     if (outcome === 'rolled-back') this.#backOff(response.proposal, nowMs)
     if (response.result.kind === 'committed' && outcome === 'committed')
-      this.#isSynced = response.result.synced ?? true
+      this.#areCommittedRecordsFsynced = response.result.synced ?? true
     this.#setState(state, nowMs)
     return outcome
   }
@@ -112,19 +112,19 @@ export class IsrManager {
   isRequiredForCommit(follower: FollowerProgress, leader: LeaderPosition): boolean {
     if (this.#state.maximalIsr.includes(follower.replicaId)) return true
     return (
-      follower.countedOffset !== UNKNOWN &&
+      follower.replicatedOffset !== UNKNOWN &&
       !follower.mustFetchToRejoin &&
       this.#mayJoin(follower, leader) &&
-      follower.hasBeenCaughtUp(leader, Math.min(JOIN_WAIT_MAX_MS, this.#lagTimeMaxMs))
+      follower.hasBeenCaughtUp(leader, Math.min(ISR_JOIN_WAIT_MAX_MS, this.#lagTimeMaxMs))
     )
   }
 
   /** Whether periodic checks can pause: no follower can start lagging or join the ISR, and no proposal is due or in flight. */
   isIdle({ logEndOffset }: LeaderPosition, { mayBeUnsynced }: { readonly mayBeUnsynced: boolean }): boolean {
-    if (this.#state.kind !== 'committed' || !(this.#isSynced || mayBeUnsynced)) return false
+    if (this.#state.kind !== 'committed' || !(this.#areCommittedRecordsFsynced || mayBeUnsynced)) return false
     const { isr } = this.#state
     return this.#followers.every(
-      ({ replicaId, isObserver, countedOffset }) =>
+      ({ replicaId, isObserver, replicatedOffset: countedOffset }) =>
         isObserver || (isr.includes(replicaId) && countedOffset >= logEndOffset),
     )
   }
@@ -145,12 +145,12 @@ export class IsrManager {
   proposeExpand(follower: FollowerProgress, leader: LeaderPosition): IsrProposal | null {
     if (this.#state.kind !== 'committed' || this.#state.isr.includes(follower.replicaId)) return null
     if (follower.mustFetchToRejoin) return null
-    if (follower.countedOffset < Math.max(leader.highWatermark, leader.leaderEpochStartOffset)) return null
+    if (follower.replicatedOffset < Math.max(leader.highWatermark, leader.leaderEpochStartOffset)) return null
     if (!this.#mayJoin(follower, leader)) return null
     return this.#propose('expand', {
       isr: [...this.#state.isr, follower.replicaId],
       reason:
-        `replica ${follower.replicaId} holds all below ${follower.countedOffset}; ` +
+        `replica ${follower.replicaId} holds all below ${follower.replicatedOffset}; ` +
         `high watermark ${leader.highWatermark}, leader epoch began at ${leader.leaderEpochStartOffset}`,
     })
   }
@@ -159,7 +159,8 @@ export class IsrManager {
   membersBehind({ logEndOffset }: Pick<LeaderPosition, 'logEndOffset'>): readonly FollowerProgress[] {
     const { isr } = this.#state
     return this.#followers.filter(
-      ({ replicaId, countedOffset }) => countedOffset < logEndOffset && isr.includes(replicaId),
+      ({ replicaId, replicatedOffset: countedOffset }) =>
+        countedOffset < logEndOffset && isr.includes(replicaId),
     )
   }
 
@@ -192,7 +193,7 @@ export class IsrManager {
       const lagMs = leader.nowMs - follower.caughtUpAtMs
       const outage = this.#outageReason(follower, leader)
       const since = `for ${lagMs} ms${outage === null ? '' : `, ${outage}`}`
-      return `replica ${follower.replicaId} (holds all below ${follower.countedOffset}) ${since}`
+      return `replica ${follower.replicaId} (holds all below ${follower.replicatedOffset}) ${since}`
     })
     return this.#propose('shrink', {
       isr: isr.filter((id) => !leaving.some((follower) => follower.replicaId === id)),
@@ -205,14 +206,15 @@ export class IsrManager {
    * records. Call only while flush.messages is 1, so that this remains true.
    * @param flushedOffset the leader's own fsynced offset.
    */
-  proposeSynced(leader: LeaderPosition, flushedOffset: Offset): IsrProposal | null {
-    if (this.#isSynced || this.#state.kind !== 'committed') return null
-    if (leader.nowMs < this.#syncBackoffUntilMs) return null
+  proposeMarkIsrFsynced(leader: LeaderPosition, flushedOffset: Offset): IsrProposal | null {
+    if (this.#areCommittedRecordsFsynced || this.#state.kind !== 'committed') return null
+    if (leader.nowMs < this.#fsyncProposalBackoffUntilMs) return null
     const { isr } = this.#state
     // Previous leaders may have committed records up to the leader epoch start offset.
     const committedBelow = Math.max(leader.leaderEpochStartOffset, leader.highWatermark)
     const hasAll = this.#followers.every(
-      ({ replicaId, countedOffset }) => !isr.includes(replicaId) || countedOffset >= committedBelow,
+      ({ replicaId, replicatedOffset: countedOffset }) =>
+        !isr.includes(replicaId) || countedOffset >= committedBelow,
     )
     if (!hasAll || flushedOffset < committedBelow) return null
     return this.#propose('sync', {
@@ -227,15 +229,15 @@ export class IsrManager {
 
   /** Describes why the follower cannot replicate at all (full disk or down); null if it is merely slow. */
   #outageReason({ replicaId }: FollowerProgress, { nowMs }: LeaderPosition): string | null {
-    if (this.#health.isFull(replicaId)) return 'and its disk takes no records'
+    if (this.#health.isDiskFull(replicaId)) return 'and its disk takes no records'
     // Count silence only since this leadership began: before that, the follower had no reason to fetch from this broker.
     const silentMs = Math.min(this.#health.silentMs(replicaId), nowMs - this.#options.nowMs)
-    return silentMs > this.#health.goneAfterMs ? `and silent for ${Math.round(silentMs)} ms` : null
+    return silentMs > this.#health.silenceUntilDownMs ? `and silent for ${Math.round(silentMs)} ms` : null
   }
 
   /** Whether the follower may join the ISR. Not with a full disk: it would be removed again immediately. */
   #mayJoin(follower: FollowerProgress, leader: LeaderPosition): boolean {
-    return this.#eligibility.mayJoin(follower, leader) && !this.#health.isFull(follower.replicaId)
+    return this.#eligibility.mayJoin(follower, leader) && !this.#health.isDiskFull(follower.replicaId)
   }
 
   /** @returns null while the metadata has not yet delivered the broker epoch of every member. */
@@ -276,7 +278,7 @@ export class IsrManager {
       return
     }
     if (proposal.change === 'sync') {
-      this.#syncBackoffUntilMs = nowMs + ISR_BACKOFF_MS
+      this.#fsyncProposalBackoffUntilMs = nowMs + ISR_BACKOFF_MS
       return
     }
     for (const { replicaId } of proposal.isr) {

@@ -1,4 +1,4 @@
-import type { EpochView } from '../log/epoch-history.ts'
+import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
 import type { ErrorName } from '../model/error-codes.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch } from '../model/ids.ts'
 import type { DivergingEpoch } from './fetch-check.ts'
@@ -32,7 +32,7 @@ export interface PartitionLeaderOptions {
   /** The last known high watermark; clamped to the log's range. */
   readonly highWatermark: Offset
   /** A live view of the leader epoch cache, which must already contain this epoch (REP-08). */
-  readonly epochs: EpochView
+  readonly epochs: ReadonlyEpochHistory
   /** replica.lag.time.max.ms: how long an ISR member may lag before the leader proposes its removal. */
   readonly lagTimeMaxMs: number
   /** A live view of which followers are down or have a full disk. By default none. */
@@ -90,7 +90,7 @@ export interface ReplicaDescription {
   readonly logEndOffset: Offset
   readonly flushedOffset: Offset
   /** The offset that counts toward the high watermark: the flushed offset, or the log end offset if flush.messages > 1. */
-  readonly countedOffset: Offset
+  readonly replicatedOffset: Offset
   /** When the replica was last caught up with the leader; null if never in this leader epoch. */
   readonly caughtUpAtMs: number | null
   readonly isObserver: boolean

@@ -4,7 +4,7 @@
 // A follower truncates only at the divergence point found through leader epochs, never to its high watermark. The high watermark
 // lags the records, so a restarted follower would drop committed ones (REP-01).
 import { assert, unreachable } from '../base/assert.ts'
-import type { EpochView } from '../log/epoch-history.ts'
+import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
 import type { ErrorName } from '../model/error-codes.ts'
 import type { LeaderEpoch, NodeId, Offset } from '../model/ids.ts'
 import { HighWatermark } from './high-watermark.ts'
@@ -19,7 +19,7 @@ export interface PartitionFollowerOptions {
   /** The last known high watermark; clamped to the log's range. */
   readonly highWatermark: Offset
   /** A live view of the leader epoch cache. */
-  readonly epochs: EpochView
+  readonly epochs: ReadonlyEpochHistory
 }
 
 /** A fetch for one partition, which also reports the follower's progress to the leader. */
@@ -53,7 +53,7 @@ export type FetchResponse<B> =
       readonly logStartOffset: Offset | null
     }
 
-export type FollowerStep<B> =
+export type FollowerAction<B> =
   /** Append the batches at the log end, then call `appended`. */
   | { readonly kind: 'append'; readonly batches: readonly B[] }
   /** Nothing to append; the high watermark may have moved. */
@@ -81,17 +81,17 @@ export interface FollowerUpdate {
 }
 
 /** The log operation in progress; `ready` if there is none and the follower may fetch. */
-type StepState = 'ready' | 'appending' | 'truncating' | 'restarting'
+type LogOperationState = 'ready' | 'appending' | 'truncating' | 'restarting'
 
 export class PartitionFollower {
   readonly leaderId: NodeId
   readonly leaderEpoch: LeaderEpoch
-  readonly #epochs: EpochView
+  readonly #epochs: ReadonlyEpochHistory
   #highWatermark: HighWatermark
   #logStartOffset: Offset
   #logEndOffset: Offset
   #flushedOffset: Offset
-  #stepState: StepState = 'ready'
+  #logOperationState: LogOperationState = 'ready'
   /** The target offset of the truncation or restart in progress. */
   #targetOffset: Offset = 0
   /** The highest high watermark received from the leader. It may exceed the local log end offset. */
@@ -129,12 +129,12 @@ export class PartitionFollower {
   }
 
   get isTruncating(): boolean {
-    return this.#stepState === 'truncating' || this.#stepState === 'restarting'
+    return this.#logOperationState === 'truncating' || this.#logOperationState === 'restarting'
   }
 
   /** Null while an append, truncation or log reset is in progress. */
   nextFetch(): FetchRequest | null {
-    if (this.#stepState !== 'ready') return null
+    if (this.#logOperationState !== 'ready') return null
     return {
       fetchOffset: this.#logEndOffset,
       flushedOffset: this.#flushedOffset,
@@ -147,9 +147,9 @@ export class PartitionFollower {
    * Decides how to handle a fetch response. A response is ignored if the log changed since the request: its records would leave a
    * gap or overlap, and its divergence point would truncate records fetched since (REP-41).
    */
-  onFetchResponse<B>(request: FetchRequest, response: FetchResponse<B>): FollowerStep<B> {
+  onFetchResponse<B>(request: FetchRequest, response: FetchResponse<B>): FollowerAction<B> {
     const isCurrent =
-      this.#stepState === 'ready' &&
+      this.#logOperationState === 'ready' &&
       request.currentLeaderEpoch === this.leaderEpoch &&
       request.fetchOffset === this.#logEndOffset &&
       request.lastFetchedEpoch === this.#epochs.latestEpoch
@@ -168,7 +168,7 @@ export class PartitionFollower {
 
   /** Completes an `append` step. The log may have accepted only a prefix of the batches. */
   appended(logEndOffset: Offset): FollowerUpdate {
-    this.#endStep('appending')
+    this.#endLogOperation('appending')
     assert(logEndOffset > this.#logEndOffset, 'an append must move the log end')
     this.#logEndOffset = logEndOffset
     return this.#raiseHighWatermark()
@@ -176,7 +176,7 @@ export class PartitionFollower {
 
   /** Completes an `append` step whose first batch was rejected (bad checksum or offset gap). All batches are refetched. */
   appendRejected(): void {
-    this.#endStep('appending')
+    this.#endLogOperation('appending')
   }
 
   /**
@@ -184,7 +184,7 @@ export class PartitionFollower {
    * @param logEndOffset lower than the requested offset if that was inside a batch (REP-03).
    */
   truncated(logEndOffset: Offset): void {
-    this.#endStep('truncating')
+    this.#endLogOperation('truncating')
     assert(logEndOffset <= this.#targetOffset, 'a truncation must reach its offset')
     this.#logStartOffset = Math.min(this.#logStartOffset, logEndOffset)
     this.#logEndOffset = logEndOffset
@@ -194,7 +194,7 @@ export class PartitionFollower {
   }
 
   restarted(): void {
-    this.#endStep('restarting')
+    this.#endLogOperation('restarting')
     this.#logStartOffset = this.#targetOffset
     this.#logEndOffset = this.#targetOffset
     this.#flushedOffset = this.#targetOffset
@@ -232,17 +232,17 @@ export class PartitionFollower {
     return this.#raiseHighWatermark()
   }
 
-  #onRecords<B>(response: Extract<FetchResponse<B>, { kind: 'records' }>): FollowerStep<B> {
+  #onRecords<B>(response: Extract<FetchResponse<B>, { kind: 'records' }>): FollowerAction<B> {
     this.#matchesLeader = true
     this.#leaderHighWatermark = Math.max(this.#leaderHighWatermark, response.highWatermark)
     this.#logStartOffset = Math.max(this.#logStartOffset, response.logStartOffset)
     if (response.batches.length === 0) return { kind: 'idle', ...this.#raiseHighWatermark() }
-    this.#beginStep('appending', this.#logEndOffset)
+    this.#beginLogOperation('appending', this.#logEndOffset)
     return { kind: 'append', batches: response.batches }
   }
 
   /** Truncates to the lower of the leader's and the local end offset of the diverging epoch (REP-05). */
-  #onDiverging<B>(response: Extract<FetchResponse<B>, { kind: 'diverging' }>): FollowerStep<B> {
+  #onDiverging<B>(response: Extract<FetchResponse<B>, { kind: 'diverging' }>): FollowerAction<B> {
     const ownEnd = this.#epochs.endOffsetFor(response.epoch, this.#logEndOffset)
     const offset = Math.min(response.endOffset, ownEnd?.endOffset ?? this.#logEndOffset)
     // A truncation must remove records or an epoch, or the next response would be identical.
@@ -252,11 +252,11 @@ export class PartitionFollower {
     }
     // The logs diverge below the local log start offset, so the whole log must be refetched.
     if (offset < this.#logStartOffset) return this.#restartAt(response.logStartOffset)
-    this.#beginStep('truncating', offset)
+    this.#beginLogOperation('truncating', offset)
     return { kind: 'truncate', offset, belowHighWatermark: offset < this.#highWatermark.offset }
   }
 
-  #onError<B>(response: Extract<FetchResponse<B>, { kind: 'error' }>): FollowerStep<B> {
+  #onError<B>(response: Extract<FetchResponse<B>, { kind: 'error' }>): FollowerAction<B> {
     const { code, logStartOffset } = response
     if (code !== 'OFFSET_OUT_OF_RANGE' || logStartOffset === null) {
       return { kind: 'retry-later', code, reason: `leader ${this.leaderId} answered ${code}` }
@@ -270,19 +270,22 @@ export class PartitionFollower {
     return { kind: 'retry-later', code, reason }
   }
 
-  #restartAt<B>(offset: Offset): FollowerStep<B> {
-    this.#beginStep('restarting', offset)
+  #restartAt<B>(offset: Offset): FollowerAction<B> {
+    this.#beginLogOperation('restarting', offset)
     return { kind: 'restart-at', offset, belowHighWatermark: offset < this.#highWatermark.offset }
   }
 
-  #beginStep(activity: StepState, offset: Offset): void {
-    this.#stepState = activity
+  #beginLogOperation(activity: LogOperationState, offset: Offset): void {
+    this.#logOperationState = activity
     this.#targetOffset = offset
   }
 
-  #endStep(activity: StepState): void {
-    assert(this.#stepState === activity, `the end of ${activity} came while ${this.#stepState}`)
-    this.#stepState = 'ready'
+  #endLogOperation(activity: LogOperationState): void {
+    assert(
+      this.#logOperationState === activity,
+      `the end of ${activity} came while ${this.#logOperationState}`,
+    )
+    this.#logOperationState = 'ready'
   }
 
   #raiseHighWatermark(): FollowerUpdate {

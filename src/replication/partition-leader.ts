@@ -4,7 +4,7 @@
 //
 // Follows Kafka's Partition with KIP-841, 903 and 966, except that with flush.messages=1 only fsynced records count.
 import { assert, unreachable } from '../base/assert.ts'
-import type { EpochView } from '../log/epoch-history.ts'
+import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
 import type { LeaderEpoch, NodeId, Offset } from '../model/ids.ts'
 import {
   checkFetchPosition,
@@ -32,7 +32,7 @@ export class PartitionLeader {
   readonly leaderEpoch: LeaderEpoch
   /** The log end offset when this leadership began. */
   readonly leaderEpochStartOffset: Offset
-  readonly epochs: EpochView
+  readonly epochs: ReadonlyEpochHistory
   readonly #highWatermark: HighWatermark
   /** The other replicas, in assignment order. */
   readonly #followers: readonly FollowerProgress[]
@@ -64,7 +64,7 @@ export class PartitionLeader {
     this.#isrManager = new IsrManager(options, this.#followers)
     this.#minInsyncReplicas = options.minInsyncReplicas
     this.#flushMessages = options.flushMessages
-    for (const follower of this.#followers) follower.setCountsWritten(this.#countsWritten)
+    for (const follower of this.#followers) follower.setAcksBeforeFsync(this.#acksBeforeFsync)
     this.#logStartOffset = options.logStartOffset
     this.#logEndOffset = options.logEndOffset
     this.#flushedOffset = 0
@@ -177,7 +177,7 @@ export class PartitionLeader {
     // Update observers first: a promotion can raise the effective min.insync.replicas, which the next commit must respect.
     if (observers !== undefined && leaderEpoch === this.leaderEpoch) this.#setObservers(observers)
     this.#isrManager.onCommitted(commit, this.#nowMs)
-    return this.#updateThenExpand()
+    return this.#updateThenExpandIsr()
   }
 
   onIsrResponse(response: {
@@ -190,7 +190,7 @@ export class PartitionLeader {
     switch (outcome) {
       case 'committed':
       case 'rolled-back':
-        return this.#updateThenExpand()
+        return this.#updateThenExpandIsr()
       case 'send-again':
         return this.#update(response.proposal)
       case 'ignored':
@@ -220,7 +220,7 @@ export class PartitionLeader {
   flushMessagesChanged(flushMessages: number): LeaderUpdate {
     assert(flushMessages >= 1, 'flush.messages must be 1 or more')
     this.#flushMessages = flushMessages
-    for (const follower of this.#followers) follower.setCountsWritten(this.#countsWritten)
+    for (const follower of this.#followers) follower.setAcksBeforeFsync(this.#acksBeforeFsync)
     return this.#update(null)
   }
 
@@ -233,7 +233,7 @@ export class PartitionLeader {
     return this.#update(
       this.#isrManager.proposeShrink(this, this.#minIsr) ??
         this.#isrManager.proposeAnyExpand(this) ??
-        this.#proposeSynced(),
+        this.#proposeMarkIsrFsynced(),
     )
   }
 
@@ -242,7 +242,7 @@ export class PartitionLeader {
    * or in flight.
    */
   get isIdle(): boolean {
-    return this.#isrManager.isIdle(this, { mayBeUnsynced: this.#countsWritten })
+    return this.#isrManager.isIdle(this, { mayBeUnsynced: this.#acksBeforeFsync })
   }
 
   /** Returns the error for a produce request, or null if it may be appended. acks=all (-1) requires min.insync.replicas. */
@@ -256,7 +256,7 @@ export class PartitionLeader {
   }
 
   /** The followers that block commits: lagging ISR members and, below min.insync.replicas, the replicas that could rejoin. */
-  get blockingReplicas(): readonly NodeId[] {
+  get replicasBlockingCommit(): readonly NodeId[] {
     const missing = this.isBelowMinIsr ? this.#isrManager.rejoinCandidates : []
     return [...this.#isrManager.membersBehind(this), ...missing].map(({ replicaId }) => replicaId)
   }
@@ -280,7 +280,7 @@ export class PartitionLeader {
       replicaId: this.brokerId,
       logEndOffset: this.#logEndOffset,
       flushedOffset: this.#flushedOffset,
-      countedOffset: this.#countedOffset,
+      replicatedOffset: this.#replicatedOffset,
       caughtUpAtMs: this.#nowMs,
       isObserver: false,
       inIsr: true,
@@ -289,7 +289,7 @@ export class PartitionLeader {
       replicaId: follower.replicaId,
       logEndOffset: follower.logEndOffset,
       flushedOffset: follower.flushedOffset,
-      countedOffset: follower.countedOffset,
+      replicatedOffset: follower.replicatedOffset,
       caughtUpAtMs: Number.isFinite(follower.caughtUpAtMs) ? follower.caughtUpAtMs : null,
       isObserver: follower.isObserver,
       inIsr: this.#isrManager.state.isr.includes(follower.replicaId),
@@ -301,9 +301,9 @@ export class PartitionLeader {
    * Proposes recording that the ISR has fsynced all committed records. Skipped below min.insync.replicas: eligible leader
    * replicas (ELR) could then be elected too, and may not have fsynced.
    */
-  #proposeSynced(): IsrProposal | null {
-    if (this.#countsWritten || this.isBelowMinIsr) return null
-    return this.#isrManager.proposeSynced(this, this.#flushedOffset)
+  #proposeMarkIsrFsynced(): IsrProposal | null {
+    if (this.#acksBeforeFsync || this.isBelowMinIsr) return null
+    return this.#isrManager.proposeMarkIsrFsynced(this, this.#flushedOffset)
   }
 
   #followerOf(replicaId: NodeId): FollowerProgress | null {
@@ -319,17 +319,18 @@ export class PartitionLeader {
     this.#nowMs = Math.max(this.#nowMs, nowMs)
   }
 
-  get #countsWritten(): boolean {
+  get #acksBeforeFsync(): boolean {
     return this.#flushMessages > 1
   }
 
-  get #countedOffset(): Offset {
-    return this.#countsWritten ? this.#logEndOffset : this.#flushedOffset
+  get #replicatedOffset(): Offset {
+    return this.#acksBeforeFsync ? this.#logEndOffset : this.#flushedOffset
   }
 
   /** Builds the result of an event. The high watermark advances last, because it depends on the resulting maximal ISR. */
   #update(isrProposal: IsrProposal | null): LeaderUpdate {
-    const highWatermarkAdvanced = !this.isBelowMinIsr && this.#highWatermark.raiseTo(this.#minCountedOffset())
+    const highWatermarkAdvanced =
+      !this.isBelowMinIsr && this.#highWatermark.raiseTo(this.#minReplicatedOffset())
     return { highWatermark: this.#highWatermark.offset, highWatermarkAdvanced, isrProposal }
   }
 
@@ -337,7 +338,7 @@ export class PartitionLeader {
    * After a possible ISR shrink, advances the high watermark before considering expansion. Otherwise a replica removed for lag
    * would rejoin immediately at the old high watermark and block it forever.
    */
-  #updateThenExpand(): LeaderUpdate {
+  #updateThenExpandIsr(): LeaderUpdate {
     const { highWatermarkAdvanced } = this.#update(null)
     const update = this.#update(this.#isrManager.proposeAnyExpand(this))
     return highWatermarkAdvanced ? { ...update, highWatermarkAdvanced } : update
@@ -355,12 +356,12 @@ export class PartitionLeader {
     return Math.min(this.#minInsyncReplicas, voters)
   }
 
-  /** The candidate high watermark: the lowest `countedOffset` among the replicas required for a commit. */
-  #minCountedOffset(): Offset {
-    let lowest = this.#countedOffset
+  /** The candidate high watermark: the lowest `replicatedOffset` among the replicas required for a commit. */
+  #minReplicatedOffset(): Offset {
+    let lowest = this.#replicatedOffset
     for (const follower of this.#followers) {
-      if (follower.countedOffset < lowest && this.#isrManager.isRequiredForCommit(follower, this))
-        lowest = follower.countedOffset
+      if (follower.replicatedOffset < lowest && this.#isrManager.isRequiredForCommit(follower, this))
+        lowest = follower.replicatedOffset
     }
     return lowest
   }

@@ -7,7 +7,7 @@ import type { LogBounds } from './fetch-check.ts'
  * `met`: the record is committed here, or was deleted since. `behind`: it may still arrive. `lost`: no clean election can bring
  * it back. `unwritten`: the leader of its epoch never wrote it.
  */
-export type ConsistencyVerdict = 'met' | 'behind' | 'lost' | 'unwritten'
+export type ConsistencyTokenStatus = 'met' | 'behind' | 'lost' | 'unwritten'
 
 export interface ReplicaLogState extends LogBounds {
   readonly highWatermark: Offset
@@ -17,7 +17,7 @@ export interface ReplicaLogState extends LogBounds {
 }
 
 /** @param mark the offset after the record, and its leader epoch (-1 if the record was deleted before the token was created). */
-export function checkTokenPosition(mark: EpochPosition, replica: ReplicaLogState): ConsistencyVerdict {
+export function checkTokenPosition(mark: EpochPosition, replica: ReplicaLogState): ConsistencyTokenStatus {
   const { offset, leaderEpoch } = mark
   const { logStartOffset, logEndOffset, highWatermark, epochs, leader } = replica
   // This replica has missed an election, so its offsets may refer to different records.

@@ -34,7 +34,7 @@ export interface Schema<T> {
 
 export type Infer<S> = S extends Schema<infer T> ? T : never
 
-function show(wire: unknown): string {
+function describeWireValue(wire: unknown): string {
   if (typeof wire === 'string') return `text of ${wire.length} characters`
   if (isUint8Array(wire)) return `${wire.length} bytes`
   if (Array.isArray(wire)) return `a list of ${wire.length}`
@@ -48,7 +48,7 @@ export function integer<T extends number = number>(min: number, max: number): Sc
     decode(wire, path) {
       if (typeof wire === 'number' && Number.isSafeInteger(wire) && wire >= min && wire <= max)
         return wire as T
-      throw new SchemaError(path, `must be an integer from ${min} to ${max}, got ${show(wire)}`)
+      throw new SchemaError(path, `must be an integer from ${min} to ${max}, got ${describeWireValue(wire)}`)
     },
     describe: () => ({ type: `integer ${min}..${max}` }),
   }
@@ -59,7 +59,7 @@ export function boolean(): Schema<boolean> {
     encode: (value) => value,
     decode(wire, path) {
       if (typeof wire === 'boolean') return wire
-      throw new SchemaError(path, `must be true or false, got ${show(wire)}`)
+      throw new SchemaError(path, `must be true or false, got ${describeWireValue(wire)}`)
     },
     describe: () => ({ type: 'boolean' }),
   }
@@ -74,7 +74,10 @@ export function text<T extends string = string>(
     encode: (value) => value,
     decode(wire, path) {
       if (typeof wire !== 'string' || wire.length > charactersMax) {
-        throw new SchemaError(path, `must be text of at most ${charactersMax} characters, got ${show(wire)}`)
+        throw new SchemaError(
+          path,
+          `must be text of at most ${charactersMax} characters, got ${describeWireValue(wire)}`,
+        )
       }
       if (pattern !== undefined && !pattern.regex.test(wire))
         throw new SchemaError(path, `must be ${pattern.meaning}`)
@@ -104,7 +107,10 @@ export function bytes(lengthMin: number, lengthMax: number): Schema<Bytes> {
     encode: inThisRealm,
     decode(wire, path) {
       if (isUint8Array(wire) && wire.length >= lengthMin && wire.length <= lengthMax) return wire
-      throw new SchemaError(path, `must be ${lengthMin} to ${lengthMax} bytes, got ${show(wire)}`)
+      throw new SchemaError(
+        path,
+        `must be ${lengthMin} to ${lengthMax} bytes, got ${describeWireValue(wire)}`,
+      )
     },
     describe: () => ({ type: `bytes ${lengthMin}..${lengthMax}` }),
   }
@@ -115,7 +121,7 @@ export function list<T>(element: Schema<T>, lengthMax: number): Schema<readonly 
     encode: (value) => value.map((item) => element.encode(item)),
     decode(wire, path) {
       if (!Array.isArray(wire) || wire.length > lengthMax) {
-        throw new SchemaError(path, `must be a list of at most ${lengthMax}, got ${show(wire)}`)
+        throw new SchemaError(path, `must be a list of at most ${lengthMax}, got ${describeWireValue(wire)}`)
       }
       return wire.map((item, i) => element.decode(item, `${path}[${i}]`))
     },
@@ -157,7 +163,10 @@ export function oneOf<const N extends readonly string[]>(names: N): Schema<N[num
     decode(wire, path) {
       const name = typeof wire === 'number' ? names[wire] : undefined
       if (name !== undefined) return name
-      throw new SchemaError(path, `must be the index of one of ${names.join(', ')}, got ${show(wire)}`)
+      throw new SchemaError(
+        path,
+        `must be the index of one of ${names.join(', ')}, got ${describeWireValue(wire)}`,
+      )
     },
     describe: () => ({ type: `one of ${names.join(', ')}` }),
   }
@@ -194,7 +203,8 @@ export function struct<F extends Readonly<Record<string, AnySchema>>>(fields: F)
       return written.map(([name, field]) => field.encode(values[name]))
     },
     decode(wire, path) {
-      if (!Array.isArray(wire)) throw new SchemaError(path, `must be a list of fields, got ${show(wire)}`)
+      if (!Array.isArray(wire))
+        throw new SchemaError(path, `must be a list of fields, got ${describeWireValue(wire)}`)
       const value: Record<string, unknown> = {}
       for (let i = 0; i < entries.length; i++) {
         const [name, field] = entries[i]!
@@ -228,7 +238,10 @@ export function union<V extends Readonly<Record<string, AnySchema>>>(variants: V
       const tag = Array.isArray(wire) && wire.length >= 2 ? wire[0] : undefined
       const name = typeof tag === 'number' ? names[tag] : undefined
       if (name === undefined)
-        throw new SchemaError(path, `must be a variant of ${names.join(', ')}, got ${show(wire)}`)
+        throw new SchemaError(
+          path,
+          `must be a variant of ${names.join(', ')}, got ${describeWireValue(wire)}`,
+        )
       return {
         type: name,
         ...variants[name]!.decode((wire as unknown[])[1], `${path}.${name}`),

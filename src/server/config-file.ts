@@ -14,7 +14,7 @@ const NO_BREAK_SPACE = '\u00a0'
 const MALFORMED_KEY_MESSAGE =
   'a name needs a colon and a blank behind it, and a quote or bracket its other one'
 /** Messages by the parser's error code. The parser's own messages may quote the value, which may be the secret. */
-const PROBLEMS: Readonly<Partial<Record<ErrorCode, string>>> = {
+const YAML_ERROR_MESSAGES: Readonly<Partial<Record<ErrorCode, string>>> = {
   TAB_AS_INDENT: 'the line begins with a tab; use blanks',
   DUPLICATE_KEY: 'the name is there already; names must be unique',
   BAD_INDENT: 'the line begins in the wrong column, or a bracket before it is not closed',
@@ -35,7 +35,7 @@ export async function readConfigFile(path: string): Promise<ConfigFile> {
   try {
     bytes = await readBoundedFile(path, CONFIG_FILE_MAX_BYTES)
   } catch (cause) {
-    throw invalidFile(path, `cannot be read: ${(cause as Error).message}`, cause)
+    throw invalidFileError(path, `cannot be read: ${(cause as Error).message}`, cause)
   }
   // Loaded lazily: most nodes have no config file, and the parser adds 38 ms to startup.
   const yaml = await import('yaml')
@@ -43,7 +43,7 @@ export async function readConfigFile(path: string): Promise<ConfigFile> {
   // The YAML parser does not treat a lone carriage return as a line break.
   const text = decodeText(bytes).replaceAll(/\r\n?/g, '\n')
   if (countEntries(text) > CONFIG_FILE_ENTRIES_MAX)
-    throw invalidFile(
+    throw invalidFileError(
       path,
       `has more than ${CONFIG_FILE_ENTRIES_MAX} entries; check that this is the right file`,
     )
@@ -57,7 +57,7 @@ function countEntries(text: string): number {
   return text.replaceAll(/^ *#.*/gm, '').match(/[-:?]\s|":|[[{,]/g)?.length ?? 0
 }
 
-function invalidFile(location: string, problem: string, cause?: unknown): VltavaError {
+function invalidFileError(location: string, problem: string, cause?: unknown): VltavaError {
   return new VltavaError('INVALID_CONFIG', `${location}: ${problem}`, { cause })
 }
 
@@ -70,40 +70,47 @@ interface ParsedYaml {
 }
 
 class SettingsReader {
-  readonly #parsed: ParsedYaml
+  readonly #parsedYaml: ParsedYaml
   readonly #values = new Map<string, Value>()
-  readonly #lines = new Map<string, number>()
+  readonly #lineNumberBySetting = new Map<string, number>()
 
   constructor(parsed: ParsedYaml) {
-    this.#parsed = parsed
+    this.#parsedYaml = parsed
   }
 
   read(): ConfigFile {
-    const { path, yaml, document } = this.#parsed
+    const { path, yaml, document } = this.#parsedYaml
     // The parser only warns about an unknown tag, and then drops that part of the value.
     const error = document.errors[0] ?? document.warnings.find(({ code }) => code === 'TAG_RESOLVE_FAILED')
     if (error !== undefined) {
-      const { line, col } = this.#parsed.lines.linePos(error.pos[0])
+      const { line, col } = this.#parsedYaml.lines.linePos(error.pos[0])
       const problem = this.#describeError(error.code, { line, col })
       // Do not attach the parser's error as the cause: it would be logged, and may quote the secret.
-      throw invalidFile(`${path}, line ${line}, column ${col}`, `is not valid YAML: ${problem}`)
+      throw invalidFileError(`${path}, line ${line}, column ${col}`, `is not valid YAML: ${problem}`)
     }
     if (!yaml.isMap(document.contents)) {
-      throw invalidFile(path, 'must hold names and values, such as "node.id: 1"')
+      throw invalidFileError(path, 'must hold names and values, such as "node.id: 1"')
     }
     this.#readMap(document.contents, '')
-    return { path, values: Object.fromEntries(this.#values), lines: Object.fromEntries(this.#lines) }
+    return {
+      path,
+      values: Object.fromEntries(this.#values),
+      lines: Object.fromEntries(this.#lineNumberBySetting),
+    }
   }
 
   #describeError(code: ErrorCode, { line, col }: { readonly line: number; readonly col: number }): string {
-    const text = this.#parsed.text.split('\n')[line - 1] ?? ''
+    const text = this.#parsedYaml.text.split('\n')[line - 1] ?? ''
     if (text.includes(NO_BREAK_SPACE)) return 'the line has a no-break space, which is no blank to YAML'
     const isAtStart = text.slice(0, col - 1).trim() === ''
-    return PROBLEMS[code] ?? (isAtStart ? 'the line begins in the wrong column' : 'the value needs quotes')
+    return (
+      YAML_ERROR_MESSAGES[code] ??
+      (isAtStart ? 'the line begins in the wrong column' : 'the value needs quotes')
+    )
   }
 
   #readMap(map: ParsedNode, prefix: string): void {
-    const { yaml, document } = this.#parsed
+    const { yaml, document } = this.#parsedYaml
     if (!yaml.isMap(map)) return
     for (const { key, value: given } of map.items) {
       const at = (key as ParsedNode).range[0]
@@ -113,18 +120,18 @@ class SettingsReader {
         this.#readMap(given, `${name}.`)
         continue
       }
-      const before = this.#lines.get(name)
+      const before = this.#lineNumberBySetting.get(name)
       if (before !== undefined) {
-        throw invalidFile(this.#location(at), `${name} is set in line ${before} already; set it once`)
+        throw invalidFileError(this.#location(at), `${name} is set in line ${before} already; set it once`)
       }
       const value = yaml.isAlias(given) ? given.resolve(document) : given
-      this.#lines.set(name, this.#lineAt(at))
+      this.#lineNumberBySetting.set(name, this.#lineAt(at))
       this.#values.set(name, this.#readValue(name, { value, at }))
     }
   }
 
   #keyName(key: unknown): string {
-    return this.#parsed.yaml.isScalar(key) ? scalarText(key) : String(key)
+    return this.#parsedYaml.yaml.isScalar(key) ? scalarText(key) : String(key)
   }
 
   /** Detects an unquoted value that parses as a map. It may be a secret, whose words would be reported as unknown keys. */
@@ -133,10 +140,10 @@ class SettingsReader {
   }
 
   #readValue(name: string, { value, at }: { readonly value: unknown; readonly at: number }): Value {
-    const { yaml } = this.#parsed
+    const { yaml } = this.#parsedYaml
     const row: NodeSetting | undefined = isNodeSetting(name) ? NODE_SETTINGS[name] : undefined
     if (yaml.isScalar(value) && value.value === null && value.anchor !== undefined)
-      throw invalidFile(this.#location(at), `${name} begins with &, so it needs quotes`)
+      throw invalidFileError(this.#location(at), `${name} begins with &, so it needs quotes`)
     let text: Value = ''
     if (yaml.isScalar(value)) text = row?.type === 'integer' ? scalarNumber(value) : scalarText(value)
     else if (
@@ -147,10 +154,10 @@ class SettingsReader {
     ) {
       text = value.items.map((item) => scalarText(item as Scalar)).join(row.form === 'principals' ? ';' : ',')
     } else if (value !== null) {
-      throw invalidFile(this.#location(at), `${name} must be one value; only lists may have several`)
+      throw invalidFileError(this.#location(at), `${name} must be one value; only lists may have several`)
     }
     if (typeof text === 'string' && hasInvalidBytes(text)) {
-      throw invalidFile(
+      throw invalidFileError(
         this.#location(at),
         `${name} has characters that are no UTF-8; save the file as UTF-8`,
       )
@@ -159,11 +166,11 @@ class SettingsReader {
   }
 
   #location(offset: number): string {
-    return `${this.#parsed.path}, line ${this.#lineAt(offset)}`
+    return `${this.#parsedYaml.path}, line ${this.#lineAt(offset)}`
   }
 
   #lineAt(offset: number): number {
-    return this.#parsed.lines.linePos(offset).line
+    return this.#parsedYaml.lines.linePos(offset).line
   }
 }
 

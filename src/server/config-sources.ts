@@ -51,7 +51,7 @@ export function fileLocation(file: NonNullable<ConfigSources['file']>, name: str
 export function resolveValue(name: NodeSettingName, sources: ConfigSources): SourcedValue | null {
   for (const given of suppliedValues(name, sources)) {
     if (!isEmpty(given)) return given
-    if (name === 'controller.quorum.voters') throw emptyValue(given)
+    if (name === 'controller.quorum.voters') throw emptyValueError(given)
   }
   return null
 }
@@ -72,7 +72,7 @@ export function resolveSecret(sources: ConfigSources): (SourcedValue & { readonl
     .flatMap((name) => suppliedValues(name, sources).map((value) => ({ ...value, name })))
     .toSorted((a, b) => a.rank - b.rank)
   const chosen = given.find((value) => !isEmpty(value))
-  if (chosen === undefined && given[0] !== undefined) throw emptyValue(given[0])
+  if (chosen === undefined && given[0] !== undefined) throw emptyValueError(given[0])
   return chosen ?? null
 }
 
@@ -80,7 +80,7 @@ function isEmpty({ value }: SourcedValue): boolean {
   return String(value).trim() === ''
 }
 
-function emptyValue({ source }: SourcedValue): VltavaError {
+function emptyValueError({ source }: SourcedValue): VltavaError {
   return invalidSetting(
     source,
     'is empty; give it a value, or remove it where this node is a cluster of its own',

@@ -24,7 +24,12 @@ import {
   type SourcedValue,
 } from './config-sources.ts'
 import { TLS_FILE_SETTINGS } from './security/tls-config.ts'
-import { type UnknownName, unknownFlags, unknownSetting, unknownVariables } from './setting-names.ts'
+import {
+  type UnknownSettingName,
+  unknownFlags,
+  unknownSettingMessage,
+  unknownVariables,
+} from './setting-names.ts'
 import { type PeerAddress, parseVoters, readSetting } from './setting-readers.ts'
 
 /** The validated configuration of one node. */
@@ -32,7 +37,7 @@ export interface NodeConfig extends StaticSettings {
   /** Where the cluster secret comes from, for error messages; absent if there is none. */
   readonly secretSource?: string
   /** Flags and environment variables that match no setting, logged as warnings; absent if there are none. */
-  readonly unknownNames?: readonly UnknownName[]
+  readonly unknownNames?: readonly UnknownSettingName[]
   readonly roles: { readonly broker: boolean; readonly controller: boolean }
   readonly rules: AuthorizerSettings
   /** The controller quorum voters; null for a single-node cluster. */
@@ -64,14 +69,17 @@ function checkText(row: TextSetting, { value, source }: SourcedValue): string {
   return read.text
 }
 
-function checkFileNames(file: ConfigSources['file']): void {
+function checkSettingNamesInFile(file: ConfigSources['file']): void {
   if (file === null) return
   for (const [name, value] of Object.entries(file.values)) {
     // Allow an empty section, such as "ssl:" with all its keys commented out.
     const isEmptySection = value === '' && NODE_SETTING_NAMES.some((known) => known.startsWith(`${name}.`))
     if (isNodeSetting(name) || isEmptySection) continue
     const known = Object.keys(NODE_SETTINGS).join(', ')
-    throw invalidSetting(fileLocation(file, name), `${unknownSetting(name)}; the settings are ${known}`)
+    throw invalidSetting(
+      fileLocation(file, name),
+      `${unknownSettingMessage(name)}; the settings are ${known}`,
+    )
   }
 }
 
@@ -81,7 +89,7 @@ function checkFileNames(file: ConfigSources['file']): void {
  */
 export function readConfig(sources: ConfigSources): NodeConfig {
   checkSources(sources)
-  checkFileNames(sources.file)
+  checkSettingNamesInFile(sources.file)
   const integers: Record<string, number> = {}
   const texts: Record<string, string | null> = {}
   const named = new Set<NodeSettingName>()
@@ -101,7 +109,7 @@ export function readConfig(sources: ConfigSources): NodeConfig {
     ...(secret === null ? {} : { secretSource: secret.source }),
     ...(unknownNames.length === 0 ? {} : { unknownNames }),
   })
-  return withHomePaths(config)
+  return withTildesExpanded(config)
 }
 
 function checkSettingConflicts(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers'>): NodeConfig {
@@ -165,9 +173,9 @@ function checkSettingConflicts(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers
 const PATH_SETTINGS = ['log.dir', 'cluster.secret.file', ...Object.values(TLS_FILE_SETTINGS)] as const
 
 /** Expands `~` in paths. Shells do not expand it in files, variables and `--name=~/x`. */
-function withHomePaths(config: NodeConfig): NodeConfig {
+function withTildesExpanded(config: NodeConfig): NodeConfig {
   const texts = { ...config.texts }
-  for (const name of PATH_SETTINGS) texts[name] = texts[name] === null ? null : homePath(texts[name], name)
+  for (const name of PATH_SETTINGS) texts[name] = texts[name] === null ? null : expandTilde(texts[name], name)
   return { ...config, texts }
 }
 
@@ -175,7 +183,7 @@ function withHomePaths(config: NodeConfig): NodeConfig {
  * Expands `~`, unless a path with that literal name exists: release 0.1.0 put its data there.
  * @throws VltavaError INVALID_CONFIG for `~user`.
  */
-export function homePath(path: string, source: string): string {
+export function expandTilde(path: string, source: string): string {
   if (!path.startsWith('~') || existsSync(path)) return path
   if (path === '~' || /^~[/\\]/.test(path)) return homedir() + path.slice(1)
   throw new VltavaError(

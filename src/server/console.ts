@@ -29,7 +29,7 @@ const CONTENT_SECURITY_POLICY = [
   "trusted-types 'none'",
 ].join('; ')
 
-interface PageFile {
+interface ConsoleStaticFile {
   readonly contentType: string
   readonly plain: Uint8Array
   /** Compressed bodies by content encoding, smallest first. Browsers accept Brotli only over TLS and loopback. */
@@ -41,11 +41,11 @@ export function withConsole(
   options: ListenOptions,
   brokers: () => Iterable<{ readonly url: string }>,
 ): ListenOptions {
-  let files: Promise<ReadonlyMap<string, PageFile>> | null = null
+  let files: Promise<ReadonlyMap<string, ConsoleStaticFile>> | null = null
   const serve = async (request: HttpRequest): Promise<AnyHttpResponse | null> => {
-    files ??= readPage().catch((error: unknown) => {
+    files ??= readConsoleFiles().catch((error: unknown) => {
       // A bundled server has no console files, and behaves as with console.enable=false.
-      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return new Map<string, PageFile>()
+      if ((error as NodeJS.ErrnoException).code === 'ENOENT') return new Map<string, ConsoleStaticFile>()
       files = null
       throw error
     })
@@ -64,10 +64,10 @@ export function withConsole(
 }
 
 /** Reads all files at once, so that they stay consistent if the package is upgraded while the broker runs. */
-async function readPage(): Promise<ReadonlyMap<string, PageFile>> {
+async function readConsoleFiles(): Promise<ReadonlyMap<string, ConsoleStaticFile>> {
   const directory = packageFile('dist/console')
   const assets = (await readdir(join(directory, 'assets'))).map((name) => `/assets/${name}`)
-  const files = new Map<string, PageFile>()
+  const files = new Map<string, ConsoleStaticFile>()
   for (const path of ['/', ...assets.filter((asset) => !asset.endsWith('.br'))]) {
     const name = path === '/' ? 'index.html' : path
     const plain = await readFile(join(directory, name))
@@ -80,7 +80,7 @@ async function readPage(): Promise<ReadonlyMap<string, PageFile>> {
   return files
 }
 
-function fileResponse({ path, encodings = [] }: HttpRequest, file: PageFile): AnyHttpResponse {
+function fileResponse({ path, encodings = [] }: HttpRequest, file: ConsoleStaticFile): AnyHttpResponse {
   const [encoding, body] = [...file.compressed].find(([name]) => encodings.includes(name)) ?? [
     null,
     file.plain,

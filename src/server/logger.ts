@@ -46,7 +46,7 @@ function droppedLinesWarning(lines: number): string {
  * @param level debug, info, warn, error or silent.
  */
 export function createLogger(level: string): Log {
-  const sink = new LogSink({ fd: openStderr(), lostLines: droppedLinesWarning })
+  const sink = new LogSink({ fd: openStderr(), formatDroppedLinesNotice: droppedLinesWarning })
   const logger = pino(
     {
       level,

@@ -1,10 +1,10 @@
 // Caps the default of each memory setting at its share of the node's memory. Explicit values are not changed.
 import type { IntegerSettingName } from '../metadata/settings/node-settings.ts'
-import { budgetBytes, METADATA_LOG_FACTOR } from '../model/memory-budgets.ts'
+import { budgetBytes, METADATA_LOG_MEMORY_FACTOR } from '../model/memory-budgets.ts'
 import type { NodeConfig } from './config.ts'
 
 /** No default is lowered below this, the smallest value that these settings work with. */
-const MIN_BYTES = 1024 * 1024
+const MEMORY_SETTING_MIN_BYTES = 1024 * 1024
 
 export function withMemoryDefaults(config: NodeConfig, memoryMaxBytes: number): NodeConfig {
   const budgets: readonly (readonly [IntegerSettingName, number])[] = [
@@ -14,13 +14,13 @@ export function withMemoryDefaults(config: NodeConfig, memoryMaxBytes: number): 
     ['log.cleaner.dedupe.buffer.size', budgetBytes('compaction', memoryMaxBytes)],
     [
       'metadata.log.max.record.bytes.between.snapshots',
-      budgetBytes('metadata_log', memoryMaxBytes) / METADATA_LOG_FACTOR,
+      budgetBytes('metadata_log', memoryMaxBytes) / METADATA_LOG_MEMORY_FACTOR,
     ],
   ]
   const integers = { ...config.integers }
   for (const [name, bytes] of budgets) {
     if (!config.named.has(name))
-      integers[name] = Math.min(integers[name], Math.max(MIN_BYTES, Math.floor(bytes)))
+      integers[name] = Math.min(integers[name], Math.max(MEMORY_SETTING_MIN_BYTES, Math.floor(bytes)))
   }
   return { ...config, integers }
 }

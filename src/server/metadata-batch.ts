@@ -1,7 +1,7 @@
 import { type MetadataRecord, metadataBatchSchema } from '../metadata/metadata-records.ts'
 import { recordsForVersion } from '../metadata/readable-records.ts'
 import { VltavaError } from '../model/errors.ts'
-import { METADATA_VERSION } from '../model/metadata-forms.ts'
+import { METADATA_VERSION } from '../model/metadata-format-changes.ts'
 import type { Call } from '../net/router.ts'
 import type { ResponseOf } from '../protocol/api.ts'
 import type { readMetadataLog } from '../protocol/metadata-log.ts'

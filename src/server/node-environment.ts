@@ -5,7 +5,7 @@ import type { Log } from '../base/log.ts'
 import { type Logger, toLog } from '../base/logger-adapter.ts'
 import type { Process, ProcessIdentity } from '../base/process.ts'
 import type { Random } from '../base/random.ts'
-import { shareDescriptors } from '../model/descriptor-shares.ts'
+import { splitFileDescriptorLimit } from '../model/file-descriptor-limits.ts'
 import { budgetBytes, clientConnectionsMax } from '../model/memory-budgets.ts'
 import type { FrameListenerFactory } from '../net/frame-stream.ts'
 import { TcpListenerFactory } from '../net/node/frame-listener.ts'
@@ -48,7 +48,7 @@ export function createNodeEnvironment(logger: Logger): Environment {
   const clock = createNodeClock()
   const process = createNodeProcess()
   const { descriptorsMax, memoryMaxBytes } = process
-  const { connections, peerConnections } = shareDescriptors(
+  const { connections, peerConnections } = splitFileDescriptorLimit(
     descriptorsMax,
     clientConnectionsMax(memoryMaxBytes),
   )

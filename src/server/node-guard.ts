@@ -42,7 +42,7 @@ function makeAuthenticator(
     checkJwt: provider === null ? null : createJwtCheck(provider, environment),
     // A controller-only node serves no clients, so it authenticates against its local metadata without catching up.
     fetchCommitOffset: async (timeoutMs) =>
-      (await broker()?.flows.forward(describeQuorum, { timeoutMs }))?.committedOffset ?? 0,
+      (await broker()?.services.forward(describeQuorum, { timeoutMs }))?.committedOffset ?? 0,
   })
 }
 
@@ -51,5 +51,11 @@ function makeQuotaManager({ environment, config }: SecurityOptions, metadata: Me
   const current = new CurrentSettings(config)
   metadata.onImage((image) => void current.onImage(image))
   const heldMaxBytes = budgetBytes('throttled_requests', process.memoryMaxBytes)
-  return new QuotaManager({ clock, log, metadata, settings: current.of('connections'), heldMaxBytes })
+  return new QuotaManager({
+    clock,
+    log,
+    metadata,
+    settings: current.forComponent('connections'),
+    delayedRequestsMaxBytes: heldMaxBytes,
+  })
 }

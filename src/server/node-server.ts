@@ -37,7 +37,7 @@ import { makeSecurityServices } from './node-guard.ts'
 import { PeerConnections } from './peer-connections.ts'
 import { brokerSettings, storageSettings } from './role-settings.ts'
 import { type SecuredNetwork, secureNetwork } from './secured-network.ts'
-import { guardedMetrics } from './security/metrics-access.ts'
+import { metricsWithAccessControl } from './security/metrics-access.ts'
 import { type PeerAddress, parseOrigins } from './setting-readers.ts'
 
 const SECRET_BYTES = 32
@@ -57,7 +57,7 @@ export interface NodeServerOptions extends Pick<KafkaListenerOptions, 'defaultKa
   readonly threadPoolSize?: number
 }
 
-interface SecuredOptions extends NodeServerOptions {
+interface OptionsWithSecuredNetwork extends NodeServerOptions {
   readonly network: SecuredNetwork | null
 }
 
@@ -123,7 +123,7 @@ export class NodeServer {
       onFailure: (error) => environment.process.fail(`the data directory ${path} failed`, error),
     })
     try {
-      return new NodeServer(await assemble(secured, { directory, secret, current }), network)
+      return new NodeServer(await assembleNodeComponents(secured, { directory, secret, current }), network)
     } catch (error) {
       network?.stop()
       await directory.close({ cleanBrokerEpoch: null })
@@ -179,7 +179,7 @@ export class NodeServer {
     this.#components.guard.authenticator.stop()
     await attempt(() => broker?.stop())
     await attempt(() => controller?.stop())
-    this.#components.guard.quotas.delayed.stop()
+    this.#components.guard.quotas.delayedRequests.stop()
     peers.close()
     for (const listener of listeners) await attempt(() => listener.close())
     const cleanBrokerEpoch = failures.length === 0 ? (broker?.cleanBrokerEpoch ?? null) : null
@@ -221,8 +221,8 @@ function readiness({ broker, controller }: Roles): Readiness {
   })
 }
 
-async function assemble(
-  options: SecuredOptions,
+async function assembleNodeComponents(
+  options: OptionsWithSecuredNetwork,
   opened: {
     readonly directory: LogDirectory
     readonly secret: Uint8Array
@@ -297,7 +297,7 @@ async function assemble(
 }
 
 function listen(parts: {
-  readonly options: SecuredOptions
+  readonly options: OptionsWithSecuredNetwork
   readonly roles: Required<MetricsSource>
   readonly directory: LogDirectory
   readonly onChannel: (channel: Channel) => void
@@ -315,7 +315,7 @@ function listen(parts: {
         runId: parts.directory.runId,
       }),
       readiness: () => readiness(parts.roles),
-      metrics: guardedMetrics(parts.roles.guard, config, () => metrics.scrape()),
+      metrics: metricsWithAccessControl(parts.roles.guard, config, () => metrics.scrape()),
       warnings: parts.options.network?.warnings,
       isMetadataStale: () => parts.roles.broker?.isMetadataStale ?? false,
       readOnlyReason: () => parts.directory.readOnlyReason,
@@ -352,7 +352,7 @@ function makeRoles(parts: {
         url: identity.url,
         directory,
         connectPeer,
-        settings: controllerSettings.of('controller'),
+        settings: controllerSettings.forComponent('controller'),
         authorizer: config.rules,
       })
     : null
@@ -365,7 +365,7 @@ function makeRoles(parts: {
     ? new BrokerNode({
         environment,
         settings: brokerSettings(current),
-        current,
+        currentSettings: current,
         guard,
         identity,
         directory,

@@ -5,7 +5,7 @@ import { openConnection } from '../net/open-connection.ts'
 import { PeerFailureLog } from '../net/peer-failure-log.ts'
 import { Relays } from '../net/relay/relays.ts'
 import type { Router } from '../net/router.ts'
-import { StuckWatch } from '../net/stuck-watch.ts'
+import { StuckConnectionReplacer } from '../net/stuck-connection-replacer.ts'
 import type { Channel, Transport } from '../net/transport.ts'
 import { openRelay } from '../protocol/relay.ts'
 import type { Environment } from './node-environment.ts'
@@ -29,18 +29,18 @@ export interface PeerConnectionsOptions {
 export class PeerConnections {
   readonly #options: PeerConnectionsOptions
   readonly #connections = new Map<NodeId, Connection>()
-  readonly #dialling = new Map<NodeId, Promise<Connection>>()
-  readonly #failures: PeerFailureLog
+  readonly #pendingDials = new Map<NodeId, Promise<Connection>>()
+  readonly #dialFailureLog: PeerFailureLog
   /** Aborted on close to cancel pending connection attempts, whose timers would keep the process alive. */
-  readonly #closing = new AbortController()
-  readonly #stallDetector: StuckWatch
+  readonly #closeAbortController = new AbortController()
+  readonly #stuckConnectionReplacer: StuckConnectionReplacer
   readonly #relays: Relays
-  readonly #urls = new WeakMap<Connection, string>()
+  readonly #urlByConnection = new WeakMap<Connection, string>()
 
   constructor(options: PeerConnectionsOptions) {
     this.#options = options
-    this.#failures = new PeerFailureLog(options.environment.log)
-    this.#stallDetector = new StuckWatch(options.environment)
+    this.#dialFailureLog = new PeerFailureLog(options.environment.log)
+    this.#stuckConnectionReplacer = new StuckConnectionReplacer(options.environment)
     const { environment, router } = options
     this.#relays = new Relays({
       clock: environment.clock,
@@ -51,17 +51,17 @@ export class PeerConnections {
 
   /** `url` is the advertised address, used if none is configured. @throws VltavaError CONNECTION_FAILED, handshake errors */
   connect(nodeId: NodeId, url: string | null = null): Promise<Connection> {
-    if (this.#closing.signal.aborted)
+    if (this.#closeAbortController.signal.aborted)
       return Promise.reject(new VltavaError('SHUTTING_DOWN', 'The node is stopping.'))
     const open = this.#connections.get(nodeId)
     if (open?.isOpen === true) return Promise.resolve(open)
-    let dialling = this.#dialling.get(nodeId)
+    let dialling = this.#pendingDials.get(nodeId)
     if (dialling === undefined) {
       const dial = (signal: AbortSignal): Promise<Connection> => this.#dial({ nodeId, url, signal })
-      dialling = dial(this.#closing.signal)
+      dialling = dial(this.#closeAbortController.signal)
         .then((connection) => this.#register({ nodeId, connection, dial }))
-        .finally(() => this.#dialling.delete(nodeId))
-      this.#dialling.set(nodeId, dialling)
+        .finally(() => this.#pendingDials.delete(nodeId))
+      this.#pendingDials.set(nodeId, dialling)
     }
     return dialling
   }
@@ -76,13 +76,13 @@ export class PeerConnections {
       throw new VltavaError('CONNECTION_FAILED', `Node ${viaNodeId} cannot relay to node ${nodeId}.`)
     const transport = this.#relays.transportTo(nodeId, carrier)
     const url = `node ${nodeId} through node ${viaNodeId}`
-    return await this.#handshake({ nodeId, transport, url, signal: this.#closing.signal })
+    return await this.#handshake({ nodeId, transport, url, signal: this.#closeAbortController.signal })
   }
 
   close(): void {
-    this.#closing.abort()
+    this.#closeAbortController.abort()
     this.#relays.close()
-    this.#stallDetector.stop()
+    this.#stuckConnectionReplacer.stop()
     for (const connection of this.#connections.values()) connection.close('SHUTTING_DOWN')
     this.#connections.clear()
   }
@@ -101,11 +101,11 @@ export class PeerConnections {
       throw new VltavaError('CONNECTION_FAILED', `The address of node ${nodeId} is not known yet.`)
     const transport = isSelf ? loopback.transport : environment.transport
     const connection = await this.#handshake({ nodeId, transport, url, signal }).catch((error: unknown) => {
-      this.#failures.failed(nodeId, error, { peerId: nodeId, url })
+      this.#dialFailureLog.failed(nodeId, error, { peerId: nodeId, url })
       throw error
     })
-    this.#failures.succeeded(nodeId)
-    if (!isSelf) this.#urls.set(connection, url)
+    this.#dialFailureLog.succeeded(nodeId)
+    if (!isSelf) this.#urlByConnection.set(connection, url)
     return connection
   }
 
@@ -134,7 +134,7 @@ export class PeerConnections {
   /** Connects only to addresses of authenticated cluster nodes, so a caller cannot use this node as an open proxy. */
   async #dialForRelay(nodeId: NodeId): Promise<Channel> {
     const open = this.#connections.get(nodeId)
-    const url = open === undefined ? undefined : this.#urls.get(open)
+    const url = open === undefined ? undefined : this.#urlByConnection.get(open)
     if (open === undefined || url === undefined)
       throw new VltavaError(
         'CONNECTION_FAILED',
@@ -143,7 +143,7 @@ export class PeerConnections {
     // Do not relay to a controller of an older release: it cannot detect ISR changes reordered across two connections.
     if (!open.supports(openRelay))
       throw new VltavaError('UNSUPPORTED_VERSION', `Node ${nodeId} runs a release without relays.`)
-    const { signal } = this.#closing
+    const { signal } = this.#closeAbortController
     return await this.#options.environment.transport.connect(url, {
       timeoutMs: CONNECT_TIMEOUT_MS,
       isPeer: true,
@@ -157,7 +157,7 @@ export class PeerConnections {
     readonly dial: (signal: AbortSignal) => Promise<Connection>
   }): Connection {
     const { nodeId, connection, dial } = link
-    if (this.#closing.signal.aborted) {
+    if (this.#closeAbortController.signal.aborted) {
       connection.close('SHUTTING_DOWN')
       throw new VltavaError('SHUTTING_DOWN', 'The node is stopping.')
     }
@@ -167,7 +167,7 @@ export class PeerConnections {
     })
     const onReplaced = (successor: Connection): void =>
       void this.#register({ ...link, connection: successor })
-    this.#stallDetector.add({ connection, dial, onReplaced })
+    this.#stuckConnectionReplacer.add({ connection, dial, onReplaced })
     return connection
   }
 }

@@ -14,7 +14,7 @@ function formatValue(value: unknown): string {
 /** Field names that may hold a stack trace. Other fields could contain client input that only looks like one. */
 const ERROR_FIELD = /^(?:error|cause)$|(?:Error|Cause)$/
 /** Matches line breaks between stack frames, but not those in an error message, which may quote client input. */
-const STACK_BREAK = /\n(?= {4}at | *[Cc]aused by)/
+const STACK_FRAME_SEPARATOR = /\n(?= {4}at | *[Cc]aused by)/
 
 /** Stack traces are printed below the log line, one frame per line; all other values stay inline. */
 function isStack(name: string, value: unknown): value is string {
@@ -22,7 +22,7 @@ function isStack(name: string, value: unknown): value is string {
 }
 
 function indentedStack(name: string, stack: string): string {
-  return `    ${formatValue(name)}: ${stack.split(STACK_BREAK).map(printableLine).join('\n    ')}`
+  return `    ${formatValue(name)}: ${stack.split(STACK_FRAME_SEPARATOR).map(printableLine).join('\n    ')}`
 }
 
 /** Formats a pino line as `09:30:00.123 INFO  serving url=ws://...`, in local time. Other lines are only escaped. */

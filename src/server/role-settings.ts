@@ -1,6 +1,6 @@
 import type { BrokerSettings } from '../broker/common/broker-environment.ts'
 import type { CurrentSettings } from '../metadata/settings/current-settings.ts'
-import { shareDescriptors } from '../model/descriptor-shares.ts'
+import { splitFileDescriptorLimit } from '../model/file-descriptor-limits.ts'
 import { budgetBytes } from '../model/memory-budgets.ts'
 import { LOG_DIRECTORY_SETTINGS_DEFAULT, type LogDirectorySettings } from '../storage/log-directory.ts'
 
@@ -13,14 +13,14 @@ const HEARTBEATS_PER_SESSION = 4
 export function brokerSettings(current: CurrentSettings): BrokerSettings {
   const heartbeatShareMs = Math.floor(current.value('broker.session.timeout.ms') / HEARTBEATS_PER_SESSION)
   // Mutate the settings object: a copy would not see dynamic config changes.
-  return Object.assign(current.of('broker'), {
+  return Object.assign(current.forComponent('broker'), {
     controllerRequestTimeoutMs: CONTROLLER_REQUEST_TIMEOUT_MS,
     heartbeatTimeoutMs: Math.min(CONTROLLER_REQUEST_TIMEOUT_MS, Math.max(1, heartbeatShareMs)),
-    responsesMaxBytes: current.of('fetch').responsesMaxBytes,
+    responsesMaxBytes: current.forComponent('fetch').responsesMaxBytes,
     autoCreatesTopics: current.get('auto.create.topics.enable').value === 'true',
-    scrub: current.of('scrub'),
-    cleaner: current.of('cleaner'),
-    groups: current.of('groups'),
+    scrub: current.forComponent('scrub'),
+    cleaner: current.forComponent('cleaner'),
+    groups: current.forComponent('groups'),
   })
 }
 
@@ -35,14 +35,14 @@ export function storageSettings(
   current: CurrentSettings,
   { threadPoolSize, descriptorsMax, memoryMaxBytes }: ProcessLimits,
 ): LogDirectorySettings {
-  const { tailCacheBytes, producerStateBytes } = current.of('storage')
+  const { tailCacheBytes, producerStateBytes } = current.forComponent('storage')
   return {
     ...LOG_DIRECTORY_SETTINGS_DEFAULT,
     tailCacheBytes,
     producerStateBytes,
     indexMaxBytes: budgetBytes('segment_indexes', memoryMaxBytes),
-    disk: current.of('disk'),
-    openFilesMax: shareDescriptors(descriptorsMax).files,
+    disk: current.forComponent('disk'),
+    openFilesMax: splitFileDescriptorLimit(descriptorsMax).files,
     flushesMax: Math.max(1, Math.floor((threadPoolSize * 3) / 4)),
   }
 }

@@ -3,7 +3,7 @@ import type { MetadataCache } from '../guard/common/metadata-cache.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { NodeConfig } from './config.ts'
 import type { Environment } from './node-environment.ts'
-import { ExposureCheck } from './security/exposure.ts'
+import { NetworkExposureCheck } from './security/exposure.ts'
 import { NodeTls } from './security/node-tls.ts'
 import { readTlsConfig } from './security/tls-config.ts'
 import { loadCaFile } from './security/tls-files.ts'
@@ -34,7 +34,7 @@ export async function secureNetwork(
       'ssl.certificate.location: needs real sockets, and this node has none.',
     )
   }
-  const exposure = new ExposureCheck(config)
+  const exposure = new NetworkExposureCheck(config)
   const tls =
     tlsConfig && (await NodeTls.open({ config: tlsConfig, hasPeers: config.peers !== null, clock, log }))
   return {

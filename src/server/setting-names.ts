@@ -10,7 +10,7 @@ export function environmentVariable(name: NodeSettingName): string {
 }
 
 /** Common wrong names that edit distance would not find: `vltava serve` options and Kafka config names. */
-const COMMON_MISTAKES: ReadonlyMap<string, NodeSettingName> = new Map([
+const SETTING_BY_MISTAKEN_NAME: ReadonlyMap<string, NodeSettingName> = new Map([
   ['peers', 'controller.quorum.voters'],
   ['data.dir', 'log.dir'],
   ['broker.id', 'node.id'],
@@ -26,21 +26,21 @@ const COMMON_MISTAKES: ReadonlyMap<string, NodeSettingName> = new Map([
 ])
 
 /** A suggestion may differ from the given name in at most this many of every ten characters. */
-const MAX_EDITS_PER_TEN = 3
+const MAX_EDITS_PER_TEN_CHARACTERS = 3
 
 export function nearestSetting(name: string): NodeSettingName | null {
   const given = name.toLowerCase().replaceAll(/[-_]/g, '.')
-  const other = COMMON_MISTAKES.get(given)
+  const other = SETTING_BY_MISTAKEN_NAME.get(given)
   if (other !== undefined) return other
   const words = given.split('.')
   const withAllWords = NODE_SETTING_NAMES.filter((known) => words.every((word) => hasWord(known, word)))
   if (withAllWords.length > 0) return shortest(withAllWords)
   const distances = NODE_SETTING_NAMES.map((known) => ({ known, distance: editDistance(given, known) }))
   const nearest = distances.reduce((best, next) => (next.distance < best.distance ? next : best))
-  return nearest.distance * 10 <= nearest.known.length * MAX_EDITS_PER_TEN ? nearest.known : null
+  return nearest.distance * 10 <= nearest.known.length * MAX_EDITS_PER_TEN_CHARACTERS ? nearest.known : null
 }
 
-export function unknownSetting(name: string): string {
+export function unknownSettingMessage(name: string): string {
   const meant = nearestSetting(name)
   return `unknown setting ${JSON.stringify(name)}${meant === null ? '' : ` (did you mean ${meant}?)`}`
 }
@@ -78,14 +78,14 @@ function isKubernetesVariable(name: string, value: string): boolean {
   )
 }
 
-export interface UnknownName {
+export interface UnknownSettingName {
   readonly name: string
   /** The setting to suggest; null if none is similar. */
   readonly meant: string | null
 }
 
 /** Unknown flags only cause a warning, because release 0.1.0 ignored them. */
-export function unknownFlags(flags: object): readonly UnknownName[] {
+export function unknownFlags(flags: object): readonly UnknownSettingName[] {
   return Object.keys(flags)
     .filter((name) => !isNodeSetting(name))
     .map((name) => ({ name, meant: nearestSetting(name) }))
@@ -93,7 +93,7 @@ export function unknownFlags(flags: object): readonly UnknownName[] {
 
 export function unknownVariables(
   environment: Readonly<Record<string, string | number | boolean | null | undefined>>,
-): readonly UnknownName[] {
+): readonly UnknownSettingName[] {
   const known = new Set([...NODE_SETTING_NAMES.map(environmentVariable), ...CLIENT_VARIABLES])
   return Object.entries(environment)
     .filter(

@@ -16,8 +16,8 @@ import type { Log } from '../base/log.ts'
 import type { Process } from '../base/process.ts'
 import type { Random } from '../base/random.ts'
 import { ProducerBudget } from '../log/producer-budget.ts'
-import { shareDescriptors } from '../model/descriptor-shares.ts'
 import { VltavaError } from '../model/errors.ts'
+import { splitFileDescriptorLimit } from '../model/file-descriptor-limits.ts'
 import {
   type BrokerEpoch,
   type ClusterId,
@@ -44,7 +44,7 @@ import {
 } from './files/disk-space-monitor.ts'
 import { makeDurableDirectory, syncAncestors } from './files/file-io.ts'
 import { type DiskSpace, type FileSystem, isNotFound, joinPath } from './files/file-system.ts'
-import { FlushLimiter, guardFileSystem } from './files/guarded-file-system.ts'
+import { FlushLimiter, guardFileSystemFsyncs } from './files/fsync-guarded-file-system.ts'
 import { StorageFailure } from './files/storage-failure.ts'
 import { type OpenLogOptions, openLog } from './partition-log/log-loader.ts'
 import type { LogEnvironment, PartitionLog } from './partition-log/partition-log.ts'
@@ -74,7 +74,7 @@ export const LOG_DIRECTORY_SETTINGS_DEFAULT: LogDirectorySettings = {
   indexMaxBytes: Number.POSITIVE_INFINITY,
   flushesMax: 3,
   openSegmentsMax: 128,
-  openFilesMax: shareDescriptors(Number.POSITIVE_INFINITY).files,
+  openFilesMax: splitFileDescriptorLimit(Number.POSITIVE_INFINITY).files,
   disk: DISK_SPACE_SETTINGS_DEFAULT,
 }
 
@@ -112,11 +112,11 @@ export class LogDirectory {
   readonly #logs: Map<PartitionKey, PartitionLog>
   readonly #openingPartitions = new Set<PartitionKey>()
   /** Newly created logs whose entry in the recovery point checkpoint may not be on disk yet. */
-  readonly #uncheckpointed = new Set<PartitionKey>()
+  readonly #logsMissingFromCheckpoint = new Set<PartitionKey>()
   /** The configs of logs that this process has closed cleanly. Their recovery points equal their log end offsets. */
-  readonly #cleanlyClosed = new Map<PartitionKey, LogSettings>()
+  readonly #cleanlyClosedLogSettings = new Map<PartitionKey, LogSettings>()
   /** Serializes meta.json updates and directory creation and removal: the partitions of a topic share a parent. */
-  readonly #directoryChanges = new SerialExecutor(DIRECTORY_CHANGES_MAX)
+  readonly #directoryChangeQueue = new SerialExecutor(QUEUED_DIRECTORY_CHANGES_MAX)
   readonly #cleanShutdownBrokerEpoch: BrokerEpoch | null
 
   private constructor(parts: {
@@ -151,12 +151,12 @@ export class LogDirectory {
     await options.fileSystem.makeDirectory(path)
     await syncAncestors(options.fileSystem, path)
     const failure = new StorageFailure()
-    failure.onTrip((error) => {
+    failure.onFailure((error) => {
       log.error('data-directory-failed', { path, error })
       options.onFailure(error)
     })
     const limiter = new FlushLimiter(settings.flushesMax)
-    const guarded = guardFileSystem(options.fileSystem, { failure, limiter })
+    const guarded = guardFileSystemFsyncs(options.fileSystem, { failure, limiter })
     const fileSystem = new FilePool({ fileSystem: guarded, openFilesMax: settings.openFilesMax, log })
     const lock = await DirectoryLock.acquire({ ...options, fileSystem, directory: path })
     try {
@@ -164,7 +164,7 @@ export class LogDirectory {
       const files = new DirectoryFiles({ fileSystem, cpu, path, log, failure, logs })
       const topics = new TopicDirectories({ fileSystem, path: joinPath(path, 'topics'), random, log })
       await files.loadMeta(nodeId, random)
-      const cleanShutdownBrokerEpoch = await files.takeCleanShutdown()
+      const cleanShutdownBrokerEpoch = await files.consumeCleanShutdownMarker()
       await files.load()
       const { partitions: found, deleted } = await topics.scan()
       const removals = new DelayedRemovals({
@@ -263,7 +263,7 @@ export class LogDirectory {
   async adoptClusterId(clusterId: ClusterId): Promise<void> {
     this.expectClusterId(clusterId)
     // The broker and the controller of one node may call this concurrently.
-    await this.#directoryChanges.run(async () => {
+    await this.#directoryChangeQueue.run(async () => {
       this.expectClusterId(clusterId)
       const meta: DirectoryMeta = this.#files.meta
       if (meta.clusterId === null) await this.#files.writeMeta({ ...meta, clusterId })
@@ -282,7 +282,7 @@ export class LogDirectory {
       await this.#files.writeMeta({ ...meta, metadataVersion })
       this.#options.log.info('metadata-version-raised', { metadataVersion })
     }
-    this.#directoryChanges.run(persist).catch((error: unknown) => {
+    this.#directoryChangeQueue.run(persist).catch((error: unknown) => {
       this.#options.log.warn('metadata-version-not-noted', { metadataVersion, error })
     })
   }
@@ -312,13 +312,13 @@ export class LogDirectory {
     const isNew = !this.#partitions.has(key)
     if (isNew) {
       if (!options.create) throw this.#unknownPartitionError(key, partition)
-      await this.#directoryChanges.run(async () => {
-        await this.#files.forget(key)
+      await this.#directoryChangeQueue.run(async () => {
+        await this.#files.removeFromCheckpoints(key)
         await this.#topics.create(partition)
       })
       this.#partitions.set(key, partition)
     }
-    if (!this.#files.hasRecoveryPoint(key)) this.#uncheckpointed.add(key)
+    if (!this.#files.hasRecoveryPoint(key)) this.#logsMissingFromCheckpoint.add(key)
     const log = await this.#openLog({
       ...partition,
       ...options,
@@ -326,13 +326,13 @@ export class LogDirectory {
       diskSpace: this.#diskSpace,
       toleratesCorruption: true,
     })
-    await this.#recordCreated(key, log)
+    await this.#persistLogCreation(key, log)
     return log
   }
 
   /** Whether the partition's log was created here and not deleted. True for a lost log, and if the checkpoint was corrupt. */
-  hadLog({ topicId, partition }: TopicPartition): boolean {
-    return this.#files.hadLog(partitionKey(topicId, partition))
+  wasLogCreatedHere({ topicId, partition }: TopicPartition): boolean {
+    return this.#files.wasLogCreatedHere(partitionKey(topicId, partition))
   }
 
   async openMetadataLog(options: Omit<OpenPartitionOptions, 'create'>): Promise<PartitionLog> {
@@ -361,19 +361,19 @@ export class LogDirectory {
     this.#logs.delete(key)
     // If the topic was deleted while this node was down, its config is unknown, so use the default delay.
     const { fileDeleteDelayMs: lastKnownMs } =
-      log?.settings ?? this.#cleanlyClosed.get(key) ?? LOG_SETTINGS_DEFAULT
+      log?.settings ?? this.#cleanlyClosedLogSettings.get(key) ?? LOG_SETTINGS_DEFAULT
     const fileDeleteDelayMs = delayMs ?? lastKnownMs
-    await this.#directoryChanges.run(async () => {
+    await this.#directoryChangeQueue.run(async () => {
       const dueMs = Math.min(this.#options.clock.wallMs() + fileDeleteDelayMs, Number.MAX_SAFE_INTEGER)
       const deleted = await this.#topics.markDeleted(partition, dueMs)
       this.#partitions.delete(key)
-      this.#cleanlyClosed.delete(key)
-      this.#uncheckpointed.delete(key)
+      this.#cleanlyClosedLogSettings.delete(key)
+      this.#logsMissingFromCheckpoint.delete(key)
       // Delete the partition's files before updating the checkpoint files, which on a full disk need that space.
       const isDue = deleted !== null && this.#environment.removals.isDue(fileDeleteDelayMs)
       if (isDue) await this.#topics.removeDeleted(deleted)
       else if (deleted !== null) this.#removeLater(deleted)
-      await this.#forget(key)
+      await this.#removeFromCheckpoints(key)
     })
   }
 
@@ -385,7 +385,7 @@ export class LogDirectory {
     await log.close()
     this.#logs.delete(key)
     this.#files.onLogClosed(key, log.flushedOffset)
-    this.#cleanlyClosed.set(key, log.settings)
+    this.#cleanlyClosedLogSettings.set(key, log.settings)
   }
 
   /**
@@ -413,11 +413,11 @@ export class LogDirectory {
     this.#diskSpace.stop()
     try {
       await removals.close()
-      await this.#directoryChanges.close()
-      const flush = !failure.isTripped
+      await this.#directoryChangeQueue.close()
+      const flush = !failure.hasFailed
       const closed = await Promise.allSettled([...this.#logs.values()].map((log) => log.close({ flush })))
       for (const outcome of closed) if (outcome.status === 'rejected') throw outcome.reason
-      if (failure.isTripped) return
+      if (failure.hasFailed) return
       await this.#files.saveCheckpoints(options.highWatermarks ?? new Map())
       // Write the marker last, because it asserts that everything else is on disk.
       if (options.cleanBrokerEpoch !== null) await this.#files.writeCleanShutdown(options.cleanBrokerEpoch)
@@ -436,7 +436,7 @@ export class LogDirectory {
       const log = await openLog(this.#environment, {
         ...options,
         recoveryPoint: this.#files.recoveryPoint(key),
-        wasClosedCleanly: this.#cleanShutdownBrokerEpoch !== null || this.#cleanlyClosed.has(key),
+        wasClosedCleanly: this.#cleanShutdownBrokerEpoch !== null || this.#cleanlyClosedLogSettings.has(key),
         lowerRecoveryPoint: (offset) => this.#files.lowerRecoveryPoint(key, offset),
         logStart: this.#files.logStart(key),
       })
@@ -448,17 +448,17 @@ export class LogDirectory {
   }
 
   #removeLater(deleted: DeletedPartition): void {
-    const run = (): Promise<void> => this.#directoryChanges.run(() => this.#topics.removeDeleted(deleted))
+    const run = (): Promise<void> => this.#directoryChangeQueue.run(() => this.#topics.removeDeleted(deleted))
     const delayMs = deleted.dueMs - this.#options.clock.wallMs()
     this.#environment.removals.add({ path: deleted.path, run }, delayMs)
   }
 
   /** Adds a new log to the checkpoint. Otherwise a log that is lost later would look as if it had never existed. */
-  async #recordCreated(key: PartitionKey, log: PartitionLog): Promise<void> {
-    if (!this.#uncheckpointed.has(key)) return
+  async #persistLogCreation(key: PartitionKey, log: PartitionLog): Promise<void> {
+    if (!this.#logsMissingFromCheckpoint.has(key)) return
     try {
-      await this.#files.recordCreated(key)
-      this.#uncheckpointed.delete(key)
+      await this.#files.persistLogCreation(key)
+      this.#logsMissingFromCheckpoint.delete(key)
     } catch (error) {
       this.#logs.delete(key)
       await log.close({ flush: false })
@@ -466,11 +466,11 @@ export class LogDirectory {
     }
   }
 
-  async #forget(key: PartitionKey): Promise<void> {
+  async #removeFromCheckpoints(key: PartitionKey): Promise<void> {
     try {
-      await this.#files.forget(key)
+      await this.#files.removeFromCheckpoints(key)
     } catch (error) {
-      if (this.#environment.failure.isTripped) throw error
+      if (this.#environment.failure.hasFailed) throw error
       // Not fatal: the next checkpoint omits the deleted log, and recreating the partition retries this step first.
       this.#options.log.warn('checkpoint-failed', { path: this.path, error })
     }
@@ -482,7 +482,7 @@ export class LogDirectory {
     } catch (error) {
       if (isNotFound(error)) {
         // The log's directory was removed externally: records in its open files will be lost when they are closed.
-        this.#environment.failure.trip(error)
+        this.#environment.failure.markFailed(error)
         return
       }
       // Indexes can be rebuilt from the log; a full disk must not stop the checkpoint.
@@ -502,4 +502,4 @@ export class LogDirectory {
 }
 
 /** A high queue limit, because a starting broker may create all its partitions at once. */
-const DIRECTORY_CHANGES_MAX = 1_000_000
+const QUEUED_DIRECTORY_CHANGES_MAX = 1_000_000

@@ -4,7 +4,7 @@ import '../platform/node/missing-globals.ts'
 
 export { VltavaError } from '../model/errors.ts'
 export { MemoryNetwork } from '../net/memory-transport.ts'
-export { PoisonError } from '../platform/node/node-poison.ts'
+export { PoisonError } from '../platform/node/nondeterministic-api-guard.ts'
 export { MemoryFileSystem, type PowerLoss, randomPowerLoss } from '../storage/files/memory-file-system.ts'
 export { type StartClusterOptions, startCluster } from './cluster/start-cluster.ts'
 export type { TestClientOptions } from './cluster/test-client.ts'

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { AclIndex } from '../../src/access/acl-index.ts'
-import { allowedByScopes, OPERATION_BITS, OPERATIONS_BY_RESOURCE } from '../../src/access/operations.ts'
+import { OPERATION_BITS, OPERATIONS_BY_RESOURCE, operationBitsOfScopes } from '../../src/access/operations.ts'
 import { seededRandom } from '../../src/base/random.ts'
 import type { Acl } from '../../src/model/acls.ts'
 import { OFFSETS_TOPIC } from '../../src/model/group-names.ts'
@@ -93,13 +93,13 @@ describe('AclIndex', () => {
   })
 })
 
-describe('allowedByScopes', () => {
+describe('operationBitsOfScopes', () => {
   it('a scope -> opens its access and describe, with no wildcard and not the internal topic', () => {
     const scope = { resource: 'topic', name: '_', isPrefix: true, access: 'read' } as const
-    expect(allowedByScopes([scope], 'topic', '_a')).toBe(OPERATION_BITS.read | OPERATION_BITS.describe)
-    expect(allowedByScopes([scope], 'topic', OFFSETS_TOPIC)).toBe(OPERATION_BITS.describe)
-    expect(allowedByScopes([scope], 'group', '_a')).toBe(0)
+    expect(operationBitsOfScopes([scope], 'topic', '_a')).toBe(OPERATION_BITS.read | OPERATION_BITS.describe)
+    expect(operationBitsOfScopes([scope], 'topic', OFFSETS_TOPIC)).toBe(OPERATION_BITS.describe)
+    expect(operationBitsOfScopes([scope], 'group', '_a')).toBe(0)
     for (const name of ['_', '*'])
-      expect(allowedByScopes([{ ...scope, name, isPrefix: false }], 'topic', '_a')).toBe(0)
+      expect(operationBitsOfScopes([{ ...scope, name, isPrefix: false }], 'topic', '_a')).toBe(0)
   })
 })

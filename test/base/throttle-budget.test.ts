@@ -6,9 +6,13 @@ describe('ThrottleBudget', () => {
   it('no rate -> no limit, and what was copied is no debt', () => {
     const budget = new ThrottleBudget()
     budget.charge(1_000_000, 0)
-    expect([budget.isOn, budget.burstBytes, budget.waitMs(0)]).toEqual([false, Number.POSITIVE_INFINITY, 0])
+    expect([budget.hasRateLimit, budget.burstBytes, budget.waitMs(0)]).toEqual([
+      false,
+      Number.POSITIVE_INFINITY,
+      0,
+    ])
     budget.setRate(1_000, 0)
-    expect([budget.isOn, budget.burstBytes, budget.waitMs(0)]).toEqual([true, 1_000, 0])
+    expect([budget.hasRateLimit, budget.burstBytes, budget.waitMs(0)]).toEqual([true, 1_000, 0])
   })
 
   it('a batch larger than the budget -> is let through, and its debt is paid first', () => {

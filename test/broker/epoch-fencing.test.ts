@@ -103,8 +103,8 @@ const stateOf = ({ partition: { log, highWatermark, leader } }: HostedPartition)
   flushedOffset: log.flushedOffset,
   epochs: log.epochs.entries,
   highWatermark,
-  replicas: leader?.core.describe(),
-  isr: leader?.core.isr,
+  replicas: leader?.stateMachine.describe(),
+  isr: leader?.stateMachine.isr,
 })
 
 describe('REP-14: the leader epoch of a request', () => {

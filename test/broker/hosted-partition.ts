@@ -1,8 +1,8 @@
 // One partition of a broker with a real log and real cores, without the broker around it.
 import { silentLog } from '../../src/base/log.ts'
-import { FollowerContacts } from '../../src/broker/cluster/follower-contacts.ts'
+import { FollowerLivenessTracker } from '../../src/broker/cluster/follower-liveness-tracker.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../../src/broker/common/broker-environment.ts'
-import { ResponseBudget } from '../../src/broker/fetch/response-budget.ts'
+import { ResponseMemoryBudget } from '../../src/broker/fetch/response-memory-budget.ts'
 import { Partition } from '../../src/broker/partition/partition.ts'
 import type { PartitionRegistry } from '../../src/broker/partition/partition-registry.ts'
 import type { PartitionImage } from '../../src/metadata/cluster-image.ts'
@@ -30,8 +30,8 @@ export interface HostedPartition {
   readonly partition: Partition
   readonly clock: ManualClock
   readonly environment: BrokerEnvironment
-  readonly contacts: FollowerContacts
-  readonly budget: ResponseBudget
+  readonly contacts: FollowerLivenessTracker
+  readonly budget: ResponseMemoryBudget
   /** Knows this partition alone. */
   readonly registry: PartitionRegistry
   /** Metadata says something else of the partition from now on. */
@@ -58,7 +58,11 @@ export async function hostedPartition(
   const clock = new ManualClock()
   const process = { memoryMaxBytes: Infinity }
   const environment = { clock, cpu, log: silentLog, process } as unknown as BrokerEnvironment
-  const contacts = new FollowerContacts({ clock, fetchWaitMaxMs: () => 500, onSilent: () => {} })
+  const contacts = new FollowerLivenessTracker({
+    clock,
+    fetchWaitMaxMs: () => 500,
+    onFollowerSilent: () => {},
+  })
   let isUnsettled = false
   const ignore = (): void => {}
   const partition = new Partition(log, 2, {
@@ -66,11 +70,11 @@ export async function hostedPartition(
     environment,
     settings: { replicaLagTimeMaxMs: 30_000 } as unknown as BrokerSettings,
     isrProposer: { propose: ignore },
-    contacts,
+    followerLiveness: contacts,
     followerNotifier: { notify: ignore },
     fetchers: { follow: ignore, unfollow: ignore, reportFlush: ignore, markChanged: ignore },
     lagCheck: {
-      watch: () => {
+      tickUntilIdle: () => {
         isUnsettled = true
       },
     },
@@ -95,7 +99,7 @@ export async function hostedPartition(
     clock,
     environment,
     contacts,
-    budget: new ResponseBudget({ clock, log: silentLog, maxBytes: 256 * 1024 * 1024 }),
+    budget: new ResponseMemoryBudget({ clock, log: silentLog, maxBytes: 256 * 1024 * 1024 }),
     registry: {
       require: () => partition,
       find: () => partition,

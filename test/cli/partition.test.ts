@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { parseElection, UNCLEAN_RISK } from '../../src/cli/partition.ts'
+import { parseElection, UNCLEAN_ELECTION_WARNING } from '../../src/cli/partition.ts'
 import { UsageError } from '../../src/cli/terminal/terminal.ts'
 import { offlineReason } from '../../src/client/cluster/cluster-view.ts'
 
@@ -20,8 +20,8 @@ describe('vltava partition elect', () => {
   })
 
   it('an unclean election without --yes -> refused, with the risk in words', () => {
-    expect(() => parseElection({ unclean: true })).toThrow(new UsageError(UNCLEAN_RISK))
-    expect(UNCLEAN_RISK).toMatch(/lost for good/)
+    expect(() => parseElection({ unclean: true })).toThrow(new UsageError(UNCLEAN_ELECTION_WARNING))
+    expect(UNCLEAN_ELECTION_WARNING).toMatch(/lost for good/)
   })
 
   it.each([{}, { preferred: true, to: '2' }, { preferred: true, unclean: true, yes: true }, { yes: true }])(

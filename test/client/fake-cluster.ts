@@ -28,7 +28,7 @@ import {
   leaderEpochOf,
   maxTimestampOf,
   nextOffsetOf,
-  stampBatch,
+  writeBaseOffsetAndEpoch,
 } from '../../src/record/batch-format.ts'
 import { forEachBatch, readRecords } from '../../src/record/batch-reader.ts'
 import { checkReadPosition, checkReplicaReadPosition } from '../../src/replication/fetch-check.ts'
@@ -75,7 +75,7 @@ export class FakePartition {
     const baseOffset = this.logEndOffset
     forEachBatch(bytes, (position, sizeBytes) => {
       const batch = bytes.slice(position, position + sizeBytes)
-      stampBatch(batch, 0, { baseOffset: this.logEndOffset, leaderEpoch: this.leaderEpoch })
+      writeBaseOffsetAndEpoch(batch, 0, { baseOffset: this.logEndOffset, leaderEpoch: this.leaderEpoch })
       this.batches.push(batch)
       this.producers.onBatchesWritten(batch, 0)
     })

@@ -1,6 +1,6 @@
 import { onTestFinished } from 'vitest'
 import { deferred } from '../../src/base/async/deferred.ts'
-import { StallFreeClock } from '../../src/cli/stories/stall-free-clock.ts'
+import { ClockExcludingEventLoopStalls } from '../../src/cli/stories/clock-excluding-event-loop-stalls.ts'
 import { createNodeClock } from '../../src/platform/node/node-clock.ts'
 import { createWebClock } from '../../src/platform/web/web-clock.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
@@ -11,7 +11,7 @@ const untilSettled = (promise: Promise<void>): Promise<void> => promise
 clockContract('node', () => ({ clock: createNodeClock(), until: untilSettled }))
 
 clockContract('attended', () => {
-  const clock = new StallFreeClock(createNodeClock())
+  const clock = new ClockExcludingEventLoopStalls(createNodeClock())
   onTestFinished(() => clock.stop())
   return { clock, until: untilSettled }
 })

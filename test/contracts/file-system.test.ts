@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { onTestFinished } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts'
-import { FlushLimiter, guardFileSystem } from '../../src/storage/files/guarded-file-system.ts'
+import { FlushLimiter, guardFileSystemFsyncs } from '../../src/storage/files/fsync-guarded-file-system.ts'
 import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
 import { NodeFileSystem } from '../../src/storage/files/node-file-system.ts'
 import { StorageFailure } from '../../src/storage/files/storage-failure.ts'
@@ -24,7 +24,7 @@ fileSystemContract('node', async () => {
 
 fileSystemContract('memory, guarded', async () => {
   const guard = { failure: new StorageFailure(), limiter: new FlushLimiter(1) }
-  const fileSystem = guardFileSystem(new MemoryFileSystem(), guard)
+  const fileSystem = guardFileSystemFsyncs(new MemoryFileSystem(), guard)
   await fileSystem.makeDirectory('/data')
   return { fileSystem, directory: '/data' }
 })

@@ -1,10 +1,10 @@
 import { expect, it } from 'vitest'
 import { BrokerHandlers, type BrokerHandlersOptions } from '../../src/controller/broker-flows.ts'
 import { BrokerSessions } from '../../src/controller/broker-sessions.ts'
-import type { Controller, Decide } from '../../src/controller/controller.ts'
+import type { Controller, DecideCommand } from '../../src/controller/controller.ts'
 import type { ClusterImage } from '../../src/metadata/cluster-image.ts'
 import type { NodeId } from '../../src/model/ids.ts'
-import { METADATA_VERSION } from '../../src/model/metadata-forms.ts'
+import { METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
 import type { Connection } from '../../src/net/connection.ts'
 import type { Call } from '../../src/net/router.ts'
 import type { brokerHeartbeat } from '../../src/protocol/broker-lifecycle.ts'
@@ -33,7 +33,7 @@ class Heartbeats {
       { clock: new ManualClock(), settings, isDisconnected: () => false, fence: () => Promise.resolve(true) },
       image,
     )
-    const run = <Response>(decide: Decide<Response>): Promise<Response> => {
+    const run = <Response>(decide: DecideCommand<Response>): Promise<Response> => {
       const decision = decide(contextOf(this.#image))
       if (decision.records.length > 0) this.change((before) => decided(before, decision))
       return Promise.resolve(decision.response)

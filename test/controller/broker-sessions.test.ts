@@ -48,7 +48,7 @@ class FakeLink {
 const heartbeatAt = (metadataOffset: number) => ({ metadataOffset, unreachable: [], diskFull: false })
 
 function hear(sessions: BrokerSessions, link: FakeLink): void {
-  sessions.recordContact(link.identity, link.connection)
+  sessions.recordBrokerRequest(link.identity, link.connection)
 }
 
 function sessionsOf(
@@ -185,7 +185,7 @@ describe('the sessions of brokers', () => {
     const clock = new ManualClock()
     const { sessions } = sessionsOf(clock, registered(clusterOf([1]), 3))
     const link = new FakeLink(3)
-    const contact = () => sessions.contactState(incarnation(3))
+    const contact = () => sessions.incarnationLiveness(incarnation(3))
     clock.advance(2_999)
     expect(contact()).toBe('unknown')
     hear(sessions, link)
@@ -283,11 +283,13 @@ describe('the sessions of brokers', () => {
     const applied = (brokerId: NodeId, offset: number) =>
       sessions.heartbeat({ brokerId, brokerEpoch: epochOf(three, brokerId) }, heartbeatAt(offset))
     applied(2, 9)
-    expect(sessions.minOffsetOfOthers(1)).toBe(0)
+    expect(sessions.minAppliedOffsetExcluding(1)).toBe(0)
     applied(3, 7)
-    expect(sessions.minOffsetOfOthers(1)).toBe(7)
-    expect(sessions.minOffsetOfOthers(2)).toBe(0)
-    expect(sessionsOf(clock, clusterOf([1])).sessions.minOffsetOfOthers(1)).toBe(Number.POSITIVE_INFINITY)
+    expect(sessions.minAppliedOffsetExcluding(1)).toBe(7)
+    expect(sessions.minAppliedOffsetExcluding(2)).toBe(0)
+    expect(sessionsOf(clock, clusterOf([1])).sessions.minAppliedOffsetExcluding(1)).toBe(
+      Number.POSITIVE_INFINITY,
+    )
   })
 })
 

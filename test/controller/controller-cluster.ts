@@ -62,7 +62,7 @@ export function runId(label: string): string {
 }
 
 const CONFIG = readConfig({ flags: {}, environment: {}, file: null })
-export const CONTROLLER_DEFAULTS: ControllerSettings = new CurrentSettings(CONFIG).of('controller')
+export const CONTROLLER_DEFAULTS: ControllerSettings = new CurrentSettings(CONFIG).forComponent('controller')
 
 export class ControllerCluster {
   readonly clock = new ManualClock()

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { type ClusterImage, EMPTY_IMAGE } from '../../src/metadata/cluster-image.ts'
 import { applyBatch } from '../../src/metadata/image-apply.ts'
 import { metadataBatchSchema } from '../../src/metadata/metadata-records.ts'
-import { BROKERS_AWAITED_MS } from '../../src/metadata/placement/awaited-brokers.ts'
+import { BROKER_REGISTRATION_WAIT_MS } from '../../src/metadata/placement/awaited-brokers.ts'
 import type { TopicId } from '../../src/model/ids.ts'
 import type { RequestOf, ResponseOf } from '../../src/protocol/api.ts'
 import type { fetchMetadata } from '../../src/protocol/broker-lifecycle.ts'
@@ -272,7 +272,7 @@ describe('a command', () => {
     const [broker] = await liveBrokers(cluster, [11])
     const early = await codeOf(broker!.request(createTopic, ORDERS))
     expect(early).toBe('BROKER_FENCED')
-    await cluster.pass(BROKERS_AWAITED_MS)
+    await cluster.pass(BROKER_REGISTRATION_WAIT_MS)
     await broker!.heartbeat()
     await expect(broker!.request(createTopic, ORDERS)).rejects.toThrow(
       expect.objectContaining({

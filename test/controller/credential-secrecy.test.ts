@@ -3,7 +3,7 @@ import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import { silentLog } from '../../src/base/log.ts'
-import { restrictWhenUsersExist } from '../../src/controller/credential-secrecy.ts'
+import { restrictDirectoryIfUsersExist } from '../../src/controller/credential-secrecy.ts'
 import { alterUser } from '../../src/protocol/security/access-admin.ts'
 import { createNodeEnvironment } from '../../src/server/node-environment.ts'
 import { MemoryFileSystem } from '../../src/storage/files/memory-file-system.ts'
@@ -24,7 +24,7 @@ describe('the directory of the metadata', () => {
       const node = await nodes.start({ 'log.dir': data }, { environment: createNodeEnvironment(silentLog) })
       const metadata = join(data, 'metadata')
       chmodSync(metadata, 0o755)
-      await node.broker!.flows.forward(alterUser, { ...userChange('a'), timeoutMs: 60_000 })
+      await node.broker!.services.forward(alterUser, { ...userChange('a'), timeoutMs: 60_000 })
       await vi.waitFor(() => expect(statSync(metadata).mode & 0o777).toBe(0o700), { timeout: 60_000 })
     },
   )
@@ -32,7 +32,7 @@ describe('the directory of the metadata', () => {
   it('no user -> untouched; a mount without modes -> one warning', async () => {
     const [makePrivate, warn] = [vi.fn(() => Promise.reject(new Error('EPERM'))), vi.fn()]
     const fileSystem = Object.assign(new MemoryFileSystem(), { makePrivate })
-    const follow = restrictWhenUsersExist({ fileSystem, log: { ...silentLog, warn } }, '/metadata')
+    const follow = restrictDirectoryIfUsersExist({ fileSystem, log: { ...silentLog, warn } }, '/metadata')
     follow({ users: new Map() })
     expect(makePrivate).not.toHaveBeenCalled()
     for (const name of ['a', 'b']) follow({ users: new Map([[name, userChange(name)]]) })

@@ -68,7 +68,7 @@ async function opened(
   })
   await makeDurableDirectory(fileSystem, METADATA)
   const hardState = new HardStateFile(environment, METADATA)
-  await hardState.prepare()
+  await hardState.createIfAbsent()
   const snapshots = new SnapshotFiles({ ...environment, path: METADATA })
   const store = new RaftLogStore({ environment, directory, hardState, snapshots, segmentBytes })
   const stored = await store.open()

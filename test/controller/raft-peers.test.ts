@@ -64,7 +64,7 @@ function peersOf(
     environment: { clock, random: seededRandom(1), log },
     nodeId: 1,
     voterIds: peers,
-    contacts: [],
+    bootstrapNodeIds: [],
     directoryId: 'directory-1',
     url: 'ws://node-1:1',
     urlInMetadata: (nodeId) => knownUrls.get(nodeId) ?? null,
@@ -76,8 +76,8 @@ function peersOf(
       if (connection === undefined) throw new VltavaError('CONNECTION_FAILED')
       return connection as unknown as Connection
     },
-    onLinkOpened: () => {},
-    onLinkClosed: (nodeId) => closed.push(nodeId),
+    onPeerConnected: () => {},
+    onPeerDisconnected: (nodeId) => closed.push(nodeId),
   })
   const pass = async (ms: number): Promise<void> => {
     for (let passedMs = 0; passedMs < ms; passedMs += 10) {

@@ -2,7 +2,7 @@
 import { expect, it } from 'vitest'
 import type { DecisionContext } from '../../src/metadata/decisions/decision.ts'
 import type { Cause, MetadataRecord } from '../../src/metadata/metadata-records.ts'
-import { METADATA_VERSION } from '../../src/model/metadata-forms.ts'
+import { METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
 import { APIS } from '../../src/protocol/wire/api-table.ts'
 import { CAUSE } from '../metadata/cluster-fixture.ts'
 import { ControllerCluster } from './controller-cluster.ts'
@@ -27,9 +27,9 @@ it('a new form of metadata waits for a broker of 0.1.0; once it is written, 0.1.
   const broker = await new TestBroker(cluster, 11).connect()
   await broker.register({ metadataVersion: 0 })
   await handOver()
-  expect(controller.nodesBelow(METADATA_VERSION)).toEqual([11])
+  expect(controller.nodesBelowMetadataVersion(METADATA_VERSION)).toEqual([11])
   await broker.heartbeat()
-  expect(controller.nodesBelow(METADATA_VERSION)).toEqual([])
+  expect(controller.nodesBelowMetadataVersion(METADATA_VERSION)).toEqual([])
   const { metadataOffset } = controller.image
   await broker.heartbeat()
   expect(controller.image.metadataOffset).toBe(metadataOffset)

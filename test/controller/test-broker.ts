@@ -2,7 +2,7 @@
 
 import type { BrokerEpoch, IncarnationId, NodeId, TopicId } from '../../src/model/ids.ts'
 import { REPLICAS_PER_BROKER_MAX } from '../../src/model/limits.ts'
-import { METADATA_VERSION } from '../../src/model/metadata-forms.ts'
+import { METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
 import type { Connection } from '../../src/net/connection.ts'
 import { alterPartition } from '../../src/protocol/alter-partition.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../../src/protocol/api.ts'

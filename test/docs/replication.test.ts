@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process'
 import { promisify } from 'node:util'
 import { describe, expect, it, onTestFinished } from 'vitest'
-import { STORIES } from '../../src/cli/stories/catalog.ts'
+import { DEMO_SCENARIOS } from '../../src/cli/stories/catalog.ts'
 import { startCluster } from '../../src/testing/index.ts'
 import { REPOSITORY_ROOT } from '../tidy/real-tree.ts'
 import { readDocument } from './documents.ts'
@@ -24,7 +24,7 @@ describe('the guide to replication', () => {
   })
 
   it('its stories: those of the command', () => {
-    expect(found(/(?<=vltava demo )\w[\w-]+/g)).toEqual(new Set(STORIES.map(({ name }) => name)))
+    expect(found(/(?<=vltava demo )\w[\w-]+/g)).toEqual(new Set(DEMO_SCENARIOS.map(({ name }) => name)))
   })
 
   it('its sources: each is defined and used', () => {

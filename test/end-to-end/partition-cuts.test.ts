@@ -4,8 +4,8 @@ import { afterAll, describe, expect, it } from 'vitest'
 import { silentLog } from '../../src/base/log.ts'
 import { seededRandom } from '../../src/base/random.ts'
 import { ChaosCluster } from '../../src/cli/chaos/chaos-cluster.ts'
-import type { Direction } from '../../src/cli/chaos/chaos-network.ts'
-import { whenEqual, whenInSync } from '../../src/cli/chaos/chaos-replicas.ts'
+import type { TrafficDirection } from '../../src/cli/chaos/chaos-network.ts'
+import { whenIsrsComplete, whenReplicasIdentical } from '../../src/cli/chaos/chaos-replicas.ts'
 import { paddedCodec } from '../../src/cli/chaos/chaos-values.ts'
 import { ChaosWorkload } from '../../src/cli/chaos/chaos-workload.ts'
 import { createClient } from '../../src/client/node.ts'
@@ -24,7 +24,7 @@ const STEP_TIMEOUT_MS = 60_000
 const SETTINGS = { 'replica.lag.time.max.ms': '2000' }
 
 /** Every pair of three nodes: cut in both directions, and each direction by itself. */
-const CUTS: readonly (readonly Direction[])[] = [
+const CUTS: readonly (readonly TrafficDirection[])[] = [
   [1, 2],
   [1, 3],
   [2, 3],
@@ -88,13 +88,15 @@ describe('three real brokers and their network', () => {
           expect({ cut, key, type, error }).toMatchObject({ type: 'ok' })
         }
         heal()
-        expect({ cut, missing: await whenInSync({ ...wait, client }) }).toEqual({ cut, missing: [] })
+        expect({ cut, missing: await whenIsrsComplete({ ...wait, client }) }).toEqual({ cut, missing: [] })
       }
       await probe.close()
       await workload.stopProducing()
-      expect(await whenEqual({ ...wait, client, nodes: cluster.nodes })).toEqual([])
+      expect(await whenReplicasIdentical({ ...wait, client, nodes: cluster.nodes })).toEqual([])
       await workload.stopConsuming()
-      const behind = (await workload.readAll(STEP_TIMEOUT_MS)).flatMap((drained) => [...drained.behind])
+      const behind = (await workload.readAll(STEP_TIMEOUT_MS)).flatMap((drained) => [
+        ...drained.laggingPartitions,
+      ])
       expect(behind).toEqual([])
       expect(workload.failures).toEqual([])
       await client.close()

@@ -8,7 +8,7 @@ import { clusterStatus } from '../../src/cli/cluster.ts'
 import { freePorts } from '../../src/cli/local/free-ports.ts'
 import { LocalCluster } from '../../src/cli/local/local-cluster.ts'
 import { shellCommands } from '../../src/cli/stories/by-hand.ts'
-import { STORIES } from '../../src/cli/stories/catalog.ts'
+import { DEMO_SCENARIOS } from '../../src/cli/stories/catalog.ts'
 import { LAUNCHER, makeDirectory, removeDirectory, startCommand } from './command.ts'
 
 /** A part of the standard output of each story's commands. */
@@ -67,11 +67,11 @@ describe('vltava demo <story>', () => {
       NODE: process.execPath,
       LAUNCHER,
     }
-    for (const story of STORIES) {
+    for (const story of DEMO_SCENARIOS) {
       // One cluster serves all stories, so only the last one stops it.
-      const commands = shellCommands(story.name, story.byHand).slice(
+      const commands = shellCommands(story.name, story.manualSteps).slice(
         0,
-        story === STORIES.at(-1) ? undefined : -1,
+        story === DEMO_SCENARIOS.at(-1) ? undefined : -1,
       )
       // `set -e` overlooks a failure in front of &&.
       const lines = commands.map((line) => `${line} || exit 1`)

@@ -69,7 +69,7 @@ class Classic {
         host: 'h',
       },
       isIdNew: !this.test.group.classic?.has(memberId),
-      canConfirmId: false,
+      supportsMemberIdRequired: false,
       canSkipAssignment: true,
       protocolType: 'consumer',
       ...offering(['range']),
@@ -128,7 +128,7 @@ describe('joining', () => {
     const b = classic.join('b', offering(['sticky', 'range']))
     classic.join('c', offering(['sticky', 'range']))
     classic.test.pass(499)
-    expect([a(), classic.group.dueMs()]).toEqual([undefined, 999])
+    expect([a(), classic.group.nextExpiryMs()]).toEqual([undefined, 999])
     classic.test.pass(1)
     expect(a()).toMatchObject({ generation: 1, protocol: 'sticky', members: { length: 3 } })
     expect(b()).toMatchObject({ leaderId: 'a', members: [] })
@@ -142,7 +142,8 @@ describe('joining', () => {
 
   it('an offered id -> disturbs no member, and is good for one session', () => {
     const classic = new Classic().stable()
-    for (const id of ['c', 'd']) expect(classic.join(id, { canConfirmId: true })()).toBe('MEMBER_ID_REQUIRED')
+    for (const id of ['c', 'd'])
+      expect(classic.join(id, { supportsMemberIdRequired: true })()).toBe('MEMBER_ID_REQUIRED')
     expect(classic.beat('a')).toBe('ok')
     classic.join('c', { isIdNew: false })
     expect(classic.beat('a')).toBe('join')
@@ -395,7 +396,11 @@ class Client {
     } else {
       const isIdNew = this.memberId === ''
       if (isIdNew) this.memberId = `m${unique}`
-      this.waiting = classic.join(this.memberId, { instanceId, isIdNew, canConfirmId: unique % 2 === 0 })
+      this.waiting = classic.join(this.memberId, {
+        instanceId,
+        isIdNew,
+        supportsMemberIdRequired: unique % 2 === 0,
+      })
     }
   }
 
@@ -446,8 +451,8 @@ it('any steps, restarts, lost answers and failovers -> a generation has one plan
     // Like the shell, this calls `expire` only when the group asks for it.
     const pass = (ms: number): void => {
       test.nowMs += ms
-      if (classic.group.dueMs() <= test.nowMs) test.pass(0)
-      expect(classic.group.dueMs()).toBeGreaterThan(test.nowMs)
+      if (classic.group.nextExpiryMs() <= test.nowMs) test.pass(0)
+      expect(classic.group.nextExpiryMs()).toBeGreaterThan(test.nowMs)
     }
     for (const id of ['a', 'b']) classic.leave(id)
     for (const [name, index] of script) {

@@ -111,7 +111,7 @@ describe('members', () => {
     const ids = Array.from({ length: MEMBERS_PER_GROUP_MAX }, (_, i) => `m${i}`)
     for (const id of ids) test.beat(id)
     expect([test.told.size, test.group.members.state]).toEqual([0, 'reconciling'])
-    test.pass(test.group.members.targetDueMs)
+    test.pass(test.group.members.assignorRunDueMs)
     expect([...test.told]).toEqual(['m0'])
     expect(new Set(['m0', ...ids].map((id) => test.beat(id).length))).toEqual(new Set([10]))
     expect(() => test.beat('late')).toThrow(error('GROUP_MAX_SIZE_REACHED'))

@@ -1,16 +1,16 @@
 // The core of one group with a log in memory.
 import { toBase64Url } from '../../src/base/bytes.ts'
-import type { Reply } from '../../src/groups/classic-requests.ts'
+import type { JoinOrSyncReply } from '../../src/groups/classic-requests.ts'
 import {
   type CoordinatorContext,
   newContext,
   type TopicCatalog,
   type TopicInfo,
 } from '../../src/groups/context.ts'
-import { type Commit, Group, type LogEndsByPartition } from '../../src/groups/group.ts'
+import { Group, type LogEndsByPartition, type OffsetCommitRequest } from '../../src/groups/group.ts'
 import { type GroupRecord, type MemberMetadata, StoredGroup } from '../../src/groups/group-records.ts'
 import type { HeartbeatResult } from '../../src/groups/membership.ts'
-import type { ReportedState } from '../../src/groups/reconcile.ts'
+import type { MemberReportedState } from '../../src/groups/reconcile.ts'
 import { decodeRecord, encodeRecord } from '../../src/groups/record-format.ts'
 import { partitionKey } from '../../src/model/ids.ts'
 
@@ -31,7 +31,7 @@ export const PROFILE: MemberMetadata = {
   rebalanceTimeoutMs: 5_000,
   assignor: null,
 }
-export const JOIN: ReportedState = { memberEpoch: 0, owned: [] }
+export const JOIN: MemberReportedState = { memberEpoch: 0, owned: [] }
 
 export class TestCatalog implements TopicCatalog {
   readonly topics = new Map<string, TopicInfo>()
@@ -60,10 +60,10 @@ export class TestCatalog implements TopicCatalog {
 export class TestGroup {
   readonly catalog = new TestCatalog().set('t', 4)
   /** The last answer that each member got. */
-  readonly claims = new Map<string, ReportedState>()
+  readonly claims = new Map<string, MemberReportedState>()
   readonly told = new Set<string>()
   log: { readonly record: GroupRecord; readonly atMs: number }[] = []
-  readonly replies: Reply[] = []
+  readonly replies: JoinOrSyncReply[] = []
   nowMs = 0
   group: Group = this.run((ctx) => new Group('g', new StoredGroup(), ctx))
 
@@ -99,7 +99,11 @@ export class TestGroup {
     )
   }
 
-  beat(memberId: string, profile: Partial<MemberMetadata> = {}, claim?: ReportedState): readonly number[] {
+  beat(
+    memberId: string,
+    profile: Partial<MemberMetadata> = {},
+    claim?: MemberReportedState,
+  ): readonly number[] {
     const { memberEpoch, assignment } = this.send(memberId, profile, claim)
     this.claims.set(memberId, { memberEpoch, owned: assignment })
     return assignment.flatMap(({ partitions }) => partitions)
@@ -112,7 +116,7 @@ export class TestGroup {
   }
 
   disconnect(memberId: string): void {
-    this.run((ctx) => this.group.activeMembership.disconnected(memberId, ctx))
+    this.run((ctx) => this.group.activeMembership.onDisconnect(memberId, ctx))
   }
 
   /** @returns why members were removed */
@@ -126,7 +130,7 @@ export class TestGroup {
 
   /** @param offsets by partition. @returns the error codes */
   commit(
-    member: Commit['member'],
+    member: OffsetCommitRequest['member'],
     offsets: Readonly<Record<number, number>>,
     { initial = false, rewind = false, topic = 't', ends = new Map() as LogEndsByPartition } = {},
   ): readonly (string | null)[] {

@@ -3,9 +3,9 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../src/base/random.ts'
+import type { CheckName } from '../../src/history/anomaly.ts'
 import { type CheckOptions, checkHistory } from '../../src/history/check-history.ts'
-import type { CheckName } from '../../src/history/finding.ts'
-import type { SeenRecord, SendStep } from '../../src/history/history.ts'
+import type { SeenRecord, SendMicroOp } from '../../src/history/history.ts'
 import { KEYS, MemoryLog } from './memory-log.ts'
 
 const KEY = KEYS[0]!
@@ -68,7 +68,7 @@ const BROKEN_LOGS: Readonly<Record<string, BrokenLog>> = {
     before: (log) => {
       const [offset, value, other] = [log.nextOffset(KEY), log.nextValue(), log.nextValue()]
       const process = log.recorder.newProcess()
-      const steps: SendStep[] = [
+      const steps: SendMicroOp[] = [
         ['send', KEY, value, offset],
         ['send', KEYS[1]!, other, log.append(KEYS[1]!, other)],
       ]
@@ -175,7 +175,7 @@ const BROKEN_LOGS: Readonly<Record<string, BrokenLog>> = {
       const values = [log.nextValue(), log.nextValue()] as const
       const [first, second] = [log.append(KEY, values[0]), log.append(KEY, values[1])]
       log.logs.get(KEY)!.splice(-2, 2, [first, values[1]], [second, values[0]])
-      const steps: SendStep[] = [
+      const steps: SendMicroOp[] = [
         ['send', KEY, values[0], second],
         ['send', KEY, values[1], first],
       ]

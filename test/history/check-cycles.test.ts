@@ -1,9 +1,9 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
+import type { AnomalyReport, CycleEdge } from '../../src/history/anomaly.ts'
 import { checkCycles } from '../../src/history/check-cycles.ts'
 import { checkHistory } from '../../src/history/check-history.ts'
-import type { CycleEdge, Report } from '../../src/history/finding.ts'
-import type { HistoryEvent, HistoryStep } from '../../src/history/history.ts'
+import type { HistoryEvent, SendOrPollMicroOp } from '../../src/history/history.ts'
 import {
   eventIndex,
   type HistoryIndex,
@@ -13,18 +13,18 @@ import {
 import { strongComponents } from '../../src/history/strong-components.ts'
 import { Script } from './script.ts'
 
-function cyclesOf(events: readonly HistoryEvent[], wwEdges = false): readonly Report[] {
-  const reports: Report[] = []
+function cyclesOf(events: readonly HistoryEvent[], wwEdges = false): readonly AnomalyReport[] {
+  const reports: AnomalyReport[] = []
   checkCycles(indexHistory(events), wwEdges, (report) => reports.push(report))
   return reports
 }
 
-function edgesOf(report: Report): readonly CycleEdge[] {
+function edgesOf(report: AnomalyReport): readonly CycleEdge[] {
   return 'edges' in report.evidence ? report.evidence.edges : []
 }
 
-const send = (key: string, value: string, offset: number): HistoryStep => ['send', key, value, offset]
-const poll = (key: string, value: string, offset: number): HistoryStep => [
+const send = (key: string, value: string, offset: number): SendOrPollMicroOp => ['send', key, value, offset]
+const poll = (key: string, value: string, offset: number): SendOrPollMicroOp => [
   'poll',
   { [key]: [[offset, value]] },
 ]
@@ -176,7 +176,7 @@ describe('strongComponents', () => {
         const components = strongComponents(
           {
             nodesCount: 8,
-            starts: Int32Array.from(
+            firstEdgeIndexByNode: Int32Array.from(
               { length: 9 },
               (_, node) => sorted.filter(({ from }) => from < node).length,
             ),
@@ -202,7 +202,7 @@ describe('strongComponents', () => {
     const components = strongComponents(
       {
         nodesCount,
-        starts: Int32Array.from({ length: nodesCount + 1 }, (_, node) => node),
+        firstEdgeIndexByNode: Int32Array.from({ length: nodesCount + 1 }, (_, node) => node),
         targets: Int32Array.from({ length: nodesCount }, (_, node) => (node + 1) % nodesCount),
         kinds: new Uint8Array(nodesCount).fill(1),
       },
@@ -232,7 +232,7 @@ function anyHistory(): fc.Arbitrary<readonly HistoryEvent[]> {
       const of = reads % 2 === 0 ? 'x' : 'y'
       // Values stand in the log in an order of their own.
       const place = (other: number): number => (other * 7) % 12
-      const steps: HistoryStep[] = isSend
+      const steps: SendOrPollMicroOp[] = isSend
         ? [['send', key, value, place(value)]]
         : [
             ['send', key, value, place(value)],
@@ -253,7 +253,7 @@ function anyHistory(): fc.Arbitrary<readonly HistoryEvent[]> {
 
 type Edge = Pick<CycleEdge, 'type' | 'from' | 'to'>
 
-function naiveEdges({ operations, keys }: HistoryIndex, wwEdges: boolean): readonly Edge[] {
+function naiveEdges({ operations, logsByPartition: keys }: HistoryIndex, wwEdges: boolean): readonly Edge[] {
   const nodes = operations.filter(({ isCommitted }) => isCommitted)
   const edges: Edge[] = []
   const add = (type: CycleEdge['type'], a: IndexedOperation, b: IndexedOperation): void => {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
+import type { CheckName, ClassifiedAnomaly } from '../../src/history/anomaly.ts'
 import { type CheckOptions, checkHistory } from '../../src/history/check-history.ts'
-import type { CheckName, Finding } from '../../src/history/finding.ts'
 import type { SeenRecord } from '../../src/history/history.ts'
 import { type AbortPosition, abortPositions } from '../simulation/invariants/abort-positions.ts'
 import { AckOracle } from '../simulation/invariants/ack-oracle.ts'
@@ -10,7 +10,7 @@ function found(script: Script, options: CheckOptions = {}): readonly CheckName[]
   return checkHistory(script.events, options).findings.map(({ name }) => name)
 }
 
-function first(script: Script, options: CheckOptions = {}): Finding {
+function first(script: Script, options: CheckOptions = {}): ClassifiedAnomaly {
   return checkHistory(script.events, options).findings[0]!
 }
 

@@ -1,7 +1,7 @@
 // The vectors of Jepsen's own tests (jepsen-io/jepsen, jepsen/test/jepsen/tests/kafka_test.clj).
 import { describe, expect, it } from 'vitest'
+import type { CheckName, ClassifiedAnomaly } from '../../src/history/anomaly.ts'
 import { type CheckedHistory, type CheckOptions, checkHistory } from '../../src/history/check-history.ts'
-import type { CheckName, Finding } from '../../src/history/finding.ts'
 import { Script } from './script.ts'
 
 function check(script: Script, options: CheckOptions = {}): CheckedHistory {
@@ -12,8 +12,11 @@ function names({ findings }: CheckedHistory): readonly string[] {
   return findings.map(({ name }) => name)
 }
 
-function only<Name extends CheckName>({ findings }: CheckedHistory, name: Name): readonly Finding<Name>[] {
-  return findings.filter((finding): finding is Finding<Name> => finding.name === name)
+function only<Name extends CheckName>(
+  { findings }: CheckedHistory,
+  name: Name,
+): readonly ClassifiedAnomaly<Name>[] {
+  return findings.filter((finding): finding is ClassifiedAnomaly<Name> => finding.name === name)
 }
 
 describe('checkHistory', () => {

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { HistoryEvent } from '../../src/history/history.ts'
-import { historyKey, parseHistoryKey } from '../../src/history/history-key.ts'
+import { parseTopicPartitionKey, topicPartitionKey } from '../../src/history/history-key.ts'
 import { LargestOffsets } from '../../src/history/history-offsets.ts'
 import { HistoryRecorder } from '../../src/history/history-recorder.ts'
 import { Script } from './script.ts'
@@ -13,14 +13,14 @@ describe('HistoryRecorder', () => {
     const told: HistoryEvent[] = []
     const recorder = new HistoryRecorder({ onEvent: (event) => told.push(event) })
     const invocation = recorder.invoke({ process: 3, timeMs: 5, operation: SEND })
-    expect([...recorder.open.keys()]).toEqual([3])
+    expect([...recorder.pendingInvocations.keys()]).toEqual([3])
     recorder.complete(invocation, { type: 'fail', timeMs: 7, error: 'NOT_ENOUGH_REPLICAS' })
     expect(recorder.events).toEqual([
       { index: 0, timeMs: 5, process: 3, type: 'invoke', operation: SEND },
       { index: 1, timeMs: 7, process: 3, type: 'fail', operation: SEND, error: 'NOT_ENOUGH_REPLICAS' },
     ])
     expect(told).toEqual(recorder.events)
-    expect(recorder.open.size).toBe(0)
+    expect(recorder.pendingInvocations.size).toBe(0)
   })
 
   it('newProcess -> a number that neither it nor anybody else used', () => {
@@ -87,12 +87,12 @@ describe('HistoryRecorder', () => {
 
 describe('history keys', () => {
   it('topic and partition -> one text, and back', () => {
-    expect(historyKey('a.b-c', 12)).toBe('a.b-c/12')
-    expect(parseHistoryKey('a.b-c/12')).toEqual({ topic: 'a.b-c', partition: 12 })
+    expect(topicPartitionKey('a.b-c', 12)).toBe('a.b-c/12')
+    expect(parseTopicPartitionKey('a.b-c/12')).toEqual({ topic: 'a.b-c', partition: 12 })
   })
 
   it.each(['orders', '/0', 'orders/', 'orders/x', 'orders/-1'])('%j -> refused', (key) => {
-    expect(() => parseHistoryKey(key)).toThrow('must be topic/partition')
+    expect(() => parseTopicPartitionKey(key)).toThrow('must be topic/partition')
   })
 })
 
@@ -101,7 +101,7 @@ describe('LargestOffsets', () => {
     const script = new Script().send('info', [['x', 'a']]).send('ok', [['y', 'b', 4]])
     const largest = new LargestOffsets()
     largest.update(script.events)
-    expect(Object.fromEntries(largest.byKey)).toEqual({ x: -1, y: 4 })
+    expect(Object.fromEntries(largest.byPartition)).toEqual({ x: -1, y: 4 })
     script.poll('fail', {
       x: [
         [3, 'a'],
@@ -110,6 +110,6 @@ describe('LargestOffsets', () => {
       z: [],
     })
     largest.update(script.events)
-    expect(Object.fromEntries(largest.byKey)).toEqual({ x: 3, y: 4 })
+    expect(Object.fromEntries(largest.byPartition)).toEqual({ x: 3, y: 4 })
   })
 })

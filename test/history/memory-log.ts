@@ -1,10 +1,15 @@
 // A broker that is correct because it is trivial (SIM-27): each key is a list, and an operation takes place at one moment
 // between its two events. Random clients use it at the same time, with all outcomes that a real one has.
 import type { Random } from '../../src/base/random.ts'
-import type { HistoryKey, HistoryOperation, SeenRecord, SendStep } from '../../src/history/history.ts'
+import type {
+  HistoryOperation,
+  SeenRecord,
+  SendMicroOp,
+  TopicPartitionKey,
+} from '../../src/history/history.ts'
 import { HistoryRecorder, type Invocation } from '../../src/history/history-recorder.ts'
 
-export const KEYS: readonly HistoryKey[] = ['x/0', 'x/1', 'y/0']
+export const KEYS: readonly TopicPartitionKey[] = ['x/0', 'x/1', 'y/0']
 const POLL_RECORDS_MAX = 3
 
 type Type = 'ok' | 'fail' | 'info'
@@ -12,8 +17,8 @@ type Type = 'ok' | 'fail' | 'info'
 interface Client {
   process: number
   readonly kind: 'producer' | 'consumer'
-  keys: readonly HistoryKey[]
-  readonly positions: Map<HistoryKey, number>
+  keys: readonly TopicPartitionKey[]
+  readonly positions: Map<TopicPartitionKey, number>
   /** The rest of the running operation. */
   rest: (() => void)[]
 }
@@ -21,8 +26,8 @@ interface Client {
 export class MemoryLog {
   readonly recorder = new HistoryRecorder()
   readonly random: Random
-  readonly logs = new Map<HistoryKey, SeenRecord[]>(KEYS.map((key) => [key, []]))
-  readonly #nextOffsets = new Map<HistoryKey, number>(KEYS.map((key) => [key, 0]))
+  readonly logs = new Map<TopicPartitionKey, SeenRecord[]>(KEYS.map((key) => [key, []]))
+  readonly #nextOffsets = new Map<TopicPartitionKey, number>(KEYS.map((key) => [key, 0]))
   /** Writes whose clients have given up on them. */
   readonly #late: (() => void)[] = []
   #nextValue = 0
@@ -37,13 +42,13 @@ export class MemoryLog {
   }
 
   /** The next offset of a key; some stay unused, as those of markers do. */
-  nextOffset(key: HistoryKey): number {
+  nextOffset(key: TopicPartitionKey): number {
     const offset = this.#nextOffsets.get(key)! + (this.random.below(5) === 0 ? 1 : 0)
     this.#nextOffsets.set(key, offset + 1)
     return offset
   }
 
-  append(key: HistoryKey, value: string): number {
+  append(key: TopicPartitionKey, value: string): number {
     const offset = this.nextOffset(key)
     this.logs.get(key)!.push([offset, value])
     return offset
@@ -63,18 +68,22 @@ export class MemoryLog {
   }
 
   /** A send that is acknowledged. @returns where it stands. */
-  send(key: HistoryKey, value = this.nextValue(), process = this.recorder.newProcess()): SeenRecord {
+  send(key: TopicPartitionKey, value = this.nextValue(), process = this.recorder.newProcess()): SeenRecord {
     const offset = this.append(key, value)
     this.run(process, { f: 'send', steps: [['send', key, value, offset]] })
     return [offset, value]
   }
 
-  poll(process: number, reads: Readonly<Record<HistoryKey, readonly SeenRecord[]>>, type: Type = 'ok'): void {
+  poll(
+    process: number,
+    reads: Readonly<Record<TopicPartitionKey, readonly SeenRecord[]>>,
+    type: Type = 'ok',
+  ): void {
     this.run(process, { f: 'poll', steps: [['poll', reads]] }, type)
   }
 
   /** A process that reads the key from its beginning. */
-  reader(key: HistoryKey): number {
+  reader(key: TopicPartitionKey): number {
     const process = this.recorder.newProcess()
     this.run(process, { f: 'assign', keys: [key], seekToBeginning: true })
     return process
@@ -116,11 +125,11 @@ export class MemoryLog {
   #beginSend(client: Client): void {
     const key = this.#anyKey()
     const values = Array.from({ length: 1 + this.random.below(3) }, () => this.nextValue())
-    const invoked = { f: 'send', steps: values.map((value): SendStep => ['send', key, value]) } as const
+    const invoked = { f: 'send', steps: values.map((value): SendMicroOp => ['send', key, value]) } as const
     const invocation = this.invoke(client.process, invoked)
     let completed: HistoryOperation = invoked
     let write = (): void => {
-      const steps = values.map((value): SendStep => ['send', key, value, this.append(key, value)])
+      const steps = values.map((value): SendMicroOp => ['send', key, value, this.append(key, value)])
       completed = { f: 'send', steps }
     }
     const chance = this.random.below(20)
@@ -164,7 +173,7 @@ export class MemoryLog {
 
   #beginPoll(client: Client, type: Type): void {
     const invocation = this.invoke(client.process, { f: 'poll', steps: [['poll']] })
-    let reads: Readonly<Record<HistoryKey, readonly SeenRecord[]>> = {}
+    let reads: Readonly<Record<TopicPartitionKey, readonly SeenRecord[]>> = {}
     const read = (): void => {
       const records = client.keys.map((key) => [key, this.#read(client, key)] as const)
       reads = Object.fromEntries(records.filter(([, seen]) => seen.length > 0))
@@ -176,13 +185,13 @@ export class MemoryLog {
     })
   }
 
-  #read({ positions }: Client, key: HistoryKey): readonly SeenRecord[] {
+  #read({ positions }: Client, key: TopicPartitionKey): readonly SeenRecord[] {
     const from = positions.get(key) ?? 0
     const rest = this.logs.get(key)!.filter(([offset]) => offset >= from)
     return rest.slice(0, this.random.below(POLL_RECORDS_MAX + 1))
   }
 
-  #anyKey(): HistoryKey {
+  #anyKey(): TopicPartitionKey {
     return KEYS[this.random.below(KEYS.length)]!
   }
 }

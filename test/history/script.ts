@@ -1,18 +1,18 @@
 // Writes small histories down: one line for each operation, one millisecond for each event.
 import type {
   HistoryEvent,
-  HistoryKey,
   HistoryOperation,
-  HistoryStep,
   SeenRecord,
-  SendStep,
+  SendMicroOp,
+  SendOrPollMicroOp,
+  TopicPartitionKey,
 } from '../../src/history/history.ts'
 import { HistoryRecorder, type Invocation } from '../../src/history/history-recorder.ts'
 
 type Type = 'ok' | 'fail' | 'info'
-type Reads = Readonly<Record<HistoryKey, readonly SeenRecord[]>>
+type Reads = Readonly<Record<TopicPartitionKey, readonly SeenRecord[]>>
 /** A key, a value and, where it is known, the offset. */
-type Sent = readonly [key: HistoryKey, value: string | number, offset?: number | undefined]
+type Sent = readonly [key: TopicPartitionKey, value: string | number, offset?: number | undefined]
 
 /** Behind the rest of a history, so that processes need not be named where they do not matter. */
 const OWN_PROCESSES_FROM = 100
@@ -35,20 +35,20 @@ export class Script {
     return this.run(process, type, { f: 'send', steps: sent.map(sendStep) })
   }
 
-  poll(type: Type, reads: Reads, process = this.own(), rebalanced?: readonly HistoryKey[]): this {
+  poll(type: Type, reads: Reads, process = this.own(), rebalanced?: readonly TopicPartitionKey[]): this {
     const operation = { f: 'poll', steps: [['poll', reads]] } as const
     return this.run(process, type, rebalanced === undefined ? operation : { ...operation, rebalanced })
   }
 
-  txn(type: Type, steps: readonly HistoryStep[], process = this.own()): this {
+  txn(type: Type, steps: readonly SendOrPollMicroOp[], process = this.own()): this {
     return this.run(process, type, { f: 'txn', steps })
   }
 
-  assign(process: number, keys: readonly HistoryKey[], seekToBeginning = false): this {
+  assign(process: number, keys: readonly TopicPartitionKey[], seekToBeginning = false): this {
     return this.run(process, 'ok', { f: 'assign', keys, ...(seekToBeginning ? { seekToBeginning } : {}) })
   }
 
-  subscribe(process: number, keys: readonly HistoryKey[]): this {
+  subscribe(process: number, keys: readonly TopicPartitionKey[]): this {
     return this.run(process, 'ok', { f: 'subscribe', keys })
   }
 
@@ -70,7 +70,7 @@ export class Script {
   }
 }
 
-function sendStep([key, value, offset]: Sent): SendStep {
+function sendStep([key, value, offset]: Sent): SendMicroOp {
   return offset === undefined ? ['send', key, value] : ['send', key, value, offset]
 }
 

@@ -84,7 +84,7 @@ describe('producer state', () => {
     state.onBatchesWritten(at(112, [7, 1, 12]), 0)
     const verdicts = (): unknown => [12, 14, 16].map((sequence) => verdict(state, [7, 1, sequence]))
     expect(verdicts()).toEqual([112, 114, 'append'])
-    state.dropQueued()
+    state.discardQueuedAppends()
     expect(verdicts()).toEqual([112, 'append', GAP])
   })
 

@@ -3,18 +3,18 @@ import { describe, expect, it } from 'vitest'
 import {
   isExpired,
   planRetention,
-  type RetainedSegment,
+  type RetentionClockReading,
   type RetentionLimits,
-  type RetentionTime,
+  type SegmentRetentionInfo,
   TIMESTAMP_AHEAD_MAX_MS,
   wallTimeAt,
 } from '../../src/log/retention-plan.ts'
 
-const NOW: RetentionTime = { wallMs: 1_000_000_000_000, monotonicMs: 5_000_000, isTrusted: true }
+const NOW: RetentionClockReading = { wallMs: 1_000_000_000_000, monotonicMs: 5_000_000, isTrusted: true }
 const NO_LIMITS: RetentionLimits = { retentionMs: null, retentionBytes: null }
 
 /** Segments of ten records and 100 bytes each; `ages` of their latest records, the last one is the active. */
-function segmentsOf(ages: readonly number[]): RetainedSegment[] {
+function segmentsOf(ages: readonly number[]): SegmentRetentionInfo[] {
   return ages.map((ageMs, i) => ({
     baseOffset: 10 * i,
     endOffset: 10 * (i + 1),
@@ -25,11 +25,11 @@ function segmentsOf(ages: readonly number[]): RetainedSegment[] {
 }
 
 function plan(
-  segments: readonly RetainedSegment[],
+  segments: readonly SegmentRetentionInfo[],
   limits: Partial<RetentionLimits> & {
     readonly highWatermark?: number
     readonly logStartOffset?: number
-    readonly time?: RetentionTime
+    readonly time?: RetentionClockReading
   },
 ) {
   const { highWatermark = 1_000, logStartOffset = 0, time = NOW, ...rest } = limits

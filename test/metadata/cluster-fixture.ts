@@ -3,16 +3,16 @@
 import {
   type ClusterImage,
   EMPTY_IMAGE,
-  isActive,
+  isBrokerActive,
   type PartitionImage,
 } from '../../src/metadata/cluster-image.ts'
 import type { Decision, DecisionContext } from '../../src/metadata/decisions/decision.ts'
-import { awaitedReplicas } from '../../src/metadata/dropped-tails.ts'
 import { minIsrOf } from '../../src/metadata/eligible-replicas.ts'
 import { applyBatch } from '../../src/metadata/image-apply.ts'
 import type { Cause, MetadataRecord } from '../../src/metadata/metadata-records.ts'
+import { elrMembersAwaitedAsLeader } from '../../src/metadata/truncated-log-ends.ts'
 import type { BrokerEpoch, DirectoryId, IncarnationId, NodeId, TopicId } from '../../src/model/ids.ts'
-import { METADATA_VERSION } from '../../src/model/metadata-forms.ts'
+import { METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
 
 export const CONTROLLER = 100
 export const CAUSE: Cause = { kind: 'operator', observerId: CONTROLLER, observedAtMs: 5, detail: 'test' }
@@ -189,7 +189,7 @@ export function violations(image: ClusterImage): readonly string[] {
         broken('INV-11: an observer is no replica, or all are observers')
       if (new Set(isr).size < isr.length) broken('a broker is in the ISR twice')
       if (leader !== null && image.brokers.get(leader)?.fenced !== false) broken('a fenced broker leads')
-      const inactive = isr.filter((brokerId) => !isActive(image.brokers.get(brokerId)))
+      const inactive = isr.filter((brokerId) => !isBrokerActive(image.brokers.get(brokerId)))
       if (isr.some((brokerId) => image.brokers.get(brokerId)?.fenced !== false))
         broken('INV-11: a fenced broker is in the ISR')
       if (inactive.length > 0 && isr.length > 1)
@@ -200,8 +200,8 @@ export function violations(image: ClusterImage): readonly string[] {
       // With another min.insync.replicas those who were eligible under the old one are not known any more.
       if (isr.length + elr.length === 0 && lastKnownElr.length === 0)
         broken('INV-12: no replica is eligible, and none is known that was')
-      const awaited = awaitedReplicas({ elr, tails: state.droppedTails })
-      const electable = [...isr, ...awaited].filter((brokerId) => isActive(image.brokers.get(brokerId)))
+      const awaited = elrMembersAwaitedAsLeader({ elr, tails: state.droppedTails })
+      const electable = [...isr, ...awaited].filter((brokerId) => isBrokerActive(image.brokers.get(brokerId)))
       if (!state.droppedTails.every(({ brokerId }) => elr.includes(brokerId)))
         broken('a tail of a broker that is not in the ELR')
       if (leader === null && electable.length > 0)

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { EMPTY_IMAGE } from '../../src/metadata/cluster-image.ts'
 import { applyBatch } from '../../src/metadata/image-apply.ts'
 import type { MetadataRecord, MetadataRecordOf } from '../../src/metadata/metadata-records.ts'
-import { METADATA_VERSION } from '../../src/model/metadata-forms.ts'
+import { METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
 import {
   apply,
   CAUSE,

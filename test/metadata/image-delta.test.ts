@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import type { ClusterImage } from '../../src/metadata/cluster-image.ts'
-import { deltaFor } from '../../src/metadata/image-delta.ts'
+import { imageDeltaForBroker } from '../../src/metadata/image-delta.ts'
 import { apply, CAUSE, clusterOf, epochOf, id128, TOPIC, withFencing, withTopic } from './cluster-fixture.ts'
 
 const before = withTopic(
@@ -32,7 +32,7 @@ function changeLeader(image: ClusterImage): ClusterImage {
 }
 
 function summary(brokerId: number, after: ClusterImage) {
-  const delta = deltaFor(brokerId, before, after)
+  const delta = imageDeltaForBroker(brokerId, before, after)
   const partitions = (list: typeof delta.changed) =>
     list.map(({ topic, after: state }) => `${topic.topicId.slice(0, 5)}/${state.partition}`)
   return {
@@ -77,7 +77,7 @@ describe('the delta for a broker', () => {
       ...before,
       topics: new Map(before.topics).set(TOPIC, { ...topic, partitions: [moved, second!] }),
     }
-    expect(deltaFor(1, before, after).stop).toMatchObject([{ before: first }])
-    expect(deltaFor(3, before, after)).toMatchObject({ follow: [{ after: moved }], stop: [] })
+    expect(imageDeltaForBroker(1, before, after).stop).toMatchObject([{ before: first }])
+    expect(imageDeltaForBroker(3, before, after)).toMatchObject({ follow: [{ after: moved }], stop: [] })
   })
 })

@@ -1,8 +1,8 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { type ClusterImage, isEligible, votersOf } from '../../src/metadata/cluster-image.ts'
+import { type ClusterImage, isInIsrOrElr, nonObserverReplicas } from '../../src/metadata/cluster-image.ts'
 import { minIsrOf } from '../../src/metadata/eligible-replicas.ts'
-import { deltaFor } from '../../src/metadata/image-delta.ts'
+import { imageDeltaForBroker } from '../../src/metadata/image-delta.ts'
 import { partitionsOf } from '../../src/metadata/partition-change.ts'
 import { addingReplicas } from '../../src/metadata/reassignment.ts'
 import { topicConfigOf } from '../../src/metadata/settings/topic-configs.ts'
@@ -75,7 +75,7 @@ describe('any sequence of commands', () => {
             const past = before.get(what) ?? now
             expect(now.every((epoch, j) => epoch >= past[j]!)).toBe(true)
           }
-          for (const { before: old, after } of deltaFor(0, images[i - 1]!, image).changed) {
+          for (const { before: old, after } of imageDeltaForBroker(0, images[i - 1]!, image).changed) {
             if (old === null) continue
             expect(after.partitionEpoch).toBe(old.partitionEpoch + 1)
             const moves = after.replicas !== old.replicas
@@ -93,10 +93,10 @@ describe('any sequence of commands', () => {
         const images = walk(list)
         for (const [i, command] of list.entries()) {
           if (command.type === 'alter') continue
-          for (const { topic, before, after } of deltaFor(0, images[i]!, images[i + 1]!).changed) {
+          for (const { topic, before, after } of imageDeltaForBroker(0, images[i]!, images[i + 1]!).changed) {
             if (before === null || topicConfigOf(topic.configs).uncleanLeaderElection) continue
             const eligible = [...after.isr, ...after.elr]
-            expect(eligible.every((brokerId) => isEligible(before, brokerId))).toBe(true)
+            expect(eligible.every((brokerId) => isInIsrOrElr(before, brokerId))).toBe(true)
             const elected = after.leader !== before.leader && !before.isr.includes(after.leader ?? -1)
             if (elected && after.leader !== null) expect(after.isr).toEqual([after.leader])
           }
@@ -112,7 +112,7 @@ describe('any sequence of commands', () => {
       fc.property(commands, (list) => {
         const images = walk(list)
         for (let i = 1; i < images.length; i++) {
-          for (const { topic, before, after } of deltaFor(0, images[i - 1]!, images[i]!).changed) {
+          for (const { topic, before, after } of imageDeltaForBroker(0, images[i - 1]!, images[i]!).changed) {
             if (before === null || before.replicas === after.replicas) continue
             const gone = before.replicas.filter((id) => !after.replicas.includes(id))
             if (gone.length === 0) continue
@@ -126,7 +126,7 @@ describe('any sequence of commands', () => {
               )
             } else {
               ends.completed++
-              expect(new Set(after.isr)).toEqual(new Set(votersOf(after)))
+              expect(new Set(after.isr)).toEqual(new Set(nonObserverReplicas(after)))
               expect(after.isr.length).toBeGreaterThanOrEqual(minIsrOf(topic, after))
             }
           }
@@ -188,7 +188,7 @@ class ReplicaModel {
   readonly hints = new Map<PartitionKey, string>()
 
   apply(brokerId: number, before: ClusterImage, after: ClusterImage): void {
-    const delta = deltaFor(brokerId, before, after)
+    const delta = imageDeltaForBroker(brokerId, before, after)
     for (const topic of delta.deletedTopics) {
       for (const { partition } of topic.partitions) {
         this.replicas.delete(partitionKey(topic.topicId, partition))
@@ -234,7 +234,7 @@ describe('the delta for a broker', () => {
 
   it('equal images have no delta', () => {
     const image = startingImage()
-    expect(deltaFor(1, image, image)).toEqual({
+    expect(imageDeltaForBroker(1, image, image)).toEqual({
       reconfiguredTopics: [],
       lead: [],
       follow: [],
@@ -250,7 +250,7 @@ describe('the delta for a broker', () => {
     fc.assert(
       fc.property(commands, fc.constantFrom(1, 2, 3, 4), (list, brokerId) => {
         const images = walk(list)
-        const { lead, follow, stop, changed } = deltaFor(brokerId, images[0]!, images.at(-1)!)
+        const { lead, follow, stop, changed } = imageDeltaForBroker(brokerId, images[0]!, images.at(-1)!)
         const mine = [...lead, ...follow].map(({ topic, after }) =>
           partitionKey(topic.topicId, after.partition),
         )

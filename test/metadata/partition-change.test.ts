@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { PartitionImage, TopicImage } from '../../src/metadata/cluster-image.ts'
-import { type DroppedTail, withDroppedTail } from '../../src/metadata/dropped-tails.ts'
 import { changePartition, sameMembers } from '../../src/metadata/partition-change.ts'
+import { type TruncatedLogEnd, withTruncatedLogEnd } from '../../src/metadata/truncated-log-ends.ts'
 import type { NodeId } from '../../src/model/ids.ts'
 import { CAUSE, show, TOPIC } from './cluster-fixture.ts'
 
@@ -14,7 +14,7 @@ interface Change {
   readonly stopping?: readonly NodeId[]
   readonly distrusted?: readonly NodeId[]
   /** The report that comes with the change. */
-  readonly cut?: DroppedTail
+  readonly cut?: TruncatedLogEnd
   /** Default 2. */
   readonly minIsr?: number
   readonly unclean?: boolean
@@ -51,7 +51,7 @@ function outcome(before: Before, change: Change): string {
     distrusted,
     ...(change.cut === undefined
       ? {}
-      : { droppedTails: withDroppedTail(partition.droppedTails, change.cut) }),
+      : { droppedTails: withTruncatedLogEnd(partition.droppedTails, change.cut) }),
     mayBeUnclean,
     cause: CAUSE,
   })
@@ -179,7 +179,7 @@ describe('REP-28: eligible leader replicas', () => {
 })
 
 describe('REP-30: logs that were cut off at an unclean start', () => {
-  const cut = (brokerId: NodeId, leaderEpoch: number, endOffset: number): DroppedTail => ({
+  const cut = (brokerId: NodeId, leaderEpoch: number, endOffset: number): TruncatedLogEnd => ({
     brokerId,
     leaderEpoch,
     endOffset,

@@ -20,7 +20,7 @@ import { decideReplicaRole } from '../../src/metadata/decisions/decide-replica-r
 import type { Decision } from '../../src/metadata/decisions/decision.ts'
 import { partitionsOf } from '../../src/metadata/partition-change.ts'
 import { VltavaError } from '../../src/model/errors.ts'
-import { METADATA_VERSION } from '../../src/model/metadata-forms.ts'
+import { METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
 import { contextOf, decided, directory, id128, incarnation } from './cluster-fixture.ts'
 
 const BROKERS = [1, 2, 3, 4]
@@ -149,7 +149,7 @@ function decide(image: ClusterImage, command: Command): Decision<unknown> {
     case 'unregister':
       return decideUnregisterBroker(context, {
         brokerId: command.brokerId,
-        contactState: () => (command.isRunning ? 'heard' : 'silent'),
+        incarnationLiveness: () => (command.isRunning ? 'heard' : 'silent'),
       })
     case 'heartbeat':
       return decideBeat(image, command)

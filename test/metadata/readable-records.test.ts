@@ -2,19 +2,19 @@ import { describe, expect, it } from 'vitest'
 import { applyBatch } from '../../src/metadata/image-apply.ts'
 import type { Cause, MetadataRecord } from '../../src/metadata/metadata-records.ts'
 import {
+  buildFormatVersionIndex,
   checkMetadataVersion,
   downgradeRecords,
-  indexFormats,
+  metadataVersionNeeded,
   type NodesBelowVersion,
-  nodesBelow,
+  nodesBelowMetadataVersion,
   recordsForVersion,
-  versionNeeded,
 } from '../../src/metadata/readable-records.ts'
-import { METADATA_FORMS, METADATA_VERSION } from '../../src/model/metadata-forms.ts'
+import { METADATA_FORMAT_CHANGES, METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
 import { CAUSE, clusterOf, epochOf, registered } from './cluster-fixture.ts'
 
 /** As if these were new, in this order. */
-const FORMS = indexFormats([
+const FORMS = buildFormatVersionIndex([
   { cause: 'tail-dropped', before: 'unclean-restart' },
   { record: 'broker-cordon-changed' },
   { cause: 'longest-log', before: 'tail-dropped' },
@@ -77,7 +77,7 @@ describe('records for nodes of different releases', () => {
 
   it('tells the version that a record needs', () => {
     const versions = [fencing('operator'), fencing('tail-dropped'), cordon(), fencing('longest-log', true)]
-    expect(versions.map((record) => versionNeeded(record, FORMS))).toEqual([0, 1, 2, 4])
+    expect(versions.map((record) => metadataVersionNeeded(record, FORMS))).toEqual([0, 1, 2, 4])
   })
 })
 
@@ -87,20 +87,20 @@ describe('the nodes that cannot read a version', () => {
   const mixed = { ...image, brokers: new Map(image.brokers).set(3, old) }
 
   it('a registered broker -> as it told, also while it is down', () => {
-    expect(nodesBelow(image, METADATA_VERSION, [])).toEqual([])
-    expect(nodesBelow(mixed, 1, [])).toEqual([3])
+    expect(nodesBelowMetadataVersion(image, METADATA_VERSION, [])).toEqual([])
+    expect(nodesBelowMetadataVersion(mixed, 1, [])).toEqual([3])
   })
 
   it('a member of the quorum -> as its connection told; as registered where there was none; else it is unknown', () => {
-    expect(nodesBelow(image, 1, [{ nodeId: 2, metadataVersion: 0 }])).toEqual([2])
-    expect(nodesBelow(mixed, 1, [{ nodeId: 3, metadataVersion: 1 }])).toEqual([])
-    expect(nodesBelow(mixed, 1, [{ nodeId: 2, metadataVersion: null }])).toEqual([3])
-    expect(nodesBelow(image, 1, [{ nodeId: 9, metadataVersion: null }])).toEqual([9])
+    expect(nodesBelowMetadataVersion(image, 1, [{ nodeId: 2, metadataVersion: 0 }])).toEqual([2])
+    expect(nodesBelowMetadataVersion(mixed, 1, [{ nodeId: 3, metadataVersion: 1 }])).toEqual([])
+    expect(nodesBelowMetadataVersion(mixed, 1, [{ nodeId: 2, metadataVersion: null }])).toEqual([3])
+    expect(nodesBelowMetadataVersion(image, 1, [{ nodeId: 9, metadataVersion: null }])).toEqual([9])
   })
 
   it('the log holds that version already -> none, and an older node is refused', () => {
     const after = { ...mixed, metadataVersion: 1 }
-    expect(nodesBelow(after, 1, [])).toEqual([])
+    expect(nodesBelowMetadataVersion(after, 1, [])).toEqual([])
     expect(() => checkMetadataVersion(after, { nodeId: 3, metadataVersion: 0 })).toThrow(
       expect.objectContaining({ code: 'UNSUPPORTED_VERSION', message: expect.stringContaining('Node 3') }),
     )
@@ -111,7 +111,7 @@ describe('the nodes that cannot read a version', () => {
 describe('the forms of this release', () => {
   it('each cause has an older one that 0.1.0 or an earlier line knows', () => {
     const later = new Set<string>()
-    for (const form of [...METADATA_FORMS].reverse()) {
+    for (const form of [...METADATA_FORMAT_CHANGES].reverse()) {
       if (!('cause' in form)) continue
       later.add(form.cause)
       expect(later).not.toContain(form.before)
@@ -131,7 +131,7 @@ describe('the forms of this release', () => {
     }
     expect(image.metadataVersion).toBe(0)
     const after = applyBatch(image, [record], image.metadataOffset + 1)
-    expect(after.metadataVersion).toBe(versionNeeded(record))
+    expect(after.metadataVersion).toBe(metadataVersionNeeded(record))
     expect(after.metadataVersion).toBeGreaterThan(0)
   })
 })

@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { isFormerTopicOf } from '../../src/model/group-lag.ts'
+import { unsubscribedTopicMatcher } from '../../src/model/group-lag.ts'
 import { type LagSample, lagGrowthPerSecond, withSample } from '../../src/model/lag-trend.ts'
 
 /** Records by the second. */
@@ -78,6 +78,6 @@ describe('a topic with committed offsets of a group', () => {
     ['a member still owns a partition', 'consumer', [{ topics: ['u'], assignment: [{ topic: 't' }] }], false],
     ['a subscription cannot be read', 'classic', [{ topics: [], assignment: [] }], false],
   ] as const)('%s -> whether it is a former topic', (_what, kind, members, isFormer) => {
-    expect(isFormerTopicOf({ kind, members })('t')).toBe(isFormer)
+    expect(unsubscribedTopicMatcher({ kind, members })('t')).toBe(isFormer)
   })
 })

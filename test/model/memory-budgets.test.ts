@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
-import { shareDescriptors } from '../../src/model/descriptor-shares.ts'
+import { splitFileDescriptorLimit } from '../../src/model/file-descriptor-limits.ts'
 import {
   budgetBytes,
   clientConnectionsMax,
   hostedReplicasMax,
-  ITEM_BYTES,
   MEMORY_BUDGETS,
+  MEMORY_BYTES_PER_ITEM,
   type MemoryBudgetName,
 } from '../../src/model/memory-budgets.ts'
 
@@ -29,13 +29,16 @@ describe('memory budgets', () => {
     [1_024, 10_000, 10_000],
     [UNLIMITED, 10_000, 10_000],
   ])('a limit of %d MiB -> %i connections of clients and %i replicas', (limitMib, clients, replicas) => {
-    const { connections, peerConnections } = shareDescriptors(UNLIMITED, clientConnectionsMax(limitMib * MIB))
+    const { connections, peerConnections } = splitFileDescriptorLimit(
+      UNLIMITED,
+      clientConnectionsMax(limitMib * MIB),
+    )
     expect([connections - peerConnections, hostedReplicasMax(limitMib * MIB)]).toEqual([clients, replicas])
     expect(peerConnections).toBeGreaterThan(100)
   })
 
   it('a limit of 2 GiB -> fetch sessions and the queue of one connection keep their fixed limits', () => {
-    expect(budgetBytes('fetch_sessions', 2_048 * MIB) / ITEM_BYTES.sessionPartition).toBe(200_000)
+    expect(budgetBytes('fetch_sessions', 2_048 * MIB) / MEMORY_BYTES_PER_ITEM.sessionPartition).toBe(200_000)
     expect(budgetBytes('output_buffers', 2_048 * MIB)).toBeGreaterThanOrEqual(128 * MIB)
   })
 

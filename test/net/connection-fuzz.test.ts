@@ -65,7 +65,9 @@ describe('connection: any sequence of messages', () => {
           if (api.name === 'hello' || api.name === 'authenticate') continue
           node.router.handle(api, ({ connection }) => {
             served.push(api.caller)
-            expect(api.name === 'log-in' ? ['greeted', 'client'] : ['client']).toContain(connection.session)
+            expect(api.name === 'log-in' ? ['greeted', 'client'] : ['client']).toContain(
+              connection.handshakeStage,
+            )
             return null
           })
         }
@@ -74,7 +76,7 @@ describe('connection: any sequence of messages', () => {
         const [connection] = node.connections
         for (const { frame, bytes } of sequence) {
           const wasOpen = connection!.isOpen
-          const before = connection!.session
+          const before = connection!.handshakeStage
           channel.deliverBytes(bytes)
           const answers = channel.takeFrames()
           if (!wasOpen) expect(answers).toEqual([])
@@ -82,7 +84,7 @@ describe('connection: any sequence of messages', () => {
             expect(answers.map(({ correlationId }) => correlationId)).toEqual([frame.correlationId])
             const isGreeting = frame.apiKey === hello.key && answers[0]!.errorCode === 0
             const afterHello = Array.isArray(frame.body) && frame.body[2] !== null ? 'greeted' : 'client'
-            expect(connection!.session).toBe(isGreeting ? afterHello : before)
+            expect(connection!.handshakeStage).toBe(isGreeting ? afterHello : before)
             if (before === 'new' && !isGreeting) expect(connection!.isOpen).toBe(false)
           } else expect(answers).toEqual([])
           for (const { kind, errorCode } of answers) {

@@ -94,14 +94,16 @@ describe('handshake', () => {
       proof: null,
     })
     expect(server.apiVersions.length).toBe(APIS.length)
-    expect(node.connections.map(({ session, identity }) => [session, identity])).toEqual([['client', null]])
+    expect(node.connections.map(({ handshakeStage: session, identity }) => [session, identity])).toEqual([
+      ['client', null],
+    ])
     expect(connection.identity).toBeNull()
   })
 
   it('a peer -> both sides know the proven identity of the other', async () => {
     const node = await startNode()
     const { connection } = await open({ asPeer: peerCredentials() })
-    expect(node.connections[0]!.session).toBe('peer')
+    expect(node.connections[0]!.handshakeStage).toBe('peer')
     expect(node.connections[0]!.identity).toEqual({ nodeId: 7, incarnationId: incarnationOf(7) })
     expect(connection.identity).toEqual({ nodeId: 1, incarnationId: incarnationOf(1) })
     node.router.handle(findController, (call) => ({
@@ -130,11 +132,11 @@ describe('handshake', () => {
     const router = new Router(new RecordingLog())
     const seen: unknown[] = []
     router.handle(metadataChanged, ({ body, connection }) => {
-      seen.push(body.metadataOffset, connection.session)
+      seen.push(body.metadataOffset, connection.handshakeStage)
       return null
     })
     router.handle(highWatermarkNote, ({ connection }) => {
-      seen.push(connection.identity?.nodeId, connection.session)
+      seen.push(connection.identity?.nodeId, connection.handshakeStage)
       return null
     })
     await open({ router, asPeer: peerCredentials() })
@@ -150,7 +152,7 @@ describe('handshake', () => {
       expect(error.message).toContain(CLUSTER)
       expect(error.message).toContain(OTHER_CLUSTER)
     }
-    expect(node.connections.map(({ isOpen, session }) => [isOpen, session])).toEqual([
+    expect(node.connections.map(({ isOpen, handshakeStage: session }) => [isOpen, session])).toEqual([
       [false, 'new'],
       [false, 'new'],
     ])
@@ -481,7 +483,7 @@ describe('handshake', () => {
       const client = connect()
       sayHello(client.channel, null)
       expect(prove(client.channel, proofFor(NONCE))).toBe(ERRORS.INVALID_REQUEST.code)
-      expect([client.connection.session, client.connection.isOpen]).toEqual(['client', false])
+      expect([client.connection.handshakeStage, client.connection.isOpen]).toEqual(['client', false])
       const early = connect()
       expect(prove(early.channel, proofFor(NONCE))).toBe(ERRORS.CLUSTER_AUTHORIZATION_FAILED.code)
       expect(early.connection.isOpen).toBe(false)

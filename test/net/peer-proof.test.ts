@@ -4,12 +4,12 @@ import type { Mac } from '../../src/base/cpu.ts'
 import {
   checkClusterSecret,
   computeProof,
-  type ProofParty,
+  type HandshakeParticipant,
   type ProofTranscript,
 } from '../../src/net/peer-proof.ts'
 import { CLUSTER, incarnationOf, mac, OTHER_CLUSTER, OTHER_SECRET, SECRET } from './test-node.ts'
 
-const party = (nodeId: number, changes: Partial<ProofParty> = {}): ProofParty => ({
+const party = (nodeId: number, changes: Partial<HandshakeParticipant> = {}): HandshakeParticipant => ({
   nodeId,
   incarnationId: incarnationOf(nodeId),
   clusterId: CLUSTER,

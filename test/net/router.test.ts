@@ -383,7 +383,11 @@ describe('router', () => {
       }
       expect(called).toEqual([])
       expect(router.rejectedCalls).toBe(2 * peerApis.length)
-      expect([connection.isOpen, connection.session, connection.identity]).toEqual([true, 'client', null])
+      expect([connection.isOpen, connection.handshakeStage, connection.identity]).toEqual([
+        true,
+        'client',
+        null,
+      ])
     })
 
     it('SEC-31: peer APIs this node does not serve -> are refused to a client in the same way', () => {

@@ -1,11 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { Connection, type RequestOptions } from '../../src/net/connection.ts'
-import { isDelayedByLink } from '../../src/net/request-table.ts'
+import { isSlowNetworkTimeout } from '../../src/net/request-table.ts'
 import { Router } from '../../src/net/router.ts'
 import type { Channel } from '../../src/net/transport.ts'
 import { listOffsets } from '../../src/protocol/list-offsets.ts'
+import { CONTROL_MESSAGE_API_KEY } from '../../src/protocol/wire/control-messages.ts'
 import { FRAME_KIND } from '../../src/protocol/wire/frame.ts'
-import { LINK_CONTROL_KEY } from '../../src/protocol/wire/link-control.ts'
 import { RecordingLog } from '../../src/testing/process/recording-log.ts'
 import { watch } from '../client/harness.ts'
 import { TestClock } from '../client/test-clock.ts'
@@ -14,7 +14,7 @@ import { FakeChannel } from './fake-channel.ts'
 const TIMEOUT_MS = 2_000
 const STEP_MS = 100
 const RESPONSE = { kind: FRAME_KIND.response, apiKey: listOffsets.key, body: [[]] }
-const CONTROL = { kind: FRAME_KIND.response, apiKey: LINK_CONTROL_KEY }
+const CONTROL = { kind: FRAME_KIND.response, apiKey: CONTROL_MESSAGE_API_KEY }
 const UNSUPPORTED_VERSION = 35
 
 function setUp(platform: 'Node' | 'a browser' = 'Node') {
@@ -77,7 +77,7 @@ describe('the deadline of a request on a link', () => {
     if (frame === RESPONSE) request()
     channel.deliver({ ...frame, correlationId: lastId() })
     await clock.rest()
-    expect([waiting.error.code, isDelayedByLink(waiting.error)]).toEqual(['REQUEST_TIMED_OUT', false])
+    expect([waiting.error.code, isSlowNetworkTimeout(waiting.error)]).toEqual(['REQUEST_TIMED_OUT', false])
   })
 
   it('never answered while notifications flow -> fails on time', async () => {
@@ -94,7 +94,7 @@ describe('the deadline of a request on a link', () => {
     const { request, during, download } = setUp()
     const waiting = request({ limitMs: 2 * TIMEOUT_MS })
     await during(2 * TIMEOUT_MS, download)
-    expect(isDelayedByLink(waiting.error)).toBe(true)
+    expect(isSlowNetworkTimeout(waiting.error)).toBe(true)
   })
 
   it('progress reports -> extend only the requests that have not arrived, and only while the count grows', async () => {

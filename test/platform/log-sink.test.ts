@@ -28,7 +28,7 @@ describe('log sink', () => {
   afterEach(() => void vi.useRealTimers())
 
   const sinkOn = (file: FakeFile): LogSink =>
-    new LogSink({ fd: 2, write: file.write, lostLines: (count) => `lost ${count}\n` })
+    new LogSink({ fd: 2, write: file.write, formatDroppedLinesNotice: (count) => `lost ${count}\n` })
 
   it('a file with room -> each line at once', () => {
     const file = new FakeFile()

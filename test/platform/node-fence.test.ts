@@ -1,10 +1,10 @@
 import { describe, expect, it } from 'vitest'
-import { createStepRunner } from '../../src/platform/node/node-fence.ts'
+import { createMacrotaskRunner } from '../../src/platform/node/node-fence.ts'
 
 describe('node fence', () => {
   it('SIM-8: steps of one call -> each when all that the one before set off is over, nothing else in between', async () => {
     const order: string[] = []
-    const fence = createStepRunner()
+    const fence = createMacrotaskRunner()
     const timer = setTimeout(() => order.push('timer'), 0)
     await new Promise<void>((resolve) => {
       fence([
@@ -23,7 +23,7 @@ describe('node fence', () => {
   })
 
   it('the global setImmediate is replaced later -> goes on with the one it took', async () => {
-    const fence = createStepRunner()
+    const fence = createMacrotaskRunner()
     const real = globalThis.setImmediate
     globalThis.setImmediate = (() => expect.unreachable()) as unknown as typeof setImmediate
     try {
@@ -34,6 +34,6 @@ describe('node fence', () => {
   })
 
   it('no steps -> nothing happens', () => {
-    expect(() => createStepRunner()([])).not.toThrow()
+    expect(() => createMacrotaskRunner()([])).not.toThrow()
   })
 })

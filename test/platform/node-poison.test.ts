@@ -6,7 +6,7 @@ import { hrtime } from 'node:process'
 import { setTimeout as sleep } from 'node:timers/promises'
 import { promisify } from 'node:util'
 import { afterEach, describe, expect, it } from 'vitest'
-import { NodePoison, PoisonError } from '../../src/platform/node/node-poison.ts'
+import { NondeterministicApiGuard, PoisonError } from '../../src/platform/node/nondeterministic-api-guard.ts'
 
 type AnyFunction = (...args: unknown[]) => unknown
 type Holder = Record<string, unknown>
@@ -71,10 +71,10 @@ const ARGUMENTS: Readonly<Record<string, readonly unknown[]>> = {
   'get of node:http': ['no-such-protocol:'],
 }
 
-let installed: NodePoison | null = null
+let installed: NondeterministicApiGuard | null = null
 
-function install(onUse: (error: PoisonError) => void = () => {}): NodePoison {
-  installed = new NodePoison(onUse)
+function install(onUse: (error: PoisonError) => void = () => {}): NondeterministicApiGuard {
+  installed = new NondeterministicApiGuard(onUse)
   return installed
 }
 
@@ -85,7 +85,7 @@ afterEach(() => {
 })
 
 /** The error of a call while the poison is on; null without one. */
-function thrownWhileOn(poison: NodePoison, use: () => unknown): unknown {
+function thrownWhileOn(poison: NondeterministicApiGuard, use: () => unknown): unknown {
   poison.begin()
   try {
     use()
@@ -119,7 +119,7 @@ function call({ holder, name, shown }: Entry): unknown {
   return (holder[name] as AnyFunction).apply(holder, [...(ARGUMENTS[shown] ?? [])])
 }
 
-describe('NodePoison', () => {
+describe('NondeterministicApiGuard', () => {
   for (const entry of ENTRIES) {
     it(`SIM-2: ${entry.shown}: on -> PoisonError with its name; off -> as ever; removed -> the original`, async () => {
       const { holder, name, shown } = entry
@@ -302,14 +302,14 @@ describe('NodePoison', () => {
   })
 
   it('isInstalled: before, while and after one is there', () => {
-    expect(NodePoison.isInstalled).toBe(false)
+    expect(NondeterministicApiGuard.isInstalled).toBe(false)
     const poison = install()
-    expect(NodePoison.isInstalled).toBe(true)
+    expect(NondeterministicApiGuard.isInstalled).toBe(true)
     poison.begin()
-    expect(NodePoison.isInstalled).toBe(true)
+    expect(NondeterministicApiGuard.isInstalled).toBe(true)
     poison.end()
     poison.remove()
-    expect(NodePoison.isInstalled).toBe(false)
+    expect(NondeterministicApiGuard.isInstalled).toBe(false)
     poison.remove()
   })
 
@@ -359,7 +359,7 @@ describe('a program that has called promisify(execFile)', () => {
   it('the promisified form refers to itself -> it gets one gate', () => {
     const children = process.getBuiltinModule('node:child_process')
     promisify(children.execFile)
-    const gates = new NodePoison(() => {})
+    const gates = new NondeterministicApiGuard(() => {})
     try {
       const run = promisify(children.execFile)
       gates.begin()

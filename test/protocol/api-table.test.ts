@@ -2,14 +2,14 @@ import { describe, expect, it } from 'vitest'
 import type { AnyApi } from '../../src/protocol/api.ts'
 import { changeTopic } from '../../src/protocol/topics.ts'
 import { APIS } from '../../src/protocol/wire/api-table.ts'
-import { LINK_CONTROL_KEY } from '../../src/protocol/wire/link-control.ts'
+import { CONTROL_MESSAGE_API_KEY } from '../../src/protocol/wire/control-messages.ts'
 import type { SchemaDoc } from '../../src/schema/schema.ts'
 
 const fieldsOf = ({ fields = [] }: SchemaDoc): readonly string[] => fields.map(({ name }) => name)
 const namesOf = (apis: readonly AnyApi[]): readonly string[] => apis.map(({ name }) => name)
 
 it('the key of link control -> belongs to no API', () => {
-  expect(APIS.map(({ key }) => key)).not.toContain(LINK_CONTROL_KEY)
+  expect(APIS.map(({ key }) => key)).not.toContain(CONTROL_MESSAGE_API_KEY)
 })
 
 describe('APIs that brokers forward to the controller', () => {

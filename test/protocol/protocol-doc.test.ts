@@ -135,7 +135,7 @@ describe('docs/protocol-reference.md', () => {
   it('the Raft messages: as in the code', () => {
     const rows = comments.rows(
       raftMessageSchema.describe(),
-      comments.ofConstant('src/raft/messages.ts', 'variants'),
+      comments.ofConstant('src/raft/messages.ts', 'messageVariantsSchema'),
     )
     expectGenerated({ path, name: 'raft-messages', body: variantSections(raftMessageSchema, rows) })
   })

@@ -210,16 +210,16 @@ export class Cluster {
     return result!
   }
 
-  transferLeadership(id: number, to: number): types.TransferResult {
-    let result: types.TransferResult | null = null
+  transferLeadership(id: number, to: number): types.LeaderTransferResult {
+    let result: types.LeaderTransferResult | null = null
     this.#act(id, (raft) => {
       result = raft.transferLeadership(to, this.nowMs)
     })
     return result!
   }
 
-  readIndex(id: number): types.ReadResult {
-    let result: types.ReadResult | null = null
+  readIndex(id: number): types.ReadIndexResult {
+    let result: types.ReadIndexResult | null = null
     this.#act(id, (raft) => {
       result = raft.readIndex(this.nowMs)
       if (result.kind === 'accepted') {
@@ -283,7 +283,7 @@ export class Cluster {
   }
 
   linkClosed(id: number, peer: number): void {
-    this.#act(id, (raft) => raft.linkClosed(peer, this.nowMs))
+    this.#act(id, (raft) => raft.onPeerDisconnected(peer, this.nowMs))
   }
 
   resign(id: number): void {
@@ -312,7 +312,7 @@ export class Cluster {
     const late = token.term < node.raft.term ? `, begun in term ${token.term}` : ''
     this.#trace(`${id} has written${showWrite(ready)}${late}`, 'detail')
     if (order === 'sent-first') this.#send(node, ready.messagesAfterPersist)
-    this.#act(id, (raft) => raft.persisted(token, this.nowMs))
+    this.#act(id, (raft) => raft.onPersisted(token, this.nowMs))
     if (order === 'told-first') this.#send(node, ready.messagesAfterPersist)
     this.#releaseIdle(node)
   }

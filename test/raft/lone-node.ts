@@ -119,12 +119,12 @@ export class LoneNode {
   }
 
   linkOpened(peer: number): void {
-    this.raft.linkOpened(peer, this.nowMs)
+    this.raft.onPeerConnected(peer, this.nowMs)
     this.#drain()
   }
 
   linkClosed(peer: number): void {
-    this.raft.linkClosed(peer, this.nowMs)
+    this.raft.onPeerDisconnected(peer, this.nowMs)
     this.#drain()
   }
 
@@ -135,7 +135,7 @@ export class LoneNode {
       this.sent.push(...ready.messagesAfterPersist)
       if (ready.persistToken === null) continue
       tokens.push(ready.persistToken)
-      this.raft.persisted(ready.persistToken, this.nowMs)
+      this.raft.onPersisted(ready.persistToken, this.nowMs)
     }
     this.#drain()
     return tokens

@@ -31,7 +31,7 @@ describe('Progress', () => {
 
   it('probe: accepted without news -> replicates all the same', () => {
     const progress = replicating(4)
-    progress.linkClosed()
+    progress.onPeerDisconnected()
     progress.onAppendSent(4, 0)
     expect(progress.onAppendAccepted(4)).toBe(false)
     expect(progress).toMatchObject({ state: 'replicate', nextIndex: 5 })
@@ -90,10 +90,10 @@ describe('Progress', () => {
   it('link closed: replicate -> probes from the match; probe -> waits as before', () => {
     const progress = replicating(3)
     progress.onAppendSent(6, 0)
-    progress.linkClosed()
+    progress.onPeerDisconnected()
     expect(progress).toMatchObject({ state: 'probe', nextIndex: 4, paused: false })
     progress.onAppendSent(6, 0)
-    progress.linkClosed()
+    progress.onPeerDisconnected()
     expect(progress.paused).toBe(true)
   })
 
@@ -105,7 +105,7 @@ describe('Progress', () => {
     progress.onAppendSent(5, 9)
     expect(progress.needsCommitUpdate(9)).toBe(false)
     expect(progress.needsCommitUpdate(4)).toBe(false)
-    progress.linkClosed()
+    progress.onPeerDisconnected()
     expect(progress.needsCommitUpdate(9)).toBe(true)
   })
 
@@ -124,7 +124,7 @@ describe('Progress', () => {
       expect(progress).toMatchObject({ state: 'snapshot', paused: true })
       progress.onChunkAcked(20, 40)
       expect(progress.paused).toBe(false)
-      expect(progress.transfer.position).toBe(40)
+      expect(progress.snapshotTransfer.position).toBe(40)
     })
 
     it('an answer of another snapshot, without news, or beyond its end -> ignored', () => {
@@ -155,7 +155,7 @@ describe('Progress', () => {
       const progress = sending()
       progress.onAppendRejected(12, 8)
       expect(progress.state).toBe('snapshot')
-      progress.linkClosed()
+      progress.onPeerDisconnected()
       expect(progress).toMatchObject({ state: 'probe', nextIndex: 5, paused: false })
       progress.onChunkAcked(20, 40)
       expect(progress.state).toBe('probe')

@@ -25,7 +25,7 @@ describe('RaftLog', () => {
     expect(log.hasEntry({ index: 0, term: 0 })).toBe(true)
     expect(log.termAt(0)).toBe(0)
     expect(log.termAt(1)).toBeNull()
-    expect(log.takeUnwritten()).toEqual([])
+    expect(log.takeUnwrittenEntries()).toEqual([])
   })
 
   it('recovered entries with a gap or a term that goes back -> refused', () => {
@@ -98,7 +98,7 @@ describe('RaftLog', () => {
     log.merge([])
     expect(log.last.index).toBe(3)
     expect(log.durableIndex).toBe(3)
-    expect(log.takeUnwritten()).toEqual([])
+    expect(log.takeUnwrittenEntries()).toEqual([])
   })
 
   it('merge: a conflict -> what was durable or written beyond it is no more', () => {
@@ -106,7 +106,7 @@ describe('RaftLog', () => {
     const replacement = entriesOf([2], 2)
     log.merge(replacement)
     expect(log.durableIndex).toBe(1)
-    expect(log.takeUnwritten()).toEqual(replacement)
+    expect(log.takeUnwrittenEntries()).toEqual(replacement)
     log.persistedTo({ index: 2, term: 1 })
     expect(log.durableIndex).toBe(1)
     log.persistedTo({ index: 2, term: 2 })
@@ -139,7 +139,7 @@ describe('RaftLog', () => {
     log.merge(fresh)
     log.commitTo(3)
     expect(log.takeCommitted().map((entry) => entry.index)).toEqual([1])
-    log.takeUnwritten()
+    log.takeUnwrittenEntries()
     log.persistedTo({ index: 3, term: 1 })
     expect(log.takeCommitted().map((entry) => entry.index)).toEqual([2, 3])
     expect(log.takeCommitted()).toEqual([])
@@ -167,7 +167,7 @@ describe('RaftLog with a snapshot', () => {
   it('RAFT-38: compact -> keeps the last few entries before it, and all behind it', () => {
     const log = applied()
     expect(log.compact(snapshotAt(5, 3), 1)).toBe(true)
-    expect(log.base).toEqual({ index: 4, term: 2 })
+    expect(log.idBeforeFirstEntry).toEqual({ index: 4, term: 2 })
     expect(log.entriesFrom(5, 1_000).map(({ index }) => index)).toEqual([5, 6])
     expect(log.last).toMatchObject({ index: 6, term: 3 })
     expect([3, 4, 5, 7].map((index) => log.termAt(index))).toEqual([null, 2, 3, null])
@@ -179,7 +179,7 @@ describe('RaftLog with a snapshot', () => {
   it('compact: more trailing entries than there are -> keeps all; an older snapshot -> changes nothing', () => {
     const log = applied()
     expect(log.compact(snapshotAt(3, 2), 10)).toBe(true)
-    expect(log.base.index).toBe(0)
+    expect(log.idBeforeFirstEntry.index).toBe(0)
     log.compact(snapshotAt(5, 3), 0)
     expect(log.compact(snapshotAt(4, 2), 0)).toBe(false)
     expect(log.snapshot?.index).toBe(5)
@@ -201,8 +201,13 @@ describe('RaftLog with a snapshot', () => {
 
   it('a recovered snapshot -> the log begins behind it, and it counts as applied', () => {
     const log = new RaftLog(entriesOf([4, 4], 8), snapshotAt(7, 3))
-    expect(log).toMatchObject({ commitIndex: 7, appliedIndex: 7, durableIndex: 9, isInstalling: false })
-    expect(log.takeUnwritten()).toEqual([])
+    expect(log).toMatchObject({
+      commitIndex: 7,
+      appliedIndex: 7,
+      durableIndex: 9,
+      isInstallingSnapshot: false,
+    })
+    expect(log.takeUnwrittenEntries()).toEqual([])
     expect(new RaftLog([], snapshotAt(7, 3)).last).toEqual({ index: 7, term: 3 })
     expect(() => new RaftLog(entriesOf([4], 9), snapshotAt(7, 3))).toThrow('entry 9 cannot follow entry 7')
   })
@@ -211,16 +216,16 @@ describe('RaftLog with a snapshot', () => {
     const log = applied()
     const snapshot = snapshotAt(9, 4)
     log.restore(snapshot)
-    expect(log).toMatchObject({ commitIndex: 9, durableIndex: 5, isInstalling: true })
+    expect(log).toMatchObject({ commitIndex: 9, durableIndex: 5, isInstallingSnapshot: true })
     log.merge(entriesOf([4], 10))
     log.commitTo(10)
     expect(log.takeUnwrittenSnapshot()).toBe(snapshot)
-    expect(log.takeUnwritten().map(({ index }) => index)).toEqual([10])
+    expect(log.takeUnwrittenEntries().map(({ index }) => index)).toEqual([10])
     expect(log.takeSnapshotToApply()).toBeNull()
     expect(log.takeCommitted()).toEqual([])
     // A write that began before says nothing about it.
     log.persistedTo({ index: 6, term: 3 })
-    expect(log.isInstalling).toBe(true)
+    expect(log.isInstallingSnapshot).toBe(true)
     log.persistedTo({ index: 10, term: 4 })
     expect(log.takeSnapshotToApply()).toBe(snapshot)
     expect(log.takeCommitted().map(({ index }) => index)).toEqual([10])

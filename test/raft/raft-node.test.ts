@@ -30,28 +30,28 @@ describe('dueMs', () => {
   it('a follower -> when it campaigns, put off by the leader; never while the disk has to answer', () => {
     const raft = new RaftNode(options({}))
     const { electionTimeoutMs } = RAFT_DEFAULTS
-    const first = raft.dueMs
+    const first = raft.nextTickDueMs
     expect(first).toBeGreaterThanOrEqual(electionTimeoutMs)
     expect(first).toBeLessThan(2 * electionTimeoutMs)
     raft.tick(first - 1)
     expect(raft.role).toBe('follower')
     const heartbeat = { type: 'heartbeat', from: 2, to: 1, term: 1, commitIndex: 0, round: 0 } as const
     raft.step(fromDisk({ ...heartbeat, toDirectoryId: '1' }), first - 1)
-    expect(raft.dueMs).toBe(Number.POSITIVE_INFINITY)
-    raft.persisted(raft.ready()!.persistToken!, first - 1)
-    expect(raft.dueMs).toBeGreaterThanOrEqual(first - 1 + electionTimeoutMs)
-    raft.tick(raft.dueMs)
+    expect(raft.nextTickDueMs).toBe(Number.POSITIVE_INFINITY)
+    raft.onPersisted(raft.ready()!.persistToken!, first - 1)
+    expect(raft.nextTickDueMs).toBeGreaterThanOrEqual(first - 1 + electionTimeoutMs)
+    raft.tick(raft.nextTickDueMs)
     expect(raft.role).toBe('pre-candidate')
   })
 
   it('a leader -> when its heartbeats are due', () => {
     const raft = new RaftNode(options({ voters: voterKeysOf([1]) }))
-    raft.tick(raft.dueMs)
-    raft.persisted(raft.ready()!.persistToken!, 5)
+    raft.tick(raft.nextTickDueMs)
+    raft.onPersisted(raft.ready()!.persistToken!, 5)
     expect(raft.role).toBe('leader')
-    expect(raft.dueMs).toBe(5 + RAFT_DEFAULTS.heartbeatIntervalMs)
-    raft.tick(raft.dueMs)
-    expect(raft.dueMs).toBe(5 + 2 * RAFT_DEFAULTS.heartbeatIntervalMs)
+    expect(raft.nextTickDueMs).toBe(5 + RAFT_DEFAULTS.heartbeatIntervalMs)
+    raft.tick(raft.nextTickDueMs)
+    expect(raft.nextTickDueMs).toBe(5 + 2 * RAFT_DEFAULTS.heartbeatIntervalMs)
   })
 })
 
@@ -183,14 +183,14 @@ describe('candidacy', () => {
     const [first] = node.writes
     node.step({ type: 'vote-response', from: 3, to: 1, term: 5, granted: false })
     expect(node.raft).toMatchObject({ role: 'follower', term: 5 })
-    node.raft.persisted(first!.persistToken!, node.nowMs)
+    node.raft.onPersisted(first!.persistToken!, node.nowMs)
     expect(node.raft.role).toBe('follower')
     node.persist()
     node.tick(2_000)
     node.answer('pre-vote-response', { from: 2, term: 5, granted: true })
     expect(node.raft).toMatchObject({ role: 'candidate', term: 6 })
     // With a late vote of node 2 it would be two of three.
-    node.raft.persisted(first!.persistToken!, node.nowMs)
+    node.raft.onPersisted(first!.persistToken!, node.nowMs)
     node.answer('vote-response', { from: 2, term: 6, granted: true })
     expect(node.raft.role).toBe('candidate')
     node.persist()

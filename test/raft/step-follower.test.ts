@@ -238,7 +238,7 @@ describe('persisted', () => {
     const node = follower()
     node.append({ from: 2, term: 3, commitIndex: 1, entries: entriesOf([3]) })
     const [token] = node.persist()
-    node.raft.persisted(token!, node.nowMs)
+    node.raft.onPersisted(token!, node.nowMs)
     expect(node.applied).toHaveLength(1)
     expect(node.raft.ready()).toBeNull()
   })

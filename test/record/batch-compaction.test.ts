@@ -3,7 +3,7 @@ import { describe, expect, it } from 'vitest'
 import { createWebCpu } from '../../src/platform/web/web-cpu.ts'
 import { BatchBuilder } from '../../src/record/batch-builder.ts'
 import { filterRecords } from '../../src/record/batch-compaction.ts'
-import { stampBatch, writeBatchSize } from '../../src/record/batch-format.ts'
+import { writeBaseOffsetAndEpoch, writeBatchSize } from '../../src/record/batch-format.ts'
 import { readBatchHeader, readRecords } from '../../src/record/batch-reader.ts'
 import { deepValidateRecords, validateBatch } from '../../src/record/batch-validation.ts'
 import { errorOf } from './batches.ts'
@@ -18,7 +18,7 @@ function batchOf(records: readonly { readonly text: string; readonly timestampMs
     builder.tryAppend({ key: value.subarray(0, 1), value, timestampMs, headers: [{ key: 'h', value }] })
   }
   const batch = builder.build()
-  stampBatch(batch, 0, { baseOffset: BASE_OFFSET, leaderEpoch: 3 })
+  writeBaseOffsetAndEpoch(batch, 0, { baseOffset: BASE_OFFSET, leaderEpoch: 3 })
   return batch
 }
 

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { concatBytes } from '../../src/base/bytes.ts'
 import { COMPRESSED_BATCHES_MAX } from '../../src/model/limits.ts'
 import { compressBatch } from '../../src/record/batch-compression.ts'
-import { compressionOf, stampBatch, writeMaxTimestamp } from '../../src/record/batch-format.ts'
+import { compressionOf, writeBaseOffsetAndEpoch, writeMaxTimestamp } from '../../src/record/batch-format.ts'
 import { readRecords } from '../../src/record/batch-reader.ts'
 import { validateBatches } from '../../src/record/batch-validation.ts'
 import { BAD_BATCHES, BATCH_VALUES, CODECS, sampleBatch } from '../compression/samples.ts'
@@ -30,7 +30,7 @@ describe('compressed batches', () => {
         code,
         message: expect.stringContaining(what),
       })
-      stampBatch(batch, 0, { baseOffset: 0, leaderEpoch: 1 })
+      writeBaseOffsetAndEpoch(batch, 0, { baseOffset: 0, leaderEpoch: 1 })
       validateBatches(batch, { ...PRODUCER, origin: 'log', checkRecords: false })
     },
   )

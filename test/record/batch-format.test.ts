@@ -23,13 +23,13 @@ import {
   producerEpochOf,
   producerIdOf,
   recordsCountOf,
-  stampBatch,
   withCompression,
   writeAttributes,
+  writeBaseOffsetAndEpoch,
   writeBatchSize,
   writeCrc,
-  writeFields,
-  writeProducer,
+  writeHeaderFields,
+  writeProducerFields,
 } from '../../src/record/batch-format.ts'
 import { validateBatch } from '../../src/record/batch-validation.ts'
 import { batchOf, cpu, errorOf, record } from './batches.ts'
@@ -65,7 +65,7 @@ const HEADER_HEX = [
 
 function header(fields: Partial<BatchFields> = {}): Uint8Array {
   const bytes = new Uint8Array(HEADER_BYTES)
-  writeFields(bytes, 0, { ...FIELDS, ...fields })
+  writeHeaderFields(bytes, 0, { ...FIELDS, ...fields })
   return bytes
 }
 
@@ -77,7 +77,7 @@ describe('batch format', () => {
 
   it('all setters at a place in a buffer -> exactly the drawn layout, nothing beside it', () => {
     const bytes = new Uint8Array(5 + HEADER_BYTES + 5).fill(0xee)
-    writeFields(bytes, 5, FIELDS)
+    writeHeaderFields(bytes, 5, FIELDS)
     writeBatchSize(bytes, 5, 0x01020304 + LOG_OVERHEAD_BYTES)
     writeCrc(bytes, 5, 0xf1f2f3f4)
     expect(Buffer.from(bytes).toString('hex')).toBe(`eeeeeeeeee${HEADER_HEX}eeeeeeeeee`)
@@ -120,7 +120,7 @@ describe('batch format', () => {
   it('STO-37: offsets around 2^31, 2^32 and 2^53 -> are kept', () => {
     const bytes = header()
     for (const baseOffset of [2 ** 31 - 1, 2 ** 31, 2 ** 32 - 1, 2 ** 32, 2 ** 32 + 1, 2 ** 53 - 1]) {
-      stampBatch(bytes, 0, { baseOffset, leaderEpoch: 3 })
+      writeBaseOffsetAndEpoch(bytes, 0, { baseOffset, leaderEpoch: 3 })
       expect(baseOffsetOf(bytes, 0)).toBe(baseOffset)
     }
   })
@@ -143,17 +143,17 @@ describe('batch format', () => {
     },
   )
 
-  it('stampBatch: base offset and leader epoch -> the checksum stays right, nothing else changes', () => {
+  it('writeBaseOffsetAndEpoch: base offset and leader epoch -> the checksum stays right, nothing else changes', () => {
     const batch = batchOf([record('a'), record('b')])
     const before = batch.slice()
-    stampBatch(batch, 0, { baseOffset: 2 ** 40, leaderEpoch: 7 })
+    writeBaseOffsetAndEpoch(batch, 0, { baseOffset: 2 ** 40, leaderEpoch: 7 })
     expect(validateBatch(batch, 0, { cpu, maxBytes: 1000, origin: 'log' })).toBe(batch.length)
     expect([baseOffsetOf(batch, 0), leaderEpochOf(batch, 0), nextOffsetOf(batch, 0)]).toEqual([
       2 ** 40,
       7,
       2 ** 40 + 2,
     ])
-    stampBatch(batch, 0, { baseOffset: 0, leaderEpoch: -1 })
+    writeBaseOffsetAndEpoch(batch, 0, { baseOffset: 0, leaderEpoch: -1 })
     expect(batch).toEqual(before)
   })
 
@@ -164,8 +164,8 @@ describe('batch format', () => {
     { baseOffset: 0, leaderEpoch: -2 },
     { baseOffset: 0, leaderEpoch: 2 ** 31 },
     { baseOffset: 0, leaderEpoch: Number.NaN },
-  ])('stampBatch: %j -> assertion', (stamp) => {
-    expect(() => stampBatch(header(), 0, stamp)).toThrow(AssertionError)
+  ])('writeBaseOffsetAndEpoch: %j -> assertion', (stamp) => {
+    expect(() => writeBaseOffsetAndEpoch(header(), 0, stamp)).toThrow(AssertionError)
   })
 
   it.each([
@@ -174,8 +174,8 @@ describe('batch format', () => {
     { producerId: 0, producerEpoch: 2 ** 15, baseSequence: 0 },
     { producerId: 0, producerEpoch: -2, baseSequence: 0 },
     { producerId: 0, producerEpoch: 0, baseSequence: 2 ** 31 },
-  ])('writeProducer: %j -> assertion', (producer) => {
-    expect(() => writeProducer(header(), 0, producer)).toThrow(AssertionError)
+  ])('writeProducerFields: %j -> assertion', (producer) => {
+    expect(() => writeProducerFields(header(), 0, producer)).toThrow(AssertionError)
   })
 
   it('attributes: each bit -> its meaning and no other', () => {

@@ -3,14 +3,18 @@ import type { Cpu } from '../../src/base/cpu.ts'
 import { crc32c } from '../../src/base/crc32c.ts'
 import { VltavaError } from '../../src/model/errors.ts'
 import { createWebCpu } from '../../src/platform/web/web-cpu.ts'
-import { BatchBuilder, type BatchStamp, type RecordInput } from '../../src/record/batch-builder.ts'
+import {
+  type AssignedBatchHeaderFields,
+  BatchBuilder,
+  type RecordInput,
+} from '../../src/record/batch-builder.ts'
 import {
   ATTRIBUTES_POSITION,
   type BatchFields,
   HEADER_BYTES,
   writeBatchSize,
   writeCrc,
-  writeFields,
+  writeHeaderFields,
 } from '../../src/record/batch-format.ts'
 
 export const cpu: Cpu = createWebCpu()
@@ -25,7 +29,7 @@ export function record(value: string | null, rest: Partial<RecordInput> = {}): R
   return { key: null, value: value === null ? null : utf8(value), timestampMs: TIME_MS, ...rest }
 }
 
-export function batchOf(records: readonly RecordInput[], stamp: BatchStamp = {}): Uint8Array {
+export function batchOf(records: readonly RecordInput[], stamp: AssignedBatchHeaderFields = {}): Uint8Array {
   const builder = new BatchBuilder({ cpu, maxBytes: 2 ** 26 })
   for (const one of records) builder.tryAppend(one)
   return builder.build(stamp)
@@ -38,7 +42,7 @@ export function rawBatch(
 ): Uint8Array {
   const batch = new Uint8Array(HEADER_BYTES + records.length)
   batch.set(records, HEADER_BYTES)
-  writeFields(batch, 0, {
+  writeHeaderFields(batch, 0, {
     baseOffset: 0,
     leaderEpoch: -1,
     attributes: 0,

@@ -5,8 +5,8 @@ import { createNodeCpu } from '../../src/platform/node/node-cpu.ts'
 import { baseOffsetOf, leaderEpochOf, maxTimestampOf, nextOffsetOf } from '../../src/record/batch-format.ts'
 import { deepValidateRecords, validateBatches } from '../../src/record/batch-validation.ts'
 import {
-  alignToOffset,
   clipEmptyBatch,
+  clipLeadingEmptyBatch,
   EMPTY_BATCH_OFFSETS_MAX,
   emptyBatch,
   isEmptyBatch,
@@ -67,17 +67,17 @@ describe('emptyBatchWithin', () => {
   })
 })
 
-describe('alignToOffset', () => {
+describe('clipLeadingEmptyBatch', () => {
   const next = stamped({ text: 'a', records: 2, offset: 20, leaderEpoch: 3 })
 
   it('an empty batch that spans the offset -> a shorter one and the rest, and what came stays as it is', () => {
     const bytes = concatBytes([empty(10, 20), next])
     const before = bytes.slice()
-    const [first, rest] = alignToOffset(bytes, 14, cpu)
+    const [first, rest] = clipLeadingEmptyBatch(bytes, 14, cpu)
     expect(shown(first!)).toEqual([14, 20, 3])
     expect(rest).toEqual(next)
     expect(bytes).toEqual(before)
-    expect(alignToOffset(empty(10, 20), 19, cpu).map(shown)).toEqual([[19, 20, 3]])
+    expect(clipLeadingEmptyBatch(empty(10, 20), 19, cpu).map(shown)).toEqual([[19, 20, 3]])
   })
 
   it('anything else -> the bytes as they came', () => {
@@ -89,7 +89,7 @@ describe('alignToOffset', () => {
       [whole, 14],
       [new Uint8Array(0), 14],
     ] as const) {
-      const begun = alignToOffset(bytes, offset, cpu)
+      const begun = clipLeadingEmptyBatch(bytes, offset, cpu)
       expect(begun).toHaveLength(1)
       expect(begun[0]).toBe(bytes)
     }

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { VltavaError } from '../../src/model/errors.ts'
 import { HEADER_BYTES } from '../../src/record/batch-format.ts'
 import { RecordCursor } from '../../src/record/record-cursor.ts'
-import { NO_SHORT_VARINT, peekVarint, writeVarint } from '../../src/record/varint.ts'
+import { PEEK_VARINT_FAILED, peekVarint, writeVarint } from '../../src/record/varint.ts'
 import { batchOf, cpu, rawBatch, record, utf8 } from './batches.ts'
 
 /** The fields of the only record, or the fault. */
@@ -48,8 +48,8 @@ describe('record cursor', () => {
     const bytes = new Uint8Array(3)
     for (let value = -8_200; value <= 8_200; value++) {
       const length = writeVarint(bytes, 0, value)
-      expect(peekVarint(bytes, 0)).toBe(length > 2 ? NO_SHORT_VARINT : (value << 2) | length)
-      expect(peekVarint(bytes.subarray(0, length - 1), 0)).toBe(NO_SHORT_VARINT)
+      expect(peekVarint(bytes, 0)).toBe(length > 2 ? PEEK_VARINT_FAILED : (value << 2) | length)
+      expect(peekVarint(bytes.subarray(0, length - 1), 0)).toBe(PEEK_VARINT_FAILED)
     }
   })
 

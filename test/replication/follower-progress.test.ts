@@ -4,17 +4,17 @@ import { FollowerProgress } from '../../src/replication/follower-progress.ts'
 const never = Number.NEGATIVE_INFINITY
 
 describe('FollowerProgress', () => {
-  it('countedOffset: unknown, then the lower of fetched and flushed', () => {
+  it('replicatedOffset: unknown, then the lower of fetched and flushed', () => {
     const progress = new FollowerProgress(2, never)
-    expect(progress.countedOffset).toBe(-1)
+    expect(progress.replicatedOffset).toBe(-1)
     progress.flushed(9, { logEndOffset: 10, nowMs: 1 })
-    expect(progress.countedOffset).toBe(-1)
+    expect(progress.replicatedOffset).toBe(-1)
     progress.fetched({ fetchOffset: 8, flushedOffset: 3 }, { logEndOffset: 10, nowMs: 2 })
-    expect(progress.countedOffset).toBe(3)
+    expect(progress.replicatedOffset).toBe(3)
     progress.flushed(9, { logEndOffset: 10, nowMs: 3 })
-    expect(progress.countedOffset).toBe(8)
+    expect(progress.replicatedOffset).toBe(8)
     progress.flushed(4, { logEndOffset: 10, nowMs: 4 })
-    expect(progress.countedOffset).toBe(8)
+    expect(progress.replicatedOffset).toBe(8)
   })
 
   it('updateBrokerEpoch: a newer run -> offsets unknown again; the same or an older one -> no change', () => {
@@ -23,9 +23,14 @@ describe('FollowerProgress', () => {
     progress.fetched({ fetchOffset: 8, flushedOffset: 8 }, { logEndOffset: 10, nowMs: 1 })
     progress.updateBrokerEpoch(5)
     progress.updateBrokerEpoch(4)
-    expect(progress).toMatchObject({ brokerEpoch: 5, countedOffset: 8 })
+    expect(progress).toMatchObject({ brokerEpoch: 5, replicatedOffset: 8 })
     progress.updateBrokerEpoch(6)
-    expect(progress).toMatchObject({ brokerEpoch: 6, countedOffset: -1, logEndOffset: -1, flushedOffset: -1 })
+    expect(progress).toMatchObject({
+      brokerEpoch: 6,
+      replicatedOffset: -1,
+      logEndOffset: -1,
+      flushedOffset: -1,
+    })
   })
 
   it('caughtUpAtMs: reaches the log end -> now', () => {

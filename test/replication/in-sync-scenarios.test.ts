@@ -1,7 +1,7 @@
 // The replicas that count towards the high watermark or may join the in-sync set, as in the acceptance catalogue.
 import { describe, expect, it } from 'vitest'
 import type { IsrProposal } from '../../src/replication/isr.ts'
-import { JOIN_WAIT_MAX_MS } from '../../src/replication/isr-manager.ts'
+import { ISR_JOIN_WAIT_MAX_MS } from '../../src/replication/isr-manager.ts'
 import { ISR_BACKOFF_MS } from '../../src/replication/join-eligibility.ts'
 import { ModelPartition } from './model-partition.ts'
 import { LAG_TIME_MAX_MS } from './model-replica.ts'
@@ -142,7 +142,7 @@ describe('maximal ISR', () => {
     const answer = model.decide(1, proposal)
     expect(model.controller.partition.isr).toEqual([1, 2, 3])
     // Replica 3 stays silent so long that nothing but the maximal ISR makes the leader wait for it.
-    model.passTime(JOIN_WAIT_MAX_MS + 1)
+    model.passTime(ISR_JOIN_WAIT_MAX_MS + 1)
     model.catchUp(2, 1)
     expect(one.highWatermark).toBe(0)
 

@@ -2,7 +2,7 @@
 // do the dull rest. Replicas are numbered from 1 on.
 import type { NodeId, Offset } from '../../src/model/ids.ts'
 import type { IsrProposal, IsrResponse } from '../../src/replication/isr.ts'
-import type { FollowerStep } from '../../src/replication/partition-follower.ts'
+import type { FollowerAction } from '../../src/replication/partition-follower.ts'
 import type { ModelRecord } from './memory-log.ts'
 import { ModelController } from './model-controller.ts'
 import { type ModelFetch, ModelReplica } from './model-replica.ts'
@@ -60,22 +60,22 @@ export class ModelPartition {
   }
 
   /** One fetch, there and back. */
-  fetch(id: NodeId, leaderId: NodeId, recordsMax?: number): FollowerStep<ModelRecord> {
+  fetch(id: NodeId, leaderId: NodeId, recordsMax?: number): FollowerAction<ModelRecord> {
     const request = this.replica(id).nextFetch()
     if (request === null) return { kind: 'ignore' }
     return this.answer(leaderId, request, recordsMax)
   }
 
   /** Delivers a fetch to a leader and its answer to the follower. */
-  answer(leaderId: NodeId, request: ModelFetch, recordsMax?: number): FollowerStep<ModelRecord> {
+  answer(leaderId: NodeId, request: ModelFetch, recordsMax?: number): FollowerAction<ModelRecord> {
     const options = recordsMax === undefined ? { nowMs: this.nowMs } : { nowMs: this.nowMs, recordsMax }
     const response = this.replica(leaderId).answerFetch(request, options)
     return this.replica(request.replicaId).receive(request, response)
   }
 
   /** Fetches, flushing after each step, until there is nothing more to do. @returns the kinds of the steps taken. */
-  catchUp(id: NodeId, leaderId: NodeId): FollowerStep<ModelRecord>['kind'][] {
-    const kinds: FollowerStep<ModelRecord>['kind'][] = []
+  catchUp(id: NodeId, leaderId: NodeId): FollowerAction<ModelRecord>['kind'][] {
+    const kinds: FollowerAction<ModelRecord>['kind'][] = []
     for (let step = this.fetch(id, leaderId); ; step = this.fetch(id, leaderId)) {
       kinds.push(step.kind)
       if (step.kind === 'idle' || step.kind === 'ignore' || step.kind === 'retry-later') return kinds

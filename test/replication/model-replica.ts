@@ -7,7 +7,7 @@ import type { LeaderUpdate } from '../../src/replication/leader-types.ts'
 import {
   type FetchRequest,
   type FetchResponse,
-  type FollowerStep,
+  type FollowerAction,
   type FollowerUpdate,
   PartitionFollower,
 } from '../../src/replication/partition-follower.ts'
@@ -141,7 +141,7 @@ export class ModelReplica {
   }
 
   /** Takes an answer and carries out the step that follows from it. */
-  receive(request: FetchRequest, response: FetchResponse<ModelRecord>): FollowerStep<ModelRecord> {
+  receive(request: FetchRequest, response: FetchResponse<ModelRecord>): FollowerAction<ModelRecord> {
     if (this.role.kind !== 'follower') return { kind: 'ignore' }
     const follower = this.role.core
     const step = follower.onFetchResponse(request, response)

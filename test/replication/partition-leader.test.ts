@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { AssertionError } from '../../src/base/assert.ts'
-import { JOIN_WAIT_MAX_MS } from '../../src/replication/isr-manager.ts'
+import { ISR_JOIN_WAIT_MAX_MS } from '../../src/replication/isr-manager.ts'
 import { ISR_BACKOFF_MS } from '../../src/replication/join-eligibility.ts'
 import type { PartitionLeader } from '../../src/replication/partition-leader.ts'
 
@@ -138,9 +138,9 @@ describe('waiting for a replica that is about to join', () => {
     append(leader, 20, 100)
     fetch(leader, 2, { offset: 20, nowMs: 100 })
     expect(leader.highWatermark).toBe(10)
-    leader.tick(100 + JOIN_WAIT_MAX_MS)
+    leader.tick(100 + ISR_JOIN_WAIT_MAX_MS)
     expect(leader.highWatermark).toBe(10)
-    expect(leader.tick(101 + JOIN_WAIT_MAX_MS)).toMatchObject({
+    expect(leader.tick(101 + ISR_JOIN_WAIT_MAX_MS)).toMatchObject({
       highWatermark: 20,
       highWatermarkAdvanced: true,
     })
@@ -258,13 +258,13 @@ describe('shrinking', () => {
   it.each([
     ['silent for longer than that', { silentMs: 2_001 }, [1, 3], 'and silent for 2001 ms'],
     ['silent for no longer', { silentMs: 2_000 }, null, ''],
-    ['without room on its disk', { isFull: true }, [1, 3], 'and its disk takes no records'],
+    ['without room on its disk', { isDiskFull: true }, [1, 3], 'and its disk takes no records'],
   ])('gone after 2 s, and %s -> removed at once where enough others stay', (_, sign, isr, reason) => {
-    const { silentMs = 0, isFull = false } = sign as { silentMs?: number; isFull?: boolean }
+    const { silentMs = 0, isDiskFull = false } = sign as { silentMs?: number; isDiskFull?: boolean }
     const signs = {
-      goneAfterMs: 2_000,
+      silenceUntilDownMs: 2_000,
       silentMs: (id: number) => (id === 2 ? silentMs : 0),
-      isFull: (id: number) => id === 2 && isFull,
+      isDiskFull: (id: number) => id === 2 && isDiskFull,
     }
     const leader = leaderWith({ health: signs, minInsyncReplicas: 2 })
     fetch(leader, 2, { offset: 0, nowMs: 10_000 })
@@ -281,7 +281,11 @@ describe('shrinking', () => {
   })
 
   it('a leadership that is younger than the silence -> no follower is gone yet', () => {
-    const signs = { goneAfterMs: 2_000, silentMs: () => Number.POSITIVE_INFINITY, isFull: () => false }
+    const signs = {
+      silenceUntilDownMs: 2_000,
+      silentMs: () => Number.POSITIVE_INFINITY,
+      isDiskFull: () => false,
+    }
     const leader = leaderWith({ health: signs })
     append(leader, 5)
     expect(leader.tick(2_000).isrProposal).toBeNull()
@@ -301,18 +305,22 @@ describe('shrinking', () => {
   ])('awaited: %s -> the followers without which no record is committed', (_, options, awaited) => {
     const leader = leaderWith({ isr: [1, 2], ...options })
     append(leader, 5)
-    expect(leader.blockingReplicas).toEqual(awaited)
+    expect(leader.replicasBlockingCommit).toEqual(awaited)
   })
 
   it('the disk of a follower is full -> it does not join, and holds up no commit, until it has room', () => {
-    let isFull = true
-    const signs = { goneAfterMs: 2_000, silentMs: () => 0, isFull: (id: number) => id === 3 && isFull }
+    let isDiskFull = true
+    const signs = {
+      silenceUntilDownMs: 2_000,
+      silentMs: () => 0,
+      isDiskFull: (id: number) => id === 3 && isDiskFull,
+    }
     const leader = leaderWith({ health: signs, isr: [1, 2] })
     fetch(leader, 2, { offset: 0 })
     expect(fetch(leader, 3, { offset: 0 })).toMatchObject({ isrProposal: null })
     append(leader, 5)
     expect(fetch(leader, 2, { offset: 5 })).toMatchObject({ highWatermark: 5 })
-    isFull = false
+    isDiskFull = false
     expect(fetch(leader, 3, { offset: 5 })).toMatchObject({ isrProposal: { change: 'expand' } })
   })
 
@@ -518,7 +526,7 @@ describe('contract with the shell', () => {
       replicaId: 2,
       logEndOffset: 5,
       flushedOffset: 3,
-      countedOffset: 3,
+      replicatedOffset: 3,
       caughtUpAtMs: 0,
       isObserver: false,
       inIsr: true,
@@ -528,7 +536,7 @@ describe('contract with the shell', () => {
         replicaId: 1,
         logEndOffset: 5,
         flushedOffset: 5,
-        countedOffset: 5,
+        replicatedOffset: 5,
         caughtUpAtMs: 50,
         isObserver: false,
         inIsr: true,
@@ -538,7 +546,7 @@ describe('contract with the shell', () => {
         replicaId: 3,
         logEndOffset: -1,
         flushedOffset: -1,
-        countedOffset: -1,
+        replicatedOffset: -1,
         caughtUpAtMs: null,
         isObserver: false,
         inIsr: false,

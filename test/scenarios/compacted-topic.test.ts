@@ -62,7 +62,7 @@ describe('a compacted topic', () => {
     return { last, offsets }
   }
 
-  const logOf = (id: number) => [...cluster.server(id).broker!.registry.hosted][0]?.log
+  const logOf = (id: number) => [...cluster.server(id).broker!.registry.hostedPartitions][0]?.log
 
   const until = waitingOn(() => cluster)
 

@@ -24,7 +24,7 @@ describe('STO-30: levels of durability', () => {
 
   const partition = async (client: Client) => (await client.admin.describeTopic(TOPIC)).partitions[0]!
   const lines = (count: number) => Array.from({ length: count }, (_, i) => `record ${i}`)
-  const logOf = (id: number) => [...cluster.server(id).broker!.registry.hosted][0]!.log
+  const logOf = (id: number) => [...cluster.server(id).broker!.registry.hostedPartitions][0]!.log
 
   it('STO-30: flush.messages=1 -> what is acknowledged survives that all lose their power', async () => {
     const client = await start(21, '1')

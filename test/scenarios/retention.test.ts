@@ -53,7 +53,7 @@ async function fill({ client, wait }: Started, count: number): Promise<void> {
 }
 
 const replicas = (nodes: readonly SimulatedNode[]) =>
-  nodes.flatMap(({ server }) => [...(server?.broker?.registry.hosted ?? [])])
+  nodes.flatMap(({ server }) => [...(server?.broker?.registry.hostedPartitions ?? [])])
 
 const starts = ({ virtual }: Started): number[] =>
   replicas(virtual.cluster.nodes).map(({ log }) => log.logStartOffset)
@@ -110,7 +110,7 @@ describe('STO-25: retention on a broker whose clock is wrong', () => {
 
   const leaderOf = ({ virtual }: Started): SimulatedNode =>
     virtual.cluster.nodes.find(({ server }) =>
-      [...(server?.broker?.registry.hosted ?? [])].some(({ leader }) => leader !== null),
+      [...(server?.broker?.registry.hostedPartitions ?? [])].some(({ leader }) => leader !== null),
     )!
 
   /** Stops the leader and starts it with such a clock; then it alone leads again. */
@@ -201,7 +201,7 @@ describe('deleteRecords', () => {
     await fill(three, 5)
     const { client, wait, virtual } = three
     const leader = replicas(virtual.cluster.nodes).find((partition) => partition.leader !== null)!
-    const away = virtual.cluster.nodes.find(({ id }) => id !== leader.leader!.core.brokerId)!
+    const away = virtual.cluster.nodes.find(({ id }) => id !== leader.leader!.stateMachine.brokerId)!
     away.kill()
     await fill(three, 30)
     const deletion = client.admin.deleteRecords({
@@ -230,11 +230,11 @@ describe('deleteRecords', () => {
       await wait(Promise.all(sends))
     }
     const leader = replicas(virtual.cluster.nodes).find((partition) => partition.leader !== null)!
-    const away = virtual.cluster.nodes.find(({ id }) => id !== leader.leader!.core.brokerId)!
+    const away = virtual.cluster.nodes.find(({ id }) => id !== leader.leader!.stateMachine.brokerId)!
     away.kill()
     await wait(client.admin.deleteRecords({ topic: TOPIC, partition: 0, before: 15, timeoutMs: 100_000 }))
     await wait(producer.send({ topic: TOPIC, value: 'last' }))
-    away.disk.replace()
+    away.disk.replaceWithEmptyDisk()
     away.start()
     await virtual.untilAllReady()
     await virtual.until(

@@ -1,5 +1,5 @@
 // A cluster of whole nodes on virtual time and a healthy network, for scenarios in which times matter.
-import { createStepRunner } from '../../src/platform/node/node-fence.ts'
+import { createMacrotaskRunner } from '../../src/platform/node/node-fence.ts'
 import { SimulatedNetwork } from '../../src/testing/network/simulated-network.ts'
 import { RandomStreams } from '../../src/testing/simulation/random-streams.ts'
 import { SimulatedCluster } from '../../src/testing/simulation/simulated-cluster.ts'
@@ -28,7 +28,10 @@ export class VirtualCluster {
     readonly onTrace?: (line: string) => void
   }) {
     const streams = new RandomStreams(options.seed)
-    this.kernel = new SimulationKernel({ random: streams.stream('order'), fence: createStepRunner() })
+    this.kernel = new SimulationKernel({
+      random: streams.stream('order'),
+      runInOneLoopTurn: createMacrotaskRunner(),
+    })
     const { backsOff = false } = options
     this.network = new SimulatedNetwork({ random: streams.stream('network'), backsOff })
     this.cluster = new SimulatedCluster({

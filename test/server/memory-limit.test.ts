@@ -11,8 +11,8 @@ import {
   budgetBytes,
   clientConnectionsMax,
   hostedReplicasMax,
-  ITEM_BYTES,
   MEMORY_BUDGETS,
+  MEMORY_BYTES_PER_ITEM,
   type MemoryBudgetName,
 } from '../../src/model/memory-budgets.ts'
 import type { ListenerCapacity } from '../../src/net/node/listening.ts'
@@ -116,7 +116,7 @@ it('a limit of 256 MiB -> every budget is reported at the size that the table gi
   for (const name of Object.keys(MEMORY_BUDGETS) as MemoryBudgetName[]) {
     // Budgets of objects are rounded down to whole objects.
     const roundedBytes = budgetBytes(name, 256 * MIB) - (await node.metric('limit', name))
-    expect({ name, fits: roundedBytes >= 0 && roundedBytes < ITEM_BYTES.replica }).toEqual({
+    expect({ name, fits: roundedBytes >= 0 && roundedBytes < MEMORY_BYTES_PER_ITEM.replica }).toEqual({
       name,
       fits: true,
     })
@@ -219,7 +219,7 @@ describe('the memory of replicas', () => {
     )
     await node.withGroups(partitions)
     await expect(admin.createPartitions('orders', partitions + 1)).rejects.toMatchObject(refusal)
-    expect(await node.metric('used', 'replicas')).toBe((partitions + 3) * ITEM_BYTES.replica)
+    expect(await node.metric('used', 'replicas')).toBe((partitions + 3) * MEMORY_BYTES_PER_ITEM.replica)
   })
 })
 
@@ -268,7 +268,7 @@ describe('the memory of connections', () => {
     await node.client.admin.createTopic({ name: 'orders', partitions: 1 })
     const hold = vi.spyOn(intake, 'hold')
     await node.client.producer().send({ topic: 'orders', value: 'apples' })
-    expect(hold).toHaveBeenCalledWith(ITEM_BYTES.append)
+    expect(hold).toHaveBeenCalledWith(MEMORY_BYTES_PER_ITEM.append)
     expect(await node.metric('used', 'requests')).toBe(0)
   })
 })
@@ -289,7 +289,7 @@ describe('the memory of fetches', () => {
         },
       ],
     })
-    const { waitingFetches } = node.server.broker!.flows.fetch
+    const { waitingFetches } = node.server.broker!.services.fetch
     const wait = async (partitions: number): Promise<{ readonly response: Promise<unknown> }> => {
       const { usedBytes } = waitingFetches.memory
       const response = (await node.kafka()).call(fetchApi, 12, request(partitions))
@@ -310,15 +310,17 @@ describe('the memory of fetches', () => {
   it('one client with many consumers of one partition -> sessions and waiting fetches stay within their budgets', async () => {
     const node = await LimitedNode.start(2)
     await node.client.admin.createTopic({ name: 'orders', partitions: 1 })
-    const { sessions, waitingFetches } = node.server.broker!.flows.fetch
+    const { sessions, waitingFetches } = node.server.broker!.services.fetch
     const serve = vi.spyOn(waitingFetches, 'serve')
     const options = { topic: 'orders', from: 'beginning', maxWaitMs: 300_000 } as const
     const batches = Array.from({ length: 60 }, () => node.client.consumer(options).batches().next())
     await until(() => serve.mock.calls.length >= batches.length)
-    const sessionBytes = ITEM_BYTES.session + ITEM_BYTES.sessionPartition
+    const sessionBytes = MEMORY_BYTES_PER_ITEM.session + MEMORY_BYTES_PER_ITEM.sessionPartition
     expect(sessions.count).toBe(Math.floor(budgetBytes('fetch_sessions', 2 * MIB) / sessionBytes))
     const { usedBytes, limitBytes } = waitingFetches.memory
-    expect(usedBytes).toBeLessThan(limitBytes + ITEM_BYTES.waitingFetch + ITEM_BYTES.waitingPartition)
+    expect(usedBytes).toBeLessThan(
+      limitBytes + MEMORY_BYTES_PER_ITEM.waitingFetch + MEMORY_BYTES_PER_ITEM.waitingPartition,
+    )
 
     await node.client.producer().send({ topic: 'orders', value: 'apples' })
     for (const { value } of await Promise.all(batches)) expect(value).toMatchObject({ partition: 0 })

@@ -1,6 +1,6 @@
 import { expect, it } from 'vitest'
 import { type MetadataRecord, metadataBatchSchema } from '../../src/metadata/metadata-records.ts'
-import { METADATA_VERSION } from '../../src/model/metadata-forms.ts'
+import { METADATA_VERSION } from '../../src/model/metadata-format-changes.ts'
 import { encodeWire } from '../../src/protocol/wire/codec.ts'
 import { decodeMetadataBatch, downConvert } from '../../src/server/metadata-batch.ts'
 import { CAUSE } from '../metadata/cluster-fixture.ts'

@@ -2,7 +2,7 @@ import { mkdtempSync, rmSync } from 'node:fs'
 import { homedir, tmpdir } from 'node:os'
 import { basename, join, relative } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
-import { homePath, readConfig } from '../../src/server/config.ts'
+import { expandTilde, readConfig } from '../../src/server/config.ts'
 
 const directory = mkdtempSync(join(tmpdir(), '~vltava-'))
 afterAll(() => rmSync(directory, { recursive: true }))
@@ -14,20 +14,20 @@ describe('paths with ~', () => {
     ['/data/~', '/data/~'],
     ['data', 'data'],
   ])('%s -> %s', (path, whole) => {
-    expect(homePath(path, 'log.dir')).toBe(whole)
+    expect(expandTilde(path, 'log.dir')).toBe(whole)
     const config = readConfig({ flags: { 'log.dir': path }, environment: {}, file: null })
     expect(config.texts['log.dir']).toBe(whole)
   })
 
   it('the home of another user -> refused by the name of the setting', () => {
-    expect(() => homePath('~nobody-here/data', 'log.dir')).toThrow('log.dir: write the whole path')
+    expect(() => expandTilde('~nobody-here/data', 'log.dir')).toThrow('log.dir: write the whole path')
   })
 
   it('a directory of that very name -> is meant, since older versions put data there', () => {
     const before = process.cwd()
     process.chdir(tmpdir())
     try {
-      expect(homePath(basename(directory), 'log.dir')).toBe(relative(tmpdir(), directory))
+      expect(expandTilde(basename(directory), 'log.dir')).toBe(relative(tmpdir(), directory))
     } finally {
       process.chdir(before)
     }

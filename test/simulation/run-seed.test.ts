@@ -1,6 +1,6 @@
 // SIM-2 and SIM-14 as the runner sees them: a real call fails the seed, even when its error is swallowed.
 import { afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { NodePoison } from '../../src/platform/node/node-poison.ts'
+import { NondeterministicApiGuard } from '../../src/platform/node/nondeterministic-api-guard.ts'
 import type { RunReport } from './messages.ts'
 import type { SimulationOptions } from './run/simulation-run.ts'
 import { runSeed } from './run-seed.ts'
@@ -36,11 +36,11 @@ async function seedIn(act: () => void, options: Partial<SimulationOptions> = {})
 
 describe('runSeed', () => {
   it('SIM-2: nothing real is used -> clean, without the trace; the poison is gone afterwards', async () => {
-    const report = await seedIn(() => expect(NodePoison.isInstalled).toBe(true))
+    const report = await seedIn(() => expect(NondeterministicApiGuard.isInstalled).toBe(true))
     expect(report).toMatchObject({ seed: 5, failure: null, events: EVENTS, recent: [] })
     expect(report.digest).toMatch(/^[0-9a-f]{64}$/)
     expect(report.cpuMs).toBeGreaterThan(0)
-    expect(NodePoison.isInstalled).toBe(false)
+    expect(NondeterministicApiGuard.isInstalled).toBe(false)
   })
 
   const leaks: Readonly<Record<string, readonly [act: () => unknown, name: string]>> = {
@@ -61,7 +61,7 @@ describe('runSeed', () => {
       expect(report.failure?.what).toMatch(new RegExp(`^POISON: PoisonError: ${name} was used inside`))
       expect(report.failure?.what).toContain('run-seed.test.ts')
       expect(report.recent.length).toBeGreaterThan(0)
-      expect(NodePoison.isInstalled).toBe(false)
+      expect(NondeterministicApiGuard.isInstalled).toBe(false)
     })
   }
 
@@ -93,6 +93,6 @@ describe('runSeed', () => {
     })
     expect(report.failure).not.toBe(null)
     expect(report.recent.length).toBeGreaterThan(0)
-    expect(NodePoison.isInstalled).toBe(false)
+    expect(NondeterministicApiGuard.isInstalled).toBe(false)
   })
 })

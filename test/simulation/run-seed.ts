@@ -1,11 +1,16 @@
 // One seed inside of this process, with everything that is real out of its reach (SIM-2).
-import { NodePoison, type PoisonError } from '../../src/platform/node/node-poison.ts'
+import {
+  NondeterministicApiGuard,
+  type PoisonError,
+} from '../../src/platform/node/nondeterministic-api-guard.ts'
 import type { RunReport } from './messages.ts'
 import { runSimulation, type SimulationOptions } from './run/simulation-run.ts'
 
 export async function runSeed(options: Omit<SimulationOptions, 'onTurn'>): Promise<RunReport> {
   const strays: string[] = []
-  const poison = new NodePoison((error: PoisonError) => strays.push(error.stack ?? error.message))
+  const poison = new NondeterministicApiGuard((error: PoisonError) =>
+    strays.push(error.stack ?? error.message),
+  )
   const onRejection = (reason: unknown): void => {
     strays.push(`unhandled rejection: ${reason instanceof Error ? reason.stack : String(reason)}`)
   }

@@ -130,7 +130,7 @@ async function examine(disk: MemoryFileSystem, model: Model): Promise<void> {
   const isOtherThere = directory.partitions().some(({ partition }) => partition === P1.partition)
   if (model.isOtherThere !== 'maybe') expect(isOtherThere).toBe(model.isOtherThere === 'yes')
   if (model.isMade) {
-    expect(directory.hadLog(P0)).toBe(true)
+    expect(directory.wasLogCreatedHere(P0)).toBe(true)
     expect(directory.partitions()).toContainEqual(P0)
   }
   const log = await directory.openPartition(P0, { create: true, settings: SETTINGS })
@@ -140,7 +140,7 @@ async function examine(disk: MemoryFileSystem, model: Model): Promise<void> {
   const expected = model.possible.map(({ text, leaderEpoch }, offset) => ({ offset, leaderEpoch, text }))
   expect(records).toEqual(expected.slice(0, records.length))
   for (const { offset, leaderEpoch } of records) expect(log.epochs.epochAt(offset)).toBe(leaderEpoch)
-  if (isClean) expect(log.droppedTail).toBeNull()
+  if (isClean) expect(log.recoveryTruncation).toBeNull()
   // It goes on where it ends, and what is flushed now survives as well.
   const next = log.appendAsLeader(batchOf({ text: 'next' }), 100)
   await next.written

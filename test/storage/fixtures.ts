@@ -5,20 +5,28 @@ import { ProducerBudget } from '../../src/log/producer-budget.ts'
 import type { Offset } from '../../src/model/ids.ts'
 import { createWebCpu } from '../../src/platform/web/web-cpu.ts'
 import { BatchBuilder } from '../../src/record/batch-builder.ts'
-import { baseOffsetOf, batchSizeOf, leaderEpochOf, stampBatch } from '../../src/record/batch-format.ts'
+import {
+  baseOffsetOf,
+  batchSizeOf,
+  leaderEpochOf,
+  writeBaseOffsetAndEpoch,
+} from '../../src/record/batch-format.ts'
 import { visitRecords } from '../../src/record/batch-reader.ts'
 import type { LogObserver } from '../../src/storage/append/log-settings.ts'
 import { LOG_SETTINGS_DEFAULT, type LogSettings } from '../../src/storage/append/log-settings.ts'
 import { DelayedRemovals } from '../../src/storage/files/delayed-removals.ts'
 import type { FileSystem } from '../../src/storage/files/file-system.ts'
-import { FlushLimiter, guardFileSystem } from '../../src/storage/files/guarded-file-system.ts'
+import { FlushLimiter, guardFileSystemFsyncs } from '../../src/storage/files/fsync-guarded-file-system.ts'
 import { StorageFailure } from '../../src/storage/files/storage-failure.ts'
 import { openLog } from '../../src/storage/partition-log/log-loader.ts'
 import type { LogEnvironment, PartitionLog } from '../../src/storage/partition-log/partition-log.ts'
 import { FilePool } from '../../src/storage/segment/pooled-files.ts'
 import { SegmentCache } from '../../src/storage/segment/segment-cache.ts'
 import { TailCacheBudget } from '../../src/storage/segment/tail-cache.ts'
-import { type LogStartCheckpoint, NO_LOG_START } from '../../src/storage/upkeep/log-trim.ts'
+import {
+  type LogStartCheckpoint,
+  NOOP_LOG_START_CHECKPOINT,
+} from '../../src/storage/upkeep/log-start-trimmer.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
 
 export const cpu = createWebCpu()
@@ -57,7 +65,7 @@ export function stamped(
   spec: BatchSpec & { readonly offset: Offset; readonly leaderEpoch: number },
 ): Uint8Array {
   const batch = batchOf(spec)
-  stampBatch(batch, 0, { baseOffset: spec.offset, leaderEpoch: spec.leaderEpoch })
+  writeBaseOffsetAndEpoch(batch, 0, { baseOffset: spec.offset, leaderEpoch: spec.leaderEpoch })
   return batch
 }
 
@@ -152,7 +160,7 @@ export async function openTestLog(fileSystem: FileSystem, options: TestLogOption
   }
   const clock = options.clock ?? new ManualClock()
   const limiter = new FlushLimiter(options.flushesMax ?? 3)
-  const guarded = guardFileSystem(fileSystem, { failure, limiter })
+  const guarded = guardFileSystemFsyncs(fileSystem, { failure, limiter })
   const environment: LogEnvironment = {
     clock,
     removals: new DelayedRemovals({ clock, log, isDiskFull: () => false }),
@@ -171,7 +179,7 @@ export async function openTestLog(fileSystem: FileSystem, options: TestLogOption
     settings: { ...LOG_SETTINGS_DEFAULT, indexIntervalBytes: 200, ...options.settings },
     recoveryPoint: options.recoveryPoint ?? 0,
     lowerRecoveryPoint,
-    logStart: options.logStart ?? NO_LOG_START,
+    logStart: options.logStart ?? NOOP_LOG_START_CHECKPOINT,
     observer: options.observer ?? {},
     toleratesCorruption: options.toleratesCorruption ?? false,
     wasClosedCleanly: options.wasClosedCleanly ?? false,

@@ -182,7 +182,7 @@ describe('full disk', () => {
             { epoch: 1, startOffset: 0 },
             { epoch: 3, startOffset: 2 },
           ])
-          expect(again.hadLog(P1), what).toBe(false)
+          expect(again.wasLogCreatedHere(P1), what).toBe(false)
           expect(await append(log, 'next', 3), what).toBe('written')
         }
         if (seen < failAt) break
@@ -289,7 +289,7 @@ describe('full disk', () => {
     await directory.checkpoint(new Map())
     expect(failures).toEqual([])
     const { directory: again } = await openDirectory(disk.afterPowerLoss())
-    expect([again.partitions(), again.hadLog(doomed)]).toEqual([[P0], false])
+    expect([again.partitions(), again.wasLogCreatedHere(doomed)]).toEqual([[P0], false])
   })
 
   it('no room to record a new log, and a second attempt succeeds -> a later loss of the log is known as one', async () => {
@@ -299,7 +299,7 @@ describe('full disk', () => {
     await expect(directory.openPartition(P0, CREATE)).rejects.toMatchObject({ code: 'STORAGE_ERROR' })
     await directory.openPartition(P0, CREATE)
     const { directory: again } = await openDirectory(gated.disk.afterPowerLoss())
-    expect(again.hadLog(P0)).toBe(true)
+    expect(again.wasLogCreatedHere(P0)).toBe(true)
   })
 
   it('STO-16: a hard limit in the middle of a write -> cut back durably, DISK_FULL, the next one at the same offset', async () => {
@@ -389,7 +389,7 @@ describe('full disk', () => {
     await directory.checkpoint(new Map()).catch(() => {})
     expect(failures).toHaveLength(1)
     const { directory: again } = await openDirectory(disk.afterKill())
-    expect([again.partitions(), again.hadLog(P0)]).toEqual([[], true])
+    expect([again.partitions(), again.wasLogCreatedHere(P0)]).toEqual([[], true])
   })
 
   it.each(['EACCES', 'EROFS'])(

@@ -99,7 +99,7 @@ describe('files of version 1', () => {
         { epoch: 5, startOffset: 3 },
       ])
       expect(await log.offsetForTimestamp({ timestampMs: 1_900, endOffset: 4 })).toMatchObject({ offset: 2 })
-      expect(log.droppedTail).toBeNull()
+      expect(log.recoveryTruncation).toBeNull()
     }
   })
 })

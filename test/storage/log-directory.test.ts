@@ -112,7 +112,7 @@ describe('log directory: clean stop', () => {
         expect(directory.cleanShutdownBrokerEpoch).toBe(9)
         const log = await directory.openPartition(P0, EXISTING)
         expect(await textsOf(log)).toEqual(['a'])
-        expect(log.droppedTail).toBeNull()
+        expect(log.recoveryTruncation).toBeNull()
       },
     })
     expect(marks).toBeGreaterThan(0)
@@ -153,7 +153,10 @@ describe('log directory: checkpoints', () => {
     const { directory: damaged } = await open(killed)
     const { health, logEndOffset } = await damaged.openPartition(P0, EXISTING)
     expect(health.corruptRanges).toMatchObject([{ offset: 0, endOffset: 1, position: 0, endPosition: 0 }])
-    expect({ logEndOffset, isEndLost: health.isEndLost }).toEqual({ logEndOffset: 1, isEndLost: true })
+    expect({ logEndOffset, isEndLost: health.mayHaveLostLastRecords }).toEqual({
+      logEndOffset: 1,
+      isEndLost: true,
+    })
   })
 
   it('STO-21: a truncation below the recovery point, then a crash -> not taken for damage', async () => {

@@ -4,7 +4,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { deferred } from '../../../dist/base/async/deferred.js'
 import { BenchValues } from '../../../dist/cli/bench/bench-values.js'
 import { Latencies } from '../../../dist/cli/bench/latencies.js'
-import { dueRecords } from '../../../dist/cli/bench/load.js'
+import { scheduleSends } from '../../../dist/cli/bench/load.js'
 import { type Driver, PARTITIONS } from './driver.js'
 import type { Answer, Order } from './order.js'
 
@@ -16,10 +16,10 @@ async function produce(order: Order, values: BenchValues, rate: number | null): 
   const writer = driver.writer(order.topic, order.fsync)
   const startMs = performance.now()
   let records = 0
-  for await (const { count, firstMs, gapMs } of dueRecords({ ...order, rate })) {
+  for await (const { count, firstDueMs, recordIntervalMs } of scheduleSends({ ...order, rate })) {
     const due: Buffer[] = []
     for (let i = 0; i < count; i++)
-      due.push(rate === null ? values.next() : values.stamped(firstMs + i * gapMs))
+      due.push(rate === null ? values.next() : values.nextWithSendTime(firstDueMs + i * recordIntervalMs))
     await writer.write(due)
     records += count
   }

@@ -18,7 +18,7 @@ export class ThresholdWaiters {
   }
 
   /** Resolves when the value reaches the threshold or the timeout expires. Waiters resolve in call order. */
-  when(threshold: number, timeoutMs: number): Promise<void> {
+  waitUntilReached(threshold: number, timeoutMs: number): Promise<void> {
     if (threshold <= this.#currentValue) return Promise.resolve()
     return new Promise((resolve) => {
       const timer = this.#clock.setTimer(timeoutMs, () => this.#resolveWaiter(waiter))
@@ -27,7 +27,7 @@ export class ThresholdWaiters {
     })
   }
 
-  reached(value: number): void {
+  advanceTo(value: number): void {
     this.#currentValue = value
     for (const waiter of this.#waiters) if (waiter.threshold <= value) this.#resolveWaiter(waiter)
   }

@@ -1,4 +1,4 @@
-import type { Sleeper } from '../../base/async/sleeper.ts'
+import type { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import type { TruncationReport } from '../../metadata/decisions/decide-heartbeat.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
@@ -6,11 +6,11 @@ import { toVltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, DirectoryId, MetadataOffset, TopicPartition } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import { hostedReplicasMax } from '../../model/memory-budgets.ts'
-import { METADATA_VERSION } from '../../model/metadata-forms.ts'
+import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { brokerHeartbeat, registerBroker } from '../../protocol/broker-lifecycle.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
 import type { BrokerEnvironment, BrokerIdentity, BrokerSettings } from '../common/broker-environment.ts'
-import type { ControllerLink } from './controller-link.ts'
+import type { ControllerChannel } from './controller-channel.ts'
 import type { PeerProber } from './peer-prober.ts'
 
 const REGISTRATION_PAUSE_MS = 200
@@ -21,7 +21,7 @@ const SHUTDOWN_POLL_MS = 20
  */
 const QUORUM_WAIT_MAX_MS = 2_000
 /** The heartbeat timeout during shutdown. It leaves time to query the other controllers afterwards. */
-const SHUTDOWN_HEARTBEAT_MAX_MS = QUORUM_WAIT_MAX_MS / 2
+const SHUTDOWN_HEARTBEAT_TIMEOUT_MS = QUORUM_WAIT_MAX_MS / 2
 
 export const UNREGISTERED_REASON =
   'an operator unregistered this broker; a new start registers it as a new one'
@@ -45,21 +45,21 @@ interface LogStatusSource {
   readonly offlineLogs: readonly TopicPartition[] | null
   readonly damagedLogs: readonly TopicPartition[]
   /** Logs whose tail was truncated by recovery; complete once `offlineLogs` is not null. */
-  readonly droppedTails: readonly TruncationReport[]
+  readonly logsTruncatedByRecovery: readonly TruncationReport[]
   /** Applies the metadata image that was held back until this broker registered. */
-  resume(): void
+  applyDeferredImage(): void
 }
 
 export interface BrokerLifecycleOptions {
   readonly environment: BrokerEnvironment
   readonly settings: BrokerSettings
   readonly identity: BrokerIdentity
-  readonly link: ControllerLink
-  readonly sleeper: Sleeper
+  readonly controllerChannel: ControllerChannel
+  readonly sleeper: InterruptibleSleep
   readonly previousRun: PreviousRun
   readonly directory: Pick<LogDirectory, 'setBrokerEpoch' | 'readOnlyReason'>
   readonly registry: LogStatusSource
-  readonly prober: Pick<PeerProber, 'unreachable'>
+  readonly prober: Pick<PeerProber, 'unreachablePeers'>
 }
 
 /** Registers the broker, keeps its session alive with heartbeats, and requests unfencing or controlled shutdown. */
@@ -72,7 +72,7 @@ export class BrokerLifecycle {
   #mayShutDown = false
   #isHeartbeatDue = false
   /** When the active controller last responded to a heartbeat. */
-  #respondedAtMs = Number.NEGATIVE_INFINITY
+  #lastHeartbeatResponseAtMs = Number.NEGATIVE_INFINITY
 
   constructor(options: BrokerLifecycleOptions) {
     this.#options = options
@@ -95,7 +95,8 @@ export class BrokerLifecycle {
       const sentAtMs = environment.clock.monotonicMs()
       await this.#heartbeat()
       // Time spent on a failed heartbeat counts toward the interval, so that the retry comes within the session timeout.
-      const waitedMs = this.#respondedAtMs < sentAtMs ? environment.clock.monotonicMs() - sentAtMs : 0
+      const waitedMs =
+        this.#lastHeartbeatResponseAtMs < sentAtMs ? environment.clock.monotonicMs() - sentAtMs : 0
       // If `heartbeatNow` was called during the request, send the next heartbeat at once.
       if (!this.#isHeartbeatDue) await sleeper.sleep(Math.max(0, settings.heartbeatIntervalMs - waitedMs))
     }
@@ -106,7 +107,7 @@ export class BrokerLifecycle {
    * when no controller majority responds.
    */
   async controlledShutdown(): Promise<void> {
-    const { environment, settings, link } = this.#options
+    const { environment, settings, controllerChannel: link } = this.#options
     if (this.#brokerEpoch === null || this.#isFenced) return
     this.#wantsShutdown = true
     this.heartbeatNow()
@@ -116,7 +117,7 @@ export class BrokerLifecycle {
     let reason: string | null = null
     while (!this.#mayShutDown && reason === null) {
       const nowMs = clock.monotonicMs()
-      const majorityAtMs = Math.max(startedAtMs, this.#respondedAtMs, link.majorityAtMs)
+      const majorityAtMs = Math.max(startedAtMs, this.#lastHeartbeatResponseAtMs, link.majorityRespondedAtMs)
       if (nowMs - startedAtMs >= timeoutMs) {
         reason = `the leaderships did not move within controlled.shutdown.timeout.ms (${timeoutMs} ms)`
       } else if (nowMs - majorityAtMs >= QUORUM_WAIT_MAX_MS) {
@@ -136,7 +137,16 @@ export class BrokerLifecycle {
   }
 
   async #register(): Promise<void> {
-    const { environment, settings, identity, link, sleeper, previousRun, directory, registry } = this.#options
+    const {
+      environment,
+      settings,
+      identity,
+      controllerChannel: link,
+      sleeper,
+      previousRun,
+      directory,
+      registry,
+    } = this.#options
     while (!sleeper.isStopped) {
       try {
         const { brokerEpoch } = await link.request(
@@ -156,7 +166,7 @@ export class BrokerLifecycle {
         await directory.setBrokerEpoch(brokerEpoch)
         this.#brokerEpoch = brokerEpoch
         environment.log.info('broker-registered', { brokerEpoch, cleanShutdown: previousRun.cleanShutdown })
-        registry.resume()
+        registry.applyDeferredImage()
         return
       } catch (thrown) {
         if (sleeper.isStopped) return
@@ -168,10 +178,18 @@ export class BrokerLifecycle {
   }
 
   async #heartbeat(): Promise<void> {
-    const { environment, settings, link, sleeper, directory, registry, prober } = this.#options
+    const {
+      environment,
+      settings,
+      controllerChannel: link,
+      sleeper,
+      directory,
+      registry,
+      prober,
+    } = this.#options
     const brokerEpoch = this.#brokerEpoch
     if (brokerEpoch === null) return
-    const timeoutMaxMs = this.#wantsShutdown ? SHUTDOWN_HEARTBEAT_MAX_MS : Number.POSITIVE_INFINITY
+    const timeoutMaxMs = this.#wantsShutdown ? SHUTDOWN_HEARTBEAT_TIMEOUT_MS : Number.POSITIVE_INFINITY
     const { offlineLogs } = registry
     try {
       const response = await link.request(
@@ -182,10 +200,10 @@ export class BrokerLifecycle {
           wantUnfenced: offlineLogs !== null && !this.#wantsShutdown,
           wantShutdown: this.#wantsShutdown,
           offlineLogs: this.#isFenced ? (offlineLogs ?? []) : [],
-          droppedTails: this.#isFenced && offlineLogs !== null ? registry.droppedTails : [],
+          droppedTails: this.#isFenced && offlineLogs !== null ? registry.logsTruncatedByRecovery : [],
           damagedLogs: registry.damagedLogs.slice(0, PARTITIONS_PER_REQUEST_MAX),
           metadataVersion: METADATA_VERSION,
-          unreachable: [...prober.unreachable],
+          unreachable: [...prober.unreachablePeers],
           diskFull: directory.readOnlyReason !== null,
           kafkaAddress: this.#options.identity.kafkaAddress ?? null,
           replicasMax: hostedReplicasMax(environment.process.memoryMaxBytes),
@@ -198,7 +216,7 @@ export class BrokerLifecycle {
       )
       if (response.fenced !== this.#isFenced)
         environment.log.info(response.fenced ? 'broker-fenced' : 'broker-unfenced', { brokerEpoch })
-      this.#respondedAtMs = environment.clock.monotonicMs()
+      this.#lastHeartbeatResponseAtMs = environment.clock.monotonicMs()
       this.#isFenced = response.fenced
       this.#mayShutDown = response.mayShutDown
     } catch (thrown) {

@@ -1,5 +1,5 @@
 // Connects a broker to the active controller through another voter while it cannot connect directly.
-import { Sleeper } from '../../base/async/sleeper.ts'
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
@@ -7,17 +7,17 @@ import type { BrokerEnvironment } from '../common/broker-environment.ts'
 
 const CHECK_INTERVAL_MS = 1_000
 /** The direct connection to the controller is used again after this many successful probes in a row, to avoid flapping. */
-const DIRECT_PROBES_MIN = 2
+const PROBES_BEFORE_DIRECT_ROUTE = 2
 /**
  * An unused relayed connection stays open for this many periodic checks, so that the controller first hears from this broker on
  * the new connection and does not mistake the close for a crash.
  */
-const UNUSED_CHECKS_MAX = 3
+const IDLE_CHECKS_BEFORE_CLOSE = 3
 
 /** Opens an authenticated connection to a node, relayed through another node. The caller must close it. */
-export type ConnectVia = (nodeId: NodeId, viaNodeId: NodeId) => Promise<Connection>
+export type ConnectViaRelay = (nodeId: NodeId, viaNodeId: NodeId) => Promise<Connection>
 
-export interface Route {
+export interface ControllerRoute {
   readonly controllerId: NodeId
   readonly connection: Connection
   /** The voter that relays the connection; null if it is direct. */
@@ -26,30 +26,30 @@ export interface Route {
 
 export interface ControllerRelayOptions {
   readonly environment: Pick<BrokerEnvironment, 'clock' | 'log' | 'process'>
-  readonly connectVia: ConnectVia
-  readonly activeRoute: () => Route | null
+  readonly connectVia: ConnectViaRelay
+  readonly activeRoute: () => ControllerRoute | null
   /** @returns the direct connection to the controller if it responds to a probe, else null */
-  readonly probeDirect: (controllerId: NodeId) => Promise<Connection | null>
+  readonly probeDirectConnection: (controllerId: NodeId) => Promise<Connection | null>
   /** Called when the controller is directly reachable again while a relayed connection is in use. */
-  readonly onDirect: (route: Route) => void
+  readonly onDirectRouteRestored: (route: ControllerRoute) => void
 }
 
 interface RelayAttempt {
   readonly controllerId: NodeId
-  readonly opened: Promise<Route | null>
-  route: Route | null
+  readonly openedRoute: Promise<ControllerRoute | null>
+  route: ControllerRoute | null
 }
 
 export class ControllerRelay {
   readonly #options: ControllerRelayOptions
-  readonly #sleeper: Sleeper
+  readonly #sleeper: InterruptibleSleep
   #attempt: RelayAttempt | null = null
   /** Relayed connections on which a request timed out. They are closed without waiting for their other requests. */
-  readonly #timedOutRoutes = new WeakSet<Route>()
+  readonly #timedOutRoutes = new WeakSet<ControllerRoute>()
 
   constructor(options: ControllerRelayOptions) {
     this.#options = options
-    this.#sleeper = new Sleeper(options.environment.clock)
+    this.#sleeper = new InterruptibleSleep(options.environment.clock)
   }
 
   /**
@@ -57,22 +57,23 @@ export class ControllerRelay {
    * @param candidates each resolves to a voter that is in contact with the controller, or to null
    * @returns null if all failed. Never rejects.
    */
-  open(controllerId: NodeId, candidates: readonly Promise<NodeId | null>[]): Promise<Route | null> {
+  open(controllerId: NodeId, candidates: readonly Promise<NodeId | null>[]): Promise<ControllerRoute | null> {
     const known = this.#attempt
-    if (known?.controllerId === controllerId && known.route?.connection.isOpen !== false) return known.opened
+    if (known?.controllerId === controllerId && known.route?.connection.isOpen !== false)
+      return known.openedRoute
     const opened = this.#firstToConnect(controllerId, candidates).then((route) => {
       attempt.route = route
-      if (route !== null) this.#watch(route).catch(this.#fail)
+      if (route !== null) this.#monitorRelayedRoute(route).catch(this.#fail)
       else if (this.#attempt === attempt) this.#attempt = null
       return route
     })
-    const attempt: RelayAttempt = { controllerId, opened, route: null }
+    const attempt: RelayAttempt = { controllerId, openedRoute: opened, route: null }
     this.#attempt = attempt
     return opened
   }
 
   /** Stops reusing a relay after a request timeout, which the relaying voter may have caused. */
-  discard(route: Route): void {
+  discard(route: ControllerRoute): void {
     this.#timedOutRoutes.add(route)
     if (this.#attempt?.route === route) this.#attempt = null
   }
@@ -84,7 +85,7 @@ export class ControllerRelay {
   #firstToConnect(
     controllerId: NodeId,
     candidates: readonly Promise<NodeId | null>[],
-  ): Promise<Route | null> {
+  ): Promise<ControllerRoute | null> {
     const { connectVia, environment } = this.#options
     return new Promise((resolve) => {
       let hasWinner = false
@@ -106,13 +107,13 @@ export class ControllerRelay {
   }
 
   /** Switches back to the direct connection once it works, and closes the relayed one when it is unused. */
-  async #watch(route: Route): Promise<void> {
-    const { activeRoute, probeDirect, onDirect } = this.#options
+  async #monitorRelayedRoute(route: ControllerRoute): Promise<void> {
+    const { activeRoute, probeDirectConnection: probeDirect, onDirectRouteRestored: onDirect } = this.#options
     const { controllerId, connection } = route
     let directProbes = 0
     let unusedChecks = 0
     const isNeeded = (): boolean =>
-      unusedChecks < UNUSED_CHECKS_MAX ||
+      unusedChecks < IDLE_CHECKS_BEFORE_CLOSE ||
       (connection.requestsInFlight > 0 && !this.#timedOutRoutes.has(route))
     while (connection.isOpen && isNeeded()) {
       await this.#sleeper.sleep(CHECK_INTERVAL_MS)
@@ -120,7 +121,7 @@ export class ControllerRelay {
       const direct = activeRoute() === route ? await probeDirect(controllerId) : null
       directProbes = direct === null ? 0 : directProbes + 1
       unusedChecks = activeRoute() === route ? 0 : unusedChecks + 1
-      if (direct !== null && directProbes >= DIRECT_PROBES_MIN && activeRoute() === route)
+      if (direct !== null && directProbes >= PROBES_BEFORE_DIRECT_ROUTE && activeRoute() === route)
         onDirect({ controllerId, connection: direct, viaNodeId: null })
     }
     connection.close()

@@ -8,7 +8,7 @@ import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { Connection } from '../../net/connection.ts'
 import { highWatermarkNote } from '../../protocol/replica-fetch.ts'
 
-export interface AwaitedPartition extends TopicPartition {
+export interface PartitionAwaitingFollower extends TopicPartition {
   readonly leaderEpoch: LeaderEpoch
 }
 
@@ -20,22 +20,22 @@ export interface FollowerNotifierOptions {
 export class FollowerNotifier {
   readonly #options: FollowerNotifierOptions
   /** Pending notifications by follower, kept until the connection has opened or failed. */
-  readonly #pendingByFollower = new Map<NodeId, Map<PartitionKey, AwaitedPartition>>()
+  readonly #pendingByFollower = new Map<NodeId, Map<PartitionKey, PartitionAwaitingFollower>>()
 
   constructor(options: FollowerNotifierOptions) {
     this.#options = options
   }
 
   /** The notification may be lost; the leader repeats it while a commit waits for the follower. */
-  notify(followerId: NodeId, awaited: AwaitedPartition): void {
+  notify(followerId: NodeId, awaited: PartitionAwaitingFollower): void {
     const unsent = this.#pendingByFollower.get(followerId) ?? this.#startBatch(followerId)
     if (unsent.size < PARTITIONS_PER_REQUEST_MAX)
       unsent.set(partitionKey(awaited.topicId, awaited.partition), awaited)
   }
 
-  #startBatch(followerId: NodeId): Map<PartitionKey, AwaitedPartition> {
+  #startBatch(followerId: NodeId): Map<PartitionKey, PartitionAwaitingFollower> {
     const { clock, connect } = this.#options
-    const unsent = new Map<PartitionKey, AwaitedPartition>()
+    const unsent = new Map<PartitionKey, PartitionAwaitingFollower>()
     this.#pendingByFollower.set(followerId, unsent)
     clock.afterPendingIo(() => {
       connect(followerId)

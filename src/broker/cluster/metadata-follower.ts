@@ -8,7 +8,7 @@ import type { MetadataOffset, TopicId } from '../../model/ids.ts'
 import { fetchMetadata } from '../../protocol/broker-lifecycle.ts'
 import { decodeWire } from '../../protocol/wire/codec.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import type { ControllerLink } from './controller-link.ts'
+import type { ControllerChannel } from './controller-channel.ts'
 import { downloadSnapshot } from './snapshot-fetch.ts'
 
 /** A metadata fetch parks at most this long, and times out after twice as long. */
@@ -16,11 +16,11 @@ const FETCH_WAIT_MS = 1_000
 const FETCH_MAX_BYTES = 4 * 1024 * 1024
 const RETRY_PAUSE_MS = 50
 /** The image counts as stale after this long without a fetch response: one FETCH_WAIT_MS, plus two for an election. */
-const STALE_AFTER_MS = 3 * FETCH_WAIT_MS
+const METADATA_STALE_AFTER_MS = 3 * FETCH_WAIT_MS
 
 export interface MetadataFollowerOptions {
   readonly environment: BrokerEnvironment
-  readonly link: ControllerLink
+  readonly controllerChannel: ControllerChannel
   readonly onImage: (change: ImageChange) => void
 }
 
@@ -40,12 +40,12 @@ export class MetadataFollower {
   readonly #options: MetadataFollowerOptions
   #image: ClusterImage = EMPTY_IMAGE
   /** When the active controller last responded to a metadata fetch. */
-  #confirmedAtMs: number
+  #imageConfirmedAtMs: number
   #stopped = false
 
   constructor(options: MetadataFollowerOptions) {
     this.#options = options
-    this.#confirmedAtMs = options.environment.clock.monotonicMs()
+    this.#imageConfirmedAtMs = options.environment.clock.monotonicMs()
   }
 
   get image(): ClusterImage {
@@ -54,12 +54,12 @@ export class MetadataFollower {
 
   /** Whether no active controller has confirmed the image recently: the quorum is lost or unreachable. */
   get isStale(): boolean {
-    return this.#options.environment.clock.monotonicMs() - this.#confirmedAtMs > STALE_AFTER_MS
+    return this.#options.environment.clock.monotonicMs() - this.#imageConfirmedAtMs > METADATA_STALE_AFTER_MS
   }
 
   /** Runs until `stop`. Without a controller it retries forever and keeps the current image. */
   async run(): Promise<void> {
-    const { link } = this.#options
+    const { controllerChannel: link } = this.#options
     while (!this.#stopped) {
       const fetched = await this.#fetch(this.#image.metadataOffset + 1)
       if (fetched === null) await link.pause(RETRY_PAUSE_MS)
@@ -70,11 +70,11 @@ export class MetadataFollower {
   }
 
   async #fetch(fromOffset: MetadataOffset): Promise<FetchedMetadata | null> {
-    const { link, environment } = this.#options
+    const { controllerChannel: link, environment } = this.#options
     try {
       const request = { fromOffset, maxWaitMs: FETCH_WAIT_MS, maxBytes: FETCH_MAX_BYTES }
       const response = await link.request(fetchMetadata, request, { timeoutMs: FETCH_WAIT_MS * 2 })
-      this.#confirmedAtMs = environment.clock.monotonicMs()
+      this.#imageConfirmedAtMs = environment.clock.monotonicMs()
       if (response.snapshot === null) return { kind: 'entries', entries: response.entries }
       // The snapshot is older than this broker's image, so ignore it.
       if (response.snapshot.metadataOffset < fromOffset) return null

@@ -1,6 +1,6 @@
 import type { Authorizer } from '../../guard/acl/authorizer.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { deltaFor } from '../../metadata/image-delta.ts'
+import { imageDeltaForBroker } from '../../metadata/image-delta.ts'
 import type { TopicId } from '../../model/ids.ts'
 import { TOPICS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { Connection } from '../../net/connection.ts'
@@ -29,7 +29,7 @@ export class MetadataNotifier {
 
   publish(nodeId: number, images: { readonly before: ClusterImage; readonly after: ClusterImage }): void {
     if (this.#connections.size === 0) return
-    const { changed, reconfiguredTopics } = deltaFor(nodeId, images.before, images.after)
+    const { changed, reconfiguredTopics } = imageDeltaForBroker(nodeId, images.before, images.after)
     const partitions = changed
       .filter(
         ({ before, after }) => before?.leader !== after.leader || before.leaderEpoch !== after.leaderEpoch,
@@ -45,7 +45,7 @@ export class MetadataNotifier {
     if (partitions.length === 0 && topics.length === 0) return
     const unfiltered = { metadataOffset: images.after.metadataOffset, partitions, configuredTopics: topics }
     for (const connection of this.#connections) {
-      const message = this.#authorizer.restricts(connection.login)
+      const message = this.#authorizer.needsAuthorization(connection.login)
         ? this.#visibleTo(connection, unfiltered, images.after)
         : unfiltered
       if (message.partitions.length > 0 || message.configuredTopics.length > 0)

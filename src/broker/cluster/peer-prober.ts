@@ -1,5 +1,5 @@
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
-import { Sleeper } from '../../base/async/sleeper.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
@@ -35,17 +35,17 @@ export interface PeerProberOptions {
  */
 export class PeerProber {
   readonly #options: PeerProberOptions
-  readonly #sleeper: Sleeper
-  readonly #unreachable = new Set<NodeId>()
+  readonly #sleeper: InterruptibleSleep
+  readonly #unreachablePeers = new Set<NodeId>()
   #isRunning = false
 
   constructor(options: PeerProberOptions) {
     this.#options = options
-    this.#sleeper = new Sleeper(options.clock)
+    this.#sleeper = new InterruptibleSleep(options.clock)
   }
 
-  get unreachable(): ReadonlySet<NodeId> {
-    return this.#unreachable
+  get unreachablePeers(): ReadonlySet<NodeId> {
+    return this.#unreachablePeers
   }
 
   start(): void {
@@ -62,24 +62,26 @@ export class PeerProber {
     do {
       const peers = this.#options.peers()
       this.#forgetFormerPeers(peers)
-      await Promise.all(peers.map(async (nodeId) => this.#record(nodeId, await this.#probe(nodeId))))
+      await Promise.all(
+        peers.map(async (nodeId) => this.#recordReachability(nodeId, await this.#probe(nodeId))),
+      )
       await this.#sleeper.sleep(PROBE_PAUSE_MS)
-    } while (this.#unreachable.size > 0 && !this.#sleeper.isStopped)
+    } while (this.#unreachablePeers.size > 0 && !this.#sleeper.isStopped)
     this.#isRunning = false
   }
 
   /** Forgets brokers that stopped serving, without logging them as reachable. */
   #forgetFormerPeers(peers: readonly NodeId[]): void {
-    const gone = [...this.#unreachable].filter((nodeId) => !peers.includes(nodeId))
-    for (const nodeId of gone) this.#unreachable.delete(nodeId)
+    const gone = [...this.#unreachablePeers].filter((nodeId) => !peers.includes(nodeId))
+    for (const nodeId of gone) this.#unreachablePeers.delete(nodeId)
     if (gone.length > 0) this.#options.onChanged()
   }
 
-  #record(nodeId: NodeId, isReachable: boolean): void {
-    if (isReachable === !this.#unreachable.has(nodeId) || this.#sleeper.isStopped) return
+  #recordReachability(nodeId: NodeId, isReachable: boolean): void {
+    if (isReachable === !this.#unreachablePeers.has(nodeId) || this.#sleeper.isStopped) return
     const { log, onChanged } = this.#options
-    if (isReachable) this.#unreachable.delete(nodeId)
-    else this.#unreachable.add(nodeId)
+    if (isReachable) this.#unreachablePeers.delete(nodeId)
+    else this.#unreachablePeers.add(nodeId)
     if (isReachable) log.info('broker-reachable', { brokerId: nodeId })
     else log.warn('broker-unreachable', { brokerId: nodeId, waitedMs: PROBE_TIMEOUT_MS })
     onChanged()

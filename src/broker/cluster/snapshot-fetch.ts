@@ -8,7 +8,7 @@ import type { ResponseOf } from '../../protocol/api.ts'
 import { type fetchMetadata, fetchSnapshot } from '../../protocol/broker-lifecycle.ts'
 import { decodeWire } from '../../protocol/wire/codec.ts'
 import { unpackValues } from '../../record/batch-values.ts'
-import type { ControllerLink } from './controller-link.ts'
+import type { ControllerChannel } from './controller-channel.ts'
 
 /** A chunk takes 0.3 s at 1 MB/s, so heartbeats on the same connection are not delayed much. */
 const CHUNK_MAX_BYTES = 256 * 1024
@@ -21,7 +21,7 @@ export type SnapshotId = NonNullable<ResponseOf<typeof fetchMetadata>['snapshot'
  * INVALID_RECORD if the download is not the snapshot that the controller described
  */
 export async function downloadSnapshot(
-  { link, cpu }: { readonly link: ControllerLink; readonly cpu: Cpu },
+  { link, cpu }: { readonly link: ControllerChannel; readonly cpu: Cpu },
   { metadataOffset, term, sizeBytes }: SnapshotId,
 ): Promise<ClusterImage> {
   const parts: Uint8Array[] = []

@@ -4,10 +4,10 @@ import type { Hashing } from '../../base/hashing.ts'
 import type { Log } from '../../base/log.ts'
 import type { Process } from '../../base/process.ts'
 import type { Random } from '../../base/random.ts'
-import type { SettingsOf } from '../../metadata/settings/node-settings.ts'
+import type { ComponentSettings } from '../../metadata/settings/node-settings.ts'
 import type { IncarnationId, NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
-import type { RequestBytes } from '../../net/transport.ts'
+import type { RequestMemoryTracker } from '../../net/transport.ts'
 import type { LogScrubSettings } from '../../storage/upkeep/log-scrub.ts'
 
 export interface BrokerEnvironment {
@@ -18,11 +18,11 @@ export interface BrokerEnvironment {
   readonly log: Log
   readonly process: Process
   /** The memory budget for requests; absent without real sockets. */
-  readonly listenerCapacity?: { readonly memoryPool: RequestBytes }
+  readonly listenerCapacity?: { readonly memoryPool: RequestMemoryTracker }
 }
 
 /** The settings from node-settings.ts, plus derived ones. Some are dynamic, so read them at each use. */
-export interface BrokerSettings extends SettingsOf<'broker'> {
+export interface BrokerSettings extends ComponentSettings<'broker'> {
   readonly controllerRequestTimeoutMs: number
   /** Well below the session timeout, so that a broker can retry with a new controller before its session expires. */
   readonly heartbeatTimeoutMs: number
@@ -34,8 +34,8 @@ export interface BrokerSettings extends SettingsOf<'broker'> {
   readonly groups: GroupSettings
 }
 
-export type CleanerSettings = SettingsOf<'cleaner'>
-export type GroupSettings = SettingsOf<'groups'>
+export type CleanerSettings = ComponentSettings<'cleaner'>
+export type GroupSettings = ComponentSettings<'groups'>
 
 /** Returns an authenticated connection to a node, possibly this one. Reuses an open connection. */
 export type ConnectPeer = (nodeId: NodeId, url: string | null) => Promise<Connection>

@@ -5,17 +5,17 @@ import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId, OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { LeaderEpoch, MetadataOffset, NodeId, TopicPartition } from '../../model/ids.ts'
 import { createOffsetsTopic } from '../../protocol/groups/group-admin.ts'
-import type { ControllerLink } from '../cluster/controller-link.ts'
+import type { ControllerChannel } from '../cluster/controller-channel.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
 /** The timeout for creating the offsets topic, and again for seeing it in the local metadata. */
-const CREATE_TIMEOUT_MS = 2_000
+const CREATE_TOPIC_TIMEOUT_MS = 2_000
 
 export interface CoordinatorFinderOptions {
   readonly settings: GroupSettings
-  readonly registry: Pick<PartitionRegistry, 'applied' | 'isOpened'>
-  readonly link: Pick<ControllerLink, 'request'>
+  readonly registry: Pick<PartitionRegistry, 'appliedImage' | 'areStartupLogsOpen'>
+  readonly controllerChannel: Pick<ControllerChannel, 'request'>
   readonly whenApplied: (metadataOffset: MetadataOffset, timeoutMs: number) => Promise<void>
 }
 
@@ -30,7 +30,7 @@ export function findOffsetsTopic({ topics, topicIds }: ClusterImage): TopicImage
 
 export class CoordinatorFinder {
   readonly #options: CoordinatorFinderOptions
-  #creating: Promise<void> | null = null
+  #offsetsTopicCreation: Promise<void> | null = null
 
   constructor(options: CoordinatorFinderOptions) {
     this.#options = options
@@ -45,16 +45,16 @@ export class CoordinatorFinder {
   }): Promise<FoundCoordinator> {
     const { registry } = this.#options
     checkGroupId(groupId)
-    if (!registry.isOpened) throw new VltavaError('BROKER_FENCED')
-    if (findOffsetsTopic(registry.applied) === null) {
+    if (!registry.areStartupLogsOpen) throw new VltavaError('BROKER_FENCED')
+    if (findOffsetsTopic(registry.appliedImage) === null) {
       if (!create)
         throw new VltavaError('GROUP_ID_NOT_FOUND', `There is no group ${JSON.stringify(groupId)}.`)
-      this.#creating ??= this.#create().finally(() => {
-        this.#creating = null
+      this.#offsetsTopicCreation ??= this.#createOffsetsTopic().finally(() => {
+        this.#offsetsTopicCreation = null
       })
-      await this.#creating
+      await this.#offsetsTopicCreation
     }
-    const topic = findOffsetsTopic(registry.applied)
+    const topic = findOffsetsTopic(registry.appliedImage)
     if (topic === null)
       throw new VltavaError('COORDINATOR_NOT_AVAILABLE', `${OFFSETS_TOPIC} is being made; try again.`)
     const { partition, leader, leaderEpoch, replicas } =
@@ -66,10 +66,10 @@ export class CoordinatorFinder {
     )
   }
 
-  async #create(): Promise<void> {
-    const { link, settings, whenApplied } = this.#options
+  async #createOffsetsTopic(): Promise<void> {
+    const { controllerChannel: link, settings, whenApplied } = this.#options
     const { topicPartitions: partitions, topicReplicationFactor } = settings
-    const timeoutMs = CREATE_TIMEOUT_MS
+    const timeoutMs = CREATE_TOPIC_TIMEOUT_MS
     const request = {
       partitions,
       replicationFactor: topicReplicationFactor === 0 ? null : topicReplicationFactor,

@@ -10,7 +10,7 @@ import type {
   SyncResult,
 } from '../../groups/classic-requests.ts'
 import type { TopicCatalog } from '../../groups/context.ts'
-import type { Commit, CommitError, Group } from '../../groups/group.ts'
+import type { CommitError, Group, OffsetCommitRequest } from '../../groups/group.ts'
 import type { GroupView, OffsetView } from '../../groups/group-view.ts'
 import type { Heartbeat, HeartbeatResult, LeaveRequest, MemberState } from '../../groups/membership.ts'
 import type { PartitionSet } from '../../groups/partition-sets.ts'
@@ -25,12 +25,12 @@ import { GroupMemory } from './group-memory.ts'
 import { type GroupCounts, GroupShard, type ListedGroup } from './group-shard.ts'
 import { ImageCatalog } from './image-catalog.ts'
 import { LogEndLookup, type LogEndLookupOptions } from './log-end-lookup.ts'
-import { type MemberLink, memberKey } from './member-links.ts'
+import { type MemberConnection, memberKey } from './member-connection-tracker.ts'
 
 /** Caps the heartbeat interval, so that a member's session survives two lost heartbeats. */
 const HEARTBEATS_PER_SESSION_MIN = 3
 /** Waking the process costs more than handling a heartbeat, so members' heartbeats are aligned to this many time slots. */
-const SLOTS_PER_HEARTBEAT_INTERVAL = 20
+const WAKEUPS_PER_HEARTBEAT_INTERVAL = 20
 
 export interface GroupCoordinatorOptions extends CoordinatorFinderOptions, LogEndLookupOptions {
   readonly registry: PartitionRegistry
@@ -44,10 +44,10 @@ export class GroupCoordinator {
   readonly memory: GroupMemory
   readonly #options: GroupCoordinatorOptions
   readonly #shards = new Map<PartitionIndex, GroupShard>()
-  readonly #logEnds: LogEndLookup
+  readonly #logEndLookup: LogEndLookup
   /** Each member's last commit that is waiting for a log end lookup. Later commits queue behind it. */
   readonly #waitingCommits = new Map<string, Promise<unknown>>()
-  readonly #retention: WakeTimer
+  readonly #offsetRetentionTimer: WakeTimer
   #catalog: ImageCatalog
   #isStopped = false
 
@@ -56,9 +56,9 @@ export class GroupCoordinator {
     this.#options = options
     this.finder = new CoordinatorFinder(options)
     this.memory = new GroupMemory(options.environment)
-    this.#logEnds = new LogEndLookup(options)
-    this.#catalog = new ImageCatalog(options.registry.applied)
-    this.#retention = new WakeTimer(clock, () => {
+    this.#logEndLookup = new LogEndLookup(options)
+    this.#catalog = new ImageCatalog(options.registry.appliedImage)
+    this.#offsetRetentionTimer = new WakeTimer(clock, () => {
       this.#expireOffsets().catch((error: unknown) => process.fail('the expiry of groups stopped', error))
     })
   }
@@ -66,10 +66,10 @@ export class GroupCoordinator {
   /** Call after the local partitions have taken their roles from a new metadata image. */
   imageApplied(): void {
     const { registry, environment, settings } = this.#options
-    const topic = findOffsetsTopic(registry.applied)
+    const topic = findOffsetsTopic(registry.appliedImage)
     if (topic === null || this.#isStopped) return
     const before = this.#catalog
-    this.#catalog = new ImageCatalog(registry.applied)
+    this.#catalog = new ImageCatalog(registry.appliedImage)
     const haveTopicsChanged = this.#catalog.differsFrom(before)
     for (const { partition } of topic.partitions) {
       const role = registry.find(partitionKey(topic.topicId, partition))?.leader ?? null
@@ -92,12 +92,12 @@ export class GroupCoordinator {
       this.#shards.set(partition, shard)
       shard.load().catch((error: unknown) => environment.process.fail('loading groups stopped', error))
     }
-    this.#armRetention()
+    this.#scheduleOffsetExpiry()
   }
 
   stop(): void {
     this.#isStopped = true
-    this.#retention.cancel()
+    this.#offsetRetentionTimer.cancel()
     for (const shard of this.#shards.values()) shard.stop()
     this.#shards.clear()
   }
@@ -118,11 +118,11 @@ export class GroupCoordinator {
       settings.sessionTimeoutMs / HEARTBEATS_PER_SESSION_MIN,
     )
     return Math.ceil(
-      intervalMs - (environment.clock.monotonicMs() % (intervalMs / SLOTS_PER_HEARTBEAT_INTERVAL)),
+      intervalMs - (environment.clock.monotonicMs() % (intervalMs / WAKEUPS_PER_HEARTBEAT_INTERVAL)),
     )
   }
 
-  heartbeat(groupId: string, request: Heartbeat, link: MemberLink): Promise<HeartbeatResult> {
+  heartbeat(groupId: string, request: Heartbeat, link: MemberConnection): Promise<HeartbeatResult> {
     return this.#shardFor(groupId).heartbeat(groupId, request, link)
   }
 
@@ -140,7 +140,7 @@ export class GroupCoordinator {
     )
   }
 
-  join(groupId: string, request: JoinRequest, link: MemberLink): Promise<JoinResult> {
+  join(groupId: string, request: JoinRequest, link: MemberConnection): Promise<JoinResult> {
     return this.#shardFor(groupId).join(groupId, request, link)
   }
 
@@ -149,7 +149,7 @@ export class GroupCoordinator {
   }
 
   /** @returns whether the member must rejoin */
-  classicHeartbeat(groupId: string, request: MemberGeneration, link: MemberLink): Promise<boolean> {
+  classicHeartbeat(groupId: string, request: MemberGeneration, link: MemberConnection): Promise<boolean> {
     return this.#shardFor(groupId).classicHeartbeat(groupId, request, link)
   }
 
@@ -158,15 +158,15 @@ export class GroupCoordinator {
   }
 
   /** Like `commit`, but accepts offsets beyond the log end. */
-  commitUnchecked(groupId: string, request: Commit): Promise<readonly (CommitError | null)[]> {
+  commitUnchecked(groupId: string, request: OffsetCommitRequest): Promise<readonly (CommitError | null)[]> {
     return this.#shardFor(groupId).commit(groupId, request, new Map())
   }
 
-  commit(groupId: string, request: Commit): Promise<readonly (CommitError | null)[]> {
+  commit(groupId: string, request: OffsetCommitRequest): Promise<readonly (CommitError | null)[]> {
     const shard = this.#shardFor(groupId)
     const key = memberKey(groupId, request.member?.memberId ?? '')
     const earlier = this.#waitingCommits.get(key)
-    const ends = this.#logEnds.find(request.positions)
+    const ends = this.#logEndLookup.find(request.positions)
     if (earlier === undefined && !(ends instanceof Promise)) return shard.commit(groupId, request, ends)
     const waiting = Promise.resolve(earlier).then(() => ends)
     this.#waitingCommits.set(key, waiting)
@@ -223,7 +223,7 @@ export class GroupCoordinator {
 
   /** Whether the group's shard is loading or about to start, or the offsets topic is not known yet. */
   isLoading(groupId: string): boolean {
-    const topic = findOffsetsTopic(this.#options.registry.applied)
+    const topic = findOffsetsTopic(this.#options.registry.appliedImage)
     if (topic === null) return !this.#isStopped
     const partition = partitionForGroup(groupId, topic.partitions.length)
     const shard = this.#shards.get(partition)
@@ -254,7 +254,7 @@ export class GroupCoordinator {
   #partitionFor(groupId: string): PartitionIndex {
     return partitionForGroup(
       groupId,
-      findOffsetsTopic(this.#options.registry.applied)?.partitions.length ?? 1,
+      findOffsetsTopic(this.#options.registry.appliedImage)?.partitions.length ?? 1,
     )
   }
 
@@ -269,17 +269,17 @@ export class GroupCoordinator {
     return shard
   }
 
-  #armRetention(): void {
+  #scheduleOffsetExpiry(): void {
     const { environment, settings } = this.#options
     if (this.#shards.size > 0)
-      this.#retention.arm(environment.clock.monotonicMs() + settings.retentionCheckIntervalMs)
+      this.#offsetRetentionTimer.arm(environment.clock.monotonicMs() + settings.retentionCheckIntervalMs)
   }
 
   /** Deletes expired committed offsets, unless the wall clock is untrusted and may have jumped forward. */
   async #expireOffsets(): Promise<void> {
     const { clockCheck, settings } = this.#options
     const { wallMs, isTrusted } = await clockCheck.now()
-    this.#armRetention()
+    this.#scheduleOffsetExpiry()
     if (!isTrusted) return
     for (const shard of this.#shards.values())
       shard.forEachGroup((group, ctx) => group.expireOffsets(wallMs - settings.retentionMs, ctx))

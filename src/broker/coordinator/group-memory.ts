@@ -11,53 +11,53 @@ import type { BrokerEnvironment } from '../common/broker-environment.ts'
  * Existing groups may add offsets up to this multiple of the budget, so that they can consume new partitions even after abandoned
  * or failed-over groups have used it up.
  */
-const EXISTING_GROUPS_FACTOR = 2
+const EXISTING_GROUPS_BUDGET_FACTOR = 2
 
-interface GroupUsage {
+interface GroupMemoryUsage {
   groupBytes: number
   membersBytes: number
   members: number
 }
 
 export class GroupMemory {
-  readonly #groups: { usedBytes: number; readonly limitBytes: number }
-  readonly #members: { usedBytes: number; readonly limitBytes: number }
-  readonly #usage = new Map<Group, GroupUsage>()
+  readonly #groupsBudget: { usedBytes: number; readonly limitBytes: number }
+  readonly #membersBudget: { usedBytes: number; readonly limitBytes: number }
+  readonly #usage = new Map<Group, GroupMemoryUsage>()
   readonly #warnings: RateLimitedLog
 
   constructor(environment: Pick<BrokerEnvironment, 'clock' | 'log' | 'process'>) {
     const { memoryMaxBytes } = environment.process
-    this.#groups = { usedBytes: 0, limitBytes: budgetBytes('groups', memoryMaxBytes) }
-    this.#members = { usedBytes: 0, limitBytes: budgetBytes('group_members', memoryMaxBytes) }
+    this.#groupsBudget = { usedBytes: 0, limitBytes: budgetBytes('groups', memoryMaxBytes) }
+    this.#membersBudget = { usedBytes: 0, limitBytes: budgetBytes('group_members', memoryMaxBytes) }
     this.#warnings = new RateLimitedLog(environment)
   }
 
   get groups(): MemoryUse {
-    return this.#groups
+    return this.#groupsBudget
   }
 
   get members(): MemoryUse {
-    return this.#members
+    return this.#membersBudget
   }
 
   get freeOffsetBytes(): number {
-    return EXISTING_GROUPS_FACTOR * this.#groups.limitBytes - this.#groups.usedBytes
+    return EXISTING_GROUPS_BUDGET_FACTOR * this.#groupsBudget.limitBytes - this.#groupsBudget.usedBytes
   }
 
   admitGroup(groupId: string): void {
-    if (this.#groups.usedBytes < this.#groups.limitBytes) return
+    if (this.#groupsBudget.usedBytes < this.#groupsBudget.limitBytes) return
     throw this.#exhaustedError(
       'groups',
-      `The coordinator cannot create group ${groupId}: its groups and their committed offsets use up the memory budget of ${this.#groups.limitBytes} bytes. Delete unused groups, lower offsets.retention.minutes, or give the brokers more memory.`,
+      `The coordinator cannot create group ${groupId}: its groups and their committed offsets use up the memory budget of ${this.#groupsBudget.limitBytes} bytes. Delete unused groups, lower offsets.retention.minutes, or give the brokers more memory.`,
     )
   }
 
   /** @param isMember evaluated only when the budget is exhausted */
   admitMember(groupId: string, isMember: () => boolean): void {
-    if (this.#members.usedBytes < this.#members.limitBytes || isMember()) return
+    if (this.#membersBudget.usedBytes < this.#membersBudget.limitBytes || isMember()) return
     throw this.#exhaustedError(
       'group_members',
-      `The coordinator cannot add a member to group ${groupId}: the members of its groups use up the memory budget of ${this.#members.limitBytes} bytes. Stop other consumers, or give the brokers more memory.`,
+      `The coordinator cannot add a member to group ${groupId}: the members of its groups use up the memory budget of ${this.#membersBudget.limitBytes} bytes. Stop other consumers, or give the brokers more memory.`,
     )
   }
 
@@ -66,11 +66,11 @@ export class GroupMemory {
     const charge = this.#usage.get(group) ?? { groupBytes: 0, membersBytes: 0, members: 0 }
     if (charge.groupBytes === 0) this.#usage.set(group, charge)
     const { memoryBytes, activeMembership: active } = group
-    this.#groups.usedBytes += memoryBytes - charge.groupBytes
+    this.#groupsBudget.usedBytes += memoryBytes - charge.groupBytes
     charge.groupBytes = memoryBytes
     if (!haveMembersChanged && active.size === charge.members) return
     const membersBytes = active.memoryBytes
-    this.#members.usedBytes += membersBytes - charge.membersBytes
+    this.#membersBudget.usedBytes += membersBytes - charge.membersBytes
     charge.membersBytes = membersBytes
     charge.members = active.size
   }
@@ -78,8 +78,8 @@ export class GroupMemory {
   release(group: Group): void {
     const charge = this.#usage.get(group)
     if (charge === undefined) return
-    this.#groups.usedBytes -= charge.groupBytes
-    this.#members.usedBytes -= charge.membersBytes
+    this.#groupsBudget.usedBytes -= charge.groupBytes
+    this.#membersBudget.usedBytes -= charge.membersBytes
     this.#usage.delete(group)
   }
 

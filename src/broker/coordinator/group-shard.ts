@@ -1,6 +1,6 @@
 // The groups of one offsets topic partition, for one leader epoch. Passes each event to the pure `Group` and applies its effects.
 // The next leader epoch gets a new shard, loaded from the log.
-import { Sleeper } from '../../base/async/sleeper.ts'
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type {
   JoinRequest,
@@ -12,7 +12,12 @@ import type {
   SyncResult,
 } from '../../groups/classic-requests.ts'
 import { type CoordinatorContext, newContext, type TopicCatalog } from '../../groups/context.ts'
-import { type Commit, type CommitError, Group, type LogEndsByPartition } from '../../groups/group.ts'
+import {
+  type CommitError,
+  Group,
+  type LogEndsByPartition,
+  type OffsetCommitRequest,
+} from '../../groups/group.ts'
 import { StoredGroup } from '../../groups/group-records.ts'
 import type { Heartbeat, HeartbeatResult, LeaveRequest } from '../../groups/membership.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -22,13 +27,13 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 import type { GroupMemory } from './group-memory.ts'
 import { GroupWriter, type GroupWriterOptions } from './group-writer.ts'
 import { loadGroups } from './load-groups.ts'
-import { type MemberLink, MemberLinks } from './member-links.ts'
+import { type MemberConnection, MemberConnectionTracker } from './member-connection-tracker.ts'
 import { WaitingRequests } from './waiting-requests.ts'
 
 /** The delay between attempts to load the groups; a corrupt log may be repaired meanwhile. */
 const LOAD_RETRY_MS = 1_000
 /** Session deadlines are rounded up to a multiple of this, so that members that fail together cause one rebalance. */
-const EXPIRY_STEP_MS = 25
+const SESSION_EXPIRY_GRANULARITY_MS = 25
 
 export interface GroupCounts {
   /** The number of committed offsets, not of commit requests. */
@@ -56,9 +61,11 @@ export class GroupShard {
   readonly #options: GroupShardOptions
   readonly #groups = new Map<string, Group>()
   readonly #writer: GroupWriter
-  readonly #memberLinks = new MemberLinks((groupId, memberId) => this.#disconnected(groupId, memberId))
+  readonly #memberConnections = new MemberConnectionTracker((groupId, memberId) =>
+    this.#onMemberDisconnected(groupId, memberId),
+  )
   readonly #waitingRequests = new WaitingRequests()
-  readonly #sleeper: Sleeper
+  readonly #sleeper: InterruptibleSleep
   readonly #expiryTimer: WakeTimer
   #isLoaded = false
   #loadError: VltavaError | null = null
@@ -68,7 +75,7 @@ export class GroupShard {
     this.role = options.role
     this.#options = options
     this.#writer = new GroupWriter(options)
-    this.#sleeper = new Sleeper(clock)
+    this.#sleeper = new InterruptibleSleep(clock)
     // Process pending I/O first: after an event loop stall, heartbeats are still unread.
     this.#expiryTimer = new WakeTimer(clock, () => clock.afterPendingIo(() => this.#expireMembers()))
   }
@@ -100,7 +107,7 @@ export class GroupShard {
       const ctx = this.#newContext()
       const group = new Group(groupId, stored, ctx)
       this.#applyEffects(group, ctx)
-      this.#expireAt(group.activeMembership.dueMs())
+      this.#scheduleMemberExpiry(group.activeMembership.nextExpiryMs())
     }
     this.#isLoaded = true
     const tookMs = Math.round(environment.clock.monotonicMs() - startMs)
@@ -117,62 +124,64 @@ export class GroupShard {
         'COORDINATOR_NOT_AVAILABLE',
         `The coordinator cannot read ${location}: ${this.#loadError.message}`,
       )
-    const state = role.core.isHighWatermarkCurrent ? 'try again' : role.describeMissing(role.log.logEndOffset)
+    const state = role.stateMachine.isHighWatermarkCurrent
+      ? 'try again'
+      : role.describeAwaitedReplicas(role.log.logEndOffset)
     throw new VltavaError('COORDINATOR_LOAD_IN_PROGRESS', `The coordinator is loading ${location}; ${state}.`)
   }
 
   /** While the log is unwritable, existing members may still heartbeat; only joins are rejected. */
-  heartbeat(groupId: string, request: Heartbeat, link: MemberLink): Promise<HeartbeatResult> {
+  heartbeat(groupId: string, request: Heartbeat, link: MemberConnection): Promise<HeartbeatResult> {
     const { memberId, memberEpoch, metadata } = request
     if (memberEpoch === 0) this.#admitMember(groupId, { memberId, instanceId: metadata.instanceId })
     else this.#writer.requireCapacity()
     return this.apply(groupId, (group, ctx) => {
       const result = group.heartbeat(request, ctx)
       this.#groups.set(groupId, group)
-      this.#memberLinks.attach(groupId, memberId, link)
-      this.#expireAt(group.members.dueMs(memberId))
+      this.#memberConnections.attach(groupId, memberId, link)
+      this.#scheduleMemberExpiry(group.members.nextExpiryMs(memberId))
       return result
     })
   }
 
   leave(groupId: string, request: LeaveRequest): Promise<void> {
-    this.#memberLinks.detach(groupId, request.memberId)
+    this.#memberConnections.detach(groupId, request.memberId)
     return this.apply(groupId, (group, ctx) => group.members.leave(request, ctx))
   }
 
-  join(groupId: string, request: JoinRequest, link: MemberLink): Promise<JoinResult> {
+  join(groupId: string, request: JoinRequest, link: MemberConnection): Promise<JoinResult> {
     this.#admitMember(groupId, request.info)
-    const joined = this.#park<JoinResult>(groupId, (group, requestId, ctx) =>
+    const joined = this.#applyAndAwaitReply<JoinResult>(groupId, (group, requestId, ctx) =>
       group.join(request, requestId, ctx),
     )
-    this.#attachClassic(groupId, request.info, link)
+    this.#trackClassicConnection(groupId, request.info, link)
     return joined
   }
 
   sync(groupId: string, request: SyncRequest): Promise<SyncResult> {
     this.#writer.requireCapacity()
-    return this.#park(groupId, (group, requestId, ctx) =>
+    return this.#applyAndAwaitReply(groupId, (group, requestId, ctx) =>
       group.requireClassic().sync(request, requestId, ctx),
     )
   }
 
-  classicHeartbeat(groupId: string, request: MemberGeneration, link: MemberLink): Promise<boolean> {
+  classicHeartbeat(groupId: string, request: MemberGeneration, link: MemberConnection): Promise<boolean> {
     const mustJoin = this.apply(groupId, (group, ctx) => group.requireClassic().heartbeat(request, ctx))
-    this.#attachClassic(groupId, request, link)
+    this.#trackClassicConnection(groupId, request, link)
     return mustJoin
   }
 
   removeMembers(groupId: string, names: readonly MemberIdentity[]): Promise<readonly (VltavaError | null)[]> {
     return this.apply(groupId, (group, ctx) => {
       const outcomes = group.removeMembers(names, ctx)
-      this.#expireAt(group.activeMembership.dueMs())
+      this.#scheduleMemberExpiry(group.activeMembership.nextExpiryMs())
       return outcomes
     })
   }
 
   commit(
     groupId: string,
-    request: Commit,
+    request: OffsetCommitRequest,
     ends: LogEndsByPartition,
   ): Promise<readonly (CommitError | null)[]> {
     this.#admitGroup(groupId)
@@ -207,7 +216,7 @@ export class GroupShard {
     this.#sleeper.stop()
     this.#expiryTimer.cancel()
     this.#writer.stop()
-    this.#memberLinks.detachAll()
+    this.#memberConnections.detachAll()
     this.#waitingRequests.rejectAll()
     for (const group of this.#groups.values()) this.#options.memory.release(group)
   }
@@ -261,7 +270,7 @@ export class GroupShard {
   }
 
   /** Like `apply`, for a JoinGroup or SyncGroup, whose response may wait for the other members. */
-  async #park<T extends JoinResult | SyncResult>(
+  async #applyAndAwaitReply<T extends JoinResult | SyncResult>(
     groupId: string,
     operation: (group: Group, requestId: RequestId, ctx: CoordinatorContext) => void,
   ): Promise<T> {
@@ -269,7 +278,7 @@ export class GroupShard {
       return await this.#waitingRequests.wait<T>((requestId) =>
         this.#applyNow(groupId, (group, ctx) => {
           operation(group, requestId, ctx)
-          this.#expireAt(group.activeMembership.dueMs())
+          this.#scheduleMemberExpiry(group.activeMembership.nextExpiryMs())
         }),
       )
     } finally {
@@ -280,8 +289,8 @@ export class GroupShard {
   /**
    * Tracks the connection of a classic-protocol member. Not to be called inside `#applyNow`, which a closed connection re-enters.
    */
-  #attachClassic(groupId: string, { memberId }: MemberIdentity, link: MemberLink): void {
-    if (this.find(groupId)?.classic?.has(memberId)) this.#memberLinks.attach(groupId, memberId, link)
+  #trackClassicConnection(groupId: string, { memberId }: MemberIdentity, link: MemberConnection): void {
+    if (this.find(groupId)?.classic?.has(memberId)) this.#memberConnections.attach(groupId, memberId, link)
   }
 
   #applyNow<T>(groupId: string, operation: Operation<T>): T {
@@ -304,35 +313,35 @@ export class GroupShard {
     if (group.exists && !this.#sleeper.isStopped) memory.update(group, haveMembersChanged)
     else memory.release(group)
     this.#writer.write(groupId, records)
-    this.#expireAt(group.members.targetDueMs)
+    this.#scheduleMemberExpiry(group.members.assignorRunDueMs)
     for (const { type, value } of records) {
       if (type === 'offset' && value !== null) counts.commits++
       else if (type === 'epoch' && value !== null) counts.rebalances++
     }
     this.#waitingRequests.complete(replies)
-    for (const memberId of notified) this.#memberLinks.notify(groupId, memberId)
+    for (const memberId of notified) this.#memberConnections.notify(groupId, memberId)
     for (const { memberId, reason } of removed) {
       environment.log.info('group-member-removed', { groupId, memberId, reason })
-      this.#memberLinks.notify(groupId, memberId)
-      this.#memberLinks.detach(groupId, memberId)
+      this.#memberConnections.notify(groupId, memberId)
+      this.#memberConnections.detach(groupId, memberId)
     }
   }
 
-  #disconnected(groupId: string, memberId: string): void {
+  #onMemberDisconnected(groupId: string, memberId: string): void {
     this.#applyNow(groupId, ({ activeMembership: members }, ctx) => {
-      members.disconnected(memberId, ctx)
-      this.#expireAt(members.dueMs(memberId))
+      members.onDisconnect(memberId, ctx)
+      this.#scheduleMemberExpiry(members.nextExpiryMs(memberId))
     })
   }
 
-  #expireAt(dueMs: number): void {
-    this.#expiryTimer.arm(Math.ceil(dueMs / EXPIRY_STEP_MS) * EXPIRY_STEP_MS)
+  #scheduleMemberExpiry(dueMs: number): void {
+    this.#expiryTimer.arm(Math.ceil(dueMs / SESSION_EXPIRY_GRANULARITY_MS) * SESSION_EXPIRY_GRANULARITY_MS)
   }
 
   #expireMembers(): void {
     this.forEachGroup(({ activeMembership: members }, ctx) => {
       members.expire(ctx)
-      this.#expireAt(members.dueMs())
+      this.#scheduleMemberExpiry(members.nextExpiryMs())
     })
   }
 }

@@ -2,7 +2,7 @@
 // leader never truncates, and rejected appends are retried in order. Responses wait for `whenStored`, so no member sees state
 // that a failover could lose.
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
-import { Sleeper } from '../../base/async/sleeper.ts'
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { GroupRecord } from '../../groups/group-records.ts'
 import { encodeRecord } from '../../groups/record-format.ts'
@@ -11,16 +11,16 @@ import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { Offset } from '../../model/ids.ts'
 import { GROUP_RECORDS_WAITING_MAX, MAX_MESSAGE_BYTES_DEFAULT } from '../../model/limits.ts'
 import { BatchBuilder } from '../../record/batch-builder.ts'
-import { stampBatch } from '../../record/batch-format.ts'
+import { writeBaseOffsetAndEpoch } from '../../record/batch-format.ts'
 import type { BrokerEnvironment, GroupSettings } from '../common/broker-environment.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 
 const APPEND_RETRY_MS = 100
 
 /** Group records that are appended and replicated together. One is in flight while the next one fills. */
-interface WriteRound {
+interface BufferedGroupWrite {
   readonly records: GroupRecord[]
-  readonly dueMs: number
+  readonly deadlineMs: number
   readonly stored: Deferred<void>
 }
 
@@ -32,39 +32,40 @@ export interface GroupWriterOptions {
 
 export class GroupWriter {
   readonly #options: GroupWriterOptions
-  readonly #sleeper: Sleeper
-  readonly #deadline: WakeTimer
+  readonly #sleeper: InterruptibleSleep
+  readonly #writeTimeoutTimer: WakeTimer
   /** For each group with uncommitted records, the last write that includes some. */
-  readonly #lastRounds = new Map<string, WriteRound>()
-  #pending: WriteRound | null = null
-  #inFlight: WriteRound | null = null
-  #stallReason: string | null = null
+  readonly #lastWriteByGroup = new Map<string, BufferedGroupWrite>()
+  #pendingWrite: BufferedGroupWrite | null = null
+  #inFlightWrite: BufferedGroupWrite | null = null
+  #writesBlockedReason: string | null = null
 
   constructor(options: GroupWriterOptions) {
     this.#options = options
-    this.#sleeper = new Sleeper(options.environment.clock)
-    this.#deadline = new WakeTimer(options.environment.clock, () => this.#failOverdueWrites())
+    this.#sleeper = new InterruptibleSleep(options.environment.clock)
+    this.#writeTimeoutTimer = new WakeTimer(options.environment.clock, () => this.#failOverdueWrites())
   }
 
   /** @throws VltavaError COORDINATOR_NOT_AVAILABLE if new records could not be committed now */
   requireWritable(): void {
     const { role } = this.#options
-    if (role.core.isBelowMinIsr) throw this.#unavailable(`${role.describeIsr()}. Start the missing brokers.`)
-    if (this.#stallReason !== null) throw this.#unavailable(this.#stallReason)
+    if (role.stateMachine.isBelowMinIsr)
+      throw this.#unavailableError(`${role.describeIsr()}. Start the missing brokers.`)
+    if (this.#writesBlockedReason !== null) throw this.#unavailableError(this.#writesBlockedReason)
     this.requireCapacity()
   }
 
   requireCapacity(): void {
-    const waiting = this.#pending?.records.length ?? 0
+    const waiting = this.#pendingWrite?.records.length ?? 0
     if (waiting >= GROUP_RECORDS_WAITING_MAX)
-      throw this.#unavailable(`${waiting} records wait already; try again.`)
+      throw this.#unavailableError(`${waiting} records wait already; try again.`)
   }
 
   write(groupId: string, records: readonly GroupRecord[]): void {
     if (records.length === 0) return
-    const round = this.#pending ?? this.#newRound()
+    const round = this.#pendingWrite ?? this.#newBufferedWrite()
     for (const record of records) round.records.push(record)
-    this.#lastRounds.set(groupId, round)
+    this.#lastWriteByGroup.set(groupId, round)
   }
 
   /**
@@ -72,29 +73,30 @@ export class GroupWriter {
    * @throws VltavaError NOT_COORDINATOR, COORDINATOR_NOT_AVAILABLE; the records may still be committed later
    */
   whenStored(groupId: string | null): Promise<void> {
-    const round = groupId === null ? (this.#pending ?? this.#inFlight) : this.#lastRounds.get(groupId)
+    const round =
+      groupId === null ? (this.#pendingWrite ?? this.#inFlightWrite) : this.#lastWriteByGroup.get(groupId)
     return round?.stored.promise ?? Promise.resolve()
   }
 
   stop(): void {
     this.#sleeper.stop()
-    this.#deadline.cancel()
+    this.#writeTimeoutTimer.cancel()
     const error = new VltavaError(
       'NOT_COORDINATOR',
       'The coordinator was replaced meanwhile; ask the new one.',
     )
-    for (const round of [this.#inFlight, this.#pending]) round?.stored.reject(error)
+    for (const round of [this.#inFlightWrite, this.#pendingWrite]) round?.stored.reject(error)
   }
 
-  #newRound(): WriteRound {
+  #newBufferedWrite(): BufferedGroupWrite {
     const { environment, settings } = this.#options
     const dueMs = environment.clock.monotonicMs() + settings.commitTimeoutMs
-    const round: WriteRound = { records: [], dueMs, stored: deferred() }
+    const round: BufferedGroupWrite = { records: [], deadlineMs: dueMs, stored: deferred() }
     // Avoid an unhandled rejection: no request awaits the records written when a member or offset expires.
     round.stored.promise.catch(() => {})
-    this.#pending = round
-    this.#deadline.arm(dueMs)
-    if (this.#inFlight === null) this.#sendSoon()
+    this.#pendingWrite = round
+    this.#writeTimeoutTimer.arm(dueMs)
+    if (this.#inFlightWrite === null) this.#sendSoon()
     return round
   }
 
@@ -108,18 +110,19 @@ export class GroupWriter {
 
   async #send(): Promise<void> {
     const { environment, role } = this.#options
-    const round = this.#pending!
-    this.#inFlight = round
-    this.#pending = null
+    const round = this.#pendingWrite!
+    this.#inFlightWrite = round
+    this.#pendingWrite = null
     for (const batch of toBatches(round.records, environment)) {
       const endOffset = await this.#append(batch)
       if (endOffset === null || !(await whenCommitted(role, endOffset))) return this.stop()
     }
-    this.#inFlight = null
-    this.#stallReason = null
-    for (const [groupId, last] of this.#lastRounds) if (last === round) this.#lastRounds.delete(groupId)
+    this.#inFlightWrite = null
+    this.#writesBlockedReason = null
+    for (const [groupId, last] of this.#lastWriteByGroup)
+      if (last === round) this.#lastWriteByGroup.delete(groupId)
     round.stored.resolve()
-    if (this.#pending !== null) this.#sendSoon()
+    if (this.#pendingWrite !== null) this.#sendSoon()
   }
 
   /** @returns the end offset; null once the leadership has ended. */
@@ -133,9 +136,9 @@ export class GroupWriter {
         return endOffset
       } catch (error) {
         if (!(error instanceof VltavaError)) throw error
-        this.#stallReason = error.message
+        this.#writesBlockedReason = error.message
         // Reset the offset and epoch that the failed append may have assigned.
-        stampBatch(batch, 0, { baseOffset: 0, leaderEpoch: -1 })
+        writeBaseOffsetAndEpoch(batch, 0, { baseOffset: 0, leaderEpoch: -1 })
         await this.#sleeper.sleep(APPEND_RETRY_MS)
       }
     }
@@ -144,17 +147,17 @@ export class GroupWriter {
 
   #failOverdueWrites(): void {
     const { environment, role } = this.#options
-    for (const round of [this.#inFlight, this.#pending]) {
+    for (const round of [this.#inFlightWrite, this.#pendingWrite]) {
       if (round === null) continue
-      if (round.dueMs > environment.clock.monotonicMs()) this.#deadline.arm(round.dueMs)
+      if (round.deadlineMs > environment.clock.monotonicMs()) this.#writeTimeoutTimer.arm(round.deadlineMs)
       else {
-        this.#stallReason ??= `${role.describeMissing(role.log.logEndOffset)}.`
-        round.stored.reject(this.#unavailable(this.#stallReason))
+        this.#writesBlockedReason ??= `${role.describeAwaitedReplicas(role.log.logEndOffset)}.`
+        round.stored.reject(this.#unavailableError(this.#writesBlockedReason))
       }
     }
   }
 
-  #unavailable(reason: string): VltavaError {
+  #unavailableError(reason: string): VltavaError {
     const { partition } = this.#options.role
     return new VltavaError(
       'COORDINATOR_NOT_AVAILABLE',

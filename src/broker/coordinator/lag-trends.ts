@@ -2,11 +2,11 @@
 import type { Timer } from '../../base/clock.ts'
 import type { GroupView } from '../../groups/group-view.ts'
 import {
-  countsForLag,
   type GroupOffset,
   groupOffsets,
-  isFormerTopicOf,
+  isIncludedInLag,
   type LagTrend,
+  unsubscribedTopicMatcher,
 } from '../../model/group-lag.ts'
 import { type PartitionKey, partitionKey, type TopicId } from '../../model/ids.ts'
 import {
@@ -22,19 +22,19 @@ import type { LagMeter } from '../requests/lag-meter.ts'
 
 export interface LagTrendsOptions {
   readonly environment: Pick<BrokerEnvironment, 'clock' | 'log'>
-  readonly registry: Pick<PartitionRegistry, 'applied'>
+  readonly registry: Pick<PartitionRegistry, 'appliedImage'>
   readonly lagMeter: Pick<LagMeter, 'measure'>
   readonly groups: () => Iterable<GroupView>
 }
 
 interface LagHistory {
-  readonly place: GroupOffset
+  readonly groupOffset: GroupOffset
   readonly samples: readonly LagSample[]
 }
 
 interface SampledGroup {
   readonly groupId: string
-  readonly places: readonly GroupOffset[]
+  readonly offsets: readonly GroupOffset[]
 }
 
 export class LagTrends {
@@ -62,7 +62,7 @@ export class LagTrends {
 
   /** The lag trends of the group's partitions that have lagged for at least two samples. */
   forGroup(groupId: string): readonly LagTrend[] {
-    return [...(this.#histories.get(groupId)?.values() ?? [])].flatMap(({ place, samples }) => {
+    return [...(this.#histories.get(groupId)?.values() ?? [])].flatMap(({ groupOffset: place, samples }) => {
       const { topic, topicId, partition } = place
       const growthPerSecond = lagGrowthPerSecond(samples)
       return growthPerSecond === null ? [] : [{ topic, topicId, partition, growthPerSecond }]
@@ -72,13 +72,13 @@ export class LagTrends {
   async #sample(): Promise<void> {
     const { environment, lagMeter } = this.#options
     const groups = this.#chooseGroups()
-    const positions = groups.flatMap(({ places }) => places)
+    const positions = groups.flatMap(({ offsets: places }) => places)
     const atMs = environment.clock.wallMs()
     const lags = (
       positions.length === 0 ? [] : await lagMeter.measure({ relay: true, positions, skipsAges: true })
     ).values()
     const next = new Map<string, ReadonlyMap<PartitionKey, LagHistory>>()
-    for (const { groupId, places } of groups) {
+    for (const { groupId, offsets: places } of groups) {
       const histories = new Map<PartitionKey, LagHistory>()
       for (const place of places) {
         const key = partitionKey(place.topicId, place.partition)
@@ -90,7 +90,7 @@ export class LagTrends {
           highWatermark === undefined
             ? before
             : withSample(before, { atMs, highWatermark, committedOffset, committedAtMs })
-        if (samples.length > 0) histories.set(key, { place, samples })
+        if (samples.length > 0) histories.set(key, { groupOffset: place, samples })
       }
       if (histories.size > 0) next.set(groupId, histories)
     }
@@ -99,17 +99,17 @@ export class LagTrends {
 
   /** Selects as many whole groups as fit into one lag request. */
   #chooseGroups(): readonly SampledGroup[] {
-    const { topics } = this.#options.registry.applied
+    const { topics } = this.#options.registry.appliedImage
     const partitionsCount = (topicId: TopicId): number => topics.get(topicId)?.partitions.length ?? 0
     const chosen: SampledGroup[] = []
     let left = LAG_METRIC_PARTITIONS_MAX
     let seen = 0
     for (const view of this.#options.groups()) {
       const all = groupOffsets(view, partitionsCount)
-      const isFormer = isFormerTopicOf(view)
-      const places = all.filter((place) => countsForLag(view.kind, place) && !isFormer(place.topic))
+      const isFormer = unsubscribedTopicMatcher(view)
+      const places = all.filter((place) => isIncludedInLag(view.kind, place) && !isFormer(place.topic))
       if (places.length <= left) {
-        chosen.push({ groupId: view.groupId, places })
+        chosen.push({ groupId: view.groupId, offsets: places })
         left -= places.length
       }
       seen += Math.max(1, all.length)

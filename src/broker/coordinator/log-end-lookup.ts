@@ -13,19 +13,19 @@ const LOOKUP_TIMEOUT_MS = 400
 
 export interface LogEndLookupOptions {
   readonly environment: BrokerEnvironment
-  readonly registry: Pick<PartitionRegistry, 'find' | 'applied'>
+  readonly registry: Pick<PartitionRegistry, 'find' | 'appliedImage'>
   readonly connectPeer: ConnectPeer
 }
 
 /** One ListOffsets request, shared by all commits that arrive before it is sent. */
-interface Lookup {
+interface BatchedLogEndRequest {
   readonly keys: Set<PartitionKey>
-  readonly found: Promise<LogEndsByPartition>
+  readonly logEnds: Promise<LogEndsByPartition>
 }
 
 export class LogEndLookup {
   readonly #options: LogEndLookupOptions
-  readonly #unsentLookups = new Map<NodeId, Lookup>()
+  readonly #unsentLookups = new Map<NodeId, BatchedLogEndRequest>()
   readonly #inFlight = new Map<NodeId, Promise<LogEndsByPartition>>()
 
   constructor(options: LogEndLookupOptions) {
@@ -41,11 +41,11 @@ export class LogEndLookup {
       const key = partitionKey(entry.topicId, entry.partition)
       const hosted = registry.find(key)
       if (entry.offset <= (hosted?.log.logEndOffset ?? 0)) continue
-      const leaderId = partitionOf(registry.applied, entry)?.leader ?? null
+      const leaderId = partitionOf(registry.appliedImage, entry)?.leader ?? null
       if (hosted?.leader)
         ends.set(key, { logEndOffset: hosted.log.logEndOffset, leaderEpoch: hosted.leader.leaderEpoch })
       else if (leaderId !== null) {
-        const { keys, found } = this.#unsentLookups.get(leaderId) ?? this.#newLookup(leaderId)
+        const { keys, logEnds: found } = this.#unsentLookups.get(leaderId) ?? this.#newLookup(leaderId)
         keys.add(key)
         lookups.push(found.then((all) => void (all.has(key) && ends.set(key, all.get(key)!))))
       }
@@ -53,7 +53,7 @@ export class LogEndLookup {
     return lookups.length === 0 ? ends : Promise.all(lookups).then(() => ends)
   }
 
-  #newLookup(leaderId: NodeId): Lookup {
+  #newLookup(leaderId: NodeId): BatchedLogEndRequest {
     const keys = new Set<PartitionKey>()
     const found = Promise.resolve(this.#inFlight.get(leaderId)).then(async () => {
       this.#unsentLookups.delete(leaderId)
@@ -66,8 +66,8 @@ export class LogEndLookup {
       return ends
     })
     this.#inFlight.set(leaderId, found)
-    this.#unsentLookups.set(leaderId, { keys, found })
-    return { keys, found }
+    this.#unsentLookups.set(leaderId, { keys, logEnds: found })
+    return { keys, logEnds: found }
   }
 
   async #request(
@@ -76,7 +76,7 @@ export class LogEndLookup {
     ends: Map<PartitionKey, LogEnd>,
   ): Promise<void> {
     const { connectPeer, registry } = this.#options
-    const connection = await connectPeer(leaderId, registry.applied.brokers.get(leaderId)?.url ?? null)
+    const connection = await connectPeer(leaderId, registry.appliedImage.brokers.get(leaderId)?.url ?? null)
     // Ask for `earliest`: every response includes the log end offset, and a new leader may reject `latest`.
     const partitions = keys.map((key) => ({
       ...partitionOfKey(key),

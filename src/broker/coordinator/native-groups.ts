@@ -12,18 +12,18 @@ import { commitPositions, fetchPositions } from '../../protocol/groups/positions
 import type { GroupSettings } from '../common/broker-environment.ts'
 import type { GroupCoordinator } from './group-coordinator.ts'
 import type { LagTrends } from './lag-trends.ts'
-import type { MemberLink } from './member-links.ts'
+import type { MemberConnection } from './member-connection-tracker.ts'
 
 export function addGroupHandlers(
   router: Pick<Router, 'handle'>,
   groups: GroupCoordinator,
   { settings, lagTrends }: { readonly settings: GroupSettings; readonly lagTrends: LagTrends },
 ): void {
-  const links = new WeakMap<Connection, MemberLink>()
+  const links = new WeakMap<Connection, MemberConnection>()
   const { sessionTimeoutMs } = settings
   router.handle(findCoordinator, async ({ body }) => ({ body: await groups.finder.find(body) }))
   router.handle(groupHeartbeat, async ({ body, connection }) => {
-    if (!links.has(connection)) links.set(connection, toMemberLink(connection))
+    if (!links.has(connection)) links.set(connection, toMemberConnection(connection))
     const { groupId, memberId, memberEpoch, owned, ...fields } = body
     const metadata = { ...fields, host: connection.remoteAddress }
     const result = await groups.heartbeat(
@@ -54,7 +54,7 @@ export function addGroupHandlers(
   })
 }
 
-function toMemberLink(connection: Connection): MemberLink {
+function toMemberConnection(connection: Connection): MemberConnection {
   return {
     notify: (groupId, memberId) => void connection.notify(groupChanged, { groupId, memberId }),
     onClose: (callback) => connection.onClose(callback),

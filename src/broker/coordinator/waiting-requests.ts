@@ -1,5 +1,5 @@
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
-import type { JoinResult, Reply, RequestId, SyncResult } from '../../groups/classic-requests.ts'
+import type { JoinOrSyncReply, JoinResult, RequestId, SyncResult } from '../../groups/classic-requests.ts'
 import { VltavaError } from '../../model/errors.ts'
 
 /** Pending JoinGroup and SyncGroup requests, at most one per member. */
@@ -20,7 +20,7 @@ export class WaitingRequests {
     }
   }
 
-  complete(replies: readonly Reply[]): void {
+  complete(replies: readonly JoinOrSyncReply[]): void {
     for (const { requestId, outcome } of replies) {
       if (outcome instanceof VltavaError) this.#waiting.get(requestId)?.reject(outcome)
       else this.#waiting.get(requestId)?.resolve(outcome)

@@ -4,12 +4,12 @@ import {
   type FetchConnection,
   MEMORY_WAIT_MIN_MS,
   type ReadPriority,
-  type ResponseBudget,
-} from './response-budget.ts'
-import { type ResponseLease, retainedBytes } from './response-lease.ts'
+  type ResponseMemoryBudget,
+} from './response-memory-budget.ts'
+import { type ResponseMemoryReservation, retainedBytes } from './response-memory-reservation.ts'
 
 export interface BudgetedReadOptions {
-  readonly budget: ResponseBudget
+  readonly budget: ResponseMemoryBudget
   readonly connection: FetchConnection
   readonly response: PendingResponse
   readonly priority: ReadPriority
@@ -28,9 +28,11 @@ export async function readWithinBudget<Result extends { readonly payload: readon
 ): Promise<Result> {
   const { budget, connection, priority, response } = options
   const lease =
-    tryLease(options) ??
-    (await new Promise<ResponseLease | null>((resolve) => {
-      budget.wait(connection, { priority, timeoutMs: MEMORY_WAIT_MIN_MS }, () => resolve(tryLease(options)))
+    tryReserveMemory(options) ??
+    (await new Promise<ResponseMemoryReservation | null>((resolve) => {
+      budget.wait(connection, { priority, timeoutMs: MEMORY_WAIT_MIN_MS }, () =>
+        resolve(tryReserveMemory(options)),
+      )
     }))
   if (lease === null)
     throw new VltavaError(
@@ -40,7 +42,7 @@ export async function readWithinBudget<Result extends { readonly payload: readon
   try {
     const result = await read()
     // Count whole buffers, because it is not known here whether the batches came from a file or the cache.
-    lease.hold(retainedBytes(result.payload, 'file'))
+    lease.resize(retainedBytes(result.payload, 'file'))
     lease.releaseWhenSent(response)
     return result
   } catch (error) {
@@ -49,9 +51,14 @@ export async function readWithinBudget<Result extends { readonly payload: readon
   }
 }
 
-function tryLease({ budget, connection, priority, maxBytes }: BudgetedReadOptions): ResponseLease | null {
-  const lease = budget.lease(connection, priority, maxBytes)
+function tryReserveMemory({
+  budget,
+  connection,
+  priority,
+  maxBytes,
+}: BudgetedReadOptions): ResponseMemoryReservation | null {
+  const lease = budget.reserve(connection, priority, maxBytes)
   if (lease.maxBytes === 0 || !connection.isOpen) return null
-  lease.holdForRead(maxBytes)
+  lease.resizeForFileRead(maxBytes)
   return lease
 }

@@ -17,7 +17,7 @@ import { FetchHandler, type FetchResult } from './fetch-handler.ts'
 import type { FetchSessions } from './fetch-sessions.ts'
 import type { FetchStrategy } from './fetch-strategy.ts'
 import { countRecords, dataResult, errorResult, NO_BOUNDS, type PartitionData } from './partition-data.ts'
-import type { FetchConnection, ResponseBudget } from './response-budget.ts'
+import type { FetchConnection, ResponseMemoryBudget } from './response-memory-budget.ts'
 import { WaitingFetches } from './waiting-fetches.ts'
 
 type Request = RequestOf<typeof fetch>
@@ -32,7 +32,7 @@ export interface ConsumerFetchOptions {
   readonly environment: BrokerEnvironment
   readonly registry: PartitionRegistry
   readonly counters: BrokerCounters
-  readonly budget: ResponseBudget
+  readonly budget: ResponseMemoryBudget
 }
 
 /** Serves committed records to consumers: from the leader, or from a follower if the consumer asks for that. */
@@ -81,9 +81,9 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
     return this.#registry.find(partitionKey(topicId, partition))?.readableReplica(fromReplica) ?? null
   }
 
-  parkOn({ topicId, partition }: ConsumerPosition): readonly ParkedFetches[] {
+  waitListsFor({ topicId, partition }: ConsumerPosition): readonly ParkedFetches[] {
     const hosted = this.#registry.find(partitionKey(topicId, partition))
-    return hosted === null ? [] : [hosted.committedFetches]
+    return hosted === null ? [] : [hosted.highWatermarkWaiters]
   }
 
   read(position: ConsumerPosition, limit: ReadLimit): PartitionData | Promise<PartitionData> {

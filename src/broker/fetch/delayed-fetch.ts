@@ -2,13 +2,13 @@ import { deferred } from '../../base/async/deferred.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ParkedFetch, ParkedFetches } from '../partition/delayed-requests.ts'
-import type { FetchConnection } from './response-budget.ts'
+import type { FetchConnection } from './response-memory-budget.ts'
 
 export interface DelayedFetchOptions {
   readonly clock: Clock
   readonly connection: Pick<FetchConnection, 'onClose'>
   readonly maxWaitMs: number
-  readonly parkOn: readonly ParkedFetches[]
+  readonly waitLists: readonly ParkedFetches[]
 }
 
 /** A parked request, like Kafka's delayed operations. It fails with CONNECTION_LOST if its connection closes. */
@@ -18,20 +18,20 @@ export class DelayedFetch<Result> implements ParkedFetch {
   /** Whether `maxWaitMs` is over, so that `tryComplete` must complete the request. */
   isExpired = false
   isDone = false
-  readonly #parkOn: readonly ParkedFetches[]
+  readonly #waitLists: readonly ParkedFetches[]
   readonly #tryComplete: (delayed: DelayedFetch<Result>) => void
   readonly #timer: Timer
   #removeCloseListener: () => void = () => {}
 
   /** @param tryComplete called now, whenever a partition changes, and at the timeout. If it throws, the request fails. */
   constructor(options: DelayedFetchOptions, tryComplete: (delayed: DelayedFetch<Result>) => void) {
-    this.#parkOn = options.parkOn
+    this.#waitLists = options.waitLists
     this.#tryComplete = tryComplete
     this.#timer = options.clock.setTimer(options.maxWaitMs, () => {
       this.isExpired = true
       this.wake()
     })
-    for (const waitList of this.#parkOn) waitList.add(this)
+    for (const waitList of this.#waitLists) waitList.add(this)
     this.#removeCloseListener = options.connection.onClose(() => {
       this.fail(new VltavaError('CONNECTION_LOST', 'The reader has gone.'))
     })
@@ -64,6 +64,6 @@ export class DelayedFetch<Result> implements ParkedFetch {
     this.isDone = true
     this.#timer.cancel()
     this.#removeCloseListener()
-    for (const waitList of this.#parkOn) waitList.remove(this)
+    for (const waitList of this.#waitLists) waitList.remove(this)
   }
 }

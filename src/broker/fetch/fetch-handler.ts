@@ -15,12 +15,12 @@ import { needsNewFetchOffset } from '../../protocol/fetch-session.ts'
 import { pendingUpdates, type SessionPartition } from '../../replication/fetch-session.ts'
 import { READ_MIN_BYTES } from '../../storage/segment/segment-reader.ts'
 import { DelayedFetch } from './delayed-fetch.ts'
-import { type FetchContext, FetchSessions, SessionlessContext } from './fetch-sessions.ts'
+import { type FetchContext, FetchSessions, SessionlessFetchContext } from './fetch-sessions.ts'
 import type { FetchRequest, FetchStrategy, ReadPosition } from './fetch-strategy.ts'
 import { type PartitionData, type PartitionResponse, toPartitionResponse } from './partition-data.ts'
-import { ReaderPriority } from './reader-priority.ts'
-import type { FetchConnection, ResponseBudget } from './response-budget.ts'
-import { type ResponseLease, retainedBytes } from './response-lease.ts'
+import { ReaderMemoryPriority } from './reader-memory-priority.ts'
+import type { FetchConnection, ResponseMemoryBudget } from './response-memory-budget.ts'
+import { type ResponseMemoryReservation, retainedBytes } from './response-memory-reservation.ts'
 
 export interface FetchResult {
   readonly body: {
@@ -36,7 +36,7 @@ export interface FetchResult {
 export interface FetchHandlerOptions<Request extends FetchRequest, Position, Connection> {
   readonly clock: Clock
   readonly strategy: FetchStrategy<Request, Position, Connection>
-  readonly budget: ResponseBudget
+  readonly budget: ResponseMemoryBudget
   readonly servesFollowers: boolean
   readonly sessionsMaxBytes: number
 }
@@ -48,7 +48,7 @@ export class FetchHandler<
 > {
   readonly sessions: FetchSessions<Position>
   readonly #options: FetchHandlerOptions<Request, Position, Connection>
-  readonly #sessionlessPriorities = new WeakMap<Connection, ReaderPriority>()
+  readonly #memoryPriorityByConnection = new WeakMap<Connection, ReaderMemoryPriority>()
 
   constructor(options: FetchHandlerOptions<Request, Position, Connection>) {
     this.#options = options
@@ -67,12 +67,17 @@ export class FetchHandler<
     const { strategy, servesFollowers } = this.#options
     const session = this.sessions.resolve(request, connection)
     if (session === null) {
-      const priority = this.#sessionlessPriorities.get(connection) ?? new ReaderPriority(servesFollowers)
-      this.#sessionlessPriorities.set(connection, priority)
-      const context = new SessionlessContext<Position>(priority)
+      const priority =
+        this.#memoryPriorityByConnection.get(connection) ?? new ReaderMemoryPriority(servesFollowers)
+      this.#memoryPriorityByConnection.set(connection, priority)
+      const context = new SessionlessFetchContext<Position>(priority)
       for (const partition of request.partitions) {
         const position = strategy.resolve(partition, request, connection)
-        context.add(partitionKey(partition.topicId, partition.partition), position, strategy.parkOn(position))
+        context.add(
+          partitionKey(partition.topicId, partition.partition),
+          position,
+          strategy.waitListsFor(position),
+        )
       }
       return new Fetch(this.#options, { request, connection, response, context }).run()
     }
@@ -81,9 +86,9 @@ export class FetchHandler<
       for (const partition of request.partitions) {
         const position = strategy.resolve(partition, request, connection)
         const key = partitionKey(partition.topicId, partition.partition)
-        session.update(key, position, strategy.servingRole(position), strategy.parkOn(position))
+        session.update(key, position, strategy.servingRole(position), strategy.waitListsFor(position))
       }
-      for (const { request: statement } of session.takeChangedUnlisted()) strategy.confirm?.(statement)
+      for (const { request: statement } of session.takeChangedNotInRequest()) strategy.confirm?.(statement)
       return new Fetch(this.#options, { request, connection, response, context: session }).run()
     })
   }
@@ -101,11 +106,11 @@ interface ReadAttempt<Position> {
   /** The partitions to include in the response, and the data of each. */
   readonly partitions: readonly SessionPartition<Position>[]
   readonly data: readonly PartitionData[]
-  readonly lease: ResponseLease
+  readonly memoryReservation: ResponseMemoryReservation
   /** Whether the fetch can complete: it has `minBytes`, or a result that must not wait, such as an error. */
   readonly isSatisfied: boolean
   /** Whether records remain after this response. */
-  readonly isBehind: boolean
+  readonly hasUnreadRecords: boolean
   /** Whether there are records to read, but the budget has no memory for them. */
   readonly lacksMemory: boolean
 }
@@ -129,8 +134,8 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
   run(): FetchResult | Promise<FetchResult> {
     const respondOrPark = (attempt: ReadAttempt<Position>): FetchResult | Promise<FetchResult> => {
       // A fetch with no hosted partition to wait on could never be woken, so respond now.
-      if (attempt.isSatisfied || this.#call.context.parkOn.length === 0) return this.#respond(attempt)
-      attempt.lease.release()
+      if (attempt.isSatisfied || this.#call.context.waitLists.length === 0) return this.#respond(attempt)
+      attempt.memoryReservation.release()
       return this.#park()
     }
     const first = this.#read()
@@ -148,7 +153,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
   #readPartitions(): ReadAttempt<Position> | Promise<ReadAttempt<Position>> {
     const { budget, strategy } = this.#options
     const { request, connection, context } = this.#call
-    const lease = budget.lease(connection, context.priority.current, request.maxBytes)
+    const lease = budget.reserve(connection, context.memoryPriority.current, request.maxBytes)
     const partitions: SessionPartition<Position>[] = []
     const reads: (PartitionData | Promise<PartitionData>)[] = []
     let bytesLeft = request.maxBytes
@@ -172,15 +177,15 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
       if (isPartial) break
     }
     if (fileBytes === 0) {
-      lease.hold(cacheBytes)
-      return this.#evaluate(partitions, reads as PartitionData[], { lease, isPartial })
+      lease.resize(cacheBytes)
+      return this.#buildReadAttempt(partitions, reads as PartitionData[], { lease, isPartial })
     }
-    lease.holdForRead(cacheBytes + fileBytes)
+    lease.resizeForFileRead(cacheBytes + fileBytes)
     return Promise.all(reads.map((read) => Promise.resolve(read))).then(
       (results) => {
         const fromFiles = results.flatMap(({ batches }, i) => (reads[i] instanceof Promise ? batches : []))
-        lease.hold(cacheBytes + retainedBytes(fromFiles, 'file'))
-        return this.#evaluate(partitions, results, { lease, isPartial })
+        lease.resize(cacheBytes + retainedBytes(fromFiles, 'file'))
+        return this.#buildReadAttempt(partitions, results, { lease, isPartial })
       },
       (error: unknown) => {
         lease.release()
@@ -190,10 +195,10 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
   }
 
   /** Selects the partitions for the response, requeues those to be read again, and decides whether the fetch can complete. */
-  #evaluate(
+  #buildReadAttempt(
     read: readonly SessionPartition<Position>[],
     results: readonly PartitionData[],
-    { lease, isPartial }: { readonly lease: ResponseLease; readonly isPartial: boolean },
+    { lease, isPartial }: { readonly lease: ResponseMemoryReservation; readonly isPartial: boolean },
   ): ReadAttempt<Position> {
     const { strategy } = this.#options
     const { request, connection, context } = this.#call
@@ -226,7 +231,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
       isBehind ||= this.#hasMore(position, result)
     }
     context.requeue(requeued)
-    if (!isBehind) context.priority.caughtUp()
+    if (!isBehind) context.memoryPriority.markCaughtUp()
     // Waiting for `minBytes` is pointless when the budget has capped the response.
     const isCapped = isBehind && lease.maxBytes < request.maxBytes
     isSatisfied ||= bytes >= request.minBytes || (isCapped && bytes > 0)
@@ -234,7 +239,14 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
       strategy.sendHighWatermarks?.(updates, connection)
       for (const { partition, highWatermark } of updates) context.highWatermarkSent(partition, highWatermark)
     }
-    return { partitions, data, lease, isSatisfied, isBehind, lacksMemory: isCapped && lease.maxBytes === 0 }
+    return {
+      partitions,
+      data,
+      memoryReservation: lease,
+      isSatisfied,
+      hasUnreadRecords: isBehind,
+      lacksMemory: isCapped && lease.maxBytes === 0,
+    }
   }
 
   #hasMore(position: Position, data: PartitionData): boolean {
@@ -246,8 +258,8 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
   /** If no memory is freed in time, the fetch completes without records. */
   #readWhenMemoryIsFree(timeoutMs: number): Promise<ReadAttempt<Position>> {
     const { connection, context } = this.#call
-    const parkOn = context.id === null ? [] : context.parkOn
-    const priority = context.priority.current
+    const parkOn = context.id === null ? [] : context.waitLists
+    const priority = context.memoryPriority.current
     return new Promise((resolve, reject) => {
       const endWait = this.#options.budget.wait(connection, { priority, timeoutMs }, () => {
         for (const waitList of parkOn) waitList.remove(waiter)
@@ -274,7 +286,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
   #park(): Promise<FetchResult> {
     const { request, connection, context } = this.#call
     const { clock } = this.#options
-    const options = { clock, connection, maxWaitMs: request.maxWaitMs, parkOn: context.parkOn }
+    const options = { clock, connection, maxWaitMs: request.maxWaitMs, waitLists: context.waitLists }
     return new DelayedFetch<FetchResult>(options, (delayed) => this.#tryComplete(delayed)).result
   }
 
@@ -290,7 +302,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
         delayed.complete(() => this.#respond(attempt))
         return
       }
-      attempt.lease.release()
+      attempt.memoryReservation.release()
       if (this.#wasWokenDuringRead) delayed.wake()
     }
     this.#isReading = true
@@ -300,13 +312,18 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
     else completeOrWait(attempt)
   }
 
-  #respond({ partitions, data, lease, isBehind }: ReadAttempt<Position>): FetchResult {
+  #respond({
+    partitions,
+    data,
+    memoryReservation: lease,
+    hasUnreadRecords: isBehind,
+  }: ReadAttempt<Position>): FetchResult {
     const { response, context } = this.#call
     const payload = data.flatMap(({ batches }) => batches)
     lease.releaseWhenSent(response)
-    if (isBehind && payload.length > 0) context.priority.stayedBehind()
+    if (isBehind && payload.length > 0) context.memoryPriority.recordLaggingResponse()
     for (let i = 0; i < partitions.length; i++) {
-      context.responded(partitions[i]!, data[i]!)
+      context.onPartitionResponse(partitions[i]!, data[i]!)
       this.#options.strategy.onResponse(partitions[i]!.request, data[i]!)
     }
     const about = context.id === null ? [] : partitions.map(({ key }) => partitionOfKey(key))

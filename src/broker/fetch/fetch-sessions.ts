@@ -6,20 +6,20 @@ import {
   FETCH_SESSION_REQUESTS_MAX,
   FETCH_SESSIONS_PER_CONNECTION_MAX,
 } from '../../model/limits.ts'
-import { ITEM_BYTES, type MemoryUse } from '../../model/memory-budgets.ts'
+import { MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'
 import { needsNewFetchOffset } from '../../protocol/fetch-session.ts'
 import { FetchSession, type SessionPartition } from '../../replication/fetch-session.ts'
 import { ParkedFetches, type PartitionWatcher } from '../partition/delayed-requests.ts'
 import type { FetchRequest } from './fetch-strategy.ts'
 import type { PartitionData } from './partition-data.ts'
-import { ReaderPriority } from './reader-priority.ts'
-import type { FetchConnection } from './response-budget.ts'
+import { ReaderMemoryPriority } from './reader-memory-priority.ts'
+import type { FetchConnection } from './response-memory-budget.ts'
 
 /** The partitions of a fetch: those that its request names, or those of its session that may have changed. */
 export interface FetchContext<Position> {
   readonly id: number | null
-  readonly priority: ReaderPriority
-  readonly parkOn: readonly ParkedFetches[]
+  readonly memoryPriority: ReaderMemoryPriority
+  readonly waitLists: readonly ParkedFetches[]
   /** Whether the fetch must complete now, because its session has ended or has another request waiting. */
   readonly mustComplete: boolean
   /** The partitions to read now. A session returns each only once, until it changes or is requeued. */
@@ -27,14 +27,14 @@ export interface FetchContext<Position> {
   requeue(keys: readonly PartitionKey[]): void
   /** Records a high watermark that was pushed to the client outside of a response. */
   highWatermarkSent(partition: SessionPartition<Position>, highWatermark: number): void
-  responded(partition: SessionPartition<Position>, data: PartitionData): void
+  onPartitionResponse(partition: SessionPartition<Position>, data: PartitionData): void
 }
 
 /** The session cache. A session lives as long as its connection and is never evicted. */
 export class FetchSessions<Position> {
   readonly #limitBytes: number
   readonly #servesFollowers: boolean
-  readonly #byConnection = new Map<FetchConnection, Map<number, ServedSession<Position>>>()
+  readonly #byConnection = new Map<FetchConnection, Map<number, BrokerFetchSession<Position>>>()
   /** Running totals, because after a failover thousands of sessions start at once and each checks the memory limit. */
   #sessionCount = 0
   #partitions = 0
@@ -53,7 +53,9 @@ export class FetchSessions<Position> {
   }
 
   get memory(): MemoryUse {
-    const usedBytes = this.#sessionCount * ITEM_BYTES.session + this.#partitions * ITEM_BYTES.sessionPartition
+    const usedBytes =
+      this.#sessionCount * MEMORY_BYTES_PER_ITEM.session +
+      this.#partitions * MEMORY_BYTES_PER_ITEM.sessionPartition
     return { usedBytes, limitBytes: this.#limitBytes }
   }
 
@@ -71,7 +73,7 @@ export class FetchSessions<Position> {
   resolve(
     { session, partitions }: FetchRequest,
     connection: FetchConnection,
-  ): ServedSession<Position> | null {
+  ): BrokerFetchSession<Position> | null {
     if (session === null) return null
     const { id, epoch } = session
     const sessions = this.#byConnection.get(connection)
@@ -84,7 +86,7 @@ export class FetchSessions<Position> {
     if (sessions?.delete(id)) this.#sessionCount--
     const isFull = (sessions?.size ?? 0) >= FETCH_SESSIONS_PER_CONNECTION_MAX
     if (isFull || !connection.isOpen || !this.#hasRoomFor(1, partitions.length)) return null
-    const created = new ServedSession<Position>(id, new ReaderPriority(this.#servesFollowers), {
+    const created = new BrokerFetchSession<Position>(id, new ReaderMemoryPriority(this.#servesFollowers), {
       canGrowBy: (added) => added === 0 || this.#hasRoomFor(0, added),
       onResized: (added) => {
         this.#partitions += added
@@ -97,12 +99,13 @@ export class FetchSessions<Position> {
   }
 
   #hasRoomFor(moreSessions: number, morePartitions: number): boolean {
-    const moreBytes = moreSessions * ITEM_BYTES.session + morePartitions * ITEM_BYTES.sessionPartition
+    const moreBytes =
+      moreSessions * MEMORY_BYTES_PER_ITEM.session + morePartitions * MEMORY_BYTES_PER_ITEM.sessionPartition
     return this.memory.usedBytes + moreBytes <= this.#limitBytes
   }
 
-  #addConnection(connection: FetchConnection): Map<number, ServedSession<Position>> {
-    const sessions = new Map<number, ServedSession<Position>>()
+  #addConnection(connection: FetchConnection): Map<number, BrokerFetchSession<Position>> {
+    const sessions = new Map<number, BrokerFetchSession<Position>>()
     this.#byConnection.set(connection, sessions)
     connection.onClose(() => {
       for (const session of sessions.values()) {
@@ -119,20 +122,20 @@ export class FetchSessions<Position> {
 type Mutable<T> = { -readonly [Key in keyof T]: T[Key] }
 
 /** Reads and reports every partition of the request, in request order. */
-export class SessionlessContext<Position> implements FetchContext<Position> {
+export class SessionlessFetchContext<Position> implements FetchContext<Position> {
   readonly id = null
-  readonly priority: ReaderPriority
-  readonly parkOn: ParkedFetches[] = []
+  readonly memoryPriority: ReaderMemoryPriority
+  readonly waitLists: ParkedFetches[] = []
   readonly mustComplete = false
   readonly #partitions: SessionPartition<Position>[] = []
 
-  constructor(priority: ReaderPriority) {
-    this.priority = priority
+  constructor(priority: ReaderMemoryPriority) {
+    this.memoryPriority = priority
   }
 
   add(key: PartitionKey, position: Position, parkOn: readonly ParkedFetches[]): void {
     this.#partitions.push({ key, request: position, hasResponse: false, lastSent: null, isActive: true })
-    this.parkOn.push(...parkOn)
+    this.waitLists.push(...parkOn)
   }
 
   takePartitions(): readonly SessionPartition<Position>[] {
@@ -145,7 +148,7 @@ export class SessionlessContext<Position> implements FetchContext<Position> {
     partition.lastSent = { highWatermark, logStartOffset: -1 }
   }
 
-  responded(): void {}
+  onPartitionResponse(): void {}
 }
 
 /** Counts a session's partitions against the memory limit of the session cache. */
@@ -154,29 +157,29 @@ interface SessionQuota {
   onResized(addedPartitions: number): void
 }
 
-interface Subscription {
+interface PartitionSubscription {
   readonly watcher: PartitionWatcher
   readonly waitLists: readonly ParkedFetches[]
 }
 
 /** One fetch session. It watches its partitions, so that a fetch reads only those that changed. */
-export class ServedSession<Position> implements FetchContext<Position> {
+export class BrokerFetchSession<Position> implements FetchContext<Position> {
   readonly id: number
-  readonly priority: ReaderPriority
+  readonly memoryPriority: ReaderMemoryPriority
   readonly #quota: SessionQuota
   readonly #state = new FetchSession<Position>({ partitionsMax: FETCH_SESSION_PARTITIONS_MAX })
-  readonly #subscriptions = new Map<PartitionKey, Subscription>()
-  readonly #parked = new ParkedFetches()
-  readonly parkOn = [this.#parked]
+  readonly #subscriptions = new Map<PartitionKey, PartitionSubscription>()
+  readonly #parkedFetches = new ParkedFetches()
+  readonly waitLists = [this.#parkedFetches]
   /** Resolves when the latest request has completed; null while none is in flight. */
   #lastRequest: Promise<void> | null = null
   #queuedRequestCount = 0
   #isEnded = false
   #reportedSize = 0
 
-  constructor(id: number, priority: ReaderPriority, quota: SessionQuota) {
+  constructor(id: number, priority: ReaderMemoryPriority, quota: SessionQuota) {
     this.id = id
-    this.priority = priority
+    this.memoryPriority = priority
     this.#quota = quota
   }
 
@@ -185,7 +188,7 @@ export class ServedSession<Position> implements FetchContext<Position> {
   }
 
   get parked(): number {
-    return this.#parked.size
+    return this.#parkedFetches.size
   }
 
   get mustComplete(): boolean {
@@ -232,7 +235,7 @@ export class ServedSession<Position> implements FetchContext<Position> {
     const watcher = {
       onChange: (): void => {
         this.#state.markDirty(key)
-        this.#parked.wakeAll()
+        this.#parkedFetches.wakeAll()
       },
     }
     for (const waitList of waitLists) waitList.watch(watcher)
@@ -241,7 +244,7 @@ export class ServedSession<Position> implements FetchContext<Position> {
   }
 
   /** The partitions that changed since the previous fetch request and that the current one does not list. */
-  takeChangedUnlisted(): readonly SessionPartition<Position>[] {
+  takeChangedNotInRequest(): readonly SessionPartition<Position>[] {
     return this.#state.takeChanged()
   }
 
@@ -257,7 +260,7 @@ export class ServedSession<Position> implements FetchContext<Position> {
     this.#state.onHighWatermarkSent(key, highWatermark)
   }
 
-  responded({ key }: SessionPartition<Position>, data: PartitionData): void {
+  onPartitionResponse({ key }: SessionPartition<Position>, data: PartitionData): void {
     const { highWatermark, logStartOffset } = data.bounds
     const ends = needsNewFetchOffset(data)
     this.#state.onResponse(key, {
@@ -273,7 +276,7 @@ export class ServedSession<Position> implements FetchContext<Position> {
     this.#isEnded = true
     this.#reportSize()
     for (const key of [...this.#subscriptions.keys()]) this.#unwatch(key)
-    this.#parked.wakeAll()
+    this.#parkedFetches.wakeAll()
   }
 
   #serveAfter<Result>(previous: Promise<void>, serve: () => Result | Promise<Result>): Promise<Result> {
@@ -286,7 +289,7 @@ export class ServedSession<Position> implements FetchContext<Position> {
       this.#queuedRequestCount--
       return serve()
     })
-    this.#parked.wakeAll()
+    this.#parkedFetches.wakeAll()
     return result
   }
 

@@ -2,7 +2,7 @@ import type { TopicPartition } from '../../model/ids.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import type { ReadLimit } from '../partition/replica-read.ts'
 import type { PartitionData } from './partition-data.ts'
-import type { FetchConnection } from './response-budget.ts'
+import type { FetchConnection } from './response-memory-budget.ts'
 
 export interface FetchRequest {
   readonly maxWaitMs: number
@@ -29,7 +29,7 @@ export interface FetchStrategy<Request extends FetchRequest, Position, Connectio
    */
   servingRole(position: Position): unknown
   /** The wait lists that wake a fetch when the partition changes. */
-  parkOn(position: Position): readonly ParkedFetches[]
+  waitListsFor(position: Position): readonly ParkedFetches[]
   read(position: Position, limit: ReadLimit): PartitionData | Promise<PartitionData>
   hasRecords(position: Position): boolean
   /** Whether readable records remain after these batches. Only needed to prioritize tailing consumers. */

@@ -5,7 +5,7 @@ import type { PendingResponse } from '../../net/pending-response.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { type flushedNote, highWatermarkNote, type replicaFetch } from '../../protocol/replica-fetch.ts'
 import { UNKNOWN } from '../../replication/follower-progress.ts'
-import type { FollowerContacts } from '../cluster/follower-contacts.ts'
+import type { FollowerLivenessTracker } from '../cluster/follower-liveness-tracker.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import type { ReassignmentThrottle } from '../following/reassignment-throttle.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
@@ -31,11 +31,11 @@ interface FollowerPosition extends TopicPartition, ReadPosition {
    * Whether this is the follower's first fetch in the leader epoch. It never waits: the follower serves no reads until it
    * returns.
    */
-  readonly isFirst: boolean
+  readonly isFirstFetchInEpoch: boolean
 }
 
 export interface FollowerFetchOptions extends ConsumerFetchOptions {
-  readonly contacts: FollowerContacts
+  readonly followerLiveness: FollowerLivenessTracker
   /** Limits the bytes sent to replicas that a reassignment adds. */
   readonly throttle: ReassignmentThrottle
 }
@@ -64,13 +64,13 @@ export class FollowerFetch {
     connection: Connection,
     response?: PendingResponse,
   ): FetchResult | Promise<FetchResult> {
-    this.#options.contacts.recordContact(connection.identity!.nodeId, request.diskFull)
+    this.#options.followerLiveness.recordHeardFrom(connection.identity!.nodeId, request.diskFull)
     return this.#handler.handle({ ...request, minBytes: 1 }, connection, response)
   }
 
-  flushed(message: RequestOf<typeof flushedNote>, replicaId: NodeId): void {
-    const { contacts, registry } = this.#options
-    contacts.recordContact(replicaId, message.diskFull)
+  handleFlushNotification(message: RequestOf<typeof flushedNote>, replicaId: NodeId): void {
+    const { followerLiveness: contacts, registry } = this.#options
+    contacts.recordHeardFrom(replicaId, message.diskFull)
     for (const { topicId, partition, leaderEpoch, flushedOffset } of message.partitions) {
       const role = registry.find(partitionKey(topicId, partition))?.leader ?? null
       role?.followerFlushed({ replicaId, brokerEpoch: message.brokerEpoch, leaderEpoch, flushedOffset })
@@ -96,7 +96,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
       const hosted = this.#options.registry.require(partitionKey(topicId, partition), 'background')
       const leader = hosted.requireLeader()
       const { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch, logStartOffset } = request
-      isFirst = leader.core.logStartOf(replicaId) === UNKNOWN
+      isFirst = leader.stateMachine.logStartOf(replicaId) === UNKNOWN
       const result = leader.followerFetched({
         replicaId,
         brokerEpoch,
@@ -108,7 +108,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
         isDamaged: request.damaged,
       })
       if (result.kind === 'accepted') role = leader
-      else if (result.kind === 'error') rejection = readFailed(leader, new VltavaError(result.code))
+      else if (result.kind === 'error') rejection = readErrorResult(leader, new VltavaError(result.code))
       else {
         const diverging = { epoch: result.epoch, endOffset: result.endOffset }
         rejection = errorResult({ diverging }, leader.bounds, leader.log.compaction.compactedBelow)
@@ -116,7 +116,17 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     } catch (thrown) {
       rejection = errorResult({ error: toPartitionError(thrown) })
     }
-    return { topicId, partition, maxBytes, replicaId, brokerEpoch, request, role, rejection, isFirst }
+    return {
+      topicId,
+      partition,
+      maxBytes,
+      replicaId,
+      brokerEpoch,
+      request,
+      role,
+      rejection,
+      isFirstFetchInEpoch: isFirst,
+    }
   }
 
   /** An incremental fetch that omits the partition shows that the follower is alive, so it may rejoin the ISR (REP-39). */
@@ -128,9 +138,9 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     return role
   }
 
-  parkOn({ topicId, partition }: FollowerPosition): readonly ParkedFetches[] {
+  waitListsFor({ topicId, partition }: FollowerPosition): readonly ParkedFetches[] {
     const hosted = this.#options.registry.find(partitionKey(topicId, partition))
-    return hosted === null ? [] : [hosted.writtenFetches, hosted.committedFetches]
+    return hosted === null ? [] : [hosted.logEndWaiters, hosted.highWatermarkWaiters]
   }
 
   read(position: FollowerPosition, limit: ReadLimit): PartitionData | Promise<PartitionData> {
@@ -143,9 +153,13 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
       const { bounds, log } = role
       // Respond at once if the follower must advance its log start offset, because DeleteRecords waits for that.
       const mustDelete = request.logStartOffset < bounds.logStartOffset
-      return dataResult({ batches, bounds }, log.compaction.compactedBelow, mustDelete || position.isFirst)
+      return dataResult(
+        { batches, bounds },
+        log.compaction.compactedBelow,
+        mustDelete || position.isFirstFetchInEpoch,
+      )
     }
-    const failed = (thrown: unknown): PartitionData => readFailed(role, thrown)
+    const failed = (thrown: unknown): PartitionData => readErrorResult(role, thrown)
     const maxBytes = this.#throttledBytes(position, role, limit.maxBytes)
     const { atLeastOneBatch } = limit
     try {
@@ -192,15 +206,15 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
   #throttledBytes(position: FollowerPosition, role: LeaderRole, maxBytes: number): number {
     const { throttle, registry } = this.#options
     // Do not throttle a replica that is joining the ISR: produce requests already wait for it.
-    if (!throttle.isOn || role.core.isr.maximalIsr.includes(position.replicaId)) return maxBytes
+    if (!throttle.isOn || role.stateMachine.isr.maximalIsr.includes(position.replicaId)) return maxBytes
     if (throttle.waitMs(position) === 0) return throttle.limitBytes(position, maxBytes)
     const hosted = registry.find(partitionKey(position.topicId, position.partition))
-    if (hosted !== null) throttle.wakeLater(hosted.writtenFetches)
+    if (hosted !== null) throttle.wakeLater(hosted.logEndWaiters)
     return 0
   }
 }
 
 /** An error result that includes the leader's log start offset, which the follower needs after OFFSET_OUT_OF_RANGE. */
-function readFailed({ bounds, log }: LeaderRole, thrown: unknown): PartitionData {
+function readErrorResult({ bounds, log }: LeaderRole, thrown: unknown): PartitionData {
   return errorResult({ error: toPartitionError(thrown) }, bounds, log.compaction.compactedBelow)
 }

@@ -7,7 +7,7 @@ import type { PendingResponse } from '../../net/pending-response.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { read } from '../../protocol/fetch.ts'
 import { baseOffsetOf, batchSizeOf, nextOffsetOf, recordsCountOf } from '../../record/batch-format.ts'
-import { type ConsistencyVerdict, checkTokenPosition } from '../../replication/token-check.ts'
+import { type ConsistencyTokenStatus, checkTokenPosition } from '../../replication/token-check.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { ReadableReplica } from '../partition/readable-replica.ts'
@@ -16,7 +16,7 @@ import { readWithinBudget } from './budgeted-read.ts'
 import type { ConsumerFetchOptions } from './consumer-fetch.ts'
 import { DelayedFetch } from './delayed-fetch.ts'
 import { countRecords, totalBytes } from './partition-data.ts'
-import type { ReadPriority } from './response-budget.ts'
+import type { ReadPriority } from './response-memory-budget.ts'
 
 type Request = RequestOf<typeof read>
 
@@ -27,7 +27,7 @@ interface Result {
 
 interface ReadyReplica {
   readonly replica: ReadableReplica
-  readonly verdicts: readonly ConsistencyVerdict[]
+  readonly tokenCheckResults: readonly ConsistencyTokenStatus[]
   readonly divergence: EpochPosition | null
 }
 
@@ -40,7 +40,7 @@ const UNSENT_MAX_BYTES = OUTPUT_BUFFER_MAX_BYTES / 4
 export class PointRead {
   readonly #options: ConsumerFetchOptions
   /** The reads of one connection run one at a time, which bounds their memory. */
-  readonly #lastRead = new WeakMap<Connection, Promise<void>>()
+  readonly #lastReadByConnection = new WeakMap<Connection, Promise<void>>()
 
   constructor(options: ConsumerFetchOptions) {
     this.#options = options
@@ -76,22 +76,27 @@ export class PointRead {
 
   /** Parks the request until the replica can serve it, or `maxWaitMs` is over. Returns null if it need not wait. */
   #whenReady(partition: Partition, request: Request, connection: Connection): Promise<null> | null {
-    const isReady = (): boolean => typeof readiness(partition, request) !== 'string'
+    const isReady = (): boolean => typeof checkReplicaReady(partition, request) !== 'string'
     if (isReady()) return null
     const { clock } = this.#options.environment
-    const options = { clock, connection, maxWaitMs: request.maxWaitMs, parkOn: [partition.committedFetches] }
+    const options = {
+      clock,
+      connection,
+      maxWaitMs: request.maxWaitMs,
+      waitLists: [partition.highWatermarkWaiters],
+    }
     return new DelayedFetch<null>(options, (delayed) => {
       if (isReady() || delayed.isExpired) delayed.complete(() => null)
     }).result
   }
 
   #enqueue(connection: Connection, task: () => Promise<Result>): Promise<Result> {
-    const result = (this.#lastRead.get(connection) ?? Promise.resolve()).then(() => {
+    const result = (this.#lastReadByConnection.get(connection) ?? Promise.resolve()).then(() => {
       if (connection.isOpen && connection.bufferedBytes <= UNSENT_MAX_BYTES) return task()
       throw new VltavaError('SERVER_BUSY', 'Earlier answers still wait to be sent; read less at a time.')
     })
     const ignore = (): void => {}
-    this.#lastRead.set(connection, result.then(ignore, ignore))
+    this.#lastReadByConnection.set(connection, result.then(ignore, ignore))
     return result
   }
 }
@@ -105,7 +110,7 @@ function readPriority({ from, after }: Request): ReadPriority {
  * @returns the replica, or the reason why it cannot serve the read yet
  * @throws VltavaError if waiting would not help
  */
-function readiness(
+function checkReplicaReady(
   partition: Partition,
   { currentLeaderEpoch, after, from }: Request,
 ): ReadyReplica | string {
@@ -120,10 +125,10 @@ function readiness(
   // The response reports the log's committed end, which a follower does not know if it has lost contact with its leader.
   const unavailable = partition.follower?.replica.unavailableError(highWatermark) ?? null
   if (unavailable !== null) return unavailable.message
-  const leader = partition.leader?.core ?? null
+  const leader = partition.leader?.stateMachine ?? null
   const state = { logStartOffset, logEndOffset, epochs: log.epochs, highWatermark, leaderEpoch, leader }
   const verdicts = after.map((mark) => checkTokenPosition(mark, state))
-  const ready = { replica, verdicts, divergence: null }
+  const ready = { replica, tokenCheckResults: verdicts, divergence: null }
   if (verdicts.includes('lost') || verdicts.includes('unwritten')) return ready
   if (verdicts.includes('behind'))
     return partition.leader === null
@@ -145,9 +150,9 @@ function readiness(
 
 /** Checks readiness again, because the role may have changed while the request was queued. */
 async function readNow(partition: Partition, request: Request): Promise<Result> {
-  const ready = readiness(partition, request)
+  const ready = checkReplicaReady(partition, request)
   if (typeof ready === 'string') throw replicaBehindError(partition, request, ready)
-  const { replica, verdicts, divergence } = ready
+  const { replica, tokenCheckResults: verdicts, divergence } = ready
   const { log, highWatermark, truncations } = replica
   const committed = { offset: highWatermark, leaderEpoch: log.epochs.epochAt(highWatermark - 1) }
   const body = { verdicts, committed, firstOffset: highWatermark, divergence }
@@ -156,7 +161,7 @@ async function readNow(partition: Partition, request: Request): Promise<Result> 
     if (!replica.hasEnded && replica.truncations === truncations) return
     throw new VltavaError('NOT_LEADER_OR_FOLLOWER', 'The leader changed during the read.', { definite: true })
   }
-  const located = locate(log, request.from, highWatermark)
+  const located = resolveStartOffset(log, request.from, highWatermark)
   const firstOffset = typeof located === 'number' ? located : await located
   try {
     const payload = await readBatches(replica, { ...request, firstOffset, highWatermark, requireSameLog })
@@ -178,7 +183,11 @@ function replicaBehindError({ highWatermark }: Partition, { after }: Request, re
   )
 }
 
-function locate(log: PartitionLog, start: Request['from'], endOffset: Offset): Offset | Promise<Offset> {
+function resolveStartOffset(
+  log: PartitionLog,
+  start: Request['from'],
+  endOffset: Offset,
+): Offset | Promise<Offset> {
   if (start.type === 'beginning') return log.logStartOffset
   if (start.type === 'place') return start.offset
   if (start.type === 'last') return Math.max(log.logStartOffset, endOffset - start.count)

@@ -7,7 +7,7 @@ import { toPartitionError } from '../common/partition-error.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { readWithinBudget } from './budgeted-read.ts'
 import { totalBytes } from './partition-data.ts'
-import type { ResponseBudget } from './response-budget.ts'
+import type { ResponseMemoryBudget } from './response-memory-budget.ts'
 
 interface Result {
   readonly body: ResponseOf<typeof replicaRead>
@@ -16,9 +16,9 @@ interface Result {
 
 export class RepairRead {
   readonly #registry: PartitionRegistry
-  readonly #budget: ResponseBudget
+  readonly #budget: ResponseMemoryBudget
 
-  constructor(registry: PartitionRegistry, budget: ResponseBudget) {
+  constructor(registry: PartitionRegistry, budget: ResponseMemoryBudget) {
     this.#registry = registry
     this.#budget = budget
   }

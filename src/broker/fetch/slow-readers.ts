@@ -5,7 +5,7 @@ import type { LogFields } from '../../base/log.ts'
 import type { ResponseOutput } from '../../net/pending-response.ts'
 
 /** The longest time without send progress. It allows several TCP retransmissions, and is well below request timeouts. */
-export const STALLED_MAX_MS = 5_000
+export const NO_SEND_PROGRESS_MAX_MS = 5_000
 /** The longest time to send one response, even with steady progress: the default request timeout of clients. */
 export const RESPONSE_SEND_MAX_MS = 30_000
 
@@ -48,7 +48,8 @@ export class UnsentResponses {
     const progress = output.sendQueue?.progress ?? 0
     if (this.#lastProgress?.progress !== progress) this.#lastProgress = { progress, atMs: nowMs }
     const unsentMs = Math.round(nowMs - this.#sendStartedAtMs)
-    if (nowMs - this.#lastProgress.atMs < STALLED_MAX_MS && unsentMs < RESPONSE_SEND_MAX_MS) return null
+    if (nowMs - this.#lastProgress.atMs < NO_SEND_PROGRESS_MAX_MS && unsentMs < RESPONSE_SEND_MAX_MS)
+      return null
     const detail =
       `The client has not read a fetch response within ${unsentMs} ms, and other readers need the memory. ` +
       'Lower its fetch size, or raise queued.max.response.bytes.'

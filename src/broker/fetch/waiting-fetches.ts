@@ -2,13 +2,13 @@
 // partition, so their memory grows with consumers times partitions.
 
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
-import { budgetBytes, ITEM_BYTES, type MemoryUse } from '../../model/memory-budgets.ts'
+import { budgetBytes, MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
-import type { FetchConnection } from './response-budget.ts'
+import type { FetchConnection } from './response-memory-budget.ts'
 
 /** Each connection may always park one fetch with up to this many partitions, which needs less memory than the connection. */
 const SMALL_FETCH_PARTITIONS = 16
-const EXHAUSTED_REASON =
+const MEMORY_EXHAUSTED_REASON =
   'Fetches return without waiting for records, which costs processor time. Add brokers, or give them more memory.'
 
 interface WaitingFetch {
@@ -44,11 +44,15 @@ export class WaitingFetches {
     const isExempt = partitions <= SMALL_FETCH_PARTITIONS && !this.#waitingByConnection.get(connection)
     const mayWait = isExempt || this.#usedBytes < this.#limitBytes
     if (!mayWait)
-      this.#warnings.warn('memory-budget-exhausted', { budget: 'waiting_fetches', reason: EXHAUSTED_REASON })
+      this.#warnings.warn('memory-budget-exhausted', {
+        budget: 'waiting_fetches',
+        reason: MEMORY_EXHAUSTED_REASON,
+      })
     const response = respond(mayWait ? request : { ...request, minBytes: 0 })
     if (!(response instanceof Promise)) return response
     const count = (change: 1 | -1): void => {
-      this.#usedBytes += change * (ITEM_BYTES.waitingFetch + partitions * ITEM_BYTES.waitingPartition)
+      this.#usedBytes +=
+        change * (MEMORY_BYTES_PER_ITEM.waitingFetch + partitions * MEMORY_BYTES_PER_ITEM.waitingPartition)
       this.#waitingByConnection.set(connection, (this.#waitingByConnection.get(connection) ?? 0) + change)
     }
     const release = (): void => count(-1)

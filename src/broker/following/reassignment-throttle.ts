@@ -75,7 +75,7 @@ export class ReassignmentThrottle {
 
   #isThrottled(replica: PartitionReplica): boolean {
     const bytesPerSecond = this.#options.bytesPerSecond()
-    if (bytesPerSecond === null && !this.#budget.isOn) return false
+    if (bytesPerSecond === null && !this.#budget.hasRateLimit) return false
     this.#budget.setRate(bytesPerSecond, this.#nowMs)
     if (bytesPerSecond === null) return false
     const partition = partitionOf(this.#options.image(), replica)

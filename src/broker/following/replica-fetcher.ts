@@ -1,6 +1,6 @@
 import { AssertionError } from '../../base/assert.ts'
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
-import { Sleeper } from '../../base/async/sleeper.ts'
 import type { Timer } from '../../base/clock.ts'
 import { errorNameForCode } from '../../model/error-codes.ts'
 import { toVltavaError } from '../../model/errors.ts'
@@ -21,18 +21,18 @@ import type { PartitionReplica, ReassignmentThrottle } from './reassignment-thro
 const RESPONSE_GRACE_MS = 5_000
 const BACKOFF_MS = 50
 /** `maxWaitMs` of a second concurrent sessionless fetch. It is short, so that one fetch soon covers all partitions again. */
-const SECOND_FETCH_WAIT_MAX_MS = 50
+const CONCURRENT_FETCH_WAIT_MAX_MS = 50
 /** How long the next fetch waits for the logs to apply a response. One slow log must not hold up the others. */
-const APPLY_WAIT_MS = 50
+const LOG_WRITE_WAIT_MAX_MS = 50
 const SESSION_ID = 1
 /**
  * A fetch requests at most this fraction of the connection's download allowance, so that it does not delay controller heartbeats.
  */
-const DOWNLOAD_FRACTION = 0.5
+const DOWNLOAD_ALLOWANCE_FRACTION = 0.5
 /** If the fetcher has sent nothing for this long, on top of `maxWaitMs`, it sends a keepalive notification. */
 const KEEPALIVE_MS = 250
 /** A response is overdue after this long, on top of `maxWaitMs`. */
-const OVERDUE_MS = 500
+const RESPONSE_OVERDUE_AFTER_MS = 500
 
 interface FollowedPartition {
   readonly partition: Partition
@@ -67,60 +67,60 @@ export interface ReplicaFetcherOptions {
 export class ReplicaFetcher {
   readonly #options: ReplicaFetcherOptions
   readonly #sessionReader = new FetchSessionReader<FetchState>({ id: SESSION_ID, isSame: isSameFetchState })
-  readonly #followed = new Map<PartitionKey, FollowedPartition>()
+  readonly #followedPartitions = new Map<PartitionKey, FollowedPartition>()
   readonly #inFlight = new Set<FetchInFlight>()
-  readonly #sleeper: Sleeper
+  readonly #sleeper: InterruptibleSleep
   /** The connection and broker epoch of the session. If either changes, a new session starts. */
   #session: { readonly connection: Connection; readonly brokerEpoch: BrokerEpoch } | null = null
   #isConnecting = false
   /** Fetch responses still being written to the logs; the next fetch waits for them. */
   #responsesInProgress = 0
   #backoffTimer: Timer | null = null
-  #heardAtMs: number
+  #lastResponseAtMs: number
   #lastSentAtMs: number
   /** When the oldest unanswered fetch was sent; null if there is none. */
   #unansweredSinceMs: number | null = null
-  #lostAtMs: number | null = null
+  #connectionLostAtMs: number | null = null
 
   constructor(options: ReplicaFetcherOptions) {
     this.#options = options
-    this.#heardAtMs = options.environment.clock.monotonicMs()
-    this.#lastSentAtMs = this.#heardAtMs
-    this.#sleeper = new Sleeper(options.environment.clock)
+    this.#lastResponseAtMs = options.environment.clock.monotonicMs()
+    this.#lastSentAtMs = this.#lastResponseAtMs
+    this.#sleeper = new InterruptibleSleep(options.environment.clock)
   }
 
   /** When the leader last responded; initially, when this fetcher was created. */
   get heardAtMs(): number {
-    return this.#heardAtMs
+    return this.#lastResponseAtMs
   }
 
   /** When the connection to the leader was lost; null while connected. */
-  get lostAtMs(): number | null {
-    return this.#lostAtMs
+  get connectionLostAtMs(): number | null {
+    return this.#connectionLostAtMs
   }
 
   get isIdle(): boolean {
-    return this.#followed.size === 0
+    return this.#followedPartitions.size === 0
   }
 
-  fetches(partition: Partition): boolean {
-    return this.#followed.has(partition.key)
+  isFetching(partition: Partition): boolean {
+    return this.#followedPartitions.has(partition.key)
   }
 
   add(partition: Partition, role: FollowerRole): void {
-    this.#followed.set(partition.key, { partition, role })
+    this.#followedPartitions.set(partition.key, { partition, role })
     this.#sessionReader.add(partition.key)
-    role.replica.setLeaderContact(this)
-    this.#fetchIfUseful()
+    role.replica.setLeaderLiveness(this)
+    this.#maybeSendFetch()
   }
 
   remove(partition: Partition): void {
-    this.#followed.delete(partition.key)
+    this.#followedPartitions.delete(partition.key)
     this.#sessionReader.remove(partition.key)
   }
 
   stop(): void {
-    this.#followed.clear()
+    this.#followedPartitions.clear()
     this.#backoffTimer?.cancel()
     this.#sleeper.stop()
   }
@@ -130,7 +130,7 @@ export class ReplicaFetcher {
   }
 
   wake(): void {
-    this.#fetchIfUseful()
+    this.#maybeSendFetch()
   }
 
   /**
@@ -151,13 +151,13 @@ export class ReplicaFetcher {
       connection.notify(flushedNote, { brokerEpoch, partitions: [], diskFull: isDiskFull() })
     }
     const sinceMs = this.#unansweredSinceMs
-    return sinceMs !== null && nowMs - sinceMs > waitMaxMs + OVERDUE_MS
+    return sinceMs !== null && nowMs - sinceMs > waitMaxMs + RESPONSE_OVERDUE_AFTER_MS
   }
 
   /** Reports an fsync to the leader: at once if the partition is in the session, otherwise with the next fetch. */
   reportFlush(partition: Partition, flushedOffset: Offset): void {
     this.markChanged(partition)
-    const followed = this.#followed.get(partition.key)
+    const followed = this.#followedPartitions.get(partition.key)
     const session = this.#session
     if (followed === undefined || session === null || !this.#sessionReader.isSent(partition.key)) return
     const { connection, brokerEpoch } = session
@@ -169,13 +169,13 @@ export class ReplicaFetcher {
   }
 
   /** Sends a fetch, unless two are in flight or there is nothing new to send. Safe to call at any time. */
-  #fetchIfUseful(): void {
+  #maybeSendFetch(): void {
     if (this.#sleeper.isStopped || this.#isConnecting || this.#inFlight.size >= 2) return
     const continuesSession = this.#inFlight.size === 0 && this.#sessionReader.hasActivePartitions
-    if (!continuesSession && !this.#sessionReader.pruneDue(this.#fetchState)) {
+    if (!continuesSession && !this.#sessionReader.pruneUnchangedPartitions(this.#fetchState)) {
       this.#fetchAfterBackoff()
       // Check again for fetchable partitions: no timer was set for a backoff that expired just now.
-      if (!this.#sessionReader.pruneDue(this.#fetchState)) return
+      if (!this.#sessionReader.pruneUnchangedPartitions(this.#fetchState)) return
     }
     this.#isConnecting = true
     this.#fetch().catch((error: unknown) => this.#fail(error))
@@ -184,7 +184,7 @@ export class ReplicaFetcher {
   readonly #fetchState = (key: PartitionKey): FetchState | null => {
     const { settings, throttle } = this.#options
     const { replicaFetchMaxBytes, replicaFetchResponseMaxBytes } = settings
-    const { role } = this.#followed.get(key)!
+    const { role } = this.#followedPartitions.get(key)!
     const replica = this.#replica(role)
     // Leave out a throttled partition, so that it does not delay the others.
     if (throttle.waitMs(replica) > 0) return null
@@ -200,14 +200,14 @@ export class ReplicaFetcher {
   #fetchAfterBackoff(): void {
     let shortestMs = Number.POSITIVE_INFINITY
     for (const key of this.#sessionReader.partitionsToSend) {
-      const { role } = this.#followed.get(key)!
+      const { role } = this.#followedPartitions.get(key)!
       const delayMs = Math.max(role.backoffMs, this.#options.throttle.waitMs(this.#replica(role)))
       if (delayMs > 0) shortestMs = Math.min(shortestMs, delayMs)
     }
     if (!Number.isFinite(shortestMs)) return
     this.#backoffTimer?.cancel()
     this.#backoffTimer = this.#options.environment.clock.setTimer(Math.ceil(shortestMs), () =>
-      this.#fetchIfUseful(),
+      this.#maybeSendFetch(),
     )
   }
 
@@ -217,31 +217,31 @@ export class ReplicaFetcher {
     this.#unansweredSinceMs ??= environment.clock.monotonicMs()
     try {
       const connection = await this.#options.connect()
-      this.#lostAtMs = null
+      this.#connectionLostAtMs = null
       // Build the request only after connecting, because logs may be flushed and roles may end in the meantime.
-      const prepared = this.#prepare(connection)
+      const prepared = this.#prepareFetch(connection)
       this.#isConnecting = false
       isConnecting = false
       if (prepared === null) {
         if (this.#inFlight.size === 0) this.#unansweredSinceMs = null
         return
       }
-      this.#fetchIfUseful()
+      this.#maybeSendFetch()
       await this.#sendFetch(prepared)
     } catch (thrown) {
       if (thrown instanceof AssertionError) throw thrown
       const { code, message } = toVltavaError(thrown)
       if (code === 'CONNECTION_LOST' || code === 'CONNECTION_FAILED')
-        this.#lostAtMs ??= environment.clock.monotonicMs()
+        this.#connectionLostAtMs ??= environment.clock.monotonicMs()
       environment.log.debug('replica-fetch-failed', { leaderId, code, reason: message })
       await this.#sleeper.sleep(BACKOFF_MS)
     } finally {
       if (isConnecting) this.#isConnecting = false
     }
-    this.#fetchIfUseful()
+    this.#maybeSendFetch()
   }
 
-  #prepare(connection: Connection): FetchInFlight | null {
+  #prepareFetch(connection: Connection): FetchInFlight | null {
     const brokerEpoch = this.#options.brokerEpoch()
     if (this.#sleeper.isStopped || brokerEpoch === null) return null
     const session = this.#session
@@ -258,7 +258,7 @@ export class ReplicaFetcher {
     const { replicaFetchWaitMaxMs } = this.#options.settings
     const isConcurrent = request.session === null && this.#inFlight.size > 0
     const maxWaitMs = isConcurrent
-      ? Math.min(replicaFetchWaitMaxMs, SECOND_FETCH_WAIT_MAX_MS)
+      ? Math.min(replicaFetchWaitMaxMs, CONCURRENT_FETCH_WAIT_MAX_MS)
       : replicaFetchWaitMaxMs
     const sentAtMs = this.#options.environment.clock.monotonicMs()
     const prepared: FetchInFlight = { connection, request, brokerEpoch, maxWaitMs, sentAtMs }
@@ -269,7 +269,8 @@ export class ReplicaFetcher {
   async #sendFetch(prepared: FetchInFlight): Promise<void> {
     const { connection, request, brokerEpoch, maxWaitMs } = prepared
     const windowBytes = Math.ceil(
-      DOWNLOAD_FRACTION * (connection.link?.downloadShareBytes ?? Number.POSITIVE_INFINITY),
+      DOWNLOAD_ALLOWANCE_FRACTION *
+        (connection.transferMonitor?.nextFetchMaxBytes ?? Number.POSITIVE_INFINITY),
     )
     const maxBytes = Math.min(this.#options.settings.replicaFetchResponseMaxBytes, windowBytes)
     const { session, forgotten } = request
@@ -284,7 +285,7 @@ export class ReplicaFetcher {
         { brokerEpoch, maxWaitMs, maxBytes, partitions, session, forgotten, diskFull },
         { timeoutMs: maxWaitMs + RESPONSE_GRACE_MS },
       )
-      this.#heardAtMs = clock.monotonicMs()
+      this.#lastResponseAtMs = clock.monotonicMs()
       this.#unansweredSinceMs = this.#otherFetchSentAtMs(prepared)
       steps = this.#handleResponse(request, body, payload)
     } catch (error) {
@@ -295,7 +296,7 @@ export class ReplicaFetcher {
     }
     if (steps.length === 0) return
     this.#responsesInProgress++
-    await settledWithin(clock, steps, APPLY_WAIT_MS)
+    await settledWithin(clock, steps, LOG_WRITE_WAIT_MAX_MS)
     this.#responsesInProgress--
   }
 
@@ -345,9 +346,9 @@ export class ReplicaFetcher {
     }
     const records = role.truncatedRecords - before
     if (records > 0) this.#options.counters.topic(role.topicId).truncatedRecords += records
-    this.#sessionReader.markDue(key)
+    this.#sessionReader.markForSending(key)
     // While another response is being written, do not fetch: the fetch after it will include this partition.
-    if (this.#responsesInProgress === 0) this.#fetchIfUseful()
+    if (this.#responsesInProgress === 0) this.#maybeSendFetch()
   }
 
   #fail(error: unknown): void {

@@ -48,7 +48,7 @@ export class ReplicaFetchers implements LeaderFetchers {
   /** The number of fetchers that have the partition: 1 while it follows a leader, else 0 (INV-14). */
   fetcherCount(partition: Partition): number {
     let count = 0
-    for (const fetcher of this.#fetchers.values()) if (fetcher.fetches(partition)) count++
+    for (const fetcher of this.#fetchers.values()) if (fetcher.isFetching(partition)) count++
     return count
   }
 
@@ -65,9 +65,10 @@ export class ReplicaFetchers implements LeaderFetchers {
     return isOverdue
   }
 
-  get lostLeaders(): ReadonlyMap<NodeId, number> {
+  get disconnectedLeaders(): ReadonlyMap<NodeId, number> {
     const lost = new Map<NodeId, number>()
-    for (const [leaderId, { lostAtMs }] of this.#fetchers) if (lostAtMs !== null) lost.set(leaderId, lostAtMs)
+    for (const [leaderId, { connectionLostAtMs: lostAtMs }] of this.#fetchers)
+      if (lostAtMs !== null) lost.set(leaderId, lostAtMs)
     return lost
   }
 

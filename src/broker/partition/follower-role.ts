@@ -7,11 +7,11 @@ import type { LeaderEpoch, NodeId, Offset, PartitionIndex, TopicId, TopicPartiti
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { baseOffsetOf, HEADER_BYTES, nextOffsetOf } from '../../record/batch-format.ts'
 import { validateBatches } from '../../record/batch-validation.ts'
-import { alignToOffset } from '../../record/empty-batch.ts'
+import { clipLeadingEmptyBatch } from '../../record/empty-batch.ts'
 import type {
   FetchRequest,
   FetchResponse,
-  FollowerStep,
+  FollowerAction,
   PartitionFollower,
 } from '../../replication/partition-follower.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
@@ -40,16 +40,16 @@ export interface FollowerRoleOptions extends Omit<ReadableFollowerOptions, 'cloc
 
 export class FollowerRole implements TopicPartition {
   readonly kind = 'follower'
-  readonly core: PartitionFollower
+  readonly stateMachine: PartitionFollower
   readonly log: PartitionLog
   readonly replica: ReadableFollower
   readonly #environment: BrokerEnvironment
-  readonly #committedFetches: ParkedFetches
+  readonly #highWatermarkWaiters: ParkedFetches
   #hasEnded = false
   /** The log operation in flight, such as an append; null when the partition can fetch. */
   #logOperation: Promise<void> | null = null
   /** The log end offset after the append in flight; null without one. */
-  #appendingTo: Offset | null = null
+  #pendingAppendEndOffset: Offset | null = null
   #backoffUntilMs = 0
   #failureCount = 0
   /** The high watermark to report until the records below the leader's log start offset are deleted locally; otherwise null. */
@@ -57,10 +57,10 @@ export class FollowerRole implements TopicPartition {
   #truncatedRecords = 0
 
   constructor(options: FollowerRoleOptions) {
-    this.core = options.core
+    this.stateMachine = options.stateMachine
     this.log = options.log
     this.#environment = options.environment
-    this.#committedFetches = options.committedFetches
+    this.#highWatermarkWaiters = options.highWatermarkWaiters
     this.replica = new ReadableFollower({ ...options, clock: options.environment.clock })
   }
 
@@ -73,11 +73,11 @@ export class FollowerRole implements TopicPartition {
   }
 
   get leaderId(): NodeId {
-    return this.core.leaderId
+    return this.stateMachine.leaderId
   }
 
   get leaderEpoch(): LeaderEpoch {
-    return this.core.leaderEpoch
+    return this.stateMachine.leaderEpoch
   }
 
   /**
@@ -85,7 +85,7 @@ export class FollowerRole implements TopicPartition {
    * divergence.
    */
   get highWatermark(): Offset {
-    return this.#frozenHighWatermark ?? this.core.highWatermark
+    return this.#frozenHighWatermark ?? this.stateMachine.highWatermark
   }
 
   get truncatedRecords(): number {
@@ -104,7 +104,7 @@ export class FollowerRole implements TopicPartition {
   }
 
   nextFetch(): FetchRequest | null {
-    return this.#hasEnded || this.backoffMs > 0 ? null : this.core.nextFetch()
+    return this.#hasEnded || this.backoffMs > 0 ? null : this.stateMachine.nextFetch()
   }
 
   /**
@@ -113,17 +113,17 @@ export class FollowerRole implements TopicPartition {
    */
   handleResponse(request: FetchRequest, response: FetchResponse<LeaderBatches>): Promise<void> | null {
     if (this.#hasEnded) return null
-    const highWatermarkBefore = this.core.highWatermark
-    const step = this.core.onFetchResponse(request, response)
+    const highWatermarkBefore = this.stateMachine.highWatermark
+    const step = this.stateMachine.onFetchResponse(request, response)
     if (step.kind === 'idle') {
       this.#failureCount = 0
-      this.replica.markProgress()
+      this.replica.markReplicationProgress()
     }
-    if (this.#trimOffset !== null) {
+    if (this.#pendingLogStartOffset !== null) {
       this.#freezeHighWatermark(highWatermarkBefore)
-      this.log.producers.forgetUncommitted(this.highWatermark, this.#trimOffset)
+      this.log.producers.forgetUncommitted(this.highWatermark, this.#pendingLogStartOffset)
     }
-    const done = this.#trimAfter(this.#applyStep(step))
+    const done = this.#advanceLogStartAfter(this.#applyFollowerAction(step))
     this.replica.wakeIfChanged()
     if (done === null) return null
     const settled = done.finally(() => {
@@ -136,36 +136,36 @@ export class FollowerRole implements TopicPartition {
 
   /** Called when the log has been written up to the offset; completes the append step of the PartitionFollower. */
   written(endOffset: Offset): void {
-    if (this.#appendingTo === null || endOffset < this.#appendingTo) return
-    this.#appendingTo = null
+    if (this.#pendingAppendEndOffset === null || endOffset < this.#pendingAppendEndOffset) return
+    this.#pendingAppendEndOffset = null
     this.#failureCount = 0
-    this.core.appended(endOffset)
+    this.stateMachine.appended(endOffset)
     this.flushed(this.log.flushedOffset)
-    this.replica.markProgress()
+    this.replica.markReplicationProgress()
     this.replica.wakeIfChanged()
   }
 
   /** Called after an fsync. @returns the offset to report to the leader; null if it must not be reported yet */
   flushed(flushedOffset: Offset): Offset | null {
-    return this.core.flushed(Math.min(flushedOffset, this.core.logEndOffset))
+    return this.stateMachine.flushed(Math.min(flushedOffset, this.stateMachine.logEndOffset))
   }
 
   onLeaderHighWatermark(update: { readonly leaderEpoch: LeaderEpoch; readonly highWatermark: Offset }): void {
     if (this.#hasEnded) return
-    this.core.onHighWatermark(update)
+    this.stateMachine.onHighWatermark(update)
     this.replica.wakeIfChanged()
   }
 
   /** False while consumers are parked here: `tick` must then reject them if the leader stops responding. */
   get isIdle(): boolean {
-    return this.#committedFetches.isEmpty
+    return this.#highWatermarkWaiters.isEmpty
   }
 
   tick(): void {
     this.replica.wakeIfChanged()
   }
 
-  #applyStep(step: FollowerStep<LeaderBatches>): Promise<void> | null {
+  #applyFollowerAction(step: FollowerAction<LeaderBatches>): Promise<void> | null {
     switch (step.kind) {
       case 'append':
         return this.#append(step.batches)
@@ -183,54 +183,54 @@ export class FollowerRole implements TopicPartition {
   }
 
   /** The leader's log start offset, capped at this log's end; null if there is nothing to trim. */
-  get #trimOffset(): Offset | null {
-    const { core, log } = this
+  get #pendingLogStartOffset(): Offset | null {
+    const { stateMachine: core, log } = this
     const offset = Math.min(core.logStartOffset, log.logEndOffset)
     return offset > log.logStartOffset ? offset : null
   }
 
   /** After the log operation, trims the log to the leader's log start offset if needed. */
-  #trimAfter(step: Promise<void> | null): Promise<void> | null {
+  #advanceLogStartAfter(step: Promise<void> | null): Promise<void> | null {
     if (this.#frozenHighWatermark === null) return step
-    return (step ?? Promise.resolve()).then(() => this.#trim())
+    return (step ?? Promise.resolve()).then(() => this.#advanceLogStart())
   }
 
   /** Deletes the records below the leader's log start offset. Retries after an error, such as a full disk. */
-  async #trim(): Promise<void> {
+  async #advanceLogStart(): Promise<void> {
     const { log, topicId, partition } = this
-    for (let offset = this.#trimOffset; offset !== null; offset = this.#trimOffset) {
+    for (let offset = this.#pendingLogStartOffset; offset !== null; offset = this.#pendingLogStartOffset) {
       try {
-        await log.trimTo(offset)
+        await log.deleteRecordsBefore(offset)
       } catch (thrown) {
         if (thrown instanceof AssertionError) throw thrown
-        this.replica.markStuck()
+        this.replica.markReplicationFailing()
         this.#environment.log.error('log-trim-failed', { topicId, partition, offset, error: thrown })
         await new Promise<void>((resolve) => this.#environment.clock.setTimer(TRUNCATION_RETRY_MS, resolve))
       }
       if (this.#hasEnded) return
     }
     this.#frozenHighWatermark = null
-    this.replica.setAwaitsTrim(false)
+    this.replica.setAwaitsLogStartAdvance(false)
   }
 
   #freezeHighWatermark(highWatermark: Offset): void {
     this.#frozenHighWatermark ??= highWatermark
-    this.replica.setAwaitsTrim(true)
+    this.replica.setAwaitsLogStartAdvance(true)
   }
 
   #append(received: readonly LeaderBatches[]): Promise<void> | null {
     const batches = this.#alignToLogEnd(received)
     const baseOffset = this.#baseOffsetBelowStart(batches)
-    if (baseOffset === null) return this.#recordCompaction(batches) ?? this.#appendNow(batches)
+    if (baseOffset === null) return this.#recordLeaderCompaction(batches) ?? this.#appendNow(batches)
     // The batch starts below the log start offset. Freeze the high watermark until it is appended and the log is trimmed.
-    this.#freezeHighWatermark(Math.max(this.core.highWatermark, this.log.logStartOffset))
+    this.#freezeHighWatermark(Math.max(this.stateMachine.highWatermark, this.log.logStartOffset))
     this.replica.invalidateReads()
     return this.#appendFromBase(batches, baseOffset)
   }
 
   /** Moves the end of the empty log back to the base offset of the first batch, and appends there. */
   async #appendFromBase(batches: readonly LeaderBatches[], baseOffset: Offset): Promise<void> {
-    const { log, core, topicId, partition } = this
+    const { log, stateMachine: core, topicId, partition } = this
     const startOffset = log.logStartOffset
     const fields = { topicId, partition, offset: baseOffset, logEndOffset: startOffset }
     // Keep the log start offset. If it moved back and this replica became leader, deleted records would reappear and offsets be
@@ -238,7 +238,7 @@ export class FollowerRole implements TopicPartition {
     const empty = (): Promise<void> => log.truncateFullyAndStartAt(baseOffset, { keepsStart: true })
     if ((await this.#retryUntilDone(empty, fields)) && !this.#hasEnded) {
       // Emptying the log has reset its `compactedBelow`, so record that again.
-      await (this.#recordCompaction(batches) ?? this.#appendNow(batches))
+      await (this.#recordLeaderCompaction(batches) ?? this.#appendNow(batches))
     } else core.appendRejected()
     // The next role inherits this log, whose end must not be below its start.
     if (log.logEndOffset < startOffset)
@@ -249,20 +249,20 @@ export class FollowerRole implements TopicPartition {
   #alignToLogEnd(batches: readonly LeaderBatches[]): readonly LeaderBatches[] {
     const [first, ...rest] = batches
     if (first === undefined) return batches
-    const parts = alignToOffset(first.bytes, this.log.logEndOffset, this.#environment.cpu)
+    const parts = clipLeadingEmptyBatch(first.bytes, this.log.logEndOffset, this.#environment.cpu)
     return parts.length === 1 && parts[0] === first.bytes
       ? batches
       : [...parts.map((bytes) => ({ ...first, bytes })), ...rest]
   }
 
   /** Before appending from a compacted log, durably record that offsets may have gaps. */
-  #recordCompaction(batches: readonly LeaderBatches[]): Promise<void> | null {
+  #recordLeaderCompaction(batches: readonly LeaderBatches[]): Promise<void> | null {
     const { compaction } = this.log
     const compactedBelow = Math.max(...batches.map((batch) => batch.compactedBelow))
     if (compactedBelow <= compaction.compactedBelow) return null
     return compaction.raiseCompactedBelow(compactedBelow).then(
       async () => {
-        if (this.#hasEnded) this.core.appendRejected()
+        if (this.#hasEnded) this.stateMachine.appendRejected()
         else await this.#appendNow(batches)
       },
       (error: unknown) => this.#appendFailed(error),
@@ -297,7 +297,7 @@ export class FollowerRole implements TopicPartition {
       let last: Promise<void> | null = null
       for (const { bytes } of batches) {
         const appended = log.appendAsFollower(bytes)
-        this.#appendingTo = appended.endOffset
+        this.#pendingAppendEndOffset = appended.endOffset
         last = appended.written
       }
       return last === null ? null : last.catch((error: unknown) => this.#appendFailed(error))
@@ -310,13 +310,13 @@ export class FollowerRole implements TopicPartition {
   #appendFailed(thrown: unknown): void {
     if (thrown instanceof AssertionError) throw thrown
     const { code, message } = toVltavaError(thrown)
-    this.#appendingTo = null
-    this.core.appendRejected()
+    this.#pendingAppendEndOffset = null
+    this.stateMachine.appendRejected()
     this.#backOff(code, message)
   }
 
   async #truncate(step: { readonly offset: Offset; readonly belowHighWatermark: boolean }): Promise<void> {
-    const { core, log, topicId, partition, leaderEpoch } = this
+    const { stateMachine: core, log, topicId, partition, leaderEpoch } = this
     const fields = { topicId, partition, offset: step.offset, logEndOffset: log.logEndOffset, leaderEpoch }
     this.replica.invalidateReads()
     if (step.belowHighWatermark) this.#environment.log.error('log-truncated-below-high-watermark', fields)
@@ -327,7 +327,7 @@ export class FollowerRole implements TopicPartition {
   }
 
   async #restartAt(offset: Offset): Promise<void> {
-    const { core, log, topicId, partition } = this
+    const { stateMachine: core, log, topicId, partition } = this
     const fields = { topicId, partition, offset, logEndOffset: log.logEndOffset }
     this.replica.invalidateReads()
     this.#environment.log.warn('log-restarted', fields)
@@ -348,7 +348,7 @@ export class FollowerRole implements TopicPartition {
         return true
       } catch (thrown) {
         if (thrown instanceof AssertionError) throw thrown
-        this.replica.markStuck()
+        this.replica.markReplicationFailing()
         this.#environment.log.error('truncation-failed', { ...fields, error: thrown })
         await new Promise<void>((resolve) => this.#environment.clock.setTimer(TRUNCATION_RETRY_MS, resolve))
         if (this.#hasEnded) return false
@@ -357,7 +357,7 @@ export class FollowerRole implements TopicPartition {
   }
 
   #backOff(code: string, reason: string): void {
-    this.replica.markStuck()
+    this.replica.markReplicationFailing()
     const { topicId, partition } = this
     const retryMs = Math.min(BACKOFF_MAX_MS, BACKOFF_MS * 2 ** this.#failureCount++)
     const backoffMs = code === 'DISK_FULL' ? DISK_FULL_RETRY_MS : retryMs

@@ -8,7 +8,7 @@ import type { MetadataOffset } from '../../model/ids.ts'
 /** The longest time that a metadata image is hidden from clients while local partitions apply it. */
 const PUBLISH_WAIT_MAX_MS = 100
 /** How long the response to an admin request may wait for the logs that it creates or deletes. */
-const COMMAND_WAIT_MAX_MS = 1_000
+const ADMIN_REQUEST_WAIT_MAX_MS = 1_000
 
 export interface ImagePublisherOptions {
   readonly clock: Clock
@@ -18,7 +18,7 @@ export interface ImagePublisherOptions {
 
 /** Metadata images that clients do not see yet. They are published together, as the newest one. */
 interface PendingImages {
-  unfinished: number
+  unfinishedImageCount: number
   /** Limits the delay of the publication; null for the first image after startup, which has no limit. */
   readonly timer: Timer | null
 }
@@ -32,23 +32,23 @@ interface PartitionChanges {
 
 export class ImagePublisher {
   readonly #options: ImagePublisherOptions
-  /** Unfinished partition changes, each kept for at most COMMAND_WAIT_MAX_MS. */
+  /** Unfinished partition changes, each kept for at most ADMIN_REQUEST_WAIT_MAX_MS. */
   readonly #unfinishedChanges = new Set<PartitionChanges>()
-  #published: ClusterImage = EMPTY_IMAGE
-  #newest: ClusterImage = EMPTY_IMAGE
-  #pending: PendingImages | null = null
+  #publishedImage: ClusterImage = EMPTY_IMAGE
+  #newestImage: ClusterImage = EMPTY_IMAGE
+  #pendingImages: PendingImages | null = null
   #isStopped = false
 
   constructor(options: ImagePublisherOptions) {
     this.#options = options
   }
 
-  get published(): ClusterImage {
-    return this.#published
+  get publishedImage(): ClusterImage {
+    return this.#publishedImage
   }
 
-  get isCurrent(): boolean {
-    return this.#pending === null
+  get isNewestPublished(): boolean {
+    return this.#pendingImages === null
   }
 
   /**
@@ -57,25 +57,25 @@ export class ImagePublisher {
    */
   add(image: ClusterImage, work: readonly Promise<void>[]): void {
     const { clock } = this.#options
-    const before = this.#newest
-    this.#newest = image
+    const before = this.#newestImage
+    this.#newestImage = image
     // During startup, a later image is published together with the first one and must not delay it.
-    if (before !== EMPTY_IMAGE && this.#published === EMPTY_IMAGE) return
-    this.#pending ??= {
-      unfinished: 0,
+    if (before !== EMPTY_IMAGE && this.#publishedImage === EMPTY_IMAGE) return
+    this.#pendingImages ??= {
+      unfinishedImageCount: 0,
       timer: before === EMPTY_IMAGE ? null : clock.setTimer(PUBLISH_WAIT_MAX_MS, () => this.#publish()),
     }
-    const batch = this.#pending
-    batch.unfinished++
+    const batch = this.#pendingImages
+    batch.unfinishedImageCount++
     const done = Promise.all(work)
     done.then(() => {
-      if (--batch.unfinished === 0 && this.#pending === batch) this.#publish()
+      if (--batch.unfinishedImageCount === 0 && this.#pendingImages === batch) this.#publish()
     }, this.#options.onFailure)
-    if (work.length > 0 && before !== EMPTY_IMAGE) this.#trackWork({ before, after: image }, done)
+    if (work.length > 0 && before !== EMPTY_IMAGE) this.#trackPartitionChanges({ before, after: image }, done)
   }
 
-  /** Resolves when the partitions have applied a published offset, or after COMMAND_WAIT_MAX_MS; null if nothing is pending. */
-  workFor(offset: MetadataOffset): Promise<void> | null {
+  /** Resolves when the partitions have applied a published offset, or after ADMIN_REQUEST_WAIT_MAX_MS; null if nothing is pending. */
+  pendingChangesFor(offset: MetadataOffset): Promise<void> | null {
     for (const { afterOffset, lastOffset, done } of this.#unfinishedChanges)
       if (afterOffset < offset && offset <= lastOffset) return done
     return null
@@ -83,14 +83,17 @@ export class ImagePublisher {
 
   stop(): void {
     this.#isStopped = true
-    this.#pending?.timer?.cancel()
+    this.#pendingImages?.timer?.cancel()
   }
 
-  #trackWork(images: Readonly<Record<'before' | 'after', ClusterImage>>, work: Promise<unknown>): void {
+  #trackPartitionChanges(
+    images: Readonly<Record<'before' | 'after', ClusterImage>>,
+    work: Promise<unknown>,
+  ): void {
     const recent: PartitionChanges = {
       afterOffset: images.before.metadataOffset,
       lastOffset: images.after.metadataOffset,
-      done: settledWithin(this.#options.clock, [work], COMMAND_WAIT_MAX_MS).then(() => {
+      done: settledWithin(this.#options.clock, [work], ADMIN_REQUEST_WAIT_MAX_MS).then(() => {
         this.#unfinishedChanges.delete(recent)
       }),
     }
@@ -99,12 +102,12 @@ export class ImagePublisher {
 
   #publish(): void {
     if (this.#isStopped) return
-    this.#pending?.timer?.cancel()
-    this.#pending = null
-    const before = this.#published
-    this.#published = this.#newest
+    this.#pendingImages?.timer?.cancel()
+    this.#pendingImages = null
+    const before = this.#publishedImage
+    this.#publishedImage = this.#newestImage
     try {
-      this.#options.onPublished(before, this.#published)
+      this.#options.onPublished(before, this.#publishedImage)
     } catch (error) {
       this.#options.onFailure(error)
     }

@@ -1,12 +1,12 @@
 // Sends the ISR changes that leaders propose to the controller (AlterPartition), and passes the results back.
-import type { Sleeper } from '../../base/async/sleeper.ts'
+import type { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, TopicPartition } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import { alterPartition } from '../../protocol/alter-partition.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import type { IsrProposal, IsrResponse } from '../../replication/isr.ts'
-import type { ControllerLink } from '../cluster/controller-link.ts'
+import type { ControllerChannel } from '../cluster/controller-channel.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 
@@ -27,8 +27,8 @@ interface QueuedProposal {
 
 export interface IsrProposerOptions {
   readonly environment: BrokerEnvironment
-  readonly link: ControllerLink
-  readonly sleeper: Sleeper
+  readonly controllerChannel: ControllerChannel
+  readonly sleeper: InterruptibleSleep
   readonly brokerEpoch: () => BrokerEpoch | null
   readonly counters: BrokerCounters
 }
@@ -40,7 +40,7 @@ export interface IsrProposerOptions {
 export class IsrProposer {
   readonly #options: IsrProposerOptions
   #queuedProposals: QueuedProposal[] = []
-  #sending = false
+  #isSending = false
   #sequence = 0
 
   constructor(options: IsrProposerOptions) {
@@ -49,8 +49,8 @@ export class IsrProposer {
 
   propose(leader: ProposingLeader, proposal: IsrProposal): void {
     this.#queuedProposals.push({ leader, proposal })
-    if (this.#sending) return
-    this.#sending = true
+    if (this.#isSending) return
+    this.#isSending = true
     // Defer the send, so that the caller finishes first and other partitions can join the request.
     this.#options.environment.clock.afterPendingIo(() => {
       this.#drain().catch((error: unknown) =>
@@ -78,7 +78,7 @@ export class IsrProposer {
         if (uncertain[i]) leader.onIsrResult(proposal, results[i]!)
       })
     }
-    this.#sending = false
+    this.#isSending = false
   }
 
   #countResult({ change }: IsrProposal, result: IsrResponse): void {
@@ -89,7 +89,7 @@ export class IsrProposer {
   }
 
   async #send(sent: readonly QueuedProposal[]): Promise<readonly IsrResponse[]> {
-    const { environment, link, brokerEpoch } = this.#options
+    const { environment, controllerChannel: link, brokerEpoch } = this.#options
     const epoch = brokerEpoch()
     if (sent.length === 0 || epoch === null)
       return sent.map(() => ({ kind: 'error', code: 'REQUEST_TIMED_OUT' }))

@@ -18,7 +18,7 @@ export class LagCheck {
   readonly #clock: Clock
   readonly #allPartitions: () => Iterable<Tickable>
   readonly #beforeCheck: () => void
-  readonly #watched = new Set<Tickable>()
+  readonly #nonIdlePartitions = new Set<Tickable>()
   #checkCount = 0
   #timer: Timer | null = null
 
@@ -29,8 +29,8 @@ export class LagCheck {
   }
 
   /** Calls the partition's `tick` periodically until it is idle. */
-  watch(partition: Tickable): void {
-    this.#watched.add(partition)
+  tickUntilIdle(partition: Tickable): void {
+    this.#nonIdlePartitions.add(partition)
   }
 
   start(): void {
@@ -45,10 +45,10 @@ export class LagCheck {
     const isFull = this.#checkCount % CHECKS_PER_FULL_CHECK === 0
     this.#checkCount++
     this.#beforeCheck()
-    for (const partition of isFull ? this.#allPartitions() : this.#watched) {
+    for (const partition of isFull ? this.#allPartitions() : this.#nonIdlePartitions) {
       partition.tick()
-      if (partition.isIdle) this.#watched.delete(partition)
-      else if (isFull) this.#watched.add(partition)
+      if (partition.isIdle) this.#nonIdlePartitions.delete(partition)
+      else if (isFull) this.#nonIdlePartitions.add(partition)
     }
     // The timer fires after pending I/O, so that a local event loop stall does not look like follower lag.
     this.#timer = setTimerAfterIo(this.#clock, INTERVAL_MS, () => this.#check())

@@ -14,7 +14,7 @@ import type {
 import type { PartitionLeader } from '../../replication/partition-leader.ts'
 import type { LeaderAppendResult } from '../../storage/append/append-queue.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
-import type { FollowerContacts } from '../cluster/follower-contacts.ts'
+import type { FollowerLivenessTracker } from '../cluster/follower-liveness-tracker.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { type ParkedFetches, PendingAcks, PendingDeletions } from './delayed-requests.ts'
 import type { IsrProposer } from './isr-proposer.ts'
@@ -40,20 +40,20 @@ export interface TopicLimits {
 
 export interface LeaderRoleOptions {
   readonly environment: BrokerEnvironment
-  readonly core: PartitionLeader
+  readonly stateMachine: PartitionLeader
   readonly log: PartitionLog
   readonly limits: TopicLimits
-  readonly committedFetches: ParkedFetches
+  readonly highWatermarkWaiters: ParkedFetches
   readonly isrProposer: Pick<IsrProposer, 'propose'>
-  readonly contacts: FollowerContacts
-  readonly lagCheck: Pick<LagCheck, 'watch'>
+  readonly followerLiveness: FollowerLivenessTracker
+  readonly lagCheck: Pick<LagCheck, 'tickUntilIdle'>
   /** This role's partition. After each event it is scheduled for the periodic follower lag check. */
-  readonly hosted: Tickable
+  readonly hostedPartition: Tickable
 }
 
 export class LeaderRole implements ReadableReplica, TopicPartition {
   readonly kind = 'leader'
-  readonly core: PartitionLeader
+  readonly stateMachine: PartitionLeader
   readonly log: PartitionLog
   /** Always 0, because a leader never truncates its log. */
   readonly truncations = 0
@@ -67,10 +67,10 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
 
   constructor(options: LeaderRoleOptions) {
     this.#options = options
-    this.core = options.core
+    this.stateMachine = options.stateMachine
     this.log = options.log
-    this.pendingDeletions = new PendingDeletions(options.core)
-    this.#isr = options.core.isr.isr
+    this.pendingDeletions = new PendingDeletions(options.stateMachine)
+    this.#isr = options.stateMachine.isr.isr
     this.#limits = options.limits
   }
 
@@ -83,11 +83,11 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   }
 
   get leaderEpoch(): LeaderEpoch {
-    return this.core.leaderEpoch
+    return this.stateMachine.leaderEpoch
   }
 
   get highWatermark(): Offset {
-    return this.core.highWatermark
+    return this.stateMachine.highWatermark
   }
 
   get bounds(): ReplicaBounds {
@@ -95,7 +95,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   }
 
   checkPosition({ fetchOffset, lastFetchedEpoch }: FetchPosition): ReadError | DivergingEpoch | null {
-    return this.core.checkRead(fetchOffset, lastFetchedEpoch)
+    return this.stateMachine.checkRead(fetchOffset, lastFetchedEpoch)
   }
 
   read(request: ReadRequest): ReadResult | Promise<ReadResult> {
@@ -113,8 +113,8 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
 
   configure(limits: TopicLimits): void {
     this.#limits = limits
-    this.apply(this.core.minInsyncReplicasChanged(limits.minInsyncReplicas))
-    this.apply(this.core.flushMessagesChanged(limits.flushMessages))
+    this.apply(this.stateMachine.minInsyncReplicasChanged(limits.minInsyncReplicas))
+    this.apply(this.stateMachine.flushMessagesChanged(limits.flushMessages))
   }
 
   checkEpoch(currentLeaderEpoch: LeaderEpoch): void {
@@ -127,7 +127,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
    * OUT_OF_ORDER_SEQUENCE_NUMBER, INVALID_PRODUCER_EPOCH, STORAGE_ERROR, all definite.
    */
   append(batches: Uint8Array, acks: -1 | 0 | 1, isPipelined = false): LeaderAppendResult {
-    const errorCode = this.core.checkProduce(acks)
+    const errorCode = this.stateMachine.checkProduce(acks)
     if (errorCode !== null) throw new VltavaError(errorCode, this.describeIsr())
     if (batches.length === 0)
       throw new VltavaError('INVALID_RECORD', 'There is no record batch for the partition.')
@@ -141,41 +141,47 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   }
 
   written(endOffset: Offset): void {
-    this.apply(this.core.written(endOffset, this.#nowMs()))
+    this.apply(this.stateMachine.written(endOffset, this.#nowMs()))
   }
 
   flushed(endOffset: Offset): void {
-    this.apply(this.core.flushed(endOffset))
+    this.apply(this.stateMachine.flushed(endOffset))
   }
 
   followerFetched(fetch: Omit<FollowerFetch, 'nowMs'>): FollowerFetchResult {
-    const result = this.core.followerFetched({ ...fetch, nowMs: this.#nowMs() })
+    const result = this.stateMachine.followerFetched({ ...fetch, nowMs: this.#nowMs() })
     if (result.kind === 'accepted') this.apply(result)
     return result
   }
 
   followerFlushed(flush: Omit<FollowerFlush, 'nowMs'>): void {
-    this.apply(this.core.followerFlushed({ ...flush, nowMs: this.#nowMs() }))
+    this.apply(this.stateMachine.followerFlushed({ ...flush, nowMs: this.#nowMs() }))
   }
 
   /** The followers in the maximal ISR (the committed ISR plus proposed additions). */
   get inSyncFollowers(): readonly NodeId[] {
-    return this.core.isr.maximalIsr.filter((id) => id !== this.core.brokerId)
+    return this.stateMachine.isr.maximalIsr.filter((id) => id !== this.stateMachine.brokerId)
   }
 
   /** Called once the new log start offset is durable. */
   logStartMoved(logStartOffset: Offset): void {
-    if (!this.#hasEnded) this.core.logStartMoved(logStartOffset)
+    if (!this.#hasEnded) this.stateMachine.logStartMoved(logStartOffset)
   }
 
   onIsrResult(proposal: IsrProposal, result: IsrResponse): void {
-    if (!this.#hasEnded) this.apply(this.core.onIsrResponse({ proposal, result, nowMs: this.#nowMs() }))
+    if (!this.#hasEnded)
+      this.apply(this.stateMachine.onIsrResponse({ proposal, result, nowMs: this.#nowMs() }))
   }
 
   apply(update: LeaderUpdate): void {
     if (this.#hasEnded) return
-    const { lagCheck, hosted, committedFetches, isrProposer } = this.#options
-    lagCheck.watch(hosted)
+    const {
+      lagCheck,
+      hostedPartition: hosted,
+      highWatermarkWaiters: committedFetches,
+      isrProposer,
+    } = this.#options
+    lagCheck.tickUntilIdle(hosted)
     this.pendingDeletions.release(() => this.inSyncFollowers)
     if (update.highWatermarkAdvanced) {
       this.pendingAcks.release(update.highWatermark)
@@ -186,12 +192,12 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   }
 
   get isIdle(): boolean {
-    return this.core.isIdle
+    return this.stateMachine.isIdle
   }
 
   tick(): void {
-    this.#options.contacts.checkSilence(this.core.blockingReplicas)
-    this.apply(this.core.tick(this.#nowMs()))
+    this.#options.followerLiveness.reportIfAnySilent(this.stateMachine.replicasBlockingCommit)
+    this.apply(this.stateMachine.tick(this.#nowMs()))
   }
 
   /** Ends the leadership. Pending produce requests fail with the error, because their outcome is unknown. */
@@ -203,11 +209,11 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   }
 
   /** Lists the ISR members that have not reached the offset, for the error message of a produce timeout. */
-  describeMissing(endOffset: Offset): string {
+  describeAwaitedReplicas(endOffset: Offset): string {
     const nowMs = this.#nowMs()
-    const missing = this.core
+    const missing = this.stateMachine
       .describe()
-      .filter((replica) => replica.inIsr && replica.countedOffset < endOffset)
+      .filter((replica) => replica.inIsr && replica.replicatedOffset < endOffset)
       .map(({ replicaId, caughtUpAtMs }) => {
         const since =
           caughtUpAtMs === null
@@ -220,7 +226,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   }
 
   describeIsr(): string {
-    return `the in-sync replicas are ${this.core.isr.isr.join(', ')}; min.insync.replicas is ${this.#limits.minInsyncReplicas}`
+    return `the in-sync replicas are ${this.stateMachine.isr.isr.join(', ')}; min.insync.replicas is ${this.#limits.minInsyncReplicas}`
   }
 
   #nowMs(): number {
@@ -229,9 +235,9 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
 
   /** After an ISR change, wakes fetch sessions: a removed follower can rejoin only once its session revisits the partition. */
   #wakeIfIsrChanged(): void {
-    const { isr } = this.core.isr
+    const { isr } = this.stateMachine.isr
     if (isr === this.#isr) return
     this.#isr = isr
-    this.#options.committedFetches.wakeAll()
+    this.#options.highWatermarkWaiters.wakeAll()
   }
 }

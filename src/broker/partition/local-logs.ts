@@ -1,7 +1,7 @@
 // Opens and deletes the logs in a broker's data directory, and tracks which exist and which are offline. The registry decides
 // when, and never runs two operations on one partition at once.
 import { messageWithCauses } from '../../base/error-causes.ts'
-import { isEligible, type PartitionImage, type TopicImage } from '../../metadata/cluster-image.ts'
+import { isInIsrOrElr, type PartitionImage, type TopicImage } from '../../metadata/cluster-image.ts'
 import { type TopicConfig, topicConfigOf } from '../../metadata/settings/topic-configs.ts'
 import { type PartitionKey, partitionKey, partitionOfKey, type TopicPartition } from '../../model/ids.ts'
 import { LOG_SETTINGS_DEFAULT, type LogSettings } from '../../storage/append/log-settings.ts'
@@ -24,26 +24,29 @@ export interface LocalLogsOptions extends PartitionServices {
 export class LocalLogs {
   readonly #options: LocalLogsOptions
   /** Partitions that may have files on disk, from the first attempt to create them until their deletion. */
-  readonly #onDisk: Set<PartitionKey>
+  readonly #partitionsOnDisk: Set<PartitionKey>
   /** Logs that must not be opened or created: they are corrupt, or missing although this broker is in the ISR or ELR. */
-  readonly #offline = new Map<PartitionKey, TopicPartition>()
+  readonly #offlinePartitions = new Map<PartitionKey, TopicPartition>()
   /** Partitions whose logs are or were corrupt. Tracked so that heartbeats need not scan all partitions. */
-  readonly #unhealthy = new Set<Partition>()
+  readonly #unhealthyPartitions = new Set<Partition>()
 
   constructor(options: LocalLogsOptions) {
     this.#options = options
-    this.#onDisk = new Set(
+    this.#partitionsOnDisk = new Set(
       options.directory.partitions().map(({ topicId, partition }) => partitionKey(topicId, partition)),
     )
   }
 
-  get onDisk(): ReadonlySet<PartitionKey> {
-    return this.#onDisk
+  get partitionsOnDisk(): ReadonlySet<PartitionKey> {
+    return this.#partitionsOnDisk
   }
 
   /** Logs that are too corrupt to open, are missing, or lost flushed records at their end. */
   get offlineLogs(): readonly TopicPartition[] {
-    return [...this.#offline.values(), ...this.#unhealthyLogs(({ log }) => log.health.isEndLost)]
+    return [
+      ...this.#offlinePartitions.values(),
+      ...this.#unhealthyLogs(({ log }) => log.health.mayHaveLostLastRecords),
+    ]
   }
 
   get damagedLogs(): readonly TopicPartition[] {
@@ -51,31 +54,32 @@ export class LocalLogs {
   }
 
   isOffline(key: PartitionKey): boolean {
-    return this.#offline.has(key)
+    return this.#offlinePartitions.has(key)
   }
 
   has(key: PartitionKey): boolean {
-    return this.#onDisk.has(key) || this.#offline.has(key)
+    return this.#partitionsOnDisk.has(key) || this.#offlinePartitions.has(key)
   }
 
   /**
    * Call it for each partition of the first image after startup. A missing log is lost if this broker is in the ISR or ELR: if
    * recreated, it could become an empty leader. So the broker reports it, and first leaves the ISR and ELR.
    */
-  checkMissing(key: PartitionKey, { topic, image }: Assignment): void {
+  markOfflineIfMissing(key: PartitionKey, { topic, image }: Assignment): void {
     const { directory, environment, nodeId } = this.#options
-    if (this.#onDisk.has(key) || !isEligible(image, nodeId)) return
+    if (this.#partitionsOnDisk.has(key) || !isInIsrOrElr(image, nodeId)) return
     const target = partitionOfKey(key)
     // The data directory durably records each new log before its first use. Without that record the log was never created, so
     // nothing is lost.
-    if (!directory.hadLog(target)) return
-    this.#offline.set(key, target)
+    if (!directory.wasLogCreatedHere(target)) return
+    this.#offlinePartitions.set(key, target)
     environment.log.error('log-missing', { topic: topic.name, ...target })
   }
 
   /** Once this broker has left the ISR and ELR, it may recreate a missing log. A corrupt log stays offline for the operator. */
-  releaseMissing(key: PartitionKey, { image }: Assignment): void {
-    if (!this.#onDisk.has(key) && !isEligible(image, this.#options.nodeId)) this.#offline.delete(key)
+  allowRecreateIfMissing(key: PartitionKey, { image }: Assignment): void {
+    if (!this.#partitionsOnDisk.has(key) && !isInIsrOrElr(image, this.#options.nodeId))
+      this.#offlinePartitions.delete(key)
   }
 
   /** Opens or creates a log. @returns a partition without a role; null if the log is corrupt and now offline */
@@ -83,7 +87,7 @@ export class LocalLogs {
     const { directory, environment, onCorruption } = this.#options
     const target = partitionOfKey(key)
     let partition: Partition | null = null
-    this.#onDisk.add(key)
+    this.#partitionsOnDisk.add(key)
     try {
       // The log is still open if the partition was reassigned away and back before its deletion began.
       await directory.closePartition(target)
@@ -96,7 +100,7 @@ export class LocalLogs {
           onLogStartAdvanced: (startOffset) => partition?.logStartMoved(startOffset),
           onCorruptionChanged: () => {
             if (partition !== null && !partition.isClosed) {
-              this.#unhealthy.add(partition)
+              this.#unhealthyPartitions.add(partition)
               partition.corruptionChanged()
             }
             onCorruption()
@@ -107,11 +111,12 @@ export class LocalLogs {
       // Only committed records are deleted, so the log start offset is a lower bound if the checkpointed high watermark is stale.
       const highWatermark = Math.max(stored, log.logStartOffset)
       partition = new Partition(log, highWatermark, this.#options)
-      if (log.health.isEndLost || log.health.corruptRanges.length > 0) this.#unhealthy.add(partition)
+      if (log.health.mayHaveLostLastRecords || log.health.corruptRanges.length > 0)
+        this.#unhealthyPartitions.add(partition)
       return partition
     } catch (thrown) {
       if (!(thrown instanceof CorruptLogError)) throw thrown
-      this.#offline.set(key, target)
+      this.#offlinePartitions.set(key, target)
       environment.log.error('log-damaged', {
         topic: topic.name,
         ...target,
@@ -123,7 +128,7 @@ export class LocalLogs {
 
   /** Ends the role of a partition permanently. Its log stays open until it is deleted or reopened. */
   end(partition: Partition): Promise<void> {
-    this.#unhealthy.delete(partition)
+    this.#unhealthyPartitions.delete(partition)
     return partition.end()
   }
 
@@ -134,14 +139,14 @@ export class LocalLogs {
     await directory.closePartition(target)
     const delayMs = topic === null ? undefined : topicConfigOf(topic.configs).fileDeleteDelayMs
     await directory.deletePartition(target, delayMs)
-    this.#onDisk.delete(key)
-    this.#offline.delete(key)
+    this.#partitionsOnDisk.delete(key)
+    this.#offlinePartitions.delete(key)
     environment.log.info(topic === null ? 'partition-deleted' : 'partition-moved-away', { ...target })
   }
 
   #unhealthyLogs(test: (partition: Partition) => boolean): readonly TopicPartition[] {
     const found: TopicPartition[] = []
-    for (const hosted of this.#unhealthy)
+    for (const hosted of this.#unhealthyPartitions)
       if (test(hosted)) found.push({ topicId: hosted.topicId, partition: hosted.partition })
     return found
   }

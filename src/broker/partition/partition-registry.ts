@@ -6,7 +6,7 @@ import { WakeTimer } from '../../base/async/wake-timer.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
 import type { TruncationReport } from '../../metadata/decisions/decide-heartbeat.ts'
 import { minIsrOf } from '../../metadata/eligible-replicas.ts'
-import { deltaFor, type ImageDelta } from '../../metadata/image-delta.ts'
+import { type ImageDelta, imageDeltaForBroker } from '../../metadata/image-delta.ts'
 import { topicConfigOf } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
@@ -23,7 +23,12 @@ import { isOperatorFixable } from '../../storage/files/storage-failure.ts'
 import { ImagePublisher } from './image-publisher.ts'
 import { type Assignment, LocalLogs, type LocalLogsOptions, toLogSettings } from './local-logs.ts'
 import type { Partition } from './partition.ts'
-import { PartitionScheduler, type Priority, type Step, type StepKind } from './partition-scheduler.ts'
+import {
+  PartitionScheduler,
+  type Priority,
+  type ReconcileTask,
+  type ReconcileTaskKind,
+} from './partition-scheduler.ts'
 import { areTruncationsReported, truncationReports } from './tail-reports.ts'
 
 /** The backoff after a failure for lack of disk space, file descriptors or permissions. */
@@ -31,14 +36,14 @@ const RETRY_MS = 1_000
 /** Startup logs its progress after this many logs. Opening one takes from 0.1 ms to seconds. */
 const LOGS_PER_PROGRESS_MESSAGE = 1_000
 /** Debounces the notification that partitions became leader or follower after their metadata was published. */
-const LATE_ROLES_DEBOUNCE_MS = 50
+const LATE_ROLE_CHANGE_DEBOUNCE_MS = 50
 
 export interface PartitionRegistryOptions extends LocalLogsOptions {
   readonly brokerEpoch: () => BrokerEpoch | null
   /** Called when an image is published. At that point no hosted partition has a role from a newer image. */
   readonly onApplied: (before: ClusterImage, after: ClusterImage) => void
   /** Called when partitions became leader or follower after their image was published. None has a role from a newer image. */
-  readonly onLateRoles: () => void
+  readonly onRoleChangeAfterPublish: () => void
 }
 
 export class PartitionRegistry {
@@ -46,13 +51,13 @@ export class PartitionRegistry {
   readonly #logs: LocalLogs
   readonly #scheduler: PartitionScheduler
   readonly #publisher: ImagePublisher
-  readonly #hosted = new Map<PartitionKey, Partition>()
+  readonly #hostedPartitions = new Map<PartitionKey, Partition>()
   /** Assigned partitions that are not yet open as leader or follower, with the produce requests that wait for them. */
   readonly #pendingPartitions = new Map<PartitionKey, ThresholdWaiters | null>()
   /** Assigned partitions whose latest metadata change is not applied yet. */
-  readonly #outdated = new Set<PartitionKey>()
+  readonly #outdatedPartitions = new Set<PartitionKey>()
   /** Partitions that committed metadata deleted or reassigned. No other partition's files may be deleted. */
-  readonly #toDelete = new Set<PartitionKey>()
+  readonly #partitionsToDelete = new Set<PartitionKey>()
   /** Topics whose deletion was committed since the last metadata image was applied. */
   readonly #deletedTopics = new Set<TopicId>()
   /** Partitions to retry: opening, updating or deleting them failed for lack of space, file descriptors or permissions. */
@@ -61,10 +66,10 @@ export class PartitionRegistry {
   readonly #unopenedLogs = new Set<PartitionKey>()
   #logsAtStartup = 0
   readonly #retryTimer: WakeTimer
-  readonly #lateRolesTimer: WakeTimer
+  readonly #lateRoleChangeTimer: WakeTimer
   #targetImage: ClusterImage = EMPTY_IMAGE
   /** An image that is held back until this broker has registered. */
-  #heldImage: ClusterImage | null = null
+  #deferredImage: ClusterImage | null = null
   #stopping: Promise<void> | null = null
 
   constructor(options: PartitionRegistryOptions) {
@@ -72,57 +77,60 @@ export class PartitionRegistry {
     const onFailure = this.#fail
     this.#options = options
     this.#logs = new LocalLogs(options)
-    this.#scheduler = new PartitionScheduler({ nextStep: (key) => this.#nextStep(key), onFailure })
+    this.#scheduler = new PartitionScheduler({
+      nextReconcileTask: (key) => this.#nextReconcileTask(key),
+      onFailure,
+    })
     this.#publisher = new ImagePublisher({ clock, onPublished: options.onApplied, onFailure })
     this.#retryTimer = new WakeTimer(clock, () => {
       for (const key of [...this.#failedPartitions]) this.#schedule(key).catch(this.#fail)
     })
-    this.#lateRolesTimer = new WakeTimer(clock, () => {
-      if (this.#publisher.isCurrent) options.onLateRoles()
+    this.#lateRoleChangeTimer = new WakeTimer(clock, () => {
+      if (this.#publisher.isNewestPublished) options.onRoleChangeAfterPublish()
     })
   }
 
   /** The image that clients see. Partitions with disk I/O in progress may not have their roles from it yet. */
-  get applied(): ClusterImage {
-    return this.#publisher.published
+  get appliedImage(): ClusterImage {
+    return this.#publisher.publishedImage
   }
 
   get appliedOffset(): MetadataOffset {
-    return this.applied.metadataOffset
+    return this.appliedImage.metadataOffset
   }
 
   /** Whether the broker has its metadata and has opened the logs that existed at startup, except corrupt ones. */
-  get isOpened(): boolean {
-    return this.applied !== EMPTY_IMAGE && this.#unopenedLogs.size === 0
+  get areStartupLogsOpen(): boolean {
+    return this.appliedImage !== EMPTY_IMAGE && this.#unopenedLogs.size === 0
   }
 
   get offlineLogs(): readonly TopicPartition[] | null {
-    return this.isOpened ? this.#logs.offlineLogs : null
+    return this.areStartupLogsOpen ? this.#logs.offlineLogs : null
   }
 
   get damagedLogs(): readonly TopicPartition[] {
     return this.#logs.damagedLogs
   }
 
-  /** Logs whose tail was truncated by recovery, to report to the controller. Complete once `isOpened`. */
-  get droppedTails(): readonly TruncationReport[] {
+  /** Logs whose tail was truncated by recovery, to report to the controller. Complete once `areStartupLogsOpen`. */
+  get logsTruncatedByRecovery(): readonly TruncationReport[] {
     return truncationReports({
       nodeId: this.#options.nodeId,
-      image: this.applied,
-      hosted: this.#hosted.values(),
+      image: this.appliedImage,
+      hosted: this.#hostedPartitions.values(),
     })
   }
 
-  get pendingLogs(): number {
-    return this.#pendingPartitions.size + this.#toDelete.size
+  get pendingLogCount(): number {
+    return this.#pendingPartitions.size + this.#partitionsToDelete.size
   }
 
-  get hosted(): Iterable<Partition> {
-    return this.#hosted.values()
+  get hostedPartitions(): Iterable<Partition> {
+    return this.#hostedPartitions.values()
   }
 
   find(key: PartitionKey): Partition | null {
-    return this.#hosted.get(key) ?? null
+    return this.#hostedPartitions.get(key) ?? null
   }
 
   /**
@@ -130,7 +138,7 @@ export class PartitionRegistry {
    * @throws VltavaError BROKER_FENCED, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER or STORAGE_ERROR, all definite.
    */
   require(key: PartitionKey, priority: Priority = 'read'): Partition {
-    const partition = this.#hosted.get(key)
+    const partition = this.#hostedPartitions.get(key)
     if (partition !== undefined) return partition
     this.prioritize(key, priority)
     throw this.#notHostedError(key)
@@ -154,12 +162,12 @@ export class PartitionRegistry {
     this.#scheduler.prioritize(key, 'write')
     const waiters = this.#pendingPartitions.get(key) ?? new ThresholdWaiters(this.#options.environment.clock)
     this.#pendingPartitions.set(key, waiters)
-    return waiters.when(1, timeoutMs)
+    return waiters.waitUntilReached(1, timeoutMs)
   }
 
   /** Lets an admin request wait briefly for the local logs that its published metadata record creates or deletes. */
-  async whenLogsSettled(offset: MetadataOffset, timeoutMs: number): Promise<void> {
-    const work = this.#publisher.workFor(offset)
+  async whenLogChangesApplied(offset: MetadataOffset, timeoutMs: number): Promise<void> {
+    const work = this.#publisher.pendingChangesFor(offset)
     if (work !== null) await settledWithin(this.#options.environment.clock, [work], timeoutMs)
   }
 
@@ -178,11 +186,11 @@ export class PartitionRegistry {
   apply(image: ClusterImage): void {
     if (this.#stopping !== null) return
     const brokerEpoch = this.#options.brokerEpoch()
-    this.#heldImage = brokerEpoch === null || image.metadataOffset < brokerEpoch ? image : null
-    if (this.#heldImage !== null) return
+    this.#deferredImage = brokerEpoch === null || image.metadataOffset < brokerEpoch ? image : null
+    if (this.#deferredImage !== null) return
     const before = this.#targetImage
     this.#targetImage = image
-    const delta = deltaFor(this.#options.nodeId, before, image)
+    const delta = imageDeltaForBroker(this.#options.nodeId, before, image)
     const removed = this.#markRemoved(before, delta)
     const changed = this.#markChanged(before, delta)
     const awaited: Promise<void>[] = []
@@ -191,18 +199,18 @@ export class PartitionRegistry {
       const isAwaited =
         before === EMPTY_IMAGE
           ? this.#unopenedLogs.has(key)
-          : this.#hosted.has(key) || !this.#scheduler.has(key)
+          : this.#hostedPartitions.has(key) || !this.#scheduler.has(key)
       const done = this.#schedule(key)
       if (isAwaited) awaited.push(done)
     }
     if (this.#areTruncationsReported)
-      for (const { key, log } of [...this.#hosted.values()])
-        if (log.health.isTailDropped) this.#schedule(key).catch(this.#fail)
+      for (const { key, log } of [...this.#hostedPartitions.values()])
+        if (log.health.wasTruncatedByRecovery) this.#schedule(key).catch(this.#fail)
     this.#publisher.add(image, awaited)
   }
 
-  resume(): void {
-    if (this.#heldImage !== null) this.apply(this.#heldImage)
+  applyDeferredImage(): void {
+    if (this.#deferredImage !== null) this.apply(this.#deferredImage)
   }
 
   /** Stops updating partitions and waits for operations in flight. The next startup creates and deletes the remaining logs. */
@@ -210,7 +218,7 @@ export class PartitionRegistry {
     this.#stopping ??= this.#scheduler.stop()
     this.#publisher.stop()
     this.#retryTimer.cancel()
-    this.#lateRolesTimer.cancel()
+    this.#lateRoleChangeTimer.cancel()
     for (const waiters of this.#pendingPartitions.values()) waiters?.close()
     return this.#stopping
   }
@@ -218,8 +226,8 @@ export class PartitionRegistry {
   /** Ends all roles; the logs stay open until the directory closes them. */
   async close(): Promise<void> {
     await this.stop()
-    await Promise.all([...this.#hosted.values()].map((partition) => this.#logs.end(partition)))
-    this.#hosted.clear()
+    await Promise.all([...this.#hostedPartitions.values()].map((partition) => this.#logs.end(partition)))
+    this.#hostedPartitions.clear()
   }
 
   /** @returns the partitions that the target image removes from this broker */
@@ -233,7 +241,7 @@ export class PartitionRegistry {
     // While this broker was down, topics may have been deleted and partitions reassigned, and a snapshot may have replaced those
     // records.
     if (before === EMPTY_IMAGE) {
-      for (const key of this.#logs.onDisk) {
+      for (const key of this.#logs.partitionsOnDisk) {
         const { topicId, partition } = partitionOfKey(key)
         const exists = this.#targetImage.topics.get(topicId)?.partitions[partition] !== undefined
         if (exists ? this.#assignment(key) === null : this.#deletedTopics.has(topicId)) removed.add(key)
@@ -241,10 +249,10 @@ export class PartitionRegistry {
     }
     this.#deletedTopics.clear()
     for (const key of removed) {
-      if (this.#logs.has(key)) this.#toDelete.add(key)
-      this.#outdated.delete(key)
+      if (this.#logs.has(key)) this.#partitionsToDelete.add(key)
+      this.#outdatedPartitions.delete(key)
       this.#unopenedLogs.delete(key)
-      this.#endPending(key)
+      this.#clearPendingPartition(key)
     }
     return removed
   }
@@ -258,15 +266,15 @@ export class PartitionRegistry {
         changed.add(partitionKey(topic.topicId, after.partition))
     // Broker changes affect which replicas may join the ISR. This includes partitions that are still becoming leader.
     if (delta.brokers.length > 0)
-      for (const key of this.#hosted.keys()) if (this.#isAssignedLeader(key)) changed.add(key)
+      for (const key of this.#hostedPartitions.keys()) if (this.#isAssignedLeader(key)) changed.add(key)
     for (const key of changed) {
       const assignment = this.#assignment(key)!
-      this.#toDelete.delete(key)
-      this.#outdated.add(key)
-      if (before === EMPTY_IMAGE) this.#logs.checkMissing(key, assignment)
-      else this.#logs.releaseMissing(key, assignment)
-      if (before === EMPTY_IMAGE && this.#logs.onDisk.has(key)) this.#unopenedLogs.add(key)
-      if (!this.#hosted.has(key) && !this.#pendingPartitions.has(key) && !this.#logs.isOffline(key))
+      this.#partitionsToDelete.delete(key)
+      this.#outdatedPartitions.add(key)
+      if (before === EMPTY_IMAGE) this.#logs.markOfflineIfMissing(key, assignment)
+      else this.#logs.allowRecreateIfMissing(key, assignment)
+      if (before === EMPTY_IMAGE && this.#logs.partitionsOnDisk.has(key)) this.#unopenedLogs.add(key)
+      if (!this.#hostedPartitions.has(key) && !this.#pendingPartitions.has(key) && !this.#logs.isOffline(key))
         this.#pendingPartitions.set(key, null)
     }
     if (before === EMPTY_IMAGE) this.#logsAtStartup = this.#unopenedLogs.size
@@ -280,25 +288,25 @@ export class PartitionRegistry {
     return done
   }
 
-  #nextStep(key: PartitionKey): Step | null {
-    const step = (kind: StepKind, work: () => Promise<void>): Step => ({
+  #nextReconcileTask(key: PartitionKey): ReconcileTask | null {
+    const step = (kind: ReconcileTaskKind, work: () => Promise<void>): ReconcileTask => ({
       kind,
       run: () => this.#attempt(key, work),
     })
     const assignment = this.#assignment(key)
-    const hosted = this.#hosted.get(key)
+    const hosted = this.#hostedPartitions.get(key)
     if (assignment === null) {
       if (hosted !== undefined) return step('role', () => this.#end(hosted))
-      return this.#toDelete.has(key) ? step('cleanup', () => this.#delete(key)) : null
+      return this.#partitionsToDelete.has(key) ? step('cleanup', () => this.#delete(key)) : null
     }
     if (hosted === undefined) {
       if (this.#logs.isOffline(key)) return null
       return step(this.#unopenedLogs.has(key) ? 'recover' : 'create', () => this.#open(key, assignment))
     }
-    if (this.#outdated.has(key)) return step('role', () => this.#update(hosted, assignment))
+    if (this.#outdatedPartitions.has(key)) return step('role', () => this.#update(hosted, assignment))
     const { health } = hosted.log
-    return health.isTailDropped && this.#areTruncationsReported
-      ? step('cleanup', () => health.clearTailDropped())
+    return health.wasTruncatedByRecovery && this.#areTruncationsReported
+      ? step('cleanup', () => health.clearRecoveryTruncationFlag())
       : null
   }
 
@@ -314,7 +322,7 @@ export class PartitionRegistry {
       if (!this.#failedPartitions.has(key)) {
         const advice =
           'free space, raise the limit of open files, or correct the permissions; it goes on by itself'
-        const event = this.#toDelete.has(key) ? 'partition-not-deleted' : 'partition-waits-for-disk'
+        const event = this.#partitionsToDelete.has(key) ? 'partition-not-deleted' : 'partition-waits-for-disk'
         log.error(event, { key, error, advice })
       }
       this.#failedPartitions.add(key)
@@ -326,9 +334,9 @@ export class PartitionRegistry {
 
   async #open(key: PartitionKey, assignment: Assignment): Promise<void> {
     const partition = await this.#logs.open(key, assignment)
-    if (partition === null) this.#endPending(key)
+    if (partition === null) this.#clearPendingPartition(key)
     else {
-      this.#hosted.set(key, partition)
+      this.#hostedPartitions.set(key, partition)
       if (partition.log.health.corruptRanges.length > 0) this.#options.onCorruption()
     }
     if (!this.#unopenedLogs.delete(key)) return
@@ -349,35 +357,36 @@ export class PartitionRegistry {
       isInternal: topic.name === OFFSETS_TOPIC,
     }
     // Clear the outdated flag before the update, so that metadata that arrives meanwhile sets it again.
-    this.#outdated.delete(key)
+    this.#outdatedPartitions.delete(key)
     try {
-      if (log.health.isEndLost && !image.isr.includes(nodeId)) await log.health.clearEndLost()
+      if (log.health.mayHaveLostLastRecords && !image.isr.includes(nodeId))
+        await log.health.clearLostRecordsFlag()
       log.updateSettings(toLogSettings(config))
       await partition.update({ image, brokerEpoch: this.#options.brokerEpoch()!, brokers, limits })
     } catch (error) {
-      this.#outdated.add(key)
+      this.#outdatedPartitions.add(key)
       throw error
     }
-    this.#endPending(key)
-    if (this.#publisher.isCurrent && this.#stopping === null)
-      this.#lateRolesTimer.arm(environment.clock.monotonicMs() + LATE_ROLES_DEBOUNCE_MS)
+    this.#clearPendingPartition(key)
+    if (this.#publisher.isNewestPublished && this.#stopping === null)
+      this.#lateRoleChangeTimer.arm(environment.clock.monotonicMs() + LATE_ROLE_CHANGE_DEBOUNCE_MS)
   }
 
   #end(partition: Partition): Promise<void> {
-    this.#hosted.delete(partition.key)
+    this.#hostedPartitions.delete(partition.key)
     return this.#logs.end(partition)
   }
 
   async #delete(key: PartitionKey): Promise<void> {
     await this.#logs.delete(key, this.#targetImage.topics.get(partitionOfKey(key).topicId) ?? null)
-    this.#toDelete.delete(key)
+    this.#partitionsToDelete.delete(key)
   }
 
   readonly #fail = (error: unknown): void => {
     this.#options.environment.process.fail('metadata could not be applied to the hosted partitions', error)
   }
 
-  #endPending(key: PartitionKey): void {
+  #clearPendingPartition(key: PartitionKey): void {
     this.#pendingPartitions.get(key)?.close()
     this.#pendingPartitions.delete(key)
   }

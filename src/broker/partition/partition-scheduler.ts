@@ -5,53 +5,53 @@ import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { type PartitionKey, partitionOfKey, type TopicId } from '../../model/ids.ts'
 
 /** `role`: starts at once. `recover`: opens an existing log. `create`: creates a log. `cleanup`: any other disk work. */
-export type StepKind = 'role' | 'recover' | 'create' | 'cleanup'
+export type ReconcileTaskKind = 'role' | 'recover' | 'create' | 'cleanup'
 
 /** How urgently a log must be created. `write`: a produce request waits for it. `read`: another request needed it. */
 export type Priority = 'write' | 'read' | 'background'
 
-type QueuedKind = Exclude<StepKind, 'role'>
+type QueuedTaskKind = Exclude<ReconcileTaskKind, 'role'>
 
 const PRIORITIES: readonly Priority[] = ['write', 'read', 'background']
 
 /** Concurrency limits. Deletions are serialized by the directory anyway, and more of them would only delay creations. */
-const IN_FLIGHT_MAX: Readonly<Record<QueuedKind, number>> = { recover: 16, create: 8, cleanup: 1 }
+const IN_FLIGHT_MAX: Readonly<Record<QueuedTaskKind, number>> = { recover: 16, create: 8, cleanup: 1 }
 
-export interface Step {
-  readonly kind: StepKind
+export interface ReconcileTask {
+  readonly kind: ReconcileTaskKind
   /** Resolves to false if the step failed and the caller will schedule the partition again. */
   run(): Promise<boolean>
 }
 
 export interface PartitionSchedulerOptions {
   /** The next step for a partition; null if it has reached its target state. Must have no side effects. */
-  readonly nextStep: (key: PartitionKey) => Step | null
+  readonly nextReconcileTask: (key: PartitionKey) => ReconcileTask | null
   /** Called if a step throws. No further steps start. */
   readonly onFailure: (error: unknown) => void
 }
 
 /** A partition with unfinished steps. There is at most one for each partition. */
-interface Job {
+interface PartitionReconcileJob {
   readonly key: PartitionKey
   readonly done: Deferred<void>
   priority: Priority
   /** null while a step is in flight. */
   queue: FairQueue | null
-  kind: QueuedKind | null
+  kind: QueuedTaskKind | null
 }
 
-interface StepQueues {
+interface ReconcileTaskQueues {
   readonly queues: Readonly<Record<Priority, FairQueue>>
   inFlight: number
 }
 
 export class PartitionScheduler {
   readonly #options: PartitionSchedulerOptions
-  readonly #jobs = new Map<PartitionKey, Job>()
-  readonly #queues: Readonly<Record<QueuedKind, StepQueues>> = {
-    recover: newStepQueues(),
-    create: newStepQueues(),
-    cleanup: newStepQueues(),
+  readonly #jobs = new Map<PartitionKey, PartitionReconcileJob>()
+  readonly #queues: Readonly<Record<QueuedTaskKind, ReconcileTaskQueues>> = {
+    recover: newTaskQueues(),
+    create: newTaskQueues(),
+    cleanup: newTaskQueues(),
   }
   #isStopped = false
 
@@ -94,8 +94,8 @@ export class PartitionScheduler {
     await Promise.all([...this.#jobs.values()].map(({ done }) => done.promise))
   }
 
-  #advance(job: Job): void {
-    const step = this.#isStopped ? null : this.#options.nextStep(job.key)
+  #advance(job: PartitionReconcileJob): void {
+    const step = this.#isStopped ? null : this.#options.nextReconcileTask(job.key)
     if (step === null) this.#finish(job)
     else if (step.kind === 'role') this.#run(job, step, null)
     else {
@@ -104,7 +104,7 @@ export class PartitionScheduler {
     }
   }
 
-  #enqueue(job: Job, kind: QueuedKind): void {
+  #enqueue(job: PartitionReconcileJob, kind: QueuedTaskKind): void {
     const queue = this.#queues[kind].queues[job.priority]
     if (job.queue === queue) return
     job.queue?.delete(job)
@@ -113,25 +113,25 @@ export class PartitionScheduler {
     job.kind = kind
   }
 
-  #dequeue(job: Job): void {
+  #dequeue(job: PartitionReconcileJob): void {
     job.queue?.delete(job)
     job.queue = null
     job.kind = null
   }
 
-  #drain(kind: QueuedKind): void {
+  #drain(kind: QueuedTaskKind): void {
     const lane = this.#queues[kind]
     while (lane.inFlight < IN_FLIGHT_MAX[kind] && !this.#isStopped) {
       const { write, read, background } = lane.queues
       const job = write.next() ?? read.next() ?? background.next()
       if (job === null) return
-      const step = this.#options.nextStep(job.key)
+      const step = this.#options.nextReconcileTask(job.key)
       if (step?.kind === kind) this.#run(job, step, kind)
       else this.#advance(job)
     }
   }
 
-  #run(job: Job, step: Step, kind: QueuedKind | null): void {
+  #run(job: PartitionReconcileJob, step: ReconcileTask, kind: QueuedTaskKind | null): void {
     this.#dequeue(job)
     if (kind !== null) this.#queues[kind].inFlight++
     step
@@ -149,14 +149,14 @@ export class PartitionScheduler {
       })
   }
 
-  #finish(job: Job): void {
+  #finish(job: PartitionReconcileJob): void {
     this.#dequeue(job)
     this.#jobs.delete(job.key)
     job.done.resolve()
   }
 }
 
-function newStepQueues(): StepQueues {
+function newTaskQueues(): ReconcileTaskQueues {
   return {
     queues: { write: new FairQueue(), read: new FairQueue(), background: new FairQueue() },
     inFlight: 0,
@@ -165,21 +165,21 @@ function newStepQueues(): StepQueues {
 
 /** Round-robin over topics, so that a small topic does not wait for a large one. FIFO within a topic. */
 class FairQueue {
-  readonly #byTopic = new Map<TopicId, Set<Job>>()
+  readonly #byTopic = new Map<TopicId, Set<PartitionReconcileJob>>()
 
-  add(job: Job): void {
+  add(job: PartitionReconcileJob): void {
     const { topicId } = partitionOfKey(job.key)
-    this.#byTopic.set(topicId, (this.#byTopic.get(topicId) ?? new Set<Job>()).add(job))
+    this.#byTopic.set(topicId, (this.#byTopic.get(topicId) ?? new Set<PartitionReconcileJob>()).add(job))
   }
 
-  delete(job: Job): void {
+  delete(job: PartitionReconcileJob): void {
     const { topicId } = partitionOfKey(job.key)
     const jobs = this.#byTopic.get(topicId)
     if (jobs?.delete(job) === true && jobs.size === 0) this.#byTopic.delete(topicId)
   }
 
   /** Returns the next job without removing it, and moves its topic to the back. */
-  next(): Job | null {
+  next(): PartitionReconcileJob | null {
     const [first] = this.#byTopic
     if (first === undefined) return null
     const [topicId, jobs] = first

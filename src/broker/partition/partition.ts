@@ -18,7 +18,7 @@ import type { BrokerStates } from '../../replication/join-eligibility.ts'
 import { PartitionFollower } from '../../replication/partition-follower.ts'
 import { PartitionLeader } from '../../replication/partition-leader.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
-import type { FollowerContacts } from '../cluster/follower-contacts.ts'
+import type { FollowerLivenessTracker } from '../cluster/follower-liveness-tracker.ts'
 import type { FollowerNotifier } from '../cluster/follower-notifier.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
 import { ParkedFetches } from './delayed-requests.ts'
@@ -29,7 +29,7 @@ import { LeaderRole, type TopicLimits } from './leader-role.ts'
 import type { ReadableReplica } from './readable-replica.ts'
 import { type ReadRequest, type ReadResult, readReplica, replicaBounds } from './replica-read.ts'
 
-export interface PartitionTarget {
+export interface PartitionTargetState {
   readonly image: PartitionImage
   readonly brokerEpoch: BrokerEpoch
   readonly brokers: BrokerStates
@@ -50,10 +50,10 @@ export interface PartitionServices {
   readonly environment: BrokerEnvironment
   readonly settings: BrokerSettings
   readonly isrProposer: Pick<IsrProposer, 'propose'>
-  readonly contacts: FollowerContacts
+  readonly followerLiveness: FollowerLivenessTracker
   readonly followerNotifier: Pick<FollowerNotifier, 'notify'>
   readonly fetchers: LeaderFetchers
-  readonly lagCheck: Pick<LagCheck, 'watch'>
+  readonly lagCheck: Pick<LagCheck, 'tickUntilIdle'>
 }
 
 export class Partition implements TopicPartition, Tickable {
@@ -61,9 +61,9 @@ export class Partition implements TopicPartition, Tickable {
   readonly log: PartitionLog
   readonly #services: PartitionServices
   /** Consumers that wait for the high watermark. */
-  readonly committedFetches = new ParkedFetches(() => this.#services.lagCheck.watch(this))
+  readonly highWatermarkWaiters = new ParkedFetches(() => this.#services.lagCheck.tickUntilIdle(this))
   /** Followers that wait for records. */
-  readonly writtenFetches = new ParkedFetches()
+  readonly logEndWaiters = new ParkedFetches()
   #role: LeaderRole | FollowerRole | null = null
   #highWatermark: Offset
   /** The leader epoch of the last applied metadata; -1 before the first. */
@@ -140,12 +140,12 @@ export class Partition implements TopicPartition, Tickable {
   whenEpochKnown(leaderEpoch: LeaderEpoch, timeoutMs: number): Promise<void> | null {
     if (leaderEpoch <= this.#leaderEpoch || this.#isClosed) return null
     this.#epochWaiters ??= new ThresholdWaiters(this.#services.environment.clock, this.#leaderEpoch)
-    return this.#epochWaiters.when(leaderEpoch, timeoutMs)
+    return this.#epochWaiters.waitUntilReached(leaderEpoch, timeoutMs)
   }
 
   written(endOffset: Offset): void {
     this.#role?.written(endOffset)
-    this.writtenFetches.wakeAll()
+    this.logEndWaiters.wakeAll()
     this.#notifyMissingFollowers()
   }
 
@@ -162,7 +162,7 @@ export class Partition implements TopicPartition, Tickable {
     this.leader?.logStartMoved(startOffset)
     this.#services.fetchers.markChanged(this)
     // Wake parked follower fetches, so that they learn the new log start offset.
-    this.writtenFetches.wakeAll()
+    this.logEndWaiters.wakeAll()
   }
 
   corruptionChanged(): void {
@@ -170,19 +170,19 @@ export class Partition implements TopicPartition, Tickable {
   }
 
   /** Switches to the role that the metadata assigns. Calls must not overlap; the registry awaits each. */
-  async update(target: PartitionTarget): Promise<void> {
+  async update(target: PartitionTargetState): Promise<void> {
     if (this.#isClosed) return
     const { image } = target
     if (this.#keepsRole(image)) {
-      this.#refresh(target)
+      this.#updateCurrentRole(target)
       return
     }
     await this.#endRole()
     if (image.leader === this.#services.nodeId) await this.#becomeLeader(target)
     else if (image.leader !== null) this.#becomeFollower(image.leader, target)
     this.#leaderEpoch = image.leaderEpoch
-    this.#epochWaiters?.reached(image.leaderEpoch)
-    this.#services.lagCheck.watch(this)
+    this.#epochWaiters?.advanceTo(image.leaderEpoch)
+    this.#services.lagCheck.tickUntilIdle(this)
     this.#logRole(image)
   }
 
@@ -191,7 +191,7 @@ export class Partition implements TopicPartition, Tickable {
   }
 
   tick(): void {
-    this.leader?.core.lagTimeMaxChanged(this.#services.settings.replicaLagTimeMaxMs)
+    this.leader?.stateMachine.lagTimeMaxChanged(this.#services.settings.replicaLagTimeMaxMs)
     this.#role?.tick()
     this.#notifyMissingFollowers()
   }
@@ -208,8 +208,8 @@ export class Partition implements TopicPartition, Tickable {
     const role = this.leader
     if (role === null || role.highWatermark > 0 || this.log.logEndOffset === 0) return
     const { topicId, partition } = this
-    const { core, leaderEpoch } = role
-    for (const followerId of core.blockingReplicas)
+    const { stateMachine: core, leaderEpoch } = role
+    for (const followerId of core.replicasBlockingCommit)
       if (core.logStartOf(followerId) === UNKNOWN)
         this.#services.followerNotifier.notify(followerId, { topicId, partition, leaderEpoch })
   }
@@ -220,14 +220,14 @@ export class Partition implements TopicPartition, Tickable {
     return role.kind === 'leader' ? image.leader === this.#services.nodeId : image.leader === role.leaderId
   }
 
-  #refresh(target: PartitionTarget): void {
+  #updateCurrentRole(target: PartitionTargetState): void {
     this.follower?.replica.setServesConsumers(servesConsumers(target.image, this.#services.nodeId))
     const role = this.leader
     if (role === null) return
     const { leaderEpoch, partitionEpoch, isr, synced, observers } = target.image
     role.configure(target.limits)
-    role.apply(role.core.brokersChanged(target.brokers))
-    role.apply(role.core.isrCommitted({ leaderEpoch, partitionEpoch, isr, synced, observers }))
+    role.apply(role.stateMachine.brokersChanged(target.brokers))
+    role.apply(role.stateMachine.isrCommitted({ leaderEpoch, partitionEpoch, isr, synced, observers }))
   }
 
   async #endRole(): Promise<void> {
@@ -245,8 +245,8 @@ export class Partition implements TopicPartition, Tickable {
     } else {
       this.#services.fetchers.unfollow(this)
     }
-    this.committedFetches.wakeAll()
-    this.writtenFetches.wakeAll()
+    this.highWatermarkWaiters.wakeAll()
+    this.logEndWaiters.wakeAll()
     // Writes in flight belong to the old epoch, so they must finish before the next role starts.
     if (role.kind === 'leader') {
       await this.log.flush()
@@ -256,10 +256,17 @@ export class Partition implements TopicPartition, Tickable {
     this.#highWatermark = role.highWatermark
   }
 
-  async #becomeLeader(target: PartitionTarget): Promise<void> {
+  async #becomeLeader(target: PartitionTargetState): Promise<void> {
     const { image, brokers, brokerEpoch, limits } = target
-    const { environment, settings, nodeId, contacts, isrProposer, lagCheck } = this.#services
-    const { log, committedFetches } = this
+    const {
+      environment,
+      settings,
+      nodeId,
+      followerLiveness: contacts,
+      isrProposer,
+      lagCheck,
+    } = this.#services
+    const { log, highWatermarkWaiters: committedFetches } = this
     // Start the leader epoch before serving, so that followers can find where their logs diverge (REP-08).
     await log.beginEpoch(image.leaderEpoch)
     if (this.#isClosed) return
@@ -286,20 +293,20 @@ export class Partition implements TopicPartition, Tickable {
     })
     this.#role = new LeaderRole({
       environment,
-      core,
+      stateMachine: core,
       log,
       limits,
-      committedFetches,
+      highWatermarkWaiters: committedFetches,
       isrProposer,
-      contacts,
+      followerLiveness: contacts,
       lagCheck,
-      hosted: this,
+      hostedPartition: this,
     })
   }
 
-  #becomeFollower(leaderId: NodeId, { image }: PartitionTarget): void {
+  #becomeFollower(leaderId: NodeId, { image }: PartitionTargetState): void {
     const { environment, settings, nodeId } = this.#services
-    const { log, committedFetches } = this
+    const { log, highWatermarkWaiters: committedFetches } = this
     const core = new PartitionFollower({
       leaderId,
       leaderEpoch: image.leaderEpoch,
@@ -312,9 +319,9 @@ export class Partition implements TopicPartition, Tickable {
     const role = new FollowerRole({
       environment,
       settings,
-      core,
+      stateMachine: core,
       log,
-      committedFetches,
+      highWatermarkWaiters: committedFetches,
       servesConsumers: servesConsumers(image, nodeId),
     })
     this.#role = role

@@ -47,15 +47,15 @@ export function requireLeaderEpoch(
   throw new VltavaError(code, detail)
 }
 
-export interface LeaderContact {
+export interface LeaderLiveness {
   readonly heardAtMs: number
 }
 
 export interface ReadableFollowerOptions {
   readonly clock: Clock
-  readonly core: PartitionFollower
+  readonly stateMachine: PartitionFollower
   readonly log: PartitionLog
-  readonly committedFetches: ParkedFetches
+  readonly highWatermarkWaiters: ParkedFetches
   /** If its leader is silent for `replicaLagTimeMaxMs`, a follower redirects waiting consumers to the leader. */
   readonly settings: Pick<BrokerSettings, 'replicaLagTimeMaxMs'>
   /** Whether this replica is in the ISR or an observer. Other followers serve no consumers. */
@@ -72,16 +72,16 @@ export class ReadableFollower implements ReadableReplica {
   #hasEnded = false
   #truncations = 0
   /** Whether the log still has records that the leader has deleted. They may differ from the committed ones. */
-  #awaitsTrim = false
-  #leaderContact: LeaderContact
+  #awaitsLogStartAdvance = false
+  #leaderLiveness: LeaderLiveness
   /** Since when replication has been failing although the leader responds; null while it makes progress. */
-  #stuckSinceMs: number | null = null
+  #replicationFailingSinceMs: number | null = null
   #stateAtLastWake: { readonly highWatermark: Offset; readonly isServed: boolean }
 
   constructor(options: ReadableFollowerOptions) {
     this.#options = options
     this.#servesConsumers = options.servesConsumers
-    this.#leaderContact = { heardAtMs: options.clock.monotonicMs() }
+    this.#leaderLiveness = { heardAtMs: options.clock.monotonicMs() }
     this.#stateAtLastWake = { highWatermark: this.highWatermark, isServed: false }
   }
 
@@ -90,11 +90,11 @@ export class ReadableFollower implements ReadableReplica {
   }
 
   get leaderEpoch(): LeaderEpoch {
-    return this.#options.core.leaderEpoch
+    return this.#options.stateMachine.leaderEpoch
   }
 
   get highWatermark(): Offset {
-    const { core, log } = this.#options
+    const { stateMachine: core, log } = this.#options
     return Math.min(core.highWatermark, core.logEndOffset, log.logEndOffset)
   }
 
@@ -111,13 +111,13 @@ export class ReadableFollower implements ReadableReplica {
   }
 
   checkEpoch(currentLeaderEpoch: LeaderEpoch): void {
-    const { leaderEpoch } = this.#options.core
+    const { leaderEpoch } = this.#options.stateMachine
     requireLeaderEpoch(currentLeaderEpoch, { kind: 'follower', leaderEpoch })
   }
 
   /** The reason why this follower cannot serve a read from the offset right now; null if it can. */
   unavailableError(offset: Offset): VltavaError | null {
-    const { core } = this.#options
+    const { stateMachine: core } = this.#options
     if (this.#hasEnded || !this.#servesConsumers) {
       const detail = 'This replica is neither in sync nor an observer; read from the leader.'
       return new VltavaError('NOT_LEADER_OR_FOLLOWER', detail, { definite: true })
@@ -148,8 +148,8 @@ export class ReadableFollower implements ReadableReplica {
     return readReplica(this, request)
   }
 
-  setLeaderContact(contact: LeaderContact): void {
-    this.#leaderContact = contact
+  setLeaderLiveness(contact: LeaderLiveness): void {
+    this.#leaderLiveness = contact
   }
 
   setServesConsumers(servesConsumers: boolean): void {
@@ -162,17 +162,17 @@ export class ReadableFollower implements ReadableReplica {
     this.#truncations++
   }
 
-  setAwaitsTrim(awaitsTrim: boolean): void {
-    this.#awaitsTrim = awaitsTrim
+  setAwaitsLogStartAdvance(awaitsTrim: boolean): void {
+    this.#awaitsLogStartAdvance = awaitsTrim
   }
 
   /** Records a failed fetch or write. Until replication succeeds again, this replica may lag without knowing it. */
-  markStuck(): void {
-    this.#stuckSinceMs ??= this.#options.clock.monotonicMs()
+  markReplicationFailing(): void {
+    this.#replicationFailingSinceMs ??= this.#options.clock.monotonicMs()
   }
 
-  markProgress(): void {
-    this.#stuckSinceMs = null
+  markReplicationProgress(): void {
+    this.#replicationFailingSinceMs = null
   }
 
   /** Wakes waiting consumers if the high watermark moved, or this replica started or stopped serving reads. */
@@ -181,10 +181,11 @@ export class ReadableFollower implements ReadableReplica {
     const { highWatermark: previous, isServed: wasServed } = this.#stateAtLastWake
     // Consumers stay parked during a truncation or trim. If woken, they would get a transient error.
     const highWatermark = this.#isTruncating ? previous : this.highWatermark
-    const isServed = this.#servesConsumers && this.#options.core.matchesLeader && !this.#isLeaderSilent()
+    const isServed =
+      this.#servesConsumers && this.#options.stateMachine.matchesLeader && !this.#isLeaderSilent()
     if (highWatermark === previous && isServed === wasServed) return
     this.#stateAtLastWake = { highWatermark, isServed }
-    this.#options.committedFetches.wakeAll()
+    this.#options.highWatermarkWaiters.wakeAll()
   }
 
   end(): void {
@@ -192,12 +193,15 @@ export class ReadableFollower implements ReadableReplica {
   }
 
   get #isTruncating(): boolean {
-    return this.#awaitsTrim || this.#options.core.isTruncating
+    return this.#awaitsLogStartAdvance || this.#options.stateMachine.isTruncating
   }
 
   #isLeaderSilent(): boolean {
     const { clock, settings } = this.#options
-    const sinceMs = Math.min(this.#leaderContact.heardAtMs, this.#stuckSinceMs ?? Number.POSITIVE_INFINITY)
+    const sinceMs = Math.min(
+      this.#leaderLiveness.heardAtMs,
+      this.#replicationFailingSinceMs ?? Number.POSITIVE_INFINITY,
+    )
     return clock.monotonicMs() - sinceMs > settings.replicaLagTimeMaxMs
   }
 }

@@ -2,7 +2,7 @@ import type { Offset } from '../../model/ids.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import type { describeReplicas } from '../../protocol/describe-replicas.ts'
 import type { ReplicaDescription } from '../../replication/leader-types.ts'
-import { SegmentRetiredError } from '../../storage/segment/pooled-file.ts'
+import { SegmentRemovedError } from '../../storage/segment/pooled-file.ts'
 import type { LeaderRole } from './leader-role.ts'
 
 export type ReplicaLag = ResponseOf<typeof describeReplicas>['partitions'][number]['replicas'][number]
@@ -12,7 +12,7 @@ const LAG_BYTES_ATTEMPTS = 3
 
 /** The lag of all replicas, leader first, without `lagBytes`, which needs file access. */
 export function replicaOffsets(role: LeaderRole): readonly Omit<ReplicaLag, 'lagBytes'>[] {
-  return role.core.describe().map((replica) => offsetLag(role, replica))
+  return role.stateMachine.describe().map((replica) => offsetLag(role, replica))
 }
 
 /** The lag of all replicas, leader first. @throws VltavaError STORAGE_ERROR */
@@ -22,8 +22,17 @@ export async function replicaLags(role: LeaderRole): Promise<readonly ReplicaLag
   )
 }
 
-function offsetLag({ core }: LeaderRole, replica: ReplicaDescription): Omit<ReplicaLag, 'lagBytes'> {
-  const { replicaId: brokerId, inIsr: isInSync, logEndOffset, caughtUpAtMs, countedOffset } = replica
+function offsetLag(
+  { stateMachine: core }: LeaderRole,
+  replica: ReplicaDescription,
+): Omit<ReplicaLag, 'lagBytes'> {
+  const {
+    replicaId: brokerId,
+    inIsr: isInSync,
+    logEndOffset,
+    caughtUpAtMs,
+    replicatedOffset: countedOffset,
+  } = replica
   if (logEndOffset < 0) {
     const unknown = { logEndOffset: null, flushedOffset: null, lagRecords: null, lagMs: null }
     return { brokerId, isInSync, ...unknown }
@@ -51,9 +60,9 @@ async function lagBytes(
 async function bytesFrom(role: LeaderRole, offset: Offset): Promise<number> {
   for (let attempt = 1; ; attempt++) {
     try {
-      return await role.log.retained.bytesFrom(offset)
+      return await role.log.retentionStats.bytesFrom(offset)
     } catch (error) {
-      if (!(error instanceof SegmentRetiredError) || attempt === LAG_BYTES_ATTEMPTS) throw error
+      if (!(error instanceof SegmentRemovedError) || attempt === LAG_BYTES_ATTEMPTS) throw error
     }
   }
 }

@@ -24,7 +24,7 @@ export function truncationReports({
   for (const partition of hosted) {
     const { log } = partition
     const known = partitionOf(image, partition)?.droppedTails ?? []
-    if (!log.health.isTailDropped && !known.some(({ brokerId }) => brokerId === nodeId)) continue
+    if (!log.health.wasTruncatedByRecovery && !known.some(({ brokerId }) => brokerId === nodeId)) continue
     const endOffset = log.logEndOffset
     const leaderEpoch = endOffset > log.logStartOffset ? log.epochs.epochAt(endOffset - 1) : -1
     reports.push({ topicId: log.topicId, partition: log.partition, leaderEpoch, endOffset })

@@ -47,7 +47,7 @@ export class DeleteRecordsHandler {
         )
       const offset = deletionOffset(role, request.beforeOffset)
       // There must be no await between the leader check and this call.
-      await log.trimTo(offset)
+      await log.deleteRecordsBefore(offset)
       if (role.hasEnded)
         throw new VltavaError(
           'NOT_LEADER_OR_FOLLOWER',
@@ -74,7 +74,7 @@ export class DeleteRecordsHandler {
       const timer = clock.setTimer(Math.max(0, deadlineMs - clock.monotonicMs()), () => {
         role.pendingDeletions.remove(deletion)
         const missing = role.pendingDeletions.replicasStartingBelow(offset, role.inSyncFollowers).join(', ')
-        const detail = role.core.isBelowMinIsr
+        const detail = role.stateMachine.isBelowMinIsr
           ? `Deleted by the leader, but too few replicas are in sync to be sure that the records do not come back (${role.describeIsr()}).`
           : `Deleted by the leader, but not yet by the in-sync replicas ${missing}; they will follow.`
         reject(new VltavaError('REQUEST_TIMED_OUT', detail))
@@ -91,7 +91,7 @@ export class DeleteRecordsHandler {
  * what is committed
  */
 function deletionOffset(role: LeaderRole, beforeOffset: Offset | null): Offset {
-  const { bounds, core } = role
+  const { bounds, stateMachine: core } = role
   const { highWatermark, logEndOffset } = bounds
   const isCommitted = beforeOffset === null ? core.isHighWatermarkCurrent : beforeOffset <= highWatermark
   if (isCommitted) return beforeOffset ?? highWatermark

@@ -1,8 +1,8 @@
 import { type ClusterImage, topicNamed } from '../../metadata/cluster-image.ts'
 import type { CurrentSettings } from '../../metadata/settings/current-settings.ts'
 import {
-  allowedNodeValues,
   DYNAMIC_SETTING_NAMES,
+  describeAllowedNodeValues,
   isDynamicSetting,
   NODE_SETTING_NAMES,
   NODE_SETTINGS,
@@ -25,7 +25,7 @@ type Response = ResponseOf<typeof describeConfigs>
 export interface DescribedNode {
   readonly nodeId: NodeId
   readonly image: ClusterImage
-  readonly current: CurrentSettings
+  readonly currentSettings: CurrentSettings
 }
 
 /**
@@ -69,11 +69,13 @@ export function topicConfigEntries(configs: ReadonlyMap<string, string>): Respon
   })
 }
 
-type SourcedValue = Pick<Response['configs'][number], 'source'> & { readonly value: number | string | null }
+type ConfigValueWithSource = Pick<Response['configs'][number], 'source'> & {
+  readonly value: number | string | null
+}
 
 function nodeConfigEntry(
   name: NodeSettingName,
-  { value, source }: SourcedValue,
+  { value, source }: ConfigValueWithSource,
 ): Response['configs'][number] {
   const row = NODE_SETTINGS[name]
   return {
@@ -81,7 +83,7 @@ function nodeConfigEntry(
     value: String(value ?? ''),
     isDefault: source === 'default',
     defaultValue: String(row.fallback ?? ''),
-    allowed: allowedNodeValues(row),
+    allowed: describeAllowedNodeValues(row),
     doc: row.doc,
     source,
     dynamic: isDynamicSetting(name),
@@ -103,7 +105,7 @@ function describeForAllBrokers(image: ClusterImage): Response {
   }
 }
 
-function describeNode({ image, current }: DescribedNode): Response {
+function describeNode({ image, currentSettings: current }: DescribedNode): Response {
   return {
     metadataOffset: image.metadataOffset,
     configs: NODE_SETTING_NAMES.toSorted().map((name) => nodeConfigEntry(name, current.get(name))),

@@ -1,11 +1,11 @@
 import type { Clock } from '../../base/clock.ts'
 import type { MetadataOffset } from '../../model/ids.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../../protocol/api.ts'
-import type { ControllerLink } from '../cluster/controller-link.ts'
+import type { ControllerChannel } from '../cluster/controller-channel.ts'
 
 export interface ForwardingOptions {
   readonly clock: Clock
-  readonly link: ControllerLink
+  readonly controllerChannel: ControllerChannel
   /** Resolves when this broker has applied the metadata up to the offset, or after the timeout. */
   readonly whenApplied: (metadataOffset: MetadataOffset, timeoutMs: number) => Promise<void>
 }
@@ -17,7 +17,7 @@ export interface ForwardingOptions {
 export async function forwardToController<A extends AnyApi>(
   api: A,
   request: RequestOf<A>,
-  { clock, link, whenApplied }: ForwardingOptions,
+  { clock, controllerChannel: link, whenApplied }: ForwardingOptions,
 ): Promise<ResponseOf<A>> {
   const { timeoutMs } = request
   const deadlineMs = clock.monotonicMs() + timeoutMs

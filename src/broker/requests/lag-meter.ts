@@ -22,11 +22,11 @@ export type Lag = NonNullable<ResponseOf<typeof measureLag>['lags'][number]>
 
 export interface LagMeterOptions {
   readonly environment: BrokerEnvironment
-  readonly registry: Pick<PartitionRegistry, 'find' | 'applied'>
+  readonly registry: Pick<PartitionRegistry, 'find' | 'appliedImage'>
   readonly connectPeer: ConnectPeer
 }
 
-interface Measurement extends LeaderOffset {
+interface LagMeasurement extends LeaderOffset {
   readonly result: Omit<Lag, 'lagMs'> & { lagMs: number | null }
 }
 
@@ -34,7 +34,7 @@ export class LagMeter {
   readonly #options: LagMeterOptions
   readonly #timestampCache: RecordTimestampCache
   /** Serializes the reads of all requests, so that only one batch is in memory at a time. */
-  #reading: Promise<unknown> = Promise.resolve()
+  #timestampReadQueue: Promise<unknown> = Promise.resolve()
 
   constructor(options: LagMeterOptions) {
     this.#options = options
@@ -52,7 +52,7 @@ export class LagMeter {
     const lags: (Lag | null)[] = local.map((entry) => entry?.result ?? null)
     const byLeader = new Map<NodeId, number[]>()
     for (const [i, position] of positions.entries()) {
-      const leaderId = partitionOf(registry.applied, position)?.leader ?? null
+      const leaderId = partitionOf(registry.appliedImage, position)?.leader ?? null
       if (!relay || local[i] !== null || leaderId === null) continue
       if (!byLeader.has(leaderId)) byLeader.set(leaderId, [])
       byLeader.get(leaderId)!.push(i)
@@ -70,21 +70,21 @@ export class LagMeter {
     return lags
   }
 
-  #queueTimeLags(local: readonly (Measurement | null)[]): Promise<unknown> {
+  #queueTimeLags(local: readonly (LagMeasurement | null)[]): Promise<unknown> {
     const { clock, log } = this.#options.environment
     const deadlineMs = clock.monotonicMs() + READ_BUDGET_MS
-    const waiting = local.filter((entry): entry is Measurement => entry !== null && entry.result.lag > 0)
-    this.#reading = this.#reading
+    const waiting = local.filter((entry): entry is LagMeasurement => entry !== null && entry.result.lag > 0)
+    this.#timestampReadQueue = this.#timestampReadQueue
       .then(() => this.#addTimeLags(waiting, deadlineMs))
       .catch((error: unknown) => log.error('lag-not-measured', { error }))
-    return this.#reading
+    return this.#timestampReadQueue
   }
 
-  #measureLocally(position: Position): Measurement | null {
+  #measureLocally(position: Position): LagMeasurement | null {
     const key = partitionKey(position.topicId, position.partition)
     const role = this.#options.registry.find(key)?.leader ?? null
     // The high watermark of a new leader may be too low (REP-32).
-    if (role === null || role.highWatermark < role.core.leaderEpochStartOffset) return null
+    if (role === null || role.highWatermark < role.stateMachine.leaderEpochStartOffset) return null
     const { logStartOffset, highWatermark } = role.bounds
     const offset = Math.max(position.offset, logStartOffset)
     const lag = Math.max(0, highWatermark - offset)
@@ -92,7 +92,7 @@ export class LagMeter {
   }
 
   /** Fills in `lagMs`, the largest lags first in case the time runs out. */
-  async #addTimeLags(waiting: readonly Measurement[], deadlineMs: number): Promise<void> {
+  async #addTimeLags(waiting: readonly LagMeasurement[], deadlineMs: number): Promise<void> {
     const { clock } = this.#options.environment
     let sliceEndMs = clock.monotonicMs() + TIME_SLICE_MS
     for (const entry of waiting.toSorted((a, b) => b.result.lag - a.result.lag)) {
@@ -113,7 +113,7 @@ export class LagMeter {
     request: RequestOf<typeof measureLag>,
   ): Promise<readonly (Lag | null)[]> {
     const { connectPeer, registry } = this.#options
-    const connection = await connectPeer(leaderId, registry.applied.brokers.get(leaderId)?.url ?? null)
+    const connection = await connectPeer(leaderId, registry.appliedImage.brokers.get(leaderId)?.url ?? null)
     const { body } = await connection.request(measureLag, request, { timeoutMs: TIMEOUT_MS })
     return body.lags
   }

@@ -77,15 +77,15 @@ export class ListOffsetsHandler {
  * start of the new leader epoch, "latest" and timestamp lookups may be unavailable (REP-32).
  */
 async function lookUpOffset(role: LeaderRole, spec: OffsetSpec): Promise<TimestampAndOffset | null> {
-  const { log, core } = role
+  const { log, stateMachine: core } = role
   if (spec.type === 'earliest') return { offset: log.logStartOffset, timestampMs: -1 }
   const isCertain = role.highWatermark >= core.leaderEpochStartOffset
   if (spec.type !== 'timestamp') {
-    if (!isCertain) throw notAvailable(role)
+    if (!isCertain) throw offsetNotAvailableError(role)
     return spec.type === 'latest' ? { offset: role.highWatermark, timestampMs: -1 } : findMaxTimestamp(role)
   }
   const found = await log.offsetForTimestamp({ timestampMs: spec.timestampMs, endOffset: role.highWatermark })
-  if (found === null && !isCertain) throw notAvailable(role)
+  if (found === null && !isCertain) throw offsetNotAvailableError(role)
   return found
 }
 
@@ -105,8 +105,8 @@ async function findMaxTimestamp({
   return newest
 }
 
-function notAvailable(role: LeaderRole): VltavaError {
-  const { leaderEpochStartOffset } = role.core
+function offsetNotAvailableError(role: LeaderRole): VltavaError {
+  const { leaderEpochStartOffset } = role.stateMachine
   return new VltavaError(
     'OFFSET_NOT_AVAILABLE',
     `The new leader has confirmed offsets up to ${role.highWatermark} of ${leaderEpochStartOffset} only; try again.`,

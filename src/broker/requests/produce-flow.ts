@@ -2,7 +2,7 @@ import type { Timer } from '../../base/clock.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
-import { ITEM_BYTES } from '../../model/memory-budgets.ts'
+import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { wireError } from '../../protocol/error-schema.ts'
 import type { produce } from '../../protocol/produce.ts'
@@ -83,7 +83,7 @@ export class ProduceHandler {
     const responses = appends.map((target) => this.#append(target, acks, deadline))
     // Charge the request objects to the memory pool too: with small batches they take many times the batch bytes.
     const memoryPool = this.#options.environment.listenerCapacity?.memoryPool
-    const objectsBytes = appends.length * ITEM_BYTES.append
+    const objectsBytes = appends.length * MEMORY_BYTES_PER_ITEM.append
     memoryPool?.hold(objectsBytes)
     return Promise.all(responses)
       .then((partitions) => ({ partitions }))
@@ -131,7 +131,7 @@ export class ProduceHandler {
           baseOffset: appended.baseOffset,
           leaderEpoch: appended.leaderEpoch,
           logStartOffset: role.log.logStartOffset,
-          replicas: role.core.replicasAtOffset(appended.endOffset),
+          replicas: role.stateMachine.replicasAtOffset(appended.endOffset),
           producerEvicted: false,
         }
       })
@@ -145,7 +145,7 @@ export class ProduceHandler {
     return new Promise((resolve, reject) => {
       // For a duplicate, the original may be from an earlier leader epoch, so also wait until this epoch's start offset is
       // committed (REP-46).
-      const endOffset = Math.max(appended.endOffset, role.core.leaderEpochStartOffset)
+      const endOffset = Math.max(appended.endOffset, role.stateMachine.leaderEpochStartOffset)
       let settled = false
       const ack: PendingAck = {
         endOffset,
@@ -163,7 +163,7 @@ export class ProduceHandler {
         ack.settle(
           new VltavaError(
             'REQUEST_TIMED_OUT',
-            `Written, but not acknowledged in time: ${role.describeMissing(endOffset)}.`,
+            `Written, but not acknowledged in time: ${role.describeAwaitedReplicas(endOffset)}.`,
           ),
         )
       })

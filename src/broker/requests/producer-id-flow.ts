@@ -5,12 +5,12 @@ import { PRODUCER_IDS_PER_BLOCK } from '../../model/limits.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { allocateProducerIds, type initProducerId } from '../../protocol/produce.ts'
 import type { BrokerLifecycle } from '../cluster/broker-lifecycle.ts'
-import type { ControllerLink } from '../cluster/controller-link.ts'
+import type { ControllerChannel } from '../cluster/controller-channel.ts'
 import type { BrokerSettings } from '../common/broker-environment.ts'
 
 export interface ProducerIdAllocatorOptions {
   readonly lifecycle: Pick<BrokerLifecycle, 'brokerEpoch'>
-  readonly link: Pick<ControllerLink, 'request'>
+  readonly controllerChannel: Pick<ControllerChannel, 'request'>
   readonly settings: Pick<BrokerSettings, 'controllerRequestTimeoutMs' | 'producerIdExpirationMs'>
 }
 
@@ -19,7 +19,7 @@ export class ProducerIdAllocator {
   #block: number | null = null
   #usedIds = 0
   /** The request in flight for the next block of producer ids; concurrent callers share it. */
-  #allocating: Promise<void> | null = null
+  #blockAllocation: Promise<void> | null = null
 
   constructor(options: ProducerIdAllocatorOptions) {
     this.#options = options
@@ -31,17 +31,17 @@ export class ProducerIdAllocator {
     this.#block ??= lifecycle.brokerEpoch
     if (this.#block === null) throw new VltavaError('BROKER_FENCED')
     while (this.#usedIds === PRODUCER_IDS_PER_BLOCK) {
-      this.#allocating ??= this.#allocate().finally(() => {
-        this.#allocating = null
+      this.#blockAllocation ??= this.#allocate().finally(() => {
+        this.#blockAllocation = null
       })
-      await this.#allocating
+      await this.#blockAllocation
     }
     const producerId = this.#block * PRODUCER_IDS_PER_BLOCK + this.#usedIds++
     return { producerId, expirationMs: settings.producerIdExpirationMs }
   }
 
   async #allocate(): Promise<void> {
-    const { link, settings } = this.#options
+    const { controllerChannel: link, settings } = this.#options
     const { block } = await link.request(
       allocateProducerIds,
       {},

@@ -2,7 +2,7 @@
 import type { Cpu } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
-import { RECORD_TIMES_MAX } from '../../model/limits.ts'
+import { CACHED_RECORD_TIMESTAMPS_MAX } from '../../model/limits.ts'
 import { decompressRecords } from '../../record/batch-compression.ts'
 import { baseOffsetOf, batchSizeOf, lastOffsetDeltaOf } from '../../record/batch-format.ts'
 import { RecordCursor } from '../../record/record-cursor.ts'
@@ -63,7 +63,7 @@ export class RecordTimestampCache {
   }
 
   #store(name: string, timestampMs: number): number {
-    if (this.#newGeneration.size >= RECORD_TIMES_MAX) {
+    if (this.#newGeneration.size >= CACHED_RECORD_TIMESTAMPS_MAX) {
       this.#oldGeneration = this.#newGeneration
       this.#newGeneration = new Map()
     }

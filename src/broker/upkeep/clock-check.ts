@@ -2,59 +2,59 @@
 // log/clock-trust.ts). Logs each change of that trust.
 import { AssertionError } from '../../base/assert.ts'
 import { utcText } from '../../base/utc-text.ts'
+import { type RetentionClockReading, wallTimeAt } from '../../log/retention-plan.ts'
 import {
-  type ClockProblem,
-  ClockTrust,
+  type ClockDistrustReason,
   majorityAgreesWithClock,
-  type VoterTime,
-} from '../../log/clock-trust.ts'
-import { type RetentionTime, wallTimeAt } from '../../log/retention-plan.ts'
-import type { VoterTimes } from '../cluster/voter-times.ts'
+  type VoterWallClockReply,
+  WallClockValidator,
+} from '../../log/wall-clock-validator.ts'
+import type { VoterClockReader } from '../cluster/voter-clock-reader.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
 /** Once the wall clock is verified, time is extrapolated with the monotonic clock for this long before the next check. */
-const TRUSTED_FOR_MS = 10_000
+const WALL_CLOCK_RECHECK_MS = 10_000
 
 export interface ClockCheckOptions {
   readonly environment: Pick<BrokerEnvironment, 'clock' | 'log'>
-  readonly registry: Pick<PartitionRegistry, 'hosted'>
-  readonly voterTimes: VoterTimes
+  readonly registry: Pick<PartitionRegistry, 'hostedPartitions'>
+  readonly voterClockReader: VoterClockReader
 }
 
 export class ClockCheck {
   readonly #options: ClockCheckOptions
-  readonly #trust = new ClockTrust()
+  readonly #trust = new WallClockValidator()
   /** The largest record timestamp seen since startup, including deleted segments; -1 before the first. */
   #newestRecordMs = -1
   /** The last verified wall clock reading; null if the last check failed. */
-  #lastTrustedTime: RetentionTime | null = null
-  #distrustReason: ClockProblem | null = null
-  #checking: Promise<RetentionTime> | null = null
+  #lastTrustedTime: RetentionClockReading | null = null
+  #distrustReason: ClockDistrustReason | null = null
+  #checkInFlight: Promise<RetentionClockReading> | null = null
 
   constructor(options: ClockCheckOptions) {
     this.#options = options
   }
 
-  async now(): Promise<RetentionTime> {
+  async now(): Promise<RetentionClockReading> {
     const monotonicMs = this.#options.environment.clock.monotonicMs()
     const trusted = this.#lastTrustedTime
-    if (trusted !== null && monotonicMs - trusted.monotonicMs < TRUSTED_FOR_MS)
+    if (trusted !== null && monotonicMs - trusted.monotonicMs < WALL_CLOCK_RECHECK_MS)
       return { wallMs: wallTimeAt(trusted, monotonicMs)!, monotonicMs, isTrusted: true }
-    this.#checking ??= this.#check().finally(() => {
-      this.#checking = null
+    this.#checkInFlight ??= this.#check().finally(() => {
+      this.#checkInFlight = null
     })
-    return await this.#checking
+    return await this.#checkInFlight
   }
 
-  async #check(): Promise<RetentionTime> {
+  async #check(): Promise<RetentionClockReading> {
     await this.#findNewestRecord()
-    const { voterTimes } = this.#options
+    const { voterClockReader: voterTimes } = this.#options
     const voters = await voterTimes.query((times) => majorityAgreesWithClock(this.#readClocks(), times))
     const now = this.#readClocks()
     const doubt = this.#trust.check({ ...now, newestRecordMs: this.#newestRecordMs }, voters)
     // Log nothing if there are no records to delete, or if the voters did not respond only because the broker is stopping.
-    if (this.#newestRecordMs >= 0 && !voterTimes.isStopped) this.#logChange(doubt, { ...now, voters })
+    if (this.#newestRecordMs >= 0 && !voterTimes.isStopped) this.#logTrustChange(doubt, { ...now, voters })
     const time = { ...now, isTrusted: doubt === null }
     this.#lastTrustedTime = time.isTrusted ? time : null
     return time
@@ -66,9 +66,9 @@ export class ClockCheck {
   }
 
   async #findNewestRecord(): Promise<void> {
-    for (const { log } of [...this.#options.registry.hosted]) {
+    for (const { log } of [...this.#options.registry.hostedPartitions]) {
       try {
-        this.#newestRecordMs = Math.max(this.#newestRecordMs, await log.retained.newestTimestampMs())
+        this.#newestRecordMs = Math.max(this.#newestRecordMs, await log.retentionStats.newestTimestampMs())
       } catch (error) {
         // The log was closed in the meantime, or is corrupt, which the scrubber reports.
         if (error instanceof AssertionError) throw error
@@ -77,9 +77,9 @@ export class ClockCheck {
   }
 
   /** Logs changes only, because a clock may stay wrong for weeks. */
-  #logChange(
-    doubt: ClockProblem | null,
-    { wallMs, voters }: { readonly wallMs: number; readonly voters: readonly VoterTime[] },
+  #logTrustChange(
+    doubt: ClockDistrustReason | null,
+    { wallMs, voters }: { readonly wallMs: number; readonly voters: readonly VoterWallClockReply[] },
   ): void {
     if (doubt === this.#distrustReason) return
     this.#distrustReason = doubt
@@ -87,7 +87,7 @@ export class ClockCheck {
     const times = {
       brokerTime: utcText(wallMs),
       controllerTimes: Object.fromEntries(
-        voters.map(({ nodeId, response }) => [nodeId, formatVoterTime(response)]),
+        voters.map(({ nodeId, response }) => [nodeId, formatVoterWallClock(response)]),
       ),
       newestRecord: utcText(this.#newestRecordMs),
     }
@@ -105,7 +105,7 @@ export class ClockCheck {
   }
 }
 
-function formatVoterTime(response: VoterTime['response']): string {
+function formatVoterWallClock(response: VoterWallClockReply['response']): string {
   if (response === null) return 'no answer'
   return response.wallMs === null ? 'not told by its release' : utcText(response.wallMs)
 }

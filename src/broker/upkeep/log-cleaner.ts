@@ -1,8 +1,8 @@
 // Compacts the logs of compacted topics one at a time, the largest dirty ratio first. Each replica compacts independently, below
 // its own high watermark. The work is done in small steps that yield to the rest of the broker.
 import { AssertionError } from '../../base/assert.ts'
-import { Sleeper } from '../../base/async/sleeper.ts'
-import { type RetentionTime, wallTimeAt } from '../../log/retention-plan.ts'
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { type RetentionClockReading, wallTimeAt } from '../../log/retention-plan.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { PartitionKey } from '../../model/ids.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'
@@ -18,15 +18,15 @@ type CleanedPartition = Pick<Partition, 'key' | 'log' | 'highWatermark'>
 export interface LogCleanerOptions {
   readonly environment: Omit<BrokerEnvironment, 'hashing'>
   readonly settings: CleanerSettings
-  readonly registry: { readonly hosted: Iterable<CleanedPartition> }
+  readonly registry: { readonly hostedPartitions: Iterable<CleanedPartition> }
   readonly clockCheck: Pick<ClockCheck, 'now'>
 }
 
 export class LogCleaner {
   readonly #options: LogCleanerOptions
-  readonly #sleeper: Sleeper
+  readonly #sleeper: InterruptibleSleep
   /** The earliest retry time of each log whose compaction failed. */
-  readonly #notBeforeMs = new Map<PartitionKey, number>()
+  readonly #backoffUntilMsByPartition = new Map<PartitionKey, number>()
   #running: Promise<void> | null = null
   /** How far the cleaner is ahead of the rate that `ioMaxBytesPerSecond` allows. */
   #throttleDebtMs = 0
@@ -34,7 +34,7 @@ export class LogCleaner {
 
   constructor(options: LogCleanerOptions) {
     this.#options = options
-    this.#sleeper = new Sleeper(options.environment.clock)
+    this.#sleeper = new InterruptibleSleep(options.environment.clock)
   }
 
   /** A running compaction counts with its whole dedupe buffer, although it allocates that lazily. */
@@ -63,28 +63,28 @@ export class LogCleaner {
   }
 
   #compactedPartitions(): CleanedPartition[] {
-    return [...this.#options.registry.hosted].filter(({ log }) => log.compaction.isEnabled)
+    return [...this.#options.registry.hostedPartitions].filter(({ log }) => log.compaction.isEnabled)
   }
 
   async #run(): Promise<void> {
     const { settings } = this.#options
     while (!this.#sleeper.isStopped && this.#compactedPartitions().length > 0) {
       const time = await this.#options.clockCheck.now()
-      const next = await this.#dirtiest(time)
+      const next = await this.#findDirtiestPartition(time)
       if (next === null) await this.#sleeper.sleep(settings.backoffMs)
       else await this.#compact(next, time)
     }
   }
 
-  async #dirtiest(time: RetentionTime): Promise<CleanedPartition | null> {
+  async #findDirtiestPartition(time: RetentionClockReading): Promise<CleanedPartition | null> {
     const { clock } = this.#options.environment
     let dirtiest: { readonly partition: CleanedPartition; readonly dirtyRatio: number } | null = null
     // Remove expired backoffs by time, not by partition, so that those of deleted topics go too.
-    for (const [key, notBeforeMs] of this.#notBeforeMs)
-      if (notBeforeMs <= clock.monotonicMs()) this.#notBeforeMs.delete(key)
+    for (const [key, notBeforeMs] of this.#backoffUntilMsByPartition)
+      if (notBeforeMs <= clock.monotonicMs()) this.#backoffUntilMsByPartition.delete(key)
     for (const partition of this.#compactedPartitions()) {
       if (this.#sleeper.isStopped) return null
-      if (this.#notBeforeMs.has(partition.key)) continue
+      if (this.#backoffUntilMsByPartition.has(partition.key)) continue
       const { log, highWatermark } = partition
       try {
         const { isDue, dirtyRatio } = await log.compaction.plan({
@@ -93,13 +93,13 @@ export class LogCleaner {
         })
         if (isDue && dirtyRatio > (dirtiest?.dirtyRatio ?? -1)) dirtiest = { partition, dirtyRatio }
       } catch (error) {
-        this.#failed(partition, error)
+        this.#onCompactionFailed(partition, error)
       }
     }
     return dirtiest?.partition ?? null
   }
 
-  async #compact(partition: CleanedPartition, time: RetentionTime): Promise<void> {
+  async #compact(partition: CleanedPartition, time: RetentionClockReading): Promise<void> {
     const { environment, settings } = this.#options
     const { clock, log, random } = environment
     const { topicId, partition: index } = partition.log
@@ -125,14 +125,14 @@ export class LogCleaner {
       log.info('log-compacted', { topicId, partition: index, ...outcome, tookMs })
     } catch (error) {
       this.#keyMapBytes = 0
-      this.#failed(partition, error)
+      this.#onCompactionFailed(partition, error)
     }
   }
 
-  #failed({ key, log: { topicId, partition } }: CleanedPartition, error: unknown): void {
+  #onCompactionFailed({ key, log: { topicId, partition } }: CleanedPartition, error: unknown): void {
     if (error instanceof AssertionError) throw error
     const { log, clock } = this.#options.environment
-    this.#notBeforeMs.set(key, clock.monotonicMs() + BACKOFF_MS)
+    this.#backoffUntilMsByPartition.set(key, clock.monotonicMs() + BACKOFF_MS)
     const fields = { topicId, partition, error, triedAgainAfterMs: BACKOFF_MS }
     if (error instanceof VltavaError) log.warn('compaction-failed', fields)
     else log.error('compaction-failed', fields)

@@ -1,8 +1,8 @@
 // Runs a broker's background tasks on its logs: scrubbing for corruption, repair, retention and compaction.
 import type { MemoryUse } from '../../model/memory-budgets.ts'
 import { LogScrub } from '../../storage/upkeep/log-scrub.ts'
-import { type ControllerAddress, knownControllers } from '../cluster/controller-link.ts'
-import { VoterTimes } from '../cluster/voter-times.ts'
+import { type ControllerAddress, knownControllers } from '../cluster/controller-channel.ts'
+import { VoterClockReader } from '../cluster/voter-clock-reader.ts'
 import type { BrokerSettings } from '../common/broker-environment.ts'
 import { ClockCheck } from './clock-check.ts'
 import { LogCleaner } from './log-cleaner.ts'
@@ -20,7 +20,7 @@ export class LogMaintenance {
   readonly #scrub: LogScrub
   readonly #retention: RetentionCheck
   readonly #cleaner: LogCleaner
-  readonly #voterTimes: VoterTimes
+  readonly #voterClockReader: VoterClockReader
 
   constructor(options: LogMaintenanceOptions) {
     const { environment, settings, registry, voters } = options
@@ -28,14 +28,14 @@ export class LogMaintenance {
     this.#scrub = new LogScrub({
       ...environment,
       settings: settings.scrub,
-      logs: () => Array.from(registry.hosted, ({ log }) => log),
+      logs: () => Array.from(registry.hostedPartitions, ({ log }) => log),
     })
-    this.#voterTimes = new VoterTimes({
+    this.#voterClockReader = new VoterClockReader({
       ...options,
       clock: environment.clock,
-      controllers: () => knownControllers(voters, registry.applied),
+      controllers: () => knownControllers(voters, registry.appliedImage),
     })
-    const clockCheck = new ClockCheck({ environment, registry, voterTimes: this.#voterTimes })
+    const clockCheck = new ClockCheck({ environment, registry, voterClockReader: this.#voterClockReader })
     this.clockCheck = clockCheck
     this.#retention = new RetentionCheck({ environment, settings, registry, clockCheck })
     this.#cleaner = new LogCleaner({ environment, settings: settings.cleaner, registry, clockCheck })
@@ -67,7 +67,7 @@ export class LogMaintenance {
   async stop(): Promise<void> {
     this.#repairer.stop()
     this.#scrub.stop()
-    this.#voterTimes.stop()
+    this.#voterClockReader.stop()
     await this.#retention.stop()
     await this.#cleaner.stop()
   }

@@ -1,8 +1,8 @@
 // Repairs corrupt ranges of this broker's logs from other replicas. A batch with the same offset and leader epoch and a valid
 // checksum is identical to the lost one, so any replica can supply it, even one outside the ISR.
 import { AssertionError } from '../../base/assert.ts'
-import { Sleeper } from '../../base/async/sleeper.ts'
-import { isActive } from '../../metadata/cluster-image.ts'
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { isBrokerActive } from '../../metadata/cluster-image.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset } from '../../model/ids.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
@@ -27,13 +27,13 @@ export interface ReplicaRepairerOptions {
 
 export class ReplicaRepairer {
   readonly #options: ReplicaRepairerOptions
-  readonly #sleeper: Sleeper
+  readonly #sleeper: InterruptibleSleep
   #isWoken = false
   #failures = 0
 
   constructor(options: ReplicaRepairerOptions) {
     this.#options = options
-    this.#sleeper = new Sleeper(options.environment.clock)
+    this.#sleeper = new InterruptibleSleep(options.environment.clock)
   }
 
   wake(): void {
@@ -61,7 +61,7 @@ export class ReplicaRepairer {
   /** @returns whether no corruption is left */
   async #repairAll(): Promise<boolean> {
     let isIntact = true
-    for (const partition of [...this.#options.registry.hosted]) {
+    for (const partition of [...this.#options.registry.hostedPartitions]) {
       for (const range of partition.log.health.corruptRanges) {
         if (this.#sleeper.isStopped) return true
         if (!(await this.#repair(partition, range))) isIntact = false
@@ -95,14 +95,14 @@ export class ReplicaRepairer {
   /** The other replicas on active brokers: first the leader, then the ISR, then the rest. */
   #repairSources(partition: Partition): readonly (readonly [NodeId, string])[] {
     const { identity, registry } = this.#options
-    const { topics, brokers } = registry.applied
+    const { topics, brokers } = registry.appliedImage
     const { topicId, partition: index } = partition
     const known = topics.get(topicId)?.partitions[index]
     if (known === undefined) return []
     const order = new Set([known.leader, ...known.isr, ...known.replicas])
     return [...order].flatMap((id) => {
       const broker = id === null || id === identity.nodeId ? undefined : brokers.get(id)
-      return broker !== undefined && isActive(broker) ? [[broker.brokerId, broker.url] as const] : []
+      return broker !== undefined && isBrokerActive(broker) ? [[broker.brokerId, broker.url] as const] : []
     })
   }
 

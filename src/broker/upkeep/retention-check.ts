@@ -3,8 +3,8 @@
 // without a leader deletes nothing.
 import { AssertionError } from '../../base/assert.ts'
 import type { Timer } from '../../base/clock.ts'
-import { isExpired, planRetention, type RetentionTime } from '../../log/retention-plan.ts'
-import { SegmentRetiredError } from '../../storage/segment/pooled-file.ts'
+import { isExpired, planRetention, type RetentionClockReading } from '../../log/retention-plan.ts'
+import { SegmentRemovedError } from '../../storage/segment/pooled-file.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
 import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
@@ -13,7 +13,7 @@ import type { ClockCheck } from './clock-check.ts'
 export interface RetentionCheckOptions {
   readonly environment: BrokerEnvironment
   readonly settings: Pick<BrokerSettings, 'retentionCheckIntervalMs'>
-  readonly registry: Pick<PartitionRegistry, 'hosted'>
+  readonly registry: Pick<PartitionRegistry, 'hostedPartitions'>
   readonly clockCheck: Pick<ClockCheck, 'now'>
 }
 
@@ -56,7 +56,7 @@ export class RetentionCheck {
   }
 
   async #check(): Promise<void> {
-    const partitions = [...this.#options.registry.hosted]
+    const partitions = [...this.#options.registry.hostedPartitions]
     const time = await this.#options.clockCheck.now()
     for (const partition of partitions) {
       if (this.#isStopped) return
@@ -67,11 +67,11 @@ export class RetentionCheck {
     }
   }
 
-  async #applyRetention(partition: Partition, time: RetentionTime): Promise<void> {
+  async #applyRetention(partition: Partition, time: RetentionClockReading): Promise<void> {
     const { log, leader } = partition
     const { cleanupDeletes, retentionMs, retentionBytes } = log.settings
     if (leader === null || !cleanupDeletes || (retentionMs === null && retentionBytes === null)) return
-    const segments = await log.retained.list({
+    const segments = await log.retentionStats.list({
       sizes: retentionBytes !== null,
       needsNext: (segment) => isExpired(segment, { retentionMs, time }),
     })
@@ -83,7 +83,7 @@ export class RetentionCheck {
     if (plan === null) return
     const { topicId, partition: index } = partition
     this.#options.environment.log.info('log-retention', { topicId, partition: index, ...plan })
-    await log.trimTo(plan.logStartOffset)
+    await log.deleteRecordsBefore(plan.logStartOffset)
   }
 
   /** A failure in one log, such as a corrupt file, must not stop retention for the others. */
@@ -93,7 +93,7 @@ export class RetentionCheck {
     } catch (error) {
       if (error instanceof AssertionError) throw error
       // Segments were deleted in the meantime, or the log was closed. The next check handles the rest.
-      if (error instanceof SegmentRetiredError) return
+      if (error instanceof SegmentRemovedError) return
       const { topicId, partition: index } = partition
       this.#options.environment.log.warn('retention-failed', { topicId, partition: index, error })
     }

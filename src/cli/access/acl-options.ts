@@ -32,7 +32,7 @@ export interface AclOptions {
 }
 
 /** The operations that --producer and --consumer grant, as in kafka-acls. */
-const ROLES: Readonly<
+const OPERATIONS_BY_CLIENT_ROLE: Readonly<
   Record<'producer' | 'consumer', { readonly [R in AclResource]?: readonly AclOperation[] }>
 > = {
   producer: { topic: ['write', 'describe', 'create'], 'transactional-id': ['write', 'describe'] },
@@ -140,7 +140,7 @@ function parseOperations(options: AclOptions, resource: AclResource | null): rea
   if (roles.length === 0) return named
   if (named.length > 0) throw new UsageError(`--${roles[0]} chooses the operations; leave out --operation`)
   if (resource === null) throw new UsageError(`--${roles[0]} needs --topic`)
-  const operations = new Set(roles.flatMap((role) => ROLES[role][resource] ?? []))
+  const operations = new Set(roles.flatMap((role) => OPERATIONS_BY_CLIENT_ROLE[role][resource] ?? []))
   if (operations.size === 0)
     throw new UsageError(`--${roles[0]} has no use for --${resource}; leave one of them out`)
   return [...operations]

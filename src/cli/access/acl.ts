@@ -4,8 +4,8 @@ import { ACL_OPERATIONS, type Acl, aclKey } from '../../model/acls.ts'
 import { formatDistinguishedName, parseDistinguishedName } from '../../model/distinguished-name.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from '../terminal/client-options.ts'
 import { jsonLine, plural, table } from '../terminal/output.ts'
-import { EXIT, type RunAction, say, type Terminal, UsageError } from '../terminal/terminal.ts'
-import { repeated } from '../terminal/text-options.ts'
+import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
+import { collectRepeatedOption } from '../terminal/text-options.ts'
 import { type AclOptions, parseAcls, parseFilters } from './acl-options.ts'
 
 interface Options extends BootstrapOptions, AclOptions {
@@ -22,15 +22,23 @@ Principals, hosts, resources and operations may be repeated. Examples:
 
 function withAclOptions(command: Command): Command {
   return withBootstrap(command)
-    .option('--allow-principal <name>', "alice, User:alice, User:CN=billing, or '*' for everybody", repeated)
-    .option('--deny-principal <name>', 'the same for a rule that denies, which always wins', repeated)
-    .option('--allow-host <address>', 'only from this IP address', repeated)
-    .option('--deny-host <address>', 'the same for --deny-principal', repeated)
-    .option('--topic <name>', "a name, 'prefix*', or '*' for all", repeated)
-    .option('--group <name>', 'the same for groups', repeated)
-    .option('--transactional-id <name>', 'the same for transactional ids', repeated)
+    .option(
+      '--allow-principal <name>',
+      "alice, User:alice, User:CN=billing, or '*' for everybody",
+      collectRepeatedOption,
+    )
+    .option(
+      '--deny-principal <name>',
+      'the same for a rule that denies, which always wins',
+      collectRepeatedOption,
+    )
+    .option('--allow-host <address>', 'only from this IP address', collectRepeatedOption)
+    .option('--deny-host <address>', 'the same for --deny-principal', collectRepeatedOption)
+    .option('--topic <name>', "a name, 'prefix*', or '*' for all", collectRepeatedOption)
+    .option('--group <name>', 'the same for groups', collectRepeatedOption)
+    .option('--transactional-id <name>', 'the same for transactional ids', collectRepeatedOption)
     .option('--cluster', 'the cluster itself')
-    .option('--operation <name>', ACL_OPERATIONS.join(', '), repeated)
+    .option('--operation <name>', ACL_OPERATIONS.join(', '), collectRepeatedOption)
     .option('--producer', 'write, describe and create the topics')
     .option('--consumer', 'read and describe the topics, and read in the groups')
     .option('--json', 'print one JSON array')
@@ -39,7 +47,7 @@ function withAclOptions(command: Command): Command {
 
 function withFilterOptions(command: Command): Command {
   return withAclOptions(command)
-    .option('--principal <name>', 'rules that allow or deny this principal', repeated)
+    .option('--principal <name>', 'rules that allow or deny this principal', collectRepeatedOption)
     .option(
       '--resource-pattern-type <type>',
       'literal, prefixed, any (both), or match (all that cover the name)',
@@ -68,10 +76,11 @@ async function add(options: Options, terminal: Terminal): Promise<number> {
   })
   print(acls, options, terminal)
   for (const principal of new Set(acls.map((acl) => acl.principal))) {
-    const warning = subjectWarning(principal)
-    if (warning !== null) say(terminal, warning)
+    const warning = certificateSubjectWarning(principal)
+    if (warning !== null) printToStderr(terminal, warning)
   }
-  if (!isAuthorizerOn) say(terminal, 'Rules have no effect yet: the broker runs without authorizer=on.')
+  if (!isAuthorizerOn)
+    printToStderr(terminal, 'Rules have no effect yet: the broker runs without authorizer=on.')
   return EXIT.done
 }
 
@@ -79,7 +88,7 @@ async function add(options: Options, terminal: Terminal): Promise<number> {
  * Warns about a principal whose certificate subject is malformed or in reverse order, as OpenSSL prints it by default. It cannot
  * be corrected silently, because the reversed order is a different valid subject.
  */
-function subjectWarning(principal: string): string | null {
+function certificateSubjectWarning(principal: string): string | null {
   const [, label, text = ''] = /^User:(subject *[=:] *)?(.*)$/is.exec(principal) ?? []
   if (!text.includes('=')) return null
   const howToPrint = '"openssl x509 -noout -subject -nameopt RFC2253" prints the subject after "subject=".'
@@ -111,7 +120,7 @@ async function remove(options: Options, terminal: Terminal): Promise<number> {
   if (acls.length === 0) return EXIT.failed
   if (options.yes !== true)
     throw new UsageError(`this would remove ${plural(acls.length, 'rule')}; add --yes if you mean it`)
-  if (options.json !== true) say(terminal, `Removed ${plural(acls.length, 'rule')}.`)
+  if (options.json !== true) printToStderr(terminal, `Removed ${plural(acls.length, 'rule')}.`)
   return EXIT.done
 }
 
@@ -129,6 +138,6 @@ function print(acls: readonly Acl[], options: Options, terminal: Terminal): void
   const fields = ['principal', 'host', 'permission', 'operation', 'resource', 'name', 'pattern'] as const
   const rows = acls.map((acl) => fields.map((field) => acl[field]))
   if (options.json === true) terminal.stdout.write(jsonLine(acls))
-  else if (rows.length === 0) say(terminal, 'No rule matches.')
+  else if (rows.length === 0) printToStderr(terminal, 'No rule matches.')
   else terminal.stdout.write(table(fields.join(' ').toUpperCase(), rows))
 }

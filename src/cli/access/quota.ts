@@ -11,8 +11,8 @@ import {
 } from '../../model/quotas.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from '../terminal/client-options.ts'
 import { jsonLine, table } from '../terminal/output.ts'
-import { EXIT, type RunAction, say, type Terminal, UsageError } from '../terminal/terminal.ts'
-import { parseChoice, parsePair, repeated } from '../terminal/text-options.ts'
+import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
+import { collectRepeatedOption, parseChoice, parsePair } from '../terminal/text-options.ts'
 
 interface QuotaOptions extends BootstrapOptions {
   readonly name?: readonly string[]
@@ -36,11 +36,19 @@ Example:
 export function addQuotaCommands(quota: Command, terminal: Terminal, run: RunAction): void {
   const withEntity = (command: Command): Command =>
     withBootstrap(command)
-      .option('--name <type=name>', 'user=alice, client-id=shop (or both), or ip=10.0.0.7', repeated)
-      .option('--default <type>', 'each user, client-id or ip without a quota of its own', repeated)
+      .option(
+        '--name <type=name>',
+        'user=alice, client-id=shop (or both), or ip=10.0.0.7',
+        collectRepeatedOption,
+      )
+      .option(
+        '--default <type>',
+        'each user, client-id or ip without a quota of its own',
+        collectRepeatedOption,
+      )
   withEntity(quota.command('set [quota=value...]'))
     .description('set or delete quotas; the others stay as they are')
-    .option('--delete <quota>', 'a quota to delete; may be repeated', repeated)
+    .option('--delete <quota>', 'a quota to delete; may be repeated', collectRepeatedOption)
     .option('--json', 'print one JSON object')
     .addHelpText('after', HELP)
     .action((pairs: readonly string[], options: QuotaOptions) => run(() => set(pairs, options, terminal)))
@@ -105,7 +113,7 @@ async function set(pairs: readonly string[], options: QuotaOptions, terminal: Te
   const values = toUniqueRecord<number | null>([...pairs.map(parseQuota), ...deleted])
   await withClient(options, terminal, ({ admin }) => admin.quotas.set(entity, values))
   if (options.json === true) terminal.stdout.write(jsonLine({ entity, values }))
-  else say(terminal, `Changed the quotas of ${Object.values(entity).join(' with client id ')}.`)
+  else printToStderr(terminal, `Changed the quotas of ${Object.values(entity).join(' with client id ')}.`)
   return EXIT.done
 }
 
@@ -116,7 +124,7 @@ async function describe(options: QuotaOptions, terminal: Terminal): Promise<numb
     listedQuotaValues(values).map(({ name, value }) => [user, clientId, ip, name, value]),
   )
   if (options.json === true) terminal.stdout.write(jsonLine(quotas))
-  else if (rows.length === 0) say(terminal, 'No quota matches.')
+  else if (rows.length === 0) printToStderr(terminal, 'No quota matches.')
   else terminal.stdout.write(table('USER CLIENT-ID IP QUOTA VALUE', rows))
   return EXIT.done
 }

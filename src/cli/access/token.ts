@@ -3,8 +3,8 @@ import { TOKEN_LIFETIME_MAX_MS } from '../../model/limits.ts'
 import type { Scope } from '../../model/login.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from '../terminal/client-options.ts'
 import { jsonLine } from '../terminal/output.ts'
-import { EXIT, type RunAction, say, type Terminal, UsageError } from '../terminal/terminal.ts'
-import { parseDuration, repeated } from '../terminal/text-options.ts'
+import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
+import { collectRepeatedOption, parseDuration } from '../terminal/text-options.ts'
 import { splitCommas } from './acl-options.ts'
 
 interface TokenOptions extends BootstrapOptions {
@@ -18,9 +18,9 @@ interface TokenOptions extends BootstrapOptions {
 export function addTokenCommands(token: Command, terminal: Terminal, run: RunAction): void {
   withBootstrap(token.command('create'))
     .description('print a token that has a part of your rights for a short time')
-    .option('--read <topic>', "a topic or 'prefix*' to read; may be repeated", repeated)
-    .option('--write <topic>', 'the same for writing', repeated)
-    .option('--group <group>', 'the same for a group to read in', repeated)
+    .option('--read <topic>', "a topic or 'prefix*' to read; may be repeated", collectRepeatedOption)
+    .option('--write <topic>', 'the same for writing', collectRepeatedOption)
+    .option('--group <group>', 'the same for a group to read in', collectRepeatedOption)
     .option('--lifetime <time>', 'such as 60s, 15m or 2h', '15m')
     .option('--json', 'print one JSON object')
     .action((options: TokenOptions) => run(() => create(options, terminal)))
@@ -59,7 +59,7 @@ async function create(options: TokenOptions, terminal: Terminal): Promise<number
   )
   terminal.stdout.write(options.json === true ? jsonLine({ ...created, scopes }) : `${created.token}\n`)
   if (options.json !== true)
-    say(
+    printToStderr(
       terminal,
       `The token acts for ${created.principal} until ${new Date(created.expiresAtMs).toISOString()}.`,
     )

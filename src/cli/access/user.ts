@@ -3,7 +3,7 @@ import { SCRAM_MECHANISMS, type ScramMechanism } from '../../model/users.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from '../terminal/client-options.ts'
 import { jsonLine, plural, table } from '../terminal/output.ts'
 import { expandHome, randomPassword, readPassword } from '../terminal/secret-file.ts'
-import { EXIT, type RunAction, say, type Terminal, UsageError } from '../terminal/terminal.ts'
+import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { parseChoice } from '../terminal/text-options.ts'
 
 interface UserOptions extends BootstrapOptions {
@@ -77,7 +77,7 @@ async function createOrUpdate(
     return EXIT.done
   }
   const done = verb === 'create' ? `Created user ${name}.` : `Changed the password of ${name}.`
-  say(terminal, given === null ? `${done} The password is printed only this once.` : done)
+  printToStderr(terminal, given === null ? `${done} The password is printed only this once.` : done)
   if (given === null) terminal.stdout.write(`${user.password}\n`)
   return EXIT.done
 }
@@ -89,7 +89,8 @@ async function list(options: UserOptions, terminal: Terminal): Promise<number> {
     credentials.map(({ mechanism }) => mechanism).join(),
   ])
   if (options.json === true) terminal.stdout.write(jsonLine(users))
-  else if (rows.length === 0) say(terminal, 'There is no user. "vltava user create <name>" makes one.')
+  else if (rows.length === 0)
+    printToStderr(terminal, 'There is no user. "vltava user create <name>" makes one.')
   else terminal.stdout.write(table('USER MECHANISMS', rows))
   return EXIT.done
 }
@@ -104,9 +105,9 @@ async function remove(name: string, options: UserOptions, terminal: Terminal): P
     return length
   })
   if (options.json === true) terminal.stdout.write(jsonLine({ name, deleted: true }))
-  else say(terminal, `Deleted user ${name}.`)
+  else printToStderr(terminal, `Deleted user ${name}.`)
   if (aclCount > 0)
-    say(
+    printToStderr(
       terminal,
       `A new user of this name would get its ${plural(aclCount, 'rule')}; see "vltava acl remove --principal ${name}".`,
     )

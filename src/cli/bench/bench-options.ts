@@ -9,8 +9,8 @@ import {
   parsePair,
 } from '../terminal/text-options.ts'
 import type { TopicSpec } from './bench-topic.ts'
-import { STAMP_BYTES } from './bench-values.ts'
-import type { Load } from './load.ts'
+import { LATENCY_HEADER_BYTES } from './bench-values.ts'
+import type { LoadSpec } from './load.ts'
 
 export const DEFAULT_DURATION = '10s'
 /** Limits the benchmark's memory use, since each producer can buffer 32 MiB. */
@@ -35,11 +35,11 @@ export interface WriteOptions extends BenchOptions {
   readonly append?: boolean
 }
 
-export type WriteKind = 'produce' | 'latency'
-export type Limits = Pick<Load, 'records' | 'durationMs'>
+export type WriteBenchmarkKind = 'produce' | 'latency'
+export type Limits = Pick<LoadSpec, 'records' | 'durationMs'>
 
-export interface WritePlan {
-  readonly load: Load
+export interface WriteBenchmarkConfig {
+  readonly load: LoadSpec
   readonly producers: number
   readonly producer: ProducerOptions
   readonly topic: TopicSpec
@@ -55,8 +55,12 @@ export function parseLimits({ records, duration }: BenchOptions): Limits {
   }
 }
 
-export function parseWritePlan(kind: WriteKind, name: string, options: WriteOptions): WritePlan {
-  const min = kind === 'latency' ? STAMP_BYTES : 1
+export function parseWriteBenchmarkConfig(
+  kind: WriteBenchmarkKind,
+  name: string,
+  options: WriteOptions,
+): WriteBenchmarkConfig {
+  const min = kind === 'latency' ? LATENCY_HEADER_BYTES : 1
   const configs = options.config.map((pair) => parsePair(pair, '--config'))
   return {
     load: {

@@ -9,14 +9,14 @@ import { plural } from '../terminal/output.ts'
 import type { Limits } from './bench-options.ts'
 import type { BenchStats } from './bench-stats.ts'
 import type { BenchValues } from './bench-values.ts'
-import { dueRecords, type Load } from './load.ts'
+import { type LoadSpec, scheduleSends } from './load.ts'
 
 /** The latency benchmark gives up after this long without a record: records sent with acks 0 or 1 may be lost. */
 const IDLE_TIMEOUT_MS = 30_000
 
 export interface WriteRun {
   readonly topic: string
-  readonly load: Load
+  readonly load: LoadSpec
   readonly values: BenchValues
   readonly producers: readonly Pick<Producer, 'enqueue' | 'writable' | 'flush'>[]
 }
@@ -27,7 +27,7 @@ export function runProduce(run: WriteRun, stats: BenchStats): Promise<void> {
     stats,
     valueAt: () => run.values.next(),
     onAcknowledged: (dueMs) => stats.record(run.load.sizeBytes, dueMs),
-    isOver: () => false,
+    shouldStop: () => false,
   })
 }
 
@@ -56,9 +56,9 @@ export async function runLatency(
   const send = async (): Promise<void> => {
     await sendLoad(run, {
       stats: tally,
-      valueAt: (dueMs) => values.stamped(dueMs),
+      valueAt: (dueMs) => values.nextWithSendTime(dueMs),
       onAcknowledged: () => acknowledged++,
-      isOver: () => consumer.isClosed,
+      shouldStop: () => consumer.isClosed,
     })
     activeMs = performance.now()
     while (tally.records < acknowledged && !consumer.isClosed) {
@@ -100,7 +100,7 @@ interface SendHooks {
   readonly stats: BenchStats
   readonly valueAt: (dueMs: number) => Uint8Array
   readonly onAcknowledged: (dueMs: number) => void
-  readonly isOver: () => boolean
+  readonly shouldStop: () => boolean
 }
 
 /** Sends round-robin across the producers. Ctrl-C closes them, which fails the next record and ends the loop. */
@@ -115,8 +115,8 @@ async function sendLoad({ topic, load, producers }: WriteRun, hooks: SendHooks):
       firstError ??= error
     }
   try {
-    for await (const { count, firstMs, gapMs } of dueRecords(load)) {
-      if (firstError !== null || hooks.isOver()) break
+    for await (const { count, firstDueMs: firstMs, recordIntervalMs: gapMs } of scheduleSends(load)) {
+      if (firstError !== null || hooks.shouldStop()) break
       const producer = producers[nextProducer++ % producers.length]!
       const shared = gapMs === 0 ? onSettledFor(firstMs) : null
       for (let i = 0; i < count; i++) {

@@ -1,4 +1,4 @@
-import { byteSize, count, plural, seconds } from '../terminal/output.ts'
+import { byteSize, formatCount, formatSeconds, plural } from '../terminal/output.ts'
 import { Latencies, type LatencySummary } from './latencies.ts'
 
 const BAR_WIDTH = 40
@@ -49,10 +49,10 @@ export class BenchStats {
 }
 
 function rateText({ records, durationMs, recordsPerSecond, bytesPerSecond }: BenchResult): string {
-  return `${plural(records, 'record')} in ${seconds(durationMs)}: ${count(recordsPerSecond)}/s, ${byteSize(bytesPerSecond)}/s`
+  return `${plural(records, 'record')} in ${formatSeconds(durationMs)}: ${formatCount(recordsPerSecond)}/s, ${byteSize(bytesPerSecond)}/s`
 }
 
-export function liveText(figures: BenchResult): string {
+export function progressText(figures: BenchResult): string {
   return rateText(figures) + (figures.latency === null ? '' : `, p99 ${msText(figures.latency.p99Ms)}`)
 }
 
@@ -61,7 +61,7 @@ export function reportText(figures: BenchResult, goal: string): string {
   const { latency, failed } = figures
   const lines = [
     `${goal} ${rateText(figures)}`,
-    `processor time of this client: ${seconds(figures.clientProcessorMs)}`,
+    `processor time of this client: ${formatSeconds(figures.clientProcessorMs)}`,
   ]
   if (failed > 0) lines.push(`not ${goal}: ${plural(failed, 'record')}`)
   if (latency !== null) {
@@ -73,7 +73,7 @@ export function reportText(figures: BenchResult, goal: string): string {
       // Round the histogram bar up, so that even a single slow record is visible.
       const bar = '#'.repeat(Math.ceil((records / most) * BAR_WIDTH))
       lines.push(
-        `${`< ${belowMs} ms`.padStart(11)}  ${count(records).padStart(count(most).length)}  ${bar}`.trimEnd(),
+        `${`< ${belowMs} ms`.padStart(11)}  ${formatCount(records).padStart(formatCount(most).length)}  ${bar}`.trimEnd(),
       )
     }
   }
@@ -81,5 +81,5 @@ export function reportText(figures: BenchResult, goal: string): string {
 }
 
 function msText(ms: number): string {
-  return `${ms < 100 ? ms.toPrecision(3) : count(ms)} ms`
+  return `${ms < 100 ? ms.toPrecision(3) : formatCount(ms)} ms`
 }

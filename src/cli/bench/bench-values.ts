@@ -4,10 +4,10 @@ import { seededRandom } from '../../base/random.ts'
 /** The total size of the pregenerated record values: larger than several batches, so that no batch repeats a value. */
 const TEXT_BYTES = 1024 * 1024
 const VALUES_MAX = 65_536
-const WORDS = 500
+const VOCABULARY_SIZE = 500
 
 /** In the latency benchmark, each value starts with two doubles: the run id and the scheduled send time. */
-export const STAMP_BYTES = 16
+export const LATENCY_HEADER_BYTES = 16
 
 export class BenchValues {
   readonly #values: readonly Buffer[]
@@ -25,7 +25,7 @@ export class BenchValues {
     return this.#values[this.#nextIndex++ % this.#values.length]!
   }
 
-  stamped(dueMs: number): Buffer {
+  nextWithSendTime(dueMs: number): Buffer {
     const value = Buffer.from(this.next())
     value.writeDoubleBE(this.#runId, 0)
     value.writeDoubleBE(dueMs, 8)
@@ -34,16 +34,16 @@ export class BenchValues {
 
   /** Returns the value's scheduled send time; null if it is not from this benchmark run. */
   dueMsOf(value: Uint8Array | null): number | null {
-    if (value === null || value.length < STAMP_BYTES) return null
-    const view = new DataView(value.buffer, value.byteOffset, STAMP_BYTES)
+    if (value === null || value.length < LATENCY_HEADER_BYTES) return null
+    const view = new DataView(value.buffer, value.byteOffset, LATENCY_HEADER_BYTES)
     return view.getFloat64(0) === this.#runId ? view.getFloat64(8) : null
   }
 }
 
 function randomText(bytes: number): Buffer {
   const random = seededRandom(1)
-  const words = Array.from({ length: WORDS }, () => `${random.u32().toString(36)} `)
+  const words = Array.from({ length: VOCABULARY_SIZE }, () => `${random.u32().toString(36)} `)
   const text = Buffer.alloc(bytes)
-  for (let at = 0; at < bytes; ) at += text.write(words[random.u32() % WORDS]!, at, 'latin1')
+  for (let at = 0; at < bytes; ) at += text.write(words[random.u32() % VOCABULARY_SIZE]!, at, 'latin1')
   return text
 }

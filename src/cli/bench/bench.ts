@@ -4,23 +4,30 @@ import type { Command } from 'commander'
 import type { Client } from '../../client/client.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'
 import type { Producer } from '../../client/producer/producer.ts'
+import { BlockedProducerReporter } from '../terminal/blocked-producer-reporter.ts'
 import { withBootstrap, withClient } from '../terminal/client-options.ts'
-import { byteSize, count, plural } from '../terminal/output.ts'
+import { byteSize, formatCount, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
-import { StallNotice } from '../terminal/stall-notice.ts'
-import { EXIT, type RunAction, say, type Terminal, UsageError, write } from '../terminal/terminal.ts'
+import {
+  EXIT,
+  printToStderr,
+  type RunAction,
+  type Terminal,
+  UsageError,
+  write,
+} from '../terminal/terminal.ts'
 import { COMPRESSION_OPTION } from '../terminal/text-options.ts'
 import {
   type BenchOptions,
   DEFAULT_DURATION,
   PRODUCERS_MAX,
   parseLimits,
-  parseWritePlan,
-  type WriteKind,
+  parseWriteBenchmarkConfig,
+  type WriteBenchmarkKind,
   type WriteOptions,
 } from './bench-options.ts'
 import { runConsume, runLatency, runProduce } from './bench-runs.ts'
-import { BenchStats, liveText, reportText } from './bench-stats.ts'
+import { BenchStats, progressText, reportText } from './bench-stats.ts'
 import { DEFAULT_PARTITIONS, prepareTopic } from './bench-topic.ts'
 import { BenchValues } from './bench-values.ts'
 
@@ -72,9 +79,9 @@ function withWriteOptions(command: Command): Command {
     .option('--linger <ms>', 'how long a record waits for others to share its batch', '0')
 }
 
-function benchWrite(kind: WriteKind, call: BenchCommand<WriteOptions>): Promise<number> {
+function benchWrite(kind: WriteBenchmarkKind, call: BenchCommand<WriteOptions>): Promise<number> {
   const { topic, options, terminal } = call
-  const plan = parseWritePlan(kind, topic, options)
+  const plan = parseWriteBenchmarkConfig(kind, topic, options)
   const { sizeBytes, rate } = plan.load
   const codec = options.compression === 'none' ? '' : ` in ${options.compression}`
   // Each client listens for Ctrl-C, and Node warns above ten listeners.
@@ -86,10 +93,10 @@ function benchWrite(kind: WriteKind, call: BenchCommand<WriteOptions>): Promise<
     await Promise.all(writers.map(({ admin }) => admin.describeTopic(topic)))
     const consumer = kind === 'latency' ? await openConsumer(reader!, 'end', call) : null
     const writeRun = { topic, producers, load: plan.load, values: new BenchValues(sizeBytes) }
-    say(
+    printToStderr(
       terminal,
       `${topic}: ${plural(shape.partitions, 'partition')}, ${plural(shape.replicationFactor, 'replica')}, ${plural(plan.producers, 'producer')}, ` +
-        `acks ${plan.producer.acks}, values of ${byteSize(sizeBytes)}${codec}, ${rate === null ? 'full speed' : `${count(rate)}/s`}`,
+        `acks ${plan.producer.acks}, values of ${byteSize(sizeBytes)}${codec}, ${rate === null ? 'full speed' : `${formatCount(rate)}/s`}`,
     )
     return measure(call, {
       settings: {
@@ -101,7 +108,7 @@ function benchWrite(kind: WriteKind, call: BenchCommand<WriteOptions>): Promise<
         producers: plan.producers,
         ...plan.producer,
       },
-      goal: consumer !== null ? 'read' : plan.producer.acks === 0 ? 'sent' : 'acknowledged',
+      completionLabel: consumer !== null ? 'read' : plan.producer.acks === 0 ? 'sent' : 'acknowledged',
       producers,
       run: (stats) =>
         consumer === null ? runProduce(writeRun, stats) : runLatency(writeRun, { consumer, stats }),
@@ -122,7 +129,7 @@ function benchConsume(call: BenchCommand<BenchOptions>): Promise<number> {
       throw new UsageError(`topic ${topic} holds no records; fill it with "vltava bench produce ${topic}"`)
     return measure(call, {
       settings: { benchmark: 'consume', topic, partitions: partitions.length },
-      goal: 'read',
+      completionLabel: 'read',
       producers: [],
       // A consumer prefetches as soon as it opens, so open it only after timing has started.
       run: async (stats) => runConsume(await openConsumer(client, 'beginning', call), limits, stats),
@@ -151,7 +158,7 @@ async function openConsumer(
     from: start,
     signal: terminal.interrupted,
     onProblem: ({ partition, error }) =>
-      say(terminal, `${topic}/${partition}: not readable: ${error.message}`),
+      printToStderr(terminal, `${topic}/${partition}: not readable: ${error.message}`),
   })
   await consumer.ready()
   return consumer
@@ -159,7 +166,7 @@ async function openConsumer(
 
 interface BenchmarkSpec {
   readonly settings: Readonly<Record<string, unknown>>
-  readonly goal: string
+  readonly completionLabel: string
   readonly producers: readonly Producer[]
   readonly run: (stats: BenchStats) => Promise<void>
 }
@@ -167,11 +174,13 @@ interface BenchmarkSpec {
 /** Runs a benchmark with a progress line, and prints the results even if it fails or is interrupted. */
 async function measure(
   { options, terminal }: BenchCommand<BenchOptions>,
-  { settings, goal, producers, run }: BenchmarkSpec,
+  { settings, completionLabel: goal, producers, run }: BenchmarkSpec,
 ): Promise<number> {
   const stats = new BenchStats()
-  const progress = new ProgressLine(terminal, () => liveText(stats.stats()))
-  const notices = producers.map((producer) => new StallNotice(producer, (line) => progress.say(line)))
+  const progress = new ProgressLine(terminal, () => progressText(stats.stats()))
+  const notices = producers.map(
+    (producer) => new BlockedProducerReporter(producer, (line) => progress.printLine(line)),
+  )
   try {
     await run(stats)
   } finally {

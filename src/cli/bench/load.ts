@@ -3,11 +3,11 @@
 import { setTimeout as delay, setImmediate as nextTurn } from 'node:timers/promises'
 
 /** Yield to the event loop after this many records or bytes, to process responses and signals. */
-const STEP_RECORDS_MAX = 1_000
-const STEP_MAX_BYTES = 256 * 1024
+const RECORDS_PER_LOOP_TURN_MAX = 1_000
+const BYTES_PER_LOOP_TURN_MAX = 256 * 1024
 
 /** The load stops at whichever limit is reached first; Infinity means no limit. */
-export interface Load {
+export interface LoadSpec {
   readonly records: number
   readonly durationMs: number
   readonly sizeBytes: number
@@ -15,11 +15,11 @@ export interface Load {
   readonly rate: number | null
 }
 
-/** Records to send now. Record `i` was scheduled for `firstMs + i * gapMs`. */
-export interface DueRecords {
+/** Records to send now. Record `i` was scheduled for `firstDueMs + i * recordIntervalMs`. */
+export interface ScheduledSends {
   readonly count: number
-  readonly firstMs: number
-  readonly gapMs: number
+  readonly firstDueMs: number
+  readonly recordIntervalMs: number
 }
 
 export interface LoadClock {
@@ -32,15 +32,19 @@ const REAL_TIME: LoadClock = {
   pause: (ms) => (ms > 0 ? delay(Math.ceil(ms)) : nextTurn()),
 }
 
-export async function* dueRecords(load: Load, time: LoadClock = REAL_TIME): AsyncGenerator<DueRecords> {
+export async function* scheduleSends(
+  load: LoadSpec,
+  time: LoadClock = REAL_TIME,
+): AsyncGenerator<ScheduledSends> {
   const gapMs = load.rate === null ? 0 : 1_000 / load.rate
-  const stepRecords = Math.min(STEP_RECORDS_MAX, Math.ceil(STEP_MAX_BYTES / load.sizeBytes))
+  const stepRecords = Math.min(RECORDS_PER_LOOP_TURN_MAX, Math.ceil(BYTES_PER_LOOP_TURN_MAX / load.sizeBytes))
   const startMs = time.nowMs()
   let sent = 0
   for (let nowMs = startMs; sent < load.records && nowMs - startMs < load.durationMs; nowMs = time.nowMs()) {
     const due = gapMs === 0 ? load.records : Math.min(load.records, Math.floor((nowMs - startMs) / gapMs) + 1)
     const count = Math.min(due - sent, stepRecords)
-    if (count > 0) yield { count, gapMs, firstMs: gapMs === 0 ? nowMs : startMs + sent * gapMs }
+    if (count > 0)
+      yield { count, recordIntervalMs: gapMs, firstDueMs: gapMs === 0 ? nowMs : startMs + sent * gapMs }
     sent += count
     // Sleep at least 1 ms when on schedule; spinning at a high rate would take a core from local brokers.
     await time.pause(sent < due || gapMs === 0 ? 0 : Math.max(1, startMs + sent * gapMs - time.nowMs()))

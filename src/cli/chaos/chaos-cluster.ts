@@ -6,7 +6,7 @@ import { lastLines } from '../local/last-lines.ts'
 import { LocalCluster, type LocalNode } from '../local/local-cluster.ts'
 import { ChaosNetwork } from './chaos-network.ts'
 
-const WATCH_INTERVAL_MS = 100
+const CRASH_CHECK_INTERVAL_MS = 100
 const STOP_TIMEOUT_MS = 30_000
 /** A node that has crashed this many times is not restarted again. */
 const UNEXPECTED_EXITS_MAX = 5
@@ -29,10 +29,10 @@ export class ChaosCluster {
   readonly #cluster: LocalCluster
   readonly #settings: Readonly<Record<string, string>>
   /** The ids of the nodes that should be running; an id is removed before a deliberate kill or stop. */
-  readonly #shouldBeRunning = new Set<number>()
-  readonly #paused = new Set<number>()
+  readonly #nodesExpectedRunning = new Set<number>()
+  readonly #pausedNodes = new Set<number>()
   readonly #unexpectedExits: UnexpectedExit[] = []
-  readonly #hadToBeKilled: number[] = []
+  readonly #nodesKilledAfterStopTimeout: number[] = []
   readonly #crashCheckTimer: NodeJS.Timeout
   readonly #removeExitHook: () => void
 
@@ -44,7 +44,7 @@ export class ChaosCluster {
     this.#cluster = parts.cluster
     this.network = parts.network
     this.#settings = parts.settings
-    this.#crashCheckTimer = setInterval(() => this.#restartCrashed(), WATCH_INTERVAL_MS)
+    this.#crashCheckTimer = setInterval(() => this.#restartCrashed(), CRASH_CHECK_INTERVAL_MS)
     // The nodes are detached processes, and would otherwise outlive this command if it crashed.
     this.#removeExitHook = parts.cluster.killAtExit()
   }
@@ -74,8 +74,8 @@ export class ChaosCluster {
   }
 
   /** Nodes that did not stop within 30 s of SIGTERM. */
-  get hadToBeKilled(): readonly number[] {
-    return this.#hadToBeKilled
+  get nodesKilledAfterStopTimeout(): readonly number[] {
+    return this.#nodesKilledAfterStopTimeout
   }
 
   isRunning(id: number): boolean {
@@ -88,7 +88,7 @@ export class ChaosCluster {
       'controller.quorum.voters': this.#voterList(id),
       'advertised.url': this.#clientUrl(id),
     })
-    this.#shouldBeRunning.add(id)
+    this.#nodesExpectedRunning.add(id)
   }
 
   startAll(): void {
@@ -103,8 +103,8 @@ export class ChaosCluster {
   }
 
   async kill(id: number): Promise<void> {
-    this.#shouldBeRunning.delete(id)
-    this.#paused.delete(id)
+    this.#nodesExpectedRunning.delete(id)
+    this.#pausedNodes.delete(id)
     this.#cluster.signal(id, 'SIGKILL')
     await this.#cluster.whenStopped(id, STOP_TIMEOUT_MS)
   }
@@ -115,20 +115,20 @@ export class ChaosCluster {
 
   pause(id: number): void {
     if (!this.isRunning(id)) return
-    this.#paused.add(id)
+    this.#pausedNodes.add(id)
     this.#cluster.signal(id, 'SIGSTOP')
   }
 
   resume(id: number): void {
-    if (this.#paused.delete(id)) this.#cluster.signal(id, 'SIGCONT')
+    if (this.#pausedNodes.delete(id)) this.#cluster.signal(id, 'SIGCONT')
   }
 
   async stop(id: number): Promise<void> {
-    this.#shouldBeRunning.delete(id)
+    this.#nodesExpectedRunning.delete(id)
     this.resume(id)
     this.#cluster.signal(id, 'SIGTERM')
     if (await this.#cluster.whenStopped(id, STOP_TIMEOUT_MS)) return
-    this.#hadToBeKilled.push(id)
+    this.#nodesKilledAfterStopTimeout.push(id)
     await this.kill(id)
   }
 
@@ -156,9 +156,9 @@ export class ChaosCluster {
   }
 
   #restartCrashed(): void {
-    for (const id of [...this.#shouldBeRunning]) {
+    for (const id of [...this.#nodesExpectedRunning]) {
       if (this.isRunning(id)) continue
-      this.#shouldBeRunning.delete(id)
+      this.#nodesExpectedRunning.delete(id)
       this.#unexpectedExits.push({
         node: id,
         lastLines: lastLines(this.#cluster.node(id).logFile, CRASH_LOG_LINES),

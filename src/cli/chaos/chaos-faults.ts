@@ -35,17 +35,17 @@ async function inject(fault: Fault, options: FaultsOptions): Promise<void> {
   switch (fault.kind) {
     case 'kill':
       await cluster.kill(fault.node)
-      return startLater([fault.node], fault.downMs, options)
+      return restartNodesAfterDelay([fault.node], fault.downMs, options)
     case 'kill-all':
       await cluster.killAll()
-      return startLater(
+      return restartNodesAfterDelay(
         cluster.nodes.map(({ id }) => id),
         fault.downMs,
         options,
       )
     case 'restart':
       await cluster.stop(fault.node)
-      return startLater([fault.node], fault.downMs, options)
+      return restartNodesAfterDelay([fault.node], fault.downMs, options)
     case 'pause':
       cluster.pause(fault.node)
       await sleep(fault.pausedMs, signal)
@@ -77,7 +77,7 @@ async function inject(fault: Fault, options: FaultsOptions): Promise<void> {
   }
 }
 
-async function startLater(
+async function restartNodesAfterDelay(
   nodes: readonly number[],
   afterMs: number,
   { cluster, signal }: FaultsOptions,

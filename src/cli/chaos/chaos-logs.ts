@@ -5,7 +5,7 @@ import type { LocalNode } from '../local/local-cluster.ts'
 
 const SHOWN_LENGTH_MAX = 240
 
-export interface LogProblem {
+export interface UnexpectedLogError {
   readonly node: number
   readonly line: number
   readonly text: string
@@ -13,7 +13,7 @@ export interface LogProblem {
   readonly repeated: number
 }
 
-export function scanLogs(nodes: readonly LocalNode[]): readonly LogProblem[] {
+export function scanLogs(nodes: readonly LocalNode[]): readonly UnexpectedLogError[] {
   return nodes.flatMap(({ id, logFile }) =>
     existsSync(logFile) ? scanLog(id, readFileSync(logFile, 'utf8')) : [],
   )
@@ -22,20 +22,20 @@ export function scanLogs(nodes: readonly LocalNode[]): readonly LogProblem[] {
 /**
  * Finds events of level error or fatal, and non-JSON lines, such as an uncaught exception. A line truncated by a kill is ignored.
  */
-export function scanLog(node: number, text: string): readonly LogProblem[] {
+export function scanLog(node: number, text: string): readonly UnexpectedLogError[] {
   const problems = new Map<string, { line: number; text: string; repeated: number }>()
   text.split('\n').forEach((line, i) => {
-    const event = problemIn(line)
+    const event = errorKeyOfLogLine(line)
     if (event === null) return
     const known = problems.get(event)
-    if (known === undefined) problems.set(event, { line: i + 1, text: shortened(line), repeated: 0 })
+    if (known === undefined) problems.set(event, { line: i + 1, text: truncateLine(line), repeated: 0 })
     else known.repeated++
   })
   return [...problems.values()].map((problem) => ({ node, ...problem }))
 }
 
 /** A deduplication key for the problem in this line; null if the line is harmless. */
-function problemIn(line: string): string | null {
+function errorKeyOfLogLine(line: string): string | null {
   const trimmed = line.trim()
   if (trimmed === '' || isStackFrame(trimmed)) return null
   if (!trimmed.startsWith('{')) return trimmed
@@ -56,6 +56,6 @@ function isStackFrame(trimmed: string): boolean {
   return trimmed.startsWith('at ') || trimmed === '}'
 }
 
-function shortened(line: string): string {
+function truncateLine(line: string): string {
   return line.length > SHOWN_LENGTH_MAX ? `${line.slice(0, SHOWN_LENGTH_MAX)}...` : line
 }

@@ -1,33 +1,33 @@
 // The network of a chaos run: one proxy for each pair of nodes, and one between the clients and each node.
-import { ChaosProxy, HEALTHY_LINK, type LinkConditions } from './chaos-proxy.ts'
+import { ChaosProxy, HEALTHY_NETWORK, type NetworkConditions } from './chaos-proxy.ts'
 
 export type Endpoint = number | 'clients'
 
 /** One direction of traffic between two endpoints (nodes or the clients). */
-export interface Direction {
+export interface TrafficDirection {
   readonly from: Endpoint
   readonly to: Endpoint
 }
 
 /** Who connects to whom: `from` (a node or the clients) opens TCP connections to the node `to`. */
-export interface DialDirection extends Direction {
+export interface TcpConnectDirection extends TrafficDirection {
   readonly to: number
 }
 
 /** A network fault. Several can be active at once, and their effects add up. */
 export interface NetworkFault {
-  readonly cut?: readonly Direction[]
+  readonly cut?: readonly TrafficDirection[]
   /** New connections in these directions are refused with a TCP reset. */
-  readonly refuse?: readonly DialDirection[]
+  readonly refuse?: readonly TcpConnectDirection[]
   /** Pairs of endpoints with high latency and low bandwidth in both directions. */
   readonly slow?: {
-    readonly between: readonly Direction[]
+    readonly between: readonly TrafficDirection[]
     readonly delayMs: number
     readonly bytesPerSecond: number | null
   }
 }
 
-interface Link extends DialDirection {
+interface ProxiedRoute extends TcpConnectDirection {
   readonly proxy: ChaosProxy
 }
 
@@ -37,11 +37,11 @@ export interface NetworkNode {
 }
 
 export class ChaosNetwork {
-  readonly #links: readonly Link[]
+  readonly #proxiedRoutes: readonly ProxiedRoute[]
   readonly #faults = new Set<NetworkFault>()
 
-  private constructor(links: readonly Link[]) {
-    this.#links = links
+  private constructor(links: readonly ProxiedRoute[]) {
+    this.#proxiedRoutes = links
   }
 
   static async open(nodes: readonly NetworkNode[]): Promise<ChaosNetwork> {
@@ -49,7 +49,7 @@ export class ChaosNetwork {
     const directions = nodes.flatMap(({ id, port }) =>
       endpoints.filter((source) => source !== id).map((source) => ({ from: source, to: id, port })),
     )
-    const links: Link[] = []
+    const links: ProxiedRoute[] = []
     try {
       for (const { from, to, port } of directions) {
         links.push({ from, to, proxy: await ChaosProxy.open(port) })
@@ -62,15 +62,15 @@ export class ChaosNetwork {
   }
 
   port(source: Endpoint, target: number): number {
-    return this.#link(source, target).proxy.port
+    return this.#findProxiedRoute(source, target).proxy.port
   }
 
   /** Applies a fault until the returned function or `heal` is called. */
   applyFault(fault: NetworkFault): () => void {
     this.#faults.add(fault)
-    this.#apply()
+    this.#applyFaultsToProxies()
     return () => {
-      if (this.#faults.delete(fault)) this.#apply()
+      if (this.#faults.delete(fault)) this.#applyFaultsToProxies()
     }
   }
 
@@ -79,58 +79,77 @@ export class ChaosNetwork {
    * @param afterBytes null resets all now; a number breaks one connection per direction after that many more bytes
    * @returns the number of connections reset now
    */
-  reset(directions: readonly DialDirection[], afterBytes: number | null): number {
-    const proxies = directions.map(({ from, to }) => this.#link(from, to).proxy)
-    if (afterBytes === null) return proxies.reduce((count, proxy) => count + proxy.reset(), 0)
-    for (const proxy of proxies) proxy.breakAfter(afterBytes)
+  reset(directions: readonly TcpConnectDirection[], afterBytes: number | null): number {
+    const proxies = directions.map(({ from, to }) => this.#findProxiedRoute(from, to).proxy)
+    if (afterBytes === null) return proxies.reduce((count, proxy) => count + proxy.resetConnections(), 0)
+    for (const proxy of proxies) proxy.disconnectAfterBytes(afterBytes)
     return 0
   }
 
   heal(): void {
     this.#faults.clear()
-    for (const { proxy } of this.#links) proxy.cancelBreak()
-    this.#apply()
+    for (const { proxy } of this.#proxiedRoutes) proxy.cancelPendingDisconnect()
+    this.#applyFaultsToProxies()
   }
 
   async close(): Promise<void> {
-    await Promise.all(this.#links.map(({ proxy }) => proxy.close()))
+    await Promise.all(this.#proxiedRoutes.map(({ proxy }) => proxy.close()))
   }
 
-  #link(source: Endpoint, target: number): Link {
-    const link = this.#links.find((candidate) => candidate.from === source && candidate.to === target)
+  #findProxiedRoute(source: Endpoint, target: number): ProxiedRoute {
+    const link = this.#proxiedRoutes.find((candidate) => candidate.from === source && candidate.to === target)
     if (link === undefined) throw new Error(`there is no link from ${source} to ${target}`)
     return link
   }
 
-  #apply(): void {
+  #applyFaultsToProxies(): void {
     const faults = [...this.#faults]
-    for (const { from, to, proxy } of this.#links) {
-      const conditions = linkConditions({ from, to }, faults)
+    for (const { from, to, proxy } of this.#proxiedRoutes) {
+      const conditions = networkConditionsFor({ from, to }, faults)
       if (!sameConditions(conditions, proxy.conditions)) proxy.setConditions(conditions)
     }
   }
 }
 
 /** Combines the faults on one network link: any fault can block it, delays add up, and the lowest bandwidth wins. */
-export function linkConditions(link: Direction, faults: readonly NetworkFault[]): LinkConditions {
+export function networkConditionsFor(
+  link: TrafficDirection,
+  faults: readonly NetworkFault[],
+): NetworkConditions {
   const back = { from: link.to, to: link.from }
-  let { holdsForward, holdsBackward, refuses, delayMs, bytesPerSecond } = HEALTHY_LINK
+  let {
+    blocksClientToServer: holdsForward,
+    blocksServerToClient: holdsBackward,
+    refusesConnections: refuses,
+    delayMs,
+    bytesPerSecond,
+  } = HEALTHY_NETWORK
   for (const { cut = [], refuse = [], slow } of faults) {
-    holdsForward ||= includes(cut, link)
-    holdsBackward ||= includes(cut, back)
-    refuses ||= includes(refuse, link)
-    if (slow === undefined || !(includes(slow.between, link) || includes(slow.between, back))) continue
+    holdsForward ||= includesDirection(cut, link)
+    holdsBackward ||= includesDirection(cut, back)
+    refuses ||= includesDirection(refuse, link)
+    if (
+      slow === undefined ||
+      !(includesDirection(slow.between, link) || includesDirection(slow.between, back))
+    )
+      continue
     delayMs += slow.delayMs
     const narrowest = Math.min(bytesPerSecond ?? Infinity, slow.bytesPerSecond ?? Infinity)
     bytesPerSecond = Number.isFinite(narrowest) ? narrowest : null
   }
-  return { holdsForward, holdsBackward, refuses, delayMs, bytesPerSecond }
+  return {
+    blocksClientToServer: holdsForward,
+    blocksServerToClient: holdsBackward,
+    refusesConnections: refuses,
+    delayMs,
+    bytesPerSecond,
+  }
 }
 
-function includes(directions: readonly Direction[], wanted: Direction): boolean {
+function includesDirection(directions: readonly TrafficDirection[], wanted: TrafficDirection): boolean {
   return directions.some(({ from, to }) => from === wanted.from && to === wanted.to)
 }
 
-function sameConditions(a: LinkConditions, b: LinkConditions): boolean {
-  return (Object.keys(a) as (keyof LinkConditions)[]).every((name) => a[name] === b[name])
+function sameConditions(a: NetworkConditions, b: NetworkConditions): boolean {
+  return (Object.keys(a) as (keyof NetworkConditions)[]).every((name) => a[name] === b[name])
 }

@@ -1,6 +1,6 @@
 import { splitList } from '../../base/text-list.ts'
 import { isNodeSetting } from '../../metadata/settings/node-settings.ts'
-import { unknownSetting } from '../../server/setting-names.ts'
+import { unknownSettingMessage } from '../../server/setting-names.ts'
 import { FAULT_ALIASES } from '../../testing/cluster/faults.ts'
 import { UsageError } from '../terminal/terminal.ts'
 import { parseDuration, parseInteger, parsePair } from '../terminal/text-options.ts'
@@ -89,7 +89,7 @@ function parseSettings(pairs: readonly string[]): Readonly<Record<string, string
       throw new UsageError(`--set: ${name} is given to each node by the run itself`)
     }
     if (!isNodeSetting(name)) {
-      throw new UsageError(`--set: ${unknownSetting(name)}; "vltava serve --help" lists them`)
+      throw new UsageError(`--set: ${unknownSettingMessage(name)}; "vltava serve --help" lists them`)
     }
   }
   return Object.fromEntries(settings.map(({ name, value }) => [name, value]))

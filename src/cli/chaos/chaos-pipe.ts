@@ -4,11 +4,11 @@ import type { Socket } from 'node:net'
 /** With this many bytes queued, stop reading from the sender, so that it feels backpressure as on a slow network. */
 const QUEUE_MAX_BYTES = 256 * 1024
 /** Under a bandwidth limit, each write forwards this many milliseconds' worth of bytes, to avoid bursts. */
-const CHUNK_MS = 20
+const THROTTLED_CHUNK_DURATION_MS = 20
 
 export interface PipeConditions {
   /** Simulates a network partition: data and the connection's close are held back until this is false again. */
-  readonly isHeld: boolean
+  readonly isPartitioned: boolean
   readonly delayMs: number
   readonly bytesPerSecond: number | null
 }
@@ -67,7 +67,7 @@ export class ChaosPipe {
 
   /** Pausing the socket fills the kernel's buffers and hides its close, just like a real network partition. */
   #updateBackpressure(): void {
-    if (this.#conditions.isHeld || this.#queuedBytes >= QUEUE_MAX_BYTES) this.#options.from.pause()
+    if (this.#conditions.isPartitioned || this.#queuedBytes >= QUEUE_MAX_BYTES) this.#options.from.pause()
     else this.#options.from.resume()
   }
 
@@ -75,7 +75,7 @@ export class ChaosPipe {
     if (this.#timer !== null) clearTimeout(this.#timer)
     this.#timer = null
     for (let item = this.#queue[0]; item !== undefined; item = this.#queue[0]) {
-      if (this.#conditions.isHeld || this.#isAwaitingDrain) return
+      if (this.#conditions.isPartitioned || this.#isAwaitingDrain) return
       const dueMs = Math.max(item.arrivedMs + this.#conditions.delayMs, this.#busyUntilMs)
       const waitMs = dueMs - performance.now()
       if (waitMs > 0) {
@@ -99,7 +99,10 @@ export class ChaosPipe {
     const { bytesPerSecond } = this.#conditions
     let piece = bytes
     if (bytesPerSecond !== null) {
-      piece = bytes.subarray(0, Math.max(1, Math.floor((bytesPerSecond * CHUNK_MS) / 1_000)))
+      piece = bytes.subarray(
+        0,
+        Math.max(1, Math.floor((bytesPerSecond * THROTTLED_CHUNK_DURATION_MS) / 1_000)),
+      )
       this.#busyUntilMs = performance.now() + (piece.length / bytesPerSecond) * 1_000
       if (piece.length < bytes.length) {
         this.#queue.unshift({ kind: 'bytes', bytes: bytes.subarray(piece.length), arrivedMs })

@@ -9,18 +9,18 @@ const HOST = '127.0.0.1'
 const QUEUED_SOCKETS_MAX = 64
 
 /** The faults that a proxy applies. "Forward" means from the connecting side to the listening side. */
-export interface LinkConditions {
-  readonly holdsForward: boolean
-  readonly holdsBackward: boolean
-  readonly refuses: boolean
+export interface NetworkConditions {
+  readonly blocksClientToServer: boolean
+  readonly blocksServerToClient: boolean
+  readonly refusesConnections: boolean
   readonly delayMs: number
   readonly bytesPerSecond: number | null
 }
 
-export const HEALTHY_LINK: LinkConditions = {
-  holdsForward: false,
-  holdsBackward: false,
-  refuses: false,
+export const HEALTHY_NETWORK: NetworkConditions = {
+  blocksClientToServer: false,
+  blocksServerToClient: false,
+  refusesConnections: false,
   delayMs: 0,
   bytesPerSecond: null,
 }
@@ -40,11 +40,11 @@ export class ChaosProxy {
   readonly #server: Server
   readonly #targetPort: number
   readonly #queuedSockets = new Set<Socket>()
-  readonly #dialling = new Set<SocketPair>()
-  readonly #established = new Set<ProxiedConnection>()
-  #conditions = HEALTHY_LINK
+  readonly #connectingSocketPairs = new Set<SocketPair>()
+  readonly #establishedConnections = new Set<ProxiedConnection>()
+  #conditions = HEALTHY_NETWORK
   /** How many more bytes are forwarded before a connection is broken; null if no break is pending. */
-  #bytesToBreak: number | null = null
+  #bytesUntilDisconnect: number | null = null
 
   private constructor(server: Server, ports: { readonly own: number; readonly target: number }) {
     this.#server = server
@@ -66,73 +66,74 @@ export class ChaosProxy {
     })
   }
 
-  get conditions(): LinkConditions {
+  get conditions(): NetworkConditions {
     return this.#conditions
   }
 
   get establishedCount(): number {
-    return this.#established.size
+    return this.#establishedConnections.size
   }
 
   /** The number of new connections that are queued until the network partition ends. */
-  get waitingCount(): number {
+  get queuedConnectionCount(): number {
     return this.#queuedSockets.size
   }
 
-  setConditions(conditions: LinkConditions): void {
+  setConditions(conditions: NetworkConditions): void {
     this.#conditions = conditions
-    for (const { forward, backward } of this.#established) {
-      forward.setConditions(this.#pipeConditions(conditions.holdsForward))
-      backward.setConditions(this.#pipeConditions(conditions.holdsBackward))
+    for (const { forward, backward } of this.#establishedConnections) {
+      forward.setConditions(this.#pipeConditions(conditions.blocksClientToServer))
+      backward.setConditions(this.#pipeConditions(conditions.blocksServerToClient))
     }
-    if (this.#isCut()) return
+    if (this.#isPartitioned()) return
     for (const socket of this.#queuedSockets) this.#dial(socket)
     this.#queuedSockets.clear()
   }
 
   /** Resets all connections, including queued ones, and returns how many there were. */
-  reset(): number {
-    const count = this.#established.size + this.#dialling.size + this.#queuedSockets.size
-    for (const { inbound, outbound } of this.#established) {
+  resetConnections(): number {
+    const count =
+      this.#establishedConnections.size + this.#connectingSocketPairs.size + this.#queuedSockets.size
+    for (const { inbound, outbound } of this.#establishedConnections) {
       dropSocket(inbound)
       dropSocket(outbound)
     }
-    for (const { inbound, outbound } of this.#dialling) {
+    for (const { inbound, outbound } of this.#connectingSocketPairs) {
       dropSocket(inbound)
       // Destroy the socket instead of resetting it, because Node defers a TCP reset until the socket has connected.
       outbound.destroy()
     }
     for (const socket of this.#queuedSockets) dropSocket(socket)
-    this.#established.clear()
-    this.#dialling.clear()
+    this.#establishedConnections.clear()
+    this.#connectingSocketPairs.clear()
     this.#queuedSockets.clear()
     return count
   }
 
   /** After this many more bytes in either direction, breaks the connection that carries the next byte. */
-  breakAfter(bytes: number): void {
-    this.#bytesToBreak = bytes
+  disconnectAfterBytes(bytes: number): void {
+    this.#bytesUntilDisconnect = bytes
   }
 
-  cancelBreak(): void {
-    this.#bytesToBreak = null
+  cancelPendingDisconnect(): void {
+    this.#bytesUntilDisconnect = null
   }
 
   async close(): Promise<void> {
     const closed = new Promise((resolve) => this.#server.close(resolve))
-    this.reset()
+    this.resetConnections()
     await closed
   }
 
-  #isCut(): boolean {
-    return this.#conditions.holdsForward || this.#conditions.holdsBackward
+  #isPartitioned(): boolean {
+    return this.#conditions.blocksClientToServer || this.#conditions.blocksServerToClient
   }
 
   #accept(inbound: Socket): void {
     // Ignore socket errors until the proxy starts forwarding this connection.
     inbound.on('error', () => {})
-    if (this.#conditions.refuses) dropSocket(inbound)
-    else if (!this.#isCut()) this.#dial(inbound)
+    if (this.#conditions.refusesConnections) dropSocket(inbound)
+    else if (!this.#isPartitioned()) this.#dial(inbound)
     else {
       // A TCP handshake needs both directions, so queue the connection while either is blocked.
       this.#queuedSockets.add(inbound)
@@ -149,22 +150,22 @@ export class ChaosProxy {
       noDelay: true,
     })
     const pair = { inbound, outbound }
-    this.#dialling.add(pair)
+    this.#connectingSocketPairs.add(pair)
     const refused = (): void => {
-      this.#dialling.delete(pair)
+      this.#connectingSocketPairs.delete(pair)
       dropSocket(inbound)
     }
     outbound.once('error', refused)
     outbound.once('connect', () => {
-      this.#dialling.delete(pair)
+      this.#connectingSocketPairs.delete(pair)
       outbound.off('error', refused)
       this.#startForwarding(pair)
     })
   }
 
   #startForwarding({ inbound, outbound }: SocketPair): void {
-    const passable = (bytes: number): number => this.#bytesBeforeBreak(bytes)
-    const { holdsForward, holdsBackward } = this.#conditions
+    const passable = (bytes: number): number => this.#takeForwardableBytes(bytes)
+    const { blocksClientToServer: holdsForward, blocksServerToClient: holdsBackward } = this.#conditions
     const joined: ProxiedConnection = {
       inbound,
       outbound,
@@ -181,9 +182,9 @@ export class ChaosProxy {
         forwardableBytes: passable,
       }),
     }
-    this.#established.add(joined)
+    this.#establishedConnections.add(joined)
     const closed = (): void => {
-      if (inbound.destroyed && outbound.destroyed) this.#established.delete(joined)
+      if (inbound.destroyed && outbound.destroyed) this.#establishedConnections.delete(joined)
     }
     inbound.once('close', closed)
     outbound.once('close', closed)
@@ -191,13 +192,13 @@ export class ChaosProxy {
 
   #pipeConditions(isHeld: boolean): PipeConditions {
     const { delayMs, bytesPerSecond } = this.#conditions
-    return { isHeld, delayMs, bytesPerSecond }
+    return { isPartitioned: isHeld, delayMs, bytesPerSecond }
   }
 
-  #bytesBeforeBreak(bytes: number): number {
-    if (this.#bytesToBreak === null) return bytes
-    const passed = Math.min(bytes, this.#bytesToBreak)
-    this.#bytesToBreak = passed < bytes ? null : this.#bytesToBreak - passed
+  #takeForwardableBytes(bytes: number): number {
+    if (this.#bytesUntilDisconnect === null) return bytes
+    const passed = Math.min(bytes, this.#bytesUntilDisconnect)
+    this.#bytesUntilDisconnect = passed < bytes ? null : this.#bytesUntilDisconnect - passed
     return passed
   }
 }

@@ -9,7 +9,7 @@ import { sleep } from './chaos-cluster.ts'
 const POLL_MS = 200
 const REQUEST_TIMEOUT_MS = 3_000
 
-export interface ReplicasOptions {
+export interface ReplicaCheckOptions {
   readonly client: Client
   readonly topic: string
   readonly timeoutMs: number
@@ -17,24 +17,24 @@ export interface ReplicasOptions {
 }
 
 /** Waits until every partition has a leader and a full ISR. @returns the problems left at the timeout, if any */
-export function whenInSync(options: ReplicasOptions): Promise<readonly string[]> {
-  return pollUntilNoProblems(options, notInSync)
+export function whenIsrsComplete(options: ReplicaCheckOptions): Promise<readonly string[]> {
+  return pollUntilTopicCheckPasses(options, describeIncompleteIsrs)
 }
 
 /**
  * Waits until every partition is fully committed and its replicas are byte-identical. Producers must have stopped.
  * @returns the differences left at the timeout, if any
  */
-export function whenEqual(
-  options: ReplicasOptions & { readonly nodes: readonly LocalNode[] },
+export function whenReplicasIdentical(
+  options: ReplicaCheckOptions & { readonly nodes: readonly LocalNode[] },
 ): Promise<readonly string[]> {
-  return pollUntilNoProblems(options, (topic) => {
-    const absent = notInSync(topic)
+  return pollUntilTopicCheckPasses(options, (topic) => {
+    const absent = describeIncompleteIsrs(topic)
     return absent.length > 0 ? absent : replicaDifferences(topic, options.nodes)
   })
 }
 
-function notInSync(topic: TopicDescription): readonly string[] {
+function describeIncompleteIsrs(topic: TopicDescription): readonly string[] {
   return topic.partitions.flatMap(({ partition, leader, isr, replicas, observers }) => {
     if (leader === null) return [`partition ${partition} has no leader, in-sync replicas ${isr.join(', ')}`]
     const absent = replicas.filter((replica) => !isr.includes(replica) && !observers.includes(replica))
@@ -63,8 +63,8 @@ function replicaDifferences(topic: TopicDescription, nodes: readonly LocalNode[]
   })
 }
 
-async function pollUntilNoProblems(
-  { client, topic, timeoutMs, signal }: ReplicasOptions,
+async function pollUntilTopicCheckPasses(
+  { client, topic, timeoutMs, signal }: ReplicaCheckOptions,
   problemsOf: (topic: TopicDescription) => readonly string[],
 ): Promise<readonly string[]> {
   const deadlineMs = performance.now() + timeoutMs

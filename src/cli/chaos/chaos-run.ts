@@ -4,17 +4,17 @@ import { silentLog } from '../../base/log.ts'
 import type { Client } from '../../client/client.ts'
 import { createClient } from '../../client/node.ts'
 import { checkHistory } from '../../history/check-history.ts'
-import type { HistoryEvent, HistoryKey } from '../../history/history.ts'
+import type { HistoryEvent, TopicPartitionKey } from '../../history/history.ts'
 import { HISTORY_HEADER, historyLine } from '../../history/history-file.ts'
 import { HistoryRecorder } from '../../history/history-recorder.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
-import { seconds } from '../terminal/output.ts'
+import { formatSeconds } from '../terminal/output.ts'
 import { ChaosCluster, sleep } from './chaos-cluster.ts'
 import { injectFaults } from './chaos-faults.ts'
 import { scanLogs } from './chaos-logs.ts'
 import type { ChaosOptions } from './chaos-options.ts'
-import { whenEqual, whenInSync } from './chaos-replicas.ts'
+import { whenIsrsComplete, whenReplicasIdentical } from './chaos-replicas.ts'
 import { type ChaosFaultName, generateSchedule } from './chaos-schedule.ts'
 import type { ChaosStatistics } from './chaos-statistics.ts'
 import type { ChaosReport } from './chaos-verdict.ts'
@@ -61,8 +61,8 @@ class ChaosRun {
   readonly #cluster: ChaosCluster
   readonly #recorder: HistoryRecorder
   readonly #startMs = performance.now()
-  readonly #problems: string[] = []
-  #faults: ReadonlyMap<ChaosFaultName, number> = new Map()
+  readonly #failureMessages: string[] = []
+  #injectedFaultCounts: ReadonlyMap<ChaosFaultName, number> = new Map()
 
   constructor(run: ChaosRunOptions, parts: { readonly cluster: ChaosCluster; readonly file: number }) {
     this.#run = run
@@ -111,24 +111,24 @@ class ChaosRun {
     })
     statistics.startAckGapTimer(this.#nowMs())
     try {
-      await this.#inject()
+      await this.#injectFaults()
       if (!signal.aborted) await this.#recover(client, workload)
     } finally {
       await workload.stopProducing()
       statistics.stopAckGapTimer(this.#nowMs())
       await workload.stopConsuming()
-      this.#problems.push(...workload.failures)
+      this.#failureMessages.push(...workload.failures)
     }
     if (!signal.aborted) await this.#verifyReplicas(client, workload)
   }
 
-  async #inject(): Promise<void> {
+  async #injectFaults(): Promise<void> {
     const { options, seed, signal, announce } = this.#run
     const nodes = this.#cluster.nodes.map(({ id }) => id)
     const over = new AbortController()
     const timer = setTimeout(() => over.abort(), options.durationMs)
     const untilOver = AbortSignal.any([signal, over.signal])
-    this.#faults = await injectFaults({
+    this.#injectedFaultCounts = await injectFaults({
       cluster: this.#cluster,
       schedule: generateSchedule({ ...options, seed, nodes }),
       signal: untilOver,
@@ -146,19 +146,19 @@ class ChaosRun {
     this.#cluster.startAll()
     announce('the faults are over: everything is healed and started')
     await this.#runAndRecordError(() => this.#cluster.whenReady(RECOVERY_TIMEOUT_MS, signal))
-    const missing = await whenInSync({ client, topic: TOPIC, timeoutMs: RECOVERY_TIMEOUT_MS, signal })
-    const silent = await this.#whenAcknowledged(workload.keys)
+    const missing = await whenIsrsComplete({ client, topic: TOPIC, timeoutMs: RECOVERY_TIMEOUT_MS, signal })
+    const silent = await this.#whenAllPartitionsAcknowledge(workload.keys)
     if (signal.aborted) return
-    this.#problems.push(...missing, ...silent)
+    this.#failureMessages.push(...missing, ...silent)
     if (missing.length === 0 && silent.length === 0) {
       announce(
-        `all replicas are in sync and all partitions take records, ${seconds(this.#nowMs() - healedMs)} later`,
+        `all replicas are in sync and all partitions take records, ${formatSeconds(this.#nowMs() - healedMs)} later`,
       )
     }
   }
 
   /** Waits until each partition acknowledges a new send. @returns an error message for each partition that did not */
-  async #whenAcknowledged(keys: readonly HistoryKey[]): Promise<readonly string[]> {
+  async #whenAllPartitionsAcknowledge(keys: readonly TopicPartitionKey[]): Promise<readonly string[]> {
     const { statistics, signal } = this.#run
     const sinceMs = this.#nowMs()
     for (;;) {
@@ -166,7 +166,8 @@ class ChaosRun {
       if (silent.length === 0 || signal.aborted) return []
       if (this.#nowMs() > sinceMs + RECOVERY_TIMEOUT_MS) {
         return silent.map(
-          (key) => `${key}: no send was acknowledged within ${seconds(RECOVERY_TIMEOUT_MS)} after the faults`,
+          (key) =>
+            `${key}: no send was acknowledged within ${formatSeconds(RECOVERY_TIMEOUT_MS)} after the faults`,
         )
       }
       await sleep(PROGRESS_POLL_MS, signal)
@@ -177,13 +178,21 @@ class ChaosRun {
   async #verifyReplicas(client: Client, workload: ChaosWorkload): Promise<void> {
     const { signal, announce } = this.#run
     const { nodes } = this.#cluster
-    const unequal = await whenEqual({ client, topic: TOPIC, timeoutMs: RECOVERY_TIMEOUT_MS, signal, nodes })
+    const unequal = await whenReplicasIdentical({
+      client,
+      topic: TOPIC,
+      timeoutMs: RECOVERY_TIMEOUT_MS,
+      signal,
+      nodes,
+    })
     if (signal.aborted) return
-    this.#problems.push(...unequal)
+    this.#failureMessages.push(...unequal)
     if (unequal.length === 0) announce('the replicas have the same bytes')
-    for (const { behind } of await workload.readAll(READ_ALL_TIMEOUT_MS)) {
+    for (const { laggingPartitions: behind } of await workload.readAll(READ_ALL_TIMEOUT_MS)) {
       for (const [key, { position, largestOffset }] of behind) {
-        this.#problems.push(`${key}: read up to ${position}, but offset ${largestOffset} is known to exist`)
+        this.#failureMessages.push(
+          `${key}: read up to ${position}, but offset ${largestOffset} is known to exist`,
+        )
       }
     }
     if (!signal.aborted) announce('everything was read once more from the beginning')
@@ -192,23 +201,23 @@ class ChaosRun {
   #report(): ChaosReport {
     const { options, seed, dataDir, historyFile, signal, statistics } = this.#run
     for (const { node, lastLines } of this.#cluster.unexpectedExits) {
-      this.#problems.push(`node ${node} ended by itself; the end of its log:\n${lastLines.join('\n')}`)
+      this.#failureMessages.push(`node ${node} ended by itself; the end of its log:\n${lastLines.join('\n')}`)
     }
-    for (const node of this.#cluster.hadToBeKilled) {
-      this.#problems.push(`node ${node} did not stop in time after SIGTERM and was killed`)
+    for (const node of this.#cluster.nodesKilledAfterStopTimeout) {
+      this.#failureMessages.push(`node ${node} did not stop in time after SIGTERM and was killed`)
     }
     for (const { node, line, text, repeated } of scanLogs(this.#cluster.nodes)) {
       const more = repeated === 0 ? '' : ` (and ${repeated} more)`
-      this.#problems.push(`node ${node}, line ${line} of its log: ${text}${more}`)
+      this.#failureMessages.push(`node ${node}, line ${line} of its log: ${text}${more}`)
     }
     return {
       seed,
       isInterrupted: signal.aborted,
       durationMs: options.durationMs,
       statistics,
-      faults: Object.fromEntries(this.#faults),
+      faults: Object.fromEntries(this.#injectedFaultCounts),
       check: signal.aborted ? null : checkHistory(this.#recorder.events),
-      problems: this.#problems,
+      problems: this.#failureMessages,
       historyFile,
       dataDir,
     }
@@ -222,7 +231,7 @@ class ChaosRun {
     try {
       await step()
     } catch (thrown) {
-      if (!this.#run.signal.aborted) this.#problems.push(toVltavaError(thrown).message)
+      if (!this.#run.signal.aborted) this.#failureMessages.push(toVltavaError(thrown).message)
     }
   }
 }

@@ -3,8 +3,8 @@
 
 import { type Random, seededRandom } from '../../base/random.ts'
 import type { FaultAlias, FaultName } from '../../testing/cluster/faults.ts'
-import { oneOf, shuffled } from '../../testing/process/random-choices.ts'
-import type { DialDirection, Direction, Endpoint } from './chaos-network.ts'
+import { randomElement, shuffled } from '../../testing/process/random-choices.ts'
+import type { Endpoint, TcpConnectDirection, TrafficDirection } from './chaos-network.ts'
 
 /** The kinds of fault that `vltava chaos run` can inject, with their help texts. */
 export const FAULTS = {
@@ -38,19 +38,19 @@ export type Fault =
       readonly kind: 'partition'
       /** The two sides of the network partition as text, such as "1 | 2, 3". */
       readonly shape: string
-      readonly cut: readonly Direction[]
+      readonly cut: readonly TrafficDirection[]
       readonly durationMs: number
     }
   | {
       readonly kind: 'reset'
-      readonly dialled: readonly DialDirection[]
+      readonly dialled: readonly TcpConnectDirection[]
       /** Break a connection after this many more bytes; null resets all connections at once. */
       readonly afterBytes: number | null
       readonly refusedMs: number
     }
   | {
       readonly kind: 'slow'
-      readonly between: readonly Direction[]
+      readonly between: readonly TrafficDirection[]
       readonly delayMs: number
       readonly bytesPerSecond: number | null
       readonly durationMs: number
@@ -72,8 +72,8 @@ export interface ScheduleOptions {
 }
 
 /** Fault durations range from too short to be noticed to well above the broker session timeout (3 s). */
-const SHORTEST_MS = 50
-const LONGEST_MS = 6_000
+const FAULT_DURATION_MIN_MS = 50
+const FAULT_DURATION_MAX_MS = 6_000
 const MAJORITY_LOSS_ODDS = 4
 
 /** Faults may overlap, but each node has at most one kill, restart or pause at a time, and the network at most one partition. */
@@ -82,11 +82,11 @@ export function generateSchedule(options: ScheduleOptions): readonly ScheduledFa
   const random = seededRandom(seed)
   const generator = new FaultGenerator(random, options.nodes)
   const schedule: ScheduledFault[] = []
-  let atMs = generator.gapMs(intervalMs)
+  let atMs = generator.delayToNextFaultMs(intervalMs)
   while (atMs < durationMs) {
-    const fault = generator.fault(oneOf(random, faults), atMs)
+    const fault = generator.fault(randomElement(random, faults), atMs)
     if (fault !== null) schedule.push({ atMs, fault })
-    atMs += generator.gapMs(intervalMs)
+    atMs += generator.delayToNextFaultMs(intervalMs)
   }
   return schedule
 }
@@ -95,14 +95,14 @@ class FaultGenerator {
   readonly #random: Random
   readonly #nodes: readonly number[]
   /** When the current fault of each node, and the current network partition, ends. */
-  readonly #busyUntilMs = new Map<number | 'network', number>()
+  readonly #faultEndMsByTarget = new Map<number | 'network', number>()
 
   constructor(random: Random, nodes: readonly number[]) {
     this.#random = random
     this.#nodes = nodes
   }
 
-  gapMs(meanMs: number): number {
+  delayToNextFaultMs(meanMs: number): number {
     return Math.ceil(meanMs / 2) + this.#random.below(Math.max(1, meanMs))
   }
 
@@ -111,33 +111,41 @@ class FaultGenerator {
    * skipped too.
    */
   fault(kind: ChaosFaultName, atMs: number): Fault | null {
-    const free = this.#nodes.filter((node) => (this.#busyUntilMs.get(node) ?? 0) <= atMs)
+    const free = this.#nodes.filter((node) => (this.#faultEndMsByTarget.get(node) ?? 0) <= atMs)
     switch (kind) {
       case 'kill':
       case 'restart':
       case 'pause':
         return this.#mayFailAnotherNode(free)
-          ? this.#processFault(kind, { node: oneOf(this.#random, free), atMs })
+          ? this.#processFault(kind, { node: randomElement(this.#random, free), atMs })
           : null
       case 'kill-all': {
         if (free.length < this.#nodes.length) return null
         const downMs = this.#durationMs()
-        this.#markBusy(this.#nodes, atMs + downMs)
+        this.#markFaultedUntil(this.#nodes, atMs + downMs)
         return { kind, downMs }
       }
       case 'pause-kill':
-        return free.length < 2 ? null : this.#pauseKill(free, atMs)
+        return free.length < 2 ? null : this.#pauseAndKillFault(free, atMs)
       case 'partition':
-        return (this.#busyUntilMs.get('network') ?? 0) > atMs ? null : this.#partition(atMs)
+        return (this.#faultEndMsByTarget.get('network') ?? 0) > atMs
+          ? null
+          : this.#networkPartitionFault(atMs)
       case 'reset': {
         const afterBytes = this.#chance(2) ? this.#random.below(64 * 1024) : null
         const refusedMs = this.#chance(2) ? this.#durationMs() : 0
-        return { kind, dialled: this.#pickLinks(), afterBytes, refusedMs }
+        return { kind, dialled: this.#pickConnectDirections(), afterBytes, refusedMs }
       }
       case 'slow': {
         const delayMs = this.#logUniform(1, 500)
         const bytesPerSecond = this.#chance(2) ? this.#logUniform(2_000, 1_000_000) : null
-        return { kind, between: this.#pickLinks(), delayMs, bytesPerSecond, durationMs: this.#durationMs() }
+        return {
+          kind,
+          between: this.#pickConnectDirections(),
+          delayMs,
+          bytesPerSecond,
+          durationMs: this.#durationMs(),
+        }
       }
     }
   }
@@ -155,11 +163,11 @@ class FaultGenerator {
     { node, atMs }: { readonly node: number; readonly atMs: number },
   ): Fault {
     const durationMs = this.#durationMs()
-    this.#markBusy([node], atMs + durationMs)
+    this.#markFaultedUntil([node], atMs + durationMs)
     return kind === 'pause' ? { kind, node, pausedMs: durationMs } : { kind, node, downMs: durationMs }
   }
 
-  #pauseKill(free: readonly number[], atMs: number): Fault {
+  #pauseAndKillFault(free: readonly number[], atMs: number): Fault {
     const [killed, ...others] = shuffled(this.#random, free)
     const paused = others.slice(0, 1 + this.#random.below(others.length)).toSorted((a, b) => a - b)
     const [beforeMs, downMs, afterMs] = [
@@ -167,35 +175,35 @@ class FaultGenerator {
       this.#durationMs() / 3,
       this.#durationMs() / 3,
     ]
-    this.#markBusy([killed!, ...paused], atMs + beforeMs + downMs + afterMs)
+    this.#markFaultedUntil([killed!, ...paused], atMs + beforeMs + downMs + afterMs)
     return { kind: 'pause-kill', paused, killed: killed!, beforeMs, downMs, afterMs }
   }
 
-  #partition(atMs: number): Fault {
+  #networkPartitionFault(atMs: number): Fault {
     const durationMs = this.#durationMs()
-    this.#busyUntilMs.set('network', atMs + durationMs)
+    this.#faultEndMsByTarget.set('network', atMs + durationMs)
     const nodes = shuffled(this.#random, this.#nodes)
     const shapes = nodes.length < 2 ? ['clients'] : ['halves', 'alone', 'one-way', 'clients']
     if (nodes.length > 2) shapes.push('bridge')
-    const { shape, cut } = this.#partitionLayout(oneOf(this.#random, shapes), nodes)
+    const { shape, cut } = this.#partitionLayout(randomElement(this.#random, shapes), nodes)
     return { kind: 'partition', shape, cut, durationMs }
   }
 
   #partitionLayout(
     name: string,
     nodes: readonly number[],
-  ): { readonly shape: string; readonly cut: readonly Direction[] } {
+  ): { readonly shape: string; readonly cut: readonly TrafficDirection[] } {
     const [first, ...rest] = nodes
     const middle = Math.floor(nodes.length / 2)
     switch (name) {
       case 'halves':
-        return this.#split(nodes.slice(0, middle), nodes.slice(middle))
+        return this.#partitionIntoTwoSides(nodes.slice(0, middle), nodes.slice(middle))
       case 'alone':
-        return this.#split([first!], rest)
+        return this.#partitionIntoTwoSides([first!], rest)
       case 'bridge': {
         // A "bridge" partition: two groups of nodes cannot reach each other, but both reach the first node.
         const half = Math.floor(rest.length / 2)
-        const cut = cutBetween(rest.slice(0, half), rest.slice(half))
+        const cut = directionsBetween(rest.slice(0, half), rest.slice(half))
         return {
           shape: `${endpointsText(rest.slice(0, half))} | ${endpointsText(rest.slice(half))} over ${first}`,
           cut,
@@ -210,15 +218,15 @@ class FaultGenerator {
         }
       }
       default:
-        return { shape: `clients | ${first}`, cut: cutBetween(['clients'], [first!]) }
+        return { shape: `clients | ${first}`, cut: directionsBetween(['clients'], [first!]) }
     }
   }
 
-  #split(
+  #partitionIntoTwoSides(
     left: readonly number[],
     right: readonly number[],
-  ): { readonly shape: string; readonly cut: readonly Direction[] } {
-    const cut = cutBetween(left, right)
+  ): { readonly shape: string; readonly cut: readonly TrafficDirection[] } {
+    const cut = directionsBetween(left, right)
     const clientsSee = this.#random.below(3)
     if (clientsSee === 0) return { shape: `${endpointsText(left)} | ${endpointsText(right)}`, cut }
     const unseen = clientsSee === 1 ? right : left
@@ -226,32 +234,32 @@ class FaultGenerator {
       clientsSee === 1 ? [['clients', ...left], right] : [left, ['clients', ...right]]
     return {
       shape: sides.map((side) => endpointsText(side)).join(' | '),
-      cut: [...cut, ...cutBetween(['clients'], unseen)],
+      cut: [...cut, ...directionsBetween(['clients'], unseen)],
     }
   }
 
   /** Randomly picks the network links that a fault affects: those into one node, all of one node, a single one, or all. */
-  #pickLinks(): readonly DialDirection[] {
+  #pickConnectDirections(): readonly TcpConnectDirection[] {
     const all = (['clients', ...this.#nodes] as const).flatMap((source) =>
       this.#nodes
         .filter((target) => target !== source)
-        .map((target): DialDirection => ({ from: source, to: target })),
+        .map((target): TcpConnectDirection => ({ from: source, to: target })),
     )
-    const node = oneOf(this.#random, this.#nodes)
+    const node = randomElement(this.#random, this.#nodes)
     switch (this.#random.below(4)) {
       case 0:
         return all.filter(({ to }) => to === node)
       case 1:
         return all.filter(({ from, to }) => from === node || to === node)
       case 2:
-        return [oneOf(this.#random, all)]
+        return [randomElement(this.#random, all)]
       default:
         return all
     }
   }
 
-  #markBusy(nodes: readonly number[], untilMs: number): void {
-    for (const node of nodes) this.#busyUntilMs.set(node, untilMs)
+  #markFaultedUntil(nodes: readonly number[], untilMs: number): void {
+    for (const node of nodes) this.#faultEndMsByTarget.set(node, untilMs)
   }
 
   #chance(oneIn: number): boolean {
@@ -259,7 +267,7 @@ class FaultGenerator {
   }
 
   #durationMs(): number {
-    return this.#logUniform(SHORTEST_MS, LONGEST_MS)
+    return this.#logUniform(FAULT_DURATION_MIN_MS, FAULT_DURATION_MAX_MS)
   }
 
   /** Picks a log-uniform random number, because the timeouts under test span orders of magnitude. */
@@ -268,7 +276,10 @@ class FaultGenerator {
   }
 }
 
-function cutBetween(left: readonly Endpoint[], right: readonly Endpoint[]): readonly Direction[] {
+function directionsBetween(
+  left: readonly Endpoint[],
+  right: readonly Endpoint[],
+): readonly TrafficDirection[] {
   return left.flatMap((a) =>
     right.flatMap((b) => [
       { from: a, to: b },
@@ -301,16 +312,16 @@ export function describeFault(fault: Fault): string {
     case 'reset': {
       const when = fault.afterBytes === null ? 'at once' : `behind ${fault.afterBytes} bytes`
       const refusing = fault.refusedMs === 0 ? '' : `, refuse new ones for ${seconds(fault.refusedMs)}`
-      return `reset connections ${linksText(fault.dialled)} ${when}${refusing}`
+      return `reset connections ${directionsText(fault.dialled)} ${when}${refusing}`
     }
     case 'slow': {
       const width = fault.bytesPerSecond === null ? '' : `, ${fault.bytesPerSecond} bytes/s`
-      return `slow ${linksText(fault.between)}: ${fault.delayMs} ms${width}, for ${seconds(fault.durationMs)}`
+      return `slow ${directionsText(fault.between)}: ${fault.delayMs} ms${width}, for ${seconds(fault.durationMs)}`
     }
   }
 }
 
-function linksText(links: readonly Direction[]): string {
+function directionsText(links: readonly TrafficDirection[]): string {
   const shown = links.slice(0, 4).map(({ from, to }) => `${from}-${to}`)
   return links.length > 4 ? `${shown.join(' ')} and ${links.length - 4} more` : shown.join(' ')
 }

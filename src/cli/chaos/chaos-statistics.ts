@@ -1,5 +1,5 @@
 // Counts the client operations of a chaos test, for the progress line and the summary.
-import type { HistoryEvent, HistoryKey, HistoryOperation } from '../../history/history.ts'
+import type { HistoryEvent, HistoryOperation, TopicPartitionKey } from '../../history/history.ts'
 
 export class ChaosStatistics {
   operations = 0
@@ -11,13 +11,13 @@ export class ChaosStatistics {
   read = 0
   /** The longest time during which no send was acknowledged. */
   worstGapMs = 0
-  readonly #lastAcknowledgedMs = new Map<HistoryKey, number>()
+  readonly #lastAcknowledgedMs = new Map<TopicPartitionKey, number>()
   #ackGapStartMs: number | null = null
 
   add({ type, operation, timeMs }: HistoryEvent): void {
     if (type === 'invoke') return
     this.operations++
-    for (const [f, key] of stepsOf(operation)) {
+    for (const [f, key] of sendsAndPollsOf(operation)) {
       if (f === 'poll') {
         for (const seen of Object.values(key ?? {})) this.read += seen.length
       } else if (type === 'ok') {
@@ -32,7 +32,7 @@ export class ChaosStatistics {
     }
   }
 
-  lastAcknowledgedMs(key: HistoryKey): number | null {
+  lastAcknowledgedMs(key: TopicPartitionKey): number | null {
     return this.#lastAcknowledgedMs.get(key) ?? null
   }
 
@@ -52,7 +52,7 @@ export class ChaosStatistics {
   }
 }
 
-function stepsOf(
+function sendsAndPollsOf(
   operation: HistoryOperation,
 ): Extract<HistoryOperation, { readonly f: 'send' | 'poll' | 'txn' }>['steps'] {
   return 'steps' in operation ? operation.steps : []

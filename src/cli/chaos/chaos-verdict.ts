@@ -1,10 +1,10 @@
 import type { CheckedHistory } from '../../history/check-history.ts'
-import { count, plural, seconds } from '../terminal/output.ts'
+import { formatCount, formatSeconds, plural } from '../terminal/output.ts'
 import { EXIT } from '../terminal/terminal.ts'
 import { CHAOS_FAULT_NAMES, type ChaosFaultName } from './chaos-schedule.ts'
 import type { ChaosStatistics } from './chaos-statistics.ts'
 
-const FINDINGS_SHOWN_MAX = 20
+const VIOLATIONS_SHOWN_MAX = 20
 
 export interface ChaosReport {
   readonly seed: number
@@ -24,13 +24,13 @@ export interface ChaosReport {
   readonly dataDir: string
 }
 
-export function isClean({ isInterrupted, check, problems }: ChaosReport): boolean {
+export function hasChaosRunPassed({ isInterrupted, check, problems }: ChaosReport): boolean {
   return !isInterrupted && check !== null && check.valid && problems.length === 0
 }
 
 export function chaosExitCode(report: ChaosReport): number {
   if (report.isInterrupted) return EXIT.interrupted
-  return isClean(report) ? EXIT.done : EXIT.failed
+  return hasChaosRunPassed(report) ? EXIT.done : EXIT.failed
 }
 
 export function reportAsJson(report: ChaosReport): unknown {
@@ -38,7 +38,7 @@ export function reportAsJson(report: ChaosReport): unknown {
     report
   const { operations, acknowledged, indefinite, failed, read, worstGapMs } = statistics
   return {
-    clean: isClean(report),
+    clean: hasChaosRunPassed(report),
     interrupted: isInterrupted,
     seed,
     durationMs,
@@ -65,33 +65,35 @@ export function reportAsText(report: ChaosReport): string {
   const findings = check?.findings ?? []
   const lines = [
     '',
-    `operations         ${count(statistics.operations)}`,
-    `acknowledged       ${count(statistics.acknowledged)} records`,
-    `indefinite         ${count(statistics.indefinite)} (no answer: they may have been appended)`,
-    `failed             ${count(statistics.failed)} (surely not appended)`,
-    `read               ${count(statistics.read)} records, those that were read more than once included`,
-    `duplicates         ${count(duplicateCount(report))}`,
-    `worst gap          ${seconds(statistics.worstGapMs)} without an acknowledgement`,
+    `operations         ${formatCount(statistics.operations)}`,
+    `acknowledged       ${formatCount(statistics.acknowledged)} records`,
+    `indefinite         ${formatCount(statistics.indefinite)} (no answer: they may have been appended)`,
+    `failed             ${formatCount(statistics.failed)} (surely not appended)`,
+    `read               ${formatCount(statistics.read)} records, those that were read more than once included`,
+    `duplicates         ${formatCount(duplicateCount(report))}`,
+    `worst gap          ${formatSeconds(statistics.worstGapMs)} without an acknowledgement`,
     `faults             ${injected.length === 0 ? 'none' : injected.join(', ')}`,
     `findings           ${check === null ? 'not checked' : findings.length === 0 ? 'none' : ''}`,
     ...findings
-      .slice(0, FINDINGS_SHOWN_MAX)
+      .slice(0, VIOLATIONS_SHOWN_MAX)
       .map(
         ({ check: id, name, message, events }) => `  ${id} ${name}: ${message} (events ${events.join(', ')})`,
       ),
-    ...(findings.length > FINDINGS_SHOWN_MAX ? [`  and ${findings.length - FINDINGS_SHOWN_MAX} more`] : []),
+    ...(findings.length > VIOLATIONS_SHOWN_MAX
+      ? [`  and ${findings.length - VIOLATIONS_SHOWN_MAX} more`]
+      : []),
     ...(problems.length === 0 ? [] : [`other problems     ${plural(problems.length, 'problem')}`]),
     ...problems.map((problem) => `  ${problem.replaceAll('\n', '\n    ')}`),
     `history            ${historyFile}`,
-    `verdict            ${verdictText(report)}`,
+    `verdict            ${passOrFailText(report)}`,
     '',
   ]
   return lines.map((line) => `${line.trimEnd()}\n`).join('')
 }
 
-function verdictText(report: ChaosReport): string {
+function passOrFailText(report: ChaosReport): string {
   if (report.isInterrupted) return 'none: interrupted'
-  return isClean(report) ? 'clean' : 'NOT CLEAN'
+  return hasChaosRunPassed(report) ? 'clean' : 'NOT CLEAN'
 }
 
 function duplicateCount({ check }: ChaosReport): number {

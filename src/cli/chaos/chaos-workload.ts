@@ -6,12 +6,12 @@ import type { Clock } from '../../base/clock.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
 import type { Client } from '../../client/client.ts'
 import { createClient } from '../../client/node.ts'
-import type { HistoryKey } from '../../history/history.ts'
-import { historyKey } from '../../history/history-key.ts'
+import type { TopicPartitionKey } from '../../history/history.ts'
+import { topicPartitionKey } from '../../history/history-key.ts'
 import type { HistoryRecorder } from '../../history/history-recorder.ts'
-import { type DrainResult, finalPhase } from '../../testing/recording/final-phase.ts'
+import { type DrainResult, runFinalReads } from '../../testing/recording/final-phase.ts'
 import { RecordedConsumer } from '../../testing/recording/recorded-consumer.ts'
-import type { Outcome } from '../../testing/recording/recorded-process.ts'
+import type { OperationOutcome } from '../../testing/recording/recorded-process.ts'
 import { RecordedProducer } from '../../testing/recording/recorded-producer.ts'
 import { consumeLoop, produceLoop } from '../../testing/recording/workload.ts'
 import { paddedCodec } from './chaos-values.ts'
@@ -43,11 +43,11 @@ export interface WorkloadOptions {
 }
 
 export class ChaosWorkload {
-  readonly keys: readonly HistoryKey[]
+  readonly keys: readonly TopicPartitionKey[]
   readonly #options: WorkloadOptions
   readonly #recorderOptions: Pick<WorkloadOptions, 'recorder' | 'nowMs'>
-  readonly #producersEnd = new AbortController()
-  readonly #consumersEnd = new AbortController()
+  readonly #producersAbort = new AbortController()
+  readonly #consumersAbort = new AbortController()
   readonly #failures: string[] = []
   readonly #producers: readonly Promise<void>[]
   readonly #consumers: readonly Promise<void>[]
@@ -56,7 +56,7 @@ export class ChaosWorkload {
     const { recorder, nowMs, topic, partitions, seed } = options
     this.#options = options
     this.#recorderOptions = { recorder, nowMs }
-    this.keys = Array.from({ length: partitions }, (_, partition) => historyKey(topic, partition))
+    this.keys = Array.from({ length: partitions }, (_, partition) => topicPartitionKey(topic, partition))
     this.#producers = Array.from({ length: options.producers }, (_, i) =>
       this.#produce(`p${i + 1}`, seededRandom(seed + 1_000 + i)),
     )
@@ -71,12 +71,12 @@ export class ChaosWorkload {
   }
 
   async stopProducing(): Promise<void> {
-    this.#producersEnd.abort()
+    this.#producersAbort.abort()
     await Promise.all(this.#producers)
   }
 
   async stopConsuming(): Promise<void> {
-    this.#consumersEnd.abort()
+    this.#consumersAbort.abort()
     await Promise.all(this.#consumers)
   }
 
@@ -91,7 +91,7 @@ export class ChaosWorkload {
     const clients = Array.from({ length: Math.max(1, consumers) }, () => this.#client())
     const readers = clients.map((client) => this.#consumer(client, seededRandom(seed)))
     try {
-      return await finalPhase({
+      return await runFinalReads({
         ...this.#recorderOptions,
         clock: abortableClock,
         keys: this.keys,
@@ -125,7 +125,7 @@ export class ChaosWorkload {
   #produce(name: string, random: Random): Promise<void> {
     let sent = 0
     const nextValue = (): string => `${name}-${++sent}`
-    return this.#withCrashingClients(this.#producersEnd.signal, random, async (client, isRunning) => {
+    return this.#withCrashingClients(this.#producersAbort.signal, random, async (client, isRunning) => {
       const producer = new RecordedProducer({
         ...this.#recorderOptions,
         client,
@@ -143,7 +143,7 @@ export class ChaosWorkload {
   }
 
   #consume(random: Random): Promise<void> {
-    return this.#withCrashingClients(this.#consumersEnd.signal, random, async (client, isRunning) => {
+    return this.#withCrashingClients(this.#consumersAbort.signal, random, async (client, isRunning) => {
       const consumer = this.#consumer(client, random)
       const poll = (): Promise<void> => backOffOnFailure(consumer.poll({ timeoutMs: POLL_TIMEOUT_MS }))
       await consumeLoop(consumer, { random, keys: this.keys, isRunning, from: ['last'] }, poll)
@@ -182,6 +182,6 @@ export class ChaosWorkload {
   }
 }
 
-async function backOffOnFailure(operation: Promise<Outcome>): Promise<void> {
+async function backOffOnFailure(operation: Promise<OperationOutcome>): Promise<void> {
   if ((await operation).type !== 'ok') await delay(PAUSE_AFTER_FAILURE_MS)
 }

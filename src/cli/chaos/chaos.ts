@@ -4,17 +4,17 @@ import { tmpdir } from 'node:os'
 import { join, resolve } from 'node:path'
 import type { Command } from 'commander'
 import { silentLog } from '../../base/log.ts'
-import { homePath } from '../../server/config.ts'
+import { expandTilde } from '../../server/config.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
 import { LocalCluster } from '../local/local-cluster.ts'
-import { columns, count, plural } from '../terminal/output.ts'
+import { formatColumns, formatCount, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
-import { type RunAction, say, type Terminal, UsageError } from '../terminal/terminal.ts'
+import { printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { parseChaosOptions, type RawChaosOptions } from './chaos-options.ts'
 import { type ChaosRunOptions, runChaos } from './chaos-run.ts'
 import { FAULTS } from './chaos-schedule.ts'
 import { ChaosStatistics } from './chaos-statistics.ts'
-import { chaosExitCode, isClean, reportAsJson, reportAsText } from './chaos-verdict.ts'
+import { chaosExitCode, hasChaosRunPassed, reportAsJson, reportAsText } from './chaos-verdict.ts'
 
 /** Messages are padded to this width to overwrite the progress line. */
 const PROGRESS_WIDTH = 100
@@ -44,7 +44,7 @@ export function addChaosCommands(group: Command, terminal: Terminal, run: RunAct
 }
 
 function helpText(): string {
-  const faults = columns(Object.entries(FAULTS).map(([name, what]) => [`  ${name}`, what]))
+  const faults = formatColumns(Object.entries(FAULTS).map(([name, what]) => [`  ${name}`, what]))
   return `Faults:
 ${faults}
 --faults also takes the names of vltava/testing: break for reset, slow-link for slow.
@@ -59,7 +59,7 @@ The seed reproduces the schedule of the faults, not how it interleaves with the 
 
 /** Makes a path option absolute; null if it is missing or blank. */
 function resolvePathOption(path: string | undefined, option: string): string | null {
-  return path === undefined || path.trim() === '' ? null : resolve(homePath(path, option))
+  return path === undefined || path.trim() === '' ? null : resolve(expandTilde(path, option))
 }
 
 async function chaos(given: RawChaosOptions, terminal: Terminal): Promise<number> {
@@ -76,14 +76,15 @@ async function chaos(given: RawChaosOptions, terminal: Terminal): Promise<number
     const report = await runWithProgress({ options, seed, dataDir, historyFile, terminal })
     if (given.json === true) terminal.stdout.write(`${JSON.stringify(reportAsJson(report))}\n`)
     else terminal.stdout.write(reportAsText(report))
-    keepsDataDir = givenDir !== null || given.keep === true || !(isClean(report) || report.isInterrupted)
+    keepsDataDir =
+      givenDir !== null || given.keep === true || !(hasChaosRunPassed(report) || report.isInterrupted)
     return chaosExitCode(report)
   } finally {
-    if (keepsDataDir) say(terminal, `The data and the logs of the nodes are in ${dataDir}`)
+    if (keepsDataDir) printToStderr(terminal, `The data and the logs of the nodes are in ${dataDir}`)
     else rmSync(dataDir, { recursive: true, force: true })
     if (existsSync(historyFile)) {
-      say(terminal, `The history is in ${historyFile}`)
-      say(terminal, `Judge it again with: vltava verify ${historyFile}`)
+      printToStderr(terminal, `The history is in ${historyFile}`)
+      printToStderr(terminal, `Judge it again with: vltava verify ${historyFile}`)
     }
   }
 }
@@ -97,12 +98,12 @@ async function runWithProgress(
   const elapsed = (): string => `${((performance.now() - startMs) / 1_000).toFixed(2).padStart(6)} s`
   const announce = (text: string): void => {
     const line = `${elapsed()}  ${text}`
-    say(terminal, terminal.isErrorTty ? `\r${line.padEnd(PROGRESS_WIDTH)}` : line)
+    printToStderr(terminal, terminal.isErrorTty ? `\r${line.padEnd(PROGRESS_WIDTH)}` : line)
   }
   announce(`seed ${seed}: ${options.faults.join(', ')}, ${plural(options.brokers, 'node')}`)
   const progress = new ProgressLine(terminal, () => {
     const { acknowledged, indefinite, failed, read } = statistics
-    return `${elapsed()}  ${count(acknowledged)} acknowledged, ${count(indefinite)} indefinite, ${count(failed)} failed, ${count(read)} read`
+    return `${elapsed()}  ${formatCount(acknowledged)} acknowledged, ${formatCount(indefinite)} indefinite, ${formatCount(failed)} failed, ${formatCount(read)} read`
   })
   try {
     return await runChaos({ ...run, signal: terminal.interrupted, announce, statistics })

@@ -29,7 +29,7 @@ interface ClusterFile {
 export interface ClusterContent {
   readonly nodes: readonly LocalNode[]
   /** If this directory was copied from another cluster, that cluster's node processes; otherwise null. */
-  readonly original: readonly LocalNode['process'][] | null
+  readonly copiedClusterProcesses: readonly LocalNode['process'][] | null
 }
 
 export function clusterFilePath(dataDir: string): string {
@@ -66,7 +66,7 @@ export function readClusterFile(dataDir: string): ClusterContent {
       process: process !== null && !isCopy && isNodeProcess(process) ? process : null,
     }),
   )
-  return { nodes, original: isCopy ? content.nodes.map((node) => node.process) : null }
+  return { nodes, copiedClusterProcesses: isCopy ? content.nodes.map((node) => node.process) : null }
 }
 
 export function writeClusterFile(dataDir: string, nodes: readonly LocalNode[]): void {

@@ -18,10 +18,10 @@ export interface LogsOptions {
   readonly isJson: boolean
 }
 
-export class LogTail {
+export class LogFileFollower {
   readonly #path: string
   #position = 0
-  #rest = Buffer.alloc(0)
+  #incompleteLine = Buffer.alloc(0)
   #startsMidLine = false
 
   constructor(path: string) {
@@ -44,9 +44,9 @@ export class LogTail {
       const bytes = Buffer.alloc(Math.min(size - this.#position, TAIL_MAX_BYTES))
       const count = readSync(file, bytes, 0, bytes.length, this.#position)
       this.#position += count
-      const text = Buffer.concat([this.#rest, bytes.subarray(0, count)])
+      const text = Buffer.concat([this.#incompleteLine, bytes.subarray(0, count)])
       const end = text.lastIndexOf(10) + 1
-      this.#rest = text.subarray(end)
+      this.#incompleteLine = text.subarray(end)
       if (end === 0) return []
       const lines = text.toString('utf8', 0, end - 1).split('\n')
       if (this.#startsMidLine) lines.shift()
@@ -65,7 +65,7 @@ export async function printLogs(
 ): Promise<void> {
   const { broker, lines, isFollowing, isJson } = options
   const nodes = broker === null ? cluster.nodes : [cluster.node(broker)]
-  const tails = nodes.map(({ logFile }) => new LogTail(logFile))
+  const tails = nodes.map(({ logFile }) => new LogFileFollower(logFile))
   const print = (some: readonly string[]): Promise<void> =>
     write(
       terminal.stdout,
@@ -82,7 +82,7 @@ export async function printLogs(
 }
 
 /** Merges the new lines of all files by timestamp. A line without one, such as a stack frame, stays after its predecessor. */
-function mergeByTime(tails: readonly LogTail[]): readonly string[] {
+function mergeByTime(tails: readonly LogFileFollower[]): readonly string[] {
   const timed = tails.flatMap((tail) => {
     let time = ''
     return tail.next().map((line) => {

@@ -30,7 +30,7 @@ import {
 import { lastLines } from './last-lines.ts'
 import { authSettings, secretFilePath } from './local-lock.ts'
 import { ensureLocalTls, hasLocalTls, localTlsSettings } from './local-tls.ts'
-import { probeNode } from './port-probe.ts'
+import { fetchReadyz } from './port-probe.ts'
 
 export type { LocalNode } from './cluster-file.ts'
 
@@ -49,14 +49,14 @@ export class LocalCluster {
   readonly dataDir: string
   #nodes: readonly LocalNode[]
   /** If this directory was copied from another cluster, that cluster's node processes. Null once this copy has been started. */
-  #original: ClusterContent['original']
+  #copiedClusterProcesses: ClusterContent['copiedClusterProcesses']
   /** Nodes spawned by this object. Unlike a node of release 0.1.0, they must identify their process (`runId`) in /readyz. */
-  readonly #started = new Set<LocalNode>()
+  readonly #spawnedNodes = new Set<LocalNode>()
 
-  private constructor(dataDir: string, { nodes, original }: ClusterContent) {
+  private constructor(dataDir: string, { nodes, copiedClusterProcesses: original }: ClusterContent) {
     this.dataDir = dataDir
     this.#nodes = nodes
-    this.#original = original
+    this.#copiedClusterProcesses = original
   }
 
   static exists(dataDir: string): boolean {
@@ -89,7 +89,7 @@ export class LocalCluster {
     const nodes = Array.from({ length: options.brokers }, (_, i) =>
       localNode(dataDir, { id: i + 1, port: options.ports[i]!, process: null }),
     )
-    const cluster = new LocalCluster(dataDir, { nodes, original: null })
+    const cluster = new LocalCluster(dataDir, { nodes, copiedClusterProcesses: null })
     cluster.#save()
     return cluster
   }
@@ -132,7 +132,7 @@ export class LocalCluster {
   start(id: number, settings: Readonly<Record<string, string>> = {}): void {
     const node = this.node(id)
     if (this.isRunning(node)) return
-    this.#detachFromOriginal()
+    this.#removeCopiedLockFiles()
     const args = [
       'serve',
       '--node-id',
@@ -164,7 +164,7 @@ export class LocalCluster {
     child.on('error', () => {})
     child.unref()
     node.process = processIdentity(child.pid)
-    this.#started.add(node)
+    this.#spawnedNodes.add(node)
     this.#save()
   }
 
@@ -239,10 +239,10 @@ export class LocalCluster {
   }
 
   async #isReady(node: LocalNode): Promise<boolean> {
-    const response = await probeNode(node.port)
+    const response = await fetchReadyz(node.port)
     if (typeof response === 'string' || !response.ready) return false
     // `runId` identifies the responding process, but nodes of release 0.1.0 do not report it.
-    if (response.runId === undefined) return !this.#started.has(node)
+    if (response.runId === undefined) return !this.#spawnedNodes.has(node)
     return response.runId === readLockOwner(node)?.id
   }
 
@@ -250,8 +250,8 @@ export class LocalCluster {
    * If this directory was copied from a running cluster, removes the copied lock files. A hard-linked copy is rejected, because
    * both clusters would write to the same files.
    */
-  #detachFromOriginal(): void {
-    if (this.#original === null) return
+  #removeCopiedLockFiles(): void {
+    if (this.#copiedClusterProcesses === null) return
     for (const node of this.nodes) {
       const meta = join(node.dataDir, 'meta.json')
       if (existsSync(meta) && statSync(meta).nlink > 1) {
@@ -262,12 +262,12 @@ export class LocalCluster {
         )
       }
       const owner = readLockOwner(node)
-      const isCopied = this.#original.some(
+      const isCopied = this.#copiedClusterProcesses.some(
         (process) => process?.pid === owner?.pid && process?.startTime === owner?.startTime,
       )
       if (owner !== null && isCopied) rmSync(join(node.dataDir, 'lock'))
     }
-    this.#original = null
+    this.#copiedClusterProcesses = null
   }
 
   #exitMessage(node: LocalNode): string {

@@ -3,7 +3,7 @@ import { existsSync, writeFileSync } from 'node:fs'
 import { join } from 'node:path'
 import { localCaFileOf } from '../terminal/tls-options.ts'
 
-export function lockedMarkerPath(dataDir: string): string {
+export function authEnabledMarkerPath(dataDir: string): string {
   return join(dataDir, 'locked')
 }
 
@@ -12,12 +12,12 @@ export function secretFilePath(dataDir: string): string {
 }
 
 export function requiresAuth(dataDir: string): boolean {
-  return existsSync(lockedMarkerPath(dataDir))
+  return existsSync(authEnabledMarkerPath(dataDir))
 }
 
 export function enableAuth(dataDir: string): void {
   writeFileSync(
-    lockedMarkerPath(dataDir),
+    authEnabledMarkerPath(dataDir),
     'While this file exists, the brokers start with logins and rules.\n',
   )
 }

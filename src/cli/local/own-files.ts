@@ -5,13 +5,13 @@ import { UsageError } from '../terminal/terminal.ts'
 import { localCaFileOf } from '../terminal/tls-options.ts'
 import { clusterFilePath } from './cluster-file.ts'
 import type { LocalCluster } from './local-cluster.ts'
-import { lockedMarkerPath, secretFilePath } from './local-lock.ts'
+import { authEnabledMarkerPath, secretFilePath } from './local-lock.ts'
 import { hasLocalTls } from './local-tls.ts'
 
 const tlsDirectory = (dataDir: string): string => dirname(localCaFileOf(dataDir))
 
 /** @throws UsageError if an unrelated tls/ directory exists, into which a new cluster would write its certificates */
-export function expectNoForeignTls(dataDir: string): void {
+export function rejectUnrelatedTlsDirectory(dataDir: string): void {
   if (!hasLocalTls(dataDir)) return
   throw new UsageError(`--data-dir: ${tlsDirectory(dataDir)} belongs to no cluster; name another directory`)
 }
@@ -20,7 +20,7 @@ export function expectNoForeignTls(dataDir: string): void {
 export function deleteClusterFiles({ dataDir, nodes }: LocalCluster): boolean {
   const own = [
     ...nodes.flatMap((node) => [node.dataDir, node.logFile]),
-    ...[tlsDirectory(dataDir), lockedMarkerPath(dataDir), secretFilePath(dataDir)],
+    ...[tlsDirectory(dataDir), authEnabledMarkerPath(dataDir), secretFilePath(dataDir)],
     // Delete cluster.json last, so that an interrupted deletion can be retried.
     ...[`${clusterFilePath(dataDir)}.tmp`, clusterFilePath(dataDir)],
   ]

@@ -23,7 +23,7 @@ export async function expectFreePorts(ports: readonly number[]): Promise<void> {
     if (!(await isInUse(port))) continue
     throw new VltavaError(
       'CONNECTION_FAILED',
-      `Port ${port} is in use: ${describeListener(await probeNode(port))} there. Nothing was started. ` +
+      `Port ${port} is in use: ${describeListener(await fetchReadyz(port))} there. Nothing was started. ` +
         'Stop that program, or choose other ports with --base-port.',
     )
   }
@@ -48,7 +48,7 @@ function describeListener(response: ReadyzResponse | 'http' | 'silence'): string
 }
 
 /** Requests /readyz on a local port. Resolves to 'http' for another HTTP server, and to 'silence' without an HTTP response. */
-export function probeNode(port: number): Promise<ReadyzResponse | 'http' | 'silence'> {
+export function fetchReadyz(port: number): Promise<ReadyzResponse | 'http' | 'silence'> {
   return new Promise((resolve) => {
     let text: string | null = null
     const request = get({ host: HOST, port, path: '/readyz' }, (response) => {

@@ -18,14 +18,14 @@ const FIXED_SETTINGS = [
 /** Listener hosts that are reachable at 127.0.0.1: that address, localhost, and the wildcard addresses. */
 const LOCAL_HOSTS = /^(127\.0\.0\.1|localhost|[0.:]+)$/i
 
-export interface UpSettings {
+export interface ClusterUpSettings {
   /** The --set values. Empty ones are dropped, because they would override the cluster's authentication and TLS settings. */
-  readonly given: Readonly<Record<string, string>>
+  readonly fromSetFlags: Readonly<Record<string, string>>
   /** The --set values merged with the environment. */
   readonly config: NodeConfig
 }
 
-export function parseUpSettings(pairs: readonly string[], env: Terminal['env']): UpSettings {
+export function parseUpSettings(pairs: readonly string[], env: Terminal['env']): ClusterUpSettings {
   const named = Object.entries(parseSetOptions(pairs, FIXED_SETTINGS))
   const given = Object.fromEntries(named.filter(([, value]) => value.trim() !== ''))
   const fixed = Object.fromEntries(FIXED_SETTINGS.map((name) => [environmentVariable(name), undefined]))
@@ -36,7 +36,7 @@ export function parseUpSettings(pairs: readonly string[], env: Terminal['env']):
       `listener.host (VLTAVA_LISTENER_HOST): the brokers of a local cluster meet at 127.0.0.1, got ${JSON.stringify(host)}; use 0.0.0.0 or "vltava serve"`,
     )
   }
-  return { given, config }
+  return { fromSetFlags: given, config }
 }
 
 /** @throws UsageError if several brokers would advertise the same address, which would misroute clients and peers */

@@ -8,7 +8,7 @@ import { createNodeEnvironment } from '../../server/node-environment.ts'
 import { type DumpItem, dump } from '../../storage/inspect/file-dump.ts'
 import { encodeBytes } from '../records/record-json.ts'
 import { plural } from '../terminal/output.ts'
-import { EXIT, jsonForOutput, say, type Terminal, write } from '../terminal/terminal.ts'
+import { EXIT, jsonForOutput, printToStderr, type Terminal, write } from '../terminal/terminal.ts'
 import { parseInteger } from '../terminal/text-options.ts'
 import { withFileErrors } from './log-access.ts'
 import { overviewAsText } from './log-overview.ts'
@@ -51,7 +51,10 @@ export async function dumpLog(path: string, options: LogDumpOptions, terminal: T
   })
   await write(terminal.stdout, text)
   if (!foundCorruption) return EXIT.done
-  say(terminal, 'Something here is damaged. vltava log verify tells a torn tail from damage, and what to do.')
+  printToStderr(
+    terminal,
+    'Something here is damaged. vltava log verify tells a torn tail from damage, and what to do.',
+  )
   return EXIT.failed
 }
 

@@ -1,5 +1,5 @@
 import type { DirectoryOverview, LogOverview } from '../../storage/inspect/directory-overview.ts'
-import { byteSize, columns, plural } from '../terminal/output.ts'
+import { byteSize, formatColumns, plural } from '../terminal/output.ts'
 import { smallFileAsText } from './log-small-file.ts'
 
 export function overviewAsText(overview: DirectoryOverview): string {
@@ -26,7 +26,7 @@ function logsAsText(logs: readonly LogOverview[]): string {
     String(highWatermark ?? '-'),
     byteSize(totalBytes(segments)),
   ])
-  return columns([header, ...rows])
+  return formatColumns([header, ...rows])
 }
 
 function logAsText({ segments, recoveryPoint, highWatermark, smallFiles }: LogOverview): string {
@@ -42,7 +42,7 @@ function logAsText({ segments, recoveryPoint, highWatermark, smallFiles }: LogOv
   return [
     `${plural(segments.length, 'segment')}, ${byteSize(totalBytes(segments))}; ${offsets}`,
     ...files,
-    columns([header, ...rows]),
+    formatColumns([header, ...rows]),
   ].join('\n')
 }
 

@@ -9,7 +9,7 @@ import {
   type VerifyReport,
   verifyDirectory,
 } from '../../storage/inspect/directory-verifier.ts'
-import type { Finding, Severity } from '../../storage/inspect/findings.ts'
+import type { Severity, VerificationIssue } from '../../storage/inspect/verification-issues.ts'
 import { byteSize, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
 import { EXIT, jsonForOutput, type Terminal, write } from '../terminal/terminal.ts'
@@ -19,8 +19,12 @@ export interface LogVerifyOptions {
   readonly json?: boolean
 }
 
-const FINDINGS_SHOWN = 100
-const LABELS: Readonly<Record<Severity, string>> = { damage: 'DAMAGE', warning: 'warning', note: 'note' }
+const LOG_ISSUES_SHOWN_MAX = 100
+const SEVERITY_LABELS: Readonly<Record<Severity, string>> = {
+  damage: 'DAMAGE',
+  warning: 'warning',
+  note: 'note',
+}
 
 export async function verifyLogs(
   path: string,
@@ -67,23 +71,24 @@ function asText({ path, inUseBy, checked, counts, findings }: VerifyReport): str
   const ordered = (['damage', 'warning', 'note'] as const).flatMap((severity) =>
     findings.filter((finding) => finding.severity === severity),
   )
-  if (ordered.length > 0) parts.push(ordered.slice(0, FINDINGS_SHOWN).map(formatFinding).join('\n'))
+  if (ordered.length > 0) parts.push(ordered.slice(0, LOG_ISSUES_SHOWN_MAX).map(formatLogIssue).join('\n'))
   const total = counts.damage + counts.warning + counts.note
-  if (total > FINDINGS_SHOWN) parts.push(`${FINDINGS_SHOWN} of ${total} findings are shown; --json has more.`)
-  parts.push(formatVerdict(counts))
+  if (total > LOG_ISSUES_SHOWN_MAX)
+    parts.push(`${LOG_ISSUES_SHOWN_MAX} of ${total} findings are shown; --json has more.`)
+  parts.push(formatSeveritySummary(counts))
   return printable(`${parts.join('\n\n')}\n`)
 }
 
-function formatFinding({ severity, path, position, offset, what, advice }: Finding): string {
+function formatLogIssue({ severity, path, position, offset, what, advice }: VerificationIssue): string {
   const details = [
     ...(position === null ? [] : [`position ${position}`]),
     ...(offset === null ? [] : [`offset ${offset}`]),
   ]
   const location = details.length === 0 ? path : `${path}, ${details.join(', ')}`
-  return `${LABELS[severity]}  ${location}: ${what}.${advice === null ? '' : `\n    ${advice}`}`
+  return `${SEVERITY_LABELS[severity]}  ${location}: ${what}.${advice === null ? '' : `\n    ${advice}`}`
 }
 
-function formatVerdict({ damage, warning, note }: VerifyReport['counts']): string {
+function formatSeveritySummary({ damage, warning, note }: VerifyReport['counts']): string {
   const rest = [
     ...(warning > 0 ? [plural(warning, 'warning')] : []),
     ...(note > 0 ? [plural(note, 'note')] : []),

@@ -4,7 +4,7 @@ import type { ConsumerBatch } from '../../client/consumer/consumer.ts'
 type Offsets = ReadonlyMap<number, number>
 
 /** How many more records --max-records allows. All topics share one instance. */
-export interface RecordBudget {
+export interface RemainingRecordCount {
   left: number
 }
 
@@ -12,25 +12,27 @@ export interface RecordBudget {
 export class ConsumeLimit {
   readonly #endOffsets: Offsets | null
   readonly #unfinishedPartitions: Set<number>
-  readonly #budget: RecordBudget
+  readonly #remainingRecords: RemainingRecordCount
 
   constructor(limit: {
     /** The offset at which to stop in each partition; null to read indefinitely. */
     readonly ends: Offsets | null
     /** The start offset of each partition; a missing partition starts at 0. */
     readonly positions: Offsets
-    readonly quota: RecordBudget
+    readonly quota: RemainingRecordCount
   }) {
     const { ends, positions, quota } = limit
     this.#endOffsets = ends
-    this.#budget = quota
+    this.#remainingRecords = quota
     const isBehind = ([partition, end]: readonly [number, number]): boolean =>
       (positions.get(partition) ?? 0) < end
     this.#unfinishedPartitions = new Set([...(ends ?? [])].filter(isBehind).map(([partition]) => partition))
   }
 
   get isReached(): boolean {
-    return this.#budget.left <= 0 || (this.#endOffsets !== null && this.#unfinishedPartitions.size === 0)
+    return (
+      this.#remainingRecords.left <= 0 || (this.#endOffsets !== null && this.#unfinishedPartitions.size === 0)
+    )
   }
 
   /** Returns the records of this batch that are within the limits. --exit-at-end skips partitions created after the start. */
@@ -38,9 +40,9 @@ export class ConsumeLimit {
     const { partition, nextOffset } = batch
     const end = this.#endOffsets === null ? Number.POSITIVE_INFINITY : (this.#endOffsets.get(partition) ?? 0)
     const inRange = nextOffset > end ? batch.records.filter(({ offset }) => offset < end) : batch.records
-    const { left } = this.#budget
+    const { left } = this.#remainingRecords
     const records = inRange.length > left ? inRange.slice(0, left) : inRange
-    this.#budget.left -= records.length
+    this.#remainingRecords.left -= records.length
     if (nextOffset >= end) this.#unfinishedPartitions.delete(partition)
     return records
   }

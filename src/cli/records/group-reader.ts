@@ -10,7 +10,7 @@ import type { ReadFrom } from '../../client/reads/replica-choice.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { confirmedWrite } from '../terminal/confirmed-write.ts'
-import { say, type Terminal } from '../terminal/terminal.ts'
+import { printToStderr, type Terminal } from '../terminal/terminal.ts'
 
 /** How often to check whether --exit-at-end is reached: a rebalance can take away the last unread partition at any time. */
 const POLL_INTERVAL_MS = 100
@@ -37,9 +37,9 @@ export class GroupReader {
   readonly #terminal: Terminal
   readonly #consumer: GroupConsumer
   /** Aborted to stop the consumer at the end offsets. Unlike `close`, this still commits the batch that is being printed. */
-  readonly #atEnd = new AbortController()
+  readonly #stopAtEndAbort = new AbortController()
   /** For each partition with printed but uncommitted records, the last printed offset. */
-  readonly #uncommitted = new Map<string, Offset>()
+  readonly #uncommittedOffsets = new Map<string, Offset>()
 
   constructor(client: Client, options: GroupReaderOptions, terminal: Terminal) {
     this.#client = client
@@ -53,22 +53,22 @@ export class GroupReader {
       readFrom,
       after,
       causal,
-      signal: this.#atEnd.signal,
+      signal: this.#stopAtEndAbort.signal,
       onStalled: ({ reason, detail }) => {
         // Suppress the client's slow-handler warning: here it only means that stdout is read slowly, e.g. by a pager.
-        if (reason !== 'handler') say(terminal, detail)
+        if (reason !== 'handler') printToStderr(terminal, detail)
       },
       onStartedAtEnd: (positions) => {
         const names = [...new Set(positions.map(({ topic }) => topic))].join(', ')
-        say(
+        printToStderr(
           terminal,
           `vltava: group ${group} has no committed offsets in ${names}, so it starts at the end and skips the existing records. "vltava group reset" moves it back.`,
         )
       },
       onCommitted: (positions) => {
         for (const position of positions)
-          if (position.offset > (this.#uncommitted.get(partitionName(position)) ?? -1))
-            this.#uncommitted.delete(partitionName(position))
+          if (position.offset > (this.#uncommittedOffsets.get(partitionName(position)) ?? -1))
+            this.#uncommittedOffsets.delete(partitionName(position))
       },
     })
   }
@@ -76,7 +76,7 @@ export class GroupReader {
   /** Consumes, commits and leaves the group. @returns whether all printed records were committed */
   async run(): Promise<boolean> {
     try {
-      const ends = this.#options.exitAtEnd ? await this.#ends() : null
+      const ends = this.#options.exitAtEnd ? await this.#fetchEndOffsets() : null
       const printing = this.#print(ends)
       await (ends === null ? printing : Promise.race([printing, this.#stopAt(ends).then(() => printing)]))
     } catch (error) {
@@ -84,16 +84,16 @@ export class GroupReader {
     } finally {
       await this.#consumer.close()
     }
-    if (this.#uncommitted.size === 0) return true
-    const names = [...this.#uncommitted.keys()].join(', ')
-    say(
+    if (this.#uncommittedOffsets.size === 0) return true
+    const names = [...this.#uncommittedOffsets.keys()].join(', ')
+    printToStderr(
       this.#terminal,
       `vltava: the last records of ${names} were written but not committed, so the group may repeat them.`,
     )
     return false
   }
 
-  async #ends(): Promise<Offsets> {
+  async #fetchEndOffsets(): Promise<Offsets> {
     await this.#consumer.ready()
     return new Map((await this.#consumer.endOffsets()).map((end) => [partitionName(end), end.offset]))
   }
@@ -105,7 +105,7 @@ export class GroupReader {
       const records = batch.records.filter(({ offset }, i) => offset < end && i < left)
       // If the write fails, return without requesting the next batch, so that this one is not committed.
       if (!(await confirmedWrite(this.#terminal, this.#options.render(records)))) return
-      if (records.length > 0) this.#uncommitted.set(partitionName(batch), records.at(-1)!.offset)
+      if (records.length > 0) this.#uncommittedOffsets.set(partitionName(batch), records.at(-1)!.offset)
       left -= records.length
       if (left === 0 || records.length < batch.records.length) this.#seekToUnprinted(batch, records.length)
       if (left === 0) return
@@ -122,12 +122,13 @@ export class GroupReader {
   }
 
   async #stopAt(ends: Offsets): Promise<void> {
-    while (!(this.#consumer.isClosed || (await this.#hasReached(ends)))) await delay(POLL_INTERVAL_MS)
-    this.#atEnd.abort()
+    while (!(this.#consumer.isClosed || (await this.#hasReachedEndOffsets(ends))))
+      await delay(POLL_INTERVAL_MS)
+    this.#stopAtEndAbort.abort()
   }
 
   /** Whether every partition is consumed to its end offset or owned by another connected member of a stable group. */
-  async #hasReached(ends: Offsets): Promise<boolean> {
+  async #hasReachedEndOffsets(ends: Offsets): Promise<boolean> {
     const open = new Set(ends.keys())
     for (const position of await this.#consumer.positions()) {
       if (position.offset < (ends.get(partitionName(position)) ?? 0)) return false

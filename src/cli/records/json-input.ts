@@ -8,7 +8,7 @@ const LINE_END = Uint8Array.of(0x0a)
 const OPEN_BRACKET = 0x5b
 const CLOSE_BRACE = 0x7d
 /** How far into the input to look for the start of an array, which may be a single line of any length. */
-const START_MAX_BYTES = 64 * 1024
+const ARRAY_DETECTION_MAX_BYTES = 64 * 1024
 
 /** Matches the start of a JSON array, but not a line such as `[INFO] started`. */
 const ARRAY_START = /^\s*\[\s*(?:[{\]]|$)/
@@ -34,16 +34,16 @@ export async function* jsonValues(
 class JsonInput {
   readonly #valueMaxBytes: number
   /** The buffered start of the input, until it is known whether the input is an array. */
-  #start: Uint8Array | null = new Uint8Array(0)
+  #bufferedInputStart: Uint8Array | null = new Uint8Array(0)
   /** Splits the input into lines; null if the input is a JSON array. */
-  #lines: RecordSplitter | null
+  #lineSplitter: RecordSplitter | null
   #multilineSplitter: JsonSplitter | null = null
-  #line = 0
+  #lineNumber = 0
   #hasRecord = false
 
   constructor(valueMaxBytes: number) {
     this.#valueMaxBytes = valueMaxBytes
-    this.#lines = new RecordSplitter(LINE_END, valueMaxBytes)
+    this.#lineSplitter = new RecordSplitter(LINE_END, valueMaxBytes)
   }
 
   get isBroken(): boolean {
@@ -51,36 +51,36 @@ class JsonInput {
   }
 
   push(chunk: Uint8Array): JsonValue[] {
-    if (this.#start === null) return this.#split(chunk)
-    const start = Buffer.concat([this.#start, chunk])
-    const text = start.toString('latin1', 0, START_MAX_BYTES)
-    const isUndecided = /^\s*(?:\[\s*)?$/.test(text) && start.length < START_MAX_BYTES
-    this.#start = isUndecided ? start : null
+    if (this.#bufferedInputStart === null) return this.#split(chunk)
+    const start = Buffer.concat([this.#bufferedInputStart, chunk])
+    const text = start.toString('latin1', 0, ARRAY_DETECTION_MAX_BYTES)
+    const isUndecided = /^\s*(?:\[\s*)?$/.test(text) && start.length < ARRAY_DETECTION_MAX_BYTES
+    this.#bufferedInputStart = isUndecided ? start : null
     if (isUndecided) return []
     if (ARRAY_START.test(text)) {
-      this.#lines = null
+      this.#lineSplitter = null
       this.#multilineSplitter = new JsonSplitter({ firstLine: 1, valueMaxBytes: this.#valueMaxBytes })
     }
     return this.#split(start)
   }
 
   end(): JsonValue[] {
-    const values = this.#start === null ? [] : this.#split(this.#start)
-    const last = this.#lines?.end()
+    const values = this.#bufferedInputStart === null ? [] : this.#split(this.#bufferedInputStart)
+    const last = this.#lineSplitter?.end()
     return values.concat(last === undefined ? [] : this.#readLine(last), this.#multilineSplitter?.end() ?? [])
   }
 
   #split(chunk: Uint8Array): JsonValue[] {
-    if (this.#lines === null) return this.#multilineSplitter!.push(chunk)
+    if (this.#lineSplitter === null) return this.#multilineSplitter!.push(chunk)
     const values: JsonValue[] = []
-    this.#lines.push(chunk, (line) => {
+    this.#lineSplitter.push(chunk, (line) => {
       for (const value of this.#readLine(line)) values.push(value)
     })
     return values
   }
 
   #readLine(bytes: Uint8Array | null): JsonValue[] {
-    const line = ++this.#line
+    const line = ++this.#lineNumber
     if (this.#multilineSplitter === null && bytes !== null) {
       if (bytes.every(isJsonSpace)) return []
       if (this.#startsDocument(bytes))

@@ -12,7 +12,7 @@ const CLOSE_BRACKET = 0x5d
 const OPEN_BRACE = 0x7b
 const CLOSE_BRACE = 0x7d
 
-const REST_NOT_SENT = 'nothing from here on was sent'
+const REST_NOT_SENT_MESSAGE = 'nothing from here on was sent'
 
 export const isJsonSpace = (byte: number): boolean =>
   byte === SPACE || byte === LF || byte === CR || byte === TAB
@@ -37,7 +37,7 @@ export class JsonSplitter {
   #elementCount: number | null = null
   /** The line on which the current value started; null between values. */
   #valueLine: number | null = null
-  #parts: Uint8Array[] = []
+  #valueChunks: Uint8Array[] = []
   #valueBytes = 0
   #depth = 0
   #isInString = false
@@ -87,7 +87,7 @@ export class JsonSplitter {
         else if (this.#depth === 0) values.push(this.#finishValue(chunk.subarray(start, at + 1)))
       }
     }
-    if (this.#valueLine !== null && !this.#isBroken) this.#bufferPart(chunk.subarray(start))
+    if (this.#valueLine !== null && !this.#isBroken) this.#bufferValueChunk(chunk.subarray(start))
     return values
   }
 
@@ -110,18 +110,18 @@ export class JsonSplitter {
     return true
   }
 
-  #bufferPart(part: Uint8Array): void {
+  #bufferValueChunk(part: Uint8Array): void {
     this.#valueBytes += part.length
-    if (this.#valueBytes <= this.#valueMaxBytes) this.#parts.push(part)
-    else this.#parts = []
+    if (this.#valueBytes <= this.#valueMaxBytes) this.#valueChunks.push(part)
+    else this.#valueChunks = []
   }
 
   #finishValue(lastPart: Uint8Array): JsonValue {
-    this.#bufferPart(lastPart)
-    const bytes = this.#valueBytes > this.#valueMaxBytes ? null : concatBytes(this.#parts)
+    this.#bufferValueChunk(lastPart)
+    const bytes = this.#valueBytes > this.#valueMaxBytes ? null : concatBytes(this.#valueChunks)
     const value = { line: this.#valueLine!, element: this.#elementCount ?? undefined, bytes }
     this.#valueLine = null
-    this.#parts = []
+    this.#valueChunks = []
     this.#valueBytes = 0
     return value
   }
@@ -129,6 +129,6 @@ export class JsonSplitter {
   #failParsing(problem: string): JsonValue {
     this.#isBroken = true
     const location = { line: this.#valueLine!, element: this.#elementCount ?? undefined }
-    return { ...location, bytes: null, problem: `it is not JSON: ${problem}; ${REST_NOT_SENT}` }
+    return { ...location, bytes: null, problem: `it is not JSON: ${problem}; ${REST_NOT_SENT_MESSAGE}` }
   }
 }

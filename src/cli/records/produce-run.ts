@@ -1,13 +1,13 @@
 import type { OnSettled } from '../../client/common/records.ts'
 import type { Producer } from '../../client/producer/producer.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
+import { BlockedProducerReporter } from '../terminal/blocked-producer-reporter.ts'
 import { withFlagNames } from '../terminal/flag-names.ts'
-import { byteSize, count, plural, seconds } from '../terminal/output.ts'
+import { byteSize, formatCount, formatSeconds, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
-import { StallNotice } from '../terminal/stall-notice.ts'
-import { EXIT, say, type Terminal } from '../terminal/terminal.ts'
+import { EXIT, printToStderr, type Terminal } from '../terminal/terminal.ts'
 import type { InputRecord } from './record-reader.ts'
-import type { TokenBuilder } from './tokens.ts'
+import type { ConsistencyTokenBuilder } from './tokens.ts'
 
 const LISTED_FAILURES_MAX = 10
 
@@ -22,7 +22,7 @@ export interface ProduceRunOptions {
   /** The consistency token from --depends-on, attached to every record. */
   readonly dependsOn?: string | undefined
   /** Collects the acknowledged offsets into the consistency token that --print-token prints. */
-  readonly written?: TokenBuilder | undefined
+  readonly written?: ConsistencyTokenBuilder | undefined
 }
 
 type InputLocation = Pick<InputRecord, 'line' | 'element'>
@@ -31,9 +31,9 @@ export class ProduceRun {
   readonly #options: ProduceRunOptions
   readonly #startMs = performance.now()
   readonly #failures: string[] = []
-  #acknowledged = 0
+  #acknowledgedCount = 0
   #acknowledgedBytes = 0
-  #failed = 0
+  #failedCount = 0
   #unknownOutcomes = 0
 
   constructor(options: ProduceRunOptions) {
@@ -44,7 +44,7 @@ export class ProduceRun {
     const { terminal, producer } = this.#options
     const { interrupted } = terminal
     const progress = new ProgressLine(terminal, () => this.#progressText(), { readsInput: true })
-    const notice = new StallNotice(producer, (line) => progress.say(line))
+    const notice = new BlockedProducerReporter(producer, (line) => progress.printLine(line))
     let inputError: unknown = null
     try {
       for await (const records of input) {
@@ -61,7 +61,7 @@ export class ProduceRun {
     this.#report()
     if (interrupted.aborted) return EXIT.interrupted
     if (inputError !== null) throw inputError
-    return this.#failed > 0 ? EXIT.failed : EXIT.done
+    return this.#failedCount > 0 ? EXIT.failed : EXIT.done
   }
 
   async #send({ line, element, bytes, record, problem }: InputRecord): Promise<void> {
@@ -87,7 +87,7 @@ export class ProduceRun {
 
   #recordOutcome(error: VltavaError | null, read: InputLocation & { readonly bytes: number }): void {
     if (error === null) {
-      this.#acknowledged++
+      this.#acknowledgedCount++
       this.#acknowledgedBytes += read.bytes
       return
     }
@@ -98,7 +98,7 @@ export class ProduceRun {
     { line, element }: InputLocation,
     { message, definite }: Pick<VltavaError, 'message' | 'definite'>,
   ): void {
-    this.#failed++
+    this.#failedCount++
     if (!definite) this.#unknownOutcomes++
     if (this.#failures.length === LISTED_FAILURES_MAX) return
     const location = element === undefined ? `line ${line}` : `line ${line}, array element ${element}`
@@ -107,34 +107,37 @@ export class ProduceRun {
 
   #progressText(): string {
     const elapsedMs = Math.max(1, performance.now() - this.#startMs)
-    return `${count(this.#acknowledged)} acknowledged, ${count((this.#acknowledged * 1_000) / elapsedMs)} records/s`
+    return `${formatCount(this.#acknowledgedCount)} acknowledged, ${formatCount((this.#acknowledgedCount * 1_000) / elapsedMs)} records/s`
   }
 
   #report(): void {
     const { terminal, verb, isJson, written } = this.#options
     const elapsedMs = Math.max(1, performance.now() - this.#startMs)
-    for (const failure of this.#failures) say(terminal, failure)
-    if (this.#failed > this.#failures.length)
-      say(terminal, `... and ${plural(this.#failed - this.#failures.length, 'more failed record')}`)
-    const rate = (this.#acknowledged * 1_000) / elapsedMs
+    for (const failure of this.#failures) printToStderr(terminal, failure)
+    if (this.#failedCount > this.#failures.length)
+      printToStderr(
+        terminal,
+        `... and ${plural(this.#failedCount - this.#failures.length, 'more failed record')}`,
+      )
+    const rate = (this.#acknowledgedCount * 1_000) / elapsedMs
     const failed =
-      this.#failed === 0
+      this.#failedCount === 0
         ? ''
-        : `; ${count(this.#failed)} failed, of which ${count(this.#unknownOutcomes)} may still appear`
-    say(
+        : `; ${formatCount(this.#failedCount)} failed, of which ${formatCount(this.#unknownOutcomes)} may still appear`
+    printToStderr(
       terminal,
-      `${plural(this.#acknowledged, 'record')} ${verb}, ${byteSize(this.#acknowledgedBytes)} in ${seconds(elapsedMs)} (${count(rate)} records/s)${failed}`,
+      `${plural(this.#acknowledgedCount, 'record')} ${verb}, ${byteSize(this.#acknowledgedBytes)} in ${formatSeconds(elapsedMs)} (${formatCount(rate)} records/s)${failed}`,
     )
     const token = written?.text()
     if (isJson) {
       const summary = {
-        records: this.#acknowledged,
+        records: this.#acknowledgedCount,
         bytes: this.#acknowledgedBytes,
         seconds: elapsedMs / 1_000,
         recordsPerSecond: rate,
       }
       terminal.stdout.write(
-        `${JSON.stringify({ ...summary, failed: this.#failed, failedUnknown: this.#unknownOutcomes, token })}\n`,
+        `${JSON.stringify({ ...summary, failed: this.#failedCount, failedUnknown: this.#unknownOutcomes, token })}\n`,
       )
     } else if (token !== undefined) terminal.stdout.write(`${token}\n`)
   }

@@ -5,13 +5,13 @@ import { UsageError } from '../terminal/terminal.ts'
 import { parseDelimiter } from '../terminal/text-options.ts'
 
 /** Escapes record data for output. Not applied to the literal text of the format string. */
-type Escape = (bytes: Uint8Array) => Uint8Array
-type FormatPart = (record: ConsumerRecord, nullText: Uint8Array, escaper: Escape) => Uint8Array
+type EscapeBytes = (bytes: Uint8Array) => Uint8Array
+type FormatPart = (record: ConsumerRecord, nullText: Uint8Array, escaper: EscapeBytes) => Uint8Array
 
-export const unchanged: Escape = (bytes) => bytes
+export const noEscaping: EscapeBytes = (bytes) => bytes
 
 /** Escapes for a TTY: control characters except tab are escaped, and invalid UTF-8 becomes U+FFFD. */
-export const printableBytes: Escape = (bytes) =>
+export const printableBytes: EscapeBytes = (bytes) =>
   Buffer.from(printable(Buffer.from(bytes).toString()).replaceAll('\n', '\\u000a'))
 
 const EMPTY = new Uint8Array(0)
@@ -38,7 +38,11 @@ const PLACEHOLDERS: Readonly<Record<string, (record: ConsumerRecord, nullText: U
 export const PLACEHOLDER_HELP =
   '%s value, %k key, %h headers, %t topic, %p partition, %o offset, %T timestamp, %S and %K lengths'
 
-export type RecordFormat = (record: ConsumerRecord, nullText?: Uint8Array, escaper?: Escape) => Uint8Array
+export type RecordFormat = (
+  record: ConsumerRecord,
+  nullText?: Uint8Array,
+  escaper?: EscapeBytes,
+) => Uint8Array
 
 export function parseFormat(format: string): RecordFormat {
   const parts = (format.match(/%(?:.|\n)?|[^%]+/g) ?? []).map((piece): FormatPart => {
@@ -53,6 +57,6 @@ export function parseFormat(format: string): RecordFormat {
     )
   })
   if (parts.length === 0) throw new UsageError('--format: must not be empty')
-  return (record, nullText = EMPTY, escaper = unchanged) =>
+  return (record, nullText = EMPTY, escaper = noEscaping) =>
     Buffer.concat(parts.map((part) => part(record, nullText, escaper)))
 }

@@ -5,7 +5,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { UsageError } from '../terminal/terminal.ts'
 import { parseTime } from '../terminal/time-text.ts'
 
-const CODECS = {
+const BYTE_ENCODINGS = {
   toBase64: (bytes) => Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength).toString('base64'),
   fromBase64: (text) => {
     const bytes = Buffer.from(text, 'base64')
@@ -17,16 +17,16 @@ const CODECS = {
 } as const satisfies json.JsonCodecs
 
 export function encodeBytes(bytes: Uint8Array | null): json.EncodedBytes {
-  return json.encodeBytes(bytes, CODECS)
+  return json.encodeBytes(bytes, BYTE_ENCODINGS)
 }
 
 export function recordToJson(record: ConsumerRecord): json.JsonRecord {
-  return json.recordToJson(record, CODECS)
+  return json.recordToJson(record, BYTE_ENCODINGS)
 }
 
 export function recordFromJson(line: Uint8Array): json.RecordFromJson {
   try {
-    return json.recordFromJson(line, CODECS)
+    return json.recordFromJson(line, BYTE_ENCODINGS)
   } catch (cause) {
     throw cause instanceof VltavaError ? new UsageError(cause.message, { cause }) : cause
   }

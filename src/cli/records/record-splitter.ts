@@ -5,9 +5,9 @@
 export class RecordSplitter {
   readonly #delimiter: Uint8Array
   readonly #recordMaxBytes: number
-  #rest: Uint8Array = new Uint8Array(0)
+  #incompleteRecord: Uint8Array = new Uint8Array(0)
   /** Whether the current record is too long. Its bytes are dropped up to the next delimiter. */
-  #isSkipping = false
+  #isSkippingOversizedRecord = false
   /** Holds a record that spans chunks. Grows geometrically, so that a long record is not copied for every chunk. */
   #buffer: Uint8Array = new Uint8Array(0)
   #bufferUsed = 0
@@ -23,29 +23,31 @@ export class RecordSplitter {
 
   /** Calls `onRecord` for each record that ends in the chunk, with null if it is too long. Records are views, not copies. */
   push(chunk: Uint8Array, onRecord: (record: Uint8Array | null) => void): void {
-    const bytes = this.#rest.length === 0 ? chunk : this.#restWith(chunk)
+    const bytes = this.#incompleteRecord.length === 0 ? chunk : this.#appendToIncompleteRecord(chunk)
     const buffer = Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength)
     let start = 0
     // A multi-byte delimiter may straddle the chunk boundary.
-    let from = Math.max(0, this.#rest.length - this.#delimiter.length + 1)
+    let from = Math.max(0, this.#incompleteRecord.length - this.#delimiter.length + 1)
     for (;;) {
       const at = buffer.indexOf(this.#delimiter, from)
       if (at < 0) break
-      const isTooLong = this.#isSkipping || at - start > this.#recordMaxBytes
+      const isTooLong = this.#isSkippingOversizedRecord || at - start > this.#recordMaxBytes
       onRecord(isTooLong ? null : bytes.subarray(start, at))
-      this.#isSkipping = false
+      this.#isSkippingOversizedRecord = false
       start = at + this.#delimiter.length
       from = start
     }
-    this.#rest = bytes.subarray(start)
-    if (this.#rest.length > this.#recordMaxBytes) this.#isSkipping = true
+    this.#incompleteRecord = bytes.subarray(start)
+    if (this.#incompleteRecord.length > this.#recordMaxBytes) this.#isSkippingOversizedRecord = true
     // Keep the last few bytes, which may be the start of a delimiter.
-    if (this.#isSkipping)
-      this.#rest = this.#rest.slice(Math.max(0, this.#rest.length - this.#delimiter.length + 1))
+    if (this.#isSkippingOversizedRecord)
+      this.#incompleteRecord = this.#incompleteRecord.slice(
+        Math.max(0, this.#incompleteRecord.length - this.#delimiter.length + 1),
+      )
   }
 
-  #restWith(chunk: Uint8Array): Uint8Array {
-    const rest = this.#rest
+  #appendToIncompleteRecord(chunk: Uint8Array): Uint8Array {
+    const rest = this.#incompleteRecord
     const length = rest.length + chunk.length
     const isInBuffer = rest.buffer === this.#buffer.buffer
     if (!isInBuffer || this.#bufferUsed + chunk.length > this.#buffer.length) {
@@ -61,10 +63,10 @@ export class RecordSplitter {
 
   /** Returns the record after the last delimiter: undefined if there is none, null if it is too long. */
   end(): Uint8Array | null | undefined {
-    const rest = this.#rest
-    const isSkipping = this.#isSkipping
-    this.#rest = new Uint8Array(0)
-    this.#isSkipping = false
+    const rest = this.#incompleteRecord
+    const isSkipping = this.#isSkippingOversizedRecord
+    this.#incompleteRecord = new Uint8Array(0)
+    this.#isSkippingOversizedRecord = false
     if (isSkipping) return null
     return rest.length === 0 ? undefined : rest
   }

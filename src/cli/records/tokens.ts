@@ -2,7 +2,7 @@
 import type { Client } from '../../client/client.ts'
 import type { Receipt } from '../../client/common/records.ts'
 import { parseToken } from '../../client/common/token.ts'
-import { TokenPositions } from '../../client/reads/marks.ts'
+import { TokenPositions } from '../../client/reads/token-positions.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import { UsageError } from '../terminal/terminal.ts'
 
@@ -17,18 +17,19 @@ export function parseTokenOption(token: string | undefined, option: string): str
 }
 
 /** Builds a consistency token for all acknowledged records, from the highest offset per partition and leader epoch. */
-export class TokenBuilder {
-  readonly #receipts = new Map<string, Receipt>()
+export class ConsistencyTokenBuilder {
+  readonly #highestReceipts = new Map<string, Receipt>()
 
   add(receipt: Receipt): void {
     const key = `${receipt.partition}/${receipt.leaderEpoch}`
-    if (receipt.offset > (this.#receipts.get(key)?.offset ?? -1)) this.#receipts.set(key, receipt)
+    if (receipt.offset > (this.#highestReceipts.get(key)?.offset ?? -1))
+      this.#highestReceipts.set(key, receipt)
   }
 
   /** Encodes the consistency token. @throws VltavaError TOKEN_TOO_LARGE */
   text(): string {
     const marks = new TokenPositions()
-    for (const { token } of this.#receipts.values()) marks.addToken(token)
+    for (const { token } of this.#highestReceipts.values()) marks.addToken(token)
     return marks.token()
   }
 }
@@ -38,7 +39,7 @@ export class TokenBuilder {
  * where `--exit-at-end` would stop.
  * @throws VltavaError the errors of `client.read`
  */
-export async function whenCommitted(
+export async function whenTokenOffsetsCommitted(
   client: Client,
   {
     topic,

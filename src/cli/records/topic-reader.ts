@@ -4,7 +4,7 @@ import type { StartPosition } from '../../client/cluster/start-position.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { ConsumeLimit, type RecordBudget } from './consume-limit.ts'
+import { ConsumeLimit, type RemainingRecordCount } from './consume-limit.ts'
 
 type Offsets = ReadonlyMap<number, number>
 export type TopicConsumer = Pick<Consumer, 'positions' | 'endOffsets' | 'batches'>
@@ -12,7 +12,7 @@ export type TopicConsumer = Pick<Consumer, 'positions' | 'endOffsets' | 'batches
 export interface ReadOptions {
   readonly from: StartPosition
   readonly exitAtEnd: boolean
-  readonly quota: RecordBudget
+  readonly quota: RemainingRecordCount
   readonly print: (records: readonly ConsumerRecord[]) => Promise<void>
   readonly isOutputClosed: () => boolean
 }

@@ -1,14 +1,14 @@
 import type { Consumer } from '../../client/consumer/consumer.ts'
-import { markHandled, recordLabel } from './labels.ts'
-import { beginLag, LAG_MS, READ_TIMEOUT_MS } from './lagging-replica.ts'
-import type { StoryCluster } from './stage.ts'
-import type { Check, Story } from './story.ts'
+import { recordKeyText, suppressUnhandledRejection } from './labels.ts'
+import { disconnectReplicaFromLeader, READ_TIMEOUT_MS, REPLICA_DISCONNECTED_MS } from './lagging-replica.ts'
+import type { DemoScenarioCluster } from './stage.ts'
+import type { DemoAssertion, DemoScenario } from './story.ts'
 
-export const answerBeforeQuestion: Story = {
+export const answerBeforeQuestionScenario: DemoScenario = {
   name: 'answer-before-question',
   summary: 'A reader of two partitions gets an answer before its question.',
-  play,
-  byHand: {
+  play: runScenario,
+  manualSteps: {
     purpose: 'tie an answer to its question in another partition, and read both.',
     topicOptions: '--partitions 2',
     commands: [
@@ -19,10 +19,10 @@ export const answerBeforeQuestion: Story = {
   },
 }
 
-async function play(stage: StoryCluster): Promise<readonly Check[]> {
+async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAssertion[]> {
   const { client } = stage
-  const topic = await stage.topic('chat', { partitions: 2, observer: 3 })
-  await beginLag(stage, topic)
+  const topic = await stage.createTopic('chat', { partitions: 2, observer: 3 })
+  await disconnectReplicaFromLeader(stage, topic)
   stage.narrate(
     'A chat has two partitions, led by brokers 1 and 2. Broker 3 copies both as an observer. Now its link to broker 1 stalls.',
   )
@@ -31,27 +31,27 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
   stage.narrate('Alice asks "Lunch?" (Q) in the first partition.')
   const { token } = await client.read({ topic: topic.name, partition: 0, maxWaitMs: READ_TIMEOUT_MS })
   await producer.send({ topic: topic.name, partition: 1, key: 'A', value: 'At noon.', dependsOn: token })
-  await stage.until('broker 3 has the answer', () => topic.log(3) === 'A')
+  await stage.waitUntil('broker 3 has the answer', () => topic.storedKeyRanges(3) === 'A')
   stage.narrate(
     'Bob reads it and answers "At noon." (A) in the second one. He attaches the token of his read: send({ dependsOn: token }).',
   )
 
   // A long maxWaitMs, because a consumer falls back to the leader when a replica's response is overdue.
   const reading = { topic: topic.name, from: 0, readFrom: 3, maxWaitMs: 30_000 }
-  const carol = listen(client.consumer(reading))
-  await stage.until('Carol gets a record', () => carol.heard.length > 0)
+  const carol = collectFirstTwoKeys(client.consumer(reading))
+  await stage.waitUntil('Carol gets a record', () => carol.heard.length > 0)
   stage.narrate(
     `A PLAIN CONSUMER, Carol, reads broker 3 and gets ${carol.heard.join(', ')} first. Each partition is in order, but nothing orders the two.`,
   )
   const causal = client.consumer({ ...reading, causal: true, causalWaitMs: READ_TIMEOUT_MS })
-  const dave = listen(causal)
+  const dave = collectFirstTwoKeys(causal)
   const isHolding = (): boolean => causal.health().partitions.some(({ waitsFor }) => waitsFor !== null)
-  await stage.until('the answer reaches Dave', () => isHolding() || dave.heard.length > 0)
+  await stage.waitUntil('the answer reaches Dave', () => isHolding() || dave.heard.length > 0)
   stage.narrate(
     'A CAUSAL CONSUMER, Dave, has causal: true. It fetches A too, finds the token, and holds A back.',
   )
 
-  await stage.sleep(LAG_MS)
+  await stage.sleep(REPLICA_DISCONNECTED_MS)
   stage.cluster.heal()
   await Promise.all([carol.done, dave.done])
   stage.narrate(
@@ -72,10 +72,13 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
 }
 
 /** Collects the keys of the first two records, in delivery order. */
-function listen(consumer: Consumer): { readonly heard: readonly string[]; readonly done: Promise<void> } {
+function collectFirstTwoKeys(consumer: Consumer): {
+  readonly heard: readonly string[]
+  readonly done: Promise<void>
+} {
   const heard: string[] = []
   const collect = async (): Promise<void> => {
-    for await (const record of consumer) if (heard.push(recordLabel(record)) === 2) return
+    for await (const record of consumer) if (heard.push(recordKeyText(record)) === 2) return
   }
-  return { heard, done: markHandled(collect()) }
+  return { heard, done: suppressUnhandledRejection(collect()) }
 }

@@ -1,7 +1,7 @@
 // The shell commands printed after a demo scenario, for users to reproduce it. They contain no comments, because interactive zsh
 // treats # as an argument.
 
-export interface ManualSteps {
+export interface ManualReproductionSteps {
   readonly purpose: string
   /** POSIX shell commands. They can assume a running local cluster with a topic named after the demo scenario. */
   readonly commands: readonly string[]
@@ -9,12 +9,15 @@ export interface ManualSteps {
 }
 
 /** A shell command that sets $pid to broker 3's pid. Examples stop that broker, because the CLI bootstraps from broker 1. */
-export const FIND_PID = "pid=$(vltava cluster status | awk '$1==3 {print $3}')"
+export const FIND_BROKER_PID_COMMAND = "pid=$(vltava cluster status | awk '$1==3 {print $3}')"
 
 /** Starts a local cluster without preferred leader rebalancing, which would soon undo a manual election. */
-const START = 'vltava cluster up -d --set leader.imbalance.check.interval.seconds=0'
+const START_CLUSTER_COMMAND = 'vltava cluster up -d --set leader.imbalance.check.interval.seconds=0'
 
-export function shellCommands(topic: string, { commands, topicOptions }: ManualSteps): readonly string[] {
+export function shellCommands(
+  topic: string,
+  { commands, topicOptions }: ManualReproductionSteps,
+): readonly string[] {
   const create = `vltava topic create ${topic} --if-not-exists ${topicOptions ?? ''}`.trimEnd()
-  return [START, create, ...commands, 'vltava cluster down']
+  return [START_CLUSTER_COMMAND, create, ...commands, 'vltava cluster down']
 }

@@ -1,41 +1,42 @@
 import { editDistance } from '../../base/edit-distance.ts'
-import { columns } from '../terminal/output.ts'
+import { formatColumns } from '../terminal/output.ts'
 import { UsageError } from '../terminal/terminal.ts'
-import { answerBeforeQuestion } from './answer-before-question.ts'
-import { falseAlarm } from './false-alarm.ts'
-import { followerReturns } from './follower-returns.ts'
-import { lostWrites } from './lost-writes.ts'
-import { manualFailover } from './manual-failover.ts'
-import { newerThenOlder } from './newer-then-older.ts'
-import { ownWrites } from './own-writes.ts'
-import { slowFollower } from './slow-follower.ts'
-import { splitBrain } from './split-brain.ts'
-import type { Story } from './story.ts'
+import { answerBeforeQuestionScenario } from './answer-before-question.ts'
+import { falseAlarmScenario } from './false-alarm.ts'
+import { followerRejoinScenario } from './follower-returns.ts'
+import { lostWritesScenario } from './lost-writes.ts'
+import { manualFailoverScenario } from './manual-failover.ts'
+import { nonMonotonicReadScenario } from './newer-then-older.ts'
+import { readYourWritesScenario } from './own-writes.ts'
+import { slowFollowerScenario } from './slow-follower.ts'
+import { splitBrainScenario } from './split-brain.ts'
+import type { DemoScenario } from './story.ts'
 
 /** The demo scenarios, in the recommended order for learning. */
-export const STORIES: readonly Story[] = [
-  followerReturns,
-  lostWrites,
-  falseAlarm,
-  splitBrain,
-  slowFollower,
-  manualFailover,
-  ownWrites,
-  newerThenOlder,
-  answerBeforeQuestion,
+export const DEMO_SCENARIOS: readonly DemoScenario[] = [
+  followerRejoinScenario,
+  lostWritesScenario,
+  falseAlarmScenario,
+  splitBrainScenario,
+  slowFollowerScenario,
+  manualFailoverScenario,
+  readYourWritesScenario,
+  nonMonotonicReadScenario,
+  answerBeforeQuestionScenario,
 ]
 
-export function storyList(): string {
-  const list = columns(STORIES.map(({ name, summary }) => [name, summary]))
-  return `${list}\n\nEach takes a few seconds. Begin with: vltava demo ${STORIES[0]!.name}\n`
+export function formatScenarioList(): string {
+  const list = formatColumns(DEMO_SCENARIOS.map(({ name, summary }) => [name, summary]))
+  return `${list}\n\nEach takes a few seconds. Begin with: vltava demo ${DEMO_SCENARIOS[0]!.name}\n`
 }
 
-export function storyNamed(given: string): Story {
-  const story = STORIES.find(({ name }) => name === given)
+export function findScenarioByName(given: string): DemoScenario {
+  const story = DEMO_SCENARIOS.find(({ name }) => name === given)
   if (story !== undefined) return story
   const typed = given.toLowerCase()
-  const distanceOf = ({ name }: Story): number => (name.includes(typed) ? 0 : editDistance(typed, name))
-  const nearest = STORIES.reduce((best, next) => (distanceOf(next) < distanceOf(best) ? next : best))
+  const distanceOf = ({ name }: DemoScenario): number =>
+    name.includes(typed) ? 0 : editDistance(typed, name)
+  const nearest = DEMO_SCENARIOS.reduce((best, next) => (distanceOf(next) < distanceOf(best) ? next : best))
   throw new UsageError(
     `there is no story ${JSON.stringify(given)}; the nearest is ${nearest.name}, and "vltava demo --list" shows all`,
   )

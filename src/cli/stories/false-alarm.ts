@@ -1,55 +1,55 @@
-import { FIND_PID } from './by-hand.ts'
-import { numbers, ranges, sendLabels } from './labels.ts'
-import type { StoryCluster } from './stage.ts'
-import type { Check, Story } from './story.ts'
+import { FIND_BROKER_PID_COMMAND } from './by-hand.ts'
+import { formatKeyRanges, numberedRecordKeys, sendRecordsWithKeys } from './labels.ts'
+import type { DemoScenarioCluster } from './stage.ts'
+import type { DemoAssertion, DemoScenario } from './story.ts'
 
-export const falseAlarm: Story = {
+export const falseAlarmScenario: DemoScenario = {
   name: 'false-alarm',
   summary: 'One link breaks, and a healthy leader looks dead to its follower.',
   // The production default, with which a leader drops a silent follower from the ISR after 2 s.
   settings: { 'replica.fetch.wait.max.ms': 500 },
-  play,
-  byHand: {
+  play: runScenario,
+  manualSteps: {
     purpose: 'freeze a leader for one second, less than its session of three. It stays leader.',
     commands: [
-      `vltava partition elect false-alarm --to 3; ${FIND_PID}`,
+      `vltava partition elect false-alarm --to 3; ${FIND_BROKER_PID_COMMAND}`,
       'kill -STOP $pid; sleep 1; kill -CONT $pid; vltava explain false-alarm/0',
     ],
   },
 }
 
-async function play(stage: StoryCluster): Promise<readonly Check[]> {
-  const topic = await stage.topic('orders')
+async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAssertion[]> {
+  const topic = await stage.createTopic('orders')
   const producer = stage.client.producer()
-  await sendLabels(producer, topic.name, numbers(1, 50)).done
+  await sendRecordsWithKeys(producer, topic.name, numberedRecordKeys(1, 50)).done
   await stage.whenInSync()
-  const { leader, leaderEpoch } = topic.state
+  const { leader, leaderEpoch } = topic.firstPartition
   stage.narrate(`Broker ${leader} leads in epoch ${leaderEpoch}. Each election raises that number.`)
 
   stage.cluster.partition([1], [3])
   stage.narrate('The link between brokers 1 and 3 breaks. Both are healthy.')
-  const sending = sendLabels(producer, topic.name, numbers(51, 60))
-  await stage.until('broker 2 has record 60', () => topic.log(2) === '1-60')
+  const sending = sendRecordsWithKeys(producer, topic.name, numberedRecordKeys(51, 60))
+  await stage.waitUntil('broker 2 has record 60', () => topic.storedKeyRanges(2) === '1-60')
   stage.narrate('A producer writes 51-60. The leader waits for broker 3.')
-  await stage.until('broker 3 misses its leader', () => stage.hasReportedUnreachable(3, 1))
+  await stage.waitUntil('broker 3 misses its leader', () => stage.hasReportedUnreachable(3, 1))
   stage.narrate(
     'Broker 3 reports its leader as unreachable. It cannot tell a dead broker from a dead link, so it must not take over. Only the controller elects, and it still hears broker 1.',
   )
   await sending.done
-  const whileCut = topic.logs
+  const whileCut = topic.keyRangesPerBroker
   stage.narrate(
-    `The silent follower loses its place instead: only brokers ${topic.inSync} count as in sync. The leader acknowledges ${ranges(sending.acknowledged)}.`,
+    `The silent follower loses its place instead: only brokers ${topic.isrText} count as in sync. The leader acknowledges ${formatKeyRanges(sending.acknowledgedKeys)}.`,
   )
 
   stage.cluster.heal()
   await stage.whenInSync()
   stage.narrate(
-    `The link works again, and broker 3 catches up. Broker ${topic.state.leader} leads in epoch ${topic.state.leaderEpoch}.`,
+    `The link works again, and broker 3 catches up. Broker ${topic.firstPartition.leader} leads in epoch ${topic.firstPartition.leaderEpoch}.`,
   )
   return [
     {
       claim: 'The alarm caused no election: the leader and its epoch are the same.',
-      seen: { leader: topic.state.leader, leaderEpoch: topic.state.leaderEpoch },
+      seen: { leader: topic.firstPartition.leader, leaderEpoch: topic.firstPartition.leaderEpoch },
       expected: { leader, leaderEpoch },
     },
     {
@@ -59,7 +59,7 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
     },
     {
       claim: 'Every broker has every record in the end.',
-      seen: topic.logs,
+      seen: topic.keyRangesPerBroker,
       expected: ['1-60', '1-60', '1-60'],
     },
   ]

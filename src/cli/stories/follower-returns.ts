@@ -1,39 +1,39 @@
-import { count } from '../terminal/output.ts'
-import { FIND_PID } from './by-hand.ts'
-import { numbers, sendLabels } from './labels.ts'
-import type { StoryCluster } from './stage.ts'
-import type { Check, Story } from './story.ts'
+import { formatCount } from '../terminal/output.ts'
+import { FIND_BROKER_PID_COMMAND } from './by-hand.ts'
+import { numberedRecordKeys, sendRecordsWithKeys } from './labels.ts'
+import type { DemoScenarioCluster } from './stage.ts'
+import type { DemoAssertion, DemoScenario } from './story.ts'
 
-export const followerReturns: Story = {
+export const followerRejoinScenario: DemoScenario = {
   name: 'follower-returns',
   summary: 'A follower crashes, comes back and copies only the records it missed.',
-  play,
-  byHand: {
+  play: runScenario,
+  manualSteps: {
     purpose: 'kill a broker, write, start it again, and read the history of the partition.',
     commands: [
-      FIND_PID,
+      FIND_BROKER_PID_COMMAND,
       'kill -9 $pid && seq 20 | vltava produce follower-returns',
       'vltava cluster up -d && vltava explain follower-returns/0',
     ],
   },
 }
 
-async function play(stage: StoryCluster): Promise<readonly Check[]> {
-  const topic = await stage.topic('orders')
+async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAssertion[]> {
+  const topic = await stage.createTopic('orders')
   const producer = stage.client.producer()
-  await sendLabels(producer, topic.name, numbers(1, 50)).done
+  await sendRecordsWithKeys(producer, topic.name, numberedRecordKeys(1, 50)).done
   await stage.whenInSync()
   stage.narrate('A producer writes 50 records to the leader. Both followers copy them: they are "in sync".')
 
   await stage.takeDown(3, 'crash')
   stage.narrate('Broker 3 crashes. Its files stay.')
-  await stage.until('broker 3 leaves the in-sync set', () => !topic.state.isr.includes(3))
+  await stage.waitUntil('broker 3 leaves the in-sync set', () => !topic.firstPartition.isr.includes(3))
   stage.narrate(
-    `The controller notices. Only brokers ${topic.inSync} count as in sync now, so no write waits for the dead broker.`,
+    `The controller notices. Only brokers ${topic.isrText} count as in sync now, so no write waits for the dead broker.`,
   )
-  await sendLabels(producer, topic.name, numbers(51, 70)).done
-  const whileDown = topic.logs
-  const missedBytes = topic.bytes(1).length - topic.bytes(3).length
+  await sendRecordsWithKeys(producer, topic.name, numberedRecordKeys(51, 70)).done
+  const whileDown = topic.keyRangesPerBroker
+  const missedBytes = topic.segmentBytes(1).length - topic.segmentBytes(3).length
   stage.narrate('The producer writes 20 more. Broker 3 misses them.')
 
   await stage.restart(3)
@@ -43,7 +43,7 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
   await stage.whenInSync()
   const copiedBytes = topic.counters(3).replicationBytesIn
   stage.narrate(
-    `It has fetched ${count(copiedBytes)} of the log's ${count(topic.bytes(1).length)} bytes and has caught up. Brokers ${topic.inSync} are in sync again.`,
+    `It has fetched ${formatCount(copiedBytes)} of the log's ${formatCount(topic.segmentBytes(1).length)} bytes and has caught up. Brokers ${topic.isrText} are in sync again.`,
   )
   return [
     {
@@ -54,7 +54,7 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
     { claim: 'It fetched records 51 to 70, and not a byte more.', seen: copiedBytes, expected: missedBytes },
     {
       claim: "Its log equals the leader's, byte for byte.",
-      seen: topic.bytes(3).equals(topic.bytes(1)),
+      seen: topic.segmentBytes(3).equals(topic.segmentBytes(1)),
       expected: true,
     },
   ]

@@ -2,15 +2,15 @@
 
 import type { Receipt } from '../../client/common/records.ts'
 import type { Producer } from '../../client/producer/producer.ts'
-import type { ReadResult } from '../../client/session/point-reads.ts'
+import type { ReadResult } from '../../client/session/one-shot-reader.ts'
 import { toVltavaError } from '../../model/errors.ts'
 
-export function numbers(first: number, last: number): readonly string[] {
+export function numberedRecordKeys(first: number, last: number): readonly string[] {
   return Array.from({ length: last - first + 1 }, (_, i) => String(first + i))
 }
 
 /** Collapses consecutive numbers into ranges. Gaps, duplicates and reordering stay visible, so checks can compare the string. */
-export function ranges(labels: readonly string[]): string {
+export function formatKeyRanges(labels: readonly string[]): string {
   const runs: { readonly first: string; last: string }[] = []
   for (const label of labels) {
     const run = runs.at(-1)
@@ -20,25 +20,29 @@ export function ranges(labels: readonly string[]): string {
   return runs.map(({ first, last }) => (first === last ? first : `${first}-${last}`)).join(',') || 'none'
 }
 
-export function recordLabel({ key }: { readonly key: Uint8Array | null }): string {
+export function recordKeyText({ key }: { readonly key: Uint8Array | null }): string {
   return Buffer.from(key ?? []).toString()
 }
 
-export function readLabels({ records }: ReadResult): string {
-  return ranges(records.map(recordLabel))
+export function keyRangesOf({ records }: ReadResult): string {
+  return formatKeyRanges(records.map(recordKeyText))
 }
 
-export function labelsOrErrorCode(read: Promise<ReadResult>): Promise<string> {
-  return read.then(readLabels, (error: unknown) => toVltavaError(error).code)
+export function keyRangesOrErrorCode(read: Promise<ReadResult>): Promise<string> {
+  return read.then(keyRangesOf, (error: unknown) => toVltavaError(error).code)
 }
 
 export interface PendingSends {
   /** The keys of the records acknowledged so far. */
-  readonly acknowledged: readonly string[]
+  readonly acknowledgedKeys: readonly string[]
   readonly done: Promise<readonly Receipt[]>
 }
 
-export function sendLabels(producer: Producer, topic: string, labels: readonly string[]): PendingSends {
+export function sendRecordsWithKeys(
+  producer: Producer,
+  topic: string,
+  labels: readonly string[],
+): PendingSends {
   const acknowledged: string[] = []
   const done = Promise.all(
     labels.map(async (key) => {
@@ -47,11 +51,11 @@ export function sendLabels(producer: Producer, topic: string, labels: readonly s
       return receipt
     }),
   )
-  return { acknowledged, done: markHandled(done) }
+  return { acknowledgedKeys: acknowledged, done: suppressUnhandledRejection(done) }
 }
 
 /** Marks a promise as handled. If an interrupted demo never awaits it, its rejection would exit the process before cleanup. */
-export function markHandled<T>(promise: Promise<T>): Promise<T> {
+export function suppressUnhandledRejection<T>(promise: Promise<T>): Promise<T> {
   promise.catch(() => {})
   return promise
 }

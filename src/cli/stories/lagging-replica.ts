@@ -1,17 +1,23 @@
 // Shared setup for the demos of stale reads: broker 3 is an observer that stops receiving records from the leader, broker 1.
-import { markHandled } from './labels.ts'
-import type { StoryCluster } from './stage.ts'
+import { suppressUnhandledRejection } from './labels.ts'
+import type { DemoScenarioCluster } from './stage.ts'
 import type { TopicInspector } from './topic-watch.ts'
 
 /** How long broker 3 stays disconnected from the leader while a read waits there. */
-export const LAG_MS = 500
+export const REPLICA_DISCONNECTED_MS = 500
 /** A read timeout long enough to outlast any stall on a busy machine. */
 export const READ_TIMEOUT_MS = 60_000
 
 /** Waits until all brokers serve the existing records, then disconnects broker 3 from the leader, broker 1. */
-export async function beginLag(stage: StoryCluster, topic: TopicInspector): Promise<void> {
+export async function disconnectReplicaFromLeader(
+  stage: DemoScenarioCluster,
+  topic: TopicInspector,
+): Promise<void> {
   await stage.whenInSync()
-  await stage.until('the followers serve readers', () => topic.servesWholeLog(2) && topic.servesWholeLog(3))
+  await stage.waitUntil(
+    'the followers serve readers',
+    () => topic.servesWholeLog(2) && topic.servesWholeLog(3),
+  )
   stage.cluster.partition([1], [3])
 }
 
@@ -19,18 +25,18 @@ export async function beginLag(stage: StoryCluster, topic: TopicInspector): Prom
  * Runs `read` against the lagging broker 3, and reconnects that broker to the leader only after the request has arrived. A broker
  * that did not wait to catch up would therefore return stale data.
  */
-export async function readThroughLag<T>(
-  stage: StoryCluster,
+export async function readFromLaggingReplica<T>(
+  stage: DemoScenarioCluster,
   topic: TopicInspector,
   read: () => Promise<T>,
 ): Promise<T> {
   const before = topic.counters(3).fetchRequests
-  const reading = markHandled(read())
+  const reading = suppressUnhandledRejection(read())
   await Promise.race([
     reading,
-    stage.until('the read reaches broker 3', () => topic.counters(3).fetchRequests > before),
+    stage.waitUntil('the read reaches broker 3', () => topic.counters(3).fetchRequests > before),
   ])
-  await stage.sleep(LAG_MS)
+  await stage.sleep(REPLICA_DISCONNECTED_MS)
   stage.cluster.heal()
   return reading
 }

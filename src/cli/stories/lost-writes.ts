@@ -1,45 +1,51 @@
-import { FIND_PID } from './by-hand.ts'
-import { labelsOrErrorCode, numbers, type PendingSends, ranges, sendLabels } from './labels.ts'
+import { FIND_BROKER_PID_COMMAND } from './by-hand.ts'
+import {
+  formatKeyRanges,
+  keyRangesOrErrorCode,
+  numberedRecordKeys,
+  type PendingSends,
+  sendRecordsWithKeys,
+} from './labels.ts'
 import { READ_TIMEOUT_MS } from './lagging-replica.ts'
-import type { StoryCluster } from './stage.ts'
-import type { Check, Story } from './story.ts'
+import type { DemoScenarioCluster } from './stage.ts'
+import type { DemoAssertion, DemoScenario } from './story.ts'
 import type { TopicInspector } from './topic-watch.ts'
 
-export const lostWrites: Story = {
+export const lostWritesScenario: DemoScenario = {
   name: 'lost-writes',
   summary: 'A leader dies with records that no follower has: acks=1 and acks=all.',
-  play,
-  byHand: {
+  play: runScenario,
+  manualSteps: {
     purpose: 'kill a leader right after a write with acks=all, and count the records.',
     commands: [
-      `vltava partition elect lost-writes --to 3; ${FIND_PID}`,
+      `vltava partition elect lost-writes --to 3; ${FIND_BROKER_PID_COMMAND}`,
       'seq 80 | vltava produce lost-writes && kill -9 $pid && vltava consume lost-writes -e | wc -l',
     ],
   },
 }
 
-async function play(stage: StoryCluster): Promise<readonly Check[]> {
+async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAssertion[]> {
   return [...(await withAcksOne(stage)), await withAcksAll(stage)]
 }
 
-async function withAcksOne(stage: StoryCluster): Promise<readonly Check[]> {
+async function withAcksOne(stage: DemoScenarioCluster): Promise<readonly DemoAssertion[]> {
   const { topic, sending } = await writeToLeaderOnly(stage, 1)
   const { token } = (await sending.done).at(-1)!
   stage.narrate(
-    `Its links to the followers break. A producer writes ten more records, and the leader acknowledges ${ranges(sending.acknowledged)} at once.`,
+    `Its links to the followers break. A producer writes ten more records, and the leader acknowledges ${formatKeyRanges(sending.acknowledgedKeys)} at once.`,
   )
   await crashLeader(stage)
-  stage.narrate(`It crashes. Broker ${topic.state.leader} takes over and never heard of them.`)
+  stage.narrate(`It crashes. Broker ${topic.firstPartition.leader} takes over and never heard of them.`)
   await restartOldLeader(stage)
   stage.narrate(`Broker 1 returns, follows, and must drop ${topic.counters(1).truncatedRecords} records.`)
-  const read = await labelsOrErrorCode(
+  const read = await keyRangesOrErrorCode(
     stage.client.read({ topic: topic.name, after: token, timeoutMs: READ_TIMEOUT_MS }),
   )
   stage.narrate(`A read with the token of receipt 80 gets ${read}.`)
   return [
     {
       claim: 'acks=1: records 71 to 80 were acknowledged, and no broker has them.',
-      seen: { acknowledged: ranges(sending.acknowledged), logs: topic.logs },
+      seen: { acknowledged: formatKeyRanges(sending.acknowledgedKeys), logs: topic.keyRangesPerBroker },
       expected: { acknowledged: '71-80', logs: ['1-70', '1-70', '1-70'] },
     },
     {
@@ -50,29 +56,31 @@ async function withAcksOne(stage: StoryCluster): Promise<readonly Check[]> {
   ]
 }
 
-async function withAcksAll(stage: StoryCluster): Promise<Check> {
+async function withAcksAll(stage: DemoScenarioCluster): Promise<DemoAssertion> {
   const { topic, sending } = await writeToLeaderOnly(stage, 'all')
-  stage.narrate(`The same failure. The leader acknowledges ${ranges(sending.acknowledged)} of 71-80.`)
+  stage.narrate(
+    `The same failure. The leader acknowledges ${formatKeyRanges(sending.acknowledgedKeys)} of 71-80.`,
+  )
   await crashLeader(stage)
   await sending.done
-  stage.narrate(`It crashes. The producer sends them again, to broker ${topic.state.leader}.`)
+  stage.narrate(`It crashes. The producer sends them again, to broker ${topic.firstPartition.leader}.`)
   await restartOldLeader(stage)
   stage.narrate('Broker 1 returns and follows.')
   return {
     claim: 'acks=all: they were acknowledged later, and every broker has them once.',
-    seen: topic.logs,
+    seen: topic.keyRangesPerBroker,
     expected: ['1-80', '1-80', '1-80'],
   }
 }
 
 /** Creates a topic in which only the leader has records 71 to 80. */
 async function writeToLeaderOnly(
-  stage: StoryCluster,
+  stage: DemoScenarioCluster,
   acks: 1 | 'all',
 ): Promise<{ readonly topic: TopicInspector; readonly sending: PendingSends }> {
-  const topic = await stage.topic(`acks-${acks}`)
+  const topic = await stage.createTopic(`acks-${acks}`)
   const producer = stage.client.producer({ acks })
-  await sendLabels(producer, topic.name, numbers(1, 70)).done
+  await sendRecordsWithKeys(producer, topic.name, numberedRecordKeys(1, 70)).done
   await stage.whenInSync()
   stage.narrate(
     acks === 1
@@ -80,17 +88,17 @@ async function writeToLeaderOnly(
       : 'ACKS=ALL, on a new topic: the followers must have it too.',
   )
   stage.cluster.partition([1], [2, 3])
-  const sending = sendLabels(producer, topic.name, numbers(71, 80))
-  await stage.until('the leader has written record 80', () => topic.log(1) === '1-80')
+  const sending = sendRecordsWithKeys(producer, topic.name, numberedRecordKeys(71, 80))
+  await stage.waitUntil('the leader has written record 80', () => topic.storedKeyRanges(1) === '1-80')
   return { topic, sending }
 }
 
-async function crashLeader(stage: StoryCluster): Promise<void> {
+async function crashLeader(stage: DemoScenarioCluster): Promise<void> {
   await stage.takeDown(1, 'crash')
   await stage.whenInSync([2, 3])
 }
 
-async function restartOldLeader(stage: StoryCluster): Promise<void> {
+async function restartOldLeader(stage: DemoScenarioCluster): Promise<void> {
   stage.cluster.heal()
   await stage.restart(1)
   await stage.whenInSync()

@@ -1,18 +1,18 @@
 import type { LeaderElected } from '../../client/admin/admin.ts'
-import { count, seconds } from '../terminal/output.ts'
-import { markHandled, sendLabels } from './labels.ts'
-import type { StoryCluster } from './stage.ts'
-import type { Check, Story } from './story.ts'
+import { formatCount, formatSeconds } from '../terminal/output.ts'
+import { sendRecordsWithKeys, suppressUnhandledRejection } from './labels.ts'
+import type { DemoScenarioCluster } from './stage.ts'
+import type { DemoAssertion, DemoScenario } from './story.ts'
 
 /** The producer writes at least this many records between two admin operations of the demo. */
-const RECORDS_PER_STEP = 10
+const RECORDS_BETWEEN_ADMIN_CALLS = 10
 const WRITE_INTERVAL_MS = 10
 
-export const manualFailover: Story = {
+export const manualFailoverScenario: DemoScenario = {
   name: 'manual-failover',
   summary: 'An operator moves the leadership for maintenance, while writes go on.',
-  play,
-  byHand: {
+  play: runScenario,
+  manualSteps: {
     purpose: 'move a leadership twice, and read the history of the partition.',
     commands: [
       'vltava partition elect manual-failover --to 2 && vltava partition elect manual-failover --to 1',
@@ -22,18 +22,18 @@ export const manualFailover: Story = {
 }
 
 interface WriterState {
-  acknowledged: number
-  longestMs: number
-  isEnding: boolean
+  acknowledgedCount: number
+  slowestWriteMs: number
+  shouldStop: boolean
 }
 
-async function play(stage: StoryCluster): Promise<readonly Check[]> {
-  const topic = await stage.topic('orders')
-  const stream: WriterState = { acknowledged: 0, longestMs: 0, isEnding: false }
-  const writing = markHandled(keepWriting(stage, topic.name, stream))
+async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAssertion[]> {
+  const topic = await stage.createTopic('orders')
+  const stream: WriterState = { acknowledgedCount: 0, slowestWriteMs: 0, shouldStop: false }
+  const writing = suppressUnhandledRejection(keepWriting(stage, topic.name, stream))
   const moreWrites = (): Promise<void> => {
-    const wanted = stream.acknowledged + RECORDS_PER_STEP
-    return Promise.race([writing, stage.until('writes go on', () => stream.acknowledged >= wanted)])
+    const wanted = stream.acknowledgedCount + RECORDS_BETWEEN_ADMIN_CALLS
+    return Promise.race([writing, stage.waitUntil('writes go on', () => stream.acknowledgedCount >= wanted)])
   }
   const elect = async (replica: number): Promise<LeaderElected> => {
     const [elected] = await stage.client.admin.electLeaders({
@@ -63,16 +63,16 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
     `Broker 1 runs again, but has no link to the leader yet. The operator elects it too early, which would lose records. The controller answers ${early.error?.code ?? 'yes'}.`,
   )
   stage.cluster.heal()
-  await stage.until('broker 1 is in sync', () => topic.state.isr.includes(1))
+  await stage.waitUntil('broker 1 is in sync', () => topic.firstPartition.isr.includes(1))
   stage.narrate('Broker 1 gets its link and catches up.')
   const back = await elect(1)
-  stream.isEnding = true
+  stream.shouldStop = true
   await writing
   await stage.whenInSync()
   stage.narrate(
-    `The operator tries again, and broker ${back.leader} leads. The slowest of ${count(stream.acknowledged)} writes took ${seconds(stream.longestMs)}.`,
+    `The operator tries again, and broker ${back.leader} leads. The slowest of ${formatCount(stream.acknowledgedCount)} writes took ${formatSeconds(stream.slowestWriteMs)}.`,
   )
-  const all = `1-${stream.acknowledged}`
+  const all = `1-${stream.acknowledgedCount}`
   return [
     {
       claim: 'The leadership moved to broker 2 and back on command.',
@@ -86,19 +86,19 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
     },
     {
       claim: 'No write failed, and every broker has each record once, in order.',
-      seen: topic.logs,
+      seen: topic.keyRangesPerBroker,
       expected: [all, all, all],
     },
   ]
 }
 
-async function keepWriting(stage: StoryCluster, topic: string, stream: WriterState): Promise<void> {
+async function keepWriting(stage: DemoScenarioCluster, topic: string, stream: WriterState): Promise<void> {
   const producer = stage.client.producer()
-  while (!stream.isEnding) {
+  while (!stream.shouldStop) {
     const startMs = performance.now()
-    await sendLabels(producer, topic, [String(stream.acknowledged + 1)]).done
-    stream.longestMs = Math.max(stream.longestMs, performance.now() - startMs)
-    stream.acknowledged++
+    await sendRecordsWithKeys(producer, topic, [String(stream.acknowledgedCount + 1)]).done
+    stream.slowestWriteMs = Math.max(stream.slowestWriteMs, performance.now() - startMs)
+    stream.acknowledgedCount++
     await stage.sleep(WRITE_INTERVAL_MS)
   }
 }

@@ -1,13 +1,13 @@
-import { numbers, readLabels, sendLabels } from './labels.ts'
-import { beginLag, READ_TIMEOUT_MS, readThroughLag } from './lagging-replica.ts'
-import type { StoryCluster } from './stage.ts'
-import type { Check, Story } from './story.ts'
+import { keyRangesOf, numberedRecordKeys, sendRecordsWithKeys } from './labels.ts'
+import { disconnectReplicaFromLeader, READ_TIMEOUT_MS, readFromLaggingReplica } from './lagging-replica.ts'
+import type { DemoScenarioCluster } from './stage.ts'
+import type { DemoAssertion, DemoScenario } from './story.ts'
 
-export const newerThenOlder: Story = {
+export const nonMonotonicReadScenario: DemoScenario = {
   name: 'newer-then-older',
   summary: 'A reader sees new records, reloads, and they are gone again.',
-  play,
-  byHand: {
+  play: runScenario,
+  manualSteps: {
     purpose: 'ask each broker for the last record. With the token none shows an older one.',
     commands: [
       'token=$(seq 8 | vltava produce newer-then-older --print-token)',
@@ -16,27 +16,27 @@ export const newerThenOlder: Story = {
   },
 }
 
-async function play(stage: StoryCluster): Promise<readonly Check[]> {
+async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAssertion[]> {
   const { client } = stage
-  const topic = await stage.topic('news', { observer: 3 })
+  const topic = await stage.createTopic('news', { observer: 3 })
   const producer = client.producer()
-  await sendLabels(producer, topic.name, numbers(1, 5)).done
-  await beginLag(stage, topic)
+  await sendRecordsWithKeys(producer, topic.name, numberedRecordKeys(1, 5)).done
+  await disconnectReplicaFromLeader(stage, topic)
   stage.narrate(
     'A news page is read from brokers 2 and 3 in turn. Broker 3 is an observer: no write waits for it. Now its link stalls.',
   )
-  await sendLabels(producer, topic.name, numbers(6, 8)).done
-  await stage.until('broker 2 serves the news', () => topic.servesWholeLog(2))
+  await sendRecordsWithKeys(producer, topic.name, numberedRecordKeys(6, 8)).done
+  await stage.waitUntil('broker 2 serves the news', () => topic.servesWholeLog(2))
   stage.narrate('A reporter adds three items.')
 
   const page = { topic: topic.name, maxWaitMs: READ_TIMEOUT_MS }
-  const first = readLabels(await client.read({ ...page, readFrom: 2 }))
+  const first = keyRangesOf(await client.read({ ...page, readFrom: 2 }))
   stage.narrate(`WITHOUT A SESSION Bob gets broker 2 and sees ${first}.`)
-  const second = readLabels(await client.read({ ...page, readFrom: 3 }))
+  const second = keyRangesOf(await client.read({ ...page, readFrom: 3 }))
   stage.narrate(`He reloads, gets broker 3 and sees ${second}. Time runs backwards.`)
 
   const session = client.session()
-  const third = readLabels(await session.read({ ...page, readFrom: 2 }))
+  const third = keyRangesOf(await session.read({ ...page, readFrom: 2 }))
   const cookie = session.token()
   stage.narrate(
     `WITH A SESSION he gets broker 2 and sees ${third}. A cookie of ${cookie.length} characters, session.token(), remembers how far he has read.`,
@@ -44,8 +44,8 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
   stage.narrate(
     'He reloads. client.session(cookie) asks broker 3 for a page that is at least as new, so broker 3 lets the read wait.',
   )
-  const fourth = readLabels(
-    await readThroughLag(stage, topic, () => client.session(cookie).read({ ...page, readFrom: 3 })),
+  const fourth = keyRangesOf(
+    await readFromLaggingReplica(stage, topic, () => client.session(cookie).read({ ...page, readFrom: 3 })),
   )
   stage.narrate(`The link recovers, broker 3 answers, and Bob sees ${fourth}.`)
   return [

@@ -1,13 +1,13 @@
-import { labelsOrErrorCode, numbers, readLabels, sendLabels } from './labels.ts'
-import { beginLag, READ_TIMEOUT_MS, readThroughLag } from './lagging-replica.ts'
-import type { StoryCluster } from './stage.ts'
-import type { Check, Story } from './story.ts'
+import { keyRangesOf, keyRangesOrErrorCode, numberedRecordKeys, sendRecordsWithKeys } from './labels.ts'
+import { disconnectReplicaFromLeader, READ_TIMEOUT_MS, readFromLaggingReplica } from './lagging-replica.ts'
+import type { DemoScenarioCluster } from './stage.ts'
+import type { DemoAssertion, DemoScenario } from './story.ts'
 
-export const ownWrites: Story = {
+export const readYourWritesScenario: DemoScenario = {
   name: 'own-writes',
   summary: 'A user posts a comment, reloads the page, and her comment is not there.',
-  play,
-  byHand: {
+  play: runScenario,
+  manualSteps: {
     purpose: 'write, keep the token, and read with it from a follower.',
     commands: [
       "token=$(vltava produce own-writes 'my comment' --acks 1 --print-token)",
@@ -16,12 +16,12 @@ export const ownWrites: Story = {
   },
 }
 
-async function play(stage: StoryCluster): Promise<readonly Check[]> {
+async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAssertion[]> {
   const { client } = stage
-  const topic = await stage.topic('comments', { observer: 3 })
+  const topic = await stage.createTopic('comments', { observer: 3 })
   const producer = client.producer()
-  await sendLabels(producer, topic.name, numbers(1, 5)).done
-  await beginLag(stage, topic)
+  await sendRecordsWithKeys(producer, topic.name, numberedRecordKeys(1, 5)).done
+  await disconnectReplicaFromLeader(stage, topic)
   stage.narrate(
     'A page with five comments is read from broker 3, an observer: no write waits for it. Now its link to the leader stalls.',
   )
@@ -31,15 +31,17 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
   )
 
   const page = { topic: topic.name, readFrom: 3, maxWaitMs: READ_TIMEOUT_MS }
-  const without = readLabels(await client.read(page))
+  const without = keyRangesOf(await client.read(page))
   stage.narrate(
     `WITHOUT THE TOKEN she reloads and sees ${without}. Her comment is safe, but to her it looks lost.`,
   )
-  const impatient = await labelsOrErrorCode(client.read({ ...page, after: token, maxWaitMs: 100 }))
+  const impatient = await keyRangesOrErrorCode(client.read({ ...page, after: token, maxWaitMs: 100 }))
   stage.narrate(
     `WITH THE TOKEN, read({ after: token }), broker 3 knows that it lacks something. A read in a hurry gets ${impatient}.`,
   )
-  const patient = readLabels(await readThroughLag(stage, topic, () => client.read({ ...page, after: token })))
+  const patient = keyRangesOf(
+    await readFromLaggingReplica(stage, topic, () => client.read({ ...page, after: token })),
+  )
   stage.narrate(`A patient read waits until the link recovers. Alice sees ${patient}.`)
   return [
     { claim: 'Without the token Alice missed her own write.', seen: without, expected: '1-5' },

@@ -4,7 +4,7 @@ const PAGE_COLUMNS = 100
 const TIME_COLUMNS = 7
 const LOG_COLUMNS = 8
 
-export function rowLines(time: string, logs: readonly string[], text: string): readonly string[] {
+export function formatTimelineRow(time: string, logs: readonly string[], text: string): readonly string[] {
   const cells = `${time.padStart(TIME_COLUMNS)}  ${logs.map((log) => `${log.padEnd(LOG_COLUMNS)}  `).join('')}`
   const lines: string[] = []
   let line = cells

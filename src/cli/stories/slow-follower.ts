@@ -1,22 +1,22 @@
 import type { Producer } from '../../client/producer/producer.ts'
-import { seconds } from '../terminal/output.ts'
-import { FIND_PID } from './by-hand.ts'
-import { numbers, sendLabels } from './labels.ts'
+import { formatSeconds } from '../terminal/output.ts'
+import { FIND_BROKER_PID_COMMAND } from './by-hand.ts'
+import { numberedRecordKeys, sendRecordsWithKeys } from './labels.ts'
 import { BROKERS } from './node-ids.ts'
-import type { StoryCluster } from './stage.ts'
-import type { Check, Story } from './story.ts'
+import type { DemoScenarioCluster } from './stage.ts'
+import type { DemoAssertion, DemoScenario } from './story.ts'
 
-const STALL_MS = 500
+const FOLLOWER_DISCONNECTED_MS = 500
 
-export const slowFollower: Story = {
+export const slowFollowerScenario: DemoScenario = {
   name: 'slow-follower',
   summary: 'One follower is slow: wait for it, wait for no follower, or make it an observer.',
-  play,
-  byHand: {
+  play: runScenario,
+  manualSteps: {
     purpose: 'make broker 3 an observer, freeze it, and write.',
     commands: [
       'vltava partition elect slow-follower --to 1 && vltava partition demote slow-follower/0 --broker 3',
-      FIND_PID,
+      FIND_BROKER_PID_COMMAND,
       'kill -STOP $pid; vltava produce slow-follower hello; kill -CONT $pid',
       'vltava consume slow-follower --read-from 3 -c 1',
     ],
@@ -25,42 +25,42 @@ export const slowFollower: Story = {
 
 /** A write's latency and replicas at the moment of its acknowledgement. */
 interface WriteResult {
-  readonly took: string
+  readonly latencyText: string
   /** The brokers that had the record in their segment files when it was acknowledged. */
-  readonly brokers: readonly number[]
+  readonly brokersWithRecord: readonly number[]
 }
 
-async function play(stage: StoryCluster): Promise<readonly Check[]> {
+async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAssertion[]> {
   const { cluster, client } = stage
-  const topic = await stage.topic('orders')
+  const topic = await stage.createTopic('orders')
   const careful = client.producer({ acks: 'all' })
   const write = async (producer: Producer, label: string): Promise<WriteResult> => {
     cluster.partition([1], [3])
     const startMs = performance.now()
-    await sendLabels(producer, topic.name, [label]).done
+    await sendRecordsWithKeys(producer, topic.name, [label]).done
     return {
-      took: seconds(performance.now() - startMs),
-      brokers: BROKERS.filter((id) => topic.log(id).endsWith(label)),
+      latencyText: formatSeconds(performance.now() - startMs),
+      brokersWithRecord: BROKERS.filter((id) => topic.storedKeyRanges(id).endsWith(label)),
     }
   }
   const endStall = async (): Promise<void> => {
-    await stage.sleep(STALL_MS)
+    await stage.sleep(FOLLOWER_DISCONNECTED_MS)
     cluster.heal()
   }
-  await sendLabels(careful, topic.name, numbers(1, 50)).done
+  await sendRecordsWithKeys(careful, topic.name, numberedRecordKeys(1, 50)).done
   await stage.whenInSync()
   stage.narrate(
-    `From now on the link to broker 3 stalls for about ${seconds(STALL_MS)} at each write. The rows show the moment of the acknowledgement.`,
+    `From now on the link to broker 3 stalls for about ${formatSeconds(FOLLOWER_DISCONNECTED_MS)} at each write. The rows show the moment of the acknowledgement.`,
   )
 
   const [synchronous] = await Promise.all([write(careful, '51'), endStall()])
   stage.narrate(
-    `SYNCHRONOUS, acks=all: record 51 took ${synchronous.took}. It is safe, but the slowest follower sets the pace.`,
+    `SYNCHRONOUS, acks=all: record 51 took ${synchronous.latencyText}. It is safe, but the slowest follower sets the pace.`,
   )
 
   const asynchronous = await write(client.producer({ acks: 1 }), '52')
   stage.narrate(
-    `ASYNCHRONOUS, acks=1: record 52 took ${asynchronous.took}. The leader waits for no follower, so its crash could lose the record.`,
+    `ASYNCHRONOUS, acks=1: record 52 took ${asynchronous.latencyText}. The leader waits for no follower, so its crash could lose the record.`,
   )
   await endStall()
   await stage.whenInSync()
@@ -70,7 +70,7 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
   stage.narrate('Broker 3 becomes an observer: it copies, but does not count.')
   const observed = await write(careful, '53')
   stage.narrate(
-    `OBSERVER, acks=all: record 53 took ${observed.took}. It is on two disks, and the slow broker delays no write.`,
+    `OBSERVER, acks=all: record 53 took ${observed.latencyText}. It is on two disks, and the slow broker delays no write.`,
   )
   await endStall()
   await stage.whenInSync()
@@ -78,17 +78,17 @@ async function play(stage: StoryCluster): Promise<readonly Check[]> {
   return [
     {
       claim: 'Synchronous: the acknowledgement waited for all three copies.',
-      seen: synchronous.brokers,
+      seen: synchronous.brokersWithRecord,
       expected: [1, 2, 3],
     },
     {
       claim: 'Asynchronous: it came before the slow follower had the record.',
-      seen: asynchronous.brokers.includes(3),
+      seen: asynchronous.brokersWithRecord.includes(3),
       expected: false,
     },
     {
       claim: 'Observer: it came with two copies, and without the slow one.',
-      seen: observed.brokers,
+      seen: observed.brokersWithRecord,
       expected: [1, 2],
     },
   ]

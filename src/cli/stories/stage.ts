@@ -7,9 +7,9 @@ import type { NodeId } from '../../model/ids.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
 import { TestCluster } from '../../testing/cluster/test-cluster.ts'
 import type { TestSettings } from '../../testing/cluster/test-settings.ts'
+import { ClockExcludingEventLoopStalls } from './clock-excluding-event-loop-stalls.ts'
 import { BROKERS } from './node-ids.ts'
-import { rowLines } from './row.ts'
-import { StallFreeClock } from './stall-free-clock.ts'
+import { formatTimelineRow } from './row.ts'
 import { TopicInspector } from './topic-watch.ts'
 
 const POLL_MS = 5
@@ -26,23 +26,23 @@ const LONG_TIMEOUTS: TestSettings = {
   'log.disk.usage.max.percent': 100,
 }
 
-type Print = (lines: readonly string[]) => void
+type PrintLines = (lines: readonly string[]) => void
 
-interface StoryClusterParts {
-  readonly clock: StallFreeClock
-  readonly print: Print
+interface DemoClusterDependencies {
+  readonly clock: ClockExcludingEventLoopStalls
+  readonly print: PrintLines
   readonly unreachablePairs: ReadonlySet<string>
 }
 
-export class StoryCluster {
+export class DemoScenarioCluster {
   readonly cluster: TestCluster
   readonly client: Client
   /** Describes the condition currently being waited for, for the timeout error. */
-  awaited: string | null = null
-  readonly #clock: StallFreeClock
-  readonly #print: Print
+  awaitedCondition: string | null = null
+  readonly #clock: ClockExcludingEventLoopStalls
+  readonly #print: PrintLines
   readonly #unreachablePairs: ReadonlySet<string>
-  readonly #down = new Set<NodeId>()
+  readonly #downBrokers = new Set<NodeId>()
   readonly #externalClients: Client[] = []
   readonly #closed = new AbortController()
   readonly #startMs = performance.now()
@@ -50,7 +50,10 @@ export class StoryCluster {
   /** The latest broker start or stop. It may still be writing files, so `close` waits for it. */
   #pendingStartOrStop: Promise<void> = Promise.resolve()
 
-  private constructor(cluster: TestCluster, { clock, print, unreachablePairs: alarms }: StoryClusterParts) {
+  private constructor(
+    cluster: TestCluster,
+    { clock, print, unreachablePairs: alarms }: DemoClusterDependencies,
+  ) {
     this.#clock = clock
     this.cluster = cluster
     this.client = cluster.client()
@@ -58,9 +61,9 @@ export class StoryCluster {
     this.#unreachablePairs = alarms
   }
 
-  static async open(settings: TestSettings, print: Print): Promise<StoryCluster> {
+  static async open(settings: TestSettings, print: PrintLines): Promise<DemoScenarioCluster> {
     const alarms = new Set<string>()
-    const clock = new StallFreeClock(createNodeEnvironment(silentLog).clock)
+    const clock = new ClockExcludingEventLoopStalls(createNodeEnvironment(silentLog).clock)
     const cluster = await TestCluster.start({
       clock,
       brokers: BROKERS.length,
@@ -68,16 +71,16 @@ export class StoryCluster {
       sockets: true,
       storage: 'directory',
       settings: { ...LONG_TIMEOUTS, ...settings },
-      log: unreachableRecorder(alarms, {}),
+      log: unreachableBrokerRecordingLog(alarms, {}),
     }).catch((error: unknown) => {
       clock.stop()
       throw error
     })
-    return new StoryCluster(cluster, { clock, print, unreachablePairs: alarms })
+    return new DemoScenarioCluster(cluster, { clock, print, unreachablePairs: alarms })
   }
 
   /** Creates a topic, whose logs are printed with all further narration. Broker 1 leads partition 0, broker 2 partition 1. */
-  async topic(
+  async createTopic(
     name: string,
     options: { readonly partitions?: number; readonly observer?: NodeId } = {},
   ): Promise<TopicInspector> {
@@ -102,21 +105,25 @@ export class StoryCluster {
     this.#closed.signal.throwIfAborted()
     const topic = this.#topic!
     const logs = BROKERS.map((id) =>
-      this.#down.has(id) ? `(${topic.log(id)})` : `${topic.log(id)}${topic.leads(id) ? '*' : ''}`,
+      this.#downBrokers.has(id)
+        ? `(${topic.storedKeyRanges(id)})`
+        : `${topic.storedKeyRanges(id)}${topic.actsAsLeader(id) ? '*' : ''}`,
     )
-    this.#print(rowLines(`${((performance.now() - this.#startMs) / 1_000).toFixed(2)} s`, logs, text))
+    this.#print(
+      formatTimelineRow(`${((performance.now() - this.#startMs) / 1_000).toFixed(2)} s`, logs, text),
+    )
   }
 
   /** Polls until `isMet` returns true. @param condition describes it in the error if the whole scenario times out */
-  async until(condition: string, isMet: () => boolean): Promise<void> {
-    this.awaited = condition
+  async waitUntil(condition: string, isMet: () => boolean): Promise<void> {
+    this.awaitedCondition = condition
     while (!isMet()) await this.sleep(POLL_MS)
-    this.awaited = null
+    this.awaitedCondition = null
   }
 
   /** Waits until one of these brokers leads the demo's topic and the others have caught up. */
   whenInSync(ids: readonly NodeId[] = BROKERS): Promise<void> {
-    return this.until(`brokers ${ids.join(', ')} agree`, () => this.#topic!.areInSync(ids))
+    return this.waitUntil(`brokers ${ids.join(', ')} agree`, () => this.#topic!.areInSync(ids))
   }
 
   /** Waits only to make a fault visible in the printed times. No check may depend on the duration. */
@@ -139,14 +146,14 @@ export class StoryCluster {
     this.#closed.signal.throwIfAborted()
     this.#pendingStartOrStop = how === 'crash' ? this.cluster.kill(id) : this.cluster.stopNode(id)
     await this.#pendingStartOrStop
-    this.#down.add(id)
+    this.#downBrokers.add(id)
   }
 
   async restart(id: NodeId): Promise<void> {
     this.#closed.signal.throwIfAborted()
     this.#pendingStartOrStop = this.cluster.restart(id)
     await this.#pendingStartOrStop
-    this.#down.delete(id)
+    this.#downBrokers.delete(id)
   }
 
   /** Stops all nodes and clients and deletes the files. A demo scenario that is still running fails at its next step. */
@@ -161,13 +168,13 @@ export class StoryCluster {
   }
 }
 
-function unreachableRecorder(alarms: Set<string>, own: LogFields): Log {
+function unreachableBrokerRecordingLog(alarms: Set<string>, own: LogFields): Log {
   return {
     ...silentLog,
     warn(event, fields) {
       if (event === 'broker-unreachable')
         alarms.add(`${String(own['nodeId'])} ${String(fields?.['brokerId'])}`)
     },
-    child: (fields) => unreachableRecorder(alarms, { ...own, ...fields }),
+    child: (fields) => unreachableBrokerRecordingLog(alarms, { ...own, ...fields }),
   }
 }

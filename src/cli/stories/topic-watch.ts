@@ -12,7 +12,7 @@ import { fileErrorCodeOf } from '../../storage/files/file-system.ts'
 import { nodeName } from '../../testing/cluster/node-lifecycle.ts'
 import type { TestCluster } from '../../testing/cluster/test-cluster.ts'
 import { logBytes } from '../chaos/chaos-replicas.ts'
-import { ranges, recordLabel } from './labels.ts'
+import { formatKeyRanges, recordKeyText } from './labels.ts'
 import { BROKERS, CONTROLLER } from './node-ids.ts'
 
 type Broker = NonNullable<NodeServer['broker']>
@@ -34,28 +34,28 @@ export class TopicInspector {
   }
 
   /** The metadata of partition 0, the only partition in most demos. */
-  get state(): PartitionImage {
+  get firstPartition(): PartitionImage {
     return this.partitions[0]!
   }
 
   /** The ISR as a phrase, such as "1, 2 and 3". */
-  get inSync(): string {
-    return this.state.isr
+  get isrText(): string {
+    return this.firstPartition.isr
       .toSorted((a, b) => a - b)
       .join(', ')
       .replace(/, (?=\d+$)/, ' and ')
   }
 
   /** The record keys in a broker's segment files, as ranges such as "1-70". */
-  log(id: NodeId): string {
-    return ranges(this.partitions.flatMap(({ partition }) => this.#labels(id, partition)))
+  storedKeyRanges(id: NodeId): string {
+    return formatKeyRanges(this.partitions.flatMap(({ partition }) => this.#storedRecordKeys(id, partition)))
   }
 
-  get logs(): readonly string[] {
-    return BROKERS.map((id) => this.log(id))
+  get keyRangesPerBroker(): readonly string[] {
+    return BROKERS.map((id) => this.storedKeyRanges(id))
   }
 
-  bytes(id: NodeId, partition = 0): Buffer {
+  segmentBytes(id: NodeId, partition = 0): Buffer {
     try {
       return logBytes(join(this.#cluster.directory!, nodeName(id)), { topicId: this.#topicId, partition })
     } catch (error) {
@@ -65,7 +65,7 @@ export class TopicInspector {
   }
 
   /** Whether the broker believes that it is a leader, even if it has been replaced. */
-  leads(id: NodeId): boolean {
+  actsAsLeader(id: NodeId): boolean {
     return this.partitions.some(({ partition }) => this.#replica(id, partition)?.leader != null)
   }
 
@@ -81,7 +81,7 @@ export class TopicInspector {
       const endOffset = this.#replica(leader, partition)?.log.logEndOffset
       return ids.every((id) => {
         const replica = this.#replica(id, partition)
-        const { applied } = this.#cluster.server(id).broker!.registry
+        const { appliedImage: applied } = this.#cluster.server(id).broker!.registry
         return (
           replica !== null &&
           (isr.includes(id) || observers.includes(id)) &&
@@ -99,7 +99,7 @@ export class TopicInspector {
       const replica = this.#replica(id, partition)
       return (
         replica !== null &&
-        replica.follower?.core.matchesLeader !== false &&
+        replica.follower?.stateMachine.matchesLeader !== false &&
         replica.highWatermark === replica.log.logEndOffset
       )
     })
@@ -109,13 +109,15 @@ export class TopicInspector {
     return this.#cluster.server(id).broker!.registry.find(partitionKey(this.#topicId, partition))
   }
 
-  #labels(id: NodeId, partition: number): readonly string[] {
-    const bytes = this.bytes(id, partition)
+  #storedRecordKeys(id: NodeId, partition: number): readonly string[] {
+    const bytes = this.segmentBytes(id, partition)
     const labels: string[] = []
     try {
       forEachBatch(bytes, (position, sizeBytes) => {
         labels.push(
-          ...readRecords(bytes.subarray(position, position + sizeBytes), { cpu: this.#cpu }).map(recordLabel),
+          ...readRecords(bytes.subarray(position, position + sizeBytes), { cpu: this.#cpu }).map(
+            recordKeyText,
+          ),
         )
       })
     } catch (error) {

@@ -13,9 +13,9 @@ const DEFAULT_BOOTSTRAP = '127.0.0.1:7101'
 const BOOTSTRAP_TIMEOUT_MS = 4_000
 const CONNECT_TIMEOUT_MS = 3_000
 /** The timeout of the check for stale metadata: long enough to give up on one unresponsive broker and try the others. */
-const STALE_CHECK_TIMEOUT_MS = 10_000
+const STALE_METADATA_CHECK_TIMEOUT_MS = 10_000
 /** How long the client may take to close after Ctrl-C. */
-const INTERRUPTED_CLOSE_MS = 2_000
+const CLOSE_AFTER_SIGINT_TIMEOUT_MS = 2_000
 
 export interface BootstrapOptions extends TlsOptions, AuthOptions {
   readonly bootstrap?: string
@@ -63,13 +63,13 @@ export async function withClient<T>(
     log: null,
   })
   const interrupt = (): void => {
-    client.close({ timeoutMs: INTERRUPTED_CLOSE_MS }).catch(() => {})
+    client.close({ timeoutMs: CLOSE_AFTER_SIGINT_TIMEOUT_MS }).catch(() => {})
   }
   const { interrupted } = terminal
   interrupted.addEventListener('abort', interrupt, { once: true })
   try {
     interrupted.throwIfAborted()
-    return await withStaleWarning(client, terminal, task)
+    return await withStaleMetadataWarning(client, terminal, task)
   } catch (thrown) {
     // Escape control characters and newlines, because errors from the cluster can quote client-supplied strings.
     if (thrown instanceof VltavaError) thrown.message = printableLine(thrown.message)
@@ -81,12 +81,12 @@ export async function withClient<T>(
 }
 
 /** Checks for stale metadata concurrently with the task, which may block on the controller or fail before connecting. */
-async function withStaleWarning<T>(
+async function withStaleMetadataWarning<T>(
   client: Client,
   terminal: Terminal,
   task: (client: Client) => Promise<T>,
 ): Promise<T> {
-  const checked = client.admin.describeCluster({ timeoutMs: STALE_CHECK_TIMEOUT_MS }).then(
+  const checked = client.admin.describeCluster({ timeoutMs: STALE_METADATA_CHECK_TIMEOUT_MS }).then(
     ({ isStale, brokers, reachableBrokers = [] }) => {
       const missing = brokers.map(({ brokerId }) => brokerId).filter((id) => !reachableBrokers.includes(id))
       if (isStale) warnOfStaleMetadata(terminal, missing)

@@ -1,6 +1,6 @@
 import { printableLine } from '../../base/printable.ts'
 
-export function columns(given: readonly (readonly string[])[]): string {
+export function formatColumns(given: readonly (readonly string[])[]): string {
   const rows = given.map((row) => row.map(printableLine))
   const widths: number[] = []
   for (const row of rows)
@@ -13,7 +13,7 @@ export function columns(given: readonly (readonly string[])[]): string {
 }
 
 /** Adds thousands separators: 1234567 -> "1,234,567". */
-export function count(value: number): string {
+export function formatCount(value: number): string {
   return Math.round(value).toLocaleString('en-US')
 }
 
@@ -30,18 +30,18 @@ export function byteSize(bytes: number): string {
 }
 
 /** Formats a duration: 250 -> "250 ms", 1234 -> "1.23 s". */
-export function seconds(ms: number): string {
+export function formatSeconds(ms: number): string {
   return ms < 1_000 ? `${Math.round(ms)} ms` : `${(ms / 1_000).toFixed(2)} s`
 }
 
 /** Formats a count with its noun: "1 record", "2 records". */
 export function plural(value: number, noun: string): string {
-  return `${count(value)} ${noun}${value === 1 ? '' : 's'}`
+  return `${formatCount(value)} ${noun}${value === 1 ? '' : 's'}`
 }
 
 export function table(header: string, rows: readonly (readonly (string | number | null)[])[]): string {
   const cells = rows.map((row) => row.map((cell) => String(cell ?? '') || '-'))
-  return rows.length === 0 ? '' : `${columns([header.split(' '), ...cells])}\n`
+  return rows.length === 0 ? '' : `${formatColumns([header.split(' '), ...cells])}\n`
 }
 
 /** One line of JSON, also escaping the control characters from U+007F up that JSON.stringify leaves raw. */

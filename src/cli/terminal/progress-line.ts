@@ -1,4 +1,4 @@
-import { say, type Terminal } from './terminal.ts'
+import { printToStderr, type Terminal } from './terminal.ts'
 
 const INTERVAL_MS = 500
 
@@ -19,9 +19,9 @@ export class ProgressLine {
   }
 
   /** Prints a permanent line above the progress line. */
-  say(line: string): void {
+  printLine(line: string): void {
     if (this.#timer !== null) this.#clear()
-    say(this.#terminal, line)
+    printToStderr(this.#terminal, line)
   }
 
   end(): void {

@@ -1,5 +1,5 @@
 import { isNodeSetting } from '../../metadata/settings/node-settings.ts'
-import { unknownSetting } from '../../server/setting-names.ts'
+import { unknownSettingMessage } from '../../server/setting-names.ts'
 import { UsageError } from './terminal.ts'
 import { parsePair } from './text-options.ts'
 
@@ -15,7 +15,7 @@ export function parseSetOptions(
   const settings = pairs.map((pair) => parsePair(pair, '--set'))
   for (const { name } of settings) {
     if (!isNodeSetting(name))
-      throw new UsageError(`--set: ${unknownSetting(name)}; "vltava serve --help" lists them`)
+      throw new UsageError(`--set: ${unknownSettingMessage(name)}; "vltava serve --help" lists them`)
     if (fixed.includes(name)) throw new UsageError(`--set: ${name} is chosen for each broker by this command`)
   }
   return Object.fromEntries(settings.map(({ name, value }) => [name, value]))

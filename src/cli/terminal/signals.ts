@@ -5,7 +5,7 @@ import { isatty } from 'node:tty'
 /** SIGQUIT comes from Ctrl-\, SIGUSR2 from process supervisors, SIGPWR from a power failure, SIGBREAK from Windows. */
 const STOP_SIGNALS = ['SIGINT', 'SIGTERM', 'SIGQUIT', 'SIGUSR2', 'SIGPWR', 'SIGBREAK'] as const
 /** npm forwards Ctrl-C to a child that already got it from the terminal, so repeats within this window count as one signal. */
-const SAME_SIGNAL_MS = 500
+const DUPLICATE_SIGNAL_WINDOW_MS = 500
 
 /** Disables the immediate exit on a second signal. The listener is called for each signal that is ignored. */
 export type RequireGracefulStop = (onIgnored: (signal: string) => void) => void
@@ -28,7 +28,7 @@ export function listenForSignals(controller: AbortController, source: SignalSour
       first = { signal, atMs: nowMs() }
       controller.abort()
     } else if (onIgnored !== null) onIgnored(signal)
-    else if (signal !== first.signal || nowMs() - first.atMs > SAME_SIGNAL_MS) exitNow()
+    else if (signal !== first.signal || nowMs() - first.atMs > DUPLICATE_SIGNAL_WINDOW_MS) exitNow()
   }
   for (const signal of STOP_SIGNALS) listen(signal, () => stop(signal))
   listen('SIGHUP', () => {

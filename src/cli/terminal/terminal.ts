@@ -53,12 +53,12 @@ export function wallMs(): number {
 }
 
 /** Prints one line to stderr, escaping control characters, so it is safe for untrusted text. */
-export function say(terminal: Terminal, line: string): void {
+export function printToStderr(terminal: Terminal, line: string): void {
   terminal.stderr.write(`${printableLine(line)}\n`)
 }
 
 /** Prints text to stderr, escaping control characters except line breaks. */
-export function sayLines(terminal: Terminal, lines: string): void {
+export function printLinesToStderr(terminal: Terminal, lines: string): void {
   terminal.stderr.write(`${printable(lines)}\n`)
 }
 

@@ -41,7 +41,7 @@ export type StartPosition =
   | { readonly timestampMs: number }
 
 /** The names that kcat, rpk and Kafka's tools use for the start and end of a log. */
-const ENDS: Readonly<Record<string, 'beginning' | 'end'>> = {
+const START_POSITION_ALIASES: Readonly<Record<string, 'beginning' | 'end'>> = {
   beginning: 'beginning',
   earliest: 'beginning',
   start: 'beginning',
@@ -50,12 +50,14 @@ const ENDS: Readonly<Record<string, 'beginning' | 'end'>> = {
 }
 
 /**
- * Parses beginning | end | <offset> | -<last N> | @<time>, including the aliases in ENDS.
+ * Parses beginning | end | <offset> | -<last N> | @<time>, including the aliases in START_POSITION_ALIASES.
  * @param nowMs the reference for relative times
  * @throws UsageError
  */
 export function parseFrom(text: string, nowMs: number, option = '--from'): StartPosition {
-  const end = Object.hasOwn(ENDS, text.toLowerCase()) ? ENDS[text.toLowerCase()] : undefined
+  const end = Object.hasOwn(START_POSITION_ALIASES, text.toLowerCase())
+    ? START_POSITION_ALIASES[text.toLowerCase()]
+    : undefined
   if (end !== undefined) return end
   if (/^\d+$/.test(text) && Number.isSafeInteger(Number(text))) return { offset: Number(text) }
   if (/^-\d+$/.test(text) && Number.isSafeInteger(Number(text)) && text !== '-0')
@@ -122,7 +124,7 @@ export function parseAcks(text: string): 'all' | 1 | 0 {
 }
 
 /** A Commander argument parser that collects the values of a repeatable option. */
-export function repeated(value: string, before: readonly string[] = []): readonly string[] {
+export function collectRepeatedOption(value: string, before: readonly string[] = []): readonly string[] {
   return [...before, value]
 }
 

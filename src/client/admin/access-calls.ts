@@ -1,7 +1,10 @@
 import { VltavaError } from '../../model/errors.ts'
 import { customOption, type Option } from '../common/options.ts'
 
-export const REQUIRED_TEXT: Option<string> = { allowed: 'text', check: (value) => typeof value === 'string' }
+export const REQUIRED_TEXT_OPTION: Option<string> = {
+  allowed: 'text',
+  check: (value) => typeof value === 'string',
+}
 
 export function optionalText(charactersMax: number): Option<string | null> {
   return customOption<string | null>({
@@ -11,7 +14,7 @@ export function optionalText(charactersMax: number): Option<string | null> {
   })
 }
 
-export function throwIfProblem(problem: string | null, call: string): void {
+export function throwIfInvalidArgument(problem: string | null, call: string): void {
   if (problem !== null) throw new VltavaError('INVALID_ARGUMENT', `${call}: ${problem}`)
 }
 

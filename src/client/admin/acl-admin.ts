@@ -6,7 +6,7 @@ import {
   ACL_RESOURCES,
   ACL_WILDCARD,
   type Acl,
-  aclProblem,
+  aclValidationError,
   CLUSTER_RESOURCE_NAME,
 } from '../../model/acls.ts'
 import {
@@ -18,14 +18,14 @@ import {
 import { createAcls, deleteAcls, describeAcls } from '../../protocol/security/access-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { choiceOption, type Option, type OptionsInput, resolveOptions } from '../common/options.ts'
-import { fetchAllPages, optionalText, REQUIRED_TEXT, throwIfProblem } from './access-calls.ts'
+import { fetchAllPages, optionalText, REQUIRED_TEXT_OPTION, throwIfInvalidArgument } from './access-calls.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 import { sendMutation, sendToController } from './controller-requests.ts'
 
 const withoutDefault = <T>({ allowed, check }: Option<T>): Option<T> => ({ allowed, check })
 
 const ACL_FIELDS = {
-  principal: REQUIRED_TEXT,
+  principal: REQUIRED_TEXT_OPTION,
   operation: withoutDefault(choiceOption(ACL_OPERATIONS, 'read')),
   resource: withoutDefault(choiceOption(ACL_RESOURCES, 'topic')),
   /** The resource name or prefix; `*` matches all. Not needed for the cluster resource. */
@@ -102,7 +102,7 @@ export class AclAdmin {
 
 function toCheckedList<T>(input: T | readonly T[], call: string): readonly T[] {
   const all: readonly T[] = Array.isArray(input) ? input : [input as T]
-  throwIfProblem(
+  throwIfInvalidArgument(
     all.length > ACLS_PER_CHANGE_MAX ? `takes ${ACLS_PER_CHANGE_MAX} at once, got ${all.length}.` : null,
     call,
   )
@@ -116,7 +116,7 @@ function resolveAcl(input: NewAcl): Acl {
     name: name ?? (rest.resource === 'cluster' ? CLUSTER_RESOURCE_NAME : ''),
     host: host ?? ACL_WILDCARD,
   }
-  throwIfProblem(aclProblem(acl), 'acls.add')
+  throwIfInvalidArgument(aclValidationError(acl), 'acls.add')
   return acl
 }
 
@@ -124,7 +124,7 @@ function resolveAcl(input: NewAcl): Acl {
 function resolveRemovalFilter(input: AclFilter): AclQuery {
   const filter = resolveOptions(FILTER_FIELDS, input, 'acls.remove')
   const matchesAll = Object.values({ ...filter, pattern: null }).every((value) => value === null)
-  throwIfProblem(
+  throwIfInvalidArgument(
     matchesAll ? 'the filter names nothing. To remove all rules, pass the result of acls.list().' : null,
     'acls.remove',
   )

@@ -51,7 +51,7 @@ const CREATE_TOPIC_OPTIONS = {
   timeoutMs,
 } as const
 
-const CREATE_TOPIC_CALL = { call: 'createTopic', required: ['name'] } as const
+const CREATE_TOPIC_SIGNATURE = { call: 'createTopic', required: ['name'] } as const
 
 export type CreateTopicOptions = OptionsInput<typeof CREATE_TOPIC_OPTIONS> & {
   /** 1 to 249 of the characters a-z A-Z 0-9 . _ and -. */
@@ -59,11 +59,11 @@ export type CreateTopicOptions = OptionsInput<typeof CREATE_TOPIC_OPTIONS> & {
 }
 
 export function resolveCreateTopic(input: CreateTopicOptions) {
-  const { name, ...rest } = requireObject(input, CREATE_TOPIC_CALL)
+  const { name, ...rest } = requireObject(input, CREATE_TOPIC_SIGNATURE)
   if (typeof name !== 'string') {
     throw new VltavaError('INVALID_ARGUMENT', `createTopic: the name must be text, got ${showValue(name)}.`)
   }
-  return { name, ...resolveOptions(CREATE_TOPIC_OPTIONS, rest, CREATE_TOPIC_CALL) }
+  return { name, ...resolveOptions(CREATE_TOPIC_OPTIONS, rest, CREATE_TOPIC_SIGNATURE) }
 }
 
 export const TIMEOUT_OPTIONS = { timeoutMs } as const
@@ -123,14 +123,14 @@ const ELECT_LEADERS_OPTIONS = {
   timeoutMs,
 } as const
 
-const ELECT_LEADERS_CALL = { call: 'electLeaders', required: ['topic'] } as const
+const ELECT_LEADERS_SIGNATURE = { call: 'electLeaders', required: ['topic'] } as const
 
 export type ElectLeadersOptions = OptionsInput<typeof ELECT_LEADERS_OPTIONS> & { readonly topic: string }
 
 export function resolveElectLeaders(input: ElectLeadersOptions) {
-  const { topic, ...rest } = requireObject(input, ELECT_LEADERS_CALL)
+  const { topic, ...rest } = requireObject(input, ELECT_LEADERS_SIGNATURE)
   requireTopicName(topic, 'electLeaders')
-  return { topic, ...resolveOptions(ELECT_LEADERS_OPTIONS, rest, ELECT_LEADERS_CALL) }
+  return { topic, ...resolveOptions(ELECT_LEADERS_OPTIONS, rest, ELECT_LEADERS_SIGNATURE) }
 }
 
 /** `'beginning'`: the log start offset. `'end'`: the high watermark. `{ timestampMs }`: the first record at or after it. */
@@ -154,14 +154,14 @@ const LIST_OFFSETS_OPTIONS = {
   timeoutMs,
 } as const
 
-const LIST_OFFSETS_CALL = { call: 'listOffsets', required: ['topic'] } as const
+const LIST_OFFSETS_SIGNATURE = { call: 'listOffsets', required: ['topic'] } as const
 
 export type ListOffsetsOptions = OptionsInput<typeof LIST_OFFSETS_OPTIONS> & { readonly topic: string }
 
 export function resolveListOffsets(input: ListOffsetsOptions) {
-  const { topic, ...rest } = requireObject(input, LIST_OFFSETS_CALL)
+  const { topic, ...rest } = requireObject(input, LIST_OFFSETS_SIGNATURE)
   requireTopicName(topic, 'listOffsets')
-  return { topic, ...resolveOptions(LIST_OFFSETS_OPTIONS, rest, LIST_OFFSETS_CALL) }
+  return { topic, ...resolveOptions(LIST_OFFSETS_OPTIONS, rest, LIST_OFFSETS_SIGNATURE) }
 }
 
 const READ_METADATA_LOG_OPTIONS = {
@@ -184,17 +184,20 @@ export type DeleteRecordsOptions = TimeoutOptions & {
   readonly before: Offset | 'end'
 }
 
-const DELETE_RECORDS_CALL = { call: 'deleteRecords', required: ['topic', 'partition', 'before'] } as const
+const DELETE_RECORDS_SIGNATURE = {
+  call: 'deleteRecords',
+  required: ['topic', 'partition', 'before'],
+} as const
 
 export function resolveDeleteRecords(input: DeleteRecordsOptions) {
-  const { topic, partition, before, ...rest } = requireObject(input, DELETE_RECORDS_CALL)
+  const { topic, partition, before, ...rest } = requireObject(input, DELETE_RECORDS_SIGNATURE)
   requireTopicName(topic, 'deleteRecords')
   requireNatural(partition, 'deleteRecords: the partition')
   if (before !== 'end' && !isNatural(before)) {
     const detail = `deleteRecords: before must be an offset from 0, or "end", got ${showValue(before)}.`
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
-  return { topic, partition, before, ...resolveOptions(TIMEOUT_OPTIONS, rest, DELETE_RECORDS_CALL) }
+  return { topic, partition, before, ...resolveOptions(TIMEOUT_OPTIONS, rest, DELETE_RECORDS_SIGNATURE) }
 }
 
 export interface ReplicaRoleOptions {

@@ -21,7 +21,7 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import type { PartitionOffsets, TopicSnapshot } from '../cluster/cluster-calls.ts'
 import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
 import { retryAction } from '../cluster/retry.ts'
-import { noSuchPartition } from '../cluster/start-position.ts'
+import { noSuchPartitionError } from '../cluster/start-position.ts'
 import { requireTopicName, showValue } from '../common/options.ts'
 import { AclAdmin } from './acl-admin.ts'
 import {
@@ -44,6 +44,7 @@ import {
   type TimeoutOptions,
 } from './admin-options.ts'
 import { BrokerAdmin } from './broker-admin.ts'
+import { ClusterSummaryAdmin } from './cluster-summary-admin.ts'
 import {
   type AlterConfigsOptions,
   type ConfigDescription,
@@ -65,7 +66,6 @@ import {
   type WantedReplicas,
 } from './reassign-calls.ts'
 import { type ReplicaState, replicaStates } from './replica-calls.ts'
-import { SurveyAdmin } from './survey-admin.ts'
 import { TokenAdmin } from './token-admin.ts'
 import { UserAdmin } from './user-admin.ts'
 
@@ -146,7 +146,7 @@ export class Admin {
   /** Manages the controller quorum. */
   readonly quorum: QuorumAdmin
   /** Cluster summaries for the console. */
-  readonly surveys: SurveyAdmin
+  readonly surveys: ClusterSummaryAdmin
   /** Creates short-lived tokens with a subset of this client's permissions. */
   readonly tokens: TokenAdmin
   /** Lists, configures and decommissions brokers. */
@@ -163,7 +163,7 @@ export class Admin {
   constructor(context: ClientContext) {
     this.#context = context
     this.quorum = new QuorumAdmin(context)
-    this.surveys = new SurveyAdmin(context)
+    this.surveys = new ClusterSummaryAdmin(context)
     this.tokens = new TokenAdmin(context)
     this.brokers = new BrokerAdmin(context)
     this.users = new UserAdmin(context)
@@ -290,7 +290,7 @@ export class Admin {
     const request = { fromOffset, maxBytes: METADATA_READ_BYTES }
     const { calls } = this.#context
     const part = await this.#sendToController(readMetadataLog, request, calls.deadlineMs(timeoutMs))
-    calls.view.observeOffset(part.endOffset)
+    calls.view.observeMetadataOffset(part.endOffset)
     return part
   }
 
@@ -429,7 +429,7 @@ export class Admin {
         const partitionsCount = topic.partitions.length
         const wanted = partitions ?? topic.partitions.map(({ partition }) => partition)
         for (const partition of wanted) {
-          if (partition >= partitionsCount) throw noSuchPartition(name, { partition, partitionsCount })
+          if (partition >= partitionsCount) throw noSuchPartitionError(name, { partition, partitionsCount })
         }
         return new Map(wanted.map((partition) => [partition, offsetSpecAt(at)]))
       },

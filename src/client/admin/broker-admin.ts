@@ -18,9 +18,9 @@ import { type DrainPlan, drainPlan } from './drain-plan.ts'
 import { freshestMetadata, type MaybeStale } from './metadata-freshness.ts'
 import { type ReassignmentStarted, toReassignmentResults } from './reassign-calls.ts'
 
-const REASSIGNMENTS_DEFAULT = 100
+const DRAIN_REASSIGNMENTS_DEFAULT = 100
 /** The most reassignments that fit into one request. */
-const REASSIGNMENTS_MAX = 10_000
+const DRAIN_REASSIGNMENTS_MAX = 10_000
 
 export interface DrainOptions extends TimeoutOptions {
   /** The broker to move all replicas off. */
@@ -97,10 +97,14 @@ export class BrokerAdmin {
    * @throws VltavaError BROKER_ID_NOT_REGISTERED, INVALID_ARGUMENT; TOPIC_AUTHORIZATION_FAILED if ACLs hide a topic
    */
   async drain(options: DrainOptions): Promise<Drained> {
-    const { broker, movesMax = REASSIGNMENTS_DEFAULT, ...rest } = requireObject(options, 'brokers.drain')
+    const {
+      broker,
+      movesMax = DRAIN_REASSIGNMENTS_DEFAULT,
+      ...rest
+    } = requireObject(options, 'brokers.drain')
     requireNatural(broker, 'brokers.drain: the broker')
-    if (!Number.isInteger(movesMax) || movesMax < 0 || movesMax > REASSIGNMENTS_MAX) {
-      const detail = `brokers.drain: movesMax must be a whole number from 0 to ${REASSIGNMENTS_MAX}, got ${showValue(movesMax)}.`
+    if (!Number.isInteger(movesMax) || movesMax < 0 || movesMax > DRAIN_REASSIGNMENTS_MAX) {
+      const detail = `brokers.drain: movesMax must be a whole number from 0 to ${DRAIN_REASSIGNMENTS_MAX}, got ${showValue(movesMax)}.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
     const { calls } = this.#context
@@ -112,7 +116,7 @@ export class BrokerAdmin {
       deadlineMs,
     })
     const { brokers, topics, hidesTopics } = await calls.metadata(null, deadlineMs)
-    if (!brokers.some(({ brokerId }) => brokerId === broker)) throw unknownBroker(broker, brokers)
+    if (!brokers.some(({ brokerId }) => brokerId === broker)) throw unknownBrokerError(broker, brokers)
     // ACLs hide some topics from this client, so the drain plan could wrongly report the broker as empty.
     if (hidesTopics) {
       throw new VltavaError(
@@ -191,11 +195,11 @@ export class BrokerAdmin {
     if (broker === null) return fetchConfigs(calls, body, deadlineMs)
     const { brokers } = await calls.metadata([], deadlineMs)
     const found = brokers.find(({ brokerId }) => brokerId === broker)
-    if (found === undefined) throw unknownBroker(broker, brokers)
-    return calls.whenStarted(deadlineMs, async (remainingMs) => {
+    if (found === undefined) throw unknownBrokerError(broker, brokers)
+    return calls.retryWhileBrokerStarts(deadlineMs, async (remainingMs) => {
       const connection = await connections.dial(found)
       const response = (await connection.request(describeConfigs, body, { timeoutMs: remainingMs })).body
-      calls.view.requireCurrent(response)
+      calls.view.rejectStaleMetadata(response)
       return response.configs
     })
   }
@@ -215,7 +219,7 @@ export class BrokerAdmin {
   }
 }
 
-function unknownBroker(broker: NodeId, brokers: readonly { readonly brokerId: NodeId }[]): VltavaError {
+function unknownBrokerError(broker: NodeId, brokers: readonly { readonly brokerId: NodeId }[]): VltavaError {
   const ids = brokers.map(({ brokerId }) => brokerId)
   const known = ids.toSorted((a, b) => a - b).join(', ')
   return new VltavaError(

@@ -42,23 +42,23 @@ export interface ConfigDescription {
   readonly dynamic: boolean
 }
 
-type AlterRequest = RequestOf<typeof alterConfigs>
+type AlterConfigsRequest = RequestOf<typeof alterConfigs>
 
-type ResolvedAlter = Omit<AlterRequest, 'timeoutMs'> & { readonly timeoutMs: number }
+type ResolvedAlterConfigs = Omit<AlterConfigsRequest, 'timeoutMs'> & { readonly timeoutMs: number }
 
-export function resolveAlterConfigs(input: AlterConfigsOptions): ResolvedAlter {
+export function resolveAlterConfigs(input: AlterConfigsOptions): ResolvedAlterConfigs {
   const { topic, ...change } = requireObject(input, 'alterConfigs')
   return {
     resource: 'topic',
     name: requireTopicName(topic, 'alterConfigs'),
-    ...resolveChange('alterConfigs', change),
+    ...resolveConfigChanges('alterConfigs', change),
   }
 }
 
-export function resolveAlterBrokerConfigs(input: AlterBrokerConfigsOptions): ResolvedAlter {
+export function resolveAlterBrokerConfigs(input: AlterBrokerConfigsOptions): ResolvedAlterConfigs {
   const { broker, ...change } = requireObject(input, 'brokers.alterConfigs')
   const name = brokerResourceName('brokers.alterConfigs', broker)
-  return { resource: 'broker', name, ...resolveChange('brokers.alterConfigs', change) }
+  return { resource: 'broker', name, ...resolveConfigChanges('brokers.alterConfigs', change) }
 }
 
 /** The config resource name of a broker; empty for the cluster-wide default. @throws VltavaError INVALID_ARGUMENT */
@@ -71,10 +71,10 @@ export function brokerResourceName(call: string, broker: NodeId | null): string 
   )
 }
 
-function resolveChange(
+function resolveConfigChanges(
   call: string,
   input: Omit<AlterConfigsOptions, 'topic'>,
-): Pick<ResolvedAlter, 'changes' | 'validateOnly' | 'timeoutMs'> {
+): Pick<ResolvedAlterConfigs, 'changes' | 'validateOnly' | 'timeoutMs'> {
   const { set = {}, delete: deleted = [], validateOnly = false, ...rest } = input
   const isText = (value: unknown): boolean => typeof value === 'string'
   const problem =
@@ -102,7 +102,7 @@ export async function fetchConfigs(
 ): Promise<readonly ConfigDescription[]> {
   const { configs } = await calls.sendToAny(async (connection, timeoutMs) => {
     const response = (await connection.request(describeConfigs, body, { timeoutMs })).body
-    calls.view.requireCurrent(response)
+    calls.view.rejectStaleMetadata(response)
     return response
   }, deadlineMs)
   return configs

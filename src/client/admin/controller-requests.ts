@@ -31,7 +31,7 @@ export function sendToController<Request extends { readonly timeoutMs: number },
     const body = { ...request, timeoutMs: brokerTimeoutMs(timeoutMs) } as Request
     try {
       const response = (await connection.request(api, body, { timeoutMs })).body
-      if (hasMetadataOffset(response)) calls.view.observeOffset(response.metadataOffset)
+      if (hasMetadataOffset(response)) calls.view.observeMetadataOffset(response.metadataOffset)
       return response
     } catch (error) {
       onFailure(toVltavaError(error))
@@ -96,11 +96,11 @@ export async function awaitPropagation(
     if (topic?.error?.code === ERRORS.TOPIC_AUTHORIZATION_FAILED.code) return true
     return topic?.error === null && topic.partitions.every(({ leader }) => leader !== null)
   }
-  await calls.poll(deadlineMs, async () => {
+  await calls.pollUntilTrue(deadlineMs, async () => {
     const { brokers } = await calls.metadata([], deadlineMs)
     const alive = brokers.filter(({ fenced }) => !fenced)
     await Promise.all(
-      alive.map((broker) => calls.poll(deadlineMs, (timeoutMs) => isVisibleAt(broker, timeoutMs))),
+      alive.map((broker) => calls.pollUntilTrue(deadlineMs, (timeoutMs) => isVisibleAt(broker, timeoutMs))),
     )
     return true
   })

@@ -5,7 +5,7 @@ import { deleteRecords } from '../../protocol/delete-records.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import { brokerTimeoutMs } from '../cluster/retry.ts'
-import { noSuchPartition } from '../cluster/start-position.ts'
+import { noSuchPartitionError } from '../cluster/start-position.ts'
 
 export interface RecordsDeletion {
   readonly topic: string
@@ -47,7 +47,7 @@ async function fetchHighWatermark(
     deadlineMs,
     queriesFor: ({ partitions }) => {
       if (partition >= partitions.length)
-        throw noSuchPartition(topic, { partition, partitionsCount: partitions.length })
+        throw noSuchPartitionError(topic, { partition, partitionsCount: partitions.length })
       return new Map([[partition, { type: 'latest' as const }]])
     },
   })

@@ -56,9 +56,9 @@ export function drainPlan(input: DrainInput): DrainPlan {
         underWay++
         continue
       }
-      const target = move === undefined ? pickTarget(load, { broker, replicas, rackOf }) : null
+      const target = move === undefined ? pickReplacementBroker(load, { broker, replicas, rackOf }) : null
       if (target === null) {
-        stuck.push({ topic, partition, reason: stuckReason(move, replicas) })
+        stuck.push({ topic, partition, reason: whyPartitionCannotMove(move, replicas) })
         continue
       }
       load.set(target, load.get(target)! + 1)
@@ -94,7 +94,7 @@ function racksByBroker({ broker, brokers }: DrainInput): ReadonlyMap<NodeId, str
   return new Map(isKnown ? brokers.map(({ brokerId, rack }) => [brokerId, rack]) : [])
 }
 
-function pickTarget(
+function pickReplacementBroker(
   load: ReadonlyMap<NodeId, number>,
   moved: {
     readonly broker: NodeId
@@ -116,7 +116,7 @@ function pickTarget(
   return first?.brokerId ?? null
 }
 
-function stuckReason(move: OngoingReassignment | undefined, replicas: readonly NodeId[]): string {
+function whyPartitionCannotMove(move: OngoingReassignment | undefined, replicas: readonly NodeId[]): string {
   return move === undefined
     ? `no other broker is alive and not cordoned that has none of its ${replicas.length} replicas; start one, or ask for fewer replicas`
     : `it moves to [${move.target.join(', ')}] already; wait for the end or cancel it`

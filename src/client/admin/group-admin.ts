@@ -8,17 +8,17 @@ import { deleteGroup, describeGroup, listGroups } from '../../protocol/groups/gr
 import { measureLag } from '../../protocol/groups/measure-lag.ts'
 import { commitPositions } from '../../protocol/groups/positions.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { COORDINATOR_ATTEMPT_MS, Coordinator, type CoordinatorRequest } from '../cluster/coordinator.ts'
+import { COORDINATOR_TIMEOUT_MS, Coordinator, type CoordinatorRequest } from '../cluster/coordinator.ts'
 import { showValue } from '../common/options.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 import {
-  buildDescription,
+  buildGroupDescription,
   type DescribeGroupResponse,
   type GroupDescription,
   type PartitionLags,
 } from './group-description.ts'
 import {
-  type PlannedReset,
+  type PlannedOffsetReset,
   type PositionReset,
   planReset,
   type ResetGroupOptions,
@@ -54,7 +54,7 @@ export class GroupAdmin {
         partition,
         deadlineMs,
         request: (connection, { timeoutMs }) =>
-          requestSender(listGroups, { partition })(connection, Math.min(timeoutMs, COORDINATOR_ATTEMPT_MS)),
+          requestSender(listGroups, { partition })(connection, Math.min(timeoutMs, COORDINATOR_TIMEOUT_MS)),
       }),
     )
     const listed = await Promise.all(responses)
@@ -98,7 +98,7 @@ export class GroupAdmin {
       groupOffsets: places,
       lags: lags.flat(),
     }
-    return { ...staleness, ...buildDescription(parts) }
+    return { ...staleness, ...buildGroupDescription(parts) }
   }
 
   /**
@@ -169,7 +169,11 @@ export class GroupAdmin {
   }
 
   /** The offsets are absolute, so the commit is safe to retry. */
-  async #commitOffsets(groupId: string, plan: readonly PlannedReset[], deadlineMs: number): Promise<void> {
+  async #commitOffsets(
+    groupId: string,
+    plan: readonly PlannedOffsetReset[],
+    deadlineMs: number,
+  ): Promise<void> {
     const positions = plan.map(({ topicId, partition, position }) => ({
       topicId,
       partition,

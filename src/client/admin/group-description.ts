@@ -1,10 +1,10 @@
 import {
-  countsForLag,
-  GROUP_VERDICTS,
+  GROUP_HEALTH_STATUSES,
   type GroupOffset,
-  isFormerTopicOf,
+  isIncludedInLag,
   largestLag,
   sumOfLags,
+  unsubscribedTopicMatcher,
 } from '../../model/group-lag.ts'
 import type { GroupKind, GroupState } from '../../model/group-names.ts'
 import { type NodeId, type Offset, type PartitionIndex, partitionKey } from '../../model/ids.ts'
@@ -14,8 +14,8 @@ import type { measureLag } from '../../protocol/groups/measure-lag.ts'
 import type { MaybeStale } from './metadata-freshness.ts'
 
 /** The time lag from which a partition counts as behind: twice Kafka's default auto.commit.interval.ms. */
-const BEHIND_AFTER_MS = 10_000
-const STALLED_AFTER_MS = 30_000
+const PARTITION_BEHIND_AFTER_LAG_MS = 10_000
+const COMMITS_STALLED_AFTER_MS = 30_000
 
 /**
  * The health of a group or one of its partitions:
@@ -25,7 +25,7 @@ const STALLED_AFTER_MS = 30_000
  * - `stalled`: a record has waited for 30 s without a commit, or the partition cannot be read.
  * - `stopped`: no connected member consumes it.
  */
-export type GroupVerdict = (typeof GROUP_VERDICTS)[number]
+export type GroupVerdict = (typeof GROUP_HEALTH_STATUSES)[number]
 
 export interface GroupMember {
   readonly memberId: string
@@ -97,7 +97,7 @@ export interface GroupDescription extends MaybeStale {
 export type DescribeGroupResponse = ResponseOf<typeof describeGroup>
 export type PartitionLags = ResponseOf<typeof measureLag>['lags']
 
-interface DescriptionParts {
+interface GroupDescriptionInput {
   readonly group: string
   readonly coordinator: NodeId
   readonly response: DescribeGroupResponse
@@ -105,12 +105,12 @@ interface DescriptionParts {
   readonly lags: PartitionLags
 }
 
-export function buildDescription(parts: DescriptionParts): GroupDescription {
+export function buildGroupDescription(parts: GroupDescriptionInput): GroupDescription {
   const { group, coordinator } = parts
   const { kind, state, groupEpoch, assignor, members } = parts.response
   const partitions = describePartitions(parts)
   const read = partitions.filter(({ isFormerTopic }) => !isFormerTopic)
-  const counted = read.filter((one) => countsForLag(kind, one))
+  const counted = read.filter((one) => isIncludedInLag(kind, one))
   // A classic group's lag covers only partitions with a committed offset; without any, it is unknown.
   const summed = counted.length > 0 ? counted : read
   const growths = summed.flatMap(({ lagGrowthPerSecond }) => lagGrowthPerSecond ?? [])
@@ -141,7 +141,7 @@ function groupHealthStatus(
   const verdicts = new Set(
     partitions.filter(({ topic }) => subscribed.has(topic)).map(({ verdict }) => verdict),
   )
-  const worst = GROUP_VERDICTS.findLast((verdict) => verdicts.has(verdict)) ?? 'ok'
+  const worst = GROUP_HEALTH_STATUSES.findLast((verdict) => verdicts.has(verdict)) ?? 'ok'
   // A member alternates between its partitions, so one partition's lag may grow while the group's shrinks.
   return worst === 'catching up' || worst === 'falling behind' ? healthByLagTrend(lagGrowthPerSecond) : worst
 }
@@ -154,7 +154,7 @@ function describePartitions({
   response,
   groupOffsets: places,
   lags,
-}: DescriptionParts): readonly GroupPartition[] {
+}: GroupDescriptionInput): readonly GroupPartition[] {
   const { kind, members, nowMs, lagTrends } = response
   const owners = new Map(
     members.flatMap((member) =>
@@ -165,7 +165,7 @@ function describePartitions({
   )
   const subscribed = new Set(members.flatMap(({ topics }) => topics))
   const hasReaders = members.some(({ isConnected }) => isConnected)
-  const isFormer = isFormerTopicOf(response)
+  const isFormer = unsubscribedTopicMatcher(response)
   const trends = new Map(
     lagTrends.map(({ topicId, partition, growthPerSecond }) => [
       partitionKey(topicId, partition),
@@ -175,7 +175,7 @@ function describePartitions({
   return places.map(({ topic, topicId, partition, offset, committedAtMs }, i): GroupPartition => {
     const owner = owners.get(partitionKey(topicId, partition))
     const measured = lags[i] ?? null
-    const counts = countsForLag(kind, { committedAtMs })
+    const counts = isIncludedInLag(kind, { committedAtMs })
     const { logStartOffset = null, highWatermark = null } = measured ?? {}
     const { lag = null, lagMs = null } = (counts ? measured : null) ?? {}
     const position = committedAtMs === null ? null : offset
@@ -241,10 +241,10 @@ function partitionHealthStatus(partition: {
     return { verdict: 'stalled', reason: 'the position is outside the log' }
   // An old commit alone is not a stall: an idle partition needs no commits.
   const waitedMs = measured.lagMs ?? Number.POSITIVE_INFINITY
-  if (Math.min(waitedMs, sinceCommitMs) >= STALLED_AFTER_MS)
+  if (Math.min(waitedMs, sinceCommitMs) >= COMMITS_STALLED_AFTER_MS)
     return { verdict: 'stalled', reason: `no commit for ${Math.round(sinceCommitMs / 1_000)} s` }
   return {
-    verdict: waitedMs < BEHIND_AFTER_MS ? 'ok' : healthByLagTrend(partition.lagGrowthPerSecond),
+    verdict: waitedMs < PARTITION_BEHIND_AFTER_LAG_MS ? 'ok' : healthByLagTrend(partition.lagGrowthPerSecond),
     reason: null,
   }
 }

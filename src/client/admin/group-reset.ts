@@ -6,7 +6,7 @@ import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import {
   isStartPosition,
   type LogBounds,
-  noSuchPartition,
+  noSuchPartitionError,
   resolveStartOffset,
   toOffsetSpec,
 } from '../cluster/start-position.ts'
@@ -29,7 +29,7 @@ export type ResetTarget =
   | { readonly last: number }
   | { readonly by: number }
 
-type ResetSelector = string | { readonly topic: string; readonly partition: PartitionIndex }
+type TopicOrPartition = string | { readonly topic: string; readonly partition: PartitionIndex }
 
 export interface PositionReset {
   readonly topic: string
@@ -42,12 +42,12 @@ export interface PositionReset {
   readonly lag: number
 }
 
-export type PlannedReset = PositionReset & { readonly topicId: TopicId }
+export type PlannedOffsetReset = PositionReset & { readonly topicId: TopicId }
 
-const isSelector = (value: ResetSelector | null | undefined): boolean =>
+const isTopicOrPartition = (value: TopicOrPartition | null | undefined): boolean =>
   typeof value === 'string' || (typeof value?.topic === 'string' && isNatural(value.partition))
 
-const isShift = (to: unknown): to is { readonly by: number } =>
+const isShiftByTarget = (to: unknown): to is { readonly by: number } =>
   typeof to === 'object' &&
   to !== null &&
   'by' in to &&
@@ -56,17 +56,18 @@ const isShift = (to: unknown): to is { readonly by: number } =>
 
 const RESET_OPTIONS = {
   /** Topics or partitions to reset; if set, the group may be new. Default (null): all topics with committed offsets. */
-  topics: customOption<readonly ResetSelector[] | null>({
+  topics: customOption<readonly TopicOrPartition[] | null>({
     fallback: null,
     allowed: 'a list of at least one name or { topic, partition }, or null for all',
-    check: (value) => value === null || (Array.isArray(value) && value.length > 0 && value.every(isSelector)),
+    check: (value) =>
+      value === null || (Array.isArray(value) && value.length > 0 && value.every(isTopicOrPartition)),
   }),
   /** Returns the new offsets without committing them. Default false. */
   dryRun: booleanOption(false),
   ...TIMEOUT_OPTIONS,
 } as const
 
-const RESET_CALL = { call: 'groups.reset', required: ['group', 'to'] } as const
+const RESET_SIGNATURE = { call: 'groups.reset', required: ['group', 'to'] } as const
 
 export type ResetGroupOptions = OptionsInput<typeof RESET_OPTIONS> & {
   readonly group: string
@@ -74,9 +75,9 @@ export type ResetGroupOptions = OptionsInput<typeof RESET_OPTIONS> & {
 }
 
 export function resolveReset(input: ResetGroupOptions) {
-  const { group, to, ...rest } = requireObject(input, RESET_CALL)
-  if (isShift(to) || isStartPosition(to))
-    return { group, to, ...resolveOptions(RESET_OPTIONS, rest, RESET_CALL) }
+  const { group, to, ...rest } = requireObject(input, RESET_SIGNATURE)
+  if (isShiftByTarget(to) || isStartPosition(to))
+    return { group, to, ...resolveOptions(RESET_OPTIONS, rest, RESET_SIGNATURE) }
   const allowed = '"beginning", "end", an offset, { timestampMs: t }, { last: n } or { by: n }'
   throw new VltavaError(
     'INVALID_ARGUMENT',
@@ -86,7 +87,7 @@ export function resolveReset(input: ResetGroupOptions) {
 
 interface ResetRequest {
   readonly to: ResetTarget
-  readonly selectors: readonly ResetSelector[]
+  readonly selectors: readonly TopicOrPartition[]
   readonly committedOffsets: readonly GroupOffset[]
   readonly deadlineMs: number
 }
@@ -95,11 +96,11 @@ interface ResetRequest {
 export async function planReset(
   calls: ClusterRequests,
   reset: ResetRequest,
-): Promise<readonly PlannedReset[]> {
+): Promise<readonly PlannedOffsetReset[]> {
   const topics = new Set(reset.selectors.map((one) => (typeof one === 'string' ? one : one.topic)))
-  const plan: PlannedReset[] = []
+  const plan: PlannedOffsetReset[] = []
   for (const topic of [...topics].toSorted()) {
-    plan.push(...(await planTopic(calls, topic, reset)))
+    plan.push(...(await planTopicOffsetResets(calls, topic, reset)))
     if (plan.length <= PARTITIONS_PER_GROUP_MAX) continue
     const detail = `A group has positions for at most ${PARTITIONS_PER_GROUP_MAX} partitions. Name fewer topics.`
     throw new VltavaError('GROUP_MAX_SIZE_REACHED', detail)
@@ -107,11 +108,11 @@ export async function planReset(
   return plan
 }
 
-async function planTopic(
+async function planTopicOffsetResets(
   calls: ClusterRequests,
   topic: string,
   reset: ResetRequest,
-): Promise<readonly PlannedReset[]> {
+): Promise<readonly PlannedOffsetReset[]> {
   const { to, selectors: chosen, committedOffsets: stored, deadlineMs } = reset
   const { topicId, partitions } = (await calls.topic(topic, deadlineMs)).topic
   const named = chosen.flatMap((one) =>
@@ -119,11 +120,11 @@ async function planTopic(
   )
   for (const partition of named)
     if (partition >= partitions.length)
-      throw noSuchPartition(topic, { partition, partitionsCount: partitions.length })
+      throw noSuchPartitionError(topic, { partition, partitionsCount: partitions.length })
   const wanted = chosen.includes(topic)
     ? [...partitions.keys()]
     : [...new Set(named)].toSorted((a, b) => a - b)
-  const spec = (isShift(to) ? null : toOffsetSpec(to)) ?? ({ type: 'latest' } as const)
+  const spec = (isShiftByTarget(to) ? null : toOffsetSpec(to)) ?? ({ type: 'latest' } as const)
   const logs = await calls.allOffsets(topic, {
     deadlineMs,
     queriesFor: () => new Map(wanted.map((partition) => [partition, spec])),
@@ -134,7 +135,7 @@ async function planTopic(
   return wanted.map((partition) => {
     const log = logs.get(partition)!
     const before = offsets.get(partition) ?? null
-    const position = isShift(to)
+    const position = isShiftByTarget(to)
       ? clampToLog(log, (before ?? log.logStartOffset) + to.by)
       : resolveStartOffset(to, log)
     // Do not clamp: moving a mistyped offset to the end would skip records.

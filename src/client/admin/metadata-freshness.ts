@@ -8,7 +8,7 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
 
 /** The timeout for asking each broker for fresher metadata; connecting to a dead host would hang. */
-const PROBE_TIMEOUT_MS = 2_000
+const BROKER_METADATA_TIMEOUT_MS = 2_000
 
 export interface MaybeStale {
   /**
@@ -46,15 +46,18 @@ export async function readWithFreshMetadata<T extends Pick<MetadataFreshness, 'c
 ): Promise<T & MetadataFreshness> {
   const first = await read()
   if (first.controllerId !== null) return { ...first, reachableBrokers: [] }
-  const freshness = await probeBrokers(context, deadlineMs)
+  const freshness = await askBrokersForFreshMetadata(context, deadlineMs)
   return { ...(freshness.controllerId === null ? first : await read()), ...freshness }
 }
 
-async function probeBrokers(context: ClientContext, deadlineMs: number): Promise<MetadataFreshness> {
+async function askBrokersForFreshMetadata(
+  context: ClientContext,
+  deadlineMs: number,
+): Promise<MetadataFreshness> {
   const { calls, connections, environment } = context
   // Leave at least half of the remaining time for the rest of the call.
   const remainingMs = deadlineMs - environment.clock.monotonicMs()
-  const timeoutMs = Math.max(1, Math.ceil(Math.min(PROBE_TIMEOUT_MS, remainingMs / 2)))
+  const timeoutMs = Math.max(1, Math.ceil(Math.min(BROKER_METADATA_TIMEOUT_MS, remainingMs / 2)))
   const reachable: NodeId[] = []
   let controllerId: NodeId | null = null
   const probe = async (broker: BrokerView): Promise<void> => {
@@ -63,7 +66,7 @@ async function probeBrokers(context: ClientContext, deadlineMs: number): Promise
     reachable.push(broker.brokerId)
     if (body.controllerId === null) throw new Error('The metadata of this broker is stale too.')
     // Make the client reject older metadata from now on.
-    calls.view.observeOffset(body.metadataOffset)
+    calls.view.observeMetadataOffset(body.metadataOffset)
     controllerId = body.controllerId
   }
   const unfenced = calls.view.brokers().filter(({ fenced }) => !fenced)

@@ -2,7 +2,7 @@ import { OPERATIONS_BY_RESOURCE } from '../../access/operations.ts'
 import type { AclOperation } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId } from '../../model/group-names.ts'
-import { PERMISSION_NAMES_MAX } from '../../model/limits.ts'
+import { PERMISSION_QUERY_RESOURCES_MAX } from '../../model/limits.ts'
 import { ANONYMOUS_PRINCIPAL } from '../../model/login.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
 import { describePermissions } from '../../protocol/security/permissions.ts'
@@ -69,10 +69,10 @@ export async function fetchPermissions(
 function checkedNames(option: string, names: unknown): readonly string[] {
   if (
     Array.isArray(names) &&
-    names.length <= PERMISSION_NAMES_MAX &&
+    names.length <= PERMISSION_QUERY_RESOURCES_MAX &&
     names.every((name) => typeof name === 'string')
   )
     return names
-  const detail = `permissions: ${option} must be a list of at most ${PERMISSION_NAMES_MAX} names, got ${showValue(names)}.`
+  const detail = `permissions: ${option} must be a list of at most ${PERMISSION_QUERY_RESOURCES_MAX} names, got ${showValue(names)}.`
   throw new VltavaError('INVALID_ARGUMENT', detail)
 }

@@ -3,13 +3,13 @@ import {
   QUOTA_NAMES,
   type Quota,
   type QuotaName,
-  quotaChangeProblem,
+  quotaChangeValidationError,
   toQuotaValues,
 } from '../../model/quotas.ts'
 import { alterQuotas, describeQuotas } from '../../protocol/security/access-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { customOption, type OptionsInput, resolveOptions } from '../common/options.ts'
-import { fetchAllPages, optionalText, throwIfProblem } from './access-calls.ts'
+import { fetchAllPages, optionalText, throwIfInvalidArgument } from './access-calls.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 import { sendMutation, sendToController } from './controller-requests.ts'
 
@@ -57,7 +57,7 @@ export class QuotaAdmin {
       removed: QUOTA_NAMES.filter((name) => input[name] === null),
       validateOnly: false,
     }
-    throwIfProblem(quotaChangeProblem(request), call)
+    throwIfInvalidArgument(quotaChangeValidationError(request), call)
     const { calls } = this.#context
     await sendMutation(calls, {
       api: alterQuotas,

@@ -1,6 +1,6 @@
 import { VltavaError } from '../../model/errors.ts'
 import { TOKEN_LIFETIME_MAX_MS } from '../../model/limits.ts'
-import { type Scope, scopesProblem } from '../../model/login.ts'
+import { type Scope, scopesValidationError } from '../../model/login.ts'
 import { createToken } from '../../protocol/security/login.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { booleanOption, integerOption, type Option, resolveOptions } from '../common/options.ts'
@@ -71,7 +71,7 @@ export class TokenAdmin {
     const scopes = input.map((scope, index) =>
       resolveOptions(SCOPE_FIELDS, scope, `${CALL_NAME}: scopes[${index}]`),
     )
-    const problem = scopesProblem(scopes)
+    const problem = scopesValidationError(scopes)
     if (problem !== null) throw new VltavaError('INVALID_ARGUMENT', `${CALL_NAME}: ${problem}`)
     const { calls } = this.#context
     const { body } = await calls.sendToAny(

@@ -3,7 +3,7 @@ import {
   SCRAM_MECHANISMS,
   type ScramMechanism,
   type UserListing,
-  userNameProblem,
+  userNameValidationError,
 } from '../../model/users.ts'
 import { NEW_CREDENTIAL } from '../../net/scram-keys.ts'
 import { alterUser, describeUsers } from '../../protocol/security/access-admin.ts'
@@ -16,7 +16,7 @@ import {
   type OptionsInput,
   resolveOptions,
 } from '../common/options.ts'
-import { fetchAllPages, REQUIRED_TEXT, throwIfProblem } from './access-calls.ts'
+import { fetchAllPages, REQUIRED_TEXT_OPTION, throwIfInvalidArgument } from './access-calls.ts'
 import { resolveTimeoutMs, TIMEOUT_OPTIONS, type TimeoutOptions } from './admin-options.ts'
 import { sendMutation, sendToController } from './controller-requests.ts'
 
@@ -28,7 +28,7 @@ const PASSWORD_OPTION: Option<string> = {
 
 const USER_OPTIONS = {
   /** The user name, without `User:`. */
-  name: REQUIRED_TEXT,
+  name: REQUIRED_TEXT_OPTION,
   /** Hashed in the client; never sent to the broker. */
   password: PASSWORD_OPTION,
   /** The SCRAM mechanisms with which the user can authenticate. Default: both. */
@@ -76,9 +76,9 @@ export class UserAdmin {
    */
   async delete(name: string, options: TimeoutOptions = {}): Promise<void> {
     const call = 'users.delete'
-    throwIfProblem(
+    throwIfInvalidArgument(
       typeof name === 'string'
-        ? userNameProblem(name)
+        ? userNameValidationError(name)
         : `the name must be text, got a value of type ${typeof name}.`,
       call,
     )
@@ -99,14 +99,14 @@ export class UserAdmin {
 
   async #storeCredentials(mode: 'create' | 'replace', options: UserOptions, call: string): Promise<void> {
     // Check the type here, because the generic error message would print the password.
-    throwIfProblem(
+    throwIfInvalidArgument(
       typeof options !== 'object' || Array.isArray(options)
         ? 'needs one object with name and password.'
         : null,
       call,
     )
     const { name, password, mechanisms, iterations, timeoutMs } = resolveOptions(USER_OPTIONS, options, call)
-    throwIfProblem(userNameProblem(name), call)
+    throwIfInvalidArgument(userNameValidationError(name), call)
     const { calls, environment } = this.#context
     const deadlineMs = calls.deadlineMs(timeoutMs)
     const credentials = await Promise.all(

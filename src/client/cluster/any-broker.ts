@@ -129,9 +129,9 @@ export function metadataRequest(
   return async (connection, timeoutMs) => {
     const { body } = await connection.request(clusterMetadata, { topics }, { timeoutMs })
     // Even a stale first response completes the bootstrap and lists other brokers to try.
-    if (view.clusterId === null) view.applyCluster(body)
+    if (view.clusterId === null) view.applyClusterAndBrokers(body)
     // Metadata offsets of different clusters are not comparable; ClusterView later rejects another cluster's response.
-    if (body.clusterId === view.clusterId) view.requireCurrent(body)
+    if (body.clusterId === view.clusterId) view.rejectStaleMetadata(body)
     return body
   }
 }

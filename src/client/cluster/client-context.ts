@@ -1,8 +1,8 @@
 import { FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../model/limits.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import type { metadataChanged } from '../../protocol/cluster-metadata.ts'
-import type { AbortWatch } from '../common/abort-watch.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
+import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
 import type { AnyBrokerSender } from './any-broker.ts'
 import type { ClusterRequests } from './cluster-calls.ts'
 import type { Connections } from './connections.ts'
@@ -17,7 +17,7 @@ export interface ClientContext {
   readonly metadata: MetadataCache
   readonly calls: ClusterRequests
   readonly sessionIds: FetchSessionIds
-  readonly abortWatch: AbortWatch
+  readonly abortListeners: SharedAbortListeners
   readonly members: Map<string, MemberListener>
 }
 

@@ -19,7 +19,7 @@ import { closedError } from '../common/options.ts'
 import { ScramClient } from '../common/scram-client.ts'
 
 /** Re-authenticate after this fraction of the token's remaining lifetime, to leave time for retries. */
-const RENEWAL_FRACTION = 0.7
+const RENEW_AT_LIFETIME_FRACTION = 0.7
 const RENEWAL_PAUSE_MIN_MS = 250
 
 /** Obtains the credentials for one connection. Runs before connecting, because the broker's handshake timeout is short. */
@@ -92,7 +92,10 @@ export class ClientLogin {
     let endMs = firstEndMs
     let timer: Timer | null = null
     const wait = (): void => {
-      const pauseMs = Math.max(RENEWAL_PAUSE_MIN_MS, (endMs - clock.monotonicMs()) * RENEWAL_FRACTION)
+      const pauseMs = Math.max(
+        RENEWAL_PAUSE_MIN_MS,
+        (endMs - clock.monotonicMs()) * RENEW_AT_LIFETIME_FRACTION,
+      )
       if (connection.isOpen) timer = clock.setTimer(pauseMs, () => void renew())
     }
     const renew = async (): Promise<void> => {

@@ -1,7 +1,7 @@
 // Metadata, offset and admin requests, retried until they succeed or time out.
 
-import { withFreezeAwareDeadline } from '../../base/async/freeze-watch.ts'
-import { Sleeper } from '../../base/async/sleeper.ts'
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { withFreezeAwareDeadline } from '../../base/async/process-freeze-detector.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -25,10 +25,10 @@ import {
 } from './cluster-view.ts'
 import type { Connections } from './connections.ts'
 import { retryAction, retryDelayMs } from './retry.ts'
-import { type LogBounds, noSuchPartition, type OffsetSpec } from './start-position.ts'
+import { type LogBounds, noSuchPartitionError, type OffsetSpec } from './start-position.ts'
 
 /** The backoff for an unknown topic stops growing at this attempt, since the topic may just have been created. */
-const UNKNOWN_TOPIC_ATTEMPT_MAX = 3
+const UNKNOWN_TOPIC_BACKOFF_STEPS_MAX = 3
 
 /** Timeout per broker before the next one is tried. */
 const ATTEMPT_TIMEOUT_MS = 5_000
@@ -60,11 +60,11 @@ type MetadataResponse = ResponseOf<typeof clusterMetadata>
 
 export class ClusterRequests {
   readonly #options: ClusterRequestsOptions
-  readonly #sleeper: Sleeper
+  readonly #backoffSleeper: InterruptibleSleep
 
   constructor(options: ClusterRequestsOptions) {
     this.#options = options
-    this.#sleeper = new Sleeper(options.clock)
+    this.#backoffSleeper = new InterruptibleSleep(options.clock)
   }
 
   get view(): ClusterView {
@@ -72,7 +72,7 @@ export class ClusterRequests {
   }
 
   close(): void {
-    this.#sleeper.stop()
+    this.#backoffSleeper.stop()
   }
 
   deadlineMs(timeoutMs: number = this.#options.settings.requestTimeoutMs): number {
@@ -99,7 +99,7 @@ export class ClusterRequests {
           const isReached = error.code !== 'BOOTSTRAP_UNREACHABLE'
           if (!isReached && tlsFailureCause(error) !== null) throw error
           if (!(await this.#backOff(failures, isReached ? endMs() : endMs() - afterBootstrapMs)))
-            throw this.#sleeper.isStopped ? closedError('client') : error
+            throw this.#backoffSleeper.isStopped ? closedError('client') : error
         }
       }
     })
@@ -109,7 +109,10 @@ export class ClusterRequests {
    * Retries a request while its broker is starting: other brokers list it as alive before it has caught up with the metadata.
    * @throws VltavaError errors of the request; BROKER_FENCED if the broker is still starting at the deadline
    */
-  async whenStarted<T>(deadlineMs: number, request: (timeoutMs: number) => Promise<T>): Promise<T> {
+  async retryWhileBrokerStarts<T>(
+    deadlineMs: number,
+    request: (timeoutMs: number) => Promise<T>,
+  ): Promise<T> {
     const { clock } = this.#options
     for (let failures = 1; ; failures++) {
       try {
@@ -143,7 +146,7 @@ export class ClusterRequests {
         const state = { nowMs: clock.monotonicMs(), waitMs: UNKNOWN_TOPIC_WAIT_MS }
         const error = unknown === null ? null : unknownTopicError(name, { ...state, unknown })
         if (error !== null) throw error
-        const attempt = Math.min(failures, UNKNOWN_TOPIC_ATTEMPT_MAX)
+        const attempt = Math.min(failures, UNKNOWN_TOPIC_BACKOFF_STEPS_MAX)
         if (!(await this.#backOff(attempt, endMs()))) throw unknown?.error ?? closedError('client')
       }
     })
@@ -225,7 +228,8 @@ export class ClusterRequests {
       for (let failures = 1; ; failures++) {
         const { view, topic } = await this.topic(args.topic, endMs())
         const partitionsCount = topic.partitions.length
-        if (partition >= partitionsCount) throw noSuchPartition(args.topic, { partition, partitionsCount })
+        if (partition >= partitionsCount)
+          throw noSuchPartitionError(args.topic, { partition, partitionsCount })
         try {
           const leader = leaderOf(view, topic, partition)
           if (leader === null)
@@ -247,7 +251,7 @@ export class ClusterRequests {
   }
 
   /** Repeats the check until it returns true, throws, or the time is up. Never rejects with a VltavaError. */
-  async poll(deadlineMs: number, check: (timeoutMs: number) => Promise<boolean>): Promise<void> {
+  async pollUntilTrue(deadlineMs: number, check: (timeoutMs: number) => Promise<boolean>): Promise<void> {
     const { clock, settings } = this.#options
     try {
       for (let failures = 1; ; failures++) {
@@ -278,9 +282,9 @@ export class ClusterRequests {
   async #backOff(failures: number, deadlineMs: number): Promise<boolean> {
     const { clock, random, settings } = this.#options
     const pauseMs = retryDelayMs(failures, settings, random)
-    if (this.#sleeper.isStopped || clock.monotonicMs() + pauseMs >= deadlineMs) return false
-    await this.#sleeper.sleep(pauseMs)
-    return !this.#sleeper.isStopped
+    if (this.#backoffSleeper.isStopped || clock.monotonicMs() + pauseMs >= deadlineMs) return false
+    await this.#backoffSleeper.sleep(pauseMs)
+    return !this.#backoffSleeper.isStopped
   }
 
   async #offsetsFrom(

@@ -125,7 +125,7 @@ export class ClusterView {
   #clusterId: ClusterId | null = null
   #controllerId: NodeId | null = null
   #brokersMetadataOffset: MetadataOffset = -1
-  #observedOffset: MetadataOffset = -1
+  #highestSeenMetadataOffset: MetadataOffset = -1
   readonly #brokers = new Map<NodeId, BrokerView>()
   readonly #topics = new Map<string, TopicView>()
   readonly #unknownTopics = new Map<string, UnknownTopic>()
@@ -140,16 +140,16 @@ export class ClusterView {
   }
 
   /** Records a metadata offset that the application has observed; older metadata is rejected from now on. */
-  observeOffset(metadataOffset: MetadataOffset): void {
-    this.#observedOffset = Math.max(this.#observedOffset, metadataOffset)
+  observeMetadataOffset(metadataOffset: MetadataOffset): void {
+    this.#highestSeenMetadataOffset = Math.max(this.#highestSeenMetadataOffset, metadataOffset)
   }
 
   /** @throws VltavaError BROKER_FENCED (retriable) if the response is older than what the application has observed */
-  requireCurrent({ metadataOffset }: { readonly metadataOffset: MetadataOffset }): void {
-    if (metadataOffset >= this.#observedOffset) return
+  rejectStaleMetadata({ metadataOffset }: { readonly metadataOffset: MetadataOffset }): void {
+    if (metadataOffset >= this.#highestSeenMetadataOffset) return
     throw new VltavaError(
       'BROKER_FENCED',
-      `The broker has applied the metadata up to ${metadataOffset} only, and this client knows what changed at ${this.#observedOffset}.`,
+      `The broker has applied the metadata up to ${metadataOffset} only, and this client knows what changed at ${this.#highestSeenMetadataOffset}.`,
     )
   }
 
@@ -192,7 +192,7 @@ export class ClusterView {
       )
     }
     for (const topic of response.topics) checkTopicMetadata(topic)
-    this.applyCluster(response)
+    this.applyClusterAndBrokers(response)
     let hasChanged = false
     for (const topic of response.topics) {
       if (!isWanted(topic.name)) continue
@@ -204,9 +204,9 @@ export class ClusterView {
   }
 
   /** Caches the cluster id, controller and brokers of a response, which must be the first one or come from the known cluster. */
-  applyCluster(response: MetadataResponse): void {
+  applyClusterAndBrokers(response: MetadataResponse): void {
     this.#clusterId = response.clusterId
-    this.observeOffset(response.metadataOffset)
+    this.observeMetadataOffset(response.metadataOffset)
     if (response.metadataOffset >= this.#brokersMetadataOffset) {
       this.#brokersMetadataOffset = response.metadataOffset
       this.#controllerId = response.controllerId

@@ -1,13 +1,13 @@
 // The client's connection pool: one connection per broker, shared by producers, consumers and admin calls.
 
-import { Sleeper } from '../../base/async/sleeper.ts'
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { ClusterId, NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import { type HelloResponse, type OpenedConnection, openConnection } from '../../net/open-connection.ts'
 import { Router } from '../../net/router.ts'
-import { StuckWatch } from '../../net/stuck-watch.ts'
+import { StuckConnectionReplacer } from '../../net/stuck-connection-replacer.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { metadataChanged } from '../../protocol/cluster-metadata.ts'
 import { groupChanged } from '../../protocol/groups/membership.ts'
@@ -47,9 +47,9 @@ export class Connections {
   readonly #options: ConnectionsOptions
   readonly #router: Router
   readonly #entries = new Map<string, PoolEntry>()
-  readonly #sleeper: Sleeper
+  readonly #backoffSleeper: InterruptibleSleep
   readonly #abort = new AbortController()
-  readonly #stuckConnectionWatch: StuckWatch
+  readonly #stuckConnectionWatch: StuckConnectionReplacer
   readonly #login: ClientLogin | null
 
   constructor(options: ConnectionsOptions) {
@@ -57,8 +57,8 @@ export class Connections {
     const { auth, connectTimeoutMs: timeoutMs } = options.settings
     this.#login =
       auth === null ? null : new ClientLogin(auth, { environment: options.environment, timeoutMs })
-    this.#stuckConnectionWatch = new StuckWatch(options.environment)
-    this.#sleeper = new Sleeper(options.environment.clock)
+    this.#stuckConnectionWatch = new StuckConnectionReplacer(options.environment)
+    this.#backoffSleeper = new InterruptibleSleep(options.environment.clock)
     this.#router = new Router(options.environment.log)
     this.#router.handle(metadataChanged, ({ body }) => {
       options.onMetadataChange(body)
@@ -94,7 +94,7 @@ export class Connections {
    * @throws VltavaError CONNECTION_FAILED, CLOSED, and the errors of `openConnection`
    */
   async dial(address: BrokerAddress): Promise<Connection> {
-    if (this.#sleeper.isStopped) throw closedError('client')
+    if (this.#backoffSleeper.isStopped) throw closedError('client')
     const open = this.connectedTo(address)
     if (open !== null) return open
     const { url, brokerId } = address
@@ -113,7 +113,7 @@ export class Connections {
 
   /** Resolves once all connections are closed; requests in flight fail. */
   async close(): Promise<void> {
-    this.#sleeper.stop()
+    this.#backoffSleeper.stop()
     this.#abort.abort()
     this.#stuckConnectionWatch.stop()
     this.#login?.close()
@@ -139,16 +139,16 @@ export class Connections {
   async #dial(link: PoolEntry): Promise<Connection> {
     const { clock, log } = this.#options.environment
     const waitMs = link.notBeforeMs - clock.monotonicMs()
-    if (waitMs > 0) await this.#sleeper.sleep(waitMs)
-    if (this.#sleeper.isStopped) throw closedError('client')
+    if (waitMs > 0) await this.#backoffSleeper.sleep(waitMs)
+    if (this.#backoffSleeper.isStopped) throw closedError('client')
     try {
       const { connection, server } = await this.#open(link, this.#abort.signal)
-      this.#opened(link, connection, server.nodeId)
+      this.#onConnectionOpened(link, connection, server.nodeId)
       return connection
     } catch (thrown) {
       const error = toVltavaError(thrown)
       this.#backOff(link)
-      if (!this.#sleeper.isStopped) {
+      if (!this.#backoffSleeper.isStopped) {
         log.debug('dial-failed', { url: link.url, failures: link.failures, detail: messageWithCauses(error) })
       }
       throw error
@@ -173,7 +173,7 @@ export class Connections {
       timeoutMs: settings.connectTimeoutMs,
       signal,
     })
-    const error = this.#unusableError(link, opened.server)
+    const error = this.#unusableBrokerError(link, opened.server)
     if (error === null) return opened
     opened.connection.close()
     throw error
@@ -186,21 +186,21 @@ export class Connections {
     throw new VltavaError('CONNECTION_FAILED', `${link.url} leads to node ${server.nodeId} by now.`)
   }
 
-  #opened(link: PoolEntry, connection: Connection, nodeId: NodeId): void {
+  #onConnectionOpened(link: PoolEntry, connection: Connection, nodeId: NodeId): void {
     const { clock, log } = this.#options.environment
     const openedAtMs = clock.monotonicMs()
-    const handshakeResponses = connection.responses
+    const handshakeResponses = connection.responseCount
     link.connection = connection
     link.nodeId = nodeId
     log.debug('connected', { url: link.url, nodeId })
     this.#stuckConnectionWatch.add({
       connection,
       dial: (signal) => this.#openReplacement(link, signal),
-      onReplaced: (successor) => this.#opened(link, successor, nodeId),
+      onReplaced: (successor) => this.#onConnectionOpened(link, successor, nodeId),
     })
     connection.onClose(({ code, reason }) => {
       // A connection that served requests resets the backoff, however short-lived it was.
-      if (connection.responses > handshakeResponses) link.failures = 0
+      if (connection.responseCount > handshakeResponses) link.failures = 0
       if (link.connection !== connection) return
       link.connection = null
       // Reconnect immediately after a long-lived connection, but back off in a connect-and-close loop.
@@ -211,8 +211,8 @@ export class Connections {
     })
   }
 
-  #unusableError(link: PoolEntry, server: HelloResponse): VltavaError | null {
-    if (this.#sleeper.isStopped) return closedError('client')
+  #unusableBrokerError(link: PoolEntry, server: HelloResponse): VltavaError | null {
+    if (this.#backoffSleeper.isStopped) return closedError('client')
     if (server.isBroker) return null
     const detail = `Node ${server.nodeId} at ${link.url} is a controller only; give the addresses of brokers.`
     return new VltavaError('CONNECTION_FAILED', detail)

@@ -1,10 +1,11 @@
 // Finds the coordinator of one group and sends requests to it.
-import { withFreezeAwareDeadline } from '../../base/async/freeze-watch.ts'
-import { Sleeper } from '../../base/async/sleeper.ts'
+
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { withFreezeAwareDeadline } from '../../base/async/process-freeze-detector.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
-import { isDelayedByLink } from '../../net/request-table.ts'
+import { isSlowNetworkTimeout } from '../../net/request-table.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { metadataChanged } from '../../protocol/cluster-metadata.ts'
 import { findCoordinator } from '../../protocol/groups/membership.ts'
@@ -12,10 +13,10 @@ import type { ClientContext } from './client-context.ts'
 import { retryAction, retryDelayMs } from './retry.ts'
 
 /** Timeout per attempt before the coordinator is rediscovered. */
-export const COORDINATOR_ATTEMPT_MS = 5_000
+export const COORDINATOR_TIMEOUT_MS = 5_000
 
 /** The backoff stops growing at this attempt (200 ms by default), because the group soon removes a disconnected member. */
-const BACKOFF_ATTEMPT_MAX = 3
+const BACKOFF_GROWTH_STEPS_MAX = 3
 
 export type CoordinatorRequest<T> = (connection: Connection, timeoutMs: number) => Promise<T>
 
@@ -24,11 +25,11 @@ type CoordinatorInfo = ResponseOf<typeof findCoordinator>
 export class Coordinator {
   readonly #context: ClientContext
   readonly #groupId: string
-  readonly #create: boolean
-  readonly #sleeper: Sleeper
+  readonly #mayCreateOffsetsTopic: boolean
+  readonly #backoffSleeper: InterruptibleSleep
   /** Rejects each request that is in flight to the coordinator. */
-  readonly #attempts = new Set<(error: VltavaError) => void>()
-  #current: CoordinatorInfo | null = null
+  readonly #inFlightRejectCallbacks = new Set<(error: VltavaError) => void>()
+  #currentCoordinator: CoordinatorInfo | null = null
   #needsLookup = false
   /** Brokers that recently failed as coordinator; find-coordinator tries them last. */
   #failedBrokers: ReadonlySet<NodeId> = new Set()
@@ -37,12 +38,12 @@ export class Coordinator {
   constructor(context: ClientContext, groupId: string, options: { readonly create: boolean }) {
     this.#context = context
     this.#groupId = groupId
-    this.#create = options.create
-    this.#sleeper = new Sleeper(context.environment.clock)
+    this.#mayCreateOffsetsTopic = options.create
+    this.#backoffSleeper = new InterruptibleSleep(context.environment.clock)
   }
 
   get brokerId(): NodeId | null {
-    return this.#current?.brokerId ?? null
+    return this.#currentCoordinator?.brokerId ?? null
   }
 
   /** Sends a request to the coordinator, with retries. @throws VltavaError the first non-retriable error, or the last error */
@@ -58,24 +59,27 @@ export class Coordinator {
     if (calls.view.clusterId === null) await calls.metadata([], endMs())
     for (let failures = 1; ; failures++) {
       try {
-        return await this.sendOnce(request, Math.max(1, Math.min(COORDINATOR_ATTEMPT_MS, remainingMs())))
+        return await this.sendOnce(request, Math.max(1, Math.min(COORDINATOR_TIMEOUT_MS, remainingMs())))
       } catch (thrown) {
         const error = toVltavaError(thrown)
         if (retryAction(error) === 'fail' || remainingMs() <= 0) throw error
         await this.backOff(failures)
-        if (remainingMs() <= 0 || this.#sleeper.isStopped) throw error
+        if (remainingMs() <= 0 || this.#backoffSleeper.isStopped) throw error
       }
     }
   }
 
-  async sendOnce<T>(request: CoordinatorRequest<T>, timeoutMs: number = COORDINATOR_ATTEMPT_MS): Promise<T> {
-    const found = this.#current === null || this.#needsLookup ? await this.#find(timeoutMs) : this.#current
+  async sendOnce<T>(request: CoordinatorRequest<T>, timeoutMs: number = COORDINATOR_TIMEOUT_MS): Promise<T> {
+    const found =
+      this.#currentCoordinator === null || this.#needsLookup
+        ? await this.#find(timeoutMs)
+        : this.#currentCoordinator
     try {
       return await new Promise<T>((resolve, reject) => {
-        this.#attempts.add(reject)
+        this.#inFlightRejectCallbacks.add(reject)
         this.#dial(found.brokerId, timeoutMs)
           .then((connection) => request(connection, timeoutMs))
-          .finally(() => this.#attempts.delete(reject))
+          .finally(() => this.#inFlightRejectCallbacks.delete(reject))
           .then(resolve, reject)
       })
     } catch (thrown) {
@@ -84,8 +88,8 @@ export class Coordinator {
       const staysCoordinator =
         error.code === 'CONNECTION_LOST' ||
         error.code === 'COORDINATOR_LOAD_IN_PROGRESS' ||
-        isDelayedByLink(error)
-      if (error.retriable && !staysCoordinator && this.#current === found) {
+        isSlowNetworkTimeout(error)
+      if (error.retriable && !staysCoordinator && this.#currentCoordinator === found) {
         this.#needsLookup = true
         this.#failedBrokers = new Set([found.brokerId])
       }
@@ -96,13 +100,13 @@ export class Coordinator {
   /** Backs off until the next attempt is due or a new coordinator is known. @param failures consecutive failures, from 1 */
   backOff(failures: number): Promise<void> {
     const { settings, environment } = this.#context
-    const attempt = Math.min(failures, BACKOFF_ATTEMPT_MAX)
-    return this.#sleeper.sleep(Math.max(1, retryDelayMs(attempt, settings, environment.random)))
+    const attempt = Math.min(failures, BACKOFF_GROWTH_STEPS_MAX)
+    return this.#backoffSleeper.sleep(Math.max(1, retryDelayMs(attempt, settings, environment.random)))
   }
 
   /** @returns whether the notification announces a new coordinator */
   applyMetadataChange(change: RequestOf<typeof metadataChanged>): boolean {
-    const found = this.#current
+    const found = this.#currentCoordinator
     if (found === null) return false
     const update = change.partitions.find(
       (one) => one.topicId === found.topicId && one.partition === found.partition,
@@ -114,12 +118,12 @@ export class Coordinator {
   }
 
   close(): void {
-    this.#sleeper.stop()
+    this.#backoffSleeper.stop()
   }
 
   async #find(timeoutMs: number): Promise<CoordinatorInfo> {
     const { anyBroker, calls } = this.#context
-    const body = { groupId: this.#groupId, create: this.#create }
+    const body = { groupId: this.#groupId, create: this.#mayCreateOffsetsTopic }
     const { body: response } = await anyBroker.send({
       request: (connection, remainingMs) =>
         connection.request(findCoordinator, body, { timeoutMs: remainingMs }),
@@ -132,13 +136,13 @@ export class Coordinator {
 
   /** Keeps the coordinator with the highest epoch, and fails the attempts in flight to the old one, which may be unresponsive. */
   #update(found: CoordinatorInfo): CoordinatorInfo {
-    const known = this.#current
+    const known = this.#currentCoordinator
     this.#needsLookup = false
     if (known?.topicId === found.topicId && known.leaderEpoch >= found.leaderEpoch) return known
-    this.#current = found
+    this.#currentCoordinator = found
     const detail = `Broker ${found.brokerId} has taken over group "${this.#groupId}".`
-    for (const end of this.#attempts) end(new VltavaError('NOT_COORDINATOR', detail))
-    this.#sleeper.wake()
+    for (const end of this.#inFlightRejectCallbacks) end(new VltavaError('NOT_COORDINATOR', detail))
+    this.#backoffSleeper.wake()
     return found
   }
 

@@ -1,7 +1,7 @@
 // Keeps the client's metadata fresh: refreshes it on demand, applies the notifications that brokers push, and notifies listeners.
 // At most one request is in flight.
 
-import { FreezeWatch } from '../../base/async/freeze-watch.ts'
+import { ProcessFreezeDetector } from '../../base/async/process-freeze-detector.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import type { Log } from '../../base/log.ts'
@@ -21,7 +21,7 @@ import { isAuthenticationError, retryDelayMs } from './retry.ts'
 const ATTEMPT_TIMEOUT_MS = 5_000
 
 /** The backoff for a missing topic stops growing at this attempt (200 ms by default). */
-const MISSING_TOPIC_ATTEMPT_MAX = 3
+const MISSING_TOPIC_BACKOFF_STEPS_MAX = 3
 
 export interface MetadataCacheOptions {
   readonly clock: Clock
@@ -39,7 +39,7 @@ export class MetadataCache {
   readonly #refCounts = new Map<string, number>()
   readonly #listeners = new Set<() => void>()
   readonly #brokersToTryLast = new Set<NodeId>()
-  #isRunning = false
+  #isRefreshInFlight = false
   /** Set if the metadata request in flight omits a newly used topic or predates a known change. */
   #needsAnotherRefresh = false
   #timer: Timer | null = null
@@ -50,19 +50,19 @@ export class MetadataCache {
   #lastFailure: VltavaError | null = null
   /** The last failure, if it was an authentication error. `retain` clears it, so that a new caller tries again. */
   #authError: VltavaError | null = null
-  readonly #freezeWatch: FreezeWatch
+  readonly #processPauseDetector: ProcessFreezeDetector
   #bootstrapStartExcludingPausesMs: number | null = null
   #isClosed = false
 
   constructor(options: MetadataCacheOptions) {
     this.#options = options
     this.view = options.view
-    this.#freezeWatch = new FreezeWatch(options.clock)
+    this.#processPauseDetector = new ProcessFreezeDetector(options.clock)
   }
 
   /** Total time that the process was paused while waiting for metadata. Metadata deadlines exclude it. */
   get frozenMs(): number {
-    return this.#freezeWatch.frozenMs
+    return this.#processPauseDetector.frozenMs
   }
 
   get #bootstrapStartMs(): number | null {
@@ -100,7 +100,7 @@ export class MetadataCache {
     // Drop a cached authorization error: an ACL may have been added since.
     if (this.view.unknownTopic(topic)?.error.code === 'TOPIC_AUTHORIZATION_FAILED')
       this.view.invalidate(topic)
-    if (this.#isRunning) this.#needsAnotherRefresh = true
+    if (this.#isRefreshInFlight) this.#needsAnotherRefresh = true
     else if (this.#failures === 0) this.#start()
     else this.requestRefresh()
   }
@@ -126,13 +126,13 @@ export class MetadataCache {
    */
   requestRefresh(tryLast: NodeId | null = null): void {
     if (tryLast !== null) this.#brokersToTryLast.add(tryLast)
-    if (this.#isClosed || this.#isRunning || this.#timer !== null) return
+    if (this.#isClosed || this.#isRefreshInFlight || this.#timer !== null) return
     const waitMs = this.#notBeforeMs - this.#options.clock.monotonicMs()
     if (waitMs <= 0) {
       this.#start()
       return
     }
-    this.#freezeWatch.start()
+    this.#processPauseDetector.start()
     this.#timer = this.#options.clock.setTimer(waitMs, () => {
       this.#timer = null
       this.#start()
@@ -140,7 +140,7 @@ export class MetadataCache {
   }
 
   /** Refreshes if another response showed more partitions of a topic than are cached. */
-  refreshIfGrown(found: TopicView): void {
+  refreshIfPartitionsAdded(found: TopicView): void {
     const known = this.view.topic(found.name)
     if (known !== null && found.partitions.length > known.partitions.length) this.#requestNewerMetadata()
   }
@@ -168,14 +168,14 @@ export class MetadataCache {
     this.#isClosed = true
     this.#timer?.cancel()
     this.#timer = null
-    this.#freezeWatch.stop()
+    this.#processPauseDetector.stop()
     this.#listeners.clear()
   }
 
   /** Forgets old failures (say, of an earlier serverless invocation), so that a new caller gets a fresh attempt. */
   #clearStaleFailures(): void {
     const { clock, settings } = this.#options
-    if (this.#failures === 0 || this.#isRunning || this.#timer !== null) return
+    if (this.#failures === 0 || this.#isRefreshInFlight || this.#timer !== null) return
     if (clock.monotonicMs() < this.#notBeforeMs + settings.retryBackoffMaxMs) return
     this.#failures = 0
     this.#lastFailure = null
@@ -184,16 +184,16 @@ export class MetadataCache {
 
   /** Like `requestRefresh`, but does not rely on a request in flight, whose response may be too old. */
   #requestNewerMetadata(): void {
-    if (this.#isRunning) this.#needsAnotherRefresh = true
+    if (this.#isRefreshInFlight) this.#needsAnotherRefresh = true
     else this.requestRefresh()
   }
 
   #start(): void {
-    if (this.#isClosed || this.#isRunning) return
+    if (this.#isClosed || this.#isRefreshInFlight) return
     this.#timer?.cancel()
     this.#timer = null
-    this.#isRunning = true
-    this.#freezeWatch.start()
+    this.#isRefreshInFlight = true
+    this.#processPauseDetector.start()
     this.#needsAnotherRefresh = false
     this.#refresh().then(
       () => this.#onRefreshDone(null),
@@ -232,8 +232,8 @@ export class MetadataCache {
 
   #onRefreshDone(failure: VltavaError | null): void {
     const { clock, random, settings, log } = this.#options
-    this.#isRunning = false
-    this.#freezeWatch.stop()
+    this.#isRefreshInFlight = false
+    this.#processPauseDetector.stop()
     if (this.#isClosed) return
     this.#failures = failure === null ? 0 : this.#failures + 1
     this.#lastFailure = failure
@@ -244,7 +244,7 @@ export class MetadataCache {
     // topic may just have been created, so its backoff is capped.
     const isTopicMissing = [...this.#refCounts.keys()].some((name) => this.view.topic(name) === null)
     const unchanged = isTopicMissing
-      ? Math.min(this.#unchangedResponses, MISSING_TOPIC_ATTEMPT_MAX)
+      ? Math.min(this.#unchangedResponses, MISSING_TOPIC_BACKOFF_STEPS_MAX)
       : this.#unchangedResponses
     const pauseMs = retryDelayMs(Math.max(1, this.#failures, unchanged), settings, random)
     this.#notBeforeMs = clock.monotonicMs() + pauseMs

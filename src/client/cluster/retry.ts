@@ -8,7 +8,7 @@ import { backoffMs } from '../../net/backoff.ts'
 export type RetryAction = 'fail' | 'retry' | 'refresh'
 
 /** Retriable errors that do not indicate a leader change, so a metadata refresh would not help. */
-const SAME_BROKER_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
+const RETRY_ON_SAME_BROKER_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
   'NOT_ENOUGH_REPLICAS',
   'NOT_ENOUGH_REPLICAS_AFTER_APPEND',
   'OFFSET_NOT_AVAILABLE',
@@ -22,7 +22,7 @@ const SAME_BROKER_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
  */
 export function retryAction(error: VltavaError): RetryAction {
   if (!error.retriable) return 'fail'
-  return SAME_BROKER_ERRORS.has(error.code) ? 'retry' : 'refresh'
+  return RETRY_ON_SAME_BROKER_ERRORS.has(error.code) ? 'retry' : 'refresh'
 }
 
 /** Trying another broker is pointless after this error: all store the same credentials (a lagging one says LOGIN_UNAVAILABLE). */
@@ -42,7 +42,7 @@ export function retryDelayMs(failures: number, settings: BackoffSettings, random
 }
 
 /** The retry and backoff state for one partition's leader. Treat the fields as read-only. */
-export class LeaderRetry {
+export class LeaderRetryState {
   /** The leader epoch of the latest attempt, including one that could not be sent; -1 before the first. */
   triedEpoch: LeaderEpoch = -1
   failures = 0
@@ -58,7 +58,7 @@ export class LeaderRetry {
   }
 
   /** Records an attempt in this leader epoch, including one that could not be sent. */
-  tried(leaderEpoch: LeaderEpoch): void {
+  recordAttempt(leaderEpoch: LeaderEpoch): void {
     if (leaderEpoch > this.triedEpoch) this.#failuresInEpoch = 0
     this.triedEpoch = leaderEpoch
   }
@@ -72,7 +72,7 @@ export class LeaderRetry {
   }
 
   /** Ends the backoff if this leader epoch is newer than the last one tried. */
-  tryNewLeader(leaderEpoch: LeaderEpoch, nowMs: number): void {
+  endBackoffIfNewLeader(leaderEpoch: LeaderEpoch, nowMs: number): void {
     if (leaderEpoch > this.triedEpoch) this.endBackoff(nowMs)
   }
 

@@ -71,7 +71,7 @@ export function toEpochPosition(position: StartPosition): EpochPosition | null {
 }
 
 /** The per-partition positions; null if a single position applies to all partitions. */
-function perPartition(value: unknown): ReadonlyMap<unknown, unknown> | null {
+function toPerPartitionPositions(value: unknown): ReadonlyMap<unknown, unknown> | null {
   if (value instanceof Map) return value
   if (typeof value !== 'object' || value === null || isStartPosition(value)) return null
   return new Map(Object.entries(value).map(([key, position]) => [Number(key), position]))
@@ -79,7 +79,7 @@ function perPartition(value: unknown): ReadonlyMap<unknown, unknown> | null {
 
 /** Validates a StartPositions value. A map must not be empty. */
 export function isStartPositions(value: unknown): boolean {
-  const map = perPartition(value)
+  const map = toPerPartitionPositions(value)
   if (map === null) return isStartPosition(value)
   return map.size > 0 && [...map].every(([key, position]) => isNatural(key) && isStartPosition(position))
 }
@@ -98,12 +98,12 @@ export function startingPositions(
   },
 ): ReadonlyMap<PartitionIndex, StartPosition> {
   const { name, partitionsCount, chosen } = topic
-  const map = perPartition(starts) as ReadonlyMap<PartitionIndex, StartPosition> | null
+  const map = toPerPartitionPositions(starts) as ReadonlyMap<PartitionIndex, StartPosition> | null
   const all = Array.from({ length: partitionsCount }, (_, i) => i)
   const partitions = chosen ?? (map === null ? all : [...map.keys()])
   const positions = new Map<PartitionIndex, StartPosition>()
   for (const partition of partitions.toSorted((a, b) => a - b)) {
-    if (partition >= partitionsCount) throw noSuchPartition(name, { partition, partitionsCount })
+    if (partition >= partitionsCount) throw noSuchPartitionError(name, { partition, partitionsCount })
     const position = map === null ? (starts as StartPosition) : map.get(partition)
     if (position === undefined) {
       throw new VltavaError(
@@ -121,10 +121,10 @@ export function readsAllPartitions(
   starts: StartPositions,
   chosen: readonly PartitionIndex[] | null,
 ): boolean {
-  return chosen === null && perPartition(starts) === null
+  return chosen === null && toPerPartitionPositions(starts) === null
 }
 
-export function noSuchPartition(
+export function noSuchPartitionError(
   topic: string,
   which: { readonly partition: PartitionIndex; readonly partitionsCount: number },
 ): VltavaError {

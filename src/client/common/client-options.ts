@@ -76,7 +76,7 @@ export const LOG_OPTION = customOption<Logger | null | undefined>({
   check: (value) => value === null || isLogger(value),
 })
 
-const ENTRY_OPTIONS = {
+const CREATE_CLIENT_OPTIONS = {
   ...CLIENT_OPTIONS,
   /**
    * `true` or `{ ca, cert, key }` forces TLS on every connection, even to a `ws://` address. With `false`, the scheme of each
@@ -90,15 +90,15 @@ const ENTRY_OPTIONS = {
   log: LOG_OPTION,
 } as const
 
-const CREATE_CLIENT = { call: 'createClient', required: ['bootstrap'] } as const
+const CREATE_CLIENT_SIGNATURE = { call: 'createClient', required: ['bootstrap'] } as const
 
 /** Only `bootstrap` is required. */
-export type CreateClientOptions = OptionsInput<typeof ENTRY_OPTIONS> & {
+export type CreateClientOptions = OptionsInput<typeof CREATE_CLIENT_OPTIONS> & {
   /** Broker addresses (`host:port`, `ws://host:port` or `wss://host:port`), as an array or a comma-separated string. */
   readonly bootstrap: string | readonly string[]
 }
 
-export interface EntryOptions {
+export interface ResolvedCreateClientOptions {
   readonly tls: ResolvedTls
   readonly bootstrap: string | readonly string[]
   readonly log: Log
@@ -106,9 +106,12 @@ export interface EntryOptions {
 }
 
 /** @param defaultLog used if `log` is not set. @throws VltavaError INVALID_ARGUMENT for an invalid option */
-export function resolveEntryOptions(options: CreateClientOptions, defaultLog: Log = silentLog): EntryOptions {
-  const { bootstrap, ...rest } = requireObject(options, CREATE_CLIENT)
-  const { log, tls, ...settings } = resolveOptions(ENTRY_OPTIONS, rest, CREATE_CLIENT)
+export function resolveCreateClientOptions(
+  options: CreateClientOptions,
+  defaultLog: Log = silentLog,
+): ResolvedCreateClientOptions {
+  const { bootstrap, ...rest } = requireObject(options, CREATE_CLIENT_SIGNATURE)
+  const { log, tls, ...settings } = resolveOptions(CREATE_CLIENT_OPTIONS, rest, CREATE_CLIENT_SIGNATURE)
   return { bootstrap, tls: resolveTls(tls), log: log === undefined ? defaultLog : toLog(log), settings }
 }
 

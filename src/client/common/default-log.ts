@@ -6,20 +6,20 @@ import { eventLine } from '../../base/log-text.ts'
 import { createLog } from '../../base/logger-adapter.ts'
 import { isError } from '../../base/type-checks.ts'
 
-const WINDOW_MS = 60_000
+const RATE_LIMIT_WINDOW_MS = 60_000
 const LINES_PER_WINDOW = 5
 
 /** Events that are not printed, because the client either recovers or throws the same error. */
 const ROUTINE_EVENTS: ReadonlySet<string> = new Set(['metadata-refresh-failed', 'producer-sequence-broken'])
 
-interface EventWindow {
+interface RateLimitWindow {
   readonly endMs: number
   count: number
 }
 
 /** Rate-limits each event name separately, so that one frequent warning cannot hide another. */
 export function createDefaultLog(clock: Clock, print: (line: string) => void): Log {
-  const windows = new Map<string, EventWindow>()
+  const windows = new Map<string, RateLimitWindow>()
   return createLog((level, event, fields) => {
     if (level === 'debug' || level === 'info' || ROUTINE_EVENTS.has(event)) return
     const nowMs = clock.monotonicMs()
@@ -28,7 +28,7 @@ export function createDefaultLog(clock: Clock, print: (line: string) => void): L
     if (current === undefined || nowMs >= current.endMs) {
       if (current !== undefined && current.count > LINES_PER_WINDOW)
         suppressed = current.count - LINES_PER_WINDOW
-      current = { endMs: nowMs + WINDOW_MS, count: 0 }
+      current = { endMs: nowMs + RATE_LIMIT_WINDOW_MS, count: 0 }
       windows.set(event, current)
     }
     current.count++

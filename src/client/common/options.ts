@@ -66,17 +66,20 @@ export function customOption<T>(option: {
 }
 
 /** An API method's name for error messages, optionally with its required options. */
-export type CallName = string | { readonly call: string; readonly required: readonly string[] }
+export type MethodSignature = string | { readonly call: string; readonly required: readonly string[] }
 
-function normalizeCallName(name: CallName): { readonly call: string; readonly required: readonly string[] } {
+function normalizeSignature(name: MethodSignature): {
+  readonly call: string
+  readonly required: readonly string[]
+} {
   return typeof name === 'string' ? { call: name, required: [] } : name
 }
 
 /** Checks that the options are an object, since plain JavaScript can pass anything. @throws VltavaError INVALID_ARGUMENT */
-export function requireObject<T extends object>(input: T, name: CallName): T {
+export function requireObject<T extends object>(input: T, name: MethodSignature): T {
   const value: unknown = input
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return input
-  const { call, required } = normalizeCallName(name)
+  const { call, required } = normalizeSignature(name)
   const example = required.length === 0 ? '' : ` with ${required.join(', ')}`
   throw new VltavaError('INVALID_ARGUMENT', `${call}: needs an object${example}, got ${showValue(value)}.`)
 }
@@ -100,9 +103,9 @@ export function requireNatural(value: number, what: string): number {
 export function resolveOptions<T extends OptionTable>(
   table: T,
   input: OptionsInput<T>,
-  name: CallName,
+  name: MethodSignature,
 ): ResolvedOptions<T> {
-  const { call, required } = normalizeCallName(name)
+  const { call, required } = normalizeSignature(name)
   for (const option of Object.keys(requireObject(input, name))) {
     if (Object.hasOwn(table, option)) continue
     const known = [...required, ...Object.keys(table)].join(', ')

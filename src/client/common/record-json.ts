@@ -85,8 +85,9 @@ export function recordFromJson(line: Uint8Array, codecs: JsonCodecs): RecordFrom
   const fields = parseObject(line)
   const unknown = Object.keys(fields).find((name) => !KNOWN_FIELDS.has(name))
   if (unknown !== undefined)
-    throw invalid(`there is no field ${JSON.stringify(unknown)}; there are ${FIELDS}`)
-  if (fields['value'] === undefined) throw invalid('the field "value" is missing; null makes a tombstone')
+    throw invalidRecordJsonError(`there is no field ${JSON.stringify(unknown)}; there are ${FIELDS}`)
+  if (fields['value'] === undefined)
+    throw invalidRecordJsonError('the field "value" is missing; null makes a tombstone')
   return {
     key: parseBytes(fields['key'] ?? null, { name: 'key', encoding: fields['keyEncoding'] }, codecs),
     value: parseBytes(fields['value'], { name: 'value', encoding: fields['valueEncoding'] }, codecs),
@@ -101,11 +102,11 @@ function parseObject(line: Uint8Array): Readonly<Record<string, unknown>> {
   try {
     json = JSON.parse(new TextDecoder('utf-8', { fatal: true }).decode(line))
   } catch (cause) {
-    throw invalid(`it is not JSON in UTF-8: ${(cause as Error).message}`)
+    throw invalidRecordJsonError(`it is not JSON in UTF-8: ${(cause as Error).message}`)
   }
   if (typeof json === 'object' && json !== null && !Array.isArray(json))
     return json as Record<string, unknown>
-  throw invalid('it is not a JSON object such as {"key":"a","value":"1"}')
+  throw invalidRecordJsonError('it is not a JSON object such as {"key":"a","value":"1"}')
 }
 
 function parseBytes(
@@ -115,27 +116,30 @@ function parseBytes(
 ): Uint8Array | null {
   const { name, encoding = 'utf8' } = field
   if (encoding !== 'utf8' && encoding !== 'base64')
-    throw invalid(`the encoding of ${name} must be utf8 or base64, got ${JSON.stringify(encoding)}`)
+    throw invalidRecordJsonError(
+      `the encoding of ${name} must be utf8 or base64, got ${JSON.stringify(encoding)}`,
+    )
   if (json === null) return null
   if (typeof json !== 'string')
-    throw invalid(
+    throw invalidRecordJsonError(
       `${name} must be text or null, got ${JSON.stringify(json).slice(0, 80)}; write JSON as text`,
     )
   if (encoding === 'utf8') return codecs.fromText(json)
   const bytes = codecs.fromBase64(json)
   if (bytes !== null) return bytes
-  throw invalid(`${name} is not base64`)
+  throw invalidRecordJsonError(`${name} is not base64`)
 }
 
 function parseHeaders(json: unknown, codecs: JsonCodecs): readonly ProducerHeader[] | undefined {
   if (json === undefined || json === null) return undefined
-  if (!Array.isArray(json)) throw invalid('headers must be a list such as [{"key":"trace","value":"1"}]')
+  if (!Array.isArray(json))
+    throw invalidRecordJsonError('headers must be a list such as [{"key":"trace","value":"1"}]')
   return json.map((header: unknown) => {
     const { key, value = null, valueEncoding, ...rest } = (header ?? {}) as Readonly<Record<string, unknown>>
-    if (typeof key !== 'string') throw invalid('each header needs a "key" that is text')
+    if (typeof key !== 'string') throw invalidRecordJsonError('each header needs a "key" that is text')
     const [unknown] = Object.keys(rest)
     if (unknown !== undefined)
-      throw invalid(
+      throw invalidRecordJsonError(
         `a header has no field ${JSON.stringify(unknown)}; there are key, value and valueEncoding`,
       )
     return {
@@ -148,7 +152,7 @@ function parseHeaders(json: unknown, codecs: JsonCodecs): readonly ProducerHeade
 function parsePartition(json: unknown): number | undefined {
   if (json === undefined || json === null) return undefined
   if (Number.isSafeInteger(json) && (json as number) >= 0) return json as number
-  throw invalid(`partition must be an integer from 0, got ${JSON.stringify(json)}`)
+  throw invalidRecordJsonError(`partition must be an integer from 0, got ${JSON.stringify(json)}`)
 }
 
 function parseTimestamp(json: unknown, codecs: JsonCodecs): number | undefined {
@@ -157,9 +161,11 @@ function parseTimestamp(json: unknown, codecs: JsonCodecs): number | undefined {
   // Accept only absolute times: a relative one would depend on when the file is read.
   const timeMs = typeof json === 'string' && /^\d{4}[-/]/.test(json) ? codecs.parseTime(json) : null
   if (timeMs !== null) return timeMs
-  throw invalid(`timestamp must be milliseconds since 1970 or an ISO time, got ${JSON.stringify(json)}`)
+  throw invalidRecordJsonError(
+    `timestamp must be milliseconds since 1970 or an ISO time, got ${JSON.stringify(json)}`,
+  )
 }
 
-function invalid(detail: string): VltavaError {
+function invalidRecordJsonError(detail: string): VltavaError {
   return new VltavaError('INVALID_ARGUMENT', detail)
 }

@@ -16,7 +16,7 @@ export class ScramClient {
   readonly #hashing: Hashing
   readonly #password: string
   /** All brokers send the same salt, so one PBKDF2 derivation serves all connections. */
-  #derived: { readonly id: string; readonly keys: Promise<ScramKeys> } | null = null
+  #cachedDerivedKeys: { readonly id: string; readonly keys: Promise<ScramKeys> } | null = null
 
   constructor(hashing: Hashing, { password, mechanism = 'SCRAM-SHA-256' }: PasswordAuth) {
     this.mechanism = mechanism
@@ -45,10 +45,13 @@ export class ScramClient {
 
   #keys(stretching: Pbkdf2Params): Promise<ScramKeys> {
     const id = `${stretching.iterations} ${toBase64(stretching.salt)}`
-    if (this.#derived?.id !== id) {
+    if (this.#cachedDerivedKeys?.id !== id) {
       const params = { ...stretching, password: this.#password }
-      this.#derived = { id, keys: keysFromPassword(this.#hashing, SCRAM_HASHES[this.mechanism], params) }
+      this.#cachedDerivedKeys = {
+        id,
+        keys: keysFromPassword(this.#hashing, SCRAM_HASHES[this.mechanism], params),
+      }
     }
-    return this.#derived.keys
+    return this.#cachedDerivedKeys.keys
   }
 }

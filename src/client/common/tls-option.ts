@@ -35,7 +35,7 @@ export function resolveTls(option: boolean | ClientTls | undefined): ResolvedTls
   const credentials: Record<string, string> = {}
   for (const [name, value] of Object.entries(option)) {
     if (!['ca', 'cert', 'key', 'servername'].includes(name))
-      throw invalid(`there is no option "tls.${name}"; there are ca, cert, key, servername`)
+      throw invalidTlsOptionError(`there is no option "tls.${name}"; there are ca, cert, key, servername`)
     if (value === undefined) continue
     credentials[name] = name === 'servername' ? checkedServername(value) : pemText(name, value)
   }
@@ -45,7 +45,7 @@ export function resolveTls(option: boolean | ClientTls | undefined): ResolvedTls
 function checkedServername(value: unknown): string {
   if (typeof value === 'string' && /^(?:[\w.-]{0,253}|[\da-f]*:[\da-f]*:[\da-f:.]*)$/i.test(value))
     return value
-  throw invalid(
+  throw invalidTlsOptionError(
     'option "tls.servername" must be a host name without a scheme or port, such as broker.example.com',
   )
 }
@@ -58,7 +58,9 @@ function pemText(name: string, value: unknown): string {
     // Zero bytes are ignored so that a UTF-16 PEM file is recognized too.
     if (typeof text === 'string' && /[-\u2010-\u2015\u2212]BEGIN/.test(text.replaceAll('\0', ''))) return text
     const option = isList ? `tls.${name}[${i}]` : `tls.${name}`
-    throw invalid(`option "${option}" must be the content of a PEM file, as readFileSync(path) gives it`)
+    throw invalidTlsOptionError(
+      `option "${option}" must be the content of a PEM file, as readFileSync(path) gives it`,
+    )
   })
   return texts.join('\n')
 }
@@ -66,11 +68,11 @@ function pemText(name: string, value: unknown): string {
 /** @throws VltavaError INVALID_ARGUMENT if the option has fields that a browser cannot use */
 export function rejectNodeOnlyTlsOptions({ credentials }: ResolvedTls): void {
   if (Object.keys(credentials).length === 0) return
-  throw invalid(
+  throw invalidTlsOptionError(
     'only Node takes tls.ca, tls.cert, tls.key and tls.servername; give tls: true, and install the certificates in the browser (Bun: NODE_EXTRA_CA_CERTS)',
   )
 }
 
-function invalid(problem: string): VltavaError {
+function invalidTlsOptionError(problem: string): VltavaError {
   return new VltavaError('INVALID_ARGUMENT', `createClient: ${problem}.`)
 }

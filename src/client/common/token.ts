@@ -3,7 +3,7 @@
 import { crc32c } from '../../base/crc32c.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { ClusterId, PartitionIndex, TopicId } from '../../model/ids.ts'
-import { TOKEN_MAX_CHARACTERS } from '../../model/limits.ts'
+import { CONSISTENCY_TOKEN_MAX_CHARACTERS } from '../../model/limits.ts'
 import { customOption, isNatural, type Option, requireObject, showValue } from './options.ts'
 import type { ConsumerRecord } from './records.ts'
 
@@ -41,7 +41,7 @@ export function topicIdentity(
   return { topicId, name, nameTag: encodedCrc(name), clusterTag: hashClusterId(clusterId) }
 }
 
-/** Encodes log positions as a consistency token, in order. The result may exceed TOKEN_MAX_CHARACTERS. */
+/** Encodes log positions as a consistency token, in order. The result may exceed CONSISTENCY_TOKEN_MAX_CHARACTERS. */
 export function formatToken(marks: readonly TokenPosition[]): string {
   const topics = new Map<string, number>()
   const entries = marks.map(({ topic, partition, leaderEpoch, offset }) => {
@@ -69,8 +69,8 @@ export function parseToken(input: string): readonly TokenPosition[] {
     throw invalid('is no token. Tokens come from receipts, reads and sessions, and begin with "v1.".')
   if (Number(version) > VERSION)
     throw invalid(`is a token of version ${version}; this client knows version ${VERSION}. Upgrade it.`)
-  if (text.length > TOKEN_MAX_CHARACTERS)
-    throw invalid(`has ${text.length} characters; a token has ${TOKEN_MAX_CHARACTERS} at most.`)
+  if (text.length > CONSISTENCY_TOKEN_MAX_CHARACTERS)
+    throw invalid(`has ${text.length} characters; a token has ${CONSISTENCY_TOKEN_MAX_CHARACTERS} at most.`)
   const marks = parsePositions(text)
   if (marks === null)
     throw invalid('is a token that was cut or altered. Pass it on unchanged, or go on without it.')

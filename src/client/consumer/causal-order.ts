@@ -6,7 +6,7 @@ import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { DEPENDS_ON_HEADER, parseToken, type TokenPosition } from '../common/token.ts'
 import type { ConsumerProblem } from './consumer-options.ts'
-import type { DependencyWait, PartitionState } from './partition-state.ts'
+import type { CausalDependencyWait, PartitionState } from './partition-state.ts'
 
 export interface CausalOrderOptions {
   readonly cpu: Cpu
@@ -43,21 +43,21 @@ export class CausalOrder {
   readonly #timedOutOffsets = new WeakMap<PartitionState, Offset>()
   /** Per topic: the lowest awaited partition that did not appear in the metadata in time. Later records do not wait for it. */
   readonly #missingPartitions = new Map<TopicId, PartitionIndex>()
-  #unmetCount = 0
+  #unmetDependencyCount = 0
 
   constructor(options: CausalOrderOptions) {
     this.#options = options
   }
 
-  get unmetCount(): number {
-    return this.#unmetCount
+  get unmetDependencyCount(): number {
+    return this.#unmetDependencyCount
   }
 
-  get blocked(): ReadonlySet<PartitionState> {
+  get blockedPartitions(): ReadonlySet<PartitionState> {
     return this.#blockedPartitions
   }
 
-  isSatisfied(state: PartitionState, record: ConsumerRecord): boolean {
+  areDependenciesMet(state: PartitionState, record: ConsumerRecord): boolean {
     if (record.headers.length === 0) return true
     const marks = parseDependencies(record, this.#options.cpu)
     return (
@@ -67,7 +67,7 @@ export class CausalOrder {
   }
 
   /** Checks the next record of a partition. @returns false if the partition is now blocked on a dependency. */
-  admit(state: PartitionState, record: ConsumerRecord, nowMs: number): boolean {
+  admitOrBlockPartition(state: PartitionState, record: ConsumerRecord, nowMs: number): boolean {
     const { topic, offset } = record
     const marks = parseDependencies(record, this.#options.cpu)
     if (marks instanceof VltavaError) {
@@ -84,8 +84,8 @@ export class CausalOrder {
       if (waived?.offset === offset && waived.marks.has(dependencyKey(mark))) continue
       state.blockedOn = { topic, offset, mark, sinceMs: nowMs, progressAtMs: nowMs, seenOffset: -1 }
       this.#blockedPartitions.add(state)
-      if (this.#isInCycle(state))
-        this.#giveUp(state, nowMs, 'and that waits for this record: dependsOn has a cycle')
+      if (this.#isInDependencyCycle(state))
+        this.#giveUpOnDependency(state, nowMs, 'and that waits for this record: dependsOn has a cycle')
       else if (this.#keepsWaiting(state, nowMs)) return false
     }
     this.#waivedDependencies.delete(state)
@@ -93,7 +93,7 @@ export class CausalOrder {
   }
 
   /** Unblocks partitions whose dependency is met or timed out. @returns the next timeout; Infinity if there is none. */
-  checkWaits(nowMs: number): number {
+  recheckBlockedPartitions(nowMs: number): number {
     let dueMs = Number.POSITIVE_INFINITY
     for (const state of this.#blockedPartitions) {
       if (this.#keepsWaiting(state, nowMs))
@@ -108,24 +108,33 @@ export class CausalOrder {
     if (blockedOn === null || state.isPaused) return this.#unblock(state)
     const status = this.#dependencyStatus(blockedOn.mark, state, blockedOn)
     if (status === 'met') return this.#unblock(state)
-    if (status === 'lost') return this.#giveUp(state, nowMs, 'which was lost in a change of leader')
+    if (status === 'lost')
+      return this.#giveUpOnDependency(state, nowMs, 'which was lost in a change of leader')
     const { causalWaitMs } = this.#options
     const target = this.#awaitedPartition(blockedOn)
     if (target !== null && isMakingProgress(target, blockedOn)) blockedOn.progressAtMs = nowMs
-    else if (this.#isOverdue(target, blockedOn.mark) || nowMs >= blockedOn.progressAtMs + causalWaitMs) {
-      if (!this.#isOverdue(target, blockedOn.mark)) this.#markOverdue(target, blockedOn.mark)
-      return this.#giveUp(state, nowMs, `which did not come within ${causalWaitMs} ms (causalWaitMs)`)
+    else if (
+      this.#hasDependencyTimedOut(target, blockedOn.mark) ||
+      nowMs >= blockedOn.progressAtMs + causalWaitMs
+    ) {
+      if (!this.#hasDependencyTimedOut(target, blockedOn.mark))
+        this.#markDependencyTimedOut(target, blockedOn.mark)
+      return this.#giveUpOnDependency(
+        state,
+        nowMs,
+        `which did not come within ${causalWaitMs} ms (causalWaitMs)`,
+      )
     }
     blockedOn.seenOffset = target?.position.offset ?? -1
     return true
   }
 
-  #markOverdue(target: PartitionState | null, { topic, partition, offset }: TokenPosition): void {
+  #markDependencyTimedOut(target: PartitionState | null, { topic, partition, offset }: TokenPosition): void {
     if (target === null) this.#missingPartitions.set(topic.topicId, partition)
     else this.#timedOutOffsets.set(target, offset)
   }
 
-  #isOverdue(target: PartitionState | null, mark: TokenPosition): boolean {
+  #hasDependencyTimedOut(target: PartitionState | null, mark: TokenPosition): boolean {
     if (target === null)
       return mark.partition >= (this.#missingPartitions.get(mark.topic.topicId) ?? Number.POSITIVE_INFINITY)
     const overdue = this.#timedOutOffsets.get(target)
@@ -151,7 +160,7 @@ export class CausalOrder {
   }
 
   /** Each blocked partition waits for exactly one other, so a cycle leads back to `start`. */
-  #isInCycle(start: PartitionState): boolean {
+  #isInDependencyCycle(start: PartitionState): boolean {
     let state: PartitionState | null = start
     for (
       let left = this.#blockedPartitions.size;
@@ -165,12 +174,12 @@ export class CausalOrder {
     return false
   }
 
-  #awaitedPartition({ mark }: DependencyWait): PartitionState | null {
+  #awaitedPartition({ mark }: CausalDependencyWait): PartitionState | null {
     const target = this.#options.find(mark)
     return target === 'expected' ? null : target
   }
 
-  #giveUp(state: PartitionState, nowMs: number, reason: string): false {
+  #giveUpOnDependency(state: PartitionState, nowMs: number, reason: string): false {
     const { topic, offset, mark, sinceMs } = state.blockedOn!
     const before = this.#waivedDependencies.get(state)
     const marks = before?.offset === offset ? before.marks : new Set<string>()
@@ -188,7 +197,7 @@ export class CausalOrder {
     record: { readonly topic: string; readonly offset: Offset; readonly forMs: number },
     reason: string,
   ): void {
-    this.#unmetCount++
+    this.#unmetDependencyCount++
     const detail = `Topic "${record.topic}" partition ${partition}: the record at offset ${record.offset} ${reason} It is delivered all the same.`
     this.#options.onUnmet({ ...record, partition, error: new VltavaError('DEPENDENCY_NOT_MET', detail) })
   }
@@ -201,7 +210,7 @@ export class CausalOrder {
 }
 
 /** Whether the awaited partition is advancing toward the dependency. A backlog or slow handler must not cause a timeout. */
-function isMakingProgress(target: PartitionState, { mark, seenOffset }: DependencyWait): boolean {
+function isMakingProgress(target: PartitionState, { mark, seenOffset }: CausalDependencyWait): boolean {
   if (target.isThrottled) return true
   if (target.isPaused || mark.offset > (target.fetch.highWatermark ?? 0)) return false
   return (

@@ -16,7 +16,7 @@ export interface BatchSlice {
   readonly highWatermark: Offset
 }
 
-export class BatchRecords {
+export class BatchRecordCursor {
   readonly #slice: BatchSlice
   readonly #cpu: Cpu
   readonly #cursor: RecordCursor
@@ -75,7 +75,7 @@ export class ConsumerBatch {
 
   /** The offset of the first record; `nextOffset` if compaction has removed all of them. */
   get firstOffset(): Offset {
-    return this.#isUncompacted ? this.#firstUnreadOffset : (this.records[0]?.offset ?? this.nextOffset)
+    return this.#hasNoOffsetGaps ? this.#firstUnreadOffset : (this.records[0]?.offset ?? this.nextOffset)
   }
 
   /** The offset after the last record, where the next batch begins. */
@@ -99,7 +99,7 @@ export class ConsumerBatch {
   }
 
   get recordsCount(): number {
-    return this.#isUncompacted ? this.nextOffset - this.#firstUnreadOffset : this.records.length
+    return this.#hasNoOffsetGaps ? this.nextOffset - this.#firstUnreadOffset : this.records.length
   }
 
   /**
@@ -107,11 +107,11 @@ export class ConsumerBatch {
    * @throws VltavaError INVALID_RECORD if a record is malformed
    */
   get records(): readonly ConsumerRecord[] {
-    this.#records ??= readAll(new BatchRecords(this.#slice, this.#cpu))
+    this.#records ??= readAll(new BatchRecordCursor(this.#slice, this.#cpu))
     return this.#records
   }
 
-  get #isUncompacted(): boolean {
+  get #hasNoOffsetGaps(): boolean {
     const { bytes } = this.#slice
     return recordsCountOf(bytes, 0) > lastOffsetDeltaOf(bytes, 0)
   }
@@ -125,7 +125,7 @@ export class ConsumerBatch {
   }
 }
 
-function readAll(batch: BatchRecords): readonly ConsumerRecord[] {
+function readAll(batch: BatchRecordCursor): readonly ConsumerRecord[] {
   const records: ConsumerRecord[] = []
   for (let record = batch.next(); record !== null; record = batch.next()) records.push(record)
   return records

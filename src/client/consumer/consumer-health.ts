@@ -65,7 +65,7 @@ export function consumerHealth(consumer: {
   return {
     live,
     progressing: live && !partitions.some(isStuck),
-    isWaitingForUser: subscription?.hasDeliverable ?? false,
+    isWaitingForUser: subscription?.hasDeliverableBatch ?? false,
     bufferedBytes: subscription?.bufferedBytes ?? 0,
     lastError: fatal ?? partitions.findLast(({ lastError }) => lastError !== null)?.lastError ?? null,
     unmetDependencies: consumer.unmetDependencies,

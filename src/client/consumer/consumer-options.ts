@@ -143,7 +143,7 @@ export const CONSUMER_OPTIONS = {
   }),
 } as const
 
-const CONSUMER = { call: 'consumer', required: ['topic'] } as const
+const CONSUMER_SIGNATURE = { call: 'consumer', required: ['topic'] } as const
 
 /** Options of a single-topic consumer. Only `topic` is required. */
 export type ConsumerOptions = OptionsInput<typeof CONSUMER_OPTIONS> & { readonly topic: string }
@@ -152,11 +152,11 @@ export type FetchOptions = Omit<ResolvedOptions<typeof CONSUMER_OPTIONS>, 'parti
 
 /** @throws VltavaError INVALID_ARGUMENT, naming the option, its value and the allowed values; INVALID_TOPIC */
 export function resolveConsumerOptions(given: ConsumerOptions): ResolvedConsumerOptions {
-  const { topic, ...rest } = requireObject(given, CONSUMER)
+  const { topic, ...rest } = requireObject(given, CONSUMER_SIGNATURE)
   if (typeof topic !== 'string') {
     throw new VltavaError('INVALID_ARGUMENT', `consumer: the topic must be text, got ${showValue(topic)}.`)
   }
   // Unlike producers, consumers may use internal topics.
   if (!topic.startsWith('__')) checkTopicName(topic)
-  return { topic, ...resolveOptions(CONSUMER_OPTIONS, rest, CONSUMER) }
+  return { topic, ...resolveOptions(CONSUMER_OPTIONS, rest, CONSUMER_SIGNATURE) }
 }

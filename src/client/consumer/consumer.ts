@@ -7,7 +7,7 @@ import { parseSeekTarget, startingPositions } from '../cluster/start-position.ts
 import { closedError, showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
-import { TokenPositions } from '../reads/marks.ts'
+import { TokenPositions } from '../reads/token-positions.ts'
 import { ChangeNotifier } from './change-notifier.ts'
 import type { ConsumerBatch } from './consumer-batch.ts'
 import { type ConsumerHealth, consumerHealth } from './consumer-health.ts'
@@ -43,7 +43,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   readonly #reader: Reader
   #topic: TopicFetch | null = null
   #subscription: SubscriptionState | null = null
-  #fatal: VltavaError | null = null
+  #fatalError: VltavaError | null = null
   #isReading = false
   #isClosed = false
   /** Seeks and pauses made before the partitions were known, in call order. */
@@ -73,14 +73,15 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       reservedBytes: () => 0,
       onProgress,
       onFatal: (error) => {
-        this.#fatal = error
+        this.#fatalError = error
         onProgress()
       },
     })
     this.#reader = new Reader(this.#fetcher, { context, options, session, onDue: onProgress })
     const { signal } = this.#options
     if (signal?.aborted === true) this.#isClosed = true
-    else if (signal !== null) this.#removeAbortListener = context.abortWatch.add(signal, () => this.#close())
+    else if (signal !== null)
+      this.#removeAbortListener = context.abortListeners.add(signal, () => this.#close())
   }
 
   get topic(): string {
@@ -164,7 +165,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     const offsets = await calls.allOffsets(topic, {
       deadlineMs: calls.deadlineMs(requestTimeoutMs),
       queriesFor: (found) => {
-        metadata.refreshIfGrown(found)
+        metadata.refreshIfPartitionsAdded(found)
         const { name, partitions } = found
         const positions = startingPositions(from, { name, partitionsCount: partitions.length, chosen })
         return new Map([...positions.keys()].map((partition) => [partition, { type: 'latest' }]))
@@ -225,7 +226,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   health(): ConsumerHealth {
     return consumerHealth({
       isOpen: !this.#isClosed,
-      fatal: this.#fatal,
+      fatal: this.#fatalError,
       subscription: this.#subscription,
       unmetDependencies: this.#reader.unmetDependencies,
       problemAfterMs: this.#options.problemAfterMs,
@@ -248,7 +249,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       this.#start()
       states = [...(this.#subscription?.partitions() ?? [])]
       missing = states.find(({ position }) => position.offset < 0)
-      const error = this.#fatal ?? missing?.failure?.error
+      const error = this.#fatalError ?? missing?.failure?.error
       if (error !== undefined) throw error
       return this.#subscription !== null && missing === undefined
     }
@@ -277,7 +278,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       ready,
       next: () => this.#next(poll),
       onEnd: () => {
-        this.#reader.putBack()
+        this.#reader.returnBatchToBuffer()
         this.#isReading = false
       },
     })
@@ -288,7 +289,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       this.#start()
       const value = poll()
       if (value !== null) return value
-      if (this.#fatal !== null) throw this.#fatal
+      if (this.#fatalError !== null) throw this.#fatalError
       await this.#notifier.next()
     }
     return null

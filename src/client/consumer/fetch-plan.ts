@@ -3,9 +3,9 @@ import type { LeaderEpoch, NodeId } from '../../model/ids.ts'
 import { type BrokerView, leaderOf } from '../cluster/cluster-view.ts'
 import { readableReplicas } from '../reads/replica-choice.ts'
 import type { FetchOptions } from './consumer-options.ts'
-import type { PartitionState, ReadSourceContext } from './partition-state.ts'
+import type { PartitionState, ReplicaSelectionContext } from './partition-state.ts'
 
-export interface BrokerPlan {
+export interface BrokerFetchPlan {
   readonly broker: BrokerView
   /** Partitions that need an offset lookup. These always go to the leader, since only it knows the log end. */
   readonly locate: PartitionState[]
@@ -15,7 +15,7 @@ export interface BrokerPlan {
 }
 
 export interface FetchPlan {
-  readonly byBroker: ReadonlyMap<NodeId, BrokerPlan>
+  readonly byBroker: ReadonlyMap<NodeId, BrokerFetchPlan>
   readonly leaderless: readonly PartitionState[]
   /** Partitions whose leader epoch in the metadata is older than that of their last fetched record. */
   readonly outdated: readonly PartitionState[]
@@ -30,11 +30,11 @@ const REQUEST_KIND_BY_PHASE = { locating: 'locate', fetching: 'fetch' } as const
 
 export function planFetches(
   partitions: Iterable<PartitionState>,
-  context: ReadSourceContext,
+  context: ReplicaSelectionContext,
   awaitsToken: (state: PartitionState) => boolean = () => false,
 ): FetchPlan {
   const { view, topic, nowMs, random } = context
-  const byBroker = new Map<NodeId, BrokerPlan>()
+  const byBroker = new Map<NodeId, BrokerFetchPlan>()
   const brokers = new Set<NodeId>()
   const leaderless: PartitionState[] = []
   const outdated: PartitionState[] = []
@@ -44,8 +44,8 @@ export function planFetches(
     const { partition, phase, position, fetch, source } = state
     if (phase === 'failed' || (phase === 'fetching' && state.isPaused)) continue
     const leaderEpoch = topic.partitions[partition]?.leaderEpoch ?? -1
-    fetch.retry.tryNewLeader(leaderEpoch, nowMs)
-    if (isObsolete(state, leaderEpoch, context)) fetch.end()
+    fetch.retry.endBackoffIfNewLeader(leaderEpoch, nowMs)
+    if (isInFlightFetchObsolete(state, leaderEpoch, context)) fetch.end()
     if (fetch.inFlight !== null) {
       brokers.add(fetch.inFlight.brokerId)
       continue
@@ -64,7 +64,7 @@ export function planFetches(
       byBroker.set(broker.brokerId, plan)
       source.setPlannedBroker(broker.brokerId, broker.brokerId === topic.partitions[partition]?.leader)
       plan[step].push(state)
-      if (phase === 'fetching' && source.lacksReplica(context)) {
+      if (phase === 'fetching' && source.lacksPreferredReplica(context)) {
         lacksReplica = true
         // Reading from the leader for a while also keeps the missing replica from triggering a metadata refresh on every fetch.
         source.fallBackToLeader(nowMs, random)
@@ -75,10 +75,10 @@ export function planFetches(
 }
 
 /** Whether the in-flight request may never get a response: the leader changed, or the replica is no longer readable. */
-function isObsolete(
+function isInFlightFetchObsolete(
   { partition, fetch: { inFlight } }: PartitionState,
   leaderEpoch: LeaderEpoch,
-  { view, topic }: ReadSourceContext,
+  { view, topic }: ReplicaSelectionContext,
 ): boolean {
   if (inFlight === null) return false
   if (leaderEpoch > inFlight.leaderEpoch) return true

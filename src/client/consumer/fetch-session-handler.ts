@@ -2,29 +2,29 @@
 // an error for it, so an idle partition is listed only once.
 import { type NodeId, type PartitionKey, partitionKey, type TopicId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
-import { LARGE_TRANSFER_BYTES } from '../../net/link/link-monitor.ts'
+import { LARGE_TRANSFER_BYTES } from '../../net/link/transfer-monitor.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { fetch } from '../../protocol/fetch.ts'
 import {
   FetchSessionReader,
-  type MatchedState,
+  type RespondedFetchState,
   type SessionRequest,
   type SessionResponse,
 } from '../../protocol/fetch-session-reader.ts'
 import { type FetchLimits, scaleLimitsToBandwidth } from './fetch-plan.ts'
 import type { PartitionRequest, PartitionState } from './partition-state.ts'
 
-export interface PendingRequest {
+export interface PendingPartitionRequest {
   readonly state: PartitionState
   readonly request: PartitionRequest
 }
 
-export interface PendingFetch extends PendingRequest {
+export interface PendingFetch extends PendingPartitionRequest {
   readonly body: RequestOf<typeof fetch>['partitions'][number]
 }
 
 /** Whether the response still applies: a seek or a leader change invalidates the request. */
-export function isCurrent({ state, request }: PendingRequest): boolean {
+export function isRequestStillValid({ state, request }: PendingPartitionRequest): boolean {
   return state.fetch.inFlight === request
 }
 
@@ -46,7 +46,7 @@ export class FetchSessionHandler {
   /** Whether the last fetch of the open session waited its full `maxWaitMs` and returned nothing. */
   isIdle = false
   /** Whether the next response is likely to be large: at the start, and after a large one. */
-  expectsBacklog = true
+  expectsLargeResponse = true
   #largestPartitionBytes = 0
 
   constructor({ brokerId, connection, id }: FetchSessionHandlerOptions) {
@@ -69,12 +69,12 @@ export class FetchSessionHandler {
     return this.#reader.isOpen && this.#reader.hasActivePartitions
   }
 
-  get isFollowerOnly(): boolean {
+  get hasOnlyFollowerReads(): boolean {
     for (const { request } of this.#pending.values()) if (!request.fromReplica) return false
     return this.#pending.size > 0
   }
 
-  get pending(): Iterable<PendingRequest> {
+  get pending(): Iterable<PendingPartitionRequest> {
     return this.#pending.values()
   }
 
@@ -86,16 +86,16 @@ export class FetchSessionHandler {
 
   /** Lowers the fetch limits to what the network link can transfer in a short time. */
   limitToBandwidth(limits: FetchLimits, minBytes: number): FetchLimits {
-    const { link } = this.connection
+    const { transferMonitor: link } = this.connection
     if (link === null) return limits
     // Keep the limits above `minBytes`, or every fetch would wait for `maxWaitMs`.
     return scaleLimitsToBandwidth(limits, {
-      windowBytes: Math.max(link.downloadShareBytes, 2 * minBytes),
+      windowBytes: Math.max(link.nextFetchMaxBytes, 2 * minBytes),
       largestPartitionBytes: Math.max(this.#largestPartitionBytes, minBytes),
     })
   }
 
-  add({ state, request }: PendingRequest, topicId: TopicId, maxPartitionBytes: number): void {
+  add({ state, request }: PendingPartitionRequest, topicId: TopicId, maxPartitionBytes: number): void {
     const { partition, position } = state
     const key = partitionKey(topicId, partition)
     const body = {
@@ -116,13 +116,13 @@ export class FetchSessionHandler {
    * Re-requests partitions whose byte limit in the fetch session is far below what the bandwidth now allows: a batch above the
    * limit is returned only if it comes first in a response. Call only with no fetch in flight, whose records would be dropped.
    */
-  raiseLimits(partitionLimits: ReadonlyMap<TopicId, number>): void {
-    if (this.connection.link === null) return
+  raisePartitionByteLimits(partitionLimits: ReadonlyMap<TopicId, number>): void {
+    if (this.connection.transferMonitor === null) return
     for (const [key, fetchState] of this.#pending) {
       const maxPartitionBytes = partitionLimits.get(fetchState.body.topicId) ?? 0
       if (2 * fetchState.body.maxBytes > maxPartitionBytes) continue
       this.#pending.set(key, { ...fetchState, body: { ...fetchState.body, maxBytes: maxPartitionBytes } })
-      this.#reader.markDue(key)
+      this.#reader.markForSending(key)
     }
   }
 
@@ -130,8 +130,8 @@ export class FetchSessionHandler {
   nextRequest(isExcluded: (topicId: TopicId) => boolean = () => false): SessionRequest<PendingFetch> {
     for (const [key, fetchState] of this.#pending) {
       const { state } = fetchState
-      if (isCurrent(fetchState) && !state.isPaused && !isExcluded(fetchState.body.topicId)) continue
-      if (isCurrent(fetchState)) state.fetch.end()
+      if (isRequestStillValid(fetchState) && !state.isPaused && !isExcluded(fetchState.body.topicId)) continue
+      if (isRequestStillValid(fetchState)) state.fetch.end()
       this.#forget(key)
     }
     return this.#reader.nextRequest((key) => this.#pending.get(key) ?? null)
@@ -141,7 +141,7 @@ export class FetchSessionHandler {
   handleResponse(
     request: SessionRequest<PendingFetch>,
     response: SessionResponse,
-  ): readonly MatchedState<PendingFetch>[] | null {
+  ): readonly RespondedFetchState<PendingFetch>[] | null {
     const matched = this.#reader.handleResponse(request, response)
     const hasNoSession = response.sessionId === null
     matched?.forEach((one, i) => {
@@ -152,7 +152,7 @@ export class FetchSessionHandler {
   }
 
   trackResponseSizes(partitions: readonly { readonly batchesBytes: number }[], payloadBytes: number): void {
-    this.expectsBacklog = payloadBytes >= LARGE_TRANSFER_BYTES / 2
+    this.expectsLargeResponse = payloadBytes >= LARGE_TRANSFER_BYTES / 2
     if (payloadBytes === 0) return
     this.#largestPartitionBytes = partitions.reduce((max, { batchesBytes }) => Math.max(max, batchesBytes), 0)
   }
@@ -171,7 +171,7 @@ export class FetchSessionHandler {
   }
 
   /** Call when the connection has closed. @returns the unanswered partition requests. */
-  abandon(): readonly PendingRequest[] {
+  abandon(): readonly PendingPartitionRequest[] {
     const lost = [...this.#pending.values()]
     for (const key of [...this.#pending.keys()]) this.#forget(key)
     return lost

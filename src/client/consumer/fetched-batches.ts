@@ -9,7 +9,7 @@ import { validateBatch } from '../../record/batch-validation.ts'
 import { isEmptyBatch } from '../../record/empty-batch.ts'
 
 /** Reference-counts the memory of a fetch response, which is held until its last batch is released. */
-export class ResponseMemory {
+export class RefCountedResponseBuffer {
   readonly bytes: number
   #references = 0
 
@@ -36,7 +36,7 @@ export interface FetchedBatch {
   readonly leaderEpoch: LeaderEpoch
   /** Control batches and empty batches are not delivered; they only advance the position. */
   readonly isSkipped: boolean
-  readonly frame: ResponseMemory
+  readonly frame: RefCountedResponseBuffer
 }
 
 /**
@@ -48,7 +48,7 @@ export function readFetchedBatches(
   fetched: {
     readonly fetchOffset: Offset
     readonly leaderEpoch: LeaderEpoch
-    readonly frame: ResponseMemory
+    readonly frame: RefCountedResponseBuffer
     readonly cpu: Cpu
   },
 ): readonly FetchedBatch[] {

@@ -8,17 +8,17 @@ import { fetch } from '../../protocol/fetch.ts'
 import { needsNewFetchOffset } from '../../protocol/fetch-session.ts'
 import type { SessionRequest } from '../../protocol/fetch-session-reader.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
-import { BufferShares, sum } from './buffer-shares.ts'
 import {
-  type BrokerPlan,
+  type BrokerFetchPlan,
   causalFetchLimits,
   type FetchLimits,
   fetchBytes,
   fetchLimits,
 } from './fetch-plan.ts'
-import { FetchSessionHandler, isCurrent, type PendingFetch } from './fetch-session-handler.ts'
-import { copyBytes, ResponseMemory } from './fetched-batches.ts'
+import { FetchSessionHandler, isRequestStillValid, type PendingFetch } from './fetch-session-handler.ts'
+import { copyBytes, RefCountedResponseBuffer } from './fetched-batches.ts'
 import type { PartitionState } from './partition-state.ts'
+import { sum, TopicBufferBudgets } from './topic-buffer-budgets.ts'
 import { TopicFetch, type TopicFetchOptions, type TopicResolver, throwUncaught } from './topic-fetch.ts'
 
 /** Backoff after an empty response that arrived before `maxWaitMs`, so that such a broker is not polled in a tight loop. */
@@ -88,14 +88,14 @@ export class Fetcher {
     this.#options.context.sessionIds.release(this.#sessionId)
   }
 
-  moveToBack(topic: TopicFetch): void {
+  moveTopicToBackOfQueue(topic: TopicFetch): void {
     if (this.#topics.size > 1 && this.#topics.delete(topic)) this.#topics.add(topic)
   }
 
-  bufferShares(): BufferShares {
+  topicBufferBudgets(): TopicBufferBudgets {
     const { options, reservedBytes } = this.#options
     const bufferedBytes = [...this.#topics].map(({ subscription }) => subscription.bufferedBytes)
-    return new BufferShares(options.maxBufferedBytes - reservedBytes(), bufferedBytes)
+    return new TopicBufferBudgets(options.maxBufferedBytes - reservedBytes(), bufferedBytes)
   }
 
   wake(): void {
@@ -122,7 +122,7 @@ export class Fetcher {
   }
 
   #run(nowMs: number): void {
-    const byBroker = new Map<NodeId, Map<TopicFetch, BrokerPlan>>()
+    const byBroker = new Map<NodeId, Map<TopicFetch, BrokerFetchPlan>>()
     let dueMs = Number.POSITIVE_INFINITY
     for (const topic of this.#topics) {
       const plan = topic.plan(nowMs)
@@ -134,7 +134,7 @@ export class Fetcher {
     }
     // A user-supplied logger may have closed the consumer during planning.
     if (this.#loop === null) return
-    for (const plans of byBroker.values()) this.#sendPlanned(plans)
+    for (const plans of byBroker.values()) this.#sendPlannedFetches(plans)
     for (const session of this.#sessions.values()) {
       if (!session.connection.isOpen) this.#dropSession(session)
       if (!session.connection.isOpen || !session.hasPartitions) continue
@@ -144,7 +144,7 @@ export class Fetcher {
     this.wakeAt(dueMs)
   }
 
-  #sendPlanned(plans: ReadonlyMap<TopicFetch, BrokerPlan>): void {
+  #sendPlannedFetches(plans: ReadonlyMap<TopicFetch, BrokerFetchPlan>): void {
     const { broker } = plans.values().next().value!
     const connection = this.#options.context.connections.connectedTo(broker)
     if (connection === null) {
@@ -153,7 +153,7 @@ export class Fetcher {
     }
     const additions = new Map<TopicFetch, readonly PartitionState[]>()
     for (const [topic, plan] of plans) {
-      const states = topic.prepare(plan)
+      const states = topic.sendPreFetchRequests(plan)
       if (states.length > 0) additions.set(topic, states)
     }
     if (additions.size > 0) this.#fetch(this.#sessionFor(broker.brokerId, connection), additions)
@@ -171,7 +171,7 @@ export class Fetcher {
   #dropSession(session: FetchSessionHandler): void {
     if (this.#hasFetchInFlight(session)) return
     if (this.#sessions.get(session.brokerId) === session) this.#sessions.delete(session.brokerId)
-    for (const pending of session.abandon()) if (isCurrent(pending)) pending.state.fetch.end()
+    for (const pending of session.abandon()) if (isRequestStillValid(pending)) pending.state.fetch.end()
     this.wake()
   }
 
@@ -183,13 +183,13 @@ export class Fetcher {
     const { options, hasDynamicAssignment } = this.#options
     const inSession = [...this.#fetches].filter((one) => one.session === session && one.request.session)
     if (session.isOpen && inSession.length >= FETCHES_PER_SESSION_MAX) return
-    if (additions.size === 0 && inSession.some(isStillWanted)) return
-    const shares = this.bufferShares()
-    if (shares.starvesEmptyTopics) this.#evictAboveShare(shares)
+    if (additions.size === 0 && inSession.some(isResponseStillNeeded)) return
+    const shares = this.topicBufferBudgets()
+    if (shares.starvesEmptyTopics) this.#evictPausedOverBudget(shares)
     const allowances = this.#topicLimits(session, additions, shares)
     if (additions.size > 0 && ![...additions.keys()].some((topic) => allowances.has(topic))) return
     const allowedBytes = [...allowances.values()].map(({ maxBytes }) => maxBytes)
-    const inFlightBytes = sum([...this.#fetches].filter(isStillWanted).map((one) => one.maxBytes))
+    const inFlightBytes = sum([...this.#fetches].filter(isResponseStillNeeded).map((one) => one.maxBytes))
     const limitBytes = Math.min(options.maxBytes, shares.fetchBytes(allowedBytes, inFlightBytes))
     if (limitBytes <= 0) return
 
@@ -204,11 +204,15 @@ export class Fetcher {
       reservedBytes.set(topic, Math.ceil(maxBytes * (bytes / totalBytes)))
       partitionLimits.set(topic.topicId!, fitted(maxPartitionBytes).maxPartitionBytes)
     }
-    if (!this.#hasFetchInFlight(session)) session.raiseLimits(partitionLimits)
+    if (!this.#hasFetchInFlight(session)) session.raisePartitionByteLimits(partitionLimits)
     for (const topic of allowances.keys()) {
       const topicId = topic.topicId!
       for (const state of additions.get(topic) ?? [])
-        session.add(topic.begin(state, session.brokerId), topicId, partitionLimits.get(topicId)!)
+        session.add(
+          topic.beginPartitionRequest(state, session.brokerId),
+          topicId,
+          partitionLimits.get(topicId)!,
+        )
     }
     // Exclude topics whose buffer share is full, or they would take the space of the others.
     const request = session.nextRequest((topicId) =>
@@ -218,20 +222,21 @@ export class Fetcher {
   }
 
   /** Evicts records of paused partitions in topics above their buffer share, which could starve other topics. */
-  #evictAboveShare(shares: BufferShares): void {
+  #evictPausedOverBudget(shares: TopicBufferBudgets): void {
     const topics = [...this.#topics]
-    if (!topics.some(({ subscription }) => subscription.isReading)) return
+    if (!topics.some(({ subscription }) => subscription.hasReadablePartition)) return
     for (const topic of topics)
-      if (shares.isAboveShare(topic.subscription.bufferedBytes)) this.wakeAt(topic.evictPaused(this.#nowMs()))
+      if (shares.exceedsEqualBudget(topic.subscription.bufferedBytes))
+        this.wakeAt(topic.evictPausedRecords(this.#nowMs()))
   }
 
   #topicLimits(
     session: FetchSessionHandler,
     additions: AddedPartitions,
-    shares: BufferShares,
+    shares: TopicBufferBudgets,
   ): ReadonlyMap<TopicFetch, FetchLimits> {
     const earlier = [...this.#fetches]
-      .filter(isStillWanted)
+      .filter(isResponseStillNeeded)
       .map((one) => ({ session: one.session, reservedBytes: reservedBytesByTopic(one) }))
     const { options, hasDynamicAssignment } = this.#options
     const watched = session.isOpen ? [...session.topicIds()].map((id) => this.#topicsById.get(id)) : []
@@ -258,7 +263,7 @@ export class Fetcher {
       const bytes = shares.isFull(bufferedBytes) ? null : fetchBytes({ ...limits, ...divided, takenBytes })
       if (bytes !== null)
         allowances.set(topic, { maxBytes: bytes, maxPartitionBytes: divided.maxPartitionBytes })
-      else if (subscription.isReading) this.wakeAt(topic.evictPaused(this.#nowMs()))
+      else if (subscription.hasReadablePartition) this.wakeAt(topic.evictPausedRecords(this.#nowMs()))
     }
     return allowances
   }
@@ -276,10 +281,12 @@ export class Fetcher {
       session: request.session,
       forgotten: request.forgotten,
     }
-    const graceMs = session.isFollowerOnly
+    const graceMs = session.hasOnlyFollowerReads
       ? Math.min(requestTimeoutMs, FOLLOWER_TIMEOUT_MS)
       : requestTimeoutMs
-    const endDownload = session.expectsBacklog ? session.connection.link?.beginDownload() : undefined
+    const endDownload = session.expectsLargeResponse
+      ? session.connection.transferMonitor?.beginDownload()
+      : undefined
     session.connection
       .request(fetch, body, { timeoutMs: maxWaitMs + graceMs })
       .then(
@@ -323,22 +330,24 @@ export class Fetcher {
       const { topicId } = one.fetchState.body
       topicBytes.set(topicId, (topicBytes.get(topicId) ?? 0) + batchesBytes)
     }
-    const wholeFrame = topicBytes.size > 1 ? null : new ResponseMemory(payload.length)
-    const frames = new Map([...topicBytes].map(([topicId, bytes]) => [topicId, new ResponseMemory(bytes)]))
+    const wholeFrame = topicBytes.size > 1 ? null : new RefCountedResponseBuffer(payload.length)
+    const frames = new Map(
+      [...topicBytes].map(([topicId, bytes]) => [topicId, new RefCountedResponseBuffer(bytes)]),
+    )
     let position = 0
     for (const [i, one] of matched.entries()) {
       const result = partitions[i]!
       const start = position
       position += result.batchesBytes
       const topic = one && this.#topicsById.get(one.fetchState.body.topicId)
-      if (!topic || !isCurrent(one.fetchState)) continue
+      if (!topic || !isRequestStillValid(one.fetchState)) continue
       const { state } = one.fetchState
       // In a fetch session, the broker keeps polling a partition until it returns records or an error for it.
       const hasEnded = sessionId === null || ends[i] === true
       if (hasEnded) state.fetch.end()
       const succeeded = topic.handleResponse(one.fetchState, result, {
         batches: wholeFrame ? payload.subarray(start, position) : copyBytes(payload, start, position),
-        frame: wholeFrame ?? frames.get(topic.topicId!) ?? new ResponseMemory(0),
+        frame: wholeFrame ?? frames.get(topic.topicId!) ?? new RefCountedResponseBuffer(0),
       })
       if (succeeded && cameEarly && hasEnded) state.fetch.retry.waitUntil(nowMs + EMPTY_RESPONSE_BACKOFF_MS)
     }
@@ -346,7 +355,7 @@ export class Fetcher {
 
   #handleFailure({ session, request }: FetchInFlight, error: VltavaError): void {
     for (const pending of session.handleFailure(request)) {
-      if (!isCurrent(pending)) continue
+      if (!isRequestStillValid(pending)) continue
       pending.state.fetch.end()
       this.#topicsById.get(pending.body.topicId)?.requestFailed(pending, error)
     }
@@ -371,14 +380,15 @@ function reservedBytesByTopic({
 }: FetchInFlight): ReadonlyMap<TopicFetch, number> {
   if (request.session !== null && session.isOpen) return reservedBytes
   const wanted = new Set<TopicId | null>()
-  for (const { fetchState } of request.updates) if (isCurrent(fetchState)) wanted.add(fetchState.body.topicId)
+  for (const { fetchState } of request.updates)
+    if (isRequestStillValid(fetchState)) wanted.add(fetchState.body.topicId)
   return new Map([...reservedBytes].filter(([{ topicId }]) => wanted.has(topicId)))
 }
 
 /** Whether any part of the response will be used. If not, the fetch needs no buffer space and blocks no other. */
-function isStillWanted({ session, request }: FetchInFlight): boolean {
+function isResponseStillNeeded({ session, request }: FetchInFlight): boolean {
   if (request.session === null || !session.isOpen)
-    return request.updates.some(({ fetchState }) => isCurrent(fetchState))
-  for (const pending of session.pending) if (isCurrent(pending)) return true
+    return request.updates.some(({ fetchState }) => isRequestStillValid(fetchState))
+  for (const pending of session.pending) if (isRequestStillValid(pending)) return true
   return false
 }

@@ -3,7 +3,7 @@ import type { Random } from '../../base/random.ts'
 import type { EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, NodeId, Offset, PartitionIndex } from '../../model/ids.ts'
 import { type BrokerView, leaderOf } from '../cluster/cluster-view.ts'
-import { LeaderRetry } from '../cluster/retry.ts'
+import { LeaderRetryState } from '../cluster/retry.ts'
 import { type StartPosition, toEpochPosition } from '../cluster/start-position.ts'
 import type { TokenPosition } from '../common/token.ts'
 import { lacksPreferredReplica, preferredReplicas, type ReplicaChoice } from '../reads/replica-choice.ts'
@@ -59,25 +59,25 @@ export interface PartitionRequest {
   readonly fromReplica: boolean
 }
 
-interface ErrorStreak {
+interface ConsecutiveFetchErrors {
   readonly sinceMs: number
   readonly lastError: VltavaError
   /** When `onProblem` was last called for this series of errors; initially `sinceMs`. */
   readonly reportedAtMs: number
 }
 
-class PartitionFetch {
+class PartitionFetchStatus {
   /** Only the response to this request is accepted; null if none is in flight. */
   inFlight: PartitionRequest | null = null
-  readonly retry = new LeaderRetry()
-  errorStreak: ErrorStreak | null = null
+  readonly retry = new LeaderRetryState()
+  errorStreak: ConsecutiveFetchErrors | null = null
   /** When the leader first returned OFFSET_OUT_OF_RANGE; null after a success or a seek. */
   outOfRangeSinceMs: number | null = null
   highWatermark: Offset | null = null
 
   begin(request: PartitionRequest): void {
     this.inFlight = request
-    this.retry.tried(request.leaderEpoch)
+    this.retry.recordAttempt(request.leaderEpoch)
   }
 
   end(): void {
@@ -95,12 +95,12 @@ class PartitionFetch {
     this.highWatermark = highWatermark
   }
 
-  failed(lastError: VltavaError, nowMs: number): ErrorStreak {
+  failed(lastError: VltavaError, nowMs: number): ConsecutiveFetchErrors {
     this.errorStreak = { sinceMs: nowMs, reportedAtMs: nowMs, ...this.errorStreak, lastError }
     return this.errorStreak
   }
 
-  markReported(streak: ErrorStreak, nowMs: number): void {
+  markErrorsReported(streak: ConsecutiveFetchErrors, nowMs: number): void {
     this.errorStreak = { ...streak, reportedAtMs: nowMs }
   }
 
@@ -110,7 +110,7 @@ class PartitionFetch {
   }
 }
 
-export interface DependencyWait {
+export interface CausalDependencyWait {
   readonly topic: string
   readonly offset: Offset
   readonly mark: TokenPosition
@@ -123,8 +123,8 @@ export interface DependencyWait {
 export class PartitionState {
   readonly partition: PartitionIndex
   readonly position: PartitionPosition
-  readonly fetch = new PartitionFetch()
-  readonly source: ReadSource
+  readonly fetch = new PartitionFetchStatus()
+  readonly source: FetchReplicaSelector
   /** Buffered batches in offset order. Only SubscriptionState changes `batches` and `failure`. */
   readonly batches: FetchedBatch[] = []
   failure: { readonly error: VltavaError; readonly isReported: boolean } | null = null
@@ -134,12 +134,12 @@ export class PartitionState {
    */
   isThrottled = false
   /** The causal dependency that the next record is waiting for; cleared by a seek. */
-  blockedOn: DependencyWait | null = null
+  blockedOn: CausalDependencyWait | null = null
 
   constructor(partition: PartitionIndex, start: StartPosition) {
     this.partition = partition
     this.position = new PartitionPosition(start)
-    this.source = new ReadSource(partition)
+    this.source = new FetchReplicaSelector(partition)
   }
 
   get phase(): PartitionPhase {
@@ -156,7 +156,7 @@ export class PartitionState {
 const LEADER_FALLBACK_MIN_MS = 4_000
 const LEADER_FALLBACK_JITTER_MS = 2_000
 
-export interface ReadSourceContext extends ReplicaChoice {
+export interface ReplicaSelectionContext extends ReplicaChoice {
   readonly nowMs: number
   readonly random: Random
 }
@@ -170,14 +170,14 @@ const NO_LAG: ReplicaLag = { lagRecords: 0, lagMs: 0 }
 const UNKNOWN_LAG: ReplicaLag = { lagRecords: null, lagMs: null }
 
 /** Selects the broker that a partition is fetched from. A randomly chosen replica is kept until it fails. */
-class ReadSource {
+class FetchReplicaSelector {
   readonly #partition: PartitionIndex
   #brokerId: NodeId | null = null
   #chosenReplicaId: NodeId | null = null
-  #servedById: NodeId | null = null
+  #lastServingFollowerId: NodeId | null = null
   #failedReplicaId: NodeId | null = null
   /** Fetch from the leader until this monotonic time, because a follower failed or none was in sync. */
-  #leaderUntilMs = 0
+  #useLeaderUntilMs = 0
   #lag = UNKNOWN_LAG
 
   constructor(partition: PartitionIndex) {
@@ -189,10 +189,10 @@ class ReadSource {
   }
 
   /** @returns the broker to fetch from; null while the partition has no leader, in which case followers do not serve either. */
-  choose(context: ReadSourceContext): BrokerView | null {
+  choose(context: ReplicaSelectionContext): BrokerView | null {
     const { view, topic, nowMs, readFrom, random } = context
     const leader = leaderOf(view, topic, this.#partition)
-    if (leader === null || readFrom === 'leader' || nowMs < this.#leaderUntilMs) return leader
+    if (leader === null || readFrom === 'leader' || nowMs < this.#useLeaderUntilMs) return leader
     const readable = preferredReplicas(this.#partition, context)
     if (typeof readFrom === 'number') return readable[0] ?? leader
     const chosen = readable.find(({ brokerId }) => brokerId === this.#chosenReplicaId)
@@ -206,12 +206,12 @@ class ReadSource {
   }
 
   /** Whether a metadata refresh is due because no preferred replica is in sync. False during a fallback to the leader. */
-  lacksReplica(context: ReadSourceContext): boolean {
-    return context.nowMs >= this.#leaderUntilMs && lacksPreferredReplica(this.#partition, context)
+  lacksPreferredReplica(context: ReplicaSelectionContext): boolean {
+    return context.nowMs >= this.#useLeaderUntilMs && lacksPreferredReplica(this.#partition, context)
   }
 
   fallBackToLeader(nowMs: number, random: Random): void {
-    this.#leaderUntilMs = nowMs + LEADER_FALLBACK_MIN_MS + random.below(LEADER_FALLBACK_JITTER_MS)
+    this.#useLeaderUntilMs = nowMs + LEADER_FALLBACK_MIN_MS + random.below(LEADER_FALLBACK_JITTER_MS)
   }
 
   setPlannedBroker(brokerId: NodeId, isLeader: boolean): void {
@@ -233,9 +233,9 @@ class ReadSource {
   }
 
   /** Records that a follower returned records. @returns whether it differs from the previous one. */
-  servedBy(brokerId: NodeId): boolean {
-    const isNew = this.#servedById !== brokerId
-    this.#servedById = brokerId
+  recordServingFollower(brokerId: NodeId): boolean {
+    const isNew = this.#lastServingFollowerId !== brokerId
+    this.#lastServingFollowerId = brokerId
     return isNew
   }
 
@@ -243,7 +243,7 @@ class ReadSource {
   replicaFailed(brokerId: NodeId, nowMs: number, random: Random): void {
     this.fallBackToLeader(nowMs, random)
     this.#chosenReplicaId = null
-    this.#servedById = null
+    this.#lastServingFollowerId = null
     this.#failedReplicaId = brokerId
   }
 }

@@ -5,13 +5,13 @@ import { decompressRecords } from '../../record/batch-compression.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { TokenPosition } from '../common/token.ts'
-import type { TokenPositions } from '../reads/marks.ts'
-import { CausalBatchSplitter } from './causal-runs.ts'
-import { BatchRecords, type BatchSlice, ConsumerBatch } from './consumer-batch.ts'
+import type { TokenPositions } from '../reads/token-positions.ts'
+import { CausalBatchSplitter } from './causal-batch-splitter.ts'
+import { BatchRecordCursor, type BatchSlice, ConsumerBatch } from './consumer-batch.ts'
 import type { FetchOptions } from './consumer-options.ts'
 import type { Fetcher } from './fetcher.ts'
 import type { PartitionState } from './partition-state.ts'
-import type { TakenBatch } from './subscription-state.ts'
+import type { DequeuedBatch } from './subscription-state.ts'
 import type { TopicFetch } from './topic-fetch.ts'
 
 export interface ReaderOptions {
@@ -25,39 +25,39 @@ export interface ReaderOptions {
 
 interface CurrentBatch {
   readonly topic: TopicFetch
-  readonly taken: TakenBatch
+  readonly taken: DequeuedBatch
   /** Iterates over the batch's records; null before decoding starts, and if the batch is delivered whole. */
-  records: Pick<BatchRecords, 'next'> | null
+  records: Pick<BatchRecordCursor, 'next'> | null
   nextOffset: Offset
 }
 
 export class Reader {
   readonly #fetcher: Fetcher
   readonly #options: ReaderOptions
-  readonly #causal: CausalBatchSplitter | null
+  readonly #causalSplitter: CausalBatchSplitter | null
   /** The batch being delivered. It counts as buffered until the reader moves on to the next. */
-  #current: CurrentBatch | null = null
+  #currentBatch: CurrentBatch | null = null
 
   constructor(fetcher: Fetcher, readerOptions: ReaderOptions) {
     const { context, options, onDue } = readerOptions
     this.#fetcher = fetcher
     this.#options = readerOptions
     const find = this.#findDependencyPartition.bind(this)
-    this.#causal = options.causal
+    this.#causalSplitter = options.causal
       ? new CausalBatchSplitter(context.environment, options, { find, onDue })
       : null
   }
 
   get unmetDependencies(): number {
-    return this.#causal?.unmetCount ?? 0
+    return this.#causalSplitter?.unmetDependencyCount ?? 0
   }
 
   get hasRecords(): boolean {
-    return [...this.#fetcher.topics].some(({ subscription }) => subscription.hasDeliverable)
+    return [...this.#fetcher.topics].some(({ subscription }) => subscription.hasDeliverableBatch)
   }
 
   readyRecord(): ConsumerRecord | null {
-    const current = this.#current
+    const current = this.#currentBatch
     if (current === null || current.records === null) return null
     const { state, revision } = current.taken
     if (state.position.revision !== revision || state.isPaused) return null
@@ -83,7 +83,7 @@ export class Reader {
       try {
         const { slice, records } = this.#open(current)
         const { cpu } = this.#options.context.environment
-        current.records = records === null ? new BatchRecords(slice, cpu) : cursorOver(records)
+        current.records = records === null ? new BatchRecordCursor(slice, cpu) : cursorOver(records)
         current.nextOffset = slice.nextOffset
       } catch (thrown) {
         this.#failPartition(current, thrown)
@@ -107,56 +107,59 @@ export class Reader {
   }
 
   /** Returns the undelivered part of the current batch to the buffer. */
-  putBack(): void {
-    if (this.#current === null) return
-    const { topic, taken } = this.#current
-    this.#current = null
-    const isDrained = this.#causal !== null && !taken.state.position.hasBuffered
-    if (topic.subscription.putBack(taken) || isDrained) this.#fetcher.wake()
+  returnBatchToBuffer(): void {
+    if (this.#currentBatch === null) return
+    const { topic, taken } = this.#currentBatch
+    this.#currentBatch = null
+    const isDrained = this.#causalSplitter !== null && !taken.state.position.hasBuffered
+    if (topic.subscription.returnBatchToBuffer(taken) || isDrained) this.#fetcher.wake()
   }
 
   forget(state: PartitionState): void {
-    this.#causal?.forget(state)
+    this.#causalSplitter?.forget(state)
   }
 
   close(): void {
-    this.putBack()
-    this.#causal?.close()
+    this.returnBatchToBuffer()
+    this.#causalSplitter?.close()
   }
 
   #nextBatch(): CurrentBatch | null {
-    this.putBack()
+    this.returnBatchToBuffer()
     const { topics } = this.#fetcher
     do {
       for (const topic of topics) {
         const taken = this.#take(topic)
         if (taken !== null) {
-          this.#fetcher.moveToBack(topic)
-          this.#current = { topic, taken, records: null, nextOffset: taken.batch.nextOffset }
-          return this.#current
+          this.#fetcher.moveTopicToBackOfQueue(topic)
+          this.#currentBatch = { topic, taken, records: null, nextOffset: taken.batch.nextOffset }
+          return this.#currentBatch
         }
         const failure = topic.subscription.takeFailure(() =>
-          [...topics].some((one) => one.subscription.isReading),
+          [...topics].some((one) => one.subscription.hasReadablePartition),
         )
         if (failure !== null) throw failure
       }
       // Repeat, because checking one topic's causal dependencies may have unblocked a topic that was already checked.
-    } while (this.#causal !== null && this.hasRecords)
+    } while (this.#causalSplitter !== null && this.hasRecords)
     return null
   }
 
-  #take({ subscription }: TopicFetch): TakenBatch | null {
-    const causal = this.#causal
+  #take({ subscription }: TopicFetch): DequeuedBatch | null {
+    const causal = this.#causalSplitter
     for (;;) {
-      const hasUnblocked = causal?.checkWaits()
+      const hasUnblocked = causal?.recheckBlockedPartitions()
       const taken = subscription.take()
       if (causal !== null && taken === null)
-        causal.evictBlocked(subscription, this.#fetcher.bufferShares().limitBytes(subscription.bufferedBytes))
+        causal.evictBlockedBatches(
+          subscription,
+          this.#fetcher.topicBufferBudgets().limitBytes(subscription.bufferedBytes),
+        )
       // Wake the fetcher: with causal ordering it skips partitions that wait for a dependency or still have buffered batches.
       if (causal !== null && (taken === null || hasUnblocked)) this.#fetcher.wake()
       if (taken === null || !taken.batch.isSkipped) return taken
       subscription.advance(taken, taken.batch.nextOffset)
-      if (subscription.putBack(taken)) this.#fetcher.wake()
+      if (subscription.returnBatchToBuffer(taken)) this.#fetcher.wake()
     }
   }
 
@@ -165,8 +168,8 @@ export class Reader {
     readonly slice: BatchSlice
     readonly records: readonly ConsumerRecord[] | null
   } {
-    if (this.#causal === null) return { slice: this.#decompress(current), records: null }
-    return this.#causal.next(current.taken, () => this.#decompress(current))
+    if (this.#causalSplitter === null) return { slice: this.#decompress(current), records: null }
+    return this.#causalSplitter.next(current.taken, () => this.#decompress(current))
   }
 
   /** Batches are buffered compressed and decompressed only here, one at a time (SEC-14). @throws VltavaError */
@@ -203,8 +206,8 @@ export class Reader {
   #failPartition({ topic: { name, subscription }, taken }: CurrentBatch, thrown: unknown): void {
     if (!(thrown instanceof VltavaError)) throw thrown
     const { state } = taken
-    this.#current = null
-    subscription.putBack(taken)
+    this.#currentBatch = null
+    subscription.returnBatchToBuffer(taken)
     const { offset, leaderEpoch } = state.position
     subscription.seek(state, { offset, leaderEpoch })
     const { definite, retriable, code } = thrown

@@ -7,7 +7,7 @@ import type { StartPosition } from '../cluster/start-position.ts'
 import type { FetchedBatch } from './fetched-batches.ts'
 import { PartitionState } from './partition-state.ts'
 
-export interface TakenBatch {
+export interface DequeuedBatch {
   readonly state: PartitionState
   readonly batch: FetchedBatch
   readonly revision: number
@@ -60,13 +60,13 @@ export class SubscriptionState {
   }
 
   /** Whether any partition can still deliver records without a seek or a resume. */
-  get isReading(): boolean {
+  get hasReadablePartition(): boolean {
     for (const { isPaused, failure, batches } of this.#partitions.values())
       if (!isPaused && (failure === null || batches.length > 0)) return true
     return false
   }
 
-  get hasDeliverable(): boolean {
+  get hasDeliverableBatch(): boolean {
     return this.#partitionsWithBatches.some(isDeliverable)
   }
 
@@ -80,7 +80,7 @@ export class SubscriptionState {
   }
 
   /** Makes the partition look up its start offset again. It must have no buffered records. */
-  relocate({ position }: PartitionState, start: StartPosition): void {
+  requestOffsetReset({ position }: PartitionState, start: StartPosition): void {
     assert(!position.hasBuffered, 'fetched records are handed out before a reset')
     position.revision++
     position.start = start
@@ -103,7 +103,7 @@ export class SubscriptionState {
   }
 
   /** Takes the next batch, round-robin over the partitions; null if only paused or blocked partitions have any. */
-  take(): TakenBatch | null {
+  take(): DequeuedBatch | null {
     const index = this.#partitionsWithBatches.findIndex(isDeliverable)
     if (index === -1) return null
     const [state] = this.#partitionsWithBatches.splice(index, 1)
@@ -112,13 +112,13 @@ export class SubscriptionState {
     return { state: state!, batch, revision: state!.position.revision }
   }
 
-  /** Counts the decompressed size of the batch being delivered in `bufferedBytes`, until `putBack`. */
+  /** Counts the decompressed size of the batch being delivered in `bufferedBytes`, until `returnBatchToBuffer`. */
   retainDecompressed(bytes: number): void {
     this.#decompressedBytes = bytes
   }
 
   /** Moves the partition's position after the batch's records below `nextOffset` have been delivered. */
-  advance(taken: TakenBatch, nextOffset: Offset): void {
+  advance(taken: DequeuedBatch, nextOffset: Offset): void {
     const { batch, revision } = taken
     const { position } = taken.state
     assert(position.revision === revision, 'a batch that a seek made void is not handed out')
@@ -132,7 +132,7 @@ export class SubscriptionState {
   /**
    * Ends the delivery of a batch; its undelivered records return to the front of the queue. @returns whether memory was freed.
    */
-  putBack({ state, batch, revision }: TakenBatch): boolean {
+  returnBatchToBuffer({ state, batch, revision }: DequeuedBatch): boolean {
     const { position } = state
     const wasDecompressed = this.#decompressedBytes > 0
     this.#decompressedBytes = 0
@@ -151,7 +151,7 @@ export class SubscriptionState {
   }
 
   /** Drops the buffered batches of a paused or blocked partition. They are refetched later. */
-  dropFetched(state: PartitionState): void {
+  dropFetchedBatches(state: PartitionState): void {
     const { position, blockedOn } = state
     const { epochStartOffset } = position
     this.seek(state, position)
@@ -188,7 +188,8 @@ export class SubscriptionState {
       if (state.isPaused || state.failure === null || state.batches.length > 0) continue
       if (first === null || (first.failure!.isReported && !state.failure.isReported)) first = state
     }
-    if (first === null || (first.failure!.isReported && (this.isReading || readsOtherTopic()))) return null
+    if (first === null || (first.failure!.isReported && (this.hasReadablePartition || readsOtherTopic())))
+      return null
     const { error } = first.failure!
     first.failure = { error, isReported: true }
     return error

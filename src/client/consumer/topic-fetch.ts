@@ -8,17 +8,17 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { resolveStartOffset, toOffsetSpec } from '../cluster/start-position.ts'
 import { type TopicIdentity, topicIdentity } from '../common/token.ts'
-import type { TokenPositions } from '../reads/marks.ts'
+import type { TokenPositions } from '../reads/token-positions.ts'
+import { ConsistencyTokenWaiter } from './consistency-token-waiter.ts'
 import type { FetchOptions } from './consumer-options.ts'
-import { type BrokerPlan, type FetchPlan, planFetches } from './fetch-plan.ts'
-import { isCurrent, type PendingRequest } from './fetch-session-handler.ts'
-import { type ResponseMemory, readFetchedBatches } from './fetched-batches.ts'
-import { PartitionErrors, retriableIfCorrupt } from './partition-errors.ts'
+import { type BrokerFetchPlan, type FetchPlan, planFetches } from './fetch-plan.ts'
+import { isRequestStillValid, type PendingPartitionRequest } from './fetch-session-handler.ts'
+import { type RefCountedResponseBuffer, readFetchedBatches } from './fetched-batches.ts'
+import { PartitionErrorHandler, retriableIfCorrupt } from './partition-error-handler.ts'
 import type { PartitionState } from './partition-state.ts'
-import { PausedRecords } from './paused-records.ts'
-import { ReplicaLagWatch } from './replica-lag-watch.ts'
+import { PausedRecordEvictor } from './paused-record-evictor.ts'
+import { ReplicaLagPoller } from './replica-lag-poller.ts'
 import { SubscriptionState } from './subscription-state.ts'
-import { ConsistencyTokenGate } from './token-gate.ts'
 
 /** How a consumer binds a topic name to a topic and its partitions. An error that a method throws is fatal. */
 export interface TopicResolver {
@@ -49,10 +49,10 @@ export class TopicFetch {
   brokersCount = 0
   readonly #options: TopicFetchOptions
   readonly #resolver: TopicResolver
-  readonly #errors: PartitionErrors
-  readonly #tokenGate: ConsistencyTokenGate
-  readonly #paused = new PausedRecords()
-  #lagWatch: ReplicaLagWatch | null = null
+  readonly #errorHandler: PartitionErrorHandler
+  readonly #tokenWaiter: ConsistencyTokenWaiter
+  readonly #pausedRecordEvictor = new PausedRecordEvictor()
+  #replicaLagPoller: ReplicaLagPoller | null = null
   #view: TopicView | null = null
   #hasFailed = false
 
@@ -62,13 +62,17 @@ export class TopicFetch {
     this.readsAllPartitions = resolver.readsAllPartitions
     this.#resolver = resolver
     this.#options = topicOptions
-    this.#errors = new PartitionErrors(context, { ...options, topic: this.name }, this.subscription)
-    this.#tokenGate = new ConsistencyTokenGate({
+    this.#errorHandler = new PartitionErrorHandler(
+      context,
+      { ...options, topic: this.name },
+      this.subscription,
+    )
+    this.#tokenWaiter = new ConsistencyTokenWaiter({
       context,
       marks,
       onFailed: (pending, error) => this.requestFailed(pending, error),
       onRejected: (state, error) =>
-        state === null ? this.#fail(error) : this.#errors.leaderFailed(state, error),
+        state === null ? this.#fail(error) : this.#errorHandler.leaderFailed(state, error),
       onProgress,
     })
     context.metadata.retain(this.name)
@@ -89,11 +93,12 @@ export class TopicFetch {
     const { context, options } = this.#options
     const { metadata, environment, settings } = context
     const { readFrom } = options
-    if (readFrom !== 'leader') this.#lagWatch ??= new ReplicaLagWatch(context, this.name, this.subscription)
+    if (readFrom !== 'leader')
+      this.#replicaLagPoller ??= new ReplicaLagPoller(context, this.name, this.subscription)
     const plan = planFetches(
       this.subscription.partitions(),
       { view: metadata.view, topic, nowMs, readFrom, rack: settings.rack, random: environment.random },
-      (state) => !this.#tokenGate.isOpen(state, topic),
+      (state) => !this.#tokenWaiter.mayFetchPartition(state, topic),
     )
     this.brokersCount = plan.brokersCount
     if (plan.lacksReplica) metadata.requestRefresh()
@@ -101,26 +106,31 @@ export class TopicFetch {
     for (const state of plan.leaderless) {
       const { retry } = state.fetch
       const detail = `Partition ${state.partition} of topic "${this.name}" has no leader at the moment.`
-      retry.tried(topic.partitions[state.partition]?.leaderEpoch ?? retry.triedEpoch)
-      this.#errors.leaderFailed(state, new VltavaError('LEADER_NOT_AVAILABLE', detail))
+      retry.recordAttempt(topic.partitions[state.partition]?.leaderEpoch ?? retry.triedEpoch)
+      this.#errorHandler.leaderFailed(state, new VltavaError('LEADER_NOT_AVAILABLE', detail))
       dueMs = Math.min(dueMs, retry.notBeforeMs)
     }
     for (const state of plan.outdated) {
-      this.#errors.leaderOutdated(state, topic.partitions[state.partition]!.leaderEpoch)
+      this.#errorHandler.handleStaleLeaderEpoch(state, topic.partitions[state.partition]!.leaderEpoch)
       dueMs = Math.min(dueMs, state.fetch.retry.notBeforeMs)
     }
     return { byBroker: plan.byBroker, dueMs }
   }
 
   /** Sends the offset lookups and consistency token checks planned for a broker. @returns the partitions to fetch from it. */
-  prepare({ broker, locate, confirm, fetch: due }: BrokerPlan): readonly PartitionState[] {
+  sendPreFetchRequests({ broker, locate, confirm, fetch: due }: BrokerFetchPlan): readonly PartitionState[] {
     if (locate.length > 0) this.#lookUpOffsets(broker.brokerId, locate)
-    for (const state of confirm) this.#tokenGate.wait(this.begin(state, broker.brokerId), broker, this.#view!)
+    for (const state of confirm)
+      this.#tokenWaiter.awaitReplicaCatchUp(
+        this.beginPartitionRequest(state, broker.brokerId),
+        broker,
+        this.#view!,
+      )
     if (!this.#options.options.causal) return due
     return due.filter(({ position, blockedOn }) => blockedOn === null && !position.hasBuffered)
   }
 
-  begin(state: PartitionState, brokerId: NodeId): PendingRequest {
+  beginPartitionRequest(state: PartitionState, brokerId: NodeId): PendingPartitionRequest {
     const { leader, leaderEpoch } = this.#view!.partitions[state.partition]!
     const request = { brokerId, leaderEpoch, fromReplica: brokerId !== leader }
     state.fetch.begin(request)
@@ -129,9 +139,9 @@ export class TopicFetch {
 
   /** Validates and buffers one partition's batches. @returns false if the partition got an error instead. */
   handleResponse(
-    pending: PendingRequest,
+    pending: PendingPartitionRequest,
     response: ResponseOf<typeof fetch>['partitions'][number],
-    { batches, frame }: { readonly batches: Uint8Array; readonly frame: ResponseMemory },
+    { batches, frame }: { readonly batches: Uint8Array; readonly frame: RefCountedResponseBuffer },
   ): boolean {
     const { state, request } = pending
     const { brokerId, leaderEpoch, fromReplica } = request
@@ -141,13 +151,13 @@ export class TopicFetch {
     if (response.error !== null) {
       const error = retriableIfCorrupt(fromWireError(response.error))
       if (error.code !== 'OFFSET_OUT_OF_RANGE' || fromReplica) this.requestFailed(pending, error)
-      else this.#errors.outOfRange(state, { error, logStartOffset })
+      else this.#errorHandler.handleOffsetOutOfRange(state, { error, logStartOffset })
       return false
     }
     if (diverging !== null) {
       const detail = `Broker ${brokerId} holds leader epoch ${diverging.epoch} up to offset ${diverging.endOffset} only.`
       if (fromReplica) this.requestFailed(pending, new VltavaError('LOG_TRUNCATED', detail))
-      else this.#errors.diverged(state, diverging)
+      else this.#errorHandler.handleLogDivergence(state, diverging)
       return false
     }
     try {
@@ -161,15 +171,15 @@ export class TopicFetch {
       this.requestFailed(pending, thrown)
       return false
     }
-    if (fromReplica && batches.length > 0 && state.source.servedBy(brokerId))
+    if (fromReplica && batches.length > 0 && state.source.recordServingFollower(brokerId))
       log.debug('consume-from-replica', { topic: this.name, partition: state.partition, brokerId })
     state.fetch.succeeded(response.highWatermark)
     return true
   }
 
-  requestFailed({ state, request }: PendingRequest, error: VltavaError): void {
-    if (request.fromReplica) this.#errors.replicaFailed(state, request.brokerId, error)
-    else this.#errors.leaderFailed(state, error)
+  requestFailed({ state, request }: PendingPartitionRequest, error: VltavaError): void {
+    if (request.fromReplica) this.#errorHandler.replicaFailed(state, request.brokerId, error)
+    else this.#errorHandler.leaderFailed(state, error)
   }
 
   /** Counts a failed connection attempt as an error of the partitions that were waiting for it. */
@@ -179,18 +189,18 @@ export class TopicFetch {
       const view = topic?.partitions[state.partition]
       const isWaiting = state.phase !== 'failed' && state.fetch.inFlight === null
       if (view === undefined || state.source.brokerId !== brokerId || !isWaiting) continue
-      state.fetch.retry.tried(view.leaderEpoch)
-      if (view.leader === brokerId) this.#errors.leaderFailed(state, error)
-      else this.#errors.replicaFailed(state, brokerId, error)
+      state.fetch.retry.recordAttempt(view.leaderEpoch)
+      if (view.leader === brokerId) this.#errorHandler.leaderFailed(state, error)
+      else this.#errorHandler.replicaFailed(state, brokerId, error)
     }
   }
 
-  evictPaused(nowMs: number): number {
-    return this.#paused.evict(this.subscription, nowMs)
+  evictPausedRecords(nowMs: number): number {
+    return this.#pausedRecordEvictor.evict(this.subscription, nowMs)
   }
 
   close(): void {
-    this.#lagWatch?.close()
+    this.#replicaLagPoller?.close()
     this.#options.context.metadata.release(this.name)
   }
 
@@ -201,7 +211,7 @@ export class TopicFetch {
       const topic = this.#resolver.lookup(nowMs)
       if (topic === null) return null
       metadata.refreshIfOld(topic, nowMs)
-      if (!this.#tokenGate.isValidFor(topic)) return null
+      if (!this.#tokenWaiter.isValidFor(topic)) return null
       this.identity ??= topicIdentity(metadata.view.clusterId!, topic)
       this.#resolver.addPartitions?.(topic, this.subscription)
       return topic
@@ -213,15 +223,15 @@ export class TopicFetch {
 
   #lookUpOffsets(brokerId: NodeId, states: readonly PartitionState[]): void {
     const { context, onProgress } = this.#options
-    const requests = states.map((state) => this.begin(state, brokerId))
+    const requests = states.map((state) => this.beginPartitionRequest(state, brokerId))
     const queries = new Map(
       states.map(({ partition, position }) => [partition, toOffsetSpec(position.start!)!]),
     )
     context.calls.offsets({ view: context.metadata.view, topic: this.#view! }, queries).then((results) => {
-      for (const { state } of requests.filter(isCurrent)) {
+      for (const { state } of requests.filter(isRequestStillValid)) {
         state.fetch.end()
         const result = results.get(state.partition)!
-        if (result instanceof VltavaError) this.#errors.leaderFailed(state, retriableIfCorrupt(result))
+        if (result instanceof VltavaError) this.#errorHandler.leaderFailed(state, retriableIfCorrupt(result))
         else this.subscription.setStartOffset(state, resolveStartOffset(state.position.start!, result))
       }
       onProgress()

@@ -11,13 +11,13 @@ import { Fetcher } from '../consumer/fetcher.ts'
 import { Reader } from '../consumer/reader.ts'
 import type { SubscriptionState } from '../consumer/subscription-state.ts'
 import type { TopicFetch } from '../consumer/topic-fetch.ts'
-import { TokenPositions } from '../reads/marks.ts'
+import { TokenPositions } from '../reads/token-positions.ts'
 import type { GroupContext } from './group-context.ts'
 import {
   type AssignedPartition,
-  type Delivery,
   OwnedPartition,
   partitionKeyOf,
+  type RecordDelivery,
   type TopicPartition,
 } from './owned-partition.ts'
 
@@ -25,7 +25,7 @@ import {
  * How long records are delivered before yielding to the event loop. A handler that never waits for I/O would otherwise work
  * through the whole buffer, and the member would miss its heartbeats.
  */
-const TIME_SLICE_MS = 20
+const YIELD_TO_EVENT_LOOP_AFTER_MS = 20
 
 /** The memory of records that the handlers have not finished; it counts against `maxBufferedBytes`. */
 interface ReadAheadMemory {
@@ -45,8 +45,8 @@ export class Assignment {
   readonly #reader: Reader
   readonly #topics = new Map<string, OwnedTopic>()
   /** Topics that are no longer assigned. Kept for `tokenOf`, which a running handler may still call. */
-  readonly #formerTopics = new Map<string, TopicIdentity | null>()
-  readonly #inFlight = new Set<Delivery>()
+  readonly #unassignedTopicIdentities = new Map<string, TopicIdentity | null>()
+  readonly #inFlight = new Set<RecordDelivery>()
   /** Whether the latest `consumer.run()` had `concurrency` above 1. Stays set afterwards: its handlers may still be running. */
   #isConcurrent = false
   #readAhead: ReadAheadMemory | null = null
@@ -55,7 +55,7 @@ export class Assignment {
   #pausesAll = false
   /** The `topic/partition` names that are paused or resumed individually, against `#pausesAll`. They survive rebalances. */
   readonly #pauseOverrides = new Set<string>()
-  #timeSlice: { readonly endMs: number; readonly timer: Timer } | null = null
+  #nextEventLoopYield: { readonly endMs: number; readonly timer: Timer } | null = null
 
   /**
    * @param session the read-your-writes state of the session that created the consumer. @param onProgress called when the offset
@@ -86,7 +86,7 @@ export class Assignment {
   }
 
   /** The records or batches being processed, oldest first. Their partitions may have been revoked since. */
-  get inFlight(): ReadonlySet<Delivery> {
+  get inFlight(): ReadonlySet<RecordDelivery> {
     return this.#inFlight
   }
 
@@ -96,7 +96,7 @@ export class Assignment {
   }
 
   get bufferedBytes(): number {
-    return this.#fetcher.bufferShares().usedBytes + (this.#readAhead?.bytes ?? 0)
+    return this.#fetcher.topicBufferBudgets().usedBytes + (this.#readAhead?.bytes ?? 0)
   }
 
   get hasRecords(): boolean {
@@ -126,7 +126,7 @@ export class Assignment {
   }
 
   topicIdentity(topic: string): TopicIdentity | null {
-    return this.#topics.get(topic)?.fetch.identity ?? this.#formerTopics.get(topic) ?? null
+    return this.#topics.get(topic)?.fetch.identity ?? this.#unassignedTopicIdentities.get(topic) ?? null
   }
 
   /** Adds a partition, paused until `activate`. All partitions of an earlier topic with this name must have been released. */
@@ -163,7 +163,7 @@ export class Assignment {
     this.#reader.forget(state)
     if (partitions.size === 0) {
       this.#fetcher.removeTopic(fetch)
-      this.#formerTopics.set(topic, this.topicIdentity(topic))
+      this.#unassignedTopicIdentities.set(topic, this.topicIdentity(topic))
       this.#topics.delete(topic)
     }
     this.#fetcher.wake()
@@ -181,7 +181,7 @@ export class Assignment {
   /** Rewinds each partition to its oldest unfinished record, so that the next reading loop starts there. */
   endReading(): void {
     this.#readAhead = null
-    this.#reader.putBack()
+    this.#reader.returnBatchToBuffer()
     for (const owned of this.partitions()) {
       if (owned.oldestUnfinished !== null) this.#seekTo(owned, owned.processed!, 0)
       if (owned.isThrottled) this.throttle(owned, false)
@@ -189,11 +189,11 @@ export class Assignment {
   }
 
   /** Whether another record may be delivered before yielding to the event loop. Waiters are notified after the yield. */
-  mayStart(nowMs: number): boolean {
-    return this.#timeSlice === null || nowMs < this.#timeSlice.endMs
+  mayDeliverBeforeYield(nowMs: number): boolean {
+    return this.#nextEventLoopYield === null || nowMs < this.#nextEventLoopYield.endMs
   }
 
-  takeRecord(): Delivery<ConsumerRecord> | null {
+  takeRecord(): RecordDelivery<ConsumerRecord> | null {
     for (let record = this.#reader.pollRecord(); record !== null; record = this.#reader.pollRecord()) {
       const owned = this.find(record)!
       const seek = owned.deferredSeek
@@ -209,7 +209,7 @@ export class Assignment {
     return null
   }
 
-  takeBatch(): Delivery<ConsumerBatch> | null {
+  takeBatch(): RecordDelivery<ConsumerBatch> | null {
     const batch = this.#reader.pollBatch()
     if (batch === null) return null
     const owned = this.find(batch)!
@@ -218,21 +218,21 @@ export class Assignment {
     return owned.begin(batch, ConsumerBatch.startOf(batch), this.#nextDeliverySequence++)
   }
 
-  start(delivery: Delivery, nowMs: number): void {
+  startDelivery(delivery: RecordDelivery, nowMs: number): void {
     const { clock, changes } = this.#context
     const { owned, pending } = delivery
     pending.startedAtMs = nowMs
     owned.highestStartedOffset = Math.max(owned.highestStartedOffset, pending.offset)
     this.#inFlight.add(delivery)
-    if (this.#timeSlice !== null) return
+    if (this.#nextEventLoopYield !== null) return
     const timer = clock.afterPendingIo(() => {
-      this.#timeSlice = null
+      this.#nextEventLoopYield = null
       changes.notify()
     })
-    this.#timeSlice = { endMs: nowMs + TIME_SLICE_MS, timer }
+    this.#nextEventLoopYield = { endMs: nowMs + YIELD_TO_EVENT_LOOP_AFTER_MS, timer }
   }
 
-  endDelivery(delivery: Delivery, isProcessed: boolean): void {
+  endDelivery(delivery: RecordDelivery, isProcessed: boolean): void {
     const { owned, pending } = delivery
     this.#inFlight.delete(delivery)
     if (isProcessed) owned.finish(pending)
@@ -240,13 +240,13 @@ export class Assignment {
     this.#onProgress()
   }
 
-  isBusy(partitions: ReadonlySet<OwnedPartition>): boolean {
+  hasUnfinishedDeliveries(partitions: ReadonlySet<OwnedPartition>): boolean {
     for (const { owned } of this.#inFlight) if (partitions.has(owned)) return true
-    return [...partitions].some((owned) => owned.hasOpenDeliveries)
+    return [...partitions].some((owned) => owned.hasUnfinishedDeliveries)
   }
 
   /** Discards a partition's newest pending record and rewinds, so that it is refetched. */
-  unread({ owned, pending }: Delivery): void {
+  rewindToRefetch({ owned, pending }: RecordDelivery): void {
     this.#seekTo(owned, pending, pending.offset)
   }
 
@@ -263,7 +263,7 @@ export class Assignment {
     }
     // An offset that was never delivered (say, from `endOffsets()`) does not identify the handler that is seeking.
     const named = recordOffset !== null && recordOffset <= owned.highestStartedOffset ? recordOffset : null
-    const callerOffset = named ?? this.#highestInFlight(owned)
+    const callerOffset = named ?? this.#highestInFlightOffset(owned)
     const keepBelow = Math.min(target.offset, Math.max(callerOffset, owned.lastStartedOffset + 1))
     if (named !== null && named < target.offset) owned.skip(named)
     if (owned.fetchError !== null || owned.readOffset >= Math.min(callerOffset, target.offset))
@@ -295,7 +295,7 @@ export class Assignment {
   }
 
   close(): void {
-    this.#timeSlice?.timer.cancel()
+    this.#nextEventLoopYield?.timer.cancel()
     this.#reader.close()
   }
 
@@ -323,7 +323,7 @@ export class Assignment {
   }
 
   #seekTo(owned: OwnedPartition, target: EpochPosition, keepBelow: Offset): void {
-    owned.dropFrom(keepBelow)
+    owned.dropPendingFrom(keepBelow)
     this.#subscription(owned).seek(owned.state, target)
     this.#fetcher.wake()
     this.#revision++
@@ -331,9 +331,9 @@ export class Assignment {
   }
 
   /** The highest offset being processed, even by a handler from before the partition was lost and reassigned. */
-  #highestInFlight(partition: OwnedPartition): Offset {
+  #highestInFlightOffset(partition: OwnedPartition): Offset {
     const key = partitionKeyOf(partition)
-    let highest = partition.failedOffset
+    let highest = partition.handlerFailureOffset
     for (const { owned, pending } of this.#inFlight)
       if (partitionKeyOf(owned) === key) highest = Math.max(highest, pending.offset)
     return highest
@@ -350,7 +350,7 @@ export class Assignment {
     // Drop a stopped partition's buffered records to make space for the others, unless all are paused.
     const areAllPaused = this.#pausesAll && this.#pauseOverrides.size === 0
     if (isStopped && !areAllPaused && state.position.hasBuffered && state.failure === null)
-      this.#subscription(owned).dropFetched(state)
+      this.#subscription(owned).dropFetchedBatches(state)
     this.#context.changes.notify()
   }
 }

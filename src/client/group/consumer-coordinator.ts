@@ -8,9 +8,9 @@ import type { GroupContext } from './group-context.ts'
 import { type GroupConsumerHealth, groupHealth } from './group-health.ts'
 import { isFenced, Membership } from './membership.ts'
 import { notOwnedError, OffsetCommitter } from './offset-committer.ts'
-import type { Delivery } from './owned-partition.ts'
+import type { RecordDelivery } from './owned-partition.ts'
 import { Rebalancer, rebalanceMaxMs } from './rebalancer.ts'
-import { StartOffsets } from './start-offsets.ts'
+import { StartOffsetResolver } from './start-offset-resolver.ts'
 import { TopicWatcher } from './topic-watcher.ts'
 
 export class ConsumerCoordinator {
@@ -21,14 +21,14 @@ export class ConsumerCoordinator {
   /** null without a group, like `#committer` and `#startOffsets`. */
   readonly #membership: Membership | null
   readonly #committer: OffsetCommitter | null
-  readonly #startOffsets: StartOffsets | null
+  readonly #startOffsets: StartOffsetResolver | null
   readonly #onClosed: () => void
   #isStarted = false
   #hasJoined = false
   #isReading = false
-  #unreadSinceMs = 0
-  #stallTimer: Timer | null = null
-  #fatal: VltavaError | null = null
+  #notConsumingSinceMs = 0
+  #progressCheckTimer: Timer | null = null
+  #fatalError: VltavaError | null = null
   #closing: Promise<void> | null = null
   #hasClosed = false
 
@@ -38,11 +38,12 @@ export class ConsumerCoordinator {
     this.#assignment = assignment
     this.#onClosed = onClosed
     const topicWatcher = new TopicWatcher(context, () => {
-      if (group === null && topicWatcher.isComplete) this.#rebalancer.assign(topicWatcher.partitions())
+      if (group === null && topicWatcher.hasMetadataForAllTopics)
+        this.#rebalancer.assign(topicWatcher.partitions())
     })
     const membership = group === null ? null : this.#createMembership(group)
     const committer = membership && new OffsetCommitter(context, membership, assignment)
-    const startOffsets = membership && new StartOffsets(context, membership, topicWatcher)
+    const startOffsets = membership && new StartOffsetResolver(context, membership, topicWatcher)
     this.#topicWatcher = topicWatcher
     this.#membership = membership
     this.#committer = committer
@@ -62,7 +63,7 @@ export class ConsumerCoordinator {
 
   /** Handlers and callbacks may use the consumer while it closes. @throws VltavaError once it has closed. */
   checkUsable(): void {
-    if (this.#hasClosed) throw this.#fatal ?? closedError('consumer')
+    if (this.#hasClosed) throw this.#fatalError ?? closedError('consumer')
   }
 
   beginReading(): void {
@@ -77,18 +78,18 @@ export class ConsumerCoordinator {
 
   endReading(): void {
     this.#isReading = false
-    this.#unreadSinceMs = this.#context.clock.monotonicMs()
+    this.#notConsumingSinceMs = this.#context.clock.monotonicMs()
   }
 
   /**
    * Whether reading must end. True only after the final commit, so that the program can then exit. @throws VltavaError the error
    * to pass on to the application.
    */
-  hasEnded(): boolean {
-    if (this.#hasClosed && this.#fatal !== null) throw this.#fatal
+  hasConsumptionEnded(): boolean {
+    if (this.#hasClosed && this.#fatalError !== null) throw this.#fatalError
     if (this.isClosing) return this.#hasClosed
     const { options, clock } = this.#context
-    const { missing } = this.#topicWatcher
+    const { missingTopicError: missing } = this.#topicWatcher
     if (missing !== null && !options.waitForTopics) throw missing
     // Retry forever after the first join; before it, lasting errors suggest a misconfiguration.
     const retry = this.#hasJoined ? null : (this.#membership?.retryState ?? null)
@@ -101,13 +102,13 @@ export class ConsumerCoordinator {
     const { client, options, changes } = this.#context
     this.#start()
     const areKnown = (): boolean => {
-      if (this.hasEnded()) throw closedError('consumer')
+      if (this.hasConsumptionEnded()) throw closedError('consumer')
       const unknown = this.#assignment.partitions().find(({ processed }) => processed === null)
       if (unknown?.fetchError) throw unknown.fetchError
       // Do not wait for a rebalance that may itself be waiting for the calling handler or callback.
-      const { isSettled, isInCallback } = this.#rebalancer
+      const { hasReachedTarget: isSettled, isInCallback } = this.#rebalancer
       const isAssigned = isSettled || isInCallback || this.#assignment.inFlight.size > 0
-      return isAssigned && this.#topicWatcher.isComplete && unknown === undefined
+      return isAssigned && this.#topicWatcher.hasMetadataForAllTopics && unknown === undefined
     }
     if (await changes.until(areKnown, options.requestTimeoutMs)) return
     const detail = `The partitions and their positions were not found within ${options.requestTimeoutMs} ms.`
@@ -124,7 +125,7 @@ export class ConsumerCoordinator {
     const deadlineMs = client.calls.deadlineMs(options.requestTimeoutMs)
     for (let failures = 1; ; failures++) {
       await this.awaitPositions()
-      if (this.isClosing) throw this.#fatal ?? closedError('consumer')
+      if (this.isClosing) throw this.#fatalError ?? closedError('consumer')
       if (this.#startOffsets === null || options.from === 'beginning') return
       try {
         await this.#startOffsets.resolve(this.#topicWatcher.partitions())
@@ -145,7 +146,7 @@ export class ConsumerCoordinator {
    * Commits the processed offsets; requires a group. @param current the record or batch in the `for await` body. It counts as
    * processed, unless a rebalance callback is running.
    */
-  commit(current: Delivery | null): Promise<void> {
+  commit(current: RecordDelivery | null): Promise<void> {
     this.checkUsable()
     if (current !== null && !this.#rebalancer.isInCallback) {
       const { owned, pending } = current
@@ -168,12 +169,12 @@ export class ConsumerCoordinator {
       .toSorted((a, b) => a.sinceMs - b.sinceMs)
     return groupHealth(this.#context, this.#assignment, {
       isOpen: !this.isClosing,
-      fatal: this.#fatal,
-      missingTopicError: this.#topicWatcher.missing,
+      fatal: this.#fatalError,
+      missingTopicError: this.#topicWatcher.missingTopicError,
       memberId: this.#membership?.memberId ?? null,
       memberEpoch: this.#membership?.memberEpoch ?? 0,
       retryState,
-      unreadSinceMs: this.#isReading ? null : this.#unreadSinceMs,
+      unreadSinceMs: this.#isReading ? null : this.#notConsumingSinceMs,
     })
   }
 
@@ -188,7 +189,7 @@ export class ConsumerCoordinator {
   }
 
   fail(thrown: unknown): void {
-    this.#fatal ??= toVltavaError(thrown)
+    this.#fatalError ??= toVltavaError(thrown)
     this.beginClosing()
   }
 
@@ -201,23 +202,23 @@ export class ConsumerCoordinator {
         this.#topicWatcher.recheck(missingTopics)
         this.#rebalancer.assign(partitions)
       },
-      onLost: () => this.#rebalancer.lose(),
+      onLost: () => this.#rebalancer.loseAllPartitions(),
     })
   }
 
   #start(): void {
     if (this.#isStarted || this.isClosing) return
     this.#isStarted = true
-    this.#unreadSinceMs = this.#context.clock.monotonicMs()
-    this.#watchStalls()
+    this.#notConsumingSinceMs = this.#context.clock.monotonicMs()
+    this.#scheduleProgressCheck()
     this.#membership?.start()
     this.#topicWatcher.start()
   }
 
-  #watchStalls(): void {
+  #scheduleProgressCheck(): void {
     const { options, clock, log } = this.#context
-    this.#stallTimer = clock.setTimer(options.problemAfterMs, () => {
-      this.#watchStalls()
+    this.#progressCheckTimer = clock.setTimer(options.problemAfterMs, () => {
+      this.#scheduleProgressCheck()
       const { stalled } = this.health()
       if (stalled === null) return
       const { reason, detail, record } = stalled
@@ -227,7 +228,7 @@ export class ConsumerCoordinator {
   }
 
   async #close(): Promise<void> {
-    this.#stallTimer?.cancel()
+    this.#progressCheckTimer?.cancel()
     await this.#rebalancer.close()
     this.#assignment.close()
     this.#topicWatcher.close()

@@ -13,7 +13,7 @@ import { recordToken } from '../common/token.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'
 import type { ConsumerBatch } from '../consumer/consumer-batch.ts'
 import { ConsumerIterator } from '../consumer/reader.ts'
-import type { TokenPositions } from '../reads/marks.ts'
+import type { TokenPositions } from '../reads/token-positions.ts'
 import { Assignment } from './assignment.ts'
 import { ConsumerCoordinator } from './consumer-coordinator.ts'
 import type { GroupContext } from './group-context.ts'
@@ -21,15 +21,15 @@ import type { GroupConsumerHealth } from './group-health.ts'
 import type { ResolvedGroupOptions } from './group-options.ts'
 import { HandlerScheduler } from './handler-scheduler.ts'
 import {
-  type Delivery,
   describePartition,
+  type RecordDelivery,
   type TopicPartition,
   type TopicPosition,
 } from './owned-partition.ts'
 import { PollLoop } from './poll-loop.ts'
 import { type RecordHandler, type RunOptions, resolveRunOptions } from './run-options.ts'
 
-const invalid = (detail: string): VltavaError => new VltavaError('INVALID_ARGUMENT', detail)
+const invalidArgumentError = (detail: string): VltavaError => new VltavaError('INVALID_ARGUMENT', detail)
 
 /**
  * Reads several topics, alone or as a member of a group. Create one with `client.consumer({ group, topics })`.
@@ -65,7 +65,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     const { signal } = options
     if (signal?.aborted === true) this.#coordinator.beginClosing()
     else if (signal !== null)
-      this.#removeAbortListener = client.abortWatch.add(signal, () => this.#coordinator.beginClosing())
+      this.#removeAbortListener = client.abortListeners.add(signal, () => this.#coordinator.beginClosing())
   }
 
   get group(): string | null {
@@ -105,11 +105,11 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
    */
   async run(handler: RecordHandler, options: RunOptions = {}): Promise<void> {
     if (typeof handler !== 'function')
-      throw invalid(`run: the handler must be a function, got ${showValue(handler)}.`)
+      throw invalidArgumentError(`run: the handler must be a function, got ${showValue(handler)}.`)
     const scheduler = new HandlerScheduler(this.#context, this.#assignment, {
       ...resolveRunOptions(options, this.topics),
       handler,
-      hasEnded: () => this.#coordinator.hasEnded(),
+      hasEnded: () => this.#coordinator.hasConsumptionEnded(),
     })
     this.#coordinator.beginReading()
     try {
@@ -174,10 +174,11 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
   async commit(...given: readonly never[]): Promise<void> {
     // Kafka's clients take offsets here. Ignoring them would commit other offsets than the caller intended.
     if (given.length > 0)
-      throw invalid(
+      throw invalidArgumentError(
         'commit: takes no offsets; it stores the processed positions. For another position, seek first.',
       )
-    if (this.group === null) throw invalid('commit: only a group stores positions. Give the option "group".')
+    if (this.group === null)
+      throw invalidArgumentError('commit: only a group stores positions. Give the option "group".')
     await this.#coordinator.commit(this.#loop?.current ?? null)
   }
 
@@ -243,11 +244,11 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     return this.#coordinator.close()
   }
 
-  #read<T>(take: () => Delivery<T> | null): AsyncIterableIterator<T> {
+  #read<T>(take: () => RecordDelivery<T> | null): AsyncIterableIterator<T> {
     this.#coordinator.beginReading()
     const loop = new PollLoop(this.#context, this.#assignment, {
       take,
-      hasEnded: () => this.#coordinator.hasEnded(),
+      hasEnded: () => this.#coordinator.hasConsumptionEnded(),
       onEnded: () => {
         this.#loop = null
         this.#coordinator.endReading()
@@ -260,12 +261,12 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
   #checkPartitions(given: unknown, call: string): void {
     this.#coordinator.checkUsable()
     if (!Array.isArray(given))
-      throw invalid(`${call}: needs a list of { topic, partition }, got ${showValue(given)}.`)
+      throw invalidArgumentError(`${call}: needs a list of { topic, partition }, got ${showValue(given)}.`)
     for (const one of given as readonly (Partial<TopicPartition> | null | undefined)[]) {
       const isPartition = isNatural(one?.partition) && one.partition < PARTITIONS_PER_TOPIC_MAX
       if (isPartition && this.topics.includes(one.topic ?? '')) continue
       const detail = `${call}: needs { topic, partition } with one of the topics ${showValue(this.topics)}, got ${showValue(one)}.`
-      throw invalid(detail)
+      throw invalidArgumentError(detail)
     }
   }
 }

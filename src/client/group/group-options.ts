@@ -105,7 +105,7 @@ const GROUP_OPTIONS = {
   onStalled: callbackOption<(stall: Stall) => unknown>(),
 } as const
 
-const CONSUMER = { call: 'consumer', required: ['topics'] } as const
+const CONSUMER_SIGNATURE = { call: 'consumer', required: ['topics'] } as const
 
 /** Options of a multi-topic or group consumer. Only `topics` is required. */
 export type GroupConsumerOptions = OptionsInput<typeof GROUP_OPTIONS> & { readonly topics: readonly string[] }
@@ -122,7 +122,7 @@ export function resolveGroupOptions(given: GroupConsumerOptions): ResolvedGroupO
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
   for (const topic of topics) if (!topic.startsWith('__')) checkTopicName(topic)
-  const options = resolveOptions(GROUP_OPTIONS, rest, CONSUMER)
+  const options = resolveOptions(GROUP_OPTIONS, rest, CONSUMER_SIGNATURE)
   const [ofMember] =
     Object.entries(rest).find(([name, value]) => name in MEMBER_OPTIONS && value !== undefined) ?? []
   if (options.group !== null) checkGroupId(options.group)

@@ -3,7 +3,7 @@ import { isError } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { showValue, stripPeriod } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
-import { DeadLetters } from './dead-letters.ts'
+import { DeadLetterProducer } from './dead-letter-producer.ts'
 import type { GroupContext } from './group-context.ts'
 import {
   deliverySignal,
@@ -11,7 +11,7 @@ import {
   type OwnedPartition,
   type PendingOffset,
 } from './owned-partition.ts'
-import type { Job } from './read-ahead.ts'
+import type { HandlerJob } from './read-ahead-limiter.ts'
 import type { RecordHandler, ResolvedRetryOptions } from './run-options.ts'
 
 /** Limits the error message in a dead letter's header, to keep the record small. */
@@ -32,7 +32,7 @@ export class HandlerInvoker {
   readonly #context: GroupContext
   readonly #handler: RecordHandler
   readonly #retry: ResolvedRetryOptions
-  readonly #deadLetters: DeadLetters | null
+  readonly #deadLetters: DeadLetterProducer | null
   #isStopped = false
 
   constructor(context: GroupContext, handler: RecordHandler, retry: ResolvedRetryOptions) {
@@ -40,7 +40,7 @@ export class HandlerInvoker {
     this.#handler = handler
     this.#retry = retry
     this.#deadLetters =
-      retry.deadLetterTopic === null ? null : new DeadLetters(context, retry.deadLetterTopic)
+      retry.deadLetterTopic === null ? null : new DeadLetterProducer(context, retry.deadLetterTopic)
   }
 
   async checkDeadLetterTopic(): Promise<void> {
@@ -48,7 +48,7 @@ export class HandlerInvoker {
   }
 
   /** Never rejects. */
-  async invoke(job: Job, record: ConsumerRecord): Promise<HandlerOutcome> {
+  async invoke(job: HandlerJob, record: ConsumerRecord): Promise<HandlerOutcome> {
     const handler = this.#handler
     try {
       await handler(record, {
@@ -97,7 +97,7 @@ export class HandlerInvoker {
   }
 
   async #handleFailure(
-    { owned, pending, attempt }: Job,
+    { owned, pending, attempt }: HandlerJob,
     record: ConsumerRecord,
     cause: unknown,
   ): Promise<HandlerOutcome> {

@@ -3,7 +3,7 @@ import type { Assignment } from './assignment.ts'
 import type { GroupContext } from './group-context.ts'
 import { type HandlerFailure, HandlerInvoker, type HandlerOutcome } from './handler-invoker.ts'
 import { JobQueue } from './job-queue.ts'
-import { type Job, ReadAhead } from './read-ahead.ts'
+import { type HandlerJob, ReadAheadLimiter } from './read-ahead-limiter.ts'
 import type { RecordHandler, ResolvedRunOptions } from './run-options.ts'
 
 export interface HandlerSchedulerOptions extends ResolvedRunOptions {
@@ -15,7 +15,7 @@ export interface HandlerSchedulerOptions extends ResolvedRunOptions {
 export class HandlerScheduler {
   readonly #context: GroupContext
   readonly #assignment: Assignment
-  readonly #readAhead: ReadAhead
+  readonly #readAhead: ReadAheadLimiter
   readonly #options: HandlerSchedulerOptions
   readonly #invoker: HandlerInvoker
   readonly #queue: JobQueue
@@ -32,7 +32,7 @@ export class HandlerScheduler {
     this.#assignment = assignment
     this.#options = options
     this.#invoker = new HandlerInvoker(context, handler, retry)
-    this.#readAhead = new ReadAhead(assignment, {
+    this.#readAhead = new ReadAheadLimiter(assignment, {
       maxBufferedBytes,
       maxAheadRecords,
       isConcurrent,
@@ -59,7 +59,7 @@ export class HandlerScheduler {
       await this.#finish()
     }
     if (this.#failure === null) return
-    this.#failure.owned.failedOffset = this.#failure.pending.offset
+    this.#failure.owned.handlerFailureOffset = this.#failure.pending.offset
     throw this.#invoker.toRunError(this.#failure)
   }
 
@@ -92,24 +92,24 @@ export class HandlerScheduler {
     const { clock } = this.#context
     for (;;) {
       // Check on every iteration, because the handler that just started may have called `seek`.
-      this.#queue.removeObsolete()
+      this.#queue.removeObsoleteJobs()
       if (this.#runningCount >= this.#options.concurrency) return
       const nowMs = clock.monotonicMs()
-      const job = this.#assignment.mayStart(nowMs) ? this.#queue.next() : null
+      const job = this.#assignment.mayDeliverBeforeYield(nowMs) ? this.#queue.next() : null
       if (job === null) return
       if (this.#failure === null || precedesFailedRecord(job, this.#failure)) this.#start(job, nowMs)
       else this.#queue.end(job, false)
     }
   }
 
-  #start(job: Job, nowMs: number): void {
+  #start(job: HandlerJob, nowMs: number): void {
     const { fail } = this.#context
     this.#runningCount++
-    if (job.pending.startedAtMs === null) this.#assignment.start(job, nowMs)
+    if (job.pending.startedAtMs === null) this.#assignment.startDelivery(job, nowMs)
     this.#invoker.invoke(job, job.value!).then((outcome) => this.#handleOutcome(job, outcome), fail)
   }
 
-  #handleOutcome(job: Job, outcome: HandlerOutcome): void {
+  #handleOutcome(job: HandlerJob, outcome: HandlerOutcome): void {
     this.#runningCount--
     if (this.#hasFinished) {
       // The handler outlived its `consumer.run()` call. Bypass that call's job queue, which could pause partitions of a later
@@ -126,6 +126,6 @@ export class HandlerScheduler {
   }
 }
 
-function precedesFailedRecord({ owned, pending }: Job, failure: HandlerFailure): boolean {
+function precedesFailedRecord({ owned, pending }: HandlerJob, failure: HandlerFailure): boolean {
   return owned === failure.owned && pending.offset < failure.pending.offset
 }

@@ -8,30 +8,33 @@ import { murmur2 } from '../producer/partitioner.ts'
 import type { Assignment } from './assignment.ts'
 import type { GroupContext } from './group-context.ts'
 import type { OwnedPartition } from './owned-partition.ts'
-import type { Job, ReadAhead } from './read-ahead.ts'
+import type { HandlerJob, ReadAheadLimiter } from './read-ahead-limiter.ts'
 
 export class JobQueue {
-  readonly #readAhead: ReadAhead
+  readonly #readAhead: ReadAheadLimiter
   readonly #context: GroupContext
   readonly #assignment: Assignment
   readonly #isConcurrent: boolean
   /** Per key hash: the jobs in order. Only the first can be ready, running or backing off. */
-  readonly #jobsByKey = new Map<number, Job[]>()
-  readonly #readyJobs: Job[] = []
-  readonly #backoffs = new Map<Job, Timer>()
+  readonly #jobsByKey = new Map<number, HandlerJob[]>()
+  readonly #readyJobs: HandlerJob[] = []
+  readonly #retryTimers = new Map<HandlerJob, Timer>()
   /**
    * Jobs that wait for their causal dependencies to be processed. Each is its partition's newest, and not in `#jobsByKey` yet.
    */
-  readonly #blockedJobs = new Set<Job>()
+  readonly #blockedJobs = new Set<HandlerJob>()
   /** The attempt number of each record that was dropped to save memory and is being refetched. */
-  readonly #refetching = new WeakMap<OwnedPartition, { readonly offset: Offset; readonly attempt: number }>()
+  readonly #attemptsOfEvictedRecords = new WeakMap<
+    OwnedPartition,
+    { readonly offset: Offset; readonly attempt: number }
+  >()
   #seenAssignmentRevision: number
   #isDraining = false
 
   constructor(
     context: GroupContext,
     assignment: Assignment,
-    { readAhead, isConcurrent }: { readonly readAhead: ReadAhead; readonly isConcurrent: boolean },
+    { readAhead, isConcurrent }: { readonly readAhead: ReadAheadLimiter; readonly isConcurrent: boolean },
   ) {
     this.#context = context
     this.#assignment = assignment
@@ -45,7 +48,7 @@ export class JobQueue {
   }
 
   /** @returns the next job to run; null if none may start now. @throws VltavaError of a failed partition */
-  next(): Job | null {
+  next(): HandlerJob | null {
     for (;;) {
       const job = this.#readyJobs.shift()
       if (job === undefined) {
@@ -54,14 +57,14 @@ export class JobQueue {
         return job
       } else {
         if (!this.#isObsolete(job))
-          this.#refetching.set(job.owned, { offset: job.pending.offset, attempt: job.attempt })
+          this.#attemptsOfEvictedRecords.set(job.owned, { offset: job.pending.offset, attempt: job.attempt })
         this.end(job, false)
       }
     }
   }
 
   /** Requeues the job after the backoff. Later records with the same key wait too. */
-  retry(job: Job, backoffMs: number): void {
+  retry(job: HandlerJob, backoffMs: number): void {
     const { clock, changes } = this.#context
     job.attempt++
     if (this.#isDraining || this.#isObsolete(job)) {
@@ -69,18 +72,18 @@ export class JobQueue {
       return
     }
     const timer = clock.setTimer(backoffMs, () => {
-      this.#backoffs.delete(job)
+      this.#retryTimers.delete(job)
       this.#readyJobs.push(job)
       changes.notify()
     })
-    this.#backoffs.set(job, timer)
+    this.#retryTimers.set(job, timer)
     for (const delayed of job.keyHash === null ? [job] : this.#jobsByKey.get(job.keyHash)!)
-      this.#readAhead.delay(delayed)
+      this.#readAhead.markDelayedByRetry(delayed)
     changes.notify()
   }
 
   /** Removes the job. @param isProcessed if false, commits do not pass its record, unless a seek has skipped it. */
-  end(job: Job, isProcessed: boolean): void {
+  end(job: HandlerJob, isProcessed: boolean): void {
     this.#assignment.endDelivery(job, isProcessed)
     this.#readAhead.remove(job)
     const lane = job.keyHash === null ? undefined : this.#jobsByKey.get(job.keyHash)
@@ -91,7 +94,7 @@ export class JobQueue {
   }
 
   /** Ends the jobs discarded by a seek or a rebalance, so that they block neither same-key records nor the rebalance. */
-  removeObsolete(): void {
+  removeObsoleteJobs(): void {
     if (this.#seenAssignmentRevision === this.#assignment.revision) return
     this.#seenAssignmentRevision = this.#assignment.revision
     for (const lane of this.#jobsByKey.values()) {
@@ -100,7 +103,7 @@ export class JobQueue {
         else lane.push(job)
       }
     }
-    for (const job of [...this.#backoffs.keys(), ...this.#blockedJobs])
+    for (const job of [...this.#retryTimers.keys(), ...this.#blockedJobs])
       if (this.#isObsolete(job)) this.#cancel(job)
     for (const owned of this.#assignment.partitions())
       if (owned.isThrottled) this.#readAhead.updateThrottle(owned)
@@ -108,17 +111,17 @@ export class JobQueue {
 
   drain(): void {
     this.#isDraining = true
-    for (const job of [...this.#backoffs.keys(), ...this.#blockedJobs]) this.#cancel(job)
+    for (const job of [...this.#retryTimers.keys(), ...this.#blockedJobs]) this.#cancel(job)
   }
 
-  #cancel(job: Job): void {
-    this.#backoffs.get(job)?.cancel()
-    this.#backoffs.delete(job)
+  #cancel(job: HandlerJob): void {
+    this.#retryTimers.get(job)?.cancel()
+    this.#retryTimers.delete(job)
     this.#blockedJobs.delete(job)
     this.end(job, false)
   }
 
-  #isObsolete({ value, owned, pending, attempt }: Job): boolean {
+  #isObsolete({ value, owned, pending, attempt }: HandlerJob): boolean {
     // The job's record was dropped to save memory. The job stays valid as long as that record is the next to be read.
     if (value === null) return owned.phase !== 'reading' || owned.readOffset !== pending.offset
     // A retry must not delay a rebalance or a shutdown.
@@ -127,18 +130,19 @@ export class JobQueue {
 
   /** @returns false if no record is available, or reading must wait for memory or a causal dependency. */
   #queueNextRecord(): boolean {
-    if (this.#blockedJobs.size > 0 && this.#unblock()) return true
-    if (!this.#readAhead.hasSpace || (this.#blockedJobs.size > 0 && this.#backoffs.size === 0)) return false
+    if (this.#blockedJobs.size > 0 && this.#enqueueFirstUnblockedJob()) return true
+    if (!this.#readAhead.hasSpace || (this.#blockedJobs.size > 0 && this.#retryTimers.size === 0))
+      return false
     const delivery = this.#assignment.takeRecord()
     if (delivery === null) return false
     const { value, owned, pending } = delivery
     const lane = this.#isConcurrent && value.key !== null ? murmur2(value.key) : null
-    const job: Job = {
+    const job: HandlerJob = {
       value,
       owned,
       pending,
       keyHash: lane,
-      attempt: this.#firstAttempt(owned, pending.offset),
+      attempt: this.#initialAttemptNumber(owned, pending.offset),
       bytes: 0,
       isDelayed: false,
     }
@@ -148,14 +152,14 @@ export class JobQueue {
     return true
   }
 
-  #firstAttempt(owned: OwnedPartition, offset: Offset): number {
-    const evicted = this.#refetching.get(owned)
+  #initialAttemptNumber(owned: OwnedPartition, offset: Offset): number {
+    const evicted = this.#attemptsOfEvictedRecords.get(owned)
     if (evicted === undefined) return 1
-    this.#refetching.delete(owned)
+    this.#attemptsOfEvictedRecords.delete(owned)
     return evicted.offset === offset ? evicted.attempt : 1
   }
 
-  #enqueue(job: Job): void {
+  #enqueue(job: HandlerJob): void {
     const lane = job.keyHash === null ? undefined : this.#jobsByKey.get(job.keyHash)
     if (lane === undefined) {
       if (job.keyHash !== null) this.#jobsByKey.set(job.keyHash, [job])
@@ -163,7 +167,7 @@ export class JobQueue {
       return
     }
     lane.push(job)
-    if (lane[0]!.attempt > 1) this.#readAhead.delay(job)
+    if (lane[0]!.attempt > 1) this.#readAhead.markDelayedByRetry(job)
   }
 
   /**
@@ -171,21 +175,21 @@ export class JobQueue {
    * which is cheaper than pausing a partition. During a retry backoff, only the blocked job's partition is paused.
    * @returns whether a job was queued.
    */
-  #unblock(): boolean {
+  #enqueueFirstUnblockedJob(): boolean {
     for (const job of this.#blockedJobs) {
       if (!this.#hasUnfinishedDependency(job)) {
         this.#blockedJobs.delete(job)
-        this.#readAhead.release(job)
+        this.#readAhead.resumePartitionForJob(job)
         this.#enqueue(job)
         return true
       }
-      if (this.#backoffs.size > 0) this.#readAhead.block(job)
+      if (this.#retryTimers.size > 0) this.#readAhead.pausePartitionForJob(job)
     }
     return false
   }
 
   /** The reader delivers dependencies first, but their handlers must also finish. Only older jobs count, so no cycle can form. */
-  #hasUnfinishedDependency({ value, pending }: Job): boolean {
+  #hasUnfinishedDependency({ value, pending }: HandlerJob): boolean {
     const { options, cpu } = this.#context
     if (!options.causal || pending.status !== 'open') return false
     const dependencies = parseDependencies(value!, cpu)

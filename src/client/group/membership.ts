@@ -1,7 +1,8 @@
 // A consumer's group membership: joins, sends heartbeats and leaves. It never waits for application code, so a slow handler
 // cannot get the member evicted.
+
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
-import { Sleeper } from '../../base/async/sleeper.ts'
 import { toBase64Url } from '../../base/bytes.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
@@ -10,7 +11,7 @@ import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { metadataChanged } from '../../protocol/cluster-metadata.ts'
 import { groupHeartbeat, leaveGroup } from '../../protocol/groups/membership.ts'
 import type { MemberListener } from '../cluster/client-context.ts'
-import { COORDINATOR_ATTEMPT_MS, Coordinator, type CoordinatorRequest } from '../cluster/coordinator.ts'
+import { COORDINATOR_TIMEOUT_MS, Coordinator, type CoordinatorRequest } from '../cluster/coordinator.ts'
 import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
 import { type AssignedPartition, groupByTopic } from './owned-partition.ts'
 
@@ -36,12 +37,12 @@ export class Membership implements MemberListener {
   readonly #coordinator: Coordinator
   readonly #context: GroupContext
   readonly #listener: MembershipListener
-  readonly #sleeper: Sleeper
+  readonly #heartbeatSleeper: InterruptibleSleep
   #memberEpoch = 0
   #retryState: RetryState | null = null
-  #timeoutMs = COORDINATOR_ATTEMPT_MS
+  #timeoutMs = COORDINATOR_TIMEOUT_MS
   /** A heartbeat timeout that is not extended on a slow network, so that the next heartbeat is sent in time. */
-  #hardTimeoutMs = Number.POSITIVE_INFINITY
+  #heartbeatTimeoutCapMs = Number.POSITIVE_INFINITY
   /** Whether another heartbeat must follow the one in flight at once. */
   #isHeartbeatDue = false
   #watchedConnection: { readonly connection: Connection; readonly stop: () => void } | null = null
@@ -56,7 +57,7 @@ export class Membership implements MemberListener {
     this.#coordinator = new Coordinator(context.client, groupId, { create: true })
     this.#context = context
     this.#listener = listener
-    this.#sleeper = new Sleeper(clock)
+    this.#heartbeatSleeper = new InterruptibleSleep(clock)
   }
 
   get memberEpoch(): number {
@@ -74,7 +75,7 @@ export class Membership implements MemberListener {
 
   heartbeatNow(): void {
     this.#isHeartbeatDue = true
-    this.#sleeper.wake()
+    this.#heartbeatSleeper.wake()
   }
 
   /** Sends one request to the group's coordinator, without retries. @throws VltavaError */
@@ -94,7 +95,7 @@ export class Membership implements MemberListener {
   /** Never rejects. */
   async leave(): Promise<void> {
     const { client, clock } = this.#context
-    this.#sleeper.stop()
+    this.#heartbeatSleeper.stop()
     if (this.#watchedConnection !== null) await settledWithin(clock, [this.#sendLeave()], LEAVE_TIMEOUT_MS)
     this.#watchedConnection?.stop()
     this.#memberEpoch = 0
@@ -115,24 +116,24 @@ export class Membership implements MemberListener {
   }
 
   async #run(): Promise<void> {
-    while (!this.#sleeper.isStopped) {
+    while (!this.#heartbeatSleeper.isStopped) {
       this.#isHeartbeatDue = false
       try {
         const response = await this.#coordinator.sendOnce(
           (connection) => this.#heartbeat(connection),
           this.#timeoutMs,
         )
-        if (response === null || this.#sleeper.isStopped) return
+        if (response === null || this.#heartbeatSleeper.isStopped) return
         this.#handleResponse(response)
-        if (!this.#isHeartbeatDue) await this.#sleeper.sleep(response.heartbeatIntervalMs)
+        if (!this.#isHeartbeatDue) await this.#heartbeatSleeper.sleep(response.heartbeatIntervalMs)
       } catch (thrown) {
-        if (!this.#sleeper.isStopped) await this.#handleFailure(toVltavaError(thrown))
+        if (!this.#heartbeatSleeper.isStopped) await this.#handleFailure(toVltavaError(thrown))
       }
     }
   }
 
   async #heartbeat(connection: Connection): Promise<ResponseOf<typeof groupHeartbeat> | null> {
-    if (this.#sleeper.isStopped) return null
+    if (this.#heartbeatSleeper.isStopped) return null
     if (this.#watchedConnection?.connection !== connection) {
       this.#watchedConnection?.stop()
       this.#watchedConnection = { connection, stop: connection.onClose(() => this.heartbeatNow()) }
@@ -151,7 +152,7 @@ export class Membership implements MemberListener {
       rebalanceTimeoutMs: this.#listener.rebalanceTimeoutMs,
       owned: groupByTopic(this.#listener.owned()),
     }
-    const times = { timeoutMs: this.#timeoutMs, limitMs: this.#hardTimeoutMs }
+    const times = { timeoutMs: this.#timeoutMs, limitMs: this.#heartbeatTimeoutCapMs }
     return (await connection.request(groupHeartbeat, request, times)).body
   }
 
@@ -159,8 +160,8 @@ export class Membership implements MemberListener {
     this.#retryState = null
     this.#memberEpoch = response.memberEpoch
     // Time out a frozen coordinator early enough to reach its successor before the session expires.
-    this.#timeoutMs = Math.min(COORDINATOR_ATTEMPT_MS, Math.ceil(response.sessionTimeoutMs / 3))
-    this.#hardTimeoutMs = Math.ceil(response.sessionTimeoutMs / 2)
+    this.#timeoutMs = Math.min(COORDINATOR_TIMEOUT_MS, Math.ceil(response.sessionTimeoutMs / 3))
+    this.#heartbeatTimeoutCapMs = Math.ceil(response.sessionTimeoutMs / 2)
     const partitions = response.assignment.flatMap(({ topic, topicId, partitions: indexes }) =>
       indexes.map((partition) => ({ topic, topicId, partition })),
     )

@@ -13,7 +13,7 @@ import { isFenced, type Membership } from './membership.ts'
 import { describePartition, type OwnedPartition, type TopicPosition } from './owned-partition.ts'
 
 /** Timeout of a partition's final commit: longer than a failover, yet short enough for a shutdown. */
-export const FINAL_COMMIT_MS = 10_000
+export const FINAL_COMMIT_TIMEOUT_MS = 10_000
 
 /** Longer than the default `offsets.commit.timeout.ms`, so that the coordinator's own error arrives first. */
 const COMMIT_TIMEOUT_MS = 8_000
@@ -32,8 +32,8 @@ export class OffsetCommitter {
   readonly #assignment: Pick<Assignment, 'partitions'>
   #timer: Timer | null = null
   /** Sequence numbers of the latest requested commit and of the latest one that got a response. */
-  #requestedSequence = 0
-  #completedSequence = 0
+  #lastRequestedCommitNumber = 0
+  #lastCompletedCommitNumber = 0
   #retryState: RetryState | null = null
   #isClosed = false
 
@@ -70,8 +70,8 @@ export class OffsetCommitter {
     const { options, log } = this.#context
     try {
       // Without `autoCommit`, only wait for a commit that the user did not await.
-      if (options.autoCommit) await this.commit(partitions, FINAL_COMMIT_MS)
-      else await this.#awaitCommit(partitions.filter(isUncommitted), FINAL_COMMIT_MS)
+      if (options.autoCommit) await this.commit(partitions, FINAL_COMMIT_TIMEOUT_MS)
+      else await this.#awaitCommit(partitions.filter(isUncommitted), FINAL_COMMIT_TIMEOUT_MS)
     } catch (thrown) {
       log.warn('last-commit-failed', {
         group: options.group,
@@ -89,17 +89,17 @@ export class OffsetCommitter {
     for (const owned of partitions) owned.updateCommitTarget()
     const uncommitted = partitions.filter(isUncommitted)
     if (uncommitted.length === 0) return uncommitted
-    const isIdle = this.#completedSequence === this.#requestedSequence
-    this.#requestedSequence++
+    const isIdle = this.#lastCompletedCommitNumber === this.#lastRequestedCommitNumber
+    this.#lastRequestedCommitNumber++
     if (isIdle) this.#run().catch(this.#context.fail)
     return uncommitted
   }
 
   async #awaitCommit(uncommitted: readonly OwnedPartition[], timeoutMs: number): Promise<void> {
     if (uncommitted.length === 0) return
-    const sequence = this.#requestedSequence
+    const sequence = this.#lastRequestedCommitNumber
     const isDone = (): boolean =>
-      this.#completedSequence >= sequence || uncommitted.every(({ phase }) => phase === 'released')
+      this.#lastCompletedCommitNumber >= sequence || uncommitted.every(({ phase }) => phase === 'released')
     if (!(await this.#context.changes.until(isDone, timeoutMs))) {
       const detail = `The coordinator of group "${this.#membership.groupId}" did not answer the commit within ${timeoutMs} ms.`
       const cause = this.#retryState?.error ?? new VltavaError('REQUEST_TIMED_OUT')
@@ -114,12 +114,12 @@ export class OffsetCommitter {
   async #run(): Promise<void> {
     const { clock, log, changes } = this.#context
     const membership = this.#membership
-    while (this.#completedSequence < this.#requestedSequence && !this.#isClosed) {
-      const sequence = this.#requestedSequence
+    while (this.#lastCompletedCommitNumber < this.#lastRequestedCommitNumber && !this.#isClosed) {
+      const sequence = this.#lastRequestedCommitNumber
       try {
         this.#applyOutcomes(await membership.request((connection) => this.#send(connection)))
         this.#retryState = null
-        this.#completedSequence = sequence
+        this.#lastCompletedCommitNumber = sequence
         changes.notify()
       } catch (thrown) {
         const error = toVltavaError(thrown)

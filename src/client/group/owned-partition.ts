@@ -24,7 +24,7 @@ export interface AssignedPartition extends TopicPartition {
 }
 
 /** A record or batch on its way to the application, or being processed by it. */
-export interface Delivery<T = unknown> {
+export interface RecordDelivery<T = unknown> {
   readonly value: T
   readonly owned: OwnedPartition
   readonly pending: PendingOffset
@@ -51,7 +51,7 @@ export class OwnedPartition implements AssignedPartition {
   readonly partition: PartitionIndex
   readonly state: PartitionState
   /** Delivered records in offset order, from the oldest unfinished one. */
-  readonly #pending: PendingOffset[] = []
+  readonly #pendingOffsets: PendingOffset[] = []
   phase: OwnershipPhase = 'assigning'
   /** The offset to commit. The commit is complete once `committed` is the same object. */
   commitTarget: EpochPosition | null
@@ -63,7 +63,7 @@ export class OwnedPartition implements AssignedPartition {
   /** The highest offset that the application has received, regardless of later seeks. */
   highestStartedOffset: Offset = -1
   /** The offset of the record whose handler made `consumer.run()` fail; -1 once another record is read. */
-  failedOffset: Offset = -1
+  handlerFailureOffset: Offset = -1
   /** A seek to `target` that is postponed until reading reaches `fromOffset`, because earlier records must not be skipped. */
   deferredSeek: { readonly fromOffset: Offset; readonly target: EpochPosition } | null = null
   isRevoked = false
@@ -86,25 +86,25 @@ export class OwnedPartition implements AssignedPartition {
   }
 
   get oldestUnfinished(): PendingOffset | null {
-    return this.#pending[0] ?? null
+    return this.#pendingOffsets[0] ?? null
   }
 
-  get newest(): PendingOffset | null {
-    return this.#pending.at(-1) ?? null
+  get newestPendingOffset(): PendingOffset | null {
+    return this.#pendingOffsets.at(-1) ?? null
   }
 
   get lastStartedOffset(): Offset {
-    return this.#pending.findLast(({ startedAtMs }) => startedAtMs !== null)?.offset ?? -1
+    return this.#pendingOffsets.findLast(({ startedAtMs }) => startedAtMs !== null)?.offset ?? -1
   }
 
   /** How many records or batches were read from the oldest unfinished one on. A crash repeats them all, even finished ones. */
-  get uncommittableCount(): number {
-    return this.#pending.length
+  get pendingOffsetCount(): number {
+    return this.#pendingOffsets.length
   }
 
   /** Every record before this position is processed; null until the start offset is known. */
   get processed(): EpochPosition | null {
-    const { offset, leaderEpoch } = this.#pending[0] ?? this.state.position
+    const { offset, leaderEpoch } = this.#pendingOffsets[0] ?? this.state.position
     return offset < 0 ? null : { offset, leaderEpoch }
   }
 
@@ -120,16 +120,20 @@ export class OwnedPartition implements AssignedPartition {
     return this.commitTarget !== this.committed
   }
 
-  get hasOpenDeliveries(): boolean {
-    return this.#pending.some(({ status }) => status === 'open')
+  get hasUnfinishedDeliveries(): boolean {
+    return this.#pendingOffsets.some(({ status }) => status === 'open')
   }
 
   /** Tracks a record or batch as unfinished. Call it synchronously after reading, or a commit could skip the record. */
-  begin<T>(value: T, first: EpochPosition & { readonly timestampMs: number }, sequence: number): Delivery<T> {
+  begin<T>(
+    value: T,
+    first: EpochPosition & { readonly timestampMs: number },
+    sequence: number,
+  ): RecordDelivery<T> {
     const { offset, leaderEpoch, timestampMs } = first
     // A log truncation may have rewound the position. Forget pending records from here on, or a commit could skip the new ones.
-    this.dropFrom(offset)
-    this.failedOffset = -1
+    this.dropPendingFrom(offset)
+    this.handlerFailureOffset = -1
     const pending: PendingOffset = {
       offset,
       leaderEpoch,
@@ -139,7 +143,7 @@ export class OwnedPartition implements AssignedPartition {
       startedAtMs: null,
       abort: null,
     }
-    this.#pending.push(pending)
+    this.#pendingOffsets.push(pending)
     this.newestTimestampMs = timestampMs
     return { value, owned: this, pending }
   }
@@ -147,20 +151,20 @@ export class OwnedPartition implements AssignedPartition {
   finish(pending: PendingOffset): void {
     if (pending.status !== 'open') return
     pending.status = 'finished'
-    this.#advance()
+    this.#dropFinishedPrefix()
   }
 
   /** Lets commits pass this record, whether or not its handler finishes. */
   skip(offset: Offset): void {
-    const pending = this.#pending.find((one) => one.offset === offset)
+    const pending = this.#pendingOffsets.find((one) => one.offset === offset)
     if (pending === undefined) return
     pending.status = 'finished'
-    this.#advance()
+    this.#dropFinishedPrefix()
   }
 
   /** Forgets the pending records at and after the offset. The caller must move the read position synchronously. */
-  dropFrom(offset: Offset): void {
-    const entries = this.#pending
+  dropPendingFrom(offset: Offset): void {
+    const entries = this.#pendingOffsets
     while (entries.length > 0 && entries[entries.length - 1]!.offset >= offset)
       entries.pop()!.status = 'dropped'
     this.newestTimestampMs = null
@@ -170,13 +174,15 @@ export class OwnedPartition implements AssignedPartition {
   abandon(pending: PendingOffset): void {
     if (pending.status !== 'open') return
     pending.status = 'dropped'
-    this.#dropUnstarted(this.#pending.indexOf(pending))
+    this.#dropUnstartedRecords(this.#pendingOffsets.indexOf(pending))
   }
 
   /** Drops the records queued after the last started one. Earlier ones still run, so that all finished work can be committed. */
   beginRevoke(): void {
     this.phase = 'revoking'
-    this.#dropUnstarted(this.#pending.findLastIndex(({ startedAtMs }) => startedAtMs !== null) + 1)
+    this.#dropUnstartedRecords(
+      this.#pendingOffsets.findLastIndex(({ startedAtMs }) => startedAtMs !== null) + 1,
+    )
   }
 
   updateCommitTarget(): void {
@@ -201,26 +207,26 @@ export class OwnedPartition implements AssignedPartition {
   /** Gives up on the unfinished records of a revoked partition: none of them is started or committed any more. */
   revoke(): void {
     this.isRevoked = true
-    for (const pending of this.#pending) pending.status = 'dropped'
+    for (const pending of this.#pendingOffsets) pending.status = 'dropped'
   }
 
   release(): void {
     this.phase = 'released'
-    this.dropFrom(0)
+    this.dropPendingFrom(0)
   }
 
-  #advance(): void {
-    while (this.#pending[0]?.status === 'finished') this.#pending.shift()
+  #dropFinishedPrefix(): void {
+    while (this.#pendingOffsets[0]?.status === 'finished') this.#pendingOffsets.shift()
   }
 
-  #dropUnstarted(fromIndex: number): void {
-    for (const pending of this.#pending.slice(fromIndex))
+  #dropUnstartedRecords(fromIndex: number): void {
+    for (const pending of this.#pendingOffsets.slice(fromIndex))
       if (pending.startedAtMs === null) pending.status = 'dropped'
   }
 }
 
 /** Each delivery has its own signal, because handlers' listeners would accumulate on a shared one. */
-export function deliverySignal({ owned, pending }: Delivery): AbortSignal {
+export function deliverySignal({ owned, pending }: RecordDelivery): AbortSignal {
   pending.abort ??= new AbortController()
   if (owned.phase === 'released') pending.abort.abort()
   return pending.abort.signal

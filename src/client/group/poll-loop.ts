@@ -2,10 +2,10 @@
 import type { IteratorSource } from '../consumer/reader.ts'
 import type { Assignment } from './assignment.ts'
 import type { GroupContext } from './group-context.ts'
-import type { Delivery } from './owned-partition.ts'
+import type { RecordDelivery } from './owned-partition.ts'
 
 export interface PollLoopOptions<T> {
-  readonly take: () => Delivery<T> | null
+  readonly take: () => RecordDelivery<T> | null
   /** Whether the consumer has finished closing. @throws the error that ends the `for await` loop. */
   readonly hasEnded: () => boolean
   readonly onEnded: () => void
@@ -15,7 +15,7 @@ export class PollLoop<T> implements IteratorSource<T> {
   readonly #context: GroupContext
   readonly #assignment: Assignment
   readonly #options: PollLoopOptions<T>
-  #current: Delivery<T> | null = null
+  #current: RecordDelivery<T> | null = null
   /** An error caught in `ready`, which must not throw; `next` rethrows it. */
   #failure: { readonly error: unknown } | null = null
 
@@ -27,7 +27,7 @@ export class PollLoop<T> implements IteratorSource<T> {
   }
 
   /** The record or batch that the loop body is processing; null while the loop waits. */
-  get current(): Delivery<T> | null {
+  get current(): RecordDelivery<T> | null {
     return this.#current
   }
 
@@ -36,13 +36,18 @@ export class PollLoop<T> implements IteratorSource<T> {
     this.#endCurrentDelivery(true)
     const nowMs = clock.monotonicMs()
     try {
-      if (this.#failure !== null || this.#options.hasEnded() || !this.#assignment.mayStart(nowMs)) return null
+      if (
+        this.#failure !== null ||
+        this.#options.hasEnded() ||
+        !this.#assignment.mayDeliverBeforeYield(nowMs)
+      )
+        return null
       this.#current = this.#options.take()
     } catch (error) {
       this.#failure = { error }
     }
     if (this.#current === null) return null
-    this.#assignment.start(this.#current, nowMs)
+    this.#assignment.startDelivery(this.#current, nowMs)
     return this.#current.value
   }
 

@@ -6,9 +6,9 @@ import type { PartitionKey } from '../../model/ids.ts'
 import type { Assignment } from './assignment.ts'
 import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
 import { isFenced, type Membership } from './membership.ts'
-import { FINAL_COMMIT_MS, type OffsetCommitter } from './offset-committer.ts'
+import { FINAL_COMMIT_TIMEOUT_MS, type OffsetCommitter } from './offset-committer.ts'
 import { type AssignedPartition, type OwnedPartition, partitionKeyOf } from './owned-partition.ts'
-import type { StartOffsets } from './start-offsets.ts'
+import type { StartOffsetResolver } from './start-offset-resolver.ts'
 import type { TopicWatcher } from './topic-watcher.ts'
 
 export interface RebalancerOptions {
@@ -17,19 +17,19 @@ export interface RebalancerOptions {
   /** null without a group, like `committer` and `startOffsets`. */
   readonly membership: Pick<Membership, 'heartbeatNow' | 'backOff'> | null
   readonly committer: Pick<OffsetCommitter, 'commitFinal'> | null
-  readonly startOffsets: StartOffsets | null
+  readonly startOffsets: StartOffsetResolver | null
 }
 
 /** The worst-case time to release a partition: a revocation in progress, then its own (handlers, `onRevoked`, commit). */
 export function rebalanceMaxMs(revokeTimeoutMs: number): number {
-  return 2 * (2 * revokeTimeoutMs + FINAL_COMMIT_MS) + FINAL_COMMIT_MS
+  return 2 * (2 * revokeTimeoutMs + FINAL_COMMIT_TIMEOUT_MS) + FINAL_COMMIT_TIMEOUT_MS
 }
 
 export class Rebalancer {
   readonly #context: GroupContext
   readonly #options: RebalancerOptions
   /** The target assignment, replaced on each change; null before the first and after the membership is lost. */
-  #target: ReadonlyMap<PartitionKey, AssignedPartition> | null = null
+  #targetAssignment: ReadonlyMap<PartitionKey, AssignedPartition> | null = null
   readonly #lostPartitions = new Set<OwnedPartition>()
   #runningRebalance: Promise<void> | null = null
   #retryState: RetryState | null = null
@@ -42,8 +42,8 @@ export class Rebalancer {
     this.#context = context
   }
 
-  get isSettled(): boolean {
-    return this.#target !== null && this.#runningRebalance === null
+  get hasReachedTarget(): boolean {
+    return this.#targetAssignment !== null && this.#runningRebalance === null
   }
 
   get isInCallback(): boolean {
@@ -56,26 +56,26 @@ export class Rebalancer {
 
   owned(): readonly AssignedPartition[] {
     const { assignment } = this.#options
-    return [...(this.#target?.values() ?? []), ...assignment.partitions()]
+    return [...(this.#targetAssignment?.values() ?? []), ...assignment.partitions()]
   }
 
   assign(partitions: readonly AssignedPartition[]): void {
     const { assignment, membership } = this.#options
-    const before = this.#target
+    const before = this.#targetAssignment
     if (before?.size === partitions.length && partitions.every((one) => before.has(partitionKeyOf(one))))
       return
-    this.#target = new Map(partitions.map((one) => [partitionKeyOf(one), one]))
+    this.#targetAssignment = new Map(partitions.map((one) => [partitionKeyOf(one), one]))
     this.#wake()
     // If a partition was unassigned before the consumer began to read it, tell the coordinator at once that it is free.
     const isFree = (one: AssignedPartition): boolean =>
-      !this.#target!.has(partitionKeyOf(one)) && assignment.find(one) === null
+      !this.#targetAssignment!.has(partitionKeyOf(one)) && assignment.find(one) === null
     if ([...(before?.values() ?? [])].some(isFree)) membership?.heartbeatNow()
   }
 
   /** Drops all partitions at once, without a commit: other members may already own them. */
-  lose(): void {
+  loseAllPartitions(): void {
     const { assignment } = this.#options
-    this.#target = null
+    this.#targetAssignment = null
     for (const owned of assignment.partitions()) {
       if (!owned.isRevoked) this.#lostPartitions.add(owned)
       assignment.release(owned)
@@ -94,7 +94,8 @@ export class Rebalancer {
     const { changes, fail } = this.#context
     const { assignment } = this.#options
     for (const owned of assignment.partitions()) {
-      if (this.#isClosing || this.#target?.has(partitionKeyOf(owned)) !== true) assignment.beginRevoke(owned)
+      if (this.#isClosing || this.#targetAssignment?.has(partitionKeyOf(owned)) !== true)
+        assignment.beginRevoke(owned)
     }
     this.#runningRebalance ??= Promise.resolve()
       .then(() => this.#run())
@@ -103,13 +104,14 @@ export class Rebalancer {
   }
 
   async #run(): Promise<void> {
-    for (let step = this.#nextStep(); step !== null; step = this.#nextStep()) await step
+    for (let step = this.#startNextRevokeOrAssign(); step !== null; step = this.#startNextRevokeOrAssign())
+      await step
     this.#runningRebalance = null
     this.#retryState = null
     this.#context.changes.notify()
   }
 
-  #nextStep(): Promise<unknown> | null {
+  #startNextRevokeOrAssign(): Promise<unknown> | null {
     const { assignment } = this.#options
     if (this.#lostPartitions.size > 0) {
       const lost = [...this.#lostPartitions]
@@ -118,7 +120,7 @@ export class Rebalancer {
     }
     const revoking = assignment.partitions().filter(({ phase }) => phase === 'revoking')
     if (revoking.length > 0) return this.#release(revoking)
-    const added = [...(this.#target?.values() ?? [])].filter((one) => assignment.find(one) === null)
+    const added = [...(this.#targetAssignment?.values() ?? [])].filter((one) => assignment.find(one) === null)
     return added.length === 0 || this.#isClosing ? null : this.#acquire(added)
   }
 
@@ -127,7 +129,12 @@ export class Rebalancer {
     const { assignment, membership, committer } = this.#options
     const revoking = new Set(partitions)
     const isLost = (): boolean => partitions[0]!.phase === 'released'
-    if (!(await changes.until(() => isLost() || !assignment.isBusy(revoking), options.revokeTimeoutMs)))
+    if (
+      !(await changes.until(
+        () => isLost() || !assignment.hasUnfinishedDeliveries(revoking),
+        options.revokeTimeoutMs,
+      ))
+    )
       log.warn('work-abandoned', { group: options.group, revokeTimeoutMs: options.revokeTimeoutMs })
     if (isLost()) return
     // Records that finish after `onRevoked` has started must not be committed.
@@ -140,9 +147,9 @@ export class Rebalancer {
   async #acquire(partitions: readonly AssignedPartition[]): Promise<void> {
     const { options, log, fail } = this.#context
     const { assignment, topicWatcher, membership } = this.#options
-    const target = this.#target
+    const target = this.#targetAssignment
     // If the target changes, another member may have owned a partition since its committed offset was read.
-    const isOutdated = (): boolean => this.#target !== target || this.#isClosing
+    const isOutdated = (): boolean => this.#targetAssignment !== target || this.#isClosing
     const committed =
       membership === null
         ? new Map<PartitionKey, EpochPosition>()

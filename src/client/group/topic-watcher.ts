@@ -13,7 +13,7 @@ export class TopicWatcher {
   readonly #existingTopics = new Map<string, TopicView>()
   readonly #missingTopics = new Map<string, VltavaError>()
   /** Each topic as the consumer first saw it; null if it was missing. */
-  readonly #firstSeen = new Map<string, InitialTopicState>()
+  readonly #initialStateByTopic = new Map<string, InitialTopicState>()
   #stopListening: (() => void) | null = null
 
   /** @param onChanged called when a topic appears, disappears or gains partitions. */
@@ -22,11 +22,11 @@ export class TopicWatcher {
     this.#onChanged = onChanged
   }
 
-  get isComplete(): boolean {
+  get hasMetadataForAllTopics(): boolean {
     return this.#existingTopics.size + this.#missingTopics.size === this.#context.options.topics.length
   }
 
-  get missing(): VltavaError | null {
+  get missingTopicError(): VltavaError | null {
     return this.#missingTopics.size === 0 ? null : [...this.#missingTopics.values()][0]!
   }
 
@@ -38,7 +38,7 @@ export class TopicWatcher {
 
   /** Whether the partition was created after the consumer started. It is then read from its beginning, regardless of `from`. */
   isNew({ topic, topicId, partition }: AssignedPartition): boolean {
-    const first = this.#firstSeen.get(topic)
+    const first = this.#initialStateByTopic.get(topic)
     return first !== undefined && (first?.topicId !== topicId || partition >= first.partitionsCount)
   }
 
@@ -85,8 +85,8 @@ export class TopicWatcher {
     if (topic !== null) {
       const before = this.#existingTopics.get(name)
       const { topicId, partitions } = topic
-      if (!this.#firstSeen.has(name))
-        this.#firstSeen.set(name, { topicId, partitionsCount: partitions.length })
+      if (!this.#initialStateByTopic.has(name))
+        this.#initialStateByTopic.set(name, { topicId, partitionsCount: partitions.length })
       this.#existingTopics.set(name, topic)
       this.#missingTopics.delete(name)
       return before?.topicId !== topicId || before.partitions.length !== partitions.length
@@ -94,7 +94,7 @@ export class TopicWatcher {
     metadata.requestRefresh()
     const unknown = metadata.view.unknownTopic(name)
     if (unknown === null || this.#missingTopics.has(name)) return false
-    if (!this.#firstSeen.has(name)) this.#firstSeen.set(name, null)
+    if (!this.#initialStateByTopic.has(name)) this.#initialStateByTopic.set(name, null)
     const nowMs = clock.monotonicMs()
     const error = unknownTopicError(name, { unknown, nowMs, waitMs: UNKNOWN_TOPIC_WAIT_MS })
     if (error === null) return false

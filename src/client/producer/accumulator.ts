@@ -38,7 +38,7 @@ const BATCH_OPEN_TIME_DIVISOR = 20
 const PIPELINED_LINGER_MS = 10
 
 /** Records count as one burst while they arrive less than this far apart. */
-const BURST_GAP_MS = 2
+const RECORD_BURST_MAX_GAP_MS = 2
 
 export class Accumulator {
   readonly #options: AccumulatorOptions
@@ -48,7 +48,7 @@ export class Accumulator {
   readonly #sendableQueues = new Set<PartitionQueue>()
   readonly #bufferPool: BufferPool
   /** The latest batch that keyless records moved on to because the sticky partition's batch was full. */
-  #overflowBatch: ProducerBatch | null = null
+  #keylessSpilloverBatch: ProducerBatch | null = null
   #appendedAtMs = 0
   #bufferedBytes = 0
   #bufferedRecords = 0
@@ -114,15 +114,15 @@ export class Accumulator {
     if (outcome === 'closed') this.#startBatch(queue, entry, lastBatchSize(queue))
     if (outcome !== 'full') return
     queue.batches.at(-1)!.isSealed = true
-    topic.sticky.switchFrom(queue.partition)
+    topic.stickyPartitioner.switchFrom(queue.partition)
     const next = topic.stickyQueue(random)
     if (this.#tryAppend(next, entry) !== 'appended')
-      this.#overflowBatch = this.#startBatch(next, entry, lastBatchSize(queue))
+      this.#keylessSpilloverBatch = this.#startBatch(next, entry, lastBatchSize(queue))
   }
 
   /** Whether this partition's open batch was started because keyless records filled another partition's batch. */
   isInKeylessBurst({ batches }: PartitionQueue): boolean {
-    return batches.at(-1) === this.#overflowBatch && this.#overflowBatch?.isSealed === false
+    return batches.at(-1) === this.#keylessSpilloverBatch && this.#keylessSpilloverBatch?.isSealed === false
   }
 
   /** When the partition may send its next batch, in monotonic milliseconds; a past time means now. */
@@ -134,8 +134,8 @@ export class Accumulator {
     const latestMs = next.createdAtMs + PIPELINED_LINGER_MS
     if (attempts.length > 0) return Math.max(lingeredMs, latestMs)
     // While keyless records are filling batch after batch, linger briefly: this one will be full soon too.
-    if (next !== this.#overflowBatch || this.#inFlightRecords === 0) return lingeredMs
-    return Math.max(lingeredMs, Math.min(latestMs, this.#appendedAtMs + BURST_GAP_MS))
+    if (next !== this.#keylessSpilloverBatch || this.#inFlightRecords === 0) return lingeredMs
+    return Math.max(lingeredMs, Math.min(latestMs, this.#appendedAtMs + RECORD_BURST_MAX_GAP_MS))
   }
 
   startAttempt(queue: PartitionQueue, leaderEpoch: LeaderEpoch): SendAttempt {
@@ -144,7 +144,7 @@ export class Accumulator {
     const batch = batches[attempts.length]!
     const attempt = { queue, batch, isPipelined: attempts.length > 0, outcome: null }
     attempts.push(attempt)
-    queue.retry.tried(leaderEpoch)
+    queue.retry.recordAttempt(leaderEpoch)
     queue.lastBatchBytes = batch.sizeBytes
     batch.isSealed = true
     batch.history.attemptStarted()
@@ -198,7 +198,7 @@ export class Accumulator {
     this.#bufferedRecords -= batch.recordsCount
     assert(this.#bufferedBytes >= 0 && this.#bufferedRecords >= 0, 'the buffer counts no less than 0')
     if (queue.batches.length === 0) this.#nonEmptyQueues.delete(queue)
-    if (batch === this.#overflowBatch) this.#overflowBatch = null
+    if (batch === this.#keylessSpilloverBatch) this.#keylessSpilloverBatch = null
     if (this.#nonEmptyQueues.size === 0) this.#bufferPool.clear()
     this.#updateSendable(queue)
     return batch
@@ -213,7 +213,7 @@ export class Accumulator {
     return this.#nextDeadlineMs
   }
 
-  expired(nowMs: number): readonly PartitionQueue[] {
+  queuesWithExpiredBatches(nowMs: number): readonly PartitionQueue[] {
     if (nowMs < this.#nextDeadlineMs) return []
     const expired: PartitionQueue[] = []
     this.#nextDeadlineMs = Number.POSITIVE_INFINITY

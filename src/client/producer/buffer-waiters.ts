@@ -1,7 +1,7 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 
-interface Waiter {
+interface BufferSpaceWaiter {
   /** Tries to claim buffer space. @returns false while there is not enough */
   readonly attempt: () => boolean
   readonly fail: (error: VltavaError) => void
@@ -16,7 +16,7 @@ export interface BufferWaitersOptions {
 
 export class BufferWaiters {
   readonly #options: BufferWaitersOptions
-  readonly #waiters = new Set<Waiter>()
+  readonly #waiters = new Set<BufferSpaceWaiter>()
 
   constructor(options: BufferWaitersOptions) {
     this.#options = options

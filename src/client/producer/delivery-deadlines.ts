@@ -1,22 +1,22 @@
 // Extends delivery deadlines by the time lost to a slow network or a paused process. throttles.ts does so for quotas.
-import { FREEZE_THRESHOLD_MS } from '../../base/async/freeze-watch.ts'
-import type { BatchOutcomesOptions } from './batch-outcomes.ts'
+import { FREEZE_THRESHOLD_MS } from '../../base/async/process-freeze-detector.ts'
+import type { ProduceResultHandlerOptions } from './produce-result-handler.ts'
 import type { PartitionQueue } from './topic-queue.ts'
 
 /** While records are buffered, the sender runs at least this often, so a longer gap reveals a process pause. */
-const RUN_INTERVAL_MS = 1_000
+const SENDER_LOOP_MAX_INTERVAL_MS = 1_000
 
 export class DeliveryDeadlines {
-  readonly #options: Pick<BatchOutcomesOptions, 'accumulator' | 'appender' | 'options'>
-  #nextRunMs = Number.POSITIVE_INFINITY
+  readonly #options: Pick<ProduceResultHandlerOptions, 'accumulator' | 'appender' | 'options'>
+  #nextSenderLoopDueMs = Number.POSITIVE_INFINITY
 
-  constructor(options: Pick<BatchOutcomesOptions, 'accumulator' | 'appender' | 'options'>) {
+  constructor(options: Pick<ProduceResultHandlerOptions, 'accumulator' | 'appender' | 'options'>) {
     this.#options = options
   }
 
   /** Extends all delivery deadlines if the sender loop runs late because the process was paused. Call before expiring records. */
-  extendForPause(nowMs: number): void {
-    const frozenMs = nowMs - this.#nextRunMs
+  extendForProcessPause(nowMs: number): void {
+    const frozenMs = nowMs - this.#nextSenderLoopDueMs
     if (frozenMs < FREEZE_THRESHOLD_MS) return
     const { accumulator, appender, options } = this.#options
     // Cap deadlines at one delivery timeout from now, since records enqueued after the pause lost no time to it.
@@ -24,17 +24,17 @@ export class DeliveryDeadlines {
     for (const { batches } of accumulator.nonEmptyQueues) {
       for (const batch of batches) batch.deadlineMs = Math.min(batch.deadlineMs + frozenMs, latestMs)
     }
-    for (const topic of appender.topicsAwaitingMetadata()) topic.postponeWaiting(frozenMs, nowMs)
+    for (const topic of appender.topicsAwaitingMetadata()) topic.extendMetadataWait(frozenMs, nowMs)
   }
 
   /**
    * Call at the end of each iteration of the sender loop.
    * @returns when the next one is due; Infinity if no records are buffered
    */
-  planNextRun(nowMs: number): number {
+  scheduleNextSenderLoop(nowMs: number): number {
     const isIdle = this.#options.accumulator.bufferedRecords === 0
-    this.#nextRunMs = isIdle ? Number.POSITIVE_INFINITY : nowMs + RUN_INTERVAL_MS
-    return this.#nextRunMs
+    this.#nextSenderLoopDueMs = isIdle ? Number.POSITIVE_INFINITY : nowMs + SENDER_LOOP_MAX_INTERVAL_MS
+    return this.#nextSenderLoopDueMs
   }
 
   /**

@@ -35,7 +35,7 @@ export class DeliveryHistory {
     return this.#lastError
   }
 
-  get isDefinite(): boolean {
+  get isDefinitelyNotAppended(): boolean {
     return !this.#maybeAppended && !this.#isInFlight
   }
 
@@ -74,13 +74,13 @@ export class DeliveryHistory {
     ]
     if (this.#unreachableBrokers.size > 0)
       parts.push(`not reachable: ${[...this.#unreachableBrokers].join(', ')}`)
-    parts.push(this.#outcome())
+    parts.push(this.#describeOutcome())
     return new VltavaError('DELIVERY_TIMEOUT', `${parts.join('; ')}.`, this.#errorOptions(last))
   }
 
   /** Wraps the error that permanently failed the batch with its partition and whether the outcome is known. */
   finalError(target: DeliveryTarget, error: VltavaError): VltavaError {
-    const outcome = this.isDefinite ? '' : ` (${this.#outcome()})`
+    const outcome = this.isDefinitelyNotAppended ? '' : ` (${this.#describeOutcome()})`
     return new VltavaError(
       error.code,
       `${describeTarget(target)}: ${stripPeriod(error.message)}${outcome}.`,
@@ -92,11 +92,13 @@ export class DeliveryHistory {
   }
 
   #errorOptions(cause: VltavaError | null): { readonly definite: boolean; readonly cause?: unknown } {
-    return cause === null ? { definite: this.isDefinite } : { definite: this.isDefinite, cause }
+    return cause === null
+      ? { definite: this.isDefinitelyNotAppended }
+      : { definite: this.isDefinitelyNotAppended, cause }
   }
 
-  #outcome(): string {
-    if (!this.isDefinite) return 'the outcome is unknown: it was sent and may still appear'
+  #describeOutcome(): string {
+    if (!this.isDefinitelyNotAppended) return 'the outcome is unknown: it was sent and may still appear'
     if (this.#attempts === 0) return 'the outcome is definite: never sent'
     return 'the outcome is definite: every attempt was refused'
   }

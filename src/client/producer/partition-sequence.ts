@@ -18,13 +18,13 @@ export class PartitionSequence {
   #idAndEpoch: ProducerIdAndEpoch | null = null
   #nextSequence = 0
   /** The reason for a possible sequence gap before the queue's first batch; null if there is none. */
-  #gapReason: string | null = null
+  #sequenceGapReason: string | null = null
   /** The leader epoch in which a batch was last acknowledged. */
   #lastAckEpoch: LeaderEpoch = -1
   #lastAssignedAtMs = 0
 
   get isContiguous(): boolean {
-    return this.#gapReason === null
+    return this.#sequenceGapReason === null
   }
 
   /** Whether the queue's first batch needs a new producer epoch and can safely get one. */
@@ -32,7 +32,7 @@ export class PartitionSequence {
     if (this.#idAndEpoch === null) return true
     if (mustKeepSequence(first)) return false
     return (
-      this.#gapReason !== null ||
+      this.#sequenceGapReason !== null ||
       nowMs - (first.stamp?.atMs ?? this.#lastAssignedAtMs) >= this.#idAndEpoch.validForMs
     )
   }
@@ -41,7 +41,7 @@ export class PartitionSequence {
   restart(identity: ProducerIdAndEpoch, batches: readonly ProducerBatch[]): void {
     this.#idAndEpoch = identity
     this.#nextSequence = 0
-    this.#gapReason = null
+    this.#sequenceGapReason = null
     for (const batch of batches) batch.stamp = null
   }
 
@@ -69,28 +69,31 @@ export class PartitionSequence {
 
   acknowledged(batch: ProducerBatch, leaderEpoch: LeaderEpoch): void {
     if (batch.stamp === null) return
-    this.#gapReason = null
+    this.#sequenceGapReason = null
     this.#lastAckEpoch = leaderEpoch
   }
 
   failed(batch: ProducerBatch): void {
-    if (batch.stamp !== null) this.#gapReason ??= 'An earlier batch has failed, and its records were told so.'
+    if (batch.stamp !== null)
+      this.#sequenceGapReason ??= 'An earlier batch has failed, and its records were told so.'
   }
 
   /** Handles a sequence error for the first batch. @returns the error with an explanation of its cause */
   rejected(rejection: VltavaError, leaderEpoch: LeaderEpoch): VltavaError {
     if (rejection.code === 'UNKNOWN_PRODUCER_ID') {
-      this.#gapReason = 'The partition had evicted this producer.'
+      this.#sequenceGapReason = 'The partition had evicted this producer.'
       return rejection
     }
-    this.#gapReason ??=
+    this.#sequenceGapReason ??=
       rejection.code === 'OUT_OF_ORDER_SEQUENCE_NUMBER' && leaderEpoch !== this.#lastAckEpoch
         ? 'The new leader has lost a batch of this producer, by an unclean election or a deletion; "vltava explain" shows elections.'
         : 'No batch was lost: another client uses this producer id, or this is a bug.'
-    return new VltavaError(rejection.code, `${rejection.message} ${this.#gapReason}`, { cause: rejection })
+    return new VltavaError(rejection.code, `${rejection.message} ${this.#sequenceGapReason}`, {
+      cause: rejection,
+    })
   }
 }
 
 function mustKeepSequence(batch: ProducerBatch): boolean {
-  return batch.stamp !== null && !batch.history.isDefinite
+  return batch.stamp !== null && !batch.history.isDefinitelyNotAppended
 }

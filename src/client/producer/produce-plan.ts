@@ -16,10 +16,10 @@ export interface SentBatch {
  * Smaller batches share a request, because a request costs about as much as 64 KiB of data. Larger ones get their own, so that
  * the first is appended and replicated while the second is still arriving.
  */
-const SHARED_BATCH_MAX_BYTES = 64 * 1024
+const OWN_REQUEST_MIN_BATCH_BYTES = 64 * 1024
 
 /** Groups batches of different partitions into requests. Only a single batch may exceed `maxRequestBytes`. */
-export function planRequests(
+export function groupBatchesIntoRequests(
   batches: readonly SentBatch[],
   maxRequestBytes: number,
 ): readonly (readonly SentBatch[])[] {
@@ -28,7 +28,7 @@ export function planRequests(
   let sharedBytes = 0
   for (const batch of batches) {
     const { length } = batch.bytes
-    if (length >= SHARED_BATCH_MAX_BYTES) {
+    if (length >= OWN_REQUEST_MIN_BATCH_BYTES) {
       requests.push([batch])
       continue
     }
@@ -71,13 +71,13 @@ const IN_FLIGHT_MAX_BYTES = 16 * 1024 * 1024
 /** Far below the connection's request limit, which consumers and admin calls share. */
 const IN_FLIGHT_MAX_REQUESTS = 128
 
-interface BrokerLoad {
+interface BrokerInFlightTotals {
   bytes: number
   requests: number
 }
 
 export class InFlightRequests {
-  readonly #loads = new Map<NodeId, BrokerLoad>()
+  readonly #totalsByBroker = new Map<NodeId, BrokerInFlightTotals>()
 
   /**
    * Whether one more batch may be sent to the broker.
@@ -85,19 +85,19 @@ export class InFlightRequests {
    */
   hasCapacity(brokerId: NodeId, plannedBytes: number, quotaBytes: number = IN_FLIGHT_MAX_BYTES): boolean {
     const maxBytes = Math.min(quotaBytes, IN_FLIGHT_MAX_BYTES)
-    const load = this.#loads.get(brokerId)
+    const load = this.#totalsByBroker.get(brokerId)
     if (load === undefined) return plannedBytes < maxBytes
     return load.bytes + plannedBytes < maxBytes && load.requests < IN_FLIGHT_MAX_REQUESTS
   }
 
   isIdle(brokerId: NodeId): boolean {
-    return !this.#loads.has(brokerId)
+    return !this.#totalsByBroker.has(brokerId)
   }
 
   sent(brokerId: NodeId, bytes: number): void {
-    const load = this.#loads.get(brokerId)
+    const load = this.#totalsByBroker.get(brokerId)
     if (load === undefined) {
-      this.#loads.set(brokerId, { bytes, requests: 1 })
+      this.#totalsByBroker.set(brokerId, { bytes, requests: 1 })
     } else {
       load.bytes += bytes
       load.requests++
@@ -105,9 +105,9 @@ export class InFlightRequests {
   }
 
   ended(brokerId: NodeId, bytes: number): void {
-    const load = this.#loads.get(brokerId)!
+    const load = this.#totalsByBroker.get(brokerId)!
     load.bytes -= bytes
     load.requests--
-    if (load.requests === 0) this.#loads.delete(brokerId)
+    if (load.requests === 0) this.#totalsByBroker.delete(brokerId)
   }
 }

@@ -7,7 +7,7 @@ import { BatchBuilder, type BatchBuilderOptions, type RecordInput } from '../../
 import { compressBatch, decompressRecords } from '../../record/batch-compression.ts'
 import type { CompressionType } from '../../record/batch-format.ts'
 import { withProducer } from '../../record/batch-rewrite.ts'
-import { type ProducerStamp, sequenceAfter } from '../../record/batch-sequence.ts'
+import { type ProducerHeaderFields, sequenceAfter } from '../../record/batch-sequence.ts'
 import { RecordCursor } from '../../record/record-cursor.ts'
 import type { OnSettled, Receipt } from '../common/records.ts'
 import { DeliveryHistory } from './delivery-history.ts'
@@ -22,10 +22,10 @@ export interface ProducerBatchOptions extends BatchBuilderOptions {
   readonly history?: DeliveryHistory
 }
 
-const NO_PRODUCER: ProducerStamp = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
+const NO_PRODUCER: ProducerHeaderFields = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
 
 /** Consecutive records with the same callback and timestamp, stored run-length encoded to save an object per record. */
-interface RecordRun {
+interface SameCallbackRecordRange {
   readonly onSettled: OnSettled
   readonly timestampMs: number
   count: number
@@ -43,15 +43,15 @@ export class ProducerBatch {
   bufferedBytes = 0
   isSealed = false
   /** Producer id, epoch and sequence number, and when PartitionSequence assigned them; null if unassigned. */
-  stamp: (ProducerStamp & { readonly atMs: number }) | null = null
+  stamp: (ProducerHeaderFields & { readonly atMs: number }) | null = null
   readonly #cpu: Cpu
   readonly #compression: CompressionType
   readonly #builder: BatchBuilder
-  readonly #recordRuns: RecordRun[] = []
-  #lastRecordRun: RecordRun | null = null
+  readonly #callbackRanges: SameCallbackRecordRange[] = []
+  #lastCallbackRange: SameCallbackRecordRange | null = null
   readonly #completionCallbacks: (() => void)[] = []
   #bytes: Uint8Array | null = null
-  #encodedSequence: ProducerStamp | null = null
+  #encodedSequence: ProducerHeaderFields | null = null
   #isSettled = false
 
   constructor(options: ProducerBatchOptions) {
@@ -79,11 +79,14 @@ export class ProducerBatch {
   tryAppend(record: RecordInput, onSettled: OnSettled): boolean {
     if (this.isSealed || !this.#builder.tryAppend(record)) return false
     const { timestampMs } = record
-    if (this.#lastRecordRun?.onSettled === onSettled && this.#lastRecordRun.timestampMs === timestampMs) {
-      this.#lastRecordRun.count++
+    if (
+      this.#lastCallbackRange?.onSettled === onSettled &&
+      this.#lastCallbackRange.timestampMs === timestampMs
+    ) {
+      this.#lastCallbackRange.count++
     } else {
-      this.#lastRecordRun = { onSettled, timestampMs, count: 1 }
-      this.#recordRuns.push(this.#lastRecordRun)
+      this.#lastCallbackRange = { onSettled, timestampMs, count: 1 }
+      this.#callbackRanges.push(this.#lastCallbackRange)
     }
     return true
   }
@@ -148,12 +151,12 @@ export class ProducerBatch {
     this.#completeRecords(({ onSettled }) => invokeCallback(onSettled, error, null))
   }
 
-  #forEachRecord(call: (run: RecordRun, index: number) => void): void {
+  #forEachRecord(call: (run: SameCallbackRecordRange, index: number) => void): void {
     let index = 0
-    for (const run of this.#recordRuns) for (let left = run.count; left > 0; left--) call(run, index++)
+    for (const run of this.#callbackRanges) for (let left = run.count; left > 0; left--) call(run, index++)
   }
 
-  #completeRecords(call: (run: RecordRun, index: number) => void): void {
+  #completeRecords(call: (run: SameCallbackRecordRange, index: number) => void): void {
     assert(!this.#isSettled, 'a batch is settled once')
     this.#isSettled = true
     this.isSealed = true

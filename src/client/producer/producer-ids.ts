@@ -10,15 +10,15 @@ import type { ProducerIdAndEpoch } from './partition-sequence.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
 
 /** The fraction of producer.id.expiration.ms that the client relies on. The rest is a margin for requests in transit. */
-const ID_LIFETIME_FRACTION = 0.5
+const USABLE_ID_LIFETIME_FRACTION = 0.5
 
 /** Called when an init-producer-id request completes; `error` is null if the producer can continue. */
-type OnResponse = (broker: BrokerView, error: VltavaError | null) => void
+type OnInitProducerIdDone = (broker: BrokerView, error: VltavaError | null) => void
 
 export class ProducerIds {
   readonly #environment: ClientEnvironment
   readonly #options: ResolvedProducerOptions
-  readonly #onResponse: OnResponse
+  readonly #onResponse: OnInitProducerIdDone
   /** Connections with an init-producer-id request in flight. Each leader is asked, so a hung broker blocks no other. */
   readonly #requestingConnections = new Set<Connection>()
   /** Connections to brokers that cannot allocate ids until all nodes are upgraded. */
@@ -28,7 +28,11 @@ export class ProducerIds {
   #receivedAtMs = 0
   #hasWarned = false
 
-  constructor(environment: ClientEnvironment, options: ResolvedProducerOptions, onResponse: OnResponse) {
+  constructor(
+    environment: ClientEnvironment,
+    options: ResolvedProducerOptions,
+    onResponse: OnInitProducerIdDone,
+  ) {
     this.#environment = environment
     this.#options = options
     this.#onResponse = onResponse
@@ -86,7 +90,7 @@ export class ProducerIds {
           this.#nextIdAndEpoch = {
             producerId,
             producerEpoch: 0,
-            validForMs: expirationMs * ID_LIFETIME_FRACTION,
+            validForMs: expirationMs * USABLE_ID_LIFETIME_FRACTION,
           }
           this.#receivedAtMs = this.#environment.clock.monotonicMs()
         }

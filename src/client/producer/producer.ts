@@ -169,7 +169,7 @@ export class Producer {
     await Promise.all(
       this.#appender
         .topicsAwaitingMetadata()
-        .map((topic) => new Promise<void>((resolve) => topic.whenDrained(resolve))),
+        .map((topic) => new Promise<void>((resolve) => topic.whenMetadataWaitEnds(resolve))),
     )
     const settled: Promise<void>[] = []
     for (const { batches } of this.#accumulator.nonEmptyQueues) {

@@ -9,7 +9,7 @@ import { checkTopicName } from '../../model/topic-name.ts'
 import { type RecordHeader, type RecordInput, recordSizeBytes } from '../../record/batch-builder.ts'
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../cluster/cluster-view.ts'
 import type { MetadataCache } from '../cluster/metadata-cache.ts'
-import { noSuchPartition } from '../cluster/start-position.ts'
+import { noSuchPartitionError } from '../cluster/start-position.ts'
 import { requireObject, showValue } from '../common/options.ts'
 import type { OnSettled, ProducerHeader, ProducerRecord } from '../common/records.ts'
 import {
@@ -24,7 +24,7 @@ import { partitionForKey } from './partitioner.ts'
 import { invokeCallback } from './producer-batch.ts'
 import type { ResolvedProducerOptions } from './producer-options.ts'
 import { type PendingRecord, TopicQueue } from './topic-queue.ts'
-import { UnknownFields } from './unknown-fields.ts'
+import { UnknownFieldWarner } from './unknown-field-warner.ts'
 
 export interface RecordAppenderOptions {
   readonly clock: Clock
@@ -39,7 +39,7 @@ export class RecordAppender {
   readonly #options: RecordAppenderOptions
   readonly #topics = new Map<string, TopicQueue>()
   readonly #topicsAwaitingMetadata = new Set<TopicQueue>()
-  readonly #unknownFields: UnknownFields
+  readonly #unknownFieldWarner: UnknownFieldWarner
   readonly #metadataWaitMs: number
   /** Clock readings cached from the last record; NaN forces a new reading. */
   #wallMs = Number.NaN
@@ -48,7 +48,7 @@ export class RecordAppender {
 
   constructor(options: RecordAppenderOptions) {
     this.#options = options
-    this.#unknownFields = new UnknownFields(options.log)
+    this.#unknownFieldWarner = new UnknownFieldWarner(options.log)
     this.#metadataWaitMs = Math.min(options.options.maxBlockMs, options.options.deliveryTimeoutMs)
   }
 
@@ -60,7 +60,7 @@ export class RecordAppender {
     const { accumulator, metadata, options } = this.#options
     this.#readClocks()
     const { dependsOn = null } = requireObject(input, 'a record')
-    this.#unknownFields.check(input)
+    this.#unknownFieldWarner.check(input)
     const marks = dependsOn === null ? undefined : parseToken(dependsOn)
     const record =
       marks === undefined ? this.#encode(input) : this.#withDependsOnHeader(marks, this.#encode(input))
@@ -114,11 +114,11 @@ export class RecordAppender {
       const { view } = topic
       if (view !== null) {
         this.#topicsAwaitingMetadata.delete(topic)
-        topic.drainWaiting((record) => this.#appendOrFail(topic, view, record))
+        topic.drainRecordsAwaitingMetadata((record) => this.#appendOrFail(topic, view, record))
         continue
       }
       const error = this.missingTopicError(topic, nowMs)
-      if (error !== null) this.failWaiting(topic, error)
+      if (error !== null) this.failRecordsAwaitingMetadata(topic, error)
       else this.#expire(topic, nowMs)
     }
     if (this.#topicsAwaitingMetadata.size > 0) metadata.requestRefresh()
@@ -143,9 +143,9 @@ export class RecordAppender {
   }
 
   /** Fails the topic's records that are waiting for metadata, and drops the topic if it has no records left. */
-  failWaiting(topic: TopicQueue, error: VltavaError): void {
+  failRecordsAwaitingMetadata(topic: TopicQueue, error: VltavaError): void {
     this.#topicsAwaitingMetadata.delete(topic)
-    topic.drainWaiting(({ recordBytes, onSettled }) => {
+    topic.drainRecordsAwaitingMetadata(({ recordBytes, onSettled }) => {
       this.#options.accumulator.unreserve(recordBytes)
       invokeCallback(onSettled, error, null)
     })
@@ -155,7 +155,7 @@ export class RecordAppender {
   }
 
   close(error: VltavaError): void {
-    for (const topic of [...this.#topicsAwaitingMetadata]) this.failWaiting(topic, error)
+    for (const topic of [...this.#topicsAwaitingMetadata]) this.failRecordsAwaitingMetadata(topic, error)
     for (const name of this.#topics.keys()) this.#options.metadata.release(name)
     this.#topics.clear()
   }
@@ -199,7 +199,7 @@ export class RecordAppender {
     if (partition !== null) {
       if (partition >= partitionsCount) {
         metadata.requestRefresh()
-        throw noSuchPartition(topic.name, { partition, partitionsCount })
+        throw noSuchPartitionError(topic.name, { partition, partitionsCount })
       }
     } else if (record.key !== null) {
       partition = partitionForKey(record.key, partitionsCount)
@@ -229,7 +229,7 @@ export class RecordAppender {
     const last = metadata.lastFailure
     const why = last === null ? 'no broker answered' : `the last error was ${last.code}: ${last.message}`
     const setting = options.maxBlockMs <= options.deliveryTimeoutMs ? 'maxBlockMs' : 'deliveryTimeoutMs'
-    this.failWaiting(
+    this.failRecordsAwaitingMetadata(
       topic,
       new VltavaError(
         'DELIVERY_TIMEOUT',

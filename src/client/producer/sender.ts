@@ -5,11 +5,11 @@ import { produce } from '../../protocol/produce.ts'
 import { type BrokerView, leaderOf, type PartitionView } from '../cluster/cluster-view.ts'
 import type { Connections } from '../cluster/connections.ts'
 import { isAuthenticationError } from '../cluster/retry.ts'
-import { noSuchPartition } from '../cluster/start-position.ts'
+import { noSuchPartitionError } from '../cluster/start-position.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
-import { BatchOutcomes, type BatchOutcomesOptions } from './batch-outcomes.ts'
 import { DeliveryDeadlines } from './delivery-deadlines.ts'
-import { InFlightRequests, planRequests, produceBody, type SentBatch } from './produce-plan.ts'
+import { groupBatchesIntoRequests, InFlightRequests, produceBody, type SentBatch } from './produce-plan.ts'
+import { ProduceResultHandler, type ProduceResultHandlerOptions } from './produce-result-handler.ts'
 import { ProducerIds } from './producer-ids.ts'
 import { Throttles } from './throttles.ts'
 import type { PartitionQueue, SendAttempt } from './topic-queue.ts'
@@ -22,9 +22,9 @@ import type { PartitionQueue, SendAttempt } from './topic-queue.ts'
 const REPLACED_LEADER_GRACE_MS = 500
 
 /** With acks 0 there are no responses to limit the bytes in flight, so the socket buffer is limited instead. */
-const NO_ACK_BUFFER_MAX_BYTES = 8 * 1024 * 1024
+const ACKS_0_SOCKET_BUFFER_MAX_BYTES = 8 * 1024 * 1024
 
-export interface SenderOptions extends BatchOutcomesOptions {
+export interface SenderOptions extends ProduceResultHandlerOptions {
   readonly connections: Connections
 }
 
@@ -43,7 +43,7 @@ export class Sender {
   readonly loop: WorkLoop
   readonly #options: SenderOptions
   readonly #producerIds: ProducerIds
-  readonly #outcomes: BatchOutcomes
+  readonly #resultHandler: ProduceResultHandler
   readonly #throttles: Throttles
   readonly #deadlines: DeliveryDeadlines
   readonly #wake = (): void => this.loop.wake()
@@ -61,7 +61,7 @@ export class Sender {
     })
     this.#throttles = new Throttles(environment, this.#wake)
     this.#deadlines = new DeliveryDeadlines(options)
-    this.#outcomes = new BatchOutcomes(options, this.#producerIds)
+    this.#resultHandler = new ProduceResultHandler(options, this.#producerIds)
     this.loop = new WorkLoop({
       clock: environment.clock,
       connections,
@@ -74,24 +74,25 @@ export class Sender {
   close(error: VltavaError): void {
     this.loop.close()
     this.#throttles.close()
-    for (const queue of [...this.#options.accumulator.nonEmptyQueues]) this.#outcomes.failAll(queue, error)
+    for (const queue of [...this.#options.accumulator.nonEmptyQueues])
+      this.#resultHandler.failAll(queue, error)
   }
 
   #run(nowMs: number, metadataUpdated: boolean): void {
     const { accumulator, appender, options } = this.#options
     appender.resetClockCache()
-    this.#deadlines.extendForPause(nowMs)
+    this.#deadlines.extendForProcessPause(nowMs)
     if (metadataUpdated || nowMs >= appender.nextDeadlineMs) {
       appender.applyMetadata(nowMs)
       this.#followNewLeaders(nowMs)
     }
     this.#expireOldLeaderAttempts(nowMs)
-    for (const queue of accumulator.expired(nowMs))
+    for (const queue of accumulator.queuesWithExpiredBatches(nowMs))
       this.#throttles.extendDeadlines(queue, options.deliveryTimeoutMs)
-    this.#outcomes.expire(nowMs)
+    this.#resultHandler.expire(nowMs)
     let dueMs = Math.min(this.#sendAll(nowMs), this.#throttles.nextEndMs(nowMs))
     for (const untilMs of this.#oldLeaderAttempts.values()) dueMs = Math.min(dueMs, untilMs)
-    dueMs = Math.min(dueMs, this.#deadlines.planNextRun(nowMs))
+    dueMs = Math.min(dueMs, this.#deadlines.scheduleNextSenderLoop(nowMs))
     this.loop.wakeAt(Math.min(dueMs, accumulator.nextDeadlineMs, appender.nextDeadlineMs))
   }
 
@@ -134,7 +135,7 @@ export class Sender {
         if (queue.attempts.length === 0) this.loop.dial(broker)
         return false
       }
-      const linkCapacityBytes = connection.link?.uploadCapacityBytes ?? Number.POSITIVE_INFINITY
+      const linkCapacityBytes = connection.transferMonitor?.uploadCapacityBytes ?? Number.POSITIVE_INFINITY
       dispatch = { broker, connection, batches: [], uploadCapacityBytes: linkCapacityBytes, bytes: 0 }
       dispatches.set(broker.brokerId, dispatch)
     }
@@ -142,7 +143,7 @@ export class Sender {
     const quotaBytes = this.#throttles.allowedBytes(dispatch.connection, nowMs)
     if (quotaBytes === 0) return false
     if (!this.#hasUploadCapacity(dispatch)) {
-      const link = dispatch.connection.link!
+      const link = dispatch.connection.transferMonitor!
       this.#deadlines.restart(queue, link.uploadProgressAtMs)
       link.onUploadCapacity(this.#wake)
       return false
@@ -172,15 +173,15 @@ export class Sender {
     metadata.refreshIfOld(view, nowMs)
     if (queue.view === null) {
       const partitionsCount = view.partitions.length
-      this.#outcomes.failAll(queue, noSuchPartition(name, { partition, partitionsCount }))
+      this.#resultHandler.failAll(queue, noSuchPartitionError(name, { partition, partitionsCount }))
       return null
     }
     const broker = leaderOf(metadata.view, view, partition)
     if (broker !== null) return broker
     const detail = `Partition ${partition} of topic "${name}" has no leader at the moment.`
-    queue.retry.tried(queue.view.leaderEpoch)
-    this.#outcomes.couldNotSend(queue, new VltavaError('LEADER_NOT_AVAILABLE', detail))
-    this.#probeReplicas(queue.view)
+    queue.retry.recordAttempt(queue.view.leaderEpoch)
+    this.#resultHandler.couldNotSend(queue, new VltavaError('LEADER_NOT_AVAILABLE', detail))
+    this.#dialOtherReplicas(queue.view)
     return null
   }
 
@@ -199,7 +200,7 @@ export class Sender {
     if (attempts.length === 0) {
       const expired = sequence.expiryError(batches[0]!, nowMs)
       if (expired !== null) {
-        this.#outcomes.failFirst(queue, expired)
+        this.#resultHandler.failFirstBatch(queue, expired)
         this.loop.wake()
         return false
       }
@@ -222,7 +223,7 @@ export class Sender {
   #hasCapacity({ broker, connection, bytes }: BrokerBatches, quotaBytes: number): boolean {
     if (this.#options.options.acks !== 0)
       return this.#inFlight.hasCapacity(broker.brokerId, bytes, quotaBytes)
-    return connection.bufferedBytes + bytes < NO_ACK_BUFFER_MAX_BYTES
+    return connection.bufferedBytes + bytes < ACKS_0_SOCKET_BUFFER_MAX_BYTES
   }
 
   #wakeOnceDrained(connection: Connection): void {
@@ -240,7 +241,7 @@ export class Sender {
 
   #send({ broker, connection, batches: all }: BrokerBatches, nowMs: number): void {
     const { acks, maxRequestBytes, requestTimeoutMs } = this.#options.options
-    for (const batches of planRequests(all, maxRequestBytes)) {
+    for (const batches of groupBatchesIntoRequests(all, maxRequestBytes)) {
       let bytes = 0
       let remainingMs = 0
       for (const sent of batches) {
@@ -261,15 +262,15 @@ export class Sender {
       }
       const onUploadProgress = (): void => {
         for (const { attempt } of batches)
-          this.#deadlines.restart(attempt.queue, connection.link!.uploadProgressAtMs)
+          this.#deadlines.restart(attempt.queue, connection.transferMonitor!.uploadProgressAtMs)
       }
       connection.request(produce, body, { payload, timeoutMs, onUploadProgress }).then(
         ({ body: response }) => {
-          this.#outcomes.handleResponse(batches, response.partitions)
+          this.#resultHandler.handleResponse(batches, response.partitions)
           ended()
         },
         (error: unknown) => {
-          this.#outcomes.requestFailed(batches, toVltavaError(error))
+          this.#resultHandler.requestFailed(batches, toVltavaError(error))
           ended()
         },
       )
@@ -281,9 +282,10 @@ export class Sender {
     try {
       if (!notify())
         throw new VltavaError('CONNECTION_FAILED', 'The connection closed before the batch was sent.')
-      for (const { attempt } of batches) this.#outcomes.attemptEnded(attempt, { offset: -1, leaderEpoch: -1 })
+      for (const { attempt } of batches)
+        this.#resultHandler.attemptEnded(attempt, { offset: -1, leaderEpoch: -1 })
     } catch (error) {
-      this.#outcomes.requestFailed(batches, toVltavaError(error))
+      this.#resultHandler.requestFailed(batches, toVltavaError(error))
     }
     this.loop.wake()
   }
@@ -294,11 +296,11 @@ export class Sender {
     const error = appender.missingTopicError(topic, nowMs)
     if (error === null) {
       const detail = `Topic "${topic.name}" is not known at the moment.`
-      this.#outcomes.couldNotSend(queue, new VltavaError('LEADER_NOT_AVAILABLE', detail))
+      this.#resultHandler.couldNotSend(queue, new VltavaError('LEADER_NOT_AVAILABLE', detail))
       return
     }
-    this.#outcomes.failAll(queue, error)
-    appender.failWaiting(topic, error)
+    this.#resultHandler.failAll(queue, error)
+    appender.failRecordsAwaitingMetadata(topic, error)
   }
 
   #onBrokerError(broker: BrokerView, error: VltavaError): void {
@@ -309,19 +311,19 @@ export class Sender {
       const { view, attempts } = queue
       if (attempts.length > 0) continue
       if (view?.leader === broker.brokerId && isDenied) {
-        this.#outcomes.failAll(queue, error)
+        this.#resultHandler.failAll(queue, error)
       } else if (view?.leader === broker.brokerId) {
-        queue.retry.tried(view.leaderEpoch)
-        this.#outcomes.couldNotSend(queue, error, name)
-        this.#probeReplicas(view)
+        queue.retry.recordAttempt(view.leaderEpoch)
+        this.#resultHandler.couldNotSend(queue, error, name)
+        this.#dialOtherReplicas(view)
       } else if (view?.replicas.includes(broker.brokerId) === true) {
-        this.#outcomes.notReachable(queue, name)
+        this.#resultHandler.noteUnreachableReplica(queue, name)
       }
     }
   }
 
   /** Connects to an unavailable partition's other replicas, so that its error can list all unreachable brokers. */
-  #probeReplicas(partition: PartitionView): void {
+  #dialOtherReplicas(partition: PartitionView): void {
     const { connections, metadata } = this.#options
     for (const id of partition.replicas) {
       const broker = metadata.view.broker(id)
@@ -335,7 +337,7 @@ export class Sender {
     for (const queue of this.#options.accumulator.nonEmptyQueues) {
       const { attempts, retry, view } = queue
       const leaderEpoch = view?.leaderEpoch ?? -1
-      if (attempts.length === 0) retry.tryNewLeader(leaderEpoch, nowMs)
+      if (attempts.length === 0) retry.endBackoffIfNewLeader(leaderEpoch, nowMs)
       if (leaderEpoch <= retry.triedEpoch) continue
       for (const attempt of attempts) {
         if (!this.#oldLeaderAttempts.has(attempt))
@@ -350,7 +352,7 @@ export class Sender {
       this.#oldLeaderAttempts.delete(attempt)
       if (attempt.outcome !== null) continue
       const detail = `The leader of epoch ${attempt.queue.retry.triedEpoch} was replaced while the request was in flight, and did not answer.`
-      this.#outcomes.attemptEnded(attempt, new VltavaError('NOT_LEADER_OR_FOLLOWER', detail))
+      this.#resultHandler.attemptEnded(attempt, new VltavaError('NOT_LEADER_OR_FOLLOWER', detail))
     }
   }
 }

@@ -6,8 +6,8 @@ import type { ClientEnvironment } from '../common/client-options.ts'
 import type { PartitionQueue } from './topic-queue.ts'
 
 /** For this long after a throttle time ends, bytes in flight are capped. More would queue at the broker and be rejected. */
-const COOLDOWN_MS = 1_000
-const COOLDOWN_BYTES = 1024 * 1024
+const POST_THROTTLE_COOLDOWN_MS = 1_000
+const COOLDOWN_IN_FLIGHT_MAX_BYTES = 1024 * 1024
 
 /** A quota rejection, and the sequence error that it causes for the following batches. */
 const THROTTLE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
@@ -34,7 +34,9 @@ export class Throttles {
   allowedBytes(connection: Connection, nowMs: number): number {
     const { untilMs } = this.#stateByConnection.get(connection) ?? this.#listenForThrottles(connection)
     if (nowMs < untilMs) return 0
-    return nowMs < untilMs + COOLDOWN_MS ? COOLDOWN_BYTES : Number.POSITIVE_INFINITY
+    return nowMs < untilMs + POST_THROTTLE_COOLDOWN_MS
+      ? COOLDOWN_IN_FLIGHT_MAX_BYTES
+      : Number.POSITIVE_INFINITY
   }
 
   nextEndMs(nowMs: number): number {
@@ -67,7 +69,7 @@ export class Throttles {
     const stopListening = connection.onThrottle((apiKey, throttleMs) => {
       if (apiKey !== produce.key) return
       const nowMs = clock.monotonicMs()
-      if (nowMs >= watched.untilMs + COOLDOWN_MS)
+      if (nowMs >= watched.untilMs + POST_THROTTLE_COOLDOWN_MS)
         log.info('producer-throttled', { remoteAddress: connection.remoteAddress, throttleMs })
       watched.untilMs = nowMs + throttleMs
       this.#onChange()

@@ -4,7 +4,7 @@ import type { PartitionIndex } from '../../model/ids.ts'
 import type { RecordInput } from '../../record/batch-builder.ts'
 import { HEADER_BYTES } from '../../record/batch-format.ts'
 import type { PartitionView, TopicView } from '../cluster/cluster-view.ts'
-import { LeaderRetry } from '../cluster/retry.ts'
+import { LeaderRetryState } from '../cluster/retry.ts'
 import type { OnSettled } from '../common/records.ts'
 import type { TokenPosition } from '../common/token.ts'
 import { PartitionSequence } from './partition-sequence.ts'
@@ -36,7 +36,7 @@ export class PartitionQueue {
   readonly topic: TopicQueue
   readonly partition: PartitionIndex
   readonly batches: ProducerBatch[] = []
-  readonly retry = new LeaderRetry()
+  readonly retry = new LeaderRetryState()
   readonly sequence = new PartitionSequence()
   /**
    * The send attempts of the oldest batches, in order, all in leader epoch `retry.triedEpoch`. An attempt is removed when its
@@ -61,9 +61,9 @@ export class PartitionQueue {
 
 export class TopicQueue {
   readonly name: string
-  readonly sticky = new StickyPartitioner()
+  readonly stickyPartitioner = new StickyPartitioner()
   #recordsAwaitingMetadata: PendingRecord[] = []
-  #drainCallbacks: (() => void)[] = []
+  #metadataWaitCallbacks: (() => void)[] = []
   #view: TopicView | null = null
   #batchMaxBytes = 0
   readonly #queues: (PartitionQueue | undefined)[] = []
@@ -91,7 +91,7 @@ export class TopicQueue {
   }
 
   /** Shifts the enqueue time of the waiting records by `delayMs`, but not beyond now. */
-  postponeWaiting(delayMs: number, nowMs: number): void {
+  extendMetadataWait(delayMs: number, nowMs: number): void {
     this.#recordsAwaitingMetadata = this.#recordsAwaitingMetadata.map((one) => ({
       ...one,
       enqueuedAtMs: Math.min(one.enqueuedAtMs + delayMs, nowMs),
@@ -99,19 +99,19 @@ export class TopicQueue {
   }
 
   /** Removes the records that wait for metadata, passing each to `handle`. */
-  drainWaiting(handle: (record: PendingRecord) => void): void {
+  drainRecordsAwaitingMetadata(handle: (record: PendingRecord) => void): void {
     const waiting = this.#recordsAwaitingMetadata
     this.#recordsAwaitingMetadata = []
     for (const record of waiting) handle(record)
-    const callbacks = this.#drainCallbacks
-    this.#drainCallbacks = []
+    const callbacks = this.#metadataWaitCallbacks
+    this.#metadataWaitCallbacks = []
     for (const callback of callbacks) callback()
   }
 
   /** Calls back once the records now waiting for metadata are in batches or have failed; immediately if there are none. */
-  whenDrained(callback: () => void): void {
+  whenMetadataWaitEnds(callback: () => void): void {
     if (this.#recordsAwaitingMetadata.length === 0) callback()
-    else this.#drainCallbacks.push(callback)
+    else this.#metadataWaitCallbacks.push(callback)
   }
 
   setView(view: TopicView | null, maxRequestBytes: number): void {
@@ -133,7 +133,7 @@ export class TopicQueue {
   stickyQueue(random: Random): PartitionQueue {
     const { partitions, available } = this.#view!
     const choice = { partitionsCount: partitions.length, available, loadBytes: this.loadBytes, random }
-    return this.queue(this.sticky.partition(choice))
+    return this.queue(this.stickyPartitioner.partition(choice))
   }
 
   get isEmpty(): boolean {

@@ -9,7 +9,7 @@ import { read } from '../../protocol/fetch.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
 import { type TokenPosition, topicIdentity } from '../common/token.ts'
-import type { TokenPositions } from './marks.ts'
+import type { TokenPositions } from './token-positions.ts'
 
 /** The longest that a read waits for a replica to catch up, so that the client can check with the leader between attempts. */
 export const REPLICA_WAIT_MAX_MS = 500
@@ -35,7 +35,7 @@ export interface ReplicaRequest {
 
 export interface ReplicaResponse {
   /** The consistency token's positions that the replica has reached. */
-  readonly met: readonly TokenPosition[]
+  readonly reachedTokenPositions: readonly TokenPosition[]
   readonly committed: TokenPosition
   readonly leaderEpoch: LeaderEpoch
   readonly firstOffset: Offset
@@ -83,7 +83,7 @@ export async function readReplica(context: ClientContext, request: ReplicaReques
     const detail = `The log has lost the record before "from". Read from the divergence of this error (offset ${divergence.offset}).`
     throw new VltavaError('LOG_TRUNCATED', detail, { divergence })
   }
-  return { met: after, committed, leaderEpoch, firstOffset, batches: payload }
+  return { reachedTokenPositions: after, committed, leaderEpoch, firstOffset, batches: payload }
 }
 
 /** Whether the error rejects the consistency token itself, so that trying another replica is pointless. */

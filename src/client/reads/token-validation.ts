@@ -7,7 +7,7 @@ import type { ClientContext } from '../cluster/client-context.ts'
 import type { TopicView } from '../cluster/cluster-view.ts'
 import { brokerTimeoutMs } from '../cluster/retry.ts'
 import { requireSameCluster, type TokenPosition, topicIdentity } from '../common/token.ts'
-import type { TokenPositions } from './marks.ts'
+import type { TokenPositions } from './token-positions.ts'
 
 /** How long to wait for metadata to reach a consistency token's leader epoch. By then a deposed controller has resigned. */
 const METADATA_CATCH_UP_MS = 4_000
@@ -51,7 +51,7 @@ export async function recheckTokenWithFreshMetadata(
   const ahead = rejectedBy(topic).find((mark) => mark.topic.topicId === topic.topicId)
   if (ahead !== undefined) {
     const waitEndMs = calls.deadlineMs(METADATA_CATCH_UP_MS)
-    await calls.poll(Math.min(deadlineMs, waitEndMs), async () => {
+    await calls.pollUntilTrue(Math.min(deadlineMs, waitEndMs), async () => {
       // Ask a broker other than the leader, which may be deposed. The client then rejects any older metadata.
       metadata.requestRefresh(topic.partitions[ahead.partition]?.leader ?? null)
       topic = (await calls.topic(name, deadlineMs)).topic
@@ -72,7 +72,7 @@ export async function recheckTokenWithFreshMetadata(
         ),
       deadlineMs,
     )
-    metadata.view.observeOffset(body.endOffset)
+    metadata.view.observeMetadataOffset(body.endOffset)
     topic = (await calls.topic(name, deadlineMs)).topic
   }
   metadata.requestRefresh()

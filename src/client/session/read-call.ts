@@ -4,25 +4,25 @@ import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { type BrokerView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
 import { brokerTimeoutMs, retryAction, retryDelayMs } from '../cluster/retry.ts'
-import { noSuchPartition } from '../cluster/start-position.ts'
+import { noSuchPartitionError } from '../cluster/start-position.ts'
 import { partitionForKey } from '../producer/partitioner.ts'
-import type { TokenPositions } from '../reads/marks.ts'
 import {
   isTokenError,
   REPLICA_WAIT_MAX_MS,
   type ReplicaResponse,
   readReplica,
 } from '../reads/replica-read.ts'
+import type { TokenPositions } from '../reads/token-positions.ts'
 import { positionsContradictingMetadata, recheckTokenWithFreshMetadata } from '../reads/token-validation.ts'
-import type { ReadMetadata } from './read-metadata.ts'
 import { type ResolvedReadOptions, toWireStart } from './read-options.ts'
+import type { ReadRoutingCache } from './read-routing-cache.ts'
 
 /** The timeout on top of the request's `maxWaitMs`. It doubles after each timeout, in case the network is slow. */
-const INITIAL_RESPONSE_GRACE_MS = 2_000
+const INITIAL_TIMEOUT_MARGIN_MS = 2_000
 
 export interface ReadCallOptions {
   readonly context: ClientContext
-  readonly readMetadata: ReadMetadata
+  readonly readMetadata: ReadRoutingCache
   readonly options: ResolvedReadOptions
   readonly marks: TokenPositions
 }
@@ -37,7 +37,7 @@ export type ReadResponse = ReplicaResponse & { readonly brokerId: NodeId }
 export class ReadCall {
   readonly #call: ReadCallOptions
   readonly #deadlineMs: number
-  #graceMs = INITIAL_RESPONSE_GRACE_MS
+  #timeoutMarginMs = INITIAL_TIMEOUT_MARGIN_MS
   #failures = 0
 
   constructor(call: ReadCallOptions) {
@@ -48,11 +48,11 @@ export class ReadCall {
   async run(): Promise<ReadResponse> {
     const { readMetadata, options } = this.#call
     const { readFrom } = options
-    const target = await this.#target()
+    const target = await this.#resolveTopicPartition()
     const waitEndMs = Math.min(this.#nowMs() + options.maxWaitMs, this.#deadlineMs)
     if (readFrom === 'leader') return this.#fromLeader(waitEndMs)
     if (typeof readFrom === 'number') return this.#fromReplica(readFrom, waitEndMs)
-    const replica = readMetadata.choose(target.topic, target.partition, readFrom)
+    const replica = readMetadata.chooseReplica(target.topic, target.partition, readFrom)
     if (replica === null) return this.#fromLeader(this.#deadlineMs)
     try {
       return await this.#fromReplica(replica.brokerId, waitEndMs)
@@ -61,7 +61,7 @@ export class ReadCall {
       if (isTokenError(error)) throw error
       const response = await this.#fromLeader(this.#deadlineMs)
       // Avoid the replica only after the leader succeeded; otherwise one bad request would divert all other reads.
-      if (error.code !== 'SERVER_BUSY') readMetadata.avoid(replica)
+      if (error.code !== 'SERVER_BUSY') readMetadata.avoidReplica(replica)
       return response
     }
   }
@@ -70,7 +70,7 @@ export class ReadCall {
     const { context, options } = this.#call
     const isNamed = options.readFrom === brokerId
     for (;;) {
-      const target = await this.#target()
+      const target = await this.#resolveTopicPartition()
       const result = await this.#request(context.metadata.view.broker(brokerId), { ...target, waitEndMs })
       if (!(result instanceof VltavaError)) return result
       const isBehind = result.code === 'REPLICA_BEHIND'
@@ -93,7 +93,7 @@ export class ReadCall {
 
   async #fromLeader(waitEndMs: number): Promise<ReadResponse> {
     for (;;) {
-      const target = await this.#target()
+      const target = await this.#resolveTopicPartition()
       const leader = leaderOf(this.#call.context.metadata.view, target.topic, target.partition)
       const result = await this.#request(leader, { ...target, waitEndMs })
       if (!(result instanceof VltavaError)) return result
@@ -116,7 +116,7 @@ export class ReadCall {
       broker?.brokerId === options.readFrom || broker?.brokerId === topic.partitions[partition]!.leader
     const leftMs = Math.max(1, (this.#deadlineMs - nowMs) / (isLastResort ? 1 : 2))
     const maxWaitMs = Math.ceil(Math.max(0, Math.min(waitEndMs - nowMs, REPLICA_WAIT_MAX_MS, leftMs / 2)))
-    const timeoutMs = Math.ceil(Math.min(leftMs, maxWaitMs + this.#graceMs))
+    const timeoutMs = Math.ceil(Math.min(leftMs, maxWaitMs + this.#timeoutMarginMs))
     const range = { from: toWireStart(options.from), limit, maxBytes: options.maxBytes }
     try {
       if (broker === null) throw new VltavaError('LEADER_NOT_AVAILABLE')
@@ -137,7 +137,7 @@ export class ReadCall {
       const isTransient =
         code === 'CORRUPT_MESSAGE' || (code === 'OFFSET_OUT_OF_RANGE' && range.from.type !== 'place')
       const retriable = cause.retriable || isTransient
-      if (code === 'REQUEST_TIMED_OUT') this.#graceMs *= 2
+      if (code === 'REQUEST_TIMED_OUT') this.#timeoutMarginMs *= 2
       // This broker may be isolated, so fetch metadata from the others first.
       if (retryAction(cause) === 'refresh') context.metadata.requestRefresh(broker?.brokerId ?? null)
       const where = `Topic "${topic.name}" partition ${partition}${broker === null ? '' : ` on broker ${broker.brokerId}`}`
@@ -151,12 +151,12 @@ export class ReadCall {
   }
 
   /** Resolves the topic and partition. The cache may be stale, so the arguments are rejected only on fresh metadata. */
-  async #target(): Promise<ReadTarget> {
+  async #resolveTopicPartition(): Promise<ReadTarget> {
     const { context, readMetadata, options, marks } = this.#call
     const { topic: name } = options
     const cached = await readMetadata.topic(name, this.#deadlineMs)
     const mismatched = positionsContradictingMetadata(marks, cached, context.metadata.view.clusterId!)
-    const guess = this.#partitionIn(cached)
+    const guess = this.#resolvePartition(cached)
     if (typeof guess === 'number' && mismatched.length === 0) return { topic: cached, partition: guess }
     const topic = await recheckTokenWithFreshMetadata(context, {
       marks,
@@ -164,12 +164,12 @@ export class ReadCall {
       name,
       deadlineMs: this.#deadlineMs,
     })
-    const partition = this.#partitionIn(topic)
+    const partition = this.#resolvePartition(topic)
     if (typeof partition !== 'number') throw partition
     return { topic, partition }
   }
 
-  #partitionIn({ name, partitions }: TopicView): PartitionIndex | VltavaError {
+  #resolvePartition({ name, partitions }: TopicView): PartitionIndex | VltavaError {
     const { context, options } = this.#call
     const { key, readFrom } = options
     const partitionsCount = partitions.length
@@ -182,7 +182,7 @@ export class ReadCall {
     const partition =
       keyBytes === null ? (options.partition ?? 0) : partitionForKey(keyBytes, partitionsCount)
     const replicas = partitions[partition]?.replicas
-    if (replicas === undefined) return noSuchPartition(name, { partition, partitionsCount })
+    if (replicas === undefined) return noSuchPartitionError(name, { partition, partitionsCount })
     if (typeof readFrom !== 'number' || replicas.includes(readFrom)) return partition
     const detail = `Broker ${readFrom} has no replica of topic "${name}" partition ${partition}; read from one of ${replicas.join(', ')}.`
     return new VltavaError('NOT_LEADER_OR_FOLLOWER', detail, { definite: true })

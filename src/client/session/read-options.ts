@@ -63,7 +63,7 @@ const READ_OPTIONS = {
   timeoutMs: integerOption({ min: 100, max: 600_000, fallback: 15_000 }),
 } as const
 
-const READ = { call: 'read', required: ['topic'] } as const
+const READ_SIGNATURE = { call: 'read', required: ['topic'] } as const
 
 /** Options of `client.read()`. Only `topic` is required. */
 export type ReadOptions = OptionsInput<typeof READ_OPTIONS> & { readonly topic: string }
@@ -74,9 +74,9 @@ export type ResolvedReadOptions = ResolvedOptions<typeof READ_OPTIONS> & {
 
 /** @throws VltavaError INVALID_ARGUMENT, INVALID_TOPIC */
 export function resolveReadOptions(given: ReadOptions): ResolvedReadOptions {
-  const { topic, ...rest } = requireObject(given, READ)
+  const { topic, ...rest } = requireObject(given, READ_SIGNATURE)
   if (!requireTopicName(topic, 'read').startsWith('__')) checkTopicName(topic)
-  const options = resolveOptions(READ_OPTIONS, rest, READ)
+  const options = resolveOptions(READ_OPTIONS, rest, READ_SIGNATURE)
   const { partition, key, readFrom, maxWaitMs } = options
   if (partition !== null && key !== null)
     throw new VltavaError('INVALID_ARGUMENT', 'read: give "partition" or "key", not both.')

@@ -9,8 +9,8 @@ import type { GroupConsumer } from '../group/group-consumer.ts'
 import type { GroupConsumerOptions } from '../group/group-options.ts'
 import { Producer } from '../producer/producer.ts'
 import { BatchReceipt } from '../producer/receipt.ts'
-import { TokenPositions } from '../reads/marks.ts'
-import type { ReadResult } from './point-reads.ts'
+import { TokenPositions } from '../reads/token-positions.ts'
+import type { ReadResult } from './one-shot-reader.ts'
 import type { ReadOptions } from './read-options.ts'
 
 const SESSION_OPTIONS = {

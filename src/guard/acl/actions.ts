@@ -24,54 +24,54 @@ export type TopicRef = string | { readonly topicId: TopicId }
 export type PermissionCheck<Target = TopicRef> = (target: Target) => WireError | null
 
 export const ACTIONS = {
-  authenticate: unrestricted('exempt'),
-  apiVersions: unrestricted('priority'),
+  authenticate: unrestrictedAction('exempt'),
+  apiVersions: unrestrictedAction('priority'),
   /** For APIs that concern only the caller, or whose response is filtered down to what the caller may describe. */
-  anyone: unrestricted('request'),
+  anyone: unrestrictedAction('request'),
 
-  initProducerId: custom((permissions) => permissions.checkInitProducerId()),
-  produce: onTopic('write', 'produce'),
-  fetch: onTopic('read', 'fetch'),
-  pointRead: onTopic('read', 'read'),
-  readTopic: onTopic('read'),
-  describeTopic: onTopic('describe'),
-  createTopic: onTopic('create'),
-  alterTopic: onTopic('alter'),
-  deleteRecords: onTopic('delete'),
-  deleteTopic: custom<TopicRef>((permissions, topic) =>
+  initProducerId: actionWithCheck((permissions) => permissions.checkInitProducerId()),
+  produce: topicAction('write', 'produce'),
+  fetch: topicAction('read', 'fetch'),
+  pointRead: topicAction('read', 'read'),
+  readTopic: topicAction('read'),
+  describeTopic: topicAction('describe'),
+  createTopic: topicAction('create'),
+  alterTopic: topicAction('alter'),
+  deleteRecords: topicAction('delete'),
+  deleteTopic: actionWithCheck<TopicRef>((permissions, topic) =>
     typeof topic === 'string'
       ? permissions.checkDeleteTopic(topic)
       : permissions.checkDeleteTopicById(topic.topicId),
   ),
-  describeConfigs: onTopicOrCluster('describe-configs'),
-  alterConfigs: onTopicOrCluster('alter-configs'),
+  describeConfigs: topicOrClusterAction('describe-configs'),
+  alterConfigs: topicOrClusterAction('alter-configs'),
 
-  findCoordinator: onGroup('describe', 'priority'),
-  fetchOffsets: onGroup('describe', 'priority'),
-  consumeInGroup: onGroup('read', 'priority'),
-  describeGroup: onGroup('describe'),
-  deleteGroup: onGroup('delete'),
+  findCoordinator: groupAction('describe', 'priority'),
+  fetchOffsets: groupAction('describe', 'priority'),
+  consumeInGroup: groupAction('read', 'priority'),
+  describeGroup: groupAction('describe'),
+  deleteGroup: groupAction('delete'),
 
-  describeCluster: onCluster('describe'),
-  alterCluster: onCluster('alter'),
-  describeQuotas: onCluster('describe-configs'),
-  alterQuotas: onCluster('alter-configs', 'priority'),
+  describeCluster: clusterAction('describe'),
+  alterCluster: clusterAction('alter'),
+  describeQuotas: clusterAction('describe-configs'),
+  alterQuotas: clusterAction('alter-configs', 'priority'),
   /** Needs both permissions, because the metadata log reveals every topic, ACL and config. */
-  readMetadataLog: custom(
+  readMetadataLog: actionWithCheck(
     (permissions) =>
       permissions.check('describe', 'cluster') ?? permissions.check('describe-configs', 'cluster'),
   ),
 } as const
 
-function custom<Target = void>(check: Action<Target>['check']): Action<Target> {
+function actionWithCheck<Target = void>(check: Action<Target>['check']): Action<Target> {
   return { quota: 'request', check }
 }
 
-function unrestricted(quota: QuotaClass): Action {
+function unrestrictedAction(quota: QuotaClass): Action {
   return { quota, check: () => null }
 }
 
-function onTopic(operation: Operation, quota: QuotaClass = 'request'): Action<TopicRef> {
+function topicAction(operation: Operation, quota: QuotaClass = 'request'): Action<TopicRef> {
   return {
     quota,
     check: (permissions, topic) =>
@@ -81,17 +81,17 @@ function onTopic(operation: Operation, quota: QuotaClass = 'request'): Action<To
   }
 }
 
-function onGroup(operation: Operation, quota: QuotaClass = 'request'): Action<string> {
+function groupAction(operation: Operation, quota: QuotaClass = 'request'): Action<string> {
   return { quota, check: (permissions, groupId) => permissions.check(operation, 'group', groupId) }
 }
 
-function onCluster(operation: Operation, quota: QuotaClass = 'request'): Action {
+function clusterAction(operation: Operation, quota: QuotaClass = 'request'): Action {
   return { quota, check: (permissions) => permissions.check(operation, 'cluster') }
 }
 
 /** The target is a topic name, or null for the cluster. */
-function onTopicOrCluster(operation: Operation): Action<string | null> {
-  return custom((permissions, topic) =>
+function topicOrClusterAction(operation: Operation): Action<string | null> {
+  return actionWithCheck((permissions, topic) =>
     topic === null ? permissions.check(operation, 'cluster') : permissions.check(operation, 'topic', topic),
   )
 }

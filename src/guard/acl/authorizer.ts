@@ -2,7 +2,7 @@ import { AclIndex } from '../../access/acl-index.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { AuthorizerSettings } from '../../metadata/settings/authorizer-settings.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { CACHED_SUBJECTS_MAX } from '../../model/limits.ts'
+import { CACHED_CERT_SUBJECTS_MAX } from '../../model/limits.ts'
 import { type Login, OPERATOR_PRINCIPAL } from '../../model/login.ts'
 import { PrincipalIndex } from '../../model/principal-matching.ts'
 import type { AuditLog } from '../common/audit-log.ts'
@@ -24,7 +24,7 @@ export class Authorizer implements AclSource {
   readonly #superUserIndex: PrincipalIndex
   /** Caches whether a certificate subject is a super user, to avoid parsing it per request. */
   readonly #superUserCache = new Map<string, boolean>()
-  readonly #hosts = new WeakMap<Caller, string>()
+  readonly #hostByCaller = new WeakMap<Caller, string>()
   #aclCache: { readonly acls: ClusterImage['acls']; readonly index: AclIndex } | null = null
 
   constructor(options: AuthorizerSettings & { readonly metadata: MetadataCache; readonly audit: AuditLog }) {
@@ -43,7 +43,7 @@ export class Authorizer implements AclSource {
   }
 
   /** Whether this client needs authorization checks. An auth token's scopes apply even while ACLs are disabled. */
-  restricts({ principal, scopes }: Login): boolean {
+  needsAuthorization({ principal, scopes }: Login): boolean {
     return scopes !== null || this.#isSubjectToAcls(principal)
   }
 
@@ -67,17 +67,17 @@ export class Authorizer implements AclSource {
     let isSuperUser = this.#superUserCache.get(principal)
     if (isSuperUser === undefined) {
       isSuperUser = this.#superUserIndex.namesOfClient(principal).some((name) => this.superUsers.has(name))
-      if (this.#superUserCache.size >= CACHED_SUBJECTS_MAX) this.#superUserCache.clear()
+      if (this.#superUserCache.size >= CACHED_CERT_SUBJECTS_MAX) this.#superUserCache.clear()
       this.#superUserCache.set(principal, isSuperUser)
     }
     return isSuperUser
   }
 
   #cachedHost(caller: Caller): string {
-    let host = this.#hosts.get(caller)
+    let host = this.#hostByCaller.get(caller)
     if (host === undefined) {
       host = remoteIp(caller)
-      this.#hosts.set(caller, host)
+      this.#hostByCaller.set(caller, host)
     }
     return host
   }

@@ -13,7 +13,8 @@ export function nativeAuthorization(authorizer: Authorizer): RouteAuthorizer {
       const policy = NATIVE_POLICIES.get(api)
       return (call) => {
         const { connection } = call
-        if (connection.session === 'peer' || !authorizer.restricts(connection.login)) return handler(call)
+        if (connection.handshakeStage === 'peer' || !authorizer.needsAuthorization(connection.login))
+          return handler(call)
         const permissions = authorizer.permissionsFor(connection, 'native', api.name)
         if (policy === undefined) throw fromWireError(permissions.denyApi())
         return policy.authorize({
@@ -38,10 +39,11 @@ export function permissionsHandler(authorizer: Authorizer): Handler<typeof descr
     return {
       body: {
         principal: connection.login.principal,
-        isEnforced: authorizer.restricts(connection.login),
+        isEnforced: authorizer.needsAuthorization(connection.login),
         isAuthorizerOn: authorizer.isOn,
         cluster: permissions.allowedOperations('cluster'),
-        mayCreateTopics: permissions.may('create', 'cluster') || permissions.mayOnAny('create', 'topic'),
+        mayCreateTopics:
+          permissions.may('create', 'cluster') || permissions.mayOnAnyResource('create', 'topic'),
         topics: body.topics.map((name) => permissions.allowedOperations('topic', name)),
         groups: body.groups.map((name) => permissions.allowedOperations('group', name)),
         deletableThroughCluster: body.topics.filter(

@@ -1,9 +1,9 @@
 import type { AclIndex } from '../../access/acl-index.ts'
 import {
-  allowedByScopes,
   OPERATION_BITS,
   OPERATIONS_BY_RESOURCE,
   type Operation,
+  operationBitsOfScopes,
 } from '../../access/operations.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { type AclResource, CLUSTER_RESOURCE_NAME } from '../../model/acls.ts'
@@ -48,15 +48,15 @@ export class Permissions {
   }
 
   may(operation: Operation, resource: AclResource, name: string = CLUSTER_RESOURCE_NAME): boolean {
-    if (!this.#isInScope(operation, resource, name)) return false
+    if (!this.#isAllowedByTokenScopes(operation, resource, name)) return false
     const client = { principal: this.#request.caller.login.principal, host: this.#request.host }
     if (this.#source.aclsFor(client.principal)?.allows(client, operation, resource, name) ?? true) return true
-    return resource === 'topic' && operation === 'create' && this.#mayViaCluster('create', name)
+    return resource === 'topic' && operation === 'create' && this.#isAllowedByClusterAcl('create', name)
   }
 
   /** `delete` on the cluster allows deleting a topic, but not deleting its records. */
   mayDeleteTopic(name: string): boolean {
-    return this.may('delete', 'topic', name) || this.#mayViaCluster('delete', name)
+    return this.may('delete', 'topic', name) || this.#isAllowedByClusterAcl('delete', name)
   }
 
   checkDeleteTopic(name: string): WireError | null {
@@ -92,7 +92,10 @@ export class Permissions {
   /** Native clients locate group coordinators through the leaders of the offsets topic. */
   maySeeLeaders(topic: string): boolean {
     if (this.mayDescribe(topic)) return true
-    return topic === OFFSETS_TOPIC && (this.may('describe', 'cluster') || this.mayOnAny('describe', 'group'))
+    return (
+      topic === OFFSETS_TOPIC &&
+      (this.may('describe', 'cluster') || this.mayOnAnyResource('describe', 'group'))
+    )
   }
 
   /** Returns null if allowed, else an error that does not reveal whether the resource exists (SEC-37). */
@@ -119,7 +122,7 @@ export class Permissions {
 
   /** InitProducerId is allowed with `write` permission on any topic (KIP-679). */
   checkInitProducerId(): WireError | null {
-    if (this.mayOnAny('write', 'topic') || this.may('idempotent-write', 'cluster')) return null
+    if (this.mayOnAnyResource('write', 'topic') || this.may('idempotent-write', 'cluster')) return null
     return this.#deny('write', 'topic', '', 'any topic')
   }
 
@@ -129,31 +132,33 @@ export class Permissions {
   }
 
   /** Whether the operation is allowed on some resource of this type. Never use this to authorize a named resource. */
-  mayOnAny(operation: Operation, resource: AclResource): boolean {
+  mayOnAnyResource(operation: Operation, resource: AclResource): boolean {
     const { principal, scopes } = this.#request.caller.login
-    if (scopes?.every(({ name }) => !this.#isInScope(operation, resource, name))) return false
+    if (scopes?.every(({ name }) => !this.#isAllowedByTokenScopes(operation, resource, name))) return false
     const client = { principal, host: this.#request.host }
     return this.#source.aclsFor(principal)?.allowsAnyResource(client, operation, resource) ?? true
   }
 
   /** As in Kafka, `create` and `delete` on the cluster cover all topics. Unlike Kafka, a deny ACL on the topic still wins. */
-  #mayViaCluster(operation: 'create' | 'delete', topic: string): boolean {
+  #isAllowedByClusterAcl(operation: 'create' | 'delete', topic: string): boolean {
     const client = { principal: this.#request.caller.login.principal, host: this.#request.host }
     const isDenied =
       this.#source.aclsFor(client.principal)?.denies(client, operation, 'topic', topic) ?? false
     return !isDenied && this.may(operation, 'cluster')
   }
 
-  #isInScope(operation: Operation, resource: AclResource, name: string): boolean {
+  #isAllowedByTokenScopes(operation: Operation, resource: AclResource, name: string): boolean {
     const { scopes } = this.#request.caller.login
-    return scopes === null || (allowedByScopes(scopes, resource, name) & OPERATION_BITS[operation]) !== 0
+    return (
+      scopes === null || (operationBitsOfScopes(scopes, resource, name) & OPERATION_BITS[operation]) !== 0
+    )
   }
 
   #deny(operation: Operation, resource: AclResource, name: string, description: string): WireError {
     this.#audit(operation, resource, name)
     const { principal } = this.#request.caller.login
     const aclRemedy = `${principal === ANONYMOUS_PRINCIPAL ? 'Log in, or ask' : 'Ask'} an administrator for a rule (vltava acl add).`
-    const remedy = this.#isInScope(operation, resource, name)
+    const remedy = this.#isAllowedByTokenScopes(operation, resource, name)
       ? aclRemedy
       : 'Its token does not cover that; use one that does.'
     return wireError(

@@ -16,16 +16,19 @@ import type { TlsInfo } from '../../net/tls.ts'
 import type { AuditLog } from '../common/audit-log.ts'
 import type { MetadataCache } from '../common/metadata-cache.ts'
 import { type FetchCommitOffset, MetadataCatchUp } from './catch-up.ts'
-import type { SaslStep } from './grant.ts'
-import { GrantExpiry } from './grant-expiry.ts'
-import { Passwords, type PasswordsOptions } from './passwords.ts'
+import type { SaslStepResult } from './grant.ts'
+import { LoginExpiryMonitor } from './login-expiry-monitor.ts'
+import { PasswordVerifier, type PasswordVerifierOptions } from './password-verifier.ts'
 import { unverifiedSubject } from './token-signer.ts'
 import { type CheckJwt, Tokens } from './tokens.ts'
 
 export type LoginMode = 'off' | 'optional' | 'required'
 
 export interface AuthenticatorOptions {
-  readonly environment: PasswordsOptions['environment'] & { readonly clock: Clock; readonly random: Random }
+  readonly environment: PasswordVerifierOptions['environment'] & {
+    readonly clock: Clock
+    readonly random: Random
+  }
   readonly mode: LoginMode
   readonly mechanisms: readonly string[]
   readonly secret: Uint8Array
@@ -47,9 +50,9 @@ export class Authenticator {
   readonly mode: LoginMode
   readonly clock: Clock
   readonly tokens: Tokens
-  readonly expiry: GrantExpiry
+  readonly expiryMonitor: LoginExpiryMonitor
   readonly #options: AuthenticatorOptions
-  readonly #passwords: Passwords
+  readonly #passwords: PasswordVerifier
   readonly #catchUp: MetadataCatchUp
 
   constructor(options: AuthenticatorOptions) {
@@ -59,9 +62,9 @@ export class Authenticator {
     this.#options = options
     this.#catchUp = new MetadataCatchUp(environment.clock, metadata, fetchCommitOffset)
     const shared = { ...options, catchUp: () => this.#catchUp.run() }
-    this.#passwords = new Passwords(shared)
+    this.#passwords = new PasswordVerifier(shared)
     this.tokens = new Tokens(shared)
-    this.expiry = new GrantExpiry(environment.clock, metadata)
+    this.expiryMonitor = new LoginExpiryMonitor(environment.clock, metadata)
   }
 
   /** PLAIN is offered only over TLS, because it sends the password in clear text. */
@@ -72,7 +75,7 @@ export class Authenticator {
   }
 
   /** Why the connection cannot use the mechanism; null if it can. */
-  mechanismProblem(mechanism: string, tls: TlsInfo | null): string | null {
+  mechanismRejectionReason(mechanism: string, tls: TlsInfo | null): string | null {
     const offered = this.mechanisms(tls)
     if (offered.includes(mechanism)) return null
     if (this.mode === 'off')
@@ -84,10 +87,10 @@ export class Authenticator {
   }
 
   /** Handles the first SASL message. @throws VltavaError SASL_AUTHENTICATION_FAILED, or a retriable error */
-  async begin(attempt: LoginAttempt, message: string): Promise<SaslStep> {
+  async beginSaslExchange(attempt: LoginAttempt, message: string): Promise<SaslStepResult> {
     const { mechanism, tls } = attempt
     const bearer = mechanism === 'OAUTHBEARER' ? readBearer(message) : null
-    const problem = this.mechanismProblem(mechanism, tls)
+    const problem = this.mechanismRejectionReason(mechanism, tls)
     if (problem !== null && !(bearer !== null && this.tokens.isOperatorToken(bearer.token)))
       throw authenticationFailed(problem)
     if (bearer !== null) {
@@ -107,7 +110,7 @@ export class Authenticator {
     attempt.user = first.user
     const nonce = new Uint8Array(SCRAM_NONCE_BYTES)
     this.#options.environment.random.fill(nonce)
-    return this.#passwords.challenge(mechanism as ScramMechanism, first, toBase64Url(nonce))
+    return this.#passwords.startScramExchange(mechanism as ScramMechanism, first, toBase64Url(nonce))
   }
 
   /** Writes a failed login to the audit log, even a retriable one, which may be a password guess. */

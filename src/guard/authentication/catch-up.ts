@@ -1,4 +1,4 @@
-import { Sleeper } from '../../base/async/sleeper.ts'
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
 import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -6,11 +6,11 @@ import type { MetadataOffset } from '../../model/ids.ts'
 import type { MetadataCache } from '../common/metadata-cache.ts'
 
 /** Failed logins within this window share one controller request. Equals Kafka's connection.failed.authentication.delay.ms. */
-const BATCH_DELAY_MS = 100
+const FAILED_LOGIN_BATCH_DELAY_MS = 100
 /**
  * Applies twice: to fetching the controller's commit offset, and to replaying metadata up to it. Both fit in the login timeout.
  */
-const WAIT_MS = 1_500
+const CATCH_UP_TIMEOUT_MS = 1_500
 
 export type FetchCommitOffset = (timeoutMs: number) => Promise<MetadataOffset>
 
@@ -18,22 +18,22 @@ export type FetchCommitOffset = (timeoutMs: number) => Promise<MetadataOffset>
 export class MetadataCatchUp {
   readonly #metadata: MetadataCache
   readonly #fetchCommitOffset: FetchCommitOffset
-  readonly #sleeper: Sleeper
-  readonly #waiters: ThresholdWaiters
-  #nextCheck: Promise<boolean> | null = null
+  readonly #batchDelaySleep: InterruptibleSleep
+  readonly #metadataOffsetWaiters: ThresholdWaiters
+  #pendingCatchUp: Promise<boolean> | null = null
 
   constructor(clock: Clock, metadata: MetadataCache, fetchCommitOffset: FetchCommitOffset) {
     this.#metadata = metadata
     this.#fetchCommitOffset = fetchCommitOffset
-    this.#sleeper = new Sleeper(clock)
-    this.#waiters = new ThresholdWaiters(clock)
-    metadata.onImage((image) => this.#waiters.reached(image.metadataOffset))
+    this.#batchDelaySleep = new InterruptibleSleep(clock)
+    this.#metadataOffsetWaiters = new ThresholdWaiters(clock)
+    metadata.onImage((image) => this.#metadataOffsetWaiters.advanceTo(image.metadataOffset))
   }
 
   /** Resolves once the node has all metadata committed before this call. @throws VltavaError LOGIN_UNAVAILABLE */
   async run(): Promise<void> {
-    this.#nextCheck ??= this.#check()
-    if (await this.#nextCheck) return
+    this.#pendingCatchUp ??= this.#catchUpWithController()
+    if (await this.#pendingCatchUp) return
     throw new VltavaError(
       'LOGIN_UNAVAILABLE',
       'The login fits no user that this node knows, but the node has lost touch with the controller and may have missed a change.',
@@ -41,16 +41,17 @@ export class MetadataCatchUp {
   }
 
   stop(): void {
-    this.#sleeper.stop()
-    this.#waiters.close()
+    this.#batchDelaySleep.stop()
+    this.#metadataOffsetWaiters.close()
   }
 
-  async #check(): Promise<boolean> {
-    await this.#sleeper.sleep(BATCH_DELAY_MS)
-    this.#nextCheck = null
+  async #catchUpWithController(): Promise<boolean> {
+    await this.#batchDelaySleep.sleep(FAILED_LOGIN_BATCH_DELAY_MS)
+    this.#pendingCatchUp = null
     try {
-      const committed = await this.#fetchCommitOffset(WAIT_MS)
-      if (!this.#sleeper.isStopped) await this.#waiters.when(committed, WAIT_MS)
+      const committed = await this.#fetchCommitOffset(CATCH_UP_TIMEOUT_MS)
+      if (!this.#batchDelaySleep.isStopped)
+        await this.#metadataOffsetWaiters.waitUntilReached(committed, CATCH_UP_TIMEOUT_MS)
       return (this.#metadata.image?.metadataOffset ?? -1) >= committed
     } catch (error) {
       if (error instanceof VltavaError) return false

@@ -7,7 +7,7 @@ import type { TlsInfo } from '../../net/tls.ts'
 import type { MetadataCache } from '../common/metadata-cache.ts'
 
 /** A successful authentication and the conditions that end it (SEC-28). */
-export interface Grant {
+export interface LoginGrant {
   readonly login: Login
   /** Expiry in Unix milliseconds; null for never. */
   readonly expiresAtMs: number | null
@@ -16,16 +16,16 @@ export interface Grant {
 }
 
 /** The server's reply to a SASL message, with the authentication result or a handler for the next message. */
-export type SaslStep = { readonly reply: string } & (
-  | { readonly grant: Grant }
-  | { readonly next: SaslExchange }
+export type SaslStepResult = { readonly reply: string } & (
+  | { readonly grant: LoginGrant }
+  | { readonly next: SaslMessageHandler }
 )
 
 /** @throws VltavaError SASL_AUTHENTICATION_FAILED, or a retriable error if the node cannot decide now */
-export type SaslExchange = (message: string) => Promise<SaslStep>
+export type SaslMessageHandler = (message: string) => Promise<SaslStepResult>
 
 /** Returns null if the client certificate has no subject, or expired after the handshake. */
-export function certificateGrant(tls: TlsInfo | null, nowMs: number): Grant | null {
+export function certificateGrant(tls: TlsInfo | null, nowMs: number): LoginGrant | null {
   if (!tls?.subject || nowMs >= (tls.expiresAtMs ?? Number.POSITIVE_INFINITY)) return null
   return {
     login: { principal: `User:${tls.subject}`, scopes: null },
@@ -35,14 +35,14 @@ export function certificateGrant(tls: TlsInfo | null, nowMs: number): Grant | nu
 }
 
 /** Why a verified client certificate was not accepted; null if the client sent none. */
-export function certificateProblem(tls: TlsInfo | null): string | null {
+export function certificateRejectionReason(tls: TlsInfo | null): string | null {
   if (tls?.subject) return 'The certificate of the client has expired.'
   return (tls?.expiresAtMs ?? null) === null
     ? null
     : 'The certificate of the client has no subject, and no URI, DNS name, email or IP address as an alternative name. Issue it with one of these.'
 }
 
-export function isRevoked({ password: restsOn }: Grant, image: ClusterImage | null): boolean {
+export function isRevoked({ password: restsOn }: LoginGrant, image: ClusterImage | null): boolean {
   if (restsOn === null) return false
   const stored = image?.users.get(restsOn.user)?.credentials ?? []
   // No constant-time comparison needed: both keys come from the metadata.

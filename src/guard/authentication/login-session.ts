@@ -3,8 +3,13 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Login } from '../../model/login.ts'
 import type { TlsInfo } from '../../net/tls.ts'
 import type { Authenticator, LoginAttempt } from './authenticator.ts'
-import { certificateGrant, certificateProblem, type Grant, type SaslExchange } from './grant.ts'
-import type { Lifetime } from './grant-expiry.ts'
+import {
+  certificateGrant,
+  certificateRejectionReason,
+  type LoginGrant,
+  type SaslMessageHandler,
+} from './grant.ts'
+import type { LoginLifetime } from './login-expiry-monitor.ts'
 
 export interface LoginSessionOptions {
   readonly protocol: 'native' | 'kafka'
@@ -35,10 +40,10 @@ const LOGIN_HINTS = {
 export class LoginSession {
   readonly #authenticator: Authenticator
   readonly #options: LoginSessionOptions
-  #grant: Grant | null = null
-  #lifetime: Lifetime | null = null
-  #inProgress: { readonly attempt: LoginAttempt; readonly next: SaslExchange } | null = null
-  #isBusy = false
+  #grant: LoginGrant | null = null
+  #lifetime: LoginLifetime | null = null
+  #saslExchangeInProgress: { readonly attempt: LoginAttempt; readonly next: SaslMessageHandler } | null = null
+  #rejectsSaslMessages = false
   #pendingUserChanges = 0
   #endReason: string | null = null
 
@@ -48,7 +53,7 @@ export class LoginSession {
     options.connection.onClose(() => this.#lifetime?.cancel())
   }
 
-  get grant(): Grant | null {
+  get grant(): LoginGrant | null {
     return this.#grant
   }
 
@@ -56,7 +61,7 @@ export class LoginSession {
   authenticateWithoutSasl(): void {
     const { connection, protocol } = this.#options
     const grant = certificateGrant(connection.tls, this.#authenticator.clock.wallMs())
-    const problem = certificateProblem(connection.tls)
+    const problem = certificateRejectionReason(connection.tls)
     if (grant !== null) this.#applyGrant(grant)
     else if (problem !== null) throw this.reject('certificate', problem)
     else if (this.#authenticator.mode === 'required')
@@ -64,22 +69,22 @@ export class LoginSession {
   }
 
   /** Handles one (re-)authentication message. @throws VltavaError SASL_AUTHENTICATION_FAILED, or a retriable error */
-  async step(mechanism: string, message: string): Promise<SaslReply> {
-    const inProgress = this.#inProgress
+  async handleSaslMessage(mechanism: string, message: string): Promise<SaslReply> {
+    const inProgress = this.#saslExchangeInProgress
     const attempt = inProgress?.attempt ?? this.#newAttempt(mechanism)
-    if (this.#isBusy || attempt.mechanism !== mechanism)
+    if (this.#rejectsSaslMessages || attempt.mechanism !== mechanism)
       throw this.reject(mechanism, 'Another login is under way on this connection.')
     // This flag stays set after a failure, so each connection gets only one password guess.
-    this.#isBusy = true
+    this.#rejectsSaslMessages = true
     try {
       const step = await (inProgress === null
-        ? this.#authenticator.begin(attempt, message)
+        ? this.#authenticator.beginSaslExchange(attempt, message)
         : inProgress.next(message))
       if (!this.#options.connection.isOpen)
         throw new VltavaError('CONNECTION_LOST', 'The connection ended during the login.')
       const lifetimeMs = 'grant' in step ? this.#applyGrant(step.grant) : null
-      this.#inProgress = 'next' in step ? { attempt, next: step.next } : null
-      this.#isBusy = false
+      this.#saslExchangeInProgress = 'next' in step ? { attempt, next: step.next } : null
+      this.#rejectsSaslMessages = false
       return { message: step.reply, isComplete: 'grant' in step, lifetimeMs }
     } catch (error) {
       this.#authenticator.auditFailure(attempt, error)
@@ -104,11 +109,14 @@ export class LoginSession {
   /** Audits a failed login. @returns the error for the client */
   reject(mechanism: string, detail: string): VltavaError {
     const error = authenticationFailed(detail)
-    this.#authenticator.auditFailure(this.#inProgress?.attempt ?? this.#newAttempt(mechanism), error)
+    this.#authenticator.auditFailure(
+      this.#saslExchangeInProgress?.attempt ?? this.#newAttempt(mechanism),
+      error,
+    )
     return error
   }
 
-  #revoke(grant: Grant, reason: string): void {
+  #revoke(grant: LoginGrant, reason: string): void {
     const { connection, end } = this.#options
     connection.login = { principal: grant.login.principal, scopes: [] }
     this.#grant = { ...grant, login: connection.login }
@@ -122,7 +130,7 @@ export class LoginSession {
   }
 
   /** @returns the remaining lifetime in ms */
-  #applyGrant(grant: Grant): number | null {
+  #applyGrant(grant: LoginGrant): number | null {
     const { connection } = this.#options
     if (this.#grant !== null && connection.login.principal !== grant.login.principal) {
       throw authenticationFailed(
@@ -131,7 +139,7 @@ export class LoginSession {
     }
     // Skip the expiry timer if the connection has closed, as an acks=0 producer's may before its request is served.
     const lifetime = connection.isOpen
-      ? this.#authenticator.expiry.watch(grant, (reason) => this.#revoke(grant, reason))
+      ? this.#authenticator.expiryMonitor.watch(grant, (reason) => this.#revoke(grant, reason))
       : null
     this.#lifetime?.cancel()
     this.#lifetime = lifetime

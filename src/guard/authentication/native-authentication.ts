@@ -59,8 +59,8 @@ export class NativeAuthentication implements ClientAdmission {
     const session = this.#sessions.get(connection)
     if (session === undefined)
       throw new VltavaError('SASL_AUTHENTICATION_FAILED', 'The hello of this connection announced no login.')
-    const reply = await session.step(body.mechanism, body.message)
-    if (reply.isComplete && connection.session === 'greeted') connection.admit()
+    const reply = await session.handleSaslMessage(body.mechanism, body.message)
+    if (reply.isComplete && connection.handshakeStage === 'greeted') connection.admit()
     return reply
   }
 

@@ -3,12 +3,12 @@ import type { Clock } from '../../base/clock.ts'
 import type { Cpu, Mac } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { LOGIN_TOKEN_MAX_CHARACTERS } from '../../model/limits.ts'
-import { OPERATOR_PRINCIPAL, scopesProblem, userNameOf } from '../../model/login.ts'
-import { type ScramCredential, userNameProblem } from '../../model/users.ts'
+import { OPERATOR_PRINCIPAL, scopesValidationError, userNameOf } from '../../model/login.ts'
+import { type ScramCredential, userNameValidationError } from '../../model/users.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { createToken } from '../../protocol/security/login.ts'
 import type { MetadataCache } from '../common/metadata-cache.ts'
-import { type Grant, requireImage } from './grant.ts'
+import { type LoginGrant, requireImage } from './grant.ts'
 import { isClusterToken, TokenSigner } from './token-signer.ts'
 
 /** @throws VltavaError SASL_AUTHENTICATION_FAILED, LOGIN_UNAVAILABLE */
@@ -36,11 +36,11 @@ export class Tokens {
    * Issues an auth token that expires no later than its creator's session. @throws VltavaError INVALID_REQUEST, LOGIN_UNAVAILABLE
    */
   create(
-    creator: Grant,
+    creator: LoginGrant,
     { scopes, lifetimeMs }: RequestOf<typeof createToken>,
   ): ResponseOf<typeof createToken> {
     const { environment, metadata } = this.#options
-    const problem = scopesProblem(scopes)
+    const problem = scopesValidationError(scopes)
     if (problem !== null) throw new VltavaError('INVALID_REQUEST', problem)
     const { principal } = creator.login
     const wanted = Math.ceil((environment.clock.wallMs() + lifetimeMs) / 1_000)
@@ -69,8 +69,10 @@ export class Tokens {
     return claims?.sub === OPERATOR_PRINCIPAL && claims.scopes === undefined
   }
 
-  async check(token: string): Promise<Grant> {
-    const grant = await (isClusterToken(token) ? this.#checkClusterToken(token) : this.#checkExternal(token))
+  async check(token: string): Promise<LoginGrant> {
+    const grant = await (isClusterToken(token)
+      ? this.#checkClusterToken(token)
+      : this.#checkIdentityProviderToken(token))
     const lateMs = this.#options.environment.clock.wallMs() - grant.expiresAtMs!
     if (lateMs < 0) return grant
     throw authenticationFailed(
@@ -78,7 +80,7 @@ export class Tokens {
     )
   }
 
-  async #checkClusterToken(token: string): Promise<Grant> {
+  async #checkClusterToken(token: string): Promise<LoginGrant> {
     const { metadata, catchUp } = this.#options
     const claims = this.#signer.verify(token)
     if (claims === null || (claims.aud !== undefined && claims.aud !== requireImage(metadata).clusterId)) {
@@ -101,7 +103,7 @@ export class Tokens {
     throw authenticationFailed('The maker of the token was deleted or has a new password. Get a new token.')
   }
 
-  async #checkExternal(token: string): Promise<Grant> {
+  async #checkIdentityProviderToken(token: string): Promise<LoginGrant> {
     const { checkJwt } = this.#options
     if (checkJwt === null) {
       throw authenticationFailed(
@@ -109,7 +111,7 @@ export class Tokens {
       )
     }
     const { user, expiresAtMs } = await checkJwt(token)
-    const problem = userNameProblem(user)
+    const problem = userNameValidationError(user)
     if (problem !== null) throw authenticationFailed(`The subject of the token cannot be a user. ${problem}`)
     return { login: { principal: `User:${user}`, scopes: null }, expiresAtMs, password: null }
   }

@@ -2,10 +2,10 @@ import type { Clock } from '../../base/clock.ts'
 import type { Log, LogFields } from '../../base/log.ts'
 
 /** Anyone can cause denials, so each event type is limited to this many log lines per interval (SEC-53). */
-const LINES_MAX = 20
+const LINES_PER_INTERVAL_MAX = 20
 /** Per-address limit, so that a flood from one IP cannot hide other events. */
 const LINES_PER_ADDRESS_MAX = 5
-const INTERVAL_MS = 10_000
+const RATE_LIMIT_INTERVAL_MS = 10_000
 /** Logged strings are truncated to this, which fits any topic name. */
 const STRING_MAX_LENGTH = 300
 
@@ -31,28 +31,28 @@ export interface DeniedOperation extends AuditEvent {
 }
 
 export class AuditLog {
-  readonly #logins: EventLog
-  readonly #operations: EventLog
+  readonly #failedLoginLog: RateLimitedEventLog
+  readonly #deniedOperationLog: RateLimitedEventLog
 
   constructor(environment: Environment) {
-    this.#logins = new EventLog('login-refused', environment)
-    this.#operations = new EventLog('operation-refused', environment)
+    this.#failedLoginLog = new RateLimitedEventLog('login-refused', environment)
+    this.#deniedOperationLog = new RateLimitedEventLog('operation-refused', environment)
   }
 
   get failedLogins(): number {
-    return this.#logins.count
+    return this.#failedLoginLog.count
   }
 
   get deniedOperations(): number {
-    return this.#operations.count
+    return this.#deniedOperationLog.count
   }
 
   loginFailed(event: FailedLogin): void {
-    this.#logins.add(event)
+    this.#failedLoginLog.add(event)
   }
 
   operationDenied(event: DeniedOperation): void {
-    this.#operations.add(event)
+    this.#deniedOperationLog.add(event)
   }
 }
 
@@ -62,7 +62,7 @@ interface Environment {
 }
 
 /** Rate-limits the log lines of one audit event type. The `omitted` field counts the lines suppressed in between. */
-class EventLog {
+class RateLimitedEventLog {
   count = 0
   readonly #name: string
   readonly #environment: Environment
@@ -79,11 +79,14 @@ class EventLog {
     this.count++
     const nowMs = this.#environment.clock.monotonicMs()
     if (nowMs >= this.#intervalEndMs) {
-      this.#intervalEndMs = nowMs + INTERVAL_MS
+      this.#intervalEndMs = nowMs + RATE_LIMIT_INTERVAL_MS
       this.#loggedAddresses = []
     }
     const sameAddress = this.#loggedAddresses.filter((address) => address === event.remoteAddress)
-    if (this.#loggedAddresses.length >= LINES_MAX || sameAddress.length >= LINES_PER_ADDRESS_MAX) {
+    if (
+      this.#loggedAddresses.length >= LINES_PER_INTERVAL_MAX ||
+      sameAddress.length >= LINES_PER_ADDRESS_MAX
+    ) {
       this.#omittedLines++
       return
     }

@@ -1,6 +1,6 @@
 import type { QuotaBudgets } from '../../access/quota-budgets.ts'
 import { type ResolvedQuota, resolveQuota } from '../../access/quota-shares.ts'
-import type { QuotaUsers } from '../../access/quota-users.ts'
+import type { QuotaUserNameResolver } from '../../access/quota-user-name-resolver.ts'
 import type { Clock } from '../../base/clock.ts'
 import { PRINCIPAL_MAX_CHARACTERS } from '../../model/limits.ts'
 import { userNameOf } from '../../model/login.ts'
@@ -25,15 +25,15 @@ export interface FetchBounds {
 /** The event loop time per second that one point of `request_percentage` allows. */
 const MICROSECONDS_PER_PERCENT = 10_000
 /** A flat charge for unmeasured work: socket I/O, decoding, and everything after a handler's first `await`. */
-const REQUEST_MICROSECONDS = 50
+const REQUEST_BASE_COST_MICROSECONDS = 50
 /** As in Kafka, throttling for request time is capped, because a GC pause is charged to whichever request it interrupts. */
-const TIME_THROTTLE_MAX_MS = 1_000
+const REQUEST_TIME_THROTTLE_MAX_MS = 1_000
 
-export interface AccountOptions {
+export interface QuotaAccountOptions {
   readonly clock: Clock
   readonly metadata: MetadataCache
   readonly budgets: QuotaBudgets
-  readonly users: QuotaUsers
+  readonly users: QuotaUserNameResolver
 }
 
 type ResolvedQuotas = Readonly<Record<QuotaUsage, ResolvedQuota | null>>
@@ -42,11 +42,11 @@ type ResolvedQuotas = Readonly<Record<QuotaUsage, ResolvedQuota | null>>
 export class QuotaAccount {
   readonly principal: string
   readonly clientId: string
-  readonly #options: AccountOptions
+  readonly #options: QuotaAccountOptions
   #quotas: ReadonlyMap<string, Quota> | null = null
   #cachedQuotas: ResolvedQuotas = { produce: null, fetch: null, request: null }
 
-  constructor(options: AccountOptions, principal: string, clientId: string) {
+  constructor(options: QuotaAccountOptions, principal: string, clientId: string) {
     this.#options = options
     this.principal = principal
     this.clientId = clientId
@@ -63,10 +63,10 @@ export class QuotaAccount {
 
   throttleMs(usage: QuotaUsage): number {
     const shares = this.#currentQuotas
-    return Math.max(this.debtMs(shares.request), this.debtMs(shares[usage]))
+    return Math.max(this.msUntilWithinQuota(shares.request), this.msUntilWithinQuota(shares[usage]))
   }
 
-  debtMs(share: ResolvedQuota | null): number {
+  msUntilWithinQuota(share: ResolvedQuota | null): number {
     if (share === null) return 0
     const nowMs = this.#options.clock.monotonicMs()
     return this.#options.budgets.bucketFor(share, nowMs).waitMs(nowMs)
@@ -80,7 +80,7 @@ export class QuotaAccount {
   }
 
   /** Runs a request of either protocol and charges its time and, for a produce, `sizeBytes`. */
-  run<T>(
+  runAndChargeRequest<T>(
     quota: QuotaClass,
     request: unknown,
     sizeBytes: number,
@@ -89,7 +89,7 @@ export class QuotaAccount {
   ): T {
     if (quota === 'produce') this.charge('produce', sizeBytes)
     const limited = quota === 'fetch' ? this.#limitFetch(request as FetchBounds, waitedMs) : request
-    return this.timed(() => handler(limited))
+    return this.runAndChargeTime(() => handler(limited))
   }
 
   /** Limits a fetch response to one second's byte quota (or one batch); a larger one would cause a long throttle. */
@@ -101,7 +101,7 @@ export class QuotaAccount {
     return { ...request, maxBytes, minBytes: Math.min(request.minBytes, Math.ceil(maxBytes / 2)), maxWaitMs }
   }
 
-  timed<T>(work: () => T): T {
+  runAndChargeTime<T>(work: () => T): T {
     const share = this.#currentQuotas.request
     if (share === null) return work()
     const { clock } = this.#options
@@ -109,8 +109,8 @@ export class QuotaAccount {
     try {
       return work()
     } finally {
-      const microseconds = REQUEST_MICROSECONDS + 1_000 * (clock.monotonicMs() - startMs)
-      if (this.debtMs(share) < TIME_THROTTLE_MAX_MS)
+      const microseconds = REQUEST_BASE_COST_MICROSECONDS + 1_000 * (clock.monotonicMs() - startMs)
+      if (this.msUntilWithinQuota(share) < REQUEST_TIME_THROTTLE_MAX_MS)
         this.charge('request', Math.min(microseconds, share.value))
     }
   }
@@ -121,7 +121,7 @@ export class QuotaAccount {
     // Kafka allows 32 KiB client ids. Truncate to one character over the longest quota name, so that it cannot match by accident.
     const clientId = this.clientId.slice(0, PRINCIPAL_MAX_CHARACTERS + 1)
     const client = { user: userNameOf(this.principal), clientId, ip: null }
-    const names = this.#options.users.quotaNames(client.user, quotas)
+    const names = this.#options.users.userNameSpellings(client.user, quotas)
     const time = resolveQuota(quotas, 'request_percentage', client, names)
     this.#quotas = quotas
     this.#cachedQuotas = {

@@ -4,21 +4,21 @@ import { resolveQuota } from '../../access/quota-shares.ts'
 import type { Log } from '../../base/log.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { ThrottleBudget } from '../../base/throttle-budget.ts'
-import type { SettingsOf } from '../../metadata/settings/node-settings.ts'
+import type { ComponentSettings } from '../../metadata/settings/node-settings.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ANONYMOUS_PRINCIPAL, type Login, OPERATOR_PRINCIPAL } from '../../model/login.ts'
-import type { AccountOptions } from './account.ts'
+import type { QuotaAccountOptions } from './account.ts'
 
-export interface ConnectionLimitsOptions extends AccountOptions {
+export interface ConnectionLimitsOptions extends QuotaAccountOptions {
   readonly log: Log
-  readonly settings: SettingsOf<'connections'>
+  readonly settings: ComponentSettings<'connections'>
 }
 
 interface Closable {
   onClose(callback: () => void): unknown
 }
 
-type Limit = keyof ConnectionLimits['rejections']
+type LimitSettingName = keyof ConnectionLimits['rejections']
 
 export class ConnectionLimits {
   /** Connections rejected since startup, by limit. */
@@ -30,8 +30,8 @@ export class ConnectionLimits {
   }
   readonly #options: ConnectionLimitsOptions
   readonly #warnings: RateLimitedLog
-  readonly #byAddress = new Map<string, number>()
-  readonly #byUser = new Map<string, number>()
+  readonly #openCountByAddress = new Map<string, number>()
+  readonly #openCountByUser = new Map<string, number>()
   readonly #creationBudget = new ThrottleBudget()
 
   constructor(options: ConnectionLimitsOptions) {
@@ -39,9 +39,9 @@ export class ConnectionLimits {
     this.#warnings = new RateLimitedLog(options)
   }
 
-  allowsCreation(ip: string): boolean {
+  isUnderCreationRate(ip: string): boolean {
     const nowMs = this.#options.clock.monotonicMs()
-    return this.#rates(ip, nowMs).every(([, budget]) => budget.waitMs(nowMs) === 0)
+    return this.#creationRateLimits(ip, nowMs).every(([, budget]) => budget.waitMs(nowMs) === 0)
   }
 
   /**
@@ -50,7 +50,7 @@ export class ConnectionLimits {
    */
   add(connection: Closable, ip: string): VltavaError | null {
     const { clock, settings } = this.#options
-    const open = this.#byAddress.get(ip) ?? 0
+    const open = this.#openCountByAddress.get(ip) ?? 0
     if (open >= (settings.perAddressMax ?? Number.POSITIVE_INFINITY))
       return this.#reject(
         'max.connections.per.ip',
@@ -58,12 +58,12 @@ export class ConnectionLimits {
         `This node has ${open} connections from ${ip} already`,
       )
     const nowMs = clock.monotonicMs()
-    const rates = this.#rates(ip, nowMs)
+    const rates = this.#creationRateLimits(ip, nowMs)
     for (const [limit, budget] of rates) {
       if (budget.waitMs(nowMs) > 0) return this.#reject(limit, ip, 'New connections come too fast')
     }
     for (const [, budget] of rates) budget.charge(1, nowMs)
-    countWhileOpen(this.#byAddress, ip, connection)
+    countWhileOpen(this.#openCountByAddress, ip, connection)
     return null
   }
 
@@ -71,18 +71,18 @@ export class ConnectionLimits {
   addForUser(connection: Closable, ip: string, { principal, scopes }: Login): VltavaError | null {
     if (principal === ANONYMOUS_PRINCIPAL || (principal === OPERATOR_PRINCIPAL && scopes === null))
       return null
-    const open = this.#byUser.get(principal) ?? 0
+    const open = this.#openCountByUser.get(principal) ?? 0
     if (open >= (this.#options.settings.perUserMax ?? Number.POSITIVE_INFINITY))
       return this.#reject(
         'max.connections.per.user',
         ip,
         `This node has ${open} connections of ${principal} already`,
       )
-    countWhileOpen(this.#byUser, principal, connection)
+    countWhileOpen(this.#openCountByUser, principal, connection)
     return null
   }
 
-  #rates(ip: string, nowMs: number): readonly (readonly [Limit, ThrottleBudget])[] {
+  #creationRateLimits(ip: string, nowMs: number): readonly (readonly [LimitSettingName, ThrottleBudget])[] {
     const { settings, metadata, budgets } = this.#options
     this.#creationBudget.setRate(settings.perSecondMax, nowMs)
     const nodeRate = ['max.connection.creation.rate', this.#creationBudget] as const
@@ -93,7 +93,7 @@ export class ConnectionLimits {
       : [['connection_creation_rate', budgets.bucketFor(share, nowMs)], nodeRate]
   }
 
-  #reject(limit: Limit, remoteAddress: string, cause: string): VltavaError {
+  #reject(limit: LimitSettingName, remoteAddress: string, cause: string): VltavaError {
     const reason = `${cause}. Share one client and keep it open, or raise ${limit}.`
     this.rejections[limit]++
     this.#warnings.warn('connection-refused', { remoteAddress, reason }, limit)

@@ -5,7 +5,7 @@ import type { QuotaAccount, QuotaUsage } from './account.ts'
 /** How often delayed requests are rechecked for available quota and closed connections. */
 const POLL_MS = 10
 /** The poll interval is at least 1 ms per this many queues, to bound its CPU use. */
-const QUEUES_PER_MS = 20
+const QUEUES_POLLED_PER_MS_MAX = 20
 
 export interface DelayedRequest {
   readonly account: QuotaAccount
@@ -33,7 +33,7 @@ interface DelayStats {
 
 export class DelayedRequests {
   /** Count and total time of completed delays since startup. */
-  readonly waits: Readonly<Record<QuotaUsage, DelayStats>> = {
+  readonly delayStatsByUsage: Readonly<Record<QuotaUsage, DelayStats>> = {
     produce: { count: 0, totalMs: 0 },
     fetch: { count: 0, totalMs: 0 },
     request: { count: 0, totalMs: 0 },
@@ -42,7 +42,7 @@ export class DelayedRequests {
   /** The non-empty queues, least recently served first. */
   readonly #queues = new Set<DelayQueue>()
   /** Quota buckets that a delayed request is waiting for. New requests on them are delayed too, so that it does not starve. */
-  readonly #contendedBudgets = new Set<string>()
+  readonly #awaitedQuotaKeys = new Set<string>()
   #bytes = 0
   #timer: Timer | null = null
   #isStopped = false
@@ -63,7 +63,7 @@ export class DelayedRequests {
     if (queue.requests.length > 0) return true
     return account
       .quotasFor(usage)
-      .some((share) => this.#contendedBudgets.has(share.key) || account.debtMs(share) > 0)
+      .some((share) => this.#awaitedQuotaKeys.has(share.key) || account.msUntilWithinQuota(share) > 0)
   }
 
   add(queue: DelayQueue, request: DelayedRequest): void {
@@ -72,7 +72,7 @@ export class DelayedRequests {
     queue.bytes += request.bytes
     this.#bytes += request.bytes
     this.#queues.add(queue)
-    this.#isContended(request)
+    this.#trackQuotaContention(request)
     this.#schedulePoll()
   }
 
@@ -85,8 +85,8 @@ export class DelayedRequests {
     if (!expired || queue.requests.length === 0) this.#queues.delete(queue)
     if (queue.requests.length > 0) this.#queues.add(queue)
     const waitedMs = this.#clock.monotonicMs() - sinceMs
-    this.waits[request.usage].count++
-    this.waits[request.usage].totalMs += waitedMs
+    this.delayStatsByUsage[request.usage].count++
+    this.delayStatsByUsage[request.usage].totalMs += waitedMs
     request.onRelease(expired, waitedMs)
   }
 
@@ -98,14 +98,15 @@ export class DelayedRequests {
 
   #schedulePoll(): void {
     if (this.isEmpty) return
-    this.#timer ??= this.#clock.setTimer(Math.max(POLL_MS, this.#queues.size / QUEUES_PER_MS), () =>
-      this.#poll(),
+    this.#timer ??= this.#clock.setTimer(
+      Math.max(POLL_MS, this.#queues.size / QUEUES_POLLED_PER_MS_MAX),
+      () => this.#poll(),
     )
   }
 
   /** Round-robin: a served queue moves to the end of the set, where this loop reaches it again. */
   #poll(): void {
-    this.#contendedBudgets.clear()
+    this.#awaitedQuotaKeys.clear()
     for (const queue of this.#queues) {
       let first = queue.requests[0]
       for (
@@ -114,19 +115,24 @@ export class DelayedRequests {
         first = queue.requests[0]
       )
         this.release(queue, true)
-      if (first !== undefined && !this.#isContended(first.request) && first.request.isBlocked?.() !== true)
+      if (
+        first !== undefined &&
+        !this.#trackQuotaContention(first.request) &&
+        first.request.isBlocked?.() !== true
+      )
         this.release(queue, false)
     }
-    if (this.isEmpty) this.#contendedBudgets.clear()
+    if (this.isEmpty) this.#awaitedQuotaKeys.clear()
     this.#timer = null
     this.#schedulePoll()
   }
 
   /** Records which quota buckets the request waits for. @returns whether any delayed request waits for one of its buckets */
-  #isContended({ account, usage }: DelayedRequest): boolean {
+  #trackQuotaContention({ account, usage }: DelayedRequest): boolean {
     const shares = account.quotasFor(usage)
-    for (const share of shares) if (account.debtMs(share) > 0) this.#contendedBudgets.add(share.key)
-    return shares.some(({ key }) => this.#contendedBudgets.has(key))
+    for (const share of shares)
+      if (account.msUntilWithinQuota(share) > 0) this.#awaitedQuotaKeys.add(share.key)
+    return shares.some(({ key }) => this.#awaitedQuotaKeys.has(key))
   }
 }
 

@@ -15,7 +15,7 @@ import { maxDelayMs, type QuotaManager } from './quota-manager.ts'
 
 /** Estimated heap use besides the payload: a fixed overhead, and a multiple of the encoded body. */
 const REQUEST_OVERHEAD_BYTES = 1_024
-const DECODED_BODY_FACTOR = 8
+const DECODED_BODY_MEMORY_FACTOR = 8
 /** Cap on the reported throttle time, so that a client soon notices a raised quota. */
 const REPORTED_THROTTLE_MAX_MS = 10_000
 const PRODUCE_DELAY_MAX_MS = 15_000
@@ -49,13 +49,13 @@ export class NativeThrottler {
   }
 
   submit(call: MeteredCall, serve: (body: unknown) => void): void {
-    const quota = classify(call)
+    const quota = quotaClassOfCall(call)
     const isOneWay = quota === 'produce' && call.frame.kind === FRAME_KIND.oneWay
     const throttled = { ...call, quota, isOneWay, serve }
     const key = isOneWay ? 'one-way' : quota
     this.#queues[key] ??= new DelayQueue()
     const queue = this.#queues[key]
-    const { delayed } = this.#quotas
+    const { delayedRequests: delayed } = this.#quotas
     if (!delayed.mustWait(queue, this.#account, quotaUsage(quota))) this.#serve(throttled, 0)
     else if (isOneWay) this.#delayOneWay(queue, throttled)
     else if (this.#isFull(queue, estimateMemory(call.frame))) this.#expire(throttled)
@@ -64,7 +64,7 @@ export class NativeThrottler {
 
   /** Charges fetched bytes. @returns the response's throttle time */
   recordResponse(call: MeteredCall, payload: readonly Uint8Array[] = []): number {
-    const quota = classify(call)
+    const quota = quotaClassOfCall(call)
     if (quotaUsage(quota) === 'fetch')
       this.#account.charge(
         'fetch',
@@ -86,7 +86,7 @@ export class NativeThrottler {
       maxDelayMs: maxDelayMs(quota, throttled.body, delayLimitMs(throttled)),
       connection,
       isOneWay,
-      isBlocked: () => isOneWay && connection.served.isNearLimit,
+      isBlocked: () => isOneWay && connection.inboundRequests.isNearLimit,
       onRelease: (expired, waitedMs) => {
         this.#backlogBytes -= frame.payload.length
         if (!expired) this.#serve(throttled, waitedMs)
@@ -101,7 +101,7 @@ export class NativeThrottler {
    * early.
    */
   #delayOneWay(queue: DelayQueue, throttled: ThrottledCall): void {
-    const { delayed, heldMaxBytes } = this.#quotas
+    const { delayedRequests: delayed, delayedRequestsMaxBytes: heldMaxBytes } = this.#quotas
     this.#delay(queue, throttled)
     this.#applyBackPressure(queue, throttled)
     while (queue.bytes > 0 && delayed.bytes > 2 * heldMaxBytes) delayed.release(queue, false)
@@ -109,11 +109,11 @@ export class NativeThrottler {
 
   #applyBackPressure(queue: DelayQueue, { connection, frame }: ThrottledCall): void {
     connection.sendThrottle(frame, Math.min(this.#throttleMs('produce'), THROTTLE_MAX_MS))
-    connection.served.setPaused(this.#isFull(queue, 0))
+    connection.inboundRequests.setPaused(this.#isFull(queue, 0))
   }
 
   #isFull(queue: DelayQueue, addedBytes: number): boolean {
-    const { delayed, heldMaxBytes } = this.#quotas
+    const { delayedRequests: delayed, delayedRequestsMaxBytes: heldMaxBytes } = this.#quotas
     const bytes = queue.bytes + addedBytes
     if (bytes <= THROTTLE_QUEUE_MIN_BYTES) return false
     return bytes > THROTTLE_QUEUE_MAX_BYTES || delayed.bytes + addedBytes > heldMaxBytes
@@ -122,7 +122,7 @@ export class NativeThrottler {
   #serve({ quota, isOneWay, frame, body, serve }: ThrottledCall, waitedMs: number): void {
     const request =
       quota === 'produce' && !isOneWay ? reduceTimeout(body as RequestOf<typeof produce>, waitedMs) : body
-    this.#account.run(quota, request, frame.payload.length, waitedMs, serve)
+    this.#account.runAndChargeRequest(quota, request, frame.payload.length, waitedMs, serve)
   }
 
   #expire(throttled: ThrottledCall): void {
@@ -149,7 +149,7 @@ export class NativeThrottler {
   }
 }
 
-function classify({ api, body }: MeteredCall): QuotaClass {
+function quotaClassOfCall({ api, body }: MeteredCall): QuotaClass {
   const quota = nativeQuotaClass(api)
   return quota === 'read' && (body as RequestOf<typeof read>).limit <= 0 ? 'request' : quota
 }
@@ -162,7 +162,7 @@ function delayLimitMs({ quota, body }: ThrottledCall): number {
 }
 
 function estimateMemory({ body, payload }: Frame): number {
-  return REQUEST_OVERHEAD_BYTES + DECODED_BODY_FACTOR * body.length + payload.length
+  return REQUEST_OVERHEAD_BYTES + DECODED_BODY_MEMORY_FACTOR * body.length + payload.length
 }
 
 function reduceTimeout(request: RequestOf<typeof produce>, waitedMs: number): RequestOf<typeof produce> {

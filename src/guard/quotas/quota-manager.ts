@@ -1,7 +1,7 @@
 // Quota enforcement for native and Kafka clients (KIP-219). A request of any size is served while its token bucket is positive.
 // The response's throttle time is how long the bucket needs to become positive again. The next request is delayed until then.
 import { QuotaBudgets } from '../../access/quota-budgets.ts'
-import { QuotaUsers } from '../../access/quota-users.ts'
+import { QuotaUserNameResolver } from '../../access/quota-user-name-resolver.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { QuotaClass } from '../acl/actions.ts'
 import { type FetchBounds, QuotaAccount } from './account.ts'
@@ -9,33 +9,33 @@ import { ConnectionLimits, type ConnectionLimitsOptions } from './connection-lim
 import { type DelayedRequest, DelayedRequests, type DelayQueue } from './delayed-requests.ts'
 
 /** Maximum delay of heartbeats and other priority requests: slows a tight loop without expiring a session. */
-const PRIORITY_DELAY_MS = 100
+const PRIORITY_REQUEST_DELAY_MAX_MS = 100
 /** Keeps a throttled consumer with maxWaitMs = 0 from spinning. */
 const FETCH_DELAY_MIN_MS = 50
 
 export interface QuotaManagerOptions extends Omit<ConnectionLimitsOptions, 'budgets' | 'users'> {
   /** Memory limit for delayed requests, separate from the request memory that other clients need. */
-  readonly heldMaxBytes: number
+  readonly delayedRequestsMaxBytes: number
 }
 
 export class QuotaManager {
-  readonly heldMaxBytes: number
+  readonly delayedRequestsMaxBytes: number
   readonly connections: ConnectionLimits
-  readonly delayed: DelayedRequests
+  readonly delayedRequests: DelayedRequests
   readonly #options: ConnectionLimitsOptions
   readonly #warnings: RateLimitedLog
 
   constructor(options: QuotaManagerOptions) {
-    this.heldMaxBytes = options.heldMaxBytes
-    this.#options = { ...options, budgets: new QuotaBudgets(), users: new QuotaUsers() }
+    this.delayedRequestsMaxBytes = options.delayedRequestsMaxBytes
+    this.#options = { ...options, budgets: new QuotaBudgets(), users: new QuotaUserNameResolver() }
     this.#warnings = new RateLimitedLog(options)
     this.connections = new ConnectionLimits(this.#options)
-    this.delayed = new DelayedRequests(options.clock)
+    this.delayedRequests = new DelayedRequests(options.clock)
   }
 
   /** Whether quotas apply. After the last quota is removed it stays true until delayed requests drain, to keep their order. */
   get isOn(): boolean {
-    return (this.#options.metadata.image?.quotas.size ?? 0) > 0 || !this.delayed.isEmpty
+    return (this.#options.metadata.image?.quotas.size ?? 0) > 0 || !this.delayedRequests.isEmpty
   }
 
   newAccount(principal: string, clientId: string): QuotaAccount {
@@ -47,13 +47,13 @@ export class QuotaManager {
     const { account, usage } = request
     const fields = { principal: account.principal, clientId: account.clientId.slice(0, 100), usage }
     this.#warnings.warn('client-throttled', fields, usage)
-    this.delayed.add(queue, request)
+    this.delayedRequests.add(queue, request)
   }
 }
 
 /** How long a request may be delayed. @param limitMs the protocol's own limit for it */
 export function maxDelayMs(quota: QuotaClass, request: unknown, limitMs: number): number {
-  if (quota === 'priority') return PRIORITY_DELAY_MS
+  if (quota === 'priority') return PRIORITY_REQUEST_DELAY_MAX_MS
   if (quota !== 'fetch') return limitMs
   return Math.min(Math.max((request as FetchBounds).maxWaitMs, FETCH_DELAY_MIN_MS), limitMs)
 }

@@ -1,5 +1,15 @@
 import { defineKafkaApi } from '../codec/api.ts'
-import { array, bool, int16, int32, int64, list, NEVER, nullable, string } from '../codec/types.ts'
+import {
+  array,
+  bool,
+  int16,
+  int32,
+  int64,
+  list,
+  nullable,
+  string,
+  UNREACHABLE_VERSION,
+} from '../codec/types.ts'
 
 export const offsetCommitApi = defineKafkaApi({
   key: 8,
@@ -87,7 +97,7 @@ export const offsetDeleteApi = defineKafkaApi({
   key: 47,
   name: 'OffsetDelete',
   versions: [0, 0],
-  flexibleFrom: NEVER,
+  flexibleFrom: UNREACHABLE_VERSION,
   request: {
     groupId: string(),
     topics: list({ name: string(), partitions: list({ partitionIndex: int32() }) }),

@@ -1,11 +1,11 @@
 import { defineKafkaApi } from '../codec/api.ts'
-import { array, bytes, int16, int64, NEVER, nullable, string } from '../codec/types.ts'
+import { array, bytes, int16, int64, nullable, string, UNREACHABLE_VERSION } from '../codec/types.ts'
 
 export const saslHandshakeApi = defineKafkaApi({
   key: 17,
   name: 'SaslHandshake',
   versions: [0, 1],
-  flexibleFrom: NEVER,
+  flexibleFrom: UNREACHABLE_VERSION,
   request: { mechanism: string() },
   response: { errorCode: int16(), mechanisms: array(string()) },
 })

@@ -10,13 +10,13 @@ const UTF8 = new TextDecoder('utf-8', { ignoreBOM: true })
 /** Decodes one message. Its methods throw VltavaError INVALID_REQUEST. */
 export class Decoder {
   readonly #bytes: Uint8Array
-  readonly #subject: string
+  readonly #messageNameForErrors: string
   readonly #version: number
   readonly #flexible: boolean
   #position: number
   /** The end of the message, or of the tagged field that is being read. */
   #end: number
-  #elementBudget: number
+  #elementsAllowedLeft: number
   #fieldName = ''
 
   /** @param subject names the message in errors */
@@ -31,10 +31,10 @@ export class Decoder {
     this.#bytes = bytes
     this.#position = start
     this.#end = bytes.length
-    this.#subject = subject
+    this.#messageNameForErrors = subject
     this.#version = version
     this.#flexible = flexible
-    this.#elementBudget = maxElements
+    this.#elementsAllowedLeft = maxElements
   }
 
   get position(): number {
@@ -122,8 +122,8 @@ export class Decoder {
   #checkCount(count: number): void {
     const remaining = this.#end - this.#position
     if (count > remaining) this.#fail(`has ${count} elements, but only ${remaining} bytes are left`)
-    this.#elementBudget -= count
-    if (this.#elementBudget < 0) {
+    this.#elementsAllowedLeft -= count
+    if (this.#elementsAllowedLeft < 0) {
       this.#fail(`takes the message beyond ${KAFKA_ELEMENTS_MAX} elements; send smaller requests`)
     }
   }
@@ -169,7 +169,7 @@ export class Decoder {
   #fail(problem: string): never {
     throw new VltavaError(
       'INVALID_REQUEST',
-      `${this.#subject} v${this.#version} cannot be read at byte ${this.#position}: ${this.#fieldName} ${problem}.`,
+      `${this.#messageNameForErrors} v${this.#version} cannot be read at byte ${this.#position}: ${this.#fieldName} ${problem}.`,
     )
   }
 }

@@ -4,9 +4,9 @@ import { type Encodable, type Field, isInVersion, STRING_MAX_BYTES } from './typ
 
 const UTF8 = new TextEncoder()
 /** Fits a Produce or Fetch response for a dozen partitions, which then needs only one allocation. */
-const INITIAL_BYTES = 512
+const INITIAL_BUFFER_BYTES = 512
 /** V8 allocates typed arrays up to this size on its own heap, which is much faster. */
-export const SMALL_BYTES = 64
+export const ON_HEAP_BUFFER_MAX_BYTES = 64
 
 type StructValue = Readonly<Record<string, unknown>>
 
@@ -14,11 +14,11 @@ export class Encoder {
   #bytes: Uint8Array
   #position = 0
   /** Record batches, each with the position in `#bytes` at which it is spliced in. */
-  readonly #insertions: { readonly position: number; readonly batches: Uint8Array }[] = []
+  readonly #zeroCopyBatches: { readonly position: number; readonly batches: Uint8Array }[] = []
   #version = 0
   #flexible = false
 
-  constructor(initialBytes = INITIAL_BYTES) {
+  constructor(initialBytes = INITIAL_BUFFER_BYTES) {
     this.#bytes = new Uint8Array(initialBytes)
   }
 
@@ -34,7 +34,7 @@ export class Encoder {
   finish(): Uint8Array[] {
     const parts: Uint8Array[] = []
     let start = 0
-    for (const { position, batches } of this.#insertions) {
+    for (const { position, batches } of this.#zeroCopyBatches) {
       if (position > start) parts.push(this.#bytes.subarray(start, position))
       parts.push(batches)
       start = position
@@ -44,7 +44,9 @@ export class Encoder {
   }
 
   toBytes(): Uint8Array {
-    return this.#insertions.length === 0 ? this.#bytes.slice(0, this.#position) : concatBytes(this.finish())
+    return this.#zeroCopyBatches.length === 0
+      ? this.#bytes.slice(0, this.#position)
+      : concatBytes(this.finish())
   }
 
   #value(field: Field, value: unknown): void {
@@ -111,7 +113,9 @@ export class Encoder {
     this.#integer(0, 1)
     for (const field of struct.tagged) {
       if (!isInVersion(field, this.#version) || isDefault(field, value[field.name])) continue
-      const bytes = new Encoder(SMALL_BYTES).write(field, value[field.name], this.#version, true).toBytes()
+      const bytes = new Encoder(ON_HEAP_BUFFER_MAX_BYTES)
+        .write(field, value[field.name], this.#version, true)
+        .toBytes()
       this.#bytes[countAt]!++
       this.#varint(field.tag!)
       this.#varint(bytes.length)
@@ -136,7 +140,7 @@ export class Encoder {
   #records(field: Field, parts: readonly Uint8Array[]): void {
     this.#length(field, totalLength(parts))
     for (const batches of parts) {
-      if (batches.length > 0) this.#insertions.push({ position: this.#position, batches })
+      if (batches.length > 0) this.#zeroCopyBatches.push({ position: this.#position, batches })
     }
   }
 

@@ -9,7 +9,7 @@ import { type Decoded, type Encodable, int16, int32, nullable, string, struct } 
 const FRAME_SIZE_BYTES = 4
 const API_VERSIONS_KEY = 18
 
-const SIZE = int32()
+const FRAME_SIZE_FIELD = int32()
 /** These header fields never use compact encoding, so a server can read them without knowing the API. */
 const REQUEST_HEADER = struct({
   apiKey: int16(),
@@ -18,7 +18,7 @@ const REQUEST_HEADER = struct({
   clientId: nullable(string()),
 })
 /** A flexible request header ends with tagged fields. */
-const REQUEST_HEADER_END = struct({})
+const REQUEST_HEADER_TAGGED_FIELDS = struct({})
 const RESPONSE_HEADER = struct({ correlationId: int32() })
 
 export interface RequestHeader {
@@ -44,7 +44,7 @@ export function decodeRequest<Api extends KafkaApi>(
   frame: Uint8Array,
 ): RequestOf<Api> {
   const decoder = new Decoder(frame, bodyStart, api.name, apiVersion, apiVersion >= api.flexibleFrom)
-  decoder.read(REQUEST_HEADER_END)
+  decoder.read(REQUEST_HEADER_TAGGED_FIELDS)
   return decoder.read(api.request)
 }
 
@@ -72,7 +72,7 @@ export function encodeRequest<Api extends KafkaApi>(
   return finishFrame(
     startFrame()
       .write(REQUEST_HEADER, { apiKey: api.key, apiVersion: version, correlationId, clientId }, 1, false)
-      .write(REQUEST_HEADER_END, {}, 1, flexible)
+      .write(REQUEST_HEADER_TAGGED_FIELDS, {}, 1, flexible)
       .write(api.request, request, version, flexible),
   )
 }
@@ -94,7 +94,7 @@ function hasFlexibleResponseHeader(api: KafkaApi, version: number): boolean {
 }
 
 function startFrame(): Encoder {
-  return new Encoder().write(SIZE, 0, 0, false)
+  return new Encoder().write(FRAME_SIZE_FIELD, 0, 0, false)
 }
 
 function finishFrame(encoder: Encoder): Uint8Array[] {

@@ -1,7 +1,7 @@
 // A Kafka message schema is plain data that decode.ts and encode.ts interpret, and from which TypeScript infers message types.
 import type { Bytes } from '../../base/bytes.ts'
 
-declare const values: unique symbol
+declare const valueTypesBrand: unique symbol
 
 type IntegerKind = 'int8' | 'int16' | 'uint16' | 'int32' | 'int64'
 export type Kind =
@@ -17,7 +17,7 @@ export type Kind =
 
 /** `Out` is the decoded type, `In` the type that the encoder accepts. */
 export interface Field<Out = unknown, In = Out> {
-  readonly [values]?: { readonly decoded: Out; readonly encodable: In }
+  readonly [valueTypesBrand]?: { readonly decoded: Out; readonly encodable: In }
   readonly kind: Kind
   /** The field's name in its struct; empty for a top-level field or array item. */
   readonly name: string
@@ -42,8 +42,8 @@ export interface FieldOptions<Default = never> {
 }
 
 export type Fields = Readonly<Record<string, Field>>
-export type Decoded<F extends Field> = NonNullable<F[typeof values]>['decoded']
-export type Encodable<F extends Field> = NonNullable<F[typeof values]>['encodable']
+export type Decoded<F extends Field> = NonNullable<F[typeof valueTypesBrand]>['decoded']
+export type Encodable<F extends Field> = NonNullable<F[typeof valueTypesBrand]>['encodable']
 /** Decoding fills in every field; encoding uses the default for omitted fields. */
 export type Struct<F extends Fields> = Field<
   { readonly [Name in keyof F]: Decoded<F[Name]> },
@@ -51,7 +51,7 @@ export type Struct<F extends Fields> = Field<
 >
 
 /** A version number that is never reached: greater than any int16. */
-export const NEVER = 0x8000
+export const UNREACHABLE_VERSION = 0x8000
 /** The all-zero UUID, which means "no id" in Kafka. */
 export const NO_UUID = 'AAAAAAAAAAAAAAAAAAAAAA'
 export const UUID_BYTES = 16
@@ -71,8 +71,8 @@ function field<Out, In = Out>(
     kind,
     name: options.name ?? '',
     since: options.since ?? 0,
-    until: options.until ?? NEVER,
-    nullableSince: options.nullableSince ?? NEVER,
+    until: options.until ?? UNREACHABLE_VERSION,
+    nullableSince: options.nullableSince ?? UNREACHABLE_VERSION,
     tag: options.tag ?? null,
     default: options.default === undefined ? zero : options.default,
     item: options.item ?? null,
@@ -82,7 +82,7 @@ function field<Out, In = Out>(
 }
 
 /** Copies a schema field with its properties in a fixed order, so that all fields share one V8 hidden class. */
-function derive<Out, In>(base: Field, changes: Partial<Field>): Field<Out, In> {
+function copyFieldWith<Out, In>(base: Field, changes: Partial<Field>): Field<Out, In> {
   const { tag, ...rest } = { ...base, ...changes }
   return field(base.kind, null, tag === null ? rest : { ...rest, tag })
 }
@@ -111,7 +111,7 @@ export function array<Out, In>(
 }
 
 export function struct<F extends Fields>(fields: F, options?: FieldOptions): Struct<F> {
-  const named = Object.entries(fields).map(([name, member]) => derive(member, { name }))
+  const named = Object.entries(fields).map(([name, member]) => copyFieldWith(member, { name }))
   return field('struct', Object.fromEntries(named.map((member) => [member.name, member.default])), {
     ...options,
     plain: named.filter(({ tag }) => tag === null),
@@ -128,7 +128,7 @@ export function list<F extends Fields>(
 
 /** Makes a field nullable. It defaults to null, except an array: Java's tools fail on some null arrays. */
 export function nullable<Out, In>(base: Field<Out, In>, nullableSince = 0): Field<Out | null, In | null> {
-  return derive(base, { nullableSince, default: base.kind === 'array' ? base.default : null })
+  return copyFieldWith(base, { nullableSince, default: base.kind === 'array' ? base.default : null })
 }
 
 export function isInVersion({ since, until }: Field, version: number): boolean {

@@ -9,7 +9,7 @@ import {
   ACL_PERMISSIONS,
   ACL_RESOURCES,
   type Acl,
-  aclProblem,
+  aclValidationError,
 } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
@@ -24,17 +24,17 @@ import { describeSecurityMetadata } from './describe-access.ts'
 import { type EntryResult, groupBy, SUCCESS, TOO_MANY_ENTRIES, toEntryResult } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
-type Filter = RequestOf<typeof describeAclsApi>
-type Creation = RequestOf<typeof createAclsApi>['creations'][number]
+type AclFilter = RequestOf<typeof describeAclsApi>
+type AclCreation = RequestOf<typeof createAclsApi>['creations'][number]
 
 /** Kafka's ACL enums start with UNKNOWN and ANY, followed by the names in the order of the ACL_* lists. */
-const ANY = 1
-const FIRST_ENUM_CODE = 2
-const PATTERNS = ['match', ...ACL_PATTERNS] as const
+const ANY_ENUM_CODE = 1
+const FIRST_SPECIFIC_ENUM_CODE = 2
+const FILTER_PATTERN_TYPES = ['match', ...ACL_PATTERNS] as const
 
 export function handleDescribeAcls(
   broker: BrokerServices,
-  filter: Filter,
+  filter: AclFilter,
 ): ResponseOf<typeof describeAclsApi> {
   return describeSecurityMetadata(broker, ({ acls }) => {
     const query = toAclQuery(filter)
@@ -103,7 +103,7 @@ async function processInBatches<Entry, Native, Result>(
   return outcomes
 }
 
-function toAcl({ principal, host, resourceName: name, ...codes }: Creation): Acl {
+function toAcl({ principal, host, resourceName: name, ...codes }: AclCreation): Acl {
   const acl: Acl = {
     principal,
     host,
@@ -111,25 +111,25 @@ function toAcl({ principal, host, resourceName: name, ...codes }: Creation): Acl
     operation: enumName(ACL_OPERATIONS, codes.operation, 'operation'),
     permission: enumName(ACL_PERMISSIONS, codes.permissionType, 'permission'),
     resource: enumName(ACL_RESOURCES, codes.resourceType, 'resource type'),
-    pattern: enumName(ACL_PATTERNS, codes.resourcePatternType, 'pattern type', FIRST_ENUM_CODE + 1),
+    pattern: enumName(ACL_PATTERNS, codes.resourcePatternType, 'pattern type', FIRST_SPECIFIC_ENUM_CODE + 1),
   }
-  const problem = aclProblem(acl)
+  const problem = aclValidationError(acl)
   if (problem !== null) throw new VltavaError('INVALID_REQUEST', problem)
   return acl
 }
 
 /** null for a filter that can match no stored ACL, such as one for delegation tokens. */
-function toAclQuery(filter: Filter): AclQuery | null {
+function toAclQuery(filter: AclFilter): AclQuery | null {
   const { principalFilter: principal, hostFilter: host, resourceNameFilter: name } = filter
   const isOutOfRange =
-    filter.resourceTypeFilter >= FIRST_ENUM_CODE + ACL_RESOURCES.length ||
-    filter.operation >= FIRST_ENUM_CODE + ACL_OPERATIONS.length ||
+    filter.resourceTypeFilter >= FIRST_SPECIFIC_ENUM_CODE + ACL_RESOURCES.length ||
+    filter.operation >= FIRST_SPECIFIC_ENUM_CODE + ACL_OPERATIONS.length ||
     (principal ?? '').length > PRINCIPAL_MAX_CHARACTERS ||
     (host ?? '').length > IP_ADDRESS_MAX_CHARACTERS ||
     (name ?? '').length > TOPIC_NAME_MAX_CHARACTERS
   if (isOutOfRange) return null
   const orAny = <Name extends string>(names: readonly Name[], code: number, field: string): Name | null =>
-    code === ANY ? null : enumName(names, code, field)
+    code === ANY_ENUM_CODE ? null : enumName(names, code, field)
   return {
     principal,
     host,
@@ -137,7 +137,7 @@ function toAclQuery(filter: Filter): AclQuery | null {
     operation: orAny(ACL_OPERATIONS, filter.operation, 'operation'),
     permission: orAny(ACL_PERMISSIONS, filter.permissionType, 'permission'),
     resource: orAny(ACL_RESOURCES, filter.resourceTypeFilter, 'resource type'),
-    pattern: orAny(PATTERNS, filter.patternTypeFilter, 'pattern type'),
+    pattern: orAny(FILTER_PATTERN_TYPES, filter.patternTypeFilter, 'pattern type'),
   }
 }
 
@@ -145,7 +145,7 @@ function enumName<Name extends string>(
   names: readonly Name[],
   code: number,
   field: string,
-  first = FIRST_ENUM_CODE,
+  first = FIRST_SPECIFIC_ENUM_CODE,
 ): Name {
   const name = names[code - first]
   if (name !== undefined) return name
@@ -155,14 +155,14 @@ function enumName<Name extends string>(
   )
 }
 
-function toAclBinding(acl: Acl): Omit<Creation, 'resourcePatternType'> & { readonly patternType: number } {
+function toAclBinding(acl: Acl): Omit<AclCreation, 'resourcePatternType'> & { readonly patternType: number } {
   return {
-    resourceType: FIRST_ENUM_CODE + ACL_RESOURCES.indexOf(acl.resource),
+    resourceType: FIRST_SPECIFIC_ENUM_CODE + ACL_RESOURCES.indexOf(acl.resource),
     resourceName: acl.name,
-    patternType: FIRST_ENUM_CODE + PATTERNS.indexOf(acl.pattern),
+    patternType: FIRST_SPECIFIC_ENUM_CODE + FILTER_PATTERN_TYPES.indexOf(acl.pattern),
     principal: acl.principal,
     host: acl.host,
-    operation: FIRST_ENUM_CODE + ACL_OPERATIONS.indexOf(acl.operation),
-    permissionType: FIRST_ENUM_CODE + ACL_PERMISSIONS.indexOf(acl.permission),
+    operation: FIRST_SPECIFIC_ENUM_CODE + ACL_OPERATIONS.indexOf(acl.operation),
+    permissionType: FIRST_SPECIFIC_ENUM_CODE + ACL_PERMISSIONS.indexOf(acl.permission),
   }
 }

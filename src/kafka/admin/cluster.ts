@@ -12,14 +12,14 @@ import { ALL_OPERATIONS, findTopic, partitionMetadata } from '../serving/topics.
 import { toEntryResult } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
-const BROKER_ENDPOINTS = 1
+const BROKER_ENDPOINT_TYPE = 1
 const METADATA_TOPIC = '__cluster_metadata'
 
 export function handleDescribeCluster(
   broker: BrokerServices,
   { request, connection }: KafkaCall<typeof describeClusterApi>,
 ): ResponseOf<typeof describeClusterApi> {
-  if (request.endpointType !== BROKER_ENDPOINTS) {
+  if (request.endpointType !== BROKER_ENDPOINT_TYPE) {
     return {
       errorCode: KAFKA_ERRORS.UNSUPPORTED_ENDPOINT_TYPE,
       errorMessage: 'Controllers have no Kafka listener; name brokers as the bootstrap servers.',
@@ -37,15 +37,15 @@ export function handleDescribeCluster(
   }
 }
 
-type Page = ResponseOf<typeof describeTopicPartitionsApi>
+type TopicPartitionsPage = ResponseOf<typeof describeTopicPartitionsApi>
 
 /** Paginates by topic name. An empty topic list means all topics. */
 export function handleDescribeTopicPartitions(
   { newestImage: image }: BrokerServices,
   { topics: named, responsePartitionLimit, cursor }: RequestOf<typeof describeTopicPartitionsApi>,
-): Page {
+): TopicPartitionsPage {
   const names = new Set(named.length === 0 ? image.topicIds.keys() : named.map(({ name }) => name))
-  const topics: NonNullable<Page['topics']>[number][] = []
+  const topics: NonNullable<TopicPartitionsPage['topics']>[number][] = []
   let partitionsLeft = Math.max(1, Math.min(responsePartitionLimit, KAFKA_PARTITIONS_PER_PAGE_MAX))
   for (const name of [...names].sort()) {
     if (cursor !== null && name < cursor.topicName) continue

@@ -24,35 +24,35 @@ export interface KafkaConfig {
   readonly documentation: string
 }
 
-export const SOURCES = { topic: 1, broker: 2, 'all-brokers': 3, node: 4, default: 5 } as const
-const TYPES = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7, password: 9 } as const
+export const CONFIG_SOURCE_CODES = { topic: 1, broker: 2, 'all-brokers': 3, node: 4, default: 5 } as const
+const CONFIG_TYPE_CODES = { boolean: 1, string: 2, int: 3, long: 5, double: 6, list: 7, password: 9 } as const
 
 /** Long.MAX_VALUE, which corresponds to Number.MAX_SAFE_INTEGER in Vltava. */
 const KAFKA_NO_LIMIT = '9223372036854775807'
-const NO_LIMIT = String(Number.MAX_SAFE_INTEGER)
+const NATIVE_NO_LIMIT = String(Number.MAX_SAFE_INTEGER)
 
 /** A Kafka config that clients send but Vltava lacks. It is reported with a fixed value and never stored. */
-interface FixedConfig {
-  readonly type: keyof typeof TYPES
+interface FixedValueConfig {
+  readonly type: keyof typeof CONFIG_TYPE_CODES
   readonly value: string
   readonly alsoAccepts?: RegExp
   readonly doc: string
 }
 
-const ANY_TIMESTAMP: FixedConfig = {
+const NO_TIMESTAMP_LIMIT_CONFIG: FixedValueConfig = {
   type: 'long',
   value: KAFKA_NO_LIMIT,
   doc: 'Brokers do not compare timestamps with their clock.',
 }
 /** kafka-reassign-partitions sets and later removes the *.throttled.replicas configs. */
-const THROTTLED_REPLICAS: FixedConfig = {
+const THROTTLED_REPLICAS_CONFIG: FixedValueConfig = {
   type: 'list',
   value: '',
   alsoAccepts: /^(\*|[\d:, ]*)$/,
   doc: 'The throttle always applies to the replicas that a reassignment adds.',
 }
 
-const FIXED_CONFIGS: Readonly<Record<Resource, Readonly<Record<string, FixedConfig>>>> = {
+const FIXED_VALUE_CONFIGS: Readonly<Record<Resource, Readonly<Record<string, FixedValueConfig>>>> = {
   topic: {
     'compression.type': {
       type: 'string',
@@ -64,14 +64,14 @@ const FIXED_CONFIGS: Readonly<Record<Resource, Readonly<Record<string, FixedConf
       value: 'CreateTime',
       doc: 'Records keep the timestamps of their producer.',
     },
-    'message.timestamp.before.max.ms': ANY_TIMESTAMP,
+    'message.timestamp.before.max.ms': NO_TIMESTAMP_LIMIT_CONFIG,
     // Kafka 4.0 lowered the default to an hour.
-    'message.timestamp.after.max.ms': { ...ANY_TIMESTAMP, alsoAccepts: /^3600000$/ },
+    'message.timestamp.after.max.ms': { ...NO_TIMESTAMP_LIMIT_CONFIG, alsoAccepts: /^3600000$/ },
     'segment.index.bytes': { type: 'int', value: '10485760', doc: 'An index grows with its segment.' },
     'segment.jitter.ms': { type: 'long', value: '0', doc: 'Segments roll without a random delay.' },
     preallocate: { type: 'boolean', value: 'false', doc: 'A segment file grows with its records.' },
-    'leader.replication.throttled.replicas': THROTTLED_REPLICAS,
-    'follower.replication.throttled.replicas': THROTTLED_REPLICAS,
+    'leader.replication.throttled.replicas': THROTTLED_REPLICAS_CONFIG,
+    'follower.replication.throttled.replicas': THROTTLED_REPLICAS_CONFIG,
   },
   broker: {
     // kafka-reassign-partitions --verify deletes this config.
@@ -89,7 +89,7 @@ const NATIVE_CONFIGS: Readonly<Record<Resource, Readonly<Record<string, TopicSet
 }
 
 export function toKafkaConfigs(resource: Resource, native: readonly NativeConfig[]): KafkaConfig[] {
-  const fixed = Object.entries(FIXED_CONFIGS[resource]).map(
+  const fixed = Object.entries(FIXED_VALUE_CONFIGS[resource]).map(
     ([name, { value, doc }]) =>
       ({ name, value, defaultValue: value, doc, source: 'default', dynamic: false }) as const,
   )
@@ -97,29 +97,30 @@ export function toKafkaConfigs(resource: Resource, native: readonly NativeConfig
     const type = configTypeName(resource, name)
     const isSensitive = type === 'password'
     const shown = (text: string): string | null =>
-      isSensitive ? null : text === NO_LIMIT ? KAFKA_NO_LIMIT : text
-    const synonyms = [{ name, value: shown(value), source: SOURCES[source] }]
-    if (source !== 'default') synonyms.push({ name, value: shown(defaultValue), source: SOURCES.default })
+      isSensitive ? null : text === NATIVE_NO_LIMIT ? KAFKA_NO_LIMIT : text
+    const synonyms = [{ name, value: shown(value), source: CONFIG_SOURCE_CODES[source] }]
+    if (source !== 'default')
+      synonyms.push({ name, value: shown(defaultValue), source: CONFIG_SOURCE_CODES.default })
     return {
       name,
       value: shown(value),
       readOnly: !dynamic,
-      configSource: SOURCES[source],
+      configSource: CONFIG_SOURCE_CODES[source],
       isSensitive,
       synonyms,
-      configType: TYPES[type],
+      configType: CONFIG_TYPE_CODES[type],
       documentation: doc,
     }
   })
 }
 
 export function isList({ configType }: KafkaConfig): boolean {
-  return configType === TYPES.list
+  return configType === CONFIG_TYPE_CODES.list
 }
 
-function configTypeName(resource: Resource, name: string): keyof typeof TYPES {
+function configTypeName(resource: Resource, name: string): keyof typeof CONFIG_TYPE_CODES {
   const spec = NATIVE_CONFIGS[resource][name]
-  if (spec === undefined) return FIXED_CONFIGS[resource][name]!.type
+  if (spec === undefined) return FIXED_VALUE_CONFIGS[resource][name]!.type
   switch (spec.type) {
     case 'integer':
       return spec.max < 2 ** 31 ? 'int' : 'long'
@@ -137,16 +138,16 @@ function configTypeName(resource: Resource, name: string): keyof typeof TYPES {
 /**
  * Drops changes to Kafka configs that Vltava only emulates; the controller validates the rest. @throws VltavaError INVALID_CONFIG
  */
-export function nativeChanges<Change extends ConfigChange>(
+export function toNativeConfigChanges<Change extends ConfigChange>(
   resource: Resource,
   changes: readonly Change[],
 ): Change[] {
   return changes.flatMap((change) => {
     const { name } = change
     const value = change.value?.trim()
-    if (!Object.hasOwn(FIXED_CONFIGS[resource], name))
-      return [exceedsSafeInteger(value) ? { ...change, value: NO_LIMIT } : change]
-    const fixed = FIXED_CONFIGS[resource][name]!
+    if (!Object.hasOwn(FIXED_VALUE_CONFIGS[resource], name))
+      return [exceedsSafeInteger(value) ? { ...change, value: NATIVE_NO_LIMIT } : change]
+    const fixed = FIXED_VALUE_CONFIGS[resource][name]!
     if (
       value === undefined ||
       value.toLowerCase() === fixed.value.toLowerCase() ||

@@ -14,13 +14,13 @@ import { TOPIC_SETTINGS } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { alterConfigs } from '../../protocol/configs.ts'
 import {
+  CONFIG_SOURCE_CODES,
   isList,
   type KafkaConfig,
-  nativeChanges,
   type Resource,
   requireValue,
-  SOURCES,
   toKafkaConfigs,
+  toNativeConfigChanges,
 } from './config-mapping.ts'
 import { groupBy, processEach } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
@@ -41,7 +41,7 @@ export async function handleDescribeConfigs(
   const merged = [...groupBy(resources, (entry) => `${entry.resourceType} ${entry.resourceName}`).values()]
   const results = await processEach(
     merged,
-    ([entry]) => identify(entry!),
+    ([entry]) => resourceIdentity(entry!),
     (entries) => {
       const isWanted = ({ name }: KafkaConfig): boolean =>
         entries.some(({ configurationKeys: keys }) => !keys?.length || keys.includes(name))
@@ -64,9 +64,9 @@ export async function handleAlterConfigs(
   { resources, validateOnly }: RequestOf<typeof alterConfigsApi>,
 ): Promise<ResponseOf<typeof alterConfigsApi>> {
   const forward = controllerForwarder(broker)
-  const responses = await processEach(resources, identify, (entry) => {
+  const responses = await processEach(resources, resourceIdentity, (entry) => {
     const resource = resourceKind(entry)
-    const changes = nativeChanges(resource, entry.configs)
+    const changes = toNativeConfigChanges(resource, entry.configs)
     for (const name of resource === 'topic' ? Object.keys(TOPIC_SETTINGS) : DYNAMIC_SETTING_NAMES) {
       if (!changes.some((change) => change.name === name)) changes.push({ name, value: null })
     }
@@ -80,13 +80,13 @@ export async function handleIncrementalAlterConfigs(
   { resources, validateOnly }: RequestOf<typeof incrementalAlterConfigsApi>,
 ): Promise<ResponseOf<typeof incrementalAlterConfigsApi>> {
   const forward = controllerForwarder(broker)
-  const responses = await processEach(resources, identify, async (entry) => {
+  const responses = await processEach(resources, resourceIdentity, async (entry) => {
     const resource = resourceKind(entry)
     const { resourceName: name, configs } = entry
     if (new Set(configs.map((config) => config.name)).size < configs.length) {
       throw new VltavaError('INVALID_REQUEST', 'A setting is changed twice; change it once.')
     }
-    const changes = nativeChanges(
+    const changes = toNativeConfigChanges(
       resource,
       configs.map((config) => toConfigChange(broker, entry, config)),
     )
@@ -131,10 +131,12 @@ function currentConfigs(broker: BrokerServices, entry: NamedResource): KafkaConf
     return toKafkaConfigs(resource, topicConfigEntries(topicNamed(broker.newestImage, name).configs))
   const settings = toKafkaConfigs(resource, broker.describeConfigs({ resource, name }).configs)
   // For the cluster-wide default (empty name), Kafka lists only configs that are set.
-  return name === '' ? settings.filter(({ configSource }) => configSource !== SOURCES.default) : settings
+  return name === ''
+    ? settings.filter(({ configSource }) => configSource !== CONFIG_SOURCE_CODES.default)
+    : settings
 }
 
-function identify({ resourceType, resourceName }: NamedResource): NamedResource {
+function resourceIdentity({ resourceType, resourceName }: NamedResource): NamedResource {
   return { resourceType, resourceName }
 }
 

@@ -1,7 +1,7 @@
 // Kafka's admin requests are lists of entries that succeed or fail independently.
 import {
   type ClusterImage,
-  noSuchPartition,
+  noSuchPartitionMessage,
   type PartitionImage,
   topicNamed,
 } from '../../metadata/cluster-image.ts'
@@ -104,7 +104,7 @@ export function requirePartition(
   const topic = topicNamed(image, name.slice(0, TOPIC_NAME_MAX_CHARACTERS + 1))
   const partition = topic.partitions[partitionIndex]
   if (partition !== undefined) return { ...partition, topicId: topic.topicId }
-  throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', noSuchPartition(topic, partitionIndex))
+  throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', noSuchPartitionMessage(topic, partitionIndex))
 }
 
 /** A null list selects all partitions. */

@@ -30,12 +30,12 @@ export function controllerForwarder(broker: BrokerServices, requestedMs = 0): Co
         'The time of the request was up before this change was tried; send it again.',
       )
     }
-    return broker.forward(api, validated(api, { ...fields, timeoutMs }))
+    return broker.forward(api, validateNativeRequest(api, { ...fields, timeoutMs }))
   }
 }
 
 /** Kafka's fields allow more values than the native schema, and a malformed request must not be sent to a peer. */
-function validated<A extends AnyApi>({ request: schema }: A, request: unknown): RequestOf<A> {
+function validateNativeRequest<A extends AnyApi>({ request: schema }: A, request: unknown): RequestOf<A> {
   try {
     return schema.decode(schema.encode(request), 'request')
   } catch (thrown) {

@@ -16,14 +16,14 @@ export async function handleDescribeLogDirs(
   { topics }: RequestOf<typeof describeLogDirsApi>,
 ): Promise<ResponseOf<typeof describeLogDirsApi>> {
   const isWanted = partitionFilter(topics)
-  const logs = [...registry.hosted].flatMap(({ topicId, partition, log }) => {
+  const logs = [...registry.hostedPartitions].flatMap(({ topicId, partition, log }) => {
     const topic = image.topics.get(topicId)?.name
     return topic !== undefined && isWanted(topic, partition) ? [{ topic, log }] : []
   })
   const sizes = await processEach(
     logs,
     ({ topic, log }) => ({ topic, partitionIndex: log.partition }),
-    async ({ log }) => ({ partitionSize: await log.retained.bytesFrom(0) }),
+    async ({ log }) => ({ partitionSize: await log.retentionStats.bytesFrom(0) }),
   )
   const result = {
     logDir: directory.path,

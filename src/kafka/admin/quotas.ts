@@ -11,7 +11,7 @@ import {
   type Quota,
   type QuotaEntity,
   type QuotaName,
-  quotaChangeProblem,
+  quotaChangeValidationError,
   quotaMatcher,
 } from '../../model/quotas.ts'
 import { alterQuotas } from '../../protocol/security/access-admin.ts'
@@ -19,20 +19,20 @@ import { describeSecurityMetadata } from './describe-access.ts'
 import { processEach, SUCCESS } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
-type Describe = typeof describeClientQuotasApi
-type Alter = typeof alterClientQuotasApi
+type DescribeQuotasApi = typeof describeClientQuotasApi
+type AlterQuotasApi = typeof alterClientQuotasApi
 
-const TYPES = { user: 'user', clientId: 'client-id', ip: 'ip' } as const
-const MATCH = { exact: 0, default: 1, any: 2 } as const
+const ENTITY_TYPES = { user: 'user', clientId: 'client-id', ip: 'ip' } as const
+const MATCH_TYPES = { exact: 0, default: 1, any: 2 } as const
 
 export function handleDescribeQuotas(
   broker: BrokerServices,
-  request: RequestOf<Describe>,
-): ResponseOf<Describe> {
+  request: RequestOf<DescribeQuotasApi>,
+): ResponseOf<DescribeQuotasApi> {
   return describeSecurityMetadata(broker, ({ quotas }) => ({
     entries: [...quotas.values()].filter(toQuotaFilter(request)).map(({ entity, values }) => ({
       entity: QUOTA_ENTITY_FIELDS.filter((part) => entity[part] !== null).map((part) => ({
-        entityType: TYPES[part],
+        entityType: ENTITY_TYPES[part],
         entityName: entity[part] === QUOTA_DEFAULT ? null : entity[part],
       })),
       values: listedQuotaValues(values).map(({ name, value }) => ({ key: name, value })),
@@ -42,8 +42,8 @@ export function handleDescribeQuotas(
 
 export async function handleAlterQuotas(
   broker: BrokerServices,
-  request: RequestOf<Alter>,
-): Promise<ResponseOf<Alter>> {
+  request: RequestOf<AlterQuotasApi>,
+): Promise<ResponseOf<AlterQuotasApi>> {
   const forward = controllerForwarder(broker)
   const entries = await processEach(
     request.entries,
@@ -56,8 +56,8 @@ export async function handleAlterQuotas(
           .map(({ key, value }) => ({ name: parseQuotaName(key), value })),
         removed: ops.filter(({ remove }) => remove).map(({ key }) => parseQuotaName(key)),
       }
-      const problem = quotaChangeProblem(change)
-      if (problem !== null) throw invalid(problem)
+      const problem = quotaChangeValidationError(change)
+      if (problem !== null) throw invalidRequestError(problem)
       await forward(alterQuotas, { ...change, validateOnly: request.validateOnly })
       return SUCCESS
     },
@@ -69,22 +69,22 @@ export async function handleAlterQuotas(
  * A quota entity must match every filter component, and with `strict` have no others. As in Kafka, `any` includes the default
  * entity.
  */
-function toQuotaFilter({ components, strict }: RequestOf<Describe>): (quota: Quota) => boolean {
+function toQuotaFilter({ components, strict }: RequestOf<DescribeQuotasApi>): (quota: Quota) => boolean {
   const hasNames = quotaMatcher(
     toEntity(components, ({ matchType, match }) => {
-      if (matchType === MATCH.exact && match !== null) return match
-      if (matchType === MATCH.default && match === null) return QUOTA_DEFAULT
-      if (matchType === MATCH.any && match === null) return null
-      throw invalid(`Match type 0 needs a name, and 1 and 2 take none; got type ${matchType}.`)
+      if (matchType === MATCH_TYPES.exact && match !== null) return match
+      if (matchType === MATCH_TYPES.default && match === null) return QUOTA_DEFAULT
+      if (matchType === MATCH_TYPES.any && match === null) return null
+      throw invalidRequestError(`Match type 0 needs a name, and 1 and 2 take none; got type ${matchType}.`)
     }),
   )
   const named = new Set(components.map(({ entityType }) => entityType))
-  if (named.has(TYPES.ip) && named.size > 1)
-    throw invalid('A filter for addresses names no user and no client id.')
+  if (named.has(ENTITY_TYPES.ip) && named.size > 1)
+    throw invalidRequestError('A filter for addresses names no user and no client id.')
   return (quota) =>
     hasNames(quota) &&
     QUOTA_ENTITY_FIELDS.every((part) =>
-      named.has(TYPES[part]) ? quota.entity[part] !== null : !strict || quota.entity[part] === null,
+      named.has(ENTITY_TYPES[part]) ? quota.entity[part] !== null : !strict || quota.entity[part] === null,
     )
 }
 
@@ -92,11 +92,13 @@ function toEntity<Part extends { readonly entityType: string }>(
   parts: readonly Part[],
   getName: (part: Part) => string | null,
 ): QuotaEntity {
-  const known = QUOTA_ENTITY_FIELDS.map((part) => parts.find(({ entityType }) => entityType === TYPES[part]))
+  const known = QUOTA_ENTITY_FIELDS.map((part) =>
+    parts.find(({ entityType }) => entityType === ENTITY_TYPES[part]),
+  )
   const invalidPart = parts.find((part) => !known.includes(part))
   if (invalidPart !== undefined)
-    throw invalid(
-      `An entity has each of ${Object.values(TYPES).join(', ')} at most once, got ${quoteTruncated(invalidPart.entityType)}.`,
+    throw invalidRequestError(
+      `An entity has each of ${Object.values(ENTITY_TYPES).join(', ')} at most once, got ${quoteTruncated(invalidPart.entityType)}.`,
     )
   const [user = null, clientId = null, ip = null] = known.map((part) => part && getName(part))
   return { user, clientId, ip }
@@ -105,8 +107,8 @@ function toEntity<Part extends { readonly entityType: string }>(
 function parseQuotaName(key: string): QuotaName {
   const known = QUOTA_NAMES.find((name) => name === key)
   if (known !== undefined) return known
-  throw invalid(`There is no quota ${quoteTruncated(key)}; there are ${QUOTA_NAMES.join(', ')}.`)
+  throw invalidRequestError(`There is no quota ${quoteTruncated(key)}; there are ${QUOTA_NAMES.join(', ')}.`)
 }
 
 const quoteTruncated = (text: string): string => JSON.stringify(text.slice(0, 60))
-const invalid = (problem: string): VltavaError => new VltavaError('INVALID_REQUEST', problem)
+const invalidRequestError = (problem: string): VltavaError => new VltavaError('INVALID_REQUEST', problem)

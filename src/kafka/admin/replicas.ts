@@ -5,7 +5,7 @@ import type {
   listPartitionReassignmentsApi,
 } from '../../kafka-wire/apis/replicas.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
-import { type PartitionImage, votersOf } from '../../metadata/cluster-image.ts'
+import { nonObserverReplicas, type PartitionImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { REPLICAS_MAX } from '../../model/limits.ts'
 import { electLeaders } from '../../protocol/elect-leaders.ts'
@@ -22,17 +22,19 @@ import {
 } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
-const ELECTIONS = ['preferred', 'unclean'] as const
+const ELECTION_TYPES = ['preferred', 'unclean'] as const
 
 export async function handleElectLeaders(
   broker: BrokerServices,
   { electionType, topicPartitions, timeoutMs }: RequestOf<typeof electLeadersApi>,
 ): Promise<ResponseOf<typeof electLeadersApi>> {
-  const election = ELECTIONS[electionType]
+  const election = ELECTION_TYPES[electionType]
   if (election === undefined) return { errorCode: KAFKA_ERRORS.INVALID_REQUEST }
   const image = broker.newestImage
   const isNeeded = (partition: PartitionImage): boolean =>
-    election === 'unclean' ? partition.leader === null : partition.leader !== votersOf(partition)[0]
+    election === 'unclean'
+      ? partition.leader === null
+      : partition.leader !== nonObserverReplicas(partition)[0]
   // An election for all partitions reports only those that need one.
   const wanted =
     topicPartitions ??
@@ -57,7 +59,10 @@ export async function handleElectLeaders(
     ({ name }) => ({ name }),
     async ({ name, partitions: rows }) => {
       const partitions = rows.map(({ partitionIndex }) => partitionIndex)
-      await applyOutcomes(rows, forward(electLeaders, { topic: name, partitions, election, replica: null }))
+      await copyPartitionErrors(
+        rows,
+        forward(electLeaders, { topic: name, partitions, election, replica: null }),
+      )
       return {}
     },
   )
@@ -75,13 +80,13 @@ export async function handleAlterReassignments(
 ): Promise<ResponseOf<typeof alterPartitionReassignmentsApi>> {
   const outcomes = await processPartitions(topics, (entry) => {
     const partition = requirePartition(broker.newestImage, entry)
-    if (entry.replicas !== null) checkTarget(partition, entry.replicas, allowReplicationFactorChange)
+    if (entry.replicas !== null) checkTargetReplicas(partition, entry.replicas, allowReplicationFactorChange)
     return { move: { topic: entry.topic, partition: partition.partition, replicas: entry.replicas } }
   })
   const accepted = outcomes.filter(isAccepted)
   if (accepted.length > 0) {
     const forward = controllerForwarder(broker, timeoutMs)
-    await applyOutcomes(
+    await copyPartitionErrors(
       accepted,
       forward(alterPartitionReassignments, { partitions: accepted.map(({ move }) => move!) }),
     )
@@ -90,7 +95,11 @@ export async function handleAlterReassignments(
 }
 
 /** Rejects replica lists that Vltava's own reassignment request cannot express. The controller validates the rest. */
-function checkTarget(partition: PartitionImage, target: readonly number[], mayChangeCount: boolean): void {
+function checkTargetReplicas(
+  partition: PartitionImage,
+  target: readonly number[],
+  mayChangeCount: boolean,
+): void {
   if (target.length > REPLICAS_MAX || target.some((brokerId) => brokerId < 0)) {
     throw new VltavaError(
       'INVALID_REPLICA_ASSIGNMENT',
@@ -134,7 +143,7 @@ function isAccepted({ errorCode }: EntryResult): boolean {
 }
 
 /** Copies the controller's per-partition errors into `rows`, which are in request order. */
-async function applyOutcomes(
+async function copyPartitionErrors(
   rows: readonly EntryResult[],
   result: Promise<{ readonly partitions: readonly { readonly error: unknown }[] }>,
 ): Promise<void> {

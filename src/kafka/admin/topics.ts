@@ -13,7 +13,7 @@ import { checkTopicConfigs } from '../../metadata/settings/topic-configs.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { changeTopic, deleteTopic } from '../../protocol/topics.ts'
-import { nativeChanges, requireValue, toKafkaConfigs } from './config-mapping.ts'
+import { requireValue, toKafkaConfigs, toNativeConfigChanges } from './config-mapping.ts'
 import { byTopic, processEach, processPartitions, requirePartition } from './entries.ts'
 import { controllerForwarder, effectiveTimeout } from './forward.ts'
 
@@ -36,7 +36,7 @@ export async function handleCreateTopics(
       const partitions =
         assignments?.length ?? (numPartitions === UNSET ? broker.settings.defaultPartitions : numPartitions)
       const replicationFactor = topic.replicationFactor === UNSET ? null : topic.replicationFactor
-      const configs = nativeChanges('topic', topic.configs.map(requireValue))
+      const configs = toNativeConfigChanges('topic', topic.configs.map(requireValue))
       const { created } = await forward(changeTopic, {
         change: { type: 'create', name, partitions, replicationFactor, configs, assignments },
         validateOnly,

@@ -7,12 +7,12 @@ import type {
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
-  credentialProblem,
+  credentialValidationError,
   SCRAM_KEY_BYTES,
   SCRAM_MECHANISMS,
   type ScramCredential,
   type ScramMechanism,
-  userNameProblem,
+  userNameValidationError,
 } from '../../model/users.ts'
 import { keysFromSaltedPassword, SCRAM_HASHES } from '../../net/scram-keys.ts'
 import { alterUser } from '../../protocol/security/access-admin.ts'
@@ -21,10 +21,10 @@ import { describeSecurityMetadata } from './describe-access.ts'
 import { type EntryResult, groupBy, processEach, SUCCESS } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
-type Describe = typeof describeUserScramCredentialsApi
-type Alter = typeof alterUserScramCredentialsApi
+type DescribeUsersApi = typeof describeUserScramCredentialsApi
+type AlterUsersApi = typeof alterUserScramCredentialsApi
 
-const NO_USER: EntryResult = {
+const UNKNOWN_USER_ERROR: EntryResult = {
   errorCode: KAFKA_ERRORS.RESOURCE_NOT_FOUND,
   errorMessage: 'There is no such user.',
 }
@@ -32,7 +32,7 @@ const DUPLICATE_ENTRY: EntryResult = {
   errorCode: KAFKA_ERRORS.DUPLICATE_RESOURCE,
   errorMessage: 'The request names this twice; name it once.',
 }
-const NO_MECHANISM: EntryResult = {
+const UNSUPPORTED_MECHANISM_ERROR: EntryResult = {
   errorCode: KAFKA_ERRORS.UNSUPPORTED_SASL_MECHANISM,
   errorMessage: `The mechanisms are ${SCRAM_MECHANISMS.join(' and ')}.`,
 }
@@ -42,8 +42,8 @@ const toMechanism = (code: number): ScramMechanism | undefined => SCRAM_MECHANIS
 
 export function handleDescribeUsers(
   broker: BrokerServices,
-  request: RequestOf<Describe>,
-): ResponseOf<Describe> {
+  request: RequestOf<DescribeUsersApi>,
+): ResponseOf<DescribeUsersApi> {
   return describeSecurityMetadata(broker, ({ users }) => {
     const requested = request.users?.map(({ name }) => name) ?? []
     const names = requested.length === 0 ? [...users.keys()].sort() : requested
@@ -53,7 +53,7 @@ export function handleDescribeUsers(
         iterations,
       }))
       if (length > 1) return { user, ...DUPLICATE_ENTRY }
-      return credentialInfos === undefined ? { user, ...NO_USER } : { user, credentialInfos }
+      return credentialInfos === undefined ? { user, ...UNKNOWN_USER_ERROR } : { user, credentialInfos }
     })
     return { results }
   })
@@ -62,17 +62,17 @@ export function handleDescribeUsers(
 /** One user's changes are atomic. Unlike in Kafka they may cover both mechanisms, so a password changes in one step. */
 export async function handleAlterUsers(
   broker: BrokerServices,
-  request: RequestOf<Alter>,
-): Promise<ResponseOf<Alter>> {
+  request: RequestOf<AlterUsersApi>,
+): Promise<ResponseOf<AlterUsersApi>> {
   const forward = controllerForwarder(broker)
   const deletions = groupBy(request.deletions, ({ name }) => name)
   const upsertions = groupBy(request.upsertions, ({ name }) => name)
   const alter = async (name: string): Promise<EntryResult> => {
     const [deleted, upserted] = [deletions.get(name) ?? [], upsertions.get(name) ?? []]
     const named = [...deleted, ...upserted].map(({ mechanism }) => toMechanism(mechanism))
-    if (named.includes(undefined)) return NO_MECHANISM
+    if (named.includes(undefined)) return UNSUPPORTED_MECHANISM_ERROR
     if (new Set(named).size < named.length) return DUPLICATE_ENTRY
-    rejectIf(userNameProblem(name))
+    rejectCredentialIf(userNameValidationError(name))
     const credentials = await Promise.all(
       upserted.map((each) => toCredential(broker.environment.hashing, each)),
     )
@@ -91,12 +91,12 @@ export async function handleAlterUsers(
 /** The salted password is enough to log in, so only keys derived from it leave this broker. */
 async function toCredential(
   hashing: Hashing,
-  upsertion: RequestOf<Alter>['upsertions'][number],
+  upsertion: RequestOf<AlterUsersApi>['upsertions'][number],
 ): Promise<ScramCredential> {
   const { iterations, salt, saltedPassword } = upsertion
   const mechanism = toMechanism(upsertion.mechanism)!
   const keyBytes = SCRAM_KEY_BYTES[mechanism]
-  rejectIf(
+  rejectCredentialIf(
     saltedPassword.length === keyBytes
       ? null
       : `A salted password of ${mechanism} has ${keyBytes} bytes, got ${saltedPassword.length}.`,
@@ -107,10 +107,10 @@ async function toCredential(
     saltedPassword,
   )
   const credential = { mechanism, iterations, salt, storedKey, serverKey }
-  rejectIf(credentialProblem(credential))
+  rejectCredentialIf(credentialValidationError(credential))
   return credential
 }
 
-function rejectIf(problem: string | null): void {
+function rejectCredentialIf(problem: string | null): void {
   if (problem !== null) throw new VltavaError('UNACCEPTABLE_CREDENTIAL', problem)
 }

@@ -13,7 +13,7 @@ const CREATE_TIMEOUT_MS = 2_000
 export class AutoTopicCreator {
   readonly #broker: BrokerServices
   readonly #warnings: RateLimitedLog
-  readonly #creating = new Map<string, Promise<number>>()
+  readonly #pendingCreations = new Map<string, Promise<number>>()
 
   constructor(broker: BrokerServices) {
     this.#broker = broker
@@ -22,12 +22,12 @@ export class AutoTopicCreator {
 
   /** @returns the error code to use if the topic is still missing afterwards */
   create(name: string): number | Promise<number> {
-    if (!this.#creating.has(name) && this.#creating.size < KAFKA_AUTO_CREATES_MAX)
-      this.#creating.set(
+    if (!this.#pendingCreations.has(name) && this.#pendingCreations.size < KAFKA_AUTO_CREATES_MAX)
+      this.#pendingCreations.set(
         name,
-        this.#create(name).finally(() => this.#creating.delete(name)),
+        this.#create(name).finally(() => this.#pendingCreations.delete(name)),
       )
-    return this.#creating.get(name) ?? KAFKA_ERRORS.LEADER_NOT_AVAILABLE
+    return this.#pendingCreations.get(name) ?? KAFKA_ERRORS.LEADER_NOT_AVAILABLE
   }
 
   async #create(name: string): Promise<number> {

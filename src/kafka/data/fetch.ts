@@ -24,13 +24,13 @@ type PartitionRequest = Call['request']['topics'][number]['partitions'][number]
 type Response = ResponseOf<typeof fetchApi>
 type PartitionResponse = NonNullable<NonNullable<Response['responses']>[number]['partitions']>[number]
 
-interface FetchScope {
+interface FetchContext {
   readonly broker: BrokerServices
   readonly call: Call
   readonly hints: LeaderHints
 }
 
-interface ReadPlan extends ConsumerPosition {
+interface PartitionReadRequest extends ConsumerPosition {
   /** If set, the client is redirected to this replica instead of getting records. */
   readonly preferredReplica: NodeId | null
 }
@@ -42,13 +42,13 @@ export async function handleFetch(broker: BrokerServices, call: Call): Promise<R
     return { errorCode: KAFKA_ERRORS.FETCH_SESSION_ID_NOT_FOUND }
   const scope = { broker, call, hints: new LeaderHints(broker, connection) }
   const image = broker.newestImage
-  const reads: ReadPlan[] = []
+  const reads: PartitionReadRequest[] = []
   let isUrgent = request.maxWaitMs <= 0
   const plans = request.topics.map(({ topic: name, topicId, partitions }) => {
     const topic =
       version >= TOPIC_IDS_FROM_VERSION ? (image.topics.get(topicId) ?? null) : findTopic(image, name)
     return partitions.map((requested) => {
-      const plan = planRead(scope, topic, requested)
+      const plan = preparePartitionRead(scope, topic, requested)
       if (typeof plan !== 'number') reads.push(plan)
       isUrgent ||= typeof plan === 'number' || plan.preferredReplica !== null
       return plan
@@ -76,11 +76,11 @@ export async function handleFetch(broker: BrokerServices, call: Call): Promise<R
 }
 
 /** @returns the position to read from, or an error code */
-function planRead(
-  scope: FetchScope,
+function preparePartitionRead(
+  scope: FetchContext,
   topic: TopicImage | null,
   requested: PartitionRequest,
-): ReadPlan | number {
+): PartitionReadRequest | number {
   const { request, version } = scope.call
   // An Apache Kafka broker cannot be a follower: replicas authenticate with the cluster secret on the native port.
   if (request.replicaId >= 0 || request.replicaState.replicaId >= 0)
@@ -106,7 +106,7 @@ function planRead(
 }
 
 /** See KIP-392 (fetch from follower). */
-function isrInClientRack({ broker, call }: FetchScope, { isr }: PartitionImage): readonly NodeId[] {
+function isrInClientRack({ broker, call }: FetchContext, { isr }: PartitionImage): readonly NodeId[] {
   const { rackId } = call.request
   return rackId === ''
     ? []
@@ -114,8 +114,8 @@ function isrInClientRack({ broker, call }: FetchScope, { isr }: PartitionImage):
 }
 
 function toPartitionResponse(
-  { call, hints }: FetchScope,
-  read: ReadPlan,
+  { call, hints }: FetchContext,
+  read: PartitionReadRequest,
   data: PartitionData,
 ): PartitionResponse {
   const { error, diverging, batches, bounds } = data

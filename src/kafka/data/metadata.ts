@@ -4,7 +4,7 @@ import type { ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { NO_UUID } from '../../kafka-wire/codec/types.ts'
 import type { TopicImage } from '../../metadata/cluster-image.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
-import { topicNameProblem } from '../../model/topic-name.ts'
+import { topicNameValidationError } from '../../model/topic-name.ts'
 import { kafkaBrokers } from '../serving/brokers.ts'
 import type { KafkaCall, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
@@ -37,7 +37,7 @@ export function addMetadataHandler(router: KafkaRouter, broker: BrokerServices):
     }
     await Promise.all(creating)
     const response = (): Response => buildResponse(broker, call, { errorsByName, ids })
-    await broker.metadataDelay.whenSettled((nodeId) => hasLeader(response(), nodeId))
+    await broker.metadataDelay.whenFailoversComplete((nodeId) => listsNodeAsLeader(response(), nodeId))
     return response()
   })
 }
@@ -54,7 +54,7 @@ export function wantsAllTopics({ request, version }: Pick<Call, 'request' | 'ver
   return request.topics === null || (version === 0 && request.topics.length === 0)
 }
 
-function hasLeader({ topics = [] }: Response, nodeId: number): boolean {
+function listsNodeAsLeader({ topics = [] }: Response, nodeId: number): boolean {
   return topics.some(({ partitions = [] }) => partitions.some(({ leaderId }) => leaderId === nodeId))
 }
 
@@ -64,7 +64,7 @@ export function errorIfMissing(broker: BrokerServices, name: string, mayCreate: 
   // Tools probe for Kafka's internal topics; report those as unknown, not invalid.
   if (name === OFFSETS_TOPIC || (!mayCreate && name.startsWith('__')))
     return KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
-  if (topicNameProblem(name) !== null) return KAFKA_ERRORS.INVALID_TOPIC
+  if (topicNameValidationError(name) !== null) return KAFKA_ERRORS.INVALID_TOPIC
   return mayCreate ? null : KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
 }
 

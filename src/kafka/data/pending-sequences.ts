@@ -6,22 +6,22 @@ import type { BatchSequence } from '../../record/batch-sequence.ts'
 
 /** Per partition, the connection's earliest batch that is not known to be appended. */
 export class PendingSequences {
-  readonly #earliest = new Map<string, BatchSequence>()
+  readonly #earliestUnappendedBatches = new Map<string, BatchSequence>()
 
   /** @returns whether an earlier batch of the same producer is still pending */
   track(partition: string, batch: BatchSequence): boolean {
-    const pending = this.#earliest.get(partition)
+    const pending = this.#earliestUnappendedBatches.get(partition)
     const isSameProducer =
       pending?.producerId === batch.producerId && pending.producerEpoch === batch.producerEpoch
     if (isSameProducer && pending.baseSequence < batch.baseSequence) return true
-    this.#earliest.set(partition, batch)
-    if (this.#earliest.size > PARTITIONS_PER_REQUEST_MAX)
-      this.#earliest.delete(this.#earliest.keys().next().value!)
+    this.#earliestUnappendedBatches.set(partition, batch)
+    if (this.#earliestUnappendedBatches.size > PARTITIONS_PER_REQUEST_MAX)
+      this.#earliestUnappendedBatches.delete(this.#earliestUnappendedBatches.keys().next().value!)
     return false
   }
 
   /** Stops tracking after a successful append; from then on the log validates the producer's sequences. */
   confirm(partition: string): void {
-    this.#earliest.delete(partition)
+    this.#earliestUnappendedBatches.delete(partition)
   }
 }

@@ -65,7 +65,7 @@ async function produce(context: ProduceContext): Promise<Response | null> {
   const appends: Append[] = []
   const plans = topicData.map(({ name, partitionData }) =>
     partitionData.map((data) => {
-      const plan = planAppend(context, name, data)
+      const plan = prepareAppend(context, name, data)
       if (!('errorCode' in plan)) appends.push(plan)
       return plan
     }),
@@ -103,7 +103,7 @@ function failedAppend(error: KafkaError, acks: number): KafkaError & { readonly 
   throw new VltavaError('INVALID_REQUEST', `A produce with acks=0 failed: ${error.errorMessage}`)
 }
 
-function planAppend(
+function prepareAppend(
   { broker, call, sequences }: ProduceContext,
   name: string,
   { index, records }: Call['request']['topicData'][number]['partitionData'][number],

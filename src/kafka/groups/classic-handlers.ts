@@ -16,7 +16,7 @@ import { MEMBERS_PER_GROUP_MAX, PROTOCOLS_PER_MEMBER_MAX } from '../../model/lim
 import type { KafkaCall } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { toGroupError } from './group-errors.ts'
-import { checkName, newMemberId, sanitize } from './member-names.ts'
+import { checkName, newMemberId, sanitizeClientLabel } from './member-names.ts'
 
 /** Errors that need an operator. They are logged because the responses have no error message field. */
 const LOGGED_ERRORS: readonly ErrorName[] = [
@@ -127,7 +127,11 @@ export class ClassicGroupHandlers {
     { request, clientId, connection }: KafkaCall<typeof joinGroupApi | typeof syncGroupApi>,
   ): void {
     if (!(error instanceof VltavaError) || !LOGGED_ERRORS.includes(error.code)) return
-    const member = { groupId: sanitize(request.groupId), clientId: sanitize(clientId), host: connection.host }
+    const member = {
+      groupId: sanitizeClientLabel(request.groupId),
+      clientId: sanitizeClientLabel(clientId),
+      host: connection.host,
+    }
     this.#warnings.warn('group-member-refused', { ...member, reason: error.message }, error.code)
   }
 }
@@ -142,14 +146,14 @@ function toJoinRequest(
     info: {
       memberId,
       instanceId: checkName('group.instance.id', request.groupInstanceId),
-      clientId: sanitize(clientId),
+      clientId: sanitizeClientLabel(clientId),
       host: connection.host,
       // Version 0 has no rebalance timeout, and brod sends -1 (kafka4beam/brod#465).
       rebalanceTimeoutMs: rebalanceTimeoutMs > 0 ? rebalanceTimeoutMs : sessionTimeoutMs,
       sessionTimeoutMs,
     },
     isIdNew: request.memberId === '',
-    canConfirmId: version >= 4,
+    supportsMemberIdRequired: version >= 4,
     canSkipAssignment: version >= 9,
     protocolType: protocolType && checkName('The protocol type', protocolType),
     protocols: protocols.map(({ name, metadata }) => ({

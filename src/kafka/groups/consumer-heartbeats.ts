@@ -10,13 +10,13 @@ import { VltavaError } from '../../model/errors.ts'
 import { ASSIGNORS, type AssignorName } from '../../model/group-names.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { toGroupError } from './group-errors.ts'
-import { checkName, newMemberId, sanitize } from './member-names.ts'
+import { checkName, newMemberId, sanitizeClientLabel } from './member-names.ts'
 import { TopicPatterns } from './topic-patterns.ts'
 
 type Api = typeof consumerGroupHeartbeatApi
 
 /** The broker cannot push assignments to Kafka clients, so they heartbeat at this interval until reconciled. */
-const RECONCILING_INTERVAL_MS = 250
+const RECONCILING_HEARTBEAT_MS = 250
 
 export class ConsumerHeartbeats {
   readonly #broker: BrokerServices
@@ -66,7 +66,7 @@ export class ConsumerHeartbeats {
     )
     const assigned = toKeys(result.assignment)
     const isUnchanged =
-      isIncremental(request, result) &&
+      hasOnlyChangedFields(request, result) &&
       ownedBefore.length === assigned.size &&
       ownedBefore.every((key) => assigned.has(key))
     const { nextHeartbeatMs } = groups
@@ -76,7 +76,7 @@ export class ConsumerHeartbeats {
       memberEpoch: result.memberEpoch,
       heartbeatIntervalMs: isReconciled
         ? nextHeartbeatMs
-        : Math.min(nextHeartbeatMs, RECONCILING_INTERVAL_MS),
+        : Math.min(nextHeartbeatMs, RECONCILING_HEARTBEAT_MS),
       assignment: isUnchanged ? null : { topicPartitions: result.assignment },
     }
   }
@@ -97,7 +97,7 @@ export class ConsumerHeartbeats {
     return {
       instanceId: checkName('group.instance.id', request.instanceId) ?? known?.instanceId ?? null,
       rack: checkName('client.rack', request.rackId || null) ?? known?.rack ?? null,
-      clientId: sanitize(clientId),
+      clientId: sanitizeClientLabel(clientId),
       host: connection.host,
       topics: [...names, ...matches.filter((name) => permissions?.mayDescribe(name) ?? true)],
       pattern,
@@ -108,7 +108,7 @@ export class ConsumerHeartbeats {
 }
 
 /** Whether the heartbeat has only changed fields. After a lost response a client resends all, including the rebalance timeout. */
-function isIncremental(request: RequestOf<Api>, result: HeartbeatResult): boolean {
+function hasOnlyChangedFields(request: RequestOf<Api>, result: HeartbeatResult): boolean {
   return request.rebalanceTimeoutMs < 0 && request.memberEpoch === result.memberEpoch
 }
 
@@ -134,6 +134,6 @@ function parseAssignor(name: string | null): AssignorName | null {
   if (found !== undefined) return found
   throw new VltavaError(
     'UNSUPPORTED_ASSIGNOR',
-    `group.remote.assignor must be ${ASSIGNORS.join(' or ')}, got "${sanitize(name!)}".`,
+    `group.remote.assignor must be ${ASSIGNORS.join(' or ')}, got "${sanitizeClientLabel(name!)}".`,
   )
 }

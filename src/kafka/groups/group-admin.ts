@@ -15,12 +15,12 @@ import type { KafkaCall } from '../serving/call.ts'
 import { ALL_OPERATIONS } from '../serving/topics.ts'
 import { toGroupError } from './group-errors.ts'
 
-type Describe = typeof describeGroupsApi
-type DescribeConsumers = typeof consumerGroupDescribeApi
-type Description = NonNullable<ResponseOf<Describe>['groups']>[number]
-type ConsumerDescription = NonNullable<ResponseOf<DescribeConsumers>['groups']>[number]
+type DescribeGroupsApi = typeof describeGroupsApi
+type ConsumerGroupDescribeApi = typeof consumerGroupDescribeApi
+type Description = NonNullable<ResponseOf<DescribeGroupsApi>['groups']>[number]
+type ConsumerDescription = NonNullable<ResponseOf<ConsumerGroupDescribeApi>['groups']>[number]
 
-const STATES = {
+const KAFKA_GROUP_STATE_NAMES = {
   empty: 'Empty',
   joining: 'PreparingRebalance',
   syncing: 'CompletingRebalance',
@@ -36,7 +36,7 @@ export async function listGroups(
   const hasState = nameFilter(request.statesFilter)
   const hasType = nameFilter(request.typesFilter)
   try {
-    const listed = await groups.inspectAll(summarize)
+    const listed = await groups.inspectAll(toGroupListing)
     return {
       groups: listed.filter(({ groupState, groupType }) => hasState(groupState) && hasType(groupType)),
     }
@@ -47,16 +47,16 @@ export async function listGroups(
 
 export async function describeGroups(
   { groups }: BrokerServices,
-  { request, version, permissions }: KafkaCall<Describe>,
-): Promise<ResponseOf<Describe>> {
+  { request, version, permissions }: KafkaCall<DescribeGroupsApi>,
+): Promise<ResponseOf<DescribeGroupsApi>> {
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
   const isVisible = (topic: string): boolean => permissions?.mayDescribe(topic) ?? true
   const describe = (group: Group, catalog: TopicCatalog): Description => {
     if (!group.exists && version < 6) return { groupState: 'Dead', authorizedOperations }
     const { classic } = group.requireExists()
     return {
-      ...summarize(group),
-      ...(classic === null ? asClassic(group, catalog, isVisible) : classicDescription(classic)),
+      ...toGroupListing(group),
+      ...(classic === null ? describeAsClassicGroup(group, catalog, isVisible) : classicDescription(classic)),
       authorizedOperations,
     }
   }
@@ -65,8 +65,8 @@ export async function describeGroups(
 
 export async function describeConsumerGroups(
   { groups }: BrokerServices,
-  { request }: KafkaCall<DescribeConsumers>,
-): Promise<ResponseOf<DescribeConsumers>> {
+  { request }: KafkaCall<ConsumerGroupDescribeApi>,
+): Promise<ResponseOf<ConsumerGroupDescribeApi>> {
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
   const describe = (group: Group, catalog: TopicCatalog): ConsumerDescription => ({
     ...consumerDescription(group.requireExists(), catalog),
@@ -107,12 +107,12 @@ function nameFilter(names: readonly string[]): (name: string) => boolean {
 }
 
 /** As in Kafka, a group that only stores offsets is classic, with no protocol type. */
-function summarize({
+function toGroupListing({
   groupId,
   classic,
   members,
 }: Group): Record<'groupId' | 'groupState' | 'groupType' | 'protocolType', string> {
-  const groupState = STATES[classic?.phase ?? members.state]
+  const groupState = KAFKA_GROUP_STATE_NAMES[classic?.phase ?? members.state]
   if (members.epoch > 0)
     return { groupId, groupState, groupType: 'consumer', protocolType: CONSUMER_PROTOCOL_TYPE }
   return { groupId, groupState, groupType: 'classic', protocolType: classic?.protocolType ?? '' }
@@ -132,23 +132,27 @@ function classicDescription({ phase, assignor, storedMembers: roster }: ClassicG
 }
 
 /** Describes a KIP-848 group as a classic one. Kafka reports it as Dead, which hides it from kafkajs and most lag exporters. */
-function asClassic(
+function describeAsClassicGroup(
   { members }: Group,
   catalog: TopicCatalog,
   isVisible: (topic: string) => boolean,
 ): Description {
   const { state, assignor } = members
   return {
-    groupState: STATES[state === 'reconciling' ? 'syncing' : state],
+    groupState: KAFKA_GROUP_STATE_NAMES[state === 'reconciling' ? 'syncing' : state],
     protocolData: state === 'empty' ? '' : assignor,
-    members: members.views(catalog).map(({ memberId, instanceId, clientId, host, topics, assignment }) => ({
-      memberId,
-      groupInstanceId: instanceId,
-      clientId,
-      clientHost: `/${host}`,
-      memberMetadata: encodeSubscription({ topics: topics.filter(isVisible) }),
-      memberAssignment: encodeAssignment({ partitions: assignment.filter(({ topic }) => isVisible(topic)) }),
-    })),
+    members: members
+      .memberViews(catalog)
+      .map(({ memberId, instanceId, clientId, host, topics, assignment }) => ({
+        memberId,
+        groupInstanceId: instanceId,
+        clientId,
+        clientHost: `/${host}`,
+        memberMetadata: encodeSubscription({ topics: topics.filter(isVisible) }),
+        memberAssignment: encodeAssignment({
+          partitions: assignment.filter(({ topic }) => isVisible(topic)),
+        }),
+      })),
   }
 }
 
@@ -160,11 +164,11 @@ function consumerDescription({ groupId, members }: Group, catalog: TopicCatalog)
     topicName: assigned.topic,
   })
   return {
-    groupState: STATES[members.state],
+    groupState: KAFKA_GROUP_STATE_NAMES[members.state],
     groupEpoch: members.epoch,
     assignmentEpoch: members.epoch,
     assignorName: members.assignor,
-    members: members.views(catalog).map(({ memberId, assignment }) => {
+    members: members.memberViews(catalog).map(({ memberId, assignment }) => {
       const { metadata, current, target } = members.find(memberId)!
       return {
         memberId,

@@ -1,4 +1,4 @@
-import { Sleeper } from '../../base/async/sleeper.ts'
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import {
   findCoordinatorApi,
@@ -18,23 +18,23 @@ import { deleteGroups, describeConsumerGroups, describeGroups, listGroups } from
 import { commitOffsets, deleteOffsets, fetchOffsets } from './offsets.ts'
 
 /** How long a request waits for its group to load. That takes milliseconds, but librdkafka backs off up to 2 s on an error. */
-const LOAD_WAIT_MS = 1_000
-const LOAD_POLL_MS = 20
+const GROUP_LOAD_WAIT_MS = 1_000
+const GROUP_LOAD_POLL_MS = 20
 
 export function addGroupHandlers(router: KafkaRouter, broker: BrokerServices): void {
   const classic = new ClassicGroupHandlers(broker)
   const heartbeats = new ConsumerHeartbeats(broker)
-  const sleeper = new Sleeper(broker.environment.clock)
+  const sleeper = new InterruptibleSleep(broker.environment.clock)
   const whenLoaded = async <T>(
     { groupId }: { readonly groupId: string },
     result: () => Promise<T>,
   ): Promise<T> => {
     for (
       let waitedMs = 0;
-      waitedMs < LOAD_WAIT_MS && broker.groups.isLoading(groupId);
-      waitedMs += LOAD_POLL_MS
+      waitedMs < GROUP_LOAD_WAIT_MS && broker.groups.isLoading(groupId);
+      waitedMs += GROUP_LOAD_POLL_MS
     )
-      await sleeper.sleep(LOAD_POLL_MS)
+      await sleeper.sleep(GROUP_LOAD_POLL_MS)
     return result()
   }
   router.handle(findCoordinatorApi, (call) => findCoordinator(broker, call))

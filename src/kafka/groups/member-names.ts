@@ -6,24 +6,24 @@ import { GROUP_NAME_PATTERN } from '../../model/group-names.ts'
 import { GROUP_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
 
 /** Leaves space for the random suffix of a member id. */
-const LABEL_MAX_CHARACTERS = 200
+const CLIENT_LABEL_MAX_CHARACTERS = 200
 
 export function checkName<Name extends string | null>(subject: string, name: Name): Name {
   if (name === null || (name.length <= GROUP_NAME_MAX_CHARACTERS && GROUP_NAME_PATTERN.regex.test(name)))
     return name
   throw new VltavaError(
     'INVALID_REQUEST',
-    `${subject} must have ${GROUP_NAME_PATTERN.meaning}, got "${sanitize(name)}".`,
+    `${subject} must have ${GROUP_NAME_PATTERN.meaning}, got "${sanitizeClientLabel(name)}".`,
   )
 }
 
 /** Truncates and replaces control characters. A client id is only a label, so an odd one is not rejected. */
-export function sanitize(text: string): string {
-  return text.slice(0, LABEL_MAX_CHARACTERS).replace(/[\p{Cc}\p{Cs}]/gu, '?')
+export function sanitizeClientLabel(text: string): string {
+  return text.slice(0, CLIENT_LABEL_MAX_CHARACTERS).replace(/[\p{Cc}\p{Cs}]/gu, '?')
 }
 
 export function newMemberId(prefix: string, random: Random): string {
   const bytes = new Uint8Array(16)
   random.fill(bytes)
-  return `${sanitize(prefix)}-${toBase64Url(bytes)}`
+  return `${sanitizeClientLabel(prefix)}-${toBase64Url(bytes)}`
 }

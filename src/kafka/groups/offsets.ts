@@ -10,15 +10,15 @@ import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { findTopic } from '../serving/topics.ts'
 import { toGroupError } from './group-errors.ts'
 
-type Commit = typeof offsetCommitApi
-type Fetch = typeof offsetFetchApi
-type Delete = typeof offsetDeleteApi
-type RequestedTopics = RequestOf<Fetch>['topics']
+type OffsetCommitApi = typeof offsetCommitApi
+type OffsetFetchApi = typeof offsetFetchApi
+type OffsetDeleteApi = typeof offsetDeleteApi
+type RequestedTopics = RequestOf<OffsetFetchApi>['topics']
 
 export async function commitOffsets(
   broker: BrokerServices,
-  call: KafkaCall<Commit>,
-): Promise<ResponseOf<Commit>> {
+  call: KafkaCall<OffsetCommitApi>,
+): Promise<ResponseOf<OffsetCommitApi>> {
   const positions: OffsetToCommit[] = []
   const accepted: { errorCode: number }[] = []
   const topics = call.request.topics.map(({ name, partitions }) => ({
@@ -52,7 +52,7 @@ export async function commitOffsets(
 
 async function storeOffsets(
   { groups }: BrokerServices,
-  { request, version }: KafkaCall<Commit>,
+  { request, version }: KafkaCall<OffsetCommitApi>,
   positions: readonly OffsetToCommit[],
 ): Promise<readonly number[]> {
   const { groupId, memberId, groupInstanceId: instanceId, generationIdOrMemberEpoch: memberEpoch } = request
@@ -79,14 +79,14 @@ async function storeOffsets(
 
 export async function fetchOffsets(
   { groups }: BrokerServices,
-  { request, version }: KafkaCall<Fetch>,
-): Promise<ResponseOf<Fetch>> {
+  { request, version }: KafkaCall<OffsetFetchApi>,
+): Promise<ResponseOf<OffsetFetchApi>> {
   const fetchGroup = async ({
     groupId,
     memberId,
     memberEpoch,
     topics,
-  }: RequestOf<Fetch>['groups'][number]): Promise<ResponseOf<Fetch>> => {
+  }: RequestOf<OffsetFetchApi>['groups'][number]): Promise<ResponseOf<OffsetFetchApi>> => {
     try {
       return await groups.inspect(groupId, ({ members, offsets }) => {
         if (memberId !== null && memberEpoch >= 0 && members.epoch > 0)
@@ -113,7 +113,7 @@ function toOffsets(
   stored: CommittedOffsets['byTopic'],
   wanted: RequestedTopics,
   errorCode: number,
-): ResponseOf<Fetch>['topics'] {
+): ResponseOf<OffsetFetchApi>['topics'] {
   const named = new Map<string, Set<number>>()
   for (const { name, partitionIndexes } of wanted ?? []) {
     const indexes = named.get(name) ?? new Set()
@@ -137,8 +137,8 @@ function toOffsets(
 
 export async function deleteOffsets(
   broker: BrokerServices,
-  { request: { groupId, topics } }: KafkaCall<Delete>,
-): Promise<ResponseOf<Delete>> {
+  { request: { groupId, topics } }: KafkaCall<OffsetDeleteApi>,
+): Promise<ResponseOf<OffsetDeleteApi>> {
   const targets = topics.flatMap(({ name, partitions }) =>
     partitions.map(({ partitionIndex }) => ({ topic: name, partition: partitionIndex })),
   )

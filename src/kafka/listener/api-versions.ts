@@ -4,9 +4,9 @@ import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { type Dispatcher, versionRange } from './dispatch.ts'
 import { SASL_APIS } from './sasl-authenticator.ts'
 
-const SOFTWARE_FROM_VERSION = 3
+const CLIENT_SOFTWARE_FROM_VERSION = 3
 /** Kafka's validation of the client software name and version. */
-const SOFTWARE_PATTERN = /^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/i
+const CLIENT_SOFTWARE_PATTERN = /^[a-z0-9]([a-z0-9.-]*[a-z0-9])?$/i
 
 export function addApiVersionsHandler(
   dispatch: Dispatcher,
@@ -16,8 +16,8 @@ export function addApiVersionsHandler(
   dispatch.handle(apiVersionsApi, ({ request, version }) => {
     const { clientSoftwareName, clientSoftwareVersion, clusterId, nodeId } = request
     const isValidSoftware =
-      SOFTWARE_PATTERN.test(clientSoftwareName) && SOFTWARE_PATTERN.test(clientSoftwareVersion)
-    if (version >= SOFTWARE_FROM_VERSION && !isValidSoftware)
+      CLIENT_SOFTWARE_PATTERN.test(clientSoftwareName) && CLIENT_SOFTWARE_PATTERN.test(clientSoftwareVersion)
+    if (version >= CLIENT_SOFTWARE_FROM_VERSION && !isValidSoftware)
       return { errorCode: KAFKA_ERRORS.INVALID_REQUEST }
     const isWrongBroker =
       (clusterId !== null && clusterId !== broker.image.clusterId) ||

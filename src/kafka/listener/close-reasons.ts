@@ -18,7 +18,7 @@ const PROTOCOL_HINTS = {
 } as const
 
 /** Explains an invalid frame size, often caused by a non-Kafka client. @param bytes the frame's first bytes */
-export function badSizeReason(
+export function badFrameSizeReason(
   bytes: Uint8Array,
   isBeforeLogin = false,
   maxBytes = KAFKA_FRAME_MAX_BYTES,
@@ -36,7 +36,7 @@ export function badSizeReason(
   }
 }
 
-export function truncatedReason(sizeBytes: number): CloseReason {
+export function truncatedRequestReason(sizeBytes: number): CloseReason {
   return {
     looksLike: 'a truncated request',
     reason: `The connection ended within a request of ${sizeBytes} bytes, which has no effect.`,

@@ -16,11 +16,11 @@ import type { FrameStream } from '../../net/frame-stream.ts'
 import { PendingResponse, type ResponseOutput } from '../../net/pending-response.ts'
 import type { TlsInfo } from '../../net/tls.ts'
 import type { KafkaCaller } from '../serving/call.ts'
-import { badSizeReason, type CloseReason, errorReason, truncatedReason } from './close-reasons.ts'
+import { badFrameSizeReason, type CloseReason, errorReason, truncatedRequestReason } from './close-reasons.ts'
 import type { Dispatcher } from './dispatch.ts'
 
 /** Non-produce requests below this size bypass the node's request memory limit, so that consumers never wait for memory. */
-const CHARGED_REQUEST_MIN_BYTES = 4 * 1024
+const MEMORY_LIMITED_REQUEST_MIN_BYTES = 4 * 1024
 
 export interface KafkaConnectionOptions {
   readonly clock: Clock
@@ -45,11 +45,11 @@ export class KafkaConnection implements KafkaCaller {
   readonly #output: ResponseOutput
   readonly #options: KafkaConnectionOptions
   readonly #inFlight: InFlightRequest[] = []
-  readonly #queued: Uint8Array[] = []
+  readonly #queuedFrames: Uint8Array[] = []
   readonly #closeCallbacks = new Set<() => void>()
   #pendingBytes = 0
   /** Bytes of pending requests that count against the node's request memory limit (except while muted). */
-  #chargedBytes = 0
+  #bytesAgainstMemoryLimit = 0
   /** If set, the connection closes after the pending responses are sent. */
   #closeReason: CloseReason | null = null
   /** Set after a failed request; no further request starts. */
@@ -57,7 +57,7 @@ export class KafkaConnection implements KafkaCaller {
   #isUnauthenticated = false
   #isMuted = false
   #isOpen = true
-  #activeAtMs: number
+  #lastActivityAtMs: number
   #idleTimer: Timer
 
   constructor(stream: FrameStream, options: KafkaConnectionOptions) {
@@ -74,7 +74,7 @@ export class KafkaConnection implements KafkaCaller {
       },
     }
     this.#options = options
-    this.#activeAtMs = options.clock.monotonicMs()
+    this.#lastActivityAtMs = options.clock.monotonicMs()
     this.#idleTimer = options.clock.setTimer(KAFKA_IDLE_MAX_MS, () => this.#checkIdle())
   }
 
@@ -94,18 +94,18 @@ export class KafkaConnection implements KafkaCaller {
     this.#stream.start({
       onFrame: (frame) => {
         this.#pendingBytes += frame.length
-        this.#chargedBytes += chargedBytes(frame)
-        if (!this.#isMuted) this.#stream.requestBytes.hold(chargedBytes(frame))
-        this.#queued.push(frame)
+        this.#bytesAgainstMemoryLimit += bytesAgainstMemoryLimit(frame)
+        if (!this.#isMuted) this.#stream.requestBytes.hold(bytesAgainstMemoryLimit(frame))
+        this.#queuedFrames.push(frame)
         this.#processQueue()
       },
       onBadSize: (bytes, maxBytes) => {
-        this.#closeReason = badSizeReason(bytes, this.#isUnauthenticated, maxBytes)
+        this.#closeReason = badFrameSizeReason(bytes, this.#isUnauthenticated, maxBytes)
         this.#processQueue()
       },
       onDrain: () => this.#processQueue(),
       onClose: (unfinishedBytes) => {
-        this.#close(unfinishedBytes > 0 ? truncatedReason(unfinishedBytes) : null)
+        this.#close(unfinishedBytes > 0 ? truncatedRequestReason(unfinishedBytes) : null)
         this.#processQueue()
       },
     })
@@ -136,7 +136,7 @@ export class KafkaConnection implements KafkaCaller {
   }
 
   /** Lifts the pre-authentication limits. @throws VltavaError SERVER_BUSY if no connection slot is free */
-  admit(): void {
+  liftPreLoginLimits(): void {
     if (!this.#isUnauthenticated) return
     if (this.#stream.admit?.() === false)
       throw new VltavaError('SERVER_BUSY', 'This node has as many connections of clients as it can serve.')
@@ -147,25 +147,25 @@ export class KafkaConnection implements KafkaCaller {
   mute(): () => void {
     this.#isMuted = true
     this.#stream.setThrottled?.(true)
-    this.#stream.requestBytes.free(this.#chargedBytes)
+    this.#stream.requestBytes.free(this.#bytesAgainstMemoryLimit)
     return () => {
       this.#isMuted = false
-      this.#stream.requestBytes.hold(this.#chargedBytes)
+      this.#stream.requestBytes.hold(this.#bytesAgainstMemoryLimit)
       this.#stream.setThrottled?.(false)
       this.#processQueue()
     }
   }
 
   #processQueue(): void {
-    this.#sendCompleted()
-    while (this.#queued.length > 0 && this.#canStart(this.#queued[0]!)) {
-      const frame = this.#queued.shift()!
+    this.#sendCompletedResponses()
+    while (this.#queuedFrames.length > 0 && this.#canStart(this.#queuedFrames[0]!)) {
+      const frame = this.#queuedFrames.shift()!
       // Still serve produces after a close: with acks=0, the client may close right after sending.
-      if (this.#hasFailed || !(this.#isOpen || isProduce(frame))) this.#release(frame)
+      if (this.#hasFailed || !(this.#isOpen || isProduce(frame))) this.#releaseFrameMemory(frame)
       else this.#startRequest(frame)
-      this.#sendCompleted()
+      this.#sendCompletedResponses()
     }
-    const pending = this.#inFlight.length + this.#queued.length
+    const pending = this.#inFlight.length + this.#queuedFrames.length
     if (pending === 0 && this.#closeReason !== null) this.#close(this.#closeReason)
     const maxBytes = this.#isUnauthenticated ? MESSAGE_UNAUTHENTICATED_MAX_BYTES : KAFKA_IN_FLIGHT_MAX_BYTES
     const isFull = pending >= REQUESTS_IN_FLIGHT_MAX || this.#pendingBytes >= maxBytes
@@ -200,27 +200,27 @@ export class KafkaConnection implements KafkaCaller {
     return errorReason(thrown)
   }
 
-  #sendCompleted(): void {
+  #sendCompletedResponses(): void {
     for (let first = this.#inFlight[0]; first?.outcome; first = this.#inFlight[0]) {
       this.#inFlight.shift()
-      this.#release(first.frame)
-      this.#activeAtMs = this.#options.clock.monotonicMs()
+      this.#releaseFrameMemory(first.frame)
+      this.#lastActivityAtMs = this.#options.clock.monotonicMs()
       if ('looksLike' in first.outcome) this.#close(first.outcome)
       else if (this.#isOpen && first.outcome.length > 0) this.#stream.send(first.outcome)
       first.response.finish()
     }
   }
 
-  #release(frame: Uint8Array): void {
+  #releaseFrameMemory(frame: Uint8Array): void {
     this.#pendingBytes -= frame.length
-    this.#chargedBytes -= chargedBytes(frame)
-    if (!this.#isMuted) this.#stream.requestBytes.free(chargedBytes(frame))
+    this.#bytesAgainstMemoryLimit -= bytesAgainstMemoryLimit(frame)
+    if (!this.#isMuted) this.#stream.requestBytes.free(bytesAgainstMemoryLimit(frame))
   }
 
   /** A connection with a request in flight is not idle; one whose client does not read responses is. */
   #checkIdle(): void {
     const { clock } = this.#options
-    const idleMs = this.#inFlight.length > 0 ? 0 : clock.monotonicMs() - this.#activeAtMs
+    const idleMs = this.#inFlight.length > 0 ? 0 : clock.monotonicMs() - this.#lastActivityAtMs
     if (idleMs >= KAFKA_IDLE_MAX_MS) this.#close(null)
     else this.#idleTimer = clock.setTimer(KAFKA_IDLE_MAX_MS - idleMs, () => this.#checkIdle())
   }
@@ -241,6 +241,6 @@ function isProduce(frame: Uint8Array): boolean {
   return frame[0] === 0 && frame[1] === 0
 }
 
-function chargedBytes(frame: Uint8Array): number {
-  return isProduce(frame) || frame.length >= CHARGED_REQUEST_MIN_BYTES ? frame.length : 0
+function bytesAgainstMemoryLimit(frame: Uint8Array): number {
+  return isProduce(frame) || frame.length >= MEMORY_LIMITED_REQUEST_MIN_BYTES ? frame.length : 0
 }

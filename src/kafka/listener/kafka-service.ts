@@ -1,4 +1,4 @@
-import { Sleeper } from '../../base/async/sleeper.ts'
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
 import { canonicalIp } from '../../model/ip-address.ts'
@@ -12,37 +12,41 @@ import { KafkaThrottler } from './kafka-throttler.ts'
 import { SaslAuthenticator } from './sasl-authenticator.ts'
 
 /** How long a new connection is held while the broker starts, because kcat gives up on a closed one. */
-const START_WAIT_MS = 3_000
-const START_POLL_MS = 50
+const BROKER_STARTUP_WAIT_MS = 3_000
+const ACCEPT_POLL_INTERVAL_MS = 50
 /** As in Kafka, a connection over the creation rate is delayed for a second before it is closed. */
-const RATE_WAIT_MS = 1_000
+const CONNECTION_RATE_WAIT_MS = 1_000
 
 export class KafkaService {
   readonly #broker: BrokerNode
-  readonly #dispatch: Dispatcher
+  readonly #dispatcher: Dispatcher
   readonly #warnings: RateLimitedLog
-  readonly #sleeper: Sleeper
+  readonly #acceptPollSleep: InterruptibleSleep
 
   constructor(broker: BrokerNode) {
     this.#broker = broker
-    this.#dispatch = allHandlers(broker.flows)
-    this.#dispatch.setThrottler(new KafkaThrottler(broker.flows.guard.quotas))
-    this.#warnings = new RateLimitedLog(broker.flows.environment)
-    this.#sleeper = new Sleeper(broker.flows.environment.clock)
+    this.#dispatcher = allHandlers(broker.services)
+    this.#dispatcher.setThrottler(new KafkaThrottler(broker.services.guard.quotas))
+    this.#warnings = new RateLimitedLog(broker.services.environment)
+    this.#acceptPollSleep = new InterruptibleSleep(broker.services.environment.clock)
   }
 
   async accept(stream: FrameStream, brokerAddress: KafkaAddress): Promise<void> {
     const broker = this.#broker
     for (
       let waitedMs = 0;
-      waitedMs < START_WAIT_MS && !broker.isReady && !broker.isStopped;
-      waitedMs += START_POLL_MS
+      waitedMs < BROKER_STARTUP_WAIT_MS && !broker.isReady && !broker.isStopped;
+      waitedMs += ACCEPT_POLL_INTERVAL_MS
     )
-      await this.#sleeper.sleep(START_POLL_MS)
-    const limits = broker.flows.guard.quotas.connections
+      await this.#acceptPollSleep.sleep(ACCEPT_POLL_INTERVAL_MS)
+    const limits = broker.services.guard.quotas.connections
     const ip = canonicalIp(stream.remoteHost) ?? stream.remoteHost
-    for (let waitedMs = 0; waitedMs < RATE_WAIT_MS && !limits.allowsCreation(ip); waitedMs += START_POLL_MS)
-      await this.#sleeper.sleep(START_POLL_MS)
+    for (
+      let waitedMs = 0;
+      waitedMs < CONNECTION_RATE_WAIT_MS && !limits.isUnderCreationRate(ip);
+      waitedMs += ACCEPT_POLL_INTERVAL_MS
+    )
+      await this.#acceptPollSleep.sleep(ACCEPT_POLL_INTERVAL_MS)
     // Until the broker has replayed its own registration, its metadata may be older than the client's (REP-27).
     if (broker.isStopped || !broker.readiness.caughtUp) {
       stream.close()
@@ -54,18 +58,18 @@ export class KafkaService {
         { remoteAddress: stream.remoteHost, ...reason },
         reason.looksLike,
       )
-    const { clock } = broker.flows.environment
+    const { clock } = broker.services.environment
     const dispatch: Pick<Dispatcher, 'serve'> = { serve: (frame, caller) => entryPoint.serve(frame, caller) }
     const connection = new KafkaConnection(stream, { clock, dispatch, brokerAddress, onReject })
-    const isAnonymous = broker.flows.guard.authenticator.mode === 'off' && !connection.tls?.subject
+    const isAnonymous = broker.services.guard.authenticator.mode === 'off' && !connection.tls?.subject
     const entryPoint = isAnonymous
-      ? this.#dispatch
-      : new SaslAuthenticator(broker.flows, connection, this.#dispatch)
+      ? this.#dispatcher
+      : new SaslAuthenticator(broker.services, connection, this.#dispatcher)
     connection.start()
     if (limits.add(connection, ip) !== null) stream.close()
   }
 
   stop(): void {
-    this.#sleeper.stop()
+    this.#acceptPollSleep.stop()
   }
 }

@@ -44,7 +44,8 @@ export class KafkaThrottler {
     const { account, queue } = this.#clientState(call)
     const quota = kafkaQuotaClass(api)
     const usage = quotaUsage(quota)
-    if (!this.#quotas.delayed.mustWait(queue, account, usage)) return serveAndCharge(throttled, account, 0)
+    if (!this.#quotas.delayedRequests.mustWait(queue, account, usage))
+      return serveAndCharge(throttled, account, 0)
     const limitMs = maxDelayMs(
       quota,
       call.request,
@@ -79,7 +80,7 @@ export class KafkaThrottler {
 
   /** Whether there is memory to delay a request. acks=0 produces cannot be rejected, so they get twice the limit. */
   #hasMemory(bytes: number, isOneWay: boolean): boolean {
-    const { delayed, heldMaxBytes } = this.#quotas
+    const { delayedRequests: delayed, delayedRequestsMaxBytes: heldMaxBytes } = this.#quotas
     if (isOneWay) return delayed.bytes < 2 * heldMaxBytes
     return bytes <= THROTTLE_QUEUE_MIN_BYTES || delayed.bytes < heldMaxBytes
   }
@@ -104,7 +105,7 @@ async function serveAndCharge(
   waitedMs: number,
 ): Promise<unknown> {
   const quota = kafkaQuotaClass(api)
-  const response = await account.run(quota, call.request, sizeBytes, waitedMs, (request) =>
+  const response = await account.runAndChargeRequest(quota, call.request, sizeBytes, waitedMs, (request) =>
     handler({ ...call, request }),
   )
   if (response === null || quota === 'priority') return response

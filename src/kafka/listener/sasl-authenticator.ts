@@ -22,7 +22,7 @@ export class SaslAuthenticator {
   readonly #connection: KafkaConnection
   readonly #handlers: Pick<Dispatcher, 'serve'>
   /** A separate dispatcher, because ACLs and quotas do not apply to SASL requests. */
-  readonly #sasl = new Dispatcher()
+  readonly #saslDispatcher = new Dispatcher()
   readonly #session: LoginSession
   /** Set from SaslHandshake until the exchange ends. After a v0 handshake, SASL messages are raw, without a Kafka header. */
   #exchange: { readonly mechanism: string; readonly isRaw: boolean } | null = null
@@ -40,29 +40,31 @@ export class SaslAuthenticator {
       connection,
       end,
     })
-    this.#sasl.handle(saslHandshakeApi, ({ request, version }) => this.#handshake(request.mechanism, version))
-    this.#sasl.handle(saslAuthenticateApi, ({ request }) => this.#authenticate(request.authBytes))
-    if (authenticator.mode === 'required' && !connection.tls?.subject) this.#restrict()
+    this.#saslDispatcher.handle(saslHandshakeApi, ({ request, version }) =>
+      this.#handshake(request.mechanism, version),
+    )
+    this.#saslDispatcher.handle(saslAuthenticateApi, ({ request }) => this.#authenticate(request.authBytes))
+    if (authenticator.mode === 'required' && !connection.tls?.subject) this.#restrictUntilLogin()
   }
 
   /** Handles one request frame. A SASL request never runs concurrently with another on its connection. */
   serve(frame: Uint8Array): Promise<readonly Uint8Array[]> {
-    if (this.#exchange?.isRaw) return this.#rawStep(frame)
+    if (this.#exchange?.isRaw) return this.#handleRawSaslFrame(frame)
     const key = (frame[0]! << 8) | frame[1]!
     if (key === saslHandshakeApi.key || key === saslAuthenticateApi.key)
-      return this.#sasl.serve(frame, this.#connection)
+      return this.#saslDispatcher.serve(frame, this.#connection)
     // Re-authentication blocks no requests: the previous login stays valid until it expires.
     if (!this.#isAdmitted && key !== apiVersionsApi.key) {
       if (this.#exchange !== null)
         throw this.#session.reject(this.#exchange.mechanism, 'A request came before the end of the login.')
       this.#session.authenticateWithoutSasl()
-      this.#admit()
+      this.#admitWithinUserLimit()
     }
     const response = this.#handlers.serve(frame, this.#connection)
     return key === alterUserScramCredentialsApi.key ? this.#session.whileChangingUsers(response) : response
   }
 
-  #admit(): void {
+  #admitWithinUserLimit(): void {
     if (this.#isAdmitted) return
     const { host, login } = this.#connection
     const error = this.#broker.guard.quotas.connections.addForUser(this.#connection, host, login)
@@ -71,7 +73,7 @@ export class SaslAuthenticator {
   }
 
   /** Limits the memory and time of an unauthenticated client (SEC-01, SEC-07). */
-  #restrict(): void {
+  #restrictUntilLogin(): void {
     this.#connection.restrictUntilLogin()
     const timer = setTimerAfterIo(this.#broker.environment.clock, HELLO_TIMEOUT_MS, () => {
       const reason = `The client did not log in within ${HELLO_TIMEOUT_MS} ms.`
@@ -86,7 +88,7 @@ export class SaslAuthenticator {
     const mechanisms = authenticator.mechanisms(tls)
     const isExpected = this.#exchange === null && (!this.#isAdmitted || this.#session.grant !== null)
     const problem = isExpected
-      ? authenticator.mechanismProblem(mechanism, tls)
+      ? authenticator.mechanismRejectionReason(mechanism, tls)
       : 'SaslHandshake came within a login, or after anonymous requests.'
     if (problem === null) {
       this.#exchange = { mechanism, isRaw: version === 0 }
@@ -107,7 +109,7 @@ export class SaslAuthenticator {
       return { errorCode: KAFKA_ERRORS.ILLEGAL_SASL_STATE, errorMessage }
     }
     try {
-      const { message, lifetimeMs } = await this.#step(bytes)
+      const { message, lifetimeMs } = await this.#handleSaslMessage(bytes)
       return {
         errorMessage: null,
         authBytes: this.#broker.environment.cpu.encodeUtf8(message),
@@ -123,14 +125,14 @@ export class SaslAuthenticator {
     }
   }
 
-  async #rawStep(frame: Uint8Array): Promise<readonly Uint8Array[]> {
-    const reply = this.#broker.environment.cpu.encodeUtf8((await this.#step(frame)).message)
+  async #handleRawSaslFrame(frame: Uint8Array): Promise<readonly Uint8Array[]> {
+    const reply = this.#broker.environment.cpu.encodeUtf8((await this.#handleSaslMessage(frame)).message)
     const size = new Uint8Array(4)
     viewOf(size).setInt32(0, reply.length)
     return [size, reply]
   }
 
-  async #step(bytes: Uint8Array): Promise<SaslReply> {
+  async #handleSaslMessage(bytes: Uint8Array): Promise<SaslReply> {
     const { mechanism } = this.#exchange!
     if (bytes.length > MESSAGE_UNAUTHENTICATED_MAX_BYTES) {
       throw this.#session.reject(
@@ -138,11 +140,14 @@ export class SaslAuthenticator {
         `A message of a login has up to ${MESSAGE_UNAUTHENTICATED_MAX_BYTES} bytes, got ${bytes.length}.`,
       )
     }
-    const reply = await this.#session.step(mechanism, this.#broker.environment.cpu.decodeUtf8(bytes))
+    const reply = await this.#session.handleSaslMessage(
+      mechanism,
+      this.#broker.environment.cpu.decodeUtf8(bytes),
+    )
     if (reply.isComplete) {
-      this.#connection.admit()
+      this.#connection.liftPreLoginLimits()
       this.#exchange = null
-      this.#admit()
+      this.#admitWithinUserLimit()
     }
     return reply
   }

@@ -61,13 +61,13 @@ const TOPIC_POLICIES: readonly Policy[] = [
 
 const CONFIG_POLICIES: readonly Policy[] = [
   policy(describeConfigsApi, ACTIONS.describeConfigs, async ({ request, check, serve }) => {
-    const [resources, denied] = splitResources(request.resources, check)
+    const [resources, denied] = splitAuthorizedResources(request.resources, check)
     const { results = [] } = await serve({ resources })
     return { results: [...results, ...denied] }
   }),
   ...[alterConfigsApi, incrementalAlterConfigsApi].map((api) =>
     policy(api as typeof alterConfigsApi, ACTIONS.alterConfigs, async ({ request, check, serve }) => {
-      const [resources, denied] = splitResources(request.resources, check)
+      const [resources, denied] = splitAuthorizedResources(request.resources, check)
       const { responses = [] } = await serve({ resources })
       return { responses: [...responses, ...denied] }
     }),
@@ -113,7 +113,7 @@ export const ADMIN_POLICIES: readonly Policy[] = [
 ]
 
 /** Every resource type other than topic is authorized as the cluster. */
-function splitResources<Entry extends NamedResource>(
+function splitAuthorizedResources<Entry extends NamedResource>(
   resources: readonly Entry[],
   check: PermissionCheck<string | null>,
 ): readonly [allowed: Entry[], denied: NamedResource[]] {

@@ -19,10 +19,10 @@ import {
 } from './policy.ts'
 
 export const DATA_POLICIES: readonly Policy[] = [
-  policy(produceApi, ACTIONS.produce, checkProduce),
-  policy(fetchApi, ACTIONS.fetch, checkFetch),
-  policy(metadataApi, ACTIONS.describeTopic, checkMetadata),
-  policy(describeTopicPartitionsApi, ACTIONS.describeTopic, checkDescribePartitions),
+  policy(produceApi, ACTIONS.produce, authorizeProduce),
+  policy(fetchApi, ACTIONS.fetch, authorizeFetch),
+  policy(metadataApi, ACTIONS.describeTopic, authorizeMetadata),
+  policy(describeTopicPartitionsApi, ACTIONS.describeTopic, authorizeDescribePartitions),
   policy(
     initProducerIdApi,
     ACTIONS.initProducerId,
@@ -50,7 +50,7 @@ export const DATA_POLICIES: readonly Policy[] = [
   }),
 ]
 
-async function checkProduce({
+async function authorizeProduce({
   request,
   check,
   permissions,
@@ -76,7 +76,7 @@ async function checkProduce({
   return { ...served, responses: [...(served.responses ?? []), ...denied] }
 }
 
-async function checkFetch({
+async function authorizeFetch({
   request,
   version,
   check,
@@ -102,7 +102,9 @@ async function checkFetch({
   return { ...served, responses: [...kept, ...revoked, ...denied] }
 }
 
-async function checkMetadata(call: PolicyCall<typeof metadataApi>): Promise<ResponseOf<typeof metadataApi>> {
+async function authorizeMetadata(
+  call: PolicyCall<typeof metadataApi>,
+): Promise<ResponseOf<typeof metadataApi>> {
   const { request, check, permissions, broker, serve } = call
   const mayCreate = broker.settings.autoCreatesTopics && request.allowAutoTopicCreation
   const [allowed, denied] = splitAuthorized(
@@ -131,7 +133,7 @@ async function checkMetadata(call: PolicyCall<typeof metadataApi>): Promise<Resp
 }
 
 /** Passes only visible topics to the handler, because its cursor would reveal the next topic's name. */
-async function checkDescribePartitions({
+async function authorizeDescribePartitions({
   request,
   check,
   permissions,

@@ -22,8 +22,8 @@ import {
   toErrorFields,
 } from './policy.ts'
 
-type Fetch = typeof offsetFetchApi
-type Offsets = NonNullable<ResponseOf<Fetch>['topics']>
+type OffsetFetchApi = typeof offsetFetchApi
+type Offsets = NonNullable<ResponseOf<OffsetFetchApi>['topics']>
 
 const NO_NODE = { nodeId: -1, port: -1 } as const
 
@@ -57,7 +57,7 @@ const MEMBER_POLICIES: readonly Policy[] = [
 ]
 
 const OFFSET_POLICIES: readonly Policy[] = [
-  policy(offsetFetchApi, ACTIONS.fetchOffsets, checkOffsetFetch),
+  policy(offsetFetchApi, ACTIONS.fetchOffsets, authorizeOffsetFetch),
   policy(offsetCommitApi, ACTIONS.consumeInGroup, async ({ request, check, permissions, serve }) => {
     const denial = check(request.groupId)
     if (denial !== null)
@@ -93,16 +93,16 @@ const GROUP_ADMIN_POLICIES: readonly Policy[] = [
   }),
   // As in Kafka, classic members' metadata is not filtered, although it contains topic names.
   policy(describeGroupsApi, ACTIONS.describeGroup, async ({ request, check, permissions, serve }) => {
-    const [allowed, denied] = splitGroups(request.groups, check)
+    const [allowed, denied] = splitAuthorizedGroups(request.groups, check)
     const { groups = [] } = await serve({ groups: allowed })
-    return { groups: [...groups.map((group) => withOperations(group, permissions)), ...denied] }
+    return { groups: [...groups.map((group) => withAuthorizedOperations(group, permissions)), ...denied] }
   }),
   policy(consumerGroupDescribeApi, ACTIONS.describeGroup, async ({ request, check, permissions, serve }) => {
-    const [groupIds, denied] = splitGroups(request.groupIds, check)
+    const [groupIds, denied] = splitAuthorizedGroups(request.groupIds, check)
     const { groups = [] } = await serve({ groupIds })
     const isVisible = (name = ''): boolean => permissions.mayDescribe(name)
     const visible = groups.map((group) => ({
-      ...withOperations(group, permissions),
+      ...withAuthorizedOperations(group, permissions),
       members: group.members?.map(({ assignment, targetAssignment, ...member }) => ({
         ...member,
         subscribedTopicNames: member.subscribedTopicNames?.filter(isVisible),
@@ -117,7 +117,7 @@ const GROUP_ADMIN_POLICIES: readonly Policy[] = [
     return { groups: [...visible, ...denied] }
   }),
   policy(deleteGroupsApi, ACTIONS.deleteGroup, async ({ request, check, serve }) => {
-    const [groupsNames, denied] = splitGroups(request.groupsNames, check)
+    const [groupsNames, denied] = splitAuthorizedGroups(request.groupsNames, check)
     const { results = [] } = await serve({ groupsNames })
     return { results: [...results, ...denied] }
   }),
@@ -134,14 +134,14 @@ function checkDescribable(permissions: Permissions, topics: readonly string[]): 
   return hidden === undefined ? null : permissions.check('describe', 'topic', hidden)
 }
 
-function splitGroups(
+function splitAuthorizedGroups(
   groupIds: readonly string[],
   check: PermissionCheck<string>,
 ): readonly [allowed: string[], denied: { readonly groupId: string }[]] {
   return splitAuthorized(new Set(groupIds), check, (groupId, error) => ({ groupId, ...error }))
 }
 
-function withOperations<
+function withAuthorizedOperations<
   Group extends { readonly groupId?: string | undefined; readonly authorizedOperations?: number | undefined },
 >(group: Group, permissions: Permissions): Group {
   return {
@@ -150,13 +150,13 @@ function withOperations<
   }
 }
 
-async function checkOffsetFetch({
+async function authorizeOffsetFetch({
   request,
   version,
   check,
   permissions,
   serve,
-}: PolicyCall<Fetch, string>): Promise<ResponseOf<Fetch>> {
+}: PolicyCall<OffsetFetchApi, string>): Promise<ResponseOf<OffsetFetchApi>> {
   if (version < 8) {
     const denial = check(request.groupId)
     if (denial === null) {
@@ -165,12 +165,12 @@ async function checkOffsetFetch({
     }
     // Version 1 has only per-partition error codes.
     const topics = request.topics?.map(({ name, partitionIndexes }) =>
-      noOffsets(name, partitionIndexes, denial.code),
+      deniedTopicOffsets(name, partitionIndexes, denial.code),
     )
     return { errorCode: denial.code, topics: version < 2 ? topics : [] }
   }
   const requested = new Map(request.groups.map((group) => [group.groupId, group]))
-  const [allowed, denied] = splitGroups([...requested.keys()], check)
+  const [allowed, denied] = splitAuthorizedGroups([...requested.keys()], check)
   const { groups = [] } = await serve({ groups: allowed.map((groupId) => requested.get(groupId)!) })
   const visible = groups.map((group) => ({
     ...group,
@@ -182,14 +182,14 @@ async function checkOffsetFetch({
 /** An unauthorized topic is omitted if all topics were requested, and gets an error if it was named. */
 function visibleOffsets(
   permissions: Permissions,
-  named: RequestOf<Fetch>['topics'],
+  named: RequestOf<OffsetFetchApi>['topics'],
   served: Offsets = [],
 ): Offsets {
   if (named === null) return served.filter(({ name = '' }) => permissions.mayDescribe(name))
   return served.map(({ name = '', partitions = [] }) => {
     const denial = permissions.check('describe', 'topic', name)
     if (denial === null) return { name, partitions }
-    return noOffsets(
+    return deniedTopicOffsets(
       name,
       partitions.map(({ partitionIndex = 0 }) => partitionIndex),
       denial.code,
@@ -197,7 +197,7 @@ function visibleOffsets(
   })
 }
 
-function noOffsets(name: string, indexes: readonly number[], errorCode: number): Offsets[number] {
+function deniedTopicOffsets(name: string, indexes: readonly number[], errorCode: number): Offsets[number] {
   return {
     name,
     partitions: indexes.map((partitionIndex) => ({

@@ -34,7 +34,7 @@ export function kafkaAuthorization(broker: BrokerServices): KafkaAuthorization {
     const policy = KAFKA_POLICIES.get(api)
     return (call) => {
       const { request, version, connection } = call
-      if (!authorizer.restricts(connection.login)) return handler(call)
+      if (!authorizer.needsAuthorization(connection.login)) return handler(call)
       const permissions = authorizer.permissionsFor(connection, 'kafka', api.name)
       if (policy === undefined) throw fromWireError(permissions.denyApi())
       const serve = (changes?: object): unknown =>

@@ -72,12 +72,12 @@ export interface KafkaError {
 export function toKafkaError(failure: unknown, kind: RequestKind): KafkaError {
   const { code, detail } = isWireError(failure) ? failure : toPartitionError(failure)
   return {
-    errorCode: KAFKA_ERRORS[translate(errorNameForCode(code), ERROR_MAPPINGS[kind])],
+    errorCode: KAFKA_ERRORS[toKafkaErrorName(errorNameForCode(code), ERROR_MAPPINGS[kind])],
     errorMessage: detail,
   }
 }
 
-function translate(name: ErrorName, { known, retry, except }: ErrorMapping): ErrorName {
+function toKafkaErrorName(name: ErrorName, { known, retry, except }: ErrorMapping): ErrorName {
   if (name === 'INVALID_ARGUMENT' || name === 'PROTOCOL_VIOLATION') return 'INVALID_REQUEST'
   // CLOSED means that the partition moved away or the broker is stopping.
   const isTransient = ERRORS[name].retriable || name === 'CLOSED'

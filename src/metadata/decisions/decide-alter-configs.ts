@@ -11,10 +11,10 @@ import { type PartitionImage, type TopicImage, topicNamed } from '../cluster-ima
 import { computeElr, minIsrOf } from '../eligible-replicas.ts'
 import type { Cause, MetadataRecord } from '../metadata-records.ts'
 import {
-  brokerView,
+  brokerEligibility,
   changePartition,
-  forcedChangeRecord,
   type PartitionChanged,
+  unconditionalChangeRecord,
 } from '../partition-change.ts'
 import {
   checkTopicConfigs,
@@ -149,11 +149,11 @@ function reconfigurePartition(
   const synced = partition.synced && !countsWritten
   const target = { topic: after, partition: { ...partition, synced }, cause }
   if (enablesUncleanElection(before, after) && partition.leader === null) {
-    const elected = changePartition({ ...target, brokers: brokerView(image) })
+    const elected = changePartition({ ...target, brokers: brokerEligibility(image) })
     if (elected !== null) return elected
   }
   if (!minIsrChanged && !countsWritten) return null
-  return forcedChangeRecord(target, {
+  return unconditionalChangeRecord(target, {
     ...target.partition,
     ...elrAfterConfigChange(partition, minIsr, minIsrChanged),
   })

@@ -3,14 +3,19 @@
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch, TopicPartition } from '../../model/ids.ts'
-import { type BrokerImage, noSuchPartition, type PartitionImage, type TopicImage } from '../cluster-image.ts'
+import {
+  type BrokerImage,
+  noSuchPartitionMessage,
+  type PartitionImage,
+  type TopicImage,
+} from '../cluster-image.ts'
 import { computeElr, minIsrOf } from '../eligible-replicas.ts'
 import { applyRecord } from '../image-apply.ts'
 import { ImageDraft } from '../image-draft.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import {
-  brokerView,
-  changeRecord,
+  brokerEligibility,
+  changeRecordIfDifferent,
   maybeCompleteReassignment,
   type PartitionChanged,
   sameMembers,
@@ -98,7 +103,7 @@ function newLeaderError(
   }
 }
 
-interface ProposalContext {
+interface IsrProposalContext {
   readonly brokers: ReadonlyMap<NodeId, BrokerImage>
   readonly sender: BrokerImage
   readonly topic: TopicImage | undefined
@@ -112,13 +117,13 @@ function validateProposal({
   topic,
   partition,
   proposal,
-}: ProposalContext): Rejection | null {
+}: IsrProposalContext): Rejection | null {
   const { leaderEpoch, partitionEpoch, isr } = proposal
   if (topic === undefined) {
     return { code: 'UNKNOWN_TOPIC_ID', detail: `No topic has the id ${proposal.topicId}.` }
   }
   if (partition === undefined) {
-    return { code: 'UNKNOWN_TOPIC_OR_PARTITION', detail: noSuchPartition(topic, proposal.partition) }
+    return { code: 'UNKNOWN_TOPIC_OR_PARTITION', detail: noSuchPartitionMessage(topic, proposal.partition) }
   }
   const label = `${topic.name}/${partition.partition}`
   if (leaderEpoch > partition.leaderEpoch || partitionEpoch > partition.partitionEpoch) {
@@ -148,13 +153,17 @@ function validateProposal({
     }
   }
   return (
-    isrProblem(label, partition, isr) ??
-    ineligibleMember(label, { brokers, partition, isr }) ??
-    checkSyncedFlag(label, { topic, partition, proposal })
+    validateProposedIsr(label, partition, isr) ??
+    validateIsrMemberEligibility(label, { brokers, partition, isr }) ??
+    validateFsyncedFlag(label, { topic, partition, proposal })
   )
 }
 
-function isrProblem(label: string, partition: PartitionImage, isr: readonly IsrMember[]): Rejection | null {
+function validateProposedIsr(
+  label: string,
+  partition: PartitionImage,
+  isr: readonly IsrMember[],
+): Rejection | null {
   const members = isr.map(({ brokerId }) => brokerId)
   const shown = `${label}: the proposed ISR [${members.join(', ')}]`
   const invalid = (problem: string): Rejection => ({ code: 'INVALID_REQUEST', detail: `${shown} ${problem}` })
@@ -167,13 +176,13 @@ function isrProblem(label: string, partition: PartitionImage, isr: readonly IsrM
   return null
 }
 
-function ineligibleMember(
+function validateIsrMemberEligibility(
   label: string,
   {
     brokers,
     partition,
     isr,
-  }: Pick<ProposalContext, 'brokers'> & {
+  }: Pick<IsrProposalContext, 'brokers'> & {
     readonly partition: PartitionImage
     readonly isr: readonly IsrMember[]
   },
@@ -193,9 +202,9 @@ function ineligibleMember(
  * Validates a proposal's `synced` flag (all committed records are fsynced); returns null if valid or unset. A correct leader
  * never fails this check, since it has applied the configs of this partition epoch.
  */
-function checkSyncedFlag(
+function validateFsyncedFlag(
   label: string,
-  { topic, partition, proposal }: Omit<ValidProposal, 'sender'>,
+  { topic, partition, proposal }: Omit<ValidIsrProposal, 'sender'>,
 ): Rejection | null {
   if (proposal.synced !== true) return null
   const reject = (problem: string): Rejection => ({
@@ -220,7 +229,7 @@ function ineligibleReason(member: BrokerImage | undefined, seenEpoch: BrokerEpoc
   return null
 }
 
-interface ValidProposal {
+interface ValidIsrProposal {
   readonly sender: BrokerImage
   readonly topic: TopicImage
   readonly partition: PartitionImage
@@ -229,7 +238,7 @@ interface ValidProposal {
 
 function isrChange(
   context: DecisionContext,
-  { sender, topic, partition, proposal }: ValidProposal,
+  { sender, topic, partition, proposal }: ValidIsrProposal,
 ): PartitionChanged | null {
   const isr = proposal.isr.map(({ brokerId }) => brokerId)
   const grows = isr.some((brokerId) => !partition.isr.includes(brokerId))
@@ -239,8 +248,8 @@ function isrChange(
   const cause = causeOf(context, kind, proposal.reason)
   // A replica removed for lag stays electable (in the ELR) while the ISR is too small to commit more records.
   const eligible = computeElr(partition, { isr, minIsr: minIsrOf(topic, partition), distrusted: [] })
-  const target = { topic, partition, brokers: brokerView(context.image) }
-  return changeRecord(
+  const target = { topic, partition, brokers: brokerEligibility(context.image) }
+  return changeRecordIfDifferent(
     { ...target, cause: { ...cause, observerId: sender.brokerId, observedAtMs: proposal.observedAtMs } },
     maybeCompleteReassignment(target, { leader: partition.leader, isr, synced, ...eligible }),
   )

@@ -16,11 +16,11 @@ export interface CordonBroker {
 }
 
 /** Whether a broker process recently sent the controller a request. `unknown`: the controller has only just become active. */
-export type ContactState = 'heard' | 'silent' | 'unknown'
+export type IncarnationLiveness = 'heard' | 'silent' | 'unknown'
 
 export interface UnregisterBroker {
   readonly brokerId: NodeId
-  readonly contactState: (incarnationId: IncarnationId) => ContactState
+  readonly incarnationLiveness: (incarnationId: IncarnationId) => IncarnationLiveness
 }
 
 /**
@@ -49,7 +49,7 @@ export function decideCordonBroker(
  */
 export function decideUnregisterBroker(
   context: DecisionContext,
-  { brokerId, contactState }: UnregisterBroker,
+  { brokerId, incarnationLiveness: contactState }: UnregisterBroker,
 ): Decision<BrokerChanged> {
   const broker = registeredBroker(context.image, brokerId)
   const problem =
@@ -74,7 +74,7 @@ function registeredBroker({ brokers }: ClusterImage, brokerId: NodeId): BrokerIm
 }
 
 /** Returns an error if the broker may still be running: its process would exit on being unregistered. */
-function stillRunningError({ fenced, url }: BrokerImage, contact: ContactState): string | null {
+function stillRunningError({ fenced, url }: BrokerImage, contact: IncarnationLiveness): string | null {
   if (!fenced) return 'is not fenced. Stop it first; the controller notices within broker.session.timeout.ms.'
   if (contact === 'silent') return null
   return contact === 'heard'

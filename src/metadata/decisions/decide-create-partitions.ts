@@ -8,10 +8,10 @@ import { type Assignments, checkedAssignments } from '../placement/manual-placem
 import { placeNewPartitions } from '../placement/place-new-partitions.ts'
 import { topicConfigOf } from '../settings/topic-configs.ts'
 import {
-  checkBrokerLoad,
   checkedReplicationFactor,
+  checkReplicasPerBrokerLimit,
   type PlacementContext,
-  partitionCreated,
+  partitionCreatedRecord,
 } from './decide-create-topic.ts'
 import { causeOf, type Decision } from './decision.ts'
 
@@ -39,7 +39,7 @@ export function decideCreatePartitions(
   const { partitions, assignments } = request
   const topic = topicNamed(image, checkTopicName(request.topic))
   const existing = topic.partitions.length
-  checkCount(topic, partitions)
+  checkNewPartitionCount(topic, partitions)
   if (partitions === existing) {
     return { records: [], response: { partitions, metadataOffset: image.metadataOffset } }
   }
@@ -57,7 +57,7 @@ export function decideCreatePartitions(
     : placeNewPartitions(image, { partitions, replicasCount, firstPartitionReplicas: first }, random).slice(
         existing,
       )
-  checkBrokerLoad(context, placed)
+  checkReplicasPerBrokerLimit(context, placed)
   const cause = causeOf(
     context,
     'operator',
@@ -66,7 +66,7 @@ export function decideCreatePartitions(
   const synced = topicConfigOf(topic.configs).flushMessages === 1
   const { topicId } = topic
   const records = placed.map((replicas, i) =>
-    partitionCreated(
+    partitionCreatedRecord(
       { topicId, partition: existing + i, cause, synced },
       { image, replicas, replicationFactor },
     ),
@@ -74,7 +74,10 @@ export function decideCreatePartitions(
   return { records, response: { partitions, metadataOffset: context.nextOffset } }
 }
 
-function checkCount({ name, partitions: { length: existing } }: TopicImage, wanted: number): void {
+function checkNewPartitionCount(
+  { name, partitions: { length: existing } }: TopicImage,
+  wanted: number,
+): void {
   if (wanted < existing) {
     throw new VltavaError(
       'INVALID_PARTITIONS',

@@ -5,10 +5,10 @@ import { VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, NodeId, TopicId } from '../../model/ids.ts'
 import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX, REPLICAS_PER_BROKER_MAX } from '../../model/limits.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
-import { type BrokerImage, type ClusterImage, isActive, mayTakeReplicas } from '../cluster-image.ts'
+import { type BrokerImage, type ClusterImage, isBrokerActive, mayTakeReplicas } from '../cluster-image.ts'
 import type { MetadataRecord, MetadataRecordOf } from '../metadata-records.ts'
 import { partitionsOf } from '../partition-change.ts'
-import { type AwaitedBrokers, NO_AWAITED_BROKERS } from '../placement/awaited-brokers.ts'
+import { type BrokersExpectedToRegister, NO_BROKERS_EXPECTED } from '../placement/awaited-brokers.ts'
 import { type Assignments, checkedAssignments } from '../placement/manual-placement.ts'
 import { placeNewPartitions } from '../placement/place-new-partitions.ts'
 import { checkTopicConfigs, topicConfigOf } from '../settings/topic-configs.ts'
@@ -42,7 +42,7 @@ export interface TopicCreated {
 export interface PlacementContext extends DecisionContext {
   readonly random: Random
   /** Brokers that may register soon. Default: none. */
-  readonly awaited?: AwaitedBrokers
+  readonly awaited?: BrokersExpectedToRegister
 }
 
 /**
@@ -79,7 +79,7 @@ export function createWithoutNameCheck(
   const placed = assignments
     ? checkedAssignments(image, assignments, { partitions, replicasCount, replicationFactor })
     : placeNewPartitions(image, { partitions, replicasCount, firstPartitionReplicas: null }, random)
-  checkBrokerLoad(context, placed)
+  checkReplicasPerBrokerLimit(context, placed)
   const topicId = newTopicId(image, random)
   const cause = causeOf(context, 'topic-created', `topic ${name} was created`)
   const synced = topicConfigOf(configs).flushMessages === 1
@@ -93,7 +93,7 @@ export function createWithoutNameCheck(
   ]
   for (const [partition, replicas] of placed.entries()) {
     records.push(
-      partitionCreated({ topicId, partition, cause, synced }, { image, replicas, replicationFactor }),
+      partitionCreatedRecord({ topicId, partition, cause, synced }, { image, replicas, replicationFactor }),
     )
   }
   return {
@@ -106,7 +106,7 @@ export function createWithoutNameCheck(
  * Builds a partition-created record. Replicas beyond the replication factor are observers, and inactive brokers start outside the
  * ISR.
  */
-export function partitionCreated(
+export function partitionCreatedRecord(
   created: Pick<MetadataRecordOf<'partition-created'>, 'topicId' | 'partition' | 'cause' | 'synced'>,
   placed: {
     readonly image: ClusterImage
@@ -115,7 +115,7 @@ export function partitionCreated(
   },
 ): MetadataRecord {
   const { image, replicationFactor } = placed
-  const isAlive = (brokerId: NodeId): boolean => isActive(image.brokers.get(brokerId))
+  const isAlive = (brokerId: NodeId): boolean => isBrokerActive(image.brokers.get(brokerId))
   const alive = placed.replicas.filter(isAlive)
   const inactive = placed.replicas.filter((brokerId) => !isAlive(brokerId))
   // If enough brokers are active to fill the replication factor, the inactive ones become the observers (asynchronous replicas).
@@ -133,7 +133,7 @@ export function partitionCreated(
 
 /** @throws VltavaError INVALID_REPLICATION_FACTOR; BROKER_FENCED if a retry may succeed soon */
 export function checkedReplicationFactor(
-  { image, awaited = NO_AWAITED_BROKERS }: Pick<PlacementContext, 'image' | 'awaited'>,
+  { image, awaited = NO_BROKERS_EXPECTED }: Pick<PlacementContext, 'image' | 'awaited'>,
   request: { readonly replicationFactor: number | null; readonly observersCount: number },
 ): number {
   const { observersCount } = request
@@ -158,7 +158,7 @@ export function checkedReplicationFactor(
   if (needed > Math.min(brokers.length, REPLICAS_MAX)) {
     const problem =
       `${what} needs ${needed} brokers that are not cordoned, but there are ${brokers.length}. ` +
-      `Known brokers: ${knownBrokers(image)}.`
+      `Known brokers: ${registeredBrokersText(image)}.`
     if (awaited.ids.length === 0 || needed > REPLICAS_MAX)
       throw new VltavaError('INVALID_REPLICATION_FACTOR', problem)
     throw new VltavaError(
@@ -166,14 +166,14 @@ export function checkedReplicationFactor(
       `${problem} Nodes ${awaited.ids.join(', ')} may still be starting.`,
     )
   }
-  if (brokers.some(isActive)) return replicationFactor
+  if (brokers.some(isBrokerActive)) return replicationFactor
   throw new VltavaError(
     'BROKER_FENCED',
-    `${what} needs a broker that is alive, to lead. Known brokers: ${knownBrokers(image)}.`,
+    `${what} needs a broker that is alive, to lead. Known brokers: ${registeredBrokersText(image)}.`,
   )
 }
 
-function knownBrokers(image: ClusterImage): string {
+function registeredBrokersText(image: ClusterImage): string {
   const known = [...image.brokers.values()]
     .toSorted((a, b) => a.brokerId - b.brokerId)
     .map((broker) => `${broker.brokerId} (${brokerStateText(broker)})`)
@@ -186,7 +186,7 @@ function brokerStateText({ fenced, shuttingDown, cordoned }: BrokerImage): strin
 }
 
 /** @throws VltavaError INVALID_PARTITIONS if the new replicas would put a broker over its replica limit */
-export function checkBrokerLoad(
+export function checkReplicasPerBrokerLimit(
   { image, replicasMax }: Pick<DecisionContext, 'image' | 'replicasMax'>,
   placed: readonly (readonly NodeId[])[],
 ): void {

@@ -7,20 +7,20 @@ import { checkExistingTopicName } from '../../model/topic-name.ts'
 import type { BrokerHealth } from '../broker-health.ts'
 import {
   type ClusterImage,
-  isActive,
-  noSuchPartition,
+  isBrokerActive,
+  nonObserverReplicas,
+  noSuchPartitionMessage,
   type PartitionImage,
   topicNamed,
-  votersOf,
 } from '../cluster-image.ts'
-import { awaitedReplicas, longestLiveLog } from '../dropped-tails.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import {
-  changeRecord,
+  changeRecordIfDifferent,
   electUnclean,
   type PartitionChanged,
-  type PartitionTarget,
+  type TopicAndPartitionImage,
 } from '../partition-change.ts'
+import { electableReplicaWithLongestLog, elrMembersAwaitedAsLeader } from '../truncated-log-ends.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 /** `preferred`: the first replica. `replica`: a specific replica. `unclean`: a replica that may lack committed records. */
@@ -74,7 +74,10 @@ export function decideElectLeaders(
   const partitions = [...wanted].map((index) => {
     const partition = topic.partitions[index]
     if (partition === undefined) {
-      const error = { code: 'UNKNOWN_TOPIC_OR_PARTITION', detail: noSuchPartition(topic, index) } as const
+      const error = {
+        code: 'UNKNOWN_TOPIC_OR_PARTITION',
+        detail: noSuchPartitionMessage(topic, index),
+      } as const
       return { partition: index, error, leader: null, leaderEpoch: 0, unclean: false }
     }
     const outcome = elect(context, { target: { topic, partition }, request })
@@ -98,10 +101,10 @@ export function decidePreferredLeaders(context: DecisionContext, health: BrokerH
   const cause = causeOf(context, 'preferred-leader', 'the preferred replica is in sync again')
   for (const topic of context.image.topics.values()) {
     for (const partition of topic.partitions) {
-      const preferred = votersOf(partition)[0]!
+      const preferred = nonObserverReplicas(partition)[0]!
       if (partition.leader === null || !mayLead(context.image, { topic, partition }, preferred)) continue
       if (wouldLoseLeadership(preferred, { partition, health })) continue
-      const record = changeRecord({ topic, partition, cause }, { ...partition, leader: preferred })
+      const record = changeRecordIfDifferent({ topic, partition, cause }, { ...partition, leader: preferred })
       if (record !== null) records.push(record)
     }
   }
@@ -118,16 +121,16 @@ function wouldLoseLeadership(
 ): boolean {
   const isCutOffFrom = (voter: NodeId): boolean =>
     health.bothReportUnreachable(preferred, voter) && !health.bothReportUnreachable(partition.leader!, voter)
-  return health.isDiskFull(preferred) || votersOf(partition).some(isCutOffFrom)
+  return health.isDiskFull(preferred) || nonObserverReplicas(partition).some(isCutOffFrom)
 }
 
 /** Whether some partition is led by another broker although its preferred replica is active (but possibly not in sync). */
 export function hasLeaderImbalance(image: ClusterImage): boolean {
   for (const { partitions } of image.topics.values()) {
     for (const partition of partitions) {
-      const preferred = votersOf(partition)[0]!
+      const preferred = nonObserverReplicas(partition)[0]!
       const { leader } = partition
-      if (leader !== null && leader !== preferred && isActive(image.brokers.get(preferred))) return true
+      if (leader !== null && leader !== preferred && isBrokerActive(image.brokers.get(preferred))) return true
     }
   }
   return false
@@ -137,14 +140,14 @@ type ElectionOutcome = { readonly error: ElectionError } | { readonly record: Pa
 
 function elect(
   context: DecisionContext,
-  { target, request }: { readonly target: PartitionTarget; readonly request: ElectLeaders },
+  { target, request }: { readonly target: TopicAndPartitionImage; readonly request: ElectLeaders },
 ): ElectionOutcome {
   if (request.election === 'unclean') return electUncleanly(context, { target, wanted: request.replica })
   const { partition } = target
   const isPreferred = request.election === 'preferred'
-  const wanted = isPreferred ? votersOf(partition)[0]! : request.replica!
+  const wanted = isPreferred ? nonObserverReplicas(partition)[0]! : request.replica!
   if (partition.leader === wanted) return { record: null }
-  const problem = electionProblem(context.image, target, wanted)
+  const problem = reasonReplicaIsUnelectable(context.image, target, wanted)
   if (problem !== null) {
     const code = isPreferred ? 'PREFERRED_LEADER_NOT_AVAILABLE' : 'ELIGIBLE_LEADERS_NOT_AVAILABLE'
     return { error: { code, detail: `${describePartition(target)}: broker ${wanted} ${problem}` } }
@@ -154,7 +157,7 @@ function elect(
     isPreferred ? 'preferred-leader' : 'operator',
     `an operator had ${isPreferred ? 'the preferred replica' : `broker ${wanted}`} elected`,
   )
-  return { record: changeRecord({ ...target, cause }, { ...partition, leader: wanted }) }
+  return { record: changeRecordIfDifferent({ ...target, cause }, { ...partition, leader: wanted }) }
 }
 
 /**
@@ -163,7 +166,7 @@ function elect(
  */
 function electUncleanly(
   context: DecisionContext,
-  { target, wanted }: { readonly target: PartitionTarget; readonly wanted: NodeId | null },
+  { target, wanted }: { readonly target: TopicAndPartitionImage; readonly wanted: NodeId | null },
 ): ElectionOutcome {
   const { partition } = target
   const reject = (code: ErrorName, problem: string): ElectionOutcome => ({
@@ -176,11 +179,14 @@ function electUncleanly(
   if (wanted !== null && !partition.replicas.includes(wanted)) {
     return reject('INVALID_REQUEST', `broker ${wanted} is none of its replicas.`)
   }
-  const isAlive = (brokerId: NodeId): boolean => isActive(context.image.brokers.get(brokerId))
+  const isAlive = (brokerId: NodeId): boolean => isBrokerActive(context.image.brokers.get(brokerId))
   const { elr, droppedTails: tails } = partition
-  const replicas = votersOf(partition)
+  const replicas = nonObserverReplicas(partition)
   const leader =
-    wanted ?? longestLiveLog({ replicas, elr, tails, mayLead: isAlive }) ?? replicas.find(isAlive) ?? null
+    wanted ??
+    electableReplicaWithLongestLog({ replicas, elr, tails, mayLead: isAlive }) ??
+    replicas.find(isAlive) ??
+    null
   if (leader === null || !isAlive(leader)) {
     const observers = partition.observers.filter(isAlive)
     const orObserver =
@@ -197,14 +203,14 @@ function electUncleanly(
   return { record: electUnclean({ ...target, cause }, leader) }
 }
 
-function mayLead(image: ClusterImage, target: PartitionTarget, brokerId: NodeId): boolean {
-  return electionProblem(image, target, brokerId) === null
+function mayLead(image: ClusterImage, target: TopicAndPartitionImage, brokerId: NodeId): boolean {
+  return reasonReplicaIsUnelectable(image, target, brokerId) === null
 }
 
 /** Explains why a replica cannot be elected cleanly, with the remedy; null if it can. */
-function electionProblem(
+function reasonReplicaIsUnelectable(
   image: ClusterImage,
-  { partition }: PartitionTarget,
+  { partition }: TopicAndPartitionImage,
   brokerId: NodeId,
 ): string | null {
   if (!partition.replicas.includes(brokerId)) {
@@ -219,7 +225,7 @@ function electionProblem(
   if (partition.isr.includes(brokerId)) return null
   const eligible = [
     ...partition.isr,
-    ...awaitedReplicas({ elr: partition.elr, tails: partition.droppedTails }),
+    ...elrMembersAwaitedAsLeader({ elr: partition.elr, tails: partition.droppedTails }),
   ]
   return partition.leader === null
     ? `lacks acknowledged records, or may lack some. Start one of the brokers [${eligible.join(', ')}], which have them all; ` +
@@ -227,7 +233,7 @@ function electionProblem(
     : 'is not in the ISR; wait until it has caught up.'
 }
 
-function describePartition({ topic, partition }: PartitionTarget): string {
+function describePartition({ topic, partition }: TopicAndPartitionImage): string {
   const { isr, elr } = partition
   return `${topic.name}/${partition.partition} (ISR [${isr.join(', ')}], ELR [${elr.join(', ')}])`
 }

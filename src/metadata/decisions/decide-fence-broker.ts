@@ -2,7 +2,7 @@
 // min.insync.replicas it moves to the ELR (KIP-966).
 import type { BrokerEpoch, NodeId } from '../../model/ids.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
-import { brokerViewWith, changePartition, partitionsOf } from '../partition-change.ts'
+import { brokerEligibilityWithOverride, changePartition, partitionsOf } from '../partition-change.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 export interface FenceBroker {
@@ -37,7 +37,7 @@ export function decideFenceBroker(
   ]
   const leaderCause = causeOf(context, 'leader-fenced', detail)
   const memberCause = causeOf(context, evidence, detail)
-  const brokers = brokerViewWith(image, { brokerId, serves: false, mayLead: false })
+  const brokers = brokerEligibilityWithOverride(image, { brokerId, serves: false, mayLead: false })
   for (const target of partitionsOf(image)) {
     if (!target.partition.isr.includes(brokerId)) continue
     const changed = changePartition({

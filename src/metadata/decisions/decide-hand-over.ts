@@ -2,10 +2,15 @@
 // to an eligible replica that can commit, so it does not flap while conditions stay the same.
 import type { NodeId } from '../../model/ids.ts'
 import type { BrokerHealth } from '../broker-health.ts'
-import { type ClusterImage, isEligible, type PartitionImage, votersOf } from '../cluster-image.ts'
+import {
+  type ClusterImage,
+  isInIsrOrElr,
+  nonObserverReplicas,
+  type PartitionImage,
+} from '../cluster-image.ts'
 import { minIsrLookup } from '../eligible-replicas.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
-import { brokerView, changePartition, type PartitionTarget } from '../partition-change.ts'
+import { brokerEligibility, changePartition, type TopicAndPartitionImage } from '../partition-change.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 /** Keeps the metadata batch within its size limit; remaining leaders move on the next heartbeat. */
@@ -18,7 +23,7 @@ const HANDOVERS_PER_BATCH_MAX = 1_000
 export class LeaderHandover {
   readonly #health: BrokerHealth
   /** The metadata image and broker health revision of the last scan that found no leader to replace. */
-  #lastEmptyScan: { readonly image: ClusterImage; readonly revision: number } | null = null
+  #lastScanWithoutHandovers: { readonly image: ClusterImage; readonly revision: number } | null = null
 
   constructor(health: BrokerHealth) {
     this.#health = health
@@ -27,11 +32,14 @@ export class LeaderHandover {
   decide(context: DecisionContext): Decision<null> {
     const { image } = context
     const { revision } = this.#health
-    if (this.#lastEmptyScan?.image === image && this.#lastEmptyScan.revision === revision) {
+    if (
+      this.#lastScanWithoutHandovers?.image === image &&
+      this.#lastScanWithoutHandovers.revision === revision
+    ) {
       return { records: [], response: null }
     }
     const decision = decideHandOvers(context, this.#health)
-    if (decision.records.length === 0) this.#lastEmptyScan = { image, revision }
+    if (decision.records.length === 0) this.#lastScanWithoutHandovers = { image, revision }
     return decision
   }
 }
@@ -43,7 +51,7 @@ export function decideHandOvers(context: DecisionContext, health: BrokerHealth):
   for (const topic of context.image.topics.values()) {
     const minIsrOf = minIsrLookup(topic)
     for (const partition of topic.partitions) {
-      const record = handOver(context, { target: { topic, partition }, health, minIsrOf })
+      const record = leaderHandoverRecord(context, { target: { topic, partition }, health, minIsrOf })
       if (record !== null) records.push(record)
       if (records.length === HANDOVERS_PER_BATCH_MAX) return { records, response: null }
     }
@@ -52,27 +60,27 @@ export function decideHandOvers(context: DecisionContext, health: BrokerHealth):
 }
 
 interface HandoverContext {
-  readonly target: PartitionTarget
+  readonly target: TopicAndPartitionImage
   readonly health: BrokerHealth
   readonly minIsrOf: (partition: PartitionImage) => number
 }
 
-interface Candidate {
+interface SuccessorCandidate {
   readonly brokerId: NodeId
   /** The replicas that this candidate can reach and that have free disk space, including itself. */
   readonly reachable: readonly NodeId[]
 }
 
-function handOver(context: DecisionContext, handover: HandoverContext): MetadataRecord | null {
+function leaderHandoverRecord(context: DecisionContext, handover: HandoverContext): MetadataRecord | null {
   const { target, health, minIsrOf } = handover
   const { partition } = target
   const { leader, isr } = partition
   if (leader === null) return null
-  const voters = votersOf(partition)
+  const voters = nonObserverReplicas(partition)
   const isFull = health.isDiskFull(leader)
   const lost = voters.filter((brokerId) => health.bothReportUnreachable(leader, brokerId))
   if (!isFull && lost.length === 0) return null
-  const brokers = brokerView(context.image)
+  const brokers = brokerEligibility(context.image)
   const alive = voters.filter(brokers.mayLead)
   const minIsr = minIsrOf(partition)
   const usable = alive.filter((brokerId) => !health.isDiskFull(brokerId) && !lost.includes(brokerId))
@@ -103,13 +111,16 @@ function handOver(context: DecisionContext, handover: HandoverContext): Metadata
 }
 
 /** The ISR or ELR member, other than the leader, that can replicate to the most replicas; null if none qualifies. */
-function bestSuccessor(alive: readonly NodeId[], { target, health }: HandoverContext): Candidate | null {
+function bestSuccessor(
+  alive: readonly NodeId[],
+  { target, health }: HandoverContext,
+): SuccessorCandidate | null {
   const { partition } = target
   const leader = partition.leader!
   const known = alive.filter((brokerId) => health.hasReported(brokerId) && !health.isDiskFull(brokerId))
-  let best: Candidate | null = null
+  let best: SuccessorCandidate | null = null
   for (const brokerId of known) {
-    if (brokerId === leader || !isEligible(partition, brokerId)) continue
+    if (brokerId === leader || !isInIsrOrElr(partition, brokerId)) continue
     // Skip a candidate if only one of it and the leader reports the other as unreachable: the candidate may have stalled.
     if (health.eitherReportsUnreachable(brokerId, leader) && !health.bothReportUnreachable(brokerId, leader))
       continue

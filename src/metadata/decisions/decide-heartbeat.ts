@@ -9,11 +9,16 @@ import {
   partitionKey,
   type TopicPartition,
 } from '../../model/ids.ts'
-import { type BrokerImage, isEligible } from '../cluster-image.ts'
-import { type DroppedTail, withDroppedTail } from '../dropped-tails.ts'
+import { type BrokerImage, isInIsrOrElr } from '../cluster-image.ts'
 import type { Cause, MetadataRecord } from '../metadata-records.ts'
-import { brokerViewWith, changePartition, type PartitionTarget, partitionsOf } from '../partition-change.ts'
-import { versionNeeded } from '../readable-records.ts'
+import {
+  brokerEligibilityWithOverride,
+  changePartition,
+  partitionsOf,
+  type TopicAndPartitionImage,
+} from '../partition-change.ts'
+import { metadataVersionNeeded } from '../readable-records.ts'
+import { type TruncatedLogEnd, withTruncatedLogEnd } from '../truncated-log-ends.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 /** A partition whose log tail was truncated by crash recovery, with its new log end. */
@@ -61,7 +66,8 @@ export function decideHeartbeat(context: DecisionContext, heartbeat: Heartbeat):
   if (heartbeat.metadataVersion !== broker.metadataVersion) {
     changes.push(metadataVersionRecord(context, broker, heartbeat))
   }
-  if (unfences) changes.push(fencingRecord(broker, { fenced: false, cause: caughtUpCause(context, broker) }))
+  if (unfences)
+    changes.push(fencingRecord(broker, { fenced: false, cause: brokerCaughtUpCause(context, broker) }))
   // Ignore the failed logs that a fenced broker reports: it reports them all again when it asks to be unfenced.
   if (serves) changes.push(...partitionChanges(context, { broker, unfences, heartbeat }))
   return { records: changes, response: { fenced: !serves, mayShutDown: false } }
@@ -124,10 +130,10 @@ function kafkaAddressRecords(
 ): MetadataRecord[] {
   if (kafkaAddress === broker.kafkaAddress) return []
   const record: MetadataRecord = { type: 'kafka-address-changed', brokerId: broker.brokerId, kafkaAddress }
-  return context.nodesBelow(versionNeeded(record)).length === 0 ? [record] : []
+  return context.nodesBelow(metadataVersionNeeded(record)).length === 0 ? [record] : []
 }
 
-function caughtUpCause(context: DecisionContext, broker: BrokerImage): Cause {
+function brokerCaughtUpCause(context: DecisionContext, broker: BrokerImage): Cause {
   return causeOf(
     context,
     'broker-caught-up',
@@ -154,7 +160,11 @@ function partitionChanges(
 ): MetadataRecord[] {
   if (!unfences && heartbeat.offlineLogs.length === 0 && heartbeat.damagedLogs.length === 0) return []
   const { brokerId } = broker
-  const brokers = brokerViewWith(context.image, { brokerId, serves: true, mayLead: !broker.shuttingDown })
+  const brokers = brokerEligibilityWithOverride(context.image, {
+    brokerId,
+    serves: true,
+    mayLead: !broker.shuttingDown,
+  })
   const offline = groupByTopic(heartbeat.offlineLogs)
   const damaged = groupByTopic(heartbeat.damagedLogs)
   const offlineCause = causeOf(
@@ -163,8 +173,8 @@ function partitionChanges(
     `broker ${brokerId} reports the log missing or without its end`,
   )
   const damagedCause = causeOf(context, 'log-offline', `broker ${brokerId} reports a part of the log damaged`)
-  const elected = caughtUpCause(context, broker)
-  const reportedTail = truncationLookup({ broker, unfences, heartbeat })
+  const elected = brokerCaughtUpCause(context, broker)
+  const reportedTail = truncatedLogEndLookup({ broker, unfences, heartbeat })
   const records: MetadataRecord[] = []
   for (const target of partitionsOf(context.image)) {
     const { partition, topic } = target
@@ -177,12 +187,13 @@ function partitionChanges(
       partition.isr.some((member) => member !== brokerId && brokers.mayLead(member))
     const isElected = unfences && partition.leader === null
     const tail = isOffline ? null : reportedTail(target)
-    if (isOffline ? !isEligible(partition, brokerId) : !isReplaced && !isElected && tail === null) continue
+    if (isOffline ? !isInIsrOrElr(partition, brokerId) : !isReplaced && !isElected && tail === null) continue
     const changed = changePartition({
       ...target,
-      droppedTails: tail === null ? partition.droppedTails : withDroppedTail(partition.droppedTails, tail),
+      droppedTails:
+        tail === null ? partition.droppedTails : withTruncatedLogEnd(partition.droppedTails, tail),
       brokers: isReplaced
-        ? brokerViewWith(context.image, { brokerId, serves: false, mayLead: false })
+        ? brokerEligibilityWithOverride(context.image, { brokerId, serves: false, mayLead: false })
         : brokers,
       distrusted: isOffline ? [brokerId] : [],
       cause: isOffline
@@ -203,11 +214,11 @@ function partitionChanges(
  * are truncated only at startup, so if the same broker epoch is unfenced again, a report counts only while the partition's
  * metadata still lists it; otherwise the replica has caught up since.
  */
-function truncationLookup({
+function truncatedLogEndLookup({
   broker,
   unfences,
   heartbeat,
-}: HeartbeatContext): (target: PartitionTarget) => DroppedTail | null {
+}: HeartbeatContext): (target: TopicAndPartitionImage) => TruncatedLogEnd | null {
   if (!unfences || heartbeat.droppedTails.length === 0) return () => null
   const { brokerId } = broker
   const isFirst = broker.unfencedEpoch < broker.brokerEpoch
@@ -216,13 +227,16 @@ function truncationLookup({
   )
   return ({ topic, partition }) => {
     const found = reports.get(partitionKey(topic.topicId, partition.partition))
-    if (found === undefined || !isEligible(partition, brokerId)) return null
+    if (found === undefined || !isInIsrOrElr(partition, brokerId)) return null
     if (!isFirst && !partition.droppedTails.some((tail) => tail.brokerId === brokerId)) return null
     return { brokerId, leaderEpoch: found.leaderEpoch, endOffset: found.endOffset }
   }
 }
 
-function truncationCause(context: DecisionContext, { brokerId, leaderEpoch, endOffset }: DroppedTail): Cause {
+function truncationCause(
+  context: DecisionContext,
+  { brokerId, leaderEpoch, endOffset }: TruncatedLogEnd,
+): Cause {
   return causeOf(
     context,
     'tail-dropped',
@@ -258,7 +272,7 @@ function decideShutdown(
     }
   }
   const { brokerId } = broker
-  const brokers = brokerViewWith(context.image, { brokerId, serves: false, mayLead: false })
+  const brokers = brokerEligibilityWithOverride(context.image, { brokerId, serves: false, mayLead: false })
   const cause = causeOf(context, 'controlled-shutdown', `broker ${brokerId} asked for leave to stop`)
   const records = [fencingRecord(broker, { shuttingDown: true, cause })]
   for (const target of partitionsOf(context.image)) {

@@ -4,22 +4,22 @@ import type { MetadataOffset, NodeId, PartitionIndex } from '../../model/ids.ts'
 import { REPLICAS_MAX, REPLICAS_PER_BROKER_MAX } from '../../model/limits.ts'
 import {
   type ClusterImage,
-  isActive,
-  noSuchPartition,
+  isBrokerActive,
+  nonObserverReplicas,
+  noSuchPartitionMessage,
   type PartitionImage,
-  votersOf,
 } from '../cluster-image.ts'
 import { computeElr, minIsrOf } from '../eligible-replicas.ts'
 import { applyRecord } from '../image-apply.ts'
 import { ImageDraft } from '../image-draft.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
 import {
-  brokerView,
-  changeRecord,
+  brokerEligibility,
+  changeRecordIfDifferent,
   maybeCompleteReassignment,
   type PartitionChanged,
-  type PartitionTarget,
   partitionsOf,
+  type TopicAndPartitionImage,
 } from '../partition-change.ts'
 import { combinedReplicas } from '../reassignment.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
@@ -54,7 +54,7 @@ export function decideReassign(
   request: readonly ReassignPartition[],
 ): Decision<ReassignResult> {
   const draft = new ImageDraft(context.image)
-  const load = replicasByBroker(context.image)
+  const load = replicaCountsByBroker(context.image)
   const records: MetadataRecord[] = []
   const partitions = request.map((wanted): PartitionReassigned => {
     const { topic: name, partition } = wanted
@@ -73,7 +73,7 @@ export function decideReassign(
   return { records, response: { metadataOffset, partitions } }
 }
 
-interface ReassignStep {
+interface PartitionReassignContext {
   readonly draft: ImageDraft
   readonly replicaCounts: ReadonlyMap<NodeId, number>
   readonly wanted: ReassignPartition
@@ -81,7 +81,7 @@ interface ReassignStep {
 
 function reassign(
   context: DecisionContext,
-  { draft, replicaCounts: load, wanted }: ReassignStep,
+  { draft, replicaCounts: load, wanted }: PartitionReassignContext,
 ): ReassignmentError | PartitionChanged | null {
   const topicId = draft.topicIdOf(wanted.topic)
   const topic = topicId === undefined ? undefined : draft.topic(topicId)
@@ -90,7 +90,7 @@ function reassign(
     const detail =
       topic === undefined
         ? `There is no topic ${JSON.stringify(wanted.topic)}.`
-        : noSuchPartition(topic, wanted.partition)
+        : noSuchPartitionMessage(topic, wanted.partition)
     return { code: 'UNKNOWN_TOPIC_OR_PARTITION', detail }
   }
   const target = { topic, partition }
@@ -106,14 +106,14 @@ function reassign(
       detail: `${label} moves from [${original.join(', ')}] to [${inProgress.join(', ')}]; wait for the end or cancel it first.`,
     }
   }
-  const problem = assignmentProblem(context, { ...target, replicas, load })
+  const problem = invalidAssignmentReason(context, { ...target, replicas, load })
   if (problem !== null) return { code: 'INVALID_REPLICA_ASSIGNMENT', detail: `${label}: ${problem}` }
   return startReassignment(context, target, replicas)
 }
 
 function startReassignment(
   context: DecisionContext,
-  target: PartitionTarget,
+  target: TopicAndPartitionImage,
   wanted: readonly NodeId[],
 ): PartitionChanged | null {
   const { partition } = target
@@ -126,16 +126,16 @@ function startReassignment(
   }
   const detail = `an operator moves the replicas from [${original.join(', ')}] to [${wanted.join(', ')}]`
   const cause = causeOf(context, 'operator', detail)
-  return changeRecord(
+  return changeRecordIfDifferent(
     { ...target, cause },
-    maybeCompleteReassignment({ partition, brokers: brokerView(context.image) }, state),
+    maybeCompleteReassignment({ partition, brokers: brokerEligibility(context.image) }, state),
   )
 }
 
 /** Restores the original replicas. Added replicas are removed even from the ISR, if enough others have all committed records. */
 function cancelReassignment(
   context: DecisionContext,
-  target: PartitionTarget,
+  target: TopicAndPartitionImage,
   label: string,
 ): ReassignmentError | PartitionChanged | null {
   const { topic, partition } = target
@@ -168,20 +168,20 @@ function cancelReassignment(
   const leader =
     partition.leader === null || isr.includes(partition.leader)
       ? partition.leader
-      : original.find((id) => isr.includes(id) && isActive(context.image.brokers.get(id)))
+      : original.find((id) => isr.includes(id) && isBrokerActive(context.image.brokers.get(id)))
   if (leader === undefined) return reject('none of them can lead.')
   const cause = causeOf(context, 'operator', `an operator cancelled the change of the replicas`)
-  return changeRecord(
+  return changeRecordIfDifferent(
     { ...target, cause },
     { leader, isr, ...eligible, replicas: original, reassignment: null },
   )
 }
 
-function assignmentProblem(
+function invalidAssignmentReason(
   context: DecisionContext,
-  wanted: PartitionTarget & {
+  wanted: TopicAndPartitionImage & {
     readonly replicas: readonly NodeId[]
-    readonly load: ReassignStep['replicaCounts']
+    readonly load: PartitionReassignContext['replicaCounts']
   },
 ): string | null {
   const { topic, partition, replicas, load } = wanted
@@ -194,26 +194,26 @@ function assignmentProblem(
   }
   const minIsr = minIsrOf(topic, partition)
   const { observers } = partition
-  const voters = votersOf({ replicas, observers }).length
+  const voters = nonObserverReplicas({ replicas, observers }).length
   if (voters < minIsr) {
     const which =
       voters === replicas.length ? 'replicas' : `replicas that are not observers [${observers.join(', ')}]`
     return `${shown} has fewer ${which} than min.insync.replicas asks for, which is ${minIsr}.`
   }
   for (const brokerId of replicas) {
-    const problem = brokerProblem(context, { brokerId, partition, load })
+    const problem = invalidTargetBrokerReason(context, { brokerId, partition, load })
     if (problem !== null) return `broker ${brokerId} ${problem}`
   }
   return null
 }
 
 /** Validates a target broker. An existing replica may be down; the reassignment then completes when it returns. */
-function brokerProblem(
+function invalidTargetBrokerReason(
   { image, replicasMax }: DecisionContext,
   replica: {
     readonly brokerId: NodeId
     readonly partition: PartitionImage
-    readonly load: ReassignStep['replicaCounts']
+    readonly load: PartitionReassignContext['replicaCounts']
   },
 ): string | null {
   const { brokerId, partition, load } = replica
@@ -232,7 +232,7 @@ function brokerProblem(
     : null
 }
 
-function replicasByBroker(image: ClusterImage): Map<NodeId, number> {
+function replicaCountsByBroker(image: ClusterImage): Map<NodeId, number> {
   const load = new Map<NodeId, number>()
   for (const { partition } of partitionsOf(image)) {
     for (const brokerId of partition.replicas) load.set(brokerId, (load.get(brokerId) ?? 0) + 1)

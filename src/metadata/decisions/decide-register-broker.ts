@@ -3,9 +3,9 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, DirectoryId, IncarnationId, NodeId } from '../../model/ids.ts'
 import { checkRack } from '../../model/rack.ts'
-import { type BrokerImage, isEligible } from '../cluster-image.ts'
+import { type BrokerImage, isInIsrOrElr } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
-import { brokerViewWith, changePartition, partitionsOf } from '../partition-change.ts'
+import { brokerEligibilityWithOverride, changePartition, partitionsOf } from '../partition-change.ts'
 import { checkMetadataVersion } from '../readable-records.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
@@ -62,7 +62,7 @@ export function decideRegisterBroker(
     )
   }
   const brokerEpoch: BrokerEpoch = context.nextOffset as number
-  const trust = assessLogs(registered, request)
+  const trust = assessWhichLogsAreIntact(registered, request)
   const detail = `broker ${brokerId} registered: ${trust === 'none' ? possibleDataLossReason(registered, request) : 'it continues'}`
   const records: MetadataRecord[] = [
     {
@@ -85,9 +85,12 @@ export function decideRegisterBroker(
  * Which of the broker's logs are known to have every record it acknowledged: all, none, or only those of partitions
  * with the `synced` flag, whose committed records are all fsynced.
  */
-type IntactLogs = 'all' | 'synced' | 'none'
+type IntactLogsAfterRestart = 'all' | 'synced' | 'none'
 
-function assessLogs(registered: BrokerImage | undefined, request: RegisterBroker): IntactLogs {
+function assessWhichLogsAreIntact(
+  registered: BrokerImage | undefined,
+  request: RegisterBroker,
+): IntactLogsAfterRestart {
   if (registered === undefined || !hasAcknowledgedData(registered, request)) return 'none'
   // With flush.messages > 1, only a clean shutdown guarantees that acknowledged records were fsynced.
   return request.cleanShutdown ? 'all' : 'synced'
@@ -129,15 +132,15 @@ function removeFromIsrs(
     brokerId,
     trust,
     detail,
-  }: { readonly brokerId: NodeId; readonly trust: IntactLogs; readonly detail: string },
+  }: { readonly brokerId: NodeId; readonly trust: IntactLogsAfterRestart; readonly detail: string },
 ): MetadataRecord[] {
   const unsynced = `${detail}, but its last run did not stop cleanly, and flush.messages is above 1`
   const cause = causeOf(context, 'unclean-restart', trust === 'none' ? detail : unsynced)
-  const brokers = brokerViewWith(context.image, { brokerId, serves: false, mayLead: false })
+  const brokers = brokerEligibilityWithOverride(context.image, { brokerId, serves: false, mayLead: false })
   const records: MetadataRecord[] = []
   for (const target of partitionsOf(context.image)) {
     const { partition } = target
-    if (!isEligible(partition, brokerId) || (trust === 'synced' && partition.synced)) continue
+    if (!isInIsrOrElr(partition, brokerId) || (trust === 'synced' && partition.synced)) continue
     const changed = changePartition({ ...target, brokers, distrusted: [brokerId], cause })
     if (changed !== null) records.push(changed)
   }

@@ -4,9 +4,13 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, NodeId, PartitionIndex } from '../../model/ids.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
-import { noSuchPartition, topicNamed } from '../cluster-image.ts'
+import { noSuchPartitionMessage, topicNamed } from '../cluster-image.ts'
 import { computeElr, minIsrOf } from '../eligible-replicas.ts'
-import { forcedChangeRecord, type PartitionChanged, type PartitionTarget } from '../partition-change.ts'
+import {
+  type PartitionChanged,
+  type TopicAndPartitionImage,
+  unconditionalChangeRecord,
+} from '../partition-change.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 export type ReplicaRole = 'voter' | 'observer'
@@ -51,15 +55,17 @@ export function decideReplicaRole(
     )
   }
   const record =
-    role === 'voter' ? promoteObserver(context, target, brokerId) : demoteVoter(context, target, brokerId)
+    role === 'voter'
+      ? promoteObserver(context, target, brokerId)
+      : demoteToObserver(context, target, brokerId)
   return { records: [record], response: { metadataOffset: context.nextOffset } }
 }
 
-function findPartition({ image }: DecisionContext, request: ChangeReplicaRole): PartitionTarget {
+function findPartition({ image }: DecisionContext, request: ChangeReplicaRole): TopicAndPartitionImage {
   const topic = topicNamed(image, checkExistingTopicName(request.topic))
   const partition = topic.partitions[request.partition]
   if (partition !== undefined) return { topic, partition }
-  throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', noSuchPartition(topic, request.partition))
+  throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', noSuchPartitionMessage(topic, request.partition))
 }
 
 /**
@@ -68,7 +74,7 @@ function findPartition({ image }: DecisionContext, request: ChangeReplicaRole): 
  */
 function promoteObserver(
   context: DecisionContext,
-  target: PartitionTarget,
+  target: TopicAndPartitionImage,
   brokerId: NodeId,
 ): PartitionChanged {
   const { topic, partition } = target
@@ -78,14 +84,18 @@ function promoteObserver(
   const { isr, elr } = partition
   const eligible = mayCommit ? computeElr(partition, { isr, minIsr, distrusted: elr }) : {}
   const cause = causeOf(context, 'operator', `an operator made observer ${brokerId} a voter`)
-  return forcedChangeRecord({ ...target, cause }, { ...partition, ...eligible, observers })
+  return unconditionalChangeRecord({ ...target, cause }, { ...partition, ...eligible, observers })
 }
 
 /**
  * Makes a regular replica an observer, which leaves the ISR immediately. The remaining ISR must still satisfy the effective
  * min.insync.replicas from before the change.
  */
-function demoteVoter(context: DecisionContext, target: PartitionTarget, brokerId: NodeId): PartitionChanged {
+function demoteToObserver(
+  context: DecisionContext,
+  target: TopicAndPartitionImage,
+  brokerId: NodeId,
+): PartitionChanged {
   const { topic, partition } = target
   if (partition.leader === brokerId) {
     throw new VltavaError(
@@ -105,9 +115,12 @@ function demoteVoter(context: DecisionContext, target: PartitionTarget, brokerId
   }
   const cause = causeOf(context, 'operator', `an operator made voter ${brokerId} an observer`)
   const observers = [...partition.observers, brokerId]
-  return forcedChangeRecord({ ...target, cause }, { ...partition, isr, elr: [], lastKnownElr: [], observers })
+  return unconditionalChangeRecord(
+    { ...target, cause },
+    { ...partition, isr, elr: [], lastKnownElr: [], observers },
+  )
 }
 
-function partitionName({ topic, partition }: PartitionTarget): string {
+function partitionName({ topic, partition }: TopicAndPartitionImage): string {
   return `${topic.name}/${partition.partition}`
 }

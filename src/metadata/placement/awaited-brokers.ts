@@ -4,27 +4,27 @@ import type { NodeId } from '../../model/ids.ts'
 import type { ClusterImage } from '../cluster-image.ts'
 
 /** How long after startup a controller expects more brokers to register. Loading many logs takes several seconds. */
-export const BROKERS_AWAITED_MS = 30_000
+export const BROKER_REGISTRATION_WAIT_MS = 30_000
 
-export interface AwaitedBrokers {
+export interface BrokersExpectedToRegister {
   /** Nodes that may be about to register as brokers. */
   readonly ids: readonly NodeId[]
   /** Whether the cluster is new, in which case brokers that have yet to register count toward the default replication factor. */
   readonly isNew: boolean
 }
 
-export const NO_AWAITED_BROKERS: AwaitedBrokers = { ids: [], isNew: false }
+export const NO_BROKERS_EXPECTED: BrokersExpectedToRegister = { ids: [], isNew: false }
 
 /**
  * The quorum voters that have never registered as brokers. A node's roles are unknown until it registers, so controller-only
  * nodes are included, which also gives dedicated brokers time to register.
  * @param start.sinceMs the controller's uptime
  */
-export function awaitedBrokers(
+export function brokersExpectedToRegister(
   { voters, brokers }: ClusterImage,
   start: { readonly sinceMs: number; readonly isNew: boolean },
-): AwaitedBrokers {
-  if (start.sinceMs >= BROKERS_AWAITED_MS) return NO_AWAITED_BROKERS
+): BrokersExpectedToRegister {
+  if (start.sinceMs >= BROKER_REGISTRATION_WAIT_MS) return NO_BROKERS_EXPECTED
   const ids = voters.map(({ nodeId }) => nodeId).filter((nodeId) => !brokers.has(nodeId))
   return { ids, isNew: start.isNew }
 }

@@ -1,6 +1,6 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { type ClusterImage, isActive, mayTakeReplicas } from '../cluster-image.ts'
+import { type ClusterImage, isBrokerActive, mayTakeReplicas } from '../cluster-image.ts'
 
 /** The replicas of each new partition, the preferred leader first. */
 export type Assignments = readonly (readonly NodeId[])[]
@@ -25,7 +25,7 @@ export function checkedAssignments(
     )
   }
   for (const replicas of assignments) {
-    const problem = assignmentProblem(image, replicas, shape)
+    const problem = invalidAssignmentReason(image, replicas, shape)
     if (problem !== null) {
       throw new VltavaError(
         'INVALID_REPLICA_ASSIGNMENT',
@@ -36,7 +36,7 @@ export function checkedAssignments(
   return assignments
 }
 
-function assignmentProblem(
+function invalidAssignmentReason(
   { brokers }: ClusterImage,
   replicas: readonly NodeId[],
   shape: ExpectedCounts,
@@ -51,7 +51,7 @@ function assignmentProblem(
     if (!mayTakeReplicas(broker)) return `names broker ${brokerId}, which is cordoned. Uncordon it first`
   }
   const voters = replicas.slice(0, shape.replicationFactor)
-  return voters.some((brokerId) => isActive(brokers.get(brokerId)))
+  return voters.some((brokerId) => isBrokerActive(brokers.get(brokerId)))
     ? null
     : 'needs a broker that is alive, to lead'
 }

@@ -2,8 +2,8 @@
 // created during an outage still gets its full replication factor.
 import type { Random } from '../../base/random.ts'
 import type { NodeId } from '../../model/ids.ts'
-import { type BrokerImage, type ClusterImage, isActive, mayTakeReplicas } from '../cluster-image.ts'
-import { buildRing, inferRoundRobinStart, type PlacementStart, placeReplicas } from './placement.ts'
+import { type BrokerImage, type ClusterImage, isBrokerActive, mayTakeReplicas } from '../cluster-image.ts'
+import { buildRing, inferRoundRobinStart, placeReplicas, type RoundRobinStart } from './placement.ts'
 
 export interface NewPartitions {
   /** The topic's total number of partitions, including existing ones. */
@@ -21,29 +21,29 @@ export function placeNewPartitions(
   random: Random,
 ): readonly (readonly NodeId[])[] {
   const all = [...image.brokers.values()].filter(mayTakeReplicas)
-  const alive = all.filter(isActive)
+  const alive = all.filter(isBrokerActive)
   const isEnough = alive.length >= replicasCount
   const brokers = isEnough ? alive : all
   const start = first === null ? null : inferRoundRobinStart(first, brokers)
   return isEnough
     ? placeReplicas({ brokers, partitions, replicationFactor: replicasCount, start }, random)
-    : placeOnAllAlive({ brokers, partitions, replicasCount, start }, random)
+    : placeUsingAllActiveBrokers({ brokers, partitions, replicasCount, start }, random)
 }
 
 /**
  * Places every partition on all active brokers. The remaining replicas go to inactive brokers, preferring the least used rack and
  * then the least loaded broker. Preferred leadership is spread over all brokers, including inactive ones.
  */
-function placeOnAllAlive(
+function placeUsingAllActiveBrokers(
   plan: Omit<NewPartitions, 'firstPartitionReplicas'> & {
     readonly brokers: readonly BrokerImage[]
-    readonly start: PlacementStart | null
+    readonly start: RoundRobinStart | null
   },
   random: Random,
 ): readonly (readonly NodeId[])[] {
   const { partitions, replicasCount } = plan
   const { brokers: ids, racks } = buildRing(plan.brokers)
-  const alive = new Set(plan.brokers.filter(isActive).map(({ brokerId }) => brokerId))
+  const alive = new Set(plan.brokers.filter(isBrokerActive).map(({ brokerId }) => brokerId))
   const begin = plan.start?.first ?? random.below(ids.length)
   const replicaCounts = ids.map(() => 0)
   const leaderCounts = ids.map(() => 0)

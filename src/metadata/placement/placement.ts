@@ -11,16 +11,16 @@ import type { BrokerImage } from '../cluster-image.ts'
 
 export type PlacementBroker = Pick<BrokerImage, 'brokerId' | 'rack'>
 
-export interface Placement {
+export interface PlacementRequest {
   /** At least `replicationFactor` distinct brokers. Racks are ignored unless every broker has one. */
   readonly brokers: readonly PlacementBroker[]
   readonly partitions: number
   readonly replicationFactor: number
   /** Where the round-robin starts; random by default. */
-  readonly start?: PlacementStart | null
+  readonly start?: RoundRobinStart | null
 }
 
-export interface PlacementStart {
+export interface RoundRobinStart {
   /** The position of the first partition's leader in the round-robin broker order. */
   readonly first: number
   /** The number of brokers skipped, in round-robin order, between the leader and its first follower. */
@@ -42,7 +42,7 @@ export interface BrokerRing {
 export function inferRoundRobinStart(
   replicas: readonly NodeId[],
   brokers: readonly PlacementBroker[],
-): PlacementStart | null {
+): RoundRobinStart | null {
   return startInRing(buildRing(brokers), replicas)
 }
 
@@ -50,7 +50,7 @@ export function inferRoundRobinStart(
  * Returns each partition's replica list, preferred leader first. With racks, a partition's first n replicas are in min(n, racks)
  * racks, and no rack gets two more than another rack that still has a free broker.
  */
-export function placeReplicas(placement: Placement, random: Random): readonly (readonly NodeId[])[] {
+export function placeReplicas(placement: PlacementRequest, random: Random): readonly (readonly NodeId[])[] {
   const { partitions, replicationFactor } = placement
   const ring = buildRing(placement.brokers)
   const size = ring.brokers.length
@@ -103,7 +103,7 @@ export function buildRing(brokers: readonly PlacementBroker[]): BrokerRing {
   }
 }
 
-function startInRing({ brokers }: BrokerRing, replicas: readonly NodeId[]): PlacementStart | null {
+function startInRing({ brokers }: BrokerRing, replicas: readonly NodeId[]): RoundRobinStart | null {
   const [first, second] = replicas.map((brokerId) => brokers.indexOf(brokerId))
   if (first === undefined || first === -1 || second === -1) return null
   const distance = second === undefined ? 0 : (second - first + brokers.length) % brokers.length
@@ -112,7 +112,7 @@ function startInRing({ brokers }: BrokerRing, replicas: readonly NodeId[]): Plac
 
 /** The positions, in the round-robin broker order, of the replicas of the partition whose leader is at `first`. */
 function replicaPositions(
-  { first, distance }: PlacementStart,
+  { first, distance }: RoundRobinStart,
   plan: {
     readonly ring: BrokerRing
     readonly replicationFactor: number
@@ -133,7 +133,7 @@ function replicaPositions(
   while (positions.length < plan.replicationFactor) {
     const isRackLeft = positions.length < rackSizes.length
     const fewest = isRackLeft ? 0 : Math.min(...used.filter((replicas, rack) => replicas < rackSizes[rack]!))
-    skip = nextCandidate(first, {
+    skip = nextFollowerRingDistance(first, {
       skip,
       isTaken,
       racks,
@@ -147,7 +147,7 @@ function replicaPositions(
   return positions
 }
 
-interface CandidateSearch {
+interface FollowerPlacementSearch {
   /** The number of brokers after the leader, in round-robin order, to skip before the search for a follower starts. */
   readonly skip: number
   readonly isTaken: Uint8Array
@@ -162,9 +162,16 @@ interface CandidateSearch {
  * Picks the next follower: the first suitable broker, or with `loads` the least loaded. Returns its distance from the leader, as
  * the number of brokers to skip.
  */
-function nextCandidate(
+function nextFollowerRingDistance(
   first: number,
-  { skip: start, isTaken, racks, replicasPerRack: used, minReplicasPerRack: fewest, loads }: CandidateSearch,
+  {
+    skip: start,
+    isTaken,
+    racks,
+    replicasPerRack: used,
+    minReplicasPerRack: fewest,
+    loads,
+  }: FollowerPlacementSearch,
 ): number {
   const size = racks.length
   let best = -1

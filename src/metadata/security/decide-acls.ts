@@ -1,5 +1,5 @@
 import { type AclQuery, aclMatcher, isExact, withCanonicalHost } from '../../model/acl-filter.ts'
-import { type Acl, aclKey, aclProblem } from '../../model/acls.ts'
+import { type Acl, aclKey, aclValidationError } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ACL_COMPARISONS_MAX, ACLS_MAX, ACLS_PER_CHANGE_MAX } from '../../model/limits.ts'
 import { PrincipalIndex } from '../../model/principal-matching.ts'
@@ -17,7 +17,7 @@ export function decideCreateAcls(context: AccessContext, wanted: readonly Acl[])
   const { acls } = context.image
   const newAcls = new Map<string, Acl>()
   for (const acl of wanted.map(withCanonicalHost)) {
-    const problem = aclProblem(acl)
+    const problem = aclValidationError(acl)
     if (problem !== null) throw new VltavaError('INVALID_REQUEST', problem)
     const key = aclKey(acl)
     if (!acls.has(key)) newAcls.set(key, acl)

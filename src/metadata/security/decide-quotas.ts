@@ -5,7 +5,7 @@ import {
   QUOTA_NAMES,
   type QuotaChange,
   type QuotaEntity,
-  quotaChangeProblem,
+  quotaChangeValidationError,
   quotaKey,
   quotaMatcher,
   toQuotaValues,
@@ -20,7 +20,7 @@ export function decideAlterQuotas(
   context: DecisionContext,
   change: QuotaChange & { readonly validateOnly: boolean },
 ): Decision<AccessChanged> {
-  const problem = quotaChangeProblem(change)
+  const problem = quotaChangeValidationError(change)
   if (problem !== null) throw new VltavaError('INVALID_REQUEST', problem)
   const { quotas } = context.image
   const entity = storedEntity(context.image, withCanonicalIp(change.entity))

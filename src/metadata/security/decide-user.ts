@@ -2,11 +2,11 @@ import { equalBytes } from '../../base/bytes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { USERS_MAX } from '../../model/limits.ts'
 import {
-  credentialProblem,
+  credentialValidationError,
   SCRAM_MECHANISMS,
   type ScramCredential,
   type ScramMechanism,
-  userNameProblem,
+  userNameValidationError,
 } from '../../model/users.ts'
 import type { Decision } from '../decisions/decision.ts'
 import { type AccessChanged, type AccessContext, accessDecision, checkLimit } from './access-decision.ts'
@@ -57,7 +57,7 @@ export function decideAlterUser(context: AccessContext, change: UserChange): Dec
 }
 
 function checkChange({ name, credentials, removed }: UserChange): void {
-  for (const problem of [userNameProblem(name), ...credentials.map(credentialProblem)]) {
+  for (const problem of [userNameValidationError(name), ...credentials.map(credentialValidationError)]) {
     if (problem !== null) throw new VltavaError('UNACCEPTABLE_CREDENTIAL', problem)
   }
   const named = [...credentials.map(({ mechanism }) => mechanism), ...removed]

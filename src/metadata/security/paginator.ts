@@ -1,5 +1,5 @@
 // Paginates users, ACLs and quotas by key, so that changes between requests do not cause other entries to be skipped.
-import { ACCESS_PAGE_MAX } from '../../model/limits.ts'
+import { SECURITY_ENTRIES_PER_PAGE_MAX } from '../../model/limits.ts'
 
 export interface Page<Value> {
   readonly entries: readonly Value[]
@@ -19,7 +19,7 @@ export class Paginator {
     this.#sortedKeys.set(map, keys)
     const entries: Value[] = []
     let at = after === null ? 0 : indexAfterKey(keys, after)
-    for (; at < keys.length && entries.length < ACCESS_PAGE_MAX; at++) {
+    for (; at < keys.length && entries.length < SECURITY_ENTRIES_PER_PAGE_MAX; at++) {
       const value = map.get(keys[at]!)!
       if (matches(value)) entries.push(value)
     }

@@ -1,15 +1,15 @@
 import type { NodeId } from '../../model/ids.ts'
 import {
-  allowedNumbers,
+  type ComponentSettings,
   DYNAMIC_SETTING_NAMES,
   type DynamicSettingName,
+  describeAllowedRange,
   type IntegerSettingName,
   isDynamicSetting,
   NODE_SETTINGS,
   type NodeSetting,
   type NodeSettingName,
   parseBoundedInteger,
-  type SettingsOf,
   type TextSettingName,
 } from './node-settings.ts'
 
@@ -52,19 +52,19 @@ const MASKED_VALUE = '(hidden)'
 
 /** A node's effective settings. Precedence: per-node dynamic config, cluster-wide dynamic config, static setting. */
 export class CurrentSettings {
-  readonly #static: StaticSettings
+  readonly #staticSettings: StaticSettings
   #configs: DynamicConfigs = new Map()
-  #dynamic: ReadonlyMap<NodeSettingName, CurrentSetting & { readonly value: number }> = new Map()
+  #dynamicOverrides: ReadonlyMap<NodeSettingName, CurrentSetting & { readonly value: number }> = new Map()
 
   constructor(start: StaticSettings) {
-    this.#static = start
+    this.#staticSettings = start
   }
 
   /** Returns a setting for DescribeConfigs. Any client may call that, so the cluster secret is masked. */
   get(name: NodeSettingName): CurrentSetting {
-    const dynamic = this.#dynamic.get(name)
+    const dynamic = this.#dynamicOverrides.get(name)
     if (dynamic !== undefined) return dynamic
-    const { integers, texts, named } = this.#static
+    const { integers, texts, named } = this.#staticSettings
     const values: Readonly<Record<string, number | string | null>> = { ...integers, ...texts }
     const value = values[name] ?? null
     return {
@@ -75,11 +75,11 @@ export class CurrentSettings {
 
   /** The effective value, in the setting's configured unit. */
   value(name: IntegerSettingName): number {
-    return this.#dynamic.get(name)?.value ?? this.#static.integers[name]
+    return this.#dynamicOverrides.get(name)?.value ?? this.#staticSettings.integers[name]
   }
 
   /** Returns one component's settings as getters for the current values. A copy of the object would miss later changes. */
-  of<Part extends string>(part: Part): SettingsOf<Part> {
+  forComponent<Part extends string>(part: Part): ComponentSettings<Part> {
     const settings = {}
     for (const [name, row] of Object.entries(NODE_SETTINGS) as [IntegerSettingName, NodeSetting][]) {
       if (row.type !== 'integer' || !row.usedAs?.startsWith(`${part}.`)) continue
@@ -91,7 +91,7 @@ export class CurrentSettings {
       }
       Object.defineProperty(settings, row.usedAs.slice(part.length + 1), { get, enumerable: true })
     }
-    return settings as SettingsOf<Part>
+    return settings as ComponentSettings<Part>
   }
 
   /** Applies the dynamic configs of an image. Unknown names and invalid values, e.g. from a newer release, are ignored. */
@@ -104,7 +104,7 @@ export class CurrentSettings {
     // Per-node dynamic configs override the cluster-wide ones.
     const levels = [
       { nodeId: null, source: 'all-brokers' },
-      { nodeId: this.#static.integers['node.id'], source: 'broker' },
+      { nodeId: this.#staticSettings.integers['node.id'], source: 'broker' },
     ] as const
     for (const { nodeId, source } of levels) {
       for (const [name, text] of brokerConfigs.get(nodeId) ?? []) {
@@ -113,12 +113,12 @@ export class CurrentSettings {
         if (value !== null) dynamic.set(name as DynamicSettingName, { value, source })
         else {
           const allowed =
-            row === null ? 'no setting that can be changed while a node runs' : allowedNumbers(row)
+            row === null ? 'no setting that can be changed while a node runs' : describeAllowedRange(row)
           ignored.push({ name, value: text, allowed })
         }
       }
     }
-    this.#dynamic = dynamic
+    this.#dynamicOverrides = dynamic
     const changed = DYNAMIC_SETTING_NAMES.map((name, i) => ({ name, from: before[i]!, to: this.value(name) }))
     return { changed: changed.filter(({ from, to }) => from !== to), ignored }
   }

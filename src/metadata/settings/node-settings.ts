@@ -59,19 +59,23 @@ export type NodeSetting = IntegerSetting | TextSetting
 
 type Range = Pick<IntegerSetting, 'unit' | 'fallback' | 'min' | 'max'>
 
-const integer =
+const integerSettingFactory =
   <IsLive extends boolean>(isLive: IsLive) =>
   <UsedAs extends IntegerSetting['usedAs']>(usedAs: UsedAs, range: Range, doc: string) =>
     ({ type: 'integer', ...range, usedAs, isLive, clusterWide: false, doc }) as const
 
-const dynamic = integer(true)
-const readOnly = integer(false)
+const dynamicSetting = integerSettingFactory(true)
+const readOnlySetting = integerSettingFactory(false)
 
 const NO_LIMIT = Number.MAX_SAFE_INTEGER
 
 /** A dynamic rate limit in bytes per second, unlimited by default. */
-const dynamicRate = <UsedAs extends IntegerSetting['usedAs']>(usedAs: UsedAs, min: number, doc: string) => ({
-  ...dynamic(usedAs, { unit: 'bytes', fallback: NO_LIMIT, min, max: NO_LIMIT }, doc),
+const dynamicByteRateSetting = <UsedAs extends IntegerSetting['usedAs']>(
+  usedAs: UsedAs,
+  min: number,
+  doc: string,
+) => ({
+  ...dynamicSetting(usedAs, { unit: 'bytes', fallback: NO_LIMIT, min, max: NO_LIMIT }, doc),
   noLimit: NO_LIMIT,
 })
 
@@ -79,7 +83,7 @@ const DAY_MS = 86_400_000
 const MIB = 1024 * 1024
 
 export const NODE_SETTINGS = {
-  'node.id': readOnly(
+  'node.id': readOnlySetting(
     null,
     { unit: 'count', fallback: 1, min: 0, max: 2 ** 31 - 1 },
     'The id of this node; never re-used in a cluster.',
@@ -109,7 +113,7 @@ export const NODE_SETTINGS = {
     doc: 'The address to listen on. Anything but loopback needs TLS and logins, or a trusted network.',
     clusterWide: false,
   },
-  'listener.port': readOnly(
+  'listener.port': readOnlySetting(
     null,
     { unit: 'count', fallback: 7101, min: 0, max: 65_535 },
     'The one port for WebSocket and HTTP; 0 takes a free one.',
@@ -122,7 +126,7 @@ export const NODE_SETTINGS = {
     doc: 'Where clients and other nodes reach this node; by default ws://<listener.host>:<listener.port>. A node that listens on all addresses (0.0.0.0, ::) takes its own entry in controller.quorum.voters; without one, each client gets the address that it used.',
     clusterWide: false,
   },
-  'kafka.listener.port': readOnly(
+  'kafka.listener.port': readOnlySetting(
     null,
     { unit: 'count', fallback: -1, min: -1, max: 65_535 },
     "The port for Kafka's clients, on listener.host; 0 takes a free one, -1 none. Give it to all brokers or to none. Unless it is set, vltava serve without peers tries 9092, and local clusters take free ports.",
@@ -138,7 +142,7 @@ export const NODE_SETTINGS = {
     doc: "The host at which Kafka's clients reach this broker; by default that of advertised.url.",
     clusterWide: false,
   },
-  'kafka.advertised.port': readOnly(
+  'kafka.advertised.port': readOnlySetting(
     null,
     { unit: 'count', fallback: 0, min: 0, max: 65_535 },
     "The port at which Kafka's clients reach this broker; 0: the one on which it listens.",
@@ -153,7 +157,7 @@ export const NODE_SETTINGS = {
     doc: 'Whether a Kafka client makes a topic by asking for it, with min(3, brokers) replicas. Native clients never do.',
     clusterWide: false,
   },
-  'num.partitions': readOnly(
+  'num.partitions': readOnlySetting(
     'broker.defaultPartitions',
     { unit: 'count', fallback: 1, min: 1, max: PARTITIONS_PER_TOPIC_MAX },
     'Partitions of a topic that a Kafka client makes without naming their number.',
@@ -216,239 +220,241 @@ export const NODE_SETTINGS = {
     doc: 'The least severe events to log.',
     clusterWide: false,
   },
-  'broker.heartbeat.interval.ms': readOnly(
+  'broker.heartbeat.interval.ms': readOnlySetting(
     'broker.heartbeatIntervalMs',
     { unit: 'ms', fallback: 500, min: 10, max: 60_000 },
     'How often a broker tells the controller that it lives.',
   ),
-  'broker.session.timeout.ms': readOnly(
+  'broker.session.timeout.ms': readOnlySetting(
     'controller.sessionTimeoutMs',
     { unit: 'ms', fallback: 3_000, min: 50, max: 600_000 },
     'A broker silent for this long is fenced.',
   ),
-  'broker.disconnect.grace.ms': readOnly(
+  'broker.disconnect.grace.ms': readOnlySetting(
     'controller.disconnectGraceMs',
     { unit: 'ms', fallback: 250, min: 0, max: 60_000 },
     'A broker whose link to the active controller closed is fenced after this unless the same run came back.',
   ),
-  'controller.quorum.election.timeout.ms': readOnly(
+  'controller.quorum.election.timeout.ms': readOnlySetting(
     'controller.electionTimeoutMs',
     { unit: 'ms', fallback: 1_000, min: 50, max: 60_000 },
     'A controller that heard of no leader for one to two times this starts an election.',
   ),
-  'controller.quorum.heartbeat.interval.ms': readOnly(
+  'controller.quorum.heartbeat.interval.ms': readOnlySetting(
     'controller.quorumHeartbeatIntervalMs',
     { unit: 'ms', fallback: 100, min: 5, max: 10_000 },
     'How often the leader of the quorum shows that it lives.',
   ),
-  'metadata.log.max.record.bytes.between.snapshots': readOnly(
+  'metadata.log.max.record.bytes.between.snapshots': readOnlySetting(
     'controller.bytesBetweenSnapshots',
     { unit: 'bytes', fallback: 20 * MIB, min: 1_024, max: 1_024 * MIB },
     'Bytes of new metadata records after which a controller makes a snapshot and drops the log before the one before it. The default is a 128th of the memory limit where that is less.',
   ),
-  'metadata.log.max.snapshot.interval.ms': readOnly(
+  'metadata.log.max.snapshot.interval.ms': readOnlySetting(
     'controller.snapshotIntervalMs',
     { unit: 'ms', fallback: 3_600_000, min: 0, max: 365 * DAY_MS },
     'Time after which the next committed change makes a snapshot due whatever its size; 0 for never.',
   ),
-  'leader.imbalance.check.interval.seconds': dynamic(
+  'leader.imbalance.check.interval.seconds': dynamicSetting(
     'controller.balanceIntervalMs',
     { unit: 's', fallback: 300, min: 0, max: DAY_MS / 1_000 },
     'How often the active controller moves leaderships back to preferred replicas that are in sync; 0: never.',
   ),
-  'replica.lag.time.max.ms': dynamic(
+  'replica.lag.time.max.ms': dynamicSetting(
     'broker.replicaLagTimeMaxMs',
     { unit: 'ms', fallback: 30_000, min: 100, max: DAY_MS },
     'A follower that was not at the log end for this long leaves the in-sync set.',
   ),
-  'replica.fetch.wait.max.ms': dynamic(
+  'replica.fetch.wait.max.ms': dynamicSetting(
     'broker.replicaFetchWaitMaxMs',
     { unit: 'ms', fallback: 500, min: 1, max: 30_000 },
     'How long a fetch of a follower parks at the leader.',
   ),
-  'replica.fetch.max.bytes': dynamic(
+  'replica.fetch.max.bytes': dynamicSetting(
     'broker.replicaFetchMaxBytes',
     { unit: 'bytes', fallback: 4 * MIB, min: 1_024, max: 16 * MIB },
     'Bytes of one partition in one fetch of a follower.',
   ),
-  'replica.fetch.response.max.bytes': dynamic(
+  'replica.fetch.response.max.bytes': dynamicSetting(
     'broker.replicaFetchResponseMaxBytes',
     { unit: 'bytes', fallback: 10 * MIB, min: 1_024, max: 16 * MIB },
     'Bytes of one whole fetch of a follower.',
   ),
-  'leader.replication.throttled.rate': dynamicRate(
+  'leader.replication.throttled.rate': dynamicByteRateSetting(
     'broker.leaderThrottledBytesPerSecond',
     1_024,
     'Bytes per second that this broker, as the leader, gives to replicas that a reassignment adds, until they are in sync; no limit by default. Other replicas are never held up.',
   ),
-  'follower.replication.throttled.rate': dynamicRate(
+  'follower.replication.throttled.rate': dynamicByteRateSetting(
     'broker.followerThrottledBytesPerSecond',
     1_024,
     'Bytes per second that this broker copies for replicas that a reassignment adds to it, until they are in sync; no limit by default. Its other replicas are never held up.',
   ),
-  'replica.high.watermark.checkpoint.interval.ms': readOnly(
+  'replica.high.watermark.checkpoint.interval.ms': readOnlySetting(
     'broker.checkpointIntervalMs',
     { unit: 'ms', fallback: 5_000, min: 100, max: DAY_MS },
     'How often high watermarks and recovery points are saved.',
   ),
-  'log.retention.check.interval.ms': dynamic(
+  'log.retention.check.interval.ms': dynamicSetting(
     'broker.retentionCheckIntervalMs',
     { unit: 'ms', fallback: 300_000, min: 100, max: DAY_MS },
     'How often logs are looked at for records to delete by age or size, and for segments older than segment.ms.',
   ),
   'producer.id.expiration.ms': {
-    ...readOnly(
+    ...readOnlySetting(
       'broker.producerIdExpirationMs',
       { unit: 'ms', fallback: DAY_MS, min: 1_000, max: 2 ** 31 - 1 },
       'How long a partition remembers an idempotent producer after its last batch. Keep it above twice the deliveryTimeoutMs of producers.',
     ),
     clusterWide: true,
   },
-  'offsets.topic.num.partitions': readOnly(
+  'offsets.topic.num.partitions': readOnlySetting(
     'groups.topicPartitions',
     { unit: 'count', fallback: 16, min: 1, max: 1_000 },
     'Partitions of __consumer_offsets, which the first group makes. Their number never changes afterwards.',
   ),
-  'offsets.topic.replication.factor': readOnly(
+  'offsets.topic.replication.factor': readOnlySetting(
     'groups.topicReplicationFactor',
     { unit: 'count', fallback: 0, min: 0, max: REPLICAS_MAX },
     'Replicas of __consumer_offsets when it is made; 0: min(3, registered brokers). A reassignment adds more later.',
   ),
-  'offsets.commit.timeout.ms': readOnly(
+  'offsets.commit.timeout.ms': readOnlySetting(
     'groups.commitTimeoutMs',
     { unit: 'ms', fallback: 5_000, min: 10, max: 300_000 },
     'How long a request of a group waits for the in-sync replicas.',
   ),
-  'offsets.retention.minutes': readOnly(
+  'offsets.retention.minutes': readOnlySetting(
     'groups.retentionMs',
     { unit: 'minutes', fallback: 10_080, min: 1, max: 3_650 * 1_440 },
     'How long a group keeps its committed offsets in a topic that no member subscribes to, counted from its last commit there and its last rebalance. Afterwards it starts like a new group: by default at the end, which skips the waiting records.',
   ),
-  'offsets.retention.check.interval.ms': readOnly(
+  'offsets.retention.check.interval.ms': readOnlySetting(
     'groups.retentionCheckIntervalMs',
     { unit: 'ms', fallback: 600_000, min: 100, max: DAY_MS },
     'How often expired positions are deleted, and groups without members and positions.',
   ),
-  'group.consumer.heartbeat.interval.ms': readOnly(
+  'group.consumer.heartbeat.interval.ms': readOnlySetting(
     'groups.heartbeatIntervalMs',
     { unit: 'ms', fallback: 5_000, min: 10, max: 600_000 },
     'How often a member sends a heartbeat, at least three times in a session. Assignments do not wait for it.',
   ),
-  'group.consumer.session.timeout.ms': readOnly(
+  'group.consumer.session.timeout.ms': readOnlySetting(
     'groups.sessionTimeoutMs',
     { unit: 'ms', fallback: 45_000, min: 100, max: 3_600_000 },
     'A member without a heartbeat for this long is removed. The partitions of a static member wait this long.',
   ),
-  'group.consumer.disconnect.grace.ms': readOnly(
+  'group.consumer.disconnect.grace.ms': readOnlySetting(
     'groups.disconnectGraceMs',
     { unit: 'ms', fallback: 1_000, min: 0, max: 3_600_000 },
     'A member whose connection closed is removed after this, unless it is static, is a Kafka client or came back.',
   ),
-  'group.consumer.failover.grace.ms': readOnly(
+  'group.consumer.failover.grace.ms': readOnlySetting(
     'groups.failoverGraceMs',
     { unit: 'ms', fallback: 10_000, min: 100, max: 3_600_000 },
     'How long a new coordinator waits for members that are neither static nor Kafka clients.',
   ),
-  'group.initial.rebalance.delay.ms': readOnly(
+  'group.initial.rebalance.delay.ms': readOnlySetting(
     'groups.initialRebalanceDelayMs',
     { unit: 'ms', fallback: 500, min: 0, max: 600_000 },
     'How long the first members of a classic group wait for another one before they divide the partitions.',
   ),
-  'group.min.session.timeout.ms': readOnly(
+  'group.min.session.timeout.ms': readOnlySetting(
     'groups.sessionTimeoutMinMs',
     { unit: 'ms', fallback: 6_000, min: 1, max: DAY_MS },
     'The shortest session that a member of a classic group may ask for.',
   ),
-  'group.max.session.timeout.ms': readOnly(
+  'group.max.session.timeout.ms': readOnlySetting(
     'groups.sessionTimeoutMaxMs',
     { unit: 'ms', fallback: 1_800_000, min: 1, max: 7 * DAY_MS },
     'The longest session that a member of a classic group may ask for.',
   ),
-  'log.tail.cache.bytes': readOnly(
+  'log.tail.cache.bytes': readOnlySetting(
     'storage.tailCacheBytes',
     { unit: 'bytes', fallback: 64 * MIB, min: 0, max: 64 * 1024 * MIB },
     'Memory for recent records of all partitions. The default is an eighth of what the process may use where that is less.',
   ),
-  'log.producer.state.bytes': readOnly(
+  'log.producer.state.bytes': readOnlySetting(
     'storage.producerStateBytes',
     { unit: 'bytes', fallback: 128 * MIB, min: 0, max: 64 * 1024 * MIB },
     'Memory for the idempotent producers of all partitions, about 40 bytes for each producer and partition. The default is a 32nd of what the process may use where that is less.',
   ),
-  'queued.max.response.bytes': readOnly(
+  'queued.max.response.bytes': readOnlySetting(
     'fetch.responsesMaxBytes',
     { unit: 'bytes', fallback: 256 * MIB, min: MIB, max: 64 * 1024 * MIB },
     'Memory for the fetch responses of all consumers and followers, until they are sent. The default is a sixteenth of what the process may use where that is less.',
   ),
-  'log.disk.usage.warn.percent': dynamic(
+  'log.disk.usage.warn.percent': dynamicSetting(
     'disk.warnPercent',
     { unit: 'percent', fallback: 85, min: 1, max: 100 },
     'Used space of the disk from which on a warning is logged.',
   ),
-  'log.disk.usage.max.percent': dynamic(
+  'log.disk.usage.max.percent': dynamicSetting(
     'disk.maxPercent',
     { unit: 'percent', fallback: 95, min: 1, max: 100 },
     'Used space of the disk from which on no records are taken (DISK_FULL). Reads, deletion and the metadata log go on. 100: no limit.',
   ),
-  'log.disk.reserve.bytes': dynamic(
+  'log.disk.reserve.bytes': dynamicSetting(
     'disk.reserveBytes',
     { unit: 'bytes', fallback: 10 * 1024 * MIB, min: 0, max: 1024 * 1024 * MIB },
     'Not more than this must stay free, however large the disk is; the warning comes at three times as much.',
   ),
-  'log.disk.check.interval.ms': readOnly(
+  'log.disk.check.interval.ms': readOnlySetting(
     'disk.checkIntervalMs',
     { unit: 'ms', fallback: 1_000, min: 10, max: 600_000 },
     'How often to look how full the disk is.',
   ),
-  'log.scrub.interval.ms': readOnly(
+  'log.scrub.interval.ms': readOnlySetting(
     'scrub.intervalMs',
     { unit: 'ms', fallback: 7 * DAY_MS, min: 0, max: 24 * DAY_MS },
     'How often all logs are read to find damage; 0 turns that off.',
   ),
-  'log.scrub.bytes.per.second': dynamic(
+  'log.scrub.bytes.per.second': dynamicSetting(
     'scrub.bytesPerSecond',
     { unit: 'bytes', fallback: 8 * MIB, min: 1_024, max: 1024 * MIB },
     'How fast the scrub reads at most.',
   ),
-  'log.cleaner.backoff.ms': dynamic(
+  'log.cleaner.backoff.ms': dynamicSetting(
     'cleaner.backoffMs',
     { unit: 'ms', fallback: 15_000, min: 1, max: DAY_MS },
     'How long the log cleaner sleeps when no compacted log is due.',
   ),
-  'log.cleaner.dedupe.buffer.size': dynamic(
+  'log.cleaner.dedupe.buffer.size': dynamicSetting(
     'cleaner.dedupeBufferBytes',
     { unit: 'bytes', fallback: 128 * MIB, min: MIB, max: 2 ** 31 - 1 },
     'Memory for the keys of a log while it is compacted, about 40 bytes for each of 20 bytes. The rest waits for the next run. The default is a 32nd of the memory limit where that is less.',
   ),
-  'log.cleaner.io.max.bytes.per.second': dynamicRate(
+  'log.cleaner.io.max.bytes.per.second': dynamicByteRateSetting(
     'cleaner.ioMaxBytesPerSecond',
     MIB,
     'Bytes that the log cleaner reads and writes in a second; no limit by default.',
   ),
   ...CONNECTION_SETTINGS,
-  'controlled.shutdown.timeout.ms': dynamic(
+  'controlled.shutdown.timeout.ms': dynamicSetting(
     'broker.controlledShutdownTimeoutMs',
     { unit: 'ms', fallback: 5_000, min: 0, max: 600_000 },
     'How long a stopping broker waits for its leaderships to move, and at most 2 s for a majority of the controllers. The rest of the stop comes after it: Docker kills after 10 s.',
   ),
 } as const satisfies Readonly<Record<string, NodeSetting>>
 
-type Table = typeof NODE_SETTINGS
-type SettingNameOf<Row> = { [Name in keyof Table]: Table[Name] extends Row ? Name : never }[keyof Table]
+type NodeSettingsTable = typeof NODE_SETTINGS
+type SettingNameOf<Row> = {
+  [Name in keyof NodeSettingsTable]: NodeSettingsTable[Name] extends Row ? Name : never
+}[keyof NodeSettingsTable]
 
-export type NodeSettingName = keyof Table
+export type NodeSettingName = keyof NodeSettingsTable
 export type IntegerSettingName = SettingNameOf<IntegerSetting>
 export type TextSettingName = SettingNameOf<TextSetting>
 export type DynamicSettingName = SettingNameOf<{ readonly isLive: true }>
 
-type ComponentFieldName<Name extends NodeSettingName, Part extends string> = Table[Name] extends {
+type ComponentFieldName<Name extends NodeSettingName, Part extends string> = NodeSettingsTable[Name] extends {
   readonly usedAs: `${Part}.${infer Field}`
 }
   ? Field
   : never
 
 /** One component's settings, keyed by the field names that it uses. Times are in milliseconds; null means no limit. */
-export type SettingsOf<Part extends string> = {
-  readonly [Name in NodeSettingName as ComponentFieldName<Name, Part>]: Table[Name] extends {
+export type ComponentSettings<Part extends string> = {
+  readonly [Name in NodeSettingName as ComponentFieldName<Name, Part>]: NodeSettingsTable[Name] extends {
     readonly noLimit: number
   }
     ? number | null
@@ -472,12 +478,12 @@ interface Bounds {
   readonly max: number
 }
 
-export function allowedNumbers({ unit, min, max }: Bounds & { readonly unit: string }): string {
+export function describeAllowedRange({ unit, min, max }: Bounds & { readonly unit: string }): string {
   return `a whole number ${unit === 'count' ? '' : `of ${unit} `}from ${min} to ${max}`
 }
 
-export function allowedNodeValues(setting: NodeSetting): string {
-  return setting.type === 'integer' ? allowedNumbers(setting) : (setting.pattern?.meaning ?? 'text')
+export function describeAllowedNodeValues(setting: NodeSetting): string {
+  return setting.type === 'integer' ? describeAllowedRange(setting) : (setting.pattern?.meaning ?? 'text')
 }
 
 export function parseBoundedInteger({ min, max }: Bounds, text: string): number | null {
@@ -494,7 +500,7 @@ export function checkedDynamicValue(name: DynamicSettingName, text: string): str
   if (value !== null) return String(value)
   throw new VltavaError(
     'INVALID_CONFIG',
-    `${name} must be ${allowedNumbers(NODE_SETTINGS[name])}, got ${JSON.stringify(text.slice(0, 60))}.`,
+    `${name} must be ${describeAllowedRange(NODE_SETTINGS[name])}, got ${JSON.stringify(text.slice(0, 60))}.`,
   )
 }
 

@@ -4,7 +4,7 @@ import { unreachable } from '../../base/assert.ts'
 import { splitList } from '../../base/text-list.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, MAX_MESSAGE_BYTES_DEFAULT, REPLICAS_MAX } from '../../model/limits.ts'
-import { allowedNumbers, parseBoundedInteger } from './node-settings.ts'
+import { describeAllowedRange, parseBoundedInteger } from './node-settings.ts'
 
 interface SettingBase {
   readonly doc: string
@@ -300,7 +300,7 @@ function parsedValue(setting: TopicSetting, given: string): string | null {
 export function allowedValues(setting: TopicSetting): string {
   switch (setting.type) {
     case 'integer':
-      return allowedNumbers(setting)
+      return describeAllowedRange(setting)
     case 'ratio':
       return 'a number from 0 to 1'
     case 'choice':

@@ -30,7 +30,7 @@ export class TransferWindow {
   }
 
   /** @param totalBytes all bytes transferred so far */
-  transferred(totalBytes: number, nowMs: number): void {
+  recordTransferred(totalBytes: number, nowMs: number): void {
     const elapsedMs = nowMs - this.#sampleStartMs
     const bytes = windowAtRate(totalBytes - this.#sampleStartBytes, Math.max(this.#sampleMinMs, elapsedMs))
     this.#bytes = Math.max(this.#bytes, bytes)

@@ -2,7 +2,7 @@
 // releases.
 import type { X509Certificate } from 'node:crypto'
 import { PRINCIPAL_MAX_CHARACTERS } from '../../model/limits.ts'
-import { nameProblem } from '../../model/plain-name.ts'
+import { nameValidationError } from '../../model/plain-name.ts'
 
 /**
  * Node's label and the principal prefix for each supported type of subject alternative name, in order of preference. The prefix
@@ -27,7 +27,7 @@ export function certificateName({ subject, subjectAltName }: X509Certificate): s
     const value = written.startsWith('"') ? (JSON.parse(written) as string) : written
     const name = label === 'URI:' && /^[a-z]+:\/\//.test(value) ? value : prefix + value
     // Reject names that are invalid in an ACL, since no ACL could deny them.
-    return nameProblem('', `User:${name}`, PRINCIPAL_MAX_CHARACTERS) === null ? name : null
+    return nameValidationError('', `User:${name}`, PRINCIPAL_MAX_CHARACTERS) === null ? name : null
   }
   return null
 }

@@ -1,5 +1,5 @@
 import type { Socket } from 'node:net'
-import { ITEM_BYTES, type MemoryUse } from '../../model/memory-budgets.ts'
+import { MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'
 
 export interface ConnectionSlotsOptions {
   readonly total: number
@@ -24,8 +24,8 @@ export class ConnectionSlots {
   get memory(): MemoryUse {
     const { total, forPeers } = this.#options
     return {
-      usedBytes: this.#clientCount * ITEM_BYTES.connection,
-      limitBytes: (total - forPeers) * ITEM_BYTES.connection,
+      usedBytes: this.#clientCount * MEMORY_BYTES_PER_ITEM.connection,
+      limitBytes: (total - forPeers) * MEMORY_BYTES_PER_ITEM.connection,
     }
   }
 

@@ -7,7 +7,7 @@ import type { TlsInfo } from '../tls.ts'
 import { DRAIN_THRESHOLD_BYTES } from '../transport.ts'
 import { FrameSplitter } from './frame-splitter.ts'
 import type { OutputBuffers } from './output-buffers.ts'
-import { PooledReader, type RequestMemoryPool } from './request-memory-pool.ts'
+import { ConnectionMemoryAccount, type RequestMemoryPool } from './request-memory-pool.ts'
 import { SocketSendQueue } from './socket-send-queue.ts'
 
 export interface FrameSocketOptions {
@@ -23,7 +23,7 @@ export class FrameSocket implements FrameStream {
   readonly remoteHost: string
   readonly localHost: string
   readonly tls: TlsInfo | null
-  readonly requestBytes: PooledReader
+  readonly requestBytes: ConnectionMemoryAccount
   readonly sendQueue: SocketSendQueue
   readonly admit: FrameStream['admit']
   readonly #socket: Socket
@@ -47,7 +47,7 @@ export class FrameSocket implements FrameStream {
     this.#splitter = new FrameSplitter(Math.min(frameMaxBytes, this.#requestMaxBytes))
     this.remoteHost = plainAddress(socket.remoteAddress)
     this.localHost = plainAddress(socket.localAddress)
-    this.requestBytes = new PooledReader(memoryPool, {
+    this.requestBytes = new ConnectionMemoryAccount(memoryPool, {
       pause: () => this.#pause('memoryPool', true),
       resume: () => this.#pause('memoryPool', false),
       // A paused Kafka client gets no keepalives: its protocol has no pings.

@@ -66,11 +66,11 @@ export function listenOn(server: Server, { host, port }: Address, log: Log): Pro
 }
 
 function listenError(error: Error, { host, port }: Address): VltavaError {
-  const problem = LISTEN_PROBLEMS['code' in error ? String(error.code) : ''] ?? error.message
+  const problem = LISTEN_ERROR_MESSAGES['code' in error ? String(error.code) : ''] ?? error.message
   return new VltavaError('INVALID_ARGUMENT', `port ${port} on ${host} ${problem}`, { cause: error })
 }
 
-const LISTEN_PROBLEMS: Readonly<Record<string, string>> = {
+const LISTEN_ERROR_MESSAGES: Readonly<Record<string, string>> = {
   EADDRINUSE: 'is in use; choose another one, or stop what listens there.',
   EACCES: 'needs more rights than this process has; choose a port from 1024 on.',
   EADDRNOTAVAIL: 'cannot be listened on: the address is none of this machine.',

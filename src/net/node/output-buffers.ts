@@ -23,7 +23,7 @@ export interface SendingSocket {
 
 interface UnsentBytes {
   /** Unsent bytes that count against the limit; `totalBytes` also includes record batches. */
-  countedBytes: number
+  bytesAgainstLimit: number
   totalBytes: number
 }
 
@@ -32,7 +32,7 @@ export class OutputBuffers {
   readonly #limitBytes: number
   readonly #warnings: Pick<RateLimitedLog, 'warn'>
   readonly #unsentBySocket = new Map<SendingSocket, UnsentBytes>()
-  #countedBytes = 0
+  #usedBytes = 0
 
   constructor(limitBytes: number, warnings: Pick<RateLimitedLog, 'warn'>) {
     this.#limitBytes = limitBytes
@@ -41,7 +41,7 @@ export class OutputBuffers {
 
   get memory(): MemoryUse {
     this.#subtractSent()
-    return { usedBytes: this.#countedBytes, limitBytes: this.#limitBytes }
+    return { usedBytes: this.#usedBytes, limitBytes: this.#limitBytes }
   }
 
   /**
@@ -53,21 +53,21 @@ export class OutputBuffers {
     const queue = this.#unsentBySocket.get(socket) ?? this.#trackSocket(socket)
     const bytes =
       WRITE_OVERHEAD_BYTES + Math.min(parts[0]?.length ?? 0, this.#limitBytes * RESPONSE_FRACTION_MAX)
-    queue.countedBytes += bytes
+    queue.bytesAgainstLimit += bytes
     for (const { length } of parts) queue.totalBytes += length
-    this.#countedBytes += bytes
-    if (this.#countedBytes > this.#limitBytes) this.#closeLargestBacklogs()
+    this.#usedBytes += bytes
+    if (this.#usedBytes > this.#limitBytes) this.#closeLargestBacklogs()
   }
 
   #trackSocket(socket: SendingSocket): UnsentBytes {
-    const queue = { countedBytes: 0, totalBytes: 0 }
+    const queue = { bytesAgainstLimit: 0, totalBytes: 0 }
     this.#unsentBySocket.set(socket, queue)
     socket.once('close', () => this.#remove(socket))
     return queue
   }
 
   #remove(socket: SendingSocket): void {
-    this.#countedBytes -= this.#unsentBySocket.get(socket)?.countedBytes ?? 0
+    this.#usedBytes -= this.#unsentBySocket.get(socket)?.bytesAgainstLimit ?? 0
     this.#unsentBySocket.delete(socket)
   }
 
@@ -76,13 +76,13 @@ export class OutputBuffers {
    * proportion.
    */
   #subtractSent(): void {
-    this.#countedBytes = 0
+    this.#usedBytes = 0
     for (const [{ writableLength }, queue] of this.#unsentBySocket) {
       if (writableLength < queue.totalBytes) {
-        queue.countedBytes = Math.ceil((queue.countedBytes * writableLength) / queue.totalBytes)
+        queue.bytesAgainstLimit = Math.ceil((queue.bytesAgainstLimit * writableLength) / queue.totalBytes)
         queue.totalBytes = writableLength
       }
-      this.#countedBytes += queue.countedBytes
+      this.#usedBytes += queue.bytesAgainstLimit
     }
   }
 
@@ -91,10 +91,12 @@ export class OutputBuffers {
     for (const socket of this.#unsentBySocket.keys()) socket.uncork()
     this.#subtractSent()
     const targetBytes = this.#limitBytes * SHRINK_TARGET_FRACTION
-    if (this.#countedBytes <= targetBytes) return
-    const largestFirst = [...this.#unsentBySocket].toSorted(([, a], [, b]) => b.countedBytes - a.countedBytes)
+    if (this.#usedBytes <= targetBytes) return
+    const largestFirst = [...this.#unsentBySocket].toSorted(
+      ([, a], [, b]) => b.bytesAgainstLimit - a.bytesAgainstLimit,
+    )
     for (const [socket] of largestFirst) {
-      if (this.#countedBytes <= targetBytes) return
+      if (this.#usedBytes <= targetBytes) return
       this.#warnings.warn('connection-output-overflow', {
         remoteAddress: socket.remoteAddress,
         detail: `${socket.writableLength} bytes wait for this client, and the memory budget output_buffers (${this.#limitBytes} bytes) is used up`,

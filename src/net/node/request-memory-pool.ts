@@ -4,7 +4,7 @@ import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
 import type { Clock } from '../../base/clock.ts'
 import { KEEPALIVE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../model/limits.ts'
 import type { MemoryUse } from '../../model/memory-budgets.ts'
-import type { RequestBytes } from '../transport.ts'
+import type { RequestMemoryTracker } from '../transport.ts'
 
 /**
  * How often paused clients get a keepalive. A client that hears nothing for 500 ms tries another connection (net/stuck-watch.ts),
@@ -12,7 +12,7 @@ import type { RequestBytes } from '../transport.ts'
  */
 export const PAUSED_KEEPALIVE_MS = 200
 /** How long one slow upload may keep other clients waiting; less than the clients' request timeout. */
-const RECEIVE_MAX_MS = KEEPALIVE_TIMEOUT_MS
+const MESSAGE_RECEIVE_TIMEOUT_MS = KEEPALIVE_TIMEOUT_MS
 
 export interface PausableSocket {
   pause(): void
@@ -36,8 +36,8 @@ export class RequestMemoryPool {
   readonly #clock: Clock
   readonly #maxBytes: number
   #bytes = 0
-  readonly #readersAwaitingMemory = new Set<PooledReader>()
-  readonly #messageStartMsByReader = new Map<PooledReader, number>()
+  readonly #accountsAwaitingMemory = new Set<ConnectionMemoryAccount>()
+  readonly #messageStartMsByAccount = new Map<ConnectionMemoryAccount, number>()
   #isTickScheduled = false
 
   constructor({ clock, maxBytes }: RequestMemoryOptions) {
@@ -69,28 +69,28 @@ export class RequestMemoryPool {
 
   free(bytes: number): void {
     this.#bytes -= bytes
-    for (const reader of this.#readersAwaitingMemory) {
+    for (const reader of this.#accountsAwaitingMemory) {
       if (this.isFull) return
-      this.#readersAwaitingMemory.delete(reader)
+      this.#accountsAwaitingMemory.delete(reader)
       reader.admit()
     }
   }
 
-  messageStarted(reader: PooledReader): void {
-    this.#messageStartMsByReader.set(reader, this.#clock.monotonicMs())
+  messageStarted(reader: ConnectionMemoryAccount): void {
+    this.#messageStartMsByAccount.set(reader, this.#clock.monotonicMs())
   }
 
-  messageEnded(reader: PooledReader): void {
-    this.#messageStartMsByReader.delete(reader)
+  messageEnded(reader: ConnectionMemoryAccount): void {
+    this.#messageStartMsByAccount.delete(reader)
   }
 
-  wait(reader: PooledReader): void {
-    this.#readersAwaitingMemory.add(reader)
+  wait(reader: ConnectionMemoryAccount): void {
+    this.#accountsAwaitingMemory.add(reader)
     this.#scheduleTick()
   }
 
-  cancelWait(reader: PooledReader): void {
-    this.#readersAwaitingMemory.delete(reader)
+  cancelWait(reader: ConnectionMemoryAccount): void {
+    this.#accountsAwaitingMemory.delete(reader)
   }
 
   #scheduleTick(): void {
@@ -98,22 +98,22 @@ export class RequestMemoryPool {
     this.#isTickScheduled = true
     setTimerAfterIo(this.#clock, PAUSED_KEEPALIVE_MS, () => {
       this.#isTickScheduled = false
-      for (const reader of this.#readersAwaitingMemory) reader.source.sendKeepalive()
-      if (this.#readersAwaitingMemory.size > 0) this.#abortSlowest()
-      if (this.#readersAwaitingMemory.size > 0) this.#scheduleTick()
+      for (const reader of this.#accountsAwaitingMemory) reader.source.sendKeepalive()
+      if (this.#accountsAwaitingMemory.size > 0) this.#abortSlowestUpload()
+      if (this.#accountsAwaitingMemory.size > 0) this.#scheduleTick()
     })
   }
 
-  #abortSlowest(): void {
-    const [first] = this.#messageStartMsByReader
+  #abortSlowestUpload(): void {
+    const [first] = this.#messageStartMsByAccount
     if (first === undefined) return
     const [reader, sinceMs] = first
-    if (this.#clock.monotonicMs() - sinceMs >= RECEIVE_MAX_MS) reader.source.abort()
+    if (this.#clock.monotonicMs() - sinceMs >= MESSAGE_RECEIVE_TIMEOUT_MS) reader.source.abort()
   }
 }
 
 /** One client's share of the pool: its partly received message and its requests in progress. */
-export class PooledReader implements RequestBytes {
+export class ConnectionMemoryAccount implements RequestMemoryTracker {
   readonly source: PausableSocket
   readonly #pool: RequestMemoryPool
   #receivingBytes = 0

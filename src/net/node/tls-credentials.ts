@@ -18,7 +18,7 @@ export interface CertificateInfo {
   readonly allowsClientAuth: boolean
 }
 
-export interface CredentialsCheck {
+export interface ParseCredentialsOptions {
   /** The config or option name of each part, for error messages. */
   readonly names: Readonly<Record<PemPart, string>>
   readonly code: 'INVALID_CONFIG' | 'INVALID_ARGUMENT'
@@ -50,7 +50,7 @@ function hasCertificateWithoutIssuer(ca: string): boolean {
  */
 export function parseCredentials(
   input: TlsCredentials,
-  { names, code, nowMs }: CredentialsCheck,
+  { names, code, nowMs }: ParseCredentialsOptions,
 ): TlsCredentials {
   const invalid: ErrorFactory = (part, problem) => new VltavaError(code, `${names[part]}: ${problem}.`)
   const { ca, cert, key } = input
@@ -73,14 +73,14 @@ export function parseCredentials(
   // If several certificates match a key, prefer a non-CA one, then a currently valid one: the files may include a CA with its
   // own key, or both an old and a renewed certificate.
   const rank = (own: X509Certificate): number =>
-    (own.ca ? 2 : 0) + (validityProblem(own, nowMs) === null ? 0 : 1)
+    (own.ca ? 2 : 0) + (validityPeriodError(own, nowMs) === null ? 0 : 1)
   const [pair] = pairs.toSorted((a, b) => rank(a.own) - rank(b.own))
   if (pair === undefined)
     throw invalid(
       'key',
       `does not match any certificate of ${names.cert}; give the key that it was issued for`,
     )
-  const problem = validityProblem(pair.own, nowMs)
+  const problem = validityPeriodError(pair.own, nowMs)
   if (problem !== null) throw invalid('cert', problem)
   const chain = orderChain(pair.own, all).map(({ raw }) => formatPem('CERTIFICATE', raw))
   const credentials = { ...trusted, cert: chain.join(''), key: pair.pem }
@@ -102,7 +102,7 @@ export function certificateInfo(cert: string): CertificateInfo {
   return { serialNumber, validFrom, validTo, allowsClientAuth }
 }
 
-function validityProblem({ validFrom, validTo }: X509Certificate, nowMs: number): string | null {
+function validityPeriodError({ validFrom, validTo }: X509Certificate, nowMs: number): string | null {
   if (nowMs > Date.parse(validTo)) return `expired on ${validTo}; renew it`
   return nowMs < Date.parse(validFrom)
     ? `is not valid before ${validFrom}; check the clock of this machine`
@@ -131,7 +131,7 @@ function parseCertificates(
   if (blocks.length === 0)
     throw invalid(part, 'holds no certificate in PEM; it needs text with "-----BEGIN CERTIFICATE-----"')
   return blocks.map(({ label, der }, i) => {
-    if (!CERTIFICATE_LABEL.test(label)) throw invalid(part, unusableBlockProblem(label))
+    if (!CERTIFICATE_LABEL.test(label)) throw invalid(part, describeUnusablePemBlock(label))
     const certificate = parseCertificate(label, der)
     if (certificate === null) throw invalid(part, `certificate ${i + 1} is damaged or cut off; copy it again`)
     // A TRUSTED CERTIFICATE keeps its label, as it may limit the purposes for which the CA is trusted.
@@ -150,7 +150,7 @@ function parseCertificate(label: string, der: PemBlock['der']): X509Certificate 
   }
 }
 
-function unusableBlockProblem(label: string): string {
+function describeUnusablePemBlock(label: string): string {
   if (label === 'X509 CRL')
     return 'holds a certificate revocation list, which Vltava does not check; remove it, and deny the principals of revoked certificates'
   if (/^(?:PKCS7|CMS)$/.test(label))

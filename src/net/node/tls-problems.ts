@@ -9,7 +9,7 @@ export function isUntrustedCertificate(code: string): boolean {
 }
 
 /** @param trust the config or option that lists the verifying side's CAs */
-function certificateProblem(code: string, trust: string): string | null {
+function describeCertificateError(code: string, trust: string): string | null {
   if (UNKNOWN_CA.test(code))
     return `comes from an unknown authority; name that in ${trust}, or add the missing intermediates to the certificate.`
   switch (code) {
@@ -27,13 +27,13 @@ function certificateProblem(code: string, trust: string): string | null {
 }
 
 /** @param code the `authorizationError` of the accepted socket */
-export function clientCertificateProblem(code: string): string {
-  const problem = certificateProblem(code, 'ssl.ca.location of the node')
+export function describeClientCertError(code: string): string {
+  const problem = describeCertificateError(code, 'ssl.ca.location of the node')
   return `the client certificate ${problem ?? `is refused (${code}); issue a new one.`}`
 }
 
 /** Explains a handshake failure on the server; null if the client merely disconnected. */
-export function acceptProblem(code: string): string | null {
+export function describeServerHandshakeError(code: string): string | null {
   if (!code.startsWith('ERR_SSL_')) return null
   if (code.includes('DID_NOT_RETURN_A_CERTIFICATE')) return NO_CLIENT_CERTIFICATE
   if (/ALERT_.*(CA|CERTIFICATE)/.test(code))
@@ -46,15 +46,15 @@ export interface DialError extends NodeJS.ErrnoException {
   readonly cert?: { readonly subjectaltname?: string }
 }
 
-const NAMES_SHOWN_CHARACTERS = 300
+const ALT_NAMES_MAX_CHARACTERS = 300
 
 /** Explains a handshake failure on the client; null for errors that may be transient. */
-export function dialProblem(error: DialError, isPeer: boolean): string | null {
+export function describeClientHandshakeError(error: DialError, isPeer: boolean): string | null {
   const { code = '', message } = error
-  const problem = certificateProblem(code, isPeer ? 'ssl.ca.location' : 'tls.ca (--ca, VLTAVA_CA)')
+  const problem = describeCertificateError(code, isPeer ? 'ssl.ca.location' : 'tls.ca (--ca, VLTAVA_CA)')
   if (problem !== null) return `its certificate ${problem}`
   if (code === 'ERR_TLS_CERT_ALTNAME_INVALID') {
-    const names = error.cert?.subjectaltname?.slice(0, NAMES_SHOWN_CHARACTERS) ?? 'no alternative name'
+    const names = error.cert?.subjectaltname?.slice(0, ALT_NAMES_MAX_CHARACTERS) ?? 'no alternative name'
     const option = isPeer ? '' : ' name one in tls.servername (--tls-servername),'
     return `its certificate is for ${names}, not for ${error.host}; dial a host that it names,${option} or issue it for this one.`
   }

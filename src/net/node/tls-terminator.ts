@@ -10,7 +10,11 @@ import { nextTick } from '../../platform/node/real-timers.ts'
 import type { ListenerTls, TlsCredentials, TlsInfo } from '../tls.ts'
 import { certificateName } from './certificate-name.ts'
 import { secureContextOptions } from './tls-credentials.ts'
-import { acceptProblem, clientCertificateProblem, NO_CLIENT_CERTIFICATE } from './tls-problems.ts'
+import {
+  describeClientCertError,
+  describeServerHandshakeError,
+  NO_CLIENT_CERTIFICATE,
+} from './tls-problems.ts'
 
 /** The first byte of every TLS connection. No HTTP method starts with it, and as a Kafka request size it would mean 369 MB. */
 const HANDSHAKE_RECORD = 0x16
@@ -56,7 +60,7 @@ export class TlsTerminator {
     })
     this.#useCredentials()
     this.#server.on('secureConnection', (socket) => this.#onSecureConnection(socket))
-    this.#server.on('tlsClientError', (error, socket) => this.#failed(error, socket))
+    this.#server.on('tlsClientError', (error, socket) => this.#onHandshakeError(error, socket))
   }
 
   accept(tcp: Socket): void {
@@ -95,7 +99,7 @@ export class TlsTerminator {
     tcp.unshift(first)
     if (first[0] !== HANDSHAKE_RECORD) {
       // A stream can resume flowing only one tick after its last 'readable' listener is removed.
-      nextTick(() => this.#accepted(tcp, null))
+      nextTick(() => this.#onAccepted(tcp, null))
       return
     }
     const credentials = this.#options.tls.credentials()
@@ -126,18 +130,18 @@ export class TlsTerminator {
     const certificate = socket.getPeerX509Certificate()
     if (certificate === undefined) {
       if (this.#options.tls.clientAuth === 'required') this.#reject(socket, NO_CLIENT_CERTIFICATE)
-      else this.#accepted(socket, { subject: null, expiresAtMs: null })
+      else this.#onAccepted(socket, { subject: null, expiresAtMs: null })
     } else if (socket.authorized) {
-      this.#accepted(socket, {
+      this.#onAccepted(socket, {
         subject: certificateName(certificate),
         expiresAtMs: Date.parse(certificate.validTo),
       })
     } else {
-      this.#reject(socket, clientCertificateProblem(String(socket.authorizationError)))
+      this.#reject(socket, describeClientCertError(String(socket.authorizationError)))
     }
   }
 
-  #accepted(socket: Socket, tls: TlsInfo | null): void {
+  #onAccepted(socket: Socket, tls: TlsInfo | null): void {
     const addresses = socketKey(socket)
     const pending = this.#pendingHandshakes.get(addresses)
     if (pending === undefined || pending.tcp.destroyed) {
@@ -155,11 +159,13 @@ export class TlsTerminator {
     socket.end(this.#options.rejectionResponse?.(problem) ?? '').resume()
   }
 
-  #failed(error: NodeJS.ErrnoException, socket: TLSSocket): void {
+  #onHandshakeError(error: NodeJS.ErrnoException, socket: TLSSocket): void {
     // `authorizationError` is typed as Error, but is a code string or null.
     const code: unknown = socket.authorizationError
     const problem =
-      typeof code === 'string' ? clientCertificateProblem(code) : acceptProblem(error.code ?? '')
+      typeof code === 'string'
+        ? describeClientCertError(code)
+        : describeServerHandshakeError(error.code ?? '')
     // A closed TLSSocket no longer has its address. This internal field of Node is used only for logging.
     const { remoteAddress } = (socket as { _parent?: Socket })._parent ?? socket
     if (problem !== null) this.#warn('handshake', remoteAddress, problem)

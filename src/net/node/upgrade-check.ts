@@ -4,7 +4,7 @@ import { TLSSocket } from 'node:tls'
 import { isWildcardUrl, parseServerAddress } from '../server-address.ts'
 import { type ListenOptions, SUBPROTOCOL } from '../transport.ts'
 
-const ORIGIN_SHOWN_CHARACTERS = 300
+const ORIGIN_IN_ERROR_MAX_CHARACTERS = 300
 
 export interface UpgradeRejection {
   readonly status: 400 | 403 | 404 | 503
@@ -37,7 +37,7 @@ export function checkUpgrade(
   if (!isAllowedOrigin({ origin, host, allowedOrigins })) {
     return {
       status: 403,
-      problem: `pages of ${origin.slice(0, ORIGIN_SHOWN_CHARACTERS)} may not connect; add this origin to the setting allowed.origins`,
+      problem: `pages of ${origin.slice(0, ORIGIN_IN_ERROR_MAX_CHARACTERS)} may not connect; add this origin to the setting allowed.origins`,
     }
   }
   return null

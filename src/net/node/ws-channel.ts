@@ -6,11 +6,21 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../model/limits.ts'
 import { CLOSE_CODES, sanitizeCloseReason } from '../close-codes.ts'
 import type { TlsInfo } from '../tls.ts'
-import type { Channel, ChannelHandlers, CloseReason, Liveness, RequestBytes } from '../transport.ts'
+import type {
+  Channel,
+  ChannelHandlers,
+  CloseReason,
+  LivenessSignals,
+  RequestMemoryTracker,
+} from '../transport.ts'
 import { FrameHeaderParser } from './frame-header-parser.ts'
 import { Keepalive } from './keepalive.ts'
 import type { OutputBuffers } from './output-buffers.ts'
-import { PAUSED_KEEPALIVE_MS, PooledReader, type RequestMemoryPool } from './request-memory-pool.ts'
+import {
+  ConnectionMemoryAccount,
+  PAUSED_KEEPALIVE_MS,
+  type RequestMemoryPool,
+} from './request-memory-pool.ts'
 import { SocketSendQueue } from './socket-send-queue.ts'
 import { type CorkMode, WsFrameWriter } from './ws-frame-writer.ts'
 
@@ -44,7 +54,7 @@ const MASK_BYTES = 4
 /** The most that Node reads from a socket at once. */
 const READ_MAX_BYTES = 64 * 1024
 
-export class WsChannel implements Channel, Liveness {
+export class WsChannel implements Channel, LivenessSignals {
   readonly remoteAddress: string
   readonly dialedUrl: string | null
   readonly tls: TlsInfo | null
@@ -61,7 +71,7 @@ export class WsChannel implements Channel, Liveness {
   readonly #outputBuffers: OutputBuffers | undefined
   readonly #frameHeaders = new FrameHeaderParser()
   /** Accounts for this connection's request memory; set only on the server side of client connections. */
-  #pooledReader: PooledReader | null = null
+  #memoryAccount: ConnectionMemoryAccount | null = null
   #handlers: ChannelHandlers | null = null
   /** False once this end has closed; no more messages are delivered. */
   #isDelivering = true
@@ -100,7 +110,7 @@ export class WsChannel implements Channel, Liveness {
     })
     // Frames that a server receives are masked.
     const controlHeaderBytes = CONTROL_HEADER_BYTES + (masking === 'none' ? MASK_BYTES : 0)
-    ws.on('message', (data, isBinary) => this.#received(data as Buffer, isBinary))
+    ws.on('message', (data, isBinary) => this.#onMessage(data as Buffer, isBinary))
     ws.on('ping', (data) => this.#keepalive.controlReceived(controlHeaderBytes + data.length))
     ws.on('pong', (data) => {
       this.#pongCount++
@@ -109,7 +119,7 @@ export class WsChannel implements Channel, Liveness {
     ws.on('error', (error) => {
       this.#error ??= error
     })
-    ws.on('close', (code, reason) => this.#closed(code, reason))
+    ws.on('close', (code, reason) => this.#onSocketClosed(code, reason))
     // ws registered its listener first, so it has already emitted every message that this chunk completes.
     if (this.#memoryPool !== undefined) socket.on('data', this.#trackPartialMessage)
     socket.on('drain', () => {
@@ -122,7 +132,7 @@ export class WsChannel implements Channel, Liveness {
     return this.#socket.writableLength
   }
 
-  get liveness(): Liveness {
+  get liveness(): LivenessSignals {
     return this
   }
 
@@ -142,14 +152,14 @@ export class WsChannel implements Channel, Liveness {
     this.#ws.ping()
   }
 
-  get requestBytes(): RequestBytes | undefined {
-    return this.#pooledReader ?? undefined
+  get requestBytes(): RequestMemoryTracker | undefined {
+    return this.#memoryAccount ?? undefined
   }
 
   admit(caller: 'client' | 'peer'): boolean {
     if (this.#admit?.(caller) === false) return false
     if (caller === 'client' && this.#memoryPool !== undefined) {
-      this.#pooledReader = new PooledReader(this.#memoryPool, {
+      this.#memoryAccount = new ConnectionMemoryAccount(this.#memoryPool, {
         pause: () => this.#pause('memoryPool', true),
         resume: () => this.#pause('memoryPool', false),
         sendKeepalive: () => this.#sendKeepalive(),
@@ -169,7 +179,7 @@ export class WsChannel implements Channel, Liveness {
   setPaused(isPaused: boolean): void {
     if (isPaused === this.#pausedBy.owner || !this.#isDelivering) return
     this.#pause('owner', isPaused)
-    this.#pooledReader?.setThrottled(isPaused)
+    this.#memoryAccount?.setThrottled(isPaused)
     if (isPaused) this.#keepAliveWhilePaused()
     else this.#pausedTimer?.cancel()
   }
@@ -202,7 +212,7 @@ export class WsChannel implements Channel, Liveness {
       this.#writer.write(parts)
     }
     // Only client connections count against the limit on unsent responses: a peer's is never closed to save memory.
-    if (this.#pooledReader !== null) this.#outputBuffers?.add(this.#socket, parts)
+    if (this.#memoryAccount !== null) this.#outputBuffers?.add(this.#socket, parts)
   }
 
   close(code: number, reason: string): void {
@@ -225,12 +235,12 @@ export class WsChannel implements Channel, Liveness {
     this.#ws.terminate()
   }
 
-  #received(data: Buffer, isBinary: boolean): void {
+  #onMessage(data: Buffer, isBinary: boolean): void {
     this.#keepalive.messageReceived()
     this.#bytesSinceMessage = 0
     if (!this.#isDelivering) return
     if (!isBinary) this.close(UNSUPPORTED_DATA, 'text messages are not part of the protocol')
-    else if (data.length > this.#messageMaxBytes) this.#tooLarge(data.length)
+    else if (data.length > this.#messageMaxBytes) this.#rejectOversizedMessage(data.length)
     else this.#handlers?.onMessage(data)
   }
 
@@ -238,7 +248,7 @@ export class WsChannel implements Channel, Liveness {
     const { messages } = this.#frameHeaders
     this.#frameHeaders.read(chunk)
     const { unfinishedBytes, remainingBytes } = this.#frameHeaders
-    this.#pooledReader?.read(unfinishedBytes, this.#frameHeaders.messages !== messages)
+    this.#memoryAccount?.read(unfinishedBytes, this.#frameHeaders.messages !== messages)
     if (this.#isDelivering) this.#handlers?.onRead?.(Math.max(0, unfinishedBytes - remainingBytes))
   }
 
@@ -253,23 +263,23 @@ export class WsChannel implements Channel, Liveness {
   readonly #enforceSizeLimit = (chunk: Buffer): void => {
     this.#bytesSinceMessage += chunk.length
     if (this.#isDelivering && this.#bytesSinceMessage > this.#messageMaxBytes + READ_MAX_BYTES) {
-      this.#tooLarge(this.#bytesSinceMessage)
+      this.#rejectOversizedMessage(this.#bytesSinceMessage)
       // Stop reading; the close timeout destroys the socket.
       this.#ws.pause()
     }
   }
 
-  #tooLarge(bytes: number): void {
+  #rejectOversizedMessage(bytes: number): void {
     const { code } = CLOSE_CODES.MESSAGE_TOO_LARGE
     this.close(code, `${bytes} bytes of a message; at most ${this.#messageMaxBytes} are allowed here`)
   }
 
-  #closed(code: number, reason: Buffer): void {
+  #onSocketClosed(code: number, reason: Buffer): void {
     this.#isDelivering = false
     this.#keepalive.stop()
     this.#pausedTimer?.cancel()
     this.#closeTimer?.cancel()
-    this.#pooledReader?.stop()
+    this.#memoryAccount?.stop()
     const closeReason = this.#localCloseReason ?? {
       code,
       reason: sanitizeCloseReason(reason.toString('latin1')),

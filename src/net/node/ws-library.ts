@@ -5,8 +5,8 @@ import * as imported from 'ws'
 import {
   BUFFERED_CHUNKS_MAX,
   CLOSE_TIMEOUT_MS,
-  FRAGMENTS_MAX,
   MESSAGE_MAX_BYTES,
+  WEBSOCKET_FRAGMENTS_MAX,
 } from '../../model/limits.ts'
 import { removeGlobalRequire } from '../../platform/node/global-require.ts'
 import { requireNodeEntry } from '../../platform/node/optional-package.ts'
@@ -26,7 +26,7 @@ export const WS_OPTIONS = {
   // Clients compress record batches themselves. Compression here would cost CPU and allow compression bombs.
   perMessageDeflate: false,
   maxPayload: MESSAGE_MAX_BYTES,
-  maxFragments: FRAGMENTS_MAX,
+  maxFragments: WEBSOCKET_FRAGMENTS_MAX,
   maxBufferedChunks: BUFFERED_CHUNKS_MAX,
   // Text messages are rejected, and close reasons are reduced to ASCII.
   skipUTF8Validation: true,

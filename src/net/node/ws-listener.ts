@@ -85,7 +85,9 @@ class WsListener implements Listener {
     this.#server.on('clientError', (error, socket) => this.#onClientError(error, socket))
     this.#server.on('drop', () => this.#warnDropped())
     this.#server.on('request', (request, response) => {
-      const rejection = PROBE_PATHS.has(requestPath(request)) ? null : this.#checkPlaintext(request.socket)
+      const rejection = HEALTH_CHECK_PATHS.has(requestPath(request))
+        ? null
+        : this.#checkPlaintext(request.socket)
       const tls = this.#tlsSockets.get(request.socket)?.tls ?? null
       if (rejection !== null)
         response.writeHead(rejection.status, { Connection: 'close' }).end(`${rejection.problem}\n`)
@@ -255,7 +257,7 @@ const NEEDS_TLS: UpgradeRejection = {
 }
 
 /** Health check paths, served without TLS too, because probes have no certificates. */
-const PROBE_PATHS: ReadonlySet<string> = new Set(['/healthz', '/readyz'])
+const HEALTH_CHECK_PATHS: ReadonlySet<string> = new Set(['/healthz', '/readyz'])
 
 function rejectionResponse({ status, problem, isAboutTls }: UpgradeRejection): string {
   const body = `${problem}\n`

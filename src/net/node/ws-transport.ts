@@ -9,7 +9,7 @@ import { TLS_PROBLEM_HEADER } from '../tls.ts'
 import { type Channel, type ConnectOptions, SUBPROTOCOL, type Transport } from '../transport.ts'
 import { connectWithReadBuffers, FrameReadBuffers } from './frame-reads.ts'
 import { TlsDialer } from './tls-dialer.ts'
-import { dialProblem } from './tls-problems.ts'
+import { describeClientHandshakeError } from './tls-problems.ts'
 import { WsChannel } from './ws-channel.ts'
 import { WebSocket, WS_OPTIONS } from './ws-library.ts'
 
@@ -53,7 +53,7 @@ export class WsTransport implements Transport {
       const failTls = (problem: string, cause?: Error): void =>
         fail(problem, new VltavaError('TLS_FAILED', `${url}: ${problem}`, { cause }))
       const onError = (error: Error): void => {
-        const problem = dialProblem(error, options.isPeer)
+        const problem = describeClientHandshakeError(error, options.isPeer)
         if (problem === null) fail(describeConnectError(error), error)
         else failTls(problem, error)
       }

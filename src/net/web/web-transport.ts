@@ -107,7 +107,7 @@ class WebChannel implements Channel {
     this.#ws = options.ws
     this.#clock = options.clock
     this.remoteAddress = options.remoteAddress
-    this.#ws.onmessage = (event) => this.#received(event.data)
+    this.#ws.onmessage = (event) => this.#onMessage(event.data)
     this.#ws.onclose = ({ code, reason }) => this.#onClosed({ code, reason: sanitizeCloseReason(reason) })
   }
 
@@ -155,7 +155,7 @@ class WebChannel implements Channel {
     this.#clock.afterPendingIo(() => this.#onClosed(reason))
   }
 
-  #received(data: unknown): void {
+  #onMessage(data: unknown): void {
     if (this.#state !== 'open') return
     if (!isArrayBuffer(data)) {
       this.close(CLOSE_CODES.PROTOCOL_VIOLATION.code, 'text messages are not part of the protocol')

@@ -7,16 +7,16 @@ import { isatty } from 'node:tty'
 /** The buffer limit: a few thousand log lines, enough to show how a problem began. */
 const PENDING_MAX_BYTES = 1024 * 1024
 /** Retry delay for a slow reader, which drains a 64 KiB pipe quickly. */
-const SLOW_RETRY_MS = 50
+const WOULD_BLOCK_RETRY_MS = 50
 /** Retry delay for a full disk or a closed terminal. */
-const BROKEN_RETRY_MS = 1_000
+const WRITE_ERROR_RETRY_MS = 1_000
 const EXIT_FLUSH_MS = 500
 const EXIT_POLL_MS = 5
 
 interface LogSinkOptions {
   readonly fd: number
   /** Formats the newline-terminated log line that reports how many lines were dropped. */
-  readonly lostLines: (count: number) => string
+  readonly formatDroppedLinesNotice: (count: number) => string
   /** Like `fs.writeSync`: returns the bytes written, or throws. */
   readonly write?: (fd: number, bytes: Uint8Array) => number
 }
@@ -25,10 +25,10 @@ interface LogSinkOptions {
 export class LogSink {
   readonly #options: LogSinkOptions
   readonly #write: (fd: number, bytes: Uint8Array) => number
-  readonly #pending: Uint8Array[] = []
+  readonly #pendingLines: Uint8Array[] = []
   #pendingBytes = 0
   #droppedLines = 0
-  #retry: NodeJS.Timeout | null = null
+  #retryTimer: NodeJS.Timeout | null = null
   readonly #onExit = (): void => this.#flushAtExit()
 
   constructor(options: LogSinkOptions) {
@@ -39,17 +39,17 @@ export class LogSink {
   write(line: string): void {
     const bytes = Buffer.from(line)
     // An empty buffer accepts a line of any length.
-    const isFull = this.#pending.length > 0 && this.#pendingBytes + bytes.length > PENDING_MAX_BYTES
+    const isFull = this.#pendingLines.length > 0 && this.#pendingBytes + bytes.length > PENDING_MAX_BYTES
     if (isFull || this.#droppedLines > 0) {
       this.#droppedLines++
       return
     }
     this.#add(bytes)
-    if (this.#retry === null) this.#flush()
+    if (this.#retryTimer === null) this.#flush()
   }
 
   #add(bytes: Uint8Array): void {
-    this.#pending.push(bytes)
+    this.#pendingLines.push(bytes)
     this.#pendingBytes += bytes.length
   }
 
@@ -61,9 +61,9 @@ export class LogSink {
     }
     // Register at most one exit listener per sink: a process may have many sinks.
     if (!process.listeners('exit').includes(this.#onExit)) process.on('exit', this.#onExit)
-    const delayMs = wouldBlock(error) ? SLOW_RETRY_MS : BROKEN_RETRY_MS
-    this.#retry = setTimeout(() => {
-      this.#retry = null
+    const delayMs = wouldBlock(error) ? WOULD_BLOCK_RETRY_MS : WRITE_ERROR_RETRY_MS
+    this.#retryTimer = setTimeout(() => {
+      this.#retryTimer = null
       this.#flush()
     }, delayMs).unref()
   }
@@ -71,17 +71,17 @@ export class LogSink {
   /** @returns the write error; null if all lines were written. */
   #writePending(): unknown {
     try {
-      while (this.#pending.length > 0 || this.#droppedLines > 0) {
-        if (this.#pending.length === 0) {
-          this.#add(Buffer.from(this.#options.lostLines(this.#droppedLines)))
+      while (this.#pendingLines.length > 0 || this.#droppedLines > 0) {
+        if (this.#pendingLines.length === 0) {
+          this.#add(Buffer.from(this.#options.formatDroppedLinesNotice(this.#droppedLines)))
           this.#droppedLines = 0
         }
-        const line = this.#pending[0]!
+        const line = this.#pendingLines[0]!
         const written = this.#write(this.#options.fd, line)
         this.#pendingBytes -= written
         // Keep the rest of a partly written line at the head of the queue, so that lines do not interleave.
-        if (written < line.length) this.#pending[0] = line.subarray(written)
-        else this.#pending.shift()
+        if (written < line.length) this.#pendingLines[0] = line.subarray(written)
+        else this.#pendingLines.shift()
       }
       return null
     } catch (error) {

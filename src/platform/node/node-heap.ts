@@ -6,11 +6,11 @@ import type { Timer } from '../../base/clock.ts'
 /** The most that a small heap may grow between full GCs. More gains nothing: V8 also starts one after 64 MiB of new buffers. */
 const HEADROOM_MAX_BYTES = 128 * 1024 * 1024
 /** The growth granted to a small heap between full GCs is at most 1/16 of the memory limit. */
-const HEADROOM_SHARE_OF_MEMORY = 16
+const MEMORY_TO_HEADROOM_RATIO = 16
 /** V8's --heap-growing-percent is relative to the heap size, so it is recomputed at this interval. */
 const UPDATE_INTERVAL_MS = 1_000
 /** This value of --heap-growing-percent restores V8's own heuristic. */
-const UNSET = 0
+const V8_DEFAULT_GROWING_PERCENT = 0
 
 export interface JsEngine {
   readonly flags: readonly string[]
@@ -31,7 +31,7 @@ const V8: JsEngine = {
  */
 export function keepHeapHeadroom(memoryMaxBytes: number, engine: JsEngine = V8): Timer {
   if (engine.flags.some((flag) => /^--heap[-_]growing[-_]percent/.test(flag))) return { cancel: () => {} }
-  const headroomBytes = Math.min(HEADROOM_MAX_BYTES, memoryMaxBytes / HEADROOM_SHARE_OF_MEMORY)
+  const headroomBytes = Math.min(HEADROOM_MAX_BYTES, memoryMaxBytes / MEMORY_TO_HEADROOM_RATIO)
   const set = (percent: number): void => engine.setFlag(`--heap-growing-percent=${percent}`)
   // Set the V8 flag even if its value is unchanged: another node in this process may have reset it when it stopped.
   const update = (): void => set(100 * Math.floor(headroomBytes / engine.heapBytes()))
@@ -40,7 +40,7 @@ export function keepHeapHeadroom(memoryMaxBytes: number, engine: JsEngine = V8):
   return {
     cancel() {
       clearInterval(interval)
-      set(UNSET)
+      set(V8_DEFAULT_GROWING_PERCENT)
     },
   }
 }

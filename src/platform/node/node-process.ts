@@ -12,7 +12,7 @@ interface NodeProcessOptions {
 }
 
 /** Placeholder for a boot id or process start time that the OS does not provide. */
-const UNKNOWN = ''
+const UNKNOWN_IDENTITY_FIELD = ''
 
 /** Indexes into the fields of /proc/<pid>/stat after the command name. The state is field 3 in proc_pid_stat(5). */
 const STATE_FIELD = 0
@@ -26,7 +26,7 @@ const START_TIME_FIELD = 22 - 3
 export function createNodeProcess(options: NodeProcessOptions = {}): Process {
   const { exit = (code) => process.exit(code), writeError = writeToStderr, procDirectory = '/proc' } = options
   const identity = readProcessIdentity(process.pid, procDirectory)
-  const hasProc = identity.bootId !== UNKNOWN && identity.startTime !== UNKNOWN
+  const hasProc = identity.bootId !== UNKNOWN_IDENTITY_FIELD && identity.startTime !== UNKNOWN_IDENTITY_FIELD
   let memoryMaxBytes: number | null = null
   return {
     identity,
@@ -42,7 +42,7 @@ export function createNodeProcess(options: NodeProcessOptions = {}): Process {
       return memoryMaxBytes
     },
     isRunning(other) {
-      if (!hasProc || other.bootId === UNKNOWN) return isPidInUse(other.pid)
+      if (!hasProc || other.bootId === UNKNOWN_IDENTITY_FIELD) return isPidInUse(other.pid)
       return other.bootId === identity.bootId && readStartTime(other.pid, procDirectory) === other.startTime
     },
     fail(reason, error) {
@@ -54,19 +54,20 @@ export function createNodeProcess(options: NodeProcessOptions = {}): Process {
 }
 
 export function readProcessIdentity(pid: number, procDirectory = '/proc'): ProcessIdentity {
-  const bootId = readText(`${procDirectory}/sys/kernel/random/boot_id`)?.trim() ?? UNKNOWN
-  return { bootId, pid, startTime: readStartTime(pid, procDirectory) ?? UNKNOWN }
+  const bootId = readText(`${procDirectory}/sys/kernel/random/boot_id`)?.trim() ?? UNKNOWN_IDENTITY_FIELD
+  return { bootId, pid, startTime: readStartTime(pid, procDirectory) ?? UNKNOWN_IDENTITY_FIELD }
 }
 
 /** Reads the soft limit on open files (Node raises it to the hard limit) from /proc, or else Node's diagnostic report. */
 function readDescriptorsMax(procDirectory: string): number {
   const [, soft] =
-    /^Max open files +(\S+)/m.exec(readText(`${procDirectory}/self/limits`) ?? '') ?? reportedLimit()
+    /^Max open files +(\S+)/m.exec(readText(`${procDirectory}/self/limits`) ?? '') ??
+    fdLimitFromProcessReport()
   const limit = Number(soft)
   return Number.isSafeInteger(limit) && limit > 0 ? limit : Number.POSITIVE_INFINITY
 }
 
-function reportedLimit(): readonly unknown[] {
+function fdLimitFromProcessReport(): readonly unknown[] {
   if (process.platform === 'win32') return []
   const report = process.report.getReport() as { readonly userLimits?: Record<string, { soft: unknown }> }
   return ['', report.userLimits?.['open_files']?.soft]

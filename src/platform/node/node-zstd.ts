@@ -5,14 +5,14 @@ import zlib from 'node:zlib'
 type NativeDecompress = (bytes: Uint8Array, options: object) => Uint8Array
 
 /** ZSTD_d_windowLogMax: libzstd allocates the window that a frame declares, so allow 8 MiB at most. */
-const PARAMS = { 100: 23 } as const
+const ZSTD_DECOMPRESS_PARAMS = { 100: 23 } as const
 
 /** @returns null if Node has no zstd or rejects the input; the portable decoder then reads it or reports the error. */
 export function tryNativeZstd(bytes: Uint8Array, maxBytes: number): Uint8Array | null {
   const { zstdDecompressSync } = zlib as { readonly zstdDecompressSync?: NativeDecompress }
   if (zstdDecompressSync === undefined || !isOneFrame(bytes)) return null
   try {
-    return zstdDecompressSync(bytes, { maxOutputLength: maxBytes, params: PARAMS })
+    return zstdDecompressSync(bytes, { maxOutputLength: maxBytes, params: ZSTD_DECOMPRESS_PARAMS })
   } catch {
     return null
   }

@@ -1,11 +1,11 @@
 import { ACL_OPERATIONS, ACL_PATTERNS, ACL_PERMISSIONS, ACL_RESOURCES, aclSchema } from '../../model/acls.ts'
 import { metadataOffsetSchema } from '../../model/id-schemas.ts'
 import {
-  ACCESS_PAGE_MAX,
   ACLS_PER_CHANGE_MAX,
   IP_ADDRESS_MAX_CHARACTERS,
   PRINCIPAL_MAX_CHARACTERS,
   SCRAM_ITERATIONS_MAX,
+  SECURITY_ENTRIES_PER_PAGE_MAX,
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../model/limits.ts'
 import { QUOTA_NAMES, quotaEntitySchema, quotaValuesSchema } from '../../model/quotas.ts'
@@ -81,7 +81,7 @@ export const describeUsers = defineApi({
           SCRAM_MECHANISMS.length,
         ),
       }),
-      ACCESS_PAGE_MAX,
+      SECURITY_ENTRIES_PER_PAGE_MAX,
     ),
     /** null on the last page. */
     next: cursor,
@@ -130,7 +130,7 @@ export const describeAcls = defineApi({
   }),
   response: struct({
     /** The ACLs of this page. */
-    entries: list(aclSchema, ACCESS_PAGE_MAX),
+    entries: list(aclSchema, SECURITY_ENTRIES_PER_PAGE_MAX),
     /** null on the last page. */
     next: cursor,
   }),
@@ -193,7 +193,7 @@ export const describeQuotas = defineApi({
         /** The quota values; each applies per broker. */
         values: quotaValuesSchema,
       }),
-      ACCESS_PAGE_MAX,
+      SECURITY_ENTRIES_PER_PAGE_MAX,
     ),
     /** null on the last page. */
     next: cursor,

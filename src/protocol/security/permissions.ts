@@ -1,7 +1,7 @@
 import { ACL_OPERATIONS } from '../../model/acls.ts'
 import {
   GROUP_NAME_MAX_CHARACTERS,
-  PERMISSION_NAMES_MAX,
+  PERMISSION_QUERY_RESOURCES_MAX,
   PRINCIPAL_MAX_CHARACTERS,
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../model/limits.ts'
@@ -20,9 +20,9 @@ export const describePermissions = defineApi({
   doc: 'Returns the principal and allowed operations of the caller. The named topics and groups need not exist.',
   request: struct({
     /** Names of topics. */
-    topics: list(text(TOPIC_NAME_MAX_CHARACTERS), PERMISSION_NAMES_MAX),
+    topics: list(text(TOPIC_NAME_MAX_CHARACTERS), PERMISSION_QUERY_RESOURCES_MAX),
     /** Names of groups. */
-    groups: list(text(GROUP_NAME_MAX_CHARACTERS), PERMISSION_NAMES_MAX),
+    groups: list(text(GROUP_NAME_MAX_CHARACTERS), PERMISSION_QUERY_RESOURCES_MAX),
   }),
   response: struct({
     /** `User:ANONYMOUS` for an unauthenticated caller. */
@@ -36,11 +36,14 @@ export const describePermissions = defineApi({
     /** Whether the caller may create at least some topics. */
     mayCreateTopics: boolean(),
     /** The allowed operations on each topic, in the order of the request. */
-    topics: list(operationsSchema, PERMISSION_NAMES_MAX),
+    topics: list(operationsSchema, PERMISSION_QUERY_RESOURCES_MAX),
     /** The allowed operations on each group, in the order of the request. */
-    groups: list(operationsSchema, PERMISSION_NAMES_MAX),
+    groups: list(operationsSchema, PERMISSION_QUERY_RESOURCES_MAX),
     /** The requested topics that the caller may delete only thanks to a cluster-level ACL, which excludes deleting records. */
-    deletableThroughCluster: withFallback(list(text(TOPIC_NAME_MAX_CHARACTERS), PERMISSION_NAMES_MAX), []),
+    deletableThroughCluster: withFallback(
+      list(text(TOPIC_NAME_MAX_CHARACTERS), PERMISSION_QUERY_RESOURCES_MAX),
+      [],
+    ),
   }),
   errors: ['BROKER_FENCED'],
 })

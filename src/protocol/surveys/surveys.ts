@@ -1,7 +1,11 @@
 // Summary APIs for the console. Each replaces a request per partition or group, so that an open page puts little load on brokers.
 import { GROUP_KINDS, GROUP_STATES } from '../../model/group-names.ts'
 import { metadataOffsetSchema, partitionIndexSchema, topicIdSchema } from '../../model/id-schemas.ts'
-import { LAG_METRIC_PARTITIONS_MAX, SURVEY_ROWS_MAX, TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
+import {
+  LAG_METRIC_PARTITIONS_MAX,
+  STATS_RESPONSE_ROWS_MAX,
+  TOPIC_NAME_MAX_CHARACTERS,
+} from '../../model/limits.ts'
 import {
   boolean,
   integer,
@@ -107,7 +111,7 @@ export const surveyTopics = defineApi({
           /** The first of the partitions with the worst health. */
           worstPartition: partitionIndexSchema,
         }),
-        SURVEY_ROWS_MAX,
+        STATS_RESPONSE_ROWS_MAX,
       ),
     ),
   }),
@@ -141,7 +145,7 @@ export const surveyLogs = defineApi({
         /** Bytes from the log start on. */
         bytes: nonNegativeInteger,
       }),
-      SURVEY_ROWS_MAX,
+      STATS_RESPONSE_ROWS_MAX,
     ),
   }),
   errors: [],

@@ -86,15 +86,19 @@ export function encodeFrame(
  */
 export function decodeFrame(message: Uint8Array, headerMaxBytes: number): Frame {
   if (message.length < LENGTH_BYTES) {
-    throw violation(`a message of ${message.length} bytes is too short for a header length`)
+    throw protocolViolationError(`a message of ${message.length} bytes is too short for a header length`)
   }
   const headerBytes = (message[0]! | (message[1]! << 8) | (message[2]! << 16) | (message[3]! << 24)) >>> 0
   // Never trust a declared length that exceeds the received bytes.
   if (headerBytes > message.length - LENGTH_BYTES) {
-    throw violation(`a header of ${headerBytes} bytes is announced in a message of ${message.length}`)
+    throw protocolViolationError(
+      `a header of ${headerBytes} bytes is announced in a message of ${message.length}`,
+    )
   }
   if (headerBytes > headerMaxBytes) {
-    throw violation(`a header of ${headerBytes} bytes; at most ${headerMaxBytes} are allowed here`)
+    throw protocolViolationError(
+      `a header of ${headerBytes} bytes; at most ${headerMaxBytes} are allowed here`,
+    )
   }
   const header = message.subarray(LENGTH_BYTES, LENGTH_BYTES + headerBytes)
   scanStructure(header)
@@ -105,7 +109,7 @@ export function decodeFrame(message: Uint8Array, headerMaxBytes: number): Frame 
 function parseHeader(header: Uint8Array, payload: Uint8Array): Frame {
   const marker = header[0]!
   if (marker < FIXARRAY_OF_6 || marker > FIXARRAY_OF_15) {
-    throw violation('a header is an array of 6 fields, or a few more')
+    throw protocolViolationError('a header is an array of 6 fields, or a few more')
   }
   let position = 1
   const kind = integerAt(header, position)
@@ -119,13 +123,13 @@ function parseHeader(header: Uint8Array, payload: Uint8Array): Frame {
   const errorCode = integerAt(header, position)
   position += integerBytes(header, position)
   if (kind !== FRAME_KIND.request && kind !== FRAME_KIND.response && kind !== FRAME_KIND.oneWay) {
-    throw violation(`kind ${kind} is none of 0, 1 and 2`)
+    throw protocolViolationError(`kind ${kind} is none of 0, 1 and 2`)
   }
   if (apiKey < 0 || apiVersion < 0 || correlationId < 0) {
-    throw violation('apiKey, apiVersion and correlationId must not be negative')
+    throw protocolViolationError('apiKey, apiVersion and correlationId must not be negative')
   }
   if (errorCode !== 0 && kind !== FRAME_KIND.response) {
-    throw violation(`error code ${errorCode} in a message that is no response`)
+    throw protocolViolationError(`error code ${errorCode} in a message that is no response`)
   }
   const bodyEnd = marker === FIXARRAY_OF_6 ? header.length : scanValue(header, position)
   const frame: Frame = {
@@ -159,7 +163,7 @@ function integerAt(header: Uint8Array, position: number): number {
     case 0xd2:
       return viewOf(header).getInt32(position + 1)
     default:
-      throw violation(`byte ${position} of a header must begin an integer of at most 32 bits`)
+      throw protocolViolationError(`byte ${position} of a header must begin an integer of at most 32 bits`)
   }
 }
 
@@ -170,6 +174,6 @@ function integerBytes(header: Uint8Array, position: number): number {
   return marker === 0xcd || marker === 0xd1 ? 3 : 5
 }
 
-function violation(problem: string): VltavaError {
+function protocolViolationError(problem: string): VltavaError {
   return new VltavaError('PROTOCOL_VIOLATION', `Malformed message: ${problem}.`)
 }

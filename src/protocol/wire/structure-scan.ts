@@ -12,7 +12,7 @@ import { HEADER_DEPTH_MAX, HEADER_ELEMENTS_MAX } from '../../model/limits.ts'
  */
 export function scanStructure(bytes: Uint8Array): void {
   const end = scanValue(bytes, 0)
-  if (end < bytes.length) throw violation(end, `${bytes.length - end} bytes follow the value`)
+  if (end < bytes.length) throw protocolViolationError(end, `${bytes.length - end} bytes follow the value`)
 }
 
 /** Like `scanStructure`, for the value at `start`. @returns its exclusive end. @throws VltavaError PROTOCOL_VIOLATION */
@@ -31,7 +31,7 @@ export function scanValue(bytes: Uint8Array, start: number): number {
       pending = enclosing
     }
     pending--
-    if (position >= end) throw violation(end, 'the value ends early')
+    if (position >= end) throw protocolViolationError(end, 'the value ends early')
     const marker = bytes[position]!
     if (marker <= 0x7f || marker >= 0xe0) {
       position++
@@ -44,7 +44,7 @@ export function scanValue(bytes: Uint8Array, start: number): number {
       pending = count
     } else {
       position = endOfScalar(bytes, position)
-      if (position > end) throw violation(end, 'the value ends early')
+      if (position > end) throw protocolViolationError(end, 'the value ends early')
     }
   }
 }
@@ -58,11 +58,13 @@ function checkArray(array: {
 }): void {
   const { count, elements, depth, position, end } = array
   // Each element takes at least one byte.
-  if (count > end - position) throw violation(position, `an array of ${count} in ${end - position} bytes`)
+  if (count > end - position)
+    throw protocolViolationError(position, `an array of ${count} in ${end - position} bytes`)
   if (elements > HEADER_ELEMENTS_MAX) {
-    throw violation(position, `more than ${HEADER_ELEMENTS_MAX} values in one header`)
+    throw protocolViolationError(position, `more than ${HEADER_ELEMENTS_MAX} values in one header`)
   }
-  if (depth > HEADER_DEPTH_MAX) throw violation(position, `arrays nested deeper than ${HEADER_DEPTH_MAX}`)
+  if (depth > HEADER_DEPTH_MAX)
+    throw protocolViolationError(position, `arrays nested deeper than ${HEADER_DEPTH_MAX}`)
 }
 
 /** The exclusive end of a non-array value; may lie beyond the end of `bytes`. */
@@ -71,7 +73,10 @@ function endOfScalar(bytes: Uint8Array, position: number): number {
   if (isStringOrBinary(marker)) return position + prefixBytes(marker) + lengthAt(bytes, position)
   const size = SCALAR_BYTES[marker]
   if (size !== undefined) return position + size
-  throw violation(position, `marker 0x${marker.toString(16)} (${describeMarker(marker)}) is not allowed`)
+  throw protocolViolationError(
+    position,
+    `marker 0x${marker.toString(16)} (${describeMarker(marker)}) is not allowed`,
+  )
 }
 
 function isStringOrBinary(marker: number): boolean {
@@ -121,7 +126,7 @@ function prefixBytes(marker: number): number {
 function lengthAt(bytes: Uint8Array, position: number): number {
   const marker = bytes[position]!
   const prefix = prefixBytes(marker)
-  if (position + prefix > bytes.length) throw violation(position, 'the value ends early')
+  if (position + prefix > bytes.length) throw protocolViolationError(position, 'the value ends early')
   switch (prefix) {
     case 1:
       return (marker & 0xe0) === 0xa0 ? marker & 0x1f : marker & 0x0f
@@ -140,6 +145,6 @@ function lengthAt(bytes: Uint8Array, position: number): number {
   }
 }
 
-function violation(position: number, problem: string): VltavaError {
+function protocolViolationError(position: number, problem: string): VltavaError {
   return new VltavaError('PROTOCOL_VIOLATION', `Malformed msgpack at byte ${position}: ${problem}.`)
 }

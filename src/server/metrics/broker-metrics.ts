@@ -7,8 +7,8 @@ import {
   hostedPartitions,
   isrAboveMinimum,
   isUnderReplicated,
-  type LedPartition,
-  ledPartitions,
+  type LeaderPartition,
+  leaderPartitions,
 } from './hosted-partitions.ts'
 import type { MetricDefinition } from './metric-row.ts'
 
@@ -34,10 +34,10 @@ export function brokerMetric(
 function leaderCountMetric(
   name: string,
   help: string,
-  counts: (partition: LedPartition) => boolean,
+  counts: (partition: LeaderPartition) => boolean,
 ): MetricDefinition {
   const value = (broker: BrokerNode): number =>
-    countWhere(ledPartitions({ broker, controller: null }), counts)
+    countWhere(leaderPartitions({ broker, controller: null }), counts)
   return { ...brokerMetric(name, help, { value }), needsCurrentMetadata: true }
 }
 
@@ -74,7 +74,7 @@ function maxLag(broker: BrokerNode): number {
   let lag = 0
   for (const { hosted } of hostedPartitions({ broker, controller: null })) {
     const { follower } = hosted
-    if (follower !== null) lag = Math.max(lag, follower.core.highWatermark - hosted.log.logEndOffset)
+    if (follower !== null) lag = Math.max(lag, follower.stateMachine.highWatermark - hosted.log.logEndOffset)
   }
   return lag
 }
@@ -82,7 +82,7 @@ function maxLag(broker: BrokerNode): number {
 export const BROKER_METRICS: readonly MetricDefinition[] = [
   leaderCountMetric('kafka_server_replicamanager_leadercount', 'Partitions led here.', () => true),
   brokerMetric('kafka_server_replicamanager_partitioncount', 'Partitions with a replica here.', {
-    value: (broker) => countWhere(broker.registry.hosted, () => true),
+    value: (broker) => countWhere(broker.registry.hostedPartitions, () => true),
   }),
   leaderCountMetric(
     'kafka_server_replicamanager_underreplicatedpartitions',
@@ -107,7 +107,7 @@ export const BROKER_METRICS: readonly MetricDefinition[] = [
     },
   ),
   brokerMetric('vltava_pending_logs', 'Logs that this broker has yet to create, open or delete.', {
-    value: (broker) => broker.registry.pendingLogs,
+    value: (broker) => broker.registry.pendingLogCount,
   }),
   brokerMetric(
     'vltava_controller_link_relayed',
@@ -158,7 +158,7 @@ export const BROKER_METRICS: readonly MetricDefinition[] = [
       let fetches = 0
       for (const { hosted } of hostedPartitions(node)) {
         produces += hosted.leader?.pendingAcks.size ?? 0
-        fetches += hosted.committedFetches.size + hosted.writtenFetches.size
+        fetches += hosted.highWatermarkWaiters.size + hosted.logEndWaiters.size
       }
       fetches += node.broker.fetchSessions.parked
       yield { labels: { delayedoperation: 'Produce' }, value: produces }

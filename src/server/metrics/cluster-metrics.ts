@@ -1,6 +1,6 @@
 // Cluster-wide metrics with kafka_exporter's names. Dashboards sum them over all targets, so only the unfenced broker with the
 // lowest id reports them. The active controller does not, because some setups scrape only brokers.
-import { type ClusterImage, isServing } from '../../metadata/cluster-image.ts'
+import { type ClusterImage, isBrokerUnfenced } from '../../metadata/cluster-image.ts'
 import { countWhere } from './hosted-partitions.ts'
 import type { MetricDefinition, Sample } from './metric-row.ts'
 
@@ -15,8 +15,10 @@ function clusterMetric(
     needsCurrentMetadata: true,
     samples({ broker }) {
       if (broker === null) return []
-      const unfenced = [...broker.image.brokers.values()].filter(isServing).map(({ brokerId }) => brokerId)
-      return Math.min(...unfenced) === broker.flows.nodeId ? samples(broker.image) : []
+      const unfenced = [...broker.image.brokers.values()]
+        .filter(isBrokerUnfenced)
+        .map(({ brokerId }) => brokerId)
+      return Math.min(...unfenced) === broker.services.nodeId ? samples(broker.image) : []
     },
   }
 }
@@ -31,7 +33,7 @@ export const CLUSTER_METRICS: readonly MetricDefinition[] = [
   },
   clusterMetric(
     { name: 'kafka_brokers', help: 'Brokers that are registered and not fenced.', labels: [] },
-    ({ brokers }) => [{ value: countWhere(brokers.values(), isServing) }],
+    ({ brokers }) => [{ value: countWhere(brokers.values(), isBrokerUnfenced) }],
   ),
   clusterMetric(
     { name: 'kafka_topic_partitions', help: 'Partitions of the topic.', labels: ['topic'] },

@@ -1,6 +1,6 @@
 // Only the active controller reports metrics derived from cluster metadata, because standbys may lag.
 import type { ControllerNode } from '../../controller/controller-node.ts'
-import { type ClusterImage, votersOf } from '../../metadata/cluster-image.ts'
+import { type ClusterImage, nonObserverReplicas } from '../../metadata/cluster-image.ts'
 import { partitionsOf } from '../../metadata/partition-change.ts'
 import { countWhere } from './hosted-partitions.ts'
 import type { MetricDefinition } from './metric-row.ts'
@@ -71,6 +71,9 @@ export const CONTROLLER_METRICS: readonly MetricDefinition[] = [
     'preferredreplicaimbalancecount',
     'Partitions whose leader is not their first replica.',
     (image) =>
-      countWhere(partitionsOf(image), ({ partition }) => partition.leader !== votersOf(partition)[0]),
+      countWhere(
+        partitionsOf(image),
+        ({ partition }) => partition.leader !== nonObserverReplicas(partition)[0],
+      ),
   ),
 ]

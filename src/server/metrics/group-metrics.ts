@@ -1,36 +1,39 @@
 // Each group's coordinator reports its metrics, under the names of both kafka_exporter (label `consumergroup`) and
 // kafka-lag-exporter (`kafka_consumergroup_group_...`, label `group`).
 import type { GroupDescription, GroupPartition } from '../../client/admin/group-description.ts'
-import { countsForLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
+import { isIncludedInLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
 import type { MetricDefinition, Sample } from './metric-row.ts'
 
 /** The label names of a group metric, and its values for one group. A null value is unknown and yields no sample. */
-interface MetricScope {
+interface GroupMetricBreakdown {
   readonly labels: readonly string[]
   readonly values: (group: GroupDescription) => readonly (readonly [Sample['labels'], number | null])[]
 }
 
-type PartitionValue = (partition: GroupPartition) => number | null
+type PartitionValueGetter = (partition: GroupPartition) => number | null
 
-const committedOffset: PartitionValue = ({ position }) => position
-const offsetLag: PartitionValue = ({ lag, isFormerTopic }) => (isFormerTopic ? null : lag)
-const timeLag: PartitionValue = ({ lagSeconds, isFormerTopic }) => (isFormerTopic ? null : lagSeconds)
+const committedOffset: PartitionValueGetter = ({ position }) => position
+const offsetLag: PartitionValueGetter = ({ lag, isFormerTopic }) => (isFormerTopic ? null : lag)
+const timeLag: PartitionValueGetter = ({ lagSeconds, isFormerTopic }) => (isFormerTopic ? null : lagSeconds)
 
-function countedPartitions({ kind, partitions }: GroupDescription): readonly GroupPartition[] {
-  return partitions.filter((partition) => countsForLag(kind, partition))
+function partitionsIncludedInLag({ kind, partitions }: GroupDescription): readonly GroupPartition[] {
+  return partitions.filter((partition) => isIncludedInLag(kind, partition))
 }
 
-function byPartition(value: PartitionValue): MetricScope {
+function byPartition(value: PartitionValueGetter): GroupMetricBreakdown {
   return {
     labels: ['topic', 'partition'],
     values: (group) =>
-      countedPartitions(group).map((one) => [{ topic: one.topic, partition: one.partition }, value(one)]),
+      partitionsIncludedInLag(group).map((one) => [
+        { topic: one.topic, partition: one.partition },
+        value(one),
+      ]),
   }
 }
 
-function sumByTopic(value: PartitionValue): MetricScope {
-  const values: MetricScope['values'] = (group) => {
-    const partitions = countedPartitions(group)
+function sumByTopic(value: PartitionValueGetter): GroupMetricBreakdown {
+  const values: GroupMetricBreakdown['values'] = (group) => {
+    const partitions = partitionsIncludedInLag(group)
     const topics = new Map<string, (number | null)[]>(partitions.map(({ topic }) => [topic, []]))
     for (const partition of partitions) topics.get(partition.topic)!.push(value(partition))
     return [...topics].map(([topic, parts]) => [{ topic }, sumOfLags(parts)])
@@ -38,25 +41,25 @@ function sumByTopic(value: PartitionValue): MetricScope {
   return { labels: ['topic'], values }
 }
 
-function perGroup(value: (group: GroupDescription) => number | null): MetricScope {
+function perGroup(value: (group: GroupDescription) => number | null): GroupMetricBreakdown {
   return { labels: [], values: (group) => [[{}, value(group)]] }
 }
 
 /** Covers only partitions that the group currently consumes. */
 function groupAggregate(
   combine: (values: readonly (number | null)[]) => number | null,
-  value: PartitionValue,
-): MetricScope {
+  value: PartitionValueGetter,
+): GroupMetricBreakdown {
   return perGroup((group) =>
     combine(
-      countedPartitions(group)
+      partitionsIncludedInLag(group)
         .filter(({ isFormerTopic }) => !isFormerTopic)
         .map(value),
     ),
   )
 }
 
-function gauge(suffix: string, help: string, scope: MetricScope): MetricDefinition {
+function gauge(suffix: string, help: string, scope: GroupMetricBreakdown): MetricDefinition {
   const label = suffix.startsWith('group_') ? 'group' : 'consumergroup'
   const groupSamples = (group: GroupDescription): readonly Sample[] =>
     scope

@@ -1,6 +1,6 @@
 // Measures the lag of the groups that this broker coordinates.
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import { buildDescription, type GroupDescription } from '../../client/admin/group-description.ts'
+import { buildGroupDescription, type GroupDescription } from '../../client/admin/group-description.ts'
 import type { GroupView } from '../../groups/group-view.ts'
 import { groupOffsets, topicsOfGroup } from '../../model/group-lag.ts'
 import type { TopicId } from '../../model/ids.ts'
@@ -17,10 +17,10 @@ export async function measureGroupLag(
   views?: Iterable<GroupView>,
 ): Promise<GroupLagReport> {
   if (broker === null) return { groups: [], isTruncated: false }
-  const { nodeId, environment } = broker.flows
+  const { nodeId, environment } = broker.services
   const partitionsCount = (topicId: TopicId): number =>
     broker.image.topics.get(topicId)?.partitions.length ?? 0
-  const { chosen, isTruncated } = chooseGroups(views ?? broker.groups.views(), partitionsCount)
+  const { chosen, isTruncated } = selectGroupsToMeasure(views ?? broker.groups.views(), partitionsCount)
   const nowMs = environment.clock.wallMs()
   const offsetsByGroup = chosen.map((view) => groupOffsets(view, partitionsCount))
   const lags = await broker.lagMeter.measure({
@@ -32,7 +32,7 @@ export async function measureGroupLag(
   const groups = chosen.map((view, i) => {
     const places = offsetsByGroup[i]!
     end += places.length
-    return buildDescription({
+    return buildGroupDescription({
       group: view.groupId,
       coordinator: nodeId,
       response: { ...view, nowMs, lagTrends: broker.lagTrends.forGroup(view.groupId) },
@@ -44,7 +44,7 @@ export async function measureGroupLag(
 }
 
 /** Selects whole groups up to the partition limit. Groups with members come first, so that empty ones do not crowd them out. */
-export function chooseGroups(
+export function selectGroupsToMeasure(
   views: Iterable<GroupView>,
   partitionsCount: (topicId: TopicId) => number,
 ): { readonly chosen: readonly GroupView[]; readonly isTruncated: boolean } {

@@ -1,6 +1,6 @@
 import type { LeaderRole } from '../../broker/partition/leader-role.ts'
 import type { Partition } from '../../broker/partition/partition.ts'
-import { type PartitionImage, type TopicImage, votersOf } from '../../metadata/cluster-image.ts'
+import { nonObserverReplicas, type PartitionImage, type TopicImage } from '../../metadata/cluster-image.ts'
 import { minIsrOf } from '../../metadata/eligible-replicas.ts'
 import { addingReplicas } from '../../metadata/reassignment.ts'
 import type { MetricsSource } from './metric-row.ts'
@@ -11,21 +11,21 @@ export interface HostedPartition {
   readonly image: PartitionImage
 }
 
-export interface LedPartition extends HostedPartition {
+export interface LeaderPartition extends HostedPartition {
   readonly role: LeaderRole
 }
 
 /** Omits partitions whose topic is not in the metadata. */
 export function* hostedPartitions({ broker }: MetricsSource): Iterable<HostedPartition> {
   if (broker === null) return
-  for (const hosted of broker.registry.hosted) {
+  for (const hosted of broker.registry.hostedPartitions) {
     const topic = broker.image.topics.get(hosted.topicId)
     const image = topic?.partitions[hosted.partition]
     if (topic !== undefined && image !== undefined) yield { hosted, topic, image }
   }
 }
 
-export function* ledPartitions(node: MetricsSource): Iterable<LedPartition> {
+export function* leaderPartitions(node: MetricsSource): Iterable<LeaderPartition> {
   for (const partition of hostedPartitions(node)) {
     const role = partition.hosted.leader
     if (role !== null) yield { ...partition, role }
@@ -34,7 +34,7 @@ export function* ledPartitions(node: MetricsSource): Iterable<LedPartition> {
 
 export function isUnderReplicated({ image }: Pick<HostedPartition, 'image'>): boolean {
   // Replicas that a reassignment is adding are expected to be outside the ISR.
-  return image.isr.length < votersOf(image).length - addingReplicas(image).length
+  return image.isr.length < nonObserverReplicas(image).length - addingReplicas(image).length
 }
 
 /** ISR size minus `min.insync.replicas`; negative when under min ISR. */

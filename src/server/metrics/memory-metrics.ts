@@ -1,6 +1,6 @@
 import {
   hostedReplicasMax,
-  ITEM_BYTES,
+  MEMORY_BYTES_PER_ITEM,
   type MemoryBudgetName,
   type MemoryUse,
 } from '../../model/memory-budgets.ts'
@@ -12,13 +12,16 @@ import type { MetricDefinition, MetricsSource } from './metric-row.ts'
 type MemoryReader = (node: MetricsSource) => MemoryUse | undefined
 
 const MEMORY_READERS: Readonly<Record<MemoryBudgetName, MemoryReader>> = {
-  tail_cache: ({ broker }) => broker?.flows.directory.memory.tailCache,
-  segment_indexes: ({ broker }) => broker?.flows.directory.memory.indexes,
-  producer_state: ({ broker }) => broker?.flows.directory.memory.producers,
+  tail_cache: ({ broker }) => broker?.services.directory.memory.tailCache,
+  segment_indexes: ({ broker }) => broker?.services.directory.memory.indexes,
+  producer_state: ({ broker }) => broker?.services.directory.memory.producers,
   fetch_responses: ({ broker }) => broker?.responseBudget,
   requests: ({ capacity }) => capacity?.memoryPool.memory,
   throttled_requests: ({ guard }) =>
-    guard && { usedBytes: guard.quotas.delayed.bytes, limitBytes: guard.quotas.heldMaxBytes },
+    guard && {
+      usedBytes: guard.quotas.delayedRequests.bytes,
+      limitBytes: guard.quotas.delayedRequestsMaxBytes,
+    },
   output_buffers: ({ capacity }) => capacity?.outputBuffers.memory,
   compaction: ({ broker }) => broker?.compactionMemory,
   metadata_log: ({ controller }) => controller?.logMemory,
@@ -26,17 +29,19 @@ const MEMORY_READERS: Readonly<Record<MemoryBudgetName, MemoryReader>> = {
     broker === null
       ? undefined
       : {
-          usedBytes: countWhere(broker.registry.hosted, () => true) * ITEM_BYTES.replica,
-          limitBytes: hostedReplicasMax(broker.flows.environment.process.memoryMaxBytes) * ITEM_BYTES.replica,
+          usedBytes: countWhere(broker.registry.hostedPartitions, () => true) * MEMORY_BYTES_PER_ITEM.replica,
+          limitBytes:
+            hostedReplicasMax(broker.services.environment.process.memoryMaxBytes) *
+            MEMORY_BYTES_PER_ITEM.replica,
         },
   connections: ({ capacity }) => capacity?.slots.memory,
   groups: ({ broker }) => broker?.groups.memory.groups,
   group_members: ({ broker }) => broker?.groups.memory.members,
-  fetch_sessions: ({ broker }) => broker?.flows.fetch.sessions.memory,
-  waiting_fetches: ({ broker }) => broker?.flows.fetch.waitingFetches.memory,
+  fetch_sessions: ({ broker }) => broker?.services.fetch.sessions.memory,
+  waiting_fetches: ({ broker }) => broker?.services.fetch.waitingFetches.memory,
 }
 
-function byBudget(name: string, help: string, field: keyof MemoryUse): MetricDefinition {
+function memoryBudgetMetric(name: string, help: string, field: keyof MemoryUse): MetricDefinition {
   return {
     name,
     help,
@@ -53,12 +58,12 @@ function byBudget(name: string, help: string, field: keyof MemoryUse): MetricDef
 }
 
 export const MEMORY_METRICS: readonly MetricDefinition[] = [
-  byBudget(
+  memoryBudgetMetric(
     'vltava_memory_used_bytes',
     'Memory in use under a budget. Objects count at an estimated size.',
     'usedBytes',
   ),
-  byBudget(
+  memoryBudgetMetric(
     'vltava_memory_limit_bytes',
     "The size of a budget, which follows the node's memory limit.",
     'limitBytes',
@@ -67,28 +72,29 @@ export const MEMORY_METRICS: readonly MetricDefinition[] = [
     'vltava_log_segments',
     'Segments of all logs on this broker. Each takes memory outside of the budgets.',
     {
-      value: ({ registry }) => [...registry.hosted].reduce((sum, { log }) => sum + log.segmentCount, 0),
+      value: ({ registry }) =>
+        [...registry.hostedPartitions].reduce((sum, { log }) => sum + log.segmentCount, 0),
     },
   ),
   brokerMetric('vltava_fetch_response_waiting', 'Fetches that wait for the budget fetch_responses now.', {
-    value: ({ responseBudget }) => responseBudget.waiting,
+    value: ({ responseBudget }) => responseBudget.waitingRequestCount,
   }),
   brokerMetric(
     'vltava_fetch_response_waits_total',
     'Fetches that had to wait for the budget fetch_responses.',
     {
       type: 'counter',
-      value: ({ responseBudget }) => responseBudget.waits,
+      value: ({ responseBudget }) => responseBudget.waitCount,
     },
   ),
   brokerMetric(
     'vltava_slow_readers_disconnected_total',
     'Consumers that were disconnected because they did not read their responses while others needed the memory.',
-    { type: 'counter', value: ({ responseBudget }) => responseBudget.disconnects },
+    { type: 'counter', value: ({ responseBudget }) => responseBudget.disconnectCount },
   ),
   brokerMetric(
     'vltava_producers_evicted_total',
     'Producers whose state a partition has evicted before it expired. A retry of such a producer fails.',
-    { type: 'counter', value: ({ flows }) => flows.directory.memory.producers.evictedCount },
+    { type: 'counter', value: ({ services: flows }) => flows.directory.memory.producers.evictedCount },
   ),
 ]

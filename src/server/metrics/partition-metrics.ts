@@ -1,13 +1,13 @@
 // Per-partition metrics with kafka_exporter's names. The leader reports them, so that each appears once per cluster.
 import type { LeaderRole } from '../../broker/partition/leader-role.ts'
 import { replicaLags, replicaOffsets } from '../../broker/partition/replica-lag.ts'
-import { votersOf } from '../../metadata/cluster-image.ts'
+import { nonObserverReplicas } from '../../metadata/cluster-image.ts'
 import type { NodeId } from '../../model/ids.ts'
 import {
   hostedPartitions,
   isUnderReplicated,
-  type LedPartition,
-  ledPartitions,
+  type LeaderPartition,
+  leaderPartitions,
   partitionLabels,
 } from './hosted-partitions.ts'
 import type { MetricDefinition, MetricsSource, Sample } from './metric-row.ts'
@@ -18,7 +18,7 @@ const REPLICA_LABELS = ['topic', 'partition', 'replica'] as const
 function leaderMetric(
   name: string,
   help: string,
-  value: (partition: LedPartition) => number,
+  value: (partition: LeaderPartition) => number,
 ): MetricDefinition {
   return {
     name,
@@ -26,7 +26,7 @@ function leaderMetric(
     type: 'gauge',
     labels: PARTITION_LABELS,
     *samples(node) {
-      for (const partition of ledPartitions(node))
+      for (const partition of leaderPartitions(node))
         yield { labels: partitionLabels(partition), value: value(partition) }
     },
   }
@@ -35,7 +35,7 @@ function leaderMetric(
 function metadataMetric(
   name: string,
   help: string,
-  value: (partition: LedPartition) => number,
+  value: (partition: LeaderPartition) => number,
 ): MetricDefinition {
   return { ...leaderMetric(name, help, value), needsCurrentMetadata: true }
 }
@@ -48,7 +48,7 @@ function replicaMetric<Lag extends { readonly brokerId: NodeId }>(
 ): MetricDefinition {
   const samples = async (node: MetricsSource): Promise<readonly Sample[]> => {
     const found: Sample[] = []
-    for (const partition of ledPartitions(node)) {
+    for (const partition of leaderPartitions(node)) {
       for (const lag of (await lags(partition.role)).slice(1)) {
         const measured = value(lag)
         if (measured !== null)
@@ -79,7 +79,7 @@ export const PARTITION_METRICS: readonly MetricDefinition[] = [
   metadataMetric(
     'kafka_topic_partition_leader_is_preferred',
     '1 when the first replica of the assignment leads.',
-    ({ image }) => (image.leader === votersOf(image)[0] ? 1 : 0),
+    ({ image }) => (image.leader === nonObserverReplicas(image)[0] ? 1 : 0),
   ),
   metadataMetric(
     'kafka_topic_partition_replicas',

@@ -7,7 +7,7 @@ export const QUOTA_METRICS: readonly MetricDefinition[] = [
     type: 'counter',
     labels: ['usage'],
     samples: ({ guard }) =>
-      Object.entries(guard?.quotas.delayed.waits ?? {}).map(([usage, { count }]) => ({
+      Object.entries(guard?.quotas.delayedRequests.delayStatsByUsage ?? {}).map(([usage, { count }]) => ({
         labels: { usage },
         value: count,
       })),
@@ -18,7 +18,7 @@ export const QUOTA_METRICS: readonly MetricDefinition[] = [
     type: 'counter',
     labels: ['usage'],
     samples: ({ guard }) =>
-      Object.entries(guard?.quotas.delayed.waits ?? {}).map(([usage, { totalMs }]) => ({
+      Object.entries(guard?.quotas.delayedRequests.delayStatsByUsage ?? {}).map(([usage, { totalMs }]) => ({
         labels: { usage },
         value: totalMs / 1_000,
       })),

@@ -6,9 +6,9 @@ import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { GroupDescription, GroupPartition } from '../../client/admin/group-description.ts'
 import type { GroupView } from '../../groups/group-view.ts'
 import type { AuthorizedLagRequest } from '../../guard/acl/native-policies.ts'
-import { type TopicImage, votersOf } from '../../metadata/cluster-image.ts'
+import { nonObserverReplicas, type TopicImage } from '../../metadata/cluster-image.ts'
 import { minIsrLookup } from '../../metadata/eligible-replicas.ts'
-import { countsForLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
+import { isIncludedInLag, largestLag, sumOfLags } from '../../model/group-lag.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { Router } from '../../net/router.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
@@ -21,7 +21,7 @@ import {
 } from '../../protocol/surveys/surveys.ts'
 import type { LogDirectory } from '../../storage/log-directory.ts'
 import { measureGroupLag } from './group-survey.ts'
-import { countWhere, isUnderReplicated, ledPartitions } from './hosted-partitions.ts'
+import { countWhere, isUnderReplicated, leaderPartitions } from './hosted-partitions.ts'
 import { visibleGroups } from './visible-groups.ts'
 
 export interface StatsSource {
@@ -31,9 +31,9 @@ export interface StatsSource {
   readonly environment: { readonly clock: Clock; readonly process: Process }
 }
 
-type TopicRow = NonNullable<ResponseOf<typeof surveyTopics>['topics']>[number]
-type LogRow = ResponseOf<typeof surveyLogs>['logs'][number]
-type Lags = ResponseOf<typeof surveyLags>
+type TopicHealthRow = NonNullable<ResponseOf<typeof surveyTopics>['topics']>[number]
+type LogStatsRow = ResponseOf<typeof surveyLogs>['logs'][number]
+type GroupLagsResponse = ResponseOf<typeof surveyLags>
 
 export function addStatsHandlers(router: Pick<Router, 'handle'>, node: StatsSource): void {
   router.handle(surveyBroker, () => ({ body: brokerStats(node) }))
@@ -45,7 +45,7 @@ export function addStatsHandlers(router: Pick<Router, 'handle'>, node: StatsSour
   })
   router.handle(surveyLogs, async ({ body }) => ({ body: { logs: await logStats(node.broker, body.topic) } }))
   // Concurrent requests share one consumer lag measurement.
-  let lags: Promise<Lags> | null = null
+  let lags: Promise<GroupLagsResponse> | null = null
   router.handle(surveyLags, async ({ body }) => {
     const { mayDescribe }: AuthorizedLagRequest = body
     if (mayDescribe !== undefined)
@@ -83,19 +83,22 @@ function brokerStats({
     isRoomScarce: directory.isDiskSpaceLow,
     isDiskFull: directory.readOnlyReason !== null,
     offlineLogs: broker.registry.offlineLogs?.length ?? 0,
-    leaders: countWhere(broker.registry.hosted, ({ leader }) => leader !== null),
+    leaders: countWhere(broker.registry.hostedPartitions, ({ leader }) => leader !== null),
     clockMs: Math.floor(environment.clock.monotonicMs()),
     ...traffic,
   }
 }
 
-function topicHealth(topic: TopicImage): TopicRow {
+function topicHealth(topic: TopicImage): TopicHealthRow {
   const { name, topicId, partitions } = topic
   const minIsrOf = minIsrLookup(topic)
   const counts = { offline: 0, underReplicated: 0, atMinimum: 0, belowMinimum: 0 }
-  let worst: Pick<TopicRow, 'condition' | 'worstPartition'> = { condition: 'healthy', worstPartition: 0 }
+  let worst: Pick<TopicHealthRow, 'condition' | 'worstPartition'> = {
+    condition: 'healthy',
+    worstPartition: 0,
+  }
   for (const image of partitions) {
-    let condition: TopicRow['condition'] = 'offline'
+    let condition: TopicHealthRow['condition'] = 'offline'
     if (image.leader === null) counts.offline++
     else {
       const spare = image.isr.length - minIsrOf(image)
@@ -108,21 +111,21 @@ function topicHealth(topic: TopicImage): TopicRow {
     if (PARTITION_CONDITIONS.indexOf(condition) > PARTITION_CONDITIONS.indexOf(worst.condition))
       worst = { condition, worstPartition: image.partition }
   }
-  const replicationFactor = partitions[0] === undefined ? 0 : votersOf(partitions[0]).length
+  const replicationFactor = partitions[0] === undefined ? 0 : nonObserverReplicas(partitions[0]).length
   return { name, topicId, partitions: partitions.length, replicationFactor, ...counts, ...worst }
 }
 
-function replicationCondition(spareReplicas: number, lacksReplica: boolean): TopicRow['condition'] {
+function replicationCondition(spareReplicas: number, lacksReplica: boolean): TopicHealthRow['condition'] {
   if (spareReplicas < 0) return 'below minimum'
   if (!lacksReplica) return 'healthy'
   return spareReplicas === 0 ? 'at minimum' : 'under-replicated'
 }
 
-async function logStats(broker: BrokerNode, wanted: string | null): Promise<readonly LogRow[]> {
-  const rows = new Map<string | number, LogRow>()
-  for (const { topic, image, role } of ledPartitions({ broker, controller: null })) {
+async function logStats(broker: BrokerNode, wanted: string | null): Promise<readonly LogStatsRow[]> {
+  const rows = new Map<string | number, LogStatsRow>()
+  for (const { topic, image, role } of leaderPartitions({ broker, controller: null })) {
     if (wanted !== null && topic.name !== wanted) continue
-    const { logStartOffset, retained } = role.log
+    const { logStartOffset, retentionStats: retained } = role.log
     // Retention may delete a segment concurrently; skip the log until the next request.
     const bytes = await retained.bytesFrom(logStartOffset).catch(() => null)
     if (bytes === null) continue
@@ -139,9 +142,9 @@ async function logStats(broker: BrokerNode, wanted: string | null): Promise<read
   return [...rows.values()]
 }
 
-async function groupLags({ broker }: StatsSource, views: Iterable<GroupView>): Promise<Lags> {
+async function groupLags({ broker }: StatsSource, views: Iterable<GroupView>): Promise<GroupLagsResponse> {
   const survey = await measureGroupLag(broker, views)
-  const groups = survey.groups.map((description): Lags['groups'][number] => {
+  const groups = survey.groups.map((description): GroupLagsResponse['groups'][number] => {
     const { group: groupId, kind, state, members, verdict } = description
     return {
       groupId,
@@ -157,10 +160,10 @@ async function groupLags({ broker }: StatsSource, views: Iterable<GroupView>): P
   return { groups, positions, isTruncated: survey.isTruncated }
 }
 
-function lagsByTopic({ kind, partitions }: GroupDescription): Lags['groups'][number]['topics'] {
+function lagsByTopic({ kind, partitions }: GroupDescription): GroupLagsResponse['groups'][number]['topics'] {
   const byTopic = new Map<string, GroupPartition[]>()
   for (const partition of partitions) {
-    if (partition.isFormerTopic || !countsForLag(kind, partition)) continue
+    if (partition.isFormerTopic || !isIncludedInLag(kind, partition)) continue
     if (!byTopic.has(partition.topic)) byTopic.set(partition.topic, [])
     byTopic.get(partition.topic)!.push(partition)
   }

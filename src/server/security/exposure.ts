@@ -9,14 +9,14 @@ import { isLoopbackHost } from '../../net/server-address.ts'
 const TLS_HINT =
   'Set ssl.certificate.location and ssl.key.location, or allow.plaintext.listeners=true on a trusted network.'
 
-export class ExposureCheck {
-  readonly #texts: StaticSettings['texts']
+export class NetworkExposureCheck {
+  readonly #textSettings: StaticSettings['texts']
   readonly #host: string
   #hasUsersOrAcls = false
 
   /** @throws VltavaError INVALID_CONFIG if the settings forbid this node to listen without TLS */
   constructor({ texts }: StaticSettings) {
-    this.#texts = texts
+    this.#textSettings = texts
     this.#host = texts['listener.host'] ?? '127.0.0.1'
     if (!this.#isImplicitPlaintext) return
     if (texts['allow.plaintext.listeners'] === 'false')
@@ -27,7 +27,7 @@ export class ExposureCheck {
 
   get warnings(): readonly string[] {
     if (isLoopbackHost(this.#host)) return []
-    return [this.#plainWarning(), this.#anonymousWarning()].filter((text) => text !== null)
+    return [this.#plaintextWarning(), this.#anonymousAccessWarning()].filter((text) => text !== null)
   }
 
   /**
@@ -47,28 +47,28 @@ export class ExposureCheck {
       this.#hasUsersOrAcls = users.size + acls.size > 0
       if (this.#hasUsersOrAcls && !hadSome) {
         if (isStarting) process.fail(this.#configError('the cluster has users or rules').message, null)
-        else log.warn('node-exposed', { reason: this.#plainWarning() })
+        else log.warn('node-exposed', { reason: this.#plaintextWarning() })
       }
       isStarting = false
     })
   }
 
   get #hasTls(): boolean {
-    return this.#texts['ssl.certificate.location'] !== null
+    return this.#textSettings['ssl.certificate.location'] !== null
   }
 
-  get #allowsPlain(): boolean {
-    return this.#texts['allow.plaintext.listeners'] === 'true'
+  get #allowsPlaintext(): boolean {
+    return this.#textSettings['allow.plaintext.listeners'] === 'true'
   }
 
   get #isImplicitPlaintext(): boolean {
-    return !isLoopbackHost(this.#host) && !this.#hasTls && !this.#allowsPlain
+    return !isLoopbackHost(this.#host) && !this.#hasTls && !this.#allowsPlaintext
   }
 
-  #plainWarning(): string | null {
+  #plaintextWarning(): string | null {
     const plain = `The node serves on ${this.#host} without TLS`
     if (this.#hasTls)
-      return this.#allowsPlain
+      return this.#allowsPlaintext
         ? `${plain} too. Remove allow.plaintext.listeners once all callers use TLS.`
         : null
     if (this.#hasUsersOrAcls)
@@ -76,9 +76,9 @@ export class ExposureCheck {
     return `${plain}, so the network can read and change all traffic. Set ssl.certificate.location and ssl.key.location.`
   }
 
-  #anonymousWarning(): string | null {
-    const needsCertificate = this.#texts['ssl.client.auth'] === 'required' && !this.#allowsPlain
-    if (needsCertificate || this.#texts.login === 'required') return null
+  #anonymousAccessWarning(): string | null {
+    const needsCertificate = this.#textSettings['ssl.client.auth'] === 'required' && !this.#allowsPlaintext
+    if (needsCertificate || this.#textSettings.login === 'required') return null
     return `The node serves on ${this.#host} without requiring a login. Set login=required.`
   }
 

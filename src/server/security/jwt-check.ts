@@ -5,7 +5,7 @@ import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import type { CheckJwt } from '../../guard/authentication/tokens.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { type Jose, type KeysSource, ProviderKeys } from './provider-keys.ts'
+import { type Jose, type JwksSource, ProviderKeys } from './provider-keys.ts'
 
 /** Excludes `none`, and HMAC, with which an attacker could use the public key as the secret. */
 const ALGORITHMS: readonly string[] = [
@@ -24,7 +24,7 @@ const ALGORITHMS: readonly string[] = [
 /** Tolerance for `nbf`, like Kafka's sasl.oauthbearer.clock.skew.seconds. The caller enforces `exp` exactly. */
 const CLOCK_SKEW_S = 30
 
-export interface IdentityProvider extends KeysSource {
+export interface IdentityProvider extends JwksSource {
   readonly issuer: string
   readonly audiences: readonly string[]
   readonly userClaim: string

@@ -16,7 +16,7 @@ export interface LoginConfig {
   readonly provider: IdentityProvider | null
 }
 
-const invalid = (name: string, problem: string): VltavaError =>
+const invalidSettingError = (name: string, problem: string): VltavaError =>
   new VltavaError('INVALID_CONFIG', `${name}: ${problem}.`)
 
 const splitCommas = (text: string | null): string[] =>
@@ -31,7 +31,7 @@ export function readLoginConfig({ texts, named }: StaticSettings): LoginConfig {
   const unused = [...named].find((name) => name.startsWith('sasl.'))
   // An operator used to Kafka would wrongly assume that sasl.* settings turn authentication on.
   if (unused !== undefined && !named.has('login'))
-    throw invalid(unused, 'has no effect without logins; set login to required or optional')
+    throw invalidSettingError(unused, 'has no effect without logins; set login to required or optional')
   const mechanisms = [
     ...new Set(splitCommas(texts['sasl.enabled.mechanisms']).map((name) => name.toUpperCase())),
   ]
@@ -40,9 +40,12 @@ export function readLoginConfig({ texts, named }: StaticSettings): LoginConfig {
   )
   if (missing.length === 3) return { mode, mechanisms, provider: null }
   if (missing.length > 0)
-    throw invalid(missing[0]!, 'is needed too; a JWT counts only with the right keys, issuer and audience')
+    throw invalidSettingError(
+      missing[0]!,
+      'is needed too; a JWT counts only with the right keys, issuer and audience',
+    )
   if (!mechanisms.includes('OAUTHBEARER'))
-    throw invalid(JWKS_URL_SETTING, 'needs OAUTHBEARER in sasl.enabled.mechanisms')
+    throw invalidSettingError(JWKS_URL_SETTING, 'needs OAUTHBEARER in sasl.enabled.mechanisms')
   const provider = {
     keysUrl: checkedKeysUrl(texts[JWKS_URL_SETTING]!),
     caFile: texts['ssl.ca.location'],
@@ -65,7 +68,7 @@ function checkedKeysUrl(text: string): URL {
   } catch (error) {
     // Do not report a SyntaxError: it quotes the file, which may be a private key.
     if (!(error instanceof SyntaxError))
-      throw invalid(JWKS_URL_SETTING, `cannot read ${text}: ${toVltavaError(error).message}`)
+      throw invalidSettingError(JWKS_URL_SETTING, `cannot read ${text}: ${toVltavaError(error).message}`)
   }
-  throw invalid(JWKS_URL_SETTING, `${text} must hold JSON of the form {"keys": [...]}`)
+  throw invalidSettingError(JWKS_URL_SETTING, `${text} must hold JSON of the form {"keys": [...]}`)
 }

@@ -2,7 +2,7 @@
 import { authenticationFailed, buildBearer } from '../../access/sasl-messages.ts'
 import { assert } from '../../base/assert.ts'
 import type { Authenticator, LoginAttempt } from '../../guard/authentication/authenticator.ts'
-import { certificateGrant, certificateProblem } from '../../guard/authentication/grant.ts'
+import { certificateGrant, certificateRejectionReason } from '../../guard/authentication/grant.ts'
 import { remoteIp } from '../../guard/common/remote-ip.ts'
 import type { SecurityServices } from '../../guard/guard.ts'
 import type { StaticSettings } from '../../metadata/settings/current-settings.ts'
@@ -14,7 +14,7 @@ import { fromWireError } from '../../protocol/error-schema.ts'
 const NEEDS_LOGIN =
   'The metrics need a login: a user and password (Basic, over TLS), a Bearer token or a certificate. metrics.access=anyone opens them.'
 
-export function guardedMetrics(
+export function metricsWithAccessControl(
   { authenticator, authorizer }: SecurityServices,
   { texts }: StaticSettings,
   scrape: () => Promise<HttpResponse>,
@@ -56,8 +56,8 @@ async function authenticate(
     user: null,
   }
   try {
-    if (sasl === null) throw authenticationFailed(certificateProblem(tls) ?? NEEDS_LOGIN)
-    const step = await authenticator.begin(attempt, sasl.message)
+    if (sasl === null) throw authenticationFailed(certificateRejectionReason(tls) ?? NEEDS_LOGIN)
+    const step = await authenticator.beginSaslExchange(attempt, sasl.message)
     assert('grant' in step, 'PLAIN and OAUTHBEARER have one step')
     return step.grant.login
   } catch (error) {

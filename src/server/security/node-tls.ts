@@ -22,27 +22,27 @@ export interface NodeTlsOptions {
 
 interface LoadedTls {
   /** The raw content of the PEM files. */
-  readonly source: TlsCredentials
+  readonly rawPemFiles: TlsCredentials
   readonly credentials: TlsCredentials
-  readonly outgoing: TlsCredentials
+  readonly outgoingCredentials: TlsCredentials
   readonly certificate: CertificateInfo
 }
 
 export class NodeTls {
   readonly listener: ListenerTls
   readonly #options: NodeTlsOptions
-  #loaded: LoadedTls
-  #lastRead: TlsCredentials
-  #reloadProblem: string | null = null
-  #loggedExpiry: string | null = null
+  #loadedTls: LoadedTls
+  #lastReadCredentials: TlsCredentials
+  #reloadErrorMessage: string | null = null
+  #loggedExpiryWarning: string | null = null
   #timer: Timer | null = null
 
   private constructor(options: NodeTlsOptions, credentials: TlsCredentials) {
     const { clientAuth, allowsPlain } = options.config
     this.#options = options
-    this.#loaded = load(credentials, options)
-    this.#lastRead = credentials
-    this.listener = { clientAuth, allowsPlain, credentials: () => this.#loaded.credentials }
+    this.#loadedTls = load(credentials, options)
+    this.#lastReadCredentials = credentials
+    this.listener = { clientAuth, allowsPlain, credentials: () => this.#loadedTls.credentials }
   }
 
   /** @throws VltavaError INVALID_CONFIG */
@@ -53,14 +53,14 @@ export class NodeTls {
   /** TLS warnings for the public /readyz endpoint; they contain no file paths. */
   get warnings(): readonly string[] {
     const stale = 'The node cannot use its changed TLS files; see tls-reload-failed in its log.'
-    return [this.#reloadProblem === null ? null : stale, this.#expiryWarning()].filter(
+    return [this.#reloadErrorMessage === null ? null : stale, this.#expiryWarning()].filter(
       (text) => text !== null,
     )
   }
 
   secure(transport: Transport): Transport {
-    const trusting = withCredentials(transport, () => this.#loaded.outgoing)
-    return this.#options.config.dialsPlain ? trusting : onlyTls(trusting)
+    const trusting = withCredentials(transport, () => this.#loadedTls.outgoingCredentials)
+    return this.#options.config.dialsPeersInPlaintext ? trusting : onlyTls(trusting)
   }
 
   start(): void {
@@ -82,33 +82,33 @@ export class NodeTls {
   async reload(): Promise<void> {
     const { log } = this.#options
     try {
-      this.#applyIfStable(await readTlsFiles(tlsFiles(this.#options)))
+      this.#applyIfTwoReadsMatch(await readTlsFiles(tlsFiles(this.#options)))
     } catch (error) {
       const reason = `${(error as Error).message} The node keeps the files that it read before.`
-      if (reason !== this.#reloadProblem) log.error('tls-reload-failed', { reason })
-      this.#reloadProblem = reason
+      if (reason !== this.#reloadErrorMessage) log.error('tls-reload-failed', { reason })
+      this.#reloadErrorMessage = reason
     }
     const expiry = this.#expiryWarning()
-    if (expiry !== null && expiry !== this.#loggedExpiry)
+    if (expiry !== null && expiry !== this.#loggedExpiryWarning)
       log.warn('tls-certificate-ending', { reason: expiry })
-    this.#loggedExpiry = expiry
+    this.#loggedExpiryWarning = expiry
   }
 
-  #applyIfStable(read: TlsCredentials): void {
+  #applyIfTwoReadsMatch(read: TlsCredentials): void {
     // Wait until two consecutive reads agree: a half-written certificate chain or CA bundle can be valid by itself.
-    const isSettled = isSameCredentials(read, this.#lastRead)
-    this.#lastRead = read
+    const isSettled = isSameCredentials(read, this.#lastReadCredentials)
+    this.#lastReadCredentials = read
     if (!isSettled) return
-    if (!isSameCredentials(read, this.#loaded.source)) {
-      this.#loaded = load(read, this.#options)
-      const { serialNumber, validTo } = this.#loaded.certificate
+    if (!isSameCredentials(read, this.#loadedTls.rawPemFiles)) {
+      this.#loadedTls = load(read, this.#options)
+      const { serialNumber, validTo } = this.#loadedTls.certificate
       this.#options.log.info('tls-reloaded', { serialNumber, validTo })
     }
-    this.#reloadProblem = null
+    this.#reloadErrorMessage = null
   }
 
   #expiryWarning(): string | null {
-    const { validFrom, validTo } = this.#loaded.certificate
+    const { validFrom, validTo } = this.#loadedTls.certificate
     const leftMs = Date.parse(validTo) - this.#options.clock.wallMs()
     if (leftMs > (Date.parse(validTo) - Date.parse(validFrom)) * EXPIRY_WARNING_FRACTION) return null
     return `The certificate ${leftMs < 0 ? 'expired' : 'expires'} on ${validTo}; renew ssl.certificate.location.`
@@ -135,9 +135,9 @@ function load(source: TlsCredentials, options: NodeTlsOptions): LoadedTls {
   }
   // Do not present a server-only certificate as a client: peers would reject it. The cluster secret authenticates the node.
   return {
-    source,
+    rawPemFiles: source,
     credentials,
     certificate,
-    outgoing: allowsClientAuth ? credentials : { ca: credentials.ca },
+    outgoingCredentials: allowsClientAuth ? credentials : { ca: credentials.ca },
   }
 }

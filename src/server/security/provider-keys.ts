@@ -11,7 +11,7 @@ import { requestJwks } from './jwks-request.ts'
 
 export type Jose = typeof import('jose')
 
-export interface KeysSource {
+export interface JwksSource {
   readonly keysUrl: URL
   /** CAs for the provider's certificate besides those of Node. */
   readonly caFile: string | null
@@ -25,14 +25,14 @@ interface Dependencies {
 /** Must be shorter than the login timeout. */
 const REQUEST_TIMEOUT_MS = 3_000
 /** Logins with an unknown `kid`, or during an outage, trigger at most one JWKS request per cooldown. */
-const COOLDOWN_MS = 1_000
+const JWKS_REFRESH_COOLDOWN_MS = 1_000
 /** A revoked key works for at most this long while the provider is reachable. */
 export const KEYS_MAX_AGE_MS = 300_000
 /** For this long after a failed key refresh, logins wait only briefly for a retry before using cached keys. */
-const OUTAGE_MS = 60_000
-export const OUTAGE_WAIT_MS = 500
+const PROVIDER_OUTAGE_WINDOW_MS = 60_000
+export const REFRESH_WAIT_IN_OUTAGE_MS = 500
 
-type Lookup = Parameters<JWTVerifyGetKey>
+type KeyLookupArguments = Parameters<JWTVerifyGetKey>
 type Key = Awaited<ReturnType<JWTVerifyGetKey>>
 
 export class ProviderKeys {
@@ -43,18 +43,18 @@ export class ProviderKeys {
   /** Fetches and validates the key set, and tracks its age. */
   readonly #remoteKeySet: ReturnType<Jose['createRemoteJWKSet']>
   #lastGoodKeys: JWTVerifyGetKey | null = null
-  #request: { readonly done: Promise<void>; readonly briefly: Promise<void> } | null = null
+  #refreshInFlight: { readonly done: Promise<void>; readonly briefly: Promise<void> } | null = null
   /** When the last JWKS request failed; null if it succeeded. */
-  #failedAtMs: number | null = null
+  #refreshFailedAtMs: number | null = null
 
-  constructor(jose: Jose, { keysUrl: url, caFile }: KeysSource, deps: Dependencies) {
+  constructor(jose: Jose, { keysUrl: url, caFile }: JwksSource, deps: Dependencies) {
     this.#jose = jose
     this.#deps = deps
     this.#url = url
     this.#warnings = new RateLimitedLog(deps)
     this.#remoteKeySet = jose.createRemoteJWKSet(url, {
       timeoutDuration: REQUEST_TIMEOUT_MS,
-      cooldownDuration: COOLDOWN_MS,
+      cooldownDuration: JWKS_REFRESH_COOLDOWN_MS,
       cacheMaxAge: KEYS_MAX_AGE_MS,
       [jose.customFetch]: async (_, { headers, signal }) =>
         Response.json(await requestJwks({ url, caFile, headers, signal, nowMs: deps.clock.wallMs() })),
@@ -62,24 +62,28 @@ export class ProviderKeys {
   }
 
   /** @throws VltavaError SASL_AUTHENTICATION_FAILED, LOGIN_UNAVAILABLE */
-  async find(...lookup: Lookup): Promise<Key> {
+  async find(...lookup: KeyLookupArguments): Promise<Key> {
     if (this.#lastGoodKeys === null) await this.#refresh('done')
-    else if (!this.#remoteKeySet.fresh && !this.#failedWithin(COOLDOWN_MS))
-      await this.#refresh(this.#failedWithin(OUTAGE_MS) ? 'briefly' : 'done')
+    else if (!this.#remoteKeySet.fresh && !this.#refreshFailedWithin(JWKS_REFRESH_COOLDOWN_MS))
+      await this.#refresh(this.#refreshFailedWithin(PROVIDER_OUTAGE_WINDOW_MS) ? 'briefly' : 'done')
     let key = await this.#lookUp(lookup)
-    if (key === null && !this.#remoteKeySet.coolingDown && !this.#failedWithin(COOLDOWN_MS)) {
+    if (
+      key === null &&
+      !this.#remoteKeySet.coolingDown &&
+      !this.#refreshFailedWithin(JWKS_REFRESH_COOLDOWN_MS)
+    ) {
       await this.#refresh('done')
       key = await this.#lookUp(lookup)
     }
     if (key !== null) return key
     // The key may be a new one that the node could not fetch, so return a retriable error.
-    if (this.#failedAtMs !== null) throw unavailable()
+    if (this.#refreshFailedAtMs !== null) throw keysUnavailableError()
     throw authenticationFailed('The token is signed with a key that the identity provider does not list.')
   }
 
-  async #lookUp(lookup: Lookup): Promise<Key | null> {
+  async #lookUp(lookup: KeyLookupArguments): Promise<Key | null> {
     const { errors } = this.#jose
-    if (this.#lastGoodKeys === null) throw unavailable()
+    if (this.#lastGoodKeys === null) throw keysUnavailableError()
     try {
       return await this.#lastGoodKeys(...lookup)
     } catch (error) {
@@ -89,36 +93,40 @@ export class ProviderKeys {
           'The identity provider has several keys, so the token must name one in kid.',
         )
       this.#warn(error, false)
-      throw unavailable()
+      throw keysUnavailableError()
     }
   }
 
   /** Concurrent logins share one JWKS request. Never rejects. */
   #refresh(until: 'done' | 'briefly'): Promise<void> {
-    if (this.#request === null) {
+    if (this.#refreshInFlight === null) {
       const done = this.#load().finally(() => {
-        this.#request = null
+        this.#refreshInFlight = null
       })
-      this.#request = { done, briefly: settledWithin(this.#deps.clock, [done], OUTAGE_WAIT_MS) }
+      this.#refreshInFlight = {
+        done,
+        briefly: settledWithin(this.#deps.clock, [done], REFRESH_WAIT_IN_OUTAGE_MS),
+      }
     }
-    return this.#request[until]
+    return this.#refreshInFlight[until]
   }
 
   async #load(): Promise<void> {
     try {
       await this.#remoteKeySet.reload()
       this.#lastGoodKeys = this.#jose.createLocalJWKSet(this.#remoteKeySet.jwks()!)
-      if (this.#failedAtMs !== null) this.#deps.log.info('jwks-available', { url: this.#url.href })
-      this.#failedAtMs = null
+      if (this.#refreshFailedAtMs !== null) this.#deps.log.info('jwks-available', { url: this.#url.href })
+      this.#refreshFailedAtMs = null
     } catch (error) {
-      this.#failedAtMs = this.#deps.clock.wallMs()
+      this.#refreshFailedAtMs = this.#deps.clock.wallMs()
       this.#warn(error, this.#lastGoodKeys !== null)
     }
   }
 
   /** Uses the wall clock, as jose does for key age. Returns false if the clock was set back. */
-  #failedWithin(periodMs: number): boolean {
-    const elapsedMs = this.#failedAtMs === null ? -1 : this.#deps.clock.wallMs() - this.#failedAtMs
+  #refreshFailedWithin(periodMs: number): boolean {
+    const elapsedMs =
+      this.#refreshFailedAtMs === null ? -1 : this.#deps.clock.wallMs() - this.#refreshFailedAtMs
     return elapsedMs >= 0 && elapsedMs < periodMs
   }
 
@@ -128,7 +136,7 @@ export class ProviderKeys {
   }
 }
 
-function unavailable(): VltavaError {
+function keysUnavailableError(): VltavaError {
   return new VltavaError(
     'LOGIN_UNAVAILABLE',
     'The node cannot load the keys of the identity provider; its log has the cause.',

@@ -10,7 +10,7 @@ export const TLS_FILE_SETTINGS = {
 
 export interface TlsConfig extends Omit<ListenerTls, 'credentials'> {
   readonly paths: { readonly cert: string; readonly key: string; readonly ca: string | null }
-  readonly dialsPlain: boolean
+  readonly dialsPeersInPlaintext: boolean
 }
 
 /**
@@ -25,25 +25,27 @@ export function readTlsConfig({ texts }: StaticSettings): TlsConfig | null {
     // A node without TLS may still need ssl.ca.location for its identity provider.
     const isCaUnused = ca !== null && !texts['sasl.oauthbearer.jwks.endpoint.url']?.startsWith('https:')
     if (key === null && !isCaUnused && clientAuth === 'none' && dialled !== 'ssl') return null
-    throw invalid(
+    throw invalidConfigError(
       'ssl.certificate.location: is missing, but other settings ask for TLS; name the certificate of this node.',
     )
   }
   if (key === null)
-    throw invalid('ssl.key.location: is missing; name the private key of ssl.certificate.location.')
+    throw invalidConfigError(
+      'ssl.key.location: is missing; name the private key of ssl.certificate.location.',
+    )
   if (clientAuth !== 'none' && ca === null)
-    throw invalid(
+    throw invalidConfigError(
       'ssl.client.auth: needs ssl.ca.location, or every public authority could name your clients.',
     )
   const allowsPlain = texts['allow.plaintext.listeners'] === 'true'
   const dialsPlain = dialled === 'plaintext'
   if (dialsPlain && !allowsPlain)
-    throw invalid(
+    throw invalidConfigError(
       'security.inter.broker.protocol: PLAINTEXT needs allow.plaintext.listeners=true, or the nodes would refuse each other.',
     )
-  return { paths: { cert, key, ca }, clientAuth, allowsPlain, dialsPlain }
+  return { paths: { cert, key, ca }, clientAuth, allowsPlain, dialsPeersInPlaintext: dialsPlain }
 }
 
-function invalid(message: string): VltavaError {
+function invalidConfigError(message: string): VltavaError {
   return new VltavaError('INVALID_CONFIG', message)
 }

@@ -1,11 +1,11 @@
 import { readFile, stat } from 'node:fs/promises'
 import { VltavaError } from '../../model/errors.ts'
 import { PEM_FILE_MAX_BYTES } from '../../model/limits.ts'
-import { type CredentialsCheck, parseCredentials } from '../../net/node/tls-credentials.ts'
+import { type ParseCredentialsOptions, parseCredentials } from '../../net/node/tls-credentials.ts'
 import type { PemPart, TlsCredentials } from '../../net/tls.ts'
 import { TLS_FILE_SETTINGS } from './tls-config.ts'
 
-export interface TlsFiles extends Omit<CredentialsCheck, 'nowMs'> {
+export interface TlsFiles extends Omit<ParseCredentialsOptions, 'nowMs'> {
   readonly paths: Readonly<Record<PemPart, string | null>>
 }
 

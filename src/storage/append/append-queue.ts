@@ -1,4 +1,4 @@
-// The appends of one log that wait to be written. Appends that arrive during a write are coalesced into one WriteGroup: a single
+// The appends of one log that wait to be written. Appends that arrive during a write are coalesced into one CoalescedAppends: a single
 // writev, whose appends succeed or fail together and share one promise.
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { EpochEntry } from '../../log/epoch-history.ts'
@@ -30,7 +30,7 @@ export interface LeaderAppendResult extends AppendResult {
   readonly isDuplicate: boolean
 }
 
-export interface WriteGroup {
+export interface CoalescedAppends {
   readonly kind: 'write'
   readonly appends: Append[]
   readonly baseOffset: Offset
@@ -46,10 +46,10 @@ interface QueuedTask {
 }
 
 /** The size limit of appends coalesced into one write, unless a single one is larger. 8 MiB take a few milliseconds. */
-const WRITE_GROUP_MAX_BYTES = 8 * 1024 * 1024
+const COALESCED_WRITE_MAX_BYTES = 8 * 1024 * 1024
 
 export class AppendQueue {
-  readonly #items: (WriteGroup | QueuedTask)[] = []
+  readonly #items: (CoalescedAppends | QueuedTask)[] = []
   #queuedBytes = 0
 
   get queuedBytes(): number {
@@ -89,16 +89,16 @@ export class AppendQueue {
   }
 
   /** Dequeues the next coalesced write or task. A write's bytes count as queued until `markDone` is called. */
-  take(): WriteGroup | QueuedTask | undefined {
+  take(): CoalescedAppends | QueuedTask | undefined {
     return this.#items.shift()
   }
 
-  markDone(group: WriteGroup): void {
+  markDone(group: CoalescedAppends): void {
     this.#queuedBytes -= group.sizeBytes
   }
 
-  takeGroups(): WriteGroup[] {
-    const groups: WriteGroup[] = []
+  takeAllAppends(): CoalescedAppends[] {
+    const groups: CoalescedAppends[] = []
     const items = this.#items.splice(0)
     for (const item of items) {
       if (item.kind === 'write') groups.push(item)
@@ -109,9 +109,9 @@ export class AppendQueue {
 }
 
 /** Appends coalesced into one write go into one segment, so they must fit its index's 31-bit relative offsets. */
-function canCoalesce(group: WriteGroup, append: Append, segmentBytes: number): boolean {
+function canCoalesce(group: CoalescedAppends, append: Append, segmentBytes: number): boolean {
   return (
-    group.sizeBytes + append.bytes.length <= Math.min(WRITE_GROUP_MAX_BYTES, segmentBytes) &&
+    group.sizeBytes + append.bytes.length <= Math.min(COALESCED_WRITE_MAX_BYTES, segmentBytes) &&
     append.endOffset - group.baseOffset <= RELATIVE_OFFSET_MAX
   )
 }

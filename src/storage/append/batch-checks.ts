@@ -11,7 +11,7 @@ import {
   lastOffsetDeltaOf,
   leaderEpochOf,
   nextOffsetOf,
-  stampBatch,
+  writeBaseOffsetAndEpoch,
 } from '../../record/batch-format.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
 import type { Append } from './append-queue.ts'
@@ -21,7 +21,7 @@ import type { Append } from './append-queue.ts'
  * @param bytes whole validated batches.
  * @returns the next offset after the last record.
  */
-export function stampBatches(
+export function assignOffsetsAndEpoch(
   bytes: Uint8Array,
   start: { readonly baseOffset: Offset; readonly leaderEpoch: LeaderEpoch },
 ): Offset {
@@ -29,7 +29,7 @@ export function stampBatches(
   let baseOffset = start.baseOffset
   let at = 0
   while (at < bytes.length) {
-    stampBatch(bytes, at, { baseOffset, leaderEpoch })
+    writeBaseOffsetAndEpoch(bytes, at, { baseOffset, leaderEpoch })
     baseOffset += lastOffsetDeltaOf(bytes, at) + 1
     const sizeBytes = batchSizeOf(bytes, at)
     assert(

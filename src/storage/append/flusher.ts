@@ -26,7 +26,7 @@ export class Flusher {
   #isFlushRequested = false
   #isPaused = false
   #isRunning = false
-  #flushing: Promise<void> = Promise.resolve()
+  #flushLoopPromise: Promise<void> = Promise.resolve()
   #timer: Timer | null = null
 
   constructor(options: FlusherOptions) {
@@ -45,16 +45,16 @@ export class Flusher {
   }
 
   /** Requests an fsync of everything written so far, unless it is already flushed. */
-  request(): void {
+  requestFlush(): void {
     this.#isFlushRequested = true
     this.#start()
   }
 
   /** Schedules a `request` in `flushMs`, unless one is already scheduled. */
-  requestWithin(flushMs: number): void {
+  requestFlushWithin(flushMs: number): void {
     this.#timer ??= this.#options.clock.setTimer(flushMs, () => {
       this.#timer = null
-      this.request()
+      this.requestFlush()
     })
   }
 
@@ -67,17 +67,17 @@ export class Flusher {
   flush(): Promise<void> {
     const { failure } = this.#options
     if (this.#flushedOffset === this.#writtenOffset) return Promise.resolve()
-    if (failure.isTripped) return Promise.reject(failure.indefiniteError())
+    if (failure.hasFailed) return Promise.reject(failure.unknownOutcomeError())
     const waiter = { offset: this.#writtenOffset, done: deferred<void>() }
     this.#waiters.push(waiter)
-    this.request()
+    this.requestFlush()
     return waiter.done.promise
   }
 
   /** Starts no more fsyncs and waits for the running one, so that segments can be rolled or truncated. */
   async pause(): Promise<void> {
     this.#isPaused = true
-    await this.#flushing
+    await this.#flushLoopPromise
   }
 
   resume(): void {
@@ -92,7 +92,7 @@ export class Flusher {
   }
 
   /** Undoes `lower` if the truncation was abandoned. Call while paused. */
-  restore(before: { readonly writtenOffset: Offset; readonly flushedOffset: Offset }): void {
+  restoreOffsets(before: { readonly writtenOffset: Offset; readonly flushedOffset: Offset }): void {
     this.#writtenOffset = before.writtenOffset
     this.#flushedOffset = before.flushedOffset
   }
@@ -110,18 +110,18 @@ export class Flusher {
   /** Call when the data directory has failed. */
   fail(): void {
     this.stopTimer()
-    for (const { done } of this.#waiters.splice(0)) done.reject(this.#options.failure.indefiniteError())
+    for (const { done } of this.#waiters.splice(0)) done.reject(this.#options.failure.unknownOutcomeError())
   }
 
   #start(): void {
     if (this.#isRunning || !this.#mayFlush()) return
     this.#isRunning = true
-    this.#flushing = this.#flushLoop()
+    this.#flushLoopPromise = this.#flushLoop()
   }
 
   #mayFlush(): boolean {
     const isNeeded = this.#isFlushRequested && this.#flushedOffset < this.#writtenOffset
-    return isNeeded && !this.#isPaused && !this.#options.failure.isTripped
+    return isNeeded && !this.#isPaused && !this.#options.failure.hasFailed
   }
 
   async #flushLoop(): Promise<void> {
@@ -133,13 +133,13 @@ export class Flusher {
           this.#isFlushRequested = false
           coveredOffset = this.#writtenOffset
         })
-        if (failure.isTripped) return
+        if (failure.hasFailed) return
         this.#flushedOffset = coveredOffset
         observer.onFlushed?.(coveredOffset)
         this.#resolveWaiters(coveredOffset)
       }
     } catch (error) {
-      failure.trip(error)
+      failure.markFailed(error)
     } finally {
       // Clear the flag synchronously after the last `#mayFlush` check, or a flush requested in between would be lost.
       this.#isRunning = false

@@ -1,9 +1,9 @@
 // The leader epochs of one log and their file (Kafka: LeaderEpochFileCache). An epoch is durable before its first record is
 // written, so two replicas can always find where their logs diverge (KIP-101). An epoch without records need not be durable:
 // recovery drops it.
-import { type EpochEntry, EpochHistory, type EpochView } from '../../log/epoch-history.ts'
+import { type EpochEntry, EpochHistory, type ReadonlyEpochHistory } from '../../log/epoch-history.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
-import { type AtomicFile, isCount } from '../files/atomic-file.ts'
+import { type AtomicFile, isNonNegativeInteger } from '../files/atomic-file.ts'
 
 export class LeaderEpochsFile {
   readonly #file: AtomicFile
@@ -17,7 +17,7 @@ export class LeaderEpochsFile {
     this.#savedEpochs = this.#history.entries
   }
 
-  get view(): EpochView {
+  get view(): ReadonlyEpochHistory {
     return this.#history
   }
 
@@ -40,7 +40,7 @@ export class LeaderEpochsFile {
 
   /** Adds epochs durably. Writes nothing if all of them are known. */
   assign(entries: readonly EpochEntry[]): Promise<void> {
-    return this.#change((history) => {
+    return this.#changeHistoryDurably((history) => {
       let changed = false
       for (const { epoch, startOffset } of entries) {
         if (epoch !== history.latestEpoch) changed = history.assign(epoch, startOffset) || changed
@@ -59,7 +59,7 @@ export class LeaderEpochsFile {
 
   /** Durably drops the epochs that start at or beyond the new log end offset. */
   truncateFromEnd(endOffset: Offset): Promise<void> {
-    return this.#change((history) => history.truncateFromEnd(endOffset))
+    return this.#changeHistoryDurably((history) => history.truncateFromEnd(endOffset))
   }
 
   /**
@@ -77,7 +77,7 @@ export class LeaderEpochsFile {
   }
 
   /** Applies the change to a copy and persists that first, so that memory never drops an epoch that is still in the file. */
-  async #change(change: (history: EpochHistory) => boolean): Promise<void> {
+  async #changeHistoryDurably(change: (history: EpochHistory) => boolean): Promise<void> {
     const copy = new EpochHistory(this.#history.entries)
     if (!change(copy)) return
     await this.#write(copy.entries)
@@ -104,7 +104,7 @@ export function decodeEpochs(data: unknown): EpochEntry[] | null {
   for (const pair of data as unknown[]) {
     if (!Array.isArray(pair)) return null
     const [epoch, startOffset] = pair as unknown[]
-    if (!isCount(epoch) || !isCount(startOffset)) return null
+    if (!isNonNegativeInteger(epoch) || !isNonNegativeInteger(startOffset)) return null
     if (epoch <= epochBefore || startOffset <= startBefore) return null
     entries.push({ epoch, startOffset })
     epochBefore = epoch

@@ -1,24 +1,24 @@
-// The idempotent producer state of one log: connects ProducerState to snapshots and replay (DerivedState).
+// The idempotent producer state of one log: connects ProducerState to snapshots and replay (LogDerivedState).
 import type { Clock } from '../../base/clock.ts'
 import type { ProducerBudget } from '../../log/producer-budget.ts'
 import { NO_PRODUCERS, ProducerState } from '../../log/producer-state.ts'
 import type { Offset } from '../../model/ids.ts'
 import {
-  type DerivedState,
-  DerivedStateManager,
-  type DerivedStateOptions,
+  type LogDerivedState,
+  LogDerivedStateManager,
+  type LogDerivedStateOptions,
   type SnapshotId,
-} from './derived-state.ts'
+} from './log-derived-state.ts'
 import { decodeProducers, encodeProducers } from './producer-snapshot.ts'
 
-export class LogProducers implements DerivedState {
+export class LogProducers implements LogDerivedState {
   readonly state: ProducerState
-  readonly manager: DerivedStateManager
+  readonly snapshotManager: LogDerivedStateManager
   readonly #clock: Clock
 
-  constructor(budget: ProducerBudget, options: DerivedStateOptions) {
+  constructor(budget: ProducerBudget, options: LogDerivedStateOptions) {
     this.state = new ProducerState(budget)
-    this.manager = new DerivedStateManager(this, options)
+    this.snapshotManager = new LogDerivedStateManager(this, options)
     this.#clock = options.clock
   }
 
@@ -28,16 +28,16 @@ export class LogProducers implements DerivedState {
 
   /** Forgets batches that may never have been committed, so that a retry of one is not treated as a duplicate. */
   forgetUncommitted(fromOffset: Offset, endOffset: Offset): void {
-    if (this.state.forget(fromOffset, endOffset)) this.manager.markStale()
+    if (this.state.forgetBatchesInRange(fromOffset, endOffset)) this.snapshotManager.markSnapshotStale()
   }
 
   checkpoint(expirationMs: number): Promise<void> {
     this.state.expire(this.#clock.monotonicMs() - expirationMs)
-    return this.manager.checkpoint()
+    return this.snapshotManager.checkpoint()
   }
 
   close(options: { readonly save: boolean }): Promise<void> {
-    const closed = this.manager.close(options)
+    const closed = this.snapshotManager.close(options)
     this.state.release()
     return closed
   }

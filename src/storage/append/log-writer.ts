@@ -10,17 +10,17 @@ import { fileErrorCodeOf, isOutOfSpace } from '../files/file-system.ts'
 import type { StorageFailure } from '../files/storage-failure.ts'
 import type { LocalLog } from '../segment/local-log.ts'
 import type { TailCache } from '../segment/tail-cache.ts'
-import { type Append, AppendQueue, type WriteGroup } from './append-queue.ts'
-import type { DerivedStateManager } from './derived-state.ts'
+import { type Append, AppendQueue, type CoalescedAppends } from './append-queue.ts'
 import type { Flusher } from './flusher.ts'
 import type { LeaderEpochsFile } from './leader-epochs-file.ts'
+import type { LogDerivedStateManager } from './log-derived-state.ts'
 import type { LogObserver, LogSettings } from './log-settings.ts'
 import { SegmentRoller } from './segment-roller.ts'
 
 interface LogWriterOptions {
   readonly localLog: LocalLog
   readonly epochs: LeaderEpochsFile
-  readonly derived: DerivedStateManager
+  readonly derived: LogDerivedStateManager
   readonly tailCache: TailCache
   readonly flusher: Flusher
   readonly failure: StorageFailure
@@ -37,8 +37,8 @@ export class LogWriter {
   readonly #roller: SegmentRoller
   #settings: LogSettings
   /** The log end offset once all queued appends are written; equal to `#endOffset` while the queue is empty. */
-  #assignedEndOffset: Offset
-  #assignedEpoch: LeaderEpoch
+  #endOffsetWithQueued: Offset
+  #latestEpochWithQueued: LeaderEpoch
   #endOffset: Offset
   #lastWritePromise: Promise<void> | null = null
   #isDraining = false
@@ -48,8 +48,8 @@ export class LogWriter {
     this.#settings = options.settings
     this.#roller = new SegmentRoller(options)
     this.#endOffset = options.localLog.active.endOffset
-    this.#assignedEndOffset = this.#endOffset
-    this.#assignedEpoch = options.epochs.view.latestEpoch
+    this.#endOffsetWithQueued = this.#endOffset
+    this.#latestEpochWithQueued = options.epochs.view.latestEpoch
   }
 
   get endOffset(): Offset {
@@ -57,12 +57,12 @@ export class LogWriter {
   }
 
   get assignedEndOffset(): Offset {
-    return this.#assignedEndOffset
+    return this.#endOffsetWithQueued
   }
 
   /** The latest leader epoch, queued appends included. */
   get assignedEpoch(): LeaderEpoch {
-    return this.#assignedEpoch
+    return this.#latestEpochWithQueued
   }
 
   get settings(): LogSettings {
@@ -80,13 +80,13 @@ export class LogWriter {
    * Admits an append and reserves disk space for it.
    * @throws VltavaError SERVER_BUSY if the queue is full, DISK_FULL, or STORAGE_ERROR if the directory has failed.
    */
-  reserve(bytes: number): void {
-    this.#options.failure.check()
-    this.#checkQueue(bytes)
+  reserveAppendSpace(bytes: number): void {
+    this.#options.failure.throwIfFailed()
+    this.#requireQueueCapacity(bytes)
     this.#options.diskSpace.reserve(bytes)
   }
 
-  #checkQueue(bytes: number): void {
+  #requireQueueCapacity(bytes: number): void {
     const queuedBytes = this.#queue.queuedBytes
     const { appendQueueBytes } = this.#settings
     if (queuedBytes === 0 || queuedBytes + bytes <= appendQueueBytes) return
@@ -102,8 +102,8 @@ export class LogWriter {
    * @returns a promise for the write. If it rejects, so do those of all appends queued after it.
    */
   append(append: Append): Promise<void> {
-    this.#assignedEndOffset = append.endOffset
-    this.#assignedEpoch = append.newEpochs.at(-1)?.epoch ?? this.#assignedEpoch
+    this.#endOffsetWithQueued = append.endOffset
+    this.#latestEpochWithQueued = append.newEpochs.at(-1)?.epoch ?? this.#latestEpochWithQueued
     const written = this.#queue.push(append, this.#settings.segmentBytes)
     this.#lastWritePromise = written
     this.#start()
@@ -116,7 +116,7 @@ export class LogWriter {
   }
 
   /** Queues a task that runs while no write is in flight, after all earlier appends are written or rejected. */
-  run<T>(work: () => Promise<T>): Promise<T> {
+  runBetweenWrites<T>(work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#queue.pushTask(() => work().then(resolve, reject))
       this.#start()
@@ -132,45 +132,45 @@ export class LogWriter {
 
   /** Sets the log end offset after a truncation. No append may be queued. */
   resetEndOffset(endOffset: Offset): void {
-    assert(this.#assignedEndOffset === this.#endOffset, 'a log is cut while appends wait')
+    assert(this.#endOffsetWithQueued === this.#endOffset, 'a log is cut while appends wait')
     this.#endOffset = endOffset
-    this.#assignedEndOffset = endOffset
+    this.#endOffsetWithQueued = endOffset
   }
 
   /** Rolls the active segment unless it is empty. Call inside `run`. */
   async roll(): Promise<void> {
-    if (this.#options.localLog.activeView.sizeBytes > 0) await this.#roller.roll(this.#endOffset)
+    if (this.#options.localLog.activeSegmentView.sizeBytes > 0) await this.#roller.roll(this.#endOffset)
   }
 
   /** Rolls the active segment if it is older than `segment.ms`. Call inside `run`. */
   async rollIfOld(): Promise<void> {
-    await this.#roller.loadAge()
+    await this.#roller.loadActiveSegmentAge()
     if (this.#roller.isOlderThan(this.#settings.segmentMs)) await this.roll()
   }
 
   /** Call after the leader epochs have changed other than through an append. */
-  epochsChanged(): void {
+  onEpochsChanged(): void {
     const { latestEpoch } = this.#options.epochs.view
-    const isIdle = this.#assignedEndOffset === this.#endOffset
-    this.#assignedEpoch = isIdle ? latestEpoch : Math.max(this.#assignedEpoch, latestEpoch)
+    const isIdle = this.#endOffsetWithQueued === this.#endOffset
+    this.#latestEpochWithQueued = isIdle ? latestEpoch : Math.max(this.#latestEpochWithQueued, latestEpoch)
   }
 
   /** Call when the data directory has failed. */
   fail(): void {
-    this.#rejectQueued(this.#options.failure.indefiniteError())
+    this.#rejectQueued(this.#options.failure.unknownOutcomeError())
   }
 
   #start(): void {
     if (this.#isDraining) return
     this.#isDraining = true
-    this.#drain().catch((error: unknown) => this.#options.failure.trip(error))
+    this.#drain().catch((error: unknown) => this.#options.failure.markFailed(error))
   }
 
   async #drain(): Promise<void> {
     try {
       for (let next = this.#queue.take(); next !== undefined; next = this.#queue.take()) {
         if (next.kind === 'task') await next.run()
-        else await this.#writeGroup(next)
+        else await this.#writeCoalescedAppends(next)
       }
     } finally {
       // Clear the flag synchronously after finding the queue empty, or an append in between would never be written.
@@ -179,10 +179,10 @@ export class LogWriter {
   }
 
   /** New leader epochs are made durable before their batches are written (KIP-101). */
-  async #writeGroup(group: WriteGroup): Promise<void> {
+  async #writeCoalescedAppends(group: CoalescedAppends): Promise<void> {
     const { failure, epochs, diskSpace, localLog } = this.#options
     try {
-      failure.check()
+      failure.throwIfFailed()
       for (const { newEpochs } of group.appends) if (newEpochs.length > 0) await epochs.assign(newEpochs)
       if (!epochs.isSaved) await epochs.save()
       if (this.#roller.mustRollBefore(group, this.#settings)) await this.#roller.roll(group.baseOffset)
@@ -190,21 +190,21 @@ export class LogWriter {
     } catch (error) {
       diskSpace.writeFailed(error)
       // An assertion means a bug, not a disk error, so stop all writes to the directory.
-      if (error instanceof AssertionError) failure.trip(error)
-      this.#reject(group, error)
+      if (error instanceof AssertionError) failure.markFailed(error)
+      this.#rejectAppends(group, error)
       return
     }
     // An fsync of earlier writes may have failed during this write.
-    if (failure.isTripped) this.#reject(group, null)
-    else this.#complete(group)
+    if (failure.hasFailed) this.#rejectAppends(group, null)
+    else this.#completeAppends(group)
   }
 
   /** Makes the written appends readable, and requests an fsync if one is due. */
-  #complete(group: WriteGroup): void {
+  #completeAppends(group: CoalescedAppends): void {
     const { localLog, derived, tailCache, flusher, observer } = this.#options
-    if (localLog.activeView.sizeBytes === 0) this.#roller.onFirstAppend()
+    if (localLog.activeSegmentView.sizeBytes === 0) this.#roller.onFirstAppend()
     for (const append of group.appends) {
-      localLog.publish(append.bytes, append.endOffset)
+      localLog.makeBatchesReadable(append.bytes, append.endOffset)
       derived.apply(append.bytes, append.endOffset)
       tailCache.add(append)
     }
@@ -220,13 +220,13 @@ export class LogWriter {
     const { flusher } = this.#options
     const { flushMessages, flushMs } = this.#settings
     const unflushed = this.#endOffset - flusher.flushedOffset
-    if (unflushed >= flushMessages) flusher.request()
-    else if (unflushed > 0 && flushMs !== null) flusher.requestWithin(flushMs)
+    if (unflushed >= flushMessages) flusher.requestFlush()
+    else if (unflushed > 0 && flushMs !== null) flusher.requestFlushWithin(flushMs)
   }
 
-  #reject(group: WriteGroup, cause: unknown): void {
+  #rejectAppends(group: CoalescedAppends, cause: unknown): void {
     const { failure } = this.#options
-    const error = failure.isTripped ? failure.indefiniteError() : writeFailedError(cause)
+    const error = failure.hasFailed ? failure.unknownOutcomeError() : writeFailedError(cause)
     this.#queue.markDone(group)
     this.#rejectQueued(error)
     group.written.reject(error)
@@ -234,13 +234,13 @@ export class LogWriter {
 
   /** The offsets of a failed write are reused, so every append queued after it must fail too. */
   #rejectQueued(error: VltavaError): void {
-    const groups = this.#queue.takeGroups()
+    const groups = this.#queue.takeAllAppends()
     const { epochs, onQueueFailed } = this.#options
     onQueueFailed()
-    this.#assignedEndOffset = this.#endOffset
+    this.#endOffsetWithQueued = this.#endOffset
     // Drop the leader epochs of the failed appends: another leader's records may get these offsets.
     epochs.discardBeyond(this.#endOffset)
-    this.#assignedEpoch = epochs.view.latestEpoch
+    this.#latestEpochWithQueued = epochs.view.latestEpoch
     for (const group of groups) {
       this.#queue.markDone(group)
       group.written.reject(error)

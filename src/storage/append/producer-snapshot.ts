@@ -3,8 +3,8 @@ import type { EvictedIdRange } from '../../log/evicted-producers.ts'
 import type { ProducerStateSnapshot } from '../../log/producer-state.ts'
 import { type BatchMetadata, ProducerTable } from '../../log/producer-table.ts'
 import { BATCHES_IN_FLIGHT_MAX } from '../../model/limits.ts'
-import { isCount, isObject } from '../files/atomic-file.ts'
-import { decodeSnapshotId, type SnapshotId } from './derived-state.ts'
+import { isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
+import { decodeSnapshotId, type SnapshotId } from './log-derived-state.ts'
 
 export const PRODUCER_STATE_FILE = 'producer-state'
 export const PRODUCER_STATE_VERSION = 1
@@ -44,7 +44,11 @@ export function decodeProducers(data: unknown, nowMs: number, wallMs = 0): Produ
   if (id === null || !isObject(data)) return null
   const { producers, maxTimestamps = [], evicted = [] } = data
   if (!Array.isArray(producers)) return null
-  if (!Array.isArray(maxTimestamps) || !maxTimestamps.every(isCount) || !isNumberQuadList(evicted))
+  if (
+    !Array.isArray(maxTimestamps) ||
+    !maxTimestamps.every(isNonNegativeInteger) ||
+    !isNumberQuadList(evicted)
+  )
     return null
   const wholeNowMs = Math.floor(nowMs)
   const entries = new ProducerTable()
@@ -66,7 +70,8 @@ type NumberQuad = readonly [number, number, number, number]
 
 function isNumberQuadList(rows: unknown): rows is readonly NumberQuad[] {
   return (
-    Array.isArray(rows) && rows.every((row) => Array.isArray(row) && row.length === 4 && row.every(isCount))
+    Array.isArray(rows) &&
+    rows.every((row) => Array.isArray(row) && row.length === 4 && row.every(isNonNegativeInteger))
   )
 }
 

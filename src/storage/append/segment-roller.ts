@@ -5,15 +5,15 @@ import { HEADER_BYTES, maxTimestampOf } from '../../record/batch-format.ts'
 import { readRange } from '../files/file-io.ts'
 import type { LocalLog } from '../segment/local-log.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
-import type { WriteGroup } from './append-queue.ts'
-import type { DerivedStateManager } from './derived-state.ts'
+import type { CoalescedAppends } from './append-queue.ts'
 import type { Flusher } from './flusher.ts'
+import type { LogDerivedStateManager } from './log-derived-state.ts'
 import type { LogSettings } from './log-settings.ts'
 
 interface SegmentRollerOptions {
   readonly localLog: LocalLog
   readonly flusher: Flusher
-  readonly derived: DerivedStateManager
+  readonly derived: LogDerivedStateManager
   readonly clock: Clock
 }
 
@@ -33,9 +33,9 @@ export class SegmentRoller {
     this.#firstAppendMs = this.#options.clock.monotonicMs()
   }
 
-  mustRollBefore(group: WriteGroup, { segmentBytes, segmentMs }: LogSettings): boolean {
+  mustRollBefore(group: CoalescedAppends, { segmentBytes, segmentMs }: LogSettings): boolean {
     const { localLog } = this.#options
-    const { sizeBytes, baseOffset } = localLog.activeView
+    const { sizeBytes, baseOffset } = localLog.activeSegmentView
     if (sizeBytes === 0) return false
     return (
       sizeBytes + group.sizeBytes > segmentBytes ||
@@ -54,9 +54,9 @@ export class SegmentRoller {
    * After a restart, estimates the age of the active segment from the timestamp of its first batch, once. A timestamp in the
    * future counts as age 0.
    */
-  async loadAge(): Promise<void> {
+  async loadActiveSegmentAge(): Promise<void> {
     const { localLog, clock } = this.#options
-    const { handle, sizeBytes } = localLog.activeView
+    const { handle, sizeBytes } = localLog.activeSegmentView
     if (this.#firstAppendMs !== null || sizeBytes < HEADER_BYTES) return
     const header = await readRange(handle, { position: 0, endPosition: HEADER_BYTES })
     const timestampMs = maxTimestampOf(header, 0)

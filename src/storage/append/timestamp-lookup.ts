@@ -21,7 +21,7 @@ export interface TimestampSearch {
 }
 
 /** `startOffset` is the log start offset: records below it are ignored, even if their segment or batch still exists. */
-type BoundedSearch = TimestampSearch & { readonly startOffset: Offset }
+type BoundedTimestampSearch = TimestampSearch & { readonly startOffset: Offset }
 
 /**
  * For a batch that cannot be decompressed, returns its first offset and base timestamp, which may be earlier than requested.
@@ -31,7 +31,7 @@ type BoundedSearch = TimestampSearch & { readonly startOffset: Offset }
  */
 export async function findTimestamp(
   segments: LogSegments,
-  search: BoundedSearch,
+  search: BoundedTimestampSearch,
   onCorrupt: (segment: LogSegment) => Promise<unknown>,
 ): Promise<TimestampAndOffset | null> {
   for (const segment of [...segments.all]) {
@@ -49,7 +49,7 @@ export async function findTimestamp(
 
 async function findInSegment(
   open: SegmentView,
-  search: BoundedSearch,
+  search: BoundedTimestampSearch,
   cpu: Cpu,
 ): Promise<TimestampAndOffset | null> {
   if (open.maxTimestampMs < search.timestampMs) return null
@@ -64,13 +64,14 @@ async function findInSegment(
   const bytes = await readRange(open.handle, { position, endPosition: position + sizeBytes })
   // The matching records of this batch may all be below the log start offset; then continue after it.
   return (
-    firstRecord(bytes, search, cpu) ?? findInSegment(open, { ...search, startOffset: batch.nextOffset }, cpu)
+    firstMatchingRecord(bytes, search, cpu) ??
+    findInSegment(open, { ...search, startOffset: batch.nextOffset }, cpu)
   )
 }
 
 async function findBatch(
   open: SegmentView,
-  search: BoundedSearch & { readonly position: number; readonly offset: Offset },
+  search: BoundedTimestampSearch & { readonly position: number; readonly offset: Offset },
 ): Promise<ScannedBatch | 'index-wrong' | null> {
   let found: ScannedBatch | null = null
   const { end, corruption } = await scanBatches({
@@ -94,7 +95,11 @@ async function findBatch(
   )
 }
 
-function firstRecord(bytes: Uint8Array, search: BoundedSearch, cpu: Cpu): TimestampAndOffset | null {
+function firstMatchingRecord(
+  bytes: Uint8Array,
+  search: BoundedTimestampSearch,
+  cpu: Cpu,
+): TimestampAndOffset | null {
   const decompressed = decompressStoredBatch(bytes, cpu)
   if (!(decompressed instanceof VltavaError)) {
     const cursor = new RecordCursor(bytes, decompressed)

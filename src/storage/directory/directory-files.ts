@@ -4,16 +4,16 @@ import type { Cpu } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { BrokerEpoch, NodeId, Offset, PartitionKey } from '../../model/ids.ts'
-import { AtomicFile, isCount, isObject } from '../files/atomic-file.ts'
+import { AtomicFile, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
 import { type FileSystem, isTransientError, joinPath } from '../files/file-system.ts'
 import { type StorageFailure, storageError } from '../files/storage-failure.ts'
-import type { LogStartCheckpoint } from '../upkeep/log-trim.ts'
+import type { LogStartCheckpoint } from '../upkeep/log-start-trimmer.ts'
 import {
   DIRECTORY_FORMAT_VERSION,
   type DirectoryMeta,
   newMeta,
   readMeta,
-  unreadableMeta,
+  unreadableMetaError,
   writeMeta,
 } from './meta-file.ts'
 import { CHECKPOINT_VERSION, OffsetCheckpoint } from './offset-checkpoint.ts'
@@ -40,7 +40,7 @@ export class DirectoryFiles {
   #highWatermarks = new Map<PartitionKey, Offset>()
   /** Checkpoints whose last write failed: their files are older than memory. */
   readonly #unsavedCheckpoints = new Set<OffsetCheckpoint>()
-  #logStarts = new Map<PartitionKey, Offset>()
+  #logStartOffsets = new Map<PartitionKey, Offset>()
   #meta: DirectoryMeta | null = null
   #brokerEpoch: BrokerEpoch | null = null
 
@@ -59,7 +59,7 @@ export class DirectoryFiles {
     )
     this.#logStartsFile = new OffsetCheckpoint(
       this.#file('log-start-offsets', { format: 'log-start-offsets', version: CHECKPOINT_VERSION }),
-      () => this.#logStarts,
+      () => this.#logStartOffsets,
     )
   }
 
@@ -72,7 +72,7 @@ export class DirectoryFiles {
     if (this.#meta !== null) return
     const { fileSystem, path } = this.#options
     for (const logs of ['topics', 'metadata']) {
-      if (await fileSystem.exists(joinPath(path, logs))) throw unreadableMeta(this.#metaFile, 'missing')
+      if (await fileSystem.exists(joinPath(path, logs))) throw unreadableMetaError(this.#metaFile, 'missing')
     }
     await this.writeMeta(newMeta(nodeId, random))
   }
@@ -91,7 +91,7 @@ export class DirectoryFiles {
    * Reads and durably removes the clean shutdown marker, which the first write to any log would invalidate.
    * @returns the broker epoch in the marker; null if there is no marker.
    */
-  async takeCleanShutdown(): Promise<BrokerEpoch | null> {
+  async consumeCleanShutdownMarker(): Promise<BrokerEpoch | null> {
     const brokerEpoch = await this.#readBrokerEpoch(this.#cleanShutdownFile)
     await this.#cleanShutdownFile.remove()
     return brokerEpoch
@@ -107,7 +107,7 @@ export class DirectoryFiles {
     this.#brokerEpoch = await this.#readBrokerEpoch(this.#brokerEpochFile)
     this.#recoveryPoints = await this.#recoveryPointsFile.load(log)
     this.#highWatermarks = await this.#highWatermarksFile.load(log)
-    this.#logStarts = await this.#logStartsFile.load(log)
+    this.#logStartOffsets = await this.#logStartsFile.load(log)
   }
 
   get brokerEpoch(): BrokerEpoch | null {
@@ -124,7 +124,7 @@ export class DirectoryFiles {
   }
 
   /** Whether the log was created here and not deleted. Also true if a corrupt checkpoint makes that unknown. */
-  hadLog(key: PartitionKey): boolean {
+  wasLogCreatedHere(key: PartitionKey): boolean {
     return this.#recoveryPoints.has(key) || this.#recoveryPointsFile.wasCorrupt
   }
 
@@ -133,7 +133,7 @@ export class DirectoryFiles {
   }
 
   /** Records durably that the log exists, so that a missing directory is later recognised as data loss. */
-  async recordCreated(key: PartitionKey): Promise<void> {
+  async persistLogCreation(key: PartitionKey): Promise<void> {
     if (!this.#recoveryPoints.has(key)) this.#recoveryPoints.set(key, 0)
     await this.#save(this.#recoveryPointsFile)
   }
@@ -144,7 +144,7 @@ export class DirectoryFiles {
 
   /** The checkpointed log start offset, needed when it lies inside the first segment. */
   logStart(key: PartitionKey): LogStartCheckpoint {
-    const offset = (): Offset => this.#logStarts.get(key) ?? 0
+    const offset = (): Offset => this.#logStartOffsets.get(key) ?? 0
     return {
       get offset() {
         return offset()
@@ -170,10 +170,10 @@ export class DirectoryFiles {
   }
 
   /** Durably removes a deleted log from all checkpoints, so that a new log under the same key starts at 0. */
-  async forget(key: PartitionKey): Promise<void> {
+  async removeFromCheckpoints(key: PartitionKey): Promise<void> {
     await this.#saveIfChanged(this.#recoveryPoints.delete(key), this.#recoveryPointsFile)
     await this.#saveIfChanged(this.#highWatermarks.delete(key), this.#highWatermarksFile)
-    await this.#saveIfChanged(this.#logStarts.delete(key), this.#logStartsFile)
+    await this.#saveIfChanged(this.#logStartOffsets.delete(key), this.#logStartsFile)
   }
 
   async #saveIfChanged(isChanged: boolean, checkpoint: OffsetCheckpoint): Promise<void> {
@@ -182,13 +182,13 @@ export class DirectoryFiles {
 
   /** On failure, such as a full disk, the old log start offset stays, also in memory. */
   async #saveLogStart(key: PartitionKey, startOffset: Offset): Promise<void> {
-    const before = this.#logStarts.get(key)
-    this.#logStarts.set(key, startOffset)
+    const before = this.#logStartOffsets.get(key)
+    this.#logStartOffsets.set(key, startOffset)
     try {
       await this.#logStartsFile.save()
     } catch (error) {
-      if (before === undefined) this.#logStarts.delete(key)
-      else this.#logStarts.set(key, before)
+      if (before === undefined) this.#logStartOffsets.delete(key)
+      else this.#logStartOffsets.set(key, before)
       throw error
     }
   }
@@ -209,10 +209,10 @@ export class DirectoryFiles {
       this.#unsavedCheckpoints.delete(checkpoint)
     } catch (error) {
       this.#unsavedCheckpoints.add(checkpoint)
-      if (isTransientError(error) && !failure.isTripped) throw storageError(error)
-      failure.trip(error)
+      if (isTransientError(error) && !failure.hasFailed) throw storageError(error)
+      failure.markFailed(error)
     }
-    failure.check()
+    failure.throwIfFailed()
   }
 
   async #readBrokerEpoch(file: AtomicFile): Promise<BrokerEpoch | null> {
@@ -220,7 +220,7 @@ export class DirectoryFiles {
     if (content.status === 'absent') return null
     if (content.status === 'ok' && isObject(content.data)) {
       const { brokerEpoch } = content.data
-      if (isCount(brokerEpoch)) return brokerEpoch
+      if (isNonNegativeInteger(brokerEpoch)) return brokerEpoch
     }
     // Without a stored broker epoch the previous shutdown counts as unclean, which is safe.
     this.#options.log.warn('broker-epoch-damaged', { path: file.path })

@@ -90,12 +90,12 @@ export class DirectoryLock {
     const { fileSystem, process } = this.#options
     const deadOwners: LockOwner[] = []
     let name = this.#path
-    while (!(await this.#link(claim, name))) {
+    while (!(await this.#tryHardLink(claim, name))) {
       const owner = await this.#read(name)
       if (owner === null) return false
       if (process.isRunning(owner)) throw await this.#lockedError(owner)
       deadOwners.push(owner)
-      name = this.#takeoverPath(owner)
+      name = this.#staleLockReplacementPath(owner)
     }
     if (deadOwners.length === 0) return true
     const first = await this.#read(this.#path)
@@ -104,11 +104,11 @@ export class DirectoryLock {
       return false
     }
     await fileSystem.rename(name, this.#path)
-    for (const owner of deadOwners) await removeIfPresent(fileSystem, this.#takeoverPath(owner))
+    for (const owner of deadOwners) await removeIfPresent(fileSystem, this.#staleLockReplacementPath(owner))
     return true
   }
 
-  async #link(claim: string, name: string): Promise<boolean> {
+  async #tryHardLink(claim: string, name: string): Promise<boolean> {
     try {
       await this.#options.fileSystem.link(claim, name)
       return true
@@ -118,7 +118,7 @@ export class DirectoryLock {
     }
   }
 
-  #takeoverPath(owner: LockOwner): string {
+  #staleLockReplacementPath(owner: LockOwner): string {
     return `${this.#path}.after-${owner.id}`
   }
 
@@ -137,7 +137,7 @@ export class DirectoryLock {
   async #lockedError(owner: LockOwner): Promise<VltavaError> {
     const { directory } = this.#options
     const original = owner.directory
-    if (original !== null && (await this.#isCopyOf(original, owner))) {
+    if (original !== null && (await this.#isCopyOfDirectory(original, owner))) {
       return new VltavaError(
         'INVALID_REQUEST',
         `The data directory ${directory} is a copy of ${original}, made while a node used that one. To use the copy, ` +
@@ -157,7 +157,7 @@ export class DirectoryLock {
    * Whether this directory, lock file included, was copied from the lock owner's. If both paths led to one directory, our
    * temporary lock file would appear under both. Unlike comparing inodes, this works through any mount.
    */
-  async #isCopyOf(original: string, owner: LockOwner): Promise<boolean> {
+  async #isCopyOfDirectory(original: string, owner: LockOwner): Promise<boolean> {
     try {
       if (await this.#options.fileSystem.exists(joinPath(original, this.#tempLockName))) return false
       return (await this.#read(joinPath(original, 'lock')))?.id === owner.id
@@ -189,7 +189,7 @@ export function isLockName(name: string): boolean {
 }
 
 /** @returns the pid of the running process that holds the lock, or null. */
-export async function readLock(
+export async function readLockOwnerPid(
   dependencies: {
     readonly fileSystem: FileSystem
     readonly cpu: Cpu

@@ -4,8 +4,8 @@ import { toBase64Url } from '../../base/bytes.ts'
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ClusterId, DirectoryId, NodeId } from '../../model/ids.ts'
-import { METADATA_VERSION } from '../../model/metadata-forms.ts'
-import { type AtomicFile, isCount, isObject } from '../files/atomic-file.ts'
+import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'
+import { type AtomicFile, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
 
 /** The format version of the data directory. Version 2 added `metadataVersion`. */
 export const DIRECTORY_FORMAT_VERSION = 2
@@ -38,7 +38,7 @@ export async function readMeta(file: AtomicFile, nodeId: NodeId): Promise<Direct
   }
   const meta = content.status === 'ok' ? parseMeta(content.data) : null
   if (meta === null) {
-    throw unreadableMeta(file, content.status === 'damaged' ? `damaged: ${content.reason}` : 'damaged')
+    throw unreadableMetaError(file, content.status === 'damaged' ? `damaged: ${content.reason}` : 'damaged')
   }
   if (meta.metadataVersion > METADATA_VERSION) {
     throw new VltavaError(
@@ -64,7 +64,7 @@ export async function writeMeta(file: AtomicFile, meta: DirectoryMeta): Promise<
   else await file.write(meta)
 }
 
-export function unreadableMeta(file: AtomicFile, problem: string): VltavaError {
+export function unreadableMetaError(file: AtomicFile, problem: string): VltavaError {
   return new VltavaError(
     'STORAGE_ERROR',
     `${file.path} is ${problem}, so it cannot be told whose data this is. Restore the file from a backup, or start on ` +
@@ -93,6 +93,11 @@ function parseMeta(data: unknown): DirectoryMeta | null {
   if (!isObject(data)) return null
   const { clusterId, nodeId, directoryId, metadataVersion = 0 } = data
   if (clusterId !== null && typeof clusterId !== 'string') return null
-  if (!isCount(nodeId) || typeof directoryId !== 'string' || !isCount(metadataVersion)) return null
+  if (
+    !isNonNegativeInteger(nodeId) ||
+    typeof directoryId !== 'string' ||
+    !isNonNegativeInteger(metadataVersion)
+  )
+    return null
   return { clusterId, nodeId, directoryId, metadataVersion }
 }

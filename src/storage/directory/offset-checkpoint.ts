@@ -4,7 +4,7 @@ import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Log } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import { type AtomicFile, isCount } from '../files/atomic-file.ts'
+import { type AtomicFile, isNonNegativeInteger } from '../files/atomic-file.ts'
 
 export const CHECKPOINT_VERSION = 1
 
@@ -71,7 +71,7 @@ function parseOffsets(data: unknown): Map<string, Offset> | null {
   for (const pair of data as unknown[]) {
     if (!Array.isArray(pair)) return null
     const [key, offset] = pair as unknown[]
-    if (typeof key !== 'string' || !isCount(offset)) return null
+    if (typeof key !== 'string' || !isNonNegativeInteger(offset)) return null
     offsets.set(key, offset)
   }
   return offsets

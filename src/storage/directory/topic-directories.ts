@@ -7,8 +7,8 @@ import type { TopicPartition } from '../../model/ids.ts'
 import { makeDurableDirectory, removeTree } from '../files/file-io.ts'
 import { type FileSystem, fileErrorCodeOf, isNotFound, joinPath } from '../files/file-system.ts'
 
-const TOPIC_ID = /^[A-Za-z0-9_-]{22}$/
-const PARTITION = /^(0|[1-9]\d{0,9})$/
+const TOPIC_ID_PATTERN = /^[A-Za-z0-9_-]{22}$/
+const PARTITION_NAME_PATTERN = /^(0|[1-9]\d{0,9})$/
 /**
  * The directory name of a deleted partition: `<partition>.<dueMs>-<random>.deleted`. Release 0.1.0 wrote no due time; such
  * directories are removed at the next startup.
@@ -23,11 +23,11 @@ export interface DeletedPartition {
 }
 
 export function isTopicId(name: string): boolean {
-  return TOPIC_ID.test(name)
+  return TOPIC_ID_PATTERN.test(name)
 }
 
 export function isPartitionName(name: string): boolean {
-  return PARTITION.test(name)
+  return PARTITION_NAME_PATTERN.test(name)
 }
 
 interface TopicDirectoriesOptions {

@@ -26,10 +26,10 @@ interface AtomicFileOptions {
   readonly version: number
 }
 
-const CRC_START = '{"crc32c":"'
-const CRC_END = '",'
+const CRC_FIELD_PREFIX = '{"crc32c":"'
+const CRC_FIELD_SUFFIX = '",'
 const CRC_DIGITS = 8
-const CRC_COVERAGE_START = CRC_START.length + CRC_DIGITS + CRC_END.length
+const CRC_COVERAGE_START = CRC_FIELD_PREFIX.length + CRC_DIGITS + CRC_FIELD_SUFFIX.length
 
 /** Calls of `write` must not overlap. */
 export class AtomicFile {
@@ -84,18 +84,20 @@ export class AtomicFile {
     const document = JSON.stringify({ format: this.#format, version, data })
     const covered = `${document.slice(1)}\n`
     const crc = this.#cpu.crc32c(this.#cpu.encodeUtf8(covered))
-    return this.#cpu.encodeUtf8(`${CRC_START}${toHex(crc)}${CRC_END}${covered}`)
+    return this.#cpu.encodeUtf8(`${CRC_FIELD_PREFIX}${toHex(crc)}${CRC_FIELD_SUFFIX}${covered}`)
   }
 
   #parse(bytes: Uint8Array): AtomicFileContent {
-    if (bytes.length <= CRC_COVERAGE_START) return corrupt(`it has ${bytes.length} bytes`)
+    if (bytes.length <= CRC_COVERAGE_START) return corruptFileContent(`it has ${bytes.length} bytes`)
     const crc = toHex(this.#cpu.crc32c(bytes.subarray(CRC_COVERAGE_START)))
     const json = this.#cpu.decodeUtf8(bytes)
-    if (!json.startsWith(`${CRC_START}${crc}${CRC_END}`)) return corrupt('its checksum is wrong')
+    if (!json.startsWith(`${CRC_FIELD_PREFIX}${crc}${CRC_FIELD_SUFFIX}`))
+      return corruptFileContent('its checksum is wrong')
     const document: unknown = JSON.parse(json)
-    if (!isObject(document)) return corrupt('it is no object')
+    if (!isObject(document)) return corruptFileContent('it is no object')
     const { format, version, data } = document
-    if (format !== this.#format || typeof version !== 'number') return corrupt(`it is no ${this.#format}`)
+    if (format !== this.#format || typeof version !== 'number')
+      return corruptFileContent(`it is no ${this.#format}`)
     return version > this.#version ? { status: 'newer', version } : { status: 'ok', data }
   }
 }
@@ -105,11 +107,11 @@ export function isObject(value: unknown): value is Record<string, unknown> {
 }
 
 /** Whether a value is a non-negative safe integer, such as an offset or epoch. */
-export function isCount(value: unknown): value is number {
+export function isNonNegativeInteger(value: unknown): value is number {
   return typeof value === 'number' && Number.isSafeInteger(value) && value >= 0
 }
 
-function corrupt(reason: string): AtomicFileContent {
+function corruptFileContent(reason: string): AtomicFileContent {
   return { status: 'damaged', reason }
 }
 

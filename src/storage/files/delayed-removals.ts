@@ -28,8 +28,8 @@ export class DelayedRemovals {
   readonly #clock: Clock
   readonly #log: Log
   readonly #isDiskFull: () => boolean
-  readonly #pending = new Set<PendingRemoval>()
-  readonly #running = new Set<Promise<void>>()
+  readonly #pendingRemovals = new Set<PendingRemoval>()
+  readonly #runningRemovals = new Set<Promise<void>>()
   #isClosed = false
 
   constructor(options: DelayedRemovalsOptions) {
@@ -49,26 +49,27 @@ export class DelayedRemovals {
   }
 
   removeAllNow(): void {
-    if (this.#pending.size > 0) this.#log.warn('removals-hurried', { count: this.#pending.size })
-    for (const { removal, timer } of this.#pending) {
+    if (this.#pendingRemovals.size > 0)
+      this.#log.warn('removals-hurried', { count: this.#pendingRemovals.size })
+    for (const { removal, timer } of this.#pendingRemovals) {
       timer?.cancel()
       this.#start(removal)
     }
-    this.#pending.clear()
+    this.#pendingRemovals.clear()
   }
 
   #startLater(removal: Removal, delayMs: number): void {
     const pending: PendingRemoval = { removal, dueMs: this.#clock.monotonicMs() + delayMs, timer: null }
-    this.#pending.add(pending)
+    this.#pendingRemovals.add(pending)
     this.#armTimer(pending)
   }
 
   /** Cancels pending removals, which the next startup redoes, and waits for running ones. */
   async close(): Promise<void> {
     this.#isClosed = true
-    for (const { timer } of this.#pending) timer?.cancel()
-    this.#pending.clear()
-    await Promise.all(this.#running)
+    for (const { timer } of this.#pendingRemovals) timer?.cancel()
+    this.#pendingRemovals.clear()
+    await Promise.all(this.#runningRemovals)
   }
 
   /** Re-arms the timer until the removal is due: the delay may exceed the maximum timer delay. */
@@ -79,7 +80,7 @@ export class DelayedRemovals {
         this.#armTimer(pending)
         return
       }
-      this.#pending.delete(pending)
+      this.#pendingRemovals.delete(pending)
       this.#start(pending.removal)
     })
   }
@@ -92,7 +93,7 @@ export class DelayedRemovals {
         // Back off even on a full disk, or the retries would spin.
         if (!this.#isClosed) this.#startLater(removal, RETRY_MS)
       })
-      .finally(() => this.#running.delete(running))
-    this.#running.add(running)
+      .finally(() => this.#runningRemovals.delete(running))
+    this.#runningRemovals.add(running)
   }
 }

@@ -47,14 +47,14 @@ interface DiskSpaceMonitorOptions {
 type UsageLevel = 'low' | 'high' | 'full'
 
 /** On a large disk, warn when free space falls below this multiple of the reserve (the ratio of the default percentages). */
-const WARN_RESERVE_MULTIPLE = 3
+const WARN_FREE_SPACE_RESERVE_FACTOR = 3
 /**
  * Extra free space needed to end a low-space warning or a write block: the smaller of these fractions of the disk size and of
  * `log.disk.reserve.bytes`.
  */
-const HYSTERESIS = { disk: 1 / 100, reserve: 1 / 4 } as const
+const HYSTERESIS_FRACTIONS = { disk: 1 / 100, reserve: 1 / 4 } as const
 /** After an out-of-space write error, appends are rejected for this many check intervals: statfs does not show quotas. */
-const BLOCKED_CHECK_INTERVALS = 5
+const WRITE_BLOCK_CHECK_INTERVALS = 5
 
 export class DiskSpaceMonitor implements DiskSpaceLimit {
   readonly #options: DiskSpaceMonitorOptions
@@ -62,7 +62,7 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
   /** The result of the last check; null before the first one, or if it failed. */
   #space: DiskSpace | null = null
   #reservedBytes = 0
-  #blockedUntilMs = Number.NEGATIVE_INFINITY
+  #writesBlockedUntilMs = Number.NEGATIVE_INFINITY
   #isSpaceUnknown = false
   #isChecking = false
   #isStopped = false
@@ -99,7 +99,7 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
     const space = this.#space
     // Between checks, estimate the free space from the bytes reserved since the last one.
     const isUsedUp =
-      space !== null && space.availableBytes - reservedBytes < this.#fullBelowBytes(space.totalBytes)
+      space !== null && space.availableBytes - reservedBytes < this.#minFreeBytesForWrites(space.totalBytes)
     if (isUsedUp && this.#level !== 'full') this.#checkSoon()
     if (this.#level === 'full' || isUsedUp) throw new VltavaError('DISK_FULL', this.#rejectionMessage())
     this.#reservedBytes = reservedBytes
@@ -108,14 +108,14 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
   writeFailed(thrown: unknown): void {
     if (!isOutOfSpace(thrown)) return
     const { clock, settings } = this.#options
-    this.#blockedUntilMs = clock.monotonicMs() + BLOCKED_CHECK_INTERVALS * settings.checkIntervalMs
+    this.#writesBlockedUntilMs = clock.monotonicMs() + WRITE_BLOCK_CHECK_INTERVALS * settings.checkIntervalMs
     this.#setLevel('full')
     this.#checkSoon()
   }
 
   #checkSoon(): void {
     if (this.#isChecking) return
-    this.#check().catch((error: unknown) => this.#options.failure.trip(error))
+    this.#check().catch((error: unknown) => this.#options.failure.markFailed(error))
   }
 
   /** Measures the free disk space. Rejects only on a bug, not on file system errors. */
@@ -132,16 +132,16 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
       this.#isSpaceUnknown = false
       this.#setLevel(this.#usageLevel(this.#space))
     } catch (error) {
-      this.#checkFailed(error)
+      this.#onSpaceCheckFailed(error)
     }
     this.#isChecking = false
     if (!this.#isStopped) this.#timer = clock.setTimer(settings.checkIntervalMs, () => this.#checkSoon())
   }
 
-  #checkFailed(error: unknown): void {
+  #onSpaceCheckFailed(error: unknown): void {
     const { path, log, failure } = this.#options
     if (isNotFound(error)) {
-      failure.trip(
+      failure.markFailed(
         new VltavaError(
           'STORAGE_ERROR',
           `The data directory ${path} was removed while it was in use. Restart the node: it copies the data from other replicas.`,
@@ -152,7 +152,7 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
     }
     // Without a measurement, only a failed write can reveal a full disk.
     this.#space = null
-    this.#setLevel(this.#isBlocked() ? 'full' : 'low')
+    this.#setLevel(this.#areWritesBlocked() ? 'full' : 'low')
     if (this.#isSpaceUnknown) return
     this.#isSpaceUnknown = true
     log.warn('disk-space-unknown', { path, error })
@@ -160,29 +160,32 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
 
   #usageLevel({ totalBytes, availableBytes }: DiskSpace): UsageLevel {
     const marginFor = (level: UsageLevel): number =>
-      this.#level === level ? this.#marginBytes(totalBytes) : 0
-    if (this.#isBlocked()) return 'full'
-    if (availableBytes < this.#fullBelowBytes(totalBytes) + marginFor('full')) return 'full'
-    const isHigh = availableBytes < this.#warnBelowBytes(totalBytes) + marginFor('high')
+      this.#level === level ? this.#hysteresisBytes(totalBytes) : 0
+    if (this.#areWritesBlocked()) return 'full'
+    if (availableBytes < this.#minFreeBytesForWrites(totalBytes) + marginFor('full')) return 'full'
+    const isHigh = availableBytes < this.#minFreeBytesWithoutWarning(totalBytes) + marginFor('high')
     return isHigh ? 'high' : 'low'
   }
 
-  #isBlocked(): boolean {
-    return this.#options.clock.monotonicMs() < this.#blockedUntilMs
+  #areWritesBlocked(): boolean {
+    return this.#options.clock.monotonicMs() < this.#writesBlockedUntilMs
   }
 
-  #fullBelowBytes(totalBytes: number): number {
+  #minFreeBytesForWrites(totalBytes: number): number {
     const { maxPercent, reserveBytes } = this.#options.settings
     return Math.min((totalBytes * (100 - maxPercent)) / 100, reserveBytes)
   }
 
-  #warnBelowBytes(totalBytes: number): number {
+  #minFreeBytesWithoutWarning(totalBytes: number): number {
     const { warnPercent, reserveBytes } = this.#options.settings
-    return Math.min((totalBytes * (100 - warnPercent)) / 100, WARN_RESERVE_MULTIPLE * reserveBytes)
+    return Math.min((totalBytes * (100 - warnPercent)) / 100, WARN_FREE_SPACE_RESERVE_FACTOR * reserveBytes)
   }
 
-  #marginBytes(totalBytes: number): number {
-    return Math.min(totalBytes * HYSTERESIS.disk, this.#options.settings.reserveBytes * HYSTERESIS.reserve)
+  #hysteresisBytes(totalBytes: number): number {
+    return Math.min(
+      totalBytes * HYSTERESIS_FRACTIONS.disk,
+      this.#options.settings.reserveBytes * HYSTERESIS_FRACTIONS.reserve,
+    )
   }
 
   #setLevel(level: UsageLevel): void {
@@ -190,7 +193,7 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
     if (level === before) return
     this.#level = level
     const { path, log } = this.#options
-    const fields = { path, ...this.#space, reason: this.#describe() }
+    const fields = { path, ...this.#space, reason: this.#describeDiskUsage() }
     if (level === 'full') {
       log.error('disk-full', fields)
       this.#options.onFull?.()
@@ -199,17 +202,17 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
   }
 
   #rejectionMessage(): string {
-    return `This broker takes no records at the moment: ${this.#describe()}. Free space or delete records; it goes on by itself.`
+    return `This broker takes no records at the moment: ${this.#describeDiskUsage()}. Free space or delete records; it goes on by itself.`
   }
 
-  #describe(): string {
+  #describeDiskUsage(): string {
     const space = this.#space
     if (space === null) return 'a write found no room on its disk'
     const { totalBytes, availableBytes } = space
     const usedPercent = totalBytes === 0 ? 100 : Math.floor(100 - (100 * availableBytes) / totalBytes)
     const found = `its disk is ${usedPercent} % full and has ${formatBytes(availableBytes)} left`
-    if (this.#isBlocked()) return `${found}, but a write found no room`
-    const needed = formatBytes(this.#fullBelowBytes(totalBytes))
+    if (this.#areWritesBlocked()) return `${found}, but a write found no room`
+    const needed = formatBytes(this.#minFreeBytesForWrites(totalBytes))
     return `${found}, and ${needed} must stay free (log.disk.usage.max.percent, log.disk.reserve.bytes)`
   }
 }

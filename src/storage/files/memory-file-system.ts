@@ -55,30 +55,30 @@ export function posixError(code: string, path: string): Error {
   return Object.assign(new Error(`${code}: ${path}`), { code })
 }
 
-type Node = MemoryFile | MemoryDirectory
+type FileTreeNode = MemoryFile | MemoryDirectory
 /** Directory entries that change atomically; null removes an entry. */
-type DirectoryEntryChange = readonly (readonly [name: string, node: Node | null])[]
+type DirectoryEntryChange = readonly (readonly [name: string, node: FileTreeNode | null])[]
 
 class MemoryDirectory {
-  readonly names = new Map<string, Node>()
+  readonly entriesByName = new Map<string, FileTreeNode>()
   /** The entries that survive power loss; `unsynced` has the later changes. */
-  readonly durable = new Map<string, Node>()
-  readonly unsynced: { readonly version: number; readonly change: DirectoryEntryChange }[] = []
+  readonly durableEntries = new Map<string, FileTreeNode>()
+  readonly unsyncedChanges: { readonly version: number; readonly change: DirectoryEntryChange }[] = []
   version = 0
 
   change(change: DirectoryEntryChange): void {
-    this.unsynced.push({ version: ++this.version, change })
-    applyChange(this.names, change)
+    this.unsyncedChanges.push({ version: ++this.version, change })
+    applyChange(this.entriesByName, change)
   }
 
   completeSync(version: number): void {
-    while (this.unsynced.length > 0 && this.unsynced[0]!.version <= version) {
-      applyChange(this.durable, this.unsynced.shift()!.change)
+    while (this.unsyncedChanges.length > 0 && this.unsyncedChanges[0]!.version <= version) {
+      applyChange(this.durableEntries, this.unsyncedChanges.shift()!.change)
     }
   }
 }
 
-function applyChange(names: Map<string, Node>, change: DirectoryEntryChange): void {
+function applyChange(names: Map<string, FileTreeNode>, change: DirectoryEntryChange): void {
   for (const [name, node] of change) {
     if (node === null) names.delete(name)
     else names.set(name, node)
@@ -95,8 +95,8 @@ export class MemoryFileSystem implements FileSystem {
   readonly #onOperation: MemoryFileSystemOptions['onOperation']
   #root = new MemoryDirectory()
   readonly #openFiles = new Map<MemoryFile, number>()
-  #operations = 0
-  #halted = false
+  #operationCount = 0
+  #isHalted = false
   /**
    * The disk size; null is unlimited. Each file and directory takes one sector, plus the sectors of a file's content, until it is
    * unlinked and closed. May be set below the used space, to simulate another process filling the disk.
@@ -115,7 +115,7 @@ export class MemoryFileSystem implements FileSystem {
 
   /** The number of operations started so far. */
   get operations(): number {
-    return this.#operations
+    return this.#operationCount
   }
 
   get openDescriptors(): number {
@@ -125,13 +125,13 @@ export class MemoryFileSystem implements FileSystem {
   /** The current entries of a directory; empty if it does not exist. */
   peekNames(path: string): readonly string[] {
     const node = this.#find(path)
-    return node instanceof MemoryDirectory ? [...node.names.keys()].sort() : []
+    return node instanceof MemoryDirectory ? [...node.entriesByName.keys()].sort() : []
   }
 
   /** The content of a file as written, without injected bit flips; null if it does not exist. Valid until the next write. */
   peek(path: string): Uint8Array | null {
     const node = this.#find(path)
-    return node instanceof MemoryFile ? node.writtenView : null
+    return node instanceof MemoryFile ? node.contentWithoutBitFlips : null
   }
 
   /**
@@ -152,8 +152,8 @@ export class MemoryFileSystem implements FileSystem {
   flippedNames(path: string): readonly string[] {
     const node = this.#find(path)
     if (!(node instanceof MemoryDirectory)) return []
-    return [...node.names]
-      .filter(([, file]) => file instanceof MemoryFile && file.isFlipped)
+    return [...node.entriesByName]
+      .filter(([, file]) => file instanceof MemoryFile && file.hasBitFlips)
       .map(([name]) => name)
   }
 
@@ -167,22 +167,22 @@ export class MemoryFileSystem implements FileSystem {
     const names = pathComponents(path)
     let directory = this.#root
     for (const name of names.slice(0, -1)) {
-      const next = directory.names.get(name) ?? new MemoryDirectory()
+      const next = directory.entriesByName.get(name) ?? new MemoryDirectory()
       if (next instanceof MemoryFile) throw posixError('ENOTDIR', path)
-      directory.names.set(name, next)
-      directory.durable.set(name, next)
+      directory.entriesByName.set(name, next)
+      directory.durableEntries.set(name, next)
       directory = next
     }
     const file = new MemoryFile()
     file.write(bytes, 0)
     file.completeSync(file.beginSync())
-    directory.names.set(names.at(-1)!, file)
-    directory.durable.set(names.at(-1)!, file)
+    directory.entriesByName.set(names.at(-1)!, file)
+    directory.durableEntries.set(names.at(-1)!, file)
   }
 
   /** Simulates the death of the process: no further operation takes effect or settles. */
   halt(): void {
-    this.#halted = true
+    this.#isHalted = true
   }
 
   /** Halts this file system. @returns the disk after a process kill, which loses no writes. */
@@ -208,7 +208,7 @@ export class MemoryFileSystem implements FileSystem {
     await this.gate('open', path)
     this.#requireDescriptor(path)
     const directory = this.#directory(directoryOf(path))
-    let node = directory.names.get(baseName(path))
+    let node = directory.entriesByName.get(baseName(path))
     if (node === undefined && mode === 'create') {
       this.#requireFreeSector(path)
       node = new MemoryFile()
@@ -231,7 +231,7 @@ export class MemoryFileSystem implements FileSystem {
   async list(directory: string): Promise<readonly DirectoryEntry[]> {
     await this.gate('list', directory)
     this.#requireDescriptor(directory)
-    const entries = [...this.#directory(directory).names]
+    const entries = [...this.#directory(directory).entriesByName]
     return entries
       .map(([name, node]) => ({ name, isDirectory: node instanceof MemoryDirectory }))
       .sort((a, b) => (a.name < b.name ? -1 : 1))
@@ -246,7 +246,7 @@ export class MemoryFileSystem implements FileSystem {
     await this.gate('link', newPath)
     const file = this.#file(path)
     const directory = this.#directory(directoryOf(newPath))
-    if (directory.names.has(baseName(newPath))) throw posixError('EEXIST', newPath)
+    if (directory.entriesByName.has(baseName(newPath))) throw posixError('EEXIST', newPath)
     directory.change([[baseName(newPath), file]])
   }
 
@@ -254,10 +254,11 @@ export class MemoryFileSystem implements FileSystem {
     await this.gate('rename', path)
     if (directoryOf(path) !== directoryOf(newPath)) throw posixError('EXDEV', newPath)
     const directory = this.#directory(directoryOf(path))
-    const node = directory.names.get(baseName(path))
+    const node = directory.entriesByName.get(baseName(path))
     if (node === undefined) throw posixError('ENOENT', path)
-    const target = directory.names.get(baseName(newPath))
-    if (target instanceof MemoryDirectory && target.names.size > 0) throw posixError('ENOTEMPTY', newPath)
+    const target = directory.entriesByName.get(baseName(newPath))
+    if (target instanceof MemoryDirectory && target.entriesByName.size > 0)
+      throw posixError('ENOTEMPTY', newPath)
     directory.change([
       [baseName(path), null],
       [baseName(newPath), node],
@@ -274,7 +275,7 @@ export class MemoryFileSystem implements FileSystem {
     await this.gate('makeDirectory', path)
     let directory = this.#root
     for (const name of pathComponents(path)) {
-      let next = directory.names.get(name)
+      let next = directory.entriesByName.get(name)
       if (next === undefined) {
         this.#requireFreeSector(path)
         next = new MemoryDirectory()
@@ -287,7 +288,7 @@ export class MemoryFileSystem implements FileSystem {
 
   async removeDirectory(path: string): Promise<void> {
     await this.gate('removeDirectory', path)
-    if (this.#directory(path).names.size > 0) throw posixError('ENOTEMPTY', path)
+    if (this.#directory(path).entriesByName.size > 0) throw posixError('ENOTEMPTY', path)
     this.#directory(directoryOf(path)).change([[baseName(path), null]])
   }
 
@@ -324,8 +325,8 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   #usedBytes(): number {
-    const nodes = new Set<Node>(this.#openFiles.keys())
-    addTree(this.#root, nodes)
+    const nodes = new Set<FileTreeNode>(this.#openFiles.keys())
+    collectTreeNodes(this.#root, nodes)
     let bytes = 0
     for (const node of nodes)
       bytes += SECTOR_BYTES + (node instanceof MemoryFile ? roundUpToSectors(node.sizeBytes) : 0)
@@ -334,19 +335,19 @@ export class MemoryFileSystem implements FileSystem {
 
   /** Counts an operation and runs the fault hook. Never returns once this file system is halted. */
   async gate(kind: FileOperationKind, path: string): Promise<InjectedFault> {
-    if (this.#halted) await never()
-    const fault = await this.#onOperation?.({ kind, path, sequence: ++this.#operations })
-    if (this.#halted) await never()
+    if (this.#isHalted) await hangForever()
+    const fault = await this.#onOperation?.({ kind, path, sequence: ++this.#operationCount })
+    if (this.#isHalted) await hangForever()
     // A failed `sync` is thrown by MemoryFileHandle.sync, which must first drop the dirty sectors.
     if (fault instanceof Error && kind !== 'sync') throw fault
     return fault
   }
 
-  #find(path: string): Node | undefined {
-    let node: Node | undefined = this.#root
+  #find(path: string): FileTreeNode | undefined {
+    let node: FileTreeNode | undefined = this.#root
     for (const name of pathComponents(path)) {
       if (node instanceof MemoryFile) throw posixError('ENOTDIR', path)
-      node = node?.names.get(name)
+      node = node?.entriesByName.get(name)
     }
     return node
   }
@@ -457,14 +458,14 @@ function roundDownToSectors(bytes: number): number {
   return Math.floor(bytes / SECTOR_BYTES) * SECTOR_BYTES
 }
 
-function addTree(directory: MemoryDirectory, nodes: Set<Node>): void {
-  for (const node of directory.names.values()) {
+function collectTreeNodes(directory: MemoryDirectory, nodes: Set<FileTreeNode>): void {
+  for (const node of directory.entriesByName.values()) {
     nodes.add(node)
-    if (node instanceof MemoryDirectory) addTree(node, nodes)
+    if (node instanceof MemoryDirectory) collectTreeNodes(node, nodes)
   }
 }
 
-function never(): Promise<never> {
+function hangForever(): Promise<never> {
   return new Promise(() => {})
 }
 
@@ -476,8 +477,8 @@ function baseName(path: string): string {
   return path.slice(path.lastIndexOf('/') + 1)
 }
 
-function copyTree(directory: MemoryDirectory, done: Map<Node, Node>): MemoryDirectory {
-  const copied = (node: Node): Node => {
+function copyTree(directory: MemoryDirectory, done: Map<FileTreeNode, FileTreeNode>): MemoryDirectory {
+  const copied = (node: FileTreeNode): FileTreeNode => {
     const before = done.get(node)
     if (before !== undefined) return before
     if (node instanceof MemoryDirectory) return copyTree(node, done)
@@ -487,12 +488,12 @@ function copyTree(directory: MemoryDirectory, done: Map<Node, Node>): MemoryDire
   }
   const copy = new MemoryDirectory()
   done.set(directory, copy)
-  for (const [name, node] of directory.names) copy.names.set(name, copied(node))
-  for (const [name, node] of directory.durable) copy.durable.set(name, copied(node))
+  for (const [name, node] of directory.entriesByName) copy.entriesByName.set(name, copied(node))
+  for (const [name, node] of directory.durableEntries) copy.durableEntries.set(name, copied(node))
   copy.version = directory.version
-  for (const { version, change } of directory.unsynced) {
+  for (const { version, change } of directory.unsyncedChanges) {
     const nodes = change.map(([name, node]) => [name, node === null ? null : copied(node)] as const)
-    copy.unsynced.push({ version, change: nodes })
+    copy.unsyncedChanges.push({ version, change: nodes })
   }
   return copy
 }
@@ -508,24 +509,24 @@ function treeAfterPowerLoss(
   directory: MemoryDirectory,
   { loss, path, done }: PowerLossContext,
 ): MemoryDirectory {
-  const names = new Map(directory.durable)
-  const kept = loss.names?.(path === '' ? '/' : path, directory.unsynced.length) ?? 0
-  for (const { change } of directory.unsynced.slice(0, kept)) applyChange(names, change)
+  const names = new Map(directory.durableEntries)
+  const kept = loss.names?.(path === '' ? '/' : path, directory.unsyncedChanges.length) ?? 0
+  for (const { change } of directory.unsyncedChanges.slice(0, kept)) applyChange(names, change)
   const left = new MemoryDirectory()
   for (const [name, node] of names) {
     const child = `${path}/${name}`
     const survivor =
       node instanceof MemoryDirectory
         ? treeAfterPowerLoss(node, { loss, path: child, done })
-        : (done.get(node) ?? node.afterPowerLoss(fileLoss(loss, child)))
+        : (done.get(node) ?? node.afterPowerLoss(powerLossForFile(loss, child)))
     if (node instanceof MemoryFile) done.set(node, survivor as MemoryFile)
-    left.names.set(name, survivor)
-    left.durable.set(name, survivor)
+    left.entriesByName.set(name, survivor)
+    left.durableEntries.set(name, survivor)
   }
   return left
 }
 
-function fileLoss(loss: PowerLoss, path: string): FilePowerLoss {
+function powerLossForFile(loss: PowerLoss, path: string): FilePowerLoss {
   return {
     sector: (index) => loss.sector?.(path, index) ?? 'lost',
     size: (durableBytes, writtenBytes) => loss.size?.(path, durableBytes, writtenBytes) ?? durableBytes,

@@ -24,12 +24,12 @@ export class MemoryFile {
   /** May be longer than the file; bytes beyond the size are zero. */
   #bytes = new Uint8Array(0)
   #sizeBytes = 0
-  #durable = new Uint8Array(0)
+  #durableBytes = new Uint8Array(0)
   /** Counts changes, so that overlapping syncs that complete out of order never restore older bytes. */
   #version = 0
   #durableVersion = 0
   readonly #dirtySectorVersions = new Map<number, number>()
-  readonly #durableSectors = new Map<number, number>()
+  readonly #durableSectorVersions = new Map<number, number>()
   /** Injected bit flips by position: the byte as written, and as it reads now. */
   readonly #bitFlips = new Map<number, { readonly written: number; readonly flipped: number }>()
 
@@ -43,7 +43,7 @@ export class MemoryFile {
   }
 
   /** The content as written, without injected bit flips. */
-  get writtenView(): Uint8Array {
+  get contentWithoutBitFlips(): Uint8Array {
     const flips = this.flippedPositions
     if (flips.length === 0) return this.view
     const bytes = this.view.slice()
@@ -51,19 +51,20 @@ export class MemoryFile {
     return bytes
   }
 
-  get isFlipped(): boolean {
+  get hasBitFlips(): boolean {
     return this.flippedPositions.length > 0
   }
 
   flip(position: number, mask: number): boolean {
     const isSynced =
-      position < this.#durable.length && !this.#dirtySectorVersions.has(Math.floor(position / SECTOR_BYTES))
+      position < this.#durableBytes.length &&
+      !this.#dirtySectorVersions.has(Math.floor(position / SECTOR_BYTES))
     if (position >= this.#sizeBytes || !isSynced) return false
     const written = this.#bytes[position]!
     const flipped = written ^ mask
     this.#bitFlips.set(position, { written, flipped })
     this.#bytes[position] = flipped
-    this.#durable[position] = flipped
+    this.#durableBytes[position] = flipped
     return true
   }
 
@@ -75,8 +76,8 @@ export class MemoryFile {
   }
 
   isDurable({ start, end }: { readonly start: number; readonly end: number }): boolean {
-    if (end > this.#durable.length || end > this.#sizeBytes) return false
-    for (let i = start; i < end; i++) if (this.#bytes[i] !== this.#durable[i]) return false
+    if (end > this.#durableBytes.length || end > this.#sizeBytes) return false
+    for (let i = start; i < end; i++) if (this.#bytes[i] !== this.#durableBytes[i]) return false
     return true
   }
 
@@ -120,15 +121,15 @@ export class MemoryFile {
   completeSync(capture: SyncSnapshot): void {
     if (capture.version >= this.#durableVersion) {
       this.#durableVersion = capture.version
-      this.#durable = resized(this.#durable, capture.sizeBytes)
+      this.#durableBytes = resizedCopy(this.#durableBytes, capture.sizeBytes)
     }
     for (const [sector, { version, bytes }] of capture.sectors) {
       if (this.#dirtySectorVersions.get(sector) === version) this.#dirtySectorVersions.delete(sector)
-      if ((this.#durableSectors.get(sector) ?? -1) >= version) continue
-      this.#durableSectors.set(sector, version)
+      if ((this.#durableSectorVersions.get(sector) ?? -1) >= version) continue
+      this.#durableSectorVersions.set(sector, version)
       const start = sector * SECTOR_BYTES
-      if (start < this.#durable.length)
-        this.#durable.set(bytes.subarray(0, this.#durable.length - start), start)
+      if (start < this.#durableBytes.length)
+        this.#durableBytes.set(bytes.subarray(0, this.#durableBytes.length - start), start)
     }
   }
 
@@ -144,21 +145,22 @@ export class MemoryFile {
     const file = new MemoryFile()
     file.#bytes = this.#bytes.slice(0, this.#sizeBytes)
     file.#sizeBytes = this.#sizeBytes
-    file.#durable = this.#durable.slice()
-    this.#copyFlips(file)
+    file.#durableBytes = this.#durableBytes.slice()
+    this.#copyBitFlips(file)
     file.#version = this.#version
     file.#durableVersion = this.#durableVersion
     for (const [sector, version] of this.#dirtySectorVersions) file.#dirtySectorVersions.set(sector, version)
-    for (const [sector, version] of this.#durableSectors) file.#durableSectors.set(sector, version)
+    for (const [sector, version] of this.#durableSectorVersions)
+      file.#durableSectorVersions.set(sector, version)
     return file
   }
 
   afterPowerLoss(loss: FilePowerLoss): MemoryFile {
     const sizeBytes =
-      this.#sizeBytes === this.#durable.length
+      this.#sizeBytes === this.#durableBytes.length
         ? this.#sizeBytes
-        : loss.size(this.#durable.length, this.#sizeBytes)
-    const bytes = resized(this.#durable, sizeBytes)
+        : loss.size(this.#durableBytes.length, this.#sizeBytes)
+    const bytes = resizedCopy(this.#durableBytes, sizeBytes)
     for (const sector of [...this.#dirtySectorVersions.keys()].sort((a, b) => a - b)) {
       const start = sector * SECTOR_BYTES
       if (start >= sizeBytes) continue
@@ -166,17 +168,17 @@ export class MemoryFile {
       const outcome = loss.sector(sector)
       if (outcome === 'kept') target.set(this.#sectorBytes(sector).subarray(0, target.length))
       // Garbage affects only appended bytes; overwritten synced bytes keep their old or new value.
-      if (outcome === 'garbage') loss.garbage(target.subarray(Math.max(0, this.#durable.length - start)))
+      if (outcome === 'garbage') loss.garbage(target.subarray(Math.max(0, this.#durableBytes.length - start)))
     }
     const file = new MemoryFile()
     file.#bytes = bytes
     file.#sizeBytes = sizeBytes
-    file.#durable = bytes.slice()
-    this.#copyFlips(file)
+    file.#durableBytes = bytes.slice()
+    this.#copyBitFlips(file)
     return file
   }
 
-  #copyFlips(to: MemoryFile): void {
+  #copyBitFlips(to: MemoryFile): void {
     for (const [position, flip] of this.#bitFlips) to.#bitFlips.set(position, flip)
   }
 
@@ -194,11 +196,11 @@ export class MemoryFile {
 
   #reserve(bytes: number): void {
     if (bytes > this.#bytes.length)
-      this.#bytes = resized(this.#bytes, Math.max(bytes, 2 * this.#bytes.length))
+      this.#bytes = resizedCopy(this.#bytes, Math.max(bytes, 2 * this.#bytes.length))
   }
 }
 
-function resized(bytes: Uint8Array, length: number): Uint8Array<ArrayBuffer> {
+function resizedCopy(bytes: Uint8Array, length: number): Uint8Array<ArrayBuffer> {
   assert(length >= 0, `a file cannot have ${length} bytes`)
   const copy = new Uint8Array(length)
   copy.set(bytes.subarray(0, length))

@@ -46,7 +46,7 @@ const OPEN_FLAGS: Readonly<Record<OpenMode, number>> = {
 }
 
 /** One read(2) or write(2) transfers less than 2 GiB. */
-const CALL_MAX_BYTES = 2 ** 30
+const IO_SYSCALL_MAX_BYTES = 2 ** 30
 
 type BytesCallback = (error: Error | null, bytes: number) => void
 
@@ -63,7 +63,7 @@ class NodeFileHandle implements FileHandle {
 
   read(target: Uint8Array, position: number): Promise<number> {
     return new Promise((resolve, reject) => {
-      const length = Math.min(target.length, CALL_MAX_BYTES)
+      const length = Math.min(target.length, IO_SYSCALL_MAX_BYTES)
       read(this.#descriptor(), target, 0, length, position, promiseCallback(resolve, reject))
     })
   }
@@ -106,10 +106,10 @@ class NodeFileHandle implements FileHandle {
 }
 
 export class NodeFileSystem implements FileSystem {
-  readonly #blockSizes: BlockSizes
+  readonly #blockSizes: BlockSizeCache
 
   constructor(
-    blockSizes = new BlockSizes(process.platform === 'linux' ? blockSizeFromStat : async () => null),
+    blockSizes = new BlockSizeCache(process.platform === 'linux' ? blockSizeFromStat : async () => null),
   ) {
     this.#blockSizes = blockSizes
   }
@@ -181,7 +181,7 @@ export class NodeFileSystem implements FileSystem {
   async space(path: string): Promise<DiskSpace> {
     const found = await statfsAsync(path)
     const { blocks, bfree, bavail } = found
-    const blockBytes = await this.#blockSizes.of(path, found)
+    const blockBytes = await this.#blockSizes.blockSizeOf(path, found)
     return { totalBytes: (blocks - bfree + bavail) * blockBytes, availableBytes: bavail * blockBytes }
   }
 }
@@ -216,7 +216,7 @@ type QueryBlockSize = (path: string) => Promise<number | null>
  * (Docker Desktop: 4 KiB and 1 MiB) the disk would seem 256 times too large. Only recent Node releases report `frsize`; otherwise
  * the `stat` command of GNU or BusyBox does. Outside Linux the two are equal.
  */
-export class BlockSizes {
+export class BlockSizeCache {
   readonly #query: QueryBlockSize
   readonly #blockSizeByPath = new Map<string, number | null>()
 
@@ -224,7 +224,7 @@ export class BlockSizes {
     this.#query = query
   }
 
-  async of(path: string, { bsize, frsize }: StatFsSizes): Promise<number> {
+  async blockSizeOf(path: string, { bsize, frsize }: StatFsSizes): Promise<number> {
     if (frsize !== undefined && frsize > 0) return frsize
     if (!this.#blockSizeByPath.has(path)) {
       try {

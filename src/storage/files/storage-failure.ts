@@ -8,30 +8,30 @@ export class StorageFailure {
   readonly #listeners = new Set<(error: unknown) => void>()
   #cause: { readonly error: unknown } | null = null
 
-  get isTripped(): boolean {
+  get hasFailed(): boolean {
     return this.#cause !== null
   }
 
   /** Marks the directory as failed. Only the first call notifies the listeners. */
-  trip(error: unknown): void {
+  markFailed(error: unknown): void {
     if (this.#cause !== null) return
     this.#cause = { error }
     for (const listener of [...this.#listeners]) listener(error)
     this.#listeners.clear()
   }
 
-  onTrip(listener: (error: unknown) => void): () => void {
+  onFailure(listener: (error: unknown) => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)
   }
 
   /** The error for an operation in flight, which may or may not have reached the disk. */
-  indefiniteError(): VltavaError {
+  unknownOutcomeError(): VltavaError {
     return this.#createError({ definite: false })
   }
 
   /** @throws VltavaError STORAGE_ERROR (definite: nothing was written) if the directory has failed. */
-  check(): void {
+  throwIfFailed(): void {
     if (this.#cause !== null) throw this.#createError({ definite: true })
   }
 

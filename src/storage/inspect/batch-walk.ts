@@ -3,11 +3,11 @@
 import type { Cpu } from '../../base/cpu.ts'
 import { readRange } from '../files/file-io.ts'
 import type { ReadableFile } from '../files/file-system.ts'
-import { hasValidCrc, type ScannedBatch, type ScanPoint, scanBatches } from '../segment/batch-scan.ts'
+import { type BatchScanPosition, hasValidCrc, type ScannedBatch, scanBatches } from '../segment/batch-scan.ts'
 import { findHeaders } from '../segment/batch-search.ts'
 
 /** A batch with a plausible header that fits into the file. */
-export interface FoundBatch extends ScannedBatch {
+export interface CrcCheckedBatch extends ScannedBatch {
   readonly kind: 'batch'
   readonly isCrcRight: boolean
 }
@@ -36,12 +36,14 @@ const READ_AHEAD_MIN_BYTES = 16 * 1024
 const CHUNK_MAX_BYTES = 1024 * 1024
 
 /** Every byte of the range belongs to exactly one yielded item. */
-export async function* walkBatches(options: BatchWalkOptions): AsyncGenerator<FoundBatch | InvalidBytes> {
+export async function* walkBatches(
+  options: BatchWalkOptions,
+): AsyncGenerator<CrcCheckedBatch | InvalidBytes> {
   const { handle, cpu, endPosition } = options
-  let start: ScanPoint = { position: options.position, offset: 0, leaderEpoch: -1 }
+  let start: BatchScanPosition = { position: options.position, offset: 0, leaderEpoch: -1 }
   let stepBytes = READ_AHEAD_MAX_BYTES
   while (start.position < endPosition) {
-    const batches: FoundBatch[] = []
+    const batches: CrcCheckedBatch[] = []
     const scan = scanBatches({
       handle,
       start,
@@ -70,7 +72,7 @@ export async function* walkBatches(options: BatchWalkOptions): AsyncGenerator<Fo
 
 async function nextValidPosition(
   { handle, cpu, endPosition }: BatchWalkOptions,
-  corruption: ScanPoint,
+  corruption: BatchScanPosition,
 ): Promise<number> {
   const headers = findHeaders(
     { handle, sizeBytes: endPosition, corruption },

@@ -23,10 +23,10 @@ export interface LogOverview {
   readonly segments: readonly SegmentOverview[]
   readonly recoveryPoint: Offset | null
   readonly highWatermark: Offset | null
-  readonly smallFiles: readonly NamedFile[]
+  readonly smallFiles: readonly NamedStateFile[]
 }
 
-interface NamedFile {
+interface NamedStateFile {
   readonly name: string
   readonly content: StateFile
 }
@@ -35,7 +35,7 @@ export interface DirectoryOverview {
   readonly path: string
   readonly isDataDirectory: boolean
   /** The top-level state files of the data directory; empty for a single log. */
-  readonly smallFiles: readonly NamedFile[]
+  readonly smallFiles: readonly NamedStateFile[]
   readonly logs: readonly LogOverview[]
   readonly foreign: readonly string[]
 }
@@ -69,8 +69,11 @@ export async function readOverview(dependencies: Dependencies, path: string): Pr
   return { path, isDataDirectory, smallFiles, logs: found, foreign }
 }
 
-async function readStateFiles(dependencies: Dependencies, directory: string): Promise<readonly NamedFile[]> {
-  const files: NamedFile[] = []
+async function readStateFiles(
+  dependencies: Dependencies,
+  directory: string,
+): Promise<readonly NamedStateFile[]> {
+  const files: NamedStateFile[] = []
   for (const { name, isDirectory } of await dependencies.fileSystem.list(directory)) {
     if (isDirectory || !isStateFile(name)) continue
     files.push({ name, content: await readStateFile(dependencies, { directory, name }) })

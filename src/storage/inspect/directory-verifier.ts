@@ -1,15 +1,19 @@
 // Implements `log verify`: checks a data directory or the directory of one log, without changing anything.
 import type { Cpu } from '../../base/cpu.ts'
 import type { Process } from '../../base/process.ts'
-import { readLock } from '../directory/directory-lock.ts'
+import { readLockOwnerPid } from '../directory/directory-lock.ts'
 import { isObject } from '../files/atomic-file.ts'
 import type { FileSystem } from '../files/file-system.ts'
 import { joinPath } from '../files/file-system.ts'
 import { type DirectoryLayout, detectLayout, type LogLocation, METADATA_KEY } from './directory-layout.ts'
-import { type Finding, type FindingCounts, FindingList } from './findings.ts'
 import { type VerifiedLog, type VerifyContext, verifyLog } from './log-verifier.ts'
 import { readOnlyFileSystem } from './read-only-file-system.ts'
 import { checkpointOffsets, readStateFile, type StateFile } from './state-files.ts'
+import {
+  type IssueCountsBySeverity,
+  type VerificationIssue,
+  VerificationIssueList,
+} from './verification-issues.ts'
 
 interface VerifyDirectoryOptions {
   readonly fileSystem: FileSystem
@@ -18,7 +22,7 @@ interface VerifyDirectoryOptions {
   readonly path: string
   /** Aborts the verification between two batches. */
   readonly signal: AbortSignal
-  readonly onFinding?: (finding: Finding) => void
+  readonly onFinding?: (finding: VerificationIssue) => void
   readonly progress?: VerifyProgress
 }
 
@@ -35,9 +39,9 @@ export interface VerifyReport {
   /** The pid of the process that holds the directory lock, or null. */
   readonly inUseBy: number | null
   readonly checked: Readonly<VerifyProgress>
-  readonly counts: FindingCounts
-  /** Only the first FINDINGS_MAX findings. */
-  readonly findings: readonly Finding[]
+  readonly counts: IssueCountsBySeverity
+  /** Only the first STORED_ISSUES_MAX findings. */
+  readonly findings: readonly VerificationIssue[]
 }
 
 /** @throws VltavaError INVALID_ARGUMENT if the path is neither a data directory nor a log directory. */
@@ -45,17 +49,17 @@ export async function verifyDirectory(options: VerifyDirectoryOptions): Promise<
   const fileSystem = readOnlyFileSystem(options.fileSystem)
   const layout = await detectLayout(fileSystem, options.path)
   const ownerPid =
-    layout.dataPath === null ? null : await readLock({ ...options, fileSystem }, layout.dataPath)
-  return new DirectoryCheck({ ...options, fileSystem }, { layout, inUseBy: ownerPid }).run()
+    layout.dataPath === null ? null : await readLockOwnerPid({ ...options, fileSystem }, layout.dataPath)
+  return new DirectoryVerifier({ ...options, fileSystem }, { layout, inUseBy: ownerPid }).run()
 }
 
-class DirectoryCheck {
+class DirectoryVerifier {
   readonly #options: VerifyDirectoryOptions
   readonly #layout: DirectoryLayout
-  readonly #inUseBy: number | null
+  readonly #lockOwnerPid: number | null
   readonly #context: VerifyContext
   readonly #progress: VerifyProgress
-  readonly #findings: FindingList
+  readonly #findings: VerificationIssueList
 
   constructor(
     options: VerifyDirectoryOptions,
@@ -63,9 +67,9 @@ class DirectoryCheck {
   ) {
     this.#options = options
     this.#layout = found.layout
-    this.#inUseBy = found.inUseBy
+    this.#lockOwnerPid = found.inUseBy
     this.#progress = options.progress ?? { logs: 0, segments: 0, batches: 0, records: 0, bytes: 0 }
-    this.#findings = new FindingList(options.onFinding)
+    this.#findings = new VerificationIssueList(options.onFinding)
     this.#context = {
       ...options,
       findings: this.#findings,
@@ -84,7 +88,7 @@ class DirectoryCheck {
     const recoveryPoints = checkpointOffsets(await this.#readDataFile('recovery-points'))
     const highWatermarks = checkpointOffsets(await this.#readDataFile('high-watermarks'))
     if (isDataDirectory && dataPath !== null) await this.#checkDataFiles(dataPath, recoveryPoints)
-    for (const path of foreign) this.#addNote(path, 'is no file of a data directory; it is left alone')
+    for (const path of foreign) this.#reportInfoNote(path, 'is no file of a data directory; it is left alone')
     for (const location of logs) {
       this.#options.signal.throwIfAborted()
       const verified = await verifyLog(this.#context, {
@@ -98,10 +102,10 @@ class DirectoryCheck {
     }
     return {
       path: this.#options.path,
-      inUseBy: this.#inUseBy,
+      inUseBy: this.#lockOwnerPid,
       checked: { ...this.#progress },
       counts: this.#findings.counts,
-      findings: this.#findings.kept,
+      findings: this.#findings.storedIssues,
     }
   }
 
@@ -157,13 +161,13 @@ class DirectoryCheck {
       this.#addCorruption(
         joinPath(directory, 'hard-state'),
         'is missing, but the node has joined a cluster',
-        LOST_VOTE_ADVICE,
+        LOST_RAFT_VOTE_ADVICE,
       )
     }
     const term = hardState.status === 'ok' && isObject(hardState.data) ? Number(hardState.data['term']) : null
-    if (term !== null && verified.lastEpoch > term && this.#inUseBy === null) {
+    if (term !== null && verified.lastEpoch > term && this.#lockOwnerPid === null) {
       const what = `has term ${term}, but the log ends in term ${verified.lastEpoch}: a vote was lost`
-      this.#addCorruption(joinPath(directory, 'hard-state'), what, LOST_VOTE_ADVICE)
+      this.#addCorruption(joinPath(directory, 'hard-state'), what, LOST_RAFT_VOTE_ADVICE)
     }
   }
 
@@ -200,13 +204,13 @@ class DirectoryCheck {
     this.#findings.add({ severity: 'warning', path, position: null, offset: null, what, advice })
   }
 
-  #addNote(path: string, what: string): void {
+  #reportInfoNote(path: string, what: string): void {
     this.#findings.add({ severity: 'note', path, position: null, offset: null, what, advice: null })
   }
 }
 
 const CANNOT_START_ADVICE =
   'The node does not start. Restore the file from a backup, or start on an empty directory.'
-const LOST_VOTE_ADVICE =
+const LOST_RAFT_VOTE_ADVICE =
   'The node does not start, as it could vote twice. Restore the file, or start on an empty directory: the node then ' +
   'comes back without a vote.'

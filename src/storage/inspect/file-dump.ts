@@ -7,9 +7,9 @@ import { isLockName } from '../directory/directory-lock.ts'
 import { readSmallFile } from '../files/file-io.ts'
 import { directoryOf, type FileHandle, type FileSystem, fileErrorCodeOf } from '../files/file-system.ts'
 import { segmentFiles } from '../segment/segment-files.ts'
-import { type FoundBatch, walkBatches } from './batch-walk.ts'
+import { type CrcCheckedBatch, walkBatches } from './batch-walk.ts'
 import { type DirectoryOverview, readOverview } from './directory-overview.ts'
-import { type OffsetEntry, parseOffsetEntries, parseTimeEntries, type TimeEntry } from './index-check.ts'
+import { type OffsetIndexEntry, parseOffsetEntries, parseTimeEntries, type TimeEntry } from './index-check.ts'
 import { readOnlyFileSystem } from './read-only-file-system.ts'
 import { isStateFile, readStateFile, type StateFile } from './state-files.ts'
 
@@ -33,7 +33,7 @@ export type DumpItem =
   /** Records that could not be decoded. */
   | { readonly type: 'unshown'; readonly count: number; readonly reason: string }
   | { readonly type: 'garbage'; readonly position: number; readonly bytes: number; readonly reason: string }
-  | { readonly type: 'offset-entry'; readonly entry: OffsetEntry }
+  | { readonly type: 'offset-entry'; readonly entry: OffsetIndexEntry }
   | { readonly type: 'time-entry'; readonly entry: TimeEntry }
   | { readonly type: 'small-file'; readonly name: string; readonly content: StateFile }
   | { readonly type: 'lock'; readonly text: string }
@@ -118,7 +118,7 @@ async function* dumpSegment(options: DumpOptions, baseOffset: Offset): AsyncGene
   }
 }
 
-function batchItem({ bytes, at, position, isCrcRight }: FoundBatch): DumpItem {
+function batchItem({ bytes, at, position, isCrcRight }: CrcCheckedBatch): DumpItem {
   try {
     return { type: 'batch', position, header: readBatchHeader(bytes, at), isCrcRight }
   } catch (error) {
@@ -127,7 +127,7 @@ function batchItem({ bytes, at, position, isCrcRight }: FoundBatch): DumpItem {
   }
 }
 
-function* recordItems({ cpu, fromOffset }: DumpOptions, found: FoundBatch): Generator<DumpItem> {
+function* recordItems({ cpu, fromOffset }: DumpOptions, found: CrcCheckedBatch): Generator<DumpItem> {
   const { bytes, at, sizeBytes, nextOffset, baseOffset } = found
   try {
     for (const record of readRecords(bytes.subarray(at, at + sizeBytes), { cpu })) {

@@ -6,7 +6,7 @@ import type { ScannedBatch } from '../segment/batch-scan.ts'
 import { OFFSET_INDEX_ENTRY_BYTES } from '../segment/offset-index.ts'
 import { isTrailer, TIME_INDEX_ENTRY_BYTES, verifiedEntryBytes } from '../segment/time-index.ts'
 
-export interface OffsetEntry {
+export interface OffsetIndexEntry {
   readonly offset: Offset
   readonly position: number
 }
@@ -16,15 +16,15 @@ export interface TimeEntry {
   readonly offset: Offset
 }
 
-export interface IndexProblem {
+export interface InvalidIndexEntry {
   readonly position: number
   readonly what: string
 }
 
 /** Does not validate the entries; ignores an incomplete last one. */
-export function parseOffsetEntries(bytes: Uint8Array, baseOffset: Offset): OffsetEntry[] {
+export function parseOffsetEntries(bytes: Uint8Array, baseOffset: Offset): OffsetIndexEntry[] {
   const view = viewOf(bytes)
-  const entries: OffsetEntry[] = []
+  const entries: OffsetIndexEntry[] = []
   for (let at = 0; at + OFFSET_INDEX_ENTRY_BYTES <= bytes.length; at += OFFSET_INDEX_ENTRY_BYTES) {
     entries.push({ offset: baseOffset + view.getUint32(at), position: view.getUint32(at + 4) })
   }
@@ -45,10 +45,10 @@ export function parseTimeEntries(bytes: Uint8Array, baseOffset: Offset): TimeEnt
 
 /** Call `addBatch` for each batch of the segment in order, then `finish`. */
 export class OffsetIndexCheck {
-  readonly #entries: readonly OffsetEntry[]
+  readonly #entries: readonly OffsetIndexEntry[]
   readonly #trailingBytes: number
-  #next = 0
-  #problem: IndexProblem | null = null
+  #nextEntryIndex = 0
+  #firstInvalidEntry: InvalidIndexEntry | null = null
 
   constructor(bytes: Uint8Array, baseOffset: Offset) {
     this.#entries = parseOffsetEntries(bytes, baseOffset)
@@ -56,28 +56,28 @@ export class OffsetIndexCheck {
   }
 
   addBatch(batch: ScannedBatch): void {
-    const entry = this.#entries[this.#next]
+    const entry = this.#entries[this.#nextEntryIndex]
     if (entry === undefined || entry.position > batch.position) return
     if (entry.position < batch.position)
-      this.#recordProblem(`no batch begins at its position ${entry.position}`)
+      this.#recordInvalidEntry(`no batch begins at its position ${entry.position}`)
     else if (entry.offset !== batch.baseOffset) {
-      this.#recordProblem(`it says offset ${entry.offset}, but the batch there has ${batch.baseOffset}`)
+      this.#recordInvalidEntry(`it says offset ${entry.offset}, but the batch there has ${batch.baseOffset}`)
     }
-    this.#next++
+    this.#nextEntryIndex++
   }
 
-  finish(): IndexProblem | null {
-    const entry = this.#entries[this.#next]
-    if (entry !== undefined) this.#recordProblem(`no batch begins at its position ${entry.position}`)
+  finish(): InvalidIndexEntry | null {
+    const entry = this.#entries[this.#nextEntryIndex]
+    if (entry !== undefined) this.#recordInvalidEntry(`no batch begins at its position ${entry.position}`)
     if (this.#trailingBytes > 0) {
-      this.#next = this.#entries.length
-      this.#recordProblem('the file ends within an entry')
+      this.#nextEntryIndex = this.#entries.length
+      this.#recordInvalidEntry('the file ends within an entry')
     }
-    return this.#problem
+    return this.#firstInvalidEntry
   }
 
-  #recordProblem(what: string): void {
-    this.#problem ??= { position: this.#next * OFFSET_INDEX_ENTRY_BYTES, what }
+  #recordInvalidEntry(what: string): void {
+    this.#firstInvalidEntry ??= { position: this.#nextEntryIndex * OFFSET_INDEX_ENTRY_BYTES, what }
   }
 }
 
@@ -86,9 +86,9 @@ export class TimeIndexCheck {
   readonly #entries: readonly TimeEntry[]
   readonly #trailingBytes: number
   readonly #hasValidChecksum: boolean
-  #next = 0
+  #nextEntryIndex = 0
   #maxTimestampMs = -1
-  #problem: IndexProblem | null = null
+  #firstInvalidEntry: InvalidIndexEntry | null = null
 
   constructor(bytes: Uint8Array, baseOffset: Offset) {
     this.#entries = parseTimeEntries(bytes, baseOffset)
@@ -101,43 +101,43 @@ export class TimeIndexCheck {
     this.#maxTimestampMs = Math.max(this.#maxTimestampMs, batch.maxTimestampMs)
   }
 
-  finish(endOffset: Offset): IndexProblem | null {
+  finish(endOffset: Offset): InvalidIndexEntry | null {
     this.#checkUpTo(endOffset)
-    const entry = this.#entries[this.#next]
+    const entry = this.#entries[this.#nextEntryIndex]
     if (entry !== undefined)
-      this.#recordProblem(`its offset ${entry.offset} lies beyond the end ${endOffset}`)
+      this.#recordInvalidEntry(`its offset ${entry.offset} lies beyond the end ${endOffset}`)
     if (this.#trailingBytes > 0) {
-      this.#next = this.#entries.length
-      this.#recordProblem('the file ends within an entry')
+      this.#nextEntryIndex = this.#entries.length
+      this.#recordInvalidEntry('the file ends within an entry')
     }
     if (!this.#hasValidChecksum) {
-      this.#next = this.#entries.length
-      this.#recordProblem('its checksum is missing or wrong')
+      this.#nextEntryIndex = this.#entries.length
+      this.#recordInvalidEntry('its checksum is missing or wrong')
     }
-    return this.#problem
+    return this.#firstInvalidEntry
   }
 
   /** Checks the entries up to `offset`. All batches below it must have been added. */
   #checkUpTo(offset: Offset): void {
     for (;;) {
-      const entry = this.#entries[this.#next]
+      const entry = this.#entries[this.#nextEntryIndex]
       if (entry === undefined || entry.offset > offset) return
-      const before = this.#entries[this.#next - 1]
+      const before = this.#entries[this.#nextEntryIndex - 1]
       if (
         before !== undefined &&
         (entry.offset <= before.offset || entry.timestampMs <= before.timestampMs)
       ) {
-        this.#recordProblem('it does not ascend')
+        this.#recordInvalidEntry('it does not ascend')
       } else if (entry.timestampMs < this.#maxTimestampMs) {
-        this.#recordProblem(
+        this.#recordInvalidEntry(
           `a record below offset ${entry.offset} is later than its time ${entry.timestampMs}`,
         )
       }
-      this.#next++
+      this.#nextEntryIndex++
     }
   }
 
-  #recordProblem(what: string): void {
-    this.#problem ??= { position: this.#next * TIME_INDEX_ENTRY_BYTES, what }
+  #recordInvalidEntry(what: string): void {
+    this.#firstInvalidEntry ??= { position: this.#nextEntryIndex * TIME_INDEX_ENTRY_BYTES, what }
   }
 }

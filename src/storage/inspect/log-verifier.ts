@@ -5,18 +5,23 @@ import type { Offset } from '../../model/ids.ts'
 import { decodeEpochs } from '../append/leader-epochs-file.ts'
 import { type FileSystem, fileErrorCodeOf, isNotFound, joinPath } from '../files/file-system.ts'
 import { baseOffsetOfLogFile, segmentFiles } from '../segment/segment-files.ts'
-import type { FoundBatch } from './batch-walk.ts'
-import type { FindingList } from './findings.ts'
-import { type CheckedSegment, type EpochRun, RESTORE_ADVICE, verifySegment } from './segment-check.ts'
+import type { CrcCheckedBatch } from './batch-walk.ts'
+import {
+  type CheckedSegment,
+  type LeaderEpochBatchRange,
+  RESTORE_REPLICA_ADVICE,
+  verifySegment,
+} from './segment-check.ts'
 import { isStateFile, readStateFile } from './state-files.ts'
+import type { VerificationIssueList } from './verification-issues.ts'
 
 export interface VerifyContext {
   readonly fileSystem: FileSystem
   readonly cpu: Cpu
-  readonly findings: FindingList
+  readonly findings: VerificationIssueList
   readonly isInUse: boolean
   readonly signal: AbortSignal
-  readonly onBatch: (batch: FoundBatch) => void
+  readonly onBatch: (batch: CrcCheckedBatch) => void
 }
 
 interface LogToVerify {
@@ -35,10 +40,10 @@ export interface VerifiedLog {
 
 /** @throws file system errors, except ENOENT and EIO on a segment, which become findings. */
 export async function verifyLog(context: VerifyContext, log: LogToVerify): Promise<VerifiedLog> {
-  return new LogCheck(context, log).run()
+  return new LogVerifier(context, log).run()
 }
 
-class LogCheck {
+class LogVerifier {
   readonly #context: VerifyContext
   readonly #log: LogToVerify
 
@@ -50,7 +55,7 @@ class LogCheck {
   async run(): Promise<VerifiedLog> {
     const baseOffsets = await this.#findSegments()
     const stored = await this.#readEpochs()
-    const runs: EpochRun[] = []
+    const runs: LeaderEpochBatchRange[] = []
     let endOffset = baseOffsets[0] ?? 0
     let leaderEpoch = -1
     for (const [i, baseOffset] of baseOffsets.entries()) {
@@ -64,7 +69,7 @@ class LogCheck {
         endOffset = baseOffsets[i + 1] ?? endOffset
         continue
       }
-      runs.push(...checked.runs)
+      runs.push(...checked.leaderEpochRanges)
       endOffset = checked.endOffset
       leaderEpoch = checked.leaderEpoch
     }
@@ -99,7 +104,7 @@ class LogCheck {
     { isDirectory, logs }: { readonly isDirectory: boolean; readonly logs: ReadonlySet<Offset> },
   ): void {
     const what = this.#describeFile(name, { isDirectory, logs })
-    if (what !== null) this.#addNote(name, what)
+    if (what !== null) this.#reportInfoNote(name, what)
   }
 
   /** Explains a file that is not a segment's log file. @returns null if the file is expected. */
@@ -123,7 +128,7 @@ class LogCheck {
     return 'is no file of a log; it is left alone'
   }
 
-  #addNote(name: string, what: string): void {
+  #reportInfoNote(name: string, what: string): void {
     const path = joinPath(this.#log.directory, name)
     this.#context.findings.add({ severity: 'note', path, position: null, offset: null, what, advice: null })
   }
@@ -141,7 +146,7 @@ class LogCheck {
       return await verifySegment({ ...this.#context, ...segment, files, recoveryPoint })
     } catch (error) {
       if (isNotFound(error)) {
-        this.#addNote(files.log.slice(directory.length + 1), 'was removed while the check ran')
+        this.#reportInfoNote(files.log.slice(directory.length + 1), 'was removed while the check ran')
         return null
       }
       if (fileErrorCodeOf(error) !== 'EIO') throw error
@@ -159,7 +164,7 @@ class LogCheck {
     return entries === null ? null : new EpochHistory(entries)
   }
 
-  #checkEpochs(stored: EpochHistory | null, runs: readonly EpochRun[], endOffset: Offset): void {
+  #checkEpochs(stored: EpochHistory | null, runs: readonly LeaderEpochBatchRange[], endOffset: Offset): void {
     if (stored === null) return
     const first = stored.entries[0]
     for (const run of runs) {
@@ -210,6 +215,11 @@ class LogCheck {
     readonly offset: Offset
     readonly what: string
   }): void {
-    this.#context.findings.add({ severity: 'damage', position: null, ...finding, advice: RESTORE_ADVICE })
+    this.#context.findings.add({
+      severity: 'damage',
+      position: null,
+      ...finding,
+      advice: RESTORE_REPLICA_ADVICE,
+    })
   }
 }

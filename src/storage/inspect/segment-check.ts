@@ -1,25 +1,25 @@
 // Verifies one log file batch by batch, and its index files against it.
 import type { Cpu } from '../../base/cpu.ts'
-import type { EpochView } from '../../log/epoch-history.ts'
+import type { ReadonlyEpochHistory } from '../../log/epoch-history.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { decompressStoredBatch } from '../../record/batch-validation.ts'
 import { readSmallFile } from '../files/file-io.ts'
 import type { FileHandle, FileSystem } from '../files/file-system.ts'
-import type { ScannedBatch, ScanPoint } from '../segment/batch-scan.ts'
+import type { BatchScanPosition, ScannedBatch } from '../segment/batch-scan.ts'
 import type { SegmentFiles } from '../segment/segment-files.ts'
 import { findBatchAfterCorruption } from '../segment/torn-tail.ts'
-import { type FoundBatch, type InvalidBytes, walkBatches } from './batch-walk.ts'
-import type { FindingList } from './findings.ts'
-import { type IndexProblem, OffsetIndexCheck, TimeIndexCheck } from './index-check.ts'
+import { type CrcCheckedBatch, type InvalidBytes, walkBatches } from './batch-walk.ts'
+import { type InvalidIndexEntry, OffsetIndexCheck, TimeIndexCheck } from './index-check.ts'
+import type { VerificationIssueList } from './verification-issues.ts'
 
-export const RESTORE_ADVICE =
+export const RESTORE_REPLICA_ADVICE =
   'Stop the broker, keep a copy of the directory of this partition, remove it and start the broker again while another ' +
   'replica leads: it copies the log from there.'
-const INDEX_ADVICE =
+const BAD_INDEX_ADVICE =
   'Nothing to do: reads check every entry that they follow. Without the file, it is made again.'
 
-export interface EpochRun {
+export interface LeaderEpochBatchRange {
   readonly epoch: LeaderEpoch
   readonly startOffset: Offset
   readonly path: string
@@ -30,7 +30,7 @@ export interface EpochRun {
 interface SegmentCheckOptions {
   readonly fileSystem: FileSystem
   readonly cpu: Cpu
-  readonly findings: FindingList
+  readonly findings: VerificationIssueList
   readonly files: SegmentFiles
   readonly baseOffset: Offset
   /** The base offset of the next segment; null for the active one, whose tail may be torn. */
@@ -40,20 +40,20 @@ interface SegmentCheckOptions {
   /** The leader epoch of the last batch before this segment; -1 if there is none. */
   readonly leaderEpoch: LeaderEpoch
   /** The stored leader epochs; null if the file is missing or corrupt. */
-  readonly epochs: EpochView | null
+  readonly epochs: ReadonlyEpochHistory | null
   readonly isInUse: boolean
-  readonly onBatch: (batch: FoundBatch) => void
+  readonly onBatch: (batch: CrcCheckedBatch) => void
   readonly signal: AbortSignal
 }
 
 export interface CheckedSegment {
   readonly endOffset: Offset
   readonly leaderEpoch: LeaderEpoch
-  readonly runs: readonly EpochRun[]
+  readonly leaderEpochRanges: readonly LeaderEpochBatchRange[]
 }
 
 /** Offsets must have no gaps and no overlaps, and leader epochs never go down. */
-function continuityProblem(batch: ScannedBatch, expected: ScanPoint): string | null {
+function describeOffsetOrEpochMismatch(batch: ScannedBatch, expected: BatchScanPosition): string | null {
   if (batch.baseOffset > expected.offset) {
     return `the offsets ${expected.offset} to ${batch.baseOffset - 1} are missing`
   }
@@ -86,7 +86,7 @@ export async function verifySegment(options: SegmentCheckOptions): Promise<Check
   }
 }
 
-interface SegmentInput {
+interface SegmentFileAndIndexChecks {
   readonly handle: FileHandle
   readonly sizeBytes: number
   readonly offsetIndex: OffsetIndexCheck | null
@@ -95,15 +95,15 @@ interface SegmentInput {
 
 class SegmentCheck {
   readonly #options: SegmentCheckOptions
-  readonly #input: SegmentInput
-  readonly #epochRuns: EpochRun[] = []
-  #end: ScanPoint
+  readonly #input: SegmentFileAndIndexChecks
+  readonly #leaderEpochRanges: LeaderEpochBatchRange[] = []
+  #end: BatchScanPosition
   /** Once the segment is corrupt, index errors are not reported, since they probably have the same cause. */
   #hasCorruption = false
   /** Whether invalid bytes precede this batch, so that the offset gap is already reported. */
-  #isAfterGarbage = false
+  #followsInvalidBytes = false
 
-  constructor(options: SegmentCheckOptions, input: SegmentInput) {
+  constructor(options: SegmentCheckOptions, input: SegmentFileAndIndexChecks) {
     this.#options = options
     this.#input = input
     this.#end = { position: 0, offset: options.baseOffset, leaderEpoch: options.leaderEpoch }
@@ -119,24 +119,28 @@ class SegmentCheck {
         this.#hasCorruption = true
         if (await this.#detectTornTail(problem)) break
         this.#reportCorruption(found, problem)
-      } else if (found.kind === 'batch') this.#checkCompressed(found)
+      } else if (found.kind === 'batch') this.#checkBatchDecompresses(found)
       if (found.kind === 'batch') this.#addBatch(found)
-      this.#isAfterGarbage = found.kind === 'garbage'
+      this.#followsInvalidBytes = found.kind === 'garbage'
     }
     this.#checkEnd()
     this.#reportIndexes()
-    return { endOffset: this.#end.offset, leaderEpoch: this.#end.leaderEpoch, runs: this.#epochRuns }
+    return {
+      endOffset: this.#end.offset,
+      leaderEpoch: this.#end.leaderEpoch,
+      leaderEpochRanges: this.#leaderEpochRanges,
+    }
   }
 
-  #validateBatch(found: FoundBatch | InvalidBytes): string | null {
+  #validateBatch(found: CrcCheckedBatch | InvalidBytes): string | null {
     if (found.kind === 'garbage') return found.reason
-    const offset = this.#isAfterGarbage ? found.baseOffset : this.#end.offset
-    const problem = continuityProblem(found, { ...this.#end, offset })
+    const offset = this.#followsInvalidBytes ? found.baseOffset : this.#end.offset
+    const problem = describeOffsetOrEpochMismatch(found, { ...this.#end, offset })
     if (problem !== null) return problem
     return found.isCrcRight ? null : 'its checksum is wrong'
   }
 
-  #checkCompressed({ bytes, at, sizeBytes, position, baseOffset, nextOffset }: FoundBatch): void {
+  #checkBatchDecompresses({ bytes, at, sizeBytes, position, baseOffset, nextOffset }: CrcCheckedBatch): void {
     const { cpu, findings, files } = this.#options
     const stored = decompressStoredBatch(bytes.subarray(at, at + sizeBytes), cpu)
     if (!(stored instanceof VltavaError)) return
@@ -150,13 +154,13 @@ class SegmentCheck {
     })
   }
 
-  #addBatch(batch: FoundBatch): void {
+  #addBatch(batch: CrcCheckedBatch): void {
     const { files, onBatch } = this.#options
     const { baseOffset, nextOffset, leaderEpoch, position, sizeBytes } = batch
-    const last = this.#epochRuns.at(-1)
+    const last = this.#leaderEpochRanges.at(-1)
     if (last?.epoch === leaderEpoch) last.lastOffset = nextOffset - 1
     else {
-      this.#epochRuns.push({
+      this.#leaderEpochRanges.push({
         epoch: leaderEpoch,
         startOffset: baseOffset,
         path: files.log,
@@ -198,7 +202,7 @@ class SegmentCheck {
     return true
   }
 
-  #reportCorruption(found: FoundBatch | InvalidBytes, problem: string): void {
+  #reportCorruption(found: CrcCheckedBatch | InvalidBytes, problem: string): void {
     const { findings, files } = this.#options
     const { position } = found
     const location =
@@ -207,14 +211,28 @@ class SegmentCheck {
         : `${found.endPosition - position} bytes are no batch`
     const offset = Math.min(this.#end.offset, found.kind === 'batch' ? found.baseOffset : this.#end.offset)
     const what = `${location}: ${problem}`
-    findings.add({ severity: 'damage', path: files.log, position, offset, what, advice: RESTORE_ADVICE })
+    findings.add({
+      severity: 'damage',
+      path: files.log,
+      position,
+      offset,
+      what,
+      advice: RESTORE_REPLICA_ADVICE,
+    })
   }
 
   #checkEnd(): void {
     const { nextBaseOffset, recoveryPoint, findings, files } = this.#options
     const { position, offset } = this.#end
     const report = (what: string): void =>
-      findings.add({ severity: 'damage', path: files.log, position, offset, what, advice: RESTORE_ADVICE })
+      findings.add({
+        severity: 'damage',
+        path: files.log,
+        position,
+        offset,
+        what,
+        advice: RESTORE_REPLICA_ADVICE,
+      })
     if (nextBaseOffset === null) {
       if (offset < recoveryPoint) {
         report(`the log ends at offset ${offset}, but all below ${recoveryPoint} had been flushed`)
@@ -232,24 +250,24 @@ class SegmentCheck {
     if (offsetIndex === null || timeIndex === null) {
       // The active segment has no index files before the first checkpoint.
       if (nextBaseOffset === null || sizeBytes === 0) return
-      if (offsetIndex === null) this.#addIndexFinding(files.offsetIndex, null)
-      if (timeIndex === null) this.#addIndexFinding(files.timeIndex, null)
+      if (offsetIndex === null) this.#reportIndexIssue(files.offsetIndex, null)
+      if (timeIndex === null) this.#reportIndexIssue(files.timeIndex, null)
     }
     if (this.#hasCorruption) return
     const offsetProblem = offsetIndex?.finish() ?? null
-    if (offsetProblem !== null) this.#addIndexFinding(files.offsetIndex, offsetProblem)
+    if (offsetProblem !== null) this.#reportIndexIssue(files.offsetIndex, offsetProblem)
     const timeProblem = timeIndex?.finish(this.#end.offset) ?? null
-    if (timeProblem !== null) this.#addIndexFinding(files.timeIndex, timeProblem)
+    if (timeProblem !== null) this.#reportIndexIssue(files.timeIndex, timeProblem)
   }
 
-  #addIndexFinding(path: string, problem: IndexProblem | null): void {
+  #reportIndexIssue(path: string, problem: InvalidIndexEntry | null): void {
     this.#options.findings.add({
       severity: problem === null ? 'note' : 'warning',
       path,
       position: problem?.position ?? null,
       offset: null,
       what: problem === null ? 'is missing; it is made again' : `an entry is wrong: ${problem.what}`,
-      advice: problem === null ? null : INDEX_ADVICE,
+      advice: problem === null ? null : BAD_INDEX_ADVICE,
     })
   }
 }

@@ -5,7 +5,7 @@ import { decodeEpochs } from '../append/leader-epochs-file.ts'
 import { decodeProducers, PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION } from '../append/producer-snapshot.ts'
 import { DIRECTORY_FORMAT_VERSION } from '../directory/meta-file.ts'
 import { CHECKPOINT_VERSION } from '../directory/offset-checkpoint.ts'
-import { AtomicFile, isCount, isObject } from '../files/atomic-file.ts'
+import { AtomicFile, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
 import type { FileSystem } from '../files/file-system.ts'
 import { joinPath } from '../files/file-system.ts'
 import { COMPACTION_VERSION, decodeCompaction } from '../upkeep/compaction-state.ts'
@@ -14,17 +14,21 @@ import { decodeCorruptRanges } from '../upkeep/corrupt-ranges.ts'
 interface StateFileKind {
   readonly format: string
   readonly version: number
-  readonly whenDamaged: string
+  readonly adviceIfCorrupt: string
   /** Whether the node cannot start if this file is corrupt. */
   readonly isVital: boolean
   readonly isValid: (data: unknown) => boolean
 }
 
-const CHECKPOINT = { version: CHECKPOINT_VERSION, isVital: false, isValid: isOffsets } as const
-const BROKER_EPOCH = {
+const OFFSET_CHECKPOINT_FILE_TRAITS = {
+  version: CHECKPOINT_VERSION,
+  isVital: false,
+  isValid: isOffsetCheckpointData,
+} as const
+const BROKER_EPOCH_FILE_TRAITS = {
   version: 1,
   isVital: false,
-  isValid: (data: unknown) => isObject(data) && isCount(data['brokerEpoch']),
+  isValid: (data: unknown) => isObject(data) && isNonNegativeInteger(data['brokerEpoch']),
 } as const
 
 const STATE_FILES: ReadonlyMap<string, StateFileKind> = new Map<string, StateFileKind>([
@@ -34,20 +38,25 @@ const STATE_FILES: ReadonlyMap<string, StateFileKind> = new Map<string, StateFil
       format: 'data-directory',
       version: DIRECTORY_FORMAT_VERSION,
       isVital: true,
-      whenDamaged: 'The node does not start. Restore the file, or start on an empty directory.',
-      isValid: (data) => isObject(data) && isCount(data['nodeId']) && typeof data['directoryId'] === 'string',
+      adviceIfCorrupt: 'The node does not start. Restore the file, or start on an empty directory.',
+      isValid: (data) =>
+        isObject(data) && isNonNegativeInteger(data['nodeId']) && typeof data['directoryId'] === 'string',
     },
   ],
   [
     'clean-shutdown',
-    { format: 'clean-shutdown', ...BROKER_EPOCH, whenDamaged: 'The stop counts as unclean; nothing to do.' },
+    {
+      format: 'clean-shutdown',
+      ...BROKER_EPOCH_FILE_TRAITS,
+      adviceIfCorrupt: 'The stop counts as unclean; nothing to do.',
+    },
   ],
   [
     'broker-epoch',
     {
       format: 'broker-epoch',
-      ...BROKER_EPOCH,
-      whenDamaged:
+      ...BROKER_EPOCH_FILE_TRAITS,
+      adviceIfCorrupt:
         'The broker leaves its in-sync sets when it registers and joins them again; nothing to do.',
     },
   ],
@@ -55,16 +64,16 @@ const STATE_FILES: ReadonlyMap<string, StateFileKind> = new Map<string, StateFil
     'recovery-points',
     {
       format: 'recovery-points',
-      ...CHECKPOINT,
-      whenDamaged: 'The start verifies every log from the start of its active segment; nothing to do.',
+      ...OFFSET_CHECKPOINT_FILE_TRAITS,
+      adviceIfCorrupt: 'The start verifies every log from the start of its active segment; nothing to do.',
     },
   ],
   [
     'high-watermarks',
     {
       format: 'high-watermarks',
-      ...CHECKPOINT,
-      whenDamaged: 'High watermarks are learned again; nothing to do.',
+      ...OFFSET_CHECKPOINT_FILE_TRAITS,
+      adviceIfCorrupt: 'High watermarks are learned again; nothing to do.',
     },
   ],
   [
@@ -73,7 +82,7 @@ const STATE_FILES: ReadonlyMap<string, StateFileKind> = new Map<string, StateFil
       format: 'leader-epochs',
       version: 1,
       isVital: false,
-      whenDamaged: 'The epochs are found again in the batches at the next start; nothing to do.',
+      adviceIfCorrupt: 'The epochs are found again in the batches at the next start; nothing to do.',
       isValid: (data) => decodeEpochs(data) !== null,
     },
   ],
@@ -81,8 +90,9 @@ const STATE_FILES: ReadonlyMap<string, StateFileKind> = new Map<string, StateFil
     'log-start-offsets',
     {
       format: 'log-start-offsets',
-      ...CHECKPOINT,
-      whenDamaged: 'Logs start at their first segments again, with records that were deleted; nothing to do.',
+      ...OFFSET_CHECKPOINT_FILE_TRAITS,
+      adviceIfCorrupt:
+        'Logs start at their first segments again, with records that were deleted; nothing to do.',
     },
   ],
   [
@@ -91,7 +101,7 @@ const STATE_FILES: ReadonlyMap<string, StateFileKind> = new Map<string, StateFil
       format: 'damaged-ranges',
       version: 1,
       isVital: false,
-      whenDamaged: 'Reads and the scrub find the damage again; nothing to do.',
+      adviceIfCorrupt: 'Reads and the scrub find the damage again; nothing to do.',
       isValid: (data) => decodeCorruptRanges(data) !== null,
     },
   ],
@@ -101,7 +111,7 @@ const STATE_FILES: ReadonlyMap<string, StateFileKind> = new Map<string, StateFil
       format: 'compaction',
       version: COMPACTION_VERSION,
       isVital: false,
-      whenDamaged:
+      adviceIfCorrupt:
         'The log as it is at the next start counts as compacted up to its end, and it is compacted from its start; nothing to do.',
       isValid: (data) => decodeCompaction(data) !== null,
     },
@@ -112,7 +122,7 @@ const STATE_FILES: ReadonlyMap<string, StateFileKind> = new Map<string, StateFil
       format: PRODUCER_STATE_FILE,
       version: PRODUCER_STATE_VERSION,
       isVital: false,
-      whenDamaged: 'The next start reads the whole log to find its producers again; nothing to do.',
+      adviceIfCorrupt: 'The next start reads the whole log to find its producers again; nothing to do.',
       isValid: (data) => decodeProducers(data, 0) !== null,
     },
   ],
@@ -122,7 +132,7 @@ const STATE_FILES: ReadonlyMap<string, StateFileKind> = new Map<string, StateFil
       format: 'formation',
       version: 1,
       isVital: true,
-      whenDamaged: 'The node does not start. Restore the file, or start on an empty directory.',
+      adviceIfCorrupt: 'The node does not start. Restore the file, or start on an empty directory.',
       isValid: (data) =>
         isObject(data) && Array.isArray(data['voters']) && typeof data['isVoter'] === 'boolean',
     },
@@ -133,9 +143,9 @@ const STATE_FILES: ReadonlyMap<string, StateFileKind> = new Map<string, StateFil
       format: 'hard-state',
       version: 1,
       isVital: true,
-      whenDamaged:
+      adviceIfCorrupt:
         'The node does not start, as it could vote twice. Restore the file, or start on an empty directory.',
-      isValid: (data) => isObject(data) && isCount(data['term']),
+      isValid: (data) => isObject(data) && isNonNegativeInteger(data['term']),
     },
   ],
 ])
@@ -161,7 +171,7 @@ export async function readStateFile(
 ): Promise<StateFile> {
   const { directory, name, as = name } = location
   const kind = STATE_FILES.get(as)!
-  const { format, version, isVital, whenDamaged } = kind
+  const { format, version, isVital, adviceIfCorrupt: whenDamaged } = kind
   const path = joinPath(directory, name)
   const content = await new AtomicFile({ fileSystem, cpu, path, format, version }).read()
   if (content.status === 'damaged') return { ...content, isVital, whenDamaged }
@@ -173,14 +183,18 @@ export async function readStateFile(
 
 /** The offsets in a checkpoint file by partition key; empty if the file is absent or corrupt. */
 export function checkpointOffsets(file: StateFile): ReadonlyMap<string, Offset> {
-  return new Map(file.status === 'ok' && isOffsets(file.data) ? file.data : [])
+  return new Map(file.status === 'ok' && isOffsetCheckpointData(file.data) ? file.data : [])
 }
 
-function isOffsets(data: unknown): data is readonly (readonly [string, Offset])[] {
+function isOffsetCheckpointData(data: unknown): data is readonly (readonly [string, Offset])[] {
   return (
     Array.isArray(data) &&
     data.every(
-      (pair) => Array.isArray(pair) && pair.length === 2 && typeof pair[0] === 'string' && isCount(pair[1]),
+      (pair) =>
+        Array.isArray(pair) &&
+        pair.length === 2 &&
+        typeof pair[0] === 'string' &&
+        isNonNegativeInteger(pair[1]),
     )
   )
 }

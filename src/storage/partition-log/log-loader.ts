@@ -16,7 +16,7 @@ import type { RecoveredSegment } from '../segment/segment-recovery.ts'
 import { recoverSwaps } from '../segment/segment-swap.ts'
 import { COMPACTION_FILE, COMPACTION_VERSION, CompactionState } from '../upkeep/compaction-state.ts'
 import { CorruptRangesFile, type StoredCorruption } from '../upkeep/corrupt-ranges.ts'
-import { findCorruption, type LoadedCorruption, toCorruptRange } from '../upkeep/log-health.ts'
+import { findCorruption, type LoadedCorruption, toCorruptRange } from '../upkeep/log-corruption-tracker.ts'
 import { type LogEnvironment, PartitionLog, type PartitionLogOptions } from './partition-log.ts'
 import { replayState } from './state-replay.ts'
 
@@ -63,11 +63,11 @@ class LogLoader {
 
   async load(): Promise<PartitionLog> {
     const names = await this.#fileNames()
-    const compactionState = await this.#readCompaction(names)
+    const compactionState = await this.#readCompactionState(names)
     const localLog = this.#createLocalLog(names)
     const log = await this.#recover(localLog, compactionState, names)
     try {
-      await replayState(log.producers.manager, log, localLog)
+      await replayState(log.producers.snapshotManager, log, localLog)
       return log
     } catch (error) {
       await log.close({ flush: false })
@@ -91,13 +91,13 @@ class LogLoader {
         cpu: this.#environment.cpu,
         toleratesCorruption: this.#options.toleratesCorruption,
         beforeTruncate: async () => {
-          if (!this.#reportsDroppedTail) return
+          if (!this.#mustReportRecoveryTruncation) return
           tailDropped = true
           // Persist `tailDropped` before truncating: afterwards nothing else shows that a tail was dropped.
           await this.#corruptRangesFile.write({ ...storedCorruption, tailDropped })
         },
       })
-      this.#logDroppedTail(recovered)
+      this.#logRecoveryTruncation(recovered)
       const startOffset = Math.max(localLog.first.baseOffset, this.#options.logStart.offset)
       if (startOffset > recovered.endOffset) {
         // The log ends below its start offset: the later records were never flushed, and the remaining ones count as deleted.
@@ -112,8 +112,8 @@ class LogLoader {
         startOffset,
         storedCorruption: { ...storedCorruption, tailDropped },
       })
-      if (recovered.isEndLost) await localLog.rollCorrupt()
-      const { droppedTail } = recovered
+      if (recovered.isCorruptToEndOfFile) await localLog.rollCorruptActiveSegment()
+      const { recoveryTruncation: droppedTail } = recovered
       const { hasProducers = true } = this.#options
       const producers = new LogProducers(this.#environment.producerBudget, {
         segments: localLog,
@@ -122,7 +122,15 @@ class LogLoader {
         file: hasProducers ? this.#atomicFile(PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION) : null,
         hasFile: names.includes(PRODUCER_STATE_FILE),
       })
-      const loaded = { localLog, epochs, producers, compactionState, startOffset, corruption, droppedTail }
+      const loaded = {
+        localLog,
+        epochs,
+        producers,
+        compactionState,
+        startOffset,
+        corruption,
+        recoveryTruncation: droppedTail,
+      }
       return new PartitionLog(this.#environment, this.#options, loaded)
     } catch (error) {
       await localLog.close()
@@ -131,7 +139,7 @@ class LogLoader {
   }
 
   /** Whether to report a truncated tail to the controller: not after a clean shutdown, nor for the metadata log (no ISR). */
-  get #reportsDroppedTail(): boolean {
+  get #mustReportRecoveryTruncation(): boolean {
     return this.#options.toleratesCorruption && !this.#options.wasClosedCleanly
   }
 
@@ -150,7 +158,8 @@ class LogLoader {
     const { cpu } = this.#environment
     const { active } = localLog
     const found = recovered.corruptions.map((corruption) => toCorruptRange(active, corruption))
-    const endLost = storedCorruption.endLost || (recovered.isEndLost && !this.#options.wasClosedCleanly)
+    const endLost =
+      storedCorruption.endLost || (recovered.isCorruptToEndOfFile && !this.#options.wasClosedCleanly)
     for (const segment of localLog.all) {
       const wasCorrupt = storedCorruption.ranges.some(([offset]) => localLog.floor(offset) === segment)
       if (!wasCorrupt || (segment === active && found.length > 0)) continue
@@ -181,12 +190,12 @@ class LogLoader {
     return changed ? list() : names
   }
 
-  async #readCompaction(names: readonly string[]): Promise<CompactionState> {
+  async #readCompactionState(names: readonly string[]): Promise<CompactionState> {
     const file = this.#atomicFile(COMPACTION_FILE, COMPACTION_VERSION)
     // Most logs have no such file; skipping the read speeds up a startup with thousands of logs.
     return names.includes(COMPACTION_FILE)
       ? CompactionState.load(file, this.#log)
-      : CompactionState.none(file)
+      : CompactionState.neverCompacted(file)
   }
 
   #createLocalLog(names: readonly string[]): LocalLog {
@@ -235,7 +244,7 @@ class LogLoader {
     }
   }
 
-  #logDroppedTail({ droppedTail }: RecoveredSegment): void {
+  #logRecoveryTruncation({ recoveryTruncation: droppedTail }: RecoveredSegment): void {
     if (droppedTail === null) return
     const { offset, bytes, reason } = droppedTail
     this.#log.info('log-tail-truncated', {

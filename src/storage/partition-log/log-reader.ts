@@ -6,11 +6,11 @@ import type { LogWriter } from '../append/log-writer.ts'
 import { findTimestamp, type TimestampAndOffset, type TimestampSearch } from '../append/timestamp-lookup.ts'
 import { storageError } from '../files/storage-failure.ts'
 import type { LogSegments } from '../segment/log-segment.ts'
-import { SegmentRetiredError } from '../segment/pooled-file.ts'
+import { SegmentRemovedError } from '../segment/pooled-file.ts'
 import { readFromSegment } from '../segment/segment-reader.ts'
 import type { ReadRange, TailCache } from '../segment/tail-cache.ts'
-import type { LogHealth } from '../upkeep/log-health.ts'
-import type { LogTrim } from '../upkeep/log-trim.ts'
+import type { LogCorruptionTracker } from '../upkeep/log-corruption-tracker.ts'
+import type { LogStartTrimmer } from '../upkeep/log-start-trimmer.ts'
 
 /** A read that hits corruption records it and retries; each attempt can find one more corrupt range. */
 const READ_ATTEMPTS_MAX = 3
@@ -21,8 +21,8 @@ interface LogReaderOptions {
   readonly segments: LogSegments
   readonly tailCache: TailCache
   readonly writer: LogWriter
-  readonly trim: LogTrim
-  readonly health: LogHealth
+  readonly trim: LogStartTrimmer
+  readonly health: LogCorruptionTracker
 }
 
 export class LogReader {
@@ -38,9 +38,9 @@ export class LogReader {
 
   offsetForTimestamp(search: TimestampSearch): Promise<TimestampAndOffset | null> {
     const { segments, trim, health } = this.#options
-    return this.#retryOnChange(search.endOffset, (endOffset) =>
-      findTimestamp(segments, { ...search, endOffset, startOffset: trim.readableFrom }, (segment) =>
-        health.check(segment),
+    return this.#retryIfSegmentsChange(search.endOffset, (endOffset) =>
+      findTimestamp(segments, { ...search, endOffset, startOffset: trim.firstReadableOffset }, (segment) =>
+        health.verifySegment(segment),
       ),
     )
   }
@@ -48,14 +48,14 @@ export class LogReader {
   /** @throws VltavaError OFFSET_OUT_OF_RANGE */
   checkOffset(offset: Offset): void {
     const { trim, writer } = this.#options
-    const { readableFrom } = trim
+    const { firstReadableOffset: readableFrom } = trim
     if (offset >= readableFrom && offset <= writer.endOffset) return
     const holds = `holds ${readableFrom} to ${writer.endOffset} (exclusive)`
     throw new VltavaError('OFFSET_OUT_OF_RANGE', `Offset ${offset} is outside of the log, which ${holds}.`)
   }
 
   #readFiles(range: ReadRange): Promise<Uint8Array[]> {
-    return this.#retryOnChange(range.endOffset, (endOffset) => {
+    return this.#retryIfSegmentsChange(range.endOffset, (endOffset) => {
       this.checkOffset(range.offset)
       return range.offset >= endOffset ? Promise.resolve([]) : this.#readSegment({ ...range, endOffset })
     })
@@ -74,17 +74,17 @@ export class LogReader {
           range: { ...range, endOffset: Math.min(range.endOffset, segmentEndOffset, nextCorruptOffset) },
           segmentEndOffset,
           validation: health.validation,
-          resume: health.resumePoint(segment, range.offset),
+          resume: health.positionAfterCorruption(segment, range.offset),
         })
       } catch (error) {
         const isCorruption = error instanceof VltavaError && error.code === 'CORRUPT_MESSAGE'
         if (!isCorruption || attempt === READ_ATTEMPTS_MAX) throw error
-        await health.check(segment)
+        await health.verifySegment(segment)
       }
     }
   }
 
-  async #retryOnChange<T>(endOffset: Offset, read: (endOffset: Offset) => Promise<T>): Promise<T> {
+  async #retryIfSegmentsChange<T>(endOffset: Offset, read: (endOffset: Offset) => Promise<T>): Promise<T> {
     const { segments, writer } = this.#options
     for (;;) {
       const { generation } = segments
@@ -93,8 +93,8 @@ export class LogReader {
         if (generation === segments.generation) return found
       } catch (error) {
         if (generation !== segments.generation) continue
-        // No segment was removed or replaced during the read, so SegmentRetiredError means that the log was closed.
-        throw error instanceof SegmentRetiredError ? logClosedError(this.#options) : storageError(error)
+        // No segment was removed or replaced during the read, so SegmentRemovedError means that the log was closed.
+        throw error instanceof SegmentRemovedError ? logClosedError(this.#options) : storageError(error)
       }
     }
   }

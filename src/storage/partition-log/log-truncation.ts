@@ -8,9 +8,9 @@
 //   5. If the log was emptied, remove its compaction state.
 import { assert } from '../../base/assert.ts'
 import type { Offset } from '../../model/ids.ts'
-import type { DerivedStateManager } from '../append/derived-state.ts'
 import type { Flusher } from '../append/flusher.ts'
 import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
+import type { LogDerivedStateManager } from '../append/log-derived-state.ts'
 import type { LogWriter } from '../append/log-writer.ts'
 import { type StorageFailure, storageError } from '../files/storage-failure.ts'
 import { CorruptLogError, scanBatches } from '../segment/batch-scan.ts'
@@ -19,19 +19,19 @@ import type { SegmentView } from '../segment/log-segment.ts'
 import type { OffsetPosition } from '../segment/offset-index.ts'
 import type { TailCache } from '../segment/tail-cache.ts'
 import type { CompactionState } from '../upkeep/compaction-state.ts'
-import type { LogHealth } from '../upkeep/log-health.ts'
-import type { LogTrim } from '../upkeep/log-trim.ts'
+import type { LogCorruptionTracker } from '../upkeep/log-corruption-tracker.ts'
+import type { LogStartTrimmer } from '../upkeep/log-start-trimmer.ts'
 
 interface LogTruncationOptions {
   readonly localLog: LocalLog
   readonly epochs: LeaderEpochsFile
   readonly compactionState: CompactionState
   readonly tailCache: TailCache
-  readonly derived: DerivedStateManager
+  readonly derived: LogDerivedStateManager
   readonly writer: LogWriter
   readonly flusher: Flusher
-  readonly trim: LogTrim
-  readonly health: LogHealth
+  readonly trim: LogStartTrimmer
+  readonly health: LogCorruptionTracker
   readonly failure: StorageFailure
   readonly lowerRecoveryPoint: (offset: Offset) => Promise<void>
 }
@@ -57,7 +57,8 @@ export class LogTruncation {
     return this.#run(async () => {
       const { epochs, compactionState, trim, writer } = this.#options
       if (offset < writer.endOffset) {
-        const boundary = offset < compactionState.compactedBelow ? null : await this.#findBoundary(offset)
+        const boundary =
+          offset < compactionState.compactedBelow ? null : await this.#findBatchBoundary(offset)
         if (boundary === null || boundary.offset < trim.startOffset) {
           await this.#emptyLog(trim.startOffset)
           return
@@ -65,7 +66,7 @@ export class LogTruncation {
         await this.#truncateAt(boundary, offset)
       }
       await epochs.truncateFromEnd(Math.min(offset, writer.endOffset))
-      writer.epochsChanged()
+      writer.onEpochsChanged()
     })
   }
 
@@ -85,10 +86,10 @@ export class LogTruncation {
   async #run(truncate: () => Promise<void>): Promise<void> {
     const { failure, flusher, writer } = this.#options
     assert(!this.#isRunning, 'a truncation during another')
-    failure.check()
+    failure.throwIfFailed()
     this.#isRunning = true
     try {
-      await writer.run(async () => {
+      await writer.runBetweenWrites(async () => {
         await flusher.pause()
         try {
           await truncate()
@@ -135,11 +136,11 @@ export class LogTruncation {
       await epochs.truncateFromEnd(0)
     } catch (error) {
       // The leader epochs no longer match the segments, so mark the data directory as failed.
-      failure.trip(error)
+      failure.markFailed(error)
       throw error
     }
     flusher.reset(endOffset)
-    writer.epochsChanged()
+    writer.onEpochsChanged()
     await compactionState.reset()
   }
 
@@ -152,7 +153,7 @@ export class LogTruncation {
     try {
       await lowerRecoveryPoint(offset)
     } catch (error) {
-      flusher.restore(before)
+      flusher.restoreOffsets(before)
       throw error
     }
   }
@@ -165,14 +166,14 @@ export class LogTruncation {
   }
 
   /** Finds the start of the batch that contains the offset. A corrupt range counts as one batch. */
-  async #findBoundary(offset: Offset): Promise<OffsetPosition> {
+  async #findBatchBoundary(offset: Offset): Promise<OffsetPosition> {
     const { localLog, health } = this.#options
     const segment = localLog.floor(offset)
     assert(segment !== undefined, `offset ${offset} is below the start of the log`)
     for (let isChecked = false; ; isChecked = true) {
       const corrupt = health.corruptRanges.find((range) => range.offset <= offset && offset < range.endOffset)
       if (corrupt !== undefined && corrupt.segmentBaseOffset === segment.baseOffset) return corrupt
-      const resume = health.resumePoint(segment, offset)
+      const resume = health.positionAfterCorruption(segment, offset)
       try {
         const boundary = await segment.use((open) => findBatchStart(open, offset, resume))
         // Leaders truncate at batch boundaries, so a batch that spans the offset probably has a corrupt header: verify once.
@@ -180,7 +181,7 @@ export class LogTruncation {
       } catch (error) {
         if (isChecked || !(error instanceof CorruptLogError)) throw error
       }
-      await health.check(segment)
+      await health.verifySegment(segment)
     }
   }
 }

@@ -3,20 +3,20 @@
 //
 //   - segments: LocalLog
 //   - appends: LogWriter, Flusher, TailCache
-//   - derived state: DerivedStateManager, LogProducers
+//   - derived state: LogDerivedStateManager, LogProducers
 //   - reads: LogReader
-//   - deletions: LogTrim at the start of the log, LogTruncation at its end
-//   - maintenance: LogCompaction, RetainedSegments, LogHealth, LogRepair
+//   - deletions: LogStartTrimmer at the start of the log, LogTruncation at its end
+//   - maintenance: LogCompaction, SegmentRetentionStats, LogCorruptionTracker, LogRepair
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
-import type { EpochView } from '../../log/epoch-history.ts'
+import type { ReadonlyEpochHistory } from '../../log/epoch-history.ts'
 import type { ProducerBudget } from '../../log/producer-budget.ts'
 import type { BatchMetadata } from '../../log/producer-table.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { Append, AppendResult, LeaderAppendResult } from '../append/append-queue.ts'
-import { checkContiguous, stampBatches } from '../append/batch-checks.ts'
+import { assignOffsetsAndEpoch, checkContiguous } from '../append/batch-checks.ts'
 import { Flusher } from '../append/flusher.ts'
 import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
 import type { LogProducers } from '../append/log-producers.ts'
@@ -30,14 +30,14 @@ import type { LocalLog } from '../segment/local-log.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
 import type { PooledFileSystem } from '../segment/pooled-files.ts'
 import type { SegmentCache } from '../segment/segment-cache.ts'
-import type { DroppedTail } from '../segment/segment-recovery.ts'
+import type { RecoveryTruncation } from '../segment/segment-recovery.ts'
 import { type ReadRange, TailCache, type TailCacheBudget } from '../segment/tail-cache.ts'
 import type { CompactionState } from '../upkeep/compaction-state.ts'
 import { LogCompaction } from '../upkeep/log-compaction.ts'
-import { type LoadedCorruption, LogHealth } from '../upkeep/log-health.ts'
+import { type LoadedCorruption, LogCorruptionTracker } from '../upkeep/log-corruption-tracker.ts'
 import { LogRepair } from '../upkeep/log-repair.ts'
-import { type LogStartCheckpoint, LogTrim } from '../upkeep/log-trim.ts'
-import { RetainedSegments } from '../upkeep/retained-segments.ts'
+import { type LogStartCheckpoint, LogStartTrimmer } from '../upkeep/log-start-trimmer.ts'
+import { SegmentRetentionStats } from '../upkeep/segment-retention-stats.ts'
 import { LogReader, logClosedError } from './log-reader.ts'
 import { LogTruncation } from './log-truncation.ts'
 
@@ -73,17 +73,17 @@ interface LoadedLog {
   readonly compactionState: CompactionState
   readonly startOffset: Offset
   readonly corruption: LoadedCorruption
-  readonly droppedTail: DroppedTail | null
+  readonly recoveryTruncation: RecoveryTruncation | null
 }
 
 export class PartitionLog {
   readonly topicId: TopicId
   readonly partition: PartitionIndex
-  readonly droppedTail: DroppedTail | null
+  readonly recoveryTruncation: RecoveryTruncation | null
   readonly producers: LogProducers
   readonly compaction: LogCompaction
-  readonly retained: RetainedSegments
-  readonly health: LogHealth
+  readonly retentionStats: SegmentRetentionStats
+  readonly health: LogCorruptionTracker
   readonly repair: LogRepair
   readonly #localLog: LocalLog
   readonly #epochs: LeaderEpochsFile
@@ -92,17 +92,24 @@ export class PartitionLog {
   readonly #flusher: Flusher
   readonly #writer: LogWriter
   readonly #reader: LogReader
-  readonly #trim: LogTrim
+  readonly #logStartTrimmer: LogStartTrimmer
   readonly #truncation: LogTruncation
-  readonly #unsubscribe: () => void
+  readonly #removeFailureListener: () => void
   #isClosed = false
 
   /** Use `openLog` instead. The option objects below avoid spreads, which would give each its own V8 hidden class. */
   constructor(environment: LogEnvironment, options: PartitionLogOptions, loaded: LoadedLog) {
     const { failure, clock, tailCacheBudget } = environment
     const { topicId, partition, settings, observer = {}, diskSpace = NO_SPACE_LIMIT } = options
-    const { localLog, epochs, producers, compactionState, startOffset, droppedTail } = loaded
-    const derived = producers.manager
+    const {
+      localLog,
+      epochs,
+      producers,
+      compactionState,
+      startOffset,
+      recoveryTruncation: droppedTail,
+    } = loaded
+    const derived = producers.snapshotManager
     const tailCache = new TailCache(tailCacheBudget)
     const flusher = new Flusher({ localLog, failure, clock, observer })
     const writer = new LogWriter({
@@ -116,14 +123,20 @@ export class PartitionLog {
       clock,
       diskSpace,
       observer,
-      onQueueFailed: () => producers.state.dropQueued(),
+      onQueueFailed: () => producers.state.discardQueuedAppends(),
     })
     const checkpoint = options.logStart
-    const trim = new LogTrim({ localLog, epochs, derived, writer, checkpoint, startOffset })
-    const health = new LogHealth({ segments: localLog, epochs, trim, observer, found: loaded.corruption })
+    const trim = new LogStartTrimmer({ localLog, epochs, derived, writer, checkpoint, startOffset })
+    const health = new LogCorruptionTracker({
+      segments: localLog,
+      epochs,
+      trim,
+      observer,
+      corruptionAtStartup: loaded.corruption,
+    })
     this.topicId = topicId
     this.partition = partition
-    this.droppedTail = droppedTail
+    this.recoveryTruncation = droppedTail
     this.producers = producers
     this.compaction = new LogCompaction({
       localLog,
@@ -135,7 +148,7 @@ export class PartitionLog {
       health,
       failure,
     })
-    this.retained = new RetainedSegments(localLog, clock)
+    this.retentionStats = new SegmentRetentionStats(localLog, clock)
     this.health = health
     this.repair = new LogRepair({ localLog, derived, compactionState, writer, health })
     this.#localLog = localLog
@@ -145,7 +158,7 @@ export class PartitionLog {
     this.#flusher = flusher
     this.#writer = writer
     this.#reader = new LogReader({ topicId, partition, segments: localLog, tailCache, writer, trim, health })
-    this.#trim = trim
+    this.#logStartTrimmer = trim
     this.#truncation = new LogTruncation({
       localLog,
       epochs,
@@ -159,7 +172,7 @@ export class PartitionLog {
       failure,
       lowerRecoveryPoint: options.lowerRecoveryPoint,
     })
-    this.#unsubscribe = failure.onTrip(() => {
+    this.#removeFailureListener = failure.onFailure(() => {
       writer.fail()
       flusher.fail()
     })
@@ -167,12 +180,12 @@ export class PartitionLog {
 
   /** The first retained offset; always durable. */
   get logStartOffset(): Offset {
-    return this.#trim.startOffset
+    return this.#logStartTrimmer.startOffset
   }
 
   /** The first readable offset. It is above `logStartOffset` while a deletion is not yet durable. */
-  get readableFrom(): Offset {
-    return this.#trim.readableFrom
+  get firstReadableOffset(): Offset {
+    return this.#logStartTrimmer.firstReadableOffset
   }
 
   /** The first offset in the local segments, never below `logStartOffset`. */
@@ -198,7 +211,7 @@ export class PartitionLog {
     return this.#flusher.flushedOffset
   }
 
-  get epochs(): EpochView {
+  get epochs(): ReadonlyEpochHistory {
     return this.#epochs.view
   }
 
@@ -225,7 +238,7 @@ export class PartitionLog {
       leaderEpoch >= assignedEpoch && leaderEpoch >= 0,
       `leader epoch ${leaderEpoch} after ${assignedEpoch}`,
     )
-    const endOffset = stampBatches(batches, { baseOffset: assignedEndOffset, leaderEpoch })
+    const endOffset = assignOffsetsAndEpoch(batches, { baseOffset: assignedEndOffset, leaderEpoch })
     const newEpochs =
       leaderEpoch > assignedEpoch ? [{ epoch: leaderEpoch, startOffset: assignedEndOffset }] : []
     this.producers.onAppendQueued(batches)
@@ -256,10 +269,10 @@ export class PartitionLog {
    * @throws VltavaError STORAGE_ERROR if the directory has failed.
    */
   async beginEpoch(leaderEpoch: LeaderEpoch): Promise<void> {
-    this.#failure.check()
-    await this.#writer.run(async () => {
+    this.#failure.throwIfFailed()
+    await this.#writer.runBetweenWrites(async () => {
       this.#epochs.begin({ epoch: leaderEpoch, startOffset: this.logEndOffset })
-      this.#writer.epochsChanged()
+      this.#writer.onEpochsChanged()
     })
   }
 
@@ -289,7 +302,7 @@ export class PartitionLog {
 
   /** Resolves when all earlier appends are fsynced, regardless of `flush.messages`. @throws VltavaError STORAGE_ERROR */
   async flush(): Promise<void> {
-    await this.#writer.run(async () => {})
+    await this.#writer.runBetweenWrites(async () => {})
     await this.#flusher.flush()
   }
 
@@ -315,17 +328,17 @@ export class PartitionLog {
    * Durably advances the log start offset, at most to the log end offset. Whole segments are deleted even on a full disk.
    * @param offset the caller must keep it at or below the high watermark.
    */
-  trimTo(offset: Offset): Promise<void> {
-    return this.#exclusively(() => this.#advanceLogStart(offset))
+  deleteRecordsBefore(offset: Offset): Promise<void> {
+    return this.#runBetweenWrites(() => this.#advanceLogStart(offset))
   }
 
-  /** Like `trimTo`, but deletes whole segments only, so the log may start below `offset`. */
-  trimSegmentsTo(offset: Offset): Promise<void> {
-    return this.#exclusively(() => this.#advanceLogStart(this.#localLog.floor(offset)?.baseOffset ?? 0))
+  /** Like `deleteRecordsBefore`, but deletes whole segments only, so the log may start below `offset`. */
+  deleteSegmentsBefore(offset: Offset): Promise<void> {
+    return this.#runBetweenWrites(() => this.#advanceLogStart(this.#localLog.floor(offset)?.baseOffset ?? 0))
   }
 
   rollIfOld(): Promise<void> {
-    return this.#exclusively(() => this.#writer.rollIfOld())
+    return this.#runBetweenWrites(() => this.#writer.rollIfOld())
   }
 
   /** Takes effect immediately, except for `indexIntervalBytes`, which applies when the log is next opened. */
@@ -335,7 +348,7 @@ export class PartitionLog {
 
   /** Updates the index files, so that recovery after an unclean shutdown has less to scan. */
   writeIndexes(): Promise<void> {
-    return this.#writer.run(async () => {
+    return this.#writer.runBetweenWrites(async () => {
       // A checkpoint may call this while the log is closing, when no segment is open for writing.
       if (!this.#isClosed) await this.#localLog.writeIndexes()
     })
@@ -349,7 +362,7 @@ export class PartitionLog {
   async close(options: { readonly flush: boolean } = { flush: true }): Promise<void> {
     if (this.#isClosed) return
     this.#isClosed = true
-    await this.#writer.run(async () => {
+    await this.#writer.runBetweenWrites(async () => {
       this.#flusher.stopTimer()
       try {
         if (options.flush) {
@@ -358,7 +371,7 @@ export class PartitionLog {
         }
       } finally {
         await this.#flusher.pause()
-        this.#unsubscribe()
+        this.#removeFailureListener()
         await this.producers.close({ save: options.flush })
         await this.health.close()
         await this.#localLog.close()
@@ -381,7 +394,7 @@ export class PartitionLog {
     assert(batches.length > 0, 'an append has at least one batch')
     assert(!this.#truncation.isRunning, 'an append during a truncation')
     if (this.#isClosed) throw logClosedError(this)
-    this.#writer.reserve(batches.length)
+    this.#writer.reserveAppendSpace(batches.length)
   }
 
   #append(append: Append): AppendResult {
@@ -392,11 +405,11 @@ export class PartitionLog {
   }
 
   async #advanceLogStart(offset: Offset): Promise<void> {
-    const before = this.#trim.startOffset
+    const before = this.#logStartTrimmer.startOffset
     try {
-      await this.#trim.trimTo(offset)
+      await this.#logStartTrimmer.trimTo(offset)
     } finally {
-      const { startOffset } = this.#trim
+      const { startOffset } = this.#logStartTrimmer
       if (startOffset > before) {
         this.health.onLogStartAdvanced(startOffset)
         this.#observer.onLogStartAdvanced?.(startOffset)
@@ -405,10 +418,10 @@ export class PartitionLog {
   }
 
   /** Changes the segments while no write is in flight. Does nothing once the log is closed. */
-  async #exclusively(change: () => Promise<void>): Promise<void> {
-    await this.#writer.run(async () => {
+  async #runBetweenWrites(change: () => Promise<void>): Promise<void> {
+    await this.#writer.runBetweenWrites(async () => {
       if (this.#isClosed) return
-      this.#failure.check()
+      this.#failure.throwIfFailed()
       try {
         await change()
       } catch (error) {

@@ -3,8 +3,8 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { nextOffsetOf } from '../../record/batch-format.ts'
 import { forEachBatch } from '../../record/batch-reader.ts'
-import type { DerivedStateManager } from '../append/derived-state.ts'
-import { SNAPSHOT_INTERVAL_BYTES } from '../append/derived-state.ts'
+import type { LogDerivedStateManager } from '../append/log-derived-state.ts'
+import { SNAPSHOT_INTERVAL_BYTES } from '../append/log-derived-state.ts'
 import type { LogSegments, SegmentView } from '../segment/log-segment.ts'
 import type { PartitionLog } from './partition-log.ts'
 
@@ -21,7 +21,7 @@ const REPLAY_WITHOUT_SNAPSHOT_MAX_BYTES = 2 * SNAPSHOT_INTERVAL_BYTES
  * file system errors.
  */
 export async function replayState(
-  derived: DerivedStateManager,
+  derived: LogDerivedStateManager,
   log: PartitionLog,
   segments: LogSegments,
 ): Promise<void> {
@@ -67,14 +67,14 @@ async function findReplayStart(segments: LogSegments): Promise<Offset> {
   for (const segment of segments.all.toReversed()) {
     const found = await segment.use(async (open) => {
       leftBytes -= open.sizeBytes
-      return leftBytes > 0 ? null : offsetBefore(open, -leftBytes)
+      return leftBytes > 0 ? null : indexedOffsetAtOrBefore(open, -leftBytes)
     })
     if (found !== null) return found
   }
   return segments.first.baseOffset
 }
 
-function offsetBefore({ offsetIndex }: SegmentView, position: number): Offset {
+function indexedOffsetAtOrBefore({ offsetIndex }: SegmentView, position: number): Offset {
   let entry = offsetIndex.last
   while (entry.position > position) entry = offsetIndex.floor(entry.offset - 1)
   return entry.offset

@@ -1,7 +1,7 @@
 // Scans the batches of a log file in order, and stops at the first invalid bytes. The file is untrusted: no allocation exceeds
 // the maximum batch size, whatever a length field says (STO-03).
 import type { Cpu } from '../../base/cpu.ts'
-import type { EpochView } from '../../log/epoch-history.ts'
+import type { ReadonlyEpochHistory } from '../../log/epoch-history.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
@@ -22,7 +22,7 @@ import { readFully } from '../files/file-io.ts'
 import type { ReadableFile } from '../files/file-system.ts'
 
 /** The expected position and base offset of the next batch. */
-export interface ScanPoint {
+export interface BatchScanPosition {
   readonly position: number
   readonly offset: Offset
   /** The leader epoch of the previous batch, which is the minimum for the next one; -1 accepts any. */
@@ -44,7 +44,7 @@ export interface ScannedBatch {
 
 interface ScanOptions {
   readonly handle: ReadableFile
-  readonly start: ScanPoint
+  readonly start: BatchScanPosition
   readonly endPosition: number
   readonly chunkBytes?: number
   /** Whether `visit` needs the records too. If not, a scan of large batches reads little more than their headers. */
@@ -57,18 +57,18 @@ interface ScanOptions {
 
 export interface ScanResult {
   /** The file position and offset after the last accepted batch. */
-  readonly end: ScanPoint
+  readonly end: BatchScanPosition
   /** Why the bytes at `end` are invalid; null if the file ends there or `visit` stopped the scan. */
   readonly corruption: string | null
 }
 
 const FULL_SCAN_CHUNK_BYTES = 1024 * 1024
 /** Reading this much costs little more than reading one header, and covers many small batches. */
-const HEADER_CHUNK_BYTES = 64 * 1024
+const HEADER_SCAN_CHUNK_BYTES = 64 * 1024
 
 export async function scanBatches(options: ScanOptions): Promise<ScanResult> {
   const { handle, endPosition, wholeBatches, checksContinuity = true, visit } = options
-  const chunkBytes = options.chunkBytes ?? (wholeBatches ? FULL_SCAN_CHUNK_BYTES : HEADER_CHUNK_BYTES)
+  const chunkBytes = options.chunkBytes ?? (wholeBatches ? FULL_SCAN_CHUNK_BYTES : HEADER_SCAN_CHUNK_BYTES)
   let bytes = new Uint8Array(Math.min(chunkBytes, Math.max(0, endPosition - options.start.position)))
   let bytesPosition = options.start.position
   let filledBytes = 0
@@ -93,7 +93,7 @@ export async function scanBatches(options: ScanOptions): Promise<ScanResult> {
     if (!(await fill(HEADER_BYTES))) return { end, corruption: 'the file ends within a batch header' }
     const batch = parseBatchHeader({ bytes, at: end.position - bytesPosition, position: end.position })
     if (typeof batch === 'string') return { end, corruption: batch }
-    const problem = checksContinuity ? continuityProblem(batch, end) : null
+    const problem = checksContinuity ? describeOffsetOrEpochMismatch(batch, end) : null
     if (problem !== null) return { end, corruption: problem }
     if (batch.position + batch.sizeBytes > endPosition)
       return { end, corruption: 'the file ends within a batch' }
@@ -143,7 +143,7 @@ export function parseBatchHeader(source: {
  * Stale bytes after a torn tail can hold valid batches from an earlier time. They are recognised by a base offset that is not the
  * next one, or a leader epoch below that of the previous batch (STO-04).
  */
-function continuityProblem(batch: ScannedBatch, expected: ScanPoint): string | null {
+function describeOffsetOrEpochMismatch(batch: ScannedBatch, expected: BatchScanPosition): string | null {
   if (batch.baseOffset !== expected.offset) {
     return `its base offset is ${batch.baseOffset} instead of ${expected.offset}`
   }
@@ -156,7 +156,7 @@ function continuityProblem(batch: ScannedBatch, expected: ScanPoint): string | n
 export interface ValidationContext {
   readonly cpu: Cpu
   /** The leader epochs of the log; null if their file is lost, which skips the epoch check. */
-  readonly epochs: EpochView | null
+  readonly epochs: ReadonlyEpochHistory | null
 }
 
 /** Validates the checksum and the leader epoch. @returns the reason if either is wrong, else null. */
@@ -178,7 +178,7 @@ export function hasValidCrc(
 /** The checksum does not cover the leader epoch, so compare it with the epochs file, which is written before the records. */
 function validateLeaderEpoch(
   batch: Pick<ScannedBatch, 'baseOffset' | 'nextOffset' | 'leaderEpoch'>,
-  epochs: EpochView,
+  epochs: ReadonlyEpochHistory,
 ): string | null {
   const { baseOffset, nextOffset, leaderEpoch } = batch
   const first = epochs.entries[0]

@@ -12,9 +12,9 @@ import {
 import { readFully, readRange } from '../files/file-io.ts'
 import type { ReadableFile } from '../files/file-system.ts'
 import {
+  type BatchScanPosition,
   parseBatchHeader,
   type ScannedBatch,
-  type ScanPoint,
   scanBatches,
   type ValidationContext,
   validateStoredBatch,
@@ -25,12 +25,12 @@ const CHUNK_BYTES = 1024 * 1024
 /** Limits the search by checksum: a record value can contain any number of fake batch headers, each costing one checksum. */
 const CHECKSUM_TRIES_MAX = 16
 
-export interface BatchSearch {
+export interface SearchPastCorruption {
   readonly handle: ReadableFile
   readonly sizeBytes: number
   readonly segmentBaseOffset: Offset
   /** Where the corruption starts: the end of the last valid batch. */
-  readonly corruption: ScanPoint
+  readonly corruption: BatchScanPosition
   readonly validation: ValidationContext
   /** A candidate batch is accepted if valid batches follow it up to this offset. Default: up to the end of the file. */
   readonly untilOffset?: Offset
@@ -40,7 +40,7 @@ export interface BatchSearch {
  * The first batch after the corruption from which valid batches chain exactly to the end of the file. A batch embedded in a
  * record value does not qualify, because the rest of the record follows it.
  */
-export async function findLaterBatch(search: BatchSearch): Promise<ScannedBatch | null> {
+export async function findValidSuffixStart(search: SearchPastCorruption): Promise<ScannedBatch | null> {
   for await (const batch of candidateHeaders(search)) if (await isValidUpToEnd(search, batch)) return batch
   return null
 }
@@ -49,7 +49,7 @@ export async function findLaterBatch(search: BatchSearch): Promise<ScannedBatch 
  * Finds the valid batch that starts exactly where the corrupt one ends according to its length field. Such a match is reliable,
  * so the rest of the file need not be valid.
  */
-export async function findBatchByLength(search: BatchSearch): Promise<ScannedBatch | null> {
+export async function findNextBatchByLengthField(search: SearchPastCorruption): Promise<ScannedBatch | null> {
   const { handle, sizeBytes, corruption, validation } = search
   const header = await readHeader(handle, corruption.position)
   if (header === null) return null
@@ -72,7 +72,7 @@ export async function findBatchByLength(search: BatchSearch): Promise<ScannedBat
 
 /** The header at a position; null if it is invalid or cannot belong to this segment. */
 async function readHeaderAt(
-  { handle, sizeBytes, segmentBaseOffset }: BatchSearch,
+  { handle, sizeBytes, segmentBaseOffset }: SearchPastCorruption,
   position: number,
 ): Promise<ScannedBatch | null> {
   if (position + HEADER_BYTES > sizeBytes) return null
@@ -91,7 +91,7 @@ function fitsSegmentIndex({ nextOffset }: ScannedBatch, segmentBaseOffset: Offse
  * Finds the end of a corrupt batch by its checksum, which works if only its length or other fields outside the checksum are
  * corrupt. @returns the following batch, which need not be valid.
  */
-export async function findBatchByChecksum(search: BatchSearch): Promise<ScannedBatch | null> {
+export async function findNextBatchByChecksum(search: SearchPastCorruption): Promise<ScannedBatch | null> {
   const { handle, corruption, validation } = search
   const header = await readHeader(handle, corruption.position)
   if (header === null) return null
@@ -107,7 +107,7 @@ export async function findBatchByChecksum(search: BatchSearch): Promise<ScannedB
   return null
 }
 
-function candidateHeaders(search: BatchSearch): AsyncGenerator<ScannedBatch> {
+function candidateHeaders(search: SearchPastCorruption): AsyncGenerator<ScannedBatch> {
   const { corruption, segmentBaseOffset } = search
   return findHeaders(
     search,
@@ -117,7 +117,7 @@ function candidateHeaders(search: BatchSearch): AsyncGenerator<ScannedBatch> {
 
 /** Searches byte by byte after the corruption for plausible headers of batches that fit into the file. */
 export async function* findHeaders(
-  { handle, sizeBytes, corruption }: Pick<BatchSearch, 'handle' | 'sizeBytes' | 'corruption'>,
+  { handle, sizeBytes, corruption }: Pick<SearchPastCorruption, 'handle' | 'sizeBytes' | 'corruption'>,
   accepts: (batch: ScannedBatch) => boolean = () => true,
   chunkBytes = CHUNK_BYTES,
 ): AsyncGenerator<ScannedBatch> {
@@ -142,7 +142,7 @@ async function readHeader(handle: ReadableFile, position: number): Promise<Uint8
 }
 
 /** Whether the file has only valid batches from `first` to the end of the search. Checks lengths before the costly checksums. */
-async function isValidUpToEnd(search: BatchSearch, first: ScannedBatch): Promise<boolean> {
+async function isValidUpToEnd(search: SearchPastCorruption, first: ScannedBatch): Promise<boolean> {
   const { handle, sizeBytes, validation, untilOffset = Number.POSITIVE_INFINITY } = search
   const start = { position: first.position, offset: first.baseOffset, leaderEpoch: first.leaderEpoch }
   // The first batch's base offset may be corrupt, so it ends the search only if it equals `untilOffset` exactly.

@@ -11,13 +11,13 @@ import {
 } from '../../record/batch-format.ts'
 import { readRange } from '../files/file-io.ts'
 import {
+  type BatchScanPosition,
   type ScannedBatch,
-  type ScanPoint,
   scanBatches,
   type ValidationContext,
   validateStoredBatch,
 } from './batch-scan.ts'
-import { findBatchByLength, findLaterBatch } from './batch-search.ts'
+import { findNextBatchByLengthField, findValidSuffixStart } from './batch-search.ts'
 import type { SegmentView } from './log-segment.ts'
 
 /** A corrupt byte range of a log file, and the offsets that it should hold. */
@@ -33,7 +33,7 @@ export interface Corruption {
 
 interface VerifyOptions extends ValidationContext {
   readonly open: SegmentView
-  readonly start: ScanPoint
+  readonly start: BatchScanPosition
   readonly endOffset: Offset
   /** Whether `endOffset` is the end of the segment, so that a batch that extends beyond it is corrupt. */
   readonly isSegmentEnd: boolean
@@ -44,7 +44,7 @@ interface VerifyOptions extends ValidationContext {
 interface VerifyResult {
   readonly corruptions: readonly Corruption[]
   /** The file position at which the scan reached `endOffset`; null if that lies in corrupt bytes. */
-  readonly end: ScanPoint | null
+  readonly end: BatchScanPosition | null
 }
 
 export async function verifyBatches(options: VerifyOptions): Promise<VerifyResult> {
@@ -69,7 +69,7 @@ export async function verifyBatches(options: VerifyOptions): Promise<VerifyResul
       },
     })
     if (end.offset >= endOffset) return { corruptions, end }
-    const resume = corruption === null ? null : await findResumePoint(options, end)
+    const resume = corruption === null ? null : await findPositionAfterCorruption(options, end)
     corruptions.push({
       position: end.position,
       endPosition: resume?.position ?? endPosition,
@@ -83,7 +83,10 @@ export async function verifyBatches(options: VerifyOptions): Promise<VerifyResul
   return { corruptions, end: start }
 }
 
-async function findResumePoint(options: VerifyOptions, corruption: ScanPoint): Promise<ScanPoint | null> {
+async function findPositionAfterCorruption(
+  options: VerifyOptions,
+  corruption: BatchScanPosition,
+): Promise<BatchScanPosition | null> {
   const { open, endPosition, endOffset } = options
   const last = await endOfLastBatch(options, corruption)
   if (last !== null) return last
@@ -95,8 +98,8 @@ async function findResumePoint(options: VerifyOptions, corruption: ScanPoint): P
     untilOffset: endOffset,
   }
   const later =
-    (await findBatchByLength({ ...search, corruption })) ??
-    (await findLaterBatch({ ...search, corruption: { ...corruption, offset: corruption.offset + 1 } }))
+    (await findNextBatchByLengthField({ ...search, corruption })) ??
+    (await findValidSuffixStart({ ...search, corruption: { ...corruption, offset: corruption.offset + 1 } }))
   // `validateStoredBatch` checks the exact leader epoch, so the scan only needs a lower bound.
   return later === null
     ? null
@@ -106,8 +109,8 @@ async function findResumePoint(options: VerifyOptions, corruption: ScanPoint): P
 /** The end of the file, if the corrupt batch is the last one and only its base offset or leader epoch is wrong. */
 async function endOfLastBatch(
   { open, cpu, endPosition }: VerifyOptions,
-  corruption: ScanPoint,
-): Promise<ScanPoint | null> {
+  corruption: BatchScanPosition,
+): Promise<BatchScanPosition | null> {
   const sizeBytes = endPosition - corruption.position
   if (sizeBytes < HEADER_BYTES || sizeBytes > BATCH_ABSOLUTE_MAX_BYTES) return null
   const { position } = corruption

@@ -14,66 +14,69 @@ const LARGE_SEGMENT_BYTES = 64 * 1024 * 1024
 
 export class IndexBudget {
   readonly limitBytes: number
-  readonly #active = new Set<OpenSegment>()
-  readonly #sealed = new Set<OpenSegment>()
+  readonly #activeSegments = new Set<OpenSegment>()
+  readonly #sealedSegments = new Set<OpenSegment>()
   /** The active segments with indexes above ACTIVE_INDEX_MIN_BYTES, and their index bytes when last measured. */
-  readonly #largeIndexes = new Map<OpenSegment, number>()
-  #largeBytes = 0
-  #lastLoad: Promise<unknown> = Promise.resolve()
+  readonly #largeIndexBytesBySegment = new Map<OpenSegment, number>()
+  #largeIndexesTotalBytes = 0
+  #lastQueuedIndexLoad: Promise<unknown> = Promise.resolve()
 
   constructor(maxBytes: number) {
     this.limitBytes = maxBytes
   }
 
   get usedBytes(): number {
-    return totalIndexBytes(this.#active) + totalIndexBytes(this.#sealed)
+    return totalIndexBytes(this.#activeSegments) + totalIndexBytes(this.#sealedSegments)
   }
 
   addActive(segment: OpenSegment): void {
-    this.#active.add(segment)
+    this.#activeSegments.add(segment)
   }
 
   /** Accounts for a sealed segment. Its indexes may be downsampled, so they must never be written again. */
   addSealed(segment: OpenSegment): void {
     this.remove(segment)
-    this.#sealed.add(segment)
-    while (totalIndexBytes(this.#sealed) > this.limitBytes / 2) {
-      const largest = [...this.#sealed].reduce((a, b) => (b.indexBytes > a.indexBytes ? b : a))
+    this.#sealedSegments.add(segment)
+    while (totalIndexBytes(this.#sealedSegments) > this.limitBytes / 2) {
+      const largest = [...this.#sealedSegments].reduce((a, b) => (b.indexBytes > a.indexBytes ? b : a))
       if (largest.indexBytes <= SEALED_INDEX_MIN_BYTES) return
       largest.downsampleIndexes()
     }
   }
 
   remove(segment: OpenSegment): void {
-    this.#active.delete(segment)
-    this.#sealed.delete(segment)
-    this.#largeBytes -= this.#largeIndexes.get(segment) ?? 0
-    this.#largeIndexes.delete(segment)
+    this.#activeSegments.delete(segment)
+    this.#sealedSegments.delete(segment)
+    this.#largeIndexesTotalBytes -= this.#largeIndexBytesBySegment.get(segment) ?? 0
+    this.#largeIndexBytesBySegment.delete(segment)
   }
 
   /** Whether an active segment must be rolled: the large indexes exceed half the budget, and this one exceeds its fair share. */
   isFull(segment: OpenSegment): boolean {
     const { indexBytes } = segment
     if (indexBytes <= ACTIVE_INDEX_MIN_BYTES) return false
-    if (this.#largeIndexes.get(segment) !== indexBytes) this.#measureActive()
+    if (this.#largeIndexBytesBySegment.get(segment) !== indexBytes) this.#measureActiveSegmentIndexes()
     const halfBytes = this.limitBytes / 2
-    return this.#largeBytes > halfBytes && indexBytes > halfBytes / this.#largeIndexes.size
+    return (
+      this.#largeIndexesTotalBytes > halfBytes && indexBytes > halfBytes / this.#largeIndexBytesBySegment.size
+    )
   }
 
   load(segment: OpenSegment, load: () => Promise<void>): Promise<void> {
     if (segment.sizeBytes < LARGE_SEGMENT_BYTES) return load()
-    const loaded = this.#lastLoad.then(load)
+    const loaded = this.#lastQueuedIndexLoad.then(load)
     // The caller gets the error through `loaded`; swallow it here so that the next queued load still runs.
-    this.#lastLoad = loaded.catch(() => {})
+    this.#lastQueuedIndexLoad = loaded.catch(() => {})
     return loaded
   }
 
   /** Recounts the large indexes of active segments. Indexes grow by doubling, so this is rare. */
-  #measureActive(): void {
-    this.#largeIndexes.clear()
-    for (const segment of this.#active)
-      if (segment.indexBytes > ACTIVE_INDEX_MIN_BYTES) this.#largeIndexes.set(segment, segment.indexBytes)
-    this.#largeBytes = totalIndexBytes(this.#largeIndexes.keys())
+  #measureActiveSegmentIndexes(): void {
+    this.#largeIndexBytesBySegment.clear()
+    for (const segment of this.#activeSegments)
+      if (segment.indexBytes > ACTIVE_INDEX_MIN_BYTES)
+        this.#largeIndexBytesBySegment.set(segment, segment.indexBytes)
+    this.#largeIndexesTotalBytes = totalIndexBytes(this.#largeIndexBytesBySegment.keys())
   }
 }
 

@@ -56,8 +56,8 @@ export class LocalLog implements LogSegments {
     return this.#active
   }
 
-  get activeView(): SegmentView {
-    return this.#active.writable
+  get activeSegmentView(): SegmentView {
+    return this.#active.writableSegment
   }
 
   get isIndexFull(): boolean {
@@ -88,7 +88,7 @@ export class LocalLog implements LogSegments {
   }
 
   async recover(options: Omit<RecoveryOptions, 'open'>): Promise<RecoveredSegment> {
-    const recovered = await recoverSegment({ ...options, open: this.#active.writable })
+    const recovered = await recoverSegment({ ...options, open: this.#active.writableSegment })
     this.#active.endOffset = recovered.endOffset
     return recovered
   }
@@ -108,10 +108,10 @@ export class LocalLog implements LogSegments {
    * Recovery only: rolls an active segment whose end is corrupt, and leaves its files as they are for the repair. The new segment
    * starts at the last offset that the log is known to have reached, so no offset is assigned twice.
    */
-  async rollCorrupt(): Promise<void> {
+  async rollCorruptActiveSegment(): Promise<void> {
     const next = this.#emptySegment(this.#active.endOffset)
     await next.activate({ discardContent: true })
-    this.#push(next)
+    this.#pushActiveSegment(next)
   }
 
   /**
@@ -119,33 +119,33 @@ export class LocalLog implements LogSegments {
    * its bytes could look like a batch after a crash, although the producer got a definite error.
    */
   write(parts: readonly Uint8Array[]): Promise<void> {
-    const open = this.#active.writable
+    const open = this.#active.writableSegment
     const position = open.sizeBytes
     // Pin the file descriptor, so that the rollback cannot fail with EMFILE.
-    return open.handle.pin(async () => {
+    return open.handle.withDescriptorHeld(async () => {
       try {
         await writeFully(open.handle, parts, position)
       } catch (error) {
-        await open.truncate(position).catch((failed: unknown) => this.context.failure.trip(failed))
+        await open.truncate(position).catch((failed: unknown) => this.context.failure.markFailed(failed))
         throw error
       }
     })
   }
 
   /** Indexes written batches, which end at `endOffset`, and makes them readable. */
-  publish(batches: Uint8Array, endOffset: Offset): void {
+  makeBatchesReadable(batches: Uint8Array, endOffset: Offset): void {
     const active = this.#active
-    active.writable.indexAppended(batches)
+    active.writableSegment.indexAppendedBatches(batches)
     active.endOffset = endOffset
   }
 
   /** Fsyncs the active segment. `onStart` runs when the fsync starts, which the FlushLimiter may delay. */
   sync(onStart: () => void): Promise<void> {
-    return this.#active.writable.handle.syncWhenAdmitted(onStart)
+    return this.#active.writableSegment.handle.syncWithConcurrencyLimit(onStart)
   }
 
   writeIndexes(): Promise<void> {
-    return this.#active.writable.writeIndexes()
+    return this.#active.writableSegment.writeIndexes()
   }
 
   /**
@@ -159,11 +159,11 @@ export class LocalLog implements LogSegments {
       await next.activate({ discardContent: true })
     } catch (error) {
       // Remove the new file: after a later truncation, a leftover empty segment would leave a gap in the log.
-      await removeIfPresent(fileSystem, next.path).catch((leftover: unknown) => failure.trip(leftover))
+      await removeIfPresent(fileSystem, next.path).catch((leftover: unknown) => failure.markFailed(leftover))
       throw error
     }
-    await this.#sealIndexes(this.#active.writable, baseOffset)
-    this.#push(next)
+    await this.#sealIndexes(this.#active.writableSegment, baseOffset)
+    this.#pushActiveSegment(next)
   }
 
   /** Truncates the log, durably, at the batch boundary `end` in the segment `last`. */
@@ -178,7 +178,7 @@ export class LocalLog implements LogSegments {
       }
       await truncateSegment(this.#active, end)
     } catch (error) {
-      this.context.failure.trip(error)
+      this.context.failure.markFailed(error)
       throw error
     } finally {
       this.#setTruncating(false)
@@ -201,7 +201,7 @@ export class LocalLog implements LogSegments {
       while (old.length > 0) await old.pop()!.remove()
       await segment.activate({ discardContent: true })
     } catch (error) {
-      this.context.failure.trip(error)
+      this.context.failure.markFailed(error)
       await Promise.allSettled(old.map((stale) => stale.close()))
       throw error
     } finally {
@@ -256,7 +256,7 @@ export class LocalLog implements LogSegments {
     const old = this.#segments.splice(at, replaced.length, segment)
     try {
       // A read that is opening an old segment must not find the new file, nor write an index for it.
-      await Promise.all(old.map((stale) => stale.retire()))
+      await Promise.all(old.map((stale) => stale.markRemovedFromLog()))
       const others = old.slice(1).map(({ baseOffset }) => baseOffset)
       const deleted = await finishSwap(fileSystem, { directory, range, replaced: others })
       await this.#sealIndexes(cleaned, range.endOffset)
@@ -269,7 +269,7 @@ export class LocalLog implements LogSegments {
         }
       }
     } catch (error) {
-      failure.trip(error)
+      failure.markFailed(error)
       throw error
     } finally {
       ready.resolve()
@@ -303,7 +303,7 @@ export class LocalLog implements LogSegments {
 
   async close(): Promise<void> {
     // Retire all segments first: a read that continues in the next segment must not reopen it.
-    await Promise.all(this.#segments.map((segment) => segment.retire()))
+    await Promise.all(this.#segments.map((segment) => segment.markRemovedFromLog()))
     for (const segment of this.#segments) await segment.close()
   }
 
@@ -311,7 +311,7 @@ export class LocalLog implements LogSegments {
     return new Segment(this.context, { baseOffset, endOffset: baseOffset })
   }
 
-  #push(next: Segment): void {
+  #pushActiveSegment(next: Segment): void {
     this.#active.seal(next.baseOffset)
     this.#segments.push(next)
   }
@@ -333,11 +333,11 @@ export class LocalLog implements LogSegments {
     this.#generation++
     const segment = this.#segments.shift()!
     try {
-      await segment.retire()
+      await segment.markRemovedFromLog()
       await this.context.fileSystem.rename(segment.path, segment.path + DELETED_SUFFIX)
       return segment
     } catch (error) {
-      segment.reinstate()
+      segment.undoRemovalFromLog()
       this.#segments.unshift(segment)
       throw error
     }
@@ -345,7 +345,7 @@ export class LocalLog implements LogSegments {
 }
 
 async function truncateSegment(segment: Segment, end: OffsetPosition): Promise<void> {
-  const open = segment.isActive ? segment.writable : await segment.activate({ discardContent: false })
+  const open = segment.isActive ? segment.writableSegment : await segment.activate({ discardContent: false })
   try {
     if (open.offsetIndex.count === 0) await open.loadIndexes(end.offset)
   } catch (error) {

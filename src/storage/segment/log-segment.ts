@@ -32,7 +32,7 @@ export interface LogSegment {
   readonly activeView: SegmentView | null
   /**
    * Opens the segment if necessary and keeps it open until `work` settles.
-   * @throws SegmentRetiredError if the segment was removed from the log and is already closed.
+   * @throws SegmentRemovedError if the segment was removed from the log and is already closed.
    */
   use<T>(work: (view: SegmentView) => Promise<T>): Promise<T>
 }

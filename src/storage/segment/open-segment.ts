@@ -39,12 +39,12 @@ export class OpenSegment implements SegmentView {
   #timeIndex: TimeIndex
   #sizeBytes: number
   #maxTimestampMs = -1
-  #indexedPosition = 0
+  #lastIndexEntryPosition = 0
   #offsetEntriesWritten = 0
   #timeEntriesWritten = 0
   /** The checksum of the time entries already in the file; null if it must be recomputed. */
-  #timeCrcWritten: number | null = 0
-  #isDownsampled = false
+  #writtenTimeIndexCrc: number | null = 0
+  #areIndexesDownsampled = false
 
   constructor(options: OpenSegmentOptions) {
     this.files = options.files
@@ -85,8 +85,8 @@ export class OpenSegment implements SegmentView {
   indexBatch(batch: IndexedBatch): void {
     // Only the batch with the base offset of the segment may have an entry for position 0.
     const isIndexable = batch.position > 0 || batch.baseOffset === this.baseOffset
-    if (isIndexable && batch.position - this.#indexedPosition >= this.#indexIntervalBytes) {
-      this.#indexedPosition = batch.position
+    if (isIndexable && batch.position - this.#lastIndexEntryPosition >= this.#indexIntervalBytes) {
+      this.#lastIndexEntryPosition = batch.position
       this.#offsetIndex.append(batch.baseOffset, batch.position)
       this.#timeIndex.append({ timestampMs: this.#maxTimestampMs, offset: batch.baseOffset })
     }
@@ -94,7 +94,7 @@ export class OpenSegment implements SegmentView {
     this.#sizeBytes = Math.max(this.#sizeBytes, batch.position + batch.sizeBytes)
   }
 
-  indexAppended(bytes: Uint8Array): void {
+  indexAppendedBatches(bytes: Uint8Array): void {
     for (let at = 0; at < bytes.length; ) {
       const sizeBytes = batchSizeOf(bytes, at)
       this.indexBatch({
@@ -121,10 +121,10 @@ export class OpenSegment implements SegmentView {
     if (timeIndex === null) return
     this.#offsetIndex = OffsetIndex.fromBytes(offsetBytes, { baseOffset, sizeBytes: this.#sizeBytes })
     this.#timeIndex = timeIndex
-    this.#indexedPosition = this.#offsetIndex.last.position
+    this.#lastIndexEntryPosition = this.#offsetIndex.last.position
     this.#maxTimestampMs = this.#timeIndex.last?.timestampMs ?? -1
     this.#offsetEntriesWritten = this.#offsetIndex.count
-    this.#keepTimeEntries(this.#timeIndex.count)
+    this.#setValidTimeEntriesOnDisk(this.#timeIndex.count)
   }
 
   /**
@@ -133,22 +133,22 @@ export class OpenSegment implements SegmentView {
    */
   truncateIndexes(offset: Offset): OffsetPosition {
     assert(
-      !this.#isDownsampled,
+      !this.#areIndexesDownsampled,
       'a thinned time index does not know the largest time below each offset entry',
     )
     this.#offsetIndex.truncate(offset)
     const last = this.#offsetIndex.last
     this.#timeIndex.truncate(last.offset)
-    this.#indexedPosition = last.position
+    this.#lastIndexEntryPosition = last.position
     this.#maxTimestampMs = this.#timeIndex.last?.timestampMs ?? -1
     this.#offsetEntriesWritten = Math.min(this.#offsetEntriesWritten, this.#offsetIndex.count)
-    this.#keepTimeEntries(Math.min(this.#timeEntriesWritten, this.#timeIndex.count))
+    this.#setValidTimeEntriesOnDisk(Math.min(this.#timeEntriesWritten, this.#timeIndex.count))
     return last
   }
 
   /** Halves the indexes in memory. They still serve reads and lookups, but must not be truncated or written any more. */
   downsampleIndexes(): void {
-    this.#isDownsampled = true
+    this.#areIndexesDownsampled = true
     this.#offsetIndex = this.#offsetIndex.downsampled()
     this.#timeIndex = this.#timeIndex.downsampled()
   }
@@ -172,7 +172,7 @@ export class OpenSegment implements SegmentView {
 
   /** Appends the new entries to the index files. No fsync is needed, because `loadIndexes` validates them. */
   async writeIndexes(): Promise<void> {
-    assert(!this.#isDownsampled, 'thinned indexes do not match their files')
+    assert(!this.#areIndexesDownsampled, 'thinned indexes do not match their files')
     const offsetEntries = this.#offsetIndex.count
     await this.#write(
       this.files.offsetIndex,
@@ -189,16 +189,18 @@ export class OpenSegment implements SegmentView {
     if (count === written) return
     const added = this.#timeIndex.toBytes(written)
     const crc =
-      this.#timeCrcWritten === null ? crc32c(this.#timeIndex.toBytes(0)) : crc32c(added, this.#timeCrcWritten)
+      this.#writtenTimeIndexCrc === null
+        ? crc32c(this.#timeIndex.toBytes(0))
+        : crc32c(added, this.#writtenTimeIndexCrc)
     const bytes = concatBytes([added, timeIndexTrailer(crc)])
     await this.#write(this.files.timeIndex, bytes, written * TIME_INDEX_ENTRY_BYTES)
     this.#timeEntriesWritten = count
-    this.#timeCrcWritten = crc
+    this.#writtenTimeIndexCrc = crc
   }
 
   /** Sets how many entries of the time index file are still valid; the next write overwrites the rest. */
-  #keepTimeEntries(count: number): void {
-    if (count !== this.#timeEntriesWritten) this.#timeCrcWritten = count === 0 ? 0 : null
+  #setValidTimeEntriesOnDisk(count: number): void {
+    if (count !== this.#timeEntriesWritten) this.#writtenTimeIndexCrc = count === 0 ? 0 : null
     this.#timeEntriesWritten = count
   }
 
@@ -207,7 +209,7 @@ export class OpenSegment implements SegmentView {
     if (endOffset > this.baseOffset) {
       this.#timeIndex.seal({ timestampMs: this.#maxTimestampMs, offset: endOffset })
       // Sealing may have changed an entry that the file already holds.
-      this.#keepTimeEntries(0)
+      this.#setValidTimeEntriesOnDisk(0)
     }
     await this.writeIndexes()
   }
@@ -219,7 +221,7 @@ export class OpenSegment implements SegmentView {
 
   async removeIndexFiles(): Promise<void> {
     this.#offsetEntriesWritten = 0
-    this.#keepTimeEntries(0)
+    this.#setValidTimeEntriesOnDisk(0)
     await removeIndexFiles(this.#fileSystem, this.files)
   }
 

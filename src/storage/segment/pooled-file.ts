@@ -1,17 +1,17 @@
 // A file that appears open to its users, although the FilePool may close its descriptor while it is idle.
 import type { OpenMode } from '../files/file-system.ts'
-import type { GuardedFileHandle } from '../files/guarded-file-system.ts'
+import type { FsyncGuardedFileHandle } from '../files/fsync-guarded-file-system.ts'
 
 /** The owner of a file whose path may be reused for another file while it is open. */
 export interface FileOwner {
-  /** Once true, the file is not reopened: calls that would need a descriptor reject with SegmentRetiredError. */
-  readonly isRetired: boolean
+  /** Once true, the file is not reopened: calls that would need a descriptor reject with SegmentRemovedError. */
+  readonly isRemovedFromLog: boolean
 }
 
 export interface DescriptorPool {
   /** Opens a file, waiting if the pool is exhausted. */
-  acquire(path: string, mode: OpenMode): Promise<GuardedFileHandle>
-  release(handle: GuardedFileHandle): Promise<void>
+  acquire(path: string, mode: OpenMode): Promise<FsyncGuardedFileHandle>
+  release(handle: FsyncGuardedFileHandle): Promise<void>
   /** Removes the file from the eviction candidates, because it is in use or has no descriptor. */
   markBusy(file: PooledFile): void
   /** Lets the pool close the file's descriptor. @returns the number of `closeUnused` sweeps so far, to measure idle time by. */
@@ -19,22 +19,22 @@ export interface DescriptorPool {
 }
 
 /** Holds a descriptor while any call is in flight, and keeps it afterwards until the pool reclaims it. */
-export class PooledFile implements GuardedFileHandle {
+export class PooledFile implements FsyncGuardedFileHandle {
   readonly #pool: DescriptorPool
   readonly #path: string
   readonly #owner: FileOwner
   #mode: OpenMode = 'read'
-  #handle: GuardedFileHandle | null = null
+  #handle: FsyncGuardedFileHandle | null = null
   #pendingOpenOrClose: Promise<void> | null = null
   #callsInFlight = 0
-  #writes = 0
-  /** How many of the completed writes and truncations (`#writes`) have been fsynced. */
-  #syncedWrites = 0
+  #completedWriteCount = 0
+  /** How many of the completed writes and truncations (`#completedWriteCount`) have been fsynced. */
+  #syncedWriteCount = 0
   /** The error of a failed fsync at eviction: written bytes may be lost, so every later call rethrows it. */
   #failure: { readonly error: unknown } | null = null
   #isClosed = false
   /** The pool's count of `closeUnused` calls when this file became idle. */
-  idleSinceSweep = 0
+  idleSinceClosePass = 0
 
   constructor(pool: DescriptorPool, file: { readonly path: string; readonly owner: FileOwner }) {
     this.#pool = pool
@@ -43,12 +43,12 @@ export class PooledFile implements GuardedFileHandle {
   }
 
   get isSynced(): boolean {
-    return this.#syncedWrites === this.#writes
+    return this.#syncedWriteCount === this.#completedWriteCount
   }
 
   async open(mode: OpenMode): Promise<void> {
     this.#mode = mode
-    await this.pin(async () => {})
+    await this.withDescriptorHeld(async () => {})
     // Reopening must not recreate a file that was removed meanwhile.
     if (mode === 'create') this.#mode = 'read-write'
   }
@@ -57,7 +57,7 @@ export class PooledFile implements GuardedFileHandle {
    * Pins the descriptor until `work` settles, so that it cannot fail midway for lack of one.
    * @throws errors of opening the file, before `work` starts.
    */
-  pin<T>(work: () => Promise<T>): Promise<T> {
+  withDescriptorHeld<T>(work: () => Promise<T>): Promise<T> {
     return this.#use(work)
   }
 
@@ -66,11 +66,11 @@ export class PooledFile implements GuardedFileHandle {
   }
 
   write(parts: readonly Uint8Array[], position: number): Promise<number> {
-    return this.#use((handle) => handle.write(parts, position).finally(() => this.#writes++))
+    return this.#use((handle) => handle.write(parts, position).finally(() => this.#completedWriteCount++))
   }
 
   truncate(sizeBytes: number): Promise<void> {
-    return this.#use((handle) => handle.truncate(sizeBytes).finally(() => this.#writes++))
+    return this.#use((handle) => handle.truncate(sizeBytes).finally(() => this.#completedWriteCount++))
   }
 
   size(): Promise<number> {
@@ -78,13 +78,13 @@ export class PooledFile implements GuardedFileHandle {
   }
 
   sync(): Promise<void> {
-    return this.syncWhenAdmitted(() => {})
+    return this.syncWithConcurrencyLimit(() => {})
   }
 
-  async syncWhenAdmitted(onStart: () => void): Promise<void> {
+  async syncWithConcurrencyLimit(onStart: () => void): Promise<void> {
     this.#beginCall()
     try {
-      await this.settled()
+      await this.waitForOpenOrClose()
       if (this.#failure !== null) throw this.#failure.error
       // A file without a descriptor needs no fsync: the pool synced it before closing it.
       if (this.#handle === null) onStart()
@@ -94,7 +94,7 @@ export class PooledFile implements GuardedFileHandle {
     }
   }
 
-  async settled(): Promise<void> {
+  async waitForOpenOrClose(): Promise<void> {
     while (this.#pendingOpenOrClose !== null) {
       try {
         await this.#pendingOpenOrClose
@@ -115,14 +115,14 @@ export class PooledFile implements GuardedFileHandle {
   /** Closes the file permanently, without an fsync. */
   async close(): Promise<void> {
     this.#isClosed = true
-    await this.settled()
+    await this.waitForOpenOrClose()
     const handle = this.#handle
     this.#handle = null
     this.#pool.markBusy(this)
     if (handle !== null) await this.#pool.release(handle)
   }
 
-  async #use<T>(work: (handle: GuardedFileHandle) => Promise<T>): Promise<T> {
+  async #use<T>(work: (handle: FsyncGuardedFileHandle) => Promise<T>): Promise<T> {
     this.#beginCall()
     try {
       return await work(this.#handle ?? (await this.#ensureOpen()))
@@ -136,14 +136,15 @@ export class PooledFile implements GuardedFileHandle {
   }
 
   #endCall(): void {
-    if (--this.#callsInFlight === 0 && this.#handle !== null) this.idleSinceSweep = this.#pool.markIdle(this)
+    if (--this.#callsInFlight === 0 && this.#handle !== null)
+      this.idleSinceClosePass = this.#pool.markIdle(this)
   }
 
-  async #ensureOpen(): Promise<GuardedFileHandle> {
+  async #ensureOpen(): Promise<FsyncGuardedFileHandle> {
     while (this.#handle === null) {
       if (this.#failure !== null) throw this.#failure.error
       if (this.#isClosed) throw Object.assign(new Error('EBADF: the file is closed'), { code: 'EBADF' })
-      if (this.#owner.isRetired) throw new SegmentRetiredError(this.#path)
+      if (this.#owner.isRemovedFromLog) throw new SegmentRemovedError(this.#path)
       await (this.#pendingOpenOrClose ?? this.#trackOpenOrClose(this.#open()))
     }
     return this.#handle
@@ -153,7 +154,7 @@ export class PooledFile implements GuardedFileHandle {
     this.#handle = await this.#pool.acquire(this.#path, this.#mode)
   }
 
-  async #syncAndClose(handle: GuardedFileHandle): Promise<void> {
+  async #syncAndClose(handle: FsyncGuardedFileHandle): Promise<void> {
     try {
       if (!this.isSynced) await this.#sync(handle, () => {})
     } catch (error) {
@@ -166,13 +167,13 @@ export class PooledFile implements GuardedFileHandle {
     }
   }
 
-  async #sync(handle: GuardedFileHandle, onStart: () => void): Promise<void> {
-    let covered = this.#syncedWrites
-    await handle.syncWhenAdmitted(() => {
-      covered = this.#writes
+  async #sync(handle: FsyncGuardedFileHandle, onStart: () => void): Promise<void> {
+    let covered = this.#syncedWriteCount
+    await handle.syncWithConcurrencyLimit(() => {
+      covered = this.#completedWriteCount
       onStart()
     })
-    this.#syncedWrites = Math.max(this.#syncedWrites, covered)
+    this.#syncedWriteCount = Math.max(this.#syncedWriteCount, covered)
   }
 
   #trackOpenOrClose(change: Promise<void>): Promise<void> {
@@ -188,8 +189,8 @@ export class PooledFile implements GuardedFileHandle {
  * The segment was deleted, truncated or replaced by compaction, or the log was closed. The reader retries with the current
  * segments.
  */
-export class SegmentRetiredError extends Error {
-  override readonly name = 'SegmentRetiredError'
+export class SegmentRemovedError extends Error {
+  override readonly name = 'SegmentRemovedError'
 
   constructor(path: string) {
     super(`The segment ${path} has left the log.`)

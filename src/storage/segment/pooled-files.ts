@@ -6,10 +6,10 @@
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { Log } from '../../base/log.ts'
 import { isOutOfDescriptors, type OpenMode } from '../files/file-system.ts'
-import type { GuardedFileHandle, GuardedFileSystem } from '../files/guarded-file-system.ts'
+import type { FsyncGuardedFileHandle, FsyncGuardedFileSystem } from '../files/fsync-guarded-file-system.ts'
 import { type DescriptorPool, type FileOwner, PooledFile } from './pooled-file.ts'
 
-export interface PooledFileSystem extends GuardedFileSystem {
+export interface PooledFileSystem extends FsyncGuardedFileSystem {
   /** @param owner required for a file that may be renamed, removed or replaced before it is closed. */
   open(path: string, mode: OpenMode, owner?: FileOwner): Promise<PooledFile>
   /** Closes the descriptors that have been idle since the previous call. */
@@ -17,7 +17,7 @@ export interface PooledFileSystem extends GuardedFileSystem {
 }
 
 interface FilePoolOptions {
-  readonly fileSystem: GuardedFileSystem
+  readonly fileSystem: FsyncGuardedFileSystem
   readonly openFilesMax: number
   readonly log: Log
 }
@@ -25,17 +25,17 @@ interface FilePoolOptions {
 export class FilePool implements PooledFileSystem, DescriptorPool {
   readonly #options: FilePoolOptions
   /** Idle open files, least recently used first. */
-  readonly #idle = new Set<PooledFile>()
+  readonly #idleFiles = new Set<PooledFile>()
   readonly #descriptorWaiters: Deferred<void>[] = []
   #openFiles = 0
   /** Counts `closeUnused` calls, by which idle time is measured. */
-  #idleSweepCount = 0
+  #closeUnusedPassCount = 0
 
   constructor(options: FilePoolOptions) {
     this.#options = options
   }
 
-  async open(path: string, mode: OpenMode, owner: FileOwner = NEVER_RETIRED): Promise<PooledFile> {
+  async open(path: string, mode: OpenMode, owner: FileOwner = PERMANENT_FILE_OWNER): Promise<PooledFile> {
     const file = new PooledFile(this, { path, owner })
     await file.open(mode)
     return file
@@ -44,18 +44,18 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
   async closeUnused(): Promise<void> {
     const { log } = this.#options
     let closed = 0
-    for (const file of this.#idle) {
-      if (file.idleSinceSweep >= this.#idleSweepCount) break
+    for (const file of this.#idleFiles) {
+      if (file.idleSinceClosePass >= this.#closeUnusedPassCount) break
       // Keep an unsynced file open: closing it would force an fsync earlier than the flush config asks for.
       if (!file.isSynced) continue
       await file.evict()
       closed++
     }
     if (closed > 0) log.debug('unused-files-closed', { closed, open: this.#openFiles })
-    this.#idleSweepCount++
+    this.#closeUnusedPassCount++
   }
 
-  async acquire(path: string, mode: OpenMode): Promise<GuardedFileHandle> {
+  async acquire(path: string, mode: OpenMode): Promise<FsyncGuardedFileHandle> {
     while (this.#openFiles >= this.#options.openFilesMax) await this.#freeDescriptor()
     this.#openFiles++
     try {
@@ -66,7 +66,7 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
     }
   }
 
-  async release(handle: GuardedFileHandle): Promise<void> {
+  async release(handle: FsyncGuardedFileHandle): Promise<void> {
     try {
       await handle.close()
     } finally {
@@ -75,13 +75,13 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
   }
 
   markBusy(file: PooledFile): void {
-    this.#idle.delete(file)
+    this.#idleFiles.delete(file)
   }
 
   markIdle(file: PooledFile): number {
-    this.#idle.add(file)
+    this.#idleFiles.add(file)
     this.#descriptorWaiters.shift()?.resolve()
-    return this.#idleSweepCount
+    return this.#closeUnusedPassCount
   }
 
   list(directory: string) {
@@ -127,7 +127,7 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
 
   /** Closes an idle file, or waits until one becomes idle or is closed. Every file operation ends, so this cannot deadlock. */
   async #freeDescriptor(): Promise<void> {
-    const [oldest] = this.#idle
+    const [oldest] = this.#idleFiles
     if (oldest !== undefined) return oldest.evict()
     const waiter = deferred<void>()
     this.#descriptorWaiters.push(waiter)
@@ -140,7 +140,7 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
       try {
         return await call()
       } catch (error) {
-        const [oldest] = this.#idle
+        const [oldest] = this.#idleFiles
         if (!isOutOfDescriptors(error) || oldest === undefined) throw error
         await oldest.evict()
       }
@@ -148,4 +148,4 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
   }
 }
 
-const NEVER_RETIRED: FileOwner = { isRetired: false }
+const PERMANENT_FILE_OWNER: FileOwner = { isRemovedFromLog: false }

@@ -3,7 +3,7 @@ import type { Offset } from '../../model/ids.ts'
 import { removeIfPresent } from '../files/file-io.ts'
 import { type FileSystem, joinPath } from '../files/file-system.ts'
 
-const DIGITS = 20
+const BASE_OFFSET_DIGITS = 20
 const LOG_SUFFIX = '.log'
 const OFFSET_INDEX_SUFFIX = '.index'
 const TIME_INDEX_SUFFIX = '.timeindex'
@@ -17,7 +17,7 @@ export interface SegmentFiles {
 }
 
 export function formatBaseOffset(baseOffset: Offset): string {
-  return String(baseOffset).padStart(DIGITS, '0')
+  return String(baseOffset).padStart(BASE_OFFSET_DIGITS, '0')
 }
 
 export function segmentFiles(directory: string, baseOffset: Offset): SegmentFiles {
@@ -35,8 +35,8 @@ export async function removeIndexFiles(fileSystem: FileSystem, files: SegmentFil
 }
 
 export function baseOffsetOfLogFile(name: string): Offset | null {
-  if (name.length !== DIGITS + LOG_SUFFIX.length || !/^\d{20}\.log$/.test(name)) return null
-  const baseOffset = Number(name.slice(0, DIGITS))
+  if (name.length !== BASE_OFFSET_DIGITS + LOG_SUFFIX.length || !/^\d{20}\.log$/.test(name)) return null
+  const baseOffset = Number(name.slice(0, BASE_OFFSET_DIGITS))
   return Number.isSafeInteger(baseOffset) ? baseOffset : null
 }
 
@@ -46,8 +46,8 @@ function isDeletedLogFile(name: string): boolean {
 
 function baseOffsetOfIndexFile(name: string): Offset | null {
   for (const suffix of [OFFSET_INDEX_SUFFIX, TIME_INDEX_SUFFIX]) {
-    if (name.length === DIGITS + suffix.length && name.endsWith(suffix))
-      return baseOffsetOfLogFile(name.slice(0, DIGITS) + LOG_SUFFIX)
+    if (name.length === BASE_OFFSET_DIGITS + suffix.length && name.endsWith(suffix))
+      return baseOffsetOfLogFile(name.slice(0, BASE_OFFSET_DIGITS) + LOG_SUFFIX)
   }
   return null
 }

@@ -42,27 +42,27 @@ export function readFromSegment(segment: LogSegment, options: SegmentReadOptions
   })
 }
 
-interface StartPoint extends OffsetPosition {
+interface ReadStartPosition extends OffsetPosition {
   /** True for the start of the segment or the end of a corrupt range; false for an index entry, which may be wrong. */
   readonly isTrusted: boolean
 }
 
-function chooseStart(indexed: OffsetPosition, resume: OffsetPosition | null): StartPoint {
+function chooseStart(indexed: OffsetPosition, resume: OffsetPosition | null): ReadStartPosition {
   if (resume !== null && resume.offset >= indexed.offset) return { ...resume, isTrusted: true }
   return { ...indexed, isTrusted: indexed.position === 0 }
 }
 
 class SegmentRead {
   readonly #segment: SegmentView
-  readonly #start: StartPoint
+  readonly #start: ReadStartPosition
   readonly #options: SegmentReadOptions
   #position: number
   #offset: Offset
-  #bytes = new Uint8Array(0)
-  /** The file position of `#bytes[0]`. */
-  #bytesPosition = 0
+  #readBuffer = new Uint8Array(0)
+  /** The file position of `#readBuffer[0]`. */
+  #readBufferFilePosition = 0
 
-  constructor(open: SegmentView, start: StartPoint, options: SegmentReadOptions) {
+  constructor(open: SegmentView, start: ReadStartPosition, options: SegmentReadOptions) {
     this.#segment = open
     this.#start = start
     this.#options = options
@@ -73,17 +73,18 @@ class SegmentRead {
   /** @returns null if the index entry was wrong: no batch with its offset starts at its position. */
   async run(range: ReadRange): Promise<Uint8Array[] | null> {
     const readBytes = Math.max(range.maxBytes, READ_MIN_BYTES)
-    await this.#fill(readBytes)
-    if (!this.#start.isTrusted && typeof this.#next() === 'string') return null
-    let first = this.#nextOrThrow()
+    await this.#fillReadBuffer(readBytes)
+    if (!this.#start.isTrusted && typeof this.#parseNextBatchHeader() === 'string') return null
+    let first = this.#requireNextBatchHeader()
     while (first.nextOffset <= range.offset) {
       this.#position += first.sizeBytes
       this.#offset = first.nextOffset
-      if (this.#remainingBytes() < HEADER_BYTES) await this.#fill(readBytes)
-      first = this.#nextOrThrow()
+      if (this.#remainingBytes() < HEADER_BYTES) await this.#fillReadBuffer(readBytes)
+      first = this.#requireNextBatchHeader()
     }
     if (first.sizeBytes > range.maxBytes && !range.atLeastOneBatch) return []
-    if (this.#remainingBytes() < first.sizeBytes) await this.#fill(Math.max(first.sizeBytes, range.maxBytes))
+    if (this.#remainingBytes() < first.sizeBytes)
+      await this.#fillReadBuffer(Math.max(first.sizeBytes, range.maxBytes))
     if (this.#remainingBytes() < first.sizeBytes) throw this.#corruptError('the file ends within the batch')
     const problem = this.#validateBatch(first)
     if (problem !== null) throw this.#corruptError(problem)
@@ -96,7 +97,7 @@ class SegmentRead {
   /** Returns the verified first batch plus the valid batches of the range that follow it in the buffer. */
   #collectBatches(first: ScannedBatch, range: ReadRange): Uint8Array {
     const startPosition = this.#position
-    const bytes = this.#bytes.subarray(startPosition - this.#bytesPosition)
+    const bytes = this.#readBuffer.subarray(startPosition - this.#readBufferFilePosition)
     let batch: ScannedBatch | string = first
     let endPosition = startPosition
     // Stop before a corrupt batch without an error; the read that starts at its offset reports it.
@@ -108,7 +109,7 @@ class SegmentRead {
       endPosition += batch.sizeBytes
       this.#position = endPosition
       this.#offset = batch.nextOffset
-      batch = this.#next()
+      batch = this.#parseNextBatchHeader()
     }
     return bytes.subarray(0, endPosition - startPosition)
   }
@@ -116,34 +117,34 @@ class SegmentRead {
   /** Verifies the next batch, which must be entirely in the buffer. */
   #validateBatch(batch: ScannedBatch): string | null {
     return validateStoredBatch(
-      { ...batch, bytes: this.#bytes, at: this.#position - this.#bytesPosition },
+      { ...batch, bytes: this.#readBuffer, at: this.#position - this.#readBufferFilePosition },
       this.#options.validation,
     )
   }
 
   #remainingBytes(): number {
-    return this.#bytes.length - (this.#position - this.#bytesPosition)
+    return this.#readBuffer.length - (this.#position - this.#readBufferFilePosition)
   }
 
-  async #fill(wantedBytes: number): Promise<void> {
+  async #fillReadBuffer(wantedBytes: number): Promise<void> {
     const fileBytes = this.#segment.sizeBytes - this.#position
     const bytes = new Uint8Array(Math.max(0, Math.min(wantedBytes, fileBytes)))
     const filled = bytes.length === 0 ? 0 : await readFully(this.#segment.handle, bytes, this.#position)
-    this.#bytes = bytes.subarray(0, filled)
-    this.#bytesPosition = this.#position
+    this.#readBuffer = bytes.subarray(0, filled)
+    this.#readBufferFilePosition = this.#position
   }
 
   /** The header of the next batch, or the reason why no batch with the expected offset starts here. */
-  #next(): ScannedBatch | string {
-    const at = this.#position - this.#bytesPosition
+  #parseNextBatchHeader(): ScannedBatch | string {
+    const at = this.#position - this.#readBufferFilePosition
     if (this.#remainingBytes() < HEADER_BYTES) return 'the file ends'
-    const batch = parseBatchHeader({ bytes: this.#bytes, at, position: this.#position })
+    const batch = parseBatchHeader({ bytes: this.#readBuffer, at, position: this.#position })
     if (typeof batch === 'string' || batch.baseOffset === this.#offset) return batch
     return `its base offset is ${batch.baseOffset} instead of ${this.#offset}`
   }
 
-  #nextOrThrow(): ScannedBatch {
-    const batch = this.#next()
+  #requireNextBatchHeader(): ScannedBatch {
+    const batch = this.#parseNextBatchHeader()
     if (typeof batch === 'string') throw this.#corruptError(batch)
     return batch
   }

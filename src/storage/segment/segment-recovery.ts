@@ -5,12 +5,12 @@
 //   the disk.
 // - A torn tail after them was never acknowledged, and is truncated.
 import type { Cpu } from '../../base/cpu.ts'
-import type { EpochView } from '../../log/epoch-history.ts'
+import type { ReadonlyEpochHistory } from '../../log/epoch-history.ts'
 import type { Offset } from '../../model/ids.ts'
 import { readFully, writeFully } from '../files/file-io.ts'
 import {
+  type BatchScanPosition,
   CorruptLogError,
-  type ScanPoint,
   type ScanResult,
   scanBatches,
   validateStoredBatch,
@@ -25,14 +25,14 @@ export interface RecoveryOptions {
   /** All records below this offset were flushed. */
   readonly recoveryPoint: Offset
   /** The stored leader epochs; null if their file is lost. */
-  readonly epochs: EpochView | null
+  readonly epochs: ReadonlyEpochHistory | null
   readonly cpu: Cpu
   readonly toleratesCorruption: boolean
   /** Called before truncating bytes that may have been acknowledged, so that the caller can record that durably. */
   readonly beforeTruncate: () => Promise<void>
 }
 
-export interface DroppedTail {
+export interface RecoveryTruncation {
   /** The log end offset after the truncation. */
   readonly offset: Offset
   readonly bytes: number
@@ -42,10 +42,10 @@ export interface DroppedTail {
 
 export interface RecoveredSegment {
   readonly endOffset: Offset
-  readonly droppedTail: DroppedTail | null
+  readonly recoveryTruncation: RecoveryTruncation | null
   readonly corruptions: readonly Corruption[]
   /** Whether the corruption extends to the end of the file. `endOffset` is then the recovery point; the real end is unknown. */
-  readonly isEndLost: boolean
+  readonly isCorruptToEndOfFile: boolean
 }
 
 /** @throws CorruptLogError, with nothing changed, unless corruption is tolerated. */
@@ -53,42 +53,48 @@ export async function recoverSegment(options: RecoveryOptions): Promise<Recovere
   const { open, toleratesCorruption } = options
   const recoveryPoint = Math.max(options.recoveryPoint, open.baseOffset)
   await open.loadIndexes(open.baseOffset + RELATIVE_OFFSET_MAX + 1)
-  const flushed = await scanFlushed(options, recoveryPoint)
-  const verified = flushed.end === null ? null : await verifyTail(options, flushed.end)
+  const flushed = await scanFlushedRange(options, recoveryPoint)
+  const verified = flushed.end === null ? null : await verifyUnflushedRange(options, flushed.end)
   const corruptions = [...flushed.corruptions, ...(verified?.corruptions ?? [])]
   if (corruptions.length > 0 && !toleratesCorruption)
     throw new CorruptLogError(open.files.log, corruptions[0]!, corruptions[0]!.reason)
   if (flushed.end === null || verified === null) {
-    return { endOffset: recoveryPoint, droppedTail: null, corruptions, isEndLost: true }
+    return { endOffset: recoveryPoint, recoveryTruncation: null, corruptions, isCorruptToEndOfFile: true }
   }
   const validEnd = verified.end
   if (validEnd.position > flushed.end.position) {
     await rewriteInPlace(open, { position: flushed.end.position, endPosition: validEnd.position })
     await open.handle.sync()
   }
-  const recovered = { endOffset: validEnd.offset, corruptions, isEndLost: false }
+  const recovered = { endOffset: validEnd.offset, corruptions, isCorruptToEndOfFile: false }
   const bytes = open.sizeBytes - validEnd.position
-  if (bytes === 0) return { ...recovered, droppedTail: null }
+  if (bytes === 0) return { ...recovered, recoveryTruncation: null }
   if (!(await wasNeverWritten(open.handle, { position: validEnd.position, sizeBytes: open.sizeBytes }))) {
     await options.beforeTruncate()
   }
   // The index files may have entries for the truncated records, whose offsets will be reused.
   await open.removeIndexFiles()
   await open.truncate(validEnd.position)
-  return { ...recovered, droppedTail: { offset: validEnd.offset, bytes, reason: verified.tornReason! } }
+  return {
+    ...recovered,
+    recoveryTruncation: { offset: validEnd.offset, bytes, reason: verified.tornWriteReason! },
+  }
 }
 
-interface FlushedScan {
+interface FlushedRangeScanResult {
   readonly corruptions: readonly Corruption[]
   /** The first batch boundary at or beyond the recovery point; null if it lies in corrupt bytes. */
-  readonly end: ScanPoint | null
+  readonly end: BatchScanPosition | null
 }
 
 /** Scans the headers from the last index entry to the recovery point. Verifies checksums only if the headers are inconsistent. */
-async function scanFlushed(options: RecoveryOptions, recoveryPoint: Offset): Promise<FlushedScan> {
+async function scanFlushedRange(
+  options: RecoveryOptions,
+  recoveryPoint: Offset,
+): Promise<FlushedRangeScanResult> {
   const { open } = options
   const start = { ...open.truncateIndexes(recoveryPoint), leaderEpoch: -1 }
-  const scanned = await scanTo(open, start, recoveryPoint)
+  const scanned = await scanToRecoveryPoint(open, start, recoveryPoint)
   if (scanned.corruption === null && scanned.end.offset === recoveryPoint)
     return { corruptions: [], end: scanned.end }
   if (
@@ -98,7 +104,7 @@ async function scanFlushed(options: RecoveryOptions, recoveryPoint: Offset): Pro
   ) {
     // The index entry is wrong, or the batch that it points to is corrupt.
     await open.dropOffsetIndex()
-    const again = await scanTo(
+    const again = await scanToRecoveryPoint(
       open,
       { ...open.truncateIndexes(open.baseOffset), leaderEpoch: -1 },
       recoveryPoint,
@@ -122,7 +128,11 @@ async function scanFlushed(options: RecoveryOptions, recoveryPoint: Offset): Pro
   }
 }
 
-function scanTo(open: OpenSegment, start: ScanPoint, recoveryPoint: Offset): Promise<ScanResult> {
+function scanToRecoveryPoint(
+  open: OpenSegment,
+  start: BatchScanPosition,
+  recoveryPoint: Offset,
+): Promise<ScanResult> {
   return scanBatches({
     handle: open.handle,
     start,
@@ -136,14 +146,17 @@ function scanTo(open: OpenSegment, start: ScanPoint, recoveryPoint: Offset): Pro
   })
 }
 
-interface VerifiedTail {
+interface UnflushedRangeScanResult {
   readonly corruptions: readonly Corruption[]
-  readonly end: ScanPoint
+  readonly end: BatchScanPosition
   /** Why the bytes after `end` are not a valid batch; null if the file ends at `end`. */
-  readonly tornReason: string | null
+  readonly tornWriteReason: string | null
 }
 
-async function verifyTail(options: RecoveryOptions, start: ScanPoint): Promise<VerifiedTail> {
+async function verifyUnflushedRange(
+  options: RecoveryOptions,
+  start: BatchScanPosition,
+): Promise<UnflushedRangeScanResult> {
   const { open } = options
   const corruptions: Corruption[] = []
   for (let at = start; ; ) {
@@ -159,7 +172,7 @@ async function verifyTail(options: RecoveryOptions, start: ScanPoint): Promise<V
         return undefined
       },
     })
-    if (corruption === null) return { corruptions, end, tornReason: null }
+    if (corruption === null) return { corruptions, end, tornWriteReason: null }
     const later = await findBatchAfterCorruption({
       handle: open.handle,
       sizeBytes: open.sizeBytes,
@@ -167,7 +180,7 @@ async function verifyTail(options: RecoveryOptions, start: ScanPoint): Promise<V
       corruption: end,
       validation: options,
     })
-    if (later === null) return { corruptions, end, tornReason: corruption }
+    if (later === null) return { corruptions, end, tornWriteReason: corruption }
     corruptions.push({
       position: end.position,
       endPosition: later.position,

@@ -85,7 +85,7 @@ export async function recoverSwaps(
   for (const name of names) {
     const range = swapRangeOf(name)
     if (range === null) continue
-    const replaced = names.flatMap((other) => replacedBy(range, other))
+    const replaced = names.flatMap((other) => baseOffsetIfReplaced(range, other))
     await finishSwap(fileSystem, { directory, range, replaced })
     changed = true
   }
@@ -93,7 +93,7 @@ export async function recoverSwaps(
   return changed
 }
 
-function replacedBy({ baseOffset, endOffset }: SwapRange, name: string): Offset[] {
+function baseOffsetIfReplaced({ baseOffset, endOffset }: SwapRange, name: string): Offset[] {
   const other = baseOffsetOfLogFile(name)
   return other !== null && other > baseOffset && other < endOffset ? [other] : []
 }

@@ -7,10 +7,10 @@ import type { Log } from '../../base/log.ts'
 import type { Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { removeIfPresent } from '../files/file-io.ts'
-import { type ScanPoint, scanBatches } from './batch-scan.ts'
+import { type BatchScanPosition, scanBatches } from './batch-scan.ts'
 import type { LogSegment, SegmentView } from './log-segment.ts'
 import { OpenSegment } from './open-segment.ts'
-import { type FileOwner, SegmentRetiredError } from './pooled-file.ts'
+import { type FileOwner, SegmentRemovedError } from './pooled-file.ts'
 import type { PooledFileSystem } from './pooled-files.ts'
 import type { CachedSegment, SegmentCache } from './segment-cache.ts'
 import { removeIndexFiles, type SegmentFiles, segmentFiles } from './segment-files.ts'
@@ -37,14 +37,14 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
   endOffset: Offset
   readonly #context: SegmentContext
   #openSegment: OpenSegment | null = null
-  #opening: Promise<OpenSegment> | null = null
+  #pendingOpen: Promise<OpenSegment> | null = null
   #isActive = false
   #readsInFlight = 0
   /** Resolves when the last read has ended; `close` waits for it. */
   #readsDone: Deferred<void> | null = null
   /** While set, reads wait for it to settle. */
   #readBarrier: Promise<unknown> | null = null
-  #isRetired = false
+  #isRemovedFromLog = false
 
   constructor(context: SegmentContext, offsets: { readonly baseOffset: Offset; readonly endOffset: Offset }) {
     this.#context = context
@@ -78,22 +78,22 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
    * Prevents the segment from being reopened. Call before its files change, because another segment may reuse their names.
    * @returns resolves when no read is opening the files any more.
    */
-  async retire(): Promise<void> {
-    this.#isRetired = true
+  async markRemovedFromLog(): Promise<void> {
+    this.#isRemovedFromLog = true
     try {
-      await this.#opening
+      await this.#pendingOpen
     } catch {
       // Ignore a failed open: the read that started it reports the error.
     }
-    await this.#openSegment?.handle.settled()
+    await this.#openSegment?.handle.waitForOpenOrClose()
   }
 
-  get isRetired(): boolean {
-    return this.#isRetired
+  get isRemovedFromLog(): boolean {
+    return this.#isRemovedFromLog
   }
 
-  reinstate(): void {
-    this.#isRetired = false
+  undoRemovalFromLog(): void {
+    this.#isRemovedFromLog = false
   }
 
   get isActive(): boolean {
@@ -104,7 +104,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     return this.#isActive ? this.#openSegment : null
   }
 
-  get writable(): OpenSegment {
+  get writableSegment(): OpenSegment {
     assert(
       this.#isActive && this.#openSegment !== null,
       `the segment at ${this.baseOffset} is not open for writing`,
@@ -114,7 +114,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
 
   /** Whether the active segment must be rolled because its indexes use too much memory. */
   get isIndexFull(): boolean {
-    return this.#context.cache.indexes.isFull(this.writable)
+    return this.#context.cache.indexes.isFull(this.writableSegment)
   }
 
   /** Ends writing. From now on the cache may close the file while no read uses it. */
@@ -159,7 +159,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
 
   /** Removes the files, the log file last: recovery ignores indexes without one. The caller syncs the directory. */
   async remove(): Promise<void> {
-    await this.retire()
+    await this.markRemovedFromLog()
     await this.close()
     const { fileSystem } = this.#context
     await removeIndexFiles(fileSystem, this.files)
@@ -194,11 +194,11 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
   }
 
   #load(): Promise<OpenSegment> {
-    if (this.#isRetired) return Promise.reject(new SegmentRetiredError(this.path))
-    this.#opening ??= this.#loadSealed().finally(() => {
-      this.#opening = null
+    if (this.#isRemovedFromLog) return Promise.reject(new SegmentRemovedError(this.path))
+    this.#pendingOpen ??= this.#loadSealed().finally(() => {
+      this.#pendingOpen = null
     })
-    return this.#opening
+    return this.#pendingOpen
   }
 
   async #loadSealed(): Promise<OpenSegment> {
@@ -222,9 +222,9 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
   /** Rebuilds the indexes from the batch headers, up to the first corruption, which reads report when they reach it. */
   async #rebuildIndexes(open: OpenSegment): Promise<void> {
     const start = open.truncateIndexes(this.baseOffset)
-    await indexBatches(open, { ...start, leaderEpoch: -1 }, () => this.#isRetired)
+    await indexBatches(open, { ...start, leaderEpoch: -1 }, () => this.#isRemovedFromLog)
     // Skip writing the indexes of a removed segment: `retire` is waiting, and another segment may reuse the file names.
-    if (this.#isRetired) throw new SegmentRetiredError(this.path)
+    if (this.#isRemovedFromLog) throw new SegmentRemovedError(this.path)
     // A segment too small for an index entry has no offset index file, so that is no reason to warn.
     const entries = open.offsetIndex.count
     if (entries > 0) this.#context.log.warn('index-rebuilt', { path: this.files.offsetIndex, entries })
@@ -245,7 +245,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
 /** Indexes the batches from `start` on, up to the first corruption or until `isStopped`. */
 export async function indexBatches(
   open: OpenSegment,
-  start: ScanPoint,
+  start: BatchScanPosition,
   isStopped: () => boolean = () => false,
 ): Promise<void> {
   await scanBatches({

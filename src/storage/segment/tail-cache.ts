@@ -6,7 +6,7 @@ import type { Offset } from '../../model/ids.ts'
 import { batchSizeOf, nextOffsetOf } from '../../record/batch-format.ts'
 
 /** A view keeps its whole buffer alive, so views smaller than this fraction of their buffer are copied. */
-const BUFFER_USAGE_MIN = 1 / 4
+const UNCOPIED_VIEW_MIN_BUFFER_FRACTION = 1 / 4
 const SMALL_APPEND_MAX_BYTES = 2 * 1024
 /** The size limit of a buffer that packs small appends; a read has to scan such a buffer from its start. */
 const CHUNK_MAX_BYTES = 16 * 1024
@@ -16,8 +16,8 @@ export const ENTRY_OVERHEAD_BYTES = 512
 const NO_BYTES = new Uint8Array(0)
 
 /** The batches of one large append, or of consecutive small ones. */
-interface TailEntry {
-  readonly tail: TailCache
+interface TailCacheEntry {
+  readonly ownerCache: TailCache
   /** Empty once the entry is evicted. */
   bytes: Uint8Array
   /** Free bytes in the chunk after `bytes`. Used bytes never change, because responses may still reference them. */
@@ -25,8 +25,8 @@ interface TailEntry {
   readonly baseOffset: Offset
   endOffset: Offset
   /** The neighbours in a doubly linked list of the cache entries of all logs, in creation order. */
-  older: TailEntry | null
-  newer: TailEntry | null
+  older: TailCacheEntry | null
+  newer: TailCacheEntry | null
 }
 
 export interface ReadRange {
@@ -42,10 +42,10 @@ export interface ReadRange {
 export class TailCacheBudget {
   readonly limitBytes: number
   /** A linked list, so that any entry can be removed in constant time. */
-  #oldest: TailEntry | null = null
-  #newest: TailEntry | null = null
+  #oldestEntry: TailCacheEntry | null = null
+  #newestEntry: TailCacheEntry | null = null
   #usedBytes = 0
-  readonly #bufferRefs = new Map<ArrayBufferLike, number>()
+  readonly #bufferRefCounts = new Map<ArrayBufferLike, number>()
 
   constructor(maxBytes: number) {
     this.limitBytes = maxBytes
@@ -56,35 +56,35 @@ export class TailCacheBudget {
     return this.#usedBytes
   }
 
-  add(entry: TailEntry): void {
-    entry.older = this.#newest
-    if (this.#newest === null) this.#oldest = entry
-    else this.#newest.newer = entry
-    this.#newest = entry
+  add(entry: TailCacheEntry): void {
+    entry.older = this.#newestEntry
+    if (this.#newestEntry === null) this.#oldestEntry = entry
+    else this.#newestEntry.newer = entry
+    this.#newestEntry = entry
     const { buffer } = entry.bytes
-    const views = this.#bufferRefs.get(buffer) ?? 0
-    this.#bufferRefs.set(buffer, views + 1)
+    const views = this.#bufferRefCounts.get(buffer) ?? 0
+    this.#bufferRefCounts.set(buffer, views + 1)
     this.#usedBytes += ENTRY_OVERHEAD_BYTES + (views === 0 ? buffer.byteLength : 0)
     while (this.#usedBytes > this.limitBytes) {
-      assert(this.#oldest !== null, 'the tail budget is used up by parts that are gone')
-      this.#oldest.tail.dropFirst(this.#oldest)
+      assert(this.#oldestEntry !== null, 'the tail budget is used up by parts that are gone')
+      this.#oldestEntry.ownerCache.dropFirst(this.#oldestEntry)
     }
   }
 
-  release(entry: TailEntry): void {
+  release(entry: TailCacheEntry): void {
     const { older, newer } = entry
-    if (older === null) this.#oldest = newer
+    if (older === null) this.#oldestEntry = newer
     else older.newer = newer
-    if (newer === null) this.#newest = older
+    if (newer === null) this.#newestEntry = older
     else newer.older = older
     const { buffer } = entry.bytes
     // The TailCache keeps a dropped entry in its array for a while, so release its references.
     entry.bytes = NO_BYTES
     entry.older = null
     entry.newer = null
-    const views = this.#bufferRefs.get(buffer)!
-    if (views > 1) this.#bufferRefs.set(buffer, views - 1)
-    else this.#bufferRefs.delete(buffer)
+    const views = this.#bufferRefCounts.get(buffer)!
+    if (views > 1) this.#bufferRefCounts.set(buffer, views - 1)
+    else this.#bufferRefCounts.delete(buffer)
     this.#usedBytes -= ENTRY_OVERHEAD_BYTES + (views === 1 ? buffer.byteLength : 0)
   }
 }
@@ -92,9 +92,9 @@ export class TailCacheBudget {
 /** The latest batches of one log, without gaps. After a truncation inside an entry they end before the log end offset. */
 export class TailCache {
   readonly #budget: TailCacheBudget
-  /** In offset order; entries before index `#first` have been evicted. */
-  #entries: TailEntry[] = []
-  #first = 0
+  /** In offset order; entries before index `#firstLiveEntryIndex` have been evicted. */
+  #entries: TailCacheEntry[] = []
+  #firstLiveEntryIndex = 0
 
   constructor(budget: TailCacheBudget) {
     this.#budget = budget
@@ -118,8 +118,8 @@ export class TailCache {
     const isSmall = bytes.length <= SMALL_APPEND_MAX_BYTES
     const kept = isSmall ? copyToNewChunk(bytes, previous) : copyIfBufferOversized(bytes)
     const spareBytes = isSmall ? kept.buffer.byteLength - kept.length : 0
-    const entry: TailEntry = {
-      tail: this,
+    const entry: TailCacheEntry = {
+      ownerCache: this,
       bytes: kept,
       spareBytes,
       baseOffset,
@@ -132,7 +132,7 @@ export class TailCache {
   }
 
   read(range: ReadRange): Uint8Array[] | null {
-    const first = this.#entries[this.#first]
+    const first = this.#entries[this.#firstLiveEntryIndex]
     if (first === undefined || range.offset < first.baseOffset) return null
     if (range.offset >= this.#entries.at(-1)!.endOffset) return null
     const views: Uint8Array[] = []
@@ -153,35 +153,39 @@ export class TailCache {
   }
 
   truncate(offset: Offset): void {
-    while (this.#entries.length > this.#first && this.#entries.at(-1)!.endOffset > offset) {
+    while (this.#entries.length > this.#firstLiveEntryIndex && this.#entries.at(-1)!.endOffset > offset) {
       this.#budget.release(this.#entries.pop()!)
     }
-    if (this.#entries.length > this.#first) return
+    if (this.#entries.length > this.#firstLiveEntryIndex) return
     this.#entries.length = 0
-    this.#first = 0
+    this.#firstLiveEntryIndex = 0
   }
 
   /** Drops the entries that start below `offset`, after compaction has removed records there. */
   dropBelow(offset: Offset): void {
-    for (let entry = this.#entries[this.#first]; entry !== undefined; entry = this.#entries[this.#first]) {
+    for (
+      let entry = this.#entries[this.#firstLiveEntryIndex];
+      entry !== undefined;
+      entry = this.#entries[this.#firstLiveEntryIndex]
+    ) {
       if (entry.baseOffset >= offset) return
       this.dropFirst(entry)
     }
   }
 
   /** Evicts the first entry. The budget's oldest entry is always the first one of its log. */
-  dropFirst(entry: TailEntry): void {
-    assert(this.#entries[this.#first] === entry, 'the hot tail drops its parts in order')
+  dropFirst(entry: TailCacheEntry): void {
+    assert(this.#entries[this.#firstLiveEntryIndex] === entry, 'the hot tail drops its parts in order')
     this.#budget.release(entry)
-    this.#first++
+    this.#firstLiveEntryIndex++
     // Shrink the array once half of it is evicted: eviction stays amortized O(1), and an empty cache holds no memory.
-    if (this.#first < this.#entries.length / 2) return
-    this.#entries = this.#entries.slice(this.#first)
-    this.#first = 0
+    if (this.#firstLiveEntryIndex < this.#entries.length / 2) return
+    this.#entries = this.#entries.slice(this.#firstLiveEntryIndex)
+    this.#firstLiveEntryIndex = 0
   }
 
   #indexOf(offset: Offset): number {
-    let low = this.#first
+    let low = this.#firstLiveEntryIndex
     let high = this.#entries.length
     while (low < high) {
       const middle = (low + high) >>> 1
@@ -193,7 +197,7 @@ export class TailCache {
 }
 
 /** Chunks double in size while a log keeps getting small appends, so a log that gets few of them wastes little. */
-function copyToNewChunk(bytes: Uint8Array, previous: TailEntry | undefined): Uint8Array {
+function copyToNewChunk(bytes: Uint8Array, previous: TailCacheEntry | undefined): Uint8Array {
   const isAfterSmall = previous !== undefined && previous.bytes.length <= CHUNK_MAX_BYTES
   const chunkBytes = isAfterSmall ? Math.min(2 * previous.bytes.length, CHUNK_MAX_BYTES) : 0
   const chunk = new Uint8Array(Math.max(bytes.length, chunkBytes))
@@ -201,7 +205,7 @@ function copyToNewChunk(bytes: Uint8Array, previous: TailEntry | undefined): Uin
   return chunk.subarray(0, bytes.length)
 }
 
-function appendToChunk(chunk: TailEntry, bytes: Uint8Array, endOffset: Offset): void {
+function appendToChunk(chunk: TailCacheEntry, bytes: Uint8Array, endOffset: Offset): void {
   const usedBytes = chunk.bytes.length
   chunk.bytes = new Uint8Array(chunk.bytes.buffer, 0, usedBytes + bytes.length)
   chunk.bytes.set(bytes, usedBytes)
@@ -211,11 +215,13 @@ function appendToChunk(chunk: TailEntry, bytes: Uint8Array, endOffset: Offset): 
 
 function copyIfBufferOversized(bytes: Uint8Array): Uint8Array {
   // Not slice(): sockets give Buffers, whose slice is a view.
-  return bytes.length < bytes.buffer.byteLength * BUFFER_USAGE_MIN ? new Uint8Array(bytes) : bytes
+  return bytes.length < bytes.buffer.byteLength * UNCOPIED_VIEW_MIN_BUFFER_FRACTION
+    ? new Uint8Array(bytes)
+    : bytes
 }
 
 /** Whether `view` ends where the cache entry ends, so that a read can continue in the next entry. */
-function reachesEntryEnd(entry: TailEntry, view: Uint8Array): boolean {
+function reachesEntryEnd(entry: TailCacheEntry, view: Uint8Array): boolean {
   return view.byteOffset + view.length === entry.bytes.byteOffset + entry.bytes.length
 }
 

@@ -14,7 +14,7 @@ import type { Offset } from '../../model/ids.ts'
 export const TIME_INDEX_ENTRY_BYTES = 12
 
 /** Marks the checksum entry. -1 cannot, because it is the timestamp of an empty batch. */
-const TRAILER_TIMESTAMP_MS = -2
+const CRC_TRAILER_MARKER_TIMESTAMP = -2
 
 interface TimeIndexEntry {
   readonly timestampMs: number
@@ -46,7 +46,7 @@ export class TimeIndex {
     if (bytes === null) return null
     const index = new TimeIndex(segment.baseOffset, bytes.length / TIME_INDEX_ENTRY_BYTES)
     const view = viewOf(bytes)
-    let before: TimeIndexEntry = { timestampMs: TRAILER_TIMESTAMP_MS, offset: segment.baseOffset }
+    let before: TimeIndexEntry = { timestampMs: CRC_TRAILER_MARKER_TIMESTAMP, offset: segment.baseOffset }
     for (let at = 0; at + TIME_INDEX_ENTRY_BYTES <= bytes.length; at += TIME_INDEX_ENTRY_BYTES) {
       const timestampMs = view.getInt32(at) * 2 ** 32 + view.getUint32(at + 4)
       const offset = segment.baseOffset + view.getUint32(at + 8)
@@ -73,7 +73,7 @@ export class TimeIndex {
   /** Adds the max timestamp below an offset, unless an earlier entry already implies it. */
   append(entry: TimeIndexEntry): void {
     const { last } = this
-    if (entry.timestampMs <= (last?.timestampMs ?? TRAILER_TIMESTAMP_MS)) return
+    if (entry.timestampMs <= (last?.timestampMs ?? CRC_TRAILER_MARKER_TIMESTAMP)) return
     if (entry.offset <= (last?.offset ?? this.#baseOffset)) return
     this.#push(entry)
   }
@@ -150,13 +150,13 @@ export function timeIndexTrailer(crc: number): Uint8Array {
   const bytes = new Uint8Array(TIME_INDEX_ENTRY_BYTES)
   const view = viewOf(bytes)
   view.setInt32(0, -1)
-  view.setInt32(4, TRAILER_TIMESTAMP_MS)
+  view.setInt32(4, CRC_TRAILER_MARKER_TIMESTAMP)
   view.setUint32(8, crc)
   return bytes
 }
 
 export function isTrailer(timestampMs: number): boolean {
-  return timestampMs === TRAILER_TIMESTAMP_MS
+  return timestampMs === CRC_TRAILER_MARKER_TIMESTAMP
 }
 
 /** The entry bytes of an index file; null if its checksum is missing or wrong. */

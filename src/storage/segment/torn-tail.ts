@@ -8,18 +8,24 @@ import type { Offset } from '../../model/ids.ts'
 import { HEADER_BYTES } from '../../record/batch-format.ts'
 import { readFully, readRange } from '../files/file-io.ts'
 import type { ReadableFile } from '../files/file-system.ts'
-import { parseBatchHeader, type ScannedBatch, type ScanPoint } from './batch-scan.ts'
-import { type BatchSearch, findBatchByChecksum, findBatchByLength, findLaterBatch } from './batch-search.ts'
+import { type BatchScanPosition, parseBatchHeader, type ScannedBatch } from './batch-scan.ts'
+import {
+  findNextBatchByChecksum,
+  findNextBatchByLengthField,
+  findValidSuffixStart,
+  type SearchPastCorruption,
+} from './batch-search.ts'
 
 const SECTOR_BYTES = 512
 const CHUNK_BYTES = 1024 * 1024
 
 /** @returns the batch at which the log continues after corruption; null if the invalid bytes are a torn tail. */
-export async function findBatchAfterCorruption(search: BatchSearch): Promise<ScannedBatch | null> {
+export async function findBatchAfterCorruption(search: SearchPastCorruption): Promise<ScannedBatch | null> {
   const { handle, corruption } = search
   // Try the checksum first: it finds the end of the batch even if the length field is corrupt.
-  const byChecksum = await findBatchByChecksum(search)
-  const later = byChecksum ?? (await findBatchByLength(search)) ?? (await findLaterBatch(search))
+  const byChecksum = await findNextBatchByChecksum(search)
+  const later =
+    byChecksum ?? (await findNextBatchByLengthField(search)) ?? (await findValidSuffixStart(search))
   if (later === null) return null
   const framedEnd = byChecksum === null ? await corruptBatchEnd(search) : null
   const lost = await hasLostSector(handle, {
@@ -45,7 +51,11 @@ export async function wasNeverWritten(
 }
 
 /** The end of the corrupt batch according to its own header; null if the header is corrupt too. */
-async function corruptBatchEnd({ handle, sizeBytes, corruption }: BatchSearch): Promise<number | null> {
+async function corruptBatchEnd({
+  handle,
+  sizeBytes,
+  corruption,
+}: SearchPastCorruption): Promise<number | null> {
   if (sizeBytes - corruption.position < HEADER_BYTES) return null
   const { position } = corruption
   const header = await readRange(handle, { position, endPosition: position + HEADER_BYTES })
@@ -64,7 +74,7 @@ const OFFSET_BYTES = 8
  */
 async function hasLostSector(
   handle: ReadableFile,
-  range: { readonly corruption: ScanPoint; readonly endPosition: number; readonly isFramed: boolean },
+  range: { readonly corruption: BatchScanPosition; readonly endPosition: number; readonly isFramed: boolean },
 ): Promise<boolean> {
   const { corruption, isFramed } = range
   const validZeroBytes = isFramed ? OFFSET_AND_LENGTH_BYTES - 1 : leadingZeroBytes(corruption.offset)

@@ -1,27 +1,28 @@
 // Reads the batches of sealed segments in small chunks, so that compaction never blocks the event loop or the disk for long.
+
+import { hasCompactableKey, keySlice } from '../../log/compaction-record-filter.ts'
 import type { KeyMap } from '../../log/key-map.ts'
-import { hasCompactableKey, keySlice } from '../../log/record-filter.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { isControl } from '../../record/batch-format.ts'
 import { decompressStoredBatch } from '../../record/batch-validation.ts'
 import { RecordCursor } from '../../record/record-cursor.ts'
 import {
+  type BatchScanPosition,
   CorruptLogError,
   type ScannedBatch,
-  type ScanPoint,
   scanBatches,
   type ValidationContext,
   validateStoredBatch,
 } from '../segment/batch-scan.ts'
 import type { LogSegment } from '../segment/log-segment.ts'
 
-export interface CompactionScan {
+export interface CompactionScanContext {
   readonly validation: ValidationContext
   /** Awaited after each chunk, with its size, to throttle the compaction. */
   readonly pause: (bytes: number) => Promise<void>
   /** Throws if the segment has been removed from the log. */
-  readonly check: (segment: LogSegment) => void
+  readonly throwIfAborted: (segment: LogSegment) => void
 }
 
 interface ScannedRecords {
@@ -44,16 +45,16 @@ const FIRST_CHUNK_BYTES = 16 * 1024
 export async function scanSegment(
   segment: LogSegment,
   options: {
-    readonly scan: CompactionScan
+    readonly scan: CompactionScanContext
     readonly visit: (batch: Uint8Array, at: ScannedBatch, records: ScannedRecords) => boolean
     readonly afterChunk: () => Promise<void>
   },
 ): Promise<void> {
   const { scan, visit, afterChunk } = options
-  let start: ScanPoint = { position: 0, offset: segment.baseOffset, leaderEpoch: -1 }
+  let start: BatchScanPosition = { position: 0, offset: segment.baseOffset, leaderEpoch: -1 }
   let maxBytes = FIRST_CHUNK_BYTES
   for (let isDone = false; !isDone; maxBytes = Math.min(CHUNK_BYTES, 2 * maxBytes)) {
-    scan.check(segment)
+    scan.throwIfAborted(segment)
     const chunk = await segment.use(async (open) => {
       let processedBytes = 0
       const result = await scanBatches({
@@ -93,12 +94,12 @@ export async function scanSegment(
  * @param options `cleanedBelow`: batches that end at or below it are skipped.
  * @returns the exclusive offset up to which the map is complete: the end of the segments, or less if the map is full.
  */
-export async function mapKeys(
+export async function buildKeyOffsetMap(
   keys: KeyMap,
   options: {
     readonly segments: readonly { readonly segment: LogSegment; readonly endOffset: Offset }[]
     readonly cleanedBelow: Offset
-    readonly scan: CompactionScan
+    readonly scan: CompactionScanContext
   },
 ): Promise<Offset> {
   let mapEndOffset = options.cleanedBelow

@@ -9,10 +9,10 @@
 //
 // A log that was never compacted, nor replicated from a compacted one, has no such file.
 import type { Log } from '../../base/log.ts'
-import { addFinishedCompaction, type FinishedCompaction } from '../../log/record-filter.ts'
+import { addFinishedCompaction, type FinishedCompaction } from '../../log/compaction-record-filter.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
-import { type AtomicFile, isCount, isObject } from '../files/atomic-file.ts'
+import { type AtomicFile, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
 
 export const COMPACTION_FILE = 'compaction'
 export const COMPACTION_VERSION = 1
@@ -40,7 +40,7 @@ export class CompactionState {
     this.#isCorrupt = isCorrupt
   }
 
-  static none(file: AtomicFile): CompactionState {
+  static neverCompacted(file: AtomicFile): CompactionState {
     return new CompactionState(file, { progress: NEVER_COMPACTED, isCorrupt: false })
   }
 
@@ -53,7 +53,7 @@ export class CompactionState {
     const content = await file.read()
     switch (content.status) {
       case 'absent':
-        return CompactionState.none(file)
+        return CompactionState.neverCompacted(file)
       case 'newer':
         throw new VltavaError(
           'UNSUPPORTED_VERSION',
@@ -98,7 +98,7 @@ export class CompactionState {
   }
 
   /** Records a finished compaction. If `atMs` is null (untrusted clock), its tombstones age from the next compaction. */
-  async recordCleaning(
+  async recordFinishedCompaction(
     { below, atMs }: { readonly below: Offset; readonly atMs: number | null },
     deleteRetentionMs: number,
   ): Promise<void> {
@@ -127,12 +127,17 @@ export class CompactionState {
 export function decodeCompaction(data: unknown): CompactionProgress | null {
   if (!isObject(data)) return null
   const { compactedBelow, cleanedBelow } = data
-  if (!isCount(compactedBelow) || !isCount(cleanedBelow) || !Array.isArray(data['cleanings'])) return null
+  if (
+    !isNonNegativeInteger(compactedBelow) ||
+    !isNonNegativeInteger(cleanedBelow) ||
+    !Array.isArray(data['cleanings'])
+  )
+    return null
   const cleanings: FinishedCompaction[] = []
   for (const pair of data['cleanings'] as unknown[]) {
     if (!Array.isArray(pair)) return null
     const [below, atMs] = pair as unknown[]
-    if (!isCount(below) || !isCount(atMs)) return null
+    if (!isNonNegativeInteger(below) || !isNonNegativeInteger(atMs)) return null
     cleanings.push({ below, atMs })
   }
   if (data['readsCompressed'] !== true) return { ...NEVER_COMPACTED, compactedBelow }

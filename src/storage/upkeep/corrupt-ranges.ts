@@ -7,7 +7,7 @@ import type { Log } from '../../base/log.ts'
 import type { Offset } from '../../model/ids.ts'
 import { AtomicFile, isObject } from '../files/atomic-file.ts'
 import { type FileSystem, joinPath } from '../files/file-system.ts'
-import type { ScanPoint } from '../segment/batch-scan.ts'
+import type { BatchScanPosition } from '../segment/batch-scan.ts'
 import type { Corruption } from '../segment/batch-verifier.ts'
 
 export interface CorruptRange extends Corruption {
@@ -40,7 +40,7 @@ export class CorruptRanges {
   }
 
   /** The first valid batch after the segment's last corrupt range below `offset`, if any. */
-  resumePoint(segmentBaseOffset: Offset, offset: Offset): ScanPoint | null {
+  positionAfterCorruption(segmentBaseOffset: Offset, offset: Offset): BatchScanPosition | null {
     const range = this.#ranges.findLast(
       (candidate) => candidate.segmentBaseOffset === segmentBaseOffset && candidate.endOffset <= offset,
     )
@@ -101,7 +101,7 @@ const NO_CORRUPTION: StoredCorruption = { ranges: [], endLost: false, tailDroppe
 export class CorruptRangesFile {
   readonly #file: AtomicFile
   readonly #log: Log
-  #stored: string | null = null
+  #lastSavedJson: string | null = null
 
   constructor(options: {
     readonly fileSystem: FileSystem
@@ -127,7 +127,7 @@ export class CorruptRangesFile {
       this.#log.warn('damaged-ranges-unreadable', { path: this.#file.path, status: content.status })
       return { ...NO_CORRUPTION, tailDropped: true }
     }
-    this.#stored = JSON.stringify(corruption)
+    this.#lastSavedJson = JSON.stringify(corruption)
     return corruption
   }
 
@@ -135,10 +135,10 @@ export class CorruptRangesFile {
   async write(corruption: StoredCorruption): Promise<void> {
     const json = JSON.stringify(corruption)
     const isEmpty = corruption.ranges.length === 0 && !corruption.endLost && !corruption.tailDropped
-    if (json === this.#stored || (isEmpty && this.#stored === null)) return
+    if (json === this.#lastSavedJson || (isEmpty && this.#lastSavedJson === null)) return
     if (isEmpty) await this.#file.remove()
     else await this.#file.write(corruption)
-    this.#stored = isEmpty ? null : json
+    this.#lastSavedJson = isEmpty ? null : json
   }
 }
 

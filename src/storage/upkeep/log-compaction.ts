@@ -10,36 +10,36 @@ import {
   groupSegments,
   planCompaction,
 } from '../../log/compaction-plan.ts'
-import type { EpochView } from '../../log/epoch-history.ts'
+import { CompactionRecordFilter, expiredTombstonesEndOffset } from '../../log/compaction-record-filter.ts'
+import type { ReadonlyEpochHistory } from '../../log/epoch-history.ts'
 import { KeyMap } from '../../log/key-map.ts'
-import { RecordFilter, tombstoneHorizon } from '../../log/record-filter.ts'
 import type { Offset } from '../../model/ids.ts'
-import type { DerivedState } from '../append/derived-state.ts'
+import type { LogDerivedState } from '../append/log-derived-state.ts'
 import type { LogWriter } from '../append/log-writer.ts'
 import type { StorageFailure } from '../files/storage-failure.ts'
 import { CorruptLogError, scanBatches } from '../segment/batch-scan.ts'
 import type { LocalLog } from '../segment/local-log.ts'
 import type { LogSegment } from '../segment/log-segment.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
-import { SegmentRetiredError } from '../segment/pooled-file.ts'
+import { SegmentRemovedError } from '../segment/pooled-file.ts'
 import type { TailCache } from '../segment/tail-cache.ts'
-import { type CompactionScan, mapKeys } from './compaction-scan.ts'
+import { buildKeyOffsetMap, type CompactionScanContext } from './compaction-scan.ts'
 import type { CompactionState } from './compaction-state.ts'
-import type { LogHealth } from './log-health.ts'
+import type { LogCorruptionTracker } from './log-corruption-tracker.ts'
 import { SegmentRewrite } from './segment-rewrite.ts'
 
 interface LogCompactionOptions {
   readonly localLog: LocalLog
-  readonly epochs: { readonly view: EpochView }
+  readonly epochs: { readonly view: ReadonlyEpochHistory }
   readonly compactionState: CompactionState
   readonly tailCache: TailCache
-  readonly derived: Pick<DerivedState, 'dependsOn'>
+  readonly derived: Pick<LogDerivedState, 'dependsOn'>
   readonly writer: LogWriter
-  readonly health: LogHealth
+  readonly health: LogCorruptionTracker
   readonly failure: StorageFailure
 }
 
-export interface CompactionRun {
+export interface CompactionRunOptions {
   /** Records at or beyond the high watermark are not compacted. */
   readonly highWatermark: Offset
   /** The wall time; null while the clock is not trusted, so that no record counts as old. */
@@ -65,8 +65,8 @@ interface SealedSegment extends CleanableSegment {
 }
 
 /** Aborts a compaction whose segments were truncated, deleted, repaired, closed or found corrupt meanwhile. */
-class AbortedError extends Error {
-  override readonly name = 'AbortedError'
+class CompactionAbortedError extends Error {
+  override readonly name = 'CompactionAbortedError'
 }
 
 export class LogCompaction {
@@ -74,7 +74,7 @@ export class LogCompaction {
   readonly #statsCache = new WeakMap<LogSegment, SealedSegment>()
   #isRunning = false
   /** The change count of the log's corrupt ranges when compaction began. A change aborts it, as a repair can move batches. */
-  #healthChangesAtStart = 0
+  #corruptRangeChangesAtStart = 0
 
   constructor(options: LogCompactionOptions) {
     this.#options = options
@@ -92,7 +92,9 @@ export class LogCompaction {
   /** Raises `compactedBelow` durably. A follower calls this before it appends batches that the leader has compacted. */
   async raiseCompactedBelow(offset: Offset): Promise<void> {
     if (offset <= this.compactedBelow) return
-    await this.#options.writer.run(() => this.#options.compactionState.raiseCompactedBelow(offset))
+    await this.#options.writer.runBetweenWrites(() =>
+      this.#options.compactionState.raiseCompactedBelow(offset),
+    )
   }
 
   /**
@@ -129,10 +131,10 @@ export class LogCompaction {
    * @returns null if there was nothing to do, another run is in progress, or the log was truncated or closed meanwhile.
    * @throws CorruptLogError, VltavaError STORAGE_ERROR, file system errors.
    */
-  async run(run: CompactionRun): Promise<CompactionOutcome | null> {
+  async run(run: CompactionRunOptions): Promise<CompactionOutcome | null> {
     if (this.#isRunning) return null
     this.#isRunning = true
-    this.#healthChangesAtStart = this.#options.health.changes
+    this.#corruptRangeChangesAtStart = this.#options.health.corruptRangeChangeCount
     let plan: CompactionPlan<SealedSegment> | null = null
     try {
       plan = await this.plan({ highWatermark: run.highWatermark, nowMs: run.nowMs() })
@@ -140,9 +142,9 @@ export class LogCompaction {
     } catch (error) {
       // Reading a segment that was removed meanwhile fails with a file system error.
       const isRemoved = plan?.segments.some(({ segment }) => !this.#isSealedInLog(segment)) ?? false
-      if (error instanceof AbortedError || error instanceof SegmentRetiredError || run.isStopped())
+      if (error instanceof CompactionAbortedError || error instanceof SegmentRemovedError || run.isStopped())
         return null
-      if (isRemoved && !this.#options.failure.isTripped) return null
+      if (isRemoved && !this.#options.failure.hasFailed) return null
       if (error instanceof CorruptLogError) await this.#reportCorruption(error)
       throw error
     } finally {
@@ -150,55 +152,58 @@ export class LogCompaction {
     }
   }
 
-  /** Makes LogHealth verify the corrupt segment, so that it gets repaired. */
+  /** Makes LogCorruptionTracker verify the corrupt segment, so that it gets repaired. */
   async #reportCorruption({ corruption }: CorruptLogError): Promise<void> {
     const { localLog, health } = this.#options
     const corrupt = localLog.all.find((segment) => segment.path === corruption.path)
-    if (corrupt !== undefined) await health.check(corrupt)
+    if (corrupt !== undefined) await health.verifySegment(corrupt)
   }
 
-  async #compact(plan: CompactionPlan<SealedSegment>, run: CompactionRun): Promise<CompactionOutcome> {
+  async #compact(plan: CompactionPlan<SealedSegment>, run: CompactionRunOptions): Promise<CompactionOutcome> {
     const { compactionState, writer } = this.#options
     const scan = this.#scanOptions(run)
     const { deleteRetentionMs, segmentBytes } = writer.settings
     const keys = new KeyMap({
       maxBytes: run.keyMapBytes,
       // The offset range bounds the number of keys; the byte size does not, because of compression.
-      keysMax: plan.dirty.reduce((sum, { baseOffset, endOffset }) => sum + endOffset - baseOffset, 0),
+      keysMax: plan.dirtySegments.reduce((sum, { baseOffset, endOffset }) => sum + endOffset - baseOffset, 0),
       seed: run.seed,
     })
-    const mapEndOffset = await mapKeys(keys, {
-      segments: plan.dirty,
+    const mapEndOffset = await buildKeyOffsetMap(keys, {
+      segments: plan.dirtySegments,
       cleanedBelow: compactionState.cleanedBelow,
       scan,
     })
-    const horizon = tombstoneHorizon(compactionState.cleanings, { nowMs: run.nowMs(), deleteRetentionMs })
-    const filter = new RecordFilter({
+    const horizon = expiredTombstonesEndOffset(compactionState.cleanings, {
+      nowMs: run.nowMs(),
+      deleteRetentionMs,
+    })
+    const filter = new CompactionRecordFilter({
       keys,
-      mapEndOffset,
+      keyMapEndOffset: mapEndOffset,
       // Only below `cleanedBelow` have earlier compactions removed the records that a tombstone deletes.
-      tombstoneHorizon: Math.min(horizon, compactionState.cleanedBelow),
+      expiredTombstonesEndOffset: Math.min(horizon, compactionState.cleanedBelow),
     })
     const mapped = plan.segments.filter(({ baseOffset }) => baseOffset < mapEndOffset)
     const last = mapped.at(-1)!
     const groups = groupSegments(mapped, { segmentBytes, offsetsMax: RELATIVE_OFFSET_MAX })
-    await this.#exclusively(run, () => compactionState.raiseCompactedBelow(last.endOffset))
+    await this.#runBetweenWrites(run, () => compactionState.raiseCompactedBelow(last.endOffset))
     const outcome = { bytesBefore: 0, bytesAfter: 0, keys: keys.count, cleanedBelow: mapEndOffset }
     for (const group of groups) {
       const sizes = await this.#rewrite(group, filter, { scan, run })
       outcome.bytesBefore += sizes.bytesBefore
       outcome.bytesAfter += sizes.bytesAfter
     }
-    await this.#exclusively(run, () =>
-      compactionState.recordCleaning({ below: mapEndOffset, atMs: run.nowMs() }, deleteRetentionMs),
+    await this.#runBetweenWrites(run, () =>
+      compactionState.recordFinishedCompaction({ below: mapEndOffset, atMs: run.nowMs() }, deleteRetentionMs),
     )
     return outcome
   }
 
   async #rewrite(
     group: readonly SealedSegment[],
-    filter: RecordFilter,
-    { scan, run }: { readonly scan: CompactionScan; readonly run: CompactionRun },
+    filter: CompactionRecordFilter,
+    { scan, run }: { readonly scan: CompactionScanContext; readonly run: CompactionRunOptions },
   ): Promise<{ readonly bytesBefore: number; readonly bytesAfter: number }> {
     const { localLog, derived, failure } = this.#options
     const oldSegments = group.map(({ segment }) => segment)
@@ -217,7 +222,7 @@ export class LogCompaction {
         cleaned.sizeBytes === bytesBefore
       )
         return sizes
-      const deleteOldFiles = await this.#exclusively(run, async () => {
+      const deleteOldFiles = await this.#runBetweenWrites(run, async () => {
         this.#abortIfChanged(oldSegments, run)
         const deleteFiles = await localLog.replace(oldSegments, cleaned)
         isSwapped = true
@@ -228,24 +233,24 @@ export class LogCompaction {
       await deleteOldFiles()
       return sizes
     } finally {
-      await rewrite.close(!isSwapped && !failure.isTripped)
+      await rewrite.close(!isSwapped && !failure.hasFailed)
     }
   }
 
-  /** Changes files while no write is in flight. @throws AbortedError if the log is closed. */
-  async #exclusively<T>(run: CompactionRun, change: () => Promise<T>): Promise<T> {
-    return await this.#options.writer.run(async () => {
+  /** Changes files while no write is in flight. @throws CompactionAbortedError if the log is closed. */
+  async #runBetweenWrites<T>(run: CompactionRunOptions, change: () => Promise<T>): Promise<T> {
+    return await this.#options.writer.runBetweenWrites(async () => {
       if (run.isStopped() || !this.#options.localLog.active.isActive)
-        throw new AbortedError('the log is closed')
-      this.#options.failure.check()
+        throw new CompactionAbortedError('the log is closed')
+      this.#options.failure.throwIfFailed()
       return await change()
     })
   }
 
-  #abortIfChanged(oldSegments: readonly LogSegment[], run: CompactionRun): void {
-    const isSame = this.#options.health.changes === this.#healthChangesAtStart
+  #abortIfChanged(oldSegments: readonly LogSegment[], run: CompactionRunOptions): void {
+    const isSame = this.#options.health.corruptRangeChangeCount === this.#corruptRangeChangesAtStart
     if (run.isStopped() || !isSame || !oldSegments.every((segment) => this.#isSealedInLog(segment))) {
-      throw new AbortedError('its segments are gone')
+      throw new CompactionAbortedError('its segments are gone')
     }
   }
 
@@ -254,11 +259,11 @@ export class LogCompaction {
     return active.isActive && segment !== active && all.includes(segment)
   }
 
-  #scanOptions(run: CompactionRun): CompactionScan {
+  #scanOptions(run: CompactionRunOptions): CompactionScanContext {
     return {
       validation: { cpu: this.#options.localLog.context.cpu, epochs: this.#options.epochs.view },
       pause: run.pause,
-      check: (segment) => this.#abortIfChanged([segment], run),
+      throwIfAborted: (segment) => this.#abortIfChanged([segment], run),
     }
   }
 
@@ -269,7 +274,7 @@ export class LogCompaction {
       this.#statsCache.set(segment, stats)
       return stats
     } catch (error) {
-      if (error instanceof SegmentRetiredError) return null
+      if (error instanceof SegmentRemovedError) return null
       throw error
     }
   }

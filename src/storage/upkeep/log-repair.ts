@@ -7,7 +7,7 @@ import type { Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { HEADER_BYTES } from '../../record/batch-format.ts'
 import { clipEmptyBatch, isEmptyBatch } from '../../record/empty-batch.ts'
-import type { DerivedStateManager } from '../append/derived-state.ts'
+import type { LogDerivedStateManager } from '../append/log-derived-state.ts'
 import type { LogWriter } from '../append/log-writer.ts'
 import { readFully, removeIfPresent, writeFully } from '../files/file-io.ts'
 import type { FileHandle, ReadableFile } from '../files/file-system.ts'
@@ -16,18 +16,18 @@ import type { LocalLog } from '../segment/local-log.ts'
 import type { LogSegment } from '../segment/log-segment.ts'
 import type { CompactionState } from './compaction-state.ts'
 import type { CorruptRange } from './corrupt-ranges.ts'
-import type { LogHealth } from './log-health.ts'
+import type { LogCorruptionTracker } from './log-corruption-tracker.ts'
 
 const COPY_CHUNK_BYTES = 1024 * 1024
 /** A larger corrupt range is repaired by copying the segment. A single batch is always below this limit. */
-const IN_PLACE_MAX_BYTES = 2 * BATCH_ABSOLUTE_MAX_BYTES
+const IN_PLACE_REPAIR_MAX_BYTES = 2 * BATCH_ABSOLUTE_MAX_BYTES
 
 interface LogRepairOptions {
   readonly localLog: LocalLog
   readonly compactionState: CompactionState
-  readonly derived: DerivedStateManager
+  readonly derived: LogDerivedStateManager
   readonly writer: LogWriter
-  readonly health: LogHealth
+  readonly health: LogCorruptionTracker
 }
 
 export interface RepairBatches {
@@ -38,17 +38,17 @@ export interface RepairBatches {
 }
 
 /** Fetches from another replica. The first batch contains the offset. */
-export type RepairSource = (offset: Offset) => Promise<RepairBatches>
+export type FetchRepairBatches = (offset: Offset) => Promise<RepairBatches>
 
-interface RepairPlan {
+interface CorruptRangeRepair {
   readonly range: CorruptRange
-  readonly source: RepairSource
+  readonly source: FetchRepairBatches
   /** The base offset of the first replacement batch: the start of the range, unless that lies below the log start offset. */
   readonly beginOffset: Offset
 }
 
 interface ReplacementBatches {
-  readonly parts: readonly Uint8Array[]
+  readonly batchBuffers: readonly Uint8Array[]
   readonly sizeBytes: number
   readonly endOffset: Offset
 }
@@ -66,7 +66,7 @@ export class LogRepair {
    * @returns true if the range is now valid or no longer in the log; false if the file was corrupted further meanwhile.
    * @throws VltavaError CORRUPT_MESSAGE if the source's batches do not match, STORAGE_ERROR, and errors of the source.
    */
-  async repair(range: CorruptRange, source: RepairSource): Promise<boolean> {
+  async repair(range: CorruptRange, source: FetchRepairBatches): Promise<boolean> {
     try {
       return await this.#repair(range, source)
     } catch (error) {
@@ -76,14 +76,14 @@ export class LogRepair {
     }
   }
 
-  async #repair(range: CorruptRange, source: RepairSource): Promise<boolean> {
+  async #repair(range: CorruptRange, source: FetchRepairBatches): Promise<boolean> {
     const segment = this.#options.localLog.floor(range.offset)
     if (segment === undefined || !this.#options.health.isCorrupt(range)) return true
     const plan = { range, source, beginOffset: await this.#findFirstOffset(range, source) }
     const isRepaired = await this.#repairInPlace(plan)
     if (!this.#options.health.isCorrupt(range)) return true
     if (!isRepaired) await this.#repairByCopy(segment, plan)
-    await this.#options.health.check(segment)
+    await this.#options.health.verifySegment(segment)
     return !this.#options.health.isCorrupt(range)
   }
 
@@ -92,7 +92,7 @@ export class LogRepair {
    * longer matters.
    * @throws VltavaError CORRUPT_MESSAGE
    */
-  async #findFirstOffset(range: CorruptRange, source: RepairSource): Promise<Offset> {
+  async #findFirstOffset(range: CorruptRange, source: FetchRepairBatches): Promise<Offset> {
     const { startOffset } = this.#options.health
     if (startOffset <= range.offset) return range.offset
     const { bytes } = await source(startOffset)
@@ -106,8 +106,8 @@ export class LogRepair {
    * Fetches the replacement batches; null unless they fill the corrupt bytes exactly. After shorter batches the remaining bytes
    * would look like more corruption.
    */
-  async #fetchSameSize(
-    plan: RepairPlan,
+  async #fetchSameSizeReplacement(
+    plan: CorruptRangeRepair,
   ): Promise<{ readonly parts: Uint8Array[]; readonly position: number } | null> {
     const { range, beginOffset } = plan
     const corruptBytes = range.endPosition - range.position
@@ -115,7 +115,7 @@ export class LogRepair {
     let sizeBytes = 0
     for (let offset = beginOffset; offset < range.endOffset; ) {
       const batches = await this.#fetchReplacement(plan, offset)
-      parts.push(...batches.parts)
+      parts.push(...batches.batchBuffers)
       sizeBytes += batches.sizeBytes
       offset = batches.endOffset
       if (sizeBytes > corruptBytes) return null
@@ -126,16 +126,16 @@ export class LogRepair {
   }
 
   /** @returns false if the replacement batches have another size, or need too much memory. */
-  async #repairInPlace(plan: RepairPlan): Promise<boolean> {
+  async #repairInPlace(plan: CorruptRangeRepair): Promise<boolean> {
     const { range } = plan
     const corruptBytes = range.endPosition - range.position
-    if (corruptBytes === 0 || corruptBytes > IN_PLACE_MAX_BYTES) return false
+    if (corruptBytes === 0 || corruptBytes > IN_PLACE_REPAIR_MAX_BYTES) return false
     const handle = await this.#options.localLog.context.fileSystem.open(range.path, 'read-write')
     try {
-      const replacement = await this.#fetchSameSize(plan)
+      const replacement = await this.#fetchSameSizeReplacement(plan)
       if (replacement === null) return false
       // Write while no append or truncation runs, and only if no truncation has removed the range.
-      await this.#options.writer.run(async () => {
+      await this.#options.writer.runBetweenWrites(async () => {
         if (this.#options.health.isCorrupt(range))
           await writeFully(handle, replacement.parts, replacement.position)
       })
@@ -146,7 +146,7 @@ export class LogRepair {
     }
   }
 
-  async #repairByCopy(segment: LogSegment, plan: RepairPlan): Promise<void> {
+  async #repairByCopy(segment: LogSegment, plan: CorruptRangeRepair): Promise<void> {
     const { range } = plan
     const { fileSystem } = this.#options.localLog.context
     if (plan.beginOffset > range.offset) {
@@ -156,7 +156,7 @@ export class LogRepair {
       )
     }
     // Only the file of a sealed segment can be replaced.
-    await this.#options.writer.run(async () => {
+    await this.#options.writer.runBetweenWrites(async () => {
       if (segment.isActive && this.#options.health.isCorrupt(range)) await this.#options.writer.roll()
     })
     const path = `${segment.path}.repair`
@@ -164,7 +164,7 @@ export class LogRepair {
     try {
       await handle.truncate(0)
       await segment.use(({ handle: original, sizeBytes }) =>
-        this.#copyRepaired({ original, sizeBytes, handle }, plan),
+        this.#writeRepairedCopy({ original, sizeBytes, handle }, plan),
       )
       await handle.sync()
     } catch (error) {
@@ -173,15 +173,15 @@ export class LogRepair {
     } finally {
       await handle.close()
     }
-    await this.#options.writer.run(async () => {
+    await this.#options.writer.runBetweenWrites(async () => {
       if (!this.#options.health.isCorrupt(range) || segment.isActive) await removeIfPresent(fileSystem, path)
       else await this.#options.localLog.replaceFile(segment, path)
     })
   }
 
-  async #copyRepaired(
+  async #writeRepairedCopy(
     files: { readonly original: ReadableFile; readonly sizeBytes: number; readonly handle: FileHandle },
-    plan: RepairPlan,
+    plan: CorruptRangeRepair,
   ): Promise<void> {
     const { range } = plan
     const { original, sizeBytes, handle } = files
@@ -193,7 +193,7 @@ export class LogRepair {
     let { offset } = range
     while (offset < range.endOffset) {
       const batches = await this.#fetchReplacement(plan, offset)
-      await writeFully(handle, batches.parts, position)
+      await writeFully(handle, batches.batchBuffers, position)
       position += batches.sizeBytes
       offset = batches.endOffset
     }
@@ -205,16 +205,19 @@ export class LogRepair {
   }
 
   /** @throws VltavaError CORRUPT_MESSAGE if the fetched batches are invalid. */
-  async #fetchReplacement({ range, source }: RepairPlan, offset: Offset): Promise<ReplacementBatches> {
+  async #fetchReplacement(
+    { range, source }: CorruptRangeRepair,
+    offset: Offset,
+  ): Promise<ReplacementBatches> {
     const { compactionState, derived, writer, health } = this.#options
     // Other replicas serve nothing below the log start offset, but return the whole batch that contains it.
     const fetched = await source(Math.max(offset, Math.min(health.startOffset, range.endOffset - 1)))
     const batches = this.#validateReplacement(range, { bytes: fetched.bytes, offset })
-    if (health.isCorrupt(range)) await derived.applyRepaired(batches.parts)
+    if (health.isCorrupt(range)) await derived.applyRepairedBatches(batches.batchBuffers)
     // Persist `compactedBelow` before writing batches from which compaction has removed records.
     const compactedBelow = Math.min(fetched.compactedBelow, batches.endOffset)
     if (compactedBelow > compactionState.compactedBelow) {
-      await writer.run(async () => {
+      await writer.runBetweenWrites(async () => {
         if (this.#options.health.isCorrupt(range)) await compactionState.raiseCompactedBelow(compactedBelow)
       })
     }
@@ -246,7 +249,7 @@ export class LogRepair {
       at += batch.sizeBytes
       offset = Math.min(batch.nextOffset, range.endOffset)
     }
-    if (parts.length > 0) return { parts, sizeBytes, endOffset: offset }
+    if (parts.length > 0) return { batchBuffers: parts, sizeBytes, endOffset: offset }
     throw noReplacementError(offset, problem ?? 'there is nothing')
   }
 

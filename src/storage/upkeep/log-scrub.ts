@@ -1,10 +1,10 @@
 // Periodically verifies every log in full, throttled, to find corruption while other replicas can still repair it rather than
 // when a consumer reads the records (STO-10).
-import { Sleeper } from '../../base/async/sleeper.ts'
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 import type { PartitionIndex, TopicId } from '../../model/ids.ts'
-import type { LogHealth } from './log-health.ts'
+import type { LogCorruptionTracker } from './log-corruption-tracker.ts'
 
 /** Keeps the first pass from competing with the node's startup for the disk. */
 const FIRST_PASS_DELAY_MS = 60_000
@@ -21,7 +21,7 @@ export interface LogScrubSettings {
 interface ScrubbedLog {
   readonly topicId: TopicId
   readonly partition: PartitionIndex
-  readonly health: LogHealth
+  readonly health: LogCorruptionTracker
 }
 
 interface LogScrubOptions {
@@ -33,40 +33,40 @@ interface LogScrubOptions {
 
 export class LogScrub {
   readonly #options: LogScrubOptions
-  readonly #sleeper: Sleeper
-  #passes = 0
+  readonly #stoppableSleep: InterruptibleSleep
+  #completedPassCount = 0
 
   constructor(options: LogScrubOptions) {
     this.#options = options
-    this.#sleeper = new Sleeper(options.clock)
+    this.#stoppableSleep = new InterruptibleSleep(options.clock)
   }
 
   get passes(): number {
-    return this.#passes
+    return this.#completedPassCount
   }
 
   async run(): Promise<void> {
     const { clock, settings } = this.#options
     if (settings.intervalMs === 0) return
-    await this.#sleeper.sleep(Math.min(FIRST_PASS_DELAY_MS, settings.intervalMs))
-    while (!this.#sleeper.isStopped) {
+    await this.#stoppableSleep.sleep(Math.min(FIRST_PASS_DELAY_MS, settings.intervalMs))
+    while (!this.#stoppableSleep.isStopped) {
       const startMs = clock.monotonicMs()
-      await this.#pass()
+      await this.#scrubAllLogs()
       const elapsedMs = clock.monotonicMs() - startMs
-      await this.#sleeper.sleep(Math.max(PAUSE_MIN_MS, settings.intervalMs - elapsedMs))
+      await this.#stoppableSleep.sleep(Math.max(PAUSE_MIN_MS, settings.intervalMs - elapsedMs))
     }
   }
 
   stop(): void {
-    this.#sleeper.stop()
+    this.#stoppableSleep.stop()
   }
 
-  async #pass(): Promise<void> {
+  async #scrubAllLogs(): Promise<void> {
     const { log, logs } = this.#options
     let bytes = 0
     let damagedLogs = 0
     for (const scrubbed of [...logs()]) {
-      if (this.#sleeper.isStopped) return
+      if (this.#stoppableSleep.isStopped) return
       try {
         await scrubbed.health.scrub(async (readBytes) => {
           bytes += readBytes
@@ -77,13 +77,13 @@ export class LogScrub {
       }
       if (scrubbed.health.corruptRanges.length > 0) damagedLogs++
     }
-    if (this.#sleeper.isStopped) return
-    this.#passes++
+    if (this.#stoppableSleep.isStopped) return
+    this.#completedPassCount++
     log.info('scrub-passed', { bytes, damagedLogs })
   }
 
   async #throttle(bytes: number): Promise<void> {
     const pauseMs = (1_000 * bytes) / this.#options.settings.bytesPerSecond
-    if (pauseMs > 0) await this.#sleeper.sleep(pauseMs)
+    if (pauseMs > 0) await this.#stoppableSleep.sleep(pauseMs)
   }
 }

@@ -1,16 +1,16 @@
 // Copies the retained records of adjacent segments into a new segment, which LocalLog then swaps in.
 import type { Cpu } from '../../base/cpu.ts'
-import type { RecordFilter } from '../../log/record-filter.ts'
+import type { CompactionRecordFilter } from '../../log/compaction-record-filter.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { filterRecords } from '../../record/batch-compaction.ts'
 import { sequenceOf } from '../../record/batch-sequence.ts'
 import {
   EMPTY_BATCH_OFFSETS_MAX,
-  type EmptyRange,
+  type EmptyBatchOffsetRange,
   emptyBatch,
   isEmptyBatch,
 } from '../../record/empty-batch.ts'
-import type { DerivedState } from '../append/derived-state.ts'
+import type { LogDerivedState } from '../append/log-derived-state.ts'
 import { removeIfPresent, writeFully } from '../files/file-io.ts'
 import type { LogSegment } from '../segment/log-segment.ts'
 import { OpenSegment } from '../segment/open-segment.ts'
@@ -18,17 +18,17 @@ import type { PooledFile } from '../segment/pooled-file.ts'
 import type { SegmentContext } from '../segment/segment.ts'
 import { type SegmentFiles, segmentFiles } from '../segment/segment-files.ts'
 import { cleanedPath } from '../segment/segment-swap.ts'
-import { type CompactionScan, scanSegment } from './compaction-scan.ts'
+import { type CompactionScanContext, scanSegment } from './compaction-scan.ts'
 
 /** The offset index holds positions in 32 bits. */
-const REWRITTEN_MAX_BYTES = 2 ** 32 - 1
+const REWRITTEN_SEGMENT_MAX_BYTES = 2 ** 32 - 1
 
 interface SegmentRewriteOptions {
   readonly context: SegmentContext
-  readonly derived: Pick<DerivedState, 'dependsOn'>
+  readonly derived: Pick<LogDerivedState, 'dependsOn'>
   readonly oldSegments: readonly LogSegment[]
-  readonly filter: RecordFilter
-  readonly scan: CompactionScan
+  readonly filter: CompactionRecordFilter
+  readonly scan: CompactionScanContext
 }
 
 export class SegmentRewrite {
@@ -98,14 +98,14 @@ async function append(target: OpenSegment, parts: readonly Uint8Array[]): Promis
   if (parts.length === 0) return
   const position = target.sizeBytes
   // Recompressed records may be larger than the producer's original.
-  if (parts.reduce((end, { length }) => end + length, position) > REWRITTEN_MAX_BYTES) {
+  if (parts.reduce((end, { length }) => end + length, position) > REWRITTEN_SEGMENT_MAX_BYTES) {
     throw new VltavaError(
       'MESSAGE_TOO_LARGE',
-      `Compaction would enlarge ${target.files.log} beyond ${REWRITTEN_MAX_BYTES} bytes, so the segment stays. Lower segment.bytes for later ones.`,
+      `Compaction would enlarge ${target.files.log} beyond ${REWRITTEN_SEGMENT_MAX_BYTES} bytes, so the segment stays. Lower segment.bytes for later ones.`,
     )
   }
   await writeFully(target.handle, parts, position)
-  for (const batch of parts) target.indexAppended(batch)
+  for (const batch of parts) target.indexAppendedBatches(batch)
 }
 
 /**
@@ -114,9 +114,9 @@ async function append(target: OpenSegment, parts: readonly Uint8Array[]): Promis
  */
 class CompactedBatches {
   readonly #cpu: Cpu
-  #parts: Uint8Array[] = []
+  #finishedBatches: Uint8Array[] = []
   /** The current run of removed batches; null if the last batch was kept. */
-  #removed: EmptyRange | null = null
+  #removedOffsetRange: EmptyBatchOffsetRange | null = null
 
   constructor(cpu: Cpu) {
     this.#cpu = cpu
@@ -125,25 +125,26 @@ class CompactedBatches {
   /** Takes ownership of `batch` without copying it. */
   keep(batch: Uint8Array): void {
     this.finish()
-    this.#parts.push(batch)
+    this.#finishedBatches.push(batch)
   }
 
-  drop({ baseOffset, nextOffset, leaderEpoch }: EmptyRange): void {
-    const run = this.#removed
+  drop({ baseOffset, nextOffset, leaderEpoch }: EmptyBatchOffsetRange): void {
+    const run = this.#removedOffsetRange
     const joins = run?.leaderEpoch === leaderEpoch && nextOffset - run.baseOffset <= EMPTY_BATCH_OFFSETS_MAX
     if (!joins) this.finish()
-    this.#removed = { baseOffset: joins ? run.baseOffset : baseOffset, nextOffset, leaderEpoch }
+    this.#removedOffsetRange = { baseOffset: joins ? run.baseOffset : baseOffset, nextOffset, leaderEpoch }
   }
 
   finish(): void {
-    if (this.#removed !== null) this.#parts.push(emptyBatch(this.#removed, this.#cpu))
-    this.#removed = null
+    if (this.#removedOffsetRange !== null)
+      this.#finishedBatches.push(emptyBatch(this.#removedOffsetRange, this.#cpu))
+    this.#removedOffsetRange = null
   }
 
   /** Drains the finished batches for writing, except a run of removed batches that may still grow. */
   take(): readonly Uint8Array[] {
-    const parts = this.#parts
-    this.#parts = []
+    const parts = this.#finishedBatches
+    this.#finishedBatches = []
     return parts
   }
 }

@@ -10,17 +10,17 @@ import type { ConfigSource } from '../../server/config-sources.ts'
 import type { NodeServer } from '../../server/node-server.ts'
 import type { PowerLoss } from '../../storage/files/memory-file-system.ts'
 import type { ProcessFailure } from '../process/memory-process.ts'
-import type { ControlledEndpoint, ControlledNetwork } from './controlled-network.ts'
 import type { KafkaPort } from './kafka-port.ts'
-import { NodeLifecycle, type NodeRun, nodeName, startServer } from './node-lifecycle.ts'
+import { type NodeIncarnation, NodeLifecycle, nodeName, startServer } from './node-lifecycle.ts'
 import type { NodeStorage } from './node-storage.ts'
+import type { KillableEndpoint, PartitionableNetwork } from './partitionable-network.ts'
 
 export interface ClusterNodeOptions {
   readonly id: NodeId
   readonly clock: Clock
   readonly random: Random
   readonly log: Log
-  readonly network: ControlledNetwork
+  readonly network: PartitionableNetwork
   readonly storage: NodeStorage
   /** null if the cluster uses the in-memory network. */
   readonly kafkaPort: KafkaPort | null
@@ -29,11 +29,11 @@ export interface ClusterNodeOptions {
   readonly config: ConfigSource
 }
 
-interface RunState {
+interface IncarnationState {
   readonly clock: Clock
-  readonly endpoint: ControlledEndpoint
+  readonly endpoint: KillableEndpoint
   /** Rejects when the node is killed or exits, which fails any start() or stop() in progress. */
-  readonly end: Deferred<never>
+  readonly terminated: Deferred<never>
   stopping: Promise<void> | null
 }
 
@@ -43,9 +43,9 @@ export class ClusterNode {
   readonly name: string
   readonly storage: NodeStorage
   /** The Kafka listener's address, stable across restarts; null without a listener. */
-  kafka: string | null = null
+  kafkaAddress: string | null = null
   readonly #options: ClusterNodeOptions
-  readonly #lifecycle = new NodeLifecycle<RunState>()
+  readonly #lifecycle = new NodeLifecycle<IncarnationState>()
   #lastFailures: readonly ProcessFailure[] = []
   /** Resolves when the files and sockets of the node's earlier processes are closed. */
   #cleanup: Promise<unknown> = Promise.resolve()
@@ -62,7 +62,7 @@ export class ClusterNode {
   }
 
   get server(): NodeServer {
-    const { server } = this.#running()
+    const { server } = this.#requireRunning()
     if (server === null) throw new VltavaError('INVALID_ARGUMENT', `node ${this.id} is starting`)
     return server
   }
@@ -83,58 +83,58 @@ export class ClusterNode {
     const end = deferred<never>()
     // Avoid an unhandled rejection: usually no start() or stop() is awaiting this promise.
     end.promise.catch(() => {})
-    const state = { clock, endpoint: network.endpoint(this.name), end, stopping: null }
+    const state = { clock, endpoint: network.endpoint(this.name), terminated: end, stopping: null }
     const run = this.#lifecycle.begin(state, ({ reason, error }) => {
       log.error('node-ended-itself', { nodeId: this.id, reason, error })
-      this.#end(run).catch((failure: unknown) => {
+      this.#terminate(run).catch((failure: unknown) => {
         log.error('node-not-tidied-away', { nodeId: this.id, error: failure })
       })
     })
     this.#lastFailures = run.process.failures
     await this.#cleanup
     try {
-      run.server = await Promise.race([this.#startServer(run), run.end.promise])
-      this.kafka = run.server.kafka
+      run.server = await Promise.race([this.#startServer(run), run.terminated.promise])
+      this.kafkaAddress = run.server.kafka
     } catch (error) {
-      await this.#end(run)
+      await this.#terminate(run)
       throw error
     }
   }
 
   /** Like SIGKILL. @throws VltavaError INVALID_ARGUMENT if the node is down */
   async kill(): Promise<void> {
-    await this.#end(this.#running())
+    await this.#terminate(this.#requireRunning())
   }
 
   /** @throws VltavaError INVALID_ARGUMENT if the node is down or its storage is not in memory */
   async losePower(loss: PowerLoss): Promise<void> {
-    const run = this.#running()
+    const run = this.#requireRunning()
     this.storage.afterPowerLoss(loss)
-    await this.#end(run, () => Promise.resolve())
+    await this.#terminate(run, () => Promise.resolve())
     this.#lifecycle.machine.reboot()
   }
 
   /** Like SIGTERM. @throws VltavaError INVALID_ARGUMENT if the node is down or is killed meanwhile; any shutdown error */
   async stop(): Promise<void> {
-    const run = this.#running()
+    const run = this.#requireRunning()
     const { server } = this
     run.stopping ??= (async () => {
       try {
-        await Promise.race([server.stop(), run.end.promise])
+        await Promise.race([server.stop(), run.terminated.promise])
       } finally {
-        await this.#end(run)
+        await this.#terminate(run)
       }
     })()
     await run.stopping
   }
 
-  #running(): NodeRun & RunState {
+  #requireRunning(): NodeIncarnation & IncarnationState {
     const { run } = this.#lifecycle
     if (run === null) throw new VltavaError('INVALID_ARGUMENT', `node ${this.id} does not run`)
     return run
   }
 
-  #startServer(run: NodeRun & RunState): Promise<NodeServer> {
+  #startServer(run: NodeIncarnation & IncarnationState): Promise<NodeServer> {
     const { id, random, secret, config, log, kafkaPort } = this.#options
     return startServer(run, {
       environment: {
@@ -154,18 +154,18 @@ export class ClusterNode {
   }
 
   /** Kills the node's process, unless it has already ended. Resolves when its files and sockets are closed. */
-  async #end(
-    run: NodeRun & RunState,
+  async #terminate(
+    run: NodeIncarnation & IncarnationState,
     endStorage = (): Promise<void> => this.storage.afterKill(),
   ): Promise<void> {
     if (this.#lifecycle.run !== run) return
     this.#lifecycle.end()
     const detail = `node ${this.id} ended meanwhile${this.failures.map((failure) => `: ${failure}`).join('')}`
-    run.end.reject(new VltavaError('INVALID_ARGUMENT', detail))
+    run.terminated.reject(new VltavaError('INVALID_ARGUMENT', detail))
     this.#cleanup = Promise.all([
       this.#cleanup,
       endStorage(),
-      run.endpoint.die(),
+      run.endpoint.closeOnProcessExit(),
       this.#options.kafkaPort?.close(),
     ])
     await this.#cleanup

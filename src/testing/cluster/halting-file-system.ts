@@ -12,7 +12,7 @@ export class HaltingFileSystem implements FileSystem {
   readonly #fileSystem: FileSystem
   readonly #openHandles = new Set<FileHandle>()
   #isHalted = false
-  #inFlight = 0
+  #operationsInFlight = 0
   readonly #idle = deferred<void>()
 
   constructor(fileSystem: FileSystem) {
@@ -22,13 +22,13 @@ export class HaltingFileSystem implements FileSystem {
   /** Resolves when no operation is in progress and every file is closed. */
   async halt(): Promise<void> {
     this.#isHalted = true
-    if (this.#inFlight > 0) await this.#idle.promise
+    if (this.#operationsInFlight > 0) await this.#idle.promise
     await Promise.all([...this.#openHandles].map((handle) => handle.close()))
     this.#openHandles.clear()
   }
 
   open(path: string, mode: OpenMode): Promise<FileHandle> {
-    return this.#run(async () => {
+    return this.#runUnlessHalted(async () => {
       const handle = await this.#fileSystem.open(path, mode)
       this.#openHandles.add(handle)
       return this.#wrapHandle(handle)
@@ -36,64 +36,64 @@ export class HaltingFileSystem implements FileSystem {
   }
 
   list(directory: string): Promise<readonly DirectoryEntry[]> {
-    return this.#run(() => this.#fileSystem.list(directory))
+    return this.#runUnlessHalted(() => this.#fileSystem.list(directory))
   }
 
   exists(path: string): Promise<boolean> {
-    return this.#run(() => this.#fileSystem.exists(path))
+    return this.#runUnlessHalted(() => this.#fileSystem.exists(path))
   }
 
   link(path: string, newPath: string): Promise<void> {
-    return this.#run(() => this.#fileSystem.link(path, newPath))
+    return this.#runUnlessHalted(() => this.#fileSystem.link(path, newPath))
   }
 
   rename(path: string, newPath: string): Promise<void> {
-    return this.#run(() => this.#fileSystem.rename(path, newPath))
+    return this.#runUnlessHalted(() => this.#fileSystem.rename(path, newPath))
   }
 
   remove(path: string): Promise<void> {
-    return this.#run(() => this.#fileSystem.remove(path))
+    return this.#runUnlessHalted(() => this.#fileSystem.remove(path))
   }
 
   makeDirectory(path: string): Promise<void> {
-    return this.#run(() => this.#fileSystem.makeDirectory(path))
+    return this.#runUnlessHalted(() => this.#fileSystem.makeDirectory(path))
   }
 
   removeDirectory(path: string): Promise<void> {
-    return this.#run(() => this.#fileSystem.removeDirectory(path))
+    return this.#runUnlessHalted(() => this.#fileSystem.removeDirectory(path))
   }
 
   syncDirectory(path: string): Promise<void> {
-    return this.#run(() => this.#fileSystem.syncDirectory(path))
+    return this.#runUnlessHalted(() => this.#fileSystem.syncDirectory(path))
   }
 
   space(path: string): Promise<DiskSpace> {
-    return this.#run(() => this.#fileSystem.space(path))
+    return this.#runUnlessHalted(() => this.#fileSystem.space(path))
   }
 
   #wrapHandle(handle: FileHandle): FileHandle {
     return {
-      read: (target, position) => this.#run(() => handle.read(target, position)),
-      write: (parts, position) => this.#run(() => handle.write(parts, position)),
-      sync: () => this.#run(() => handle.sync()),
-      truncate: (sizeBytes) => this.#run(() => handle.truncate(sizeBytes)),
-      size: () => this.#run(() => handle.size()),
+      read: (target, position) => this.#runUnlessHalted(() => handle.read(target, position)),
+      write: (parts, position) => this.#runUnlessHalted(() => handle.write(parts, position)),
+      sync: () => this.#runUnlessHalted(() => handle.sync()),
+      truncate: (sizeBytes) => this.#runUnlessHalted(() => handle.truncate(sizeBytes)),
+      size: () => this.#runUnlessHalted(() => handle.size()),
       close: () =>
-        this.#run(() => {
+        this.#runUnlessHalted(() => {
           this.#openHandles.delete(handle)
           return handle.close()
         }),
     }
   }
 
-  #run<T>(operation: () => Promise<T>): Promise<T> {
+  #runUnlessHalted<T>(operation: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       if (this.#isHalted) return
-      this.#inFlight++
+      this.#operationsInFlight++
       const settle = (deliver: () => void): void => {
-        this.#inFlight--
+        this.#operationsInFlight--
         if (!this.#isHalted) deliver()
-        else if (this.#inFlight === 0) this.#idle.resolve()
+        else if (this.#operationsInFlight === 0) this.#idle.resolve()
       }
       operation().then(
         (value) => settle(() => resolve(value)),

@@ -3,7 +3,7 @@ import type { Log } from '../../base/log.ts'
 import type { FrameListenerFactory } from '../../net/frame-stream.ts'
 import { TcpListenerFactory } from '../../net/node/frame-listener.ts'
 import type { Listener } from '../../net/transport.ts'
-import { reopen } from './node-port.ts'
+import { listenWithRetry } from './node-port.ts'
 
 /** A node's Kafka port. The port number survives restarts, so that clients can reconnect. */
 export class KafkaPort {
@@ -24,7 +24,7 @@ export class KafkaPort {
         if (!isAlive()) return new Promise<never>(() => {})
         const open = (): Promise<Listener> =>
           this.#listeners.listen({ ...options, port: this.#port ?? options.port })
-        this.#listenerPromise = this.#port === null ? open() : reopen(this.#clock, open)
+        this.#listenerPromise = this.#port === null ? open() : listenWithRetry(this.#clock, open)
         const listener = await this.#listenerPromise
         this.#port = listener.port
         return listener

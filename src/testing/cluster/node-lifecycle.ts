@@ -12,11 +12,11 @@ import { NodeServer, type NodeServerOptions } from '../../server/node-server.ts'
 import { HaltableClock } from '../process/haltable-clock.ts'
 import { MemoryMachine, MemoryProcess, type ProcessFailure } from '../process/memory-process.ts'
 
-export interface NodeRun {
+export interface NodeIncarnation {
   /** 1 for the node's first start, incremented by each restart. */
   readonly number: number
   /** The server's clock. It tracks pending timers, and halts when the node's process ends. */
-  readonly timers: HaltableClock
+  readonly haltableClock: HaltableClock
   readonly process: MemoryProcess
   /** null until startup has completed. */
   server: NodeServer | null
@@ -25,20 +25,20 @@ export interface NodeRun {
 export class NodeLifecycle<State extends { readonly clock: Clock }> {
   readonly machine = new MemoryMachine()
   /** null while the node is down. */
-  run: (NodeRun & State) | null = null
+  run: (NodeIncarnation & State) | null = null
   #startCount = 0
 
   /** @param onFail called if the server terminates its own process after a fatal error */
-  begin(state: State, onFail: (failure: ProcessFailure) => void): NodeRun & State {
+  begin(state: State, onFail: (failure: ProcessFailure) => void): NodeIncarnation & State {
     const process = new MemoryProcess({ machine: this.machine, onFail })
     const timers = new HaltableClock(state.clock)
-    this.run = { ...state, number: ++this.#startCount, timers, process, server: null }
+    this.run = { ...state, number: ++this.#startCount, haltableClock: timers, process, server: null }
     return this.run
   }
 
   /** Terminates the node's process, like SIGKILL. The caller then releases its files and sockets. */
   end(): void {
-    this.run?.timers.halt()
+    this.run?.haltableClock.halt()
     this.run?.process.kill()
     this.run = null
   }
@@ -50,7 +50,7 @@ type ServerOptions = Pick<NodeServerOptions, 'secret' | 'software'> & {
 }
 
 export function startServer(
-  run: NodeRun,
+  run: NodeIncarnation,
   { flags, environment, ...rest }: ServerOptions,
 ): Promise<NodeServer> {
   return NodeServer.start({
@@ -58,7 +58,7 @@ export function startServer(
     config: readConfig({ flags, environment: {}, file: null }),
     environment: {
       ...environment,
-      clock: run.timers,
+      clock: run.haltableClock,
       process: run.process,
       cpu: createNodeCpu(),
       hashing: createSyncHashing(),

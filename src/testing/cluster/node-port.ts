@@ -4,7 +4,7 @@ import type { Channel, Listener, ListenerFactory, ListenOptions } from '../../ne
 
 /** A dead node's port can be busy briefly, because the OS may assign it to an outgoing connection. */
 const REOPEN_TIMEOUT_MS = 5_000
-const REOPEN_PAUSE_MS = 20
+const REOPEN_RETRY_DELAY_MS = 20
 
 export interface NodePortOptions {
   readonly clock: Clock
@@ -41,9 +41,9 @@ export class NodePort implements ListenerFactory {
       host,
       port: 0,
       allowedOrigins,
-      consoleOrigins: () => door.owner?.consoleOrigins?.() ?? [],
+      consoleOrigins: () => door.nodeListenOptions?.consoleOrigins?.() ?? [],
       onChannel: (channel) => door.accept(channel),
-      httpHandler: (request) => door.owner?.httpHandler?.(request) ?? null,
+      httpHandler: (request) => door.nodeListenOptions?.httpHandler?.(request) ?? null,
     })
     return new NodePort(options, { listener, queue: door })
   }
@@ -51,9 +51,9 @@ export class NodePort implements ListenerFactory {
   async listen(options: ListenOptions): Promise<Listener> {
     const reserved = this.#reservedListener
     if (reserved === null)
-      return await reopen(this.#options.clock, () => this.#options.listeners.listen(options))
+      return await listenWithRetry(this.#options.clock, () => this.#options.listeners.listen(options))
     this.#reservedListener = null
-    this.#queue.open(options)
+    this.#queue.handOverToNode(options)
     return reserved
   }
 
@@ -64,7 +64,7 @@ export class NodePort implements ListenerFactory {
 }
 
 /** Retries while the port is busy. */
-export async function reopen(clock: Clock, listen: () => Promise<Listener>): Promise<Listener> {
+export async function listenWithRetry(clock: Clock, listen: () => Promise<Listener>): Promise<Listener> {
   const deadlineMs = clock.monotonicMs() + REOPEN_TIMEOUT_MS
   for (;;) {
     try {
@@ -72,22 +72,22 @@ export async function reopen(clock: Clock, listen: () => Promise<Listener>): Pro
     } catch (thrown) {
       const hasTimedOut = clock.monotonicMs() >= deadlineMs
       if (hasTimedOut || toVltavaError(thrown).code !== 'INVALID_ARGUMENT') throw thrown
-      await new Promise<void>((resolve) => clock.setTimer(REOPEN_PAUSE_MS, resolve))
+      await new Promise<void>((resolve) => clock.setTimer(REOPEN_RETRY_DELAY_MS, resolve))
     }
   }
 }
 
 class AcceptQueue {
   readonly #queuedChannels: Channel[] = []
-  owner: ListenOptions | null = null
+  nodeListenOptions: ListenOptions | null = null
 
   accept(channel: Channel): void {
-    if (this.owner === null) this.#queuedChannels.push(channel)
-    else this.owner.onChannel(channel)
+    if (this.nodeListenOptions === null) this.#queuedChannels.push(channel)
+    else this.nodeListenOptions.onChannel(channel)
   }
 
-  open(owner: ListenOptions): void {
-    this.owner = owner
+  handOverToNode(owner: ListenOptions): void {
+    this.nodeListenOptions = owner
     for (const channel of this.#queuedChannels.splice(0)) owner.onChannel(channel)
   }
 }

@@ -16,7 +16,7 @@ export interface NodeStorage {
   afterKill(): Promise<void>
   /** Simulates a power failure: unsynced data is lost, except for what `loss` keeps. */
   afterPowerLoss(loss: PowerLoss): void
-  replace(): void
+  replaceWithEmptyDisk(): void
 }
 
 export class MemoryStorage implements NodeStorage {
@@ -41,7 +41,7 @@ export class MemoryStorage implements NodeStorage {
     this.#fileSystem = this.#fileSystem.afterPowerLoss(loss)
   }
 
-  replace(): void {
+  replaceWithEmptyDisk(): void {
     this.#fileSystem = new MemoryFileSystem()
   }
 }
@@ -56,7 +56,7 @@ export interface DirectoryStorageOptions {
 export class DirectoryStorage implements NodeStorage {
   readonly #options: DirectoryStorageOptions
   #fileSystem: HaltingFileSystem
-  #diskCount = 1
+  #diskGeneration = 1
 
   constructor(options: DirectoryStorageOptions) {
     this.#options = options
@@ -65,7 +65,7 @@ export class DirectoryStorage implements NodeStorage {
 
   get path(): string {
     const { directory, name } = this.#options
-    return `${directory}/${name}${this.#diskCount === 1 ? '' : `-disk-${this.#diskCount}`}`
+    return `${directory}/${name}${this.#diskGeneration === 1 ? '' : `-disk-${this.#diskGeneration}`}`
   }
 
   get fileSystem(): FileSystem {
@@ -85,7 +85,7 @@ export class DirectoryStorage implements NodeStorage {
     )
   }
 
-  replace(): void {
-    this.#diskCount++
+  replaceWithEmptyDisk(): void {
+    this.#diskGeneration++
   }
 }

@@ -16,7 +16,7 @@ import { checkTestSettings, isSeed, settingsOption, type TestSettings } from './
  * session timeout stays long, because it matters only when a node fails without closing its connections. A broker that loses its
  * controller needs 3 s to find the next (2 s heartbeat timeout, 1 s to query the others), and must not be fenced meanwhile.
  */
-const FAST_SETTINGS: TestSettings = {
+const SHORT_TIMEOUT_SETTINGS: TestSettings = {
   'broker.heartbeat.interval.ms': 100,
   'broker.session.timeout.ms': 4_000,
   'broker.disconnect.grace.ms': 50,
@@ -61,7 +61,10 @@ export type StartClusterOptions = OptionsInput<typeof START_CLUSTER_OPTIONS>
  */
 export async function startCluster(options: StartClusterOptions = {}): Promise<TestCluster> {
   const parts = resolveOptions(START_CLUSTER_OPTIONS, options, 'startCluster')
-  const settings = checkTestSettings('startCluster', { given: parts.settings, defaults: FAST_SETTINGS })
+  const settings = checkTestSettings('startCluster', {
+    given: parts.settings,
+    defaults: SHORT_TIMEOUT_SETTINGS,
+  })
   checkRealTimers('startCluster')
   return await TestCluster.start({ ...parts, settings, log: toLog(parts.log ?? null) })
 }

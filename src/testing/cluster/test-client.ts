@@ -2,7 +2,7 @@ import type { Clock } from '../../base/clock.ts'
 import type { Random } from '../../base/random.ts'
 import { Client } from '../../client/client.ts'
 import type { Auth } from '../../client/common/auth.ts'
-import { type CreateClientOptions, resolveEntryOptions } from '../../client/common/client-options.ts'
+import { type CreateClientOptions, resolveCreateClientOptions } from '../../client/common/client-options.ts'
 import type { Transport } from '../../net/transport.ts'
 import { createNodeCpu } from '../../platform/node/node-cpu.ts'
 import { createSyncHashing } from '../../platform/node/node-hashing.ts'
@@ -26,7 +26,11 @@ export function createTestClient(options: TestClientOptions, context: TestClient
   const { nodeSettings, defaultAuth, clock, random } = context
   const needsAuth = String(nodeSettings?.['login']).trim().toLowerCase() === 'required'
   const { auth = needsAuth ? defaultAuth : null } = options
-  const { bootstrap, settings, log } = resolveEntryOptions({ ...options, auth, bootstrap: context.bootstrap })
+  const { bootstrap, settings, log } = resolveCreateClientOptions({
+    ...options,
+    auth,
+    bootstrap: context.bootstrap,
+  })
   const platform = {
     cpu: createNodeCpu(),
     hashing: createSyncHashing(),

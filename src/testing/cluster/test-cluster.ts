@@ -22,12 +22,12 @@ import type { FileSystem } from '../../storage/files/file-system.ts'
 import type { MemoryFileSystemOptions, PowerLoss } from '../../storage/files/memory-file-system.ts'
 import { NodeFileSystem } from '../../storage/files/node-file-system.ts'
 import { ClusterNode } from './cluster-node.ts'
-import { ControlledNetwork } from './controlled-network.ts'
 import { KafkaPort } from './kafka-port.ts'
 import { nodeName } from './node-lifecycle.ts'
 import { NodePort } from './node-port.ts'
 import { DirectoryStorage, MemoryStorage, type NodeStorage } from './node-storage.ts'
 import { operatorAuth } from './operator-auth.ts'
+import { PartitionableNetwork } from './partitionable-network.ts'
 import { createTestClient, type TestClientOptions } from './test-client.ts'
 
 const READY_POLL_MS = 2
@@ -35,15 +35,15 @@ const READY_TIMEOUT_MS = 30_000
 const SECRET_BYTES = 32
 const HOST = '127.0.0.1'
 /** The port of every node on the in-memory network. */
-const MEMORY_PORT = 1
+const MEMORY_NETWORK_PORT = 1
 /** How long `stop` lets clients flush. It is short because those records will never be read. */
-const CLIENT_CLOSE_MS = 100
+const CLIENT_CLOSE_TIMEOUT_MS = 100
 
-const CLIENTS = 'clients'
+const CLIENTS_HOST_NAME = 'clients'
 /** One side of a network partition: a node id, or `'clients'` for all clients created by `cluster.client()`. */
-export type Party = NodeId | typeof CLIENTS
+export type Party = NodeId | typeof CLIENTS_HOST_NAME
 
-export interface TestClusterParts {
+export interface TestClusterConfig {
   readonly brokers: number
   /** Adds a dedicated controller node with the highest id. By default every broker is also a controller. */
   readonly isControllerApart?: boolean
@@ -69,27 +69,27 @@ export class TestCluster {
   readonly directory: string | null
   /** An `auth` option that authenticates with the cluster secret, and so has all permissions. */
   readonly operator: Auth
-  readonly #parts: TestClusterParts
+  readonly #config: TestClusterConfig
   readonly #random: Random
-  readonly #network: ControlledNetwork
+  readonly #network: PartitionableNetwork
   readonly #nodes: readonly ClusterNode[]
   readonly #ports: readonly NodePort[]
   readonly #clients: Client[] = []
   #stopping: Promise<void> | null = null
 
-  private constructor(resources: Resources) {
-    const { parts, clock, random, ports, directory } = resources
+  private constructor(resources: ClusterResources) {
+    const { config: parts, clock, random, ports, directory } = resources
     this.clock = clock
     this.directory = directory
-    this.#parts = parts
+    this.#config = parts
     this.#random = random
     this.#ports = ports
     const ids = Array.from({ length: nodeCount(parts) }, (_, i) => i + 1)
     const addresses = ids.map((id) => nodeAddress(resources, id))
     const urls = addresses.map(({ host, port }) => `ws://${host}:${port}`)
     this.bootstrap = urls.slice(0, parts.brokers).join(',')
-    this.#network = new ControlledNetwork({ clock, endpoint: endpointFactory(resources) })
-    for (const id of ids) this.#network.setOwner(urls[id - 1]!, nodeName(id))
+    this.#network = new PartitionableNetwork({ clock, endpoint: endpointFactory(resources) })
+    for (const id of ids) this.#network.registerNodeAddress(urls[id - 1]!, nodeName(id))
     const voters = ids
       .filter((id) => processRoles(parts, id) !== 'broker')
       .map((id) => `${id}@${addresses[id - 1]!.host}:${addresses[id - 1]!.port}`)
@@ -125,7 +125,7 @@ export class TestCluster {
    * Internal; use `startCluster()`. Starts all nodes and waits until they are ready.
    * @throws VltavaError like NodeServer.start and `whenReady`, after cleaning up
    */
-  static async start(parts: TestClusterParts): Promise<TestCluster> {
+  static async start(parts: TestClusterConfig): Promise<TestCluster> {
     const cluster = new TestCluster(await createResources(parts))
     try {
       await Promise.all(cluster.#nodes.map((node) => node.start()))
@@ -139,7 +139,7 @@ export class TestCluster {
 
   /** The `host:port` of each broker's Kafka listener, ordered by id. Empty unless `sockets` is true. */
   get kafka(): string[] {
-    return this.#nodes.flatMap((node) => node.kafka ?? [])
+    return this.#nodes.flatMap((node) => node.kafkaAddress ?? [])
   }
 
   /**
@@ -151,11 +151,11 @@ export class TestCluster {
     this.#checkOpen()
     const client = createTestClient(options, {
       bootstrap: this.bootstrap,
-      nodeSettings: this.#parts.settings,
+      nodeSettings: this.#config.settings,
       defaultAuth: this.operator,
       clock: this.clock,
       random: this.#random,
-      transport: () => this.#network.endpoint(CLIENTS),
+      transport: () => this.#network.endpoint(CLIENTS_HOST_NAME),
     })
     this.#clients.push(client)
     return client
@@ -201,7 +201,7 @@ export class TestCluster {
   replaceDisk(id: NodeId): void {
     const node = this.#node(id)
     if (node.isRunning) throw new VltavaError('INVALID_ARGUMENT', `node ${id} runs`)
-    node.storage.replace()
+    node.storage.replaceWithEmptyDisk()
   }
 
   /**
@@ -212,7 +212,7 @@ export class TestCluster {
    */
   partition(groupA: readonly Party[], groupB: readonly Party[]): void {
     checkDisjointGroups(groupA, groupB)
-    this.#network.partition(this.#partyNames(groupA), this.#partyNames(groupB))
+    this.#network.partition(this.#resolveHostNames(groupA), this.#resolveHostNames(groupB))
   }
 
   /** Removes all network partitions and delivers the messages that were held back. */
@@ -273,7 +273,9 @@ export class TestCluster {
 
   async #stop(): Promise<void> {
     this.#network.heal()
-    await Promise.allSettled(this.#clients.map((client) => client.close({ timeoutMs: CLIENT_CLOSE_MS })))
+    await Promise.allSettled(
+      this.#clients.map((client) => client.close({ timeoutMs: CLIENT_CLOSE_TIMEOUT_MS })),
+    )
     await Promise.all(this.#nodes.filter(({ isRunning }) => isRunning).map((node) => node.kill()))
     this.#network.destroy()
     await Promise.all(this.#ports.map((port) => port.close()))
@@ -288,12 +290,12 @@ export class TestCluster {
     this.#checkOpen()
     const node = this.#nodes.find((candidate) => candidate.id === id)
     if (node !== undefined) return node
-    const range = this.#parts.brokers === 1 ? '1 is the only one' : `they are 1 to ${this.#parts.brokers}`
+    const range = this.#config.brokers === 1 ? '1 is the only one' : `they are 1 to ${this.#config.brokers}`
     throw new VltavaError('INVALID_ARGUMENT', `There is no node ${String(id)}; ${range}.`)
   }
 
-  #partyNames(group: readonly Party[]): readonly string[] {
-    return group.map((party) => (party === CLIENTS ? CLIENTS : this.#node(party).name))
+  #resolveHostNames(group: readonly Party[]): readonly string[] {
+    return group.map((party) => (party === CLIENTS_HOST_NAME ? CLIENTS_HOST_NAME : this.#node(party).name))
   }
 }
 
@@ -307,8 +309,8 @@ export function checkDisjointGroups(
   throw new VltavaError('INVALID_ARGUMENT', `partition: ${both} is in both groups; the groups must differ.`)
 }
 
-interface Resources {
-  readonly parts: TestClusterParts
+interface ClusterResources {
+  readonly config: TestClusterConfig
   readonly clock: Clock
   readonly random: Random
   /** One port for each node; empty without sockets. */
@@ -316,7 +318,7 @@ interface Resources {
   readonly directory: string | null
 }
 
-async function createResources(parts: TestClusterParts): Promise<Resources> {
+async function createResources(parts: TestClusterConfig): Promise<ClusterResources> {
   const clock = parts.clock ?? createNodeClock()
   const seed = parts.seed ?? null
   const random = seed === null ? createNodeRandom() : seededRandom(seed)
@@ -329,24 +331,33 @@ async function createResources(parts: TestClusterParts): Promise<Resources> {
   )
   const directory =
     parts.storage === 'directory' ? await makeTemporaryDirectory('vltava-test-cluster-') : null
-  return { parts, clock, random, ports, directory }
+  return { config: parts, clock, random, ports, directory }
 }
 
-function nodeCount({ brokers, isControllerApart = false }: TestClusterParts): number {
+function nodeCount({ brokers, isControllerApart = false }: TestClusterConfig): number {
   return isControllerApart ? brokers + 1 : brokers
 }
 
-function processRoles({ brokers, isControllerApart = false }: TestClusterParts, id: NodeId): string {
+function processRoles({ brokers, isControllerApart = false }: TestClusterConfig, id: NodeId): string {
   if (!isControllerApart) return 'broker,controller'
   return id > brokers ? 'controller' : 'broker'
 }
 
-function nodeAddress({ ports }: Resources, id: NodeId): { readonly host: string; readonly port: number } {
+function nodeAddress(
+  { ports }: ClusterResources,
+  id: NodeId,
+): { readonly host: string; readonly port: number } {
   const port = ports[id - 1]
-  return port === undefined ? { host: nodeName(id), port: MEMORY_PORT } : { host: HOST, port: port.port }
+  return port === undefined
+    ? { host: nodeName(id), port: MEMORY_NETWORK_PORT }
+    : { host: HOST, port: port.port }
 }
 
-function endpointFactory({ parts, clock, ports }: Resources): (party: string) => Transport & ListenerFactory {
+function endpointFactory({
+  config: parts,
+  clock,
+  ports,
+}: ClusterResources): (party: string) => Transport & ListenerFactory {
   if (!parts.sockets) {
     const network = new MemoryNetwork(clock)
     return (party) => network.endpoint(party)
@@ -358,7 +369,7 @@ function endpointFactory({ parts, clock, ports }: Resources): (party: string) =>
   })
 }
 
-function createStorage({ parts, directory }: Resources, id: NodeId): NodeStorage {
+function createStorage({ config: parts, directory }: ClusterResources, id: NodeId): NodeStorage {
   if (directory === null) return new MemoryStorage(parts.disk?.(id))
   return new DirectoryStorage({ fileSystem: new NodeFileSystem(), directory, name: nodeName(id) })
 }

@@ -8,7 +8,7 @@ import {
 import { VltavaError } from '../../model/errors.ts'
 import { readConfig } from '../../server/config.ts'
 
-const SET_BY_CLUSTER = [
+const CLUSTER_MANAGED_SETTINGS = [
   'node.id',
   'process.roles',
   'log.dir',
@@ -21,7 +21,7 @@ const SET_BY_CLUSTER = [
   'cluster.secret.file',
 ] as const
 
-export type TestSettingName = Exclude<NodeSettingName, (typeof SET_BY_CLUSTER)[number]>
+export type TestSettingName = Exclude<NodeSettingName, (typeof CLUSTER_MANAGED_SETTINGS)[number]>
 /** Node settings by name, such as `{ 'broker.session.timeout.ms': 1_000 }`. */
 export type TestSettings = { readonly [Name in TestSettingName]?: string | number | undefined }
 
@@ -46,7 +46,7 @@ export function checkTestSettings(
   what: string,
   { given, defaults }: { readonly given: TestSettings; readonly defaults: TestSettings },
 ): TestSettings {
-  const own: readonly string[] = SET_BY_CLUSTER
+  const own: readonly string[] = CLUSTER_MANAGED_SETTINGS
   for (const name of Object.keys(given)) {
     if (own.includes(name)) {
       throw new VltavaError('INVALID_ARGUMENT', `${what}: settings: the cluster sets "${name}" by itself.`)

@@ -1,20 +1,20 @@
-import type { LinkTable } from './link.ts'
 import type { NetworkContext } from './network-context.ts'
-import type { NetworkProcess } from './party.ts'
+import type { NetworkLinkTable } from './network-link.ts'
+import type { NetworkProcess } from './network-process.ts'
 import { Pipe } from './pipe.ts'
 import { SimulatedChannel } from './simulated-channel.ts'
 
 export interface ChannelPairOptions {
   readonly context: NetworkContext
-  readonly links: LinkTable
-  readonly number: number
+  readonly links: NetworkLinkTable
+  readonly connectionNumber: number
   readonly dialer: NetworkProcess
   readonly acceptor: NetworkProcess
   /** The host:port that the connecting side used. */
   readonly address: string
   readonly onDialerOpened: (channel: SimulatedChannel) => void
-  readonly onAcceptedGone: (channel: SimulatedChannel) => void
-  readonly onOver: (pair: ChannelPair) => void
+  readonly onAcceptedChannelClosed: (channel: SimulatedChannel) => void
+  readonly onBothEndsClosed: (pair: ChannelPair) => void
 }
 
 /**
@@ -22,87 +22,89 @@ export interface ChannelPairOptions {
  * arrives.
  */
 export class ChannelPair {
-  readonly dialer: SimulatedChannel
-  readonly accepted: SimulatedChannel
+  readonly dialerChannel: SimulatedChannel
+  readonly acceptedChannel: SimulatedChannel
   readonly #options: ChannelPairOptions
   readonly #forwardPipe: Pipe
   readonly #backwardPipe: Pipe
 
   constructor(options: ChannelPairOptions) {
     this.#options = options
-    const { context, links, number, dialer, acceptor } = options
-    this.dialer = new SimulatedChannel({
+    const { context, links, connectionNumber: number, dialer, acceptor } = options
+    this.dialerChannel = new SimulatedChannel({
       context,
-      party: dialer,
+      process: dialer,
       remoteAddress: options.address,
       state: 'opening',
       onOpened: options.onDialerOpened,
-      onGone: () => this.#ended(),
+      onClosed: () => this.#notifyIfBothEndsClosed(),
     })
-    this.accepted = new SimulatedChannel({
+    this.acceptedChannel = new SimulatedChannel({
       context,
-      party: acceptor,
+      process: acceptor,
       remoteAddress: dialer.name,
       state: 'open',
-      onGone: (channel) => {
-        options.onAcceptedGone(channel)
-        this.#ended()
+      onClosed: (channel) => {
+        options.onAcceptedChannelClosed(channel)
+        this.#notifyIfBothEndsClosed()
       },
     })
     const link = links.get(dialer.name, acceptor.name)
     const backLink = links.get(acceptor.name, dialer.name)
     this.#forwardPipe = new Pipe({
       context,
-      route: `${dialer.name}>${acceptor.name} #${number}`,
-      source: this.dialer,
-      target: this.accepted,
+      traceLabel: `${dialer.name}>${acceptor.name} #${number}`,
+      source: this.dialerChannel,
+      target: this.acceptedChannel,
       link,
-      backLink,
+      reverseLink: backLink,
     })
     this.#backwardPipe = new Pipe({
       context,
-      route: `${acceptor.name}>${dialer.name} #${number}`,
-      source: this.accepted,
-      target: this.dialer,
+      traceLabel: `${acceptor.name}>${dialer.name} #${number}`,
+      source: this.acceptedChannel,
+      target: this.dialerChannel,
       link: backLink,
-      backLink: link,
+      reverseLink: link,
     })
-    Pipe.join(this.#forwardPipe, this.#backwardPipe)
-    this.dialer.attach({ outgoing: this.#forwardPipe, incoming: this.#backwardPipe })
-    this.accepted.attach({ outgoing: this.#backwardPipe, incoming: this.#forwardPipe })
-    this.#backwardPipe.put({ kind: 'opened' })
+    Pipe.pairDirections(this.#forwardPipe, this.#backwardPipe)
+    this.dialerChannel.attach({ outgoing: this.#forwardPipe, incoming: this.#backwardPipe })
+    this.acceptedChannel.attach({ outgoing: this.#backwardPipe, incoming: this.#forwardPipe })
+    this.#backwardPipe.send({ kind: 'opened' })
   }
 
   get isIntact(): boolean {
-    const { dialer, accepted } = this
-    return !dialer.isGone && !accepted.isGone && !this.#forwardPipe.hasReset && !this.#backwardPipe.hasReset
+    const { dialerChannel: dialer, acceptedChannel: accepted } = this
+    return (
+      !dialer.isClosed && !accepted.isClosed && !this.#forwardPipe.hasReset && !this.#backwardPipe.hasReset
+    )
   }
 
-  get names(): readonly [dialer: string, acceptor: string] {
-    return [this.dialer.party.name, this.accepted.party.name]
+  get hostNames(): readonly [dialer: string, acceptor: string] {
+    return [this.dialerChannel.process.name, this.acceptedChannel.process.name]
   }
 
   /** Resets the connection, with an independent delay for each direction. It must not be closed or reset already. */
   break(): void {
     const { context } = this.#options
     context.counts.channelsBroken++
-    context.trace?.event(`break ${this.#forwardPipe.route}`)
+    context.trace?.traceEvent(`break ${this.#forwardPipe.traceLabel}`)
     this.#forwardPipe.break()
     this.#backwardPipe.break()
   }
 
   /** Updates delivery in both directions after a change to the network, a machine or an end of the connection. */
-  refresh(): void {
-    this.#forwardPipe.refresh()
-    this.#backwardPipe.refresh()
+  onNetworkChanged(): void {
+    this.#forwardPipe.onNetworkChanged()
+    this.#backwardPipe.onNetworkChanged()
   }
 
-  partyEnded(party: NetworkProcess): void {
-    if (this.dialer.party === party) this.dialer.die()
-    if (this.accepted.party === party) this.accepted.die()
+  onProcessEnded(party: NetworkProcess): void {
+    if (this.dialerChannel.process === party) this.dialerChannel.closeOnProcessExit()
+    if (this.acceptedChannel.process === party) this.acceptedChannel.closeOnProcessExit()
   }
 
-  #ended(): void {
-    if (this.dialer.isGone && this.accepted.isGone) this.#options.onOver(this)
+  #notifyIfBothEndsClosed(): void {
+    if (this.dialerChannel.isClosed && this.acceptedChannel.isClosed) this.#options.onBothEndsClosed(this)
   }
 }

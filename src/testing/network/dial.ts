@@ -1,34 +1,34 @@
 import type { Timer } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Channel, ConnectOptions } from '../../net/transport.ts'
-import type { Link } from './link.ts'
 import type { NetworkContext } from './network-context.ts'
-import { type NetworkProcess, setProcessTimer } from './party.ts'
+import type { NetworkLink } from './network-link.ts'
+import { type NetworkProcess, setProcessTimer } from './network-process.ts'
 import type { SimulatedChannel } from './simulated-channel.ts'
 import type { SimulatedListener } from './simulated-listener.ts'
 
 /** The current state of the path from a connecting process to an address. */
-export interface Route {
-  readonly forward: Link
-  readonly back: Link
+export interface NetworkRoute {
+  readonly forwardLink: NetworkLink
+  readonly reverseLink: NetworkLink
   /** Whether either direction is blocked or the target machine is off. */
-  readonly isStalled: boolean
+  readonly isUnreachable: boolean
   readonly listener: SimulatedListener | null
 }
 
 export interface ConnectAttemptOptions {
   readonly context: NetworkContext
-  readonly party: NetworkProcess
+  readonly process: NetworkProcess
   readonly url: string
   readonly options: ConnectOptions
-  readonly label: string
-  readonly route: () => Route
+  readonly traceLabel: string
+  readonly route: () => NetworkRoute
   /** Creates the connection and passes one end to the listener. Returns the connecting end, which opens later. */
   readonly accept: (
     listener: SimulatedListener,
     onOpened: (channel: SimulatedChannel) => void,
   ) => SimulatedChannel
-  readonly onOver: () => void
+  readonly onFinished: () => void
   readonly resolve: (channel: Channel) => void
   readonly reject: (error: VltavaError) => void
 }
@@ -38,46 +38,46 @@ export interface ConnectAttemptOptions {
  * must accept.
  */
 export class ConnectAttempt {
-  readonly #party: NetworkProcess
+  readonly #process: NetworkProcess
   readonly #options: ConnectAttemptOptions
-  readonly #timeout: Timer
+  readonly #timeoutTimer: Timer
   /**
    * `held`: the route is stalled. `requested`: the upgrade request is in flight. `answered`: the response is in flight, as the
    * first message of the channel.
    */
   #state: 'held' | 'handshake' | 'requested' | 'answered' | 'over' = 'held'
-  #handshake: Timer | null = null
+  #handshakeTimer: Timer | null = null
   #destination: NetworkProcess | null = null
   #channel: SimulatedChannel | null = null
 
   constructor(options: ConnectAttemptOptions) {
     this.#options = options
-    this.#party = options.party
+    this.#process = options.process
     const { signal, timeoutMs } = options.options
     const callback = (): void => {
       options.context.counts.dialsTimedOut++
       this.#fail(`no channel was opened within ${timeoutMs} ms.`)
     }
-    this.#timeout = setProcessTimer(this.#party, { delayMs: timeoutMs, callback })
+    this.#timeoutTimer = setProcessTimer(this.#process, { delayMs: timeoutMs, callback })
     signal?.addEventListener('abort', this.#onAbort)
     this.#trace('dial')
-    this.refresh()
+    this.retryIfBlocked()
   }
 
   /** Retries a stalled connection attempt after a network link or machine has changed. */
-  refresh(): void {
+  retryIfBlocked(): void {
     if (this.#state !== 'held') return
     const { random } = this.#options.context
-    const { forward, back } = this.#options.route()
+    const { forwardLink: forward, reverseLink: back } = this.#options.route()
     this.#state = 'handshake'
     const roundTripMs = forward.randomLatencyMs(random) + back.randomLatencyMs(random)
-    const callback = (): void => this.#request()
-    this.#handshake = setProcessTimer(this.#party, { delayMs: roundTripMs, callback })
+    const callback = (): void => this.#sendUpgradeRequest()
+    this.#handshakeTimer = setProcessTimer(this.#process, { delayMs: roundTripMs, callback })
   }
 
   /** Abandons the attempt if the connecting process has terminated, or restarts it if the target process has. */
-  partyEnded(party: NetworkProcess): void {
-    if (this.#party === party) {
+  onProcessEnded(party: NetworkProcess): void {
+    if (this.#process === party) {
       this.#finishAttempt()
     } else if (this.#state === 'requested' && this.#destination === party) {
       this.#retry()
@@ -88,9 +88,9 @@ export class ConnectAttempt {
     this.#fail('the caller gave up.')
   }
 
-  #request(): void {
+  #sendUpgradeRequest(): void {
     const { context, route } = this.#options
-    const { forward, isStalled, listener } = route()
+    const { forwardLink: forward, isUnreachable: isStalled, listener } = route()
     if (isStalled) {
       this.#state = 'held'
     } else if (listener === null || forward.refuseDials) {
@@ -98,15 +98,15 @@ export class ConnectAttempt {
       this.#fail('connection refused; nothing listens there.')
     } else {
       this.#state = 'requested'
-      this.#destination = listener.party
+      this.#destination = listener.process
       const delayMs = forward.randomLatencyMs(context.random)
-      const callback = (): void => this.#arrive(listener)
-      setProcessTimer(listener.party, { delayMs, callback })
+      const callback = (): void => this.#onUpgradeRequestArrived(listener)
+      setProcessTimer(listener.process, { delayMs, callback })
     }
   }
 
-  #arrive(listener: SimulatedListener): void {
-    const isLost = this.#options.route().forward.blocked || listener.isClosed
+  #onUpgradeRequestArrived(listener: SimulatedListener): void {
+    const isLost = this.#options.route().forwardLink.blocked || listener.isClosed
     if (this.#state === 'over') {
       if (!isLost) this.#acceptAfterTimeout(listener)
     } else if (isLost) {
@@ -121,23 +121,23 @@ export class ConnectAttempt {
   #acceptAfterTimeout(listener: SimulatedListener): void {
     this.#options.context.counts.lateAccepts++
     const channel = this.#accept(listener)
-    if (this.#party.isAlive) channel.abort()
-    else channel.die()
+    if (this.#process.isAlive) channel.abort()
+    else channel.closeOnProcessExit()
   }
 
   #retry(): void {
     this.#state = 'held'
-    this.refresh()
+    this.retryIfBlocked()
   }
 
   #accept(listener: SimulatedListener): SimulatedChannel {
     this.#trace('accept')
-    return this.#options.accept(listener, (channel) => this.#opened(channel))
+    return this.#options.accept(listener, (channel) => this.#onChannelOpened(channel))
   }
 
-  #opened(channel: SimulatedChannel): void {
+  #onChannelOpened(channel: SimulatedChannel): void {
     if (this.#state === 'over') return
-    if (channel.isGone) {
+    if (channel.isClosed) {
       this.#fail('the connection was reset before it was open.')
       return
     }
@@ -157,13 +157,13 @@ export class ConnectAttempt {
   /** Ends the connection attempt. An upgrade request already in flight still reaches the listener. */
   #finishAttempt(): void {
     this.#state = 'over'
-    this.#timeout.cancel()
-    this.#handshake?.cancel()
+    this.#timeoutTimer.cancel()
+    this.#handshakeTimer?.cancel()
     this.#options.options.signal?.removeEventListener('abort', this.#onAbort)
-    this.#options.onOver()
+    this.#options.onFinished()
   }
 
   #trace(what: string): void {
-    this.#options.context.trace?.event(`${what} ${this.#options.label}`)
+    this.#options.context.trace?.traceEvent(`${what} ${this.#options.traceLabel}`)
   }
 }

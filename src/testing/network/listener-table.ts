@@ -1,10 +1,10 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { Listener, ListenOptions } from '../../net/transport.ts'
-import { type NetworkProcess, setProcessTimer } from './party.ts'
+import { type NetworkProcess, setProcessTimer } from './network-process.ts'
 import { SimulatedListener } from './simulated-listener.ts'
 
 /** Listeners that request port 0 get ports from here up. */
-const FREE_PORTS_FROM = 49_152
+const FIRST_EPHEMERAL_PORT = 49_152
 
 export interface Address {
   readonly host: string
@@ -14,8 +14,8 @@ export interface Address {
 export class ListenerTable {
   readonly #listeners = new Map<string, SimulatedListener>()
   /** The last host to listen at each address, which refuses connections to it after the listener closes. */
-  readonly #ownerNames = new Map<string, string>()
-  #nextPort = FREE_PORTS_FROM
+  readonly #hostNameByAddress = new Map<string, string>()
+  #nextPort = FIRST_EPHEMERAL_PORT
 
   get size(): number {
     return this.#listeners.size
@@ -26,8 +26,8 @@ export class ListenerTable {
   }
 
   /** The name of the host that owns an address. If nothing ever listened there, it is the address's host name. */
-  ownerName(address: Address): string {
-    return this.#ownerNames.get(hostPort(address)) ?? address.host
+  hostNameAt(address: Address): string {
+    return this.#hostNameByAddress.get(hostPort(address)) ?? address.host
   }
 
   listen(party: NetworkProcess, options: ListenOptions): Promise<Listener> {
@@ -46,15 +46,15 @@ export class ListenerTable {
       const onClose = (): void => {
         this.#listeners.delete(key)
       }
-      const listener = new SimulatedListener({ party, options: { ...options, port }, onClose })
+      const listener = new SimulatedListener({ process: party, options: { ...options, port }, onClose })
       this.#listeners.set(key, listener)
-      this.#ownerNames.set(key, party.name)
+      this.#hostNameByAddress.set(key, party.name)
       setProcessTimer(party, { delayMs: 0, callback: () => resolve(listener) })
     })
   }
 
-  partyEnded(party: NetworkProcess): void {
-    for (const [key, listener] of this.#listeners) if (listener.party === party) this.#listeners.delete(key)
+  onProcessEnded(party: NetworkProcess): void {
+    for (const [key, listener] of this.#listeners) if (listener.process === party) this.#listeners.delete(key)
   }
 
   #freePort(host: string): number {

@@ -9,7 +9,7 @@ export interface NetworkContext {
   readonly retransmitTimeoutMs: { readonly minMs: number; readonly maxMs: number }
   readonly hasKeepalive: boolean
   /** Whether TCP retransmits with exponential backoff. */
-  readonly backsOff: boolean
+  readonly hasRetransmitBackoff: boolean
 }
 
 export function randomRetransmitTimeoutMs({ random, retransmitTimeoutMs }: NetworkContext): number {
@@ -38,7 +38,7 @@ export interface NetworkCounts {
   halfOpenResets: number
 }
 
-export function zeroCounts(): NetworkCounts {
+export function emptyNetworkCounts(): NetworkCounts {
   return {
     messagesSent: 0,
     messagesDelivered: 0,
@@ -64,11 +64,11 @@ export class NetworkTrace {
     this.#crc32c = crc32c
   }
 
-  event(text: string): void {
+  traceEvent(text: string): void {
     this.#onEvent(text)
   }
 
-  sent(route: string, message: { readonly number: number; readonly bytes: Uint8Array }): void {
+  traceMessageSent(route: string, message: { readonly number: number; readonly bytes: Uint8Array }): void {
     const crc = this.#crc32c(message.bytes).toString(16)
     this.#onEvent(`send ${route}.${message.number} len=${message.bytes.length} crc=${crc}`)
   }

@@ -1,15 +1,15 @@
 import type { Timer } from '../../base/clock.ts'
-import type { Link } from './link.ts'
 import { type NetworkContext, randomRetransmitTimeoutMs } from './network-context.ts'
+import type { NetworkLink } from './network-link.ts'
 import type { PipeEnd } from './pipe-end.ts'
 
 export interface SendWindowOptions {
   readonly context: NetworkContext
-  readonly route: string
+  readonly traceLabel: string
   readonly source: PipeEnd
   /** Carries the TCP acknowledgements. */
-  readonly backLink: Link
-  readonly isStalled: () => boolean
+  readonly reverseLink: NetworkLink
+  readonly isPeerUnreachable: () => boolean
 }
 
 /**
@@ -37,62 +37,68 @@ export class SendWindow {
     return Math.max(0, this.#sentBytes - this.#acknowledgedBytes - socketBufferBytes)
   }
 
-  get hasUnacknowledged(): boolean {
+  get hasUnacknowledgedBytes(): boolean {
     return this.#sentBytes > this.#acknowledgedBytes
   }
 
-  sent(bytes: number): void {
+  recordSent(bytes: number): void {
     this.#sentBytes += bytes
   }
 
-  delivered(bytes: number): void {
+  recordDelivered(bytes: number): void {
     this.#deliveredBytes += bytes
-    const { backLink, source } = this.#options
-    if (backLink.blocked || source.isGone) return
+    const { reverseLink: backLink, source } = this.#options
+    if (backLink.blocked || source.isClosed) return
     // Without backpressure the sender cannot observe an acknowledgement, so apply it at once and save a timer.
     if (this.bufferedBytes === 0) this.#acknowledgedBytes = this.#deliveredBytes
-    else this.#startAck()
+    else this.#scheduleAck()
   }
 
   /** Starts the timer after which TCP gives up on unacknowledged bytes, unless it is running or there are none. */
-  stall(): void {
+  startRetransmitTimeout(): void {
     const { context, source } = this.#options
-    if (this.#retransmitTimer !== null || source.isGone || !this.hasUnacknowledged) return
-    this.#retransmitTimer = source.party.clock.setTimer(randomRetransmitTimeoutMs(context), this.#giveUp)
+    if (this.#retransmitTimer !== null || source.isClosed || !this.hasUnacknowledgedBytes) return
+    this.#retransmitTimer = source.process.clock.setTimer(
+      randomRetransmitTimeoutMs(context),
+      this.#onRetransmitTimeout,
+    )
   }
 
   /** Called when messages and acknowledgements get through again. */
   resume(): void {
-    this.stop()
-    if (this.#deliveredBytes > this.#acknowledgedBytes) this.#startAck()
+    this.cancelRetransmitTimeout()
+    if (this.#deliveredBytes > this.#acknowledgedBytes) this.#scheduleAck()
   }
 
-  stop(): void {
+  cancelRetransmitTimeout(): void {
     this.#retransmitTimer?.cancel()
     this.#retransmitTimer = null
   }
 
-  #startAck(): void {
+  #scheduleAck(): void {
     if (this.#ackTimer !== null) return
-    const { context, source, backLink } = this.#options
-    this.#ackTimer = source.party.clock.setTimer(backLink.randomLatencyMs(context.random), this.#acknowledge)
+    const { context, source, reverseLink: backLink } = this.#options
+    this.#ackTimer = source.process.clock.setTimer(
+      backLink.randomLatencyMs(context.random),
+      this.#acknowledge,
+    )
   }
 
   readonly #acknowledge = (): void => {
     this.#ackTimer = null
-    const { source, backLink } = this.#options
-    if (source.isGone || backLink.blocked) return
+    const { source, reverseLink: backLink } = this.#options
+    if (source.isClosed || backLink.blocked) return
     const hadBuffered = this.bufferedBytes > 0
     this.#acknowledgedBytes = this.#deliveredBytes
-    if (hadBuffered && this.bufferedBytes === 0) source.drained()
+    if (hadBuffered && this.bufferedBytes === 0) source.onSendBufferDrained()
   }
 
-  readonly #giveUp = (): void => {
+  readonly #onRetransmitTimeout = (): void => {
     this.#retransmitTimer = null
-    const { context, route, source, isStalled } = this.#options
-    if (source.isGone || !isStalled() || !this.hasUnacknowledged) return
+    const { context, traceLabel: route, source, isPeerUnreachable: isStalled } = this.#options
+    if (source.isClosed || !isStalled() || !this.hasUnacknowledgedBytes) return
     context.counts.retransmitTimeouts++
-    context.trace?.event(`retransmit-timeout ${route}`)
-    source.retransmitTimedOut()
+    context.trace?.traceEvent(`retransmit-timeout ${route}`)
+    source.onRetransmitTimeout()
   }
 }

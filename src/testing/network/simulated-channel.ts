@@ -4,36 +4,36 @@ import type { Timer } from '../../base/clock.ts'
 import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../model/limits.ts'
 import { CLOSE_CODES, sanitizeCloseReason } from '../../net/close-codes.ts'
 import { Keepalive } from '../../net/node/keepalive.ts'
-import type { Channel, ChannelHandlers, CloseReason, Liveness } from '../../net/transport.ts'
+import type { Channel, ChannelHandlers, CloseReason, LivenessSignals } from '../../net/transport.ts'
 import type { NetworkContext } from './network-context.ts'
-import { type NetworkProcess, setProcessTimer } from './party.ts'
+import { type NetworkProcess, setProcessTimer } from './network-process.ts'
 import type { Pipe } from './pipe.ts'
-import { type Arrival, CONTROL_BYTES, type PipeEnd } from './pipe-end.ts'
+import { CONTROL_FRAME_BYTES, type FrameOrReset, type PipeEnd } from './pipe-end.ts'
 
 export interface SimulatedChannelOptions {
   readonly context: NetworkContext
-  readonly party: NetworkProcess
+  readonly process: NetworkProcess
   readonly remoteAddress: string
   /** The connecting end starts as `opening`, and opens when the handshake response arrives. */
   readonly state: 'opening' | 'open'
   /** Called when opening has succeeded or failed. */
   readonly onOpened?: (channel: SimulatedChannel) => void
   /** Called once this end is closed and its process, if alive, has been notified. */
-  readonly onGone: (channel: SimulatedChannel) => void
+  readonly onClosed: (channel: SimulatedChannel) => void
 }
 
 const ABNORMAL_CLOSE: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: '' }
 
 /** One end of a simulated WebSocket, with closing handshake and keepalive. Its pipes simulate TCP. */
-export class SimulatedChannel implements Channel, Liveness, PipeEnd {
-  readonly party: NetworkProcess
+export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
+  readonly process: NetworkProcess
   readonly remoteAddress: string
   readonly #context: NetworkContext
   readonly #onOpened: ((channel: SimulatedChannel) => void) | undefined
-  readonly #onGone: (channel: SimulatedChannel) => void
+  readonly #onClosed: (channel: SimulatedChannel) => void
   /** The two directions of the connection, set by `attach`. */
-  #outgoing!: Pipe
-  #incoming!: Pipe
+  #outgoingPipe!: Pipe
+  #incomingPipe!: Pipe
   #handlers: ChannelHandlers | null = null
   #state: 'opening' | 'open' | 'closing' | 'gone'
   /** The close reason, until `onClose` has been called with it. */
@@ -43,24 +43,24 @@ export class SimulatedChannel implements Channel, Liveness, PipeEnd {
   #messageMaxBytes = MESSAGE_MAX_BYTES
   #messagesSent = 0
   #bytesRead = 0
-  #pongs = 0
+  #pongsReceived = 0
 
   constructor(options: SimulatedChannelOptions) {
     this.#context = options.context
-    this.party = options.party
+    this.process = options.process
     this.remoteAddress = options.remoteAddress
     this.#state = options.state
     this.#onOpened = options.onOpened
-    this.#onGone = options.onGone
+    this.#onClosed = options.onClosed
   }
 
   attach(pipes: { readonly outgoing: Pipe; readonly incoming: Pipe }): void {
-    this.#outgoing = pipes.outgoing
-    this.#incoming = pipes.incoming
-    if (this.#state === 'open') this.#keepAlive()
+    this.#outgoingPipe = pipes.outgoing
+    this.#incomingPipe = pipes.incoming
+    if (this.#state === 'open') this.#startKeepalive()
   }
 
-  get isGone(): boolean {
+  get isClosed(): boolean {
     return this.#state === 'gone'
   }
 
@@ -69,13 +69,13 @@ export class SimulatedChannel implements Channel, Liveness, PipeEnd {
   }
 
   get bufferedBytes(): number {
-    return this.#state === 'gone' ? 0 : this.#outgoing.bufferedBytes
+    return this.#state === 'gone' ? 0 : this.#outgoingPipe.bufferedBytes
   }
 
   start(handlers: ChannelHandlers): void {
     assert(this.#handlers === null, 'a channel is started once')
     this.#handlers = handlers
-    if (this.#pendingCloseReason === null) this.#incoming.targetStarted()
+    if (this.#pendingCloseReason === null) this.#incomingPipe.onTargetStarted()
     else this.#notifyCloseLater()
   }
 
@@ -85,68 +85,68 @@ export class SimulatedChannel implements Channel, Liveness, PipeEnd {
 
   send(parts: readonly Uint8Array[]): void {
     if (this.#state !== 'open') return
-    const bytes = copyOf(parts)
+    const bytes = concatIntoCopy(parts)
     const number = ++this.#messagesSent
     const message = { kind: 'message', number, bytes } as const
     this.#context.counts.messagesSent++
-    this.#context.trace?.sent(this.#outgoing.route, message)
-    this.#outgoing.put(message)
+    this.#context.trace?.traceMessageSent(this.#outgoingPipe.traceLabel, message)
+    this.#outgoingPipe.send(message)
   }
 
   close(code: number, reason: string): void {
     if (this.#state !== 'open') return
     this.#state = 'closing'
-    this.#context.trace?.event(`close ${this.#outgoing.route} ${code}`)
-    this.#outgoing.put({ kind: 'close', reason: { code, reason: sanitizeCloseReason(reason) } })
+    this.#context.trace?.traceEvent(`close ${this.#outgoingPipe.traceLabel} ${code}`)
+    this.#outgoingPipe.send({ kind: 'close', reason: { code, reason: sanitizeCloseReason(reason) } })
     const callback = (): void => this.abort()
-    this.#closeTimer = setProcessTimer(this.party, { delayMs: CLOSE_TIMEOUT_MS, callback })
+    this.#closeTimer = setProcessTimer(this.process, { delayMs: CLOSE_TIMEOUT_MS, callback })
   }
 
   abort(reason: CloseReason = ABNORMAL_CLOSE): void {
     if (this.#state === 'gone') return
-    this.#context.trace?.event(`abort ${this.#outgoing.route}`)
-    this.#outgoing.sourceAborted()
+    this.#context.trace?.traceEvent(`abort ${this.#outgoingPipe.traceLabel}`)
+    this.#outgoingPipe.onSourceAborted()
     this.#markClosed()
     this.#pendingCloseReason = reason
     this.#notifyCloseLater()
   }
 
   /** Closes this end because its process has terminated. If the machine is still up, it sends a reset to the peer. */
-  die(): void {
+  closeOnProcessExit(): void {
     if (this.#state !== 'gone') {
-      if (this.party.machine.isOff) this.#outgoing.sourceLostPower()
-      else this.#outgoing.sourceClosed()
+      if (this.process.machine.isPoweredOff) this.#outgoingPipe.onSourceLostPower()
+      else this.#outgoingPipe.onSourceClosed()
       this.#markClosed()
     }
-    this.#onGone(this)
+    this.#onClosed(this)
   }
 
-  receive(arrival: Arrival): void {
+  receive(arrival: FrameOrReset): void {
     switch (arrival.kind) {
       case 'message':
-        this.#received(arrival)
+        this.#onMessageReceived(arrival)
         break
       case 'ping':
-        this.#controlReceived()
-        this.#outgoing.put({ kind: 'pong' })
+        this.#onControlFrameReceived()
+        this.#outgoingPipe.send({ kind: 'pong' })
         break
       case 'pong':
-        this.#pongs++
-        this.#controlReceived()
+        this.#pongsReceived++
+        this.#onControlFrameReceived()
         break
       case 'opened':
         this.#state = 'open'
-        this.#keepAlive()
+        this.#startKeepalive()
         this.#onOpened?.(this)
         break
       case 'close':
-        this.#context.trace?.event(`closed ${this.#incoming.route} ${arrival.reason.code}`)
-        if (this.#state === 'open') this.#outgoing.put(arrival)
-        this.#finish(arrival.reason)
+        this.#context.trace?.traceEvent(`closed ${this.#incomingPipe.traceLabel} ${arrival.reason.code}`)
+        if (this.#state === 'open') this.#outgoingPipe.send(arrival)
+        this.#closeAndNotify(arrival.reason)
         break
       case 'reset':
-        this.#context.trace?.event(`reset ${this.#incoming.route}`)
-        this.#finish(ABNORMAL_CLOSE)
+        this.#context.trace?.traceEvent(`reset ${this.#incomingPipe.traceLabel}`)
+        this.#closeAndNotify(ABNORMAL_CLOSE)
         break
       default:
         unreachable(arrival)
@@ -157,16 +157,16 @@ export class SimulatedChannel implements Channel, Liveness, PipeEnd {
     if (this.#state === 'open' && this.#onOpened === undefined) this.#handlers?.onRead?.(bytes)
   }
 
-  drained(): void {
+  onSendBufferDrained(): void {
     if (this.#state === 'open') this.#handlers?.onDrain?.()
   }
 
-  retransmitTimedOut(): void {
-    this.#outgoing.sourceGaveUp()
-    this.#finish(ABNORMAL_CLOSE)
+  onRetransmitTimeout(): void {
+    this.#outgoingPipe.onSourceRetransmitTimeout()
+    this.#closeAndNotify(ABNORMAL_CLOSE)
   }
 
-  #received(message: { readonly number: number; readonly bytes: Uint8Array }): void {
+  #onMessageReceived(message: { readonly number: number; readonly bytes: Uint8Array }): void {
     const { bytes } = message
     this.#bytesRead += bytes.length
     this.#keepalive?.messageReceived()
@@ -177,45 +177,45 @@ export class SimulatedChannel implements Channel, Liveness, PipeEnd {
       return
     }
     this.#context.counts.messagesDelivered++
-    this.#context.trace?.event(`receive ${this.#incoming.route}.${message.number}`)
+    this.#context.trace?.traceEvent(`receive ${this.#incomingPipe.traceLabel}.${message.number}`)
     this.#handlers?.onMessage(bytes)
   }
 
-  #controlReceived(): void {
-    this.#bytesRead += CONTROL_BYTES
-    this.#keepalive?.controlReceived(CONTROL_BYTES)
+  #onControlFrameReceived(): void {
+    this.#bytesRead += CONTROL_FRAME_BYTES
+    this.#keepalive?.controlReceived(CONTROL_FRAME_BYTES)
   }
 
-  get liveness(): Liveness {
+  get liveness(): LivenessSignals {
     return this
   }
 
   get receivedBytes(): number {
-    return this.#bytesRead + this.#incoming.arrivingBytes
+    return this.#bytesRead + this.#incomingPipe.partlyArrivedBytes
   }
 
   get sentBytes(): number {
-    return this.#outgoing.sentBytes
+    return this.#outgoingPipe.sentBytes
   }
 
   get pongs(): number {
-    return this.#pongs
+    return this.#pongsReceived
   }
 
   ping(): void {
-    if (this.#state === 'open') this.#outgoing.put({ kind: 'ping' })
+    if (this.#state === 'open') this.#outgoingPipe.send({ kind: 'ping' })
   }
 
-  #keepAlive(): void {
+  #startKeepalive(): void {
     if (!this.#context.hasKeepalive) return
     this.#keepalive = new Keepalive({
-      clock: this.party.clock,
+      clock: this.process.clock,
       bytesRead: () => this.receivedBytes,
       bytesWritten: () => this.sentBytes,
       ping: () => this.ping(),
       onDead: (why) => {
         this.#context.counts.keepaliveTimeouts++
-        this.#context.trace?.event(`keepalive-timeout ${this.#outgoing.route}`)
+        this.#context.trace?.traceEvent(`keepalive-timeout ${this.#outgoingPipe.traceLabel}`)
         this.abort({ code: CLOSE_CODES.KEEPALIVE_TIMEOUT.code, reason: why })
       },
     })
@@ -223,23 +223,23 @@ export class SimulatedChannel implements Channel, Liveness, PipeEnd {
 
   #markClosed(): void {
     this.#state = 'gone'
-    this.#incoming.targetGone()
+    this.#incomingPipe.onTargetClosed()
     this.#keepalive?.stop()
     this.#closeTimer?.cancel()
   }
 
-  #finish(reason: CloseReason): void {
+  #closeAndNotify(reason: CloseReason): void {
     const isOpening = this.#state === 'opening'
     this.#markClosed()
     this.#pendingCloseReason = reason
     if (isOpening) this.#onOpened?.(this)
-    if (this.#handlers === null) this.#onGone(this)
+    if (this.#handlers === null) this.#onClosed(this)
     else this.#notifyClose()
   }
 
   #notifyCloseLater(): void {
-    if (this.#handlers === null) this.#onGone(this)
-    else setProcessTimer(this.party, { delayMs: 0, callback: () => this.#notifyClose() })
+    if (this.#handlers === null) this.#onClosed(this)
+    else setProcessTimer(this.process, { delayMs: 0, callback: () => this.#notifyClose() })
   }
 
   #notifyClose(): void {
@@ -247,11 +247,11 @@ export class SimulatedChannel implements Channel, Liveness, PipeEnd {
     const reason = this.#pendingCloseReason
     this.#pendingCloseReason = null
     this.#handlers?.onClose(reason)
-    this.#onGone(this)
+    this.#onClosed(this)
   }
 }
 
 /** Copies even a single part, because two processes never share memory over a network. */
-function copyOf(parts: readonly Uint8Array[]): Uint8Array {
+function concatIntoCopy(parts: readonly Uint8Array[]): Uint8Array {
   return parts.length === 1 ? new Uint8Array(parts[0]!) : concatBytes(parts)
 }

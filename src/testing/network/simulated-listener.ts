@@ -1,12 +1,12 @@
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { CLOSE_CODES } from '../../net/close-codes.ts'
 import type { Listener, ListenOptions } from '../../net/transport.ts'
-import { type NetworkProcess, setProcessTimer } from './party.ts'
+import { type NetworkProcess, setProcessTimer } from './network-process.ts'
 import type { SimulatedChannel } from './simulated-channel.ts'
 
 /** A listener on one host and port, for WebSocket only. */
 export class SimulatedListener implements Listener {
-  readonly party: NetworkProcess
+  readonly process: NetworkProcess
   readonly port: number
   readonly #options: ListenOptions
   readonly #onClose: () => void
@@ -14,11 +14,11 @@ export class SimulatedListener implements Listener {
   #closed: Deferred<void> | null = null
 
   constructor(settings: {
-    readonly party: NetworkProcess
+    readonly process: NetworkProcess
     readonly options: ListenOptions
     readonly onClose: () => void
   }) {
-    this.party = settings.party
+    this.process = settings.process
     this.port = settings.options.port
     this.#options = settings.options
     this.#onClose = settings.onClose
@@ -34,9 +34,9 @@ export class SimulatedListener implements Listener {
     this.#options.onChannel(channel)
   }
 
-  forget(channel: SimulatedChannel): void {
+  removeChannel(channel: SimulatedChannel): void {
     this.#channels.delete(channel)
-    if (this.#channels.size === 0 && this.party.isAlive) this.#closed?.resolve()
+    if (this.#channels.size === 0 && this.process.isAlive) this.#closed?.resolve()
   }
 
   close(): Promise<void> {
@@ -44,7 +44,7 @@ export class SimulatedListener implements Listener {
     const closed = deferred<void>()
     this.#closed = closed
     this.#onClose()
-    if (this.#channels.size === 0) setProcessTimer(this.party, { delayMs: 0, callback: closed.resolve })
+    if (this.#channels.size === 0) setProcessTimer(this.process, { delayMs: 0, callback: closed.resolve })
     const { code, meaning } = CLOSE_CODES.SHUTTING_DOWN
     for (const channel of [...this.#channels]) channel.close(code, meaning)
     return closed.promise

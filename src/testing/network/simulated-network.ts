@@ -6,11 +6,16 @@ import { VltavaError } from '../../model/errors.ts'
 import { parseServerUrl } from '../../net/server-address.ts'
 import type { Channel, ConnectOptions, ListenerFactory, Transport } from '../../net/transport.ts'
 import { ChannelPair } from './channel-pair.ts'
-import { ConnectAttempt, type Route } from './dial.ts'
-import { type LinkState, LinkTable } from './link.ts'
+import { ConnectAttempt, type NetworkRoute } from './dial.ts'
 import { type Address, ListenerTable } from './listener-table.ts'
-import { type NetworkContext, type NetworkCounts, NetworkTrace, zeroCounts } from './network-context.ts'
-import type { Machine, NetworkProcess } from './party.ts'
+import {
+  emptyNetworkCounts,
+  type NetworkContext,
+  type NetworkCounts,
+  NetworkTrace,
+} from './network-context.ts'
+import { type NetworkLinkState, NetworkLinkTable } from './network-link.ts'
+import type { NetworkMachine, NetworkProcess } from './network-process.ts'
 import type { SimulatedChannel } from './simulated-channel.ts'
 import type { SimulatedListener } from './simulated-listener.ts'
 
@@ -22,7 +27,7 @@ export interface SimulatedNetworkOptions {
   /** A faster CRC-32C for the trace. Default: the table in base/. */
   readonly crc32c?: (bytes: Uint8Array) => number
   /** The initial state of links between machines. Default: data centre latency. */
-  readonly link?: Partial<LinkState>
+  readonly link?: Partial<NetworkLinkState>
   /** The size of the simulated socket buffers per direction; `bufferedBytes` counts only bytes beyond it. Default 262,144. */
   readonly socketBufferBytes?: number
   /** TCP gives up on a stalled connection after a random time in this range. Default 5,000 to 60,000 ms. */
@@ -44,13 +49,13 @@ const RETRANSMIT_TIMEOUT_MS = { minMs: 5_000, maxMs: 60_000 } as const
 export class SimulatedNetwork {
   readonly counts: Readonly<NetworkCounts>
   readonly #context: NetworkContext
-  readonly #links: LinkTable
-  readonly #machines = new Map<string, Machine>()
+  readonly #links: NetworkLinkTable
+  readonly #machines = new Map<string, NetworkMachine>()
   readonly #processes = new Set<NetworkProcess>()
   readonly #listeners = new ListenerTable()
   readonly #connections = new Set<ChannelPair>()
-  readonly #dials = new Set<ConnectAttempt>()
-  #dialsMade = 0
+  readonly #connectAttempts = new Set<ConnectAttempt>()
+  #connectAttemptCount = 0
 
   constructor(options: SimulatedNetworkOptions) {
     const retransmitTimeoutMs = options.retransmitTimeoutMs ?? RETRANSMIT_TIMEOUT_MS
@@ -58,9 +63,9 @@ export class SimulatedNetwork {
       retransmitTimeoutMs.minMs >= 0 && retransmitTimeoutMs.maxMs >= retransmitTimeoutMs.minMs,
       'retransmitTimeoutMs must be a range of 0 or more milliseconds',
     )
-    const counts = zeroCounts()
+    const counts = emptyNetworkCounts()
     this.counts = counts
-    this.#links = new LinkTable(options.link)
+    this.#links = new NetworkLinkTable(options.link)
     this.#context = {
       random: options.random,
       counts,
@@ -71,7 +76,7 @@ export class SimulatedNetwork {
       socketBufferBytes: options.socketBufferBytes ?? SOCKET_BUFFER_BYTES,
       retransmitTimeoutMs,
       hasKeepalive: options.hasKeepalive ?? true,
-      backsOff: options.backsOff ?? false,
+      hasRetransmitBackoff: options.backsOff ?? false,
     }
   }
 
@@ -80,12 +85,12 @@ export class SimulatedNetwork {
     return this.#connections.size
   }
 
-  get hasCutLinks(): boolean {
+  get hasBlockedLinks(): boolean {
     return [...this.#links.all()].some((link) => link.blocked)
   }
 
   get pendingDials(): number {
-    return this.#dials.size
+    return this.#connectAttempts.size
   }
 
   get openListeners(): number {
@@ -103,23 +108,23 @@ export class SimulatedNetwork {
   endpoint(process: { readonly name: string; readonly clock: Clock }): Transport & ListenerFactory {
     const { name, clock } = process
     const machine = this.#machine(name)
-    assert(!machine.isOff, `${name} has no power; call poweredOn first`)
+    assert(!machine.isPoweredOff, `${name} has no power; call poweredOn first`)
     const party: NetworkProcess = { name, clock, machine, isAlive: true }
     this.#processes.add(party)
     return {
-      connect: (url, options) => this.#connect({ party, url, options }),
+      connect: (url, options) => this.#connect({ process: party, url, options }),
       listen: (options) => this.#listeners.listen(party, options),
     }
   }
 
   /** Changes the link from one named host to another. The hosts need not exist yet. */
-  setLink(source: string, target: string, change: Partial<LinkState>): void {
+  setLink(source: string, target: string, change: Partial<NetworkLinkState>): void {
     this.#links.get(source, target).set(change)
     this.#traceEvent(`link ${source}>${target} ${JSON.stringify(change)}`)
-    this.#refresh()
+    this.#notifyNetworkChanged()
   }
 
-  cut(source: string, target: string): void {
+  blockOneWay(source: string, target: string): void {
     this.setLink(source, target, { blocked: true })
   }
 
@@ -132,14 +137,14 @@ export class SimulatedNetwork {
       }
     }
     this.#traceEvent(`partition ${groups.map((group) => group.join(',')).join(' | ')}`)
-    this.#refresh()
+    this.#notifyNetworkChanged()
   }
 
   /** Unblocks all links and stops refusing connections. Latency and bandwidth are unchanged. */
   heal(): void {
     for (const link of this.#links.all()) link.set({ blocked: false, refuseDials: false })
     this.#traceEvent('heal')
-    this.#refresh()
+    this.#notifyNetworkChanged()
   }
 
   /**
@@ -147,7 +152,7 @@ export class SimulatedNetwork {
    * @returns the number of channels reset
    */
   breakChannels(nameA: string, nameB: string): number {
-    const between = [...this.#connections].filter(({ isIntact: isWhole, names: [dialer, acceptor] }) => {
+    const between = [...this.#connections].filter(({ isIntact: isWhole, hostNames: [dialer, acceptor] }) => {
       return isWhole && ((dialer === nameA && acceptor === nameB) || (dialer === nameB && acceptor === nameA))
     })
     for (const pair of between) pair.break()
@@ -155,41 +160,41 @@ export class SimulatedNetwork {
   }
 
   /** Resets one random open channel. @returns the host names of its two ends; null if no channel is open */
-  breakOne(): readonly [string, string] | null {
+  breakRandomChannel(): readonly [string, string] | null {
     const intact = [...this.#connections].filter(({ isIntact: isWhole }) => isWhole)
     if (intact.length === 0) return null
     const pair = intact[this.#context.random.below(intact.length)]!
     pair.break()
-    return pair.names
+    return pair.hostNames
   }
 
   /**
    * Reports that a process has terminated. Its machine still delivers some sent messages, resets its channels and refuses
    * connections.
    */
-  killed(name: string): void {
+  onProcessKilled(name: string): void {
     this.#traceEvent(`killed ${name}`)
     this.#terminateProcesses(name)
   }
 
   /** Turns off a machine. Its peers get no reset, and messages to it are lost. */
-  powerLost(name: string): void {
+  onPowerLost(name: string): void {
     this.#traceEvent(`power-lost ${name}`)
-    this.#machine(name).isOff = true
+    this.#machine(name).isPoweredOff = true
     this.#terminateProcesses(name)
   }
 
   /** Turns a machine on again. It resets connections from before the outage when their peers send. */
-  poweredOn(name: string): void {
+  onPoweredOn(name: string): void {
     this.#traceEvent(`powered-on ${name}`)
-    this.#machine(name).isOff = false
-    this.#refresh()
+    this.#machine(name).isPoweredOff = false
+    this.#notifyNetworkChanged()
   }
 
-  #machine(name: string): Machine {
+  #machine(name: string): NetworkMachine {
     let machine = this.#machines.get(name)
     if (machine === undefined) {
-      machine = { name, isOff: false }
+      machine = { name, isPoweredOff: false }
       this.#machines.set(name, machine)
     }
     return machine
@@ -200,24 +205,24 @@ export class SimulatedNetwork {
     for (const party of ended) {
       party.isAlive = false
       this.#processes.delete(party)
-      this.#listeners.partyEnded(party)
-      for (const dial of [...this.#dials]) dial.partyEnded(party)
-      for (const pair of [...this.#connections]) pair.partyEnded(party)
+      this.#listeners.onProcessEnded(party)
+      for (const dial of [...this.#connectAttempts]) dial.onProcessEnded(party)
+      for (const pair of [...this.#connections]) pair.onProcessEnded(party)
     }
-    this.#refresh()
+    this.#notifyNetworkChanged()
   }
 
-  #refresh(): void {
-    for (const pair of [...this.#connections]) pair.refresh()
-    for (const dial of [...this.#dials]) dial.refresh()
+  #notifyNetworkChanged(): void {
+    for (const pair of [...this.#connections]) pair.onNetworkChanged()
+    for (const dial of [...this.#connectAttempts]) dial.retryIfBlocked()
   }
 
   #connect(dial: {
-    readonly party: NetworkProcess
+    readonly process: NetworkProcess
     readonly url: string
     readonly options: ConnectOptions
   }): Promise<Channel> {
-    const { party, url, options } = dial
+    const { process: party, url, options } = dial
     return new Promise((resolve, reject) => {
       const address = parseServerUrl(url)
       // The promises of a terminated process never settle.
@@ -226,62 +231,62 @@ export class SimulatedNetwork {
         reject(new VltavaError('CONNECTION_FAILED', `${url}: the caller gave up.`))
         return
       }
-      const number = ++this.#dialsMade
+      const number = ++this.#connectAttemptCount
       const attempt: ConnectAttempt = new ConnectAttempt({
         context: this.#context,
-        party,
+        process: party,
         url,
         options,
-        label: `${party.name}>${address.host}:${address.port} #${number}`,
+        traceLabel: `${party.name}>${address.host}:${address.port} #${number}`,
         route: () => this.#route(party, address),
         accept: (listener, onOpened) =>
-          this.#createConnection({ number, party, address, listener, onOpened }),
-        onOver: () => this.#dials.delete(attempt),
+          this.#createConnection({ number, process: party, address, listener, onOpened }),
+        onFinished: () => this.#connectAttempts.delete(attempt),
         resolve,
         reject,
       })
-      this.#dials.add(attempt)
+      this.#connectAttempts.add(attempt)
     })
   }
 
-  #route(party: NetworkProcess, address: Address): Route {
+  #route(party: NetworkProcess, address: Address): NetworkRoute {
     const listener = this.#listeners.at(address)
-    const name = this.#listeners.ownerName(address)
+    const name = this.#listeners.hostNameAt(address)
     const forward = this.#links.get(party.name, name)
     const back = this.#links.get(name, party.name)
     return {
-      forward,
-      back,
-      isStalled: forward.blocked || back.blocked || this.#machine(name).isOff,
+      forwardLink: forward,
+      reverseLink: back,
+      isUnreachable: forward.blocked || back.blocked || this.#machine(name).isPoweredOff,
       listener,
     }
   }
 
   #createConnection(ends: {
     readonly number: number
-    readonly party: NetworkProcess
+    readonly process: NetworkProcess
     readonly address: Address
     readonly listener: SimulatedListener
     readonly onOpened: (channel: SimulatedChannel) => void
   }): SimulatedChannel {
-    const { number, party, address, listener } = ends
+    const { number, process: party, address, listener } = ends
     const pair = new ChannelPair({
       context: this.#context,
       links: this.#links,
-      number,
+      connectionNumber: number,
       dialer: party,
-      acceptor: listener.party,
+      acceptor: listener.process,
       address: `${address.host}:${address.port}`,
       onDialerOpened: ends.onOpened,
-      onAcceptedGone: (channel) => listener.forget(channel),
-      onOver: (over) => this.#connections.delete(over),
+      onAcceptedChannelClosed: (channel) => listener.removeChannel(channel),
+      onBothEndsClosed: (over) => this.#connections.delete(over),
     })
     this.#connections.add(pair)
-    listener.accept(pair.accepted)
-    return pair.dialer
+    listener.accept(pair.acceptedChannel)
+    return pair.dialerChannel
   }
 
   #traceEvent(text: string): void {
-    this.#context.trace?.event(text)
+    this.#context.trace?.traceEvent(text)
   }
 }

@@ -5,7 +5,7 @@ export class HaltableClock implements Clock {
   readonly #clock: Clock
   /** Pending timers. `halt` cancels them, because they would keep Node's event loop alive. */
   readonly #timers = new Set<Timer>()
-  #halted = false
+  #isHalted = false
 
   constructor(clock: Clock) {
     this.#clock = clock
@@ -17,7 +17,7 @@ export class HaltableClock implements Clock {
   }
 
   halt(): void {
-    this.#halted = true
+    this.#isHalted = true
     for (const timer of this.#timers) timer.cancel()
     this.#timers.clear()
   }
@@ -39,7 +39,7 @@ export class HaltableClock implements Clock {
   }
 
   #trackTimer(callback: () => void, start: (fire: () => void) => Timer): Timer {
-    if (this.#halted) return { cancel() {} }
+    if (this.#isHalted) return { cancel() {} }
     const started = start(() => {
       this.#timers.delete(timer)
       callback()

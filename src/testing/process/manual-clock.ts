@@ -10,7 +10,7 @@ export interface ManualClockOptions {
 
 interface ManualTimer extends Timer {
   /** The timer's sequence number, from 1. */
-  readonly number: number
+  readonly sequenceNumber: number
   readonly dueMs: number
   readonly callback: () => void
 }
@@ -26,10 +26,10 @@ export class ManualClock implements Clock {
   #monotonicMs: number
   #wallMinusMonotonicMs: number
   #timersCreated = 0
-  #advancing = false
+  #isAdvancing = false
   /** Sorted by due time, then by creation. */
   readonly #timers: ManualTimer[] = []
-  readonly #afterIo: ManualTimer[] = []
+  readonly #afterIoCallbacks: ManualTimer[] = []
 
   constructor(options: ManualClockOptions = {}) {
     this.#monotonicMs = options.monotonicMs ?? 0
@@ -52,14 +52,14 @@ export class ManualClock implements Clock {
   }
 
   afterPendingIo(callback: () => void): Timer {
-    const timer = this.#enqueueTimer(this.#afterIo, 0, callback)
-    this.#afterIo.push(timer)
+    const timer = this.#enqueueTimer(this.#afterIoCallbacks, 0, callback)
+    this.#afterIoCallbacks.push(timer)
     return timer
   }
 
   /** The number of timers and `afterPendingIo` callbacks that have neither run nor been cancelled. */
   get pendingTimers(): number {
-    return this.#timers.length + this.#afterIo.length
+    return this.#timers.length + this.#afterIoCallbacks.length
   }
 
   /** When the next timer is due, in monotonic time; null if there is none. */
@@ -76,10 +76,10 @@ export class ManualClock implements Clock {
   advance(ms: number): void {
     assert(ms >= 0 && Number.isFinite(ms), `advance takes 0 or more milliseconds, got ${ms}`)
     const endMs = this.#monotonicMs + ms
-    this.#run(() => {
+    this.#runNonReentrant(() => {
       let callbacksNow = 0
       for (;;) {
-        const next = this.#afterIo[0] ?? this.#timers[0]
+        const next = this.#afterIoCallbacks[0] ?? this.#timers[0]
         if (next === undefined || next.dueMs > endMs) break
         callbacksNow = next.dueMs > this.#monotonicMs ? 0 : callbacksNow + 1
         assert(callbacksNow < CALLBACKS_PER_INSTANT_MAX, 'a timer keeps starting itself anew without a delay')
@@ -94,11 +94,11 @@ export class ManualClock implements Clock {
   /** Runs the queued `afterPendingIo` callbacks in order. Callbacks that they add wait for the next call. */
   runPending(): void {
     const created = this.#timersCreated
-    this.#run(() => {
+    this.#runNonReentrant(() => {
       for (
-        let next = this.#afterIo[0];
-        next !== undefined && next.number <= created;
-        next = this.#afterIo[0]
+        let next = this.#afterIoCallbacks[0];
+        next !== undefined && next.sequenceNumber <= created;
+        next = this.#afterIoCallbacks[0]
       ) {
         next.cancel()
         next.callback()
@@ -111,19 +111,19 @@ export class ManualClock implements Clock {
     this.#wallMinusMonotonicMs += ms
   }
 
-  #run(body: () => void): void {
-    assert(!this.#advancing, 'a callback of the clock must not advance the clock')
-    this.#advancing = true
+  #runNonReentrant(body: () => void): void {
+    assert(!this.#isAdvancing, 'a callback of the clock must not advance the clock')
+    this.#isAdvancing = true
     try {
       body()
     } finally {
-      this.#advancing = false
+      this.#isAdvancing = false
     }
   }
 
   #enqueueTimer(queue: ManualTimer[], delayMs: number, callback: () => void): ManualTimer {
     const timer: ManualTimer = {
-      number: ++this.#timersCreated,
+      sequenceNumber: ++this.#timersCreated,
       dueMs: this.#monotonicMs + delayMs,
       callback,
       cancel() {

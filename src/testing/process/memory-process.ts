@@ -3,9 +3,9 @@ import type { Process, ProcessIdentity } from '../../base/process.ts'
 
 /** A fake machine that tracks which `MemoryProcess` instances are running. */
 export class MemoryMachine {
-  #boots = 1
+  #bootCount = 1
   #processesStarted = 0
-  readonly #startTimes = new Map<number, string>()
+  readonly #startTimeByPid = new Map<number, string>()
 
   /** @param pid a free process id; default: a new one */
   start(pid?: number): ProcessIdentity {
@@ -15,27 +15,27 @@ export class MemoryMachine {
       pid: pid ?? 1000 + this.#processesStarted,
       startTime: String(this.#processesStarted),
     }
-    assert(!this.#startTimes.has(identity.pid), `process ${identity.pid} runs already`)
-    this.#startTimes.set(identity.pid, identity.startTime)
+    assert(!this.#startTimeByPid.has(identity.pid), `process ${identity.pid} runs already`)
+    this.#startTimeByPid.set(identity.pid, identity.startTime)
     return identity
   }
 
   stop(identity: ProcessIdentity): void {
-    if (this.isRunning(identity)) this.#startTimes.delete(identity.pid)
+    if (this.isRunning(identity)) this.#startTimeByPid.delete(identity.pid)
   }
 
   isRunning(identity: ProcessIdentity): boolean {
-    return identity.bootId === this.#bootId && this.#startTimes.get(identity.pid) === identity.startTime
+    return identity.bootId === this.#bootId && this.#startTimeByPid.get(identity.pid) === identity.startTime
   }
 
   /** Terminates all processes and changes the boot id. */
   reboot(): void {
-    this.#startTimes.clear()
-    this.#boots++
+    this.#startTimeByPid.clear()
+    this.#bootCount++
   }
 
   get #bootId(): string {
-    return `boot-${this.#boots}`
+    return `boot-${this.#bootCount}`
   }
 }
 

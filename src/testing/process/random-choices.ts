@@ -1,20 +1,20 @@
 import type { Random } from '../../base/random.ts'
 
 /** An integer from `min` to `max`, both inclusive. */
-export function between(random: Random, min: number, max: number): number {
+export function randomIntBetween(random: Random, min: number, max: number): number {
   return min + random.below(max - min + 1)
 }
 
-export function oneOf<T>(random: Random, values: readonly T[]): T {
+export function randomElement<T>(random: Random, values: readonly T[]): T {
   return values[random.below(values.length)]!
 }
 
-export function chance(random: Random, percent: number): boolean {
+export function randomChance(random: Random, percent: number): boolean {
   return random.below(100) < percent
 }
 
 /** An exponentially distributed number with mean 1, at most about 22. */
-export function exponential(random: Random): number {
+export function randomExponential(random: Random): number {
   return -Math.log((random.u32() + 1) / 2 ** 32)
 }
 

@@ -1,6 +1,6 @@
 // The final phase of a test (JEP-2): after all faults are healed, every consumer reads all partitions from the beginning.
 import type { Clock } from '../../base/clock.ts'
-import type { HistoryKey } from '../../history/history.ts'
+import type { TopicPartitionKey } from '../../history/history.ts'
 import { LargestOffsets } from '../../history/history-offsets.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { RecordedConsumer } from './recorded-consumer.ts'
@@ -9,7 +9,7 @@ import type { RecordedProcessOptions } from './recorded-process.ts'
 export interface DrainOptions extends Pick<RecordedProcessOptions, 'recorder'> {
   readonly clock: Clock
   /** The partitions to read. Default: all that appear in the history. */
-  readonly keys?: readonly HistoryKey[]
+  readonly keys?: readonly TopicPartitionKey[]
   /** The total time allowed for reading. Default 200,000. */
   readonly timeoutMs?: number
   /** A consumer that has not finished after this time is restarted. Default 10,000. */
@@ -20,24 +20,30 @@ export interface DrainOptions extends Pick<RecordedProcessOptions, 'recorder'> {
    * Log end offsets (exclusive) that the consumer must also reach. Needed for compacted topics, where a record that no client has
    * seen may have replaced an earlier one. By default the largest offset in the history is enough.
    */
-  readonly ends?: ReadonlyMap<HistoryKey, Offset>
+  readonly ends?: ReadonlyMap<TopicPartitionKey, Offset>
   /** Whether the log was deleted up to and including this offset. Default: nothing is deleted. */
-  readonly isDeleted?: (key: HistoryKey, offset: number) => boolean
+  readonly isDeleted?: (key: TopicPartitionKey, offset: number) => boolean
 }
 
 export interface DrainResult {
   /** Whether every partition was read up to its largest known offset. */
   readonly isComplete: boolean
-  readonly behind: ReadonlyMap<HistoryKey, { readonly position: number; readonly largestOffset: number }>
+  readonly laggingPartitions: ReadonlyMap<
+    TopicPartitionKey,
+    { readonly position: number; readonly largestOffset: number }
+  >
 }
 
-const NO_END_OFFSETS: ReadonlyMap<HistoryKey, Offset> = new Map()
+const NO_END_OFFSETS: ReadonlyMap<TopicPartitionKey, Offset> = new Map()
 
 /**
  * Reads each partition from the beginning to its end offset (`ends`) and to the largest offset in the history, which other
  * consumers may raise meanwhile. Each attempt first records a consumer crash to reset its positions.
  */
-export async function drain(consumer: RecordedConsumer, options: DrainOptions): Promise<DrainResult> {
+export async function drainPartitions(
+  consumer: RecordedConsumer,
+  options: DrainOptions,
+): Promise<DrainResult> {
   const { recorder, clock, timeoutMs = 200_000, restartMs = 10_000, pollMs = 1_000 } = options
   const { ends = NO_END_OFFSETS, isDeleted: isGone = () => false } = options
   const largest = new LargestOffsets()
@@ -45,48 +51,48 @@ export async function drain(consumer: RecordedConsumer, options: DrainOptions): 
   for (;;) {
     const restartAtMs = Math.min(deadlineMs, clock.monotonicMs() + restartMs)
     largest.update(recorder.events)
-    const keys = options.keys ?? [...largest.byKey.keys()]
+    const keys = options.keys ?? [...largest.byPartition.keys()]
     await consumer.crash()
     await consumer.assign(keys, { from: 'beginning' })
     for (;;) {
       largest.update(recorder.events)
-      const behind = unfinishedKeys(consumer, { keys, largest, ends, isDeleted: isGone })
-      if (behind.size === 0) return { isComplete: true, behind }
+      const behind = findLaggingPartitions(consumer, { keys, largest, ends, isDeleted: isGone })
+      if (behind.size === 0) return { isComplete: true, laggingPartitions: behind }
       const leftMs = restartAtMs - clock.monotonicMs()
       if (leftMs <= 0) {
         if (restartAtMs < deadlineMs) break
-        return { isComplete: false, behind }
+        return { isComplete: false, laggingPartitions: behind }
       }
       await consumer.poll({ timeoutMs: Math.min(pollMs, leftMs) })
     }
   }
 }
 
-export interface FinalPhaseOptions extends DrainOptions, RecordedProcessOptions {
+export interface FinalReadsOptions extends DrainOptions, RecordedProcessOptions {
   /** At least one. Each reads all partitions. */
   readonly consumers: readonly RecordedConsumer[]
 }
 
 /** Records the start of the final phase and drains every consumer. The cluster must be healthy, with no sends in flight. */
-export async function finalPhase(options: FinalPhaseOptions): Promise<readonly DrainResult[]> {
+export async function runFinalReads(options: FinalReadsOptions): Promise<readonly DrainResult[]> {
   const { consumers, recorder, nowMs } = options
   recorder.record({ process: recorder.newProcess(), timeMs: nowMs(), operation: { f: 'final-phase' } })
-  return Promise.all(consumers.map((consumer) => drain(consumer, options)))
+  return Promise.all(consumers.map((consumer) => drainPartitions(consumer, options)))
 }
 
-function unfinishedKeys(
+function findLaggingPartitions(
   consumer: RecordedConsumer,
   options: {
-    readonly keys: readonly HistoryKey[]
+    readonly keys: readonly TopicPartitionKey[]
     readonly largest: LargestOffsets
-    readonly ends: ReadonlyMap<HistoryKey, Offset>
-    readonly isDeleted: (key: HistoryKey, offset: number) => boolean
+    readonly ends: ReadonlyMap<TopicPartitionKey, Offset>
+    readonly isDeleted: (key: TopicPartitionKey, offset: number) => boolean
   },
-): DrainResult['behind'] {
+): DrainResult['laggingPartitions'] {
   const { keys, largest, ends, isDeleted: isGone } = options
-  const behind = new Map<HistoryKey, { readonly position: number; readonly largestOffset: number }>()
+  const behind = new Map<TopicPartitionKey, { readonly position: number; readonly largestOffset: number }>()
   for (const key of keys) {
-    const largestOffset = Math.max(largest.byKey.get(key) ?? -1, (ends.get(key) ?? 0) - 1)
+    const largestOffset = Math.max(largest.byPartition.get(key) ?? -1, (ends.get(key) ?? 0) - 1)
     const position = consumer.positions.get(key) ?? 0
     if (position <= largestOffset && !isGone(key, largestOffset)) behind.set(key, { position, largestOffset })
   }

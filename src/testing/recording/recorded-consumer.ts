@@ -4,16 +4,16 @@ import type { Clock } from '../../base/clock.ts'
 import type { Client } from '../../client/client.ts'
 import type { StartPosition } from '../../client/cluster/start-position.ts'
 import type { ConsumerOptions } from '../../client/consumer/consumer-options.ts'
-import type { HistoryKey, SeenRecord } from '../../history/history.ts'
-import { historyKey, parseHistoryKey } from '../../history/history-key.ts'
+import type { SeenRecord, TopicPartitionKey } from '../../history/history.ts'
+import { parseTopicPartitionKey, topicPartitionKey } from '../../history/history-key.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
+import { PollableConsumer } from './pollable-consumer.ts'
 import {
+  type OperationOutcome,
   type OperationResult,
-  type Outcome,
   RecordedProcess,
   type RecordedProcessOptions,
 } from './recorded-process.ts'
-import { TopicFeed } from './topic-feed.ts'
 import { textCodec, type ValueCodec } from './value-codec.ts'
 
 export interface RecordedConsumerOptions extends RecordedProcessOptions {
@@ -42,27 +42,27 @@ export interface PollOptions {
   readonly recordsMax?: number
 }
 
-export interface PollOutcome extends Outcome {
-  readonly records: ReadonlyMap<HistoryKey, readonly SeenRecord[]>
+export interface PollOutcome extends OperationOutcome {
+  readonly records: ReadonlyMap<TopicPartitionKey, readonly SeenRecord[]>
 }
 
-type Records = Map<HistoryKey, SeenRecord[]>
+type RecordsByPartition = Map<TopicPartitionKey, SeenRecord[]>
 
 /** A Kafka-style assign/poll consumer across topics that records its operations in the history. One operation at a time. */
 export class RecordedConsumer {
   readonly #options: RecordedConsumerOptions
   readonly #process: RecordedProcess
   readonly #codec: ValueCodec
-  #keys: readonly HistoryKey[] = []
+  #assignedPartitions: readonly TopicPartitionKey[] = []
   /** The logical client id (Jepsen's process) under which the last assignment was recorded. */
   #assignedProcessId: number
   /** Where to start in partitions that have not been read yet. */
-  #start: 'beginning' | 'end' = 'beginning'
-  readonly #positions = new Map<HistoryKey, Offset>()
+  #defaultStartPosition: 'beginning' | 'end' = 'beginning'
+  readonly #positions = new Map<TopicPartitionKey, Offset>()
   /** The leader epoch of the last record before each position. */
-  readonly #epochs = new Map<HistoryKey, LeaderEpoch>()
-  readonly #feeds = new Map<string, TopicFeed>()
-  #wake: Deferred<void> | null = null
+  readonly #lastLeaderEpochs = new Map<TopicPartitionKey, LeaderEpoch>()
+  readonly #consumersByTopic = new Map<string, PollableConsumer>()
+  #pollWakeup: Deferred<void> | null = null
 
   constructor(options: RecordedConsumerOptions) {
     this.#options = options
@@ -76,12 +76,12 @@ export class RecordedConsumer {
     return this.#process.id
   }
 
-  get keys(): readonly HistoryKey[] {
-    return this.#keys
+  get keys(): readonly TopicPartitionKey[] {
+    return this.#assignedPartitions
   }
 
   /** The next offset to read in each partition. Unread partitions have no entry. */
-  get positions(): ReadonlyMap<HistoryKey, Offset> {
+  get positions(): ReadonlyMap<TopicPartitionKey, Offset> {
     return this.#positions
   }
 
@@ -89,11 +89,11 @@ export class RecordedConsumer {
    * Replaces the assigned partitions.
    * @throws VltavaError INVALID_ARGUMENT if a key is not `topic/partition`; nothing is recorded then
    */
-  async assign(keys: readonly HistoryKey[], options: AssignOptions = {}): Promise<void> {
-    for (const key of keys) parseHistoryKey(key)
+  async assign(keys: readonly TopicPartitionKey[], options: AssignOptions = {}): Promise<void> {
+    for (const key of keys) parseTopicPartitionKey(key)
     const { from = 'last' } = options
     await this.#assign([...keys], from === 'beginning')
-    this.#start = from === 'end' ? 'end' : 'beginning'
+    this.#defaultStartPosition = from === 'end' ? 'end' : 'beginning'
   }
 
   /**
@@ -103,35 +103,35 @@ export class RecordedConsumer {
   async poll(options: PollOptions = {}): Promise<PollOutcome> {
     const { timeoutMs = 1_000, recordsMax = 1_000 } = options
     // After an operation with an unknown outcome the client has a new id in the history, so record its assignment again.
-    if (this.#assignedProcessId !== this.#process.id) await this.#assign(this.#keys, false)
-    const records: Records = new Map()
+    if (this.#assignedProcessId !== this.#process.id) await this.#assign(this.#assignedPartitions, false)
+    const records: RecordsByPartition = new Map()
     const outcome = await this.#process.run({ f: 'poll', steps: [['poll']] }, () =>
       this.#poll(records, { timeoutMs, recordsMax }),
     )
-    if (outcome.type === 'info') await this.#closeFeeds()
+    if (outcome.type === 'info') await this.#closeTopicConsumers()
     return { ...outcome, records }
   }
 
   /** Drops consumers and positions, like a crashed client. Call `assign` to continue. */
   async crash(): Promise<void> {
     await this.#process.run({ f: 'crash' }, () => Promise.resolve({ type: 'info', error: null }))
-    await this.#closeFeeds()
-    this.#keys = []
+    await this.#closeTopicConsumers()
+    this.#assignedPartitions = []
     this.#positions.clear()
     this.#assignedProcessId = this.#process.id
   }
 
   /** Closes the consumers without recording an event. A later poll reopens them at the same positions. */
   async close(): Promise<void> {
-    await this.#closeFeeds()
+    await this.#closeTopicConsumers()
   }
 
-  async #assign(keys: readonly HistoryKey[], seekToBeginning: boolean): Promise<void> {
+  async #assign(keys: readonly TopicPartitionKey[], seekToBeginning: boolean): Promise<void> {
     await this.#process.run(
       { f: 'assign', keys, ...(seekToBeginning ? { seekToBeginning } : {}) },
       async () => {
-        await this.#closeFeeds()
-        this.#keys = keys
+        await this.#closeTopicConsumers()
+        this.#assignedPartitions = keys
         if (seekToBeginning) for (const key of keys) this.#positions.delete(key)
         return { type: 'ok', error: null }
       },
@@ -139,10 +139,10 @@ export class RecordedConsumer {
     this.#assignedProcessId = this.#process.id
   }
 
-  async #poll(records: Records, limits: Required<PollOptions>): Promise<OperationResult> {
-    const notOpened = this.#openFeeds()
+  async #poll(records: RecordsByPartition, limits: Required<PollOptions>): Promise<OperationResult> {
+    const notOpened = this.#openTopicConsumers()
     await this.#collectRecords(records, limits)
-    const failure = notOpened ?? (await this.#closeFailed())
+    const failure = notOpened ?? (await this.#closeFailedConsumers())
     if (failure !== null && records.size === 0) throw failure
     return {
       type: 'ok',
@@ -151,59 +151,63 @@ export class RecordedConsumer {
     }
   }
 
-  async #collectRecords(records: Records, { timeoutMs, recordsMax }: Required<PollOptions>): Promise<void> {
+  async #collectRecords(
+    records: RecordsByPartition,
+    { timeoutMs, recordsMax }: Required<PollOptions>,
+  ): Promise<void> {
     const { clock } = this.#options
     let isOver = false
     const over = (): void => {
       isOver = true
-      this.#wake?.resolve()
+      this.#pollWakeup?.resolve()
     }
     let timer = clock.setTimer(timeoutMs, over)
     let left = recordsMax
     try {
       for (;;) {
-        this.#wake = deferred<void>()
+        this.#pollWakeup = deferred<void>()
         const before = left
-        for (const feed of [...this.#feeds.values()]) left -= this.#takeBuffered(records, feed, left)
+        for (const feed of [...this.#consumersByTopic.values()])
+          left -= this.#takeBuffered(records, feed, left)
         if (left === 0 || isOver) return
         if (before === recordsMax && left < before) {
           // The first record has arrived. Collect whatever else is available without waiting.
           timer.cancel()
           timer = clock.setTimer(0, over)
         }
-        await this.#wake.promise
+        await this.#pollWakeup.promise
       }
     } finally {
-      this.#wake = null
+      this.#pollWakeup = null
       timer.cancel()
     }
   }
 
-  #takeBuffered(records: Records, feed: TopicFeed, recordsMax: number): number {
+  #takeBuffered(records: RecordsByPartition, feed: PollableConsumer, recordsMax: number): number {
     const taken = feed.take(recordsMax)
     if (taken.length > 0) {
       // Move the topic to the back of the queue, so that a busy topic does not starve the others.
-      this.#feeds.delete(feed.topic)
-      this.#feeds.set(feed.topic, feed)
+      this.#consumersByTopic.delete(feed.topic)
+      this.#consumersByTopic.set(feed.topic, feed)
     }
     for (const { topic, partition, offset, leaderEpoch, value } of taken) {
-      const key = historyKey(topic, partition)
+      const key = topicPartitionKey(topic, partition)
       const seen: SeenRecord = [offset, value === null ? '(null)' : this.#codec.decode(value)]
       const others = records.get(key)
       if (others === undefined) records.set(key, [seen])
       else others.push(seen)
       this.#positions.set(key, offset + 1)
-      this.#epochs.set(key, leaderEpoch)
+      this.#lastLeaderEpochs.set(key, leaderEpoch)
     }
     return taken.length
   }
 
   /** Opens any missing topic consumers. @returns the first error, or null */
-  #openFeeds(): unknown {
+  #openTopicConsumers(): unknown {
     for (const [topic, partitions] of this.#partitionsByTopic()) {
-      if (this.#feeds.has(topic)) continue
+      if (this.#consumersByTopic.has(topic)) continue
       try {
-        this.#feeds.set(topic, this.#newFeed(topic, partitions))
+        this.#consumersByTopic.set(topic, this.#createTopicConsumer(topic, partitions))
       } catch (thrown) {
         return thrown
       }
@@ -211,13 +215,13 @@ export class RecordedConsumer {
     return null
   }
 
-  #newFeed(topic: string, starts: ReadonlyMap<PartitionIndex, StartPosition>): TopicFeed {
-    const feed: TopicFeed = new TopicFeed({
+  #createTopicConsumer(topic: string, starts: ReadonlyMap<PartitionIndex, StartPosition>): PollableConsumer {
+    const feed: PollableConsumer = new PollableConsumer({
       client: this.#options.client,
       consumer: { ...this.#options.consumer, topic, from: starts },
       onReady: () => {
         // Wake the pending poll, unless this topic's consumer has been replaced.
-        if (this.#feeds.get(topic) === feed) this.#wake?.resolve()
+        if (this.#consumersByTopic.get(topic) === feed) this.#pollWakeup?.resolve()
       },
     })
     return feed
@@ -225,8 +229,8 @@ export class RecordedConsumer {
 
   #partitionsByTopic(): ReadonlyMap<string, ReadonlyMap<PartitionIndex, StartPosition>> {
     const topics = new Map<string, Map<PartitionIndex, StartPosition>>()
-    for (const key of this.#keys) {
-      const { topic, partition } = parseHistoryKey(key)
+    for (const key of this.#assignedPartitions) {
+      const { topic, partition } = parseTopicPartitionKey(key)
       const partitions = topics.get(topic) ?? new Map<PartitionIndex, StartPosition>()
       partitions.set(partition, this.#startPosition(key))
       topics.set(topic, partitions)
@@ -234,28 +238,30 @@ export class RecordedConsumer {
     return topics
   }
 
-  #startPosition(key: HistoryKey): StartPosition {
+  #startPosition(key: TopicPartitionKey): StartPosition {
     const offset = this.#positions.get(key)
-    if (offset === undefined) return this.#start
-    return this.#options.forgetsEpochs === true ? offset : { offset, leaderEpoch: this.#epochs.get(key)! }
+    if (offset === undefined) return this.#defaultStartPosition
+    return this.#options.forgetsEpochs === true
+      ? offset
+      : { offset, leaderEpoch: this.#lastLeaderEpochs.get(key)! }
   }
 
   /** Closes the topic consumers that failed; the next poll reopens them. @returns the first error, or null */
-  async #closeFailed(): Promise<unknown> {
+  async #closeFailedConsumers(): Promise<unknown> {
     let failure: unknown = null
-    for (const feed of [...this.#feeds.values()]) {
+    for (const feed of [...this.#consumersByTopic.values()]) {
       if (feed.failure === null) continue
       failure ??= feed.failure
-      this.#feeds.delete(feed.topic)
+      this.#consumersByTopic.delete(feed.topic)
       await feed.close()
     }
     return failure
   }
 
-  async #closeFeeds(): Promise<void> {
-    assert(this.#wake === null, 'the consumer is not closed during a poll')
-    const feeds = [...this.#feeds.values()]
-    this.#feeds.clear()
+  async #closeTopicConsumers(): Promise<void> {
+    assert(this.#pollWakeup === null, 'the consumer is not closed during a poll')
+    const feeds = [...this.#consumersByTopic.values()]
+    this.#consumersByTopic.clear()
     await Promise.all(feeds.map((feed) => feed.close()))
   }
 }

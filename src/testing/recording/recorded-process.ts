@@ -10,14 +10,14 @@ export interface RecordedProcessOptions {
   readonly nowMs: () => number
 }
 
-export interface Outcome {
+export interface OperationOutcome {
   /** `ok`: the operation took effect. `fail`: it definitely did not. `info`: it may have, or may still do so. */
   readonly type: Completion['type']
   readonly error: VltavaError | null
 }
 
 /** An outcome, plus the operation with the offsets or records that it returned. */
-export interface OperationResult extends Outcome {
+export interface OperationResult extends OperationOutcome {
   readonly operation?: HistoryOperation
 }
 
@@ -40,7 +40,7 @@ export class RecordedProcess {
    * Runs and records an operation. Errors thrown by `work` become outcomes.
    * @throws AssertionError if another operation is in flight, or if `work` throws one, which indicates a bug
    */
-  async run(operation: HistoryOperation, work: () => Promise<OperationResult>): Promise<Outcome> {
+  async run(operation: HistoryOperation, work: () => Promise<OperationResult>): Promise<OperationOutcome> {
     assert(!this.#isBusy, `process ${this.#id} does one operation at a time`)
     const { recorder, nowMs } = this.#options
     this.#isBusy = true
@@ -68,7 +68,7 @@ export class RecordedProcess {
 }
 
 /** Maps an error to an outcome: `fail` only if the operation definitely had no effect, otherwise `info`, unknown (CHK-0). */
-export function errorOutcome(thrown: unknown): Outcome {
+export function errorOutcome(thrown: unknown): OperationOutcome {
   const error = toVltavaError(thrown)
   return { type: error.definite ? 'fail' : 'info', error }
 }

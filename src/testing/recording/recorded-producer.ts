@@ -2,12 +2,12 @@ import type { Client } from '../../client/client.ts'
 import type { Receipt } from '../../client/common/records.ts'
 import type { Producer } from '../../client/producer/producer.ts'
 import type { ProducerOptions } from '../../client/producer/producer-options.ts'
-import type { HistoryKey, SendStep } from '../../history/history.ts'
-import { parseHistoryKey } from '../../history/history-key.ts'
+import type { SendMicroOp, TopicPartitionKey } from '../../history/history.ts'
+import { parseTopicPartitionKey } from '../../history/history-key.ts'
 import {
   errorOutcome,
+  type OperationOutcome,
   type OperationResult,
-  type Outcome,
   RecordedProcess,
   type RecordedProcessOptions,
 } from './recorded-process.ts'
@@ -22,7 +22,7 @@ export interface RecordedProducerOptions extends RecordedProcessOptions {
   readonly recordKeyOf?: (value: string) => string | null
 }
 
-export interface SendOutcome extends Outcome {
+export interface SendOutcome extends OperationOutcome {
   /** null where a value's offset is unknown. */
   readonly offsets: readonly (number | null)[]
 }
@@ -48,14 +48,14 @@ export class RecordedProducer {
    * @param values must be unique within the partition
    * @throws VltavaError INVALID_ARGUMENT if the key is not `topic/partition`; nothing is recorded then
    */
-  async send(key: HistoryKey, values: string | readonly string[]): Promise<SendOutcome> {
-    const { topic, partition } = parseHistoryKey(key)
+  async send(key: TopicPartitionKey, values: string | readonly string[]): Promise<SendOutcome> {
+    const { topic, partition } = parseTopicPartitionKey(key)
     const { codec = textCodec, recordKeyOf = () => null } = this.#options
     const sent = typeof values === 'string' ? [values] : values
-    const steps: readonly SendStep[] = sent.map((value) => ['send', key, value])
+    const steps: readonly SendMicroOp[] = sent.map((value) => ['send', key, value])
     let offsets: readonly (number | null)[] = sent.map(() => null)
     const outcome = await this.#process.run({ f: 'send', steps }, async () => {
-      const producer = this.#open()
+      const producer = this.#getOrCreateProducer()
       const results = await Promise.allSettled(
         sent.map((value) =>
           producer.send({ topic, partition, key: recordKeyOf(value), value: codec.encode(value) }),
@@ -82,7 +82,7 @@ export class RecordedProducer {
     await producer?.close({ timeoutMs: 0 })
   }
 
-  #open(): Producer {
+  #getOrCreateProducer(): Producer {
     this.#producer ??= this.#options.client.producer(this.#options.producer ?? {})
     return this.#producer
   }
@@ -92,7 +92,10 @@ function acknowledgedOffset(result: PromiseSettledResult<Receipt>): number | nul
   return result.status === 'fulfilled' && result.value.offset >= 0 ? result.value.offset : null
 }
 
-function withOffsets(steps: readonly SendStep[], offsets: readonly (number | null)[]): readonly SendStep[] {
+function withOffsets(
+  steps: readonly SendMicroOp[],
+  offsets: readonly (number | null)[],
+): readonly SendMicroOp[] {
   return steps.map(([f, key, value], i) => {
     const offset = offsets[i] ?? null
     return offset === null ? [f, key, value] : [f, key, value, offset]

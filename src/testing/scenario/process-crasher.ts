@@ -1,11 +1,11 @@
 import type { Random } from '../../base/random.ts'
-import { exponential, oneOf } from '../process/random-choices.ts'
+import { randomElement, randomExponential } from '../process/random-choices.ts'
 import { faultDurationMs } from '../simulation/nemesis.ts'
-import type { World } from '../simulation/world.ts'
+import type { SimulationEnvironment } from '../simulation/simulation-environment.ts'
 import type { ScenarioProcess } from './scenario-process.ts'
 
 export interface ProcessCrasherOptions {
-  readonly world: World
+  readonly environment: SimulationEnvironment
   readonly processes: readonly ScenarioProcess[]
   readonly onFault: (name: 'crash-process') => void
 }
@@ -18,14 +18,14 @@ export class ProcessCrasher {
 
   constructor(options: ProcessCrasherOptions) {
     this.#options = options
-    this.#random = options.world.streams.stream('crasher')
+    this.#random = options.environment.randomStreams.stream('crasher')
   }
 
   start(): void {
-    const { kernel, plan } = this.#options.world
-    kernel.schedule(kernel.nowMs + plan.faultEveryMs * exponential(this.#random), () => {
+    const { kernel, config: plan } = this.#options.environment
+    kernel.schedule(kernel.nowMs + plan.faultEveryMs * randomExponential(this.#random), () => {
       if (this.#isStopped) return
-      this.#crashOne()
+      this.#crashRandomProcess()
       this.start()
     })
   }
@@ -34,15 +34,15 @@ export class ProcessCrasher {
     this.#isStopped = true
   }
 
-  #crashOne(): void {
-    const { world, processes, onFault } = this.#options
+  #crashRandomProcess(): void {
+    const { environment: world, processes, onFault } = this.#options
     const running = processes.filter(({ isRunning }) => isRunning)
     if (running.length === 0) return
-    const victim = oneOf(this.#random, running)
+    const victim = randomElement(this.#random, running)
     world.log(`fault crash-process ${victim.name}`)
     onFault('crash-process')
     victim.crash()
-    const { kernel, plan } = world
+    const { kernel, config: plan } = world
     kernel.schedule(kernel.nowMs + faultDurationMs(this.#random, plan), () => {
       if (!this.#isStopped && !victim.isRunning) victim.restart()
     })

@@ -2,34 +2,34 @@ import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { checkDisjointGroups } from '../cluster/test-cluster.ts'
 import type { SimulatedNode } from '../simulation/simulated-node.ts'
-import type { World } from '../simulation/world.ts'
+import type { SimulationEnvironment } from '../simulation/simulation-environment.ts'
 
 /** The simulated host on which the clients from `sim.client()` run. */
 export const SCENARIO_HOST = 'scenario'
 
 export interface ScenarioClusterOptions {
-  readonly world: World
-  readonly processes: () => readonly string[]
+  readonly environment: SimulationEnvironment
+  readonly processNames: () => readonly string[]
 }
 
 /** Manual fault injection for a scenario (`sim.cluster`). Random faults continue as well, unless `faults` is `[]`. */
 export class ScenarioCluster {
-  readonly #world: World
-  readonly #processes: () => readonly string[]
+  readonly #environment: SimulationEnvironment
+  readonly #processNames: () => readonly string[]
 
-  constructor({ world, processes }: ScenarioClusterOptions) {
-    this.#world = world
-    this.#processes = processes
+  constructor({ environment: world, processNames: processes }: ScenarioClusterOptions) {
+    this.#environment = world
+    this.#processNames = processes
   }
 
   /** The number of brokers. Their ids start at 1. */
   get brokers(): number {
-    return this.#world.plan.nodes
+    return this.#environment.config.nodes
   }
 
   /** Whether every broker is running and ready. */
   get isReady(): boolean {
-    return this.#world.cluster.nodes.every(({ isReady }) => isReady)
+    return this.#environment.cluster.nodes.every(({ isReady }) => isReady)
   }
 
   /**
@@ -75,29 +75,29 @@ export class ScenarioCluster {
   partition(groupA: readonly (NodeId | string)[], groupB: readonly (NodeId | string)[]): void {
     checkDisjointGroups(groupA, groupB)
     const [a, b] = [
-      groupA.map((party) => this.#partyName(party)),
-      groupB.map((party) => this.#partyName(party)),
+      groupA.map((party) => this.#resolveHostName(party)),
+      groupB.map((party) => this.#resolveHostName(party)),
     ]
-    this.#world.log(`partition ${a.join(',')} | ${b.join(',')}`)
-    this.#world.network.partition([a, b])
+    this.#environment.log(`partition ${a.join(',')} | ${b.join(',')}`)
+    this.#environment.network.partition([a, b])
   }
 
   /** Removes all network partitions, including randomly injected ones. */
   heal(): void {
-    this.#world.log('heal')
-    this.#world.network.heal()
+    this.#environment.log('heal')
+    this.#environment.network.heal()
   }
 
   #node(id: NodeId): SimulatedNode {
-    const node = this.#world.cluster.nodes.find((candidate) => candidate.id === id)
+    const node = this.#environment.cluster.nodes.find((candidate) => candidate.id === id)
     if (node !== undefined) return node
     const range = this.brokers === 1 ? '1 is the only one' : `they are 1 to ${this.brokers}`
     throw new VltavaError('INVALID_ARGUMENT', `There is no broker ${String(id)}; ${range}.`)
   }
 
-  #partyName(party: NodeId | string): string {
+  #resolveHostName(party: NodeId | string): string {
     if (typeof party === 'number') return this.#node(party).name
-    const names = [SCENARIO_HOST, ...this.#processes()]
+    const names = [SCENARIO_HOST, ...this.#processNames()]
     if (names.includes(party)) return party
     const detail = `There is no party "${party}"; there are the ids of the brokers, and ${names.join(', ')}.`
     throw new VltavaError('INVALID_ARGUMENT', detail)

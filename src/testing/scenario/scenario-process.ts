@@ -4,11 +4,11 @@ import type { Client } from '../../client/client.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TestClientOptions } from '../cluster/test-client.ts'
 import { SimulatedClock } from '../simulation/simulated-clock.ts'
-import type { World } from '../simulation/world.ts'
+import type { SimulationEnvironment } from '../simulation/simulation-environment.ts'
 import { type SimulationClock, withSleep } from './simulation-clock.ts'
 
 /** The delay before a failed process is restarted, as by a supervisor. */
-const RESTART_MS = 500
+const RESTART_DELAY_MS = 500
 
 /** The argument of a simulated process's `main`. Await only promises from this object: they never settle after a kill. */
 export interface SimulationProcess {
@@ -36,15 +36,15 @@ export interface ProcessOptions {
   readonly onError?: 'fail' | 'restart'
 }
 
-export interface ScenarioProcessParts {
-  readonly world: World
+export interface ScenarioProcessDependencies {
+  readonly environment: SimulationEnvironment
   readonly name: string
   readonly main: ProcessMain
   readonly onError: 'fail' | 'restart'
-  readonly onProblem: (what: string, cause: unknown) => void
+  readonly onFailure: (what: string, cause: unknown) => void
 }
 
-interface Run {
+interface ProcessIncarnation {
   readonly number: number
   readonly clock: SimulatedClock
 }
@@ -52,18 +52,18 @@ interface Run {
 /** The handle that `sim.process()` returns, to inspect, crash and restart the process. */
 export class ScenarioProcess {
   readonly name: string
-  readonly #parts: ScenarioProcessParts
-  #runs = 0
-  #run: Run | null = null
+  readonly #dependencies: ScenarioProcessDependencies
+  #startCount = 0
+  #currentIncarnation: ProcessIncarnation | null = null
   #isFinished = false
 
-  constructor(parts: ScenarioProcessParts) {
-    this.#parts = parts
+  constructor(parts: ScenarioProcessDependencies) {
+    this.#dependencies = parts
     this.name = parts.name
   }
 
   get isRunning(): boolean {
-    return this.#run !== null
+    return this.#currentIncarnation !== null
   }
 
   /** Whether `main` has resolved. A finished process never restarts. */
@@ -73,7 +73,7 @@ export class ScenarioProcess {
 
   /** How many times the process has been started. */
   get runs(): number {
-    return this.#runs
+    return this.#startCount
   }
 
   /**
@@ -81,73 +81,77 @@ export class ScenarioProcess {
    * until `restart()` or `sim.quiesce()`. Does nothing if it is not running.
    */
   crash(): void {
-    if (this.#run !== null) this.#end('is killed')
+    if (this.#currentIncarnation !== null) this.#terminate('is killed')
   }
 
   /** Starts the process again. @throws VltavaError INVALID_ARGUMENT if it is running or has finished */
   restart(): void {
-    if (this.#run !== null) throw new VltavaError('INVALID_ARGUMENT', `process ${this.name} runs already`)
+    if (this.#currentIncarnation !== null)
+      throw new VltavaError('INVALID_ARGUMENT', `process ${this.name} runs already`)
     if (this.#isFinished) throw new VltavaError('INVALID_ARGUMENT', `process ${this.name} has finished`)
     this.#start()
   }
 
   #start(): void {
-    const { world, name, main } = this.#parts
-    const run: Run = { number: ++this.#runs, clock: new SimulatedClock({ kernel: world.kernel }) }
-    this.#run = run
+    const { environment: world, name, main } = this.#dependencies
+    const run: ProcessIncarnation = {
+      number: ++this.#startCount,
+      clock: new SimulatedClock({ kernel: world.kernel }),
+    }
+    this.#currentIncarnation = run
     world.log(`${name} starts run ${run.number}`)
     const process = this.#createContext(run)
     // Run `main` from a timer of the process's clock, so that halting that clock stops all of its code.
     run.clock.setTimer(0, () => {
       const ended = (async () => main(process))()
       ended.then(
-        () => this.#finished(run),
-        (error: unknown) => this.#failed(run, error),
+        () => this.#onMainFinished(run),
+        (error: unknown) => this.#onMainFailed(run, error),
       )
     })
   }
 
-  #createContext(run: Run): SimulationProcess {
-    const { world, name } = this.#parts
+  #createContext(run: ProcessIncarnation): SimulationProcess {
+    const { environment: world, name } = this.#dependencies
     const clock = withSleep(run.clock)
     return {
       name,
       run: run.number,
       clock,
-      random: world.streams.stream(`process/${name}/${run.number}`),
+      random: world.randomStreams.stream(`process/${name}/${run.number}`),
       client: (options = {}) => world.cluster.client({ name, clock: run.clock, options }).client,
       sleep: (ms) => clock.sleep(ms),
       log: (text) => {
-        if (this.#run === run) world.log(`${name}: ${text}`)
+        if (this.#currentIncarnation === run) world.log(`${name}: ${text}`)
       },
     }
   }
 
-  #finished(run: Run): void {
-    if (this.#run !== run) return
+  #onMainFinished(run: ProcessIncarnation): void {
+    if (this.#currentIncarnation !== run) return
     this.#isFinished = true
-    this.#end('has finished')
+    this.#terminate('has finished')
   }
 
-  #failed(run: Run, error: unknown): void {
-    if (this.#run !== run) return
-    const { world, onError, onProblem } = this.#parts
-    this.#end(`fails: ${String(error)}`)
+  #onMainFailed(run: ProcessIncarnation, error: unknown): void {
+    if (this.#currentIncarnation !== run) return
+    const { environment: world, onError, onFailure: onProblem } = this.#dependencies
+    this.#terminate(`fails: ${String(error)}`)
     if (onError === 'fail') {
       onProblem(`process ${this.name} threw ${String(error)}`, error)
       return
     }
     const { kernel } = world
-    kernel.schedule(kernel.nowMs + RESTART_MS, () => {
-      if (this.#run === null) this.#start()
+    kernel.schedule(kernel.nowMs + RESTART_DELAY_MS, () => {
+      if (this.#currentIncarnation === null) this.#start()
     })
   }
 
-  #end(how: string): void {
-    const { world, name } = this.#parts
+  #terminate(how: string): void {
+    const { environment: world, name } = this.#dependencies
     world.log(`${name} ${how}`)
-    this.#run!.clock.halt()
-    this.#run = null
-    world.network.killed(name)
+    this.#currentIncarnation!.clock.halt()
+    this.#currentIncarnation = null
+    world.network.onProcessKilled(name)
   }
 }

@@ -1,24 +1,24 @@
 // Runs a scenario with one seed: starts the cluster, then the faults and the scenario, and reports the result.
 
 import { VltavaError } from '../../model/errors.ts'
-import { NodePoison, PoisonError } from '../../platform/node/node-poison.ts'
-import { healthProblem } from '../simulation/cluster-health.ts'
+import { NondeterministicApiGuard, PoisonError } from '../../platform/node/nondeterministic-api-guard.ts'
+import { unhealthyReason } from '../simulation/cluster-health.ts'
 import { RandomStreams } from '../simulation/random-streams.ts'
-import { World } from '../simulation/world.ts'
+import { SimulationEnvironment } from '../simulation/simulation-environment.ts'
 import { ProcessCrasher } from './process-crasher.ts'
-import { scenarioPlan } from './scenario-plan.ts'
+import { scenarioEnvironmentConfig } from './scenario-config.ts'
 import type { ScenarioProcess } from './scenario-process.ts'
-import type { ResolvedScenario, SimulateOptions } from './simulate-options.ts'
+import type { ResolvedScenarioOptions, SimulateOptions } from './simulate-options.ts'
 import { Simulation } from './simulation.ts'
 import { SimulationError, userCodeLocation } from './simulation-error.ts'
 
 /** The virtual time allowed for cluster startup and topic creation, during which no faults are injected. */
 const SETUP_LIMIT_MS = 120_000
 /** All nodes start within this time. */
-const START_SPREAD_MS = 100
-const CHECK_EVERY_EVENTS = 20
+const NODE_START_JITTER_MS = 100
+const EVENTS_PER_HEALTH_CHECK = 20
 
-const REAL_IO_MESSAGE =
+const REAL_IO_ERROR_MESSAGE =
   'code of the scenario ran outside of the simulation: it waited for something real, such as I/O, a timer or a worker of ' +
   'this machine, which a simulation knows nothing of'
 
@@ -42,68 +42,74 @@ export interface SimulationReport<T> {
 export interface ScenarioRunOptions<T> {
   /** The options as the user passed them, for the reproduction hint in errors. */
   readonly options: SimulateOptions
-  readonly resolved: ResolvedScenario
+  readonly resolvedOptions: ResolvedScenarioOptions
   readonly scenario: Scenario<T>
 }
 
-interface Problem {
-  readonly what: string
+interface ScenarioFailure {
+  readonly description: string
   readonly cause: unknown
 }
 
 export class ScenarioRun<T> {
   readonly #options: ScenarioRunOptions<T>
-  readonly #realIoTrap: NodePoison
-  readonly #world: World
+  readonly #realIoGuard: NondeterministicApiGuard
+  readonly #environment: SimulationEnvironment
   readonly #processes: ScenarioProcess[] = []
   readonly #crasher: ProcessCrasher
-  readonly #faults: Record<string, number> = {}
+  readonly #faultCounts: Record<string, number> = {}
   #isSimulating = false
-  #problem: Problem | null = null
+  #firstFailure: ScenarioFailure | null = null
 
   constructor(options: ScenarioRunOptions<T>) {
     this.#options = options
-    const { seed, settings, onLine } = options.resolved
+    const { seed, settings, onLine } = options.resolvedOptions
     const streams = new RandomStreams(seed)
     const onFault = (name: string): void => {
-      this.#faults[name] = (this.#faults[name] ?? 0) + 1
+      this.#faultCounts[name] = (this.#faultCounts[name] ?? 0) + 1
     }
-    this.#world = new World({
+    this.#environment = new SimulationEnvironment({
       streams,
-      plan: scenarioPlan(streams, options.resolved),
+      config: scenarioEnvironmentConfig(streams, options.resolvedOptions),
       settings: settings as Readonly<Record<string, string | number>>,
       faultHooks: { onFault },
       onLine: onLine ?? undefined,
       onTurn: { begin: () => this.#setSimulating(true), end: () => this.#setSimulating(false) },
       onStray: () => this.#failOnRealIo(),
       onFailure: ({ node, reason, error }) => {
-        const world = this.#world
-        if (world.hasRecentDiskFault(node)) world.nemesis.nodeEnded(world.cluster.node(node))
+        const world = this.#environment
+        if (world.hasRecentDiskFault(node)) world.nemesis.restartCrashedNode(world.cluster.node(node))
         else this.#fail(`broker ${node} ended itself, which is a bug of Vltava: ${reason}`, error)
       },
     })
-    this.#world.log(`seed ${seed} ${JSON.stringify(this.#world.plan)}`)
-    this.#crasher = new ProcessCrasher({ world: this.#world, processes: this.#processes, onFault })
-    this.#realIoTrap = new NodePoison((error) => this.#fail(this.#describe(error), error))
+    this.#environment.log(`seed ${seed} ${JSON.stringify(this.#environment.config)}`)
+    this.#crasher = new ProcessCrasher({
+      environment: this.#environment,
+      processes: this.#processes,
+      onFault,
+    })
+    this.#realIoGuard = new NondeterministicApiGuard((error) =>
+      this.#fail(this.#messageWithLocation(error), error),
+    )
   }
 
   /** @throws SimulationError on any failure. The patched globals are always restored. */
   async run(): Promise<SimulationReport<T>> {
-    const { kernel, trace, nemesis } = this.#world
-    const { resolved, scenario } = this.#options
+    const { kernel, trace, nemesis } = this.#environment
+    const { resolvedOptions: resolved, scenario } = this.#options
     try {
       await this.#setUp()
-      this.#world.log('the scenario begins')
+      this.#environment.log('the scenario begins')
       nemesis.start()
       if (resolved.faults.includes('crash-process')) this.#crasher.start()
       const sim = new Simulation({
         seed: resolved.seed,
-        world: this.#world,
+        environment: this.#environment,
         processes: this.#processes,
         endFaults: () => this.#endFaults(),
-        onProblem: (what, cause) => this.#fail(what, cause),
+        onFailure: (what, cause) => this.#fail(what, cause),
       })
-      const value = await this.#whenDone(async () => scenario(sim), {
+      const value = await this.#simulateUntilSettled(async () => scenario(sim), {
         limitMs: resolved.limitMs,
         what: 'the scenario',
       })
@@ -111,31 +117,31 @@ export class ScenarioRun<T> {
         value,
         seed: resolved.seed,
         digest: trace.digest(),
-        events: kernel.events,
+        events: kernel.executedEventCount,
         virtualMs: kernel.nowMs,
-        faults: this.#faults,
+        faults: this.#faultCounts,
       }
     } catch (thrown) {
       throw this.#asSimulationError(thrown)
     } finally {
-      this.#realIoTrap.remove()
+      this.#realIoGuard.remove()
       this.#tearDown()
     }
   }
 
   async #setUp(): Promise<void> {
-    const { kernel, streams, cluster } = this.#world
+    const { kernel, randomStreams: streams, cluster } = this.#environment
     const random = streams.stream('start')
-    for (const node of cluster.nodes) kernel.schedule(random.below(START_SPREAD_MS), () => node.start())
+    for (const node of cluster.nodes) kernel.schedule(random.below(NODE_START_JITTER_MS), () => node.start())
     let events = 0
-    await this.#run({
+    await this.#simulateUntil({
       untilMs: SETUP_LIMIT_MS,
-      isDone: () => ++events % CHECK_EVERY_EVENTS === 0 && healthProblem(cluster) === null,
-      onLate: () => `the cluster did not come up: ${healthProblem(cluster)}`,
+      isDone: () => ++events % EVENTS_PER_HEALTH_CHECK === 0 && unhealthyReason(cluster) === null,
+      timeoutMessage: () => `the cluster did not come up: ${unhealthyReason(cluster)}`,
     })
-    const { topics } = this.#options.resolved
+    const { topics } = this.#options.resolvedOptions
     if (topics.length === 0) return
-    await this.#whenDone(
+    await this.#simulateUntilSettled(
       async () => {
         const { client } = cluster.client()
         for (const topic of topics) await client.admin.createTopic(topic)
@@ -146,11 +152,11 @@ export class ScenarioRun<T> {
   }
 
   /** Starts `work` as a simulation event, and runs the simulation until its promise settles. */
-  async #whenDone<R>(
+  async #simulateUntilSettled<R>(
     work: () => Promise<R>,
     { limitMs, what }: { readonly limitMs: number; readonly what: string },
   ): Promise<R> {
-    const { kernel } = this.#world
+    const { kernel } = this.#environment
     let outcome: { readonly value: R } | null = null
     kernel.schedule(kernel.nowMs, () => {
       work().then(
@@ -161,71 +167,72 @@ export class ScenarioRun<T> {
         (error: unknown) => this.#fail(`${what} threw ${showError(error)}`, error),
       )
     })
-    await this.#run({
+    await this.#simulateUntil({
       untilMs: kernel.nowMs + limitMs,
       isDone: () => outcome !== null,
-      onLate: () =>
+      timeoutMessage: () =>
         `${what} did not end within ${limitMs} ms of virtual time (limitMs). It waits for something that does not ` +
         'happen, or for something real, which a simulation does not wait for',
     })
     return outcome!.value
   }
 
-  async #run(until: {
+  async #simulateUntil(until: {
     readonly untilMs: number
     readonly isDone: () => boolean
-    readonly onLate: () => string
+    readonly timeoutMessage: () => string
   }): Promise<void> {
-    const { untilMs, isDone, onLate } = until
-    const end = await this.#world.kernel.run({
+    const { untilMs, isDone, timeoutMessage: onLate } = until
+    const end = await this.#environment.kernel.run({
       untilMs,
-      afterEvent: () => this.#problem !== null || isDone(),
+      afterEvent: () => this.#firstFailure !== null || isDone(),
     })
-    if (this.#problem === null && end !== 'condition' && !isDone()) this.#fail(onLate(), undefined)
-    if (this.#problem !== null) throw new Error(this.#problem.what, { cause: this.#problem.cause })
+    if (this.#firstFailure === null && end !== 'condition' && !isDone()) this.#fail(onLate(), undefined)
+    if (this.#firstFailure !== null)
+      throw new Error(this.#firstFailure.description, { cause: this.#firstFailure.cause })
   }
 
   #setSimulating(isBeginning: boolean): void {
     this.#isSimulating = isBeginning
-    if (isBeginning) this.#realIoTrap.begin()
-    else this.#realIoTrap.end()
+    if (isBeginning) this.#realIoGuard.begin()
+    else this.#realIoGuard.end()
   }
 
   #endFaults(): void {
-    this.#world.nemesis.stop()
+    this.#environment.nemesis.stop()
     this.#crasher.stop()
   }
 
   #tearDown(): void {
-    const { nodes, clients } = this.#world.cluster
+    const { nodes, clients } = this.#environment.cluster
     for (const node of nodes) node.kill()
     for (const { clock } of clients) clock.halt()
   }
 
   #failOnRealIo(): void {
-    const error = new Error(REAL_IO_MESSAGE)
-    this.#fail(this.#describe(error), error)
+    const error = new Error(REAL_IO_ERROR_MESSAGE)
+    this.#fail(this.#messageWithLocation(error), error)
   }
 
-  #describe(error: Error): string {
+  #messageWithLocation(error: Error): string {
     const place = userCodeLocation(error)
     return place === null ? error.message : `${error.message} It was at ${place}.`
   }
 
   #fail(what: string, cause: unknown): void {
-    this.#problem ??= { what, cause }
+    this.#firstFailure ??= { description: what, cause }
   }
 
   #asSimulationError(thrown: unknown): unknown {
-    const { kernel, trace, highlights } = this.#world
-    const problem = this.#problem ?? { what: showError(thrown), cause: thrown }
+    const { kernel, trace, recentNonIoTraceLines: highlights } = this.#environment
+    const problem = this.#firstFailure ?? { description: showError(thrown), cause: thrown }
     return new SimulationError({
-      what: problem.what,
+      description: problem.description,
       options: this.#options.options,
       virtualMs: kernel.nowMs,
-      events: kernel.events,
-      highlights,
-      trace: trace.recent,
+      events: kernel.executedEventCount,
+      recentNonIoTraceLines: highlights,
+      trace: trace.recentLines,
       ...(problem.cause === undefined ? {} : { cause: problem.cause }),
     })
   }

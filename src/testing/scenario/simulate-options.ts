@@ -90,13 +90,13 @@ const SCENARIO_OPTIONS = {
 const SIMULATE_OPTIONS = { seed: seedOption, ...SCENARIO_OPTIONS } as const
 const SIMULATE_MANY_OPTIONS = {
   /** How many consecutive seeds to run, 1 to 1,000,000. */
-  seeds: { allowed: 'an integer from 1 to 1000000', check: isCount } as Option<number>,
+  seeds: { allowed: 'an integer from 1 to 1000000', check: isValidSeedCount } as Option<number>,
   /** The first seed. 0 to 2^32-1, default 1. */
   from: { ...seedOption, fallback: { value: 1 } } as Option<number>,
   ...SCENARIO_OPTIONS,
 } as const
 
-function isCount(value: unknown): boolean {
+function isValidSeedCount(value: unknown): boolean {
   return Number.isInteger(value) && (value as number) >= 1 && (value as number) <= 1_000_000
 }
 
@@ -110,21 +110,21 @@ export type SimulateManyOptions = ScenarioOptions & {
   readonly from?: number | undefined
 }
 
-export type ResolvedScenario = ResolvedOptions<typeof SCENARIO_OPTIONS> & { readonly seed: number }
+export type ResolvedScenarioOptions = ResolvedOptions<typeof SCENARIO_OPTIONS> & { readonly seed: number }
 
 /** @throws VltavaError INVALID_ARGUMENT or INVALID_CONFIG */
-export function resolveSimulate(given: SimulateOptions): ResolvedScenario {
-  const resolved = resolveOptions(SIMULATE_OPTIONS, checkObject(given, 'simulate'), 'simulate')
+export function resolveSimulateOptions(given: SimulateOptions): ResolvedScenarioOptions {
+  const resolved = resolveOptions(SIMULATE_OPTIONS, requireOptionsObject(given, 'simulate'), 'simulate')
   return { ...resolved, settings: checkTestSettings('simulate', { given: resolved.settings, defaults: {} }) }
 }
 
 /** @throws VltavaError INVALID_ARGUMENT, also if the seed range exceeds 2^32-1 */
-export function resolveSimulateMany(given: SimulateManyOptions): {
+export function resolveSimulateManyOptions(given: SimulateManyOptions): {
   readonly seeds: number
   readonly from: number
   readonly scenario: SimulateOptions
 } {
-  checkObject(given, 'simulateMany')
+  requireOptionsObject(given, 'simulateMany')
   const { seeds, from } = resolveOptions(SIMULATE_MANY_OPTIONS, given, 'simulateMany')
   if (from + seeds - 1 > SEED_MAX) {
     const detail = `simulateMany: ${seeds} seeds from ${from} go beyond ${SEED_MAX}, the last one.`
@@ -134,7 +134,7 @@ export function resolveSimulateMany(given: SimulateManyOptions): {
   return { seeds, from, scenario: { ...scenario, seed: from } }
 }
 
-function checkObject<T>(given: T, what: string): T {
+function requireOptionsObject<T>(given: T, what: string): T {
   if (typeof given === 'object' && given !== null) return given
   const detail = `${what}: the options must be an object such as { seed: 1 }, got ${showValue(given)}.`
   throw new VltavaError('INVALID_ARGUMENT', detail)

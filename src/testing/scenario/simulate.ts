@@ -1,10 +1,10 @@
 import { VltavaError } from '../../model/errors.ts'
-import { NodePoison } from '../../platform/node/node-poison.ts'
+import { NondeterministicApiGuard } from '../../platform/node/nondeterministic-api-guard.ts'
 import { checkRealTimers } from '../cluster/real-timers-check.ts'
 import { type Scenario, ScenarioRun, type SimulationReport } from './scenario-run.ts'
 import {
-  resolveSimulate,
-  resolveSimulateMany,
+  resolveSimulateManyOptions,
+  resolveSimulateOptions,
   type SimulateManyOptions,
   type SimulateOptions,
 } from './simulate-options.ts'
@@ -24,13 +24,13 @@ export async function simulate<T>(
   scenario: Scenario<T>,
 ): Promise<SimulationReport<T>> {
   checkScenario(scenario, 'simulate')
-  const resolved = resolveSimulate(options)
-  if (NodePoison.isInstalled) {
+  const resolved = resolveSimulateOptions(options)
+  if (NondeterministicApiGuard.isInstalled) {
     const detail = 'simulate: another simulation runs in this process; await it before the next one begins.'
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
   checkRealTimers('simulate')
-  return await new ScenarioRun({ options, resolved, scenario }).run()
+  return await new ScenarioRun({ options, resolvedOptions: resolved, scenario }).run()
 }
 
 /** The totals of `simulateMany`, over all seeds. */
@@ -51,7 +51,7 @@ export async function simulateMany<T>(
   scenario: Scenario<T>,
 ): Promise<SimulationSummary> {
   checkScenario(scenario, 'simulateMany')
-  const { seeds, from, scenario: shared } = resolveSimulateMany(options)
+  const { seeds, from, scenario: shared } = resolveSimulateManyOptions(options)
   const faults: Record<string, number> = {}
   let events = 0
   let virtualMs = 0

@@ -1,14 +1,14 @@
 import type { SimulateOptions } from './simulate-options.ts'
 
-const LINE_MAX = 160
+const TRACE_LINE_MAX_CHARACTERS = 160
 
-export interface SimulationErrorParts {
-  readonly what: string
+export interface SimulationErrorDetails {
+  readonly description: string
   readonly options: SimulateOptions
   readonly virtualMs: number
   readonly events: number
   /** The last trace lines, without network and disk operations. */
-  readonly highlights: readonly string[]
+  readonly recentNonIoTraceLines: readonly string[]
   readonly trace: readonly string[]
   readonly cause?: unknown
 }
@@ -24,14 +24,17 @@ export class SimulationError extends Error {
   /** The last lines of the trace, oldest first. */
   readonly trace: readonly string[]
 
-  constructor(parts: SimulationErrorParts) {
-    const { what, options, virtualMs, events, highlights } = parts
-    const repro = reproCall(options)
+  constructor(parts: SimulationErrorDetails) {
+    const { description: what, options, virtualMs, events, recentNonIoTraceLines: highlights } = parts
+    const repro = formatReproductionCall(options)
     const lines = [
       `seed ${options.seed}, ${virtualMs.toFixed(3)} ms of virtual time, event ${events}: ${what}`,
       `run it again: ${repro}`,
       `what happened last (more of it in \`trace\`):`,
-      ...highlights.map((line) => `  ${line.length > LINE_MAX ? `${line.slice(0, LINE_MAX)}...` : line}`),
+      ...highlights.map(
+        (line) =>
+          `  ${line.length > TRACE_LINE_MAX_CHARACTERS ? `${line.slice(0, TRACE_LINE_MAX_CHARACTERS)}...` : line}`,
+      ),
     ]
     super(lines.join('\n'), parts.cause === undefined ? undefined : { cause: parts.cause })
     this.seed = options.seed
@@ -41,7 +44,7 @@ export class SimulationError extends Error {
   }
 }
 
-function reproCall(options: SimulateOptions): string {
+function formatReproductionCall(options: SimulateOptions): string {
   const { seed, onLine: _, ...others } = options
   const texts = Object.entries({ seed, ...others })
     .filter(([, value]) => value !== undefined)

@@ -2,9 +2,9 @@ import type { Random } from '../../base/random.ts'
 import type { Client } from '../../client/client.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { TestClientOptions } from '../cluster/test-client.ts'
-import { healthProblem } from '../simulation/cluster-health.ts'
+import { unhealthyReason } from '../simulation/cluster-health.ts'
 import { SimulatedClock } from '../simulation/simulated-clock.ts'
-import type { World } from '../simulation/world.ts'
+import type { SimulationEnvironment } from '../simulation/simulation-environment.ts'
 import { SCENARIO_HOST, ScenarioCluster } from './scenario-cluster.ts'
 import { type ProcessMain, type ProcessOptions, ScenarioProcess } from './scenario-process.ts'
 import { type SimulationClock, withSleep } from './simulation-clock.ts'
@@ -14,14 +14,14 @@ const UNTIL_TIMEOUT_MS = 60_000
 const QUIESCE_POLL_MS = 100
 /** How long to wait for the cluster to recover; covers its longest timeouts. */
 const QUIESCE_TIMEOUT_MS = 180_000
-const PROCESS_NAME = /^[a-z][a-z0-9-]{0,40}$/
+const PROCESS_NAME_PATTERN = /^[a-z][a-z0-9-]{0,40}$/
 
-export interface SimulationParts {
+export interface SimulationDependencies {
   readonly seed: number
-  readonly world: World
+  readonly environment: SimulationEnvironment
   readonly processes: ScenarioProcess[]
   readonly endFaults: () => void
-  readonly onProblem: (what: string, cause: unknown) => void
+  readonly onFailure: (what: string, cause: unknown) => void
 }
 
 export interface UntilOptions {
@@ -39,25 +39,28 @@ export class Simulation {
   readonly random: Random
   /** Injects broker and network faults manually. */
   readonly cluster: ScenarioCluster
-  readonly #parts: SimulationParts
-  readonly #world: World
+  readonly #dependencies: SimulationDependencies
+  readonly #environment: SimulationEnvironment
   readonly #clock: SimulatedClock
 
   /** Internal; use `simulate()`. */
-  constructor(parts: SimulationParts) {
-    const { seed, world, processes } = parts
+  constructor(parts: SimulationDependencies) {
+    const { seed, environment: world, processes } = parts
     this.seed = seed
-    this.#parts = parts
-    this.#world = world
+    this.#dependencies = parts
+    this.#environment = world
     this.#clock = new SimulatedClock({ kernel: world.kernel })
     this.clock = withSleep(this.#clock)
-    this.random = world.streams.stream('scenario')
-    this.cluster = new ScenarioCluster({ world, processes: () => processes.map(({ name }) => name) })
+    this.random = world.randomStreams.stream('scenario')
+    this.cluster = new ScenarioCluster({
+      environment: world,
+      processNames: () => processes.map(({ name }) => name),
+    })
   }
 
   /** Creates a client that faults never kill. @throws VltavaError INVALID_ARGUMENT for an invalid option */
   client(options: TestClientOptions = {}): Client {
-    return this.#world.cluster.client({ name: SCENARIO_HOST, clock: this.#clock, options }).client
+    return this.#environment.cluster.client({ name: SCENARIO_HOST, clock: this.#clock, options }).client
   }
 
   /** Resolves after `ms` of virtual time. */
@@ -73,7 +76,7 @@ export class Simulation {
    */
   process(name: string, main: ProcessMain, options: ProcessOptions = {}): ScenarioProcess {
     const { onError = 'fail' } = options
-    if (!PROCESS_NAME.test(name) || name === SCENARIO_HOST || /^(node|client)-\d+$/.test(name)) {
+    if (!PROCESS_NAME_PATTERN.test(name) || name === SCENARIO_HOST || /^(node|client)-\d+$/.test(name)) {
       const allowed =
         'small letters, digits and hyphens, up to 41, and not "scenario", "node-1" or "client-1"'
       throw new VltavaError(
@@ -81,7 +84,7 @@ export class Simulation {
         `process: the name must be ${allowed}; got ${JSON.stringify(name)}.`,
       )
     }
-    const { world, processes, onProblem } = this.#parts
+    const { environment: world, processes, onFailure: onProblem } = this.#dependencies
     if (processes.some((other) => other.name === name)) {
       throw new VltavaError('INVALID_ARGUMENT', `process: there is a process "${name}" already.`)
     }
@@ -94,7 +97,7 @@ export class Simulation {
         `process: onError must be "fail" or "restart", got ${String(onError)}.`,
       )
     }
-    const process = new ScenarioProcess({ world, name, main, onError, onProblem })
+    const process = new ScenarioProcess({ environment: world, name, main, onError, onFailure: onProblem })
     processes.push(process)
     process.restart()
     return process
@@ -102,7 +105,7 @@ export class Simulation {
 
   /** Adds a line to the trace. A SimulationError shows the last lines. */
   log(text: string): void {
-    this.#world.log(text)
+    this.#environment.log(text)
   }
 
   /**
@@ -126,15 +129,15 @@ export class Simulation {
    * @throws Error if the cluster does not recover within 180 s of virtual time
    */
   async quiesce(): Promise<void> {
-    const { cluster } = this.#world
-    this.#world.log('all faults are over')
-    this.#parts.endFaults()
-    for (const process of this.#parts.processes)
+    const { cluster } = this.#environment
+    this.#environment.log('all faults are over')
+    this.#dependencies.endFaults()
+    for (const process of this.#dependencies.processes)
       if (!process.isRunning && !process.isFinished) process.restart()
     const deadlineMs = this.clock.monotonicMs() + QUIESCE_TIMEOUT_MS
     for (;;) {
       for (const node of cluster.nodes) node.start()
-      const reason = healthProblem(cluster)
+      const reason = unhealthyReason(cluster)
       if (reason === null) return
       if (this.clock.monotonicMs() >= deadlineMs)
         throw new Error(`the cluster does not become whole: ${reason}`)

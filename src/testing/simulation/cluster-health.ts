@@ -4,20 +4,20 @@ import type { SimulatedCluster } from './simulated-cluster.ts'
 
 export interface ExpectedHealth {
   /** A node that is allowed to stay down, or null. */
-  readonly dead: NodeId | null
+  readonly nodeAllowedDown: NodeId | null
   readonly topics: readonly { readonly name: string }[]
 }
 
 /** null if there is no active controller. */
 export function activeControllerImage(cluster: SimulatedCluster): ClusterImage | null {
-  const active = cluster.observed().find(({ server }) => server.controller?.isActive === true)
+  const active = cluster.runningNodes().find(({ server }) => server.controller?.isActive === true)
   return active?.server.controller?.image ?? null
 }
 
 /** Describes the first health problem; null if all nodes are ready, all ISRs are full and no reassignment is in progress. */
-export function healthProblem(
+export function unhealthyReason(
   cluster: SimulatedCluster,
-  { dead, topics }: ExpectedHealth = { dead: null, topics: [] },
+  { nodeAllowedDown: dead, topics }: ExpectedHealth = { nodeAllowedDown: null, topics: [] },
 ): string | null {
   for (const node of cluster.nodes) {
     if (node.id !== dead && !node.isReady)

@@ -11,10 +11,10 @@ export interface SimulatedEvent {
 /** A binary heap of events by time, then priority, then the order in which they were added. */
 export class EventQueue {
   readonly #heap: SimulatedEvent[] = []
-  #cancelled = 0
+  #cancelledCount = 0
 
   get size(): number {
-    return this.#heap.length - this.#cancelled
+    return this.#heap.length - this.#cancelledCount
   }
 
   add(event: SimulatedEvent): void {
@@ -33,16 +33,17 @@ export class EventQueue {
   cancel(event: SimulatedEvent): void {
     if (event.isDone) return
     event.isDone = true
-    this.#cancelled++
+    this.#cancelledCount++
     // Purge cancelled events in bulk: every request sets and cancels a timeout, and these would fill the heap.
-    if (this.#cancelled > 1_024 && this.#cancelled > this.#heap.length / 2) this.#rebuild()
+    if (this.#cancelledCount > 1_024 && this.#cancelledCount > this.#heap.length / 2)
+      this.#purgeCancelledEvents()
   }
 
   peek(): SimulatedEvent | null {
     for (let first = this.#heap[0]; first !== undefined; first = this.#heap[0]) {
       if (!first.isDone) return first
       this.#removeFirst()
-      this.#cancelled--
+      this.#cancelledCount--
     }
     return null
   }
@@ -71,10 +72,10 @@ export class EventQueue {
     heap[at] = last
   }
 
-  #rebuild(): void {
+  #purgeCancelledEvents(): void {
     const live = this.#heap.filter((event) => !event.isDone)
     this.#heap.length = 0
-    this.#cancelled = 0
+    this.#cancelledCount = 0
     for (const event of live) this.add(event)
   }
 }

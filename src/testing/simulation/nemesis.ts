@@ -3,9 +3,9 @@
 import type { Random } from '../../base/random.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { FaultName } from '../cluster/faults.ts'
-import type { Latency } from '../network/link.ts'
+import type { Latency } from '../network/network-link.ts'
 import type { SimulatedNetwork } from '../network/simulated-network.ts'
-import { between, exponential, oneOf, shuffled } from '../process/random-choices.ts'
+import { randomElement, randomExponential, randomIntBetween, shuffled } from '../process/random-choices.ts'
 import type { SimulatedCluster } from './simulated-cluster.ts'
 import { type DiskFaults, HEALTHY_DISK } from './simulated-disk.ts'
 import type { SimulatedNode } from './simulated-node.ts'
@@ -13,7 +13,7 @@ import type { SimulationKernel } from './simulation-kernel.ts'
 
 export { FAULT_NAMES, type FaultName } from '../cluster/faults.ts'
 
-export interface FaultPlan {
+export interface FaultInjectionConfig {
   readonly faults: readonly FaultName[]
   /** Mean virtual milliseconds between two faults. */
   readonly faultEveryMs: number
@@ -30,7 +30,7 @@ export interface NemesisOptions extends FaultHooks {
   readonly random: Random
   readonly cluster: SimulatedCluster
   readonly network: SimulatedNetwork
-  readonly plan: FaultPlan
+  readonly config: FaultInjectionConfig
   readonly onTrace: (line: string) => void
 }
 
@@ -55,11 +55,11 @@ export interface FaultHooks {
 }
 
 /** The duration of a blackout, which cuts all links for long enough that TCP's retransmission backoff grows large. */
-const BLACKOUT_MIN_MS = 3_000
-const BLACKOUT_MAX_MS = 12_000
+const NETWORK_OUTAGE_MIN_MS = 3_000
+const NETWORK_OUTAGE_MAX_MS = 12_000
 
 /** Mean time from SIGTERM to a power loss during shutdown. */
-const POWER_LOSS_DELAY_MS = 100
+const SIGTERM_TO_POWER_LOSS_MS = 100
 
 export class Nemesis {
   readonly #options: NemesisOptions
@@ -71,11 +71,11 @@ export class Nemesis {
   }
 
   start(): void {
-    if (this.#options.plan.faults.length > 0) this.#scheduleNext()
+    if (this.#options.config.faults.length > 0) this.#scheduleNextFault()
   }
 
   /** Restarts a crashed node after a delay, as a supervisor would. */
-  nodeEnded(node: SimulatedNode): void {
+  restartCrashedNode(node: SimulatedNode): void {
     this.#startLater(node)
   }
 
@@ -85,25 +85,25 @@ export class Nemesis {
     const { cluster, network } = this.#options
     network.heal()
     for (const node of cluster.nodes) {
-      this.#resetLinks(node)
+      this.#restoreNetworkSpeed(node)
       node.disk.faults = HEALTHY_DISK
       node.resume()
     }
   }
 
-  #scheduleNext(): void {
-    const { kernel, random, plan } = this.#options
-    kernel.schedule(kernel.nowMs + plan.faultEveryMs * exponential(random), () => {
+  #scheduleNextFault(): void {
+    const { kernel, random, config: plan } = this.#options
+    kernel.schedule(kernel.nowMs + plan.faultEveryMs * randomExponential(random), () => {
       if (this.#isStopped) return
       if (this.#wipedNodeId === null || this.#options.mayInjectAfterWipe?.(this.#wipedNodeId) !== false)
-        this.#inject(oneOf(random, plan.faults))
-      this.#scheduleNext()
+        this.#inject(randomElement(random, plan.faults))
+      this.#scheduleNextFault()
     })
   }
 
   #inject(name: FaultName): void {
     const { random, cluster, onTrace, onFault } = this.#options
-    const node = oneOf(random, cluster.nodes)
+    const node = randomElement(random, cluster.nodes)
     onTrace(`fault ${name} ${node.name}`)
     if (this.#apply(name, node)) onFault(name)
   }
@@ -127,24 +127,26 @@ export class Nemesis {
       case 'pause':
         return this.#pause(node)
       case 'pause-kill':
-        return this.#pauseAroundKill(node)
+        return this.#pauseOthersAndKill(node)
       case 'partition':
       case 'cut':
       case 'break':
       case 'slow-link':
         return this.#injectNetworkFault(name, node)
       case 'slow-disk':
-        return this.#injectDiskFault(node, { slowness: oneOf(this.#options.random, [10, 100]) })
+        return this.#injectDiskFault(node, {
+          latencyMultiplier: randomElement(this.#options.random, [10, 100]),
+        })
       case 'short-writes':
-        return this.#injectDiskFault(node, { shortWrites: 200 })
+        return this.#injectDiskFault(node, { shortWritesPerMille: 200 })
       case 'failed-sync':
-        return this.#injectDiskFault(node, { failedSyncs: 50 })
+        return this.#injectDiskFault(node, { failedSyncsPerMille: 50 })
       case 'full-disk':
         return this.#injectDiskFault(node, { full: true })
       case 'clock':
         return this.#injectClockFault(node)
       case 'wipe':
-        return this.#wipe(node)
+        return this.#wipeDisk(node)
       case 'bit-flip':
         return this.#options.flipBit?.(node, 'anywhere') ?? false
       case 'dead-flip':
@@ -152,7 +154,7 @@ export class Nemesis {
       case 'stop-power-loss':
         return this.#losePowerDuringShutdown(node)
       case 'blackout':
-        return this.#blackOut()
+        return this.#injectNetworkOutage()
       case 'foreign-files':
         return this.#options.addForeignFiles?.(node) ?? false
     }
@@ -169,7 +171,7 @@ export class Nemesis {
     const { run } = node
     if (run === null || !this.#restart(node)) return false
     const { kernel, random } = this.#options
-    kernel.schedule(kernel.nowMs + POWER_LOSS_DELAY_MS * exponential(random), () => {
+    kernel.schedule(kernel.nowMs + SIGTERM_TO_POWER_LOSS_MS * randomExponential(random), () => {
       if (!this.#isStopped && node.run === run) this.#losePower(node)
     })
     return true
@@ -197,19 +199,20 @@ export class Nemesis {
   }
 
   #rollingRestart(nodes: readonly SimulatedNode[]): boolean {
-    for (const node of shuffled(this.#options.random, nodes)) this.#later(() => this.#restart(node))
+    for (const node of shuffled(this.#options.random, nodes))
+      this.#afterFaultDuration(() => this.#restart(node))
     return true
   }
 
   #pause(node: SimulatedNode): boolean {
     if (node.run === null) return false
     node.pause()
-    this.#later(() => node.resume())
+    this.#afterFaultDuration(() => node.resume())
     return true
   }
 
   /** Pauses the other nodes while one is killed, so that they resume with stale state (JEP-17). */
-  #pauseAroundKill(node: SimulatedNode): boolean {
+  #pauseOthersAndKill(node: SimulatedNode): boolean {
     for (const other of this.#options.cluster.nodes) if (other !== node) this.#pause(other)
     return this.#kill(node)
   }
@@ -220,24 +223,24 @@ export class Nemesis {
 
   #injectNetworkFault(name: 'partition' | 'cut' | 'break' | 'slow-link', node: SimulatedNode): boolean {
     const { network, random, cluster } = this.#options
-    const { parties } = cluster
-    const other = oneOf(
+    const { hostNames: parties } = cluster
+    const other = randomElement(
       random,
       parties.filter((party) => party !== node.name),
     )
     switch (name) {
       case 'partition':
-        network.partition(this.#randomGroups(node.name, parties))
-        this.#later(() => network.heal())
+        network.partition(this.#randomPartitionGroups(node.name, parties))
+        this.#afterFaultDuration(() => network.heal())
         return true
       case 'cut':
-        network.cut(
+        network.blockOneWay(
           ...((random.below(2) === 0 ? [node.name, other] : [other, node.name]) as [string, string]),
         )
-        this.#later(() => network.heal())
+        this.#afterFaultDuration(() => network.heal())
         return true
       case 'break':
-        if (random.below(2) === 0) return network.breakOne() !== null
+        if (random.below(2) === 0) return network.breakRandomChannel() !== null
         return network.breakChannels(node.name, other) > 0
       case 'slow-link':
         for (const [from, to] of [
@@ -245,36 +248,36 @@ export class Nemesis {
           [other, node.name],
         ] as const) {
           network.setLink(from, to, {
-            latency: { minMs: 5, meanMs: between(random, 20, 400) },
+            latency: { minMs: 5, meanMs: randomIntBetween(random, 20, 400) },
             bytesPerMs: 500,
           })
         }
-        this.#later(() => {
-          for (const each of cluster.nodes) this.#resetLinks(each)
+        this.#afterFaultDuration(() => {
+          for (const each of cluster.nodes) this.#restoreNetworkSpeed(each)
         })
         return true
     }
   }
 
-  #blackOut(): boolean {
+  #injectNetworkOutage(): boolean {
     const { kernel, network } = this.#options
-    kernel.schedule(kernel.nowMs + blackOut(this.#options), () => {
+    kernel.schedule(kernel.nowMs + startNetworkOutage(this.#options), () => {
       if (!this.#isStopped) network.heal()
     })
     return true
   }
 
-  #randomGroups(name: string, parties: readonly string[]): readonly (readonly string[])[] {
+  #randomPartitionGroups(name: string, parties: readonly string[]): readonly (readonly string[])[] {
     const { random } = this.#options
     if (random.below(2) === 0) return [[name], parties.filter((party) => party !== name)]
     const order = shuffled(random, parties)
-    const at = between(random, 1, order.length - 1)
+    const at = randomIntBetween(random, 1, order.length - 1)
     return [order.slice(0, at), order.slice(at)]
   }
 
   #injectDiskFault({ disk, id }: SimulatedNode, faults: Partial<DiskFaults>): boolean {
     disk.faults = { ...disk.faults, ...faults }
-    this.#later(() => {
+    this.#afterFaultDuration(() => {
       const healthy = Object.keys(faults).map((name) => [name, HEALTHY_DISK[name as keyof DiskFaults]])
       const { disk: now } = this.#options.cluster.node(id)
       now.faults = { ...now.faults, ...(Object.fromEntries(healthy) as Partial<DiskFaults>) }
@@ -284,43 +287,43 @@ export class Nemesis {
 
   #injectClockFault(node: SimulatedNode): boolean {
     const { random } = this.#options
-    node.run?.clock.jumpWall(between(random, -3_600_000, 3_600_000))
+    node.run?.clock.jumpWall(randomIntBetween(random, -3_600_000, 3_600_000))
     node.clockSettings = {
-      rate: 1 + between(random, -100, 100) / 1_000,
-      wallAheadMs: between(random, -3_600_000, 3_600_000),
+      rate: 1 + randomIntBetween(random, -100, 100) / 1_000,
+      wallAheadMs: randomIntBetween(random, -3_600_000, 3_600_000),
     }
     return true
   }
 
-  #wipe(node: SimulatedNode): boolean {
+  #wipeDisk(node: SimulatedNode): boolean {
     if (!this.#options.mayWipe?.(node.id)) return false
     this.#wipedNodeId = node.id
     if (node.run !== null) node.kill()
-    node.wipe()
+    node.wipeDisk()
     this.#options.onWiped?.(node.id)
     this.#startLater(node)
     return true
   }
 
   #startLater(node: SimulatedNode): void {
-    this.#later(() => {
+    this.#afterFaultDuration(() => {
       // If the node is still shutting down, try the start again later.
       if (node.run === null) node.start()
       else if (node.run.isStopping) this.#startLater(node)
     })
   }
 
-  #later(act: () => void): void {
-    const { kernel, random, plan } = this.#options
+  #afterFaultDuration(act: () => void): void {
+    const { kernel, random, config: plan } = this.#options
     kernel.schedule(kernel.nowMs + faultDurationMs(random, plan), () => {
       if (!this.#isStopped) act()
     })
   }
 
-  #resetLinks(node: SimulatedNode): void {
-    const { network, plan, cluster } = this.#options
+  #restoreNetworkSpeed(node: SimulatedNode): void {
+    const { network, config: plan, cluster } = this.#options
     const { latency, bytesPerMs } = plan
-    for (const party of cluster.parties) {
+    for (const party of cluster.hostNames) {
       if (party === node.name) continue
       network.setLink(node.name, party, { latency, bytesPerMs })
       network.setLink(party, node.name, { latency, bytesPerMs })
@@ -328,16 +331,16 @@ export class Nemesis {
   }
 }
 
-export function faultDurationMs(random: Random, plan: FaultPlan): number {
-  return random.below(5) === 0 ? 0 : plan.faultLastsMs * exponential(random)
+export function faultDurationMs(random: Random, plan: FaultInjectionConfig): number {
+  return random.below(5) === 0 ? 0 : plan.faultLastsMs * randomExponential(random)
 }
 
 /** Cuts every link. @returns the virtual milliseconds until the caller must heal them. */
-export function blackOut({
+export function startNetworkOutage({
   network,
   cluster,
   random,
 }: Pick<NemesisOptions, 'network' | 'cluster' | 'random'>): number {
-  network.partition(cluster.parties.map((name) => [name]))
-  return between(random, BLACKOUT_MIN_MS, BLACKOUT_MAX_MS)
+  network.partition(cluster.hostNames.map((name) => [name]))
+  return randomIntBetween(random, NETWORK_OUTAGE_MIN_MS, NETWORK_OUTAGE_MAX_MS)
 }

@@ -25,17 +25,17 @@ interface DeferredCall {
  */
 export class SimulatedClock implements Clock {
   readonly #kernel: SimulationKernel
-  readonly #rate: number
-  readonly #onCall: (() => void) | undefined
+  readonly #driftRate: number
+  readonly #beforeTimerCallback: (() => void) | undefined
   #wallAheadMs: number
   #state: 'running' | 'paused' | 'halted' = 'running'
-  #deferred: DeferredCall[] = []
-  readonly #pending = new Set<SimulatedEvent>()
+  #callsDeferredByPause: DeferredCall[] = []
+  readonly #pendingEvents = new Set<SimulatedEvent>()
 
   constructor(options: SimulatedClockOptions) {
     this.#kernel = options.kernel
-    this.#rate = options.rate ?? 1
-    this.#onCall = options.onCall
+    this.#driftRate = options.rate ?? 1
+    this.#beforeTimerCallback = options.onCall
     this.#wallAheadMs = options.wallAheadMs ?? 0
   }
 
@@ -48,11 +48,11 @@ export class SimulatedClock implements Clock {
   }
 
   monotonicMs(): number {
-    return this.#kernel.nowMs * this.#rate
+    return this.#kernel.nowMs * this.#driftRate
   }
 
   wallMs(): number {
-    return Math.floor(WALL_START_MS + this.#kernel.nowMs * this.#rate + this.#wallAheadMs)
+    return Math.floor(WALL_START_MS + this.#kernel.nowMs * this.#driftRate + this.#wallAheadMs)
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {
@@ -81,23 +81,23 @@ export class SimulatedClock implements Clock {
   resume(): void {
     if (this.#state !== 'paused') return
     this.#state = 'running'
-    const held = this.#deferred
-    this.#deferred = []
+    const held = this.#callsDeferredByPause
+    this.#callsDeferredByPause = []
     for (const { call, order } of held) this.#kernel.schedule(this.#kernel.nowMs, call, order)
   }
 
   /** Like SIGKILL. No callback runs afterwards. */
   halt(): void {
     this.#state = 'halted'
-    this.#deferred = []
-    for (const event of this.#pending) this.#kernel.cancel(event)
-    this.#pending.clear()
+    this.#callsDeferredByPause = []
+    for (const event of this.#pendingEvents) this.#kernel.cancel(event)
+    this.#pendingEvents.clear()
   }
 
   /** Converts this drifting clock's time to global simulation time, rounding up so that no timer fires early. */
   #toKernelTime(monotonicMs: number): number {
-    let atMs = monotonicMs / this.#rate
-    while (atMs * this.#rate < monotonicMs) atMs += atMs * Number.EPSILON
+    let atMs = monotonicMs / this.#driftRate
+    while (atMs * this.#driftRate < monotonicMs) atMs += atMs * Number.EPSILON
     return atMs
   }
 
@@ -105,21 +105,21 @@ export class SimulatedClock implements Clock {
     if (this.#state === 'halted') return NOOP_TIMER
     let isCancelled = false
     const call = (): void => {
-      this.#pending.delete(event)
+      this.#pendingEvents.delete(event)
       if (isCancelled || this.#state === 'halted') return
       if (this.#state === 'paused') {
-        this.#deferred.push({ call, order })
+        this.#callsDeferredByPause.push({ call, order })
         return
       }
-      this.#onCall?.()
+      this.#beforeTimerCallback?.()
       callback()
     }
     const event: SimulatedEvent = this.#kernel.schedule(atMs, call, order)
-    this.#pending.add(event)
+    this.#pendingEvents.add(event)
     return {
       cancel: () => {
         isCancelled = true
-        this.#pending.delete(event)
+        this.#pendingEvents.delete(event)
         this.#kernel.cancel(event)
       },
     }

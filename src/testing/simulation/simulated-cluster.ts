@@ -25,7 +25,7 @@ export interface SimulatedClusterOptions extends SimulatedNodeOptions {
 }
 
 /** A running node's state, as exposed to the simulation's invariant checks. */
-export interface ObservedNode {
+export interface RunningNodeView {
   readonly id: NodeId
   /** Counts the starts of this node, from 1. */
   readonly run: number
@@ -40,7 +40,7 @@ export interface SimulatedClient {
   readonly client: Client
   readonly clock: SimulatedClock
   /** Wraps `clock` to count the client's pending timers. */
-  readonly counted: HaltableClock
+  readonly timerCountingClock: HaltableClock
 }
 
 export interface SimulatedClientOptions {
@@ -63,7 +63,12 @@ export class SimulatedCluster {
     this.#options = options
     this.nodes = Array.from({ length: options.nodes }, (_, i) => i + 1).map(
       (id) =>
-        new SimulatedNode({ ...options, id, config: this.#nodeConfig(id), onCall: () => this.#onCall(id) }),
+        new SimulatedNode({
+          ...options,
+          id,
+          config: this.#nodeConfig(id),
+          beforeTimerCallback: () => this.#onProcessCallback(id),
+        }),
     )
   }
 
@@ -72,7 +77,7 @@ export class SimulatedCluster {
   }
 
   /** The names of all nodes and clients on the network. Clients in the same process share a name. */
-  get parties(): readonly string[] {
+  get hostNames(): readonly string[] {
     return [...new Set([...this.nodes, ...this.clients].map(({ name }) => name))]
   }
 
@@ -81,8 +86,8 @@ export class SimulatedCluster {
   }
 
   /** The started nodes, for invariant checks. */
-  observed(): readonly ObservedNode[] {
-    const observed: ObservedNode[] = []
+  runningNodes(): readonly RunningNodeView[] {
+    const observed: RunningNodeView[] = []
     for (const { id, run, disk } of this.nodes) {
       if (run === null || run.server === null) continue
       observed.push({
@@ -98,7 +103,7 @@ export class SimulatedCluster {
   }
 
   /** The nodes that may have changed since the last call, so that invariant checks can skip the others. null means all. */
-  takeChanged(): ReadonlySet<NodeId> | null {
+  takeChangedNodeIds(): ReadonlySet<NodeId> | null {
     const changed = this.#wasProcessCallback ? new Set(this.#changedNodes) : null
     this.#wasProcessCallback = false
     this.#changedNodes.clear()
@@ -111,7 +116,7 @@ export class SimulatedCluster {
     const number = this.clients.length + 1
     const {
       name = `client-${number}`,
-      clock = new SimulatedClock({ kernel, onCall: () => this.#onCall(null) }),
+      clock = new SimulatedClock({ kernel, onCall: () => this.#onProcessCallback(null) }),
     } = given
     const counted = new HaltableClock(clock)
     const client = createTestClient(given.options ?? {}, {
@@ -122,12 +127,12 @@ export class SimulatedCluster {
       random: streams.stream(`client-${number}`),
       transport: () => network.endpoint({ name, clock }),
     })
-    const made = { name, client, clock, counted }
+    const made = { name, client, clock, timerCountingClock: counted }
     this.clients.push(made)
     return made
   }
 
-  #onCall(id: NodeId | null): void {
+  #onProcessCallback(id: NodeId | null): void {
     this.#wasProcessCallback = true
     if (id !== null) this.#changedNodes.add(id)
   }

@@ -8,28 +8,28 @@ import {
   posixError,
   randomPowerLoss,
 } from '../../storage/files/memory-file-system.ts'
-import { exponential } from '../process/random-choices.ts'
+import { randomExponential } from '../process/random-choices.ts'
 
 /** The active faults of a disk. Probabilities are per thousand operations. */
 export interface DiskFaults {
   /** Multiplies all delays; 1 is healthy. */
-  readonly slowness: number
+  readonly latencyMultiplier: number
   /** The probability of a partial write, which POSIX always allows. */
-  readonly shortWrites: number
+  readonly shortWritesPerMille: number
   /** The probability that an fsync fails, possibly losing its data. */
-  readonly failedSyncs: number
+  readonly failedSyncsPerMille: number
   /** Whether writes, mkdir and link fail with ENOSPC. */
   readonly full: boolean
   /** Whether only segment writes fail with ENOSPC. A real node likewise rejects records while checkpoints still fit. */
-  readonly fullForRecords: boolean
+  readonly isFullForSegmentWrites: boolean
 }
 
 export const HEALTHY_DISK: DiskFaults = {
-  slowness: 1,
-  shortWrites: 0,
-  failedSyncs: 0,
+  latencyMultiplier: 1,
+  shortWritesPerMille: 0,
+  failedSyncsPerMille: 0,
   full: false,
-  fullForRecords: false,
+  isFullForSegmentWrites: false,
 }
 
 export interface DiskSpeed {
@@ -51,9 +51,9 @@ const OPERATIONS_NEEDING_SPACE: ReadonlySet<FileOperation['kind']> = new Set([
   'makeDirectory',
   'link',
 ])
-const SEGMENT_FILE = /\/topics\/.*\.log$/
+const SEGMENT_PATH_PATTERN = /\/topics\/.*\.log$/
 /** The share of operations other than fsync that take no virtual time, as if served by the page cache. */
-const INSTANT_PERCENT = 40
+const ZERO_LATENCY_IO_PERCENT = 40
 
 export class SimulatedDisk {
   faults: DiskFaults = HEALTHY_DISK
@@ -90,7 +90,7 @@ export class SimulatedDisk {
     })
   }
 
-  replace(): void {
+  replaceWithEmptyDisk(): void {
     this.#fileSystem.halt()
     this.#fileSystem = this.#createEmptyFileSystem()
   }
@@ -106,16 +106,21 @@ export class SimulatedDisk {
     const delayMs = this.#randomDelayMs(kind)
     const clock = this.#clock
     if (clock === null) return fault
-    if (delayMs === 0 && random.below(100) < INSTANT_PERCENT) return fault
+    if (delayMs === 0 && random.below(100) < ZERO_LATENCY_IO_PERCENT) return fault
     return new Promise((resolve) => clock.setTimer(delayMs, () => resolve(fault)))
   }
 
   #randomFault(kind: FileOperation['kind'], path: string): InjectedFault {
     const { random, onFault } = this.#options
-    const { shortWrites, failedSyncs, full, fullForRecords } = this.faults
+    const {
+      shortWritesPerMille: shortWrites,
+      failedSyncsPerMille: failedSyncs,
+      full,
+      isFullForSegmentWrites: fullForRecords,
+    } = this.faults
     if (
       (full && OPERATIONS_NEEDING_SPACE.has(kind)) ||
-      (fullForRecords && kind === 'write' && SEGMENT_FILE.test(path))
+      (fullForRecords && kind === 'write' && SEGMENT_PATH_PATTERN.test(path))
     ) {
       onFault('disk-full')
       return posixError('ENOSPC', path)
@@ -134,8 +139,8 @@ export class SimulatedDisk {
   #randomDelayMs(kind: FileOperation['kind']): number {
     const { random, speed } = this.#options
     const isSync = kind === 'sync' || kind === 'syncDirectory'
-    if (!isSync && random.below(100) < INSTANT_PERCENT) return 0
-    const meanMs = (isSync ? speed.syncMs : speed.otherMs) * this.faults.slowness
-    return meanMs * exponential(random)
+    if (!isSync && random.below(100) < ZERO_LATENCY_IO_PERCENT) return 0
+    const meanMs = (isSync ? speed.syncMs : speed.otherMs) * this.faults.latencyMultiplier
+    return meanMs * randomExponential(random)
   }
 }

@@ -4,7 +4,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { ConfigSource } from '../../server/config-sources.ts'
 import type { NodeServer } from '../../server/node-server.ts'
-import { NodeLifecycle, type NodeRun, nodeName, startServer } from '../cluster/node-lifecycle.ts'
+import { type NodeIncarnation, NodeLifecycle, nodeName, startServer } from '../cluster/node-lifecycle.ts'
 import type { SimulatedNetwork } from '../network/simulated-network.ts'
 import type { RandomStreams } from './random-streams.ts'
 import { SimulatedClock, type SimulatedClockOptions } from './simulated-clock.ts'
@@ -33,13 +33,13 @@ export interface SimulatedNodeOptions {
   readonly onLogEvent?: (event: string) => void
 }
 
-interface Options extends SimulatedNodeOptions {
+interface PerNodeOptions extends SimulatedNodeOptions {
   readonly id: NodeId
   readonly config: ConfigSource
-  readonly onCall: () => void
+  readonly beforeTimerCallback: () => void
 }
 
-interface RunState {
+interface IncarnationState {
   readonly clock: SimulatedClock
   isStopping: boolean
 }
@@ -50,10 +50,10 @@ export class SimulatedNode {
   readonly disk: SimulatedDisk
   /** The drift and offset of the clock. Takes effect at the next start. */
   clockSettings: Pick<SimulatedClockOptions, 'rate' | 'wallAheadMs'> = {}
-  readonly #options: Options
-  readonly #lifecycle = new NodeLifecycle<RunState>()
+  readonly #options: PerNodeOptions
+  readonly #lifecycle = new NodeLifecycle<IncarnationState>()
 
-  constructor(options: Options) {
+  constructor(options: PerNodeOptions) {
     this.#options = options
     this.id = options.id
     this.name = nodeName(options.id)
@@ -66,7 +66,7 @@ export class SimulatedNode {
   }
 
   /** The node's current process lifetime; null while the node is down. */
-  get run(): (NodeRun & RunState) | null {
+  get run(): (NodeIncarnation & IncarnationState) | null {
     return this.#lifecycle.run
   }
 
@@ -82,13 +82,22 @@ export class SimulatedNode {
   /** Begins startup; `server` is set once it completes. Does nothing if the node is running. */
   start(): void {
     if (this.run !== null) return
-    const { kernel, streams, network, onTrace, onLoggedError, onLogEvent, onCall, id } = this.#options
+    const {
+      kernel,
+      streams,
+      network,
+      onTrace,
+      onLoggedError,
+      onLogEvent,
+      beforeTimerCallback: onCall,
+      id,
+    } = this.#options
     const clock = new SimulatedClock({ kernel, ...this.clockSettings, onCall })
     const run = this.#lifecycle.begin({ clock, isStopping: false }, ({ reason, error }) =>
-      this.#failed(run, reason, error),
+      this.#onFailed(run, reason, error),
     )
     this.disk.attach(clock)
-    network.poweredOn(this.name)
+    network.onPoweredOn(this.name)
     const endpoint = network.endpoint({ name: this.name, clock })
     this.#trace(`starts run ${run.number}`)
     startServer(run, {
@@ -111,21 +120,21 @@ export class SimulatedNode {
       (server) => {
         run.server = server
       },
-      (error: unknown) => this.#failed(run, 'the node could not be started', error),
+      (error: unknown) => this.#onFailed(run, 'the node could not be started', error),
     )
   }
 
   /** Like SIGKILL. Written data is kept. */
   kill(): void {
-    if (this.run !== null) this.#exit('is killed')
+    if (this.run !== null) this.#exitProcess('is killed')
   }
 
   /** Simulates a power failure, which loses a random part of the unsynced data. Also applies to a stopped node. */
   losePower(): void {
-    this.#end('loses power')
+    this.#haltProcess('loses power')
     this.disk.afterPowerLoss()
     this.#lifecycle.machine.reboot()
-    this.#options.network.powerLost(this.name)
+    this.#options.network.onPowerLost(this.name)
   }
 
   pause(): void {
@@ -147,42 +156,42 @@ export class SimulatedNode {
     this.#trace('is told to stop')
     run.isStopping = true
     run.server.stop().then(
-      () => this.#stopped(run),
-      (error: unknown) => this.#failed(run, 'the node could not be stopped in order', error),
+      () => this.#onStopped(run),
+      (error: unknown) => this.#onFailed(run, 'the node could not be stopped in order', error),
     )
   }
 
-  wipe(): void {
+  wipeDisk(): void {
     if (this.run !== null) throw new VltavaError('INVALID_ARGUMENT', `${this.name} runs`)
     this.#trace('gets an empty disk')
-    this.disk.replace()
+    this.disk.replaceWithEmptyDisk()
   }
 
-  #stopped(run: NodeRun): void {
+  #onStopped(run: NodeIncarnation): void {
     if (this.run !== run) return
-    if (run.timers.pendingTimers > 0) {
-      const left = new Error(`${run.timers.pendingTimers} of its timers wait (SIM-14)`)
-      this.#failed(run, 'the node has stopped in order, but', left)
+    if (run.haltableClock.pendingTimers > 0) {
+      const left = new Error(`${run.haltableClock.pendingTimers} of its timers wait (SIM-14)`)
+      this.#onFailed(run, 'the node has stopped in order, but', left)
       return
     }
-    this.#exit('has stopped')
+    this.#exitProcess('has stopped')
   }
 
-  #failed(run: NodeRun, reason: string, error: unknown): void {
+  #onFailed(run: NodeIncarnation, reason: string, error: unknown): void {
     if (this.run !== run) return
     this.#trace(`fails: ${reason}: ${String(error)}`)
-    this.#exit('has ended itself')
+    this.#exitProcess('has ended itself')
     this.#options.onFailure({ node: this.id, reason, error })
   }
 
   /** Ends the process while its machine stays up. */
-  #exit(how: string): void {
-    this.#end(how)
+  #exitProcess(how: string): void {
+    this.#haltProcess(how)
     this.disk.afterKill()
-    this.#options.network.killed(this.name)
+    this.#options.network.onProcessKilled(this.name)
   }
 
-  #end(how: string): void {
+  #haltProcess(how: string): void {
     if (this.run === null) return
     this.#trace(how)
     this.run.clock.halt()

@@ -1,18 +1,18 @@
 // The event loop of a simulation: virtual time that jumps from one event to the next.
 import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
-import type { StepRunner } from '../../platform/node/node-fence.ts'
+import type { SequentialMacrotaskRunner } from '../../platform/node/node-fence.ts'
 import { EventQueue, type SimulatedEvent } from './event-queue.ts'
 
-const EVENTS_PER_TURN = 64
-const PRIORITY_LIMIT = 2 ** 32
+const EVENTS_PER_EVENT_LOOP_TURN = 64
+const RUN_LAST_PRIORITY = 2 ** 32
 /** The run fails after this many events at one instant, which indicates a zero-delay timer loop. */
 const EVENTS_PER_INSTANT_MAX = 200_000
 
 export interface SimulationKernelOptions {
   /** Decides the order of events that are due at the same time. */
   readonly random: Random
-  readonly fence: StepRunner
+  readonly runInOneLoopTurn: SequentialMacrotaskRunner
   /** Called around each real event loop turn that runs simulated code, to forbid real timers and I/O during it. */
   readonly onTurn?: { begin(): void; end(): void } | undefined
   /** Called if an event is scheduled while no simulated code should run: real I/O or a real timer has leaked in. */
@@ -35,10 +35,10 @@ export class SimulationKernel {
   readonly #queue = new EventQueue()
   #nowMs = 0
   #sequence = 0
-  #events = 0
+  #executedEventCount = 0
   #eventsThisInstant = 0
   #isRunning = false
-  #isInTurn = false
+  #isInEventLoopTurn = false
 
   constructor(options: SimulationKernelOptions) {
     this.#options = options
@@ -49,11 +49,11 @@ export class SimulationKernel {
     return this.#nowMs
   }
 
-  get events(): number {
-    return this.#events
+  get executedEventCount(): number {
+    return this.#executedEventCount
   }
 
-  get waiting(): number {
+  get queuedEventCount(): number {
     return this.#queue.size
   }
 
@@ -63,10 +63,10 @@ export class SimulationKernel {
    */
   schedule(atMs: number, run: () => void, order: 'random' | 'last' = 'random'): SimulatedEvent {
     assert(Number.isFinite(atMs), 'the time of an event is not a number')
-    if (this.#isRunning && !this.#isInTurn) this.#options.onStray?.()
+    if (this.#isRunning && !this.#isInEventLoopTurn) this.#options.onStray?.()
     const event: SimulatedEvent = {
       atMs: Math.max(atMs, this.#nowMs),
-      priority: order === 'last' ? PRIORITY_LIMIT : this.#options.random.u32(),
+      priority: order === 'last' ? RUN_LAST_PRIORITY : this.#options.random.u32(),
       sequence: ++this.#sequence,
       run,
       isDone: false,
@@ -89,9 +89,9 @@ export class SimulationKernel {
     return new Promise((resolve, reject) => {
       const run = new EventLoopDriver({
         options,
-        next: () => this.#next(options),
-        fence: this.#options.fence,
-        onTurn: (isBeginning) => this.#turn(isBeginning),
+        runNextEvent: () => this.#runNextEvent(options),
+        runInOneLoopTurn: this.#options.runInOneLoopTurn,
+        onLoopTurnBoundary: (isBeginning) => this.#setInEventLoopTurn(isBeginning),
         onEnd: (end) => {
           this.#isRunning = false
           if (end.error === null) resolve(end.reason)
@@ -102,21 +102,21 @@ export class SimulationKernel {
     })
   }
 
-  #turn(isBeginning: boolean): void {
+  #setInEventLoopTurn(isBeginning: boolean): void {
     const { onTurn } = this.#options
-    this.#isInTurn = isBeginning
+    this.#isInEventLoopTurn = isBeginning
     if (isBeginning) onTurn?.begin()
     else onTurn?.end()
   }
 
   /** Runs the next event and returns null, or returns the reason to stop. */
-  #next({ untilMs, eventsMax }: RunOptions): StopReason | null {
+  #runNextEvent({ untilMs, eventsMax }: RunOptions): StopReason | null {
     const event = this.#queue.peek()
     if (event === null || event.atMs > untilMs) {
       this.#nowMs = Math.max(this.#nowMs, untilMs)
       return event === null ? 'idle' : 'time'
     }
-    if (eventsMax !== undefined && this.#events >= eventsMax) return 'events'
+    if (eventsMax !== undefined && this.#executedEventCount >= eventsMax) return 'events'
     this.#queue.take()
     this.#eventsThisInstant = event.atMs > this.#nowMs ? 0 : this.#eventsThisInstant + 1
     assert(
@@ -124,78 +124,78 @@ export class SimulationKernel {
       `time stands still at ${this.#nowMs} ms: something keeps starting itself anew without a delay`,
     )
     this.#nowMs = event.atMs
-    this.#events++
+    this.#executedEventCount++
     event.run()
     return null
   }
 }
 
-interface RunParts {
+interface EventLoopDriverOptions {
   readonly options: RunOptions
-  readonly next: () => StopReason | null
-  readonly fence: StepRunner
-  readonly onTurn: (isBeginning: boolean) => void
+  readonly runNextEvent: () => StopReason | null
+  readonly runInOneLoopTurn: SequentialMacrotaskRunner
+  readonly onLoopTurnBoundary: (isBeginning: boolean) => void
   readonly onEnd: (end: {
     readonly reason: StopReason
     readonly error: { readonly thrown: unknown } | null
   }) => void
 }
 
-/** Drives one call of `SimulationKernel.run`, with up to EVENTS_PER_TURN events per turn of the real event loop. */
+/** Drives one call of `SimulationKernel.run`, with up to EVENTS_PER_EVENT_LOOP_TURN events per turn of the real event loop. */
 class EventLoopDriver {
-  readonly #parts: RunParts
-  readonly #steps: readonly (() => void)[]
-  #reason: StopReason | null = null
+  readonly #options: EventLoopDriverOptions
+  readonly #loopTurnCallbacks: readonly (() => void)[]
+  #stopReason: StopReason | null = null
   #error: { readonly thrown: unknown } | null = null
-  #isFirstStep = true
+  #isFirstEventOfTurn = true
 
-  constructor(parts: RunParts) {
-    this.#parts = parts
-    const step = (): void => this.#step()
-    this.#steps = [
-      ...Array.from({ length: EVENTS_PER_TURN }, () => step),
-      () => this.#checkLastEvent(),
+  constructor(parts: EventLoopDriverOptions) {
+    this.#options = parts
+    const step = (): void => this.#checkAndRunNextEvent()
+    this.#loopTurnCallbacks = [
+      ...Array.from({ length: EVENTS_PER_EVENT_LOOP_TURN }, () => step),
+      () => this.#checkStopCondition(),
       // End the event loop turn in a separate callback, so that microtasks queued by the last `afterEvent` run first.
-      () => this.#endTurn(),
+      () => this.#endEventLoopTurn(),
     ]
   }
 
   start(): void {
-    this.#parts.fence(this.#steps)
+    this.#options.runInOneLoopTurn(this.#loopTurnCallbacks)
   }
 
-  get #isOver(): boolean {
-    return this.#reason !== null || this.#error !== null
+  get #hasStopped(): boolean {
+    return this.#stopReason !== null || this.#error !== null
   }
 
-  #step(): void {
-    if (this.#isOver) return
+  #checkAndRunNextEvent(): void {
+    if (this.#hasStopped) return
     try {
-      if (this.#isFirstStep) this.#parts.onTurn(true)
-      else if (this.#parts.options.afterEvent?.() === true) {
-        this.#reason = 'condition'
+      if (this.#isFirstEventOfTurn) this.#options.onLoopTurnBoundary(true)
+      else if (this.#options.options.afterEvent?.() === true) {
+        this.#stopReason = 'condition'
         return
       }
-      this.#isFirstStep = false
-      this.#reason = this.#parts.next()
+      this.#isFirstEventOfTurn = false
+      this.#stopReason = this.#options.runNextEvent()
     } catch (thrown) {
       this.#error = { thrown }
     }
   }
 
-  #checkLastEvent(): void {
-    if (this.#isOver) return
+  #checkStopCondition(): void {
+    if (this.#hasStopped) return
     try {
-      if (this.#parts.options.afterEvent?.() === true) this.#reason = 'condition'
+      if (this.#options.options.afterEvent?.() === true) this.#stopReason = 'condition'
     } catch (thrown) {
       this.#error = { thrown }
     }
   }
 
-  #endTurn(): void {
-    this.#isFirstStep = true
-    this.#parts.onTurn(false)
-    if (this.#isOver) this.#parts.onEnd({ reason: this.#reason ?? 'condition', error: this.#error })
-    else this.#parts.fence(this.#steps)
+  #endEventLoopTurn(): void {
+    this.#isFirstEventOfTurn = true
+    this.#options.onLoopTurnBoundary(false)
+    if (this.#hasStopped) this.#options.onEnd({ reason: this.#stopReason ?? 'condition', error: this.#error })
+    else this.#options.runInOneLoopTurn(this.#loopTurnCallbacks)
   }
 }

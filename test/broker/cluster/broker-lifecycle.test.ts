@@ -1,8 +1,8 @@
 import { setImmediate } from 'node:timers/promises'
 import { expect, it } from 'vitest'
-import { Sleeper } from '../../../src/base/async/sleeper.ts'
+import { InterruptibleSleep } from '../../../src/base/async/interruptible-sleep.ts'
 import { BrokerLifecycle } from '../../../src/broker/cluster/broker-lifecycle.ts'
-import { ControllerLink } from '../../../src/broker/cluster/controller-link.ts'
+import { ControllerChannel } from '../../../src/broker/cluster/controller-channel.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../../../src/broker/common/broker-environment.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
@@ -50,7 +50,7 @@ class Controllers {
 
 function lifecycleAt(
   controllers: Controllers,
-  { log, sleeper }: { readonly log: RecordingLog; readonly sleeper: Sleeper },
+  { log, sleeper }: { readonly log: RecordingLog; readonly sleeper: InterruptibleSleep },
 ): BrokerLifecycle {
   const { clock } = controllers
   const environment = { clock, log, process: new MemoryProcess() } as unknown as BrokerEnvironment
@@ -64,7 +64,7 @@ function lifecycleAt(
     environment,
     settings: settings as BrokerSettings,
     identity: { nodeId: 4, incarnationId: incarnation(4), url: 'ws://broker-4:1', rack: null },
-    link: new ControllerLink({
+    controllerChannel: new ControllerChannel({
       environment,
       connectPeer: (nodeId) => controllers.connect(nodeId),
       connectVia: () => Promise.reject(new VltavaError('CONNECTION_FAILED')),
@@ -73,15 +73,21 @@ function lifecycleAt(
     sleeper,
     previousRun: { directoryId: directory(4), brokerEpoch: null, cleanShutdown: true },
     directory: { setBrokerEpoch: () => Promise.resolve(), readOnlyReason: null },
-    registry: { appliedOffset: 1, offlineLogs: [], damagedLogs: [], droppedTails: [], resume: () => {} },
-    prober: { unreachable: new Set() },
+    registry: {
+      appliedOffset: 1,
+      offlineLogs: [],
+      damagedLogs: [],
+      logsTruncatedByRecovery: [],
+      applyDeferredImage: () => {},
+    },
+    prober: { unreachablePeers: new Set() },
   })
 }
 
 it('a broker stops, the active controller is silent, and heartbeats may wait long -> the next controller is found in time', async () => {
   const controllers = new Controllers()
   const log = new RecordingLog()
-  const sleeper = new Sleeper(controllers.clock)
+  const sleeper = new InterruptibleSleep(controllers.clock)
   const lifecycle = lifecycleAt(controllers, { log, sleeper })
   const running = lifecycle.run()
   await controllers.pass(100)

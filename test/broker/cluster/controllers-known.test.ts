@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { ControllerLink, knownControllers } from '../../../src/broker/cluster/controller-link.ts'
+import { ControllerChannel, knownControllers } from '../../../src/broker/cluster/controller-channel.ts'
 import type { BrokerEnvironment } from '../../../src/broker/common/broker-environment.ts'
 import { EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
@@ -36,7 +36,7 @@ describe('whom a broker asks for the active controller', () => {
 
   it('no controller leads -> the voters must run, not all nodes that were asked', async () => {
     const clock = new ManualClock()
-    const link = new ControllerLink({
+    const link = new ControllerChannel({
       environment: { clock } as unknown as BrokerEnvironment,
       connectPeer: () => Promise.reject(new VltavaError('CONNECTION_FAILED')),
       connectVia: () => Promise.reject(new VltavaError('CONNECTION_FAILED')),

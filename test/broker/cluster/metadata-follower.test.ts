@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { concatBytes } from '../../../src/base/bytes.ts'
 import { silentLog } from '../../../src/base/log.ts'
-import type { ControllerLink } from '../../../src/broker/cluster/controller-link.ts'
+import type { ControllerChannel } from '../../../src/broker/cluster/controller-channel.ts'
 import { type ImageChange, MetadataFollower } from '../../../src/broker/cluster/metadata-follower.ts'
 import type { BrokerEnvironment } from '../../../src/broker/common/broker-environment.ts'
 import { encodeSnapshot } from '../../../src/controller/metadata-snapshot.ts'
@@ -56,7 +56,7 @@ async function follow(
   }
   const follower: MetadataFollower = new MetadataFollower({
     environment: { clock: new ManualClock(), cpu, log: silentLog, process } as unknown as BrokerEnvironment,
-    link: link as unknown as ControllerLink,
+    controllerChannel: link as unknown as ControllerChannel,
     onImage: (change) => {
       changes.push(change)
       if (change.after.metadataOffset > image.metadataOffset) follower.stop()

@@ -39,7 +39,7 @@ function survey() {
       await setImmediate()
     },
     state: () => ({
-      unreachable: [...asked.unreachable],
+      unreachable: [...asked.unreachablePeers],
       changes,
       logged: log.events.map(({ event, fields }) => `${event} ${String(fields['brokerId'])}`),
     }),

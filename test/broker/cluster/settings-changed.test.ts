@@ -23,7 +23,7 @@ describe('a setting changes while something waits by it', () => {
     const settings = { retentionCheckIntervalMs: DAY_MS }
     let checks = 0
     const registry = {
-      get hosted() {
+      get hostedPartitions() {
         checks++
         return []
       },
@@ -66,7 +66,7 @@ describe('a setting changes while something waits by it', () => {
     const cleaner = new LogCleaner({
       environment: of,
       settings,
-      registry: { hosted: [partition] },
+      registry: { hostedPartitions: [partition] },
       clockCheck,
     })
     cleaner.partitionsChanged()

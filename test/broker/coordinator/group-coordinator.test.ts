@@ -115,8 +115,8 @@ describe('failover', () => {
     await group.beat('a')
     await group.commit('a', 4)
     for (const { name } of others) {
-      virtual.network.cut(name, coordinator.name)
-      virtual.network.cut(coordinator.name, name)
+      virtual.network.blockOneWay(name, coordinator.name)
+      virtual.network.blockOneWay(coordinator.name, name)
     }
     const requests = [
       wire.send(commitPositions, group.commitOf('a', 9)),
@@ -198,9 +198,9 @@ describe('commits', () => {
     const group = await new WiredGroup({ 'offsets.topic.replication.factor': 1 }).start()
     const { virtual, coordinator } = group
     await group.commit(null, 3)
-    coordinator.disk.faults = { ...coordinator.disk.faults, fullForRecords: true }
+    coordinator.disk.faults = { ...coordinator.disk.faults, isFullForSegmentWrites: true }
     await expectRefusal(group.commit(null, 4), 'COORDINATOR_NOT_AVAILABLE', 'cannot store')
-    coordinator.disk.faults = { ...coordinator.disk.faults, fullForRecords: false }
+    coordinator.disk.faults = { ...coordinator.disk.faults, isFullForSegmentWrites: false }
     await virtual.pass(15_000)
     expect(await group.offsets()).toEqual([4])
     await group.commit(null, 5)
@@ -215,7 +215,7 @@ describe('commits', () => {
     await group.commit('a', 4)
     const missing = group.others[0]!
     missing.kill()
-    await virtual.until(() => store.replicaOn(group.coordinator)!.leader!.core.isBelowMinIsr)
+    await virtual.until(() => store.replicaOn(group.coordinator)!.leader!.stateMachine.isBelowMinIsr)
     const refusal = ['COORDINATOR_NOT_AVAILABLE', 'min.insync.replicas is 3'] as const
     await expectRefusal(group.commit('a', 5), ...refusal)
     await expectRefusal(group.beat('c'), ...refusal)

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
 import { FetchHandler } from '../../../src/broker/fetch/fetch-handler.ts'
 import { dataResult, NO_BOUNDS, type PartitionData } from '../../../src/broker/fetch/partition-data.ts'
-import { ResponseBudget } from '../../../src/broker/fetch/response-budget.ts'
+import { ResponseMemoryBudget } from '../../../src/broker/fetch/response-memory-budget.ts'
 import { ParkedFetches, PendingAcks } from '../../../src/broker/partition/delayed-requests.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
@@ -39,9 +39,9 @@ function serving(read: () => PartitionData | Promise<PartitionData>, canPark = t
   const clock = new ManualClock()
   const fetches = new ParkedFetches()
   const reader = new Reader()
-  const budget = new ResponseBudget({ clock, log: silentLog, maxBytes: 2 ** 28 })
+  const budget = new ResponseMemoryBudget({ clock, log: silentLog, maxBytes: 2 ** 28 })
   // The budget watches a connection from its first lease on.
-  budget.lease(reader, 'follower', 0)
+  budget.reserve(reader, 'follower', 0)
   const counts = { reads: 0, responses: 0 }
   const handler = new FetchHandler({
     clock,
@@ -51,7 +51,7 @@ function serving(read: () => PartitionData | Promise<PartitionData>, canPark = t
     strategy: {
       resolve: () => ({ maxBytes: 100 }),
       servingRole: () => null,
-      parkOn: () => (canPark ? [fetches] : []),
+      waitListsFor: () => (canPark ? [fetches] : []),
       read: () => {
         counts.reads++
         return read()

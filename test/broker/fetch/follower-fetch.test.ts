@@ -37,7 +37,12 @@ async function leading(moving: Moving = { image: EMPTY_IMAGE, bytesPerSecond: nu
     image: () => moving.image,
     bytesPerSecond: () => moving.bytesPerSecond,
   })
-  const flow = new FollowerFetch({ ...hosted, counters: new BrokerCounters(), throttle })
+  const flow = new FollowerFetch({
+    ...hosted,
+    followerLiveness: hosted.contacts,
+    counters: new BrokerCounters(),
+    throttle,
+  })
   const notes: unknown[] = []
   const connection = {
     identity: { nodeId: 2 },
@@ -107,7 +112,7 @@ describe.each([
     const { fetch, partition, ...hosted } = await leading()
     hosted.followerReaches(5)
     const answer = fetch(5, sessionOf(0))
-    await partition.log.trimTo(3)
+    await partition.log.deleteRecordsBefore(3)
     partition.logStartMoved(3)
     expect((await answer).body.partitions).toMatchObject([{ logStartOffset: 3, batchesBytes: 0 }])
   })

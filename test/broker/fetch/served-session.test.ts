@@ -4,7 +4,7 @@ import fc from 'fast-check'
 import { describe, expect, it, vi } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
 import { FetchHandler } from '../../../src/broker/fetch/fetch-handler.ts'
-import { ServedSession } from '../../../src/broker/fetch/fetch-sessions.ts'
+import { BrokerFetchSession } from '../../../src/broker/fetch/fetch-sessions.ts'
 import type { FetchRequest, FetchStrategy } from '../../../src/broker/fetch/fetch-strategy.ts'
 import {
   dataResult,
@@ -13,7 +13,7 @@ import {
   type PartitionData,
   type PartitionResponse,
 } from '../../../src/broker/fetch/partition-data.ts'
-import { ResponseBudget } from '../../../src/broker/fetch/response-budget.ts'
+import { ResponseMemoryBudget } from '../../../src/broker/fetch/response-memory-budget.ts'
 import { ParkedFetches } from '../../../src/broker/partition/delayed-requests.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
 import { FETCH_SESSION_REQUESTS_MAX, FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../../src/model/limits.ts'
@@ -60,7 +60,7 @@ class Leader {
   readonly handler = new FetchHandler({
     clock: this.clock,
     strategy: this.#strategy(),
-    budget: new ResponseBudget({ clock: this.clock, log: silentLog, maxBytes: 256 * 1024 * 1024 }),
+    budget: new ResponseMemoryBudget({ clock: this.clock, log: silentLog, maxBytes: 256 * 1024 * 1024 }),
     servesFollowers: true,
     sessionsMaxBytes: 2 ** 20,
   })
@@ -94,7 +94,7 @@ class Leader {
         return { position, led, role: led.role, maxBytes: 10 }
       },
       servingRole: ({ role }) => role,
-      parkOn: ({ led }) => [led.moves],
+      waitListsFor: ({ led }) => [led.moves],
       read: (stated, { maxBytes }) => {
         this.reads++
         if (!this.isCold) return this.#read(stated, maxBytes)
@@ -260,7 +260,7 @@ class Follower {
         followed.start = response.logStartOffset
         followed.offset = response.diverging?.endOffset ?? offset + records.length
       }
-      this.reader.markDue(one.key)
+      this.reader.markForSending(one.key)
     }
   }
 }
@@ -319,7 +319,7 @@ async function run(leader: Leader, follower: Follower, step: Step): Promise<void
     case 'cut': {
       const followed = follower.followed.get(step.partition)
       if (followed !== undefined) followed.offset = Math.max(0, followed.offset - 1)
-      return follower.reader.markDue(partitionKey(TOPIC, step.partition))
+      return follower.reader.markForSending(partitionKey(TOPIC, step.partition))
     }
     case 'leave':
       return follower.remove(step.partition)
@@ -444,7 +444,7 @@ describe('FetchSessions', () => {
     const leader = new Leader()
     for (let i = 0; i < 10; i++) new Follower(leader).send()
     await settle()
-    const size = vi.spyOn(ServedSession.prototype, 'size', 'get')
+    const size = vi.spyOn(BrokerFetchSession.prototype, 'size', 'get')
     new Follower(leader).send()
     await settle()
     const seen = new Set(size.mock.contexts)

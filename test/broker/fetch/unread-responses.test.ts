@@ -1,6 +1,6 @@
 // The response budget of a node with real sockets, in both protocols.
 import { afterAll, beforeAll, describe, expect, it, onTestFinished, vi } from 'vitest'
-import type { ResponseBudget } from '../../../src/broker/fetch/response-budget.ts'
+import type { ResponseMemoryBudget } from '../../../src/broker/fetch/response-memory-budget.ts'
 import { UnsentResponses } from '../../../src/broker/fetch/slow-readers.ts'
 import type { Client } from '../../../src/client/client.ts'
 import { createClient } from '../../../src/client/node.ts'
@@ -20,7 +20,7 @@ const PATIENTLY = { timeout: 60_000, interval: 5 }
 
 const nodes = new Nodes()
 let server: NodeServer
-let budget: ResponseBudget
+let budget: ResponseMemoryBudget
 let client: Client
 let topicId: string
 
@@ -65,10 +65,10 @@ async function stalledNativeReader(
     log,
     ...anonymous,
   })
-  connection.served.setPaused(true)
+  connection.inboundRequests.setPaused(true)
   // The requests fail when the test ends the connection.
   for (let i = 0; i < REQUESTS; i++) ask(connection).catch(() => {})
-  return { resume: () => connection.served.setPaused(false), close: () => connection.abort() }
+  return { resume: () => connection.inboundRequests.setPaused(false), close: () => connection.abort() }
 }
 
 function nativeFetch(connection: Connection): Promise<unknown> {
@@ -118,7 +118,7 @@ describe.each([
       if (end === 'reads them') reader.resume()
       else if (end === 'goes away') reader.close()
       else output.disconnect('too slow')
-      await vi.waitUntil(() => budget.usedBytes === 0 && budget.waiting === 0, PATIENTLY)
+      await vi.waitUntil(() => budget.usedBytes === 0 && budget.waitingRequestCount === 0, PATIENTLY)
     },
   )
 })

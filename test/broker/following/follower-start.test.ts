@@ -106,7 +106,7 @@ describe('a leader that has compacted around the end of the log', () => {
     const bytes = joined([gone, stamped({ text: 'b', records: 1, offset: 10, leaderEpoch: 1 })])
     await take(follower, { ...RECORDS, batches: [{ bytes, compactedBelow: 11 }] })
     const { log } = partition
-    expect([log.readableFrom, log.logEndOffset, log.compaction.compactedBelow]).toEqual([8, 11, 11])
+    expect([log.firstReadableOffset, log.logEndOffset, log.compaction.compactedBelow]).toEqual([8, 11, 11])
     const read = await log.read({ offset: 8, endOffset: 11, maxBytes: 1_000, atLeastOneBatch: true })
     expect([baseOffsetOf(read[0]!, 0), nextOffsetOf(read[0]!, 0)]).toEqual([8, 10])
   })

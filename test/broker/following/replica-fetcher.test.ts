@@ -15,7 +15,7 @@ describe('ReplicaFetcher', () => {
         return looksLeft-- > 0 ? 5 : 0
       },
       nextFetch: (): object | null => (role.backoffMs > 0 ? null : {}),
-      replica: { setLeaderContact: () => {} },
+      replica: { setLeaderLiveness: () => {} },
       log: { health: { corruptRanges: [] } },
     }
     const fetcher = new ReplicaFetcher({

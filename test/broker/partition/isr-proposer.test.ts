@@ -1,9 +1,9 @@
 // The shell that carries proposals of the in-sync set to the controller and its answers back.
 import { describe, expect, it } from 'vitest'
 import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
-import { Sleeper } from '../../../src/base/async/sleeper.ts'
+import { InterruptibleSleep } from '../../../src/base/async/interruptible-sleep.ts'
 import { silentLog } from '../../../src/base/log.ts'
-import type { ControllerLink } from '../../../src/broker/cluster/controller-link.ts'
+import type { ControllerChannel } from '../../../src/broker/cluster/controller-channel.ts'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
 import type { BrokerEnvironment } from '../../../src/broker/common/broker-environment.ts'
 import { IsrProposer, type ProposingLeader } from '../../../src/broker/partition/isr-proposer.ts'
@@ -71,8 +71,8 @@ class Shell {
   readonly counters = new BrokerCounters()
   readonly proposer = new IsrProposer({
     environment: { clock: this.clock, log: silentLog } as unknown as BrokerEnvironment,
-    link: this.controller as unknown as ControllerLink,
-    sleeper: new Sleeper(this.clock),
+    controllerChannel: this.controller as unknown as ControllerChannel,
+    sleeper: new InterruptibleSleep(this.clock),
     brokerEpoch: () => 7,
     counters: this.counters,
   })

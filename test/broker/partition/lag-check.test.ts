@@ -52,7 +52,7 @@ describe('the look for what time alone changes', () => {
   it('something happened in one -> looked at until it is at rest', () => {
     const { check, a, pass } = checked()
     a.isIdle = false
-    check.watch(a)
+    check.tickUntilIdle(a)
     expect(pass(1_500)).toBe('aaa')
     a.isIdle = true
     expect(pass(1_500)).toBe('a')
@@ -81,7 +81,7 @@ describe('a hosted partition', () => {
     hosted.followerReaches(5)
     expect(hosted.unsettled()).toBe(true)
     expect(partition.isIdle).toBe(true)
-    partition.requireLeader().apply(partition.requireLeader().core.written(6, 10))
+    partition.requireLeader().apply(partition.requireLeader().stateMachine.written(6, 10))
     expect(hosted.unsettled()).toBe(true)
     expect(partition.isIdle).toBe(false)
   })
@@ -92,12 +92,12 @@ describe('a hosted partition', () => {
     expect(hosted.unsettled()).toBe(true)
     expect(partition.isIdle).toBe(true)
     const waiting = { wake: () => {} }
-    partition.committedFetches.add(waiting)
+    partition.highWatermarkWaiters.add(waiting)
     expect(hosted.unsettled()).toBe(true)
     expect(partition.isIdle).toBe(false)
-    partition.committedFetches.remove(waiting)
+    partition.highWatermarkWaiters.remove(waiting)
     expect(partition.isIdle).toBe(true)
-    partition.committedFetches.watch({ onChange: () => {} })
+    partition.highWatermarkWaiters.watch({ onChange: () => {} })
     expect(hosted.unsettled()).toBe(true)
     expect(partition.isIdle).toBe(false)
   })

@@ -1,7 +1,10 @@
 import { setImmediate } from 'node:timers/promises'
 import { describe, expect, it } from 'vitest'
 import { type Deferred, deferred } from '../../../src/base/async/deferred.ts'
-import { PartitionScheduler, type StepKind } from '../../../src/broker/partition/partition-scheduler.ts'
+import {
+  PartitionScheduler,
+  type ReconcileTaskKind,
+} from '../../../src/broker/partition/partition-scheduler.ts'
 import { type PartitionKey, partitionKey } from '../../../src/model/ids.ts'
 
 /** Each partition has one wanted step, which ends when the test says so. */
@@ -9,16 +12,16 @@ class Bench {
   readonly started: string[] = []
   readonly failures: unknown[] = []
   readonly inFlight = new Map<PartitionKey, Deferred<boolean>>()
-  readonly #wanted = new Map<PartitionKey, StepKind>()
+  readonly #wanted = new Map<PartitionKey, ReconcileTaskKind>()
   readonly scheduler = new PartitionScheduler({
-    nextStep: (key) => {
+    nextReconcileTask: (key) => {
       const kind = this.#wanted.get(key)
       return kind === undefined ? null : { kind, run: () => this.#run(key, kind) }
     },
     onFailure: (error) => this.failures.push(error),
   })
 
-  want(kind: StepKind | null, topicId: string, partitions: readonly number[]): void {
+  want(kind: ReconcileTaskKind | null, topicId: string, partitions: readonly number[]): void {
     for (const key of partitions.map((partition) => partitionKey(topicId, partition))) {
       if (kind === null) this.#wanted.delete(key)
       else this.#wanted.set(key, kind)
@@ -34,7 +37,7 @@ class Bench {
     }
   }
 
-  #run(key: PartitionKey, kind: StepKind): Promise<boolean> {
+  #run(key: PartitionKey, kind: ReconcileTaskKind): Promise<boolean> {
     expect(this.inFlight.has(key)).toBe(false)
     this.#wanted.delete(key)
     this.started.push(`${kind} ${key}`)

@@ -197,7 +197,7 @@ describe.each(['plain', 'session'] as const)('a consumer that reads from a follo
   it('REP-34: it has not heard of its leader for long -> a waiting consumer is sent away; committed records are still served', async () => {
     const { ask, answers, clock, follower, partition } = await following(how)
     const contact = { heardAtMs: clock.monotonicMs() }
-    follower.replica.setLeaderContact(contact)
+    follower.replica.setLeaderLiveness(contact)
     await answers({})
     clock.advance(SILENCE_MAX_MS)
     partition.tick()
@@ -218,7 +218,7 @@ describe.each(['plain', 'session'] as const)('a consumer that reads from a follo
     const refusal = { kind: 'error', code: 'STORAGE_ERROR', logStartOffset: null } as const
     await follower.handleResponse(follower.nextFetch()!, refusal)
     clock.advance(SILENCE_MAX_MS + 1)
-    follower.replica.setLeaderContact({ heardAtMs: clock.monotonicMs() })
+    follower.replica.setLeaderLiveness({ heardAtMs: clock.monotonicMs() })
     partition.tick()
     expect(await ask(2)).toEqual({ seen: 'OFFSET_NOT_AVAILABLE' })
     await answers({})

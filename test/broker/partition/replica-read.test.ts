@@ -28,7 +28,7 @@ describe.each([
 
   it('at the bound, or without bytes to spend -> only the bounds, synchronously', async () => {
     const { partition } = await hostedPartition(leaderId, { tailCacheBytes: 0 })
-    await partition.log.trimTo(1)
+    await partition.log.deleteRecordsBefore(1)
     const replica = partition.readableReplica(true)!
     const starts = { logStartOffset: 1, localLogStartOffset: 1 }
     const empty = {

@@ -15,7 +15,7 @@ describe('the settings that a node shows', () => {
       file: { path: 'node.yaml', values: { 'log.dir': '/data' } },
     }),
   )
-  const node = { nodeId: 1, image: EMPTY_IMAGE, current }
+  const node = { nodeId: 1, image: EMPTY_IMAGE, currentSettings: current }
   const rows = describeResourceConfigs(node, { resource: 'broker', name: '1' }).configs
   const row = (name: string) => rows.find((found) => found.name === name)
 

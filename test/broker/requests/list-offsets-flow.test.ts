@@ -33,7 +33,7 @@ describe('ListOffsetsHandler', () => {
   it('REP-32: a new leader with high watermark 2 whose epoch begins at 5 -> "latest" waits, what is committed does not', async () => {
     const leader = await newLeader()
     const { find, partition } = leader
-    const { core } = partition.requireLeader()
+    const { stateMachine: core } = partition.requireLeader()
     expect([core.highWatermark, core.leaderEpochStartOffset, core.isHighWatermarkCurrent]).toEqual([
       2,
       5,
@@ -68,7 +68,7 @@ describe('ListOffsetsHandler', () => {
     const appended = partition.requireLeader().append(batchOf({ text: '5', timestampMs: 1_050 }), -1)
     await appended.written
     partition.written(appended.endOffset)
-    expect(partition.requireLeader().core.logEndOffset).toBe(6)
+    expect(partition.requireLeader().stateMachine.logEndOffset).toBe(6)
     expect(await find(latest)).toBe(5)
     expect(await find(timeOf(5))).toBe(null)
   })

@@ -113,7 +113,7 @@ describe('a duplicate', () => {
       cleanupCompacts: false,
     })
     const committed = { leaderEpoch: 4, partitionEpoch: 99, isr: [1], synced: true, observers: [] }
-    partition.leader!.apply(partition.leader!.core.isrCommitted(committed))
+    partition.leader!.apply(partition.leader!.stateMachine.isrCommitted(committed))
     expect((await retry).partitions).toMatchObject([{ error: null, baseOffset: 5, leaderEpoch: 3 }])
     expect(partition.log.logEndOffset).toBe(6)
   })

@@ -9,7 +9,7 @@ describe('producer ids', () => {
   it('before the registration -> a retriable error', async () => {
     const flow = new ProducerIdAllocator({
       lifecycle: { brokerEpoch: null },
-      link: { request: vi.fn() },
+      controllerChannel: { request: vi.fn() },
       settings,
     })
     await expect(flow.handle()).rejects.toMatchObject({ code: 'BROKER_FENCED', retriable: true })
@@ -20,7 +20,11 @@ describe('producer ids', () => {
       .fn()
       .mockRejectedValueOnce(new VltavaError('REQUEST_TIMED_OUT'))
       .mockResolvedValue({ block: 40 })
-    const flow = new ProducerIdAllocator({ lifecycle: { brokerEpoch: 3 }, link: { request }, settings })
+    const flow = new ProducerIdAllocator({
+      lifecycle: { brokerEpoch: 3 },
+      controllerChannel: { request },
+      settings,
+    })
     expect(await flow.handle()).toEqual({ producerId: 3 * BLOCK, expirationMs: 5_000 })
     for (let i = 2; i < BLOCK; i++) await flow.handle()
     expect((await flow.handle()).producerId).toBe(4 * BLOCK - 1)

@@ -155,7 +155,13 @@ describe('vltava bench', () => {
 
   it('latency: values of other writers -> not counted', () => {
     const [own, other] = [new BenchValues(20), new BenchValues(20)]
-    const values = [own.stamped(1.5), other.stamped(1.5), own.next(), Buffer.from('x'), null]
+    const values = [
+      own.nextWithSendTime(1.5),
+      other.nextWithSendTime(1.5),
+      own.next(),
+      Buffer.from('x'),
+      null,
+    ]
     expect(values.map((value) => own.dueMsOf(value))).toEqual([1.5, null, null, null, null])
   })
 })

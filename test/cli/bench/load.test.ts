@@ -1,17 +1,20 @@
 import { describe, expect, it } from 'vitest'
-import { type DueRecords, dueRecords, type Load } from '../../../src/cli/bench/load.ts'
+import { type LoadSpec, type ScheduledSends, scheduleSends } from '../../../src/cli/bench/load.ts'
 
-const ENDLESS: Load = { records: Infinity, durationMs: Infinity, sizeBytes: 100, rate: null }
+const ENDLESS: LoadSpec = { records: Infinity, durationMs: Infinity, sizeBytes: 100, rate: null }
 
 /** @param costsMs the time that the sender needs for each step */
-async function stepsOf(load: Partial<Load>, costsMs: readonly number[] = []): Promise<readonly DueRecords[]> {
+async function stepsOf(
+  load: Partial<LoadSpec>,
+  costsMs: readonly number[] = [],
+): Promise<readonly ScheduledSends[]> {
   let nowMs = 0
   const pause = async (ms: number): Promise<void> => {
     nowMs += ms
   }
-  const steps: DueRecords[] = []
-  for await (const due of dueRecords({ ...ENDLESS, ...load }, { nowMs: () => nowMs, pause })) {
-    expect(due.firstMs + (due.count - 1) * due.gapMs).toBeLessThanOrEqual(nowMs)
+  const steps: ScheduledSends[] = []
+  for await (const due of scheduleSends({ ...ENDLESS, ...load }, { nowMs: () => nowMs, pause })) {
+    expect(due.firstDueMs + (due.count - 1) * due.recordIntervalMs).toBeLessThanOrEqual(nowMs)
     nowMs += costsMs[steps.length] ?? 0
     steps.push(due)
   }
@@ -21,9 +24,9 @@ async function stepsOf(load: Partial<Load>, costsMs: readonly number[] = []): Pr
 describe('the load of a benchmark', () => {
   it('a rate, and a sender that stalls -> the late records keep the times at which they were due', async () => {
     expect(await stepsOf({ rate: 100, records: 7 }, [55])).toEqual([
-      { count: 1, firstMs: 0, gapMs: 10 },
-      { count: 5, firstMs: 10, gapMs: 10 },
-      { count: 1, firstMs: 60, gapMs: 10 },
+      { count: 1, firstDueMs: 0, recordIntervalMs: 10 },
+      { count: 5, firstDueMs: 10, recordIntervalMs: 10 },
+      { count: 1, firstDueMs: 60, recordIntervalMs: 10 },
     ])
   })
 
@@ -33,8 +36,8 @@ describe('the load of a benchmark', () => {
 
   it('no rate -> bounded steps, each due when it is taken', async () => {
     expect(await stepsOf({ records: 1_200 }, [7])).toEqual([
-      { count: 1_000, firstMs: 0, gapMs: 0 },
-      { count: 200, firstMs: 7, gapMs: 0 },
+      { count: 1_000, firstDueMs: 0, recordIntervalMs: 0 },
+      { count: 200, firstDueMs: 7, recordIntervalMs: 0 },
     ])
   })
 

@@ -1,7 +1,7 @@
 import { connect, createServer, type Server, type Socket } from 'node:net'
 import { afterEach, describe, expect, it } from 'vitest'
 import { dropSocket } from '../../../src/cli/chaos/chaos-pipe.ts'
-import { ChaosProxy, HEALTHY_LINK } from '../../../src/cli/chaos/chaos-proxy.ts'
+import { ChaosProxy, HEALTHY_NETWORK } from '../../../src/cli/chaos/chaos-proxy.ts'
 
 /** The bytes that a socket has received, and its fate. */
 class Peer {
@@ -150,7 +150,7 @@ describe('ChaosProxy', () => {
     await near.whenReceived('back')
     far.socket.end()
     await near.when(({ state }) => state === 'ended')
-    expect(proxy.waitingCount).toBe(0)
+    expect(proxy.queuedConnectionCount).toBe(0)
   })
 
   it('many bytes -> all of them in order', async () => {
@@ -163,18 +163,18 @@ describe('ChaosProxy', () => {
 
   it('cut one way -> bytes of that direction are held and come after it, the other direction passes', async () => {
     const { near, far, proxy } = await join()
-    proxy.setConditions({ ...HEALTHY_LINK, holdsForward: true })
+    proxy.setConditions({ ...HEALTHY_NETWORK, blocksClientToServer: true })
     near.socket.write('held')
     await roundTrip(far, near)
     await roundTrip(far, near)
     expect(far.received).toBe('')
-    proxy.setConditions(HEALTHY_LINK)
+    proxy.setConditions(HEALTHY_NETWORK)
     await far.whenReceived('held')
   })
 
   it('cut both ways -> nothing passes, not even the end, until it is over', async () => {
     const { near, far, proxy } = await join()
-    proxy.setConditions({ ...HEALTHY_LINK, holdsForward: true, holdsBackward: true })
+    proxy.setConditions({ ...HEALTHY_NETWORK, blocksClientToServer: true, blocksServerToClient: true })
     near.socket.end('last words')
     far.socket.write('unheard')
     // A connection without faults, made and used meanwhile, is what time passes by.
@@ -182,7 +182,7 @@ describe('ChaosProxy', () => {
     await roundTrip(other.near, other.far)
     await roundTrip(other.far, other.near)
     expect([near.received, far.received, near.state, far.state]).toEqual(['', '', 'open', 'open'])
-    proxy.setConditions(HEALTHY_LINK)
+    proxy.setConditions(HEALTHY_NETWORK)
     await far.when(({ state }) => state === 'ended')
     expect(far.received).toBe('last words')
     await near.whenReceived('unheard')
@@ -190,7 +190,7 @@ describe('ChaosProxy', () => {
 
   it('cut, more bytes than the buffers take -> the sender feels back pressure, and nothing is lost', async () => {
     const { near, far, proxy } = await join()
-    proxy.setConditions({ ...HEALTHY_LINK, holdsForward: true })
+    proxy.setConditions({ ...HEALTHY_NETWORK, blocksClientToServer: true })
     const chunk = Buffer.alloc(1024 * 1024, 'x')
     let written = 0
     // The kernel takes some megabytes at most; a proxy without bounds would take all of it.
@@ -198,28 +198,28 @@ describe('ChaosProxy', () => {
     written++
     expect(near.socket.writableNeedDrain).toBe(true)
     expect(written).toBeLessThan(64)
-    proxy.setConditions(HEALTHY_LINK)
+    proxy.setConditions(HEALTHY_NETWORK)
     await far.when(({ received }) => received.length === written * chunk.length)
   })
 
   it('dialled during a cut -> waits and is joined when it is over', async () => {
     const { target, proxy } = await setUp()
-    proxy.setConditions({ ...HEALTHY_LINK, holdsBackward: true })
+    proxy.setConditions({ ...HEALTHY_NETWORK, blocksServerToClient: true })
     const near = dial(proxy)
     await near.when(({ socket }) => !socket.connecting)
     near.socket.write('hello')
     const other = await join()
     await roundTrip(other.near, other.far)
-    expect([proxy.waitingCount, proxy.establishedCount, target.peers.length]).toEqual([1, 0, 0])
+    expect([proxy.queuedConnectionCount, proxy.establishedCount, target.peers.length]).toEqual([1, 0, 0])
     const arrival = target.arrival()
-    proxy.setConditions(HEALTHY_LINK)
+    proxy.setConditions(HEALTHY_NETWORK)
     await (await arrival).whenReceived('hello')
-    expect([proxy.waitingCount, proxy.establishedCount]).toEqual([0, 1])
+    expect([proxy.queuedConnectionCount, proxy.establishedCount]).toEqual([0, 1])
   })
 
   it('reset -> both sides lose the connection, and a new one can be made', async () => {
     const { target, near, far, proxy } = await join()
-    expect(proxy.reset()).toBe(1)
+    expect(proxy.resetConnections()).toBe(1)
     await near.when(({ state }) => state === 'reset')
     await far.when(({ state }) => state === 'reset')
     expect(proxy.establishedCount).toBe(0)
@@ -231,18 +231,18 @@ describe('ChaosProxy', () => {
 
   it('reset while others wait behind a cut -> those are reset as well', async () => {
     const { proxy } = await setUp()
-    proxy.setConditions({ ...HEALTHY_LINK, holdsForward: true })
+    proxy.setConditions({ ...HEALTHY_NETWORK, blocksClientToServer: true })
     const near = dial(proxy)
     await near.when(({ socket }) => !socket.connecting)
     const other = await join()
     await roundTrip(other.near, other.far)
-    expect(proxy.reset()).toBe(1)
+    expect(proxy.resetConnections()).toBe(1)
     await near.when(({ state }) => state === 'reset')
   })
 
   it('refuse -> new connections are reset, those there are stay', async () => {
     const { target, near, far, proxy } = await join()
-    proxy.setConditions({ ...HEALTHY_LINK, refuses: true })
+    proxy.setConditions({ ...HEALTHY_NETWORK, refusesConnections: true })
     const refused = dial(proxy)
     await refused.when(({ state }) => state === 'reset')
     await roundTrip(near, far)
@@ -259,13 +259,13 @@ describe('ChaosProxy', () => {
 
   it('the far side dies -> the near side is told, though not before a cut is over', async () => {
     const { near, far, proxy } = await join()
-    proxy.setConditions({ ...HEALTHY_LINK, holdsBackward: true })
+    proxy.setConditions({ ...HEALTHY_NETWORK, blocksServerToClient: true })
     far.socket.resetAndDestroy()
     const other = await join()
     await roundTrip(other.near, other.far)
     await roundTrip(other.far, other.near)
     expect(near.state).toBe('open')
-    proxy.setConditions(HEALTHY_LINK)
+    proxy.setConditions(HEALTHY_NETWORK)
     await near.when(({ state }) => state === 'reset')
   })
 
@@ -273,7 +273,7 @@ describe('ChaosProxy', () => {
     'break behind %i bytes -> exactly these bytes arrive, then the connection is gone',
     async (bytes) => {
       const { near, far, proxy } = await join()
-      proxy.breakAfter(bytes)
+      proxy.disconnectAfterBytes(bytes)
       near.socket.write('hello world!')
       await far.when(({ state }) => state !== 'open')
       await near.when(({ state }) => state !== 'open')
@@ -283,22 +283,22 @@ describe('ChaosProxy', () => {
 
   it('break -> only one connection; the next one is whole, and a break can be taken back', async () => {
     const { target, near, far, proxy } = await join()
-    proxy.breakAfter(2)
+    proxy.disconnectAfterBytes(2)
     near.socket.write('abc')
     await far.when(({ state }) => state !== 'open')
     const arrival = target.arrival()
     const second = dial(proxy)
     const secondFar = await arrival
     await roundTrip(second, secondFar)
-    proxy.breakAfter(2)
-    proxy.cancelBreak()
+    proxy.disconnectAfterBytes(2)
+    proxy.cancelPendingDisconnect()
     second.socket.write('defg')
     await secondFar.whenReceived('?defg')
   })
 
   it('delay -> bytes arrive in order, later by no less than that', async () => {
     const { near, far, proxy } = await join()
-    proxy.setConditions({ ...HEALTHY_LINK, delayMs: 40 })
+    proxy.setConditions({ ...HEALTHY_NETWORK, delayMs: 40 })
     const startMs = performance.now()
     near.socket.write('a')
     near.socket.end('b')
@@ -309,7 +309,7 @@ describe('ChaosProxy', () => {
 
   it('bytes per second -> bytes take no less than their time', async () => {
     const { near, far, proxy } = await join()
-    proxy.setConditions({ ...HEALTHY_LINK, bytesPerSecond: 20_000 })
+    proxy.setConditions({ ...HEALTHY_NETWORK, bytesPerSecond: 20_000 })
     const startMs = performance.now()
     near.socket.write('x'.repeat(2_000))
     await far.when(({ received }) => received.length === 2_000)
@@ -319,11 +319,11 @@ describe('ChaosProxy', () => {
 
   it('a slow link that is healed -> what is left passes at once', async () => {
     const { near, far, proxy } = await join()
-    proxy.setConditions({ ...HEALTHY_LINK, bytesPerSecond: 1, delayMs: 3_600_000 })
+    proxy.setConditions({ ...HEALTHY_NETWORK, bytesPerSecond: 1, delayMs: 3_600_000 })
     near.socket.write('patience')
     const other = await join()
     await roundTrip(other.near, other.far)
-    proxy.setConditions(HEALTHY_LINK)
+    proxy.setConditions(HEALTHY_NETWORK)
     await far.whenReceived('patience')
   })
 

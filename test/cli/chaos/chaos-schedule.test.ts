@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { linkConditions, type NetworkFault } from '../../../src/cli/chaos/chaos-network.ts'
-import { HEALTHY_LINK } from '../../../src/cli/chaos/chaos-proxy.ts'
+import { type NetworkFault, networkConditionsFor } from '../../../src/cli/chaos/chaos-network.ts'
+import { HEALTHY_NETWORK } from '../../../src/cli/chaos/chaos-proxy.ts'
 import {
   CHAOS_FAULT_NAMES,
   describeFault,
@@ -117,28 +117,33 @@ describe('conditionsOf', () => {
   const link = { from: 1, to: 2 }
 
   it('nothing -> clear', () => {
-    expect(linkConditions(link, [])).toEqual(HEALTHY_LINK)
+    expect(networkConditionsFor(link, [])).toEqual(HEALTHY_NETWORK)
   })
 
   it('a cut in one direction -> that direction of the connections dialled from either side', () => {
     const cut: NetworkFault = { cut: [{ from: 1, to: 2 }] }
-    expect(linkConditions(link, [cut])).toEqual({ ...HEALTHY_LINK, holdsForward: true })
-    expect(linkConditions({ from: 2, to: 1 }, [cut])).toEqual({ ...HEALTHY_LINK, holdsBackward: true })
-    expect(linkConditions({ from: 'clients', to: 2 }, [cut])).toEqual(HEALTHY_LINK)
+    expect(networkConditionsFor(link, [cut])).toEqual({ ...HEALTHY_NETWORK, blocksClientToServer: true })
+    expect(networkConditionsFor({ from: 2, to: 1 }, [cut])).toEqual({
+      ...HEALTHY_NETWORK,
+      blocksServerToClient: true,
+    })
+    expect(networkConditionsFor({ from: 'clients', to: 2 }, [cut])).toEqual(HEALTHY_NETWORK)
   })
 
   it('several disturbances -> they add up, and the narrowest counts', () => {
     const slow = (delayMs: number, bytesPerSecond: number | null): NetworkFault => ({
       slow: { between: [link], delayMs, bytesPerSecond },
     })
-    expect(linkConditions(link, [slow(10, null), slow(5, 900), slow(1, 700), { refuse: [link] }])).toEqual({
-      ...HEALTHY_LINK,
-      refuses: true,
+    expect(
+      networkConditionsFor(link, [slow(10, null), slow(5, 900), slow(1, 700), { refuse: [link] }]),
+    ).toEqual({
+      ...HEALTHY_NETWORK,
+      refusesConnections: true,
       delayMs: 16,
       bytesPerSecond: 700,
     })
-    expect(linkConditions({ from: 2, to: 1 }, [slow(10, null), { refuse: [link] }])).toEqual({
-      ...HEALTHY_LINK,
+    expect(networkConditionsFor({ from: 2, to: 1 }, [slow(10, null), { refuse: [link] }])).toEqual({
+      ...HEALTHY_NETWORK,
       delayMs: 10,
     })
   })

@@ -2,7 +2,7 @@ import { describe, expect, it } from 'vitest'
 import {
   type ChaosReport,
   chaosExitCode,
-  isClean,
+  hasChaosRunPassed,
   reportAsJson,
   reportAsText,
 } from '../../../src/cli/chaos/chaos-verdict.ts'
@@ -53,14 +53,14 @@ const CLEAN: ChaosReport = {
 
 describe('the verdict of a chaos run', () => {
   it('nothing found -> clean, exit 0', () => {
-    expect(isClean(CLEAN)).toBe(true)
+    expect(hasChaosRunPassed(CLEAN)).toBe(true)
     expect(chaosExitCode(CLEAN)).toBe(0)
     expect(reportAsText(CLEAN)).toMatch(/findings +none\n.*verdict +clean\n/s)
   })
 
   it('an acknowledged record that no consumer read -> exit 1, and the finding is named', () => {
     const report = { ...CLEAN, check: checked([[1, 'b']]) }
-    expect(isClean(report)).toBe(false)
+    expect(hasChaosRunPassed(report)).toBe(false)
     expect(chaosExitCode(report)).toBe(1)
     expect(reportAsText(report)).toMatch(/CHK-4 lost-write.*verdict +NOT CLEAN/s)
     expect(reportAsJson(report)).toMatchObject({

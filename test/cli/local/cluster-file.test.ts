@@ -34,7 +34,7 @@ describe.each([
   beforeEach(() => prepare(before))
 
   it('where it was written -> its nodes and their processes', () => {
-    const { nodes, original } = readClusterFile(before)
+    const { nodes, copiedClusterProcesses: original } = readClusterFile(before)
     expect(nodes).toEqual([
       {
         id: 1,
@@ -53,15 +53,21 @@ describe.each([
     renameSync(before, after)
     expect(readClusterFile(after)).toMatchObject({
       nodes: [{ dataDir: join(after, 'node-1'), logFile: join(after, 'node-1.log'), process: PROCESS }],
-      original: null,
+      copiedClusterProcesses: null,
     })
   })
 
   it('copied -> nodes of its own, which do not run, whatever becomes of the original', () => {
     cpSync(before, after, { recursive: true })
-    const copy = { nodes: [{ dataDir: join(after, 'node-1'), process: null }], original: [PROCESS] }
+    const copy = {
+      nodes: [{ dataDir: join(after, 'node-1'), process: null }],
+      copiedClusterProcesses: [PROCESS],
+    }
     expect(readClusterFile(after)).toMatchObject(copy)
-    expect(readClusterFile(before)).toMatchObject({ nodes: [{ process: PROCESS }], original: null })
+    expect(readClusterFile(before)).toMatchObject({
+      nodes: [{ process: PROCESS }],
+      copiedClusterProcesses: null,
+    })
   })
 })
 
@@ -69,7 +75,7 @@ describe('cluster.json', () => {
   it('copied, and the original was renamed -> still a copy', () => {
     cpSync(before, after, { recursive: true })
     renameSync(before, join(scratch, 'elsewhere'))
-    expect(readClusterFile(after).original).toEqual([PROCESS])
+    expect(readClusterFile(after).copiedClusterProcesses).toEqual([PROCESS])
   })
 
   it('a process of which the system tells no start time, and whose pid is something else by now -> not a node', () => {

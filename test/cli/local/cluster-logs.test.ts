@@ -2,15 +2,15 @@ import { appendFileSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs'
 import { tmpdir } from 'node:os'
 import { join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
-import { LogTail } from '../../../src/cli/local/cluster-logs.ts'
+import { LogFileFollower } from '../../../src/cli/local/cluster-logs.ts'
 
 const directory = mkdtempSync(join(tmpdir(), 'vltava-logs-'))
 afterAll(() => rmSync(directory, { recursive: true }))
 
-describe('LogTail', () => {
+describe('LogFileFollower', () => {
   it('lines that come later, in pieces that cut them -> each once and whole', () => {
     const path = join(directory, 'grows.log')
-    const tail = new LogTail(path)
+    const tail = new LogFileFollower(path)
     expect(tail.next()).toEqual([])
     writeFileSync(path, 'one\ntwo\nthr')
     expect(tail.next()).toEqual(['one', 'two'])
@@ -23,7 +23,7 @@ describe('LogTail', () => {
   it('a log that was emptied -> read from its start again', () => {
     const path = join(directory, 'emptied.log')
     writeFileSync(path, 'a long first line\n')
-    const tail = new LogTail(path)
+    const tail = new LogFileFollower(path)
     expect(tail.next()).toEqual(['a long first line'])
     writeFileSync(path, 'new\n')
     expect(tail.next()).toEqual(['new'])
@@ -32,7 +32,7 @@ describe('LogTail', () => {
   it('a very large log -> its end, from the first whole line on', () => {
     const path = join(directory, 'large.log')
     writeFileSync(path, `${'x'.repeat(999)}\n`.repeat(5_000))
-    const lines = new LogTail(path).next()
+    const lines = new LogFileFollower(path).next()
     expect(lines.length).toBeGreaterThan(0)
     expect(lines.length).toBeLessThan(5_000)
     expect(lines.every((line) => line.length === 999)).toBe(true)

@@ -1,14 +1,14 @@
 import { describe, expect, it, onTestFinished } from 'vitest'
 import { runCommand } from '../../../src/cli/main.ts'
-import { StoryCluster } from '../../../src/cli/stories/stage.ts'
+import { DemoScenarioCluster } from '../../../src/cli/stories/stage.ts'
 import { parseToken } from '../../../src/client/common/token.ts'
 import { capture } from '../capture.ts'
 
 const vltava = (line: string): ReturnType<typeof capture> =>
   capture((terminal) => runCommand(line.split(' '), terminal))
 
-async function openStage(): Promise<{ readonly stage: StoryCluster; readonly run: typeof vltava }> {
-  const stage = await StoryCluster.open({}, () => {})
+async function openStage(): Promise<{ readonly stage: DemoScenarioCluster; readonly run: typeof vltava }> {
+  const stage = await DemoScenarioCluster.open({}, () => {})
   onTestFinished(() => stage.close())
   return { stage, run: (line) => vltava(`${line} -b ${stage.cluster.bootstrap}`) }
 }
@@ -28,19 +28,22 @@ describe('tokens in produce and consume', () => {
 
   it('--after with -e, a record that is not committed yet -> the end includes it', async () => {
     const { stage, run } = await openStage()
-    const topic = await stage.topic('t')
+    const topic = await stage.createTopic('t')
     await stage.whenInSync()
     stage.cluster.partition([1], [3])
     const token = lastLine(await run('produce t mine --acks 1 --print-token'))
     const reading = run(`consume t -e --after ${token}`)
-    await Promise.race([reading, stage.until('the read waits', () => topic.counters(1).fetchRequests > 0)])
+    await Promise.race([
+      reading,
+      stage.waitUntil('the read waits', () => topic.counters(1).fetchRequests > 0),
+    ])
     stage.cluster.heal()
     expect(await reading).toEqual({ code: 0, text: 'mine\n' })
   })
 
   it('--print-token with --json -> the summary has a token of all partitions', async () => {
     const { stage, run } = await openStage()
-    await stage.topic('t', { partitions: 2 })
+    await stage.createTopic('t', { partitions: 2 })
     const summary = lastLine(await run('produce t a:1 b:2 c:3 d:4 e:5 f:6 -K : --print-token --json'))
     const marks = parseToken((JSON.parse(summary) as { token: string }).token)
     expect([marks.length, marks.reduce((sum, { offset }) => sum + offset, 0)]).toEqual([2, 6])
@@ -48,7 +51,7 @@ describe('tokens in produce and consume', () => {
 
   it('--causal, a dialogue across two partitions -> in the order of --depends-on', async () => {
     const { stage, run } = await openStage()
-    await stage.topic('t', { partitions: 2 })
+    await stage.createTopic('t', { partitions: 2 })
     let token = lastLine(await run('produce t 0 -p 0 --print-token'))
     for (const n of [1, 2, 3])
       token = lastLine(await run(`produce t ${n} -p ${n % 2} --print-token --depends-on ${token}`))

@@ -1,11 +1,11 @@
 import { existsSync, rmSync } from 'node:fs'
 import { describe, it } from 'vitest'
 import { runCommand } from '../../../src/cli/main.ts'
-import { STORIES, storyNamed } from '../../../src/cli/stories/catalog.ts'
-import { ranges } from '../../../src/cli/stories/labels.ts'
-import { playStory } from '../../../src/cli/stories/play-story.ts'
-import type { StoryCluster } from '../../../src/cli/stories/stage.ts'
-import type { Story } from '../../../src/cli/stories/story.ts'
+import { DEMO_SCENARIOS, findScenarioByName } from '../../../src/cli/stories/catalog.ts'
+import { formatKeyRanges } from '../../../src/cli/stories/labels.ts'
+import { runDemoScenario } from '../../../src/cli/stories/play-story.ts'
+import type { DemoScenarioCluster } from '../../../src/cli/stories/stage.ts'
+import type { DemoScenario } from '../../../src/cli/stories/story.ts'
 import type { ConsumerOptions } from '../../../src/client/consumer/consumer-options.ts'
 import { capture } from '../capture.ts'
 
@@ -13,21 +13,21 @@ const demo = (...args: string[]): ReturnType<typeof capture> =>
   capture((terminal) => runCommand(['demo', ...args], terminal))
 
 /** Every wait includes the acknowledgements, so the next failure cannot overtake them. */
-function acknowledgeEarly(stage: StoryCluster): void {
+function acknowledgeEarly(stage: DemoScenarioCluster): void {
   const producer = stage.client.producer({ acks: 1 })
-  const until = stage.until.bind(stage)
+  const until = stage.waitUntil.bind(stage)
   stage.client.producer = () => producer
-  stage.until = (condition, isMet) => until(condition, isMet).then(() => producer.flush())
+  stage.waitUntil = (condition, isMet) => until(condition, isMet).then(() => producer.flush())
 }
 
 /** No link stalls, so that the story still ends. */
-function waitForAll({ client, cluster }: StoryCluster): void {
+function waitForAll({ client, cluster }: DemoScenarioCluster): void {
   const producer = client.producer.bind(client)
   client.producer = () => producer({ acks: 'all' })
   cluster.partition = () => {}
 }
 
-function loseDisks({ cluster }: StoryCluster): void {
+function loseDisks({ cluster }: DemoScenarioCluster): void {
   const restart = cluster.restart.bind(cluster)
   cluster.restart = (id) => {
     rmSync(`${cluster.directory}/node-${id}`, { recursive: true })
@@ -35,23 +35,23 @@ function loseDisks({ cluster }: StoryCluster): void {
   }
 }
 
-function electOnAlarm(stage: StoryCluster): void {
-  const until = stage.until.bind(stage)
-  stage.until = async (condition, isMet) => {
+function electOnAlarm(stage: DemoScenarioCluster): void {
+  const until = stage.waitUntil.bind(stage)
+  stage.waitUntil = async (condition, isMet) => {
     await until(condition, isMet)
     if (condition.includes('misses its leader'))
       await stage.client.admin.electLeaders({ topic: 'orders', election: { kind: 'replica', replica: 2 } })
   }
 }
 
-function sendTwice({ client }: StoryCluster): void {
+function sendTwice({ client }: DemoScenarioCluster): void {
   const producer = client.producer()
   const send = producer.send.bind(producer)
   producer.send = (record) => send(record).then(() => send(record))
   client.producer = () => producer
 }
 
-function ignoreTokens({ client }: StoryCluster): void {
+function ignoreTokens({ client }: DemoScenarioCluster): void {
   const [read, session, consumer] = [
     client.read.bind(client),
     client.session.bind(client),
@@ -63,7 +63,7 @@ function ignoreTokens({ client }: StoryCluster): void {
 }
 
 /** For each story a defect of the system, and the claim that it must break. */
-const DEFECTS: Readonly<Record<string, readonly [(stage: StoryCluster) => void, string]>> = {
+const DEFECTS: Readonly<Record<string, readonly [(stage: DemoScenarioCluster) => void, string]>> = {
   'follower-returns': [loseDisks, 'It fetched records 51 to 70'],
   'lost-writes': [acknowledgeEarly, 'acks=all'],
   'false-alarm': [electOnAlarm, 'The alarm caused no election'],
@@ -77,7 +77,7 @@ const DEFECTS: Readonly<Record<string, readonly [(stage: StoryCluster) => void, 
 
 // The stories mostly wait, so they run side by side.
 describe.concurrent('vltava demo <story>', () => {
-  const names = STORIES.map(({ name }) => name)
+  const names = DEMO_SCENARIOS.map(({ name }) => name)
 
   it.for(names)('%s: as it is -> the verdict holds, on one screen', async (name, { expect }) => {
     const { code, text } = await demo(name)
@@ -91,13 +91,13 @@ describe.concurrent('vltava demo <story>', () => {
   it.for(names)(
     '%s: a defect -> the verdict names the broken claim, exit code 1',
     async (name, { expect }) => {
-      const story = storyNamed(name)
+      const story = findScenarioByName(name)
       const [plant, claim] = DEFECTS[name]!
-      const play: Story['play'] = (stage) => {
+      const play: DemoScenario['play'] = (stage) => {
         plant(stage)
         return story.play(stage)
       }
-      const { code, text } = await capture((terminal) => playStory({ ...story, play }, terminal))
+      const { code, text } = await capture((terminal) => runDemoScenario({ ...story, play }, terminal))
       expect(text).toContain('Verdict: it does NOT hold.')
       expect(text).toContain(`  NO  ${claim}`)
       expect(code).toBe(1)
@@ -106,14 +106,14 @@ describe.concurrent('vltava demo <story>', () => {
 
   it('a story that hangs -> names the condition, and its files go', async ({ expect }) => {
     let directory = '.'
-    const play: Story['play'] = async (stage) => {
+    const play: DemoScenario['play'] = async (stage) => {
       directory = stage.cluster.directory!
-      await stage.until('pigs fly', () => false)
+      await stage.waitUntil('pigs fly', () => false)
       return []
     }
-    await expect(capture((terminal) => playStory({ ...STORIES[0]!, play }, terminal, 1))).rejects.toThrow(
-      'waited until pigs fly',
-    )
+    await expect(
+      capture((terminal) => runDemoScenario({ ...DEMO_SCENARIOS[0]!, play }, terminal, 1)),
+    ).rejects.toThrow('waited until pigs fly')
     expect(existsSync(directory)).toBe(false)
   })
 
@@ -132,6 +132,6 @@ describe.concurrent('vltava demo <story>', () => {
   })
 
   it('ranges: a gap, a repetition and disorder -> each stays visible', ({ expect }) => {
-    expect(ranges(['1', '2', '4', '4', '5', '3', 'X'])).toBe('1-2,4,4-5,3,X')
+    expect(formatKeyRanges(['1', '2', '4', '4', '5', '3', 'X'])).toBe('1-2,4,4-5,3,X')
   })
 })

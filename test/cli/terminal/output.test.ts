@@ -1,11 +1,17 @@
 import { describe, expect, it } from 'vitest'
 import { recordToJson } from '../../../src/cli/records/record-json.ts'
-import { byteSize, columns, count, plural, seconds } from '../../../src/cli/terminal/output.ts'
+import {
+  byteSize,
+  formatColumns,
+  formatCount,
+  formatSeconds,
+  plural,
+} from '../../../src/cli/terminal/output.ts'
 
 describe('text for people', () => {
   it('columns: rows -> aligned, the last column not padded', () => {
     expect(
-      columns([
+      formatColumns([
         ['A', 'LONG', 'X'],
         ['bbb', 'c', 'dd'],
       ]),
@@ -14,7 +20,7 @@ describe('text for people', () => {
 
   it('columns: control characters in a cell -> escaped, and the columns stay aligned', () => {
     expect(
-      columns([
+      formatColumns([
         ['\u009b2J', 'x'],
         ['b', 'y'],
       ]),
@@ -22,12 +28,12 @@ describe('text for people', () => {
   })
 
   it('numbers', () => {
-    expect(count(1_234_567.4)).toBe('1,234,567')
+    expect(formatCount(1_234_567.4)).toBe('1,234,567')
     expect(byteSize(0)).toBe('0 B')
     expect(byteSize(1_536)).toBe('1.5 KiB')
     expect(byteSize(5 * 1024 ** 3)).toBe('5.0 GiB')
-    expect(seconds(12.4)).toBe('12 ms')
-    expect(seconds(61_234)).toBe('61.23 s')
+    expect(formatSeconds(12.4)).toBe('12 ms')
+    expect(formatSeconds(61_234)).toBe('61.23 s')
     expect(plural(1, 'record')).toBe('1 record')
     expect(plural(2_000, 'record')).toBe('2,000 records')
   })

@@ -1,11 +1,11 @@
 import { expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
-import { LeaderRetry } from '../../../src/client/cluster/retry.ts'
+import { LeaderRetryState } from '../../../src/client/cluster/retry.ts'
 
 it('failures at one leader, then one at its successor -> the pause starts from the shortest again', () => {
-  const retry = new LeaderRetry()
+  const retry = new LeaderRetryState()
   const failAt = (leaderEpoch: number): number => {
-    retry.tried(leaderEpoch)
+    retry.recordAttempt(leaderEpoch)
     return retry.nextBackoffMs({ retryBackoffMs: 50, retryBackoffMaxMs: 1_000 }, seededRandom(1))
   }
   expect([0, 0, 0, 0, 0, 0].map(failAt).at(-1)).toBeGreaterThanOrEqual(500)

@@ -3,7 +3,10 @@ import { afterEach, describe, expect, it, vi } from 'vitest'
 import { resolveCreateTopic, resolveListOffsets } from '../../../src/client/admin/admin-options.ts'
 import { createClient as createBrowserClient } from '../../../src/client/browser.ts'
 import { CLIENT_SOFTWARE } from '../../../src/client/client.ts'
-import { resolveClientSettings, resolveEntryOptions } from '../../../src/client/common/client-options.ts'
+import {
+  resolveClientSettings,
+  resolveCreateClientOptions,
+} from '../../../src/client/common/client-options.ts'
 import { showValue } from '../../../src/client/common/options.ts'
 import { resolveConsumerOptions } from '../../../src/client/consumer/consumer-options.ts'
 import { createClient } from '../../../src/client/node.ts'
@@ -164,7 +167,7 @@ describe('client options', () => {
   })
 
   it('log: only an object that can log', () => {
-    const error = errorOf(() => resolveEntryOptions({ bootstrap: 'a:1', log: { warn() {} } as never }))
+    const error = errorOf(() => resolveCreateClientOptions({ bootstrap: 'a:1', log: { warn() {} } as never }))
     expect(error.message).toMatch(/option "log" must be a logger with debug, info, warn and error/)
   })
 

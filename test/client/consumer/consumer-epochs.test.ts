@@ -4,7 +4,7 @@ import { describe, expect, it } from 'vitest'
 import type { ConsumerProblem } from '../../../src/client/consumer/consumer-options.ts'
 import { wireError } from '../../../src/protocol/error-schema.ts'
 import { fetch } from '../../../src/protocol/fetch.ts'
-import { stampBatch } from '../../../src/record/batch-format.ts'
+import { writeBaseOffsetAndEpoch } from '../../../src/record/batch-format.ts'
 import { NO_SESSION_ANSWER } from '../../protocol/no-session.ts'
 import type { FakeCluster, FakeTopic } from '../fake-cluster.ts'
 import { expectCleanClose, type Harness, makeHarness, numbers, watch } from '../harness.ts'
@@ -324,7 +324,7 @@ describe('consumer: a log that lost its end', () => {
     const topic = cluster.addTopic('orders', [1])
     append(topic.partitions[0]!, numbers(0, 3))
     const batch = topic.partitions[0]!.batches[0]!.slice()
-    stampBatch(batch, 0, { baseOffset: 0, leaderEpoch: 7 })
+    writeBaseOffsetAndEpoch(batch, 0, { baseOffset: 0, leaderEpoch: 7 })
     const bounds = { highWatermark: 3, logStartOffset: 0, diverging: null }
     cluster.broker(1).onFetch = () => ({
       body: { ...NO_SESSION_ANSWER, partitions: [{ ...bounds, error: null, batchesBytes: batch.length }] },

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { ConsumerProblem } from '../../../src/client/consumer/consumer-options.ts'
 import { wireError } from '../../../src/protocol/error-schema.ts'
-import { stampBatch } from '../../../src/record/batch-format.ts'
+import { writeBaseOffsetAndEpoch } from '../../../src/record/batch-format.ts'
 import { NO_SESSION_ANSWER } from '../../protocol/no-session.ts'
 import { expectCleanClose, makeHarness, numbers, watch } from '../harness.ts'
 import { append, Reading, withTopic } from './reading.ts'
@@ -205,7 +205,7 @@ describe('consumer: errors', () => {
     const { clock, client, topic } = harness
     append(topic.partitions[0]!, numbers(0, 3))
     append(topic.partitions[0]!, numbers(3, 6))
-    stampBatch(topic.partitions[0]!.batches[1]!, 0, { baseOffset, leaderEpoch: 0 })
+    writeBaseOffsetAndEpoch(topic.partitions[0]!.batches[1]!, 0, { baseOffset, leaderEpoch: 0 })
     const reading = new Reading(client.consumer({ topic: 'orders', from: 'beginning' }))
     await clock.rest()
     expect(reading.error).toMatchObject({ code: 'CORRUPT_MESSAGE' })

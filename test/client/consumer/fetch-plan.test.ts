@@ -115,7 +115,7 @@ describe('fetch plan', () => {
     )
     states[0]!.isPaused = true
     states[1]!.failure = { error: new VltavaError('CORRUPT_MESSAGE'), isReported: false }
-    states[2]!.fetch.retry.tried(5)
+    states[2]!.fetch.retry.recordAttempt(5)
     states[2]!.fetch.retry.waitUntil(150)
     states[3]!.fetch.begin({ brokerId: 1, leaderEpoch: 5, fromReplica: false })
     states[4]!.isPaused = true
@@ -124,7 +124,7 @@ describe('fetch plan', () => {
 
   it('a higher leader epoch: ends the pause, and makes what is under way void', () => {
     const states = [0, 1].map((partition) => new PartitionState(partition, 0))
-    states[0]!.fetch.retry.tried(4)
+    states[0]!.fetch.retry.recordAttempt(4)
     states[0]!.fetch.retry.waitUntil(150)
     states[1]!.fetch.begin({ brokerId: 2, leaderEpoch: 4, fromReplica: false })
     expect(plan(states, [1, 1]).byBroker).toEqual([[1, [], [0, 1]]])

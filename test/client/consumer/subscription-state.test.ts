@@ -1,7 +1,7 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import { concatBytes } from '../../../src/base/bytes.ts'
-import { ResponseMemory, readFetchedBatches } from '../../../src/client/consumer/fetched-batches.ts'
+import { RefCountedResponseBuffer, readFetchedBatches } from '../../../src/client/consumer/fetched-batches.ts'
 import type { PartitionState } from '../../../src/client/consumer/partition-state.ts'
 import { SubscriptionState } from '../../../src/client/consumer/subscription-state.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
@@ -24,7 +24,7 @@ function deliver(
   subscription: SubscriptionState,
   state: PartitionState,
   sizes: readonly number[],
-): ResponseMemory {
+): RefCountedResponseBuffer {
   let offset = state.position.fetchOffset
   const bytes = concatBytes(
     sizes.map((size) => {
@@ -33,7 +33,7 @@ function deliver(
       return batch
     }),
   )
-  const frame = new ResponseMemory(bytes.length)
+  const frame = new RefCountedResponseBuffer(bytes.length)
   subscription.addFetchedBatches(
     state,
     readFetchedBatches(bytes, {
@@ -51,7 +51,7 @@ function reading(positions: Readonly<Record<number, number>>): SubscriptionState
 }
 
 describe('fetched batches', () => {
-  const frame = new ResponseMemory(0)
+  const frame = new RefCountedResponseBuffer(0)
   const read = (bytes: Uint8Array, fetchOffset: number) =>
     readFetchedBatches(bytes, { fetchOffset, leaderEpoch: 9, frame, cpu })
 
@@ -135,12 +135,12 @@ describe('subscription state', () => {
     expect(subscription.bufferedBytes).toBe(first.bytes + second.bytes)
     const [a, b, c] = Array.from({ length: 3 }, () => subscription.take()!)
     for (const taken of [a!, b!, c!]) subscription.advance(taken, taken.batch.nextOffset)
-    expect([subscription.putBack(b!), subscription.bufferedBytes]).toEqual([
+    expect([subscription.returnBatchToBuffer(b!), subscription.bufferedBytes]).toEqual([
       false,
       first.bytes + second.bytes,
     ])
-    expect([subscription.putBack(a!), subscription.bufferedBytes]).toEqual([true, second.bytes])
-    expect([subscription.putBack(c!), subscription.bufferedBytes]).toEqual([true, 0])
+    expect([subscription.returnBatchToBuffer(a!), subscription.bufferedBytes]).toEqual([true, second.bytes])
+    expect([subscription.returnBatchToBuffer(c!), subscription.bufferedBytes]).toEqual([true, 0])
   })
 
   it('paused partitions: passed over, kept, and next in line again', () => {
@@ -153,14 +153,14 @@ describe('subscription state', () => {
     expect(subscription.take()?.state.partition).toBe(0)
   })
 
-  it('putBack: the rest of a batch is the next to be handed out', () => {
+  it('returnBatchToBuffer: the rest of a batch is the next to be handed out', () => {
     const subscription = reading({ 0: 0, 1: 0 })
     const state = subscription.partition(0)!
     deliver(subscription, state, [3, 1])
     deliver(subscription, subscription.partition(1)!, [1])
     const taken = subscription.take()!
     subscription.advance(taken, 2)
-    subscription.putBack(taken)
+    subscription.returnBatchToBuffer(taken)
     const order = Array.from({ length: 3 }, () => subscription.take()!)
     expect(order.map(({ state: of, batch }) => [of.partition, batch.firstOffset])).toEqual([
       [1, 0],
@@ -179,11 +179,11 @@ describe('subscription state', () => {
     expect(() => subscription.advance(taken, 2)).toThrowError(/handed out once/)
     subscription.seek(state, { offset: 1, leaderEpoch: 0 })
     expect(() => subscription.advance(taken, 4)).toThrowError(/a seek made void/)
-    expect([subscription.putBack(taken), subscription.bufferedBytes, state.position.offset]).toEqual([
-      true,
-      0,
-      1,
-    ])
+    expect([
+      subscription.returnBatchToBuffer(taken),
+      subscription.bufferedBytes,
+      state.position.offset,
+    ]).toEqual([true, 0, 1])
   })
 
   it('seek: drops what is buffered, forgives a failure, and makes what is under way void', () => {
@@ -207,11 +207,13 @@ describe('subscription state', () => {
     const subscription = reading({ 0: 0 })
     const state = subscription.partition(0)!
     deliver(subscription, state, [1])
-    expect(() => subscription.relocate(state, 'beginning')).toThrowError(/handed out before a reset/)
+    expect(() => subscription.requestOffsetReset(state, 'beginning')).toThrowError(
+      /handed out before a reset/,
+    )
     const taken = subscription.take()!
     subscription.advance(taken, 1)
-    subscription.putBack(taken)
-    subscription.relocate(state, 'end')
+    subscription.returnBatchToBuffer(taken)
+    subscription.requestOffsetReset(state, 'end')
     expect([state.phase, state.position.start]).toEqual(['locating', 'end'])
     subscription.setStartOffset(state, 40)
     expect([state.phase, state.position.offset, state.position.fetchOffset]).toEqual(['fetching', 40, 40])
@@ -226,7 +228,7 @@ describe('subscription state', () => {
     expect(subscription.takeFailure()).toBeNull()
     const taken = subscription.take()!
     subscription.advance(taken, 1)
-    subscription.putBack(taken)
+    subscription.returnBatchToBuffer(taken)
     expect([subscription.takeFailure()?.message, subscription.takeFailure()]).toEqual(['first', null])
     subscription.fail(b, new VltavaError('CORRUPT_MESSAGE', 'second'))
     expect(subscription.takeFailure()?.message).toBe('second')
@@ -282,7 +284,7 @@ describe('subscription state', () => {
             expect(taken.batch.firstOffset).toBe(expected.get(partition))
             subscription.advance(taken, end)
             expected.set(partition, end)
-            subscription.putBack(taken)
+            subscription.returnBatchToBuffer(taken)
           }
           for (const [partition, offset] of expected) {
             expect(subscription.partition(partition)!.position.offset).toBe(offset)
@@ -291,7 +293,7 @@ describe('subscription state', () => {
         for (const state of subscription.partitions()) state.isPaused = false
         for (let taken = subscription.take(); taken !== null; taken = subscription.take()) {
           subscription.advance(taken, taken.batch.nextOffset)
-          subscription.putBack(taken)
+          subscription.returnBatchToBuffer(taken)
         }
         expect(subscription.bufferedBytes).toBe(0)
         for (const { position } of subscription.partitions())
@@ -319,7 +321,7 @@ describe('partitions that are added', () => {
     for (let next = subscription.take(); next !== null; next = subscription.take()) {
       taken.push([next.state.partition, next.batch.firstOffset])
       subscription.advance(next, next.batch.nextOffset)
-      subscription.putBack(next)
+      subscription.returnBatchToBuffer(next)
     }
     expect(taken).toEqual([
       [0, 5],

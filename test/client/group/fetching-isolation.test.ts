@@ -1,6 +1,6 @@
 // The topics of a consumer share a fetcher, but one must not delay, starve or slow down another.
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
-import { LeaderRetry } from '../../../src/client/cluster/retry.ts'
+import { LeaderRetryState } from '../../../src/client/cluster/retry.ts'
 import { FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../../src/model/limits.ts'
 import { ORDERS_0, type Stage, staged, work } from './stage.ts'
 
@@ -43,7 +43,7 @@ describe('GroupConsumer: isolation of topics', () => {
           Array.from({ length: 100 }, (_, partition) => stage.fill(1, { topic, partition })),
         ),
       )
-      const planned = vi.spyOn(LeaderRetry.prototype, 'tryNewLeader')
+      const planned = vi.spyOn(LeaderRetryState.prototype, 'endBackoffIfNewLeader')
       onTestFinished(() => planned.mockRestore())
       consumer.resume()
       await sim.until(() => done.length === 200)

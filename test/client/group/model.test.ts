@@ -3,7 +3,7 @@
 import { describe, expect, it } from 'vitest'
 import { type Random, seededRandom } from '../../../src/base/random.ts'
 import type { ConsumerRecord, GroupConsumer, RunOptions, VltavaError } from '../../../src/index.ts'
-import { between, chance, oneOf } from '../../../src/testing/process/random-choices.ts'
+import { randomChance, randomElement, randomIntBetween } from '../../../src/testing/process/random-choices.ts'
 import { errorOf, logOfWarnings, type Stage, staged, textOf } from './stage.ts'
 
 const PARTITIONS = [0, 1]
@@ -86,11 +86,11 @@ class Round {
     this.#random = random
     this.#group = `group-${seed}`
     const retry = {
-      attempts: between(random, 1, 3),
-      backoffMs: oneOf(random, [0, 30, 300]),
-      deadLetterTopic: oneOf(random, [null, 'refunds']),
+      attempts: randomIntBetween(random, 1, 3),
+      backoffMs: randomElement(random, [0, 30, 300]),
+      deadLetterTopic: randomElement(random, [null, 'refunds']),
     }
-    this.#options = { concurrency, maxAheadRecords: oneOf(random, [1, 6, 1_000]), retry }
+    this.#options = { concurrency, maxAheadRecords: randomElement(random, [1, 6, 1_000]), retry }
   }
 
   async play(): Promise<void> {
@@ -98,7 +98,7 @@ class Round {
     this.#join()
     for (let step = 0; step < STEPS; step++) {
       await sim.sleep(this.#random.below(120))
-      this.#disturb(oneOf(this.#random, this.#members))
+      this.#disturb(randomElement(this.#random, this.#members))
     }
     this.#isCalm = true
     for (const { consumer } of this.#members) consumer.resume()
@@ -118,8 +118,8 @@ class Round {
       ...{ group: this.#group, topics: ['orders'], from: 'beginning', revokeTimeoutMs: REVOKE_TIMEOUT_MS },
       ...{
         autoCommitIntervalMs: 5,
-        causal: chance(random, 25),
-        maxBufferedBytes: oneOf(random, [2 ** 16, 2 ** 24]),
+        causal: randomChance(random, 25),
+        maxBufferedBytes: randomElement(random, [2 ** 16, 2 ** 24]),
       },
       onCommitted: (positions) => {
         for (const { partition, offset } of positions) this.model.commit(partition, offset)
@@ -148,7 +148,7 @@ class Round {
   #failed(member: Member, { code, message }: VltavaError): void {
     if (code !== 'HANDLER_FAILED') this.model.violations.push(message)
     const advice = /of partition (\d+) .* seek to offset (\d+)/.exec(message)
-    if (advice === null || chance(this.#random, 50)) return
+    if (advice === null || randomChance(this.#random, 50)) return
     const [partition, target] = [Number(advice[1]), Number(advice[2])]
     this.model.settle(partition, target - 1)
     seekIfHeld(member, { topic: 'orders', partition }, target)
@@ -157,16 +157,17 @@ class Round {
   async #handle(member: Member, record: ConsumerRecord): Promise<void> {
     const random = this.#random
     const { topic, partition, offset } = record
-    const hangs = !this.#isCalm && chance(random, 2)
-    await this.#stage.sim.sleep(hangs ? 2 * REVOKE_TIMEOUT_MS : oneOf(random, [0, 5, 20, 150]))
-    const action = this.#isCalm ? 'finish' : oneOf(random, ACTIONS)
-    const named = chance(random, 50) ? record : { topic, partition }
+    const hangs = !this.#isCalm && randomChance(random, 2)
+    await this.#stage.sim.sleep(hangs ? 2 * REVOKE_TIMEOUT_MS : randomElement(random, [0, 5, 20, 150]))
+    const action = this.#isCalm ? 'finish' : randomElement(random, ACTIONS)
+    const named = randomChance(random, 50) ? record : { topic, partition }
     if (action === 'throw') throw new Error('declined')
     if (action === 'finish') this.model.settle(partition, offset)
     else if (action === 'again') member.consumer.seek(named, offset)
-    else if (action === 'back') member.consumer.seek(named, Math.max(0, offset - between(random, 1, 4)))
+    else if (action === 'back')
+      member.consumer.seek(named, Math.max(0, offset - randomIntBetween(random, 1, 4)))
     else {
-      const target = Math.min(RECORDS, offset + between(random, 1, 3))
+      const target = Math.min(RECORDS, offset + randomIntBetween(random, 1, 3))
       this.model.settle(partition, offset, target)
       member.consumer.seek(named, target)
     }
@@ -175,19 +176,27 @@ class Round {
   #disturb(member: Member): void {
     const random = this.#random
     const { consumer, running } = member
-    const partition = oneOf(random, PARTITIONS)
+    const partition = randomElement(random, PARTITIONS)
     const place = { topic: 'orders', partition }
     const furthest = Math.max(
       -1,
       ...running.filter((one) => one.partition === partition).map(({ offset }) => offset),
     )
-    const action = oneOf(random, ['pause', 'resume', 'resume', 'back', 'forward', 'join', 'close'] as const)
-    if (action === 'pause') consumer.pause(chance(random, 50) ? [place] : undefined)
+    const action = randomElement(random, [
+      'pause',
+      'resume',
+      'resume',
+      'back',
+      'forward',
+      'join',
+      'close',
+    ] as const)
+    if (action === 'pause') consumer.pause(randomChance(random, 50) ? [place] : undefined)
     else if (action === 'resume') consumer.resume()
     else if (action === 'back')
       seekIfHeld(member, place, Math.max(furthest, this.model.committed[partition]! - 2, 0))
     else if (action === 'forward' && furthest >= 0) {
-      const target = Math.min(RECORDS, furthest + between(random, 1, 3))
+      const target = Math.min(RECORDS, furthest + randomIntBetween(random, 1, 3))
       this.model.settle(partition, furthest, target)
       seekIfHeld(member, place, target)
     } else if (action === 'join' && this.#members.length < 2) this.#join()
@@ -224,7 +233,7 @@ describe('GroupConsumer: run against a model', () => {
     (concurrency) =>
       staged({ partitions: PARTITIONS.length }, async (stage, sim) => {
         const keys = PARTITIONS.map(() =>
-          Array.from({ length: RECORDS }, () => oneOf(sim.random, ['a', 'a', 'b', 'c', 'd', null])),
+          Array.from({ length: RECORDS }, () => randomElement(sim.random, ['a', 'a', 'b', 'c', 'd', null])),
         )
         // Large enough that the small buffer throttles and evicts.
         const value = new Uint8Array(6 * 1024)

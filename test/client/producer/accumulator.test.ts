@@ -182,12 +182,15 @@ describe('accumulator', () => {
     const [a, b] = [newQueue(0), newQueue(1)]
     accumulator.append(a, taken('a', 0))
     accumulator.append(b, taken('b', 100))
-    expect([accumulator.nextDeadlineMs, accumulator.expired(9_999)]).toEqual([10_000, []])
-    expect(accumulator.expired(10_000)).toEqual([a])
+    expect([accumulator.nextDeadlineMs, accumulator.queuesWithExpiredBatches(9_999)]).toEqual([10_000, []])
+    expect(accumulator.queuesWithExpiredBatches(10_000)).toEqual([a])
     accumulator.remove(a)
-    expect(accumulator.expired(10_100)).toEqual([b])
+    expect(accumulator.queuesWithExpiredBatches(10_100)).toEqual([b])
     accumulator.remove(b)
-    expect([accumulator.expired(20_000), accumulator.nextDeadlineMs]).toEqual([[], Number.POSITIVE_INFINITY])
+    expect([accumulator.queuesWithExpiredBatches(20_000), accumulator.nextDeadlineMs]).toEqual([
+      [],
+      Number.POSITIVE_INFINITY,
+    ])
   })
 
   it('reserve: counts like a record, without a batch', () => {

@@ -35,7 +35,7 @@ describe('delivery history', () => {
     [['NOT_ENOUGH_REPLICAS_AFTER_APPEND'], false, 'the outcome is unknown: it was sent and may still appear'],
   ])('CHK-0: %j -> definite %s, "%s"', (steps, definite, outcome) => {
     const history = historyOf(steps)
-    expect(history.isDefinite).toBe(definite)
+    expect(history.isDefinitelyNotAppended).toBe(definite)
     const error = history.timeoutError(TARGET, 500)
     expect([error.code, error.definite]).toEqual(['DELIVERY_TIMEOUT', definite])
     expect(error.message).toMatch(
@@ -57,8 +57,8 @@ describe('delivery history', () => {
   it('CHK-0: every code of the table -> definite as the table says, and not once anything was indefinite', () => {
     for (const name of NAMES) {
       const { definite } = ERRORS[name]
-      expect([name, historyOf([name]).isDefinite]).toEqual([name, definite])
-      expect(historyOf(['REQUEST_TIMED_OUT', name]).isDefinite).toBe(false)
+      expect([name, historyOf([name]).isDefinitelyNotAppended]).toEqual([name, definite])
+      expect(historyOf(['REQUEST_TIMED_OUT', name]).isDefinitelyNotAppended).toBe(false)
       const error = historyOf([name]).finalError(TARGET, new VltavaError(name))
       expect([error.code, error.definite, error.retriable]).toEqual([name, definite, ERRORS[name].retriable])
       expect(error.message.includes('the outcome is unknown')).toBe(!definite)

@@ -6,8 +6,8 @@ import {
   type TokenPosition,
   topicIdentity,
 } from '../../../src/client/common/token.ts'
-import { TokenPositions } from '../../../src/client/reads/marks.ts'
-import { TOKEN_EPOCHS_MAX, TOKEN_MAX_CHARACTERS } from '../../../src/model/limits.ts'
+import { TokenPositions } from '../../../src/client/reads/token-positions.ts'
+import { CONSISTENCY_TOKEN_EPOCHS_MAX, CONSISTENCY_TOKEN_MAX_CHARACTERS } from '../../../src/model/limits.ts'
 
 const CLUSTER = 'C'.repeat(22)
 const ORDERS = topicIdentity(CLUSTER, { name: 'orders', topicId: 'A-_'.padEnd(22, 'a') })
@@ -68,7 +68,7 @@ describe('marks', () => {
     for (const one of [mark(0, 2, 5), mark(0, 1, 9), mark(0, 2, 7), mark(0, 2, 6)]) marks.add(one)
     expect(marks.forPartition(ORDERS.topicId, 0)).toEqual([mark(0, 1, 9), mark(0, 2, 7)])
     for (let epoch = 3; epoch < 20; epoch++) marks.add(mark(0, epoch, 10))
-    expect(marks.forPartition(ORDERS.topicId, 0)[0]).toEqual(mark(0, 20 - TOKEN_EPOCHS_MAX, 10))
+    expect(marks.forPartition(ORDERS.topicId, 0)[0]).toEqual(mark(0, 20 - CONSISTENCY_TOKEN_EPOCHS_MAX, 10))
   })
 
   it('a read replaces the marks that it checked, but not a write that ended meanwhile', () => {
@@ -85,7 +85,7 @@ describe('marks', () => {
     marks.add(mark(0, 0, 1))
     expect(() => marks.token()).toThrow(/10000 partitions .* do not fit: orders\/1, orders\/2, .* more/)
     const token = marks.token(true)
-    expect(TOKEN_MAX_CHARACTERS - token.length).toBeLessThan(13)
+    expect(CONSISTENCY_TOKEN_MAX_CHARACTERS - token.length).toBeLessThan(13)
     expect(
       parseToken(token)
         .slice(-2)

@@ -55,7 +55,7 @@ describe('Authorizer', () => {
     } as const
     const authorizer = authorizerOf(READ, isOn)
     const rights = authorizer.permissionsFor({ login, host: '' }, 'kafka', '')
-    expect(authorizer.restricts(login)).toBe(true)
+    expect(authorizer.needsAuthorization(login)).toBe(true)
     expect([rights.allowedOperations('topic', 'a'), rights.allowedOperations('cluster')]).toEqual([
       allowed,
       [],

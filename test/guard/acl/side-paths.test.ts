@@ -199,7 +199,9 @@ describe('side paths', () => {
       native.request(fetch, { ...waiting, session: null }, PATIENT),
     ]
     const ofKafka = kafkaFetch(kafka, topic)
-    const { committedFetches } = cluster.broker.broker!.registry.require(partitionKey(topicId, 0))
+    const { highWatermarkWaiters: committedFetches } = cluster.broker.broker!.registry.require(
+      partitionKey(topicId, 0),
+    )
     await vi.waitUntil(() => committedFetches.size === 2, FOR_EVER_MS)
     await cluster.root.admin.acls.remove({ principal: 'User:leaver' })
     await cluster.root.producer().send({ topic, value: 'too late' })

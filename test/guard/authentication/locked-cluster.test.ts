@@ -110,8 +110,8 @@ describe('passwords', () => {
     const seen = new Set<string>()
     await world.until(() => {
       const broker = node.run?.server?.broker
-      if (broker?.flows.newestImage.users.has('alice')) seen.add('replayed')
-      if (broker?.flows.guard.metadata.image?.users.has('alice')) seen.add('judged by it')
+      if (broker?.services.newestImage.users.has('alice')) seen.add('replayed')
+      if (broker?.services.guard.metadata.image?.users.has('alice')) seen.add('judged by it')
       return broker?.isReady === true
     })
     expect([...seen]).toEqual(['replayed'])
@@ -194,7 +194,9 @@ describe('tokens of the cluster', () => {
       return (await operator.admin.tokens.create({ scopes: READ, lifetimeMs: 3_000 })).token
     }
     const log = new RecordingLog()
-    const { client, counted } = world.cluster.client({ options: { auth: { token }, log } })
+    const { client, timerCountingClock: counted } = world.cluster.client({
+      options: { auth: { token }, log },
+    })
     const { outcome } = await parked(client)
     await world.pass(12_000)
     await world.done(operator.producer().send(RECORD))

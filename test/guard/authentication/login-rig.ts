@@ -87,18 +87,18 @@ export class LoginRig {
     const client = new ScramClient(this.environment.hashing, { user, password })
     return client.prove(
       buildClientFirst(user, 'nonce'),
-      async (message) => (await session.step(client.mechanism, await onTheWay(message))).message,
+      async (message) => (await session.handleSaslMessage(client.mechanism, await onTheWay(message))).message,
     )
   }
 
   async plain(user: string, password: string, session = this.session()): Promise<void> {
-    await session.step('PLAIN', `\0${user}\0${password}`)
+    await session.handleSaslMessage('PLAIN', `\0${user}\0${password}`)
   }
 
   /** @returns the principal */
   async bearer(token: string): Promise<string> {
     const session = this.session()
-    await session.step('OAUTHBEARER', buildBearer(token))
+    await session.handleSaslMessage('OAUTHBEARER', buildBearer(token))
     return session.grant!.login.principal
   }
 

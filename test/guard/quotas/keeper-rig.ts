@@ -22,7 +22,7 @@ export class KeeperRig {
   readonly clock = new ManualClock()
   readonly log = new RecordingLog()
   readonly metadata = new MetadataCache()
-  readonly heldMaxBytes = HELD_MAX_BYTES
+  readonly delayedRequestsMaxBytes = HELD_MAX_BYTES
   readonly settings: Record<'perAddressMax' | 'perUserMax' | 'perSecondMax', number | null> = {
     perAddressMax: null,
     perUserMax: null,

@@ -114,7 +114,7 @@ describe('bytes of producers', () => {
       body: expect.stringContaining('producer_byte_rate'),
     })
     rig.clock.advance(9_000)
-    expect([appended.length, rig.keeper.delayed.bytes]).toEqual([1, 0])
+    expect([appended.length, rig.keeper.delayedRequests.bytes]).toEqual([1, 0])
   })
 
   it('SEC-40: more waits than the memory allows -> refused at once', () => {
@@ -142,7 +142,7 @@ describe('bytes of producers', () => {
 
   it('acks=0 that no pause stops -> bounded memory, and nothing is lost', () => {
     new Caller().produce(times(40, RATE), 0)
-    expect(rig.keeper.delayed.bytes).toBeLessThanOrEqual(2 * HELD_MAX_BYTES)
+    expect(rig.keeper.delayedRequests.bytes).toBeLessThanOrEqual(2 * HELD_MAX_BYTES)
     rig.clock.advance(40_000)
     expect(appended).toHaveLength(40)
   })
@@ -170,8 +170,8 @@ describe('request time', () => {
   it('slow handlers -> are charged their time, but a stall of a minute costs one second', () => {
     rig.set([{ user: 'ann' }, { request_percentage: 10 }])
     const account = rig.keeper.newAccount('User:ann', '')
-    account.timed(() => rig.clock.advance(60_000))
-    account.timed(() => rig.clock.advance(50))
+    account.runAndChargeTime(() => rig.clock.advance(60_000))
+    account.runAndChargeTime(() => rig.clock.advance(50))
     expect(account.throttleMs('produce')).toBe(451)
   })
 

@@ -74,8 +74,8 @@ describe('classic groups', () => {
     const join = { ...JOIN, sessionTimeoutMs: 60_000 }
     const { memberId } = await kafka.ask(joinGroupApi, join, 0)
     for (const { name } of others) {
-      virtual.network.cut(name, coordinator.name)
-      virtual.network.cut(coordinator.name, name)
+      virtual.network.blockOneWay(name, coordinator.name)
+      virtual.network.blockOneWay(coordinator.name, name)
     }
     const synced = kafka.send(syncGroupApi, { groupId, memberId, generationId: 1 })
     const joined = kafka.send(joinGroupApi, join, 0)

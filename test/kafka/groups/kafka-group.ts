@@ -43,7 +43,7 @@ export class KafkaGroup implements KafkaCaller, KafkaRouter {
 
   constructor(group: WiredGroup, node = group.coordinator) {
     this.#group = group
-    addGroupHandlers(this, node.server!.broker!.flows)
+    addGroupHandlers(this, node.server!.broker!.services)
   }
 
   handle<A extends KafkaApi>(api: A, handler: KafkaHandler<A>): void {

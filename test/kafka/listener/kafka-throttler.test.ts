@@ -43,7 +43,10 @@ afterAll(async () => {
 })
 
 const untilOneWaits = ({ broker } = server): Promise<unknown> =>
-  vi.waitUntil(() => !broker!.flows.guard.quotas.delayed.isEmpty, { timeout: FOR_EVER_MS, interval: 5 })
+  vi.waitUntil(() => !broker!.services.guard.quotas.delayedRequests.isEmpty, {
+    timeout: FOR_EVER_MS,
+    interval: 5,
+  })
 
 describe("quotas of Kafka's clients", () => {
   it('a producer that ignores its throttle time -> muted while others write, then served in order', async () => {
@@ -93,7 +96,7 @@ describe("quotas of Kafka's clients", () => {
     for (const acks of [1, 1]) send(acks)
     expect(() => send(1)).toThrow('the memory for requests that wait is full')
     for (const acks of [0, 0]) send(acks)
-    expect([handler.mock.calls.length, rig.keeper.delayed.bytes]).toEqual([2, 2 * HELD_MAX_BYTES])
+    expect([handler.mock.calls.length, rig.keeper.delayedRequests.bytes]).toEqual([2, 2 * HELD_MAX_BYTES])
   })
 
   it('a consumer -> one batch, then empty answers with a throttle time; heartbeats pass', async () => {
@@ -117,7 +120,7 @@ describe("quotas of Kafka's clients", () => {
     await native.admin.listTopics()
     await (await KafkaSocket.open(limited.kafka!)).closed
     expect(
-      limited.broker!.flows.guard.quotas.connections.rejections['max.connections.per.ip'],
+      limited.broker!.services.guard.quotas.connections.rejections['max.connections.per.ip'],
     ).toBeGreaterThan(0)
     await native.close()
   })

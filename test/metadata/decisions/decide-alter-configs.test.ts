@@ -6,7 +6,7 @@ import {
 } from '../../../src/metadata/decisions/decide-alter-configs.ts'
 import { decideAlterPartition } from '../../../src/metadata/decisions/decide-alter-partition.ts'
 import { decideFenceBroker } from '../../../src/metadata/decisions/decide-fence-broker.ts'
-import { deltaFor } from '../../../src/metadata/image-delta.ts'
+import { imageDeltaForBroker } from '../../../src/metadata/image-delta.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 import {
   clusterOf,
@@ -151,13 +151,13 @@ describe('alter configs of a topic', () => {
   it('the replicas of the topic hear of it, also where no partition changed; others do not', () => {
     const image = withTopic(full(), [{ replicas: [1, 2] }], `other${TOPIC.slice(5)}`)
     const after = altered(image, { 'retention.ms': '5' })
-    expect(deltaFor(1, image, after)).toMatchObject({
+    expect(imageDeltaForBroker(1, image, after)).toMatchObject({
       lead: [],
       changed: [],
       reconfigured: [{ topic: { topicId: TOPIC } }],
     })
-    expect(deltaFor(4, image, after).reconfigured).toEqual([])
-    expect(deltaFor(1, image, altered(image, { 'min.insync.replicas': '1' }))).toMatchObject({
+    expect(imageDeltaForBroker(4, image, after).reconfigured).toEqual([])
+    expect(imageDeltaForBroker(1, image, altered(image, { 'min.insync.replicas': '1' }))).toMatchObject({
       lead: [{ topic: { topicId: TOPIC } }],
       reconfigured: [],
     })

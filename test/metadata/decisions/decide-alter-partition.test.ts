@@ -8,7 +8,7 @@ import {
 import { decideFenceBroker } from '../../../src/metadata/decisions/decide-fence-broker.ts'
 import { decideRegisterBroker } from '../../../src/metadata/decisions/decide-register-broker.ts'
 import { SpeculativeImage } from '../../../src/metadata/speculative-image.ts'
-import { METADATA_VERSION } from '../../../src/model/metadata-forms.ts'
+import { METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
 import {
   clusterOf,
   contextOf,
@@ -212,7 +212,7 @@ describe('alter partition: replays', () => {
   it('REP-22: of two requests with the same partition epoch exactly one wins, before either is committed', () => {
     const speculative = new SpeculativeImage(base)
     const first = propose(speculative.image, { isr: [1] })
-    speculative.accept(speculative.preview(first.records))
+    speculative.accept(speculative.imageAfterRecords(first.records))
     const second = propose(speculative.image, { isr: [1, 3, 2] })
     expect(first.response.map(outcome)).toEqual(['leader 1 isr 1 elr 3 epochs 1/3'])
     expect(second.response.map(outcome)).toEqual(['INVALID_UPDATE_VERSION'])
@@ -264,12 +264,12 @@ describe('the speculative image', () => {
     const committed = withTopic(clusterOf([1, 2, 3]), [{ replicas: [1, 2, 3] }])
     const speculative = new SpeculativeImage(committed)
     const shrink = propose(speculative.image, { isr: [1, 3] }, { leaderEpoch: 0, partitionEpoch: 0 })
-    speculative.accept(speculative.preview(shrink.records))
+    speculative.accept(speculative.imageAfterRecords(shrink.records))
     const fence = decideFenceBroker(
       { ...contextOf(speculative.image), nextOffset: speculative.nextOffset },
       { brokerId: 1, brokerEpoch: epochOf(committed, 1), evidence: 'link-closed', detail: 'test' },
     )
-    speculative.accept(speculative.preview(fence.records))
+    speculative.accept(speculative.imageAfterRecords(fence.records))
     expect(show(partition(speculative.image))).toBe('leader 3 isr 3 elr 1 epochs 1/2')
     expect(show(partition(committed))).toBe('leader 1 isr 1,2,3 epochs 0/0')
     expect(speculative.nextOffset).toBe(committed.metadataOffset + 3)
@@ -278,7 +278,9 @@ describe('the speculative image', () => {
   it('a preview that is not accepted leaves no trace', () => {
     const committed = withTopic(clusterOf([1, 2]), [{ replicas: [1, 2] }])
     const speculative = new SpeculativeImage(committed)
-    speculative.preview(propose(committed, { isr: [1] }, { leaderEpoch: 0, partitionEpoch: 0 }).records)
+    speculative.imageAfterRecords(
+      propose(committed, { isr: [1] }, { leaderEpoch: 0, partitionEpoch: 0 }).records,
+    )
     expect(speculative.image).toBe(committed)
     expect(speculative.nextOffset).toBe(committed.metadataOffset + 1)
   })

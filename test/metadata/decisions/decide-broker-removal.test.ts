@@ -2,9 +2,9 @@ import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
 import {
-  type ContactState,
   decideCordonBroker,
   decideUnregisterBroker,
+  type IncarnationLiveness,
 } from '../../../src/metadata/decisions/decide-broker-removal.ts'
 import { decideCreatePartitions } from '../../../src/metadata/decisions/decide-create-partitions.ts'
 import { decideCreateTopic } from '../../../src/metadata/decisions/decide-create-topic.ts'
@@ -13,7 +13,7 @@ import { decideReassign } from '../../../src/metadata/decisions/decide-reassign.
 import { decideRegisterBroker } from '../../../src/metadata/decisions/decide-register-broker.ts'
 import { partitionsOf } from '../../../src/metadata/partition-change.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
-import { METADATA_VERSION } from '../../../src/model/metadata-forms.ts'
+import { METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
 import {
   apply,
   CAUSE,
@@ -37,8 +37,8 @@ function cordon(image: ClusterImage, brokerId: NodeId, cordoned = true): Cluster
   return decided(image, decideCordonBroker(contextOf(image), { brokerId, cordoned }))
 }
 
-function unregister(image: ClusterImage, brokerId: NodeId, contact: ContactState = 'silent') {
-  return decideUnregisterBroker(contextOf(image), { brokerId, contactState: () => contact })
+function unregister(image: ClusterImage, brokerId: NodeId, contact: IncarnationLiveness = 'silent') {
+  return decideUnregisterBroker(contextOf(image), { brokerId, incarnationLiveness: () => contact })
 }
 
 function create(image: ClusterImage, replicationFactor: number | null, partitions = 30): ClusterImage {
@@ -161,7 +161,7 @@ describe('a broker is unregistered', () => {
     expect([after.brokers.has(3), after.brokerConfigs.has(3)]).toEqual([false, true])
   })
 
-  it.each<[string, ClusterImage, NodeId, ContactState, RegExp]>([
+  it.each<[string, ClusterImage, NodeId, IncarnationLiveness, RegExp]>([
     [
       'is alive',
       clusterOf([1, 2]),

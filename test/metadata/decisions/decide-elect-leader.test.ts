@@ -9,7 +9,7 @@ import {
 import { decideFenceBroker } from '../../../src/metadata/decisions/decide-fence-broker.ts'
 import { decideHandOvers } from '../../../src/metadata/decisions/decide-hand-over.ts'
 import { decideHeartbeat } from '../../../src/metadata/decisions/decide-heartbeat.ts'
-import { METADATA_VERSION } from '../../../src/model/metadata-forms.ts'
+import { METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
 import {
   clusterOf,
   contextOf,

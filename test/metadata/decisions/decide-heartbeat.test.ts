@@ -3,7 +3,7 @@ import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
 import { decideAlterPartition } from '../../../src/metadata/decisions/decide-alter-partition.ts'
 import { decideFenceBroker } from '../../../src/metadata/decisions/decide-fence-broker.ts'
 import { decideHeartbeat, type Heartbeat } from '../../../src/metadata/decisions/decide-heartbeat.ts'
-import { METADATA_VERSION } from '../../../src/model/metadata-forms.ts'
+import { METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
 import {
   clusterOf,
   contextOf,

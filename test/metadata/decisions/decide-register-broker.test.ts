@@ -5,7 +5,7 @@ import {
   decideRegisterBroker,
   type RegisterBroker,
 } from '../../../src/metadata/decisions/decide-register-broker.ts'
-import { METADATA_VERSION } from '../../../src/model/metadata-forms.ts'
+import { METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
 import {
   clusterOf,
   contextOf,

@@ -12,7 +12,7 @@ import { decideReassign } from '../../../src/metadata/decisions/decide-reassign.
 import { decideReplicaRole, type ReplicaRole } from '../../../src/metadata/decisions/decide-replica-role.ts'
 import { minIsrOf } from '../../../src/metadata/eligible-replicas.ts'
 import { applyBatch } from '../../../src/metadata/image-apply.ts'
-import { METADATA_VERSION } from '../../../src/model/metadata-forms.ts'
+import { METADATA_VERSION } from '../../../src/model/metadata-format-changes.ts'
 import {
   clusterOf,
   contextOf,

@@ -4,7 +4,10 @@ import { type ClusterImage, EMPTY_IMAGE, type PartitionImage } from '../../../sr
 import { type CreateTopic, decideCreateTopic } from '../../../src/metadata/decisions/decide-create-topic.ts'
 import { decideDeleteTopic } from '../../../src/metadata/decisions/decide-delete-topic.ts'
 import { decideFormCluster } from '../../../src/metadata/decisions/decide-form-cluster.ts'
-import { awaitedBrokers, BROKERS_AWAITED_MS } from '../../../src/metadata/placement/awaited-brokers.ts'
+import {
+  BROKER_REGISTRATION_WAIT_MS,
+  brokersExpectedToRegister,
+} from '../../../src/metadata/placement/awaited-brokers.ts'
 import type { VltavaError } from '../../../src/model/errors.ts'
 import {
   clusterOf,
@@ -246,7 +249,11 @@ describe('create a topic while the cluster starts', () => {
   }
 
   const outcomeOf = (image: ClusterImage, replicationFactor: number | null, start: Start): unknown => {
-    const context = { ...contextOf(image), random: seededRandom(1), awaited: awaitedBrokers(image, start) }
+    const context = {
+      ...contextOf(image),
+      random: seededRandom(1),
+      awaited: brokersExpectedToRegister(image, start),
+    }
     const request = { name: 'orders', partitions: 1, replicationFactor, configs: [] }
     try {
       return decideCreateTopic(context, request).response.replicationFactor
@@ -255,10 +262,10 @@ describe('create a topic while the cluster starts', () => {
     }
   }
 
-  type Start = Parameters<typeof awaitedBrokers>[1]
+  type Start = Parameters<typeof brokersExpectedToRegister>[1]
   const fresh = { sinceMs: 0, isNew: true }
   const restarted = { sinceMs: 0, isNew: false }
-  const late = { sinceMs: BROKERS_AWAITED_MS, isNew: true }
+  const late = { sinceMs: BROKER_REGISTRATION_WAIT_MS, isNew: true }
 
   it.each<[string, number, number | null, Start, number | string]>([
     ['one of three brokers has come', 1, null, fresh, 'BROKER_FENCED'],

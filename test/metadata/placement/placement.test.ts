@@ -3,8 +3,8 @@ import { describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import {
   inferRoundRobinStart,
-  type Placement,
   type PlacementBroker,
+  type PlacementRequest,
   placeReplicas,
 } from '../../../src/metadata/placement/placement.ts'
 
@@ -23,7 +23,7 @@ const cases = fc.integer({ min: 1, max: 12 }).chain((brokers) =>
 )
 
 /** Every broker has a rack. @param sizes how many brokers there are in each. */
-const inRacks = (sizes: readonly number[]): fc.Arbitrary<Placement & { readonly seed: number }> => {
+const inRacks = (sizes: readonly number[]): fc.Arbitrary<PlacementRequest & { readonly seed: number }> => {
   const racks = sizes.flatMap((size, rack) => Array.from({ length: size }, () => `rack ${rack}`))
   return fc.record({
     brokers: fc
@@ -60,7 +60,7 @@ function perRack(brokers: readonly PlacementBroker[], replicas: readonly number[
 }
 
 /** The striping without racks in its plainest form. */
-function striped({ brokers, partitions, replicationFactor }: Placement, seed: number): number[][] {
+function striped({ brokers, partitions, replicationFactor }: PlacementRequest, seed: number): number[][] {
   const random = seededRandom(seed)
   const ids = idsOf(brokers).sort((a, b) => a - b)
   const first = random.below(ids.length)

@@ -13,7 +13,7 @@ import { Paginator } from '../../../src/metadata/security/paginator.ts'
 import { snapshotRecordSchema } from '../../../src/metadata/snapshot-records.ts'
 import type { AclQuery } from '../../../src/model/acl-filter.ts'
 import type { Acl } from '../../../src/model/acls.ts'
-import { ACCESS_PAGE_MAX, ACLS_MAX, QUOTAS_MAX, USERS_MAX } from '../../../src/model/limits.ts'
+import { ACLS_MAX, QUOTAS_MAX, SECURITY_ENTRIES_PER_PAGE_MAX, USERS_MAX } from '../../../src/model/limits.ts'
 import {
   listedQuotaValues,
   type QuotaEntity,
@@ -162,7 +162,9 @@ describe('rules', () => {
 
   it('the entries of a page go before the next is read -> that misses nothing', () => {
     const pages = new Paginator()
-    const image = withRules(Array.from({ length: ACCESS_PAGE_MAX + 2 }, (_, i) => rule({ name: `t${i}` })))
+    const image = withRules(
+      Array.from({ length: SECURITY_ENTRIES_PER_PAGE_MAX + 2 }, (_, i) => rule({ name: `t${i}` })),
+    )
     const first = pages.page(image.acls, null)
     const rest = { entries: [rule({ name: 't998' }), rule({ name: 't999' })], next: null }
     expect(pages.page(image.acls, first.next)).toEqual(rest)

@@ -46,7 +46,7 @@ describe('CurrentSettings', () => {
 
   it('the part of a node that uses them -> its fields follow changes, in milliseconds, and null is no limit', () => {
     const settings = startedWith({})
-    const [broker, controller] = [settings.of('broker'), settings.of('controller')]
+    const [broker, controller] = [settings.forComponent('broker'), settings.forComponent('controller')]
     expect(broker).toMatchObject({ replicaLagTimeMaxMs: 30_000, leaderThrottledBytesPerSecond: null })
     expect(controller.balanceIntervalMs).toBe(300_000)
     const all = { [lag]: '8000', 'leader.replication.throttled.rate': '5000' }

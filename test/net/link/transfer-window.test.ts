@@ -5,15 +5,15 @@ const MB = 1_000_000
 
 function fastWindow(): TransferWindow {
   const window = new TransferWindow()
-  window.transferred(0, 0)
-  window.transferred(100 * MB, 1_000)
+  window.recordTransferred(0, 0)
+  window.recordTransferred(100 * MB, 1_000)
   return window
 }
 
 describe('transfer window', () => {
   it('a fast link, then a long pause -> stays large', () => {
     const window = fastWindow()
-    window.transferred(100 * MB + 1, 600_000)
+    window.recordTransferred(100 * MB + 1, 600_000)
     expect(window.bytes).toBe(200 * MB)
   })
 
@@ -21,7 +21,7 @@ describe('transfer window', () => {
     const window = fastWindow()
     window.recordSaturation(100 * MB, 2_000)
     window.recordSaturation(100.25 * MB, 3_000)
-    window.transferred(100.3 * MB, 3_050)
+    window.recordTransferred(100.3 * MB, 3_050)
     expect(window.bytes).toBe(0.5 * MB)
   })
 

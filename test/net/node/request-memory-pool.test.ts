@@ -1,8 +1,8 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { seededRandom } from '../../../src/base/random.ts'
 import {
+  ConnectionMemoryAccount,
   type PausableSocket,
-  PooledReader,
   RequestMemoryPool,
 } from '../../../src/net/node/request-memory-pool.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
@@ -35,7 +35,7 @@ describe('intake', () => {
       },
       isCut: false,
     }
-    const reader = new PooledReader(intake, source)
+    const reader = new ConnectionMemoryAccount(intake, source)
     return { source, reader }
   }
 

@@ -2,10 +2,10 @@ import { readFileSync } from 'node:fs'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { WebSocket } from 'ws'
 import {
-  FRAGMENTS_MAX,
   HELLO_TIMEOUT_MS,
   MESSAGE_MAX_BYTES,
   MESSAGE_UNAUTHENTICATED_MAX_BYTES,
+  WEBSOCKET_FRAGMENTS_MAX,
 } from '../../../src/model/limits.ts'
 import type { ListenerSettings } from '../../../src/net/node/listening.ts'
 import { WS_OPTIONS } from '../../../src/net/node/ws-library.ts'
@@ -99,7 +99,7 @@ describe('ws listener', () => {
     raw.write(huge.subarray(0, -1))
     expect(await raw.closeCode()).toBe(4_005)
     expect(raw.text).toContain(`at most ${MESSAGE_UNAUTHENTICATED_MAX_BYTES} are allowed here`)
-    expect(node.connections.map(({ session }) => session)).toEqual(['new'])
+    expect(node.connections.map(({ handshakeStage: session }) => session)).toEqual(['new'])
     // Far less than what was sent was taken; the kernel's buffers hold the rest.
     await raw.closed()
     const { connection } = await openConnection(
@@ -109,23 +109,26 @@ describe('ws listener', () => {
     await connection.closed
   })
 
-  it('SEC-02: more than FRAGMENTS_MAX fragments of a byte -> closed', async () => {
+  it('SEC-02: more than WEBSOCKET_FRAGMENTS_MAX fragments of a byte -> closed', async () => {
     const raw = await RawSocket.upgraded(listener.port)
     raw.write(clientFrame(0x02, Uint8Array.of(0)))
-    for (let i = 0; i < FRAGMENTS_MAX; i++) raw.write(clientFrame(0x00, Uint8Array.of(0)))
+    for (let i = 0; i < WEBSOCKET_FRAGMENTS_MAX; i++) raw.write(clientFrame(0x00, Uint8Array.of(0)))
     expect(await raw.closeCode()).toBe(1_008)
     await raw.closed()
     expect(accepted[0]!.messages).toEqual([])
     await stillServes()
   })
 
-  it('SEC-02: FRAGMENTS_MAX fragments -> one message', async () => {
+  it('SEC-02: WEBSOCKET_FRAGMENTS_MAX fragments -> one message', async () => {
     const raw = await RawSocket.upgraded(listener.port)
     raw.write(clientFrame(0x02, Uint8Array.of(0)))
-    for (let i = 1; i < FRAGMENTS_MAX - 1; i++) raw.write(clientFrame(0x00, Uint8Array.of(i & 0xff)))
+    for (let i = 1; i < WEBSOCKET_FRAGMENTS_MAX - 1; i++)
+      raw.write(clientFrame(0x00, Uint8Array.of(i & 0xff)))
     raw.write(clientFrame(0x80, Uint8Array.of(0xff)))
     await accepted[0]!.received(1)
-    expect([...accepted[0]!.messages[0]!]).toEqual(Array.from({ length: FRAGMENTS_MAX }, (_, i) => i & 0xff))
+    expect([...accepted[0]!.messages[0]!]).toEqual(
+      Array.from({ length: WEBSOCKET_FRAGMENTS_MAX }, (_, i) => i & 0xff),
+    )
     raw.socket.destroy()
   })
 

@@ -57,7 +57,7 @@ describe('a cluster of three nodes', () => {
     // The other two go: what is readable now comes from the copy alone.
     const others = [1, 2, 3].filter((id) => id !== victim)
     const log = cluster.server(victim).broker!.registry
-    expect([...log.hosted].map(({ log: { logEndOffset } }) => logEndOffset)).toEqual([30])
+    expect([...log.hostedPartitions].map(({ log: { logEndOffset } }) => logEndOffset)).toEqual([30])
     expect(cluster.server(victim).controller!.isVoter).toBe(false)
     expect(others).toHaveLength(2)
     expect(cluster.failures(victim)).toEqual([])
@@ -175,7 +175,7 @@ describe('a cluster of three nodes', () => {
     await cluster.restart(2)
     const alone = cluster.server(2)
     expect(alone.isReady).toBe(false)
-    expect([...alone.broker!.registry.hosted]).toEqual([])
+    expect([...alone.broker!.registry.hostedPartitions]).toEqual([])
     expect(alone.broker!.brokerEpoch).toBeNull()
     const described = cluster.client().admin.describeTopic(TOPIC, { timeoutMs: 2_000 })
     await expect(described).rejects.toMatchObject({ name: 'VltavaError' })

@@ -45,7 +45,7 @@ class Story {
     const { network } = this.virtual
     const [a, b] = [this.victim.name, other.name]
     if (failure === 'goes silent') network.partition([[a], [b]])
-    else if (failure === 'loses one direction') network.cut(b, a)
+    else if (failure === 'loses one direction') network.blockOneWay(b, a)
     else {
       network.setLink(a, b, { refuseDials: true })
       network.setLink(b, a, { refuseDials: true })

@@ -57,7 +57,7 @@ describe('a flipped bit above the high watermark of one replica of three', () =>
     await handle.close()
   }
 
-  const hosted = (id: NodeId) => [...cluster.server(id).broker!.registry.hosted][0]!
+  const hosted = (id: NodeId) => [...cluster.server(id).broker!.registry.hostedPartitions][0]!
 
   /** Everybody has the first records; only two of three have the others, which waits for the third. */
   async function start(seed: number): Promise<{ client: Client; path: string; absent: NodeId }> {

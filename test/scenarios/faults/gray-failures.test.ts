@@ -113,8 +113,8 @@ describe('lost links between brokers', () => {
       const story = await cast(seed)
       const { topic, virtual, leader, followers } = story
       for (const { name } of followers) {
-        if (way !== 'to the leader') virtual.network.cut(leader.name, name)
-        if (way !== 'from the leader') virtual.network.cut(name, leader.name)
+        if (way !== 'to the leader') virtual.network.blockOneWay(leader.name, name)
+        if (way !== 'from the leader') virtual.network.blockOneWay(name, leader.name)
       }
       // The new leader may have the first record already; only the second is one that the old leader lacks.
       expect((await sendOne(story, 'during')) + (await sendOne(story, 'next'))).toBeLessThan(goesOnMs)
@@ -186,7 +186,7 @@ describe('lost links between brokers', () => {
   it('a follower whose disk is slow still asks -> it stays in the in-sync set', async () => {
     const story = await cast(4)
     const { disk } = story.followers[0]
-    disk.faults = { ...disk.faults, slowness: 3_000 }
+    disk.faults = { ...disk.faults, latencyMultiplier: 3_000 }
     await sendOne(story, 'slow')
     expect(story.topic.image).toMatchObject({ isr: { length: 3 }, partitionEpoch: 0 })
   })

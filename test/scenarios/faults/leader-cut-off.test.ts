@@ -60,7 +60,7 @@ describe('REP-39: five nodes, a leader without its followers', () => {
     // The first finds the in-sync set as it was, waits, and is not acknowledged either.
     const early = await topic.send(['early'], { deliveryTimeoutMs: 1_000, requestTimeoutMs: 500 })
     expect(early).toMatchObject({ acknowledged: [], errors: [{ code: 'DELIVERY_TIMEOUT', definite: false }] })
-    await virtual.until(() => topic.replicaOn(leader)!.leader!.core.isr.isr.length === 1)
+    await virtual.until(() => topic.replicaOn(leader)!.leader!.stateMachine.isr.isr.length === 1)
     expect(topic.image).toMatchObject({ leader: leader.id, isr: [leader.id] })
     expect(topic.image.elr).toHaveLength(2)
     const alone = await topic.send(lines('alone', 3), { deliveryTimeoutMs: 1_000 })
@@ -128,7 +128,7 @@ describe('REP-40: a leader without controllers', () => {
       virtual.network.partition([[name], [...voters, ...followers].map((node) => node.name)])
 
       if (how === 'both ways') separate(virtual, leader, voters)
-      else for (const voter of voters) virtual.network.cut(leader.name, voter.name)
+      else for (const voter of voters) virtual.network.blockOneWay(leader.name, voter.name)
       // No node has noticed yet: the followers hold the record, so this counts. With other draws the client may first ask brokers for
       // metadata that it cannot reach, and be late.
       const during = await topic.send(['during'], { client: captive })

@@ -99,7 +99,7 @@ describe('logs that have parted', () => {
         await client.admin.electLeaders({ topic: TOPIC, election: { kind: 'unclean', replica: a } })
         return false
       })
-      const [hosted] = cluster.server(a).broker!.registry.hosted
+      const [hosted] = cluster.server(a).broker!.registry.hostedPartitions
       const kept = hosted!.log.logEndOffset
       expect(kept).toBeGreaterThan(0)
       expect(kept).toBeLessThan(records)

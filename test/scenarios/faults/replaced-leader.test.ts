@@ -95,7 +95,7 @@ class ReplacedLeader {
 }
 
 function leaderEpochOf({ run }: SimulatedNode): number | null {
-  for (const { leader } of run?.server?.broker?.registry.hosted ?? [])
+  for (const { leader } of run?.server?.broker?.registry.hostedPartitions ?? [])
     if (leader !== null) return leader.leaderEpoch
   return null
 }

@@ -1,6 +1,6 @@
 // Topics and leaderships while a cluster starts, and while one of its brokers is away.
 import { describe, expect, it } from 'vitest'
-import { BROKERS_AWAITED_MS } from '../../../src/metadata/placement/awaited-brokers.ts'
+import { BROKER_REGISTRATION_WAIT_MS } from '../../../src/metadata/placement/awaited-brokers.ts'
 import { VirtualCluster } from '../virtual-cluster.ts'
 
 describe('a cluster that starts', () => {
@@ -25,7 +25,7 @@ describe('a cluster that starts', () => {
     // The cluster is formed by all of its voters, so the third one was there for a moment. With this seed another one leads.
     await virtual.until(() => virtual.events.includes('controller-active'))
     nodes[2]!.kill()
-    const timeoutMs = 2 * BROKERS_AWAITED_MS
+    const timeoutMs = 2 * BROKER_REGISTRATION_WAIT_MS
     const creating = admin.createTopic({ name: 't', timeoutMs })
     expect(await virtual.done(creating, timeoutMs)).toMatchObject({ replicationFactor: 2 })
     expect(nodes[0]!.server!.controller!.image!.brokers.has(3)).toBe(false)

@@ -72,7 +72,7 @@ async function read({ client, wait }: Running, count: number): Promise<string[]>
 
 function leaderOf({ virtual }: Running): SimulatedNode {
   return virtual.cluster.nodes.find(({ server }) =>
-    [...server!.broker!.registry.hosted].some(({ leader }) => leader !== null),
+    [...server!.broker!.registry.hostedPartitions].some(({ leader }) => leader !== null),
   )!
 }
 
@@ -141,8 +141,8 @@ describe('a full disk', () => {
     const leader = leaderOf(cluster)
     const follower = virtual.cluster.nodes.find((node) => node !== leader)!
     const isInSync = (): boolean => {
-      for (const { leader: role } of leader.server!.broker!.registry.hosted)
-        if (role !== null) return role.core.isr.isr.includes(follower.id)
+      for (const { leader: role } of leader.server!.broker!.registry.hostedPartitions)
+        if (role !== null) return role.stateMachine.isr.isr.includes(follower.id)
       return false
     }
     await fill(cluster, follower)
@@ -183,7 +183,7 @@ describe('a slow disk', () => {
     await wait(send(cluster, 'a'))
     const leader = leaderOf(cluster)
     // How long each takes is drawn; this much longer than a run, whatever the draw.
-    leader.disk.faults = { ...HEALTHY_DISK, slowness: 10_000_000 }
+    leader.disk.faults = { ...HEALTHY_DISK, latencyMultiplier: 10_000_000 }
     let isSent = false
     const sending = send(cluster, 'b').then(() => {
       isSent = true
@@ -216,10 +216,10 @@ describe('many partitions', () => {
     const { virtual, wait } = cluster
     await wait(send(cluster, 'a'))
     const [node] = virtual.cluster.nodes
-    await virtual.until(() => node!.server!.broker!.registry.pendingLogs === 0)
+    await virtual.until(() => node!.server!.broker!.registry.pendingLogCount === 0)
     node!.kill()
     node!.start()
-    await virtual.until(() => [...(node!.server?.broker?.registry.hosted ?? [])].length > 100)
+    await virtual.until(() => [...(node!.server?.broker?.registry.hostedPartitions ?? [])].length > 100)
     expect(node!.isReady).toBe(false)
     node!.losePower()
     lines.length = 0

@@ -17,7 +17,7 @@ describe('RAFT-36: the disk of the active controller is stuck', () => {
       await virtual.pass(500)
       const old = nodes.find(isActive)!
       const others = nodes.filter((node) => node !== old)
-      old.disk.faults = { ...HEALTHY_DISK, slowness: 1_000_000 }
+      old.disk.faults = { ...HEALTHY_DISK, latencyMultiplier: 1_000_000 }
       // Only a write shows the stuck disk. Two of three have it at once, so it is committed all the same.
       const { client } = virtual.cluster.client()
       const create = (name: string) => client.admin.createTopic({ name, partitions: 1, replicationFactor: 1 })

@@ -25,10 +25,10 @@ async function stage(seed: number, nodes = 3): Promise<Stage> {
 
 /** An fsync takes 20 ms with the default. */
 function slowDown({ nodes }: Stage, slowness = 20): void {
-  for (const { disk } of nodes) disk.faults = { ...HEALTHY_DISK, slowness }
+  for (const { disk } of nodes) disk.faults = { ...HEALTHY_DISK, latencyMultiplier: slowness }
 }
 
-const pendingOn = ({ server }: SimulatedNode): number => server?.broker?.registry.pendingLogs ?? 0
+const pendingOn = ({ server }: SimulatedNode): number => server?.broker?.registry.pendingLogCount ?? 0
 
 async function untilSettled(at: Stage): Promise<void> {
   slowDown(at, 1)
@@ -170,7 +170,7 @@ it('a partition moves away and back while its deletion waits -> the replica has 
   await createLarge(at)
   await untilSettled(at)
   await topic.send(['a'])
-  nodes[3]!.disk.faults = { ...HEALTHY_DISK, slowness: 300 }
+  nodes[3]!.disk.faults = { ...HEALTHY_DISK, latencyMultiplier: 300 }
   admin.deleteTopic('large').catch(() => {})
   await virtual.until(() => pendingOn(nodes[3]!) > 0)
   await move([1, 2])

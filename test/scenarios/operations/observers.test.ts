@@ -23,7 +23,7 @@ describe('a topic with an observer', () => {
 
   const state = async (client: Client): Promise<PartitionView> =>
     (await client.admin.describeTopic(TOPIC)).partitions[0]!
-  const partitionOf = (id: number) => [...cluster.server(id).broker!.registry.hosted][0]!
+  const partitionOf = (id: number) => [...cluster.server(id).broker!.registry.hostedPartitions][0]!
   const lines = (count: number) => Array.from({ length: count }, (_, i) => `record ${i}`)
 
   it('records are sent -> the observer gets them and their high watermark, and is in no ISR', async () => {

@@ -20,8 +20,9 @@ describe('settings of a topic in use', () => {
 
   const until = waitingOn(() => cluster)
 
-  const settingsOf = (id: number) => [...cluster.server(id).broker!.registry.hosted][0]!.log.settings
-  const logOf = (id: number) => [...cluster.server(id).broker!.registry.hosted][0]!.log
+  const settingsOf = (id: number) =>
+    [...cluster.server(id).broker!.registry.hostedPartitions][0]!.log.settings
+  const logOf = (id: number) => [...cluster.server(id).broker!.registry.hostedPartitions][0]!.log
   const lines = (count: number) => Array.from({ length: count }, (_, i) => `record ${i}`)
   const settingOf = async (client: Client, name: string) =>
     (await client.admin.describeConfigs(TOPIC)).find((config) => config.name === name)!

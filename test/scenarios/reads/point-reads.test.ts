@@ -107,7 +107,7 @@ describe('client.read', () => {
     play({}, async ({ client, virtual, send, leader, followers, observer }) => {
       const after = (await send('a')).token
       await client.read({ topic, after: '' })
-      for (const id of [...followers, observer]) virtual.network.cut(`node-${id}`, 'client-1')
+      for (const id of [...followers, observer]) virtual.network.blockOneWay(`node-${id}`, 'client-1')
       expect((await client.read({ topic, after, readFrom: 'any', timeoutMs: 1_000 })).brokerId).toBe(leader)
       expect(await failureOf(client.read({ topic, readFrom: observer }))).toMatch(
         /^(CONNECTION_FAILED|REQUEST_TIMED_OUT) .* on broker/,

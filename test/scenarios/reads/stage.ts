@@ -54,7 +54,7 @@ export async function play<T>(options: StageOptions, scene: (stage: Stage) => Pr
     const followers = isr.filter((id) => id !== leader) as [number, number]
     const producer = client.producer()
     const starve = (...replicas: number[]): void => {
-      for (const id of replicas) network.cut(`node-${leader}`, `node-${id}`)
+      for (const id of replicas) network.blockOneWay(`node-${leader}`, `node-${id}`)
     }
     return scene({
       ...{ virtual, client, leader: leader!, followers, observer: observers[0]!, starve },
@@ -75,9 +75,11 @@ export async function play<T>(options: StageOptions, scene: (stage: Stage) => Pr
   }
   const result = await virtual.done(run(), 300_000)
   await virtual.done(Promise.all(cluster.clients.map((made) => made.client.close())))
-  expect(cluster.clients.filter(({ counted }) => counted.pendingTimers > 0).map(({ name }) => name)).toEqual(
-    [],
-  )
+  expect(
+    cluster.clients
+      .filter(({ timerCountingClock: counted }) => counted.pendingTimers > 0)
+      .map(({ name }) => name),
+  ).toEqual([])
   expect(virtual.failures).toEqual([])
   return result
 }

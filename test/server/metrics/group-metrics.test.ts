@@ -1,7 +1,7 @@
 import { describe, expect, it, onTestFinished, vi } from 'vitest'
 import type { GroupView } from '../../../src/groups/group-view.ts'
 import { LAG_METRIC_PARTITIONS_MAX } from '../../../src/model/limits.ts'
-import { chooseGroups } from '../../../src/server/metrics/group-survey.ts'
+import { selectGroupsToMeasure } from '../../../src/server/metrics/group-survey.ts'
 import { MetricsEndpoint } from '../../../src/server/metrics/metrics-endpoint.ts'
 import { startCluster } from '../../../src/testing/index.ts'
 
@@ -86,7 +86,7 @@ describe('metrics of groups', () => {
         } as unknown as GroupView
       }
     }
-    expect(chooseGroups(views(), () => LAG_METRIC_PARTITIONS_MAX * 0.4)).toMatchObject({
+    expect(selectGroupsToMeasure(views(), () => LAG_METRIC_PARTITIONS_MAX * 0.4)).toMatchObject({
       chosen: [{ groupId: 'g7' }, { groupId: 'g0' }],
       isTruncated: true,
     })

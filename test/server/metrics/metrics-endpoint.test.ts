@@ -109,7 +109,7 @@ describe('GET /metrics', () => {
     try {
       await client.admin.createTopic({ name: 'small' })
       const { registry, counters } = server.broker!
-      const [hosted] = registry.hosted
+      const [hosted] = registry.hostedPartitions
       const flow = new ProduceHandler({
         environment: createNodeEnvironment(new RecordingLog()),
         registry,

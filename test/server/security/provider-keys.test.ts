@@ -11,7 +11,11 @@ import { afterEach, beforeEach, describe, expect, it, onTestFinished, vi } from 
 import { messageWithCauses } from '../../../src/base/error-causes.ts'
 import { readConfig } from '../../../src/server/config.ts'
 import { readLoginConfig } from '../../../src/server/security/login-config.ts'
-import { KEYS_MAX_AGE_MS, OUTAGE_WAIT_MS, ProviderKeys } from '../../../src/server/security/provider-keys.ts'
+import {
+  KEYS_MAX_AGE_MS,
+  ProviderKeys,
+  REFRESH_WAIT_IN_OUTAGE_MS,
+} from '../../../src/server/security/provider-keys.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
 import { Nodes } from '../../kafka/nodes.ts'
@@ -110,7 +114,7 @@ describe('an outage of the identity provider', () => {
     respond = () => {}
     advance(1_000)
     const waiting = find('one')
-    advance(OUTAGE_WAIT_MS)
+    advance(REFRESH_WAIT_IN_OUTAGE_MS)
     expect([await waiting, await find('one')]).toEqual(['found', 'found'])
     // The end of the request would have been logged.
     advance(20_000)

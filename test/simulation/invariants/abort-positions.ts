@@ -1,5 +1,5 @@
 // CHK-18: where a process goes on after a transaction that read records and was aborted.
-import type { HistoryEvent, HistoryKey } from '../../../src/history/history.ts'
+import type { HistoryEvent, TopicPartitionKey } from '../../../src/history/history.ts'
 import { eventIndex, indexHistory, type ObservedLog } from '../../../src/history/history-index.ts'
 
 /**
@@ -11,7 +11,7 @@ export type AbortPositionKind = 'rewind' | 'advance' | 'rewind-further' | 'other
 export interface AbortPosition {
   readonly kind: AbortPositionKind
   readonly process: number
-  readonly key: HistoryKey
+  readonly key: TopicPartitionKey
   /** The event that ended the aborted transaction. */
   readonly abortEvent: number
   /** The first and the last offset that it had read. */

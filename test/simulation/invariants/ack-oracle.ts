@@ -1,5 +1,10 @@
-import { type EvidenceOf, type Finding, show, toFinding } from '../../../src/history/finding.ts'
-import type { HistoryKey, HistoryValue } from '../../../src/history/history.ts'
+import {
+  type ClassifiedAnomaly,
+  classifyAnomaly,
+  type EvidenceByCheck,
+  formatHistoryValue,
+} from '../../../src/history/anomaly.ts'
+import type { HistoryValue, TopicPartitionKey } from '../../../src/history/history.ts'
 
 interface Promised {
   readonly value: HistoryValue
@@ -11,15 +16,19 @@ interface Promised {
  * every acknowledgement and every read as they happen, and holds each new leader's log against it.
  */
 export class AckOracle {
-  readonly #keys = new Map<HistoryKey, Map<number, Promised>>()
+  readonly #keys = new Map<TopicPartitionKey, Map<number, Promised>>()
 
   /** @returns null as long as it agrees with everything before. */
-  acked(key: HistoryKey, offset: number, value: HistoryValue): Finding<'ack-truth'> | null {
+  acked(key: TopicPartitionKey, offset: number, value: HistoryValue): ClassifiedAnomaly<'ack-truth'> | null {
     return this.#promise(key, { offset, value, isAcknowledged: true })
   }
 
   /** @returns null as long as it agrees with everything before. */
-  consumed(key: HistoryKey, offset: number, value: HistoryValue): Finding<'ack-truth'> | null {
+  consumed(
+    key: TopicPartitionKey,
+    offset: number,
+    value: HistoryValue,
+  ): ClassifiedAnomaly<'ack-truth'> | null {
     return this.#promise(key, { offset, value, isAcknowledged: false })
   }
 
@@ -29,11 +38,11 @@ export class AckOracle {
    * @param options logStartOffset: below it, retention may have removed records. Default 0.
    */
   missingFrom(
-    key: HistoryKey,
+    key: TopicPartitionKey,
     valueAt: (offset: number) => HistoryValue | undefined,
     options: { readonly logStartOffset?: number } = {},
-  ): readonly Finding<'ack-truth'>[] {
-    const findings: Finding<'ack-truth'>[] = []
+  ): readonly ClassifiedAnomaly<'ack-truth'>[] {
+    const findings: ClassifiedAnomaly<'ack-truth'>[] = []
     for (const [offset, promised] of this.#keys.get(key) ?? []) {
       if (offset < (options.logStartOffset ?? 0)) continue
       const found = valueAt(offset)
@@ -43,7 +52,10 @@ export class AckOracle {
     return findings
   }
 
-  #promise(key: HistoryKey, shown: { readonly offset: number } & Promised): Finding<'ack-truth'> | null {
+  #promise(
+    key: TopicPartitionKey,
+    shown: { readonly offset: number } & Promised,
+  ): ClassifiedAnomaly<'ack-truth'> | null {
     const { offset, value, isAcknowledged } = shown
     let offsets = this.#keys.get(key)
     if (offsets === undefined) {
@@ -59,15 +71,15 @@ export class AckOracle {
 }
 
 function brokenPromise(
-  key: HistoryKey,
+  key: TopicPartitionKey,
   broken: { readonly offset: number; readonly promised: Promised; readonly found: HistoryValue | null },
-): Finding<'ack-truth'> {
+): ClassifiedAnomaly<'ack-truth'> {
   const { offset, promised, found } = broken
   const { value, isAcknowledged } = promised
   const promisedBy = isAcknowledged ? 'acknowledged' : 'consumed'
-  const evidence: EvidenceOf['ack-truth'] = { offset, value, promisedBy, found }
-  const now = found === null ? 'nothing stands there' : `${show(found)} stands there`
-  const message = `${key}: ${show(value)} was ${promisedBy} at offset ${offset}, but ${now} now.`
+  const evidence: EvidenceByCheck['ack-truth'] = { offset, value, promisedBy, found }
+  const now = found === null ? 'nothing stands there' : `${formatHistoryValue(found)} stands there`
+  const message = `${key}: ${formatHistoryValue(value)} was ${promisedBy} at offset ${offset}, but ${now} now.`
   const report = { name: 'ack-truth', key, process: null, events: [], evidence, message } as const
-  return toFinding(report, false) as Finding<'ack-truth'>
+  return classifyAnomaly(report, false) as ClassifiedAnomaly<'ack-truth'>
 }

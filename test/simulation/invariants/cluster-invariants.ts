@@ -26,7 +26,7 @@
 // - LIVENESS: the recovery and the end of a run take no longer than they may
 import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
-import type { ObservedNode } from '../../../src/testing/simulation/simulated-cluster.ts'
+import type { RunningNodeView } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { IsrInvariants } from './isr-invariants.ts'
 import { MetadataInvariants } from './metadata-invariants.ts'
 import { ReplicaInvariants } from './replica-invariants.ts'
@@ -47,7 +47,7 @@ export class ClusterInvariants {
    * brought newer metadata, all nodes are checked.
    * @throws InvariantViolation
    */
-  check(nodes: readonly ObservedNode[], changed: ReadonlySet<NodeId> | null = null): void {
+  check(nodes: readonly RunningNodeView[], changed: ReadonlySet<NodeId> | null = null): void {
     const touched = changed === null ? nodes : nodes.filter(({ id }) => changed.has(id))
     const { newest } = this.#metadata
     const committed = this.#replicas.commits
@@ -63,7 +63,7 @@ export class ClusterInvariants {
   }
 
   /** Compares the files of all replicas. Also called at the end. @throws InvariantViolation */
-  checkDeep(nodes: readonly ObservedNode[]): void {
+  checkDeep(nodes: readonly RunningNodeView[]): void {
     const committed = this.#metadata.newest
     if (committed !== null) this.#replicas.checkDeep(nodes, committed)
   }

@@ -1,13 +1,13 @@
 // Nodes as the invariants look at them, made by hand, with files of their own. A sound cluster is the start of every
 // test; what it changes is the smallest wrong thing.
-import { EpochHistory, type EpochView } from '../../../src/log/epoch-history.ts'
+import { EpochHistory, type ReadonlyEpochHistory } from '../../../src/log/epoch-history.ts'
 import type { BrokerImage, ClusterImage, PartitionImage } from '../../../src/metadata/cluster-image.ts'
 import { metadataBatchSchema } from '../../../src/metadata/metadata-records.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
 import { encodeWire } from '../../../src/protocol/wire/codec.ts'
 import { committedIsr, type IsrState } from '../../../src/replication/isr.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
-import type { ObservedNode } from '../../../src/testing/simulation/simulated-cluster.ts'
+import type { RunningNodeView } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { id128 } from '../../metadata/cluster-fixture.ts'
 import { rawBatch, utf8 } from '../../record/batches.ts'
 import { InvariantViolation } from './violation.ts'
@@ -98,7 +98,7 @@ interface FakeLog {
   logEndOffset: number
   flushedOffset: number
   compaction: { compactedBelow: number }
-  epochs: Pick<EpochView, 'entries' | 'epochAt'>
+  epochs: Pick<ReadonlyEpochHistory, 'entries' | 'epochAt'>
 }
 
 /** A partition on one node, as one run of the process has it. */
@@ -120,20 +120,20 @@ export class FakeReplica {
   highWatermark = 0
   leader: {
     readonly leaderEpoch: number
-    readonly core: { readonly isr: IsrState }
+    readonly stateMachine: { readonly isr: IsrState }
   } | null = null
   follower: object | null = null
   fetchers = 0
 
   lead(leaderEpoch: number, isr: IsrState): void {
-    this.leader = { leaderEpoch, core: { isr } }
+    this.leader = { leaderEpoch, stateMachine: { isr } }
     this.follower = null
     this.fetchers = 0
   }
 
   follow(): void {
     this.leader = null
-    this.follower = { core: { logEndOffset: 0 } }
+    this.follower = { stateMachine: { logEndOffset: 0 } }
     this.fetchers = 1
   }
 
@@ -170,12 +170,12 @@ export class FakeNode {
     this.image = image
   }
 
-  observed(): ObservedNode {
+  observed(): RunningNodeView {
     const { id, run, isStopping, files, replica, controller, image } = this
     const server = {
       broker: {
         image,
-        registry: { hosted: replica === null ? [] : [replica] },
+        registry: { hostedPartitions: replica === null ? [] : [replica] },
         fetchers: { fetcherCount: (hosted: FakeReplica) => hosted.fetchers },
       },
       controller: controller === null ? null : observedController(controller),
@@ -186,7 +186,7 @@ export class FakeNode {
       isStopping,
       fileSystem: files.fileSystem,
       dataDir: DATA_DIR,
-      server: server as unknown as ObservedNode['server'],
+      server: server as unknown as RunningNodeView['server'],
     }
   }
 }
@@ -316,7 +316,7 @@ export class SoundCluster {
     return cluster
   }
 
-  get observed(): ObservedNode[] {
+  get observed(): RunningNodeView[] {
     return this.nodes.map((node) => node.observed())
   }
 

@@ -1,12 +1,12 @@
 // Invariants between the ISR that a leader counts and the replicas that have the records.
 import type { Partition } from '../../../src/broker/partition/partition.ts'
-import { type ClusterImage, isEligible, votersOf } from '../../../src/metadata/cluster-image.ts'
+import { type ClusterImage, isInIsrOrElr, nonObserverReplicas } from '../../../src/metadata/cluster-image.ts'
 import { minIsrOf } from '../../../src/metadata/eligible-replicas.ts'
 import { sameMembers } from '../../../src/metadata/partition-change.ts'
 import type { NodeId, Offset, PartitionKey } from '../../../src/model/ids.ts'
 import { partitionKey } from '../../../src/model/ids.ts'
 import type { IsrState } from '../../../src/replication/isr.ts'
-import type { ObservedNode } from '../../../src/testing/simulation/simulated-cluster.ts'
+import type { RunningNodeView } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { demand } from './violation.ts'
 
 /** The known copies of one partition. */
@@ -36,9 +36,9 @@ export class IsrInvariants {
    * @throws InvariantViolation
    */
   check(
-    nodes: readonly ObservedNode[],
+    nodes: readonly RunningNodeView[],
     context: {
-      readonly touched: readonly ObservedNode[]
+      readonly touched: readonly RunningNodeView[]
       readonly newest: ClusterImage | null
       readonly committedEnd: (key: PartitionKey) => Offset
     },
@@ -48,13 +48,13 @@ export class IsrInvariants {
     for (const { id, server } of touched) {
       this.#note(`controller ${id}`, server.controller?.image)
       this.#note(`broker ${id}`, server.broker?.image)
-      for (const partition of server.broker?.registry.hosted ?? []) {
+      for (const partition of server.broker?.registry.hostedPartitions ?? []) {
         this.#holdersOf(partition.key).counted.set(id, countedOffsetOf(partition, newest))
       }
     }
     // A leader may have counted uncommitted records earlier, which shows only now by the copies of other nodes.
     for (const { id, server } of this.#hasNoted ? nodes : touched) {
-      for (const partition of server.broker?.registry.hosted ?? []) {
+      for (const partition of server.broker?.registry.hostedPartitions ?? []) {
         if (isMember(id, partition, newest)) {
           checkMember(id, partition, { newest, committedEnd: context.committedEnd(partition.key) })
         }
@@ -76,7 +76,7 @@ export class IsrInvariants {
 
   /** The ISR that a leader calls committed is the one that the controller committed (INV-6). A proposal does not count before. */
   #checkCounted(id: NodeId, partition: Partition): void {
-    const state = partition.leader!.core.isr
+    const state = partition.leader!.stateMachine.isr
     // States are immutable, so an unchanged state needs no check.
     if (this.#counted.get(partition) === state && !this.#hasNoted) return
     this.#counted.set(partition, state)
@@ -101,7 +101,7 @@ export class IsrInvariants {
     const topic = applied.topics.get(partition.topicId)
     const image = topic?.partitions[partition.partition]
     if (topic === undefined || image === undefined) return
-    const replicas = votersOf(image)
+    const replicas = nonObserverReplicas(image)
     const needed = minIsrOf(topic, image)
     const having = replicas.filter(
       (replica) =>
@@ -140,7 +140,7 @@ export class IsrInvariants {
 
 function isMember(id: NodeId, hosted: Partition, image: ClusterImage | null): boolean {
   const partition = image?.topics.get(hosted.topicId)?.partitions[hosted.partition]
-  return partition !== undefined && isEligible(partition, id)
+  return partition !== undefined && isInIsrOrElr(partition, id)
 }
 
 /** The end of the counted records of a replica: all written ones, until the metadata say that counted records are fsynced. */

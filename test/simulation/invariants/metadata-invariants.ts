@@ -9,7 +9,7 @@ import type {
 import { minIsrOf } from '../../../src/metadata/eligible-replicas.ts'
 import { metadataBatchSchema } from '../../../src/metadata/metadata-records.ts'
 import { decodeWire } from '../../../src/protocol/wire/codec.ts'
-import type { ObservedNode } from '../../../src/testing/simulation/simulated-cluster.ts'
+import type { RunningNodeView } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { Placements } from './placements.ts'
 import { demand } from './violation.ts'
 
@@ -51,7 +51,7 @@ export class MetadataInvariants {
     return this.#placements.passedOver
   }
 
-  check(nodes: readonly ObservedNode[]): void {
+  check(nodes: readonly RunningNodeView[]): void {
     for (const node of nodes) {
       const state = this.#stateOf(node)
       this.#checkController(node, state)
@@ -64,7 +64,7 @@ export class MetadataInvariants {
     this.#nodes.delete(id)
   }
 
-  #checkController(node: ObservedNode, state: MetadataState): void {
+  #checkController(node: RunningNodeView, state: MetadataState): void {
     const { controller } = node.server
     const voter = controller?.voter ?? null
     if (controller === null || voter === null) return
@@ -90,7 +90,7 @@ export class MetadataInvariants {
     else demand(known === id, 'INV-22', () => `nodes ${known} and ${id} both led the quorum in term ${term}`)
   }
 
-  #checkEntries(node: ObservedNode, state: MetadataState): void {
+  #checkEntries(node: RunningNodeView, state: MetadataState): void {
     const log = node.server.controller!.voter!.controller.committedLog
     demand(
       log.startOffset <= (log.snapshot?.index ?? 0) + 1,
@@ -133,7 +133,7 @@ export class MetadataInvariants {
     if (entry !== null) this.#placements.committed(decodeWire(metadataBatchSchema, entry), at + 1)
   }
 
-  #checkBroker(node: ObservedNode, state: MetadataState): void {
+  #checkBroker(node: RunningNodeView, state: MetadataState): void {
     const image = node.server.broker?.image
     if (image === undefined || image === state.appliedImage || image.metadataOffset === 0) return
     const who = `broker ${node.id}`
@@ -165,7 +165,7 @@ export class MetadataInvariants {
     }
   }
 
-  #stateOf(node: ObservedNode): MetadataState {
+  #stateOf(node: RunningNodeView): MetadataState {
     let state = this.#nodes.get(node.id)
     if (state === undefined) {
       state = { run: node.run, compared: 0, term: 0, committedImage: null, appliedImage: null }

@@ -191,7 +191,7 @@ describe('INV-1 and INV-7: the files against what was committed', () => {
     const restarted = replicaOf(3)
     restarted.log.logStartOffset = 10
     restarted.log.logEndOffset = 10
-    restarted.follower = { core: { logEndOffset: 15 } }
+    restarted.follower = { stateMachine: { logEndOffset: 15 } }
     restarted.highWatermark = 15
     await nodes[2].files.removeSegment(0)
     nodes[2].files.roll(10)

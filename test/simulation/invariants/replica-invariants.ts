@@ -1,8 +1,8 @@
 // Invariants of every replica of a partition after every event.
 
 import type { Partition } from '../../../src/broker/partition/partition.ts'
-import { type ClusterImage, isEligible, type PartitionImage } from '../../../src/metadata/cluster-image.ts'
-import type { ObservedNode } from '../../../src/testing/simulation/simulated-cluster.ts'
+import { type ClusterImage, isInIsrOrElr, type PartitionImage } from '../../../src/metadata/cluster-image.ts'
+import type { RunningNodeView } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { CommittedHistory } from './committed-history.ts'
 import { ReplicaLog, type StoredBatch } from './replica-log.ts'
 import { demand } from './violation.ts'
@@ -42,16 +42,17 @@ export class ReplicaInvariants {
   }
 
   /** The cheap checks after every event. */
-  checkCheap(nodes: readonly ObservedNode[]): void {
+  checkCheap(nodes: readonly RunningNodeView[]): void {
     for (const node of nodes) {
-      for (const partition of node.server.broker?.registry.hosted ?? []) this.#checkReplica(node, partition)
+      for (const partition of node.server.broker?.registry.hostedPartitions ?? [])
+        this.#checkReplica(node, partition)
     }
   }
 
   /** Compares the files, which is done less often. @param committed the newest committed metadata */
-  checkDeep(nodes: readonly ObservedNode[], committed: ClusterImage): void {
+  checkDeep(nodes: readonly RunningNodeView[], committed: ClusterImage): void {
     for (const node of nodes) {
-      for (const partition of node.server.broker?.registry.hosted ?? []) {
+      for (const partition of node.server.broker?.registry.hostedPartitions ?? []) {
         const { topicId } = partition
         const topic = committed.topics.get(topicId)
         const image = topic?.partitions[partition.partition]
@@ -62,7 +63,7 @@ export class ReplicaInvariants {
     }
   }
 
-  #checkReplica(node: ObservedNode, partition: Partition): void {
+  #checkReplica(node: RunningNodeView, partition: Partition): void {
     const { highWatermark, log, key } = partition
     const state = this.#stateOf(node, partition)
     const who = (): string => `${key}: node ${node.id}`
@@ -81,7 +82,7 @@ export class ReplicaInvariants {
     // A follower that starts within a batch stores that batch from its first record on. When its role ends meanwhile, the log
     // returns to its earlier start before the next role begins.
     const isBetweenRoles = leader === null && follower === null
-    const logEndOffset = Math.max(log.logEndOffset, follower?.core.logEndOffset ?? 0)
+    const logEndOffset = Math.max(log.logEndOffset, follower?.stateMachine.logEndOffset ?? 0)
     demand(
       isBetweenRoles || highWatermark <= logEndOffset,
       'INV-25',
@@ -105,7 +106,7 @@ export class ReplicaInvariants {
     }
   }
 
-  #checkLeader(node: ObservedNode, partition: Partition, leaderEpoch: number): void {
+  #checkLeader(node: RunningNodeView, partition: Partition, leaderEpoch: number): void {
     const name = `${partition.key}@${leaderEpoch}`
     const known = this.#leaders.get(name)
     if (known === undefined) this.#leaders.set(name, node.id)
@@ -117,7 +118,7 @@ export class ReplicaInvariants {
       )
   }
 
-  #checkFiles(node: ObservedNode, partition: Partition, image: PartitionImage | null): void {
+  #checkFiles(node: RunningNodeView, partition: Partition, image: PartitionImage | null): void {
     const state = this.#stateOf(node, partition)
     const history = this.#historyOf(partition.key)
     history.compactedBelow = partition.log.compaction.compactedBelow
@@ -127,7 +128,7 @@ export class ReplicaInvariants {
       state.comparedTo = 0
     }
     const who = `node ${node.id}`
-    const isMember = image !== null && isEligible(image, node.id)
+    const isMember = image !== null && isInIsrOrElr(image, node.id)
     const { logEndOffset } = partition.log
     if (isMember) {
       demand(
@@ -143,7 +144,7 @@ export class ReplicaInvariants {
     }
     // A member of ISR or ELR must hold all committed records (INV-1, 4), and other replicas all records below their own high
     // watermark. A replica that starts within a batch has nothing before it has fetched that batch.
-    const { logStartOffset, readableFrom } = partition.log
+    const { logStartOffset, firstReadableOffset: readableFrom } = partition.log
     const hasBegun = partition.highWatermark > logStartOffset && logEndOffset > readableFrom
     const claimed = hasBegun ? partition.highWatermark : 0
     const to = isMember ? history.endOffset : Math.min(claimed, history.endOffset)
@@ -165,7 +166,7 @@ export class ReplicaInvariants {
   }
 
   #checkPresentLeader(partition: Partition, image: PartitionImage, who: string): void {
-    const core = partition.leader!.core
+    const core = partition.leader!.stateMachine
     const { maximalIsr, kind, isr } = core.isr
     const missing = image.isr.filter((id) => !maximalIsr.includes(id))
     demand(
@@ -186,7 +187,7 @@ export class ReplicaInvariants {
     at: { readonly batches: readonly StoredBatch[]; readonly who: string },
   ): void {
     const { batches, who } = at
-    const { epochs, logEndOffset, readableFrom } = partition.log
+    const { epochs, logEndOffset, firstReadableOffset: readableFrom } = partition.log
     let before = { epoch: -1, startOffset: -1 }
     for (const entry of epochs.entries) {
       demand(
@@ -217,7 +218,7 @@ export class ReplicaInvariants {
     return history
   }
 
-  #stateOf(node: ObservedNode, partition: Partition): ReplicaState {
+  #stateOf(node: RunningNodeView, partition: Partition): ReplicaState {
     let state = this.#replicas.get(partition)
     if (state === undefined) {
       const log = new ReplicaLog(node.fileSystem, {

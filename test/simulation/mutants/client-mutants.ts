@@ -53,8 +53,8 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     item: 'SEC-30, SEC-31',
     edit: {
       file: 'src/net/router.ts',
-      text: "return connection.session === 'peer' && connection.identity !== null",
-      replacement: "return connection.session !== 'new'",
+      text: "return connection.handshakeStage === 'peer' && connection.identity !== null",
+      replacement: "return connection.handshakeStage !== 'new'",
     },
     killer: {
       kind: 'tests',

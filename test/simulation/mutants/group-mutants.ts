@@ -20,7 +20,7 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     item: 'TXN-12',
     edit: {
       file: 'src/client/group/owned-partition.ts',
-      text: 'this.#pending[0] ?? this.state.position',
+      text: 'this.#pendingOffsets[0] ?? this.state.position',
       replacement: 'this.state.position',
     },
     killer: { kind: 'simulation', expected: /AT-LEAST-ONCE/ },
@@ -42,9 +42,9 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     item: 'TXN-15',
     edit: {
       file: 'src/groups/group.ts',
-      text: 'const mayCommit = this.#commitFilter(request, ctx)',
+      text: 'const mayCommit = this.#mayCommitPredicate(request, ctx)',
       replacement:
-        'const mayCommit = request.member === null ? this.#commitFilter(request, ctx) : () => true',
+        'const mayCommit = request.member === null ? this.#mayCommitPredicate(request, ctx) : () => true',
     },
     killer: { kind: 'simulation', expected: /ONE-OWNER/ },
   },

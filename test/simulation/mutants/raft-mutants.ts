@@ -83,7 +83,7 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     item: 'RAFT-20',
     edit: {
       file: 'src/raft/propose.ts',
-      text: "if (log.commitIndex < leadership.startIndex) return 'term-not-committed'",
+      text: "if (log.commitIndex < leadership.termStartIndex) return 'term-not-committed'",
       replacement: "if (log.commitIndex < 0) return 'term-not-committed'",
     },
     killer: {
@@ -129,8 +129,8 @@ export const RAFT_MUTANTS: readonly Mutant[] = [
     item: 'RAFT-31',
     edit: {
       file: 'src/raft/step-leader.ts',
-      text: 'majorityValue(mapVoterProgress(raft, { own: reads.round, unheard: 0, measure: ({ round }) => round }))',
-      replacement: 'reads.round',
+      text: 'majorityValue(acknowledged)',
+      replacement: 'Math.max(...acknowledged)',
     },
     killer: {
       kind: 'tests',

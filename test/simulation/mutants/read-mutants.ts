@@ -25,7 +25,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     name: 'a session forgets its reads',
     item: 'MONOTONIC',
     edit: {
-      file: 'src/client/session/point-reads.ts',
+      file: 'src/client/session/one-shot-reader.ts',
       text: 'session?.replace(met, committed)',
       replacement: 'session?.forget(met)',
     },

@@ -245,8 +245,8 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     item: 'REP-20',
     edit: {
       file: 'src/replication/partition-leader.ts',
-      text: 'const highWatermarkAdvanced = !this.isBelowMinIsr && this.#highWatermark.raiseTo(this.#minCountedOffset())',
-      replacement: 'const highWatermarkAdvanced = this.#highWatermark.raiseTo(this.#minCountedOffset())',
+      text: 'const highWatermarkAdvanced = !this.isBelowMinIsr && this.#highWatermark.raiseTo(this.#minReplicatedOffset())',
+      replacement: 'const highWatermarkAdvanced = this.#highWatermark.raiseTo(this.#minReplicatedOffset())',
     },
     killer: { kind: 'simulation', expected: /REP-20\b/ },
   },
@@ -256,12 +256,13 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     item: 'REP-41',
     edit: {
       file: 'src/replication/partition-follower.ts',
-      text: `      this.#stepState === 'ready' &&
+      text: `      this.#logOperationState === 'ready' &&
       request.currentLeaderEpoch === this.leaderEpoch &&
       request.fetchOffset === this.#logEndOffset &&
       request.lastFetchedEpoch === this.#epochs.latestEpoch
 `,
-      replacement: "      this.#stepState === 'ready' || request.currentLeaderEpoch === this.leaderEpoch\n",
+      replacement:
+        "      this.#logOperationState === 'ready' || request.currentLeaderEpoch === this.leaderEpoch\n",
     },
     killer: {
       kind: 'tests',
@@ -276,7 +277,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     name: 'a connection that a cut left stuck is kept',
     item: 'SEC-07',
     edit: {
-      file: 'src/net/stuck-watch.ts',
+      file: 'src/net/stuck-connection-replacer.ts',
       text: 'if (latest === activity) {',
       replacement: 'if (latest < activity) {',
     },

@@ -4,7 +4,7 @@
 //
 // It stops at the first seed that fails. `--real` leaves the real clock and randomness in place.
 import { writeSync } from 'node:fs'
-import { NodePoison } from '../../../src/platform/node/node-poison.ts'
+import { NondeterministicApiGuard } from '../../../src/platform/node/nondeterministic-api-guard.ts'
 import { runSimulation } from '../run/simulation-run.ts'
 
 /** The outcome of one run. */
@@ -28,7 +28,9 @@ async function main(args: readonly string[]): Promise<void> {
   // A node would end of it. Nothing is left to go on with: what threw may be the very turn that drives the simulation.
   process.on('unhandledRejection', (thrown) => fail(`CRASH: ${describe(thrown)}`))
   process.on('uncaughtException', (thrown) => fail(`CRASH: ${describe(thrown)}`))
-  const poison = args.includes('--real') ? null : new NodePoison(({ message }) => fail(`SIM-2: ${message}`))
+  const poison = args.includes('--real')
+    ? null
+    : new NondeterministicApiGuard(({ message }) => fail(`SIM-2: ${message}`))
   const onTurn = poison === null ? {} : { onTurn: { begin: () => poison.begin(), end: () => poison.end() } }
   for (const seed of seeds) {
     current = seed

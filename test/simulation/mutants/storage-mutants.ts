@@ -37,8 +37,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'an fsync that failed is tried again',
     item: 'STO-12',
     edit: {
-      file: 'src/storage/files/guarded-file-system.ts',
-      text: `        if (!isOutOfDescriptors(error)) guard.failure.trip(error)
+      file: 'src/storage/files/fsync-guarded-file-system.ts',
+      text: `        if (!isOutOfDescriptors(error)) guard.failure.markFailed(error)
         throw error
 `,
       replacement: `        if (isOutOfDescriptors(error)) throw error
@@ -92,8 +92,8 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     item: 'STO-20',
     edit: {
       file: 'src/storage/log-directory.ts',
-      text: 'const flush = !failure.isTripped\n',
-      replacement: `const flush = !failure.isTripped
+      text: 'const flush = !failure.hasFailed\n',
+      replacement: `const flush = !failure.hasFailed
       if (options.cleanBrokerEpoch !== null) await this.#files.writeCleanShutdown(options.cleanBrokerEpoch)
 `,
     },
@@ -122,7 +122,7 @@ export const STORAGE_MUTANTS: readonly Mutant[] = [
     name: 'a broker believes its clock although the controllers show another time',
     item: 'STO-25',
     edit: {
-      file: 'src/log/clock-trust.ts',
+      file: 'src/log/wall-clock-validator.ts',
       text: 'if (problem !== null) return problem',
       replacement: 'if (now.monotonicMs < 0) return problem',
     },

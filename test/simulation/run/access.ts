@@ -4,7 +4,7 @@ import type { Client } from '../../../src/client/client.ts'
 import type { Auth } from '../../../src/client/common/auth.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
 import { operatorToken } from '../../../src/server/security/operator-token.ts'
-import { exponential, oneOf } from '../../../src/testing/process/random-choices.ts'
+import { randomElement, randomExponential } from '../../../src/testing/process/random-choices.ts'
 import type { SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { simulatedSecret } from '../../../src/testing/simulation/simulated-node.ts'
 import { demand } from '../invariants/violation.ts'
@@ -77,8 +77,8 @@ export async function intrude(options: SideLoadOptions): Promise<void> {
     ...cluster.client({ options: loginOf(plan, user) }),
   }))
   while (!isStopping() && !isCalm()) {
-    const { user, client, clock } = oneOf(random, intruders)
-    const [deed, attempt] = oneOf(random, Object.entries(DEEDS))
+    const { user, client, clock } = randomElement(random, intruders)
+    const [deed, attempt] = randomElement(random, Object.entries(DEEDS))
     const outcome = await outcomeOf(
       attempt(client, { topic: topic.name, partition: random.below(topic.partitions) }),
     )
@@ -90,7 +90,7 @@ export async function intrude(options: SideLoadOptions): Promise<void> {
       'SEC-38',
       () => `the right password of ${user} was refused`,
     )
-    await sleep(clock, INTRUDER_THINK_MS * exponential(random))
+    await sleep(clock, INTRUDER_THINK_MS * randomExponential(random))
   }
 }
 

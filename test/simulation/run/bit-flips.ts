@@ -11,7 +11,7 @@ import {
   HEADER_BYTES,
   nextOffsetOf,
 } from '../../../src/record/batch-format.ts'
-import { chance, oneOf } from '../../../src/testing/process/random-choices.ts'
+import { randomChance, randomElement } from '../../../src/testing/process/random-choices.ts'
 import { DATA_DIR, type SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import type { SimulatedDisk } from '../../../src/testing/simulation/simulated-disk.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
@@ -77,9 +77,9 @@ export class BitFlips {
     const { random } = this.#options
     const targets = this.#targets(node, where)
     if (targets.length === 0) return false
-    const { path, position, sizeBytes } = oneOf(random, targets)
+    const { path, position, sizeBytes } = randomElement(random, targets)
     // Most bytes are payload, but most of the interesting damage is in the header.
-    const drawn = chance(random, 50) ? random.below(HEADER_BYTES) : random.below(sizeBytes)
+    const drawn = randomChance(random, 50) ? random.below(HEADER_BYTES) : random.below(sizeBytes)
     const at = position + drawn
     const hit = node.disk.fileSystem.flip(path, at, 1 << random.below(8))
     if (hit) this.#options.onTrace(`${node.name} has a flipped bit at ${at} of ${path}`)

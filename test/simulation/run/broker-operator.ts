@@ -1,7 +1,12 @@
 // An operator who drains and unregisters brokers and lets them return, while the cluster is under load and faults.
 import { toVltavaError } from '../../../src/model/errors.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
-import { between, chance, exponential, oneOf } from '../../../src/testing/process/random-choices.ts'
+import {
+  randomChance,
+  randomElement,
+  randomExponential,
+  randomIntBetween,
+} from '../../../src/testing/process/random-choices.ts'
 import type { SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { askForMove, type CopiesOperatorOptions, nodesOf, repeat, sleep, TIMEOUT_MS } from './operator.ts'
 
@@ -19,7 +24,7 @@ export async function removeBrokers(options: BrokerOperatorOptions): Promise<voi
   const { plan, random, onMark } = options
   const { brokers } = options.by.client.admin
   await repeat(options, 'brokers', async () => {
-    const broker = oneOf(random, nodesOf(plan))
+    const broker = randomElement(random, nodesOf(plan))
     const request = { broker, timeoutMs: TIMEOUT_MS }
     const drawn = random.below(100)
     if (drawn < 15) {
@@ -31,7 +36,10 @@ export async function removeBrokers(options: BrokerOperatorOptions): Promise<voi
     } else if (drawn < 60) {
       // The request may be refused, which is a valid outcome. A fenced broker is more likely to be accepted.
       const fenced = (await brokers.list({ timeoutMs: TIMEOUT_MS })).filter(({ isFenced }) => isFenced)
-      await brokers.unregister({ ...request, broker: fenced.length > 0 ? oneOf(random, fenced).id : broker })
+      await brokers.unregister({
+        ...request,
+        broker: fenced.length > 0 ? randomElement(random, fenced).id : broker,
+      })
       onMark('broker unregistered')
     } else {
       await takeAway(options, broker)
@@ -45,17 +53,17 @@ async function takeAway(options: BrokerOperatorOptions, broker: NodeId): Promise
   const { brokers } = by.client.admin
   await brokers.cordon({ broker, timeoutMs: TIMEOUT_MS })
   const drain = await brokers.drain({ broker, movesMax: 0, timeoutMs: TIMEOUT_MS })
-  for (const move of drain.moves.slice(0, between(random, 1, MOVES_AT_ONCE_MAX)))
+  for (const move of drain.moves.slice(0, randomIntBetween(random, 1, MOVES_AT_ONCE_MAX)))
     await askForMove(options, move, { what: 'brokers', asker: 'drains', mark: 'replica drained' })
   if (drain.moves.length > 0 || drain.underWay > 0 || drain.stuck.length > 0) return
   onMark('broker drained')
   const node = cluster.node(broker)
-  if (chance(random, 70)) node.stop()
+  if (randomChance(random, 70)) node.stop()
   else node.kill()
   try {
     await untilUnregistered(options, broker)
   } finally {
-    await sleep(by.clock, plan.faultLastsMs * exponential(random))
+    await sleep(by.clock, plan.faultLastsMs * randomExponential(random))
     if (node.run === null) node.start()
   }
 }

@@ -5,7 +5,7 @@ import type { ClusterImage } from '../../../src/metadata/cluster-image.ts'
 import { minIsrOf } from '../../../src/metadata/eligible-replicas.ts'
 import { flushMessagesOf, topicConfigOf } from '../../../src/metadata/settings/topic-configs.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
-import { activeControllerImage, healthProblem } from '../../../src/testing/simulation/cluster-health.ts'
+import { activeControllerImage, unhealthyReason } from '../../../src/testing/simulation/cluster-health.ts'
 import { DATA_DIR, type SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { latestRecords } from '../invariants/latest-records.ts'
 import { ReplicaLog, type StoredBatch } from '../invariants/replica-log.ts'
@@ -54,7 +54,7 @@ export class ClusterAtRest {
 
   /** The first reason why the cluster is not whole; null when it is. */
   whyNotWhole(): string | null {
-    return healthProblem(this.#cluster, { dead: this.#dead, topics: this.#options.plan.topics })
+    return unhealthyReason(this.#cluster, { nodeAllowedDown: this.#dead, topics: this.#options.plan.topics })
   }
 
   /** The first reason why replicas are not equal yet; null when all have the same end, fsynced and committed. */
@@ -113,7 +113,7 @@ export class ClusterAtRest {
   checkEqual(): void {
     for (const [key, replicas] of this.#replicas()) {
       // Retention may have deleted old records from one log and not yet from another.
-      const from = Math.max(...replicas.map(({ partition }) => partition.log.readableFrom))
+      const from = Math.max(...replicas.map(({ partition }) => partition.log.firstReadableOffset))
       const [first, ...others] = replicas.map(({ id, partition }) => ({
         id,
         batches: this.#batchesOf(id, partition).filter(
@@ -137,7 +137,7 @@ export class ClusterAtRest {
   checkLatest(): void {
     for (const [key, replicas] of this.#replicas()) {
       if (compactedBelow(replicas) === 0) continue
-      const from = Math.max(...replicas.map(({ partition }) => partition.log.readableFrom))
+      const from = Math.max(...replicas.map(({ partition }) => partition.log.firstReadableOffset))
       const [first, ...others] = replicas.map(({ id, partition }) => {
         const { fileSystem } = this.#cluster.node(id).disk
         const { topicId, partition: index, log } = partition
@@ -184,14 +184,14 @@ export class ClusterAtRest {
     return activeControllerImage(this.#cluster)
   }
 
-  #observed(): ReturnType<SimulatedCluster['observed']> {
-    return this.#cluster.observed()
+  #observed(): ReturnType<SimulatedCluster['runningNodes']> {
+    return this.#cluster.runningNodes()
   }
 
   #replicas(): Map<string, Replica[]> {
     const replicas = new Map<string, Replica[]>()
     for (const { id, server } of this.#observed()) {
-      for (const partition of server.broker!.registry.hosted) {
+      for (const partition of server.broker!.registry.hostedPartitions) {
         const known = replicas.get(partition.key)
         if (known === undefined) replicas.set(partition.key, [{ id, partition }])
         else known.push({ id, partition })

@@ -1,7 +1,7 @@
 // Files of other programs in a data directory, such as a backup or the results of fsck. Vltava must not touch them (STO-24).
 import type { Random } from '../../../src/base/random.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
-import { oneOf } from '../../../src/testing/process/random-choices.ts'
+import { randomElement } from '../../../src/testing/process/random-choices.ts'
 import { DATA_DIR, type SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import type { SimulatedNode } from '../../../src/testing/simulation/simulated-node.ts'
 import { InvariantViolation } from '../invariants/violation.ts'
@@ -33,7 +33,7 @@ export class ForeignFiles {
    */
   add(node: SimulatedNode): boolean {
     if (node.disk.fileSystem.peek(`${DATA_DIR}/meta.json`) === null) return false
-    const path = `${DATA_DIR}/${oneOf(this.#options.random, DIRECTORIES)}/notes-${++this.#made}`
+    const path = `${DATA_DIR}/${randomElement(this.#options.random, DIRECTORIES)}/notes-${++this.#made}`
     const bytes = encoder.encode(`what others wrote ${this.#made}`)
     node.disk.fileSystem.plant(path, bytes)
     const files = this.#files.get(node.id) ?? new Map<string, Uint8Array>()

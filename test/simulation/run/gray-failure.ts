@@ -1,13 +1,13 @@
 // A failure that a partition can survive: lost links between some of its replicas, or one full disk. The controller reaches every
 // broker and all brokers are alive, so no fencing ends the failure.
 import type { Random } from '../../../src/base/random.ts'
-import type { HistoryKey } from '../../../src/history/history.ts'
-import { historyKey } from '../../../src/history/history-key.ts'
+import type { TopicPartitionKey } from '../../../src/history/history.ts'
+import { topicPartitionKey } from '../../../src/history/history-key.ts'
 import type { ClusterImage, PartitionImage, TopicImage } from '../../../src/metadata/cluster-image.ts'
 import { minIsrOf } from '../../../src/metadata/eligible-replicas.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import type { SimulatedNetwork } from '../../../src/testing/network/simulated-network.ts'
-import { oneOf, shuffled } from '../../../src/testing/process/random-choices.ts'
+import { randomElement, shuffled } from '../../../src/testing/process/random-choices.ts'
 import type { SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { HEALTHY_DISK } from '../../../src/testing/simulation/simulated-disk.ts'
 import type { SimulationPlan } from './simulation-plan.ts'
@@ -18,7 +18,7 @@ type Kind = (typeof KINDS)[number]
 
 interface Target {
   readonly kind: Kind
-  readonly key: HistoryKey
+  readonly key: TopicPartitionKey
   readonly leader: NodeId
   readonly followers: readonly NodeId[]
   readonly replicas: readonly NodeId[]
@@ -51,7 +51,7 @@ export class GrayFailure {
     )
     for (const kind of shuffled(random, KINDS)) {
       const targets = [...targetsOf(topics, kind)].filter((target) => isFreeOf(target, active.id))
-      if (targets.length > 0) return new GrayFailure(options, oneOf(random, targets))
+      if (targets.length > 0) return new GrayFailure(options, randomElement(random, targets))
     }
     return null
   }
@@ -65,15 +65,15 @@ export class GrayFailure {
         const cutOff = kind === 'one link' ? followers.slice(0, 1) : followers
         const isOneWay = random.below(3) === 0
         for (const id of cutOff) {
-          network.cut(cluster.node(leader).name, cluster.node(id).name)
-          if (!isOneWay) network.cut(cluster.node(id).name, cluster.node(leader).name)
+          network.blockOneWay(cluster.node(leader).name, cluster.node(id).name)
+          if (!isOneWay) network.blockOneWay(cluster.node(id).name, cluster.node(leader).name)
         }
         return
       }
       case 'full leader':
       case 'full follower': {
         const { disk } = cluster.node(kind === 'full leader' ? leader : followers[0]!)
-        disk.faults = { ...disk.faults, fullForRecords: true }
+        disk.faults = { ...disk.faults, isFullForSegmentWrites: true }
         return
       }
     }
@@ -88,7 +88,9 @@ export class GrayFailure {
     const active = activeController(this.#options)
     if (this.#options.plan.changesVoters && active !== null && !isFreeOf(this.target, active.id)) return true
     for (const topic of active?.image.topics.values() ?? []) {
-      const partition = topic.partitions.find(({ partition }) => historyKey(topic.name, partition) === key)
+      const partition = topic.partitions.find(
+        ({ partition }) => topicPartitionKey(topic.name, partition) === key,
+      )
       if (partition !== undefined) return String(partition.replicas) !== String(replicas)
     }
     return false
@@ -104,7 +106,7 @@ export class GrayFailure {
 function activeController({
   cluster,
 }: Pick<GrayFailureOptions, 'cluster'>): { readonly id: NodeId; readonly image: ClusterImage } | null {
-  const active = cluster.observed().find(({ server }) => server.controller?.isActive === true)
+  const active = cluster.runningNodes().find(({ server }) => server.controller?.isActive === true)
   const image = active?.server.controller?.image
   return active === undefined || image === undefined ? null : { id: active.id, image }
 }
@@ -119,7 +121,7 @@ function* targetsOf(topics: readonly TopicImage[], kind: Kind): Iterable<Target>
       if (kind === 'all links' && !hasWholeIsr(partition)) continue
       const followers = isr.filter((id) => id !== leader)
       const { replicas } = partition
-      yield { kind, key: historyKey(topic.name, partition.partition), leader, followers, replicas }
+      yield { kind, key: topicPartitionKey(topic.name, partition.partition), leader, followers, replicas }
     }
   }
 }

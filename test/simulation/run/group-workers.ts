@@ -5,7 +5,12 @@ import type { Random } from '../../../src/base/random.ts'
 import type { GroupConsumer } from '../../../src/client/group/group-consumer.ts'
 import type { RecordHandler } from '../../../src/client/group/run-options.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { between, chance, exponential, oneOf } from '../../../src/testing/process/random-choices.ts'
+import {
+  randomChance,
+  randomElement,
+  randomExponential,
+  randomIntBetween,
+} from '../../../src/testing/process/random-choices.ts'
 import type { SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { GroupPromises } from '../invariants/group-promises.ts'
 import { loginOf } from './access.ts'
@@ -75,7 +80,7 @@ export class GroupWorkers {
     })
     const ends = new Map<number, number>()
     while (!isStopping()) {
-      const sends = Array.from({ length: between(random, 1, 6) }, async () => {
+      const sends = Array.from({ length: randomIntBetween(random, 1, 6) }, async () => {
         const { partition, offset } = await producer.send({
           topic: topic.name,
           key: `k${random.below(12)}`,
@@ -84,7 +89,7 @@ export class GroupWorkers {
         ends.set(partition, Math.max(offset + 1, ends.get(partition) ?? 0))
       })
       await Promise.allSettled(sends)
-      await sleep(clock, Math.max(150, thinkMs()) * exponential(random))
+      await sleep(clock, Math.max(150, thinkMs()) * randomExponential(random))
     }
     while ([...ends].some(([partition, end]) => !this.#promises.hasPassed(partition, end)))
       await sleep(clock, 100)
@@ -95,7 +100,7 @@ export class GroupWorkers {
     const { network, isCalm, onMark, onTrace } = this.#options
     const { clock } = this.#supervisor
     const random = this.#options.random(name)
-    const instanceId = chance(random, 20) ? name : null
+    const instanceId = randomChance(random, 20) ? name : null
     while (!this.#isDone) {
       const worker = this.#start(name, { instanceId, random })
       const { process } = worker
@@ -105,9 +110,9 @@ export class GroupWorkers {
       if (fate === 'leaves') await process.client.close()
       else {
         process.clock.halt()
-        network.killed(name)
+        network.onProcessKilled(name)
       }
-      await sleep(clock, isCalm() ? 100 : 1_000 * exponential(random))
+      await sleep(clock, isCalm() ? 100 : 1_000 * randomExponential(random))
     }
   }
 
@@ -117,11 +122,11 @@ export class GroupWorkers {
     while (!this.#isDone && !worker.hasFailed) {
       await sleep(clock, 100)
       if (isCalm() || random.below(FATE_EVERY_MS) >= 100) continue
-      const fate = oneOf(random, ['leaves', 'dies', 'freezes'] as const)
+      const fate = randomElement(random, ['leaves', 'dies', 'freezes'] as const)
       if (fate !== 'freezes') return fate
       onMark('worker freezes')
       worker.process.clock.pause()
-      await sleep(clock, between(random, 100, 5_000))
+      await sleep(clock, randomIntBetween(random, 100, 5_000))
       worker.process.clock.resume()
     }
     return 'leaves'
@@ -139,11 +144,11 @@ export class GroupWorkers {
       ...{
         requestTimeoutMs: TIMEOUT_MS,
         revokeTimeoutMs: 1_000,
-        autoCommitIntervalMs: oneOf(random, [20, 200, 2_000]),
+        autoCommitIntervalMs: randomElement(random, [20, 200, 2_000]),
       },
       // As for the recorded consumers: a position without an epoch must not be reset by a replaced leader.
       verifyOutOfRangeMs: 120_000,
-      assignor: oneOf(random, ['uniform', 'range'] as const),
+      assignor: randomElement(random, ['uniform', 'range'] as const),
       onAssigned: (assigned) =>
         this.#check(() => {
           const { memberEpoch, partitions } = consumer.health()
@@ -180,23 +185,23 @@ export class GroupWorkers {
   async #work(worker: Worker, random: Random): Promise<void> {
     const { process, consumer, handlerRandom } = worker
     const takeTime = (): Promise<void> => {
-      const stalls = !this.#options.isCalm() && chance(random, 1)
-      return sleep(process.clock, (stalls ? 2_000 : 10) * exponential(random))
+      const stalls = !this.#options.isCalm() && randomChance(random, 1)
+      return sleep(process.clock, (stalls ? 2_000 : 10) * randomExponential(random))
     }
-    if (chance(random, 50))
+    if (randomChance(random, 50))
       return consumer.run(this.#handler(worker, takeTime), {
-        concurrency: oneOf(random, [1, 4]) * oneOf(handlerRandom, [1, 1, 2, 8]),
-        maxAheadRecords: oneOf(handlerRandom, [4, 1_000]),
+        concurrency: randomElement(random, [1, 4]) * randomElement(handlerRandom, [1, 1, 2, 8]),
+        maxAheadRecords: randomElement(handlerRandom, [4, 1_000]),
         retry: {
-          attempts: oneOf(handlerRandom, [2, 10]),
-          backoffMs: oneOf(handlerRandom, [1, 100]),
+          attempts: randomElement(handlerRandom, [2, 10]),
+          backoffMs: randomElement(handlerRandom, [1, 100]),
           backoffMaxMs: 400,
         },
       })
     for await (const record of consumer) {
       await takeTime()
       this.#promises.processed(record.partition, record.offset)
-      if (!chance(random, 10)) continue
+      if (!randomChance(random, 10)) continue
       await consumer.commit()
       this.#promises.committedByHand(record.partition, record.offset)
     }
@@ -205,19 +210,21 @@ export class GroupWorkers {
   /** Mostly processes its record. It may also throw, seek back to the record, or seek past it. */
   #handler({ consumer, handlerRandom: random }: Worker, takeTime: () => Promise<void>): RecordHandler {
     const { isCalm, onMark } = this.#options
-    const troublePercent = oneOf(random, [5, 40])
+    const troublePercent = randomElement(random, [5, 40])
     return async (record, { signal }) => {
       await takeTime()
       const { topic, partition, offset, leaderEpoch } = record
       // After an abort the next owner may have committed more, and a seek would take that back.
-      const hasTrouble = !isCalm() && !signal.aborted && chance(random, troublePercent)
-      const action = hasTrouble ? oneOf(random, ['throws', 'seeks back', 'seeks forward'] as const) : null
+      const hasTrouble = !isCalm() && !signal.aborted && randomChance(random, troublePercent)
+      const action = hasTrouble
+        ? randomElement(random, ['throws', 'seeks back', 'seeks forward'] as const)
+        : null
       if (action !== null) onMark(`handler ${action}`)
       if (action === 'throws') throw new Error('declined')
       if (action !== 'seeks back') this.#promises.processed(partition, offset)
       if (action === null) return
       const target = { offset: action === 'seeks back' ? offset : offset + 1, leaderEpoch }
-      consumer.seek(chance(random, 50) ? record : { topic, partition }, target)
+      consumer.seek(randomChance(random, 50) ? record : { topic, partition }, target)
     }
   }
 

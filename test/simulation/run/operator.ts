@@ -3,7 +3,13 @@ import type { Random } from '../../../src/base/random.ts'
 import type { QuorumAdmin, QuorumDescription, QuorumMember } from '../../../src/client/admin/quorum-admin.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
-import { between, chance, exponential, oneOf, shuffled } from '../../../src/testing/process/random-choices.ts'
+import {
+  randomChance,
+  randomElement,
+  randomExponential,
+  randomIntBetween,
+  shuffled,
+} from '../../../src/testing/process/random-choices.ts'
 import type { SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
 import type { Asker, KeptCopies, WantedMove } from './kept-copies.ts'
 import type { SimulationPlan } from './simulation-plan.ts'
@@ -35,10 +41,10 @@ export async function changeRoles(options: CopiesOperatorOptions): Promise<void>
   const { plan, random, onMark, onTrace, copies } = options
   const { admin } = options.by.client
   await repeat(options, 'role', async () => {
-    const { name: topic, partitions } = oneOf(random, plan.topics)
+    const { name: topic, partitions } = randomElement(random, plan.topics)
     const target = { topic, partition: random.below(partitions), timeoutMs: TIMEOUT_MS }
     const broker = 1 + random.below(plan.nodes)
-    if (chance(random, 60)) await admin.promoteReplica({ ...target, broker })
+    if (randomChance(random, 60)) await admin.promoteReplica({ ...target, broker })
     else {
       const voters = { ...target, replicas: nodesOf(plan).filter((node) => node !== broker) }
       if (!copies.ask(voters, 'roles')) {
@@ -74,8 +80,8 @@ export async function changeFlush(options: OperatorOptions): Promise<void> {
   const { plan, random, onMark } = options
   const { admin } = options.by.client
   await repeat(options, 'flush', async () => {
-    const { name: topic } = oneOf(random, plan.topics)
-    const value = oneOf(random, ['1', '1', '2', '50', '1000000'])
+    const { name: topic } = randomElement(random, plan.topics)
+    const value = randomElement(random, ['1', '1', '2', '50', '1000000'])
     await admin.alterConfigs({ topic, set: { 'flush.messages': value }, timeoutMs: TIMEOUT_MS })
     onMark('flush.messages changed')
   })
@@ -94,14 +100,16 @@ export async function moveReplicas(options: CopiesOperatorOptions): Promise<void
   }
   await repeat(options, 'move', async () => {
     const ongoing = await admin.listReassignments({ timeoutMs: TIMEOUT_MS })
-    if (ongoing.length > 0 && chance(random, 30)) {
+    if (ongoing.length > 0 && randomChance(random, 30)) {
       onMark('move under way')
-      const { topic, partition } = oneOf(random, ongoing)
+      const { topic, partition } = randomElement(random, ongoing)
       await change({ topic, partition, replicas: null })
       return
     }
-    const { name: topic, partitions, replicationFactor, observers = 0 } = oneOf(random, plan.topics)
-    const size = chance(random, 70) ? replicationFactor + observers : between(random, 1, plan.nodes)
+    const { name: topic, partitions, replicationFactor, observers = 0 } = randomElement(random, plan.topics)
+    const size = randomChance(random, 70)
+      ? replicationFactor + observers
+      : randomIntBetween(random, 1, plan.nodes)
     const replicas = shuffled(random, nodesOf(plan)).slice(0, size)
     await change({ topic, partition: random.below(partitions), replicas })
   })
@@ -143,14 +151,14 @@ export async function changeVoters(options: OperatorOptions): Promise<void> {
     if (lost !== undefined) {
       await replace(quorum, lost)
       onMark('voter replaced')
-    } else if (voteless !== undefined && chance(random, 70)) {
+    } else if (voteless !== undefined && randomChance(random, 70)) {
       await quorum.addVoter({ nodeId: voteless.nodeId, timeoutMs: TIMEOUT_MS })
       onMark('voter added')
-    } else if (voters.length === 1 || plan.faults.includes('wipe') || chance(random, 50)) {
-      await quorum.transferController({ nodeId: oneOf(random, voters).nodeId, timeoutMs: TIMEOUT_MS })
+    } else if (voters.length === 1 || plan.faults.includes('wipe') || randomChance(random, 50)) {
+      await quorum.transferController({ nodeId: randomElement(random, voters).nodeId, timeoutMs: TIMEOUT_MS })
       onMark('controller moved')
     } else {
-      await quorum.removeVoter({ nodeId: oneOf(random, voters).nodeId, timeoutMs: TIMEOUT_MS })
+      await quorum.removeVoter({ nodeId: randomElement(random, voters).nodeId, timeoutMs: TIMEOUT_MS })
       onMark('voter removed')
     }
   })
@@ -179,7 +187,7 @@ export async function repeat(
     } catch (thrown) {
       onTrace(`operator ${what}: ${toVltavaError(thrown).code}`)
     }
-    await sleep(by.clock, PAUSE_THINKS * plan.thinkMs * exponential(random))
+    await sleep(by.clock, PAUSE_THINKS * plan.thinkMs * randomExponential(random))
   }
 }
 

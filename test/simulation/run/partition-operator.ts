@@ -1,6 +1,6 @@
 // An operator who adds partitions to topics while the cluster is under load and faults.
 import type { PartitionIndex } from '../../../src/model/ids.ts'
-import { between, oneOf } from '../../../src/testing/process/random-choices.ts'
+import { randomElement, randomIntBetween } from '../../../src/testing/process/random-choices.ts'
 import { type OperatorOptions, repeat, TIMEOUT_MS } from './operator.ts'
 
 /** Enough partitions for several placements. More would only cost time. */
@@ -25,9 +25,9 @@ export async function addPartitions(options: PartitionOperatorOptions): Promise<
   )
   if (topics.length === 0) return
   await repeat(options, 'partitions', async () => {
-    const { name: topic, partitions: first } = oneOf(random, topics)
+    const { name: topic, partitions: first } = randomElement(random, topics)
     const before = known.get(topic)!
-    const wanted = between(random, before, Math.min(before + AT_ONCE_MAX, first + ADDED_MAX))
+    const wanted = randomIntBetween(random, before, Math.min(before + AT_ONCE_MAX, first + ADDED_MAX))
     await by.client.admin.createPartitions(topic, wanted, { timeoutMs: TIMEOUT_MS })
     if (wanted === before) return
     known.set(topic, wanted)

@@ -4,7 +4,12 @@ import type { ConsumerRecord } from '../../../src/client/common/records.ts'
 import type { ReadFrom } from '../../../src/client/reads/replica-choice.ts'
 import type { Session } from '../../../src/client/session/session.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
-import { between, chance, exponential, oneOf } from '../../../src/testing/process/random-choices.ts'
+import {
+  randomChance,
+  randomElement,
+  randomExponential,
+  randomIntBetween,
+} from '../../../src/testing/process/random-choices.ts'
 import type { SimulatedClient } from '../../../src/testing/simulation/simulated-cluster.ts'
 import { type Placed, SessionPromises } from '../invariants/session-promises.ts'
 import { demand } from '../invariants/violation.ts'
@@ -52,22 +57,22 @@ export class SessionUsers {
     const servers = this.#servers.map((server) => ({ ...server, producer: server.client.producer(limits) }))
     let cookie = ''
     while (!isStopping()) {
-      const { client, clock, producer } = oneOf(random, servers)
+      const { client, clock, producer } = randomElement(random, servers)
       const session = client.session(cookie, { producer })
       const request = { user, session, partition: random.below(topic.partitions) }
-      const readFrom = oneOf<ReadFrom>(random, [
+      const readFrom = randomElement<ReadFrom>(random, [
         'leader',
         'any',
         'any',
         'nearest',
-        between(random, 1, plan.nodes),
+        randomIntBetween(random, 1, plan.nodes),
       ])
       try {
-        if (user !== 'onlooker' && chance(random, 70)) await this.#write(request, acks === 'all')
-        if (chance(random, 60))
-          await this.#read(request, { readFrom, maxWaitMs: oneOf(random, [0, 50, 700]) })
+        if (user !== 'onlooker' && randomChance(random, 70)) await this.#write(request, acks === 'all')
+        if (randomChance(random, 60))
+          await this.#read(request, { readFrom, maxWaitMs: randomElement(random, [0, 50, 700]) })
         // A reload, which goes back in time if it reaches a replica that is behind the first.
-        if (chance(random, 40)) await this.#read(request, { readFrom: 'any', maxWaitMs: 50 })
+        if (randomChance(random, 40)) await this.#read(request, { readFrom: 'any', maxWaitMs: 50 })
       } catch (error) {
         if (!(error instanceof VltavaError) || error.code === 'UNKNOWN_SERVER_ERROR') throw error
         onTrace(`${user} ${error.code} ${error.message}`)
@@ -81,7 +86,7 @@ export class SessionUsers {
         if (isLoss) this.#promises.toldOfLoss(user, request.partition)
       }
       cookie = session.token()
-      await sleep(clock, Math.max(60, thinkMs()) * exponential(random))
+      await sleep(clock, Math.max(60, thinkMs()) * randomExponential(random))
     }
   }
 

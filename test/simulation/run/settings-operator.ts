@@ -1,6 +1,6 @@
 // An operator who changes settings of brokers and the throttles of moves while the cluster is under load and faults.
 import { toVltavaError } from '../../../src/model/errors.ts'
-import { chance, oneOf } from '../../../src/testing/process/random-choices.ts'
+import { randomChance, randomElement } from '../../../src/testing/process/random-choices.ts'
 import { nodesOf, type OperatorOptions, repeat, sleep, TIMEOUT_MS } from './operator.ts'
 
 /** Values that have an effect within a run. */
@@ -25,9 +25,11 @@ export async function changeSettings(options: OperatorOptions): Promise<void> {
   const { plan, random, by, onMark } = options
   const { brokers } = by.client.admin
   await repeat(options, 'settings', async () => {
-    const broker = chance(random, 50) ? null : oneOf(random, nodesOf(plan))
-    const name = oneOf(random, Object.keys(VALUES))
-    const change = chance(random, 30) ? { delete: [name] } : { set: { [name]: oneOf(random, VALUES[name]!) } }
+    const broker = randomChance(random, 50) ? null : randomElement(random, nodesOf(plan))
+    const name = randomElement(random, Object.keys(VALUES))
+    const change = randomChance(random, 30)
+      ? { delete: [name] }
+      : { set: { [name]: randomElement(random, VALUES[name]!) } }
     await brokers.alterConfigs({ broker, ...change, timeoutMs: TIMEOUT_MS })
     onMark('broker setting changed')
   })

@@ -3,8 +3,8 @@
 // their runs.
 import type { Random } from '../../../src/base/random.ts'
 import { FAULT_NAMES, type FaultName } from '../../../src/testing/cluster/faults.ts'
-import { between, chance, oneOf } from '../../../src/testing/process/random-choices.ts'
-import type { WorldPlan } from '../../../src/testing/simulation/world.ts'
+import { randomChance, randomElement, randomIntBetween } from '../../../src/testing/process/random-choices.ts'
+import type { EnvironmentConfig } from '../../../src/testing/simulation/simulation-environment.ts'
 
 /** Faults that were added later. They are drawn last. */
 const LATER_FAULTS: readonly FaultName[] = ['dead-flip', 'stop-power-loss', 'foreign-files', 'blackout']
@@ -22,7 +22,7 @@ export interface TopicPlan {
   readonly usedBy?: 'sessions' | 'groups'
 }
 
-export interface SimulationPlan extends WorldPlan {
+export interface SimulationPlan extends EnvironmentConfig {
   readonly settings: Readonly<Record<string, number>>
   readonly topics: readonly TopicPlan[]
   /** Virtual milliseconds with faults. */
@@ -86,25 +86,25 @@ export function planOf(
   const failing = withGrayFailure(growing, streams.stream('gray'))
   const timed = withWrongClocks(failing, streams.stream('clocks'))
   const locked = withAccess(timed, streams.stream('access'))
-  if (chance(streams.stream('sessions'), 25)) return withSideTopic(locked, 'sessions')
+  if (randomChance(streams.stream('sessions'), 25)) return withSideTopic(locked, 'sessions')
   return withGroup(locked, streams.stream('groups'))
 }
 
 function withAccess(plan: SimulationPlan, random: Random): SimulationPlan {
-  if (!chance(random, 15)) return plan
-  return { ...plan, access: { bytesPerSecond: oneOf(random, [null, 5_000, 50_000]) } }
+  if (!randomChance(random, 15)) return plan
+  return { ...plan, access: { bytesPerSecond: randomElement(random, [null, 5_000, 50_000]) } }
 }
 
 /** A consumer group, with times so short that faults cost members their partitions. */
 function withGroup(plan: SimulationPlan, random: Random): SimulationPlan {
-  if (!chance(random, 33)) return plan
+  if (!randomChance(random, 33)) return plan
   const settings = {
     ...plan.settings,
     'offsets.topic.num.partitions': 1,
     'offsets.topic.replication.factor': Math.min(3, plan.nodes),
-    'group.consumer.session.timeout.ms': oneOf(random, [2_000, 6_000]),
-    'group.consumer.disconnect.grace.ms': oneOf(random, [0, 300, 1_000]),
-    'group.consumer.failover.grace.ms': oneOf(random, [500, 3_000]),
+    'group.consumer.session.timeout.ms': randomElement(random, [2_000, 6_000]),
+    'group.consumer.disconnect.grace.ms': randomElement(random, [0, 300, 1_000]),
+    'group.consumer.failover.grace.ms': randomElement(random, [500, 3_000]),
   }
   // The internal topic may still be missing when the dead node is chosen.
   return { ...withSideTopic(plan, 'groups'), settings, leavesOneDead: false }
@@ -119,44 +119,44 @@ function withSideTopic(plan: SimulationPlan, usedBy: NonNullable<TopicPlan['used
 
 /** @param only replays the seed with these faults alone */
 export function drawPlan(random: Random, only: readonly FaultName[] = FAULT_NAMES): SimulationPlan {
-  const nodes = oneOf(random, [1, 2, 3, 3, 3, 3, 3, 3, 4, 5])
-  const voters = nodes >= 5 ? oneOf(random, [3, 5]) : nodes >= 3 ? 3 : 1
+  const nodes = randomElement(random, [1, 2, 3, 3, 3, 3, 3, 3, 4, 5])
+  const voters = nodes >= 5 ? randomElement(random, [3, 5]) : nodes >= 3 ? 3 : 1
   const isPossible = (name: FaultName): boolean =>
     only.includes(name) && (nodes > 1 || !NEEDS_ANOTHER.includes(name))
-  const drawn = FAULT_NAMES.filter((name) => !LATER_FAULTS.includes(name) && chance(random, 45))
+  const drawn = FAULT_NAMES.filter((name) => !LATER_FAULTS.includes(name) && randomChance(random, 45))
   const faults = drawn.filter(isPossible)
-  const isFast = chance(random, 50)
+  const isFast = randomChance(random, 50)
   const plan: SimulationPlan = {
     nodes,
     voters,
     settings: drawSettings(random, isFast),
-    topics: Array.from({ length: between(random, 1, 2) }, (_, i) =>
+    topics: Array.from({ length: randomIntBetween(random, 1, 2) }, (_, i) =>
       drawTopic(random, { nodes, name: `t${i + 1}` }),
     ),
-    latency: oneOf(random, [
+    latency: randomElement(random, [
       { minMs: 0.1, meanMs: 0.5 },
       { minMs: 0.5, meanMs: 3 },
       { minMs: 2, meanMs: 20 },
     ]),
-    bytesPerMs: oneOf(random, [Number.MAX_SAFE_INTEGER, 100_000, 2_000]),
-    disk: oneOf(random, [
+    bytesPerMs: randomElement(random, [Number.MAX_SAFE_INTEGER, 100_000, 2_000]),
+    disk: randomElement(random, [
       { syncMs: 0.5, otherMs: 0.05 },
       { syncMs: 3, otherMs: 0.3 },
       { syncMs: 25, otherMs: 1 },
     ]),
     faults,
-    faultEveryMs: oneOf(random, [500, 1_500, 4_000]),
-    faultLastsMs: oneOf(random, [300, 1_500, 5_000]),
-    safetyMs: between(random, 8_000, 24_000),
-    leavesOneDead: chance(random, 40),
-    producers: between(random, 1, 3),
-    consumers: between(random, 1, 2),
-    thinkMs: oneOf(random, [5, 30, 120]),
-    recordsPerSendMax: oneOf(random, [1, 5, 30]),
-    valuePadding: oneOf(random, [0, 50, 600]),
+    faultEveryMs: randomElement(random, [500, 1_500, 4_000]),
+    faultLastsMs: randomElement(random, [300, 1_500, 5_000]),
+    safetyMs: randomIntBetween(random, 8_000, 24_000),
+    leavesOneDead: randomChance(random, 40),
+    producers: randomIntBetween(random, 1, 3),
+    consumers: randomIntBetween(random, 1, 2),
+    thinkMs: randomElement(random, [5, 30, 120]),
+    recordsPerSendMax: randomElement(random, [1, 5, 30]),
+    valuePadding: randomElement(random, [0, 50, 600]),
     recordKeys: null,
-    deliveryTimeoutMs: oneOf(random, [1_500, 5_000, 15_000]),
-    makesTopics: chance(random, 30),
+    deliveryTimeoutMs: randomElement(random, [1_500, 5_000, 15_000]),
+    makesTopics: randomChance(random, 30),
     deletesRecords: false,
     changesRoles: false,
     changesVoters: false,
@@ -165,11 +165,11 @@ export function drawPlan(random: Random, only: readonly FaultName[] = FAULT_NAME
     movesReplicas: false,
   }
   // Later additions, drawn last.
-  const deleting = chance(random, 35) ? withDeletion(random, plan) : plan
-  const isLoose = chance(random, 15)
+  const deleting = randomChance(random, 35) ? withDeletion(random, plan) : plan
+  const isLoose = randomChance(random, 15)
   const flushing = isLoose ? withLooseFlush(random, deleting) : deleting
-  const compacting = chance(random, 20) ? withCompaction(random, flushing) : flushing
-  const later = LATER_FAULTS.filter((name) => chance(random, 35) && isPossible(name))
+  const compacting = randomChance(random, 20) ? withCompaction(random, flushing) : flushing
+  const later = LATER_FAULTS.filter((name) => randomChance(random, 35) && isPossible(name))
   const possible = isLoose ? later.filter((name) => !CRASHES.includes(name)) : later
   return { ...compacting, faults: [...compacting.faults, ...possible] }
 }
@@ -177,71 +177,71 @@ export function drawPlan(random: Random, only: readonly FaultName[] = FAULT_NAME
 /** Topics with log compaction, which runs as often as possible. */
 function withCompaction(random: Random, plan: SimulationPlan): SimulationPlan {
   const configs = {
-    'cleanup.policy': plan.deletesRecords ? oneOf(random, ['compact', 'compact,delete']) : 'compact',
-    'min.cleanable.dirty.ratio': oneOf(random, ['0', '0.5']),
-    'min.compaction.lag.ms': oneOf(random, ['0', '2000']),
-    'segment.ms': oneOf(random, ['500', '2000']),
+    'cleanup.policy': plan.deletesRecords ? randomElement(random, ['compact', 'compact,delete']) : 'compact',
+    'min.cleanable.dirty.ratio': randomElement(random, ['0', '0.5']),
+    'min.compaction.lag.ms': randomElement(random, ['0', '2000']),
+    'segment.ms': randomElement(random, ['500', '2000']),
   }
   return {
     ...plan,
-    recordKeys: oneOf(random, [1, 10, 100]),
-    settings: { ...plan.settings, 'log.cleaner.backoff.ms': oneOf(random, [50, 500, 3_000]) },
+    recordKeys: randomElement(random, [1, 10, 100]),
+    settings: { ...plan.settings, 'log.cleaner.backoff.ms': randomElement(random, [50, 500, 3_000]) },
     topics: plan.topics.map((topic) => ({ ...topic, configs: { ...topic.configs, ...configs } })),
   }
 }
 
 /** Topics with observers, and an operator who changes replica roles and flush.messages under load. */
 export function withOperator(plan: SimulationPlan, random: Random): SimulationPlan {
-  const isObserved = chance(random, 25)
-  const changesFlush = chance(random, 70) && !plan.faults.some((name) => CRASHES.includes(name))
+  const isObserved = randomChance(random, 25)
+  const changesFlush = randomChance(random, 70) && !plan.faults.some((name) => CRASHES.includes(name))
   if (!isObserved) return { ...plan, changesFlush }
   const topics = plan.topics.map((topic) => withFewerVoters(random, topic, plan.nodes))
-  const changesRoles = chance(random, 60)
+  const changesRoles = randomChance(random, 60)
   // A role change in progress could leave too few replicas without the dead node.
   return { ...plan, topics, changesFlush, changesRoles, leavesOneDead: plan.leavesOneDead && !changesRoles }
 }
 
 /** An operator who moves replicas to other brokers under load. */
 function withMoves(plan: SimulationPlan, random: Random): SimulationPlan {
-  const movesReplicas = plan.nodes > 1 && chance(random, 20)
+  const movesReplicas = plan.nodes > 1 && randomChance(random, 20)
   // The last copies of a partition could have moved to the dead node.
   return movesReplicas ? { ...plan, movesReplicas, leavesOneDead: false } : plan
 }
 
 /** An operator who changes the voters of the controller quorum and moves the active controller. */
 export function withQuorumOperator(plan: SimulationPlan, random: Random): SimulationPlan {
-  if (!chance(random, 25) || plan.voters < 3) return plan
+  if (!randomChance(random, 25) || plan.voters < 3) return plan
   // A removed voter could leave too few without the dead node.
   return { ...plan, changesVoters: true, leavesOneDead: false }
 }
 
 /** Nodes in racks, some of which hold several nodes. Seeds without racks keep the same plan, and so the same trace. */
 export function withRacks(plan: SimulationPlan, random: Random): SimulationPlan {
-  if (!chance(random, 30) || plan.nodes < 3) return plan
-  return { ...plan, racks: between(random, 2, plan.nodes - 1) }
+  if (!randomChance(random, 30) || plan.nodes < 3) return plan
+  return { ...plan, racks: randomIntBetween(random, 2, plan.nodes - 1) }
 }
 
 /** Consumers that read from followers and observers. */
 function withReplicaReads(plan: SimulationPlan, random: Random): SimulationPlan {
-  const readsReplicas = chance(random, 35) && plan.topics.some(hasFollowers)
+  const readsReplicas = randomChance(random, 35) && plan.topics.some(hasFollowers)
   return { ...plan, readsReplicas }
 }
 
 /** An operator who drains and unregisters brokers. */
 function withBrokerRemoval(plan: SimulationPlan, random: Random): SimulationPlan {
-  if (!chance(random, 20) || plan.nodes < 2) return plan
+  if (!randomChance(random, 20) || plan.nodes < 2) return plan
   // The last copies of a partition could have moved to the dead node.
   return { ...plan, removesBrokers: true, leavesOneDead: false }
 }
 
 /** An operator who changes settings of brokers. */
 function withSettingsOperator(plan: SimulationPlan, random: Random): SimulationPlan {
-  return chance(random, 20) ? { ...plan, changesSettings: true } : plan
+  return randomChance(random, 20) ? { ...plan, changesSettings: true } : plan
 }
 
 /** An operator who adds partitions to topics. */
 function withGrowth(plan: SimulationPlan, random: Random): SimulationPlan {
-  return chance(random, 20) ? { ...plan, addsPartitions: true } : plan
+  return randomChance(random, 20) ? { ...plan, addsPartitions: true } : plan
 }
 
 const HOUR_MS = 3_600_000
@@ -252,16 +252,16 @@ const HOUR_MS = 3_600_000
  */
 function withWrongClocks(plan: SimulationPlan, random: Random): SimulationPlan {
   // Without other voters a controller has no clock to compare its own with.
-  if (!chance(random, 25) || plan.voters < 3 || plan.changesVoters || plan.deletesRecords) return plan
+  if (!randomChance(random, 25) || plan.voters < 3 || plan.changesVoters || plan.deletesRecords) return plan
   const clocksAheadMs = Array.from(
     { length: plan.nodes },
-    (_, i) => oneOf(random, [0, 0, 24, -24]) * (i + 1) * HOUR_MS,
+    (_, i) => randomElement(random, [0, 0, 24, -24]) * (i + 1) * HOUR_MS,
   )
   const configs = { 'retention.ms': String(12 * HOUR_MS) }
   return {
     ...plan,
     clocksAheadMs,
-    settings: { ...plan.settings, 'log.retention.check.interval.ms': oneOf(random, [200, 1_000]) },
+    settings: { ...plan.settings, 'log.retention.check.interval.ms': randomElement(random, [200, 1_000]) },
     topics: plan.topics.map((topic) => ({ ...topic, configs: { ...topic.configs, ...configs } })),
   }
 }
@@ -271,7 +271,7 @@ function withWrongClocks(plan: SimulationPlan, random: Random): SimulationPlan {
  * lag time so long that it does not end the failure first.
  */
 export function withGrayFailure(plan: SimulationPlan, random: Random): SimulationPlan {
-  if (!chance(random, 25) || plan.nodes < 3) return plan
+  if (!randomChance(random, 25) || plan.nodes < 3) return plan
   const [first, ...others] = plan.topics
   const configs = { ...first!.configs, 'min.insync.replicas': '2' }
   return {
@@ -293,7 +293,7 @@ function withFewerVoters(random: Random, topic: TopicPlan, nodes: number): Topic
   // When every node has a replica, one of them becomes an observer.
   const isFull = free === 0 && topic.replicationFactor >= 3
   const replicationFactor = topic.replicationFactor - (isFull ? 1 : 0)
-  const observers = isFull ? 1 : between(random, 0, Math.min(free, 2))
+  const observers = isFull ? 1 : randomIntBetween(random, 0, Math.min(free, 2))
   const minIsr = Math.min(replicationFactor, Number(topic.configs['min.insync.replicas']))
   // At most the number of voting replicas, or role changes would change the effective minimum.
   const configs = { ...topic.configs, 'min.insync.replicas': String(minIsr) }
@@ -301,17 +301,20 @@ function withFewerVoters(random: Random, topic: TopicPlan, nodes: number): Topic
 }
 
 function withDeletion(random: Random, plan: SimulationPlan): SimulationPlan {
-  const limits = oneOf(random, [
+  const limits = randomElement(random, [
     { 'retention.bytes': '20000' },
     { 'retention.bytes': '60000' },
     { 'retention.ms': '4000', 'segment.ms': '2000' },
     { 'retention.ms': '-1', 'segment.ms': '500' },
   ])
-  const configs = { ...limits, 'file.delete.delay.ms': String(oneOf(random, [0, 500, 60_000])) }
+  const configs = { ...limits, 'file.delete.delay.ms': String(randomElement(random, [0, 500, 60_000])) }
   return {
     ...plan,
     deletesRecords: true,
-    settings: { ...plan.settings, 'log.retention.check.interval.ms': oneOf(random, [100, 500, 2_000]) },
+    settings: {
+      ...plan.settings,
+      'log.retention.check.interval.ms': randomElement(random, [100, 500, 2_000]),
+    },
     topics: plan.topics.map((topic) => ({ ...topic, configs: { ...topic.configs, ...configs } })),
   }
 }
@@ -337,7 +340,7 @@ const CRASHES: readonly FaultName[] = [
 function withLooseFlush(random: Random, plan: SimulationPlan): SimulationPlan {
   const topics = plan.topics.map((topic) => ({
     ...topic,
-    configs: { ...topic.configs, 'flush.messages': String(oneOf(random, [1, 2, 50, 1_000_000])) },
+    configs: { ...topic.configs, 'flush.messages': String(randomElement(random, [1, 2, 50, 1_000_000])) },
   }))
   return {
     ...plan,
@@ -351,30 +354,35 @@ function drawSettings(random: Random, isFast: boolean): Record<string, number> {
   return {
     'broker.heartbeat.interval.ms': isFast ? 100 : 500,
     'broker.session.timeout.ms': isFast ? 600 : 3_000,
-    'broker.disconnect.grace.ms': oneOf(random, [0, 50, 250]),
+    'broker.disconnect.grace.ms': randomElement(random, [0, 50, 250]),
     'controller.quorum.election.timeout.ms': isFast ? 300 : 1_000,
     'controller.quorum.heartbeat.interval.ms': isFast ? 50 : 100,
-    'replica.lag.time.max.ms': oneOf(random, [500, 2_000, 10_000]),
-    'replica.fetch.wait.max.ms': oneOf(random, [20, 100, 500]),
-    'replica.fetch.max.bytes': oneOf(random, [1_024, 16_384, 4 * 1024 * 1024]),
-    'replica.high.watermark.checkpoint.interval.ms': oneOf(random, [200, 1_000, 5_000]),
-    'log.tail.cache.bytes': oneOf(random, [0, 4_096, 64 * 1024 * 1024]),
-    'controlled.shutdown.timeout.ms': oneOf(random, [100, 2_000]),
+    'replica.lag.time.max.ms': randomElement(random, [500, 2_000, 10_000]),
+    'replica.fetch.wait.max.ms': randomElement(random, [20, 100, 500]),
+    'replica.fetch.max.bytes': randomElement(random, [1_024, 16_384, 4 * 1024 * 1024]),
+    'replica.high.watermark.checkpoint.interval.ms': randomElement(random, [200, 1_000, 5_000]),
+    'log.tail.cache.bytes': randomElement(random, [0, 4_096, 64 * 1024 * 1024]),
+    'controlled.shutdown.timeout.ms': randomElement(random, [100, 2_000]),
     // Small values make voters and brokers that were down start from a snapshot.
-    'metadata.log.max.record.bytes.between.snapshots': oneOf(random, [1_024, 2_048, 8_192, 20 * 1024 * 1024]),
+    'metadata.log.max.record.bytes.between.snapshots': randomElement(random, [
+      1_024,
+      2_048,
+      8_192,
+      20 * 1024 * 1024,
+    ]),
   }
 }
 
 function drawTopic(random: Random, topic: { readonly nodes: number; readonly name: string }): TopicPlan {
-  const replicationFactor = Math.min(topic.nodes, oneOf(random, [1, 2, 3, 3, 3]))
+  const replicationFactor = Math.min(topic.nodes, randomElement(random, [1, 2, 3, 3, 3]))
   return {
     name: topic.name,
-    partitions: between(random, 1, 3),
+    partitions: randomIntBetween(random, 1, 3),
     replicationFactor,
     configs: {
-      'min.insync.replicas': String(oneOf(random, [1, 2, 2, replicationFactor])),
-      'segment.bytes': String(oneOf(random, [16 * 1024, 64 * 1024, 1024 * 1024])),
-      'index.interval.bytes': String(oneOf(random, [0, 256, 4_096])),
+      'min.insync.replicas': String(randomElement(random, [1, 2, 2, replicationFactor])),
+      'segment.bytes': String(randomElement(random, [16 * 1024, 64 * 1024, 1024 * 1024])),
+      'index.interval.bytes': String(randomElement(random, [0, 256, 4_096])),
     },
   }
 }

@@ -1,5 +1,5 @@
 import { afterEach, describe, expect, it, vi } from 'vitest'
-import { NodePoison } from '../../../src/platform/node/node-poison.ts'
+import { NondeterministicApiGuard } from '../../../src/platform/node/nondeterministic-api-guard.ts'
 import { FAULT_NAMES } from '../../../src/testing/simulation/nemesis.ts'
 import { ClusterInvariants } from '../invariants/cluster-invariants.ts'
 import { InvariantViolation } from '../invariants/violation.ts'
@@ -23,7 +23,7 @@ async function poisoned(
   seed: number,
 ): Promise<{ readonly result: SimulationResult; readonly used: string[] }> {
   const used: string[] = []
-  const poison = new NodePoison(({ message }) => used.push(message))
+  const poison = new NondeterministicApiGuard(({ message }) => used.push(message))
   try {
     const result = await runSimulation({
       seed,

@@ -2,21 +2,25 @@
 
 import { UNREGISTERED_REASON } from '../../../src/broker/cluster/broker-lifecycle.ts'
 import { checkHistory } from '../../../src/history/check-history.ts'
-import type { HistoryKey } from '../../../src/history/history.ts'
-import { historyKey, parseHistoryKey } from '../../../src/history/history-key.ts'
+import type { TopicPartitionKey } from '../../../src/history/history.ts'
+import { parseTopicPartitionKey, topicPartitionKey } from '../../../src/history/history-key.ts'
 import type { NodeId, Offset } from '../../../src/model/ids.ts'
 import { createNodeCpu } from '../../../src/platform/node/node-cpu.ts'
 import type { SimulatedNetwork } from '../../../src/testing/network/simulated-network.ts'
-import { chance } from '../../../src/testing/process/random-choices.ts'
-import { blackOut, type FaultHooks, type FaultName } from '../../../src/testing/simulation/nemesis.ts'
+import { randomChance } from '../../../src/testing/process/random-choices.ts'
+import {
+  type FaultHooks,
+  type FaultName,
+  startNetworkOutage,
+} from '../../../src/testing/simulation/nemesis.ts'
 import { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
-import type { ObservedNode, SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
+import type { RunningNodeView, SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
+import { SimulationEnvironment } from '../../../src/testing/simulation/simulation-environment.ts'
 import type {
   SimulationKernel,
   SimulationKernelOptions,
   StopReason,
 } from '../../../src/testing/simulation/simulation-kernel.ts'
-import { World } from '../../../src/testing/simulation/world.ts'
 import { ClusterInvariants } from '../invariants/cluster-invariants.ts'
 import { accessSettings, loginOf } from './access.ts'
 import { BitFlips } from './bit-flips.ts'
@@ -93,7 +97,7 @@ class SimulationRun {
   readonly #streams: RandomStreams
   readonly #plan: SimulationPlan
   readonly #kernel: SimulationKernel
-  readonly #world: World
+  readonly #world: SimulationEnvironment
   readonly #network: SimulatedNetwork
   readonly #cluster: SimulatedCluster
   readonly #copies: KeptCopies
@@ -104,7 +108,7 @@ class SimulationRun {
   readonly #invariants = new ClusterInvariants()
   readonly #marks = new Map<string, number>()
   /** The largest log start offset of any replica of each key. */
-  readonly #logStarts = new Map<HistoryKey, number>()
+  readonly #logStarts = new Map<TopicPartitionKey, number>()
   #acknowledged = 0
   /** The first problem. It ends the run after the current event. */
   #problem: Error | null = null
@@ -130,7 +134,7 @@ class SimulationRun {
       copies: this.#copies,
       newestMetadata: () => this.#invariants.newestMetadata,
       hasFlips: () => this.#bitFlips.left.length > 0,
-      hasCutLinks: () => this.#network.hasCutLinks,
+      hasCutLinks: () => this.#network.hasBlockedLinks,
     })
     this.#bitFlips = new BitFlips({
       ...this.#common(),
@@ -139,7 +143,7 @@ class SimulationRun {
       newestMetadata: () => this.#invariants.newestMetadata,
       committedEnd: (key) => this.#invariants.committedEnd(key),
       isKeptByAnother: (...args) => this.#copies.isKeptByAnother(...args),
-      logStartOf: (topic, partition) => this.#logStarts.get(historyKey(topic, partition)) ?? 0,
+      logStartOf: (topic, partition) => this.#logStarts.get(topicPartitionKey(topic, partition)) ?? 0,
     })
     this.#foreignFiles = new ForeignFiles({
       ...this.#common(),
@@ -169,7 +173,8 @@ class SimulationRun {
       await this.#shutDown()
     } catch (thrown) {
       const what = thrown instanceof StoppedEarly ? null : describeError(thrown)
-      if (what !== null) failure = { what, atEvent: this.#kernel.events, atMs: this.#kernel.nowMs }
+      if (what !== null)
+        failure = { what, atEvent: this.#kernel.executedEventCount, atMs: this.#kernel.nowMs }
     }
     for (const [name, count] of Object.entries(this.#network.counts))
       this.#mark(`network ${name}`, count as number)
@@ -180,13 +185,13 @@ class SimulationRun {
       plan: this.#plan,
       failure,
       digest: this.#world.trace.digest(),
-      prefixes: this.#world.trace.prefixes,
-      events: this.#kernel.events,
+      prefixes: this.#world.trace.intermediateDigests,
+      events: this.#kernel.executedEventCount,
       virtualMs: this.#kernel.nowMs,
       marks: this.#marks,
       operations: this.#workload.recorder.events.length / 2,
       acknowledged: this.#acknowledged,
-      recent: this.#world.trace.recent,
+      recent: this.#world.trace.recentLines,
     }
   }
 
@@ -198,7 +203,7 @@ class SimulationRun {
     }
     this.#inTurn(() => this.#workload.start())
     // Most clusters form without faults. The others must survive faults during their formation.
-    if (chance(random, 70)) await this.#advance(3_000)
+    if (randomChance(random, 70)) await this.#advance(3_000)
     this.#inTurn(() => this.#world.nemesis.start())
     await this.#advance(this.#plan.safetyMs)
   }
@@ -233,7 +238,7 @@ class SimulationRun {
       budgetMs: HEAL_BUDGET_MS,
       what: () => `the replicas do not become equal again: ${rest.whyNotLevel()}`,
     })
-    this.#invariants.checkDeep(this.#cluster.observed())
+    this.#invariants.checkDeep(this.#cluster.runningNodes())
     rest.checkEqual()
     rest.checkLatest()
     rest.checkTopics(this.#workload.extraTopics)
@@ -250,7 +255,7 @@ class SimulationRun {
     this.#mark(`gray ${kind}`)
     this.#world.log(`gray failure of ${key}, led by ${leader}: ${kind}`)
     // A replica with a flipped bit is a second failure: it leaves the ISR until it is repaired.
-    const { topic, partition } = parseHistoryKey(key)
+    const { topic, partition } = parseTopicPartitionKey(key)
     const isDamaged = this.#bitFlips.nodesLeft(topic, partition).length > 0
     this.#inTurn(() => failure.begin())
     const goesOn = await this.#whenDone('a record', () => this.#workload.isAcknowledged(key, GO_ON_MAX_MS))
@@ -271,7 +276,7 @@ class SimulationRun {
     await this.#whenDone('records before a cut of all links', write)
     let healedAtMs = 0
     this.#inTurn(() => {
-      const cutMs = blackOut({ network: this.#network, cluster: this.#cluster, random })
+      const cutMs = startNetworkOutage({ network: this.#network, cluster: this.#cluster, random })
       this.#kernel.schedule(this.#kernel.nowMs + cutMs, () => {
         this.#network.heal()
         healedAtMs = this.#kernel.nowMs
@@ -316,13 +321,13 @@ class SimulationRun {
   }
 
   /** The high watermarks of all leaders. They include records whose sends had no answer and that no client has read. */
-  #committedEnds(): ReadonlyMap<HistoryKey, Offset> {
-    const ends = new Map<HistoryKey, Offset>()
-    for (const { server } of this.#cluster.observed()) {
-      for (const { leader, topicId, partition } of server.broker?.registry.hosted ?? []) {
+  #committedEnds(): ReadonlyMap<TopicPartitionKey, Offset> {
+    const ends = new Map<TopicPartitionKey, Offset>()
+    for (const { server } of this.#cluster.runningNodes()) {
+      for (const { leader, topicId, partition } of server.broker?.registry.hostedPartitions ?? []) {
         const topic = server.broker!.image.topics.get(topicId)
         if (leader !== null && topic !== undefined)
-          ends.set(historyKey(topic.name, partition), leader.highWatermark)
+          ends.set(topicPartitionKey(topic.name, partition), leader.highWatermark)
       }
     }
     return ends
@@ -330,19 +335,19 @@ class SimulationRun {
 
   /** @param changed the nodes that may have changed; null for any node */
   #look(changed: ReadonlySet<NodeId> | null, checks: boolean): void {
-    const nodes = this.#cluster.observed()
+    const nodes = this.#cluster.runningNodes()
     if (changed?.size !== 0) this.#noteLogStarts(nodes)
     if (checks) this.#invariants.check(nodes, changed)
   }
 
-  #noteLogStarts(nodes: readonly ObservedNode[]): void {
+  #noteLogStarts(nodes: readonly RunningNodeView[]): void {
     if (!this.#plan.deletesRecords) return
     for (const { server } of nodes) {
-      for (const { log, topicId, partition } of server.broker?.registry.hosted ?? []) {
+      for (const { log, topicId, partition } of server.broker?.registry.hostedPartitions ?? []) {
         if (log.logStartOffset === 0) continue
         const topic = server.broker!.image.topics.get(topicId)
         if (topic === undefined) continue
-        const key = historyKey(topic.name, partition)
+        const key = topicPartitionKey(topic.name, partition)
         if (log.logStartOffset > (this.#logStarts.get(key) ?? 0)) this.#logStarts.set(key, log.logStartOffset)
       }
     }
@@ -386,7 +391,7 @@ class SimulationRun {
       throw new Error(
         `SIM-14: everybody has left, but ${this.#network.openChannels} channels, ${this.#network.pendingDials} dials and ${this.#network.openListeners} listeners are open`,
       )
-    for (const { counted, name } of clients) {
+    for (const { timerCountingClock: counted, name } of clients) {
       if (counted.pendingTimers > 0)
         throw new Error(`SIM-14: ${name} is closed, but ${counted.pendingTimers} of its timers wait`)
     }
@@ -437,7 +442,7 @@ class SimulationRun {
       ...(eventsMax === undefined ? {} : { eventsMax }),
       afterEvent: () => {
         if (this.#problem !== null) throw this.#problem
-        const changed = this.#cluster.takeChanged()
+        const changed = this.#cluster.takeChangedNodeIds()
         this.#look(changed, checks)
         return isDone()
       },
@@ -462,10 +467,10 @@ class SimulationRun {
     }
   }
 
-  #newWorld(): World {
-    return new World({
+  #newWorld(): SimulationEnvironment {
+    return new SimulationEnvironment({
       streams: this.#streams,
-      plan: this.#plan,
+      config: this.#plan,
       faultHooks: this.#faultHooks(),
       onLine: this.#options.onLine,
       onTurn: this.#options.onTurn,
@@ -481,7 +486,7 @@ class SimulationRun {
         if (isUnregistered) this.#mark('unregistered broker ended')
         else if (!this.#world.hasRecentDiskFault(node))
           this.#fail(new Error(`JEP-4: node ${node}: ${reason}: ${describeError(error)}`))
-        this.#world.nemesis.nodeEnded(this.#cluster.node(node))
+        this.#world.nemesis.restartCrashedNode(this.#cluster.node(node))
       },
       onLoggedError: (node, text) => {
         const hasFlips = this.#marks.has('fault bit-flip') || this.#marks.has('fault dead-flip')
@@ -514,18 +519,18 @@ class SimulationRun {
       this.#fail(new Error('RAFT-23: a voter does not vote any more although no disk was lost'))
   }
 
-  #noteAcknowledged(key: HistoryKey, offset: number): void {
+  #noteAcknowledged(key: TopicPartitionKey, offset: number): void {
     this.#acknowledged++
     this.#demand(key, (partition) => this.#invariants.acknowledged(partition, offset))
   }
 
   /** Checks an answer that a client got for a partition. */
   #demand(
-    key: HistoryKey,
+    key: TopicPartitionKey,
     check: (target: { readonly topicId: string; readonly partition: number }) => void,
   ): void {
     if (this.#options.invariants === false) return
-    const { topic, partition } = parseHistoryKey(key)
+    const { topic, partition } = parseTopicPartitionKey(key)
     const topicId = this.#invariants.topicId(topic)
     try {
       if (topicId === null) throw new Error(`CHK-19: ${key} was used, but no node knows it`)

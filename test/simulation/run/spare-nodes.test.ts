@@ -8,11 +8,11 @@ interface Situation {
   readonly full?: number
   /** The node that still takes its disk for full. */
   readonly readOnly?: number
-  readonly hasCutLinks?: boolean
+  readonly hasBlockedLinks?: boolean
 }
 
 /** Three ready nodes, each with an in-sync replica of one partition. */
-function spareNodesOf({ minIsr, full, readOnly, hasCutLinks = false }: Situation): SpareNodes {
+function spareNodesOf({ minIsr, full, readOnly, hasBlockedLinks = false }: Situation): SpareNodes {
   const ids = [1, 2, 3]
   const partition = { partition: 0, replicas: ids, isr: ids, observers: [], reassignment: null }
   const configs = new Map([['min.insync.replicas', String(minIsr)]])
@@ -29,7 +29,7 @@ function spareNodesOf({ minIsr, full, readOnly, hasCutLinks = false }: Situation
     copies: { isKeptByAnother: () => true },
     newestMetadata: () => image as unknown as ClusterImage,
     hasFlips: () => false,
-    hasCutLinks: () => hasCutLinks,
+    hasBlockedLinks: () => hasBlockedLinks,
   } as unknown as SpareNodesOptions)
 }
 
@@ -39,8 +39,8 @@ describe('the disk of node 1 may be replaced', () => {
     [{ minIsr: 1, full: 1, readOnly: 1 }, true],
     [{ minIsr: 1, full: 2 }, false],
     [{ minIsr: 1, readOnly: 2 }, false],
-    [{ minIsr: 1, hasCutLinks: true }, false],
-    [{ minIsr: 2, full: 2, readOnly: 2, hasCutLinks: true }, true],
+    [{ minIsr: 1, hasBlockedLinks: true }, false],
+    [{ minIsr: 2, full: 2, readOnly: 2, hasBlockedLinks: true }, true],
   ])('%j -> %s', (situation, mayWipe) => {
     expect(spareNodesOf(situation).mayWipe(1)).toBe(mayWipe)
   })

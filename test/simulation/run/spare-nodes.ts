@@ -1,6 +1,6 @@
 // Finds nodes and disks that a cluster can lose: all committed records stay, and the other nodes can go on.
 import type { Random } from '../../../src/base/random.ts'
-import { type ClusterImage, votersOf } from '../../../src/metadata/cluster-image.ts'
+import { type ClusterImage, nonObserverReplicas } from '../../../src/metadata/cluster-image.ts'
 import { minIsrOf } from '../../../src/metadata/eligible-replicas.ts'
 import type { BrokerEpoch, NodeId } from '../../../src/model/ids.ts'
 import type { SimulatedCluster } from '../../../src/testing/simulation/simulated-cluster.ts'
@@ -75,7 +75,7 @@ export class SpareNodes {
     for (const { name, partitions, configs } of image.topics.values()) {
       const minIsr = Number(configs.get('min.insync.replicas') ?? 2)
       for (const partition of partitions) {
-        const voters = votersOf(partition)
+        const voters = nonObserverReplicas(partition)
         const left = voters.filter((replica) => replica !== id).length
         if (!copies.isKeptByAnother(name, partition, id)) return false
         if (left < Math.min(minIsr, voters.length)) return false

@@ -5,14 +5,19 @@ import type { Random } from '../../../src/base/random.ts'
 import type { Client } from '../../../src/client/client.ts'
 import type { ProducerOptions } from '../../../src/client/producer/producer-options.ts'
 import type { ReadFrom } from '../../../src/client/reads/replica-choice.ts'
-import type { HistoryKey, HistoryValue } from '../../../src/history/history.ts'
-import { historyKey, parseHistoryKey } from '../../../src/history/history-key.ts'
+import type { HistoryValue, TopicPartitionKey } from '../../../src/history/history.ts'
+import { parseTopicPartitionKey, topicPartitionKey } from '../../../src/history/history-key.ts'
 import { HistoryRecorder } from '../../../src/history/history-recorder.ts'
 import { toVltavaError } from '../../../src/model/errors.ts'
 import type { Offset } from '../../../src/model/ids.ts'
 import type { SimulatedNetwork } from '../../../src/testing/network/simulated-network.ts'
-import { between, chance, exponential, oneOf } from '../../../src/testing/process/random-choices.ts'
-import { finalPhase } from '../../../src/testing/recording/final-phase.ts'
+import {
+  randomChance,
+  randomElement,
+  randomExponential,
+  randomIntBetween,
+} from '../../../src/testing/process/random-choices.ts'
+import { runFinalReads } from '../../../src/testing/recording/final-phase.ts'
 import { RecordedConsumer } from '../../../src/testing/recording/recorded-consumer.ts'
 import type { RecordedProcessOptions } from '../../../src/testing/recording/recorded-process.ts'
 import { RecordedProducer, type SendOutcome } from '../../../src/testing/recording/recorded-producer.ts'
@@ -58,13 +63,13 @@ export interface WorkloadOptions {
   readonly onMark: (name: string) => void
   readonly onFailure: (thrown: unknown) => void
   /** A record was acknowledged at this offset. */
-  readonly onAcknowledged: (key: HistoryKey, offset: number) => void
+  readonly onAcknowledged: (key: TopicPartitionKey, offset: number) => void
   /** Called when a deletion was acknowledged. The log then starts at this offset or later. */
-  readonly onDeleted: (key: HistoryKey, offset: number) => void
+  readonly onDeleted: (key: TopicPartitionKey, offset: number) => void
   /** The largest log start offset of any replica of the key. */
-  readonly logStartOf: (key: HistoryKey) => number
+  readonly logStartOf: (key: TopicPartitionKey) => number
   /** Called when the records up to this offset were read. */
-  readonly onRead: (key: HistoryKey, offset: number) => void
+  readonly onRead: (key: TopicPartitionKey, offset: number) => void
 }
 
 /** The expected state of a topic that the workload creates or deletes itself. */
@@ -78,7 +83,7 @@ export class Workload {
   readonly partitionCounts = new Map<string, number>()
   readonly #options: WorkloadOptions
   /** All keys. The list grows when topics get more partitions. */
-  readonly #keys: HistoryKey[]
+  readonly #keys: TopicPartitionKey[]
   readonly #codec: ValueCodec
   readonly #running: Promise<void>[] = []
   /** By value: where its log started when its send ended. */
@@ -94,7 +99,7 @@ export class Workload {
     this.#keys = topics
       .filter(({ usedBy }) => usedBy === undefined)
       .flatMap(({ name, partitions }) =>
-        Array.from({ length: partitions }, (_, partition) => historyKey(name, partition)),
+        Array.from({ length: partitions }, (_, partition) => topicPartitionKey(name, partition)),
       )
     this.#codec = paddedCodec(valuePadding)
   }
@@ -156,7 +161,7 @@ export class Workload {
   }
 
   /** Sends one record. @returns whether it was acknowledged in time. */
-  async isAcknowledged(key: HistoryKey, timeoutMs: number): Promise<boolean> {
+  async isAcknowledged(key: TopicPartitionKey, timeoutMs: number): Promise<boolean> {
     // An operator may not know yet that this partition was added. Its records must still be read at the end.
     if (!this.#keys.includes(key)) this.#keys.push(key)
     const limits = { deliveryTimeoutMs: timeoutMs, requestTimeoutMs: timeoutMs, maxBlockMs: timeoutMs }
@@ -180,7 +185,7 @@ export class Workload {
   }
 
   /** Reads everything once more after all faults. @returns the keys that were not read to their ends. */
-  async readAll(ends: ReadonlyMap<HistoryKey, Offset>): Promise<readonly string[]> {
+  async readAll(ends: ReadonlyMap<TopicPartitionKey, Offset>): Promise<readonly string[]> {
     const { cluster, plan } = this.#options
     const reader = cluster.client()
     const consumer = new RecordedConsumer({
@@ -188,7 +193,7 @@ export class Workload {
       client: reader.client,
       clock: reader.clock,
     })
-    const drained = await finalPhase({
+    const drained = await runFinalReads({
       ...this.#recording(),
       clock: reader.clock,
       consumers: [consumer],
@@ -200,7 +205,7 @@ export class Workload {
       isDeleted: (key, offset) => offset < this.#options.logStartOf(key),
     })
     await consumer.close()
-    return drained.flatMap(({ behind }) =>
+    return drained.flatMap(({ laggingPartitions: behind }) =>
       [...behind].map(([key, at]) => `${key} at ${at.position} of ${at.largestOffset}`),
     )
   }
@@ -247,11 +252,15 @@ export class Workload {
     })
   }
 
-  async #sendOne(producer: RecordedProducer, key: HistoryKey): Promise<boolean> {
+  async #sendOne(producer: RecordedProducer, key: TopicPartitionKey): Promise<boolean> {
     return (await this.#send(producer, key, [`v${++this.#values}`])).type === 'ok'
   }
 
-  async #send(producer: RecordedProducer, key: HistoryKey, values: readonly string[]): Promise<SendOutcome> {
+  async #send(
+    producer: RecordedProducer,
+    key: TopicPartitionKey,
+    values: readonly string[],
+  ): Promise<SendOutcome> {
     const { onAcknowledged, logStartOf } = this.#options
     const outcome = await producer.send(key, values)
     for (const value of values) this.#logStartsAfterSend.set(value, logStartOf(key))
@@ -266,10 +275,10 @@ export class Workload {
       deliveryTimeoutMs: plan.deliveryTimeoutMs,
       requestTimeoutMs: Math.max(500, Math.floor(plan.deliveryTimeoutMs / 3)),
       maxBlockMs: plan.deliveryTimeoutMs,
-      batchBytes: oneOf(random, [512, 4_096, 262_144]),
-      lingerMs: oneOf(random, [0, 0, 20]),
+      batchBytes: randomElement(random, [512, 4_096, 262_144]),
+      lingerMs: randomElement(random, [0, 0, 20]),
       // Rarely, because padding that shrinks rolls few segments.
-      compression: chance(this.#random(`compression-${number}`), 10) ? 'lz4' : 'none',
+      compression: randomChance(this.#random(`compression-${number}`), 10) ? 'lz4' : 'none',
     })
     const loop = {
       random,
@@ -285,7 +294,7 @@ export class Workload {
         `producer-${number} ${type} ${key} ${values[0]}+${values.length} ${offsets.join(',')} ${error?.code ?? ''}`,
       )
       this.#options.onMark(`send ${type}`)
-      await sleep(clock, Math.max(plan.thinkMs, this.#thinkMsMin) * exponential(random))
+      await sleep(clock, Math.max(plan.thinkMs, this.#thinkMsMin) * randomExponential(random))
     })
     await producer.close()
   }
@@ -297,8 +306,8 @@ export class Workload {
       client,
       clock,
       consumer: {
-        maxWaitMs: oneOf(random, [10, 100, 500]),
-        maxPartitionBytes: oneOf(random, [1_024, 16_384, 1_048_576]),
+        maxWaitMs: randomElement(random, [10, 100, 500]),
+        maxPartitionBytes: randomElement(random, [1_024, 16_384, 1_048_576]),
         requestTimeoutMs: 3_000,
         // A reset would hide that a valid offset left the log without a deletion (REP-33).
         autoOffsetReset: 'none',
@@ -306,14 +315,14 @@ export class Workload {
         verifyOutOfRangeMs: 120_000,
         readFrom: this.#readFrom(number),
       },
-      forgetsEpochs: chance(random, 25),
+      forgetsEpochs: randomChance(random, 25),
     })
     const from = ['beginning', 'last', 'last', 'last', 'last'] as const
     const loop = { random, keys: this.#keys, isRunning: () => !this.#isStopping, crashPercent: 50, from }
     await consumeLoop(consumer, loop, async () => {
       const { type, records, error } = await consumer.poll({
-        timeoutMs: between(random, 10, 1_000),
-        recordsMax: between(random, 1, 100),
+        timeoutMs: randomIntBetween(random, 10, 1_000),
+        recordsMax: randomIntBetween(random, 1, 100),
       })
       this.#options.onTrace(
         `consumer-${number} ${type} ${[...records].map(([key, seen]) => `${key}:${seen.length}`).join(' ')}`,
@@ -325,7 +334,7 @@ export class Workload {
         await consumer.crash()
         await consumer.assign(this.#keys, { from: 'beginning' })
       }
-      await sleep(clock, Math.max(this.#options.plan.thinkMs, this.#thinkMsMin) * exponential(random))
+      await sleep(clock, Math.max(this.#options.plan.thinkMs, this.#thinkMsMin) * randomExponential(random))
     })
     await consumer.close()
   }
@@ -335,7 +344,7 @@ export class Workload {
     const { plan } = this.#options
     if (!plan.readsReplicas) return 'leader'
     const random = this.#random(`reads-${number}`)
-    return oneOf<ReadFrom>(random, ['any', 'any', between(random, 1, plan.nodes), 'leader'])
+    return randomElement<ReadFrom>(random, ['any', 'any', randomIntBetween(random, 1, plan.nodes), 'leader'])
   }
 
   /** Counts the log events about the replicas that consumers read from. */
@@ -353,15 +362,15 @@ export class Workload {
     const random = this.#random('topics')
     while (!this.#isStopping) {
       const there = [...this.extraTopics].filter(([, state]) => state === 'there').map(([name]) => name)
-      const isDeletion = there.length > 0 && chance(random, 40)
-      const name = isDeletion ? oneOf(random, there) : `extra-${this.extraTopics.size + 1}`
+      const isDeletion = there.length > 0 && randomChance(random, 40)
+      const name = isDeletion ? randomElement(random, there) : `extra-${this.extraTopics.size + 1}`
       const wanted: ExtraTopic = isDeletion ? 'gone' : 'there'
       try {
         if (isDeletion) await client.admin.deleteTopic(name, { timeoutMs: ADMIN_TIMEOUT_MS })
         else
           await client.admin.createTopic({
             name,
-            partitions: between(random, 1, 2),
+            partitions: randomIntBetween(random, 1, 2),
             timeoutMs: ADMIN_TIMEOUT_MS,
           })
         this.extraTopics.set(name, wanted)
@@ -374,7 +383,7 @@ export class Workload {
         this.#options.onTrace(`topics ${wanted} ${name}: ${error.code}`)
       }
       this.#options.onMark(`topic ${wanted}`)
-      await sleep(clock, 20 * this.#options.plan.thinkMs * exponential(random))
+      await sleep(clock, 20 * this.#options.plan.thinkMs * randomExponential(random))
     }
   }
 
@@ -382,8 +391,8 @@ export class Workload {
     await addPartitions({
       ...this.#operator('partitions'),
       onAdded: (topic, partitions) => {
-        if (this.#keys.includes(historyKey(topic, 0)))
-          this.#keys.push(...partitions.map((partition) => historyKey(topic, partition)))
+        if (this.#keys.includes(topicPartitionKey(topic, 0)))
+          this.#keys.push(...partitions.map((partition) => topicPartitionKey(topic, partition)))
         this.partitionCounts.set(topic, partitions.at(-1)! + 1)
       },
     })
@@ -394,9 +403,9 @@ export class Workload {
     const random = this.#random('deletions')
     const { onDeleted, onTrace, onMark, plan } = this.#options
     while (!this.#isStopping) {
-      await sleep(clock, Math.max(20 * plan.thinkMs, this.#thinkMsMin) * exponential(random))
-      const key = oneOf(random, this.#keys)
-      const { topic, partition } = parseHistoryKey(key)
+      await sleep(clock, Math.max(20 * plan.thinkMs, this.#thinkMsMin) * randomExponential(random))
+      const key = randomElement(random, this.#keys)
+      const { topic, partition } = parseTopicPartitionKey(key)
       const options = { topic, partition, timeoutMs: ADMIN_TIMEOUT_MS }
       try {
         const offsets = await client.admin.listOffsets({
@@ -405,7 +414,9 @@ export class Workload {
           timeoutMs: ADMIN_TIMEOUT_MS,
         })
         const { logStartOffset, highWatermark } = offsets.get(partition)!
-        const before = chance(random, 20) ? 'end' : between(random, logStartOffset, highWatermark)
+        const before = randomChance(random, 20)
+          ? 'end'
+          : randomIntBetween(random, logStartOffset, highWatermark)
         const deleted = await client.admin.deleteRecords({ ...options, before })
         onDeleted(key, before === 'end' ? deleted.logStartOffset : before)
         onMark('records deleted')
@@ -430,7 +441,7 @@ export class Workload {
       thinkMs: () => Math.max(plan.thinkMs, this.#thinkMsMin),
       isCalm: () => this.#isCalm,
       isStopping: () => this.#isStopping,
-      logStartOf: (partition) => logStartOf(historyKey(topic.name, partition)),
+      logStartOf: (partition) => logStartOf(topicPartitionKey(topic.name, partition)),
     }
   }
 

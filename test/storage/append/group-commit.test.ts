@@ -3,7 +3,7 @@ import type { VltavaError } from '../../../src/model/errors.ts'
 import { LOG_SETTINGS_DEFAULT } from '../../../src/storage/append/log-settings.ts'
 import { AtomicFile } from '../../../src/storage/files/atomic-file.ts'
 import { openLog } from '../../../src/storage/partition-log/log-loader.ts'
-import { NO_LOG_START } from '../../../src/storage/upkeep/log-trim.ts'
+import { NOOP_LOG_START_CHECKPOINT } from '../../../src/storage/upkeep/log-start-trimmer.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import {
   batchOf,
@@ -127,7 +127,7 @@ describe('group commit', () => {
       const path = `/data/${partition}`
       await gated.disk.makeDirectory(path)
       const lowerRecoveryPoint = async () => {}
-      const start = { recoveryPoint: 0, lowerRecoveryPoint, logStart: NO_LOG_START }
+      const start = { recoveryPoint: 0, lowerRecoveryPoint, logStart: NOOP_LOG_START_CHECKPOINT }
       const trusting = { toleratesCorruption: false, wasClosedCleanly: false }
       const options = { topicId: 'T', partition, path, ...start, ...trusting }
       logs.push(await openLog(environment, { ...options, settings: LOG_SETTINGS_DEFAULT }))
@@ -295,7 +295,7 @@ describe('failing disk', () => {
     await gated.release(WRITE, eio())
     expect(await outcome(failing.written)).toBe('STORAGE_ERROR definite')
     expect(await outcome(behind.written)).toBe('STORAGE_ERROR definite')
-    expect(failure.isTripped).toBe(false)
+    expect(failure.hasFailed).toBe(false)
     expect(log.logEndOffset).toBe(1)
     expect(written).toEqual([1])
     gated.open()
@@ -329,7 +329,7 @@ describe('failing disk', () => {
       gated.fail(WRITE, eio())
       gated.fail(broken, eio())
       expect(await outcome(append(log, 'B').written)).toBe('STORAGE_ERROR indefinite')
-      expect(failure.isTripped).toBe(true)
+      expect(failure.hasFailed).toBe(true)
       expect(() => append(log, 'C')).toThrow(expect.objectContaining({ code: 'STORAGE_ERROR' }))
     }
   })
@@ -387,7 +387,7 @@ describe('failing disk', () => {
       await log.appendAsLeader(batchOf({ text: `${leaderEpoch}` }), leaderEpoch).written
     await log.flush()
     await log.beginEpoch(4)
-    await log.trimTo(1)
+    await log.deleteRecordsBefore(1)
     await log.appendAsLeader(batchOf({ text: '4' }), 4).written
     await log.beginEpoch(5)
     await log.truncateTo(3)
@@ -408,7 +408,7 @@ describe('failing disk', () => {
     for (let n = 1; n <= 4; n++) {
       const { gated, log, failure, flushed } = await gatedLog()
       const trips: unknown[] = []
-      failure.onTrip((error) => trips.push(error))
+      failure.onFailure((error) => trips.push(error))
       for (let i = 1; i < n; i++) {
         await append(log, `${i}`).written
         await log.flush()
@@ -459,7 +459,7 @@ describe('failing disk', () => {
     const { gated, log, failure } = await gatedLog()
     gated.fail(pattern, eio())
     expect(await outcome(append(log, 'A').written)).toBe('STORAGE_ERROR indefinite')
-    expect(failure.isTripped).toBe(true)
+    expect(failure.hasFailed).toBe(true)
     expect(log.logEndOffset).toBe(0)
     expect(log.epochs.latestEpoch).toBe(-1)
     await expect(log.beginEpoch(3)).rejects.toMatchObject({ code: 'STORAGE_ERROR' })
@@ -472,7 +472,7 @@ describe('failing disk', () => {
       await append(log, 'A').written
       gated.fail({ kind, path: '1.log' }, eio())
       expect(await outcome(append(log, 'B').written)).toBe('STORAGE_ERROR definite')
-      expect(failure.isTripped).toBe(false)
+      expect(failure.hasFailed).toBe(false)
       expect((await gated.disk.list(LOG_PATH)).filter(({ name }) => name.endsWith('.log'))).toHaveLength(1)
       await append(log, 'C').written
       expect(await textsOf(log)).toEqual(['A', 'C'])

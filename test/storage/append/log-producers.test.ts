@@ -150,7 +150,7 @@ describe('the producers of a log', () => {
     for (const sequence of [0, 1, 2]) await send(log, sequence, { producerId: 8 })
     await settled()
     if (distrusts) log.producers.forgetUncommitted(0, 6)
-    await log.trimTo(6)
+    await log.deleteRecordsBefore(6)
     expect(await send(await open(gated.disk.afterPowerLoss()), 1)).toBe(retry)
   })
 
@@ -166,7 +166,7 @@ describe('the producers of a log', () => {
 
   it('a truncation below the only snapshot -> batches that retention has deleted stay known, which no replay could achieve', async () => {
     const log = await fiveBatches(new MemoryFileSystem())
-    await log.trimTo(2)
+    await log.deleteRecordsBefore(2)
     await log.truncateTo(3)
     expect([await send(log, 1), await send(log, 3)]).toEqual(['duplicate of 1 in 1', 'new at 3'])
   })
@@ -183,7 +183,7 @@ describe('the producers of a log', () => {
       'deletes batches that were never committed',
       (log) => {
         log.producers.forgetUncommitted(3, 5)
-        return log.trimTo(5)
+        return log.deleteRecordsBefore(5)
       },
     ],
   ])(
@@ -198,7 +198,7 @@ describe('the producers of a log', () => {
 
   it('TXN-04: retention has deleted the batch -> its first offset, also after a restart; a new replica takes any sequence', async () => {
     const disk = new MemoryFileSystem()
-    await (await fiveBatches(disk)).trimTo(5)
+    await (await fiveBatches(disk)).deleteRecordsBefore(5)
     const log = await open(disk.afterPowerLoss())
     expect(await send(log, 2)).toBe('duplicate of 2 in 1')
     expect(await send(await copyOf(log), 77)).toBe('new at 5')
@@ -266,7 +266,7 @@ describe('the producers of a log', () => {
     const disk = new MemoryFileSystem()
     const log = await fiveBatches(disk, { producerBudget: new ProducerBudget(0) })
     for (let producerId = 8; producerId <= 28; producerId++) await send(log, 0, { producerId })
-    await log.trimTo(26)
+    await log.deleteRecordsBefore(26)
     await expect(send(log, 4)).rejects.toMatchObject({ code: 'UNKNOWN_PRODUCER_ID', definite: false })
     const restartedBudget = new ProducerBudget(0)
     const restarted = await open(disk.afterPowerLoss(), { producerBudget: restartedBudget })

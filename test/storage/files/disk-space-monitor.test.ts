@@ -178,7 +178,7 @@ describe('disk room', () => {
     used(50)
     await started()
     const told: unknown[] = []
-    failure.onTrip((error) => told.push(error))
+    failure.onFailure((error) => told.push(error))
     found = posixError('ENOENT', '/data')
     await pass(1_000)
     expect(told).toEqual([

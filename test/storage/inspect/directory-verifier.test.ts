@@ -101,8 +101,8 @@ describe('verify: sound', () => {
     const logs = await Promise.all(
       [P0, P1].map((key) => directory.openPartition(key, { create: false, settings })),
     )
-    await logs[0]!.trimTo(73)
-    await logs[1]!.trimTo(74)
+    await logs[0]!.deleteRecordsBefore(73)
+    await logs[1]!.deleteRecordsBefore(74)
     await logs[1]!.truncateTo(74)
     await directory.close({ cleanBrokerEpoch: 3 })
     expect(await found()).toEqual([])

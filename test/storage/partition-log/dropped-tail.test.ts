@@ -41,7 +41,7 @@ describe('a tail that was cut off', () => {
   it('REP-30: nothing was cut off -> nothing to report', async () => {
     const { log } = await openTestLog(await flushed(), TOLERANT)
     expect(log.logEndOffset).toBe(4)
-    expect(log.health.isTailDropped).toBe(false)
+    expect(log.health.wasTruncatedByRecovery).toBe(false)
   })
 
   it('REP-30: a flipped bit in the last batch -> cut off, and to be reported until it was, over restarts', async () => {
@@ -49,16 +49,16 @@ describe('a tail that was cut off', () => {
     for (let run = 0; run < 2; run++) {
       const { log } = await openTestLog(disk, TOLERANT)
       expect(log.logEndOffset).toBe(3)
-      expect(log.health.isTailDropped).toBe(true)
+      expect(log.health.wasTruncatedByRecovery).toBe(true)
       await log.close()
     }
     const { log } = await openTestLog(disk, TOLERANT)
-    await log.health.clearTailDropped()
-    expect(log.health.isTailDropped).toBe(false)
+    await log.health.clearRecoveryTruncationFlag()
+    expect(log.health.wasTruncatedByRecovery).toBe(false)
     await log.close()
     expect(await disk.list(LOG_PATH)).not.toContainEqual(expect.objectContaining({ name: 'damaged-ranges' }))
     const again = await openTestLog(disk, TOLERANT)
-    expect(again.log.health.isTailDropped).toBe(false)
+    expect(again.log.health.wasTruncatedByRecovery).toBe(false)
   })
 
   it.each<[string, number]>([
@@ -70,7 +70,7 @@ describe('a tail that was cut off', () => {
     await writeFile(disk, segmentPath(0), bytes.subarray(0, position + keptBytes))
     const { log } = await openTestLog(disk, TOLERANT)
     expect(log.logEndOffset).toBe(3)
-    expect(log.health.isTailDropped).toBe(true)
+    expect(log.health.wasTruncatedByRecovery).toBe(true)
   })
 
   it('REP-30: the sector behind the last batch reads as zeros -> nothing was ever there, and nothing is to be reported', async () => {
@@ -78,8 +78,8 @@ describe('a tail that was cut off', () => {
     const { bytes } = await lastBatchOf(disk)
     await writeFile(disk, segmentPath(0), Buffer.concat([bytes, Buffer.alloc(2_000)]))
     const { log } = await openTestLog(disk, TOLERANT)
-    expect(log.droppedTail).toMatchObject({ offset: 4, bytes: 2_000 })
-    expect(log.health.isTailDropped).toBe(false)
+    expect(log.recoveryTruncation).toMatchObject({ offset: 4, bytes: 2_000 })
+    expect(log.health.wasTruncatedByRecovery).toBe(false)
   })
 
   it('a log that was closed in order -> what lies behind its end was never counted', async () => {
@@ -88,14 +88,14 @@ describe('a tail that was cut off', () => {
     await writeFile(disk, segmentPath(0), Buffer.concat([bytes, Buffer.from('garbage')]))
     const { log } = await openTestLog(disk, { ...TOLERANT, recoveryPoint: 4, wasClosedCleanly: true })
     expect(log.logEndOffset).toBe(4)
-    expect(log.health.isTailDropped).toBe(false)
+    expect(log.health.wasTruncatedByRecovery).toBe(false)
   })
 
   it('the file that remembers it cannot be read -> it is taken for cut off', async () => {
     const disk = await flushed()
     await writeFile(disk, `${LOG_PATH}/damaged-ranges`, Buffer.from('garbage'))
     const { log } = await openTestLog(disk, TOLERANT)
-    expect(log.health.isTailDropped).toBe(true)
+    expect(log.health.wasTruncatedByRecovery).toBe(true)
     expect(log.logEndOffset).toBe(4)
   })
 
@@ -120,7 +120,7 @@ describe('a tail that was cut off', () => {
       async check(disk) {
         const { log } = await openTestLog(disk, TOLERANT)
         expect(log.logEndOffset).toBe(3)
-        expect(log.health.isTailDropped).toBe(true)
+        expect(log.health.wasTruncatedByRecovery).toBe(true)
       },
     })
   })

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { Offset } from '../../../src/model/ids.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
-import type { LogStartCheckpoint } from '../../../src/storage/upkeep/log-trim.ts'
+import type { LogStartCheckpoint } from '../../../src/storage/upkeep/log-start-trimmer.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { GatedDisk, settled } from '../append/gated-disk.ts'
 import { sweepCrashes } from '../crash-sweep.ts'
@@ -64,7 +64,7 @@ describe('retained segments', () => {
     const from = (offset: number): number => sizes.slice(offset).reduce((sum, size) => sum + size, 0)
     const all = [0, 1, 2, 3, 4, 5, 6, 7, 8, 9].map(from)
     const bytesOf = async (opened: typeof log): Promise<number[]> =>
-      Promise.all(all.map((_, offset) => opened.retained.bytesFrom(offset)))
+      Promise.all(all.map((_, offset) => opened.retentionStats.bytesFrom(offset)))
     expect(await bytesOf(log)).toEqual(all)
     await log.close()
     const again = await filled(disk.afterKill(), { recoveryPoint: 8 }, 0)
@@ -80,7 +80,7 @@ describe('log trim', () => {
       observer: { onLogStartAdvanced: (at) => moved.push(at) },
     })
     const before = (await logNames(disk)).length
-    await log.trimTo(5)
+    await log.deleteRecordsBefore(5)
     expect([log.logStartOffset, checkpoint.offset, moved]).toEqual([5, 5, [5]])
     expect(await textsOf(log)).toEqual(['5', '6', '7'])
     expect(() => log.read({ offset: 4, endOffset: 8, maxBytes: 100, atLeastOneBatch: true })).toThrow(
@@ -94,17 +94,17 @@ describe('log trim', () => {
 
   it('an offset at or below the start -> nothing happens', async () => {
     const { log, checkpoint } = await filled(new MemoryFileSystem())
-    await log.trimTo(5)
+    await log.deleteRecordsBefore(5)
     checkpoint.failure = new Error('must not be written')
-    await log.trimTo(5)
-    await log.trimTo(2)
+    await log.deleteRecordsBefore(5)
+    await log.deleteRecordsBefore(2)
     expect(log.logStartOffset).toBe(5)
   })
 
   it('everything -> a new, empty segment begins, and appends go on', async () => {
     const disk = new MemoryFileSystem()
     const { log, checkpoint } = await filled(disk)
-    await log.trimTo(8)
+    await log.deleteRecordsBefore(8)
     expect([log.logStartOffset, log.logEndOffset, checkpoint.offset]).toEqual([8, 8, 0])
     await settled()
     expect(await logNames(disk)).toEqual(['00000000000000000008.log'])
@@ -117,7 +117,7 @@ describe('log trim', () => {
 
   it('beyond the end -> as far as the log reaches', async () => {
     const { log } = await filled(new MemoryFileSystem())
-    await log.trimTo(100)
+    await log.deleteRecordsBefore(100)
     expect([log.logStartOffset, log.logEndOffset]).toEqual([8, 8])
   })
 
@@ -126,14 +126,14 @@ describe('log trim', () => {
       const { log } = await filled(new MemoryFileSystem(), {}, 0)
       await log.truncateFullyAndStartAt(startOffset)
       for (let i = 0; i < 6; i++) await log.appendAsLeader(batchOf({ text: `${i}` }), 1).written
-      await log.trimTo(startOffset + 3)
+      await log.deleteRecordsBefore(startOffset + 3)
       expect([log.logStartOffset, await textsOf(log)]).toEqual([startOffset + 3, ['3', '4', '5']])
     }
   })
 
   it('times below the start -> are not found', async () => {
     const { log } = await filled(new MemoryFileSystem())
-    await log.trimTo(3)
+    await log.deleteRecordsBefore(3)
     expect(await log.offsetForTimestamp({ timestampMs: 0, endOffset: 8 })).toEqual({
       offset: 3,
       timestampMs: 4_000,
@@ -148,7 +148,7 @@ describe('log trim', () => {
       log.read({ offset: 1, endOffset: 8, maxBytes: 1_000, atLeastOneBatch: true }),
     ).then(recordsOf, (error: { code: string }) => error.code)
     await settled()
-    await log.trimTo(6)
+    await log.deleteRecordsBefore(6)
     while (gated.heldCount({ kind: 'read' }) > 0) await gated.release({ kind: 'read' })
     expect(await read).toBe('OFFSET_OUT_OF_RANGE')
   })
@@ -157,7 +157,7 @@ describe('log trim', () => {
     const disk = new MemoryFileSystem()
     const clock = new ManualClock()
     const { log } = await filled(disk, { clock, settings: { fileDeleteDelayMs: 60_000 } })
-    await log.trimTo(6)
+    await log.deleteRecordsBefore(6)
     const deleted = async () =>
       (await names(disk, LOG_PATH)).filter((name) => name.endsWith('.deleted')).length
     expect(await deleted()).toBeGreaterThan(1)
@@ -172,7 +172,7 @@ describe('log trim', () => {
   it('STO-29: a start after a stop within the delay -> removes what was left', async () => {
     const disk = new MemoryFileSystem()
     const { log, checkpoint } = await filled(disk, { settings: { fileDeleteDelayMs: 60_000 } })
-    await log.trimTo(6)
+    await log.deleteRecordsBefore(6)
     const rest = disk.afterKill()
     const again = await openTestLog(rest, { settings: SETTINGS, logStart: checkpoint })
     await settled()
@@ -185,14 +185,14 @@ describe('log trim', () => {
     const { log, checkpoint, failure } = await filled(disk)
     checkpoint.failure = Object.assign(new Error('no space'), { code: 'ENOSPC' })
     const before = (await logNames(disk)).length
-    await expect(log.trimTo(5)).rejects.toMatchObject({ code: 'STORAGE_ERROR' })
+    await expect(log.deleteRecordsBefore(5)).rejects.toMatchObject({ code: 'STORAGE_ERROR' })
     await settled()
     expect((await logNames(disk)).length).toBeLessThan(before)
     expect(log.logStartOffset).toBe(4)
-    expect(failure.isTripped).toBe(false)
+    expect(failure.hasFailed).toBe(false)
     expect(await textsOf(log)).toEqual(['4', '5', '6', '7'])
     checkpoint.failure = null
-    await log.trimTo(5)
+    await log.deleteRecordsBefore(5)
     expect(log.logStartOffset).toBe(5)
   })
 
@@ -203,10 +203,10 @@ describe('log trim', () => {
     const broken = disk.rename.bind(disk)
     disk.rename = (path, newPath) =>
       failing ? Promise.reject(Object.assign(new Error('bad'), { code: 'EIO' })) : broken(path, newPath)
-    await expect(log.trimTo(6)).rejects.toMatchObject({ code: 'STORAGE_ERROR' })
+    await expect(log.deleteRecordsBefore(6)).rejects.toMatchObject({ code: 'STORAGE_ERROR' })
     expect([log.logStartOffset, (await textsOf(log)).length]).toEqual([0, 8])
     failing = false
-    await log.trimTo(6)
+    await log.deleteRecordsBefore(6)
     expect(await textsOf(log)).toEqual(['6', '7'])
   })
 
@@ -224,7 +224,7 @@ describe('log trim', () => {
   it('REP-43: the log begins anew below a stored start -> that does not outlive it', async () => {
     const disk = new MemoryFileSystem()
     const { log, checkpoint } = await filled(disk)
-    await log.trimTo(5)
+    await log.deleteRecordsBefore(5)
     await log.truncateFullyAndStartAt(2)
     expect([checkpoint.offset, log.logStartOffset, log.logEndOffset]).toEqual([2, 2, 2])
   })
@@ -236,7 +236,7 @@ describe('a log that begins anew with the batch in which it starts', () => {
   it('REP-44: the batch comes -> the log starts inside of it', async () => {
     const disk = new MemoryFileSystem()
     const { log, checkpoint } = await filled(disk)
-    await log.trimTo(8)
+    await log.deleteRecordsBefore(8)
     await log.truncateFullyAndStartAt(6, { keepsStart: true })
     expect([log.logStartOffset, log.logEndOffset]).toEqual([8, 6])
     await log.appendAsFollower(BATCH).written
@@ -252,7 +252,7 @@ describe('a log that begins anew with the batch in which it starts', () => {
     const operations = await sweepCrashes<{ checkpoint: MemoryCheckpoint; isDone: boolean }>({
       async prepare(disk) {
         const { log } = await filled(disk)
-        await log.trimTo(8)
+        await log.deleteRecordsBefore(8)
         await log.close()
       },
       // The name of its first segment says where the log starts.
@@ -282,7 +282,7 @@ describe('a log of which nothing is left but deleted records', () => {
   it('REP-03: cut off where it starts -> what was deleted is no damage, and no dropped tail', async () => {
     const disk = new MemoryFileSystem()
     const { log, checkpoint } = await filled(disk, ONE_SEGMENT)
-    await log.trimTo(6)
+    await log.deleteRecordsBefore(6)
     await log.truncateTo(6)
     expect([log.logStartOffset, log.logEndOffset, log.epochs.entries]).toEqual([6, 6, []])
     await log.health.scrub(async () => {})
@@ -290,7 +290,7 @@ describe('a log of which nothing is left but deleted records', () => {
     expect(await names(disk, LOG_PATH)).not.toContain('damaged-ranges')
     const again = await filled(disk.afterKill(), { ...ONE_SEGMENT, logStart: checkpoint }, 0)
     expect([again.log.logStartOffset, again.log.logEndOffset]).toEqual([6, 6])
-    expect(again.log.health).toMatchObject({ corruptRanges: [], isTailDropped: false })
+    expect(again.log.health).toMatchObject({ corruptRanges: [], wasTruncatedByRecovery: false })
     await again.log.appendAsLeader(batchOf({ text: 'new' }), 7).written
     expect(await readAll(again.log)).toEqual([{ offset: 6, leaderEpoch: 7, text: 'new' }])
   })
@@ -300,7 +300,7 @@ describe('a log of which nothing is left but deleted records', () => {
       const disk = new MemoryFileSystem()
       const { log, checkpoint } = await filled(disk, ONE_SEGMENT, 0)
       for (const text of ['a', 'b', 'c']) await log.appendAsLeader(batchOf({ text, records: 4 }), 1).written
-      await log.trimTo(6)
+      await log.deleteRecordsBefore(6)
       await log.truncateTo(cut)
       expect([log.logStartOffset, log.logEndOffset, log.epochs.entries]).toEqual([6, 6, []])
       const again = await filled(disk.afterKill(), { ...ONE_SEGMENT, logStart: checkpoint }, 0)
@@ -329,7 +329,7 @@ describe('a log of which nothing is left but deleted records', () => {
         const { log } = await open(disk, told)
         expect([log.logStartOffset, log.logEndOffset]).toEqual([6, told.isDone ? 6 : expect.any(Number)])
         expect(log.logEndOffset).toBeGreaterThanOrEqual(6)
-        expect(log.health).toMatchObject({ corruptRanges: [], isTailDropped: false })
+        expect(log.health).toMatchObject({ corruptRanges: [], wasTruncatedByRecovery: false })
       },
       randomLosses: 2,
     })
@@ -367,7 +367,7 @@ describe('crash during a trim', () => {
         state: told,
         async run(disk, state) {
           const { log } = await openTestLog(disk, options(state))
-          await log.trimTo(to)
+          await log.deleteRecordsBefore(to)
           state.isDone = true
           await log.appendAsLeader(batchOf({ text: '8' }), 3).written
           await log.flush()
@@ -383,7 +383,7 @@ describe('crash during a trim', () => {
           expect(records.map(({ text }) => text)).toEqual(records.map((_, i) => `${log.logStartOffset + i}`))
           expect(log.logEndOffset).toBeGreaterThanOrEqual(8)
           for (const { offset, leaderEpoch } of records) expect(log.epochs.epochAt(offset)).toBe(leaderEpoch)
-          await log.trimTo(to)
+          await log.deleteRecordsBefore(to)
           expect(log.logStartOffset).toBe(to)
           await settled()
           const left = (await logNames(disk)).filter((name) => name.endsWith('.deleted'))
@@ -408,7 +408,7 @@ describe('crash during a trim', () => {
         const { directory } = await openDirectory(disk)
         const log = await directory.openPartition(P0, EXISTING)
         for (const to of [2, 4]) {
-          await log.trimTo(to)
+          await log.deleteRecordsBefore(to)
           state.started = to
         }
         await directory.close({ cleanBrokerEpoch: 1 })
@@ -430,7 +430,7 @@ describe('crash during a trim', () => {
     const { directory } = await openDirectory(disk)
     const log = await directory.openPartition(P0, CREATE)
     for (let i = 0; i < 6; i++) await log.appendAsLeader(batchOf({ text: `${i}` }), 1).written
-    await log.trimTo(4)
+    await log.deleteRecordsBefore(4)
     await directory.close({ cleanBrokerEpoch: 1 })
     const handle = await disk.open(`${PATH}/log-start-offsets`, 'read-write')
     await handle.write([new Uint8Array(20)], 10)
@@ -523,14 +523,14 @@ describe('the segments as retention sees them', () => {
   it('sealed and active segments -> their offsets, sizes and latest times; times only as far as they matter', async () => {
     const disk = new MemoryFileSystem()
     const { log } = await filled(disk)
-    const all = await log.retained.list({ sizes: true, needsNext: () => true })
+    const all = await log.retentionStats.list({ sizes: true, needsNext: () => true })
     expect(all[0]).toMatchObject({ baseOffset: 0, maxTimestampMs: 1_000 * all[0]!.endOffset })
     expect(all.at(-1)!.endOffset).toBe(8)
     expect(all.every(({ sizeBytes }) => sizeBytes > 0)).toBe(true)
-    expect(await log.retained.newestTimestampMs()).toBe(8_000)
+    expect(await log.retentionStats.newestTimestampMs()).toBe(8_000)
     await log.close()
     const again = await openTestLog(disk, { settings: SETTINGS, recoveryPoint: 8 })
-    const some = await again.log.retained.list({ sizes: false, needsNext: () => false })
+    const some = await again.log.retentionStats.list({ sizes: false, needsNext: () => false })
     expect(some.slice(0, 2).map(({ maxTimestampMs }) => maxTimestampMs)).toEqual([
       all[0]!.maxTimestampMs,
       null,
@@ -541,7 +541,7 @@ describe('the segments as retention sees them', () => {
     const clock = new ManualClock()
     const { log } = await openTestLog(new MemoryFileSystem(), { clock })
     const knownForMs = async (): Promise<number> => {
-      const [segment] = await log.retained.list({ sizes: false, needsNext: () => true })
+      const [segment] = await log.retentionStats.list({ sizes: false, needsNext: () => true })
       return clock.monotonicMs() - segment!.knownSinceMs
     }
     await log.appendAsLeader(batchOf({ text: 'a' }), 1).written

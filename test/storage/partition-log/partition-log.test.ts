@@ -95,7 +95,7 @@ describe.each(DISKS)('partition log on %s', (_name, makeDisk) => {
       { epoch: 3, startOffset: 2 },
     ])
     expect(await textsOf(again)).toEqual(['a', 'b', 'c'])
-    expect(again.droppedTail).toBeNull()
+    expect(again.recoveryTruncation).toBeNull()
   })
 
   it('more than segment.bytes -> rolls; all is read across the segments, also after opening again', async () => {

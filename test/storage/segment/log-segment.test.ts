@@ -44,7 +44,7 @@ describe('localLogStartOffset', () => {
     for (let i = 0; i < 5; i++) await log.appendAsLeader(batchOf({ text: 'a' }), 1).written
     expect(log.localLogStartOffset).toBe(0)
     for (const offset of [1, 2, 5]) {
-      await log.trimTo(offset)
+      await log.deleteRecordsBefore(offset)
       expect(log.localLogStartOffset).toBe(offset)
     }
     await log.truncateFullyAndStartAt(9)

@@ -1,9 +1,9 @@
 import { beforeEach, describe, expect, it } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
-import { FlushLimiter, guardFileSystem } from '../../../src/storage/files/guarded-file-system.ts'
+import { FlushLimiter, guardFileSystemFsyncs } from '../../../src/storage/files/fsync-guarded-file-system.ts'
 import { MemoryFileSystem, posixError } from '../../../src/storage/files/memory-file-system.ts'
 import { StorageFailure } from '../../../src/storage/files/storage-failure.ts'
-import { SegmentRetiredError } from '../../../src/storage/segment/pooled-file.ts'
+import { SegmentRemovedError } from '../../../src/storage/segment/pooled-file.ts'
 import { FilePool } from '../../../src/storage/segment/pooled-files.ts'
 
 const OPEN_FILES_MAX = 3
@@ -20,7 +20,7 @@ beforeEach(() => {
   })
   disk.descriptorsMax = OPEN_FILES_MAX
   failure = new StorageFailure()
-  const fileSystem = guardFileSystem(disk, { failure, limiter: new FlushLimiter(2) })
+  const fileSystem = guardFileSystemFsyncs(disk, { failure, limiter: new FlushLimiter(2) })
   files = new FilePool({ fileSystem, openFilesMax: OPEN_FILES_MAX, log: silentLog })
 })
 
@@ -62,7 +62,7 @@ describe('pooled files', () => {
     isSyncFailing = true
     for (let i = 0; i < OPEN_FILES_MAX; i++) await files.open(`/${i}`, 'create')
     isSyncFailing = false
-    expect(failure.isTripped).toBe(true)
+    expect(failure.hasFailed).toBe(true)
     await expect(file.sync()).rejects.toMatchObject({ code: 'EIO' })
     await expect(file.read(new Uint8Array(4), 0)).rejects.toMatchObject({ code: 'EIO' })
   })
@@ -73,7 +73,7 @@ describe('pooled files', () => {
     for (let i = 0; i < OPEN_FILES_MAX; i++) await files.open(`/${i}`, 'create')
     disk.descriptorsMax = 0
     let isStarted = false
-    await file.syncWhenAdmitted(() => {
+    await file.syncWithConcurrencyLimit(() => {
       isStarted = true
     })
     expect(isStarted).toBe(true)
@@ -81,7 +81,7 @@ describe('pooled files', () => {
 
   it('a file is held -> it keeps its descriptor, even when other files need one', async () => {
     const file = await files.open('/a', 'create')
-    await file.pin(async () => {
+    await file.withDescriptorHeld(async () => {
       for (let i = 0; i < 2 * OPEN_FILES_MAX; i++) await files.open(`/${i}`, 'create')
       disk.descriptorsMax = 0
       expect(await file.write([bytes(1)], 0)).toBe(4)
@@ -89,12 +89,12 @@ describe('pooled files', () => {
   })
 
   it('its name may belong to another file now -> it is not opened again', async () => {
-    const owner = { isRetired: false }
+    const owner = { isRemovedFromLog: false }
     const file = await files.open('/a', 'create', owner)
     for (let i = 0; i < OPEN_FILES_MAX; i++) await files.open(`/${i}`, 'create')
-    owner.isRetired = true
+    owner.isRemovedFromLog = true
     await disk.rename('/0', '/a')
-    await expect(file.read(new Uint8Array(4), 0)).rejects.toBeInstanceOf(SegmentRetiredError)
+    await expect(file.read(new Uint8Array(4), 0)).rejects.toBeInstanceOf(SegmentRemovedError)
   })
 
   it('unused files -> closed at the second look, but for those that are not synced', async () => {
@@ -120,6 +120,6 @@ describe('pooled files', () => {
     expect(await file.size()).toBe(0)
     disk.descriptorsMax = 0
     await expect(files.syncDirectory('/')).rejects.toMatchObject({ code: 'EMFILE' })
-    expect(failure.isTripped).toBe(false)
+    expect(failure.hasFailed).toBe(false)
   })
 })

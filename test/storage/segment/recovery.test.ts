@@ -48,7 +48,7 @@ describe('recovery: torn tail', () => {
       await written
       expect(await textsOf(log)).toEqual([...['a', 'a', 'b', 'c', 'c', 'c'].slice(0, baseOffset), 'next'])
       const cut = ENDS[whole - 1] ?? 0
-      expect(log.droppedTail?.bytes ?? 0).toBe(size - cut)
+      expect(log.recoveryTruncation?.bytes ?? 0).toBe(size - cut)
       await log.close()
       // The index was made again: it opens and reads from the middle.
       const again = await openTestLog(disk, { recoveryPoint: log.flushedOffset, tailCacheBytes: 0 })
@@ -383,7 +383,7 @@ describe('recovery: index files after a lost tail', () => {
       size: (path, durableBytes, writtenBytes) => (path.endsWith('.log') ? durableBytes + 20 : writtenBytes),
     })
     const { log: second } = await openTestLog(lost, { settings, recoveryPoint: 3 })
-    expect(second.droppedTail).toMatchObject({ offset: 3, bytes: 20 })
+    expect(second.recoveryTruncation).toMatchObject({ offset: 3, bytes: 20 })
     for (let i = 0; i < 3; i++) await append(second, 900)
     await second.flush()
     const { log: third } = await openTestLog(lost.afterKill(), { settings, recoveryPoint: 6 })
@@ -439,7 +439,7 @@ describe('sealed segments: time indexes', () => {
     const path = segmentPath(0, 'timeindex')
     const bytes = await readFile(disk, path)
     const facts = async (opened: PartitionLog): Promise<unknown> =>
-      (await opened.retained.list({ sizes: true, needsNext: () => true })).map(
+      (await opened.retentionStats.list({ sizes: true, needsNext: () => true })).map(
         ({ baseOffset, maxTimestampMs }) => ({
           baseOffset,
           maxTimestampMs,

@@ -40,7 +40,7 @@ const WORK: Readonly<Record<string, (log: PartitionLog) => Promise<unknown>>> = 
 }
 
 const REMOVALS: Readonly<Record<string, (log: PartitionLog) => Promise<unknown>>> = {
-  'records are deleted': (log) => log.trimTo(7),
+  'records are deleted': (log) => log.deleteRecordsBefore(7),
   'the log begins anew': (log) => log.truncateFullyAndStartAt(3),
   'the log is truncated to its start': (log) => log.truncateTo(0),
 }
@@ -108,7 +108,7 @@ describe('a segment leaves the log', () => {
     )
     await gated.held({ kind: 'open', path: FIRST })
     gated.holdNoMore()
-    await log.trimTo(7)
+    await log.deleteRecordsBefore(7)
     gated.open()
     expect(await repairing).toBe(true)
     expect(log.health.corruptRanges).toEqual([])
@@ -119,9 +119,9 @@ describe('a segment leaves the log', () => {
     const log = await filled(gated.disk)
     const before = await shown(log)
     gated.fail({ kind: 'rename', path: FIRST }, eio())
-    await expect(log.trimTo(7)).rejects.toMatchObject({ code: 'STORAGE_ERROR' })
+    await expect(log.deleteRecordsBefore(7)).rejects.toMatchObject({ code: 'STORAGE_ERROR' })
     expect(await shown(log)).toEqual(before)
-    await log.trimTo(7)
+    await log.deleteRecordsBefore(7)
     expect(await shown(log)).toEqual(before.slice(7))
   })
 

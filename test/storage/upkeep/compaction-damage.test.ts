@@ -4,11 +4,11 @@ import { describe, expect, it } from 'vitest'
 import { batchSizeOf } from '../../../src/record/batch-format.ts'
 import type { LogObserver } from '../../../src/storage/append/log-settings.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
-import { FindingList } from '../../../src/storage/inspect/findings.ts'
 import { verifyLog } from '../../../src/storage/inspect/log-verifier.ts'
+import { VerificationIssueList } from '../../../src/storage/inspect/verification-issues.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
-import type { CompactionRun } from '../../../src/storage/upkeep/log-compaction.ts'
-import type { RepairSource } from '../../../src/storage/upkeep/log-repair.ts'
+import type { CompactionRunOptions } from '../../../src/storage/upkeep/log-compaction.ts'
+import type { FetchRepairBatches } from '../../../src/storage/upkeep/log-repair.ts'
 import { sweepCrashes } from '../crash-sweep.ts'
 import {
   cpu,
@@ -45,7 +45,7 @@ async function writtenDisk(): Promise<MemoryFileSystem> {
   return disk
 }
 
-async function compactedDisk(run: Partial<CompactionRun> = {}): Promise<MemoryFileSystem> {
+async function compactedDisk(run: Partial<CompactionRunOptions> = {}): Promise<MemoryFileSystem> {
   const disk = await writtenDisk()
   const { log } = await reopen(disk)
   expect(await compact(log, run)).not.toBeNull()
@@ -60,7 +60,7 @@ async function scrubbed(log: PartitionLog): Promise<number> {
   return log.health.corruptRanges.length
 }
 
-function sourceOf(log: PartitionLog, end = COUNT): RepairSource {
+function sourceOf(log: PartitionLog, end = COUNT): FetchRepairBatches {
   return async (offset) => {
     const read = { offset, maxBytes: 1, atLeastOneBatch: true }
     const within = await log.read({ ...read, endOffset: end })
@@ -195,7 +195,7 @@ describe('damage in a compacted log', () => {
     const [range] = log.health.corruptRanges
     const source = sourceOf(peer, range!.endOffset)
     let asked = 0
-    const broken: RepairSource = async (offset) => {
+    const broken: FetchRepairBatches = async (offset) => {
       if (++asked > 1) throw new Error('the replica is gone')
       return source(offset)
     }
@@ -255,7 +255,7 @@ describe('damage in a compacted log', () => {
 
 describe('log verify', () => {
   const verify = async (fileSystem: MemoryFileSystem): Promise<string[]> => {
-    const findings = new FindingList()
+    const findings = new VerificationIssueList()
     await verifyLog(
       {
         fileSystem,
@@ -268,7 +268,7 @@ describe('log verify', () => {
       { directory: LOG_PATH, recoveryPoint: COUNT, highWatermark: COUNT },
     )
     // Of indexes that are made again it warns.
-    const told = findings.kept.filter(({ severity }) => severity !== 'warning')
+    const told = findings.storedIssues.filter(({ severity }) => severity !== 'warning')
     return told.map(({ severity, what }) => `${severity}: ${what}`)
   }
 
@@ -303,7 +303,7 @@ describe('retention of a compacted log', () => {
     const { log } = await open(disk, { recoveryPoint: COUNT, observer })
     expect(await scrubbed(log)).toBe(1)
     expect(told).toBe(1)
-    await log.trimTo(second!)
+    await log.deleteRecordsBefore(second!)
     expect(log.health.corruptRanges).toEqual([])
     expect(told).toBe(2)
     expect(await scrubbed(log)).toBe(0)
@@ -316,7 +316,7 @@ describe('retention of a compacted log', () => {
   it('STO-29: the log starts behind damage inside of a segment -> it is not found again', async () => {
     const disk = await writtenDisk()
     const { log } = await open(disk, { recoveryPoint: COUNT })
-    await log.trimTo(1)
+    await log.deleteRecordsBefore(1)
     await flip(disk, segmentPath(0), 70)
     expect(await scrubbed(log)).toBe(0)
     expect((await shown(log)).length).toBe(COUNT - 1)
@@ -329,7 +329,7 @@ describe('retention of a compacted log', () => {
     const bases = await sealedBases(disk)
     let pauses = 0
     const pause = async (): Promise<void> => {
-      if (++pauses === 2) await log.trimTo(bases[2]!)
+      if (++pauses === 2) await log.deleteRecordsBefore(bases[2]!)
     }
     expect(await compact(log, { pause })).toBeNull()
     expect(await shown(log)).toEqual(before.slice(bases[2]))
@@ -338,7 +338,7 @@ describe('retention of a compacted log', () => {
     const compacted = await shown(log)
     expect(before).toEqual(expect.arrayContaining(compacted))
     // And what is compacted leaves the log as other segments do.
-    await log.trimTo(COUNT)
+    await log.deleteRecordsBefore(COUNT)
     expect(await shown(log)).toEqual([])
     expect(log.logStartOffset).toBe(COUNT)
   })
@@ -369,11 +369,11 @@ describe('retention of a compacted log', () => {
       },
       async run(disk, state) {
         const { log } = await reopen(disk, { logStart })
-        await log.trimTo(3)
+        await log.deleteRecordsBefore(3)
         state.start = 3
         await compact(log)
         state.isDone = true
-        await log.trimTo(8)
+        await log.deleteRecordsBefore(8)
         state.start = 8
         await log.close()
       },

@@ -6,7 +6,7 @@ import { visitRecords } from '../../../src/record/batch-reader.ts'
 import { validateBatches } from '../../../src/record/batch-validation.ts'
 import type { LogSettings } from '../../../src/storage/append/log-settings.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
-import type { CompactionOutcome, CompactionRun } from '../../../src/storage/upkeep/log-compaction.ts'
+import type { CompactionOutcome, CompactionRunOptions } from '../../../src/storage/upkeep/log-compaction.ts'
 import { cpu } from '../fixtures.ts'
 
 /** Key and value; null values are tombstones. */
@@ -50,7 +50,7 @@ export async function produce(
 
 export function compact(
   log: PartitionLog,
-  run: Partial<CompactionRun> = {},
+  run: Partial<CompactionRunOptions> = {},
 ): Promise<CompactionOutcome | null> {
   return log.compaction.run({
     highWatermark: log.logEndOffset,

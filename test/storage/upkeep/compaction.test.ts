@@ -1,5 +1,5 @@
 import { describe, expect, it } from 'vitest'
-import { leaderEpochOf, recordsCountOf, stampBatch } from '../../../src/record/batch-format.ts'
+import { leaderEpochOf, recordsCountOf, writeBaseOffsetAndEpoch } from '../../../src/record/batch-format.ts'
 import { emptyBatch } from '../../../src/record/empty-batch.ts'
 import { LOG_SETTINGS_DEFAULT } from '../../../src/storage/append/log-settings.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
@@ -332,7 +332,7 @@ describe('the files after a compaction', () => {
     const gone = emptyBatch({ baseOffset: 0, nextOffset: far, leaderEpoch: 1 }, cpu)
     const batchAt = (baseOffset: number): Uint8Array => {
       const batch = keyedBatch([['k', `${baseOffset}`]])
-      stampBatch(batch, 0, { baseOffset, leaderEpoch: 1 })
+      writeBaseOffsetAndEpoch(batch, 0, { baseOffset, leaderEpoch: 1 })
       return batch
     }
     await log.appendAsFollower(joined([gone, batchAt(far), batchAt(far + 1)])).written

@@ -14,7 +14,7 @@ describe('recovery: damage before a torn tail', () => {
       const { log } = await openTestLog(disk, { toleratesCorruption: true })
       const { offset, endOffset } = log.health.corruptRanges[0] ?? {}
       expect({ position, offset, endOffset }).toEqual({ position, offset: 2, endOffset: 3 })
-      expect([log.logEndOffset, log.droppedTail?.offset]).toEqual([6, 6])
+      expect([log.logEndOffset, log.recoveryTruncation?.offset]).toEqual([6, 6])
       expect((await readFile(disk, ACTIVE)).length).toBe(ENDS[2])
       await log.close()
     }

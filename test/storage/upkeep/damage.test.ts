@@ -7,7 +7,7 @@ import { batchSizeOf } from '../../../src/record/batch-format.ts'
 import type { LogObserver } from '../../../src/storage/append/log-settings.ts'
 import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
 import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
-import type { RepairSource } from '../../../src/storage/upkeep/log-repair.ts'
+import type { FetchRepairBatches } from '../../../src/storage/upkeep/log-repair.ts'
 import { LogScrub } from '../../../src/storage/upkeep/log-scrub.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import { RecordingLog } from '../../../src/testing/process/recording-log.ts'
@@ -84,7 +84,7 @@ const readEach = async (log: PartitionLog): Promise<string[]> => {
 }
 
 /** Reads from an intact copy of the log. */
-async function copySource(end = END): Promise<RepairSource> {
+async function copySource(end = END): Promise<FetchRepairBatches> {
   const { log } = await openTestLog(await writtenLog(), { ...OPTIONS, toleratesCorruption: false })
   return async (offset) => {
     const parts = await log.read({ offset, endOffset: end, maxBytes: 100, atLeastOneBatch: true })
@@ -92,7 +92,7 @@ async function copySource(end = END): Promise<RepairSource> {
   }
 }
 
-async function repairAll(log: PartitionLog, source: RepairSource): Promise<void> {
+async function repairAll(log: PartitionLog, source: FetchRepairBatches): Promise<void> {
   for (const range of log.health.corruptRanges) expect(await log.repair.repair(range, source)).toBe(true)
   expect(log.health.corruptRanges).toEqual([])
 }
@@ -339,7 +339,7 @@ describe('the end of a log', () => {
     const disk = await writtenLog()
     await flip(disk, segmentPath(6), 11, 7)
     const { log } = await openTestLog(disk, { ...OPTIONS, wasClosedCleanly: false })
-    expect(log.health.isEndLost).toBe(true)
+    expect(log.health.mayHaveLostLastRecords).toBe(true)
     expect(log.logEndOffset).toBe(END)
     expect(await readEach(log)).toEqual([...TEXTS.slice(0, 6), 'CORRUPT_MESSAGE'])
     const { baseOffset, written } = log.appendAsLeader(batchOf({ text: 'next' }), 5)
@@ -352,11 +352,11 @@ describe('the end of a log', () => {
       recoveryPoint: END + 1,
       wasClosedCleanly: false,
     })
-    expect(again.log.health.isEndLost).toBe(true)
+    expect(again.log.health.mayHaveLostLastRecords).toBe(true)
     expect(again.log.health.corruptRanges).toMatchObject([{ offset: 6, endOffset: 7 }])
     await repairAll(again.log, await copySource())
-    await again.log.health.clearEndLost()
-    expect(again.log.health.isEndLost).toBe(false)
+    await again.log.health.clearLostRecordsFlag()
+    expect(again.log.health.mayHaveLostLastRecords).toBe(false)
     expect(await textsOf(again.log)).toEqual([...TEXTS, 'next'])
   })
 
@@ -364,7 +364,7 @@ describe('the end of a log', () => {
     const disk = await writtenLog()
     await flip(disk, segmentPath(6), 11, 7)
     const { log } = await openTestLog(disk, OPTIONS)
-    expect(log.health.isEndLost).toBe(false)
+    expect(log.health.mayHaveLostLastRecords).toBe(false)
     expect(log.logEndOffset).toBe(END)
   })
 })
@@ -429,7 +429,7 @@ describe('a crash at any moment', () => {
       },
       async check(disk) {
         const { log } = await openTestLog(disk, { ...OPTIONS, wasClosedCleanly: false })
-        expect(log.health.isEndLost).toBe(true)
+        expect(log.health.mayHaveLostLastRecords).toBe(true)
         expect(log.logEndOffset).toBe(END)
         expect(await readEach(log)).toEqual([...TEXTS.slice(0, 6), 'CORRUPT_MESSAGE'])
         await repairAll(log, source)
@@ -469,14 +469,14 @@ describe('damage about the log start', () => {
     const { log } = await openTestLog(disk, { settings, tailCacheBytes: 0, toleratesCorruption: true })
     for (const text of ['a', 'b', 'c']) await log.appendAsLeader(batchOf({ text, records: 4 }), 1).written
     await log.flush()
-    await log.trimTo(START)
+    await log.deleteRecordsBefore(START)
     return log
   }
 
   it('STO-05: any byte up to the batch in which the log starts -> repaired by replicas that start there as well', async () => {
     const intact = new MemoryFileSystem()
     const other = await trimmedLog(intact)
-    const source: RepairSource = async (offset) => {
+    const source: FetchRepairBatches = async (offset) => {
       const parts = await other.read({ offset, endOffset: 12, maxBytes: 1, atLeastOneBatch: true })
       return { bytes: Uint8Array.from(parts.flatMap((part) => [...part])), compactedBelow: 0 }
     }

@@ -65,7 +65,7 @@ describe('simulated network: dials', () => {
       ['a', 'b'],
       ['b', 'a'],
     ] as const) {
-      network.cut(from, to)
+      network.blockOneWay(from, to)
       const dialed = parties.dial(a, 'b', { timeoutMs: 500 })
       await parties.advance(499)
       expect(dialed.outcome).toBe(null)
@@ -128,7 +128,7 @@ describe('simulated network: dials', () => {
     for (const atMs of [25, 35]) {
       parties.dial(a, 'b')
       await parties.advance(atMs)
-      network.killed('a')
+      network.onProcessKilled('a')
       await parties.advance(1_000)
       expect(b.accepted.map(closeCodes)).toEqual([[1006]])
       a = await parties.start('a')
@@ -136,7 +136,7 @@ describe('simulated network: dials', () => {
     }
     parties.dial(a, 'b')
     await parties.advance(25)
-    network.powerLost('a')
+    network.onPowerLost('a')
     await parties.advance(1_000)
     expect(b.accepted.map(closeCodes)).toEqual([[]])
   })
@@ -144,13 +144,13 @@ describe('simulated network: dials', () => {
   it('the listener is killed while the request is under way -> refused; loses power -> times out', async () => {
     const refused = parties.dial(a, 'b')
     await parties.advance(25)
-    network.killed('b')
+    network.onProcessKilled('b')
     await parties.advance(20)
     expect(failureOf(refused)).toContain('connection refused')
     b = await parties.start('b')
     const hanging = parties.dial(a, 'b', { timeoutMs: 500 })
     await parties.advance(25)
-    network.powerLost('b')
+    network.onPowerLost('b')
     await parties.advance(474)
     expect(hanging.outcome).toBe(null)
     await parties.advance(1)
@@ -158,7 +158,7 @@ describe('simulated network: dials', () => {
   })
 
   it('the channel breaks, or the listener is killed, before the dialer knows it -> CONNECTION_FAILED', async () => {
-    for (const fault of [() => network.breakChannels('a', 'b'), () => network.killed('b')]) {
+    for (const fault of [() => network.breakChannels('a', 'b'), () => network.onProcessKilled('b')]) {
       // The answer itself may come through, or be lost.
       const outcomes = new Set<string>()
       for (let i = 0; i < 20; i++) {
@@ -169,7 +169,7 @@ describe('simulated network: dials', () => {
         if (dialed.outcome instanceof ChannelProbe)
           outcomes.add(`ended with ${closeCodes(dialed.outcome).join()}`)
         else outcomes.add(failureOf(dialed)!.replace(/^.*: /, ''))
-        network.killed('b')
+        network.onProcessKilled('b')
         b = await parties.start('b')
       }
       expect([...outcomes].toSorted()).toEqual([
@@ -219,12 +219,12 @@ describe('simulated network: dials', () => {
       .listen({ host: '10.0.0.7', port: 7101, onChannel: () => {} })
     await parties.advance(0)
     await listening
-    network.cut('a', 'd')
+    network.blockOneWay('a', 'd')
     const blocked = parties.dial(a, '10.0.0.7', { timeoutMs: 500 })
     await parties.advance(500)
     expect(failureOf(blocked)).toContain('within 500 ms')
     network.heal()
-    network.killed('d')
+    network.onProcessKilled('d')
     const refused = parties.dial(a, '10.0.0.7')
     await parties.advance(500)
     expect(failureOf(refused)).toContain('refused')

@@ -21,7 +21,7 @@ describe('simulated network: faults of links', () => {
   it('cut: one way -> what goes there is held, what comes back arrives; unblocked, all arrives in order', async () => {
     const { parties, network, dialer, acceptor } = await opened()
     sendNumbers(dialer, 2)
-    network.cut('a', 'b')
+    network.blockOneWay('a', 'b')
     sendNumbers(dialer, 1)
     sendNumbers(acceptor, 3)
     await parties.advance(5_000)
@@ -35,7 +35,7 @@ describe('simulated network: faults of links', () => {
 
   it('cut: longer than TCP sends again -> the sender sees 1006, the other end stays half-open until it sends', async () => {
     const { parties, network, dialer, acceptor } = await opened()
-    network.cut('a', 'b')
+    network.blockOneWay('a', 'b')
     sendNumbers(dialer, 3)
     await parties.advance(RETRANSMIT_MS - 1)
     expect(closeCodes(dialer)).toEqual([])
@@ -53,7 +53,7 @@ describe('simulated network: faults of links', () => {
 
   it('cut: of the way that acknowledgements take -> the bytes arrive, and the sender gives up all the same', async () => {
     const { parties, network, dialer, acceptor } = await opened()
-    network.cut('b', 'a')
+    network.blockOneWay('b', 'a')
     sendNumbers(dialer, 3)
     await parties.advance(RETRANSMIT_MS)
     expect([numbersOf(acceptor), closeCodes(dialer), closeCodes(acceptor)]).toEqual([[0, 1, 2], [1006], []])
@@ -61,7 +61,7 @@ describe('simulated network: faults of links', () => {
 
   it('cut: of the way back, healed in time -> the acknowledgements come, nothing ends', async () => {
     const { parties, network, dialer } = await opened({ ...BARE, socketBufferBytes: 10 })
-    network.cut('b', 'a')
+    network.blockOneWay('b', 'a')
     sendNumbers(dialer, 3, 10)
     await parties.advance(RETRANSMIT_MS - 1_000)
     expect(dialer.channel.bufferedBytes).toBe(20)
@@ -76,7 +76,7 @@ describe('simulated network: faults of links', () => {
     sendNumbers(dialer, 3, 10)
     await parties.advance(50)
     expect(numbersOf(acceptor)).toEqual([0, 1, 2])
-    network.cut('b', 'a')
+    network.blockOneWay('b', 'a')
     await parties.advance(1_000)
     expect([dialer.channel.bufferedBytes, dialer.drains]).toEqual([20, []])
     network.heal()
@@ -86,7 +86,7 @@ describe('simulated network: faults of links', () => {
 
   it('cut: of the way back, with less under way than the buffers hold -> the sender is not told that it drained', async () => {
     const { parties, network, dialer } = await opened()
-    network.cut('b', 'a')
+    network.blockOneWay('b', 'a')
     sendNumbers(dialer, 3)
     await parties.advance(1_000)
     network.heal()
@@ -99,7 +99,7 @@ describe('simulated network: faults of links', () => {
     network.setLink('a', 'b', { bytesPerMs: 10 })
     sendNumbers(dialer, 10, 1_000)
     await parties.advance(10)
-    network.cut('a', 'b')
+    network.blockOneWay('a', 'b')
     network.setLink('a', 'b', { blocked: false })
     await parties.advance(999)
     expect(acceptor.messages.length).toBeLessThan(10)
@@ -109,7 +109,7 @@ describe('simulated network: faults of links', () => {
 
   it('blocked: first idle, then used -> the time until TCP gives up counts from the use', async () => {
     const { parties, network, dialer } = await opened()
-    network.cut('a', 'b')
+    network.blockOneWay('a', 'b')
     await parties.advance(RETRANSMIT_MS - 1_000)
     sendNumbers(dialer, 1)
     await parties.advance(RETRANSMIT_MS - 1)
@@ -196,12 +196,12 @@ describe('simulated network: faults of links', () => {
     }
   })
 
-  it('breakOne: of several channels -> one; of none -> null', async () => {
+  it('breakRandomChannel: of several channels -> one; of none -> null', async () => {
     const parties = new TestParties(BARE)
-    expect(parties.network.breakOne()).toBe(null)
+    expect(parties.network.breakRandomChannel()).toBe(null)
     const [a, b, c] = await parties.startAll('a', 'b', 'c')
     const probes = [await parties.open(a!, b!), await parties.open(c!, a!), await parties.open(b!, c!)]
-    const names = parties.network.breakOne()
+    const names = parties.network.breakRandomChannel()
     await parties.advance(1_000)
     const routes = [
       ['a', 'b'],
@@ -212,9 +212,9 @@ describe('simulated network: faults of links', () => {
       const expected = String(routes[i]) === String(names) ? [1006] : []
       expect([closeCodes(dialer), closeCodes(acceptor)]).toEqual([expected, expected])
     }
-    parties.network.breakOne()
-    parties.network.breakOne()
-    expect(parties.network.breakOne()).toBe(null)
+    parties.network.breakRandomChannel()
+    parties.network.breakRandomChannel()
+    expect(parties.network.breakRandomChannel()).toBe(null)
   })
 
   it('cut: of the way back, just before the channel is accepted -> it opens once the link is free again', async () => {
@@ -223,7 +223,7 @@ describe('simulated network: faults of links', () => {
     const dialed = parties.dial(a!, 'b', { timeoutMs: 10_000 })
     // The last part of the handshake is on its way.
     await parties.advance(2)
-    parties.network.cut('b', 'a')
+    parties.network.blockOneWay('b', 'a')
     await parties.advance(2_000)
     expect(dialed.outcome).toBe(null)
     parties.network.heal()
@@ -234,7 +234,7 @@ describe('simulated network: faults of links', () => {
 
   it('abort: behind a blocked link -> the other end learns of it when the link is free again', async () => {
     const { parties, network, dialer, acceptor } = await opened()
-    network.cut('a', 'b')
+    network.blockOneWay('a', 'b')
     dialer.channel.abort()
     await parties.advance(5_000)
     expect([closeCodes(dialer), closeCodes(acceptor)]).toEqual([[1006], []])
@@ -250,7 +250,7 @@ describe('simulated network: faults of links', () => {
     ['break', 'before TCP tries again', 1],
   ])('%s: %s -> what the link has lost never arrives', async (how, _when, healedMs) => {
     const { parties, network, dialer, acceptor } = await opened()
-    network.cut('a', 'b')
+    network.blockOneWay('a', 'b')
     for (let i = 0; i < 20; i++) dialer.channel.send([new Uint8Array([i])])
     await parties.advance(5_000)
     if (healedMs > 0) {
@@ -258,7 +258,7 @@ describe('simulated network: faults of links', () => {
       await parties.advance(healedMs)
     }
     if (how === 'abort') dialer.channel.abort()
-    else network.breakOne()
+    else network.breakRandomChannel()
     network.heal()
     await parties.advance(20_000)
     expect(closeCodes(acceptor)).toEqual([1006])
@@ -267,7 +267,7 @@ describe('simulated network: faults of links', () => {
 
   it('close: behind a blocked link -> ends here after the close timeout, there when the link is free again', async () => {
     const { parties, network, dialer, acceptor } = await opened()
-    network.cut('a', 'b')
+    network.blockOneWay('a', 'b')
     dialer.channel.close(4000, 'bye')
     await parties.advance(2_000)
     expect([closeCodes(dialer), closeCodes(acceptor)]).toEqual([[1006], []])

@@ -2,7 +2,7 @@
 // ends once; no end is left behind with half of a channel; and a seed gives the same run again.
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { type NetworkCounts, zeroCounts } from '../../../src/testing/network/network-context.ts'
+import { emptyNetworkCounts, type NetworkCounts } from '../../../src/testing/network/network-context.ts'
 import { type End, RandomRun, steps } from './random-run.ts'
 
 /** An end has received the first messages of one other end. Returns how many, and whose. */
@@ -17,7 +17,7 @@ function streamOf({ probe }: End): { readonly received: number; readonly sender:
 
 describe('simulated network: any faults', () => {
   it('streams: whatever happens -> in order, without gaps, from one sender, ended once, at both ends', async () => {
-    const totals: NetworkCounts = zeroCounts()
+    const totals: NetworkCounts = emptyNetworkCounts()
     let openChannels = 0
     const property = fc.asyncProperty(fc.integer(), steps, async (seed, list) => {
       const run = new RandomRun(seed)

@@ -24,7 +24,7 @@ describe('simulated network: processes that end', () => {
       const { parties, network, dialer, acceptor } = await opened({ ...BARE, seed })
       sendNumbers(acceptor, 10)
       sendNumbers(dialer, 3)
-      network.killed('b')
+      network.onProcessKilled('b')
       await parties.advance(1_000)
       expect(numbersOf(dialer)).toEqual(firstNumbers(dialer.messages.length))
       expect(closeCodes(dialer)).toEqual([1006])
@@ -40,7 +40,7 @@ describe('simulated network: processes that end', () => {
     const { parties, network, a, dialer } = await opened()
     network.setLink('a', 'b', fixedMs(50))
     sendNumbers(dialer, 10)
-    network.killed('b')
+    network.onProcessKilled('b')
     const refused = parties.dial(a, 'b')
     await parties.advance(100)
     expect(failureOf(refused)).toContain('connection refused')
@@ -56,8 +56,8 @@ describe('simulated network: processes that end', () => {
 
   it('killed: behind a blocked link -> the other end stays half-open until the link is free', async () => {
     const { parties, network, dialer } = await opened()
-    network.cut('b', 'a')
-    network.killed('b')
+    network.blockOneWay('b', 'a')
+    network.onProcessKilled('b')
     await parties.advance(100_000)
     expect(closeCodes(dialer)).toEqual([])
     network.heal()
@@ -67,7 +67,7 @@ describe('simulated network: processes that end', () => {
 
   it('killed: in a handler of its own -> nothing more is delivered to it', async () => {
     const { parties, network, dialer, acceptor } = await opened()
-    acceptor.onMessage = () => network.killed('b')
+    acceptor.onMessage = () => network.onProcessKilled('b')
     sendNumbers(dialer, 5)
     await parties.advance(100)
     expect([numbersOf(acceptor), closeCodes(acceptor), closeCodes(dialer)]).toEqual([[0], [], [1006]])
@@ -82,7 +82,7 @@ describe('simulated network: processes that end', () => {
     b.endpoint.connect('ws://a:7101', options).then(note('connect'), note('connect'))
     b.endpoint.listen({ host: 'b', port: 7102, onChannel: () => {} }).then(note('listen'), note('listen'))
     acceptor.channel.abort()
-    network.killed('b')
+    network.onProcessKilled('b')
     b.endpoint.connect('ws://a:7101', options).then(note('late'), note('late'))
     b.endpoint.listen({ host: 'b', port: 7103, onChannel: () => {} }).then(note('late'), note('late'))
     acceptor.channel.send([Uint8Array.of(1)])
@@ -93,15 +93,15 @@ describe('simulated network: processes that end', () => {
 
   it('killed: a party without channels, or that never was -> nothing happens', async () => {
     const { parties, network, dialer } = await opened()
-    network.killed('c')
-    network.poweredOn('c')
+    network.onProcessKilled('c')
+    network.onPoweredOn('c')
     await parties.advance(1_000)
     expect(closeCodes(dialer)).toEqual([])
   })
 
-  it('powerLost: the other end hears nothing -> until it sends and TCP gives up; dials time out', async () => {
+  it('onPowerLost: the other end hears nothing -> until it sends and TCP gives up; dials time out', async () => {
     const { parties, network, a, dialer } = await opened()
-    network.powerLost('b')
+    network.onPowerLost('b')
     const dialed = parties.dial(a, 'b', { timeoutMs: 3_000 })
     await parties.advance(100_000)
     expect(closeCodes(dialer)).toEqual([])
@@ -114,19 +114,19 @@ describe('simulated network: processes that end', () => {
     expect(network.counts).toMatchObject({ dialsTimedOut: 1, retransmitTimeouts: 1, messagesLost: 1 })
   })
 
-  it('powerLost: bytes under way at that time -> TCP gives up on them', async () => {
+  it('onPowerLost: bytes under way at that time -> TCP gives up on them', async () => {
     const { parties, network, dialer, acceptor } = await opened()
     sendNumbers(dialer, 1)
-    network.powerLost('b')
+    network.onPowerLost('b')
     await parties.advance(RETRANSMIT_MS)
     expect([closeCodes(dialer), acceptor.messages]).toEqual([[1006], []])
   })
 
-  it('powerLost: with a keepalive -> the other end finds out by itself', async () => {
+  it('onPowerLost: with a keepalive -> the other end finds out by itself', async () => {
     const { parties, network, dialer } = await opened({
       retransmitTimeoutMs: { minMs: 60_000, maxMs: 60_000 },
     })
-    network.powerLost('b')
+    network.onPowerLost('b')
     await parties.advance(25_000)
     expect([closeCodes(dialer), network.counts.keepaliveTimeouts]).toEqual([[4007], 1])
   })
@@ -134,10 +134,10 @@ describe('simulated network: processes that end', () => {
   it('poweredOn: the other end has sent, or sends then -> it is told at once', async () => {
     for (const sendsBefore of [true, false]) {
       const { parties, network, dialer } = await opened()
-      network.powerLost('b')
+      network.onPowerLost('b')
       if (sendsBefore) sendNumbers(dialer, 1)
       await parties.advance(RETRANSMIT_MS / 2)
-      network.poweredOn('b')
+      network.onPoweredOn('b')
       const next = await parties.start('b')
       await parties.advance(1_000)
       expect(closeCodes(dialer)).toEqual(sendsBefore ? [1006] : [])
@@ -150,18 +150,18 @@ describe('simulated network: processes that end', () => {
 
   it('poweredOn: a dial that hung -> is refused, or accepted once the host listens', async () => {
     const { parties, network, a } = await opened()
-    network.powerLost('b')
+    network.onPowerLost('b')
     expect(() => network.endpoint({ name: 'b', clock: parties.clock })).toThrow('call poweredOn first')
     const first = parties.dial(a, 'b', { timeoutMs: 20_000 })
     await parties.advance(10_000)
     expect(first.outcome).toBe(null)
-    network.poweredOn('b')
+    network.onPoweredOn('b')
     await parties.advance(10)
     expect(failureOf(first)).toContain('connection refused')
-    network.powerLost('b')
+    network.onPowerLost('b')
     const second = parties.dial(a, 'b', { timeoutMs: 20_000 })
     await parties.advance(10_000)
-    network.poweredOn('b')
+    network.onPoweredOn('b')
     const next = await parties.start('b')
     await parties.advance(10)
     expect([second.outcome instanceof Error, next.accepted.length]).toEqual([false, 1])

@@ -91,7 +91,7 @@ export class RandomRun {
   async comeToRest(): Promise<void> {
     const { network } = this.parties
     for (const party of this.#live.values()) party.clock.resume()
-    for (const each of NAMES) if (!this.#live.has(each)) network.poweredOn(each)
+    for (const each of NAMES) if (!this.#live.has(each)) network.onPoweredOn(each)
     network.heal()
     await this.parties.advance(120_000)
     this.#collect()
@@ -136,7 +136,7 @@ export class RandomRun {
         this.#end(step.channel)?.probe.channel.abort()
         return
       case 'cut':
-        network.cut(step.from, step.to)
+        network.blockOneWay(step.from, step.to)
         return
       case 'heal-link':
         network.setLink(step.from, step.to, { blocked: false })
@@ -150,7 +150,7 @@ export class RandomRun {
         return
       case 'start':
         if (this.#live.has(step.name)) return
-        network.poweredOn(step.name)
+        network.onPoweredOn(step.name)
         await this.#start(step.name)
         return
       case 'pause':
@@ -160,7 +160,7 @@ export class RandomRun {
         this.#live.get(step.name)?.clock.resume()
         return
       case 'break-one':
-        network.breakOne()
+        network.breakRandomChannel()
         return
       case 'heal':
         network.heal()
@@ -179,8 +179,8 @@ export class RandomRun {
     if (party === undefined) return
     this.#live.delete(which)
     party.clock.end()
-    if (how === 'kill') this.parties.network.killed(which)
-    else this.parties.network.powerLost(which)
+    if (how === 'kill') this.parties.network.onProcessKilled(which)
+    else this.parties.network.onPowerLost(which)
   }
 
   /** Takes note of new ends. */

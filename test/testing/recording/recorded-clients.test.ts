@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import type { HistoryEvent } from '../../../src/history/history.ts'
 import { HistoryRecorder } from '../../../src/history/history-recorder.ts'
-import { drain, finalPhase } from '../../../src/testing/recording/final-phase.ts'
+import { drainPartitions, runFinalReads } from '../../../src/testing/recording/final-phase.ts'
 import { RecordedConsumer } from '../../../src/testing/recording/recorded-consumer.ts'
 import { RecordedProducer } from '../../../src/testing/recording/recorded-producer.ts'
 import { simulate } from '../../../src/testing/scenario/simulate.ts'
@@ -336,7 +336,7 @@ describe('finalPhase', () => {
       const producer = new RecordedProducer(shared)
       for (let i = 0; i < 10; i++) await producer.send(`t/${i % 2}`, `v${i}`)
       const consumers = [new RecordedConsumer(shared), new RecordedConsumer(shared)]
-      const results = await finalPhase({ ...shared, consumers })
+      const results = await runFinalReads({ ...shared, consumers })
       expect(results.map(({ isComplete }) => isComplete)).toEqual([true, true])
       for (const { positions } of consumers) {
         expect([positions.get('t/0'), positions.get('t/1')]).toEqual([5, 5])
@@ -360,17 +360,17 @@ describe('finalPhase', () => {
       await producer.send({ topic: 't', partition: 0, value: 'not in the history' })
       const consumer = new RecordedConsumer(shared)
       const common = { ...shared, consumers: [consumer], keys: ['t/0', 't/1'] } as const
-      const [drained] = await finalPhase({ ...common, ends: new Map([['t/0', 2]]) })
-      expect(drained).toEqual({ isComplete: true, behind: new Map() })
+      const [drained] = await runFinalReads({ ...common, ends: new Map([['t/0', 2]]) })
+      expect(drained).toEqual({ isComplete: true, laggingPartitions: new Map() })
       expect(consumer.positions).toEqual(new Map([['t/0', 2]]))
       expect(JSON.stringify(recorder.events)).toContain('not in the history')
-      const [beyond] = await finalPhase({
+      const [beyond] = await runFinalReads({
         ...common,
         ends: new Map([['t/0', 3]]),
         timeoutMs: 300,
         pollMs: 100,
       })
-      expect(beyond!.behind).toEqual(new Map([['t/0', { position: 2, largestOffset: 2 }]]))
+      expect(beyond!.laggingPartitions).toEqual(new Map([['t/0', { position: 2, largestOffset: 2 }]]))
     }),
   )
 
@@ -384,10 +384,15 @@ describe('finalPhase', () => {
         operation: { f: 'send', steps: [['send', 't/0', 'lost', 7]] },
       })
       const consumer = new RecordedConsumer(shared)
-      const result = await drain(consumer, { ...shared, timeoutMs: 2_500, restartMs: 1_000, pollMs: 50 })
+      const result = await drainPartitions(consumer, {
+        ...shared,
+        timeoutMs: 2_500,
+        restartMs: 1_000,
+        pollMs: 50,
+      })
       expect(result).toEqual({
         isComplete: false,
-        behind: new Map([['t/0', { position: 1, largestOffset: 7 }]]),
+        laggingPartitions: new Map([['t/0', { position: 1, largestOffset: 7 }]]),
       })
       const crashes = recorder.events.filter(
         ({ operation, type }) => operation.f === 'crash' && type === 'info',

@@ -1,6 +1,9 @@
 import { readFile } from 'node:fs/promises'
 import { describe, expect, it } from 'vitest'
-import { NodePoison, PoisonError } from '../../../src/platform/node/node-poison.ts'
+import {
+  NondeterministicApiGuard,
+  PoisonError,
+} from '../../../src/platform/node/nondeterministic-api-guard.ts'
 import { simulate, simulateMany } from '../../../src/testing/scenario/simulate.ts'
 import type { SimulateManyOptions, SimulateOptions } from '../../../src/testing/scenario/simulate-options.ts'
 import type { Simulation } from '../../../src/testing/scenario/simulation.ts'
@@ -248,10 +251,10 @@ describe('simulate: what is real', () => {
   it('after a simulation, however it went -> everything real is back', async () => {
     const real = { setTimeout: globalThis.setTimeout, Date: globalThis.Date, random: Math.random }
     await simulate({ seed: 1, brokers: 1 }, () => {
-      expect(NodePoison.isInstalled).toBe(true)
+      expect(NondeterministicApiGuard.isInstalled).toBe(true)
     })
     await errorOf(simulate({ seed: 1, brokers: 1 }, () => Math.random()))
-    expect(NodePoison.isInstalled).toBe(false)
+    expect(NondeterministicApiGuard.isInstalled).toBe(false)
     expect({ setTimeout: globalThis.setTimeout, Date: globalThis.Date, random: Math.random }).toEqual(real)
   })
 })

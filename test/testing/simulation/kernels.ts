@@ -1,6 +1,6 @@
 // Kernels for the tests of the simulator.
 import { seededRandom } from '../../../src/base/random.ts'
-import { createStepRunner } from '../../../src/platform/node/node-fence.ts'
+import { createMacrotaskRunner } from '../../../src/platform/node/node-fence.ts'
 import {
   SimulationKernel,
   type SimulationKernelOptions,
@@ -10,5 +10,9 @@ export function newKernel(
   options: Partial<SimulationKernelOptions> & { readonly seed?: number } = {},
 ): SimulationKernel {
   const { seed = 1, ...rest } = options
-  return new SimulationKernel({ random: seededRandom(seed), fence: createStepRunner(), ...rest })
+  return new SimulationKernel({
+    random: seededRandom(seed),
+    runInOneLoopTurn: createMacrotaskRunner(),
+    ...rest,
+  })
 }

@@ -56,7 +56,7 @@ class Afflicted {
       diskSpeed: { syncMs: 0.5, otherMs: 0.05 },
       onTrace,
       onDiskFault: (_, name) => this.diskFaults.add(name),
-      onFailure: ({ node }) => this.nemesis.nodeEnded(this.cluster.node(node)),
+      onFailure: ({ node }) => this.nemesis.restartCrashedNode(this.cluster.node(node)),
       onLoggedError: () => {},
       onLogEvent: () => {},
     })
@@ -65,7 +65,7 @@ class Afflicted {
       random: streams.stream('nemesis'),
       cluster: this.cluster,
       network: this.network,
-      plan: { faults, faultEveryMs: 300, faultLastsMs: 200, ...LINK },
+      config: { faults, faultEveryMs: 300, faultLastsMs: 200, ...LINK },
       onTrace,
       onFault: (name) => this.struck.push(name),
       mayWipe: () => this.wiped.length === 0,
@@ -197,7 +197,7 @@ describe('Nemesis faults', () => {
     expect(of.lines(/^fault /)).toEqual([])
   })
 
-  it('nodeEnded: a node has ended itself -> it is started again later', async () => {
+  it('restartCrashedNode: a node has ended itself -> it is started again later', async () => {
     const of = await afflicted([])
     const node = of.cluster.node(2)
     node.run!.process.fail('on purpose', new Error('on purpose'))
@@ -253,15 +253,15 @@ describe('Nemesis stop', () => {
     of.cluster.client({ name: 'reader' })
     await of.advance(6_000)
     // Whatever time it is when it stops, something is disturbed.
-    of.network.cut('node-1', 'reader')
+    of.network.blockOneWay('node-1', 'reader')
     of.network.partition([['node-1'], ['node-2', 'node-3']])
     of.network.setLink('node-2', 'reader', { latency: { minMs: 5, meanMs: 400 }, bytesPerMs: 500 })
     of.cluster.node(2).disk.faults = {
-      slowness: 100,
-      shortWrites: 200,
-      failedSyncs: 50,
+      latencyMultiplier: 100,
+      shortWritesPerMille: 200,
+      failedSyncsPerMille: 50,
       full: true,
-      fullForRecords: false,
+      isFullForSegmentWrites: false,
     }
     of.cluster.node(3).start()
     of.cluster.node(3).pause()

@@ -2,7 +2,13 @@ import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
 import type { Random } from '../../../src/base/random.ts'
 import { seededRandom } from '../../../src/base/random.ts'
-import { between, chance, exponential, oneOf, shuffled } from '../../../src/testing/process/random-choices.ts'
+import {
+  randomChance,
+  randomElement,
+  randomExponential,
+  randomIntBetween,
+  shuffled,
+} from '../../../src/testing/process/random-choices.ts'
 import { RandomStreams } from '../../../src/testing/simulation/random-streams.ts'
 
 function draws(random: Random, count = 20): number[] {
@@ -62,26 +68,26 @@ describe('draws', () => {
   it('between, oneOf, chance -> within their bounds, and every value comes', () => {
     const random = seededRandom(5)
     const seen = new Set<number>()
-    for (let i = 0; i < 500; i++) seen.add(between(random, -3, 3))
+    for (let i = 0; i < 500; i++) seen.add(randomIntBetween(random, -3, 3))
     expect([...seen].sort((a, b) => a - b)).toEqual([-3, -2, -1, 0, 1, 2, 3])
     const values = new Set<string>()
-    for (let i = 0; i < 200; i++) values.add(oneOf(random, ['a', 'b', 'c']))
+    for (let i = 0; i < 200; i++) values.add(randomElement(random, ['a', 'b', 'c']))
     expect([...values].sort()).toEqual(['a', 'b', 'c'])
-    const hits = Array.from({ length: 10_000 }, () => chance(random, 30)).filter(Boolean).length
+    const hits = Array.from({ length: 10_000 }, () => randomChance(random, 30)).filter(Boolean).length
     expect(hits).toBeGreaterThan(2_700)
     expect(hits).toBeLessThan(3_300)
-    expect(Array.from({ length: 100 }, () => chance(random, 0))).not.toContain(true)
-    expect(Array.from({ length: 100 }, () => chance(random, 100))).not.toContain(false)
+    expect(Array.from({ length: 100 }, () => randomChance(random, 0))).not.toContain(true)
+    expect(Array.from({ length: 100 }, () => randomChance(random, 100))).not.toContain(false)
   })
 
   it('exponential -> finite, never negative, mean 1', () => {
     const random = seededRandom(6)
-    const all = Array.from({ length: 20_000 }, () => exponential(random))
+    const all = Array.from({ length: 20_000 }, () => randomExponential(random))
     expect(all.every((value) => value >= 0 && value < 23)).toBe(true)
     const mean = all.reduce((sum, value) => sum + value, 0) / all.length
     expect(mean).toBeGreaterThan(0.95)
     expect(mean).toBeLessThan(1.05)
-    const ends = [0, 2 ** 32 - 1].map((u32) => exponential({ ...random, u32: () => u32 }))
+    const ends = [0, 2 ** 32 - 1].map((u32) => randomExponential({ ...random, u32: () => u32 }))
     expect(ends[0]).toBeCloseTo(22.18, 1)
     expect(ends[1]).toBe(-0)
   })

@@ -142,7 +142,7 @@ describe('SimulatedClock pause', () => {
     clock.resume()
     timers[1]!.cancel()
     await kernel.run({ untilMs: 10 })
-    expect(kernel.waiting).toBe(0)
+    expect(kernel.queuedEventCount).toBe(0)
   })
 
   it('pause: again right after resume -> what did not happen yet is held again', async () => {
@@ -192,7 +192,7 @@ describe('SimulatedClock halt', () => {
     clock.afterPendingIo(refuse)
     clock.resume()
     expect([clock.isHalted, clock.isPaused]).toEqual([true, false])
-    expect(kernel.waiting).toBe(0)
+    expect(kernel.queuedEventCount).toBe(0)
     await kernel.run({ untilMs: 1_000 })
     clock.pause()
     expect(clock.isHalted).toBe(true)
@@ -207,7 +207,7 @@ describe('SimulatedClock halt', () => {
     clock.resume()
     clock.halt()
     await kernel.run({ untilMs: 10 })
-    expect(kernel.waiting).toBe(0)
+    expect(kernel.queuedEventCount).toBe(0)
   })
 
   it('halt: one of two clocks -> the other goes on', async () => {

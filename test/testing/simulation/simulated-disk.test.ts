@@ -91,13 +91,13 @@ describe('SimulatedDisk time', () => {
     expect(order).not.toEqual([...order].sort((a, b) => a - b))
   })
 
-  it('slowness: 50 -> the same draws, each 50 times as long', async () => {
+  it('latencyMultiplier: 50 -> the same draws, each 50 times as long', async () => {
     const times: number[] = []
     for (const slowness of [1, 50]) {
       kernel = newKernel()
       const disk = newDisk()
       disk.attach(new SimulatedClock({ kernel }))
-      disk.faults = { ...HEALTHY_DISK, slowness }
+      disk.faults = { ...HEALTHY_DISK, latencyMultiplier: slowness }
       const file = await created(disk)
       for (let i = 0; i < 20; i++) await done(file.sync())
       times.push(kernel.nowMs)
@@ -147,11 +147,11 @@ describe('SimulatedDisk faults', () => {
   it('healthy -> none', async () => {
     const disk = newDisk()
     expect(disk.faults).toEqual({
-      slowness: 1,
-      shortWrites: 0,
-      failedSyncs: 0,
+      latencyMultiplier: 1,
+      shortWritesPerMille: 0,
+      failedSyncsPerMille: 0,
       full: false,
-      fullForRecords: false,
+      isFullForSegmentWrites: false,
     })
     const file = await created(disk)
     for (let i = 0; i < 200; i++) {
@@ -161,9 +161,9 @@ describe('SimulatedDisk faults', () => {
     expect(faults).toEqual([])
   })
 
-  it('shortWrites: 300 -> that many of a thousand take 1 to 64 bytes, which are there', async () => {
+  it('shortWritesPerMille: 300 -> that many of a thousand take 1 to 64 bytes, which are there', async () => {
     const disk = newDisk()
-    disk.faults = spoiled({ shortWrites: 300 })
+    disk.faults = spoiled({ shortWritesPerMille: 300 })
     const file = await created(disk)
     let short = 0
     let position = 0
@@ -181,9 +181,9 @@ describe('SimulatedDisk faults', () => {
     expect(faults).toEqual(Array.from({ length: short }, () => 'short-write'))
   })
 
-  it('failedSyncs: 1000 -> every fsync fails with EIO; those of directories and writes do not', async () => {
+  it('failedSyncsPerMille: 1000 -> every fsync fails with EIO; those of directories and writes do not', async () => {
     const disk = newDisk()
-    disk.faults = spoiled({ failedSyncs: 1_000 })
+    disk.faults = spoiled({ failedSyncsPerMille: 1_000 })
     const file = await created(disk)
     await done(file.write([BYTES], 0))
     expect([await codeOf(file.sync()), await codeOf(file.sync())]).toEqual(['EIO', 'EIO'])
@@ -200,7 +200,7 @@ describe('SimulatedDisk faults', () => {
       const file = await created(disk)
       await done(disk.fileSystem.syncDirectory('/'))
       await done(file.write([BYTES], 0))
-      disk.faults = spoiled({ failedSyncs: 1_000 })
+      disk.faults = spoiled({ failedSyncsPerMille: 1_000 })
       await codeOf(file.sync())
       disk.faults = HEALTHY_DISK
       await done(file.sync())
@@ -241,7 +241,7 @@ describe('SimulatedDisk ends of a process', () => {
     await done(file.write([BYTES], 0))
     let settled = 0
     const note = (): void => void settled++
-    disk.faults = { ...HEALTHY_DISK, slowness: 1_000 }
+    disk.faults = { ...HEALTHY_DISK, latencyMultiplier: 1_000 }
     const second = file.sync().then(() => file.write([BYTES], 600))
     second.then(note, note)
     const before = disk.fileSystem
@@ -292,7 +292,7 @@ describe('SimulatedDisk ends of a process', () => {
     const disk = newDisk()
     await created(disk)
     const old = disk.fileSystem
-    disk.replace()
+    disk.replaceWithEmptyDisk()
     expect(disk.fileSystem.peekNames('/')).toEqual([])
     let settled = false
     const settle = (): void => {
@@ -311,7 +311,7 @@ describe('SimulatedDisk ends of a process', () => {
       faults = []
       const disk = newDisk({ seed })
       disk.attach(new SimulatedClock({ kernel }))
-      disk.faults = { ...HEALTHY_DISK, shortWrites: 200, failedSyncs: 200 }
+      disk.faults = { ...HEALTHY_DISK, shortWritesPerMille: 200, failedSyncsPerMille: 200 }
       const file = await created(disk)
       const times: string[] = []
       for (let i = 0; i < 30; i++) {

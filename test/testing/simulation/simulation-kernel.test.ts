@@ -118,7 +118,7 @@ describe('SimulationKernel time', () => {
     for (const atMs of [86_400_000, 5, 0.25, 40]) kernel.schedule(atMs, () => seen.push(kernel.nowMs))
     expect(await kernel.run({ untilMs: 1e9 })).toBe('idle')
     expect(seen).toEqual([0.25, 5, 40, 86_400_000])
-    expect([kernel.nowMs, kernel.events, kernel.waiting]).toEqual([1e9, 4, 0])
+    expect([kernel.nowMs, kernel.executedEventCount, kernel.queuedEventCount]).toEqual([1e9, 4, 0])
   })
 
   it('schedule: a moment that is past -> counts as now', async () => {
@@ -141,7 +141,7 @@ describe('SimulationKernel time', () => {
     const event = kernel.schedule(5, () => expect.unreachable())
     kernel.schedule(1, () => kernel.cancel(event))
     expect(await kernel.run({ untilMs: 10 })).toBe('idle')
-    expect([kernel.events, kernel.waiting]).toEqual([1, 0])
+    expect([kernel.executedEventCount, kernel.queuedEventCount]).toEqual([1, 0])
   })
 })
 
@@ -191,7 +191,7 @@ describe('SimulationKernel run', () => {
     const seen: number[] = []
     for (const atMs of [1, 2, 3]) kernel.schedule(atMs, () => seen.push(atMs))
     expect(await kernel.run({ untilMs: 2 })).toBe('time')
-    expect([seen, kernel.nowMs, kernel.waiting]).toEqual([[1, 2], 2, 1])
+    expect([seen, kernel.nowMs, kernel.queuedEventCount]).toEqual([[1, 2], 2, 1])
     expect(await kernel.run({ untilMs: 2.5 })).toBe('time')
     expect(kernel.nowMs).toBe(2.5)
     expect(await kernel.run({ untilMs: 3 })).toBe('idle')
@@ -202,10 +202,10 @@ describe('SimulationKernel run', () => {
     const kernel = newKernel()
     for (let i = 1; i <= 200; i++) kernel.schedule(i, () => {})
     expect(await kernel.run({ untilMs: 1_000, eventsMax: 5 })).toBe('events')
-    expect([kernel.events, kernel.nowMs]).toEqual([5, 5])
+    expect([kernel.executedEventCount, kernel.nowMs]).toEqual([5, 5])
     expect(await kernel.run({ untilMs: 1_000, eventsMax: 5 })).toBe('events')
     expect(await kernel.run({ untilMs: 1_000, eventsMax: 150 })).toBe('events')
-    expect([kernel.events, kernel.nowMs, kernel.waiting]).toEqual([150, 150, 50])
+    expect([kernel.executedEventCount, kernel.nowMs, kernel.queuedEventCount]).toEqual([150, 150, 50])
   })
 
   it('afterEvent: says true after any number of events, also at the end of a turn -> stops there', async () => {
@@ -214,7 +214,7 @@ describe('SimulationKernel run', () => {
       for (let i = 1; i <= 200; i++) kernel.schedule(i, () => {})
       let calls = 0
       expect(await kernel.run({ untilMs: 1_000, afterEvent: () => ++calls === stopAt })).toBe('condition')
-      expect([calls, kernel.events, kernel.nowMs]).toEqual([stopAt, stopAt, stopAt])
+      expect([calls, kernel.executedEventCount, kernel.nowMs]).toEqual([stopAt, stopAt, stopAt])
     }
   })
 
@@ -233,7 +233,7 @@ describe('SimulationKernel run', () => {
     const again = (): void => void kernel.schedule(kernel.nowMs, again)
     kernel.schedule(12, again)
     await expect(kernel.run({ untilMs: 100 })).rejects.toThrow(/^time stands still at 12 ms/)
-    expect(kernel.events).toBeLessThan(250_000)
+    expect(kernel.executedEventCount).toBeLessThan(250_000)
   })
 
   it('events with the least progress of time: as many -> no assertion', async () => {
@@ -244,7 +244,7 @@ describe('SimulationKernel run', () => {
     }
     kernel.schedule(0, again)
     expect(await kernel.run({ untilMs: 1_000 })).toBe('idle')
-    expect(kernel.events).toBe(250_000)
+    expect(kernel.executedEventCount).toBe(250_000)
   })
 
   it('an event throws -> the run rejects with it at once, and another run goes on behind it', async () => {
@@ -256,7 +256,7 @@ describe('SimulationKernel run', () => {
     })
     kernel.schedule(3, () => seen.push(3))
     await expect(kernel.run({ untilMs: 10 })).rejects.toThrow(new RangeError('the event failed'))
-    expect([seen, kernel.nowMs, kernel.events]).toEqual([[1], 2, 2])
+    expect([seen, kernel.nowMs, kernel.executedEventCount]).toEqual([[1], 2, 2])
     expect(await kernel.run({ untilMs: 10 })).toBe('idle')
     expect(seen).toEqual([1, 3])
   })
@@ -268,12 +268,12 @@ describe('SimulationKernel run', () => {
       const run = kernel.run({
         untilMs: 1_000,
         afterEvent: () => {
-          if (kernel.events === failAt) throw new Error(`not at ${kernel.nowMs}`)
+          if (kernel.executedEventCount === failAt) throw new Error(`not at ${kernel.nowMs}`)
           return false
         },
       })
       await expect(run).rejects.toThrow(`not at ${failAt}`)
-      expect(kernel.events).toBe(failAt)
+      expect(kernel.executedEventCount).toBe(failAt)
     }
   })
 

@@ -66,22 +66,30 @@ describe('Trace', () => {
 
   it('SIM-4: prefixes -> one per thousand lines, that of the lines so far', () => {
     const trace = traceOf(numbered(2_999))
-    expect([trace.lines, trace.prefixes.length]).toEqual([2_999, 2])
-    expect(trace.prefixes).toEqual([traceOf(numbered(1_000)).digest(), traceOf(numbered(2_000)).digest()])
+    expect([trace.lineCount, trace.intermediateDigests.length]).toEqual([2_999, 2])
+    expect(trace.intermediateDigests).toEqual([
+      traceOf(numbered(1_000)).digest(),
+      traceOf(numbered(2_000)).digest(),
+    ])
     trace.add('the last')
-    expect(trace.prefixes[2]).toBe(trace.digest())
+    expect(trace.intermediateDigests[2]).toBe(trace.digest())
   })
 
   it('SIM-4: two traces differ in one line -> their prefixes differ from there on', () => {
     const a = traceOf(numbered(4_000))
     const b = traceOf(numbered(4_000, { 2345: { text: 'another' } }))
-    expect(a.prefixes.map((prefix, i) => prefix === b.prefixes[i])).toEqual([true, true, false, false])
+    expect(a.intermediateDigests.map((prefix, i) => prefix === b.intermediateDigests[i])).toEqual([
+      true,
+      true,
+      false,
+      false,
+    ])
   })
 
   it('SIM-7: recent -> the last 200 lines, oldest first', () => {
     for (const count of [0, 1, 199, 200, 201, 399, 400, 1_234]) {
       const lines: string[] = []
-      const { recent } = traceOf(numbered(count), (line) => lines.push(line))
+      const { recentLines: recent } = traceOf(numbered(count), (line) => lines.push(line))
       expect(recent).toEqual(lines.slice(-200))
     }
   })

@@ -1,0 +1,318 @@
+import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
+import { settledWithin } from '../../base/async/settled-within.ts'
+import { messageWithCauses } from '../../base/error-causes.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { NodeId } from '../../model/ids.ts'
+import type { Connection } from '../../net/connection.ts'
+import { isSlowNetworkTimeout } from '../../net/request-table.ts'
+import type { Api, ResponseOf } from '../../protocol/api.ts'
+import { findController } from '../../protocol/quorum.ts'
+import type { BrokerEnvironment, ConnectPeer } from '../common/broker-environment.ts'
+import { type ConnectViaRelay, ControllerRelay, type ControllerRoute } from './controller-relay.ts'
+
+const DISCOVERY_TIMEOUT_MS = 1_000
+/** The pause between discovery rounds while no voter knows a leader. An election takes a few hundred milliseconds. */
+const DISCOVERY_PAUSE_MS = 50
+/**
+ * How long discovery waits for the controller to respond before it tries connecting through another voter. That connection must
+ * still open within broker.disconnect.grace.ms.
+ */
+const DELAY_BEFORE_RELAYING_MS = 100
+/** If connecting through another voter takes this long, discovery restarts: a new controller may have been elected. */
+const RELAY_CONNECT_TIMEOUT_MS = 500
+const RELAYED_CONNECTION_ADVICE =
+  'check the network between this broker and the controller; it returns to the direct link by itself'
+
+type DiscoveryResponse = ResponseOf<typeof findController>
+
+/** Each known controller's response in one discovery round; null if it did not respond. */
+type DiscoveryResponses = ReadonlyMap<ControllerAddress, Promise<DiscoveryResponse | null>>
+
+interface FoundController {
+  readonly controllerId: NodeId
+  readonly term: number
+}
+
+export interface ControllerChannelOptions {
+  readonly environment: BrokerEnvironment
+  readonly connectPeer: ConnectPeer
+  readonly connectVia: ConnectViaRelay
+  /** All known controllers. This node comes first if it is one, because its own response needs no network. */
+  readonly voters: () => readonly ControllerAddress[]
+}
+
+export interface ControllerAddress {
+  readonly nodeId: NodeId
+  /** null: `connectPeer` uses the configured address. */
+  readonly url: string | null
+  readonly isVoter: boolean
+}
+
+/** The configured controllers, and the other voters in the image. */
+export function knownControllers(
+  listed: readonly Omit<ControllerAddress, 'isVoter'>[],
+  image: ClusterImage,
+): readonly ControllerAddress[] {
+  const { voters, brokers } = image
+  const isVoter = (id: NodeId): boolean => voters.length === 0 || voters.some(({ nodeId }) => nodeId === id)
+  const added = voters.filter(({ nodeId }) => !listed.some((known) => known.nodeId === nodeId))
+  return [
+    ...listed.map(({ nodeId, url }) => ({ nodeId, url, isVoter: isVoter(nodeId) })),
+    ...added.map(({ nodeId, url }) => ({
+      nodeId,
+      url: url ?? brokers.get(nodeId)?.url ?? null,
+      isVoter: true,
+    })),
+  ]
+}
+
+/** Sends requests to the active controller, directly or through another voter, and finds the new one when it changes. */
+export class ControllerChannel {
+  readonly #environment: BrokerEnvironment
+  readonly #connectPeer: ConnectPeer
+  readonly #voters: ControllerChannelOptions['voters']
+  readonly #relay: ControllerRelay
+  #activeRoute: ControllerRoute | null = null
+  /** The voter that relayed the last connection to the controller; null if that was direct. */
+  #lastRelayNodeId: NodeId | null = null
+  #discovery: Promise<ControllerRoute | null> | null = null
+  #removeCloseListener: () => void = () => {}
+  #majorityRespondedAtMs = Number.NEGATIVE_INFINITY
+  readonly #sleeper: InterruptibleSleep
+  readonly #routeByAbortCallback = new Map<(reason: string) => void, ControllerRoute>()
+  readonly #voterErrors = new Map<NodeId, string>()
+
+  constructor(options: ControllerChannelOptions) {
+    this.#environment = options.environment
+    this.#connectPeer = options.connectPeer
+    this.#voters = options.voters
+    this.#sleeper = new InterruptibleSleep(options.environment.clock)
+    this.#relay = new ControllerRelay({
+      environment: options.environment,
+      connectVia: options.connectVia,
+      activeRoute: () => this.#activeRoute,
+      probeDirectConnection: (controllerId) => this.#probeDirectConnection(controllerId),
+      onDirectRouteRestored: (route) => this.#activateRoute(route),
+    })
+  }
+
+  get isRelayed(): boolean {
+    return this.#activeRoute !== null && this.#activeRoute.viaNodeId !== null
+  }
+
+  get controllerId(): NodeId | null {
+    return this.#activeRoute?.controllerId ?? null
+  }
+
+  /** When a majority of the voters last responded to controller discovery. */
+  get majorityRespondedAtMs(): number {
+    return this.#majorityRespondedAtMs
+  }
+
+  /**
+   * Sends a request to the active controller. Attempts that definitely had no effect are retried until the timeout.
+   * @throws VltavaError from the controller; REQUEST_TIMED_OUT (definite) if no controller was found in time
+   */
+  async request<Request, Response>(
+    api: Api<Request, Response>,
+    body: Request,
+    options: { readonly timeoutMs: number; readonly limitMs?: number },
+  ): Promise<Response> {
+    const deadlineMs = this.#environment.clock.monotonicMs() + options.timeoutMs
+    let lastError: VltavaError | null = null
+    while (!this.#sleeper.isStopped) {
+      const remainingMs = deadlineMs - this.#environment.clock.monotonicMs()
+      if (remainingMs <= 0) break
+      const active = this.#activeRoute ?? (await this.#discover())
+      if (active === null) {
+        await this.#sleeper.sleep(DISCOVERY_PAUSE_MS)
+        continue
+      }
+      try {
+        const request = active.connection.request(api, body, {
+          ...options,
+          timeoutMs: Math.max(1, remainingMs),
+        })
+        return (await this.#rejectOnCloseOrReroute(request, active)).body
+      } catch (thrown) {
+        lastError = toVltavaError(thrown)
+        if (isSlowNetworkTimeout(lastError)) throw lastError
+        const moved = lastError.code === 'NOT_CONTROLLER' || lastError.code === 'CONNECTION_FAILED'
+        if (moved || lastError.code === 'CONNECTION_LOST' || lastError.code === 'REQUEST_TIMED_OUT') {
+          this.#deactivateRoute(active)
+        }
+        if (lastError.code === 'REQUEST_TIMED_OUT' && active.viaNodeId !== null) this.#relay.discard(active)
+        if (!moved || !lastError.definite) throw lastError
+        await this.#sleeper.sleep(DISCOVERY_PAUSE_MS)
+      }
+    }
+    if (this.#sleeper.isStopped) throw new VltavaError('SHUTTING_DOWN', 'The broker is stopping.')
+    const voters = this.#voters()
+      .filter(({ isVoter }) => isVoter)
+      .map(({ nodeId }) => nodeId)
+      .join(', ')
+    throw new VltavaError(
+      'REQUEST_TIMED_OUT',
+      `No active controller was found within ${options.timeoutMs} ms (voters ${voters}); a majority of them must run.` +
+        (lastError === null ? '' : ` Last answer: ${lastError.message}`) +
+        [...this.#voterErrors.values()].map((why) => ` ${why}`).join(''),
+      { definite: true, ...(lastError === null ? {} : { cause: lastError }) },
+    )
+  }
+
+  /** Resolves after the delay, or at once on `close`. */
+  pause(delayMs: number): Promise<void> {
+    return this.#sleeper.sleep(delayMs)
+  }
+
+  close(): void {
+    this.#activeRoute = null
+    this.#sleeper.stop()
+    this.#relay.stop()
+    for (const abort of [...this.#routeByAbortCallback.keys()]) abort('The broker is stopping')
+  }
+
+  /** Rejects with CONNECTION_LOST on `close` or a switch to a relayed connection, so that a long poll does not hang. */
+  #rejectOnCloseOrReroute<T>(promise: Promise<T>, route: ControllerRoute): Promise<T> {
+    return new Promise((resolve, reject) => {
+      // Not SHUTTING_DOWN, which would mean that nothing was done: the controller may already have the request.
+      const abort = (reason: string): void =>
+        reject(new VltavaError('CONNECTION_LOST', `${reason}; the controller may still carry this out.`))
+      this.#routeByAbortCallback.set(abort, route)
+      promise.then(resolve, reject).finally(() => this.#routeByAbortCallback.delete(abort))
+    })
+  }
+
+  #deactivateRoute(active: ControllerRoute): void {
+    if (this.#activeRoute === active) this.#activeRoute = null
+  }
+
+  #activateRoute(route: ControllerRoute): ControllerRoute | null {
+    if (this.#sleeper.isStopped) return null
+    const { controllerId, viaNodeId, connection } = route
+    const { log } = this.#environment
+    if (viaNodeId !== this.#lastRelayNodeId) {
+      if (viaNodeId === null) log.info('controller-link-direct', { controllerId })
+      else log.warn('controller-link-relayed', { controllerId, viaNodeId, advice: RELAYED_CONNECTION_ADVICE })
+    }
+    this.#lastRelayNodeId = viaNodeId
+    this.#activeRoute = route
+    this.#removeCloseListener()
+    this.#removeCloseListener = connection.onClose(() => this.#deactivateRoute(route))
+    if (viaNodeId === null) return route
+    for (const [abort, old] of [...this.#routeByAbortCallback])
+      if (old.controllerId === controllerId && old.connection !== connection)
+        abort(`The link to controller ${controllerId} is silent`)
+    return route
+  }
+
+  #discover(): Promise<ControllerRoute | null> {
+    this.#discovery ??= this.#findRoute().finally(() => {
+      this.#discovery = null
+    })
+    return this.#discovery
+  }
+
+  /**
+   * Resolves once a majority has responded and one of them knows a controller. Any majority includes a voter that elected the
+   * newest controller, so silent voters cause no delay. Otherwise it waits for all responses.
+   */
+  #newestController(responses: DiscoveryResponses): Promise<FoundController | null> {
+    return new Promise((resolve, reject) => {
+      let best: FoundController | null = null
+      let responded = 0
+      const votersCount = [...responses.keys()].filter(({ isVoter }) => isVoter).length
+      let left = responses.size
+      for (const [voter, response] of responses) {
+        response.then((reply) => {
+          left--
+          if (reply !== null && voter.isVoter) responded++
+          if (reply !== null && reply.controllerId !== null && (best === null || reply.term > best.term))
+            best = { controllerId: reply.controllerId, term: reply.term }
+          const isMajority = 2 * responded > votersCount
+          if (isMajority) this.#majorityRespondedAtMs = this.#environment.clock.monotonicMs()
+          if (left === 0 || (best !== null && isMajority)) resolve(best)
+        }, reject)
+      }
+    })
+  }
+
+  async #queryVoter({ nodeId, url }: ControllerAddress): Promise<DiscoveryResponse | null> {
+    try {
+      const connection = await this.#connectPeer(nodeId, url)
+      const { body } = await connection.request(findController, {}, { timeoutMs: DISCOVERY_TIMEOUT_MS })
+      this.#voterErrors.delete(nodeId)
+      return body
+    } catch (thrown) {
+      this.#voterErrors.set(nodeId, toVltavaError(thrown).message)
+      return null
+    }
+  }
+
+  async #probeDirectConnection(controllerId: NodeId): Promise<Connection | null> {
+    const controller = this.#voters().find(({ nodeId }) => nodeId === controllerId)
+    if (controller === undefined || (await this.#queryVoter(controller)) === null) return null
+    return this.#connectDirectly(controller)
+  }
+
+  /** Queries all voters at once, takes the controller with the highest term, and chooses a route to it. */
+  async #findRoute(): Promise<ControllerRoute | null> {
+    const responses: DiscoveryResponses = new Map(
+      this.#voters().map((voter) => [voter, this.#queryVoter(voter)]),
+    )
+    const best = await this.#newestController(responses)
+    const isBest = ({ nodeId }: ControllerAddress): boolean => nodeId === best?.controllerId
+    const controller = this.#voters().find(isBest)
+    if (controller === undefined) return null
+    const route = await this.#relayIfControllerSilent(controller.nodeId, responses)
+    if (route === 'undecided') return null
+    if (route !== 'direct') return this.#activateRoute(route)
+    const connection = await this.#connectDirectly(controller)
+    return connection === null
+      ? null
+      : this.#activateRoute({ controllerId: controller.nodeId, connection, viaNodeId: null })
+  }
+
+  /**
+   * Connects through another voter if the controller is silent. `direct`: it responded, or no voter can relay. `undecided`: timed
+   * out.
+   */
+  async #relayIfControllerSilent(
+    controllerId: NodeId,
+    responses: DiscoveryResponses,
+  ): Promise<ControllerRoute | 'direct' | 'undecided'> {
+    const { clock } = this.#environment
+    const own = [...responses].find(([{ nodeId }]) => nodeId === controllerId)?.[1]
+    if (own === undefined) return 'direct'
+    const chosen: { route: ControllerRoute | 'direct' | 'undecided' } = { route: 'undecided' }
+    const direct = own.then((response) => {
+      if (response !== null) chosen.route = 'direct'
+    })
+    await settledWithin(clock, [direct], DELAY_BEFORE_RELAYING_MS)
+    if (chosen.route !== 'undecided' || this.#sleeper.isStopped) return chosen.route
+    const candidates = [...responses]
+      .filter(([{ nodeId }]) => nodeId !== controllerId)
+      .map(async ([{ nodeId }, response]) =>
+        (await response)?.controllerId === controllerId ? nodeId : null,
+      )
+    const relayed = this.#relay.open(controllerId, candidates).then((route) => {
+      if (chosen.route === 'undecided') chosen.route = route ?? 'direct'
+    })
+    const decided = direct.then(() => (chosen.route === 'undecided' ? relayed : undefined))
+    await settledWithin(clock, [Promise.race([relayed, decided])], RELAY_CONNECT_TIMEOUT_MS)
+    return chosen.route
+  }
+
+  async #connectDirectly({ nodeId, url }: ControllerAddress): Promise<Connection | null> {
+    try {
+      return await this.#connectPeer(nodeId, url)
+    } catch (thrown) {
+      this.#environment.log.debug('controller-unreachable', {
+        nodeId,
+        reason: messageWithCauses(toVltavaError(thrown)),
+      })
+      return null
+    }
+  }
+}

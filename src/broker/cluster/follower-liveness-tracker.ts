@@ -1,0 +1,75 @@
+import type { Clock } from '../../base/clock.ts'
+import type { NodeId } from '../../model/ids.ts'
+import type { FollowerHealth } from '../../replication/follower-progress.ts'
+
+/** At most this much of the time between two ticks counts as follower silence. The rest is a stall of this process. */
+const SILENCE_PER_TICK_MAX_MS = 1_000
+/** A follower counts as down after this much silence, or a multiple of replica.fetch.wait.max.ms if that is longer. */
+const SILENCE_UNTIL_DOWN_MIN_MS = 2_000
+const SILENT_FETCH_WAITS_UNTIL_DOWN = 3
+/** A follower that is silent for this long plus replica.fetch.wait.max.ms is probed for reachability. */
+const SILENCE_BEFORE_PROBE_MS = 500
+
+interface FollowerLiveness {
+  readonly heardAtMs: number
+  readonly isDiskFull: boolean
+}
+
+export interface FollowerLivenessOptions {
+  readonly clock: Clock
+  readonly fetchWaitMaxMs: () => number
+  /** Called when commits wait for a silent follower. */
+  readonly onFollowerSilent: () => void
+}
+
+/**
+ * Tracks when each follower last sent a fetch or notification, and whether its disk is full. A fetch for any partition shows that
+ * the follower is alive for all of them.
+ */
+export class FollowerLivenessTracker implements FollowerHealth {
+  readonly #options: FollowerLivenessOptions
+  readonly #livenessByFollower = new Map<NodeId, FollowerLiveness>()
+  /** The time at the last tick, on a clock that excludes stalls of this process. */
+  #elapsedExcludingPausesMs = 0
+  #tickedAtMs: number
+
+  constructor(options: FollowerLivenessOptions) {
+    this.#options = options
+    this.#tickedAtMs = options.clock.monotonicMs()
+  }
+
+  get silenceUntilDownMs(): number {
+    return Math.max(SILENCE_UNTIL_DOWN_MIN_MS, SILENT_FETCH_WAITS_UNTIL_DOWN * this.#options.fetchWaitMaxMs())
+  }
+
+  recordHeardFrom(replicaId: NodeId, isFull: boolean): void {
+    this.#livenessByFollower.set(replicaId, { heardAtMs: this.#nowMs, isDiskFull: isFull })
+  }
+
+  /** Call it several times a second, after pending socket input has been read. */
+  tick(): void {
+    this.#elapsedExcludingPausesMs = this.#nowMs
+    this.#tickedAtMs = this.#options.clock.monotonicMs()
+  }
+
+  silentMs(replicaId: NodeId): number {
+    const contact = this.#livenessByFollower.get(replicaId)
+    return contact === undefined ? Number.POSITIVE_INFINITY : this.#nowMs - contact.heardAtMs
+  }
+
+  isDiskFull(replicaId: NodeId): boolean {
+    return this.#livenessByFollower.get(replicaId)?.isDiskFull ?? false
+  }
+
+  /** Calls `onFollowerSilent` if any of these followers, which commits are waiting for, is silent. */
+  reportIfAnySilent(replicaIds: readonly NodeId[]): void {
+    const suspiciousMs = this.#options.fetchWaitMaxMs() + SILENCE_BEFORE_PROBE_MS
+    if (replicaIds.some((replicaId) => this.silentMs(replicaId) > suspiciousMs))
+      this.#options.onFollowerSilent()
+  }
+
+  get #nowMs(): number {
+    const passedMs = this.#options.clock.monotonicMs() - this.#tickedAtMs
+    return this.#elapsedExcludingPausesMs + Math.min(passedMs, SILENCE_PER_TICK_MAX_MS)
+  }
+}

@@ -1,0 +1,57 @@
+/** A protocol-neutral handle for a member's connection. */
+export interface MemberConnection {
+  /** Asks the member to heartbeat now. Absent for Kafka clients, whose protocol has no server push. */
+  notify?(groupId: string, memberId: string): void
+  /** Calls back immediately if already closed. @returns a function that unsubscribes */
+  onClose(callback: () => void): () => void
+}
+
+interface TrackedMember {
+  readonly groupId: string
+  readonly memberId: string
+  readonly connection: MemberConnection
+  readonly unsubscribe: () => void
+}
+
+/** A map key for a member. Ids contain no control characters, so keys cannot collide. */
+export function memberKey(groupId: string, memberId: string): string {
+  return `${groupId}\n${memberId}`
+}
+
+/** Tracks the connection of each member's latest heartbeat, and reports only the close of that one. */
+export class MemberConnectionTracker {
+  readonly #trackedMembers = new Map<string, TrackedMember>()
+  readonly #onClosed: (groupId: string, memberId: string) => void
+
+  constructor(onClosed: (groupId: string, memberId: string) => void) {
+    this.#onClosed = onClosed
+  }
+
+  attach(groupId: string, memberId: string, link: MemberConnection): void {
+    const key = memberKey(groupId, memberId)
+    const before = this.#trackedMembers.get(key)
+    if (before?.connection === link) return
+    before?.unsubscribe()
+    const unsubscribe = link.onClose(() => this.#onClosed(groupId, memberId))
+    this.#trackedMembers.set(key, { groupId, memberId, connection: link, unsubscribe })
+  }
+
+  notify(groupId: string, memberId: string): void {
+    this.#trackedMembers.get(memberKey(groupId, memberId))?.connection.notify?.(groupId, memberId)
+  }
+
+  detach(groupId: string, memberId: string): void {
+    const key = memberKey(groupId, memberId)
+    this.#trackedMembers.get(key)?.unsubscribe()
+    this.#trackedMembers.delete(key)
+  }
+
+  /** Stops tracking all members, and notifies each so that it looks up the new coordinator. */
+  detachAll(): void {
+    for (const { groupId, memberId, connection: link, unsubscribe } of this.#trackedMembers.values()) {
+      unsubscribe()
+      link.notify?.(groupId, memberId)
+    }
+    this.#trackedMembers.clear()
+  }
+}

@@ -1,0 +1,282 @@
+// Limits the memory of all responses with records, in both protocols (queued.max.response.bytes). A response holds its bytes from
+// before its read until they are sent. A parked fetch holds none. A reader is the connection of a consumer or follower.
+//
+// - Each priority has a reserve that the others cannot take, and freed memory goes to the highest priority first.
+// - A reader's share of the free memory shrinks with the number of readers, so responses get smaller under pressure.
+// - While any memory is free, one batch of any size may be read. So each priority can exceed the limit by one batch.
+// - A follower whose earlier responses are sent never waits, which adds one batch for each follower.
+// - Consumers that hold much memory and do not read are disconnected once others need it (slow-readers.ts).
+import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
+import type { Log } from '../../base/log.ts'
+import { RateLimitedLog } from '../../base/rate-limited-log.ts'
+import { BATCH_ABSOLUTE_MAX_BYTES, OUTPUT_BUFFER_MAX_BYTES } from '../../model/limits.ts'
+import { ResponseMemoryReservation } from './response-memory-reservation.ts'
+import { UnsentResponses } from './slow-readers.ts'
+
+/** The connection of a consumer or follower, in either protocol. */
+export interface FetchConnection {
+  readonly isOpen: boolean
+  onClose(callback: () => void): () => void
+}
+
+/** `tailing`: a consumer at the end of its partitions. `backlog`: any other consumer. */
+export type ReadPriority = 'follower' | 'tailing' | 'backlog'
+
+/** The minimum wait for memory, so that a client with `maxWaitMs` 0 does not spin on empty responses. */
+export const MEMORY_WAIT_MIN_MS = 500
+/** The smallest response size limit worth granting; less would only add round trips. */
+const RESERVATION_MIN_BYTES = 64 * 1024
+/** The most memory for one connection at one priority. Twice this, plus two batches, must fit in its send queue. */
+const PER_CONNECTION_MAX_BYTES = OUTPUT_BUFFER_MAX_BYTES / 2 - BATCH_ABSOLUTE_MAX_BYTES
+const SLOW_READER_CHECK_INTERVAL_MS = 1_000
+/** A client that timed out waiting for memory keeps its queue position if it fetches again within this time. */
+const QUEUE_POSITION_TTL_MS = 5_000
+
+interface PriorityMemoryPool {
+  readonly priority: ReadPriority
+  readonly reservedBytes: number
+  usedBytes: number
+  readonly accounts: Map<FetchConnection, ConnectionMemoryAccount>
+  readonly accountsHoldingMemory: Set<ConnectionMemoryAccount>
+  /** The accounts that wait for others to free memory, oldest first. */
+  readonly queue: Set<ConnectionMemoryAccount>
+}
+
+/** The response memory that one connection holds at one priority. */
+interface ConnectionMemoryAccount {
+  readonly reader: FetchConnection
+  readonly pool: PriorityMemoryPool
+  heldBytes: number
+  readonly unsentResponses: UnsentResponses
+  /** One callback for each request that waits for memory, in arrival order. */
+  readonly waitingCallbacks: Set<() => void>
+  lastWaitEndMs: number
+}
+
+export interface ResponseMemoryBudgetOptions {
+  readonly clock: Clock
+  readonly log: Log
+  readonly maxBytes: number
+}
+
+export class ResponseMemoryBudget {
+  readonly limitBytes: number
+  readonly #clock: Clock
+  readonly #warnings: RateLimitedLog
+  readonly #pools: readonly PriorityMemoryPool[]
+  #waitingRequestCount = 0
+  #waitCount = 0
+  #disconnectCount = 0
+  #isResumingWaiters = false
+  /** The connections that got less memory than they requested since the last check for slow consumers. */
+  readonly #readersShortOfMemory = new Set<FetchConnection>()
+  #checkTimer: Timer | null = null
+
+  constructor({ clock, log, maxBytes }: ResponseMemoryBudgetOptions) {
+    this.limitBytes = maxBytes
+    this.#clock = clock
+    this.#warnings = new RateLimitedLog({ clock, log })
+    this.#pools = [
+      newPool('follower', maxBytes / 4),
+      newPool('tailing', maxBytes / 4),
+      newPool('backlog', maxBytes / 8),
+    ]
+  }
+
+  get usedBytes(): number {
+    return this.#pools.reduce((sum, pool) => sum + pool.usedBytes, 0)
+  }
+
+  get waitingRequestCount(): number {
+    return this.#waitingRequestCount
+  }
+
+  get waitCount(): number {
+    return this.#waitCount
+  }
+
+  get disconnectCount(): number {
+    return this.#disconnectCount
+  }
+
+  /** Grants memory for one response. The caller must start its reads and call the lease's `hold` synchronously. */
+  reserve(reader: FetchConnection, priority: ReadPriority, wantedBytes: number): ResponseMemoryReservation {
+    const account = this.#account(reader, priority)
+    const { pool } = account
+    const maxBytes = this.#nextResponseMaxBytes(account)
+    const isContended =
+      maxBytes < wantedBytes && pool.accountsHoldingMemory.size > Number(account.heldBytes > 0)
+    return new ResponseMemoryReservation({
+      maxBytes,
+      freeBytes: this.#freeBytes(pool),
+      unsentResponses: account.unsentResponses,
+      onResize: (moreBytes) => {
+        if (isContended && moreBytes > 0) this.#recordContention(reader)
+        this.#resize(account, moreBytes)
+      },
+    })
+  }
+
+  /**
+   * Waits for memory after `lease` granted none. Calls back once: when memory is available, at the timeout, or when the
+   * connection closes. The callback must call `lease` synchronously.
+   * @returns a function that ends the wait early and runs the callback
+   */
+  wait(
+    reader: FetchConnection,
+    { priority, timeoutMs }: { readonly priority: ReadPriority; readonly timeoutMs: number },
+    callback: () => void,
+  ): () => void {
+    const account = this.#account(reader, priority)
+    const end = (): void => {
+      if (!account.waitingCallbacks.delete(end)) return
+      timer.cancel()
+      this.#waitingRequestCount--
+      account.lastWaitEndMs = this.#clock.monotonicMs()
+      callback()
+    }
+    const timer = this.#clock.setTimer(reader.isOpen ? Math.max(timeoutMs, MEMORY_WAIT_MIN_MS) : 0, end)
+    this.#waitingRequestCount++
+    this.#waitCount++
+    account.waitingCallbacks.add(end)
+    if (reader.isOpen && this.#freeBytes(account.pool) <= 0) this.#enqueue(account)
+    return end
+  }
+
+  #account(reader: FetchConnection, priority: ReadPriority): ConnectionMemoryAccount {
+    const pool = this.#pools.find((pool) => pool.priority === priority)!
+    const known = pool.accounts.get(reader)
+    if (known !== undefined) return known
+    const unsent = new UnsentResponses(this.#clock)
+    const account: ConnectionMemoryAccount = {
+      reader,
+      pool,
+      heldBytes: 0,
+      unsentResponses: unsent,
+      waitingCallbacks: new Set(),
+      lastWaitEndMs: 0,
+    }
+    pool.accounts.set(reader, account)
+    // The connection's memory stays counted after the close, until its reads finish and the socket drops its unsent bytes.
+    reader.onClose(() => {
+      this.#readersShortOfMemory.delete(reader)
+      pool.accounts.delete(reader)
+      pool.queue.delete(account)
+      for (const end of account.waitingCallbacks) end()
+      if (this.#pools.some(({ accounts }) => accounts.size > 0)) return
+      this.#checkTimer?.cancel()
+      this.#checkTimer = null
+    })
+    return account
+  }
+
+  #freeBytes(pool: PriorityMemoryPool): number {
+    let bytes = this.limitBytes
+    for (const other of this.#pools)
+      if (other !== pool) bytes -= Math.max(other.usedBytes, other.reservedBytes)
+    return Math.floor(Math.max(bytes, pool.reservedBytes) - pool.usedBytes)
+  }
+
+  /** The size limit for the account's next response; 0 if it must wait. */
+  #nextResponseMaxBytes(account: ConnectionMemoryAccount): number {
+    const { pool, heldBytes } = account
+    const freeBytes = this.#freeBytes(pool)
+    if (freeBytes <= 0) return pool.priority === 'follower' && heldBytes === 0 ? RESERVATION_MIN_BYTES : 0
+    const others = pool.accountsHoldingMemory.size - Number(heldBytes > 0) + pool.queue.size
+    // The + 2 counts this reader and keeps one share free for a new one.
+    const fairBytes = Math.floor((freeBytes + heldBytes) / (others + 2))
+    const shareBytes = Math.min(Math.max(fairBytes, RESERVATION_MIN_BYTES), PER_CONNECTION_MAX_BYTES)
+    return heldBytes >= shareBytes
+      ? 0
+      : Math.min(Math.max(shareBytes - heldBytes, RESERVATION_MIN_BYTES), freeBytes)
+  }
+
+  #resize(account: ConnectionMemoryAccount, moreBytes: number): void {
+    const { pool } = account
+    account.heldBytes += moreBytes
+    pool.usedBytes += moreBytes
+    if (account.heldBytes > 0) pool.accountsHoldingMemory.add(account)
+    else pool.accountsHoldingMemory.delete(account)
+    if (account.waitingCallbacks.size === 0) {
+      if (moreBytes > 0) pool.queue.delete(account)
+    } else if (moreBytes < 0) this.#enqueue(account)
+    if (moreBytes < 0 && this.#waitingRequestCount > 0) this.#resumeWaiters()
+  }
+
+  #enqueue(account: ConnectionMemoryAccount): void {
+    account.pool.queue.add(account)
+    this.#recordContention(account.reader)
+  }
+
+  /** Resumes waiting requests one by one, so that each sees the memory that the previous ones took. */
+  #resumeWaiters(): void {
+    if (this.#isResumingWaiters) return
+    this.#isResumingWaiters = true
+    try {
+      for (const pool of this.#pools) this.#resumeWaitersIn(pool)
+    } finally {
+      this.#isResumingWaiters = false
+    }
+  }
+
+  #resumeWaitersIn(pool: PriorityMemoryPool): void {
+    for (const account of pool.queue) {
+      if (pool.priority !== 'follower' && this.#freeBytes(pool) <= 0) return
+      const [end] = account.waitingCallbacks
+      if (end === undefined) continue
+      pool.queue.delete(account)
+      // A connection that has used up its own share is queued again when one of its responses is sent.
+      if (this.#nextResponseMaxBytes(account) === 0) continue
+      end()
+      if (account.waitingCallbacks.size > 0) pool.queue.add(account)
+    }
+  }
+
+  #recordContention(reader: FetchConnection): void {
+    if (!reader.isOpen) return
+    this.#readersShortOfMemory.add(reader)
+    // After an event loop stall, let socket I/O run first. Otherwise every reader would look stalled.
+    this.#checkTimer ??= setTimerAfterIo(this.#clock, SLOW_READER_CHECK_INTERVAL_MS, () =>
+      this.#checkContention(),
+    )
+  }
+
+  #checkContention(): void {
+    this.#checkTimer = null
+    const nowMs = this.#clock.monotonicMs()
+    for (const pool of this.#pools) {
+      for (const account of pool.queue)
+        if (account.waitingCallbacks.size === 0 && nowMs - account.lastWaitEndMs >= QUEUE_POSITION_TTL_MS)
+          pool.queue.delete(account)
+      if (pool.priority !== 'follower') this.#disconnectSlowReaders(pool)
+    }
+    this.#readersShortOfMemory.clear()
+    for (const { queue } of this.#pools) for (const { reader } of queue) this.#recordContention(reader)
+  }
+
+  #disconnectSlowReaders(pool: PriorityMemoryPool): void {
+    let unsentBytes = 0
+    for (const { unsentResponses: unsent } of pool.accountsHoldingMemory) unsentBytes += unsent.bytes
+    // Disconnecting slow readers helps only if unsent responses hold at least half of the memory.
+    if (unsentBytes < (this.#freeBytes(pool) + pool.usedBytes) / 2) return
+    for (const { reader, unsentResponses: unsent } of [...pool.accountsHoldingMemory]) {
+      if (this.#readersShortOfMemory.size === Number(this.#readersShortOfMemory.has(reader))) continue
+      const slowReader = unsent.disconnectIfSlow()
+      if (slowReader === null) continue
+      this.#disconnectCount++
+      this.#warnings.warn('slow-reader-disconnected', slowReader)
+    }
+  }
+}
+
+function newPool(priority: ReadPriority, reservedBytes: number): PriorityMemoryPool {
+  return {
+    priority,
+    reservedBytes,
+    usedBytes: 0,
+    accounts: new Map(),
+    accountsHoldingMemory: new Set(),
+    queue: new Set(),
+  }
+}

@@ -1,0 +1,68 @@
+import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
+import type { PendingResponse } from '../../net/pending-response.ts'
+import type { UnsentResponses } from './slow-readers.ts'
+
+/** The overhead of a Uint8Array view and its entry in a socket's send queue. */
+const BUFFER_VIEW_OVERHEAD_BYTES = 256
+
+interface ResponseReservationOptions {
+  readonly maxBytes: number
+  /** The memory that was available at this response's priority when the lease was granted. */
+  readonly freeBytes: number
+  readonly unsentResponses: UnsentResponses
+  readonly onResize: (moreBytes: number) => void
+}
+
+/** The part of the response budget that one response holds. It ends with `release` or `releaseWhenSent`. */
+export class ResponseMemoryReservation {
+  /** The size limit of the response, which its first batch may exceed. 0 means that the reader must wait for memory. */
+  readonly maxBytes: number
+  readonly #options: ResponseReservationOptions
+  #reservedBytes = 0
+
+  constructor(options: ResponseReservationOptions) {
+    this.maxBytes = options.maxBytes
+    this.#options = options
+  }
+
+  resize(bytes: number): void {
+    const moreBytes = bytes - this.#reservedBytes
+    this.#reservedBytes = bytes
+    if (moreBytes !== 0) this.#options.onResize(moreBytes)
+  }
+
+  /**
+   * Reserves memory for file reads in flight. The size of the first batch is not known yet, so this holds enough for the largest
+   * batch, or all free memory. Otherwise many small leases could each return a large batch at once.
+   */
+  resizeForFileRead(bytes: number): void {
+    this.resize(Math.max(bytes, Math.min(BATCH_ABSOLUTE_MAX_BYTES, this.#options.freeBytes)))
+  }
+
+  release(): void {
+    this.resize(0)
+  }
+
+  /** @param response null for a caller without a connection */
+  releaseWhenSent(response: PendingResponse | null): void {
+    if (response === null || this.#reservedBytes === 0) {
+      this.release()
+      return
+    }
+    const { unsentResponses: unsent } = this.#options
+    if (response.output.sendQueue?.isEncrypted === true) this.resize(2 * this.#reservedBytes)
+    unsent.add(this.#reservedBytes, response.output)
+    response.whenSent(() => {
+      unsent.remove(this.#reservedBytes)
+      this.release()
+    })
+  }
+}
+
+/** The memory that batches retain. A file read retains its whole buffer; the tail cache shares its buffers. */
+export function retainedBytes(batches: readonly Uint8Array[], source: 'file' | 'cache'): number {
+  let bytes = 0
+  for (const view of batches)
+    bytes += BUFFER_VIEW_OVERHEAD_BYTES + (source === 'file' ? view.buffer.byteLength : view.length)
+  return bytes
+}

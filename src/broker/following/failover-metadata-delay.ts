@@ -1,0 +1,51 @@
+// Delays Kafka Metadata responses during a failover. Kafka clients request metadata as soon as their leader's socket closes,
+// before the controller has elected a new leader, and then back off (kafkajs for 0.9 or 2.1 s). A follower has seen that socket
+// close too, so it delays its response until it knows the new leader.
+import type { Clock } from '../../base/clock.ts'
+import type { ClusterImage } from '../../metadata/cluster-image.ts'
+import type { NodeId } from '../../model/ids.ts'
+
+/**
+ * The longest delay of a Metadata response after a leader's connection is lost. It covers broker.disconnect.grace.ms and a
+ * controller election.
+ */
+const DELAY_MAX_MS = 1_000
+
+export interface FailoverMetadataDelayOptions {
+  readonly clock: Clock
+  /** The leaders that this broker follows but cannot connect to, with the time when each was lost. */
+  readonly disconnectedLeaders: () => ReadonlyMap<NodeId, number>
+  /** The image that responses are built from, and the one that the partitions are about to apply. */
+  readonly images: () => Readonly<Record<'applied' | 'newest', ClusterImage>>
+  readonly whenNextImage: (timeoutMs: number) => Promise<void>
+}
+
+export class FailoverMetadataDelay {
+  readonly #options: FailoverMetadataDelayOptions
+
+  constructor(options: FailoverMetadataDelayOptions) {
+    this.#options = options
+  }
+
+  /** Resolves once none of the leaders that the caller cares about is in the middle of a failover. */
+  async whenFailoversComplete(isRelevant: (leaderId: NodeId) => boolean): Promise<void> {
+    const { clock, disconnectedLeaders: lostLeaders, whenNextImage } = this.#options
+    for (const [leaderId, sinceMs] of lostLeaders()) {
+      const leftMs = (): number => sinceMs + DELAY_MAX_MS - clock.monotonicMs()
+      while (leftMs() > 0 && lostLeaders().has(leaderId) && isRelevant(leaderId))
+        await whenNextImage(leftMs())
+    }
+    // Also wait for leaders that are fenced in metadata that clients do not see yet: `disconnectedLeaders` already omits them.
+    const endMs = clock.monotonicMs() + DELAY_MAX_MS
+    while (clock.monotonicMs() < endMs && this.#newlyFencedBrokers().some(isRelevant))
+      await whenNextImage(endMs - clock.monotonicMs())
+  }
+
+  #newlyFencedBrokers(): readonly NodeId[] {
+    const { applied, newest } = this.#options.images()
+    if (applied.brokers === newest.brokers) return []
+    return [...newest.brokers.values()]
+      .filter(({ brokerId, fenced }) => fenced && applied.brokers.get(brokerId)?.fenced === false)
+      .map(({ brokerId }) => brokerId)
+  }
+}

@@ -1,0 +1,101 @@
+import { toVltavaError, VltavaError } from '../../model/errors.ts'
+import type { MetadataOffset } from '../../model/ids.ts'
+import type { Api, ResponseOf } from '../../protocol/api.ts'
+import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../../protocol/surveys/surveys.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import type { BrokerView } from '../cluster/cluster-view.ts'
+import { requireNatural, requireTopicName } from '../common/options.ts'
+import type { GroupVerdict } from './group-description.ts'
+
+/** Timeout per request; short, because the console polls again soon. */
+const TIMEOUT_MS = 5_000
+
+export type BrokerStats = ResponseOf<typeof surveyBroker>
+export type TopicHealth = NonNullable<ResponseOf<typeof surveyTopics>['topics']>[number]
+
+export interface TopicHealthSnapshot {
+  readonly metadataOffset: MetadataOffset
+  /** Sorted by name, including the internal topic. */
+  readonly topics: readonly TopicHealth[]
+}
+
+type GroupLagsResponse = ResponseOf<typeof surveyLags>
+
+export interface GroupLagSummary extends Omit<GroupLagsResponse, 'groups'> {
+  readonly groups: readonly (Omit<GroupLagsResponse['groups'][number], 'verdict' | 'isFallingBehind'> & {
+    readonly verdict: GroupVerdict
+  })[]
+}
+
+export interface BrokerResult<Response> extends BrokerView {
+  readonly answer: Response | null
+  readonly error: VltavaError | null
+}
+
+/** Cluster summaries for the console: `client.admin.surveys`. Unstable: they may change in any release. */
+export class ClusterSummaryAdmin {
+  readonly #context: ClientContext
+
+  constructor(context: ClientContext) {
+    this.#context = context
+  }
+
+  brokers(): Promise<readonly BrokerResult<BrokerStats>[]> {
+    return this.#queryAllBrokers(surveyBroker, {})
+  }
+
+  /** @param last the previous result, which is returned as is if the metadata has not changed */
+  async topics(last: TopicHealthSnapshot | null = null): Promise<TopicHealthSnapshot> {
+    const { calls } = this.#context
+    const knownOffset =
+      last === null ? null : requireNatural(last.metadataOffset, 'surveys.topics: last.metadataOffset')
+    return await calls.sendToAny(async (connection, timeoutMs) => {
+      if (!connection.supports(surveyTopics))
+        throw new VltavaError('BROKER_FENCED', 'The broker runs an earlier release. Finish the upgrade.')
+      const { body } = await connection.request(surveyTopics, { knownOffset }, { timeoutMs })
+      calls.view.rejectStaleMetadata(body)
+      calls.view.observeMetadataOffset(body.metadataOffset)
+      if (body.topics === null && last !== null) return last
+      return { ...body, topics: (body.topics ?? []).toSorted((a, b) => (a.name < b.name ? -1 : 1)) }
+    }, calls.deadlineMs(TIMEOUT_MS))
+  }
+
+  async logs(topic: string | null): Promise<readonly BrokerResult<ResponseOf<typeof surveyLogs>>[]> {
+    return await this.#queryAllBrokers(surveyLogs, {
+      topic: topic === null ? null : requireTopicName(topic, 'surveys.logs'),
+    })
+  }
+
+  async lags(): Promise<readonly BrokerResult<GroupLagSummary>[]> {
+    const brokers = await this.#queryAllBrokers(surveyLags, {})
+    return brokers.map((broker) => ({ ...broker, answer: broker.answer && toGroupLagSummary(broker.answer) }))
+  }
+
+  async #queryAllBrokers<Request, Response>(
+    api: Api<Request, Response>,
+    request: Request,
+  ): Promise<readonly BrokerResult<Response>[]> {
+    const { calls, connections } = this.#context
+    const { brokers } = await calls.metadata([], calls.deadlineMs(TIMEOUT_MS))
+    const query = async (broker: BrokerView): Promise<BrokerResult<Response>> => {
+      try {
+        // Skip fenced brokers: connecting to a dead host would delay the result.
+        if (broker.fenced) throw new VltavaError('BROKER_FENCED')
+        const connection = await connections.dial(broker)
+        const { body } = await connection.request(api, request, { timeoutMs: TIMEOUT_MS })
+        return { ...broker, answer: body, error: null }
+      } catch (error) {
+        return { ...broker, answer: null, error: toVltavaError(error) }
+      }
+    }
+    return await Promise.all(brokers.toSorted((a, b) => a.brokerId - b.brokerId).map(query))
+  }
+}
+
+function toGroupLagSummary(response: GroupLagsResponse): GroupLagSummary {
+  const groups = response.groups.map(({ isFallingBehind, ...group }) => ({
+    ...group,
+    verdict: isFallingBehind ? ('falling behind' as const) : group.verdict,
+  }))
+  return { ...response, groups }
+}

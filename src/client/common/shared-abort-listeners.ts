@@ -1,0 +1,35 @@
+/** Shares one listener per AbortSignal among all consumers, because Node warns when a signal has more than ten. */
+export class SharedAbortListeners {
+  readonly #listenersBySignal = new Map<
+    AbortSignal,
+    { readonly callbacks: Set<() => void>; readonly listener: () => void }
+  >()
+
+  add(signal: AbortSignal, callback: () => void): () => void {
+    const { callbacks } = this.#listenersBySignal.get(signal) ?? this.#addSharedListener(signal)
+    callbacks.add(callback)
+    return () => {
+      callbacks.delete(callback)
+      if (callbacks.size === 0) this.#removeSharedListener(signal)
+    }
+  }
+
+  #addSharedListener(signal: AbortSignal): { readonly callbacks: Set<() => void> } {
+    const callbacks = new Set<() => void>()
+    const listener = (): void => {
+      this.#removeSharedListener(signal)
+      for (const callback of [...callbacks]) callback()
+    }
+    signal.addEventListener('abort', listener)
+    const watched = { callbacks, listener }
+    this.#listenersBySignal.set(signal, watched)
+    return watched
+  }
+
+  #removeSharedListener(signal: AbortSignal): void {
+    const watched = this.#listenersBySignal.get(signal)
+    if (watched === undefined) return
+    signal.removeEventListener('abort', watched.listener)
+    this.#listenersBySignal.delete(signal)
+  }
+}

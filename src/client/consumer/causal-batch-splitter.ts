@@ -1,0 +1,128 @@
+// Splits fetched batches at the first record with an unmet causal dependency, and keeps buffer space free for awaited records.
+import { queueMicrotask } from '../../base/async/microtask.ts'
+import { WakeTimer } from '../../base/async/wake-timer.ts'
+import type { Offset } from '../../model/ids.ts'
+import type { ClientEnvironment } from '../common/client-options.ts'
+import type { ConsumerRecord } from '../common/records.ts'
+import { CausalOrder, type CausalOrderOptions } from './causal-order.ts'
+import { BatchRecordCursor, type BatchSlice } from './consumer-batch.ts'
+import type { ConsumerProblem, FetchOptions } from './consumer-options.ts'
+import type { PartitionState } from './partition-state.ts'
+import type { DequeuedBatch, SubscriptionState } from './subscription-state.ts'
+
+/** The records of a batch that precede the first unmet causal dependency. They end at `slice.nextOffset`. */
+export interface DeliverableRecords {
+  readonly slice: BatchSlice
+  readonly records: readonly ConsumerRecord[]
+}
+
+/** Where to resume decoding a batch once the record that waits for a causal dependency can be delivered. */
+interface SavedBatchCursor {
+  readonly slice: BatchSlice
+  readonly cursor: BatchRecordCursor
+  readonly record: ConsumerRecord | null
+  /** The offset at which delivery of the batch resumes. */
+  readonly offset: Offset
+}
+
+export class CausalBatchSplitter {
+  readonly #environment: ClientEnvironment
+  readonly #causalOrder: CausalOrder
+  readonly #maxBufferedBytes: number
+  readonly #timer: WakeTimer
+  /** Without saved cursors, two interdependent partitions would decompress and rescan a batch for every record. */
+  readonly #savedCursors = new Map<PartitionState, SavedBatchCursor>()
+  #decompressedBytes = 0
+
+  constructor(
+    environment: ClientEnvironment,
+    { causalWaitMs, maxBufferedBytes, onProblem }: FetchOptions,
+    { find, onDue }: Pick<CausalOrderOptions, 'find'> & { readonly onDue: () => void },
+  ) {
+    const onUnmet = (problem: ConsumerProblem): void => {
+      environment.log.warn('dependency-not-met', { ...problem, error: problem.error.message })
+      // Defer the user's callback, so that it cannot throw into the reader. It still runs before the record is delivered.
+      if (onProblem !== null) queueMicrotask(() => onProblem(problem))
+    }
+    this.#environment = environment
+    this.#causalOrder = new CausalOrder({ cpu: environment.cpu, causalWaitMs, find, onUnmet })
+    this.#maxBufferedBytes = maxBufferedBytes
+    this.#timer = new WakeTimer(environment.clock, onDue)
+  }
+
+  get unmetDependencyCount(): number {
+    return this.#causalOrder.unmetDependencyCount
+  }
+
+  /**
+   * @param open decompresses the batch. @returns the records up to the first with an unmet dependency. Even if there are none,
+   * the result may skip offsets removed by compaction. @throws VltavaError INVALID_RECORD
+   */
+  next({ state, batch }: DequeuedBatch, open: () => BatchSlice): DeliverableRecords {
+    const order = this.#causalOrder
+    const { firstOffset } = batch
+    const kept = this.#takeSavedCursor(state)
+    const bookmark =
+      kept?.slice.bytes === batch.bytes && kept.offset === firstOffset ? kept : this.#openCursor(open())
+    const { slice, cursor } = bookmark
+    const records: ConsumerRecord[] = []
+    let { record } = bookmark
+    // Advance over a compaction gap before blocking: other partitions may depend on the offsets in the gap.
+    let passes =
+      record?.offset === firstOffset &&
+      order.admitOrBlockPartition(state, record, this.#environment.clock.monotonicMs())
+    while (passes) {
+      records.push(record!)
+      record = cursor.next()
+      passes = record !== null && order.areDependenciesMet(state, record)
+    }
+    const nextOffset = record?.offset ?? batch.nextOffset
+    const bytes = slice.decompressed?.length ?? 0
+    if (record !== null && this.#decompressedBytes + bytes <= this.#maxBufferedBytes / 2) {
+      this.#savedCursors.set(state, { slice, cursor, record, offset: nextOffset })
+      this.#decompressedBytes += bytes
+    }
+    return { slice: { ...slice, firstOffset, nextOffset }, records }
+  }
+
+  /** Unblocks partitions whose dependency is met or timed out; call before reading a batch. @returns whether there were any. */
+  recheckBlockedPartitions(): boolean {
+    const order = this.#causalOrder
+    const { size } = order.blockedPartitions
+    if (size > 0) this.#timer.arm(order.recheckBlockedPartitions(this.#environment.clock.monotonicMs()))
+    return order.blockedPartitions.size < size
+  }
+
+  /**
+   * Call when no batch is deliverable. Drops batches of blocked partitions (to be refetched) until half of the buffer is free.
+   * @param maxBufferedBytes this topic's share of the buffer.
+   */
+  evictBlockedBatches(subscription: SubscriptionState, maxBufferedBytes: number): void {
+    for (const state of this.#causalOrder.blockedPartitions) {
+      if (subscription.bufferedBytes <= maxBufferedBytes / 2) return
+      if (subscription.partition(state.partition) !== state) continue
+      this.#takeSavedCursor(state)
+      subscription.dropFetchedBatches(state)
+    }
+  }
+
+  forget(state: PartitionState): void {
+    this.#takeSavedCursor(state)
+  }
+
+  close(): void {
+    this.#timer.cancel()
+  }
+
+  #openCursor(slice: BatchSlice): SavedBatchCursor {
+    const cursor = new BatchRecordCursor(slice, this.#environment.cpu)
+    return { slice, cursor, record: cursor.next(), offset: slice.firstOffset }
+  }
+
+  #takeSavedCursor(state: PartitionState): SavedBatchCursor | undefined {
+    const bookmark = this.#savedCursors.get(state)
+    this.#savedCursors.delete(state)
+    this.#decompressedBytes -= bookmark?.slice.decompressed?.length ?? 0
+    return bookmark
+  }
+}

@@ -1,0 +1,87 @@
+// Implements the `after` option: a partition is fetched only once a replica has the records named by that consistency token.
+import { toVltavaError, type VltavaError } from '../../model/errors.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
+import { isTokenError, NO_RECORDS, REPLICA_WAIT_MAX_MS, readReplica } from '../reads/replica-read.ts'
+import type { TokenPositions } from '../reads/token-positions.ts'
+import { positionsContradictingMetadata, recheckTokenWithFreshMetadata } from '../reads/token-validation.ts'
+import { isRequestStillValid, type PendingPartitionRequest } from './fetch-session-handler.ts'
+import type { PartitionState } from './partition-state.ts'
+
+const RESPONSE_TIMEOUT_MARGIN_MS = 5_000
+
+export interface ConsistencyTokenWaiterOptions {
+  readonly context: ClientContext
+  readonly marks: TokenPositions
+  /** The replica did not confirm the consistency token; a retry or the leader still may. */
+  readonly onFailed: (pending: PendingPartitionRequest, error: VltavaError) => void
+  /** The consistency token can never be satisfied. @param state null if it does not match the topic as a whole. */
+  readonly onRejected: (state: PartitionState | null, error: VltavaError) => void
+  readonly onProgress: () => void
+}
+
+export class ConsistencyTokenWaiter {
+  readonly #options: ConsistencyTokenWaiterOptions
+  readonly #confirmedPartitions = new WeakSet<PartitionState>()
+  #validation: 'unknown' | 'pending' | 'valid' = 'unknown'
+
+  constructor(options: ConsistencyTokenWaiterOptions) {
+    this.#options = options
+  }
+
+  /** Whether the consistency token matches the topic's metadata. If not, a metadata update or `onRejected` follows. */
+  isValidFor(topic: TopicView): boolean {
+    if (this.#validation === 'unknown') {
+      this.#validate(topic).catch((thrown: unknown) => this.#options.onRejected(null, toVltavaError(thrown)))
+    }
+    return this.#validation === 'valid'
+  }
+
+  mayFetchPartition(state: PartitionState, { topicId }: TopicView): boolean {
+    if (this.#confirmedPartitions.has(state)) return true
+    if (this.#options.marks.forPartition(topicId, state.partition).length > 0) return false
+    this.#confirmedPartitions.add(state)
+    return true
+  }
+
+  awaitReplicaCatchUp(pending: PendingPartitionRequest, broker: BrokerView, topic: TopicView): void {
+    const { context, marks } = this.#options
+    const { partition } = pending.state
+    const times = {
+      maxWaitMs: REPLICA_WAIT_MAX_MS,
+      timeoutMs: REPLICA_WAIT_MAX_MS + RESPONSE_TIMEOUT_MARGIN_MS,
+    }
+    readReplica(context, { broker, topic, partition, marks, range: NO_RECORDS, ...times }).then(
+      () => this.#handleResponse(pending, null),
+      (thrown: unknown) => this.#handleResponse(pending, toVltavaError(thrown)),
+    )
+  }
+
+  #handleResponse(pending: PendingPartitionRequest, error: VltavaError | null): void {
+    const { onFailed, onRejected, onProgress } = this.#options
+    const { state } = pending
+    // A rejected consistency token is reported only once, so handle the error even if a seek has invalidated the request.
+    const isRejected = error !== null && isTokenError(error)
+    if (!isRejected && !isRequestStillValid(pending)) return
+    state.fetch.end()
+    if (error === null) this.#confirmedPartitions.add(state)
+    else if (isRejected) onRejected(state, error)
+    else onFailed(pending, error)
+    onProgress()
+  }
+
+  async #validate(cached: TopicView): Promise<void> {
+    const { context, marks } = this.#options
+    const { metadata, calls } = context
+    const mismatched = positionsContradictingMetadata(marks, cached, metadata.view.clusterId!)
+    this.#validation = mismatched.length === 0 ? 'valid' : 'pending'
+    if (this.#validation === 'valid') return
+    await recheckTokenWithFreshMetadata(context, {
+      marks,
+      mismatched,
+      name: cached.name,
+      deadlineMs: calls.deadlineMs(),
+    })
+    this.#validation = 'unknown'
+  }
+}

@@ -1,0 +1,198 @@
+// Handles a consumer's partition-level errors: retry with backoff, fail the partition, or reset its position (REP-13, REP-33).
+import { queueMicrotask } from '../../base/async/microtask.ts'
+import { messageWithCauses } from '../../base/error-causes.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { LeaderEpoch, NodeId, Offset } from '../../model/ids.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import type { TopicView } from '../cluster/cluster-view.ts'
+import { retryAction } from '../cluster/retry.ts'
+import type { FetchOptions } from './consumer-options.ts'
+import type { PartitionState } from './partition-state.ts'
+import type { SubscriptionState } from './subscription-state.ts'
+
+export class PartitionErrorHandler {
+  readonly #context: ClientContext
+  readonly #options: FetchOptions & { readonly topic: string }
+  readonly #subscription: SubscriptionState
+
+  constructor(
+    context: ClientContext,
+    options: FetchOptions & { readonly topic: string },
+    subscription: SubscriptionState,
+  ) {
+    this.#context = context
+    this.#options = options
+    this.#subscription = subscription
+  }
+
+  leaderFailed(state: PartitionState, error: VltavaError): void {
+    const action = retryAction(error)
+    if (action === 'fail' || this.#isPersistentCorruption(state, error)) {
+      this.#subscription.fail(state, withPartitionContext(this.#options.topic, state, error))
+      return
+    }
+    this.#scheduleRetry(state, error)
+    // A leader that times out, or cannot tell whether an offset is committed, may have been deposed.
+    if (['OFFSET_NOT_AVAILABLE', 'REPLICA_BEHIND', 'REQUEST_TIMED_OUT'].includes(error.code))
+      this.#refreshLeader(state)
+    else if (action === 'refresh') this.#context.metadata.requestRefresh()
+  }
+
+  /** Falls back to the leader. OFFSET_NOT_AVAILABLE is first retried once, because a follower's high watermark lags. */
+  replicaFailed(state: PartitionState, brokerId: NodeId, error: VltavaError): void {
+    const { partition, fetch, source } = state
+    if (error.code === 'OFFSET_NOT_AVAILABLE' && fetch.retry.failures === 0) {
+      this.#scheduleRetry(state, error)
+      return
+    }
+    const { clock, random, log } = this.#context.environment
+    const nowMs = clock.monotonicMs()
+    source.replicaFailed(brokerId, nowMs, random)
+    fetch.retry.endBackoff(nowMs)
+    log.debug('consume-from-leader', { topic: this.#options.topic, partition, brokerId, code: error.code })
+    if (error.code !== 'OFFSET_NOT_AVAILABLE') this.#context.metadata.requestRefresh()
+  }
+
+  /** The cached metadata has an older leader epoch than the last fetched record, so wait for the newer leader (KIP-320). */
+  handleStaleLeaderEpoch(state: PartitionState, leaderEpoch: LeaderEpoch): void {
+    const detail =
+      `Partition ${state.partition} of topic "${this.#options.topic}" was read up to leader epoch ` +
+      `${state.position.fetchEpoch}, but no leader after epoch ${leaderEpoch} is known. When this lasts, the position ` +
+      'belongs to another topic of this name.'
+    state.fetch.retry.recordAttempt(leaderEpoch)
+    this.#scheduleRetry(state, new VltavaError('UNKNOWN_LEADER_EPOCH', detail))
+    this.#refreshLeader(state)
+  }
+
+  /**
+   * Handles OFFSET_OUT_OF_RANGE from the leader. An offset below the log start is out of range for every leader, but one beyond
+   * the log end may be so only for a deposed leader. A position with a leader epoch is never sent to such a leader; without an
+   * epoch, the client refreshes metadata for `verifyOutOfRangeMs` before it trusts the error (REP-33).
+   */
+  handleOffsetOutOfRange(
+    state: PartitionState,
+    response: { readonly error: VltavaError; readonly logStartOffset: Offset },
+  ): void {
+    const { clock, log } = this.#context.environment
+    const { topic, autoOffsetReset } = this.#options
+    const { partition, position, fetch } = state
+    const { fetchOffset } = position
+    const { error, logStartOffset } = response
+    if (position.fetchEpoch < 0 && fetchOffset >= logStartOffset) {
+      const nowMs = clock.monotonicMs()
+      if (this.#isOutOfRangeUnconfirmed(fetch.markOutOfRange(nowMs), nowMs)) {
+        this.#scheduleRetry(state, error)
+        this.#refreshLeader(state)
+        return
+      }
+    }
+    if (autoOffsetReset === 'none') {
+      const detail =
+        `Topic "${topic}" partition ${partition}: offset ${fetchOffset} is outside of the log: ${error.message} ` +
+        'Seek to another offset, or set autoOffsetReset to "earliest" or "latest".'
+      this.#subscription.fail(state, new VltavaError('OFFSET_OUT_OF_RANGE', detail, { cause: error }))
+    } else if (position.hasBuffered) {
+      this.#retryAfterBufferDrains(state)
+    } else {
+      log.warn('offset-reset', { topic, partition, fetchOffset, autoOffsetReset })
+      this.#subscription.requestOffsetReset(state, autoOffsetReset === 'earliest' ? 'beginning' : 'end')
+    }
+  }
+
+  /**
+   * Handles log divergence: an unclean election or a restored disk has lost records that were already consumed (REP-13).
+   * Continuing would miss the records written in their place.
+   * @param end the leader's highest epoch up to `fetchEpoch`, and its end offset.
+   */
+  handleLogDivergence(
+    state: PartitionState,
+    end: { readonly epoch: LeaderEpoch; readonly endOffset: Offset },
+  ): void {
+    const { partition, position } = state
+    if (position.hasBuffered) {
+      this.#retryAfterBufferDrains(state)
+      return
+    }
+    const { topic, autoOffsetReset } = this.#options
+    const { fetchOffset, fetchEpoch } = position
+    // If the log does not contain the epoch at all, every record of that epoch is lost.
+    const validEndOffset = end.epoch < fetchEpoch ? position.epochStartOffset : fetchOffset
+    const divergence = { offset: Math.min(end.endOffset, validEndOffset), leaderEpoch: end.epoch }
+    if (autoOffsetReset === 'none') {
+      const detail =
+        `Topic "${topic}" partition ${partition}: what was read before offset ${fetchOffset} (leader epoch ${fetchEpoch}) is not in ` +
+        `the log any more, which holds leader epoch ${end.epoch} up to offset ${end.endOffset}. Records were lost; others may stand ` +
+        `in their place. Seek to the divergence of this error (offset ${divergence.offset}) to read those.`
+      this.#subscription.fail(state, new VltavaError('LOG_TRUNCATED', detail, { divergence }))
+      return
+    }
+    const { offset: divergenceOffset, leaderEpoch } = divergence
+    const where = { topic, partition, fetchOffset, fetchEpoch, divergenceOffset, leaderEpoch }
+    this.#context.environment.log.warn('log-truncated', where)
+    this.#subscription.seek(state, divergence)
+  }
+
+  /** An offset reset may move backwards, so postpone it until the buffered records are delivered. */
+  #retryAfterBufferDrains({ fetch }: PartitionState): void {
+    fetch.retry.waitUntil(this.#context.environment.clock.monotonicMs() + this.#options.retryBackoffMs)
+  }
+
+  /** OFFSET_OUT_OF_RANGE is trusted only after `verifyOutOfRangeMs` and a metadata refresh (awaited up to `requestTimeoutMs`). */
+  #isOutOfRangeUnconfirmed(sinceMs: number, nowMs: number): boolean {
+    const { verifyOutOfRangeMs, requestTimeoutMs } = this.#options
+    const elapsedMs = nowMs - sinceMs
+    if (elapsedMs < verifyOutOfRangeMs) return true
+    const refreshedAtMs = this.#topic()?.refreshedAtMs ?? Number.NEGATIVE_INFINITY
+    const isConfirmed = verifyOutOfRangeMs === 0 || refreshedAtMs >= sinceMs
+    return !isConfirmed && elapsedMs < verifyOutOfRangeMs + requestTimeoutMs
+  }
+
+  #scheduleRetry({ partition, fetch }: PartitionState, error: VltavaError): void {
+    const { clock, random, log } = this.#context.environment
+    const { topic, problemAfterMs, onProblem } = this.#options
+    const nowMs = clock.monotonicMs()
+    fetch.retry.waitUntil(nowMs + fetch.retry.nextBackoffMs(this.#options, random))
+    log.debug('consume-retry', { topic, partition, failures: fetch.retry.failures, code: error.code })
+    const errorStreak = fetch.failed(error, nowMs)
+    if (nowMs - errorStreak.reportedAtMs < problemAfterMs) return
+    fetch.markErrorsReported(errorStreak, nowMs)
+    const problem = { topic, partition, error, forMs: nowMs - errorStreak.sinceMs }
+    log.warn('partition-not-readable', { ...problem, error: messageWithCauses(error) })
+    // Defer the user's callback, so that it cannot throw into the fetch loop.
+    if (onProblem !== null) queueMicrotask(() => onProblem(problem))
+  }
+
+  /** Corruption is retried for `requestTimeoutMs`: usually a repair or a leader change fixes it within seconds. */
+  #isPersistentCorruption({ fetch: { errorStreak } }: PartitionState, error: VltavaError): boolean {
+    if (error.code !== 'CORRUPT_MESSAGE' || errorStreak === null) return false
+    return (
+      this.#context.environment.clock.monotonicMs() - errorStreak.sinceMs >= this.#options.requestTimeoutMs
+    )
+  }
+
+  #refreshLeader(state: PartitionState): void {
+    const leader = this.#topic()?.partitions[state.partition]?.leader ?? null
+    this.#context.metadata.requestRefresh(leader)
+  }
+
+  #topic(): TopicView | null {
+    return this.#context.metadata.view.topic(this.#options.topic)
+  }
+}
+
+/** Makes a broker's CORRUPT_MESSAGE retriable, since its replica may soon be repaired. */
+export function retriableIfCorrupt(error: VltavaError): VltavaError {
+  if (error.code !== 'CORRUPT_MESSAGE') return error
+  return new VltavaError(error.code, error.message, { retriable: true, cause: error })
+}
+
+function withPartitionContext(
+  topic: string,
+  { partition, position }: PartitionState,
+  error: VltavaError,
+): VltavaError {
+  const at = position.fetchOffset < 0 ? '' : `, at offset ${position.fetchOffset}`
+  const detail = `Topic "${topic}" partition ${partition}${at}: ${error.message}`
+  const { definite, retriable } = error
+  return new VltavaError(error.code, detail, { definite, retriable, cause: error })
+}

@@ -1,0 +1,54 @@
+// Divides a consumer's buffer among its topics, so that a busy or slowly consumed topic cannot starve the others.
+//
+// Each topic has an equal share. A fetch has one byte limit for all its topics, so a busy topic can exceed its share. That stops
+// once the topics above their share hold half of the buffer; the other topics divide the rest equally.
+
+export const sum = (values: readonly number[]): number => values.reduce((total, value) => total + value, 0)
+
+/** A snapshot of how a consumer's buffer is divided among its topics. `ownBytes` parameters are one topic's buffered bytes. */
+export class TopicBufferBudgets {
+  readonly usedBytes: number
+  readonly #equalBytesPerTopic: number
+  readonly #leftoverBytesPerTopic: number
+  readonly #freeBytes: number
+  readonly #busyTopicsHeadroomBytes: number
+
+  /** @param bufferedBytes one entry per topic. */
+  constructor(maxBytes: number, bufferedBytes: readonly number[]) {
+    this.usedBytes = sum(bufferedBytes)
+    this.#equalBytesPerTopic = Math.floor(maxBytes / bufferedBytes.length)
+    const above = bufferedBytes.filter((bytes) => bytes > this.#equalBytesPerTopic)
+    this.#leftoverBytesPerTopic = Math.floor((maxBytes - sum(above)) / (bufferedBytes.length - above.length))
+    this.#freeBytes = maxBytes - this.usedBytes
+    this.#busyTopicsHeadroomBytes = Math.floor(maxBytes / 2) - sum(above)
+  }
+
+  /** Whether some topics fill so much of the buffer that a topic with nothing buffered gets under half of its equal share. */
+  get starvesEmptyTopics(): boolean {
+    return this.limitBytes(0) < this.#equalBytesPerTopic / 2
+  }
+
+  exceedsEqualBudget(ownBytes: number): boolean {
+    return ownBytes > this.#equalBytesPerTopic
+  }
+
+  limitBytes(ownBytes: number): number {
+    const shareBytes =
+      ownBytes > this.#equalBytesPerTopic ? this.#equalBytesPerTopic : this.#leftoverBytesPerTopic
+    return Math.min(shareBytes, this.#equalBytesPerTopic, this.#freeBytes + ownBytes)
+  }
+
+  isFull(ownBytes: number): boolean {
+    return ownBytes >= this.limitBytes(ownBytes)
+  }
+
+  /**
+   * The byte limit of one fetch; 0 or less if none may be sent.
+   * @param allowedBytes for each topic of the fetch, the bytes that fit into its share.
+   */
+  fetchBytes(allowedBytes: readonly number[], inFlightBytes: number): number {
+    if (allowedBytes.length === 0) return 0
+    const pooledBytes = Math.min(sum(allowedBytes), this.#busyTopicsHeadroomBytes - inFlightBytes)
+    return Math.min(Math.max(Math.min(...allowedBytes), pooledBytes), this.#freeBytes - inFlightBytes)
+  }
+}

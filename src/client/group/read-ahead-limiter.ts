@@ -1,0 +1,185 @@
+// Limits the memory of the unfinished records of one `run`, and throttles partitions that exceed their share.
+//
+// Unfinished records get half of `maxBufferedBytes`. Jobs delayed by a retry may stay for hours, so they are counted separately,
+// and active jobs get half of what remains. Once delayed jobs exceed a quarter of the buffer, the partitions with the most
+// delayed bytes are throttled and their newest record is evicted. So retries never block other partitions.
+import type { ConsumerRecord } from '../common/records.ts'
+import { copyBytes } from '../consumer/fetched-batches.ts'
+import type { Assignment } from './assignment.ts'
+import type { OwnedPartition, RecordDelivery } from './owned-partition.ts'
+
+const RECORD_OVERHEAD_BYTES = 512
+
+/** A record that is queued for, or being processed by, the handler of `consumer.run()`. */
+export interface HandlerJob extends RecordDelivery<ConsumerRecord | null> {
+  /** null if the record was dropped to save memory: the job keeps its place in the queue, and the record is refetched for it. */
+  value: ConsumerRecord | null
+  /** The hash of the record key, for per-key ordering; null if unordered. A collision only reduces concurrency. */
+  readonly keyHash: number | null
+  /** The number of the current or next attempt, from 1. */
+  attempt: number
+  /** The size of the job's own copy of the record; 0 if it has none. */
+  bytes: number
+  /** Whether a retry (its own or an earlier record's) has delayed the job. Stays set until the job ends. */
+  isDelayed: boolean
+}
+
+export interface ReadAheadLimiterOptions {
+  readonly maxBufferedBytes: number
+  readonly maxAheadRecords: number
+  readonly isConcurrent: boolean
+  /**
+   * Whether records that wait for a retry may be dropped and refetched. Not with causal ordering: dependents would overtake them.
+   */
+  readonly mayEvict: boolean
+}
+
+interface RetryDelayedJobs {
+  count: number
+  bytes: number
+  /** The job that keeps its partition paused: no later record is read until it ends or `release` is called. */
+  jobPausingPartition: HandlerJob | null
+}
+
+export class ReadAheadLimiter {
+  readonly #assignment: Pick<Assignment, 'rewindToRefetch' | 'throttle'>
+  readonly #options: ReadAheadLimiterOptions
+  readonly #limitBytes: number
+  readonly #retryDelayedByPartition = new Map<OwnedPartition, RetryDelayedJobs>()
+  #activeJobBytes = 0
+  #retryDelayedBytes = 0
+
+  constructor(
+    assignment: Pick<Assignment, 'rewindToRefetch' | 'throttle'>,
+    options: ReadAheadLimiterOptions,
+  ) {
+    this.#assignment = assignment
+    this.#options = options
+    this.#limitBytes = Math.floor(options.maxBufferedBytes / 2)
+  }
+
+  get bytes(): number {
+    return this.#activeJobBytes + this.#retryDelayedBytes
+  }
+
+  /** The part of the buffer that fetches must leave free. */
+  get reservedBytes(): number {
+    const activeBytes = this.#options.isConcurrent ? Math.floor(this.#limitBytes / 2) : 0
+    return Math.min(this.#limitBytes, activeBytes + this.#retryDelayedBytes)
+  }
+
+  get hasSpace(): boolean {
+    if (this.#activeJobBytes === 0 && this.#options.mayEvict) return true
+    return this.#activeJobBytes <= (this.#limitBytes - this.#retryDelayedBytes) / 2
+  }
+
+  /** Copies a new job's record and counts its memory. Without concurrency, that is put off until the job needs a retry. */
+  add(job: HandlerJob): void {
+    if (!this.#options.isConcurrent) return
+    this.#copy(job)
+    this.updateThrottle(job.owned)
+  }
+
+  /** Counts the job as waiting for a retry, and evicts its record if delayed jobs use too much memory. */
+  markDelayedByRetry(job: HandlerJob): void {
+    const { owned, pending } = job
+    if (job.value === null || pending.status !== 'open') return
+    const delayed = this.#countAsRetryDelayed(job)
+    const isOverLimit = this.#retryDelayedBytes > this.#limitBytes || this.#exceedsDelayedBytesLimit(delayed)
+    // Only the newest record can be evicted: refetching an older one would repeat the finished records after it.
+    const isNewest = owned.newestPendingOffset === pending && delayed.jobPausingPartition === null
+    if (isOverLimit && isNewest && this.#options.mayEvict && owned.phase === 'reading') {
+      this.#assignment.rewindToRefetch(job)
+      this.#retryDelayedBytes -= job.bytes
+      delayed.bytes -= job.bytes
+      delayed.jobPausingPartition = job
+      job.bytes = 0
+      job.value = null
+    }
+    this.updateThrottle(owned)
+  }
+
+  /** Pauses the job's partition until `release` is called or the job ends, and counts its memory as waiting for a retry. */
+  pausePartitionForJob(job: HandlerJob): void {
+    this.#countAsRetryDelayed(job).jobPausingPartition = job
+    this.updateThrottle(job.owned)
+  }
+
+  resumePartitionForJob(job: HandlerJob): void {
+    const delayed = this.#retryDelayedByPartition.get(job.owned)
+    if (delayed?.jobPausingPartition === job) delayed.jobPausingPartition = null
+    this.updateThrottle(job.owned)
+  }
+
+  remove(job: HandlerJob): void {
+    const { owned, bytes, isDelayed } = job
+    if (isDelayed) {
+      const delayed = this.#retryDelayedByPartition.get(owned)!
+      this.#retryDelayedBytes -= bytes
+      delayed.bytes -= bytes
+      if (--delayed.count === 0) this.#retryDelayedByPartition.delete(owned)
+      this.resumePartitionForJob(job)
+    } else {
+      this.#activeJobBytes -= bytes
+      if (owned.isThrottled) this.updateThrottle(owned)
+    }
+  }
+
+  updateThrottle(owned: OwnedPartition): void {
+    const { isConcurrent, maxAheadRecords } = this.#options
+    const delayed = this.#retryDelayedByPartition.get(owned)
+    const isDelayed =
+      delayed !== undefined &&
+      (!isConcurrent || delayed.jobPausingPartition !== null || this.#exceedsDelayedBytesLimit(delayed))
+    // Resume only at half of `maxAheadRecords`, because each pause makes the reader decode its current batch again.
+    const isTooFar = owned.isThrottled
+      ? owned.pendingOffsetCount > maxAheadRecords / 2
+      : owned.pendingOffsetCount >= maxAheadRecords
+    const isThrottled = isDelayed || (isConcurrent && isTooFar)
+    if (isThrottled !== owned.isThrottled) this.#assignment.throttle(owned, isThrottled)
+  }
+
+  #exceedsDelayedBytesLimit({ bytes }: RetryDelayedJobs): boolean {
+    const sharedBytes = this.#limitBytes / 2
+    return this.#retryDelayedBytes > sharedBytes && bytes > sharedBytes / this.#retryDelayedByPartition.size
+  }
+
+  #countAsRetryDelayed(job: HandlerJob): RetryDelayedJobs {
+    const delayed = this.#retryDelayedByPartition.get(job.owned) ?? {
+      count: 0,
+      bytes: 0,
+      jobPausingPartition: null,
+    }
+    if (job.isDelayed) return delayed
+    if (job.bytes === 0) this.#copy(job)
+    job.isDelayed = true
+    this.#activeJobBytes -= job.bytes
+    this.#retryDelayedBytes += job.bytes
+    delayed.bytes += job.bytes
+    delayed.count++
+    this.#retryDelayedByPartition.set(job.owned, delayed)
+    return delayed
+  }
+
+  #copy(job: HandlerJob): void {
+    job.value = copyRecord(job.value!)
+    job.bytes = recordBytes(job.value)
+    this.#activeJobBytes += job.bytes
+  }
+}
+
+/** Copies the bytes, so that a slow record does not keep its whole fetch response in memory. */
+function copyRecord(record: ConsumerRecord): ConsumerRecord {
+  const headers = record.headers.map(({ key, value }) => ({ key, value: copyNullable(value) }))
+  return { ...record, key: copyNullable(record.key), value: copyNullable(record.value), headers }
+}
+
+const copyNullable = (bytes: Uint8Array | null): Uint8Array | null => bytes && copyBytes(bytes)
+
+function recordBytes({ key, value, headers }: ConsumerRecord): number {
+  const headersBytes = headers.reduce(
+    (sum, header) => sum + header.key.length + (header.value?.length ?? 0),
+    0,
+  )
+  return RECORD_OVERHEAD_BYTES + (key?.length ?? 0) + (value?.length ?? 0) + headersBytes
+}

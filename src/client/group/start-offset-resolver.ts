@@ -1,0 +1,148 @@
+// Finds where newly assigned partitions start: fetches the committed offsets, and commits initial ones for a topic that has none.
+// That commit precedes the first read, because a successor that looked up "the end" again would skip the records in between.
+import { queueMicrotask } from '../../base/async/microtask.ts'
+import { type EpochPosition, VltavaError } from '../../model/errors.ts'
+import type { Offset, PartitionKey, TopicId } from '../../model/ids.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
+import { commitPositions, fetchPositions } from '../../protocol/groups/positions.ts'
+import type { TopicSnapshot } from '../cluster/cluster-calls.ts'
+import { COORDINATOR_TIMEOUT_MS } from '../cluster/coordinator.ts'
+import { resolveStartOffset, type StartPosition, toOffsetSpec } from '../cluster/start-position.ts'
+import type { GroupContext } from './group-context.ts'
+import type { Membership } from './membership.ts'
+import {
+  type AssignedPartition,
+  groupByTopic,
+  partitionKeyOf,
+  type TopicPosition,
+} from './owned-partition.ts'
+import type { TopicWatcher } from './topic-watcher.ts'
+
+const STARTS_AT_END_WARNING =
+  'The group is new or its committed offsets have expired, so it skips the records before this offset. ' +
+  "To read them, reset the group; to avoid this, set from: 'beginning'."
+
+interface PartitionStart extends AssignedPartition {
+  readonly offset: Offset
+  /** How many offsets are skipped if the start is the log end; otherwise 0. */
+  readonly skippedOffsetsCount: number
+}
+
+export class StartOffsetResolver {
+  readonly #context: GroupContext
+  readonly #membership: Membership
+  readonly #topicWatcher: TopicWatcher
+  /**
+   * Partitions whose first commit skips existing records, until a warning is logged. That commit may succeed without a response.
+   */
+  readonly #startsAtEndToWarnAbout = new Map<PartitionKey, PartitionStart>()
+
+  constructor(context: GroupContext, membership: Membership, topicWatcher: TopicWatcher) {
+    this.#context = context
+    this.#membership = membership
+    this.#topicWatcher = topicWatcher
+  }
+
+  /**
+   * Makes one attempt. A partition that is missing from the result starts at its beginning.
+   * @throws VltavaError
+   */
+  async resolve(partitions: readonly AssignedPartition[]): Promise<ReadonlyMap<PartitionKey, EpochPosition>> {
+    const committed = await this.#fetchCommitted(partitions)
+    if (this.#context.options.from === 'beginning') return committed
+    const unstarted = new Map(partitions.map(({ topicId, topic }) => [topicId, topic]))
+    for (const one of partitions) if (committed.has(partitionKeyOf(one))) unstarted.delete(one.topicId)
+    await Promise.all([...unstarted].map(([topicId, topic]) => this.#commitInitial(topic, topicId)))
+    if (this.#startsAtEndToWarnAbout.size > 0) await this.#warnOfStartsAtEnd()
+    return unstarted.size === 0 ? committed : await this.#fetchCommitted(partitions)
+  }
+
+  /** Warns of skipped records: the group may not be new, but have lost its committed offsets to expiry. */
+  async #warnOfStartsAtEnd(): Promise<void> {
+    const { options, log } = this.#context
+    const { group, onStartedAtEnd } = options
+    const sent = [...this.#startsAtEndToWarnAbout.values()]
+    const committed = await this.#fetchCommitted(sent)
+    const positions: TopicPosition[] = []
+    for (const start of sent) {
+      const { topic, partition, offset, skippedOffsetsCount: skipped } = start
+      // The coordinator ignores the initial commit for a re-created topic that the group consumed before.
+      const isCommitted = (committed.get(partitionKeyOf(start))?.offset ?? 0) > 0
+      if (!this.#startsAtEndToWarnAbout.delete(partitionKeyOf(start)) || !isCommitted) continue
+      log.warn('group-starts-at-end', {
+        group,
+        topic,
+        partition,
+        offset,
+        skipped,
+        detail: STARTS_AT_END_WARNING,
+      })
+      positions.push({ topic, partition, offset, leaderEpoch: -1 })
+    }
+    // Defer the user's callback, so that it cannot throw into the rebalance.
+    if (onStartedAtEnd !== null && positions.length > 0) queueMicrotask(() => onStartedAtEnd(positions))
+  }
+
+  async #fetchCommitted(
+    partitions: readonly AssignedPartition[],
+  ): Promise<ReadonlyMap<PartitionKey, EpochPosition>> {
+    const { groupId } = this.#membership
+    const request = { groupId, topics: groupByTopic(partitions) }
+    const { body } = await this.#membership.request((connection, timeoutMs) =>
+      connection.request(fetchPositions, request, { timeoutMs }),
+    )
+    return new Map(
+      body.positions.map((one) => [
+        partitionKeyOf(one),
+        { offset: one.offset, leaderEpoch: one.leaderEpoch },
+      ]),
+    )
+  }
+
+  /** The coordinator accepts the first member's initial commit, for all partitions at once, and ignores later ones. */
+  async #commitInitial(topic: string, topicId: TopicId): Promise<void> {
+    const { calls } = this.#context.client
+    const snapshot = await calls.topic(topic, calls.deadlineMs(COORDINATOR_TIMEOUT_MS))
+    if (snapshot.topic.topicId !== topicId)
+      throw new VltavaError('UNKNOWN_TOPIC_ID', `Topic "${topic}" was deleted and created again.`)
+    const starts = await this.#lookUpStarts(snapshot)
+    const atEnd = starts.filter(({ skippedOffsetsCount }) => skippedOffsetsCount > 0)
+    // The group may already have offsets for this topic if this member owns only partitions that were added later.
+    if (atEnd.length > 0 && (await this.#fetchCommitted(starts)).size > 0) return
+    for (const start of atEnd) this.#startsAtEndToWarnAbout.set(partitionKeyOf(start), start)
+    const positions = starts.map(({ offset, partition }) => ({
+      topicId,
+      partition,
+      offset,
+      leaderEpoch: -1,
+      rewind: false,
+    }))
+    const { groupId, memberId, memberEpoch } = this.#membership
+    const request = { groupId, member: { memberId, memberEpoch }, initial: true, positions }
+    const { body } = await this.#membership.request((connection, timeoutMs) =>
+      connection.request(commitPositions, request, { timeoutMs }),
+    )
+    for (const { error } of body.positions) if (error !== null) throw fromWireError(error)
+  }
+
+  async #lookUpStarts(snapshot: TopicSnapshot): Promise<readonly PartitionStart[]> {
+    const { client, options } = this.#context
+    const { name: topic, topicId, partitions } = snapshot.topic
+    const starts = partitions.map(
+      ({ partition }): StartPosition =>
+        this.#topicWatcher.isNew({ topic, topicId, partition }) ? 'beginning' : options.from,
+    )
+    const queries = new Map(
+      starts.map((start, partition) => [partition, toOffsetSpec(start) ?? { type: 'latest' as const }]),
+    )
+    const results = await client.calls.offsets(snapshot, queries)
+    return starts.map((start, partition) => {
+      const result = results.get(partition)!
+      if (result instanceof VltavaError) throw result
+      const offset = resolveStartOffset(start, result)
+      const skippedOffsetsCount =
+        offset < result.highWatermark ? 0 : result.highWatermark - result.logStartOffset
+      return { topic, topicId, partition, offset, skippedOffsetsCount }
+    })
+  }
+}

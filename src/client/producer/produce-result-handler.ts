@@ -1,0 +1,197 @@
+import { messageWithCauses } from '../../base/error-causes.ts'
+import type { ErrorName } from '../../model/error-codes.ts'
+import { VltavaError } from '../../model/errors.ts'
+import type { ResponseOf } from '../../protocol/api.ts'
+import { fromWireError } from '../../protocol/error-schema.ts'
+import type { produce } from '../../protocol/produce.ts'
+import type { MetadataCache } from '../cluster/metadata-cache.ts'
+import { retryAction } from '../cluster/retry.ts'
+import type { ClientEnvironment } from '../common/client-options.ts'
+import type { Accumulator } from './accumulator.ts'
+import type { SentBatch } from './produce-plan.ts'
+import type { ProducerBatch } from './producer-batch.ts'
+import type { ProducerIds } from './producer-ids.ts'
+import type { ResolvedProducerOptions } from './producer-options.ts'
+import type { BatchAck } from './receipt.ts'
+import type { RecordAppender } from './record-appender.ts'
+import type { PartitionQueue, SendAttempt } from './topic-queue.ts'
+
+export interface ProduceResultHandlerOptions {
+  readonly environment: ClientEnvironment
+  readonly metadata: MetadataCache
+  readonly accumulator: Accumulator
+  readonly appender: RecordAppender
+  readonly options: ResolvedProducerOptions
+  readonly onBufferFreed: () => void
+}
+
+/** Errors caused by the batch size or by a single record, so that splitting the batch may help. */
+const SPLITTABLE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>(['MESSAGE_TOO_LARGE', 'INVALID_RECORD'])
+
+/** Errors which mean that a batch's producer id, epoch or sequence number is not what the leader expects. */
+const SEQUENCE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
+  'OUT_OF_ORDER_SEQUENCE_NUMBER',
+  'INVALID_PRODUCER_EPOCH',
+  'UNKNOWN_PRODUCER_ID',
+])
+
+export class ProduceResultHandler {
+  readonly #options: ProduceResultHandlerOptions
+  readonly #producerIds: ProducerIds
+
+  constructor(options: ProduceResultHandlerOptions, ids: ProducerIds) {
+    this.#options = options
+    this.#producerIds = ids
+  }
+
+  handleResponse(batches: readonly SentBatch[], results: ResponseOf<typeof produce>['partitions']): void {
+    if (results.length !== batches.length) {
+      const detail = `The answer is about ${results.length} partitions, the request was about ${batches.length}.`
+      this.requestFailed(batches, new VltavaError('PROTOCOL_VIOLATION', detail, { definite: false }))
+      return
+    }
+    for (let i = 0; i < batches.length; i++) {
+      const { error, baseOffset, leaderEpoch, replicas, producerEvicted } = results[i]!
+      const { attempt, topicId } = batches[i]!
+      const details = { clusterId: this.#options.metadata.view.clusterId!, topicId, replicas }
+      if (error === null) this.attemptEnded(attempt, { offset: baseOffset, leaderEpoch, details })
+      // The leader evicted this producer's state and did not append this attempt; earlier attempts are tracked separately.
+      else if (producerEvicted)
+        this.attemptEnded(attempt, new VltavaError('UNKNOWN_PRODUCER_ID', error.detail, { definite: true }))
+      else this.attemptEnded(attempt, fromWireError(error))
+    }
+  }
+
+  requestFailed(batches: readonly SentBatch[], error: VltavaError): void {
+    for (const { attempt } of batches) this.attemptEnded(attempt, error)
+  }
+
+  attemptEnded(attempt: SendAttempt, outcome: BatchAck | VltavaError): void {
+    if (this.#options.accumulator.endAttempt(attempt, outcome)) this.#handleResultsInOrder(attempt.queue)
+  }
+
+  /** Handles a partition's produce results in batch order. A failure waits until no later batch is in flight. */
+  #handleResultsInOrder(queue: PartitionQueue): void {
+    const { attempts } = queue
+    for (let first = attempts[0]; first !== undefined && first.outcome !== null; first = attempts[0]) {
+      if (!(first.outcome instanceof VltavaError)) this.#handleAck(queue, first.outcome)
+      else if (attempts.some(({ outcome }) => outcome === null)) return
+      else this.#handleFailure(first, first.outcome)
+    }
+  }
+
+  #handleAck(queue: PartitionQueue, ack: BatchAck): void {
+    queue.sequence.acknowledged(queue.batches[0]!, queue.retry.triedEpoch)
+    const { accumulator, options } = this.#options
+    if (options.acks !== 0) accumulator.recycle(queue.batches[0]!)
+    this.#removeFirstBatch(queue).succeed(ack)
+    this.#options.onBufferFreed()
+  }
+
+  #handleFailure({ queue, batch, isPipelined }: SendAttempt, error: VltavaError): void {
+    const { accumulator, metadata } = this.#options
+    if (SPLITTABLE_ERRORS.has(error.code) && batch.recordsCount > 1) {
+      // The topic's configs may have changed since the metadata was fetched.
+      metadata.requestRefresh()
+      accumulator.split(queue)
+    } else if (SEQUENCE_ERRORS.has(error.code)) {
+      // A pipelined batch may simply have arrived before its predecessor.
+      if (isPipelined) accumulator.reenqueue(queue, 0)
+      else this.#handleSequenceError(queue, error)
+    } else {
+      const action = retryAction(error)
+      if (action === 'fail') this.failFirstBatch(queue, error)
+      else this.#retry(queue, error, action)
+    }
+  }
+
+  /** Retries with a new sequence only if the batch was definitely not appended; otherwise that could duplicate it. */
+  #handleSequenceError(queue: PartitionQueue, rejection: VltavaError): void {
+    const { sequence, topic, partition, retry, batches } = queue
+    const error = sequence.rejected(rejection, retry.triedEpoch)
+    const { isDefinitelyNotAppended: isDefinite } = batches[0]!.history
+    // Log at debug level if the leader merely evicted the producer's state and the batch can be resent.
+    const level = error.code === 'UNKNOWN_PRODUCER_ID' && isDefinite ? 'debug' : 'warn'
+    this.#options.environment.log[level]('producer-sequence-broken', {
+      topic: topic.name,
+      partition,
+      detail: messageWithCauses(error),
+    })
+    if (error.code !== 'OUT_OF_ORDER_SEQUENCE_NUMBER') this.#producerIds.discard()
+    if (isDefinite) this.#retry(queue, error, 'retry')
+    else this.failFirstBatch(queue, error)
+  }
+
+  #retry(queue: PartitionQueue, error: VltavaError, action: 'retry' | 'refresh'): void {
+    const { environment, accumulator, metadata, options } = this.#options
+    const { log, clock, random } = environment
+    const { topic, partition, retry, view } = queue
+    const { failures } = retry
+    log.debug('produce-retry', {
+      topic: topic.name,
+      partition,
+      failures,
+      code: error.code,
+      detail: error.message,
+    })
+    // If a newer leader is already known, skip the backoff and the refresh.
+    const knowsNewLeader = action === 'refresh' && (view?.leaderEpoch ?? -1) > retry.triedEpoch
+    const nowMs = clock.monotonicMs()
+    accumulator.reenqueue(queue, knowsNewLeader ? nowMs : nowMs + retry.nextBackoffMs(options, random))
+    topic.stickyPartitioner.switchFrom(partition)
+    if (action !== 'refresh' || knowsNewLeader) return
+    // A leader that timed out may have been deposed without knowing it, so request metadata from it last.
+    metadata.requestRefresh(error.code === 'REQUEST_TIMED_OUT' ? (view?.leader ?? null) : null)
+  }
+
+  /** Schedules a retry for a batch that could not be sent at all. @param broker the unreachable broker, if that was the reason */
+  couldNotSend(queue: PartitionQueue, error: VltavaError, broker?: string): void {
+    const { environment, accumulator, metadata, options } = this.#options
+    const { clock, random } = environment
+    queue.batches[0]!.history.couldNotSend(error, broker)
+    accumulator.reenqueue(queue, clock.monotonicMs() + queue.retry.nextBackoffMs(options, random))
+    queue.topic.stickyPartitioner.switchFrom(queue.partition)
+    metadata.requestRefresh()
+  }
+
+  /** Notes an unreachable replica of the partition, so that a delivery error can name it. */
+  noteUnreachableReplica(queue: PartitionQueue, broker: string): void {
+    queue.batches[0]?.history.addUnreachableBroker(broker)
+  }
+
+  expire(nowMs: number): void {
+    const { accumulator, options } = this.#options
+    for (const queue of accumulator.queuesWithExpiredBatches(nowMs)) {
+      while (queue.batches.length > 0 && queue.batches[0]!.deadlineMs <= nowMs) {
+        const batch = queue.batches[0]!
+        this.#fail(queue, batch.history.timeoutError(batch, options.deliveryTimeoutMs))
+        this.#handleResultsInOrder(queue)
+      }
+    }
+  }
+
+  failAll(queue: PartitionQueue, error: VltavaError): void {
+    // Count the batches up front: a failed record's callback may send new records or close the producer.
+    for (let left = queue.batches.length; left > 0 && queue.batches.length > 0; left--) {
+      this.failFirstBatch(queue, error)
+    }
+  }
+
+  failFirstBatch(queue: PartitionQueue, error: VltavaError): void {
+    const batch = queue.batches[0]!
+    this.#fail(queue, batch.history.finalError(batch, error))
+  }
+
+  #fail(queue: PartitionQueue, error: VltavaError): void {
+    queue.sequence.failed(queue.batches[0]!)
+    this.#removeFirstBatch(queue).fail(error)
+    this.#options.onBufferFreed()
+  }
+
+  /** Removes the first batch. Keyless records then move to another partition, unless a burst of them is filling this one. */
+  #removeFirstBatch(queue: PartitionQueue): ProducerBatch {
+    if (!this.#options.accumulator.isInKeylessBurst(queue))
+      queue.topic.stickyPartitioner.switchFrom(queue.partition)
+    return this.#options.accumulator.remove(queue)
+  }
+}

@@ -1,0 +1,67 @@
+// Warns about record fields that the producer ignores, such as a misspelled `partiton`. Rejecting them would break old programs.
+import { editDistance } from '../../base/edit-distance.ts'
+import type { Log } from '../../base/log.ts'
+import { showValue } from '../common/options.ts'
+import type { ProducerRecord } from '../common/records.ts'
+
+const FIELDS: readonly (keyof ProducerRecord)[] = [
+  'topic',
+  'key',
+  'value',
+  'headers',
+  'partition',
+  'timestampMs',
+  'dependsOn',
+]
+
+/** Bounds the warnings: records spread from user data can have any number of different fields. */
+const WARNINGS_MAX = 16
+/** The maximum edit distance of a misspelling; enough for kafkajs's `timestamp`. */
+const MISSPELLING_DISTANCE_MAX = 2
+
+export class UnknownFieldWarner {
+  readonly #log: Log
+  readonly #reportedNames = new Set<string>()
+
+  constructor(log: Log) {
+    this.#log = log
+  }
+
+  /** Logs each unknown name once. This runs for every record, so it allocates nothing for known names. */
+  check(record: ProducerRecord): void {
+    for (const name in record) if (!isKnownRecordField(name)) this.#report(name, record)
+  }
+
+  #report(name: string, record: ProducerRecord): void {
+    if (this.#reportedNames.size === WARNINGS_MAX || this.#reportedNames.has(name)) return
+    this.#reportedNames.add(name)
+    const meant = FIELDS.find((field) => isMisspelling(name, field))
+    const remedy = meant === undefined ? `A record has ${FIELDS.join(', ')}.` : `Did you mean "${meant}"?`
+    this.#log.warn('unknown-record-field', {
+      topic: record.topic,
+      detail: `The field ${showValue(name)} of a record is ignored. ${remedy}`,
+    })
+  }
+}
+
+function isKnownRecordField(name: string): boolean {
+  switch (name) {
+    case 'topic':
+    case 'key':
+    case 'value':
+    case 'headers':
+    case 'partition':
+    case 'timestampMs':
+    case 'dependsOn':
+      return true
+    default:
+      // Allow forwarding a consumed record as `{ ...record, topic }`.
+      return name === 'offset' || name === 'leaderEpoch'
+  }
+}
+
+function isMisspelling(name: string, field: string): boolean {
+  if (Math.abs(name.length - field.length) > MISSPELLING_DISTANCE_MAX) return false
+  const distance = editDistance(name.toLowerCase(), field.toLowerCase())
+  return distance <= MISSPELLING_DISTANCE_MAX && distance < name.length
+}

@@ -1,0 +1,84 @@
+// Implements `client.read()`: a single read of one partition, without a consumer.
+import type { Cpu } from '../../base/cpu.ts'
+import type { NodeId, Offset } from '../../model/ids.ts'
+import { decompressRecords } from '../../record/batch-compression.ts'
+import type { ClientContext } from '../cluster/client-context.ts'
+import type { ConsumerRecord } from '../common/records.ts'
+import { BatchRecordCursor } from '../consumer/consumer-batch.ts'
+import { RefCountedResponseBuffer, readFetchedBatches } from '../consumer/fetched-batches.ts'
+import { TokenPositions } from '../reads/token-positions.ts'
+import { ReadCall, type ReadResponse } from './read-call.ts'
+import { type ReadOptions, type ResolvedReadOptions, resolveReadOptions } from './read-options.ts'
+import { ReadRoutingCache } from './read-routing-cache.ts'
+
+export interface ReadResult {
+  readonly records: readonly ConsumerRecord[]
+  /** Pass it as `from` to read the next page. */
+  readonly nextOffset: Offset
+  /** Pass it as `after` so that a later read returns nothing older. Includes this read's `after`, as far as it fits. */
+  readonly token: string
+  /** The replica's high watermark. More records are available while `nextOffset` is below it. */
+  readonly highWatermark: Offset
+  /** The broker that served the read. */
+  readonly brokerId: NodeId
+}
+
+export class OneShotReader {
+  readonly #context: ClientContext
+  readonly #readMetadata: ReadRoutingCache
+
+  constructor(context: ClientContext) {
+    this.#context = context
+    this.#readMetadata = new ReadRoutingCache(context)
+  }
+
+  /** @param session a session's log positions, which the read waits for and then advances. */
+  async read(given: ReadOptions, session: TokenPositions | null): Promise<ReadResult> {
+    const context = this.#context
+    const options = resolveReadOptions(given)
+    const own = new TokenPositions().addToken(options.after)
+    const marks = session?.addToken(options.after) ?? own
+    context.metadata.retain(options.topic)
+    try {
+      const response = await new ReadCall({ context, readMetadata: this.#readMetadata, options, marks }).run()
+      const { reachedTokenPositions: met, committed, brokerId } = response
+      const page = decodePage(response, options, context.environment.cpu)
+      session?.replace(met, committed)
+      own.replace(own.forPartition(committed.topic.topicId, committed.partition), committed)
+      return { ...page, token: own.token(true), highWatermark: committed.offset, brokerId }
+    } finally {
+      context.metadata.release(options.topic)
+    }
+  }
+
+  close(): void {
+    this.#readMetadata.close()
+  }
+}
+
+/** @throws VltavaError CORRUPT_MESSAGE, INVALID_RECORD */
+function decodePage(
+  response: ReadResponse,
+  { topic, limit, maxBytes }: ResolvedReadOptions,
+  cpu: Cpu,
+): Pick<ReadResult, 'records' | 'nextOffset'> {
+  const { batches, firstOffset, leaderEpoch, committed } = response
+  const { partition, offset: highWatermark } = committed
+  const frame = new RefCountedResponseBuffer(batches.length)
+  const records: ConsumerRecord[] = []
+  let nextOffset = firstOffset
+  let bytes = 0
+  for (const batch of readFetchedBatches(batches, { fetchOffset: firstOffset, leaderEpoch, frame, cpu })) {
+    if (!batch.isSkipped) {
+      const decompressed = decompressRecords(batch.bytes, cpu)
+      bytes += (decompressed ?? batch.bytes).length
+      if (bytes > maxBytes && records.length > 0) break
+      const cursor = new BatchRecordCursor({ ...batch, topic, partition, decompressed, highWatermark }, cpu)
+      for (let record = cursor.next(); record !== null; record = cursor.next()) {
+        if (records.push(record) === limit) return { records, nextOffset: record.offset + 1 }
+      }
+    }
+    nextOffset = batch.nextOffset
+  }
+  return { records, nextOffset }
+}

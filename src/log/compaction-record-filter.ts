@@ -1,0 +1,118 @@
+// Decides which records a compaction keeps. If in doubt a record is kept: that only costs space.
+import type { Offset } from '../model/ids.ts'
+import { COMPACTION_KEY_MAX_BYTES } from '../model/limits.ts'
+import type { RecordCursor } from '../record/record-cursor.ts'
+import type { KeyMap } from './key-map.ts'
+
+export interface FinishedCompaction {
+  /** The exclusive end of the compacted offsets. */
+  readonly below: Offset
+  /** When the compaction ended, in Unix milliseconds. */
+  readonly atMs: number
+}
+
+/** The granularity of tombstone expiry: a tombstone may be kept up to delete.retention.ms / 32 longer. */
+const TOMBSTONE_EXPIRY_TIME_BUCKETS = 32
+
+interface CompactionRecordFilterOptions {
+  /** The latest offset of each key in the dirty part of the log. */
+  readonly keys: KeyMap
+  /** The key map covers only offsets below this; all later records are kept. */
+  readonly keyMapEndOffset: Offset
+  /** Tombstones below this offset may be removed. */
+  readonly expiredTombstonesEndOffset: Offset
+}
+
+export class CompactionRecordFilter {
+  readonly #options: CompactionRecordFilterOptions
+  #sawUnreadableBatch = false
+  #removedCount = 0
+
+  constructor(options: CompactionRecordFilterOptions) {
+    this.#options = options
+  }
+
+  /**
+   * Call for a batch that cannot be decoded and is kept whole. It may hold older values of any key, which would reappear if later
+   * tombstones were removed, so those are kept too.
+   */
+  markUnreadableBatch(): void {
+    this.#sawUnreadableBatch = true
+  }
+
+  get removedCount(): number {
+    return this.#removedCount
+  }
+
+  /** Whether the record survives compaction. Call in offset order, from the log start offset on. */
+  keeps(record: RecordCursor): boolean {
+    const isKept = this.#shouldKeep(record)
+    if (!isKept) this.#removedCount++
+    return isKept
+  }
+
+  #shouldKeep(record: RecordCursor): boolean {
+    const {
+      keys,
+      keyMapEndOffset: mapEndOffset,
+      expiredTombstonesEndOffset: tombstoneHorizon,
+    } = this.#options
+    if (!hasCompactableKey(record) || record.offset >= mapEndOffset) return true
+    if (keys.latestOffset(keySlice(record)) > record.offset) return false
+    const isTombstone = record.valueBytes < 0
+    return !isTombstone || this.#sawUnreadableBatch || record.offset >= tombstoneHorizon
+  }
+}
+
+/** Records without a key (written before the topic was compacted) or with a very long key are never removed. */
+export function hasCompactableKey({ keyBytes }: RecordCursor): boolean {
+  return keyBytes >= 0 && keyBytes <= COMPACTION_KEY_MAX_BYTES
+}
+
+export function keySlice({ bytes, keyPosition, keyBytes }: RecordCursor): {
+  bytes: Uint8Array
+  position: number
+  length: number
+} {
+  return { bytes, position: keyPosition, length: keyBytes }
+}
+
+/**
+ * The offset below which tombstones may be removed: a compaction that ended at least delete.retention.ms ago has removed the
+ * records that they delete, and consumers have had that long to read them.
+ * @param cleanings oldest first.
+ * @param at `nowMs` is null while the wall clock is not trusted; no tombstone is removed then.
+ */
+export function expiredTombstonesEndOffset(
+  cleanings: readonly FinishedCompaction[],
+  at: { readonly nowMs: number | null; readonly deleteRetentionMs: number },
+): Offset {
+  let below = 0
+  if (at.nowMs === null) return below
+  for (const cleaning of cleanings) {
+    if (at.nowMs - cleaning.atMs >= at.deleteRetentionMs) below = Math.max(below, cleaning.below)
+  }
+  return below
+}
+
+/**
+ * Adds a finished compaction to the history that times tombstone expiry. Obsolete and closely spaced entries are dropped, which
+ * can only delay the removal of tombstones.
+ */
+export function addFinishedCompaction(
+  cleanings: readonly FinishedCompaction[],
+  {
+    cleaning,
+    deleteRetentionMs,
+  }: { readonly cleaning: FinishedCompaction; readonly deleteRetentionMs: number },
+): readonly FinishedCompaction[] {
+  const horizon = expiredTombstonesEndOffset(cleanings, { nowMs: cleaning.atMs, deleteRetentionMs })
+  const kept = cleanings.filter(({ below }) => below >= horizon)
+  const [last, before] = [kept.at(-1), kept.at(-2)]
+  const isTooClose =
+    last !== undefined &&
+    before !== undefined &&
+    last.atMs - before.atMs < deleteRetentionMs / TOMBSTONE_EXPIRY_TIME_BUCKETS &&
+    last.below > horizon
+  return [...(isTooClose ? kept.slice(0, -1) : kept), cleaning]
+}

@@ -1,0 +1,30 @@
+// Metadata format changes since 0.1.0, in order of introduction. A node exits on an unknown record, so the controller uses a new
+// form only once every node supports it, and writes the older form until then (metadata/readable-records.ts).
+//
+// A release's metadata version is the number of entries here. Only append, and never change a released entry. A new field needs
+// an entry if a node that ignores it would build a different metadata image.
+import { integer } from '../schema/schema.ts'
+
+export type MetadataFormatChange =
+  /** A new value for the `cause` field of a metadata record; `before` is written instead until every node supports it. */
+  | { readonly cause: string; readonly before: string }
+  /** A new field of a record. Older nodes can read the record only if the field has the value `without`. */
+  | { readonly record: string; readonly field: string; readonly without: null | boolean | number | string }
+  /** A new record type. */
+  | { readonly record: string }
+
+export const METADATA_FORMAT_CHANGES = [
+  { cause: 'leader-handed-over', before: 'controlled-shutdown' },
+  { record: 'producer-ids-allocated' },
+  { record: 'groups-enabled' },
+  { record: 'kafka-address-changed' },
+  { record: 'user-changed' },
+  { record: 'acl-added' },
+  { record: 'acl-removed' },
+  { record: 'quota-changed' },
+] as const satisfies readonly MetadataFormatChange[]
+
+/** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */
+export const METADATA_VERSION = METADATA_FORMAT_CHANGES.length
+
+export const metadataVersionSchema = integer(0, 1_000)

@@ -1,0 +1,202 @@
+// Handles a connection's control messages: pings, reports of the bytes received so far, and the chunking of large messages.
+import type { Clock } from '../base/clock.ts'
+import { VltavaError } from '../model/errors.ts'
+import { KEEPALIVE_INTERVAL_MS } from '../model/limits.ts'
+import { decodeWire, encodeBody } from '../protocol/wire/codec.ts'
+import {
+  CONTROL_MESSAGE_API_KEY,
+  chunksFollowSchema,
+  pingSchema,
+  progressReportSchema,
+} from '../protocol/wire/control-messages.ts'
+import { encodeFrame, FRAME_KIND, type Frame } from '../protocol/wire/frame.ts'
+import type { Wire } from '../schema/schema.ts'
+import { CHUNKED_FROM_BYTES, ChunkedMessage, splitIntoChunks } from './link/message-chunks.ts'
+import { MIN_PROGRESS_BYTES, TransferMonitor } from './link/transfer-monitor.ts'
+import type { Channel, LivenessSignals } from './transport.ts'
+
+/**
+ * How often a receiver reports its count of received bytes; well below the 500 ms after which a sender suspects a stuck
+ * connection.
+ */
+const PROGRESS_REPORT_INTERVAL_MS = 200
+
+export interface ControlMessageHandlerOptions {
+  readonly channel: Channel
+  readonly clock: Clock
+  /**
+   * Sends a control message on the connection.
+   * @returns false if the connection is closed
+   */
+  readonly sendMessage: (parts: readonly Uint8Array[]) => boolean
+  readonly nextCorrelationId: () => number
+  readonly onUploadProgress: () => void
+}
+
+/** Handles one connection's control messages. Its pings replace WebSocket pings where those are unavailable, as in browsers. */
+export class ControlMessageHandler implements LivenessSignals {
+  readonly monitor: TransferMonitor
+  readonly #options: ControlMessageHandlerOptions
+  #completedMessageBytes = 0
+  #incomingChunks: ChunkedMessage | null = null
+  #sendsChunks = false
+  /** Whether the remote end is a browser (it has asked for chunked messages), and so cannot see WebSocket pongs. */
+  #remoteNeedsProgressReports = false
+  #requestedChunks = false
+  #pongCount = 0
+  #progressReportCount = 0
+  #isSupportedByRemote = false
+  #lastSilenceCheck = { atMs: Number.NEGATIVE_INFINITY, sentBytes: 0 }
+  /** When to next tell the sender how much of its message has arrived; null between messages. */
+  #progressReportDueMs: number | null = null
+
+  constructor(options: ControlMessageHandlerOptions) {
+    const { channel, clock } = options
+    const { liveness } = channel
+    this.#options = options
+    this.monitor = new TransferMonitor({
+      clock,
+      receivedBytes: liveness === undefined ? () => this.receivedBytes : () => liveness.receivedBytes,
+      sendPing: () => this.#sendPing(),
+    })
+  }
+
+  get receivedBytes(): number {
+    return this.#completedMessageBytes + (this.#incomingChunks?.filledBytes ?? 0)
+  }
+
+  get sentBytes(): number {
+    return this.monitor.sentBytes
+  }
+
+  get pongs(): number {
+    return this.#pongCount
+  }
+
+  /** True for older brokers, which do not split messages into chunks, so silence may just mean that a large one is in transit. */
+  get hidesProgress(): boolean {
+    return !this.#isSupportedByRemote
+  }
+
+  get progressReportCount(): number {
+    return this.#progressReportCount
+  }
+
+  ping(): void {
+    this.monitor.ping()
+  }
+
+  /** Sends a message, in chunks if it is large and the remote end has requested chunks. */
+  send(parts: readonly Uint8Array[]): void {
+    const { channel } = this.#options
+    let messageBytes = 0
+    for (const part of parts) messageBytes += part.length
+    if (this.#sendsChunks && messageBytes >= CHUNKED_FROM_BYTES) {
+      this.send(controlFrame(FRAME_KIND.oneWay, 0, encodeBody(chunksFollowSchema, { messageBytes })))
+      for (const chunk of splitIntoChunks(parts, messageBytes)) channel.send(chunk)
+    } else {
+      channel.send(parts)
+    }
+    this.monitor.recordSent(messageBytes)
+  }
+
+  /** Reassembles chunks. @returns a complete message, or null while chunks are missing. @throws VltavaError PROTOCOL_VIOLATION */
+  reassembleChunks(bytes: Uint8Array): Uint8Array | null {
+    if (this.#options.channel.hidesPartialMessages === true && bytes.length >= MIN_PROGRESS_BYTES)
+      this.#pingIfSilent()
+    const message = this.#incomingChunks === null ? bytes : this.#incomingChunks.add(bytes)
+    if (message === null) return null
+    this.#incomingChunks = null
+    this.#completedMessageBytes += message.length
+    if (this.#isSupportedByRemote && this.#wantsChunks !== this.#requestedChunks) this.ping()
+    return message
+  }
+
+  /**
+   * Handles a ping, a pong, a count of received bytes or a chunk announcement.
+   * @throws VltavaError if it is malformed
+   */
+  handle({ kind, correlationId, errorCode, body }: Frame): void {
+    if (kind === FRAME_KIND.request) {
+      this.#sendsChunks = decodeWire(pingSchema, body).wantsChunks
+      this.#remoteNeedsProgressReports ||= this.#sendsChunks
+      this.#sendReceivedBytes(correlationId, 0)
+    } else if (kind === FRAME_KIND.oneWay) {
+      if (this.#options.channel.hidesPartialMessages !== true)
+        throw new VltavaError(
+          'PROTOCOL_VIOLATION',
+          'Chunks were announced, and this end has not asked for them.',
+        )
+      this.#incomingChunks = new ChunkedMessage(decodeWire(chunksFollowSchema, body).messageBytes)
+    } else if (correlationId !== 0) {
+      this.#pongCount++
+      this.#isSupportedByRemote = errorCode === 0
+      this.monitor.pongReceived(correlationId)
+    } else if (this.monitor.progressReported(decodeWire(progressReportSchema, body).receivedBytes)) {
+      this.#progressReportCount++
+      this.#options.onUploadProgress()
+    } else {
+      // An unchanged count of received bytes serves as a pong: the remote end is alive but has paused reading.
+      this.#pongCount++
+    }
+  }
+
+  /** Called after each socket read. @param partialBytes the bytes received of an incomplete message, or 0 */
+  onSocketRead(partialBytes: number): void {
+    if (partialBytes === 0) {
+      this.#progressReportDueMs = null
+      return
+    }
+    const nowMs = this.#options.clock.monotonicMs()
+    if (this.#progressReportDueMs !== null && nowMs < this.#progressReportDueMs) return
+    if (this.#progressReportDueMs !== null) this.#sendReceivedBytes(0, partialBytes)
+    this.#progressReportDueMs = nowMs + PROGRESS_REPORT_INTERVAL_MS
+  }
+
+  /**
+   * While reading is paused, shows a browser that this end is alive by sending the count of received bytes; it cannot see
+   * WebSocket pongs.
+   */
+  keepAliveWhilePaused(): void {
+    if (this.#remoteNeedsProgressReports) this.#sendReceivedBytes(0, 0)
+  }
+
+  /** The broker's keepalive pings queue behind a long download, so the client must send something or be considered dead. */
+  #pingIfSilent(): void {
+    const nowMs = this.#options.clock.monotonicMs()
+    if (nowMs - this.#lastSilenceCheck.atMs < KEEPALIVE_INTERVAL_MS / 2) return
+    if (this.sentBytes === this.#lastSilenceCheck.sentBytes) this.ping()
+    this.#lastSilenceCheck = { atMs: nowMs, sentBytes: this.sentBytes }
+  }
+
+  #sendReceivedBytes(correlationId: number, partialBytes: number): void {
+    const body = encodeBody(progressReportSchema, {
+      receivedBytes: this.#completedMessageBytes + partialBytes,
+    })
+    this.#options.sendMessage(controlFrame(FRAME_KIND.response, correlationId, body))
+  }
+
+  /** Splitting messages into chunks costs a copy, so fast connections skip it. stuck-watch.ts replaces one that slows down. */
+  get #wantsChunks(): boolean {
+    return this.#options.channel.hidesPartialMessages === true && !this.monitor.isDownloadFast
+  }
+
+  #sendPing(): number | null {
+    const { sendMessage, nextCorrelationId } = this.#options
+    const correlationId = nextCorrelationId()
+    this.#requestedChunks = this.#wantsChunks
+    const body = encodeBody(pingSchema, { wantsChunks: this.#requestedChunks })
+    return sendMessage(controlFrame(FRAME_KIND.request, correlationId, body)) ? correlationId : null
+  }
+}
+
+function controlFrame(kind: Frame['kind'], correlationId: number, body: Wire): readonly Uint8Array[] {
+  return encodeFrame({
+    kind,
+    apiKey: CONTROL_MESSAGE_API_KEY,
+    apiVersion: 0,
+    correlationId,
+    errorCode: 0,
+    body,
+  })
+}

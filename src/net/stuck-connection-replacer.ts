@@ -1,0 +1,277 @@
+// Replaces connections that are stuck after a network outage. TCP backs off its retransmissions exponentially, so a connection
+// can stay silent for as long again as the outage lasted, while a new connection works immediately.
+
+import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
+import { setTimerAfterIo } from '../base/async/timer-after-io.ts'
+import type { Clock, Timer } from '../base/clock.ts'
+import type { Log } from '../base/log.ts'
+import type { Connection } from './connection.ts'
+import { MIN_PROGRESS_BYTES } from './link/transfer-monitor.ts'
+import type { LivenessSignals } from './transport.ts'
+
+/** How often a connection is checked, and how often a replacement is attempted while it is silent. */
+const LIVENESS_CHECK_INTERVAL_MS = 500
+/** The initial time to wait for a pong before trying a new connection. */
+const PING_TIMEOUT_MIN_MS = 500
+/**
+ * The factor by which a replacement connection's ping timeout grows until it is idle. On a slow network a ping queues behind a
+ * large message, whose progress an older node or a proxy may hide; that message would otherwise be aborted again and again.
+ */
+const PING_TIMEOUT_GROWTH = 4
+/** A timer that fires this late means that the process was paused, so measured delays are invalid. */
+const PROCESS_PAUSE_THRESHOLD_MS = 300
+/** How long the old connection may stay silent after a new one responds. A stalled remote process resumes both at once. */
+const OLD_CONNECTION_GRACE_MS = 200
+/**
+ * How many times the old connection is rechecked before giving up on replacing it: responses from before the outage may still
+ * arrive.
+ */
+const RECHECKS_MAX = 5
+/** The fewest bytes that count as download progress; more than the notifications that can arrive while connecting. */
+const DOWNLOAD_PROGRESS_MIN_BYTES = 8 * 1024
+/** Maximum concurrent connection attempts, so that the first one after an outage need not wait for hanging ones. */
+const CONCURRENT_DIALS_MAX = 4
+
+export interface ReplaceableConnection {
+  readonly connection: Connection
+  readonly dial: (signal: AbortSignal) => Promise<Connection>
+  /** Called with the replacement just before the old connection is aborted. */
+  readonly onReplaced: (successor: Connection) => void
+}
+
+export class StuckConnectionReplacer {
+  readonly #clock: Clock
+  readonly #log: Log
+  readonly #livenessCheckers = new Set<ConnectionLivenessChecker>()
+  readonly #inheritedTimeoutMs = new WeakMap<Connection, number>()
+
+  constructor(options: { readonly clock: Clock; readonly log: Log }) {
+    this.#clock = options.clock
+    this.#log = options.log
+  }
+
+  add(watched: ReplaceableConnection): void {
+    const { connection } = watched
+    const { liveness } = connection
+    if (liveness === null || !connection.isOpen) return
+    const watch = new ConnectionLivenessChecker({
+      ...watched,
+      liveness,
+      clock: this.#clock,
+      log: this.#log,
+      inheritedTimeoutMs: this.#inheritedTimeoutMs.get(connection) ?? 0,
+      onReplaced: (successor, pingTimeoutMs) => {
+        this.#inheritedTimeoutMs.set(successor, pingTimeoutMs)
+        watched.onReplaced(successor)
+      },
+    })
+    this.#livenessCheckers.add(watch)
+    connection.onClose(() => {
+      watch.stop()
+      this.#livenessCheckers.delete(watch)
+    })
+  }
+
+  stop(): void {
+    for (const watch of this.#livenessCheckers) watch.stop()
+  }
+}
+
+interface LivenessCheckerOptions extends Omit<ReplaceableConnection, 'onReplaced'> {
+  readonly liveness: LivenessSignals
+  readonly clock: Clock
+  readonly log: Log
+  readonly inheritedTimeoutMs: number
+  readonly onReplaced: (successor: Connection, pingTimeoutMs: number) => void
+}
+
+interface ActivityCounters {
+  readonly activity: number
+  readonly pongs: number
+  readonly responses: number
+  readonly progressReports: number
+  readonly receivedBytes: number
+}
+
+/**
+ * Silence alone proves nothing: the remote process may be stalled, or the outage may continue. A connection counts as stuck only
+ * if a new connection completes its handshake while a ping on the old one is outstanding.
+ */
+class ConnectionLivenessChecker {
+  readonly #options: LivenessCheckerOptions
+  readonly #stopController = new AbortController()
+  readonly #interruptibleSleep: InterruptibleSleep
+  #timer: Timer
+  /** The activity count (pongs, responses, received data) when the connection was last active or idle. */
+  #lastActivityCount = 0
+  #sentBytes = 0
+  #pongCountAtLastCheck = 0
+  #activeAtMs = 0
+  #pingedAtMs: number | null = null
+  #measuredTimeoutMs = PING_TIMEOUT_MIN_MS
+  /** A raised ping timeout, so that the requests aborted with the previous connection have time to be resent. */
+  #inheritedTimeoutMs: number
+  readonly #handshakeResponseCount: number
+  #responseCountAtLastCheck: number
+  #checkDueMs = 0
+  #dialsInFlight = 0
+
+  constructor(options: LivenessCheckerOptions) {
+    this.#options = options
+    this.#inheritedTimeoutMs = options.inheritedTimeoutMs
+    this.#handshakeResponseCount = this.#responseCountAtLastCheck = options.connection.responseCount
+    this.#interruptibleSleep = new InterruptibleSleep(options.clock)
+    this.#timer = this.#scheduleCheck()
+  }
+
+  stop(): void {
+    this.#timer.cancel()
+    this.#interruptibleSleep.stop()
+    this.#stopController.abort()
+  }
+
+  get #pingTimeoutMs(): number {
+    return Math.max(this.#measuredTimeoutMs, this.#inheritedTimeoutMs)
+  }
+
+  /**
+   * A counter that grows with pongs, responses, upload progress and partial responses. A few bytes alone do not count: they may
+   * be notifications, which do not prove that the remote end receives anything.
+   */
+  get #activityCount(): number {
+    const { connection, liveness } = this.#options
+    const messages = liveness.pongs + connection.responseCount + connection.progressReportCount
+    return messages + Math.floor(liveness.receivedBytes / MIN_PROGRESS_BYTES)
+  }
+
+  #scheduleCheck(): Timer {
+    this.#checkDueMs = this.#options.clock.monotonicMs() + LIVENESS_CHECK_INTERVAL_MS
+    return setTimerAfterIo(this.#options.clock, LIVENESS_CHECK_INTERVAL_MS, () => this.#check())
+  }
+
+  #check(): void {
+    const { connection, clock, liveness } = this.#options
+    const nowMs = clock.monotonicMs()
+    const lateMs = nowMs - this.#checkDueMs
+    this.#timer = this.#scheduleCheck()
+    if (liveness.hidesProgress === true) return
+    const { sentBytes, pongs } = liveness
+    const activity = this.#activityCount
+    if (lateMs >= PROCESS_PAUSE_THRESHOLD_MS) this.#excludeProcessPause(lateMs)
+    if (pongs !== this.#pongCountAtLastCheck) this.#onPong(nowMs)
+    else if (
+      activity !== this.#lastActivityCount &&
+      connection.responseCount === this.#responseCountAtLastCheck
+    )
+      this.#onProgress(nowMs)
+    this.#pongCountAtLastCheck = pongs
+    this.#responseCountAtLastCheck = connection.responseCount
+    const hasCaughtUp =
+      connection.requestsInFlight === 0 && connection.responseCount > this.#handshakeResponseCount
+    if (hasCaughtUp && !connection.mayCarryLargeMessage) this.#inheritedTimeoutMs = 0
+    const expectsResponse = sentBytes > this.#sentBytes || connection.requestsInFlight > 0
+    const isActive = activity !== this.#lastActivityCount || !expectsResponse
+    if (isActive) {
+      this.#lastActivityCount = activity
+      this.#sentBytes = sentBytes
+      this.#activeAtMs = nowMs
+    }
+    if (this.#pingedAtMs === null) {
+      // While the ping timeout is raised, ping even an active connection, so that the timeout can shrink again.
+      const isLearning = expectsResponse && this.#pingTimeoutMs > PING_TIMEOUT_MIN_MS
+      if (isActive && !isLearning) return
+      liveness.ping()
+      this.#pingedAtMs = nowMs
+    } else if (!isActive) {
+      const silentMs = nowMs - Math.max(this.#pingedAtMs, this.#activeAtMs)
+      if (silentMs >= this.#pingTimeoutMs && this.#dialsInFlight < CONCURRENT_DIALS_MAX)
+        this.#dialReplacement()
+    }
+  }
+
+  /** Adapts the ping timeout: the next message may take as long as the one that delayed this ping. */
+  #onPong(nowMs: number): void {
+    // Subtract one check interval, since the pong may have arrived right after the last check.
+    const waitedMs = this.#pingedAtMs === null ? 0 : nowMs - this.#pingedAtMs - LIVENESS_CHECK_INTERVAL_MS
+    this.#measuredTimeoutMs = Math.max(PING_TIMEOUT_MIN_MS, this.#measuredTimeoutMs / 2, 2 * waitedMs)
+    if (this.#pingedAtMs !== null) this.#inheritedTimeoutMs /= 2
+    this.#pingedAtMs = null
+  }
+
+  /**
+   * Called when a transfer resumes after a gap. The network delivers in bursts, so the ping timeout must cover another such gap.
+   */
+  #onProgress(nowMs: number): void {
+    if (this.#pingedAtMs === null) return
+    const silentMs = nowMs - this.#activeAtMs - LIVENESS_CHECK_INTERVAL_MS
+    this.#measuredTimeoutMs = Math.max(this.#measuredTimeoutMs, 2 * silentMs)
+  }
+
+  /** Discounts the time that this process was paused, which is neither remote silence nor network delay. */
+  #excludeProcessPause(pausedMs: number): void {
+    this.#activeAtMs += pausedMs
+    if (this.#pingedAtMs !== null) this.#pingedAtMs += pausedMs
+    // A busy process also runs timers late, so keep a raised ping timeout until this connection's first response.
+    if (this.#options.connection.responseCount === this.#handshakeResponseCount) return
+    this.#measuredTimeoutMs = PING_TIMEOUT_MIN_MS
+    this.#inheritedTimeoutMs = 0
+  }
+
+  #readCounters(): ActivityCounters {
+    const { connection, liveness } = this.#options
+    const { responseCount: responses, progressReportCount: progressReports } = connection
+    const { pongs, receivedBytes } = liveness
+    return { activity: this.#activityCount, pongs, responses, progressReports, receivedBytes }
+  }
+
+  /** Whether the connection has received a pong or part of a large message, or has uploaded more, since `before`. */
+  #hasProgressedSince(before: ActivityCounters): boolean {
+    const now = this.#readCounters()
+    if (now.pongs > before.pongs || now.progressReports > before.progressReports) return true
+    return (
+      now.responses === before.responses &&
+      now.receivedBytes - before.receivedBytes >= DOWNLOAD_PROGRESS_MIN_BYTES
+    )
+  }
+
+  #dialReplacement(): void {
+    const before = this.#readCounters()
+    this.#dialsInFlight++
+    this.#options
+      .dial(this.#stopController.signal)
+      // If connecting fails, the next periodic check tries again.
+      .then(
+        (successor) => this.#replaceIfSilent(successor, before),
+        () => {},
+      )
+      .finally(() => this.#dialsInFlight--)
+  }
+
+  /** Replaces the connection if it stays silent although `successor` works. @param before the counters before connecting */
+  async #replaceIfSilent(successor: Connection, before: ActivityCounters): Promise<void> {
+    let { activity } = before
+    for (let i = 0; i < RECHECKS_MAX; i++) {
+      await this.#interruptibleSleep.sleep(OLD_CONNECTION_GRACE_MS)
+      if (this.#interruptibleSleep.isStopped || !successor.isOpen || this.#hasProgressedSince(before)) break
+      const latest = this.#activityCount
+      if (latest === activity) {
+        this.#replace(successor)
+        return
+      }
+      activity = latest
+    }
+    successor.close()
+  }
+
+  #replace(successor: Connection): void {
+    const { connection, log, onReplaced } = this.#options
+    this.stop()
+    log.info('connection-replaced', { remoteAddress: connection.remoteAddress })
+    // Give the replacement a longer ping timeout if the network may just be slow: a large message was in transit, or no response
+    // ever came.
+    const mayBeSlow =
+      connection.mayCarryLargeMessage || connection.responseCount === this.#handshakeResponseCount
+    onReplaced(successor, mayBeSlow ? PING_TIMEOUT_GROWTH * this.#pingTimeoutMs : 0)
+    connection.abort('KEEPALIVE_TIMEOUT', 'no answer to a ping, while a new connection was answered')
+  }
+}

@@ -1,0 +1,111 @@
+// Advances the log start offset, for retention and DeleteRecords. The order of the steps makes a crash between any two of them
+// harmless, and lets retention work on a full disk:
+//
+//   1. Rename whole segments below the new start to `.deleted`, oldest first, and fsync the directory. The remaining segments
+//      have no gap, and the name of the first one durably records the log start offset, without writing a byte.
+//   2. If the new start lies inside a segment, write it to the checkpoint of the data directory.
+//   3. Only then notify the observer. The files are removed after `file.delete.delay.ms`, or at the next startup.
+//
+// From step 1 on, a read below the new start fails with OFFSET_OUT_OF_RANGE, unless it gets all of its data.
+import type { Offset } from '../../model/ids.ts'
+import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
+import type { LogDerivedStateManager } from '../append/log-derived-state.ts'
+import type { LogWriter } from '../append/log-writer.ts'
+import type { LocalLog } from '../segment/local-log.ts'
+
+/** One log's entry in the `log-start-offsets` checkpoint of its data directory. */
+export interface LogStartCheckpoint {
+  /** 0 if there is no entry; the log then starts at its first segment. */
+  readonly offset: Offset
+  /** Durable when it resolves; unchanged when it rejects. */
+  save(offset: Offset): Promise<void>
+}
+
+/** A no-op checkpoint, for a log whose start offset is always that of its first segment. */
+export const NOOP_LOG_START_CHECKPOINT: LogStartCheckpoint = { offset: 0, save: () => Promise.resolve() }
+
+interface LogStartTrimmerOptions {
+  readonly localLog: LocalLog
+  readonly epochs: LeaderEpochsFile
+  readonly derived: LogDerivedStateManager
+  readonly writer: LogWriter
+  readonly checkpoint: LogStartCheckpoint
+  readonly startOffset: Offset
+}
+
+export class LogStartTrimmer {
+  readonly #options: LogStartTrimmerOptions
+  #startOffset: Offset
+
+  constructor(options: LogStartTrimmerOptions) {
+    this.#options = options
+    this.#startOffset = options.startOffset
+  }
+
+  /** The log start offset; always durable. */
+  get startOffset(): Offset {
+    return this.#startOffset
+  }
+
+  get firstReadableOffset(): Offset {
+    return Math.max(this.#startOffset, this.#options.localLog.first.baseOffset)
+  }
+
+  /**
+   * Advances the log start offset, at most to the log end offset. Must not overlap with a write.
+   * @throws file system errors. Segments deleted before the error stay deleted, and `startOffset` reflects that.
+   */
+  async trimTo(offset: Offset): Promise<void> {
+    const { localLog, derived, writer, checkpoint } = this.#options
+    const startOffset = Math.min(offset, writer.endOffset)
+    if (startOffset <= this.#startOffset) return
+    await derived.beforeLogStartAdvance(startOffset)
+    const before = this.#startOffset
+    try {
+      await this.#removeBelow(startOffset)
+      if (startOffset >= localLog.active.endOffset) {
+        await writer.roll()
+        await this.#removeBelow(startOffset)
+      }
+      if (startOffset > this.#startOffset) {
+        await checkpoint.save(startOffset)
+        this.#startOffset = startOffset
+      }
+    } finally {
+      if (this.#startOffset > before) await this.#trimEpochs()
+    }
+  }
+
+  /**
+   * Call before the log is emptied and restarts at `offset`. A checkpointed start above it must be lowered first, or the new
+   * records would count as deleted.
+   */
+  async restartAt(offset: Offset): Promise<void> {
+    const { checkpoint } = this.#options
+    if (checkpoint.offset > offset) await checkpoint.save(offset)
+    this.#startOffset = offset
+  }
+
+  /** Checkpoints the log start offset. Call before the log is emptied and gets a first segment that starts below it. */
+  async checkpointStart(): Promise<void> {
+    const { checkpoint } = this.#options
+    if (checkpoint.offset < this.#startOffset) await checkpoint.save(this.#startOffset)
+  }
+
+  #removeBelow(startOffset: Offset): Promise<void> {
+    const { localLog, writer } = this.#options
+    return localLog.deleteBelow(startOffset, writer.settings.fileDeleteDelayMs, () => {
+      this.#startOffset = this.firstReadableOffset
+    })
+  }
+
+  /** A failure is only logged: stale epochs are harmless, and recovery drops them. */
+  async #trimEpochs(): Promise<void> {
+    const { epochs, localLog } = this.#options
+    try {
+      await epochs.truncateFromStart(this.#startOffset)
+    } catch (error) {
+      localLog.context.log.warn('leader-epochs-not-written', { startOffset: this.#startOffset, error })
+    }
+  }
+}

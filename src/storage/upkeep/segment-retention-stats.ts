@@ -1,0 +1,107 @@
+// Provides the sizes and timestamps of a log's segments for retention. Each sealed segment is opened at most once for this, and
+// only if retention needs it, so a long log is not opened as a whole.
+import type { Clock } from '../../base/clock.ts'
+import type { SegmentRetentionInfo } from '../../log/retention-plan.ts'
+import type { Offset } from '../../model/ids.ts'
+import type { LogSegment, LogSegments } from '../segment/log-segment.ts'
+
+/** Valid while the segment has this end offset. */
+interface SegmentStats {
+  readonly endOffset: Offset
+  sizeBytes: number | null
+  maxTimestampMs: number | null
+  readonly knownSinceMs: number
+}
+
+export class SegmentRetentionStats {
+  readonly #segments: LogSegments
+  readonly #clock: Clock
+  readonly #stats = new WeakMap<LogSegment, SegmentStats>()
+
+  constructor(segments: LogSegments, clock: Clock) {
+    this.#segments = segments
+    this.#clock = clock
+  }
+
+  /** The max timestamp of the active segment, or of the previous one if the active one is empty; -1 if there is no record. */
+  async newestTimestampMs(): Promise<number> {
+    const { active } = this.#segments
+    const isEmpty = active.baseOffset === active.endOffset
+    const last = isEmpty ? (this.#segments.all.at(-2) ?? active) : active
+    return (await this.#loadRetentionInfo(last, { size: false, time: true })).maxTimestampMs ?? -1
+  }
+
+  /**
+   * Lists the segments in offset order.
+   * @param options `sizes`: whether sizes are needed. `needsNext`: whether the timestamp of the segment after this one is needed
+   * too; once it returns false, later timestamps may be null.
+   */
+  async list(options: {
+    readonly sizes: boolean
+    readonly needsNext: (segment: SegmentRetentionInfo) => boolean
+  }): Promise<SegmentRetentionInfo[]> {
+    const listed: SegmentRetentionInfo[] = []
+    let wantsTime = true
+    for (const segment of [...this.#segments.all]) {
+      const retained = await this.#loadRetentionInfo(segment, { size: options.sizes, time: wantsTime })
+      listed.push(retained)
+      wantsTime &&= options.needsNext(retained)
+    }
+    return listed
+  }
+
+  /**
+   * Estimates the bytes from `offset` to the log end from the index: too high by at most `index.interval.bytes` plus one batch.
+   */
+  async bytesFrom(offset: Offset): Promise<number> {
+    let bytes = 0
+    for (const segment of [...this.#segments.all]) {
+      if (segment.endOffset <= offset) continue
+      const { sizeBytes } = await this.#loadRetentionInfo(segment, { size: true, time: false })
+      const isPart = segment.baseOffset < offset
+      const before = isPart
+        ? await segment.use(async ({ offsetIndex }) => offsetIndex.floor(offset).position)
+        : 0
+      bytes += Math.max(0, sizeBytes - before)
+    }
+    return bytes
+  }
+
+  async #loadRetentionInfo(
+    segment: LogSegment,
+    wanted: { readonly size: boolean; readonly time: boolean },
+  ): Promise<SegmentRetentionInfo> {
+    const { baseOffset } = segment
+    const stats = this.#cachedStats(segment)
+    if (segment.activeView !== null) {
+      const { sizeBytes, maxTimestampMs } = segment.activeView
+      const { endOffset } = segment
+      return { baseOffset, endOffset, sizeBytes, maxTimestampMs, knownSinceMs: stats.knownSinceMs }
+    }
+    if ((wanted.time && stats.maxTimestampMs === null) || (wanted.size && stats.sizeBytes === null)) {
+      await segment.use(async ({ sizeBytes, maxTimestampMs }) => {
+        stats.sizeBytes = sizeBytes
+        stats.maxTimestampMs = maxTimestampMs
+      })
+    }
+    const { sizeBytes, maxTimestampMs, knownSinceMs } = stats
+    return {
+      baseOffset,
+      endOffset: segment.endOffset,
+      sizeBytes: sizeBytes ?? 0,
+      maxTimestampMs,
+      knownSinceMs,
+    }
+  }
+
+  /** The cached size and age of a segment; reset by an append, so that new records do not count as old. */
+  #cachedStats(segment: LogSegment): SegmentStats {
+    const { endOffset } = segment
+    let stats = this.#stats.get(segment)
+    if (stats === undefined || stats.endOffset !== endOffset) {
+      stats = { endOffset, sizeBytes: null, maxTimestampMs: null, knownSinceMs: this.#clock.monotonicMs() }
+      this.#stats.set(segment, stats)
+    }
+    return stats
+  }
+}

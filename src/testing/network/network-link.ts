@@ -1,0 +1,98 @@
+import { assert } from '../../base/assert.ts'
+import type { Random } from '../../base/random.ts'
+
+/** One-way message latency: the minimum plus an exponentially distributed queueing delay. */
+export interface Latency {
+  readonly minMs: number
+  /** At least `minMs`. */
+  readonly meanMs: number
+}
+
+/** The state of one direction between two hosts. */
+export interface NetworkLinkState {
+  readonly latency: Latency
+  /** The bandwidth per channel; greater than 0. */
+  readonly bytesPerMs: number
+  /** While blocked, messages are held back as if TCP were retransmitting them, and connection attempts time out. */
+  readonly blocked: boolean
+  /** Whether connections are refused even though the address has a listener. */
+  readonly refuseDials: boolean
+}
+
+const DEFAULT_NETWORK_LINK_STATE: NetworkLinkState = {
+  latency: { minMs: 0.1, meanMs: 0.5 },
+  bytesPerMs: Number.POSITIVE_INFINITY,
+  blocked: false,
+  refuseDials: false,
+}
+
+const LOOPBACK_LATENCY: Latency = { minMs: 0.01, meanMs: 0.05 }
+
+export class NetworkLink {
+  #state: NetworkLinkState
+
+  constructor(state: NetworkLinkState) {
+    this.#state = validateLinkState(state)
+  }
+
+  get blocked(): boolean {
+    return this.#state.blocked
+  }
+
+  get refuseDials(): boolean {
+    return this.#state.refuseDials
+  }
+
+  get bytesPerMs(): number {
+    return this.#state.bytesPerMs
+  }
+
+  set(change: Partial<NetworkLinkState>): void {
+    this.#state = validateLinkState({ ...this.#state, ...change })
+  }
+
+  /** Samples a one-way latency, rounded to microseconds to keep traces readable. */
+  randomLatencyMs(random: Random): number {
+    const { minMs, meanMs } = this.#state.latency
+    const ms = minMs - (meanMs - minMs) * Math.log((random.u32() + 1) / 2 ** 32)
+    return Math.round(ms * 1_000) / 1_000
+  }
+}
+
+/** All directed links, by source and target name. `get` creates them on demand. */
+export class NetworkLinkTable {
+  readonly #defaults: NetworkLinkState
+  readonly #links = new Map<string, Map<string, NetworkLink>>()
+
+  constructor(defaults: Partial<NetworkLinkState> = {}) {
+    this.#defaults = validateLinkState({ ...DEFAULT_NETWORK_LINK_STATE, ...defaults })
+  }
+
+  get(source: string, target: string): NetworkLink {
+    let row = this.#links.get(source)
+    if (row === undefined) {
+      row = new Map()
+      this.#links.set(source, row)
+    }
+    let link = row.get(target)
+    if (link === undefined) {
+      link = new NetworkLink(
+        source === target ? { ...DEFAULT_NETWORK_LINK_STATE, latency: LOOPBACK_LATENCY } : this.#defaults,
+      )
+      row.set(target, link)
+    }
+    return link
+  }
+
+  *all(): Iterable<NetworkLink> {
+    for (const row of this.#links.values()) yield* row.values()
+  }
+}
+
+function validateLinkState(state: NetworkLinkState): NetworkLinkState {
+  const { minMs, meanMs } = state.latency
+  assert(minMs >= 0 && Number.isFinite(minMs), `latency.minMs must be 0 or more, got ${minMs}`)
+  assert(meanMs >= minMs && Number.isFinite(meanMs), `latency.meanMs must be at least minMs, got ${meanMs}`)
+  assert(state.bytesPerMs > 0, `bytesPerMs must be above 0, got ${state.bytesPerMs}`)
+  return state
+}

@@ -1,0 +1,26 @@
+import type { Clock, Timer } from '../../base/clock.ts'
+
+/** A machine outlives the processes that run on it. */
+export interface NetworkMachine {
+  readonly name: string
+  isPoweredOff: boolean
+}
+
+/** A participant in the simulated network: one process, from its start until it terminates. */
+export interface NetworkProcess {
+  readonly name: string
+  /** All network callbacks into the process run from timers of this clock, so pausing the clock pauses the process. */
+  readonly clock: Clock
+  readonly machine: NetworkMachine
+  isAlive: boolean
+}
+
+/** Sets a timer on a simulated process's clock. The callback is skipped if the process has terminated by then. */
+export function setProcessTimer(
+  party: NetworkProcess,
+  timer: { delayMs: number; callback: () => void },
+): Timer {
+  return party.clock.setTimer(timer.delayMs, () => {
+    if (party.isAlive) timer.callback()
+  })
+}

@@ -1,0 +1,118 @@
+// Wires up one simulation: virtual time, trace, network, cluster and fault injection. Shared by `simulate` and `npm run sim`.
+import type { NodeId } from '../../model/ids.ts'
+import { createNodeCpu } from '../../platform/node/node-cpu.ts'
+import { createNodeDigest } from '../../platform/node/node-crypto.ts'
+import { createMacrotaskRunner } from '../../platform/node/node-fence.ts'
+import { SimulatedNetwork } from '../network/simulated-network.ts'
+import { type FaultHooks, type FaultInjectionConfig, Nemesis } from './nemesis.ts'
+import type { RandomStreams } from './random-streams.ts'
+import { SimulatedCluster, type SimulatedClusterOptions } from './simulated-cluster.ts'
+import type { DiskSpeed } from './simulated-disk.ts'
+import { SimulationKernel, type SimulationKernelOptions } from './simulation-kernel.ts'
+import { Trace } from './trace.ts'
+
+/** For this long after a disk fault, the node may log errors and crash without failing the simulation. */
+const DISK_FAULT_GRACE_MS = 60_000
+const NON_IO_TRACE_LINES_KEPT = 12
+const DISK_TRACE_LINE_PATTERN = /^\S+ disk #/
+
+export interface EnvironmentConfig extends FaultInjectionConfig {
+  readonly nodes: number
+  /** The number of nodes that are also controllers, starting with node 1. */
+  readonly voters: number
+  /** The number of racks, less than the number of nodes. Default: nodes have no rack. */
+  readonly racks?: number
+  readonly disk: DiskSpeed
+}
+
+export interface SimulationEnvironmentOptions
+  extends Pick<SimulationKernelOptions, 'onTurn' | 'onStray'>,
+    Pick<
+      SimulatedClusterOptions,
+      'settings' | 'auth' | 'onFailure' | 'onDiskFault' | 'onLoggedError' | 'onLogEvent'
+    > {
+  readonly streams: RandomStreams
+  readonly config: EnvironmentConfig
+  readonly faultHooks: FaultHooks
+  readonly onLine: ((line: string) => void) | undefined
+}
+
+export class SimulationEnvironment {
+  readonly config: EnvironmentConfig
+  readonly randomStreams: RandomStreams
+  readonly kernel: SimulationKernel
+  readonly trace: Trace
+  readonly network: SimulatedNetwork
+  readonly cluster: SimulatedCluster
+  readonly nemesis: Nemesis
+  /** The last trace lines without network and disk operations, oldest first. */
+  readonly recentNonIoTraceLines: string[] = []
+  readonly #lastDiskFaultMs = new Map<NodeId, number>()
+
+  constructor({
+    streams,
+    config: plan,
+    faultHooks,
+    onLine,
+    onTurn,
+    onStray,
+    ...clusterOptions
+  }: SimulationEnvironmentOptions) {
+    const onTrace = (text: string): void => this.log(text)
+    const cpu = createNodeCpu()
+    const kernel = new SimulationKernel({
+      random: streams.stream('order'),
+      runInOneLoopTurn: createMacrotaskRunner(),
+      onTurn,
+      onStray,
+    })
+    const network = new SimulatedNetwork({
+      random: streams.stream('network'),
+      onEvent: (event) => this.trace.add(event),
+      crc32c: (bytes) => cpu.crc32c(bytes),
+      link: { latency: plan.latency, bytesPerMs: plan.bytesPerMs },
+      backsOff: plan.faults.includes('blackout'),
+    })
+    const shared = { kernel, network, onTrace }
+    this.config = plan
+    this.randomStreams = streams
+    this.kernel = kernel
+    this.network = network
+    this.trace = new Trace({ digest: createNodeDigest(), nowMs: () => kernel.nowMs, onLine })
+    this.cluster = new SimulatedCluster({
+      ...clusterOptions,
+      ...shared,
+      streams,
+      nodes: plan.nodes,
+      voters: plan.voters,
+      racks: plan.racks ?? null,
+      diskSpeed: plan.disk,
+      onDiskFault: (node, name) => {
+        if (name !== 'short-write') this.#lastDiskFaultMs.set(node, kernel.nowMs)
+        clusterOptions.onDiskFault?.(node, name)
+      },
+    })
+    this.nemesis = new Nemesis({
+      ...faultHooks,
+      ...shared,
+      config: plan,
+      cluster: this.cluster,
+      random: streams.stream('nemesis'),
+    })
+  }
+
+  log(text: string): void {
+    const line = this.trace.add(text)
+    if (
+      !DISK_TRACE_LINE_PATTERN.test(text) &&
+      this.recentNonIoTraceLines.push(line) > NON_IO_TRACE_LINES_KEPT
+    )
+      this.recentNonIoTraceLines.shift()
+  }
+
+  hasRecentDiskFault(node: NodeId): boolean {
+    return (
+      this.kernel.nowMs - (this.#lastDiskFaultMs.get(node) ?? Number.NEGATIVE_INFINITY) < DISK_FAULT_GRACE_MS
+    )
+  }
+}
