@@ -63,7 +63,7 @@ export async function benchmarkSteady(options: BenchmarkOptions): Promise<Readon
 }
 
 async function run(
-  log: TrimmableLog,
+  log: PartitionLog,
   durationMs: number,
 ): Promise<{ readonly samples: readonly Sample[]; readonly megabytes: number }> {
   const [batch] = makeBatches(1, BATCH_BYTES)

@@ -124,22 +124,14 @@ export class BrokerNode {
   #stopped = false
 
   constructor(options: BrokerNodeOptions) {
-    const {
-      environment,
-      settings,
-      identity,
-      directory,
-      currentSettings: current,
-      guard,
-      connectPeer,
-      connectVia,
-    } = options
+    const { environment, settings, identity, directory, currentSettings, guard, connectPeer, connectVia } =
+      options
     const { clock, log } = environment
     const { nodeId } = identity
     const { counters } = this
     const brokerEpoch = (): number | null => this.#lifecycle.brokerEpoch
     const connect = (peerId: NodeId): Promise<Connection> =>
-      connectPeer(peerId, metadata.image.brokers.get(peerId)?.url ?? null)
+      connectPeer(peerId, metadataFollower.image.brokers.get(peerId)?.url ?? null)
     const whenApplied = (offset: MetadataOffset, timeoutMs: number): Promise<void> =>
       this.#whenMetadataApplied(offset, timeoutMs)
     this.#options = options
@@ -149,9 +141,10 @@ export class BrokerNode {
     this.#sleeper = new InterruptibleSleep(clock)
     this.#isrProposerSleeper = new InterruptibleSleep(clock)
     this.#metadataOffsetWaiters = new ThresholdWaiters(clock)
-    const voters = (): readonly ControllerAddress[] => knownControllers(options.voters, metadata.image)
-    const link = new ControllerChannel({ environment, connectPeer, connectVia, voters })
-    this.#controllerChannel = link
+    const voters = (): readonly ControllerAddress[] =>
+      knownControllers(options.voters, metadataFollower.image)
+    const controllerChannel = new ControllerChannel({ environment, connectPeer, connectVia, voters })
+    this.#controllerChannel = controllerChannel
 
     const throttle = (bytesPerSecond: () => number | null): ReassignmentThrottle =>
       new ReassignmentThrottle({ clock, image: () => registry.appliedImage, bytesPerSecond })
@@ -178,12 +171,12 @@ export class BrokerNode {
       onChanged: () => this.#lifecycle.heartbeatNow(),
       onError: (error) => environment.process.fail('asking the other brokers stopped', error),
     })
-    const contacts = new FollowerLivenessTracker({
+    const followerLiveness = new FollowerLivenessTracker({
       clock,
       fetchWaitMaxMs: () => settings.replicaFetchWaitMaxMs,
       onFollowerSilent: () => this.#peerProber.start(),
     })
-    this.#followerLiveness = contacts
+    this.#followerLiveness = followerLiveness
     const hosted = (): Iterable<Partition> => registry.hostedPartitions
     this.#lagCheck = new LagCheck(clock, hosted, () => this.#checkPeersAndDisk())
     const registry = new PartitionRegistry({
@@ -192,10 +185,10 @@ export class BrokerNode {
       settings,
       directory,
       brokerEpoch,
-      followerLiveness: contacts,
+      followerLiveness,
       isrProposer: new IsrProposer({
         environment,
-        controllerChannel: link,
+        controllerChannel,
         sleeper: this.#isrProposerSleeper,
         brokerEpoch,
         counters,
@@ -219,13 +212,13 @@ export class BrokerNode {
     this.#followerFetchHandler = new FollowerFetch({
       ...reading,
       throttle: this.#leaderThrottle,
-      followerLiveness: contacts,
+      followerLiveness,
     })
 
     this.#maintenance = new LogMaintenance({ ...options, registry })
-    const metadata = new MetadataFollower({
+    const metadataFollower = new MetadataFollower({
       environment,
-      controllerChannel: link,
+      controllerChannel,
       onImage: ({ after, deletedTopics }) => {
         directory.raiseMetadataVersion(after.metadataVersion)
         for (const topicId of deletedTopics) {
@@ -235,13 +228,13 @@ export class BrokerNode {
         registry.apply(after)
       },
     })
-    this.#metadataFollower = metadata
+    this.#metadataFollower = metadataFollower
     this.groups = new GroupCoordinator({
       environment,
       connectPeer,
       settings: settings.groups,
       registry,
-      controllerChannel: link,
+      controllerChannel,
       clockCheck: this.#maintenance.clockCheck,
       whenApplied,
     })
@@ -255,7 +248,7 @@ export class BrokerNode {
       environment,
       settings,
       identity,
-      controllerChannel: link,
+      controllerChannel,
       directory,
       registry,
       sleeper: this.#sleeper,
@@ -278,28 +271,27 @@ export class BrokerNode {
         return registry.appliedImage
       },
       get newestImage() {
-        return metadata.image
+        return metadataFollower.image
       },
       groups: this.groups,
       metadataDelay: new FailoverMetadataDelay({
         clock,
         disconnectedLeaders: () => this.fetchers.disconnectedLeaders,
-        images: () => ({ applied: registry.appliedImage, newest: metadata.image }),
+        images: () => ({ applied: registry.appliedImage, newest: metadataFollower.image }),
         whenNextImage: (timeoutMs) =>
           this.#metadataOffsetWaiters.waitUntilReached(this.image.metadataOffset + 1, timeoutMs),
       }),
       produce: new ProduceHandler({ environment, registry, counters }),
-      producerIds: new ProducerIdAllocator({ lifecycle: this.#lifecycle, controllerChannel: link, settings }),
+      producerIds: new ProducerIdAllocator({ lifecycle: this.#lifecycle, controllerChannel, settings }),
       fetch: new ConsumerFetch(reading),
       listOffsets: new ListOffsetsHandler({ registry }),
       describeReplicas: new DescribeReplicasHandler({ registry }),
       deleteRecords: new DeleteRecordsHandler({ environment, registry }),
       describeConfigs: (request) => {
         this.requireMetadata()
-        return describeResourceConfigs({ nodeId, image: this.image, currentSettings: current }, request)
+        return describeResourceConfigs({ nodeId, image: this.image, currentSettings }, request)
       },
-      forward: (api, request) =>
-        forwardToController(api, request, { clock, controllerChannel: link, whenApplied }),
+      forward: (api, request) => forwardToController(api, request, { clock, controllerChannel, whenApplied }),
     }
   }
 
@@ -384,22 +376,28 @@ export class BrokerNode {
   }
 
   addHandlers(router: Pick<Router, 'handle'>): void {
-    const { services: flows, counters } = this
-    const { environment, settings, registry } = flows
+    const { services, counters } = this
+    const { environment, settings, registry } = services
     for (const api of APIS) {
       if (api.servedBy !== 'controller through any broker') continue
-      router.handle(api, async ({ body }) => ({ body: await flows.forward(api, body) }))
+      router.handle(api, async ({ body }) => ({ body: await services.forward(api, body) }))
     }
     addGroupHandlers(router, this.groups, { settings: settings.groups, lagTrends: this.lagTrends })
-    router.handle(produce, async ({ body, payload }) => ({ body: await flows.produce.handle(body, payload) }))
-    router.handle(initProducerId, async () => ({ body: await flows.producerIds.handle() }))
-    router.handle(fetch, ({ body, connection, response }) => flows.fetch.handle(body, connection, response))
+    router.handle(produce, async ({ body, payload }) => ({
+      body: await services.produce.handle(body, payload),
+    }))
+    router.handle(initProducerId, async () => ({ body: await services.producerIds.handle() }))
+    router.handle(fetch, ({ body, connection, response }) =>
+      services.fetch.handle(body, connection, response),
+    )
     const pointRead = new PointRead({ environment, registry, counters, budget: this.responseBudget })
     router.handle(read, ({ body, connection, response }) => pointRead.handle(body, connection, response))
     router.handle(measureLag, async ({ body }) => ({ body: { lags: await this.lagMeter.measure(body) } }))
-    router.handle(listOffsets, async ({ body }) => ({ body: await flows.listOffsets.handle(body) }))
-    router.handle(describeReplicas, async ({ body }) => ({ body: await flows.describeReplicas.handle(body) }))
-    router.handle(deleteRecords, async ({ body }) => ({ body: await flows.deleteRecords.handle(body) }))
+    router.handle(listOffsets, async ({ body }) => ({ body: await services.listOffsets.handle(body) }))
+    router.handle(describeReplicas, async ({ body }) => ({
+      body: await services.describeReplicas.handle(body),
+    }))
+    router.handle(deleteRecords, async ({ body }) => ({ body: await services.deleteRecords.handle(body) }))
     router.handle(clusterMetadata, ({ connection, body }) => {
       this.requireMetadata()
       if (connection.identity === null) this.#metadataNotifier.subscribe(connection)
@@ -413,8 +411,8 @@ export class BrokerNode {
       const response = isUrlGuess ? withDialedUrl(metadata, nodeId, connection.dialedUrl) : metadata
       return { body: connection.tls === null ? response : withTlsUrls(response) }
     })
-    router.handle(describePermissions, permissionsHandler(flows.guard.authorizer))
-    router.handle(describeConfigs, ({ body }) => ({ body: flows.describeConfigs(body) }))
+    router.handle(describePermissions, permissionsHandler(services.guard.authorizer))
+    router.handle(describeConfigs, ({ body }) => ({ body: services.describeConfigs(body) }))
     router.handle(replicaFetch, (call) =>
       this.#followerFetchHandler.handle(call.body, call.connection, call.response),
     )
@@ -504,8 +502,8 @@ export class BrokerNode {
   }
 
   #applySettings(image: ClusterImage): void {
-    const { currentSettings: current, environment } = this.#options
-    const { changed, ignored } = current.onImage(image)
+    const { currentSettings, environment } = this.#options
+    const { changed, ignored } = currentSettings.onImage(image)
     for (const setting of changed) environment.log.info('setting-changed', { ...setting })
     // This release rejects a dynamic setting's value, which a newer release may have written.
     for (const setting of ignored) environment.log.warn('setting-ignored', { ...setting })

@@ -61,8 +61,8 @@ async function runDemoCommand(
   if (option !== undefined)
     throw new UsageError(`a story takes no options; leave out --${option} or ${story.name}`)
   // Imported lazily, because only the named demo scenarios run brokers inside this process.
-  const { runDemoScenario: playStory } = await import('./stories/play-story.ts')
-  return playStory(story, terminal)
+  const { runDemoScenario } = await import('./stories/play-story.ts')
+  return runDemoScenario(story, terminal)
 }
 
 /** The input is held in memory and sent repeatedly, so only the start of a large file is read. */

@@ -64,10 +64,10 @@ export class BackwardBitReader {
   }
 
   /** Decodes the whole bit stream as Huffman codes, whose symbols must fill `target` exactly. */
-  readHuffman({ sizeLog2: log, entries }: EntropyDecodingTable, target: Uint8Array): void {
+  readHuffman({ sizeLog2, entries }: EntropyDecodingTable, target: Uint8Array): void {
     let bit = this.#bitPosition
     for (let i = 0; i < target.length && bit >= this.#firstBit; i++) {
-      const entry = entries[bitsAt(this.#view, bit - log, log)]!
+      const entry = entries[bitsAt(this.#view, bit - sizeLog2, sizeLog2)]!
       target[i] = entry
       bit -= entry >> 8
     }
@@ -76,8 +76,8 @@ export class BackwardBitReader {
 }
 
 /** @param counts the normalized count of each symbol, summing to 2^log; -1 means "less than 1" and takes one state. */
-export function buildFseTable(counts: readonly number[], log: number): EntropyDecodingTable {
-  const size = 1 << log
+export function buildFseTable(counts: readonly number[], sizeLog2: number): EntropyDecodingTable {
+  const size = 1 << sizeLog2
   const entries = new Int32Array(size)
   let rareFrom = size
   for (const [symbol, share] of counts.entries()) if (share === -1) entries[--rareFrom] = symbol
@@ -93,17 +93,14 @@ export function buildFseTable(counts: readonly number[], log: number): EntropyDe
   for (let state = 0; state < size; state++) {
     const symbol = entries[state]!
     const rank = ranks[symbol]!++
-    const bits = log - highestBit(rank)
+    const bits = sizeLog2 - highestBit(rank)
     entries[state] = (((rank << bits) - size) << 16) | (bits << 8) | symbol
   }
-  return { sizeLog2: log, entries }
+  return { sizeLog2, entries }
 }
 
 /** Reads an FSE table description (RFC 8878 section 4.1.1). */
-export function readFseTable(
-  input: CodecInput,
-  { sizeLog2Max: logMax, symbolMax }: FseLimits,
-): EntropyDecodingTable {
+export function readFseTable(input: CodecInput, { sizeLog2Max, symbolMax }: FseLimits): EntropyDecodingTable {
   let bit = 8 * input.position
   const read = (count: number): number => {
     bit += count
@@ -111,7 +108,7 @@ export function readFseTable(
     return bitsAt(input.view, bit - count, count)
   }
   const log = 5 + read(4)
-  if (log > logMax) throw malformedDataError('a table has too many states')
+  if (log > sizeLog2Max) throw malformedDataError('a table has too many states')
   const counts: number[] = []
   for (let left = 1 << log; left > 0; ) {
     // The next symbol count is encoded as a value from 0 to `left` + 1; the smallest values take one bit less.
@@ -137,19 +134,19 @@ export function readHuffmanTable(input: CodecInput): EntropyDecodingTable {
   const weights =
     header < 128 ? readCodedWeights(input.readSlice(header)) : readPlainWeights(input, header - 127)
   const taken = weights.reduce((sum, weight) => sum + ((1 << weight) >> 1), 0)
-  const log = highestBit(taken) + 1
-  const rest = (1 << log) - taken
-  if (taken === 0 || log > HUFFMAN_BITS_MAX || (rest & (rest - 1)) !== 0)
+  const sizeLog2 = highestBit(taken) + 1
+  const rest = (1 << sizeLog2) - taken
+  if (taken === 0 || sizeLog2 > HUFFMAN_BITS_MAX || (rest & (rest - 1)) !== 0)
     throw malformedDataError('the weights give no Huffman code')
   weights.push(highestBit(rest) + 1)
-  const entries = new Int32Array(1 << log)
-  for (let weight = 1, at = 0; weight <= log; weight++) {
+  const entries = new Int32Array(1 << sizeLog2)
+  for (let weight = 1, at = 0; weight <= sizeLog2; weight++) {
     for (let symbol = 0; symbol < weights.length; symbol++) {
       if (weights[symbol] !== weight) continue
-      for (let i = 1 << (weight - 1); i > 0; i--) entries[at++] = ((log + 1 - weight) << 8) | symbol
+      for (let i = 1 << (weight - 1); i > 0; i--) entries[at++] = ((sizeLog2 + 1 - weight) << 8) | symbol
     }
   }
-  return { sizeLog2: log, entries }
+  return { sizeLog2, entries }
 }
 
 function readPlainWeights(input: CodecInput, count: number): number[] {

@@ -73,19 +73,19 @@ export class BrokerSessions {
 
   /** Updates the broker sessions from new metadata. A new broker epoch starts with a full session timeout. */
   onImage(image: ClusterImage): void {
-    const unfenced = new Map<NodeId, BrokerImage>()
+    const unfencedBrokers = new Map<NodeId, BrokerImage>()
     for (const broker of image.brokers.values()) {
       if (broker.fenced) continue
-      unfenced.set(broker.brokerId, broker)
+      unfencedBrokers.set(broker.brokerId, broker)
       if (this.#unfencedBrokers.get(broker.brokerId)?.brokerEpoch !== broker.brokerEpoch)
         this.#startTrackingBroker(broker)
     }
     for (const brokerId of this.#unfencedBrokers.keys()) {
-      if (unfenced.has(brokerId)) continue
+      if (unfencedBrokers.has(brokerId)) continue
       this.#liveness.forget(brokerId)
       this.health.forget(brokerId)
     }
-    this.#unfencedBrokers = unfenced
+    this.#unfencedBrokers = unfencedBrokers
     this.#forgetOldIncarnations(image)
     this.#registeredBrokers = image.brokers
     this.#appliedOffsetWaiters.advanceTo(this.minAppliedOffsetExcluding(null))

@@ -169,10 +169,10 @@ export class Controller implements StateMachine {
   async run<Response>(decide: DecideCommand<Response>, timeoutMs = COMMAND_TIMEOUT_MS): Promise<Response> {
     const active = this.#activeTermState
     if (active === null) throw this.notControllerError()
-    const { speculativeImage: speculative, pendingCommands: pending } = active
+    const { speculativeImage, pendingCommands } = active
     let outcome: Decision<Response> | VltavaError
     try {
-      const context = this.#decisionContext(speculative)
+      const context = this.#decisionContext(speculativeImage)
       const decision = decide(context)
       outcome = { ...decision, records: downgradeRecords(decision.records, context.nodesBelow) }
     } catch (thrown) {
@@ -181,9 +181,9 @@ export class Controller implements StateMachine {
     }
     const proposed = !(outcome instanceof VltavaError) && outcome.records.length > 0
     if (proposed) this.#propose(active, outcome as Decision<Response>)
-    const offset = speculative.image.metadataOffset
+    const offset = speculativeImage.image.metadataOffset
     const committed =
-      offset <= this.#image.metadataOffset ? null : pending.wait({ offset, proposed, timeoutMs })
+      offset <= this.#image.metadataOffset ? null : pendingCommands.wait({ offset, proposed, timeoutMs })
     if (proposed) this.#driver().flush()
     if (committed !== null) await committed
     if (outcome instanceof VltavaError) throw outcome
@@ -265,7 +265,7 @@ export class Controller implements StateMachine {
   }
 
   #propose(
-    { speculativeImage: speculative, term }: ActiveControllerState,
+    { speculativeImage, term }: ActiveControllerState,
     { records, voterChange }: Decision<unknown>,
   ): void {
     const { entryMaxBytes } = this.#options
@@ -277,12 +277,12 @@ export class Controller implements StateMachine {
           'Ask for less at once, for example for fewer partitions.',
       )
     }
-    const preview = speculative.imageAfterRecords(records)
+    const preview = speculativeImage.imageAfterRecords(records)
     const result = this.#driver().propose(data, voterChange)
     if (result.kind === 'not-leader') throw this.notControllerError()
     if (result.kind !== 'accepted') throw proposalRejectedError(result)
-    assertExpectedIndex({ offset: speculative.nextOffset, term }, result)
-    speculative.accept(preview)
+    assertExpectedIndex({ offset: speculativeImage.nextOffset, term }, result)
+    speculativeImage.accept(preview)
   }
 
   #activate(term: number): void {
@@ -329,12 +329,12 @@ export class Controller implements StateMachine {
   }
 
   #stepDown(): void {
-    const { term, pendingCommands: pending, sessions, balancer } = this.#activeTermState!
+    const { term, pendingCommands, sessions, balancer } = this.#activeTermState!
     this.#activeTermState = null
     sessions.stop()
     balancer.stop()
     this.#options.environment.log.info('controller-standby', { term, leader: this.#driver().leader })
-    pending.failAll()
+    pendingCommands.failAll()
     this.committedLog.wakeWaitingFetches()
   }
 

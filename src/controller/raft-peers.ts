@@ -73,8 +73,10 @@ export class RaftPeers {
 
   /** Maintains connections to these voters and the configured controllers. Other connections are not reopened once they close. */
   setVoters(voterIds: readonly NodeId[]): void {
-    const { bootstrapNodeIds: contacts, nodeId: own } = this.#options
-    this.#alwaysReconnectedPeers = new Set([...voterIds, ...contacts].filter((nodeId) => nodeId !== own))
+    const { bootstrapNodeIds, nodeId: own } = this.#options
+    this.#alwaysReconnectedPeers = new Set(
+      [...voterIds, ...bootstrapNodeIds].filter((nodeId) => nodeId !== own),
+    )
     if (this.#stopped) return
     for (const nodeId of this.#alwaysReconnectedPeers)
       if (!this.#peerConnections.has(nodeId)) this.#addPeer(nodeId)

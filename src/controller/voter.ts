@@ -47,7 +47,7 @@ export class Voter {
   readonly #peers: RaftPeers
 
   constructor(options: VoterOptions) {
-    const { environment, settings, nodeId, directoryId, url, storedLog: stored } = options
+    const { environment, settings, nodeId, directoryId, url, storedLog } = options
     const { clock, random, log } = environment
     const config = toRaftConfig(settings)
     const peers = new RaftPeers({
@@ -65,7 +65,7 @@ export class Voter {
     })
     this.#peers = peers
     this.controller = new Controller(
-      { ...options, entryMaxBytes: config.entryMaxBytes, peers, loaded: stored.loaded },
+      { ...options, entryMaxBytes: config.entryMaxBytes, peers, loaded: storedLog.loaded },
       () => this.driver,
     )
     this.driver = new RaftDriver({
@@ -78,7 +78,7 @@ export class Voter {
     })
     const parts = { nodeId, controller: this.controller, driver: this.driver, peers, log }
     const startedAtMs = clock.monotonicMs()
-    const isNew = stored.loaded === null && stored.entries.length === 0
+    const isNew = storedLog.loaded === null && storedLog.entries.length === 0
     this.admin = new AdminHandlers({
       ...parts,
       random,
@@ -106,15 +106,15 @@ export class Voter {
 }
 
 function createRaftNode(options: VoterOptions, config: RaftConfig): RaftNode {
-  const { environment, nodeId, directoryId, configuredVoters, formation, storedLog: stored } = options
+  const { environment, nodeId, directoryId, configuredVoters, formation, storedLog } = options
   return new RaftNode({
     id: nodeId,
     directoryId,
     contacts: configuredVoters,
     voters: formation.voters.map((voter) => ({ id: voter.nodeId, directoryId: voter.directoryId })),
-    hardState: stored.hardState,
-    snapshot: stored.loaded?.snapshot ?? null,
-    entries: stored.entries,
+    hardState: storedLog.hardState,
+    snapshot: storedLog.loaded?.snapshot ?? null,
+    entries: storedLog.entries,
     config,
     random: environment.random,
     nowMs: environment.clock.monotonicMs(),

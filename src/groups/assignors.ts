@@ -110,8 +110,8 @@ function groupCoAssignedPartitions(
 
 function balanceMemberLoads(pools: readonly SameSubscribersPool[]): void {
   for (const { units } of pools)
-    for (const { previousOwner: previous } of units)
-      if (previous !== undefined) addUnitsToReceive(previous, 1)
+    for (const { previousOwner } of units)
+      if (previousOwner !== undefined) addUnitsToReceive(previousOwner, 1)
   // Count each unowned unit towards the least loaded member's share, starting with the pools that have the fewest subscribers.
   for (const { units, candidates } of pools.toSorted((a, b) => a.candidates.length - b.candidates.length))
     for (const { previousOwner: previous } of units)
@@ -152,11 +152,11 @@ function assignPool({ candidates, units }: SameSubscribersPool, target: Map<Part
   const isRackLocal = ({ member: { rack } }: CandidateMember, racks: readonly string[]): boolean =>
     rack === null || !inRack.has(rack) || racks.includes(rack)
   const choices: readonly ((unit: CoAssignedPartitions) => CandidateMember | undefined)[] = [
-    ({ previousOwner: previous, racks }) =>
-      previous !== undefined && isRackLocal(previous, racks) ? previous : undefined,
+    ({ previousOwner, racks }) =>
+      previousOwner !== undefined && isRackLocal(previousOwner, racks) ? previousOwner : undefined,
     ({ racks }) =>
       racks.map((rack) => nextUnfilledMember(inRack.get(rack)!)).find((candidate) => candidate !== undefined),
-    ({ previousOwner: previous }) => previous,
+    ({ previousOwner }) => previousOwner,
     () => nextUnfilledMember(all),
   ]
   let left = units

@@ -64,14 +64,14 @@ export class ClassicGroup {
   #initialDelayEndMs: number | null = null
 
   /** @param stored null for a new group. Stored members get a full session timeout to find this coordinator. */
-  constructor(groupId: string, stored: Generation | null, ctx: CoordinatorContext) {
+  constructor(groupId: string, storedGeneration: Generation | null, ctx: CoordinatorContext) {
     this.#groupId = groupId
-    this.#storedGeneration = stored
-    this.#generation = stored?.generation ?? 0
-    this.#protocolType = stored?.protocolType ?? ''
-    this.#protocol = stored?.protocol ?? ''
-    this.#leaderId = stored?.leaderId ?? ''
-    for (const { subscription, assignment, ...info } of stored?.members ?? []) {
+    this.#storedGeneration = storedGeneration
+    this.#generation = storedGeneration?.generation ?? 0
+    this.#protocolType = storedGeneration?.protocolType ?? ''
+    this.#protocol = storedGeneration?.protocol ?? ''
+    this.#leaderId = storedGeneration?.leaderId ?? ''
+    for (const { subscription, assignment, ...info } of storedGeneration?.members ?? []) {
       const member = newMember(info, [{ name: this.#protocol, metadata: subscription }], ctx)
       this.#members.set(info.memberId, { ...member, assignment, isNew: false, isConnected: false })
     }
@@ -142,11 +142,11 @@ export class ClassicGroup {
     )
   }
 
-  join(request: JoinRequest, requestId: RequestId, ctx: CoordinatorContext): void {
+  join(request: JoinRequest, pendingRequestId: RequestId, ctx: CoordinatorContext): void {
     const { info, protocols, isIdNew } = request
     checkSessionTimeout(info, ctx)
     const previous = this.#replacedMember(request, ctx)
-    const member: Member = { ...newMember(info, protocols, ctx), pendingRequestId: requestId }
+    const member: Member = { ...newMember(info, protocols, ctx), pendingRequestId }
     const protocol = this.#checkCompatible(request, member, previous)
     const isTakeover = isIdNew && info.instanceId !== null
     const skipsRebalance =
@@ -172,7 +172,7 @@ export class ClassicGroup {
   }
 
   /** @throws VltavaError REBALANCE_IN_PROGRESS, INCONSISTENT_GROUP_PROTOCOL, GROUP_MAX_SIZE_REACHED, or as `heartbeat` */
-  sync(request: SyncRequest, requestId: RequestId, ctx: CoordinatorContext): void {
+  sync(request: SyncRequest, pendingRequestId: RequestId, ctx: CoordinatorContext): void {
     const member = this.#validateMember(request)
     if (this.#phase === 'joining') throw this.#rebalanceError()
     if (
@@ -182,7 +182,7 @@ export class ClassicGroup {
       throw this.#protocolError(`uses the protocol ${this.#protocol} of type ${this.#protocolType}`)
     if (this.#phase === 'syncing' && this.#isLeader(member)) this.#applyLeaderAssignments(request, ctx)
     if (member.pendingRequestId !== null) respond(member, this.#rebalanceError(), ctx)
-    member.pendingRequestId = requestId
+    member.pendingRequestId = pendingRequestId
     member.syncDeadlineMs = NEVER
     if (this.#phase === 'stable') respond(member, this.#syncResult(member), ctx)
   }
@@ -290,7 +290,7 @@ export class ClassicGroup {
     const members = [...others, member]
     checkGroupBytes(
       this.#groupId,
-      members.map(({ storedSizeBytes: bytes }) => bytes),
+      members.map(({ storedSizeBytes }) => storedSizeBytes),
     )
     const protocol = selectProtocol(members, this.#protocol)
     if (protocol !== null) return protocol
@@ -374,14 +374,14 @@ export class ClassicGroup {
     this.#prepareRebalance(ctx)
     if (this.#joinDeadlineMs === NEVER) this.#joinDeadlineMs = this.#rebalanceEndMs(ctx)
     const isDelayed = this.size > 0 && ctx.nowMs < (this.#initialDelayEndMs ?? ctx.nowMs)
-    if (!isDelayed && this.#memberList.every(({ pendingRequestId: requestId }) => requestId !== null))
+    if (!isDelayed && this.#memberList.every(({ pendingRequestId }) => pendingRequestId !== null))
       this.#completeJoin(ctx)
   }
 
   /** Static members that have not rejoined stay in the generation, but cannot be its leader. */
   #completeJoin(ctx: CoordinatorContext): void {
     const all = this.#memberList
-    const joined = all.filter(({ pendingRequestId: requestId }) => requestId !== null)
+    const joined = all.filter(({ pendingRequestId }) => pendingRequestId !== null)
     const endMs = this.#rebalanceEndMs(ctx)
     if (joined.length === 0 && all.length > 0) {
       this.#joinDeadlineMs = endMs
@@ -537,8 +537,8 @@ function newMember(
   }
 }
 
-function deadlineMs({ pendingRequestId: requestId, sessionEndMs, syncDeadlineMs }: Member): number {
-  return requestId === null ? Math.min(sessionEndMs, syncDeadlineMs) : NEVER
+function deadlineMs({ pendingRequestId, sessionEndMs, syncDeadlineMs }: Member): number {
+  return pendingRequestId === null ? Math.min(sessionEndMs, syncDeadlineMs) : NEVER
 }
 
 function renewSession(member: Member, { nowMs }: CoordinatorContext): void {

@@ -110,9 +110,9 @@ export class Group {
   join(request: JoinRequest, requestId: RequestId, ctx: CoordinatorContext): void {
     if (this.#members.size > 0)
       throw this.#protocolConflictError("Vltava's protocol or group.protocol=consumer")
-    const classic = this.#classicGroup ?? new ClassicGroup(this.groupId, null, ctx)
-    classic.join(request, requestId, ctx)
-    this.#classicGroup = classic
+    const classicGroup = this.#classicGroup ?? new ClassicGroup(this.groupId, null, ctx)
+    classicGroup.join(request, requestId, ctx)
+    this.#classicGroup = classicGroup
     this.#dropMembers(ctx)
   }
 

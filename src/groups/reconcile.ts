@@ -29,10 +29,10 @@ export function isAcceptableEpoch(
 export function reconcile(
   current: CurrentAssignment,
   reported: MemberReportedState,
-  { groupEpoch, isInTarget, unowned: free }: ReconcileTarget,
+  { groupEpoch, isInTarget, unowned }: ReconcileTarget,
 ): CurrentAssignment {
   const toRevoke = filterEpochs(current.assigned, (key) => !isInTarget(key))
-  if (toRevoke.size + current.revoking.size + free.length === 0) return current
+  if (toRevoke.size + current.revoking.size + unowned.length === 0) return current
   const owned = toKeys(reported.owned)
   const pending = filterEpochs(current.revoking, (key) => owned.has(key))
   // Free the partitions that the member has given up. Revoke no others until it gives up the rest, so each round gets a full
@@ -43,7 +43,7 @@ export function reconcile(
   const revoking = filterEpochs(toRevoke, (key) => owned.has(key))
   if (revoking.size > 0) return { ...current, assigned, revoking }
   const returning = [...current.revoking.keys()].filter(isInTarget)
-  for (const key of [...returning, ...free]) assigned.set(key, groupEpoch)
+  for (const key of [...returning, ...unowned]) assigned.set(key, groupEpoch)
   return { epoch: groupEpoch, previousEpoch: reported.memberEpoch, assigned, revoking: new Map() }
 }
 

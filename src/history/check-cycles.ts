@@ -50,8 +50,12 @@ export function checkCycles(history: HistoryIndex, wwEdges: boolean, emit: EmitA
     const known = new Set<number>()
     for (const family of families) {
       for (const order of ORDERING_EDGE_MASKS) {
-        const { edgeKindMask: kinds, requiredEdgeKind: closing } = family
-        for (const cycle of findCycles(graph, { mask: kinds | order, closing, known })) {
+        const { edgeKindMask, requiredEdgeKind } = family
+        for (const cycle of findCycles(graph, {
+          mask: edgeKindMask | order,
+          closing: requiredEdgeKind,
+          known,
+        })) {
           for (const { node } of cycle) known.add(node)
           reportCycle(graph, { family, cycle }, emit)
         }
@@ -70,14 +74,14 @@ function* findCycles(
   graph: OperationGraph,
   search: { readonly mask: number; readonly closing: number; readonly known: ReadonlySet<number> },
 ): Generator<readonly NodeAndOutgoingEdge[]> {
-  const { nodesCount, firstEdgeIndexByNode: starts, targets, kinds } = graph
+  const { nodesCount, firstEdgeIndexByNode, targets, kinds } = graph
   const { mask, closing, known } = search
   const components = strongComponents(graph, mask)
   const done = new Set([...known].map((node) => components[node]!))
   for (let node = 0; node < nodesCount; node++) {
     const component = components[node]!
     if (component === -1 || done.has(component)) continue
-    for (let edge = starts[node]!; edge < starts[node + 1]!; edge++) {
+    for (let edge = firstEdgeIndexByNode[node]!; edge < firstEdgeIndexByNode[node + 1]!; edge++) {
       if ((kinds[edge]! & closing) === 0 || components[targets[edge]!] !== component) continue
       const back = shortestPath(graph, { from: targets[edge]!, to: node, mask, components })
       done.add(component)
@@ -97,7 +101,7 @@ function shortestPath(
     readonly components: Int32Array
   },
 ): readonly NodeAndOutgoingEdge[] {
-  const { firstEdgeIndexByNode: starts, targets, kinds, operations } = graph
+  const { firstEdgeIndexByNode, targets, kinds, operations } = graph
   const { from, to, mask, components } = search
   const cameBy = new Map<number, NodeAndOutgoingEdge | null>()
   const isCompletion = (node: number): boolean => node >= operations.length
@@ -108,7 +112,7 @@ function shortestPath(
     for (const { node, by } of level) {
       if (cameBy.has(node)) continue
       cameBy.set(node, by)
-      for (let edge = starts[node]!; edge < starts[node + 1]!; edge++) {
+      for (let edge = firstEdgeIndexByNode[node]!; edge < firstEdgeIndexByNode[node + 1]!; edge++) {
         const target = targets[edge]!
         if ((kinds[edge]! & mask) === 0 || components[target] !== components[from]) continue
         const reached = { node: target, by: { node, edge } }

@@ -100,7 +100,7 @@ export function checkHistory(events: readonly HistoryEvent[], options: CheckOpti
 function countOperations({
   events,
   operations,
-  logsByPartition: keys,
+  logsByPartition,
 }: HistoryIndex): Omit<HistoryStatistics, 'unread' | 'worstLagMs'> {
   const values = { ok: 0, fail: 0, info: 0 }
   let open = 0
@@ -109,12 +109,12 @@ function countOperations({
     if (completed === null) open++
   }
   let read = 0
-  for (const { successfullyReadValues: okReads } of keys.values()) read += okReads.size
+  for (const { successfullyReadValues } of logsByPartition.values()) read += successfullyReadValues.size
   return {
     events: events.length,
     operations: operations.length,
     processes: new Set(operations.map(({ process }) => process)).size,
-    keys: keys.size,
+    keys: logsByPartition.size,
     durationMs: events.length === 0 ? 0 : events[events.length - 1]!.timeMs - events[0]!.timeMs,
     sent: values.ok + values.fail + values.info,
     acknowledged: values.ok,

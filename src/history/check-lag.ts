@@ -33,16 +33,14 @@ export function checkLag(history: HistoryIndex, maxMs: number | null, emit: Emit
   const readers = new Map<number, ConsumerState>()
   let worstMs = 0
   // Measures the lag at one position. Lag only grows while a consumer stays there, so only its last poll there matters.
-  const settle = (
-    { log, position, assignedAtMs: sinceMs }: ReadPosition,
-    poll: IndexedOperation | null,
-  ): void => {
+  const settle = ({ log, position, assignedAtMs }: ReadPosition, poll: IndexedOperation | null): void => {
     if (poll === null) return
-    const availableMs = Math.max(sinceMs, firstSeenMs(firstSeen.get(log), position + 1))
+    const availableMs = Math.max(assignedAtMs, firstSeenMs(firstSeen.get(log), position + 1))
     worstMs = Math.max(worstMs, poll.invoked.timeMs - availableMs)
-    const { finalReadsStartEvent: finalPhase } = history
-    if (maxMs === null || finalPhase === null || poll.invoked.index < finalPhase.index) return
-    const lagMs = poll.invoked.timeMs - Math.max(availableMs, finalPhase.timeMs)
+    const { finalReadsStartEvent } = history
+    if (maxMs === null || finalReadsStartEvent === null || poll.invoked.index < finalReadsStartEvent.index)
+      return
+    const lagMs = poll.invoked.timeMs - Math.max(availableMs, finalReadsStartEvent.timeMs)
     if (lagMs > maxMs) reportExcessiveLag(emit, { log, poll, position, lagMs, maxMs })
   }
   for (const operation of history.completedOperations) {
@@ -60,14 +58,14 @@ export function checkLag(history: HistoryIndex, maxMs: number | null, emit: Emit
       applyPoll(reader, operation, settle)
     }
   }
-  for (const { readPositions: readings, lastPoll } of readers.values()) {
-    for (const reading of readings.values()) settle(reading, lastPoll)
+  for (const { readPositions, lastPoll } of readers.values()) {
+    for (const reading of readPositions.values()) settle(reading, lastPoll)
   }
   return worstMs
 }
 
 function firstSeenTimes({
-  completedOperations: completed,
+  completedOperations,
 }: HistoryIndex): ReadonlyMap<ObservedLog, OffsetFirstSeenTimes> {
   const firstSeen = new Map<ObservedLog, OffsetFirstSeenTimes>()
   const see = (log: ObservedLog, offset: number, timeMs: number): void => {
@@ -77,7 +75,7 @@ function firstSeenTimes({
     offsets.push(offset)
     timesMs.push(timeMs)
   }
-  for (const { completed: end, reads, writes, isCommitted } of completed) {
+  for (const { completed: end, reads, writes, isCommitted } of completedOperations) {
     for (const { log, records } of reads) for (const [offset] of records) see(log, offset, end!.timeMs)
     if (!isCommitted) continue
     for (const { log, offset } of writes) if (offset !== null) see(log, offset, end!.timeMs)
@@ -104,21 +102,21 @@ function firstSeenMs(firstSeen: OffsetFirstSeenTimes | undefined, offset: number
 function applyAssignment(
   reader: ConsumerState,
   { operation, completed }: IndexedOperation,
-  { logsByPartition: keys }: HistoryIndex,
+  { logsByPartition }: HistoryIndex,
 ): void {
   const given = operation.f === 'assign' ? operation.keys : []
   const startsAnew = operation.f === 'assign' && operation.seekToBeginning === true
   const { timeMs } = completed!
   const before = startsAnew ? new Map<TopicPartitionKey, number>() : reader.assignedMs
   reader.assignedMs = new Map(given.map((key) => [key, before.get(key) ?? timeMs]))
-  const readings = new Map<ObservedLog, ReadPosition>()
+  const readPositions = new Map<ObservedLog, ReadPosition>()
   for (const key of given) {
-    const log = keys.get(key)
+    const log = logsByPartition.get(key)
     if (log === undefined) continue
     const reading = startsAnew ? { log, position: -1, assignedAtMs: timeMs } : reader.readPositions.get(log)
-    if (reading !== undefined) readings.set(log, reading)
+    if (reading !== undefined) readPositions.set(log, reading)
   }
-  reader.readPositions = readings
+  reader.readPositions = readPositions
 }
 
 function applyPoll(
@@ -127,11 +125,11 @@ function applyPoll(
   settle: (reading: ReadPosition, poll: IndexedOperation | null) => void,
 ): void {
   for (const { log, records } of poll.reads) {
-    const sinceMs = reader.assignedMs.get(log.key)
-    if (sinceMs === undefined) continue
+    const assignedAtMs = reader.assignedMs.get(log.key)
+    if (assignedAtMs === undefined) continue
     const before = reader.readPositions.get(log)
     if (before !== undefined) settle(before, reader.lastPoll)
-    reader.readPositions.set(log, { log, position: records[records.length - 1]![0], assignedAtMs: sinceMs })
+    reader.readPositions.set(log, { log, position: records[records.length - 1]![0], assignedAtMs })
   }
   reader.lastPoll = poll
 }

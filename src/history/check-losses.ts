@@ -28,16 +28,16 @@ function mayBeDeleted(
  * that duplicates and conflicting offsets cause no false positives.
  */
 export function checkLostWrites(
-  { logsByPartition: keys }: HistoryIndex,
+  { logsByPartition }: HistoryIndex,
   removals: LogCleanupState,
   emit: EmitAnomaly,
 ): LostValues {
   const lost = new Map<ObservedLog, Set<HistoryValue>>()
-  for (const log of keys.values()) {
-    const { key, order, successfullyReadValues: okReads, writers } = log
+  for (const log of logsByPartition.values()) {
+    const { key, order, successfullyReadValues, writers } = log
     let bound = -1
     let boundValue: HistoryValue = ''
-    for (const value of okReads) {
+    for (const value of successfullyReadValues) {
       const rank = order.firstRankOf(value)!
       if (rank <= bound) continue
       bound = rank
@@ -45,7 +45,12 @@ export function checkLostWrites(
     }
     for (const value of order.values()) {
       const writer = writers.get(value)
-      if (order.lastRankOf(value)! > bound || okReads.has(value) || writer?.isCommitted !== true) continue
+      if (
+        order.lastRankOf(value)! > bound ||
+        successfullyReadValues.has(value) ||
+        writer?.isCommitted !== true
+      )
+        continue
       if (mayBeDeleted(log, value, removals)) continue
       const values = lost.get(log) ?? new Set()
       lost.set(log, values.add(value))
@@ -110,13 +115,13 @@ export function checkUnreadValues(
 /** The values read at the end of the test (the final phase), in partitions that were re-read from the beginning. */
 function finalPhaseReads({
   operations,
-  finalReadsStartEvent: finalPhase,
+  finalReadsStartEvent,
 }: HistoryIndex): ReadonlyMap<ObservedLog, ReadonlySet<HistoryValue>> {
   const keys = new Set<string>()
   const reread = new Map<ObservedLog, Set<HistoryValue>>()
-  if (finalPhase === null) return reread
+  if (finalReadsStartEvent === null) return reread
   for (const { invoked, operation, type, reads } of operations) {
-    if (invoked.index < finalPhase.index || type !== 'ok') continue
+    if (invoked.index < finalReadsStartEvent.index || type !== 'ok') continue
     if ('keys' in operation && operation.seekToBeginning === true)
       for (const key of operation.keys) keys.add(key)
     for (const { log, records } of reads) {

@@ -4,8 +4,8 @@ import type { SeenRecord } from './history.ts'
 import { eventIndex, type HistoryIndex, type IndexedOperation, type ObservedLog } from './history-index.ts'
 
 /** CHK-2: an offset with several values. */
-export function checkOneValuePerOffset({ logsByPartition: keys }: HistoryIndex, emit: EmitAnomaly): void {
-  for (const { key, order } of keys.values()) {
+export function checkOneValuePerOffset({ logsByPartition }: HistoryIndex, emit: EmitAnomaly): void {
+  for (const { key, order } of logsByPartition.values()) {
     for (const rank of order.ranksWithConflictingValues()) {
       const offset = order.offsetAt(rank)
       const all = order.valuesAt(rank)
@@ -24,8 +24,8 @@ export function checkOneValuePerOffset({ logsByPartition: keys }: HistoryIndex, 
 }
 
 /** CHK-5: a value at several offsets of its partition. */
-export function checkDuplicates({ logsByPartition: keys }: HistoryIndex, emit: EmitAnomaly): void {
-  for (const { key, order } of keys.values()) {
+export function checkDuplicates({ logsByPartition }: HistoryIndex, emit: EmitAnomaly): void {
+  for (const { key, order } of logsByPartition.values()) {
     for (const [value, ranks] of order.duplicates) {
       const shown = ranks.slice(0, EVIDENCE_ITEMS_MAX)
       const offsets = shown.map((rank) => order.offsetAt(rank))

@@ -77,38 +77,43 @@ interface SendOrPollDecodeContext {
 }
 
 function decodeSendOrPoll(json: unknown, context: SendOrPollDecodeContext): SendOrPollMicroOp {
-  const { jsonPath: at, f } = context
-  const parts = decodeArray(json, at)
-  const kind = decodeEnum(parts[0], { at: `${at}[0]`, allowed: f === 'txn' ? ['send', 'poll'] : [f] })
+  const { jsonPath, f } = context
+  const parts = decodeArray(json, jsonPath)
+  const kind = decodeEnum(parts[0], { at: `${jsonPath}[0]`, allowed: f === 'txn' ? ['send', 'poll'] : [f] })
   return kind === 'send' ? decodeSend(parts, context) : decodePoll(parts, context)
 }
 
-function decodeSend(parts: readonly unknown[], { jsonPath: at, type }: SendOrPollDecodeContext): SendMicroOp {
+function decodeSend(parts: readonly unknown[], { jsonPath, type }: SendOrPollDecodeContext): SendMicroOp {
   if (parts.length < 3 || parts.length > 4)
-    throwDecodeError(at, 'must be ["send", key, value] or have an offset behind', parts)
-  const key = decodeKey(parts[1], `${at}[1]`)
-  const value = decodeHistoryValue(parts[2], `${at}[2]`)
+    throwDecodeError(jsonPath, 'must be ["send", key, value] or have an offset behind', parts)
+  const key = decodeKey(parts[1], `${jsonPath}[1]`)
+  const value = decodeHistoryValue(parts[2], `${jsonPath}[2]`)
   if (parts[3] === undefined || parts[3] === null) return ['send', key, value]
   if (type === 'invoke')
-    throwDecodeError(`${at}[3]`, 'must be absent: an offset is known only afterwards', parts[3])
-  return ['send', key, value, nonNegativeInteger(parts[3], `${at}[3]`)]
+    throwDecodeError(`${jsonPath}[3]`, 'must be absent: an offset is known only afterwards', parts[3])
+  return ['send', key, value, nonNegativeInteger(parts[3], `${jsonPath}[3]`)]
 }
 
 function decodePoll(
   parts: readonly unknown[],
-  { jsonPath: at, type }: SendOrPollDecodeContext,
+  { jsonPath, type }: SendOrPollDecodeContext,
 ): SendOrPollMicroOp {
   if (parts.length > 2)
-    throwDecodeError(at, 'must be ["poll"] or ["poll", {key: [[offset, value], ...]}]', parts)
+    throwDecodeError(jsonPath, 'must be ["poll"] or ["poll", {key: [[offset, value], ...]}]', parts)
   if (parts[1] === undefined) {
-    if (type === 'ok') throwDecodeError(at, 'must say what it returned, an empty object for nothing', parts)
+    if (type === 'ok')
+      throwDecodeError(jsonPath, 'must say what it returned, an empty object for nothing', parts)
     return ['poll']
   }
   if (type === 'invoke')
-    throwDecodeError(`${at}[1]`, 'must be absent: what a poll returns is known only afterwards', parts[1])
+    throwDecodeError(
+      `${jsonPath}[1]`,
+      'must be absent: what a poll returns is known only afterwards',
+      parts[1],
+    )
   const records: [TopicPartitionKey, readonly SeenRecord[]][] = []
-  for (const [key, seen] of Object.entries(decodeObject(parts[1], `${at}[1]`))) {
-    const path = `${at}[1][${JSON.stringify(key)}]`
+  for (const [key, seen] of Object.entries(decodeObject(parts[1], `${jsonPath}[1]`))) {
+    const path = `${jsonPath}[1][${JSON.stringify(key)}]`
     records.push([
       decodeKey(key, path),
       decodeArray(seen, path).map((record, i) => decodeRecord(record, `${path}[${i}]`)),

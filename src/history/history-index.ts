@@ -69,13 +69,13 @@ export function indexHistory(events: readonly HistoryEvent[]): HistoryIndex {
   const builder = new IndexBuilder()
   const operations: IndexedOperation[] = []
   const byInvocation = new Map<number, IndexedOperation>()
-  let finalPhase: HistoryEvent | null = null
+  let finalReadsStartEvent: HistoryEvent | null = null
   for (const event of events) {
     if (event.type !== 'invoke') continue
     const indexed = builder.add(event, ends.get(event.index) ?? null)
     operations.push(indexed)
     byInvocation.set(event.index, indexed)
-    if (event.operation.f === 'final-phase') finalPhase ??= event
+    if (event.operation.f === 'final-phase') finalReadsStartEvent ??= event
   }
   builder.reconstructLogs(operations)
   return {
@@ -83,7 +83,7 @@ export function indexHistory(events: readonly HistoryEvent[]): HistoryIndex {
     operations,
     completedOperations: [...ends.keys()].map((invocation) => byInvocation.get(invocation)!),
     logsByPartition: builder.logsByPartition,
-    finalReadsStartEvent: finalPhase,
+    finalReadsStartEvent,
   }
 }
 

@@ -61,10 +61,11 @@ class EdgeCollector {
     nodesCount: number,
   ): CompressedSparseRowGraph & { readonly reasons: readonly (DependencyEvidence | null)[] } {
     const count = this.#from.length
-    const starts = new Int32Array(nodesCount + 1)
-    for (const from of this.#from) starts[from + 1]!++
-    for (let node = 0; node < nodesCount; node++) starts[node + 1]! += starts[node]!
-    const free = starts.slice(0, nodesCount)
+    const firstEdgeIndexByNode = new Int32Array(nodesCount + 1)
+    for (const from of this.#from) firstEdgeIndexByNode[from + 1]!++
+    for (let node = 0; node < nodesCount; node++)
+      firstEdgeIndexByNode[node + 1]! += firstEdgeIndexByNode[node]!
+    const free = firstEdgeIndexByNode.slice(0, nodesCount)
     const targets = new Int32Array(count)
     const kinds = new Uint8Array(count)
     const reasons = new Array<DependencyEvidence | null>(count).fill(null)
@@ -74,18 +75,18 @@ class EdgeCollector {
       kinds[at] = this.#kinds[i]!
       reasons[at] = this.#reasons[i]!
     }
-    return { nodesCount, firstEdgeIndexByNode: starts, targets, kinds, reasons }
+    return { nodesCount, firstEdgeIndexByNode, targets, kinds, reasons }
   }
 }
 
 type GraphNodeByOperation = ReadonlyMap<IndexedOperation, number>
 
 function addWriteEdges(
-  { logsByPartition: keys }: HistoryIndex,
+  { logsByPartition }: HistoryIndex,
   nodes: GraphNodeByOperation,
   edges: EdgeCollector,
 ): void {
-  for (const { key, order, writers } of keys.values()) {
+  for (const { key, order, writers } of logsByPartition.values()) {
     let before: number | null = null
     // Only the first copy of a value counts: a duplicate does not show when the value was written.
     for (const value of order.values()) {

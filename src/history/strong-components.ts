@@ -13,12 +13,12 @@ export interface CompressedSparseRowGraph {
  * @returns the component number of each node; -1 for a node that is on no cycle
  */
 export function strongComponents(graph: CompressedSparseRowGraph, mask: number): Int32Array {
-  const { nodesCount, firstEdgeIndexByNode: starts, targets, kinds } = graph
+  const { nodesCount, firstEdgeIndexByNode, targets, kinds } = graph
   const components = new Int32Array(nodesCount).fill(-1)
   const numbers = new Int32Array(nodesCount)
   const lows = new Int32Array(nodesCount)
   const isOnStack = new Uint8Array(nodesCount)
-  const nextEdges = starts.slice(0, nodesCount)
+  const nextEdges = firstEdgeIndexByNode.slice(0, nodesCount)
   const stack = new Int32Array(nodesCount)
   const path = new Int32Array(nodesCount)
   let stackSize = 0
@@ -50,7 +50,7 @@ export function strongComponents(graph: CompressedSparseRowGraph, mask: number):
         isOnStack[node] = 1
       }
       let edge = nextEdges[node]!
-      const end = starts[node + 1]!
+      const end = firstEdgeIndexByNode[node + 1]!
       for (; edge < end; edge++) {
         if ((kinds[edge]! & mask) === 0) continue
         const target = targets[edge]!

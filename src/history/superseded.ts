@@ -15,13 +15,13 @@ export class SupersededRecords {
 
   /** @param recordKeyOf null without compacted topics */
   constructor(
-    { logsByPartition: keys }: HistoryIndex,
+    { logsByPartition }: HistoryIndex,
     recordKeyOf: RecordKeyOf | null,
     logStarts: LogStartOffsets,
   ) {
     this.#recordKeyOf = recordKeyOf
     if (recordKeyOf === null) return
-    for (const log of keys.values()) {
+    for (const log of logsByPartition.values()) {
       const last = new Map<string, number>()
       const track = (value: HistoryValue, rank: number): void => {
         const recordKey = recordKeyOf(value)

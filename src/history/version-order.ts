@@ -40,10 +40,10 @@ export class VersionOrder {
     assert(this.#offsets.length === 0, 'an order is sealed once')
     this.#offsets = [...this.#byOffset.keys()].sort((a, b) => a - b)
     for (const [rank, offset] of this.#offsets.entries()) {
-      const { value, conflictingValues: others } = this.#byOffset.get(offset)!
+      const { value, conflictingValues } = this.#byOffset.get(offset)!
       this.#rankByOffset.set(offset, rank)
       this.#addRank(value, rank)
-      for (const other of others?.keys() ?? []) this.#addRank(other, rank)
+      for (const other of conflictingValues?.keys() ?? []) this.#addRank(other, rank)
     }
   }
 
@@ -69,10 +69,10 @@ export class VersionOrder {
 
   /** All values observed at the offset with this rank (its index among the observed offsets). More than one is an anomaly. */
   valuesAt(rank: number): readonly ObservedValue[] {
-    const { value, event, conflictingValues: others } = this.#byOffset.get(this.#offsets[rank]!)!
+    const { value, event, conflictingValues } = this.#byOffset.get(this.#offsets[rank]!)!
     return [
       { value, event },
-      ...[...(others ?? [])].map(([other, seenBy]) => ({ value: other, event: seenBy })),
+      ...[...(conflictingValues ?? [])].map(([other, seenBy]) => ({ value: other, event: seenBy })),
     ]
   }
 

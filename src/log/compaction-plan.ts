@@ -44,19 +44,19 @@ export interface CompactionPlan<S extends CleanableSegment> {
 export function planCompaction<S extends CleanableSegment>(input: CompactionPlanInput<S>): CompactionPlan<S> {
   const { cleanedBelow, nowMs, settings } = input
   const segments = cleanableSegments(input)
-  const dirty = segments.filter(({ endOffset }) => endOffset > cleanedBelow)
-  const dirtyBytes = totalBytes(dirty)
+  const dirtySegments = segments.filter(({ endOffset }) => endOffset > cleanedBelow)
+  const dirtyBytes = totalBytes(dirtySegments)
   const cleanBytes = totalBytes(segments) - dirtyBytes
   const dirtyRatio = dirtyBytes === 0 ? 0 : dirtyBytes / (cleanBytes + dirtyBytes)
   const { minCleanableDirtyRatio, maxCompactionLagMs } = settings
   const exceedsMaxLag =
     nowMs !== null &&
     maxCompactionLagMs !== null &&
-    dirty.some(
+    dirtySegments.some(
       ({ firstTimestampMs }) => firstTimestampMs >= 0 && nowMs - firstTimestampMs > maxCompactionLagMs,
     )
   const isDue = dirtyBytes > 0 && (dirtyRatio > minCleanableDirtyRatio || exceedsMaxLag)
-  return { segments, dirtySegments: dirty, cleanBytes, dirtyBytes, dirtyRatio, isDue }
+  return { segments, dirtySegments, cleanBytes, dirtyBytes, dirtyRatio, isDue }
 }
 
 function cleanableSegments<S extends CleanableSegment>({

@@ -52,15 +52,11 @@ export class CompactionRecordFilter {
   }
 
   #shouldKeep(record: RecordCursor): boolean {
-    const {
-      keys,
-      keyMapEndOffset: mapEndOffset,
-      expiredTombstonesEndOffset: tombstoneHorizon,
-    } = this.#options
-    if (!hasCompactableKey(record) || record.offset >= mapEndOffset) return true
+    const { keys, keyMapEndOffset, expiredTombstonesEndOffset } = this.#options
+    if (!hasCompactableKey(record) || record.offset >= keyMapEndOffset) return true
     if (keys.latestOffset(keySlice(record)) > record.offset) return false
     const isTombstone = record.valueBytes < 0
-    return !isTombstone || this.#sawUnreadableBatch || record.offset >= tombstoneHorizon
+    return !isTombstone || this.#sawUnreadableBatch || record.offset >= expiredTombstonesEndOffset
   }
 }
 

@@ -87,7 +87,7 @@ export class BrokerLiveness {
     const expired: ExpiredBroker[] = []
     for (const [brokerId, session] of this.#sessions) {
       if (nowMs < this.#dueAtMs(session)) continue
-      const { brokerEpoch, lastHeartbeatMs, disconnectedAtMs: linkClosedAtMs } = session
+      const { brokerEpoch, lastHeartbeatMs, disconnectedAtMs } = session
       const silent = nowMs - lastHeartbeatMs >= this.#settings.sessionTimeoutMs
       expired.push({
         brokerId,
@@ -95,7 +95,7 @@ export class BrokerLiveness {
         evidence: silent ? 'heartbeat-missed' : 'link-closed',
         detail: silent
           ? `no heartbeat of broker ${brokerId} for ${Math.round(nowMs - lastHeartbeatMs)} ms`
-          : `the link of broker ${brokerId} closed ${Math.round(nowMs - linkClosedAtMs!)} ms ago and did not come back`,
+          : `the link of broker ${brokerId} closed ${Math.round(nowMs - disconnectedAtMs!)} ms ago and did not come back`,
       })
     }
     return expired
@@ -111,9 +111,9 @@ export class BrokerLiveness {
     return next
   }
 
-  #dueAtMs({ lastHeartbeatMs, disconnectedAtMs: linkClosedAtMs }: Session): number {
+  #dueAtMs({ lastHeartbeatMs, disconnectedAtMs }: Session): number {
     const sessionEndMs = lastHeartbeatMs + this.#settings.sessionTimeoutMs
-    if (linkClosedAtMs === null) return sessionEndMs
-    return Math.min(sessionEndMs, linkClosedAtMs + this.#settings.disconnectGraceMs)
+    if (disconnectedAtMs === null) return sessionEndMs
+    return Math.min(sessionEndMs, disconnectedAtMs + this.#settings.disconnectGraceMs)
   }
 }

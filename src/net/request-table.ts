@@ -59,9 +59,9 @@ export class RequestTable {
   #minSentBytesWhenOverdue = Number.POSITIVE_INFINITY
 
   /** @param link measures transfer progress; if null, deadlines are never extended */
-  constructor(clock: Clock, link: TransferMonitor | null = null) {
+  constructor(clock: Clock, transferMonitor: TransferMonitor | null = null) {
     this.#clock = clock
-    this.#transferMonitor = link
+    this.#transferMonitor = transferMonitor
   }
 
   get awaitsPayload(): boolean {
@@ -195,8 +195,9 @@ export class RequestTable {
     entry: RequestEntry,
     times: { readonly nowMs: number; readonly downloadedAtMs: number },
   ): number {
-    const { deadlineMs, sentBytesWhenOverdue: barrierBytes, request } = entry
-    const isOvertaken = barrierBytes !== null && this.#transferMonitor!.confirmedBytes > barrierBytes
+    const { deadlineMs, sentBytesWhenOverdue, request } = entry
+    const isOvertaken =
+      sentBytesWhenOverdue !== null && this.#transferMonitor!.confirmedBytes > sentBytesWhenOverdue
     if (deadlineMs > times.nowMs || isOvertaken) return deadlineMs
     return times.downloadedAtMs + request!.timeoutMs
   }

@@ -155,24 +155,24 @@ class ConnectionLivenessChecker {
     const lateMs = nowMs - this.#checkDueMs
     this.#timer = this.#scheduleCheck()
     if (liveness.hidesProgress === true) return
-    const { sentBytes, pongs } = liveness
-    const activity = this.#activityCount
+    const { sentBytes, pongs: pongCountAtLastCheck } = liveness
+    const lastActivityCount = this.#activityCount
     if (lateMs >= PROCESS_PAUSE_THRESHOLD_MS) this.#excludeProcessPause(lateMs)
-    if (pongs !== this.#pongCountAtLastCheck) this.#onPong(nowMs)
+    if (pongCountAtLastCheck !== this.#pongCountAtLastCheck) this.#onPong(nowMs)
     else if (
-      activity !== this.#lastActivityCount &&
+      lastActivityCount !== this.#lastActivityCount &&
       connection.responseCount === this.#responseCountAtLastCheck
     )
       this.#onProgress(nowMs)
-    this.#pongCountAtLastCheck = pongs
+    this.#pongCountAtLastCheck = pongCountAtLastCheck
     this.#responseCountAtLastCheck = connection.responseCount
     const hasCaughtUp =
       connection.requestsInFlight === 0 && connection.responseCount > this.#handshakeResponseCount
     if (hasCaughtUp && !connection.mayCarryLargeMessage) this.#inheritedTimeoutMs = 0
     const expectsResponse = sentBytes > this.#sentBytes || connection.requestsInFlight > 0
-    const isActive = activity !== this.#lastActivityCount || !expectsResponse
+    const isActive = lastActivityCount !== this.#lastActivityCount || !expectsResponse
     if (isActive) {
-      this.#lastActivityCount = activity
+      this.#lastActivityCount = lastActivityCount
       this.#sentBytes = sentBytes
       this.#activeAtMs = nowMs
     }
@@ -219,9 +219,15 @@ class ConnectionLivenessChecker {
 
   #readCounters(): ActivityCounters {
     const { connection, liveness } = this.#options
-    const { responseCount: responses, progressReportCount: progressReports } = connection
+    const { responseCount, progressReportCount } = connection
     const { pongs, receivedBytes } = liveness
-    return { activity: this.#activityCount, pongs, responses, progressReports, receivedBytes }
+    return {
+      activity: this.#activityCount,
+      pongs,
+      responses: responseCount,
+      progressReports: progressReportCount,
+      receivedBytes,
+    }
   }
 
   /** Whether the connection has received a pong or part of a large message, or has uploaded more, since `before`. */

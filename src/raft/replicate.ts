@@ -34,8 +34,8 @@ export function sendEmptyAppend(raft: RaftState, peer: number): void {
 
 /** Starts a heartbeat round to confirm leadership, if reads are waiting and no round is in flight. */
 export function beginReadIndexHeartbeats(raft: RaftState): void {
-  const { reads, termStartIndex: startIndex } = raft.leadership
-  if (!reads.needsLeadershipCheck || raft.log.commitIndex < startIndex) return
+  const { reads, termStartIndex } = raft.leadership
+  if (!reads.needsLeadershipCheck || raft.log.commitIndex < termStartIndex) return
   reads.beginLeadershipCheck(raft.log.commitIndex)
   sendHeartbeats(raft)
 }
@@ -45,9 +45,9 @@ export function sendHeartbeats(raft: RaftState): void {
   const { id: from, term, log, leadership } = raft
   for (const [to, progress] of leadership.followers) {
     const commitIndex = Math.min(progress.matchIndex, log.commitIndex)
-    const { heartbeatSequence: round } = leadership.reads
+    const { heartbeatSequence } = leadership.reads
     const toDirectoryId = progress.directoryId
-    raft.send({ type: 'heartbeat', from, to, term, commitIndex, round, toDirectoryId })
+    raft.send({ type: 'heartbeat', from, to, term, commitIndex, round: heartbeatSequence, toDirectoryId })
   }
 }
 

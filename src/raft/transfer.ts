@@ -23,11 +23,15 @@ export function startLeaderTransfer(raft: RaftState, to: number): LeaderTransfer
 
 /** Sends timeout-now once the target has the whole log. */
 export function advanceLeaderTransfer(raft: RaftState): void {
-  const { leaderTransfer: transfer } = raft.leadership
-  if (transfer === null || transfer.timeoutNowSent || matchIndexOf(raft, transfer.to) < raft.log.last.index)
+  const { leaderTransfer } = raft.leadership
+  if (
+    leaderTransfer === null ||
+    leaderTransfer.timeoutNowSent ||
+    matchIndexOf(raft, leaderTransfer.to) < raft.log.last.index
+  )
     return
-  transfer.timeoutNowSent = true
-  sendTimeoutNow(raft, transfer.to)
+  leaderTransfer.timeoutNowSent = true
+  sendTimeoutNow(raft, leaderTransfer.to)
 }
 
 /** Aborts the transfer after an election timeout, e.g. if the target is down. This node remains leader. */

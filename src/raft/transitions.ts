@@ -75,18 +75,18 @@ export function recordVote(raft: RaftState, vote: { voter: number; granted: bool
 
 function becomeLeader(raft: RaftState): void {
   const { log, config, nowMs } = raft
-  const startIndex = log.last.index + 1
-  const followers = initialFollowers(raft, startIndex)
-  log.append({ index: startIndex, term: raft.term, data: null })
+  const termStartIndex = log.last.index + 1
+  const followers = initialFollowers(raft, termStartIndex)
+  log.append({ index: termStartIndex, term: raft.term, data: null })
   raft.roleState = {
     role: 'leader',
     followers,
-    termStartIndex: startIndex,
+    termStartIndex,
     heartbeatDueMs: nowMs + config.heartbeatIntervalMs,
-    uncommittedBytes: log.bytesBetween(log.commitIndex, startIndex),
+    uncommittedBytes: log.bytesBetween(log.commitIndex, termStartIndex),
     learnerCatchUpTarget: {
-      index: startIndex,
-      nextIndex: startIndex,
+      index: termStartIndex,
+      nextIndex: termStartIndex,
       dueMs: nowMs + config.electionTimeoutMs,
     },
     leaderTransfer: null,

@@ -107,14 +107,14 @@ export class RecordCursor {
    * @throws VltavaError INVALID_RECORD if the record is malformed, or bytes follow the last one.
    */
   next(): boolean {
-    const index = this.#recordIndex + 1
-    if (index >= this.recordsCount) {
+    const recordIndex = this.#recordIndex + 1
+    if (recordIndex >= this.recordsCount) {
       const trailingBytes = this.#end - this.#varintCursor.position
       if (trailingBytes !== 0) throw this.#malformedError(`${trailingBytes} bytes follow the last record`)
       return false
     }
-    this.#recordIndex = index
-    if (!this.#tryReadRecordFastPath(index)) this.#readRecordSlowPath(index)
+    this.#recordIndex = recordIndex
+    if (!this.#tryReadRecordFastPath(recordIndex)) this.#readRecordSlowPath(recordIndex)
     return true
   }
 

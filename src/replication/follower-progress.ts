@@ -80,8 +80,8 @@ export class FollowerProgress {
   }
 
   /** @param countsWritten true if flush.messages > 1, where records count toward the high watermark before their fsync. */
-  setAcksBeforeFsync(countsWritten: boolean): void {
-    this.#acksBeforeFsync = countsWritten
+  setAcksBeforeFsync(acksBeforeFsync: boolean): void {
+    this.#acksBeforeFsync = acksBeforeFsync
   }
 
   /** A newer broker epoch means that the follower restarted and may have lost data, so its offsets are reset. */

@@ -124,8 +124,8 @@ export class IsrManager {
     if (this.#state.kind !== 'committed' || !(this.#areCommittedRecordsFsynced || mayBeUnsynced)) return false
     const { isr } = this.#state
     return this.#followers.every(
-      ({ replicaId, isObserver, replicatedOffset: countedOffset }) =>
-        isObserver || (isr.includes(replicaId) && countedOffset >= logEndOffset),
+      ({ replicaId, isObserver, replicatedOffset }) =>
+        isObserver || (isr.includes(replicaId) && replicatedOffset >= logEndOffset),
     )
   }
 
@@ -159,8 +159,7 @@ export class IsrManager {
   membersBehind({ logEndOffset }: Pick<LeaderPosition, 'logEndOffset'>): readonly FollowerProgress[] {
     const { isr } = this.#state
     return this.#followers.filter(
-      ({ replicaId, replicatedOffset: countedOffset }) =>
-        countedOffset < logEndOffset && isr.includes(replicaId),
+      ({ replicaId, replicatedOffset }) => replicatedOffset < logEndOffset && isr.includes(replicaId),
     )
   }
 
@@ -213,8 +212,7 @@ export class IsrManager {
     // Previous leaders may have committed records up to the leader epoch start offset.
     const committedBelow = Math.max(leader.leaderEpochStartOffset, leader.highWatermark)
     const hasAll = this.#followers.every(
-      ({ replicaId, replicatedOffset: countedOffset }) =>
-        !isr.includes(replicaId) || countedOffset >= committedBelow,
+      ({ replicaId, replicatedOffset }) => !isr.includes(replicaId) || replicatedOffset >= committedBelow,
     )
     if (!hasAll || flushedOffset < committedBelow) return null
     return this.#propose('sync', {

@@ -74,8 +74,8 @@ class SettingsReader {
   readonly #values = new Map<string, Value>()
   readonly #lineNumberBySetting = new Map<string, number>()
 
-  constructor(parsed: ParsedYaml) {
-    this.#parsedYaml = parsed
+  constructor(parsedYaml: ParsedYaml) {
+    this.#parsedYaml = parsedYaml
   }
 
   read(): ConfigFile {

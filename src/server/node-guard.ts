@@ -50,12 +50,12 @@ function makeQuotaManager({ environment, config }: SecurityOptions, metadata: Me
   const { clock, log, process } = environment
   const current = new CurrentSettings(config)
   metadata.onImage((image) => void current.onImage(image))
-  const heldMaxBytes = budgetBytes('throttled_requests', process.memoryMaxBytes)
+  const delayedRequestsMaxBytes = budgetBytes('throttled_requests', process.memoryMaxBytes)
   return new QuotaManager({
     clock,
     log,
     metadata,
     settings: current.forComponent('connections'),
-    delayedRequestsMaxBytes: heldMaxBytes,
+    delayedRequestsMaxBytes,
   })
 }

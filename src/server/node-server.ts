@@ -84,10 +84,10 @@ export class NodeServer {
   readonly #network: SecuredNetwork | null
   #stopping: Promise<void> | null = null
 
-  private constructor(parts: NodeComponents, network: SecuredNetwork | null) {
+  private constructor(components: NodeComponents, network: SecuredNetwork | null) {
     this.#network = network
-    this.#components = parts
-    this.url = parts.url
+    this.#components = components
+    this.url = components.url
   }
 
   /**
@@ -336,7 +336,7 @@ function makeRoles(parts: {
   readonly guard: SecurityServices
   readonly identity: BrokerIdentity
 }): Roles {
-  const { directory, current, voters, guard, identity } = parts
+  const { directory, current: currentSettings, voters, guard, identity } = parts
   const { environment, config } = parts.options
   const connectPeer = (id: NodeId, url: string | null = null): Promise<Connection> =>
     parts.peers.connect(id, url)
@@ -364,8 +364,8 @@ function makeRoles(parts: {
   const broker = config.roles.broker
     ? new BrokerNode({
         environment,
-        settings: brokerSettings(current),
-        currentSettings: current,
+        settings: brokerSettings(currentSettings),
+        currentSettings,
         guard,
         identity,
         directory,

@@ -58,12 +58,11 @@ export async function hostedPartition(
   const clock = new ManualClock()
   const process = { memoryMaxBytes: Infinity }
   const environment = { clock, cpu, log: silentLog, process } as unknown as BrokerEnvironment
-  const contacts = new FollowerLivenessTracker({
-    clock,
-    fetchWaitMaxMs: () => 500,
-    onFollowerSilent: () => {},
-  })
+  const contacts = new FollowerLivenessTracker({ clock, fetchWaitMaxMs: () => 500, onFollowerSilent() {} })
   let isUnsettled = false
+  const tickUntilIdle = (): void => {
+    isUnsettled = true
+  }
   const ignore = (): void => {}
   const partition = new Partition(log, 2, {
     nodeId: 1,
@@ -73,11 +72,7 @@ export async function hostedPartition(
     followerLiveness: contacts,
     followerNotifier: { notify: ignore },
     fetchers: { follow: ignore, unfollow: ignore, reportFlush: ignore, markChanged: ignore },
-    lagCheck: {
-      tickUntilIdle: () => {
-        isUnsettled = true
-      },
-    },
+    lagCheck: { tickUntilIdle },
   })
   const states = REPLICAS.map(
     (id) => [id, { brokerEpoch: 10 + id, fenced: false, shuttingDown: false }] as const,

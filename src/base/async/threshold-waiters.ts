@@ -12,9 +12,9 @@ export class ThresholdWaiters {
   readonly #waiters = new Set<Waiter>()
   #currentValue: number
 
-  constructor(clock: Clock, reached = 0) {
+  constructor(clock: Clock, currentValue = 0) {
     this.#clock = clock
-    this.#currentValue = reached
+    this.#currentValue = currentValue
   }
 
   /** Resolves when the value reaches the threshold or the timeout expires. Waiters resolve in call order. */

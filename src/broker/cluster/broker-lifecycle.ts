@@ -107,7 +107,7 @@ export class BrokerLifecycle {
    * when no controller majority responds.
    */
   async controlledShutdown(): Promise<void> {
-    const { environment, settings, controllerChannel: link } = this.#options
+    const { environment, settings, controllerChannel } = this.#options
     if (this.#brokerEpoch === null || this.#isFenced) return
     this.#wantsShutdown = true
     this.heartbeatNow()
@@ -117,13 +117,17 @@ export class BrokerLifecycle {
     let reason: string | null = null
     while (!this.#mayShutDown && reason === null) {
       const nowMs = clock.monotonicMs()
-      const majorityAtMs = Math.max(startedAtMs, this.#lastHeartbeatResponseAtMs, link.majorityRespondedAtMs)
+      const majorityAtMs = Math.max(
+        startedAtMs,
+        this.#lastHeartbeatResponseAtMs,
+        controllerChannel.majorityRespondedAtMs,
+      )
       if (nowMs - startedAtMs >= timeoutMs) {
         reason = `the leaderships did not move within controlled.shutdown.timeout.ms (${timeoutMs} ms)`
       } else if (nowMs - majorityAtMs >= QUORUM_WAIT_MAX_MS) {
         reason = `no majority of the controllers has answered for ${QUORUM_WAIT_MAX_MS} ms, and nothing else can move the leaderships`
       } else {
-        await link.pause(SHUTDOWN_POLL_MS)
+        await controllerChannel.pause(SHUTDOWN_POLL_MS)
         this.heartbeatNow()
       }
     }
@@ -137,19 +141,11 @@ export class BrokerLifecycle {
   }
 
   async #register(): Promise<void> {
-    const {
-      environment,
-      settings,
-      identity,
-      controllerChannel: link,
-      sleeper,
-      previousRun,
-      directory,
-      registry,
-    } = this.#options
+    const { environment, settings, identity, controllerChannel, sleeper, previousRun, directory, registry } =
+      this.#options
     while (!sleeper.isStopped) {
       try {
-        const { brokerEpoch } = await link.request(
+        const { brokerEpoch } = await controllerChannel.request(
           registerBroker,
           {
             incarnationId: identity.incarnationId,
@@ -178,21 +174,13 @@ export class BrokerLifecycle {
   }
 
   async #heartbeat(): Promise<void> {
-    const {
-      environment,
-      settings,
-      controllerChannel: link,
-      sleeper,
-      directory,
-      registry,
-      prober,
-    } = this.#options
+    const { environment, settings, controllerChannel, sleeper, directory, registry, prober } = this.#options
     const brokerEpoch = this.#brokerEpoch
     if (brokerEpoch === null) return
     const timeoutMaxMs = this.#wantsShutdown ? SHUTDOWN_HEARTBEAT_TIMEOUT_MS : Number.POSITIVE_INFINITY
     const { offlineLogs } = registry
     try {
-      const response = await link.request(
+      const response = await controllerChannel.request(
         brokerHeartbeat,
         {
           brokerEpoch,

@@ -61,15 +61,15 @@ export class ControllerRelay {
     const known = this.#attempt
     if (known?.controllerId === controllerId && known.route?.connection.isOpen !== false)
       return known.openedRoute
-    const opened = this.#firstToConnect(controllerId, candidates).then((route) => {
+    const openedRoute = this.#firstToConnect(controllerId, candidates).then((route) => {
       attempt.route = route
       if (route !== null) this.#monitorRelayedRoute(route).catch(this.#fail)
       else if (this.#attempt === attempt) this.#attempt = null
       return route
     })
-    const attempt: RelayAttempt = { controllerId, openedRoute: opened, route: null }
+    const attempt: RelayAttempt = { controllerId, openedRoute, route: null }
     this.#attempt = attempt
-    return opened
+    return openedRoute
   }
 
   /** Stops reusing a relay after a request timeout, which the relaying voter may have caused. */
@@ -108,7 +108,7 @@ export class ControllerRelay {
 
   /** Switches back to the direct connection once it works, and closes the relayed one when it is unused. */
   async #monitorRelayedRoute(route: ControllerRoute): Promise<void> {
-    const { activeRoute, probeDirectConnection: probeDirect, onDirectRouteRestored: onDirect } = this.#options
+    const { activeRoute, probeDirectConnection, onDirectRouteRestored } = this.#options
     const { controllerId, connection } = route
     let directProbes = 0
     let unusedChecks = 0
@@ -118,11 +118,11 @@ export class ControllerRelay {
     while (connection.isOpen && isNeeded()) {
       await this.#sleeper.sleep(CHECK_INTERVAL_MS)
       if (this.#sleeper.isStopped) break
-      const direct = activeRoute() === route ? await probeDirect(controllerId) : null
+      const direct = activeRoute() === route ? await probeDirectConnection(controllerId) : null
       directProbes = direct === null ? 0 : directProbes + 1
       unusedChecks = activeRoute() === route ? 0 : unusedChecks + 1
       if (direct !== null && directProbes >= PROBES_BEFORE_DIRECT_ROUTE && activeRoute() === route)
-        onDirect({ controllerId, connection: direct, viaNodeId: null })
+        onDirectRouteRestored({ controllerId, connection: direct, viaNodeId: null })
     }
     connection.close()
   }

@@ -42,8 +42,8 @@ export class FollowerLivenessTracker implements FollowerHealth {
     return Math.max(SILENCE_UNTIL_DOWN_MIN_MS, SILENT_FETCH_WAITS_UNTIL_DOWN * this.#options.fetchWaitMaxMs())
   }
 
-  recordHeardFrom(replicaId: NodeId, isFull: boolean): void {
-    this.#livenessByFollower.set(replicaId, { heardAtMs: this.#nowMs, isDiskFull: isFull })
+  recordHeardFrom(replicaId: NodeId, isDiskFull: boolean): void {
+    this.#livenessByFollower.set(replicaId, { heardAtMs: this.#nowMs, isDiskFull })
   }
 
   /** Call it several times a second, after pending socket input has been read. */

@@ -59,10 +59,10 @@ export class MetadataFollower {
 
   /** Runs until `stop`. Without a controller it retries forever and keeps the current image. */
   async run(): Promise<void> {
-    const { controllerChannel: link } = this.#options
+    const { controllerChannel } = this.#options
     while (!this.#stopped) {
       const fetched = await this.#fetch(this.#image.metadataOffset + 1)
-      if (fetched === null) await link.pause(RETRY_PAUSE_MS)
+      if (fetched === null) await controllerChannel.pause(RETRY_PAUSE_MS)
       else if (this.#stopped) return
       else if (fetched.kind === 'snapshot') this.#restore(fetched.image)
       else if (fetched.entries.length > 0) this.#apply(fetched.entries)
@@ -70,15 +70,20 @@ export class MetadataFollower {
   }
 
   async #fetch(fromOffset: MetadataOffset): Promise<FetchedMetadata | null> {
-    const { controllerChannel: link, environment } = this.#options
+    const { controllerChannel, environment } = this.#options
     try {
       const request = { fromOffset, maxWaitMs: FETCH_WAIT_MS, maxBytes: FETCH_MAX_BYTES }
-      const response = await link.request(fetchMetadata, request, { timeoutMs: FETCH_WAIT_MS * 2 })
+      const response = await controllerChannel.request(fetchMetadata, request, {
+        timeoutMs: FETCH_WAIT_MS * 2,
+      })
       this.#imageConfirmedAtMs = environment.clock.monotonicMs()
       if (response.snapshot === null) return { kind: 'entries', entries: response.entries }
       // The snapshot is older than this broker's image, so ignore it.
       if (response.snapshot.metadataOffset < fromOffset) return null
-      const image = await downloadSnapshot({ link, cpu: environment.cpu }, response.snapshot)
+      const image = await downloadSnapshot(
+        { link: controllerChannel, cpu: environment.cpu },
+        response.snapshot,
+      )
       return { kind: 'snapshot', image }
     } catch (thrown) {
       const error = toVltavaError(thrown)

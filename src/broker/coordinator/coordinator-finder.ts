@@ -67,7 +67,7 @@ export class CoordinatorFinder {
   }
 
   async #createOffsetsTopic(): Promise<void> {
-    const { controllerChannel: link, settings, whenApplied } = this.#options
+    const { controllerChannel, settings, whenApplied } = this.#options
     const { topicPartitions: partitions, topicReplicationFactor } = settings
     const timeoutMs = CREATE_TOPIC_TIMEOUT_MS
     const request = {
@@ -76,7 +76,7 @@ export class CoordinatorFinder {
       timeoutMs,
     }
     try {
-      const { metadataOffset } = await link.request(createOffsetsTopic, request, { timeoutMs })
+      const { metadataOffset } = await controllerChannel.request(createOffsetsTopic, request, { timeoutMs })
       await whenApplied(metadataOffset, timeoutMs)
     } catch (error) {
       if (!(error instanceof VltavaError)) throw error

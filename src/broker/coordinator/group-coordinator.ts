@@ -213,11 +213,11 @@ export class GroupCoordinator {
   }
 
   list(partition: PartitionIndex): Promise<readonly ListedGroup[]> {
-    return this.#shardAt(partition).list(({ groupId, kind, activeMembership: active }) => ({
+    return this.#shardAt(partition).list(({ groupId, kind, activeMembership }) => ({
       groupId,
       kind,
-      state: active.state,
-      members: active.size,
+      state: activeMembership.state,
+      members: activeMembership.size,
     }))
   }
 

@@ -65,14 +65,14 @@ export class GroupMemory {
   update(group: Group, haveMembersChanged: boolean): void {
     const charge = this.#usage.get(group) ?? { groupBytes: 0, membersBytes: 0, members: 0 }
     if (charge.groupBytes === 0) this.#usage.set(group, charge)
-    const { memoryBytes, activeMembership: active } = group
+    const { memoryBytes, activeMembership } = group
     this.#groupsBudget.usedBytes += memoryBytes - charge.groupBytes
     charge.groupBytes = memoryBytes
-    if (!haveMembersChanged && active.size === charge.members) return
-    const membersBytes = active.memoryBytes
+    if (!haveMembersChanged && activeMembership.size === charge.members) return
+    const membersBytes = activeMembership.memoryBytes
     this.#membersBudget.usedBytes += membersBytes - charge.membersBytes
     charge.membersBytes = membersBytes
-    charge.members = active.size
+    charge.members = activeMembership.size
   }
 
   release(group: Group): void {

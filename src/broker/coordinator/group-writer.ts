@@ -90,12 +90,12 @@ export class GroupWriter {
 
   #newBufferedWrite(): BufferedGroupWrite {
     const { environment, settings } = this.#options
-    const dueMs = environment.clock.monotonicMs() + settings.commitTimeoutMs
-    const round: BufferedGroupWrite = { records: [], deadlineMs: dueMs, stored: deferred() }
+    const deadlineMs = environment.clock.monotonicMs() + settings.commitTimeoutMs
+    const round: BufferedGroupWrite = { records: [], deadlineMs, stored: deferred() }
     // Avoid an unhandled rejection: no request awaits the records written when a member or offset expires.
     round.stored.promise.catch(() => {})
     this.#pendingWrite = round
-    this.#writeTimeoutTimer.arm(dueMs)
+    this.#writeTimeoutTimer.arm(deadlineMs)
     if (this.#inFlightWrite === null) this.#sendSoon()
     return round
   }

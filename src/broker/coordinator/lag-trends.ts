@@ -62,8 +62,8 @@ export class LagTrends {
 
   /** The lag trends of the group's partitions that have lagged for at least two samples. */
   forGroup(groupId: string): readonly LagTrend[] {
-    return [...(this.#histories.get(groupId)?.values() ?? [])].flatMap(({ groupOffset: place, samples }) => {
-      const { topic, topicId, partition } = place
+    return [...(this.#histories.get(groupId)?.values() ?? [])].flatMap(({ groupOffset, samples }) => {
+      const { topic, topicId, partition } = groupOffset
       const growthPerSecond = lagGrowthPerSecond(samples)
       return growthPerSecond === null ? [] : [{ topic, topicId, partition, growthPerSecond }]
     })
@@ -72,7 +72,7 @@ export class LagTrends {
   async #sample(): Promise<void> {
     const { environment, lagMeter } = this.#options
     const groups = this.#chooseGroups()
-    const positions = groups.flatMap(({ offsets: places }) => places)
+    const positions = groups.flatMap(({ offsets }) => offsets)
     const atMs = environment.clock.wallMs()
     const lags = (
       positions.length === 0 ? [] : await lagMeter.measure({ relay: true, positions, skipsAges: true })
@@ -80,17 +80,17 @@ export class LagTrends {
     const next = new Map<string, ReadonlyMap<PartitionKey, LagHistory>>()
     for (const { groupId, offsets: places } of groups) {
       const histories = new Map<PartitionKey, LagHistory>()
-      for (const place of places) {
-        const key = partitionKey(place.topicId, place.partition)
+      for (const groupOffset of places) {
+        const key = partitionKey(groupOffset.topicId, groupOffset.partition)
         const before = this.#histories.get(groupId)?.get(key)?.samples ?? []
-        const { offset: committedOffset, committedAtMs } = place
+        const { offset: committedOffset, committedAtMs } = groupOffset
         const highWatermark = lags.next().value?.highWatermark
         // Keep the history while the high watermark is unknown, as during a leader change.
         const samples =
           highWatermark === undefined
             ? before
             : withSample(before, { atMs, highWatermark, committedOffset, committedAtMs })
-        if (samples.length > 0) histories.set(key, { groupOffset: place, samples })
+        if (samples.length > 0) histories.set(key, { groupOffset, samples })
       }
       if (histories.size > 0) next.set(groupId, histories)
     }
@@ -107,10 +107,10 @@ export class LagTrends {
     for (const view of this.#options.groups()) {
       const all = groupOffsets(view, partitionsCount)
       const isFormer = unsubscribedTopicMatcher(view)
-      const places = all.filter((place) => isIncludedInLag(view.kind, place) && !isFormer(place.topic))
-      if (places.length <= left) {
-        chosen.push({ groupId: view.groupId, offsets: places })
-        left -= places.length
+      const offsets = all.filter((place) => isIncludedInLag(view.kind, place) && !isFormer(place.topic))
+      if (offsets.length <= left) {
+        chosen.push({ groupId: view.groupId, offsets })
+        left -= offsets.length
       }
       seen += Math.max(1, all.length)
       if (left === 0 || seen >= LAG_SCAN_PARTITIONS_MAX) break

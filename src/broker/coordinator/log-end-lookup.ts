@@ -45,9 +45,9 @@ export class LogEndLookup {
       if (hosted?.leader)
         ends.set(key, { logEndOffset: hosted.log.logEndOffset, leaderEpoch: hosted.leader.leaderEpoch })
       else if (leaderId !== null) {
-        const { keys, logEnds: found } = this.#unsentLookups.get(leaderId) ?? this.#newLookup(leaderId)
+        const { keys, logEnds } = this.#unsentLookups.get(leaderId) ?? this.#newLookup(leaderId)
         keys.add(key)
-        lookups.push(found.then((all) => void (all.has(key) && ends.set(key, all.get(key)!))))
+        lookups.push(logEnds.then((all) => void (all.has(key) && ends.set(key, all.get(key)!))))
       }
     }
     return lookups.length === 0 ? ends : Promise.all(lookups).then(() => ends)
@@ -55,7 +55,7 @@ export class LogEndLookup {
 
   #newLookup(leaderId: NodeId): BatchedLogEndRequest {
     const keys = new Set<PartitionKey>()
-    const found = Promise.resolve(this.#inFlight.get(leaderId)).then(async () => {
+    const logEnds = Promise.resolve(this.#inFlight.get(leaderId)).then(async () => {
       this.#unsentLookups.delete(leaderId)
       const ends = new Map<PartitionKey, LogEnd>()
       await settledWithin(
@@ -65,9 +65,9 @@ export class LogEndLookup {
       )
       return ends
     })
-    this.#inFlight.set(leaderId, found)
-    this.#unsentLookups.set(leaderId, { keys, logEnds: found })
-    return { keys, logEnds: found }
+    this.#inFlight.set(leaderId, logEnds)
+    this.#unsentLookups.set(leaderId, { keys, logEnds })
+    return { keys, logEnds }
   }
 
   async #request(

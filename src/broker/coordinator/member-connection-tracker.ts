@@ -27,13 +27,13 @@ export class MemberConnectionTracker {
     this.#onClosed = onClosed
   }
 
-  attach(groupId: string, memberId: string, link: MemberConnection): void {
+  attach(groupId: string, memberId: string, connection: MemberConnection): void {
     const key = memberKey(groupId, memberId)
     const before = this.#trackedMembers.get(key)
-    if (before?.connection === link) return
+    if (before?.connection === connection) return
     before?.unsubscribe()
-    const unsubscribe = link.onClose(() => this.#onClosed(groupId, memberId))
-    this.#trackedMembers.set(key, { groupId, memberId, connection: link, unsubscribe })
+    const unsubscribe = connection.onClose(() => this.#onClosed(groupId, memberId))
+    this.#trackedMembers.set(key, { groupId, memberId, connection, unsubscribe })
   }
 
   notify(groupId: string, memberId: string): void {
@@ -48,9 +48,9 @@ export class MemberConnectionTracker {
 
   /** Stops tracking all members, and notifies each so that it looks up the new coordinator. */
   detachAll(): void {
-    for (const { groupId, memberId, connection: link, unsubscribe } of this.#trackedMembers.values()) {
+    for (const { groupId, memberId, connection, unsubscribe } of this.#trackedMembers.values()) {
       unsubscribe()
-      link.notify?.(groupId, memberId)
+      connection.notify?.(groupId, memberId)
     }
     this.#trackedMembers.clear()
   }

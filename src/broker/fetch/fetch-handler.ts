@@ -198,7 +198,10 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
   #buildReadAttempt(
     read: readonly SessionPartition<Position>[],
     results: readonly PartitionData[],
-    { lease, isPartial }: { readonly lease: ResponseMemoryReservation; readonly isPartial: boolean },
+    {
+      lease: memoryReservation,
+      isPartial,
+    }: { readonly lease: ResponseMemoryReservation; readonly isPartial: boolean },
   ): ReadAttempt<Position> {
     const { strategy } = this.#options
     const { request, connection, context } = this.#call
@@ -207,7 +210,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
     const requeued: PartitionKey[] = []
     const updates: { partition: SessionPartition<Position>; position: Position; highWatermark: number }[] = []
     let isSatisfied = context.mustComplete
-    let isBehind = isPartial
+    let hasUnreadRecords = isPartial
     let bytes = 0
     for (let i = 0; i < read.length; i++) {
       const partition = read[i]!
@@ -228,12 +231,12 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
         updates.push({ partition, position, highWatermark: result.bounds.highWatermark })
       if (mustReport || (isHighWatermarkNew && !canPush) || strategy.hasRecords(position))
         requeued.push(partition.key)
-      isBehind ||= this.#hasMore(position, result)
+      hasUnreadRecords ||= this.#hasMore(position, result)
     }
     context.requeue(requeued)
-    if (!isBehind) context.memoryPriority.markCaughtUp()
+    if (!hasUnreadRecords) context.memoryPriority.markCaughtUp()
     // Waiting for `minBytes` is pointless when the budget has capped the response.
-    const isCapped = isBehind && lease.maxBytes < request.maxBytes
+    const isCapped = hasUnreadRecords && memoryReservation.maxBytes < request.maxBytes
     isSatisfied ||= bytes >= request.minBytes || (isCapped && bytes > 0)
     if (!isSatisfied && updates.length > 0) {
       strategy.sendHighWatermarks?.(updates, connection)
@@ -242,10 +245,10 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
     return {
       partitions,
       data,
-      memoryReservation: lease,
+      memoryReservation,
       isSatisfied,
-      hasUnreadRecords: isBehind,
-      lacksMemory: isCapped && lease.maxBytes === 0,
+      hasUnreadRecords,
+      lacksMemory: isCapped && memoryReservation.maxBytes === 0,
     }
   }
 
@@ -312,16 +315,11 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
     else completeOrWait(attempt)
   }
 
-  #respond({
-    partitions,
-    data,
-    memoryReservation: lease,
-    hasUnreadRecords: isBehind,
-  }: ReadAttempt<Position>): FetchResult {
+  #respond({ partitions, data, memoryReservation, hasUnreadRecords }: ReadAttempt<Position>): FetchResult {
     const { response, context } = this.#call
     const payload = data.flatMap(({ batches }) => batches)
-    lease.releaseWhenSent(response)
-    if (isBehind && payload.length > 0) context.memoryPriority.recordLaggingResponse()
+    memoryReservation.releaseWhenSent(response)
+    if (hasUnreadRecords && payload.length > 0) context.memoryPriority.recordLaggingResponse()
     for (let i = 0; i < partitions.length; i++) {
       context.onPartitionResponse(partitions[i]!, data[i]!)
       this.#options.strategy.onResponse(partitions[i]!.request, data[i]!)

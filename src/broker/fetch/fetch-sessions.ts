@@ -129,8 +129,8 @@ export class SessionlessFetchContext<Position> implements FetchContext<Position>
   readonly mustComplete = false
   readonly #partitions: SessionPartition<Position>[] = []
 
-  constructor(priority: ReaderMemoryPriority) {
-    this.memoryPriority = priority
+  constructor(memoryPriority: ReaderMemoryPriority) {
+    this.memoryPriority = memoryPriority
   }
 
   add(key: PartitionKey, position: Position, parkOn: readonly ParkedFetches[]): void {
@@ -177,9 +177,9 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
   #isEnded = false
   #reportedSize = 0
 
-  constructor(id: number, priority: ReaderMemoryPriority, quota: SessionQuota) {
+  constructor(id: number, memoryPriority: ReaderMemoryPriority, quota: SessionQuota) {
     this.id = id
-    this.memoryPriority = priority
+    this.memoryPriority = memoryPriority
     this.#quota = quota
   }
 

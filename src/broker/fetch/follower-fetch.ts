@@ -69,8 +69,8 @@ export class FollowerFetch {
   }
 
   handleFlushNotification(message: RequestOf<typeof flushedNote>, replicaId: NodeId): void {
-    const { followerLiveness: contacts, registry } = this.#options
-    contacts.recordHeardFrom(replicaId, message.diskFull)
+    const { followerLiveness, registry } = this.#options
+    followerLiveness.recordHeardFrom(replicaId, message.diskFull)
     for (const { topicId, partition, leaderEpoch, flushedOffset } of message.partitions) {
       const role = registry.find(partitionKey(topicId, partition))?.leader ?? null
       role?.followerFlushed({ replicaId, brokerEpoch: message.brokerEpoch, leaderEpoch, flushedOffset })
@@ -91,12 +91,12 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     const replicaId = connection.identity!.nodeId
     let role: LeaderRole | null = null
     let rejection: PartitionData | null = null
-    let isFirst = false
+    let isFirstFetchInEpoch = false
     try {
       const hosted = this.#options.registry.require(partitionKey(topicId, partition), 'background')
       const leader = hosted.requireLeader()
       const { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch, logStartOffset } = request
-      isFirst = leader.stateMachine.logStartOf(replicaId) === UNKNOWN
+      isFirstFetchInEpoch = leader.stateMachine.logStartOf(replicaId) === UNKNOWN
       const result = leader.followerFetched({
         replicaId,
         brokerEpoch,
@@ -125,7 +125,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
       request,
       role,
       rejection,
-      isFirstFetchInEpoch: isFirst,
+      isFirstFetchInEpoch,
     }
   }
 

@@ -127,10 +127,10 @@ function checkReplicaReady(
   if (unavailable !== null) return unavailable.message
   const leader = partition.leader?.stateMachine ?? null
   const state = { logStartOffset, logEndOffset, epochs: log.epochs, highWatermark, leaderEpoch, leader }
-  const verdicts = after.map((mark) => checkTokenPosition(mark, state))
-  const ready = { replica, tokenCheckResults: verdicts, divergence: null }
-  if (verdicts.includes('lost') || verdicts.includes('unwritten')) return ready
-  if (verdicts.includes('behind'))
+  const tokenCheckResults = after.map((mark) => checkTokenPosition(mark, state))
+  const ready = { replica, tokenCheckResults, divergence: null }
+  if (tokenCheckResults.includes('lost') || tokenCheckResults.includes('unwritten')) return ready
+  if (tokenCheckResults.includes('behind'))
     return partition.leader === null
       ? 'It waits for its leader.'
       : `It leads, and ${partition.leader.describeIsr()}.`
@@ -152,11 +152,12 @@ function checkReplicaReady(
 async function readNow(partition: Partition, request: Request): Promise<Result> {
   const ready = checkReplicaReady(partition, request)
   if (typeof ready === 'string') throw replicaBehindError(partition, request, ready)
-  const { replica, tokenCheckResults: verdicts, divergence } = ready
+  const { replica, tokenCheckResults, divergence } = ready
   const { log, highWatermark, truncations } = replica
   const committed = { offset: highWatermark, leaderEpoch: log.epochs.epochAt(highWatermark - 1) }
-  const body = { verdicts, committed, firstOffset: highWatermark, divergence }
-  if (divergence !== null || verdicts.some((verdict) => verdict !== 'met')) return { body, payload: [] }
+  const body = { verdicts: tokenCheckResults, committed, firstOffset: highWatermark, divergence }
+  if (divergence !== null || tokenCheckResults.some((verdict) => verdict !== 'met'))
+    return { body, payload: [] }
   const requireSameLog = (): void => {
     if (!replica.hasEnded && replica.truncations === truncations) return
     throw new VltavaError('NOT_LEADER_OR_FOLLOWER', 'The leader changed during the read.', { definite: true })

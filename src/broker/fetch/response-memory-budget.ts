@@ -148,12 +148,12 @@ export class ResponseMemoryBudget {
     const pool = this.#pools.find((pool) => pool.priority === priority)!
     const known = pool.accounts.get(reader)
     if (known !== undefined) return known
-    const unsent = new UnsentResponses(this.#clock)
+    const unsentResponses = new UnsentResponses(this.#clock)
     const account: ConnectionMemoryAccount = {
       reader,
       pool,
       heldBytes: 0,
-      unsentResponses: unsent,
+      unsentResponses,
       waitingCallbacks: new Set(),
       lastWaitEndMs: 0,
     }
@@ -257,7 +257,7 @@ export class ResponseMemoryBudget {
 
   #disconnectSlowReaders(pool: PriorityMemoryPool): void {
     let unsentBytes = 0
-    for (const { unsentResponses: unsent } of pool.accountsHoldingMemory) unsentBytes += unsent.bytes
+    for (const { unsentResponses } of pool.accountsHoldingMemory) unsentBytes += unsentResponses.bytes
     // Disconnecting slow readers helps only if unsent responses hold at least half of the memory.
     if (unsentBytes < (this.#freeBytes(pool) + pool.usedBytes) / 2) return
     for (const { reader, unsentResponses: unsent } of [...pool.accountsHoldingMemory]) {

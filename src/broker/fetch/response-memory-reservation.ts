@@ -49,11 +49,11 @@ export class ResponseMemoryReservation {
       this.release()
       return
     }
-    const { unsentResponses: unsent } = this.#options
+    const { unsentResponses } = this.#options
     if (response.output.sendQueue?.isEncrypted === true) this.resize(2 * this.#reservedBytes)
-    unsent.add(this.#reservedBytes, response.output)
+    unsentResponses.add(this.#reservedBytes, response.output)
     response.whenSent(() => {
-      unsent.remove(this.#reservedBytes)
+      unsentResponses.remove(this.#reservedBytes)
       this.release()
     })
   }

@@ -29,10 +29,10 @@ export class FailoverMetadataDelay {
 
   /** Resolves once none of the leaders that the caller cares about is in the middle of a failover. */
   async whenFailoversComplete(isRelevant: (leaderId: NodeId) => boolean): Promise<void> {
-    const { clock, disconnectedLeaders: lostLeaders, whenNextImage } = this.#options
-    for (const [leaderId, sinceMs] of lostLeaders()) {
+    const { clock, disconnectedLeaders, whenNextImage } = this.#options
+    for (const [leaderId, sinceMs] of disconnectedLeaders()) {
       const leftMs = (): number => sinceMs + DELAY_MAX_MS - clock.monotonicMs()
-      while (leftMs() > 0 && lostLeaders().has(leaderId) && isRelevant(leaderId))
+      while (leftMs() > 0 && disconnectedLeaders().has(leaderId) && isRelevant(leaderId))
         await whenNextImage(leftMs())
     }
     // Also wait for leaders that are fenced in metadata that clients do not see yet: `disconnectedLeaders` already omits them.

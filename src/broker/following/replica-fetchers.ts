@@ -67,8 +67,8 @@ export class ReplicaFetchers implements LeaderFetchers {
 
   get disconnectedLeaders(): ReadonlyMap<NodeId, number> {
     const lost = new Map<NodeId, number>()
-    for (const [leaderId, { connectionLostAtMs: lostAtMs }] of this.#fetchers)
-      if (lostAtMs !== null) lost.set(leaderId, lostAtMs)
+    for (const [leaderId, { connectionLostAtMs }] of this.#fetchers)
+      if (connectionLostAtMs !== null) lost.set(leaderId, connectionLostAtMs)
     return lost
   }
 

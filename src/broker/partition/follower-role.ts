@@ -184,8 +184,8 @@ export class FollowerRole implements TopicPartition {
 
   /** The leader's log start offset, capped at this log's end; null if there is nothing to trim. */
   get #pendingLogStartOffset(): Offset | null {
-    const { stateMachine: core, log } = this
-    const offset = Math.min(core.logStartOffset, log.logEndOffset)
+    const { stateMachine, log } = this
+    const offset = Math.min(stateMachine.logStartOffset, log.logEndOffset)
     return offset > log.logStartOffset ? offset : null
   }
 
@@ -230,7 +230,7 @@ export class FollowerRole implements TopicPartition {
 
   /** Moves the end of the empty log back to the base offset of the first batch, and appends there. */
   async #appendFromBase(batches: readonly LeaderBatches[], baseOffset: Offset): Promise<void> {
-    const { log, stateMachine: core, topicId, partition } = this
+    const { log, stateMachine, topicId, partition } = this
     const startOffset = log.logStartOffset
     const fields = { topicId, partition, offset: baseOffset, logEndOffset: startOffset }
     // Keep the log start offset. If it moved back and this replica became leader, deleted records would reappear and offsets be
@@ -239,7 +239,7 @@ export class FollowerRole implements TopicPartition {
     if ((await this.#retryUntilDone(empty, fields)) && !this.#hasEnded) {
       // Emptying the log has reset its `compactedBelow`, so record that again.
       await (this.#recordLeaderCompaction(batches) ?? this.#appendNow(batches))
-    } else core.appendRejected()
+    } else stateMachine.appendRejected()
     // The next role inherits this log, whose end must not be below its start.
     if (log.logEndOffset < startOffset)
       await this.#retryUntilDone(() => log.truncateFullyAndStartAt(startOffset), fields)
@@ -316,25 +316,25 @@ export class FollowerRole implements TopicPartition {
   }
 
   async #truncate(step: { readonly offset: Offset; readonly belowHighWatermark: boolean }): Promise<void> {
-    const { stateMachine: core, log, topicId, partition, leaderEpoch } = this
+    const { stateMachine, log, topicId, partition, leaderEpoch } = this
     const fields = { topicId, partition, offset: step.offset, logEndOffset: log.logEndOffset, leaderEpoch }
     this.replica.invalidateReads()
     if (step.belowHighWatermark) this.#environment.log.error('log-truncated-below-high-watermark', fields)
     else this.#environment.log.info('log-truncated', fields)
     if (!(await this.#retryUntilDone(() => log.truncateTo(step.offset), fields))) return
     this.#truncatedRecords += fields.logEndOffset - log.logEndOffset
-    core.truncated(log.logEndOffset)
+    stateMachine.truncated(log.logEndOffset)
   }
 
   async #restartAt(offset: Offset): Promise<void> {
-    const { stateMachine: core, log, topicId, partition } = this
+    const { stateMachine, log, topicId, partition } = this
     const fields = { topicId, partition, offset, logEndOffset: log.logEndOffset }
     this.replica.invalidateReads()
     this.#environment.log.warn('log-restarted', fields)
     if (!(await this.#retryUntilDone(() => log.truncateFullyAndStartAt(offset), fields))) return
     // Records that the leader has deleted do not count as truncated.
     this.#truncatedRecords += Math.max(0, fields.logEndOffset - offset)
-    core.restarted()
+    stateMachine.restarted()
   }
 
   /**

@@ -89,7 +89,7 @@ export class IsrProposer {
   }
 
   async #send(sent: readonly QueuedProposal[]): Promise<readonly IsrResponse[]> {
-    const { environment, controllerChannel: link, brokerEpoch } = this.#options
+    const { environment, controllerChannel, brokerEpoch } = this.#options
     const epoch = brokerEpoch()
     if (sent.length === 0 || epoch === null)
       return sent.map(() => ({ kind: 'error', code: 'REQUEST_TIMED_OUT' }))
@@ -104,7 +104,7 @@ export class IsrProposer {
         observedAtMs: environment.clock.wallMs(),
         synced: proposal.change === 'sync',
       }))
-      const response = await link.request(
+      const response = await controllerChannel.request(
         alterPartition,
         { brokerEpoch: epoch, partitions, sequence: ++this.#sequence },
         { timeoutMs: REQUEST_TIMEOUT_MS },

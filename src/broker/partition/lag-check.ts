@@ -22,9 +22,9 @@ export class LagCheck {
   #checkCount = 0
   #timer: Timer | null = null
 
-  constructor(clock: Clock, all: () => Iterable<Tickable>, beforeCheck: () => void = () => {}) {
+  constructor(clock: Clock, allPartitions: () => Iterable<Tickable>, beforeCheck: () => void = () => {}) {
     this.#clock = clock
-    this.#allPartitions = all
+    this.#allPartitions = allPartitions
     this.#beforeCheck = beforeCheck
   }
 

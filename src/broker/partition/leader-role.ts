@@ -175,17 +175,12 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
 
   apply(update: LeaderUpdate): void {
     if (this.#hasEnded) return
-    const {
-      lagCheck,
-      hostedPartition: hosted,
-      highWatermarkWaiters: committedFetches,
-      isrProposer,
-    } = this.#options
-    lagCheck.tickUntilIdle(hosted)
+    const { lagCheck, hostedPartition, highWatermarkWaiters, isrProposer } = this.#options
+    lagCheck.tickUntilIdle(hostedPartition)
     this.pendingDeletions.release(() => this.inSyncFollowers)
     if (update.highWatermarkAdvanced) {
       this.pendingAcks.release(update.highWatermark)
-      committedFetches.wakeAll()
+      highWatermarkWaiters.wakeAll()
     }
     this.#wakeIfIsrChanged()
     if (update.isrProposal !== null) isrProposer.propose(this, update.isrProposal)

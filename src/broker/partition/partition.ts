@@ -208,9 +208,9 @@ export class Partition implements TopicPartition, Tickable {
     const role = this.leader
     if (role === null || role.highWatermark > 0 || this.log.logEndOffset === 0) return
     const { topicId, partition } = this
-    const { stateMachine: core, leaderEpoch } = role
-    for (const followerId of core.replicasBlockingCommit)
-      if (core.logStartOf(followerId) === UNKNOWN)
+    const { stateMachine, leaderEpoch } = role
+    for (const followerId of stateMachine.replicasBlockingCommit)
+      if (stateMachine.logStartOf(followerId) === UNKNOWN)
         this.#services.followerNotifier.notify(followerId, { topicId, partition, leaderEpoch })
   }
 
@@ -258,19 +258,12 @@ export class Partition implements TopicPartition, Tickable {
 
   async #becomeLeader(target: PartitionTargetState): Promise<void> {
     const { image, brokers, brokerEpoch, limits } = target
-    const {
-      environment,
-      settings,
-      nodeId,
-      followerLiveness: contacts,
-      isrProposer,
-      lagCheck,
-    } = this.#services
-    const { log, highWatermarkWaiters: committedFetches } = this
+    const { environment, settings, nodeId, followerLiveness, isrProposer, lagCheck } = this.#services
+    const { log, highWatermarkWaiters } = this
     // Start the leader epoch before serving, so that followers can find where their logs diverge (REP-08).
     await log.beginEpoch(image.leaderEpoch)
     if (this.#isClosed) return
-    const core = new PartitionLeader({
+    const stateMachine = new PartitionLeader({
       brokerId: nodeId,
       brokerEpoch,
       leaderEpoch: image.leaderEpoch,
@@ -288,17 +281,17 @@ export class Partition implements TopicPartition, Tickable {
       highWatermark: this.#highWatermark,
       epochs: log.epochs,
       lagTimeMaxMs: settings.replicaLagTimeMaxMs,
-      health: contacts,
+      health: followerLiveness,
       nowMs: environment.clock.monotonicMs(),
     })
     this.#role = new LeaderRole({
       environment,
-      stateMachine: core,
+      stateMachine,
       log,
       limits,
-      highWatermarkWaiters: committedFetches,
+      highWatermarkWaiters,
       isrProposer,
-      followerLiveness: contacts,
+      followerLiveness,
       lagCheck,
       hostedPartition: this,
     })
@@ -306,8 +299,8 @@ export class Partition implements TopicPartition, Tickable {
 
   #becomeFollower(leaderId: NodeId, { image }: PartitionTargetState): void {
     const { environment, settings, nodeId } = this.#services
-    const { log, highWatermarkWaiters: committedFetches } = this
-    const core = new PartitionFollower({
+    const { log, highWatermarkWaiters } = this
+    const stateMachine = new PartitionFollower({
       leaderId,
       leaderEpoch: image.leaderEpoch,
       logStartOffset: log.logStartOffset,
@@ -319,9 +312,9 @@ export class Partition implements TopicPartition, Tickable {
     const role = new FollowerRole({
       environment,
       settings,
-      stateMachine: core,
+      stateMachine,
       log,
-      highWatermarkWaiters: committedFetches,
+      highWatermarkWaiters,
       servesConsumers: servesConsumers(image, nodeId),
     })
     this.#role = role

@@ -94,8 +94,8 @@ export class ReadableFollower implements ReadableReplica {
   }
 
   get highWatermark(): Offset {
-    const { stateMachine: core, log } = this.#options
-    return Math.min(core.highWatermark, core.logEndOffset, log.logEndOffset)
+    const { stateMachine, log } = this.#options
+    return Math.min(stateMachine.highWatermark, stateMachine.logEndOffset, log.logEndOffset)
   }
 
   get bounds(): ReplicaBounds {
@@ -117,18 +117,18 @@ export class ReadableFollower implements ReadableReplica {
 
   /** The reason why this follower cannot serve a read from the offset right now; null if it can. */
   unavailableError(offset: Offset): VltavaError | null {
-    const { stateMachine: core } = this.#options
+    const { stateMachine } = this.#options
     if (this.#hasEnded || !this.#servesConsumers) {
       const detail = 'This replica is neither in sync nor an observer; read from the leader.'
       return new VltavaError('NOT_LEADER_OR_FOLLOWER', detail, { definite: true })
     }
     // Reject only reads at the high watermark: committed records stay readable even if the leader does not respond.
     if (offset >= this.highWatermark && this.#isLeaderSilent()) {
-      const detail = `This replica has got nothing from its leader, broker ${core.leaderId}, for a while; read from there.`
+      const detail = `This replica has got nothing from its leader, broker ${stateMachine.leaderId}, for a while; read from there.`
       return new VltavaError('OFFSET_NOT_AVAILABLE', detail)
     }
-    if (!core.matchesLeader || this.#isTruncating) {
-      const detail = `This replica has yet to bring its log in line with the one of its leader, broker ${core.leaderId}.`
+    if (!stateMachine.matchesLeader || this.#isTruncating) {
+      const detail = `This replica has yet to bring its log in line with the one of its leader, broker ${stateMachine.leaderId}.`
       return new VltavaError('OFFSET_NOT_AVAILABLE', detail)
     }
     return null
@@ -162,8 +162,8 @@ export class ReadableFollower implements ReadableReplica {
     this.#truncations++
   }
 
-  setAwaitsLogStartAdvance(awaitsTrim: boolean): void {
-    this.#awaitsLogStartAdvance = awaitsTrim
+  setAwaitsLogStartAdvance(awaitsLogStartAdvance: boolean): void {
+    this.#awaitsLogStartAdvance = awaitsLogStartAdvance
   }
 
   /** Records a failed fetch or write. Until replication succeeds again, this replica may lag without knowing it. */

@@ -22,29 +22,20 @@ export async function replicaLags(role: LeaderRole): Promise<readonly ReplicaLag
   )
 }
 
-function offsetLag(
-  { stateMachine: core }: LeaderRole,
-  replica: ReplicaDescription,
-): Omit<ReplicaLag, 'lagBytes'> {
-  const {
-    replicaId: brokerId,
-    inIsr: isInSync,
-    logEndOffset,
-    caughtUpAtMs,
-    replicatedOffset: countedOffset,
-  } = replica
+function offsetLag({ stateMachine }: LeaderRole, replica: ReplicaDescription): Omit<ReplicaLag, 'lagBytes'> {
+  const { replicaId: brokerId, inIsr: isInSync, logEndOffset, caughtUpAtMs, replicatedOffset } = replica
   if (logEndOffset < 0) {
     const unknown = { logEndOffset: null, flushedOffset: null, lagRecords: null, lagMs: null }
     return { brokerId, isInSync, ...unknown }
   }
-  const isCaughtUp = countedOffset >= core.logEndOffset
-  const sinceMs = caughtUpAtMs === null ? null : Math.max(0, Math.floor(core.nowMs - caughtUpAtMs))
+  const isCaughtUp = replicatedOffset >= stateMachine.logEndOffset
+  const sinceMs = caughtUpAtMs === null ? null : Math.max(0, Math.floor(stateMachine.nowMs - caughtUpAtMs))
   return {
     brokerId,
     isInSync,
     logEndOffset,
     flushedOffset: replica.flushedOffset < 0 ? null : replica.flushedOffset,
-    lagRecords: Math.max(0, core.logEndOffset - logEndOffset),
+    lagRecords: Math.max(0, stateMachine.logEndOffset - logEndOffset),
     lagMs: isCaughtUp ? 0 : sinceMs,
   }
 }

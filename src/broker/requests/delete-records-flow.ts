@@ -91,12 +91,13 @@ export class DeleteRecordsHandler {
  * what is committed
  */
 function deletionOffset(role: LeaderRole, beforeOffset: Offset | null): Offset {
-  const { bounds, stateMachine: core } = role
+  const { bounds, stateMachine } = role
   const { highWatermark, logEndOffset } = bounds
-  const isCommitted = beforeOffset === null ? core.isHighWatermarkCurrent : beforeOffset <= highWatermark
+  const isCommitted =
+    beforeOffset === null ? stateMachine.isHighWatermarkCurrent : beforeOffset <= highWatermark
   if (isCommitted) return beforeOffset ?? highWatermark
   const range = describeBounds(bounds)
-  if (beforeOffset === null || (!core.isHighWatermarkCurrent && beforeOffset <= logEndOffset)) {
+  if (beforeOffset === null || (!stateMachine.isHighWatermarkCurrent && beforeOffset <= logEndOffset)) {
     const detail = `The new leader does not know yet what is committed (${range}); try again.`
     throw new VltavaError('OFFSET_NOT_AVAILABLE', detail)
   }

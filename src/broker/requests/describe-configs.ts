@@ -105,9 +105,9 @@ function describeForAllBrokers(image: ClusterImage): Response {
   }
 }
 
-function describeNode({ image, currentSettings: current }: DescribedNode): Response {
+function describeNode({ image, currentSettings }: DescribedNode): Response {
   return {
     metadataOffset: image.metadataOffset,
-    configs: NODE_SETTING_NAMES.toSorted().map((name) => nodeConfigEntry(name, current.get(name))),
+    configs: NODE_SETTING_NAMES.toSorted().map((name) => nodeConfigEntry(name, currentSettings.get(name))),
   }
 }

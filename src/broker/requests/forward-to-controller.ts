@@ -17,11 +17,11 @@ export interface ForwardingOptions {
 export async function forwardToController<A extends AnyApi>(
   api: A,
   request: RequestOf<A>,
-  { clock, controllerChannel: link, whenApplied }: ForwardingOptions,
+  { clock, controllerChannel, whenApplied }: ForwardingOptions,
 ): Promise<ResponseOf<A>> {
   const { timeoutMs } = request
   const deadlineMs = clock.monotonicMs() + timeoutMs
-  const body = await link.request(api, request, { timeoutMs })
+  const body = await controllerChannel.request(api, request, { timeoutMs })
   if (api.respondsAfterApply) {
     await whenApplied(body.metadataOffset, Math.max(0, deadlineMs - clock.monotonicMs()))
   }

@@ -77,9 +77,9 @@ export class ListOffsetsHandler {
  * start of the new leader epoch, "latest" and timestamp lookups may be unavailable (REP-32).
  */
 async function lookUpOffset(role: LeaderRole, spec: OffsetSpec): Promise<TimestampAndOffset | null> {
-  const { log, stateMachine: core } = role
+  const { log, stateMachine } = role
   if (spec.type === 'earliest') return { offset: log.logStartOffset, timestampMs: -1 }
-  const isCertain = role.highWatermark >= core.leaderEpochStartOffset
+  const isCertain = role.highWatermark >= stateMachine.leaderEpochStartOffset
   if (spec.type !== 'timestamp') {
     if (!isCertain) throw offsetNotAvailableError(role)
     return spec.type === 'latest' ? { offset: role.highWatermark, timestampMs: -1 } : findMaxTimestamp(role)

@@ -41,8 +41,8 @@ export class ProducerIdAllocator {
   }
 
   async #allocate(): Promise<void> {
-    const { controllerChannel: link, settings } = this.#options
-    const { block } = await link.request(
+    const { controllerChannel, settings } = this.#options
+    const { block } = await controllerChannel.request(
       allocateProducerIds,
       {},
       { timeoutMs: settings.controllerRequestTimeoutMs },

@@ -49,12 +49,13 @@ export class ClockCheck {
 
   async #check(): Promise<RetentionClockReading> {
     await this.#findNewestRecord()
-    const { voterClockReader: voterTimes } = this.#options
-    const voters = await voterTimes.query((times) => majorityAgreesWithClock(this.#readClocks(), times))
+    const { voterClockReader } = this.#options
+    const voters = await voterClockReader.query((times) => majorityAgreesWithClock(this.#readClocks(), times))
     const now = this.#readClocks()
     const doubt = this.#trust.check({ ...now, newestRecordMs: this.#newestRecordMs }, voters)
     // Log nothing if there are no records to delete, or if the voters did not respond only because the broker is stopping.
-    if (this.#newestRecordMs >= 0 && !voterTimes.isStopped) this.#logTrustChange(doubt, { ...now, voters })
+    if (this.#newestRecordMs >= 0 && !voterClockReader.isStopped)
+      this.#logTrustChange(doubt, { ...now, voters })
     const time = { ...now, isTrusted: doubt === null }
     this.#lastTrustedTime = time.isTrusted ? time : null
     return time

@@ -115,12 +115,12 @@ async function sendLoad({ topic, load, producers }: WriteRun, hooks: SendHooks):
       firstError ??= error
     }
   try {
-    for await (const { count, firstDueMs: firstMs, recordIntervalMs: gapMs } of scheduleSends(load)) {
+    for await (const { count, firstDueMs, recordIntervalMs } of scheduleSends(load)) {
       if (firstError !== null || hooks.shouldStop()) break
       const producer = producers[nextProducer++ % producers.length]!
-      const shared = gapMs === 0 ? onSettledFor(firstMs) : null
+      const shared = recordIntervalMs === 0 ? onSettledFor(firstDueMs) : null
       for (let i = 0; i < count; i++) {
-        const dueMs = firstMs + i * gapMs
+        const dueMs = firstDueMs + i * recordIntervalMs
         const record = { topic, value: hooks.valueAt(dueMs) }
         const onSettled = shared ?? onSettledFor(dueMs)
         while (!producer.enqueue(record, onSettled)) await producer.writable()

@@ -174,7 +174,7 @@ interface BenchmarkSpec {
 /** Runs a benchmark with a progress line, and prints the results even if it fails or is interrupted. */
 async function measure(
   { options, terminal }: BenchCommand<BenchOptions>,
-  { settings, completionLabel: goal, producers, run }: BenchmarkSpec,
+  { settings, completionLabel, producers, run }: BenchmarkSpec,
 ): Promise<number> {
   const stats = new BenchStats()
   const progress = new ProgressLine(terminal, () => progressText(stats.stats()))
@@ -189,7 +189,7 @@ async function measure(
     const all = { ...settings, interrupted: terminal.interrupted.aborted, ...figures }
     await write(
       terminal.stdout,
-      `${options.json === true ? JSON.stringify(all) : reportText(figures, goal)}\n`,
+      `${options.json === true ? JSON.stringify(all) : reportText(figures, completionLabel)}\n`,
     )
   }
   return terminal.interrupted.aborted ? EXIT.interrupted : EXIT.done

@@ -36,17 +36,28 @@ export async function* scheduleSends(
   load: LoadSpec,
   time: LoadClock = REAL_TIME,
 ): AsyncGenerator<ScheduledSends> {
-  const gapMs = load.rate === null ? 0 : 1_000 / load.rate
+  const recordIntervalMs = load.rate === null ? 0 : 1_000 / load.rate
   const stepRecords = Math.min(RECORDS_PER_LOOP_TURN_MAX, Math.ceil(BYTES_PER_LOOP_TURN_MAX / load.sizeBytes))
   const startMs = time.nowMs()
   let sent = 0
   for (let nowMs = startMs; sent < load.records && nowMs - startMs < load.durationMs; nowMs = time.nowMs()) {
-    const due = gapMs === 0 ? load.records : Math.min(load.records, Math.floor((nowMs - startMs) / gapMs) + 1)
+    const due =
+      recordIntervalMs === 0
+        ? load.records
+        : Math.min(load.records, Math.floor((nowMs - startMs) / recordIntervalMs) + 1)
     const count = Math.min(due - sent, stepRecords)
     if (count > 0)
-      yield { count, recordIntervalMs: gapMs, firstDueMs: gapMs === 0 ? nowMs : startMs + sent * gapMs }
+      yield {
+        count,
+        recordIntervalMs,
+        firstDueMs: recordIntervalMs === 0 ? nowMs : startMs + sent * recordIntervalMs,
+      }
     sent += count
     // Sleep at least 1 ms when on schedule; spinning at a high rate would take a core from local brokers.
-    await time.pause(sent < due || gapMs === 0 ? 0 : Math.max(1, startMs + sent * gapMs - time.nowMs()))
+    await time.pause(
+      sent < due || recordIntervalMs === 0
+        ? 0
+        : Math.max(1, startMs + sent * recordIntervalMs - time.nowMs()),
+    )
   }
 }

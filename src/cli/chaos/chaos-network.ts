@@ -40,8 +40,8 @@ export class ChaosNetwork {
   readonly #proxiedRoutes: readonly ProxiedRoute[]
   readonly #faults = new Set<NetworkFault>()
 
-  private constructor(links: readonly ProxiedRoute[]) {
-    this.#proxiedRoutes = links
+  private constructor(proxiedRoutes: readonly ProxiedRoute[]) {
+    this.#proxiedRoutes = proxiedRoutes
   }
 
   static async open(nodes: readonly NetworkNode[]): Promise<ChaosNetwork> {
@@ -117,17 +117,12 @@ export function networkConditionsFor(
   faults: readonly NetworkFault[],
 ): NetworkConditions {
   const back = { from: link.to, to: link.from }
-  let {
-    blocksClientToServer: holdsForward,
-    blocksServerToClient: holdsBackward,
-    refusesConnections: refuses,
-    delayMs,
-    bytesPerSecond,
-  } = HEALTHY_NETWORK
+  let { blocksClientToServer, blocksServerToClient, refusesConnections, delayMs, bytesPerSecond } =
+    HEALTHY_NETWORK
   for (const { cut = [], refuse = [], slow } of faults) {
-    holdsForward ||= includesDirection(cut, link)
-    holdsBackward ||= includesDirection(cut, back)
-    refuses ||= includesDirection(refuse, link)
+    blocksClientToServer ||= includesDirection(cut, link)
+    blocksServerToClient ||= includesDirection(cut, back)
+    refusesConnections ||= includesDirection(refuse, link)
     if (
       slow === undefined ||
       !(includesDirection(slow.between, link) || includesDirection(slow.between, back))
@@ -138,9 +133,9 @@ export function networkConditionsFor(
     bytesPerSecond = Number.isFinite(narrowest) ? narrowest : null
   }
   return {
-    blocksClientToServer: holdsForward,
-    blocksServerToClient: holdsBackward,
-    refusesConnections: refuses,
+    blocksClientToServer,
+    blocksServerToClient,
+    refusesConnections,
     delayMs,
     bytesPerSecond,
   }

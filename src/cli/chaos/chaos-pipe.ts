@@ -95,7 +95,7 @@ export class ChaosPipe {
   }
 
   #forwardBytes({ bytes, arrivedMs }: Extract<QueuedEvent, { kind: 'bytes' }>): void {
-    const { from, to, forwardableBytes: passable } = this.#options
+    const { from, to, forwardableBytes } = this.#options
     const { bytesPerSecond } = this.#conditions
     let piece = bytes
     if (bytesPerSecond !== null) {
@@ -109,7 +109,7 @@ export class ChaosPipe {
       }
     }
     this.#queuedBytes -= piece.length
-    const passed = passable(piece.length)
+    const passed = forwardableBytes(piece.length)
     // Close with a FIN, because a reset could discard the preceding bytes at the receiver.
     if (passed < piece.length) {
       to.end(piece.subarray(0, passed), () => dropSocket(from))

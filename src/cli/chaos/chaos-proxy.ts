@@ -164,22 +164,22 @@ export class ChaosProxy {
   }
 
   #startForwarding({ inbound, outbound }: SocketPair): void {
-    const passable = (bytes: number): number => this.#takeForwardableBytes(bytes)
-    const { blocksClientToServer: holdsForward, blocksServerToClient: holdsBackward } = this.#conditions
+    const forwardableBytes = (bytes: number): number => this.#takeForwardableBytes(bytes)
+    const { blocksClientToServer, blocksServerToClient } = this.#conditions
     const joined: ProxiedConnection = {
       inbound,
       outbound,
       forward: new ChaosPipe({
         from: inbound,
         to: outbound,
-        conditions: this.#pipeConditions(holdsForward),
-        forwardableBytes: passable,
+        conditions: this.#pipeConditions(blocksClientToServer),
+        forwardableBytes,
       }),
       backward: new ChaosPipe({
         from: outbound,
         to: inbound,
-        conditions: this.#pipeConditions(holdsBackward),
-        forwardableBytes: passable,
+        conditions: this.#pipeConditions(blocksServerToClient),
+        forwardableBytes,
       }),
     }
     this.#establishedConnections.add(joined)
@@ -190,9 +190,9 @@ export class ChaosProxy {
     outbound.once('close', closed)
   }
 
-  #pipeConditions(isHeld: boolean): PipeConditions {
+  #pipeConditions(isPartitioned: boolean): PipeConditions {
     const { delayMs, bytesPerSecond } = this.#conditions
-    return { isPartitioned: isHeld, delayMs, bytesPerSecond }
+    return { isPartitioned, delayMs, bytesPerSecond }
   }
 
   #takeForwardableBytes(bytes: number): number {

@@ -188,8 +188,8 @@ class ChaosRun {
     if (signal.aborted) return
     this.#failureMessages.push(...unequal)
     if (unequal.length === 0) announce('the replicas have the same bytes')
-    for (const { laggingPartitions: behind } of await workload.readAll(READ_ALL_TIMEOUT_MS)) {
-      for (const [key, { position, largestOffset }] of behind) {
+    for (const { laggingPartitions } of await workload.readAll(READ_ALL_TIMEOUT_MS)) {
+      for (const [key, { position, largestOffset }] of laggingPartitions) {
         this.#failureMessages.push(
           `${key}: read up to ${position}, but offset ${largestOffset} is known to exist`,
         )

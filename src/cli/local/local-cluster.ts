@@ -53,10 +53,10 @@ export class LocalCluster {
   /** Nodes spawned by this object. Unlike a node of release 0.1.0, they must identify their process (`runId`) in /readyz. */
   readonly #spawnedNodes = new Set<LocalNode>()
 
-  private constructor(dataDir: string, { nodes, copiedClusterProcesses: original }: ClusterContent) {
+  private constructor(dataDir: string, { nodes, copiedClusterProcesses }: ClusterContent) {
     this.dataDir = dataDir
     this.#nodes = nodes
-    this.#copiedClusterProcesses = original
+    this.#copiedClusterProcesses = copiedClusterProcesses
   }
 
   static exists(dataDir: string): boolean {

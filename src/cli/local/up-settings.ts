@@ -27,16 +27,16 @@ export interface ClusterUpSettings {
 
 export function parseUpSettings(pairs: readonly string[], env: Terminal['env']): ClusterUpSettings {
   const named = Object.entries(parseSetOptions(pairs, FIXED_SETTINGS))
-  const given = Object.fromEntries(named.filter(([, value]) => value.trim() !== ''))
+  const fromSetFlags = Object.fromEntries(named.filter(([, value]) => value.trim() !== ''))
   const fixed = Object.fromEntries(FIXED_SETTINGS.map((name) => [environmentVariable(name), undefined]))
-  const config = readConfig({ flags: given, environment: { ...env, ...fixed }, file: null })
+  const config = readConfig({ flags: fromSetFlags, environment: { ...env, ...fixed }, file: null })
   const host = config.texts['listener.host'] ?? ''
   if (!LOCAL_HOSTS.test(host)) {
     throw new UsageError(
       `listener.host (VLTAVA_LISTENER_HOST): the brokers of a local cluster meet at 127.0.0.1, got ${JSON.stringify(host)}; use 0.0.0.0 or "vltava serve"`,
     )
   }
-  return { fromSetFlags: given, config }
+  return { fromSetFlags, config }
 }
 
 /** @throws UsageError if several brokers would advertise the same address, which would misroute clients and peers */

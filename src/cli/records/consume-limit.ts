@@ -21,12 +21,14 @@ export class ConsumeLimit {
     readonly positions: Offsets
     readonly quota: RemainingRecordCount
   }) {
-    const { ends, positions, quota } = limit
-    this.#endOffsets = ends
+    const { ends: endOffsets, positions, quota } = limit
+    this.#endOffsets = endOffsets
     this.#remainingRecords = quota
     const isBehind = ([partition, end]: readonly [number, number]): boolean =>
       (positions.get(partition) ?? 0) < end
-    this.#unfinishedPartitions = new Set([...(ends ?? [])].filter(isBehind).map(([partition]) => partition))
+    this.#unfinishedPartitions = new Set(
+      [...(endOffsets ?? [])].filter(isBehind).map(([partition]) => partition),
+    )
   }
 
   get isReached(): boolean {

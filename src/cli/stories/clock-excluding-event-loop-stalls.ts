@@ -13,9 +13,9 @@ export class ClockExcludingEventLoopStalls implements Clock {
   /** Reads the clock regularly, so that idle time is not mistaken for a stall. */
   #periodicReadTimer: Timer | null = null
 
-  constructor(real: Clock) {
-    this.#realClock = real
-    this.#lastReadMs = real.monotonicMs()
+  constructor(realClock: Clock) {
+    this.#realClock = realClock
+    this.#lastReadMs = realClock.monotonicMs()
     this.#tick()
   }
 

@@ -43,15 +43,15 @@ export function sendRecordsWithKeys(
   topic: string,
   labels: readonly string[],
 ): PendingSends {
-  const acknowledged: string[] = []
+  const acknowledgedKeys: string[] = []
   const done = Promise.all(
     labels.map(async (key) => {
       const receipt = await producer.send({ topic, key, value: `record ${key}` })
-      acknowledged.push(key)
+      acknowledgedKeys.push(key)
       return receipt
     }),
   )
-  return { acknowledgedKeys: acknowledged, done: suppressUnhandledRejection(done) }
+  return { acknowledgedKeys, done: suppressUnhandledRejection(done) }
 }
 
 /** Marks a promise as handled. If an interrupted demo never awaits it, its rejection would exit the process before cleanup. */

@@ -19,7 +19,7 @@ export function assertionPasses({ seen, expected }: DemoAssertion): boolean {
 }
 
 export function scenarioResultLines(
-  { name, manualSteps: byHand }: DemoScenario,
+  { name, manualSteps }: DemoScenario,
   checks: readonly DemoAssertion[],
 ): readonly string[] {
   return [
@@ -27,8 +27,8 @@ export function scenarioResultLines(
     checks.every(assertionPasses) ? 'Verdict: it holds.' : 'Verdict: it does NOT hold.',
     ...checks.map(formatAssertion),
     '',
-    `Try it by hand: ${byHand.purpose}`,
-    ...shellCommands(name, byHand).map((command) => `  ${command}`),
+    `Try it by hand: ${manualSteps.purpose}`,
+    ...shellCommands(name, manualSteps).map((command) => `  ${command}`),
   ]
 }
 

@@ -50,19 +50,16 @@ export class DemoScenarioCluster {
   /** The latest broker start or stop. It may still be writing files, so `close` waits for it. */
   #pendingStartOrStop: Promise<void> = Promise.resolve()
 
-  private constructor(
-    cluster: TestCluster,
-    { clock, print, unreachablePairs: alarms }: DemoClusterDependencies,
-  ) {
+  private constructor(cluster: TestCluster, { clock, print, unreachablePairs }: DemoClusterDependencies) {
     this.#clock = clock
     this.cluster = cluster
     this.client = cluster.client()
     this.#print = print
-    this.#unreachablePairs = alarms
+    this.#unreachablePairs = unreachablePairs
   }
 
   static async open(settings: TestSettings, print: PrintLines): Promise<DemoScenarioCluster> {
-    const alarms = new Set<string>()
+    const unreachablePairs = new Set<string>()
     const clock = new ClockExcludingEventLoopStalls(createNodeEnvironment(silentLog).clock)
     const cluster = await TestCluster.start({
       clock,
@@ -71,12 +68,12 @@ export class DemoScenarioCluster {
       sockets: true,
       storage: 'directory',
       settings: { ...LONG_TIMEOUTS, ...settings },
-      log: unreachableBrokerRecordingLog(alarms, {}),
+      log: unreachableBrokerRecordingLog(unreachablePairs, {}),
     }).catch((error: unknown) => {
       clock.stop()
       throw error
     })
-    return new DemoScenarioCluster(cluster, { clock, print, unreachablePairs: alarms })
+    return new DemoScenarioCluster(cluster, { clock, print, unreachablePairs })
   }
 
   /** Creates a topic, whose logs are printed with all further narration. Broker 1 leads partition 0, broker 2 partition 1. */

@@ -81,11 +81,11 @@ export class TopicInspector {
       const endOffset = this.#replica(leader, partition)?.log.logEndOffset
       return ids.every((id) => {
         const replica = this.#replica(id, partition)
-        const { appliedImage: applied } = this.#cluster.server(id).broker!.registry
+        const { appliedImage } = this.#cluster.server(id).broker!.registry
         return (
           replica !== null &&
           (isr.includes(id) || observers.includes(id)) &&
-          applied.topics.get(this.#topicId)?.partitions[partition]?.partitionEpoch === partitionEpoch &&
+          appliedImage.topics.get(this.#topicId)?.partitions[partition]?.partitionEpoch === partitionEpoch &&
           (replica.leader ?? replica.follower)?.leaderEpoch === leaderEpoch &&
           replica.log.logEndOffset === endOffset
         )

@@ -78,10 +78,10 @@ export class GroupAdmin {
     const coordinator = this.#coordinator(group, 'groups.describe')
     const deadlineMs = this.#context.calls.deadlineMs(resolveTimeoutMs(options, 'groups.describe'))
     const response = await coordinator.send(requestSender(describeGroup, { groupId: group }), deadlineMs)
-    const { places, ...staleness } = await this.#groupPartitions(response, deadlineMs)
+    const { places: groupOffsets, ...staleness } = await this.#groupPartitions(response, deadlineMs)
     const lags: PartitionLags[] = []
-    for (let at = 0; at < places.length; at += PARTITIONS_PER_REQUEST_MAX) {
-      const positions = places.slice(at, at + PARTITIONS_PER_REQUEST_MAX)
+    for (let at = 0; at < groupOffsets.length; at += PARTITIONS_PER_REQUEST_MAX) {
+      const positions = groupOffsets.slice(at, at + PARTITIONS_PER_REQUEST_MAX)
       lags.push(
         (
           await coordinator.send(
@@ -95,7 +95,7 @@ export class GroupAdmin {
       group,
       coordinator: coordinator.brokerId!,
       response,
-      groupOffsets: places,
+      groupOffsets,
       lags: lags.flat(),
     }
     return { ...staleness, ...buildGroupDescription(parts) }
@@ -111,7 +111,7 @@ export class GroupAdmin {
     const { group, to, topics, dryRun, timeoutMs } = resolveReset(options)
     const { calls } = this.#context
     const deadlineMs = calls.deadlineMs(timeoutMs)
-    const { members, positions: stored } = await this.#coordinator(group, 'groups.reset')
+    const { members, positions: committedOffsets } = await this.#coordinator(group, 'groups.reset')
       .send(requestSender(describeGroup, { groupId: group }), deadlineMs)
       .catch((error: unknown) => {
         if (topics === null || toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error
@@ -121,13 +121,13 @@ export class GroupAdmin {
       const detail = `Group "${group}" has active members (${members.length}), which would overwrite the new positions. Stop them first.`
       throw new VltavaError('NON_EMPTY_GROUP', detail)
     }
-    const chosen = topics ?? [...new Set(stored.map(({ topic }) => topic))]
-    if (chosen.length === 0)
+    const selectors = topics ?? [...new Set(committedOffsets.map(({ topic }) => topic))]
+    if (selectors.length === 0)
       throw new VltavaError(
         'INVALID_ARGUMENT',
         `Group "${group}" has no positions. Name the topics to reset.`,
       )
-    const plan = await planReset(calls, { to, selectors: chosen, committedOffsets: stored, deadlineMs })
+    const plan = await planReset(calls, { to, selectors, committedOffsets, deadlineMs })
     if (!dryRun) await this.#commitOffsets(group, plan, deadlineMs)
     return plan.map(({ topicId: _topicId, ...reset }) => reset)
   }

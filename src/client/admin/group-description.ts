@@ -152,7 +152,7 @@ function healthByLagTrend(lagGrowthPerSecond: number | null): GroupVerdict {
 
 function describePartitions({
   response,
-  groupOffsets: places,
+  groupOffsets,
   lags,
 }: GroupDescriptionInput): readonly GroupPartition[] {
   const { kind, members, nowMs, lagTrends } = response
@@ -172,7 +172,7 @@ function describePartitions({
       growthPerSecond,
     ]),
   )
-  return places.map(({ topic, topicId, partition, offset, committedAtMs }, i): GroupPartition => {
+  return groupOffsets.map(({ topic, topicId, partition, offset, committedAtMs }, i): GroupPartition => {
     const owner = owners.get(partitionKey(topicId, partition))
     const measured = lags[i] ?? null
     const counts = isIncludedInLag(kind, { committedAtMs })

@@ -113,15 +113,15 @@ async function planTopicOffsetResets(
   topic: string,
   reset: ResetRequest,
 ): Promise<readonly PlannedOffsetReset[]> {
-  const { to, selectors: chosen, committedOffsets: stored, deadlineMs } = reset
+  const { to, selectors, committedOffsets, deadlineMs } = reset
   const { topicId, partitions } = (await calls.topic(topic, deadlineMs)).topic
-  const named = chosen.flatMap((one) =>
+  const named = selectors.flatMap((one) =>
     typeof one !== 'string' && one.topic === topic ? [one.partition] : [],
   )
   for (const partition of named)
     if (partition >= partitions.length)
       throw noSuchPartitionError(topic, { partition, partitionsCount: partitions.length })
-  const wanted = chosen.includes(topic)
+  const wanted = selectors.includes(topic)
     ? [...partitions.keys()]
     : [...new Set(named)].toSorted((a, b) => a - b)
   const spec = (isShiftByTarget(to) ? null : toOffsetSpec(to)) ?? ({ type: 'latest' } as const)
@@ -130,7 +130,7 @@ async function planTopicOffsetResets(
     queriesFor: () => new Map(wanted.map((partition) => [partition, spec])),
   })
   const offsets = new Map(
-    stored.filter((one) => one.topicId === topicId).map((one) => [one.partition, one.offset]),
+    committedOffsets.filter((one) => one.topicId === topicId).map((one) => [one.partition, one.offset]),
   )
   return wanted.map((partition) => {
     const log = logs.get(partition)!

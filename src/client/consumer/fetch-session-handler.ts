@@ -86,11 +86,11 @@ export class FetchSessionHandler {
 
   /** Lowers the fetch limits to what the network link can transfer in a short time. */
   limitToBandwidth(limits: FetchLimits, minBytes: number): FetchLimits {
-    const { transferMonitor: link } = this.connection
-    if (link === null) return limits
+    const { transferMonitor } = this.connection
+    if (transferMonitor === null) return limits
     // Keep the limits above `minBytes`, or every fetch would wait for `maxWaitMs`.
     return scaleLimitsToBandwidth(limits, {
-      windowBytes: Math.max(link.nextFetchMaxBytes, 2 * minBytes),
+      windowBytes: Math.max(transferMonitor.nextFetchMaxBytes, 2 * minBytes),
       largestPartitionBytes: Math.max(this.#largestPartitionBytes, minBytes),
     })
   }

@@ -250,8 +250,8 @@ export class ConsumerIterator<T> implements AsyncIterableIterator<T> {
   #pendingNext: Promise<unknown> | null = null
   #hasEnded = false
 
-  constructor(reading: IteratorSource<T>) {
-    this.#source = reading
+  constructor(source: IteratorSource<T>) {
+    this.#source = source
   }
 
   [Symbol.asyncIterator](): this {

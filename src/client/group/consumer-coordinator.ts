@@ -89,8 +89,8 @@ export class ConsumerCoordinator {
     if (this.#hasClosed && this.#fatalError !== null) throw this.#fatalError
     if (this.isClosing) return this.#hasClosed
     const { options, clock } = this.#context
-    const { missingTopicError: missing } = this.#topicWatcher
-    if (missing !== null && !options.waitForTopics) throw missing
+    const { missingTopicError } = this.#topicWatcher
+    if (missingTopicError !== null && !options.waitForTopics) throw missingTopicError
     // Retry forever after the first join; before it, lasting errors suggest a misconfiguration.
     const retry = this.#hasJoined ? null : (this.#membership?.retryState ?? null)
     if (retry !== null && clock.monotonicMs() - retry.sinceMs >= options.requestTimeoutMs) throw retry.error
@@ -106,8 +106,8 @@ export class ConsumerCoordinator {
       const unknown = this.#assignment.partitions().find(({ processed }) => processed === null)
       if (unknown?.fetchError) throw unknown.fetchError
       // Do not wait for a rebalance that may itself be waiting for the calling handler or callback.
-      const { hasReachedTarget: isSettled, isInCallback } = this.#rebalancer
-      const isAssigned = isSettled || isInCallback || this.#assignment.inFlight.size > 0
+      const { hasReachedTarget, isInCallback } = this.#rebalancer
+      const isAssigned = hasReachedTarget || isInCallback || this.#assignment.inFlight.size > 0
       return isAssigned && this.#topicWatcher.hasMetadataForAllTopics && unknown === undefined
     }
     if (await changes.until(areKnown, options.requestTimeoutMs)) return

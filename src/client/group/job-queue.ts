@@ -136,12 +136,12 @@ export class JobQueue {
     const delivery = this.#assignment.takeRecord()
     if (delivery === null) return false
     const { value, owned, pending } = delivery
-    const lane = this.#isConcurrent && value.key !== null ? murmur2(value.key) : null
+    const keyHash = this.#isConcurrent && value.key !== null ? murmur2(value.key) : null
     const job: HandlerJob = {
       value,
       owned,
       pending,
-      keyHash: lane,
+      keyHash,
       attempt: this.#initialAttemptNumber(owned, pending.offset),
       bytes: 0,
       isDelayed: false,

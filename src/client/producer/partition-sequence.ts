@@ -38,8 +38,8 @@ export class PartitionSequence {
   }
 
   /** Starts a new sequence. Its first batch makes the leader fence older epochs of the producer id. */
-  restart(identity: ProducerIdAndEpoch, batches: readonly ProducerBatch[]): void {
-    this.#idAndEpoch = identity
+  restart(idAndEpoch: ProducerIdAndEpoch, batches: readonly ProducerBatch[]): void {
+    this.#idAndEpoch = idAndEpoch
     this.#nextSequence = 0
     this.#sequenceGapReason = null
     for (const batch of batches) batch.stamp = null

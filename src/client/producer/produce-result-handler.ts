@@ -39,9 +39,9 @@ export class ProduceResultHandler {
   readonly #options: ProduceResultHandlerOptions
   readonly #producerIds: ProducerIds
 
-  constructor(options: ProduceResultHandlerOptions, ids: ProducerIds) {
+  constructor(options: ProduceResultHandlerOptions, producerIds: ProducerIds) {
     this.#options = options
-    this.#producerIds = ids
+    this.#producerIds = producerIds
   }
 
   handleResponse(batches: readonly SentBatch[], results: ResponseOf<typeof produce>['partitions']): void {
@@ -109,16 +109,16 @@ export class ProduceResultHandler {
   #handleSequenceError(queue: PartitionQueue, rejection: VltavaError): void {
     const { sequence, topic, partition, retry, batches } = queue
     const error = sequence.rejected(rejection, retry.triedEpoch)
-    const { isDefinitelyNotAppended: isDefinite } = batches[0]!.history
+    const { isDefinitelyNotAppended } = batches[0]!.history
     // Log at debug level if the leader merely evicted the producer's state and the batch can be resent.
-    const level = error.code === 'UNKNOWN_PRODUCER_ID' && isDefinite ? 'debug' : 'warn'
+    const level = error.code === 'UNKNOWN_PRODUCER_ID' && isDefinitelyNotAppended ? 'debug' : 'warn'
     this.#options.environment.log[level]('producer-sequence-broken', {
       topic: topic.name,
       partition,
       detail: messageWithCauses(error),
     })
     if (error.code !== 'OUT_OF_ORDER_SEQUENCE_NUMBER') this.#producerIds.discard()
-    if (isDefinite) this.#retry(queue, error, 'retry')
+    if (isDefinitelyNotAppended) this.#retry(queue, error, 'retry')
     else this.failFirstBatch(queue, error)
   }
 

@@ -28,8 +28,8 @@ export function producerHealth(producer: {
     oldestMs = createdAtMs
     lastError = history.lastError
   }
-  for (const { recordsAwaitingMetadata: waiting } of unresolved) {
-    const enqueuedAtMs = waiting[0]?.enqueuedAtMs ?? nowMs
+  for (const { recordsAwaitingMetadata } of unresolved) {
+    const enqueuedAtMs = recordsAwaitingMetadata[0]?.enqueuedAtMs ?? nowMs
     if (enqueuedAtMs >= oldestMs) continue
     oldestMs = enqueuedAtMs
     lastError = metadata.lastFailure

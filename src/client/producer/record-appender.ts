@@ -127,8 +127,8 @@ export class RecordAppender {
   /** When the first record that waits for metadata times out; Infinity if there is none. */
   get nextDeadlineMs(): number {
     let earliestMs = Number.POSITIVE_INFINITY
-    for (const { recordsAwaitingMetadata: waiting } of this.#topicsAwaitingMetadata) {
-      earliestMs = Math.min(earliestMs, waiting[0]!.enqueuedAtMs + this.#metadataWaitMs)
+    for (const { recordsAwaitingMetadata } of this.#topicsAwaitingMetadata) {
+      earliestMs = Math.min(earliestMs, recordsAwaitingMetadata[0]!.enqueuedAtMs + this.#metadataWaitMs)
     }
     return earliestMs
   }

@@ -135,8 +135,8 @@ export class Sender {
         if (queue.attempts.length === 0) this.loop.dial(broker)
         return false
       }
-      const linkCapacityBytes = connection.transferMonitor?.uploadCapacityBytes ?? Number.POSITIVE_INFINITY
-      dispatch = { broker, connection, batches: [], uploadCapacityBytes: linkCapacityBytes, bytes: 0 }
+      const uploadCapacityBytes = connection.transferMonitor?.uploadCapacityBytes ?? Number.POSITIVE_INFINITY
+      dispatch = { broker, connection, batches: [], uploadCapacityBytes, bytes: 0 }
       dispatches.set(broker.brokerId, dispatch)
     }
     this.#throttles.extendDeadlines(queue, options.deliveryTimeoutMs)
@@ -215,8 +215,8 @@ export class Sender {
   }
 
   /** Whether the network can take more bytes. One request is always allowed, so that another producer cannot starve this one. */
-  #hasUploadCapacity({ broker, bytes, uploadCapacityBytes: linkCapacityBytes }: BrokerBatches): boolean {
-    if (bytes < linkCapacityBytes) return true
+  #hasUploadCapacity({ broker, bytes, uploadCapacityBytes }: BrokerBatches): boolean {
+    if (bytes < uploadCapacityBytes) return true
     return bytes === 0 && this.#options.options.acks !== 0 && this.#inFlight.isIdle(broker.brokerId)
   }
 

@@ -41,9 +41,9 @@ export class OneShotReader {
     context.metadata.retain(options.topic)
     try {
       const response = await new ReadCall({ context, readMetadata: this.#readMetadata, options, marks }).run()
-      const { reachedTokenPositions: met, committed, brokerId } = response
+      const { reachedTokenPositions, committed, brokerId } = response
       const page = decodePage(response, options, context.environment.cpu)
-      session?.replace(met, committed)
+      session?.replace(reachedTokenPositions, committed)
       own.replace(own.forPartition(committed.topic.topicId, committed.partition), committed)
       return { ...page, token: own.token(true), highWatermark: committed.offset, brokerId }
     } finally {

@@ -55,8 +55,8 @@ export class NativeThrottler {
     const key = isOneWay ? 'one-way' : quota
     this.#queues[key] ??= new DelayQueue()
     const queue = this.#queues[key]
-    const { delayedRequests: delayed } = this.#quotas
-    if (!delayed.mustWait(queue, this.#account, quotaUsage(quota))) this.#serve(throttled, 0)
+    const { delayedRequests } = this.#quotas
+    if (!delayedRequests.mustWait(queue, this.#account, quotaUsage(quota))) this.#serve(throttled, 0)
     else if (isOneWay) this.#delayOneWay(queue, throttled)
     else if (this.#isFull(queue, estimateMemory(call.frame))) this.#expire(throttled)
     else this.#delay(queue, throttled)
@@ -101,10 +101,11 @@ export class NativeThrottler {
    * early.
    */
   #delayOneWay(queue: DelayQueue, throttled: ThrottledCall): void {
-    const { delayedRequests: delayed, delayedRequestsMaxBytes: heldMaxBytes } = this.#quotas
+    const { delayedRequests, delayedRequestsMaxBytes } = this.#quotas
     this.#delay(queue, throttled)
     this.#applyBackPressure(queue, throttled)
-    while (queue.bytes > 0 && delayed.bytes > 2 * heldMaxBytes) delayed.release(queue, false)
+    while (queue.bytes > 0 && delayedRequests.bytes > 2 * delayedRequestsMaxBytes)
+      delayedRequests.release(queue, false)
   }
 
   #applyBackPressure(queue: DelayQueue, { connection, frame }: ThrottledCall): void {
@@ -113,10 +114,10 @@ export class NativeThrottler {
   }
 
   #isFull(queue: DelayQueue, addedBytes: number): boolean {
-    const { delayedRequests: delayed, delayedRequestsMaxBytes: heldMaxBytes } = this.#quotas
+    const { delayedRequests, delayedRequestsMaxBytes } = this.#quotas
     const bytes = queue.bytes + addedBytes
     if (bytes <= THROTTLE_QUEUE_MIN_BYTES) return false
-    return bytes > THROTTLE_QUEUE_MAX_BYTES || delayed.bytes + addedBytes > heldMaxBytes
+    return bytes > THROTTLE_QUEUE_MAX_BYTES || delayedRequests.bytes + addedBytes > delayedRequestsMaxBytes
   }
 
   #serve({ quota, isOneWay, frame, body, serve }: ThrottledCall, waitedMs: number): void {

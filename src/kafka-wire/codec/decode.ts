@@ -23,7 +23,7 @@ export class Decoder {
   constructor(
     bytes: Uint8Array,
     start: number,
-    subject: string,
+    messageNameForErrors: string,
     version: number,
     flexible: boolean,
     maxElements = KAFKA_ELEMENTS_MAX,
@@ -31,7 +31,7 @@ export class Decoder {
     this.#bytes = bytes
     this.#position = start
     this.#end = bytes.length
-    this.#messageNameForErrors = subject
+    this.#messageNameForErrors = messageNameForErrors
     this.#version = version
     this.#flexible = flexible
     this.#elementsAllowedLeft = maxElements

@@ -28,10 +28,12 @@ export class TopicPatterns {
   matching(text: string, topics: Topics): Iterable<TopicName> {
     if (text === '') return []
     const pattern = this.#find(text)
-    const { program, testedTopics: tested, matches } = pattern
-    if (tested === topics) return matches
+    const { program, testedTopics, matches } = pattern
+    if (testedTopics === topics) return matches
     pattern.matches = new Set(
-      [...topics.keys()].filter((name) => (tested.has(name) ? matches.has(name) : isMatch(program, name))),
+      [...topics.keys()].filter((name) =>
+        testedTopics.has(name) ? matches.has(name) : isMatch(program, name),
+      ),
     )
     pattern.testedTopics = topics
     // Frees the DFA state cache, which can take megabytes.

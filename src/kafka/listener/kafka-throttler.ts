@@ -80,9 +80,9 @@ export class KafkaThrottler {
 
   /** Whether there is memory to delay a request. acks=0 produces cannot be rejected, so they get twice the limit. */
   #hasMemory(bytes: number, isOneWay: boolean): boolean {
-    const { delayedRequests: delayed, delayedRequestsMaxBytes: heldMaxBytes } = this.#quotas
-    if (isOneWay) return delayed.bytes < 2 * heldMaxBytes
-    return bytes <= THROTTLE_QUEUE_MIN_BYTES || delayed.bytes < heldMaxBytes
+    const { delayedRequests, delayedRequestsMaxBytes } = this.#quotas
+    if (isOneWay) return delayedRequests.bytes < 2 * delayedRequestsMaxBytes
+    return bytes <= THROTTLE_QUEUE_MIN_BYTES || delayedRequests.bytes < delayedRequestsMaxBytes
   }
 
   /** The client id can differ per request, and authentication changes the principal. */

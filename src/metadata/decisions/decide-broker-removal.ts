@@ -49,12 +49,12 @@ export function decideCordonBroker(
  */
 export function decideUnregisterBroker(
   context: DecisionContext,
-  { brokerId, incarnationLiveness: contactState }: UnregisterBroker,
+  { brokerId, incarnationLiveness }: UnregisterBroker,
 ): Decision<BrokerChanged> {
   const broker = registeredBroker(context.image, brokerId)
   const problem =
     hostsReplicasError(context.image, brokerId) ??
-    stillRunningError(broker, contactState(broker.incarnationId))
+    stillRunningError(broker, incarnationLiveness(broker.incarnationId))
   if (problem !== null) throw new VltavaError('INVALID_REQUEST', `Broker ${brokerId} ${problem}`)
   const cause = causeOf(context, 'operator', `an operator unregistered broker ${brokerId}`)
   return {

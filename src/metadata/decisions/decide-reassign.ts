@@ -54,17 +54,17 @@ export function decideReassign(
   request: readonly ReassignPartition[],
 ): Decision<ReassignResult> {
   const draft = new ImageDraft(context.image)
-  const load = replicaCountsByBroker(context.image)
+  const replicaCounts = replicaCountsByBroker(context.image)
   const records: MetadataRecord[] = []
   const partitions = request.map((wanted): PartitionReassigned => {
     const { topic: name, partition } = wanted
-    const outcome = reassign(context, { draft, replicaCounts: load, wanted })
+    const outcome = reassign(context, { draft, replicaCounts, wanted })
     if (outcome === null) return { topic: name, partition, error: null }
     if ('code' in outcome) return { topic: name, partition, error: outcome }
     const before = draft.partition(outcome)!.replicas
     applyRecord(draft, outcome, context.nextOffset)
     for (const brokerId of outcome.replicas ?? []) {
-      if (!before.includes(brokerId)) load.set(brokerId, (load.get(brokerId) ?? 0) + 1)
+      if (!before.includes(brokerId)) replicaCounts.set(brokerId, (replicaCounts.get(brokerId) ?? 0) + 1)
     }
     records.push(outcome)
     return { topic: name, partition, error: null }
@@ -81,7 +81,7 @@ interface PartitionReassignContext {
 
 function reassign(
   context: DecisionContext,
-  { draft, replicaCounts: load, wanted }: PartitionReassignContext,
+  { draft, replicaCounts, wanted }: PartitionReassignContext,
 ): ReassignmentError | PartitionChanged | null {
   const topicId = draft.topicIdOf(wanted.topic)
   const topic = topicId === undefined ? undefined : draft.topic(topicId)
@@ -106,7 +106,7 @@ function reassign(
       detail: `${label} moves from [${original.join(', ')}] to [${inProgress.join(', ')}]; wait for the end or cancel it first.`,
     }
   }
-  const problem = invalidAssignmentReason(context, { ...target, replicas, load })
+  const problem = invalidAssignmentReason(context, { ...target, replicas, load: replicaCounts })
   if (problem !== null) return { code: 'INVALID_REPLICA_ASSIGNMENT', detail: `${label}: ${problem}` }
   return startReassignment(context, target, replicas)
 }

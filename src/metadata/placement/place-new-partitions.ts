@@ -17,14 +17,14 @@ export interface NewPartitions {
 /** Returns each partition's replica list. The first replica is the preferred leader, which may be a fenced broker. */
 export function placeNewPartitions(
   image: ClusterImage,
-  { partitions, replicasCount, firstPartitionReplicas: first }: NewPartitions,
+  { partitions, replicasCount, firstPartitionReplicas }: NewPartitions,
   random: Random,
 ): readonly (readonly NodeId[])[] {
   const all = [...image.brokers.values()].filter(mayTakeReplicas)
   const alive = all.filter(isBrokerActive)
   const isEnough = alive.length >= replicasCount
   const brokers = isEnough ? alive : all
-  const start = first === null ? null : inferRoundRobinStart(first, brokers)
+  const start = firstPartitionReplicas === null ? null : inferRoundRobinStart(firstPartitionReplicas, brokers)
   return isEnough
     ? placeReplicas({ brokers, partitions, replicationFactor: replicasCount, start }, random)
     : placeUsingAllActiveBrokers({ brokers, partitions, replicasCount, start }, random)

@@ -120,25 +120,27 @@ function replicaPositions(
   },
 ): readonly number[] {
   const { racks, rackSizes } = plan.ring
-  const used = rackSizes.map(() => 0)
+  const replicasPerRack = rackSizes.map(() => 0)
   const positions: number[] = []
   const isTaken = new Uint8Array(racks.length)
   const take = (at: number): void => {
     positions.push(at)
     isTaken[at] = 1
-    used[racks[at]!]!++
+    replicasPerRack[racks[at]!]!++
   }
   take(first)
   let skip = distance % Math.max(1, racks.length - 1)
   while (positions.length < plan.replicationFactor) {
     const isRackLeft = positions.length < rackSizes.length
-    const fewest = isRackLeft ? 0 : Math.min(...used.filter((replicas, rack) => replicas < rackSizes[rack]!))
+    const minReplicasPerRack = isRackLeft
+      ? 0
+      : Math.min(...replicasPerRack.filter((replicas, rack) => replicas < rackSizes[rack]!))
     skip = nextFollowerRingDistance(first, {
       skip,
       isTaken,
       racks,
-      replicasPerRack: used,
-      minReplicasPerRack: fewest,
+      replicasPerRack,
+      minReplicasPerRack,
       loads: plan.loads,
     })
     take((first + 1 + skip) % racks.length)
@@ -164,14 +166,7 @@ interface FollowerPlacementSearch {
  */
 function nextFollowerRingDistance(
   first: number,
-  {
-    skip: start,
-    isTaken,
-    racks,
-    replicasPerRack: used,
-    minReplicasPerRack: fewest,
-    loads,
-  }: FollowerPlacementSearch,
+  { skip: start, isTaken, racks, replicasPerRack, minReplicasPerRack, loads }: FollowerPlacementSearch,
 ): number {
   const size = racks.length
   let best = -1
@@ -179,7 +174,7 @@ function nextFollowerRingDistance(
   for (let step = 0, skip = start; step < size - 1; step++, skip++) {
     if (skip >= size - 1) skip = 0
     const at = first + 1 + skip < size ? first + 1 + skip : first + 1 + skip - size
-    if (isTaken[at] !== 0 || used[racks[at]!] !== fewest) continue
+    if (isTaken[at] !== 0 || replicasPerRack[racks[at]!] !== minReplicasPerRack) continue
     if (loads === null) return skip
     if (loads[at]! >= least) continue
     best = skip

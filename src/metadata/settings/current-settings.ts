@@ -99,7 +99,7 @@ export class CurrentSettings {
     if (brokerConfigs === this.#configs) return NO_UPDATE
     this.#configs = brokerConfigs
     const before = DYNAMIC_SETTING_NAMES.map((name) => this.value(name))
-    const dynamic = new Map<NodeSettingName, CurrentSetting & { readonly value: number }>()
+    const dynamicOverrides = new Map<NodeSettingName, CurrentSetting & { readonly value: number }>()
     const ignored: IgnoredSetting[] = []
     // Per-node dynamic configs override the cluster-wide ones.
     const levels = [
@@ -110,7 +110,7 @@ export class CurrentSettings {
       for (const [name, text] of brokerConfigs.get(nodeId) ?? []) {
         const row = isDynamicSetting(name) ? NODE_SETTINGS[name] : null
         const value = row === null ? null : parseBoundedInteger(row, text)
-        if (value !== null) dynamic.set(name as DynamicSettingName, { value, source })
+        if (value !== null) dynamicOverrides.set(name as DynamicSettingName, { value, source })
         else {
           const allowed =
             row === null ? 'no setting that can be changed while a node runs' : describeAllowedRange(row)
@@ -118,7 +118,7 @@ export class CurrentSettings {
         }
       }
     }
-    this.#dynamicOverrides = dynamic
+    this.#dynamicOverrides = dynamicOverrides
     const changed = DYNAMIC_SETTING_NAMES.map((name, i) => ({ name, from: before[i]!, to: this.value(name) }))
     return { changed: changed.filter(({ from, to }) => from !== to), ignored }
   }

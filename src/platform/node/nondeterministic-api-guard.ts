@@ -55,8 +55,8 @@ export class NondeterministicApiGuard {
   #isEnforcing = false
 
   /** @param onUse called whenever a nondeterministic API throws, because the simulated code may catch the error. */
-  constructor(onUse: (error: PoisonError) => void) {
-    this.#onForbiddenCall = onUse
+  constructor(onForbiddenCall: (error: PoisonError) => void) {
+    this.#onForbiddenCall = onForbiddenCall
     for (const [module, names] of NONDETERMINISTIC_FUNCTIONS) {
       const owner = (module === null
         ? globalThis

@@ -30,14 +30,14 @@ export async function measureGroupLag(
   })
   let end = 0
   const groups = chosen.map((view, i) => {
-    const places = offsetsByGroup[i]!
-    end += places.length
+    const groupOffsets = offsetsByGroup[i]!
+    end += groupOffsets.length
     return buildGroupDescription({
       group: view.groupId,
       coordinator: nodeId,
       response: { ...view, nowMs, lagTrends: broker.lagTrends.forGroup(view.groupId) },
-      groupOffsets: places,
-      lags: lags.slice(end - places.length, end),
+      groupOffsets,
+      lags: lags.slice(end - groupOffsets.length, end),
     })
   })
   return { groups, isTruncated }

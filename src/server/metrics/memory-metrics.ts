@@ -95,6 +95,6 @@ export const MEMORY_METRICS: readonly MetricDefinition[] = [
   brokerMetric(
     'vltava_producers_evicted_total',
     'Producers whose state a partition has evicted before it expired. A retry of such a producer fails.',
-    { type: 'counter', value: ({ services: flows }) => flows.directory.memory.producers.evictedCount },
+    { type: 'counter', value: ({ services }) => services.directory.memory.producers.evictedCount },
   ),
 ]

@@ -125,9 +125,9 @@ async function logStats(broker: BrokerNode, wanted: string | null): Promise<read
   const rows = new Map<string | number, LogStatsRow>()
   for (const { topic, image, role } of leaderPartitions({ broker, controller: null })) {
     if (wanted !== null && topic.name !== wanted) continue
-    const { logStartOffset, retentionStats: retained } = role.log
+    const { logStartOffset, retentionStats } = role.log
     // Retention may delete a segment concurrently; skip the log until the next request.
-    const bytes = await retained.bytesFrom(logStartOffset).catch(() => null)
+    const bytes = await retentionStats.bytesFrom(logStartOffset).catch(() => null)
     if (bytes === null) continue
     const partition = wanted === null ? null : image.partition
     const sum = rows.get(partition ?? topic.name) ?? { partitions: 0, offsets: 0, bytes: 0 }

@@ -123,8 +123,8 @@ function isSameCredentials(a: TlsCredentials, b: TlsCredentials): boolean {
   return a.cert === b.cert && a.key === b.key && a.ca === b.ca
 }
 
-function load(source: TlsCredentials, options: NodeTlsOptions): LoadedTls {
-  const credentials = parseTlsFiles(tlsFiles(options), source, options.clock.wallMs())
+function load(rawPemFiles: TlsCredentials, options: NodeTlsOptions): LoadedTls {
+  const credentials = parseTlsFiles(tlsFiles(options), rawPemFiles, options.clock.wallMs())
   const certificate = certificateInfo(credentials.cert!)
   const { allowsClientAuth } = certificate
   if (!allowsClientAuth && options.hasPeers && options.config.clientAuth === 'required') {
@@ -135,7 +135,7 @@ function load(source: TlsCredentials, options: NodeTlsOptions): LoadedTls {
   }
   // Do not present a server-only certificate as a client: peers would reject it. The cluster secret authenticates the node.
   return {
-    rawPemFiles: source,
+    rawPemFiles,
     credentials,
     certificate,
     outgoingCredentials: allowsClientAuth ? credentials : { ca: credentials.ca },

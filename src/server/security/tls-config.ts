@@ -38,12 +38,12 @@ export function readTlsConfig({ texts }: StaticSettings): TlsConfig | null {
       'ssl.client.auth: needs ssl.ca.location, or every public authority could name your clients.',
     )
   const allowsPlain = texts['allow.plaintext.listeners'] === 'true'
-  const dialsPlain = dialled === 'plaintext'
-  if (dialsPlain && !allowsPlain)
+  const dialsPeersInPlaintext = dialled === 'plaintext'
+  if (dialsPeersInPlaintext && !allowsPlain)
     throw invalidConfigError(
       'security.inter.broker.protocol: PLAINTEXT needs allow.plaintext.listeners=true, or the nodes would refuse each other.',
     )
-  return { paths: { cert, key, ca }, clientAuth, allowsPlain, dialsPeersInPlaintext: dialsPlain }
+  return { paths: { cert, key, ca }, clientAuth, allowsPlain, dialsPeersInPlaintext }
 }
 
 function invalidConfigError(message: string): VltavaError {

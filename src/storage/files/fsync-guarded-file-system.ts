@@ -81,9 +81,9 @@ export class FlushLimiter {
   #runningFsyncCount = 0
 
   /** @param runningMax 1 or more, and less than UV_THREADPOOL_SIZE (4 unless set). */
-  constructor(runningMax: number) {
-    assert(runningMax >= 1, `at least one fsync must be able to run, got ${runningMax}`)
-    this.#concurrentFsyncsMax = runningMax
+  constructor(concurrentFsyncsMax: number) {
+    assert(concurrentFsyncsMax >= 1, `at least one fsync must be able to run, got ${concurrentFsyncsMax}`)
+    this.#concurrentFsyncsMax = concurrentFsyncsMax
   }
 
   async run(flush: () => Promise<void>): Promise<void> {

@@ -171,12 +171,17 @@ export async function readStateFile(
 ): Promise<StateFile> {
   const { directory, name, as = name } = location
   const kind = STATE_FILES.get(as)!
-  const { format, version, isVital, adviceIfCorrupt: whenDamaged } = kind
+  const { format, version, isVital, adviceIfCorrupt } = kind
   const path = joinPath(directory, name)
   const content = await new AtomicFile({ fileSystem, cpu, path, format, version }).read()
-  if (content.status === 'damaged') return { ...content, isVital, whenDamaged }
+  if (content.status === 'damaged') return { ...content, isVital, whenDamaged: adviceIfCorrupt }
   if (content.status === 'ok' && !kind.isValid(content.data)) {
-    return { status: 'damaged', reason: `it does not hold what a ${format} does`, isVital, whenDamaged }
+    return {
+      status: 'damaged',
+      reason: `it does not hold what a ${format} does`,
+      isVital,
+      whenDamaged: adviceIfCorrupt,
+    }
   }
   return content
 }

@@ -27,8 +27,8 @@ export class VerificationIssueList {
   readonly #counts = { damage: 0, warning: 0, note: 0 }
   readonly #onIssue: (finding: VerificationIssue) => void
 
-  constructor(onFinding: (finding: VerificationIssue) => void = () => {}) {
-    this.#onIssue = onFinding
+  constructor(onIssue: (finding: VerificationIssue) => void = () => {}) {
+    this.#onIssue = onIssue
   }
 
   add(finding: VerificationIssue): void {

@@ -113,7 +113,7 @@ class LogLoader {
         storedCorruption: { ...storedCorruption, tailDropped },
       })
       if (recovered.isCorruptToEndOfFile) await localLog.rollCorruptActiveSegment()
-      const { recoveryTruncation: droppedTail } = recovered
+      const { recoveryTruncation } = recovered
       const { hasProducers = true } = this.#options
       const producers = new LogProducers(this.#environment.producerBudget, {
         segments: localLog,
@@ -129,7 +129,7 @@ class LogLoader {
         compactionState,
         startOffset,
         corruption,
-        recoveryTruncation: droppedTail,
+        recoveryTruncation,
       }
       return new PartitionLog(this.#environment, this.#options, loaded)
     } catch (error) {
@@ -244,9 +244,9 @@ class LogLoader {
     }
   }
 
-  #logRecoveryTruncation({ recoveryTruncation: droppedTail }: RecoveredSegment): void {
-    if (droppedTail === null) return
-    const { offset, bytes, reason } = droppedTail
+  #logRecoveryTruncation({ recoveryTruncation }: RecoveredSegment): void {
+    if (recoveryTruncation === null) return
+    const { offset, bytes, reason } = recoveryTruncation
     this.#log.info('log-tail-truncated', {
       bytes,
       offset,

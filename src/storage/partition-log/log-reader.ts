@@ -48,9 +48,9 @@ export class LogReader {
   /** @throws VltavaError OFFSET_OUT_OF_RANGE */
   checkOffset(offset: Offset): void {
     const { trim, writer } = this.#options
-    const { firstReadableOffset: readableFrom } = trim
-    if (offset >= readableFrom && offset <= writer.endOffset) return
-    const holds = `holds ${readableFrom} to ${writer.endOffset} (exclusive)`
+    const { firstReadableOffset } = trim
+    if (offset >= firstReadableOffset && offset <= writer.endOffset) return
+    const holds = `holds ${firstReadableOffset} to ${writer.endOffset} (exclusive)`
     throw new VltavaError('OFFSET_OUT_OF_RANGE', `Offset ${offset} is outside of the log, which ${holds}.`)
   }
 

@@ -101,14 +101,8 @@ export class PartitionLog {
   constructor(environment: LogEnvironment, options: PartitionLogOptions, loaded: LoadedLog) {
     const { failure, clock, tailCacheBudget } = environment
     const { topicId, partition, settings, observer = {}, diskSpace = NO_SPACE_LIMIT } = options
-    const {
-      localLog,
-      epochs,
-      producers,
-      compactionState,
-      startOffset,
-      recoveryTruncation: droppedTail,
-    } = loaded
+    const { localLog, epochs, producers, compactionState, startOffset, recoveryTruncation } = loaded
+    const { localLog: segments, corruption: corruptionAtStartup } = loaded
     const derived = producers.snapshotManager
     const tailCache = new TailCache(tailCacheBudget)
     const flusher = new Flusher({ localLog, failure, clock, observer })
@@ -127,16 +121,10 @@ export class PartitionLog {
     })
     const checkpoint = options.logStart
     const trim = new LogStartTrimmer({ localLog, epochs, derived, writer, checkpoint, startOffset })
-    const health = new LogCorruptionTracker({
-      segments: localLog,
-      epochs,
-      trim,
-      observer,
-      corruptionAtStartup: loaded.corruption,
-    })
+    const health = new LogCorruptionTracker({ segments, epochs, trim, observer, corruptionAtStartup })
     this.topicId = topicId
     this.partition = partition
-    this.recoveryTruncation = droppedTail
+    this.recoveryTruncation = recoveryTruncation
     this.producers = producers
     this.compaction = new LogCompaction({
       localLog,
@@ -157,7 +145,7 @@ export class PartitionLog {
     this.#observer = observer
     this.#flusher = flusher
     this.#writer = writer
-    this.#reader = new LogReader({ topicId, partition, segments: localLog, tailCache, writer, trim, health })
+    this.#reader = new LogReader({ topicId, partition, segments, tailCache, writer, trim, health })
     this.#logStartTrimmer = trim
     this.#truncation = new LogTruncation({
       localLog,

@@ -62,8 +62,8 @@ class SegmentRead {
   /** The file position of `#readBuffer[0]`. */
   #readBufferFilePosition = 0
 
-  constructor(open: SegmentView, start: ReadStartPosition, options: SegmentReadOptions) {
-    this.#segment = open
+  constructor(segment: SegmentView, start: ReadStartPosition, options: SegmentReadOptions) {
+    this.#segment = segment
     this.#start = start
     this.#options = options
     this.#position = start.position

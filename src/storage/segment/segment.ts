@@ -180,13 +180,13 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     const handle = await fileSystem.open(this.files.log, 'create', this)
     try {
       if (discardContent) await handle.truncate(0)
-      const open = new OpenSegment({ ...this.#openOptions(), handle, sizeBytes: await handle.size() })
-      if (discardContent) await open.removeIndexFiles()
+      const openSegment = new OpenSegment({ ...this.#openOptions(), handle, sizeBytes: await handle.size() })
+      if (discardContent) await openSegment.removeIndexFiles()
       await fileSystem.syncDirectory(directory)
-      this.#openSegment = open
+      this.#openSegment = openSegment
       this.#isActive = true
-      this.#context.cache.indexes.addActive(open)
-      return open
+      this.#context.cache.indexes.addActive(openSegment)
+      return openSegment
     } catch (error) {
       await handle.close()
       throw error
@@ -204,15 +204,16 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
   async #loadSealed(): Promise<OpenSegment> {
     const handle = await this.#context.fileSystem.open(this.files.log, 'read', this)
     try {
-      const open = new OpenSegment({ ...this.#openOptions(), handle, sizeBytes: await handle.size() })
+      const openSegment = new OpenSegment({ ...this.#openOptions(), handle, sizeBytes: await handle.size() })
       const { indexes } = this.#context.cache
-      await indexes.load(open, () => open.loadIndexes(this.endOffset))
-      const unindexedBytes = open.sizeBytes - open.offsetIndex.last.position
+      await indexes.load(openSegment, () => openSegment.loadIndexes(this.endOffset))
+      const unindexedBytes = openSegment.sizeBytes - openSegment.offsetIndex.last.position
       const gapMaxBytes = BATCH_ABSOLUTE_MAX_BYTES + this.#context.indexIntervalBytes
-      if (!open.isSealed(this.endOffset) || unindexedBytes > gapMaxBytes) await this.#rebuildIndexes(open)
-      this.#openSegment = open
-      indexes.addSealed(open)
-      return open
+      if (!openSegment.isSealed(this.endOffset) || unindexedBytes > gapMaxBytes)
+        await this.#rebuildIndexes(openSegment)
+      this.#openSegment = openSegment
+      indexes.addSealed(openSegment)
+      return openSegment
     } catch (error) {
       await handle.close()
       throw error

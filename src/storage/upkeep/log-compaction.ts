@@ -169,7 +169,7 @@ export class LogCompaction {
       keysMax: plan.dirtySegments.reduce((sum, { baseOffset, endOffset }) => sum + endOffset - baseOffset, 0),
       seed: run.seed,
     })
-    const mapEndOffset = await buildKeyOffsetMap(keys, {
+    const keyMapEndOffset = await buildKeyOffsetMap(keys, {
       segments: plan.dirtySegments,
       cleanedBelow: compactionState.cleanedBelow,
       scan,
@@ -180,22 +180,25 @@ export class LogCompaction {
     })
     const filter = new CompactionRecordFilter({
       keys,
-      keyMapEndOffset: mapEndOffset,
+      keyMapEndOffset,
       // Only below `cleanedBelow` have earlier compactions removed the records that a tombstone deletes.
       expiredTombstonesEndOffset: Math.min(horizon, compactionState.cleanedBelow),
     })
-    const mapped = plan.segments.filter(({ baseOffset }) => baseOffset < mapEndOffset)
+    const mapped = plan.segments.filter(({ baseOffset }) => baseOffset < keyMapEndOffset)
     const last = mapped.at(-1)!
     const groups = groupSegments(mapped, { segmentBytes, offsetsMax: RELATIVE_OFFSET_MAX })
     await this.#runBetweenWrites(run, () => compactionState.raiseCompactedBelow(last.endOffset))
-    const outcome = { bytesBefore: 0, bytesAfter: 0, keys: keys.count, cleanedBelow: mapEndOffset }
+    const outcome = { bytesBefore: 0, bytesAfter: 0, keys: keys.count, cleanedBelow: keyMapEndOffset }
     for (const group of groups) {
       const sizes = await this.#rewrite(group, filter, { scan, run })
       outcome.bytesBefore += sizes.bytesBefore
       outcome.bytesAfter += sizes.bytesAfter
     }
     await this.#runBetweenWrites(run, () =>
-      compactionState.recordFinishedCompaction({ below: mapEndOffset, atMs: run.nowMs() }, deleteRetentionMs),
+      compactionState.recordFinishedCompaction(
+        { below: keyMapEndOffset, atMs: run.nowMs() },
+        deleteRetentionMs,
+      ),
     )
     return outcome
   }

@@ -46,11 +46,15 @@ export class LogCorruptionTracker {
   #pendingSaves: Promise<void> = Promise.resolve()
 
   constructor(options: LogCorruptionTrackerOptions) {
-    const { ranges, endLost, tailDropped } = options.corruptionAtStartup
+    const {
+      ranges,
+      endLost: mayHaveLostLastRecords,
+      tailDropped: wasTruncatedByRecovery,
+    } = options.corruptionAtStartup
     this.#options = options
     this.#ranges = new CorruptRanges(ranges)
-    this.#mayHaveLostLastRecords = endLost
-    this.#wasTruncatedByRecovery = tailDropped
+    this.#mayHaveLostLastRecords = mayHaveLostLastRecords
+    this.#wasTruncatedByRecovery = wasTruncatedByRecovery
     for (const range of ranges) if (this.#isAboveLogStart(range)) this.#logCorruption(range)
   }
 

@@ -233,7 +233,7 @@ export class LogRepair {
     { bytes, ...fetched }: { readonly bytes: Uint8Array; readonly offset: Offset },
   ): ReplacementBatches {
     const { cpu } = this.#options.localLog.context
-    const parts: Uint8Array[] = []
+    const batchBuffers: Uint8Array[] = []
     let { offset } = fetched
     let sizeBytes = 0
     let problem: string | null = 'there is nothing'
@@ -244,12 +244,12 @@ export class LogRepair {
       const whole = bytes.subarray(at, at + batch.sizeBytes)
       const within = { fromOffset: offset, endOffset: range.endOffset }
       const part = isEmptyBatch(whole, 0) ? clipEmptyBatch(whole, within, cpu) : whole
-      parts.push(part)
+      batchBuffers.push(part)
       sizeBytes += part.length
       at += batch.sizeBytes
       offset = Math.min(batch.nextOffset, range.endOffset)
     }
-    if (parts.length > 0) return { batchBuffers: parts, sizeBytes, endOffset: offset }
+    if (batchBuffers.length > 0) return { batchBuffers, sizeBytes, endOffset: offset }
     throw noReplacementError(offset, problem ?? 'there is nothing')
   }
 

@@ -80,10 +80,10 @@ export class ClusterNode {
   async start(): Promise<void> {
     if (this.isRunning) throw new VltavaError('INVALID_ARGUMENT', `node ${this.id} runs already`)
     const { network, clock, log } = this.#options
-    const end = deferred<never>()
+    const terminated = deferred<never>()
     // Avoid an unhandled rejection: usually no start() or stop() is awaiting this promise.
-    end.promise.catch(() => {})
-    const state = { clock, endpoint: network.endpoint(this.name), terminated: end, stopping: null }
+    terminated.promise.catch(() => {})
+    const state = { clock, endpoint: network.endpoint(this.name), terminated, stopping: null }
     const run = this.#lifecycle.begin(state, ({ reason, error }) => {
       log.error('node-ended-itself', { nodeId: this.id, reason, error })
       this.#terminate(run).catch((failure: unknown) => {

@@ -31,8 +31,8 @@ export class NodeLifecycle<State extends { readonly clock: Clock }> {
   /** @param onFail called if the server terminates its own process after a fatal error */
   begin(state: State, onFail: (failure: ProcessFailure) => void): NodeIncarnation & State {
     const process = new MemoryProcess({ machine: this.machine, onFail })
-    const timers = new HaltableClock(state.clock)
-    this.run = { ...state, number: ++this.#startCount, haltableClock: timers, process, server: null }
+    const haltableClock = new HaltableClock(state.clock)
+    this.run = { ...state, number: ++this.#startCount, haltableClock, process, server: null }
     return this.run
   }
 

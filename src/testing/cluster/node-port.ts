@@ -86,8 +86,8 @@ class AcceptQueue {
     else this.nodeListenOptions.onChannel(channel)
   }
 
-  handOverToNode(owner: ListenOptions): void {
-    this.nodeListenOptions = owner
-    for (const channel of this.#queuedChannels.splice(0)) owner.onChannel(channel)
+  handOverToNode(nodeListenOptions: ListenOptions): void {
+    this.nodeListenOptions = nodeListenOptions
+    for (const channel of this.#queuedChannels.splice(0)) nodeListenOptions.onChannel(channel)
   }
 }

@@ -181,7 +181,7 @@ export class KillableEndpoint implements Transport, ListenerFactory {
 
   /** Resolves to null if the process died while connecting. */
   async #connect(url: string, options: ConnectOptions): Promise<PartitionableChannel | null> {
-    const { network, whenReachable: whenOpen, onDialled } = this.#options
+    const { network, whenReachable, onDialled } = this.#options
     const { signal, ...rest } = options
     const dial = new AbortController()
     const onAbort = (): void => dial.abort()
@@ -189,7 +189,7 @@ export class KillableEndpoint implements Transport, ListenerFactory {
     signal?.addEventListener('abort', onAbort)
     if (signal?.aborted === true || this.#isDead) dial.abort()
     try {
-      const timeoutMs = await whenOpen(url, { ...rest, signal: dial.signal })
+      const timeoutMs = await whenReachable(url, { ...rest, signal: dial.signal })
       const opened = await network.connect(url, { ...rest, timeoutMs, signal: dial.signal })
       const channel = this.#wrapChannel(opened)
       onDialled(url, channel)

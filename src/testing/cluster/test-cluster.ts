@@ -78,26 +78,26 @@ export class TestCluster {
   #stopping: Promise<void> | null = null
 
   private constructor(resources: ClusterResources) {
-    const { config: parts, clock, random, ports, directory } = resources
+    const { config, clock, random, ports, directory } = resources
     this.clock = clock
     this.directory = directory
-    this.#config = parts
+    this.#config = config
     this.#random = random
     this.#ports = ports
-    const ids = Array.from({ length: nodeCount(parts) }, (_, i) => i + 1)
+    const ids = Array.from({ length: nodeCount(config) }, (_, i) => i + 1)
     const addresses = ids.map((id) => nodeAddress(resources, id))
     const urls = addresses.map(({ host, port }) => `ws://${host}:${port}`)
-    this.bootstrap = urls.slice(0, parts.brokers).join(',')
+    this.bootstrap = urls.slice(0, config.brokers).join(',')
     this.#network = new PartitionableNetwork({ clock, endpoint: endpointFactory(resources) })
     for (const id of ids) this.#network.registerNodeAddress(urls[id - 1]!, nodeName(id))
     const voters = ids
-      .filter((id) => processRoles(parts, id) !== 'broker')
+      .filter((id) => processRoles(config, id) !== 'broker')
       .map((id) => `${id}@${addresses[id - 1]!.host}:${addresses[id - 1]!.port}`)
       .join(',')
     const secret = new Uint8Array(SECRET_BYTES)
     createNodeRandom().fill(secret)
     this.operator = operatorAuth(secret, clock)
-    const kafkaPort = Number(parts.settings?.['kafka.listener.port'] ?? (parts.sockets ? 0 : -1))
+    const kafkaPort = Number(config.settings?.['kafka.listener.port'] ?? (config.sockets ? 0 : -1))
     this.#nodes = ids.map(
       (id) =>
         new ClusterNode({
@@ -105,13 +105,13 @@ export class TestCluster {
           clock,
           random,
           secret,
-          log: parts.log ?? silentLog,
+          log: config.log ?? silentLog,
           network: this.#network,
           storage: createStorage(resources, id),
-          kafkaPort: parts.sockets ? new KafkaPort({ clock, log: parts.log ?? silentLog }) : null,
+          kafkaPort: config.sockets ? new KafkaPort({ clock, log: config.log ?? silentLog }) : null,
           config: {
-            ...parts.settings,
-            'process.roles': processRoles(parts, id),
+            ...config.settings,
+            'process.roles': processRoles(config, id),
             'listener.host': addresses[id - 1]!.host,
             'listener.port': addresses[id - 1]!.port,
             'kafka.listener.port': kafkaPort > 0 ? kafkaPort + id - 1 : kafkaPort,
@@ -318,20 +318,20 @@ interface ClusterResources {
   readonly directory: string | null
 }
 
-async function createResources(parts: TestClusterConfig): Promise<ClusterResources> {
-  const clock = parts.clock ?? createNodeClock()
-  const seed = parts.seed ?? null
+async function createResources(config: TestClusterConfig): Promise<ClusterResources> {
+  const clock = config.clock ?? createNodeClock()
+  const seed = config.seed ?? null
   const random = seed === null ? createNodeRandom() : seededRandom(seed)
-  const listeners = new WsListenerFactory({ clock, log: parts.log ?? silentLog })
-  const allowedOrigins = parseOrigins(String(parts.settings?.['allowed.origins'] ?? ''))
+  const listeners = new WsListenerFactory({ clock, log: config.log ?? silentLog })
+  const allowedOrigins = parseOrigins(String(config.settings?.['allowed.origins'] ?? ''))
   const ports = await Promise.all(
-    Array.from({ length: parts.sockets ? nodeCount(parts) : 0 }, () =>
+    Array.from({ length: config.sockets ? nodeCount(config) : 0 }, () =>
       NodePort.reserve({ clock, listeners, host: HOST, allowedOrigins }),
     ),
   )
   const directory =
-    parts.storage === 'directory' ? await makeTemporaryDirectory('vltava-test-cluster-') : null
-  return { config: parts, clock, random, ports, directory }
+    config.storage === 'directory' ? await makeTemporaryDirectory('vltava-test-cluster-') : null
+  return { config, clock, random, ports, directory }
 }
 
 function nodeCount({ brokers, isControllerApart = false }: TestClusterConfig): number {
@@ -354,11 +354,11 @@ function nodeAddress(
 }
 
 function endpointFactory({
-  config: parts,
+  config,
   clock,
   ports,
 }: ClusterResources): (party: string) => Transport & ListenerFactory {
-  if (!parts.sockets) {
+  if (!config.sockets) {
     const network = new MemoryNetwork(clock)
     return (party) => network.endpoint(party)
   }
@@ -369,7 +369,7 @@ function endpointFactory({
   })
 }
 
-function createStorage({ config: parts, directory }: ClusterResources, id: NodeId): NodeStorage {
-  if (directory === null) return new MemoryStorage(parts.disk?.(id))
+function createStorage({ config, directory }: ClusterResources, id: NodeId): NodeStorage {
+  if (directory === null) return new MemoryStorage(config.disk?.(id))
   return new DirectoryStorage({ fileSystem: new NodeFileSystem(), directory, name: nodeName(id) })
 }

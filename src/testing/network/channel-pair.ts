@@ -30,7 +30,7 @@ export class ChannelPair {
 
   constructor(options: ChannelPairOptions) {
     this.#options = options
-    const { context, links, connectionNumber: number, dialer, acceptor } = options
+    const { context, links, connectionNumber, dialer, acceptor } = options
     this.dialerChannel = new SimulatedChannel({
       context,
       process: dialer,
@@ -50,21 +50,21 @@ export class ChannelPair {
       },
     })
     const link = links.get(dialer.name, acceptor.name)
-    const backLink = links.get(acceptor.name, dialer.name)
+    const reverseLink = links.get(acceptor.name, dialer.name)
     this.#forwardPipe = new Pipe({
       context,
-      traceLabel: `${dialer.name}>${acceptor.name} #${number}`,
+      traceLabel: `${dialer.name}>${acceptor.name} #${connectionNumber}`,
       source: this.dialerChannel,
       target: this.acceptedChannel,
       link,
-      reverseLink: backLink,
+      reverseLink,
     })
     this.#backwardPipe = new Pipe({
       context,
-      traceLabel: `${acceptor.name}>${dialer.name} #${number}`,
+      traceLabel: `${acceptor.name}>${dialer.name} #${connectionNumber}`,
       source: this.acceptedChannel,
       target: this.dialerChannel,
-      link: backLink,
+      link: reverseLink,
       reverseLink: link,
     })
     Pipe.pairDirections(this.#forwardPipe, this.#backwardPipe)
@@ -74,9 +74,12 @@ export class ChannelPair {
   }
 
   get isIntact(): boolean {
-    const { dialerChannel: dialer, acceptedChannel: accepted } = this
+    const { dialerChannel, acceptedChannel } = this
     return (
-      !dialer.isClosed && !accepted.isClosed && !this.#forwardPipe.hasReset && !this.#backwardPipe.hasReset
+      !dialerChannel.isClosed &&
+      !acceptedChannel.isClosed &&
+      !this.#forwardPipe.hasReset &&
+      !this.#backwardPipe.hasReset
     )
   }
 

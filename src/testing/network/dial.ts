@@ -68,9 +68,9 @@ export class ConnectAttempt {
   retryIfBlocked(): void {
     if (this.#state !== 'held') return
     const { random } = this.#options.context
-    const { forwardLink: forward, reverseLink: back } = this.#options.route()
+    const { forwardLink, reverseLink } = this.#options.route()
     this.#state = 'handshake'
-    const roundTripMs = forward.randomLatencyMs(random) + back.randomLatencyMs(random)
+    const roundTripMs = forwardLink.randomLatencyMs(random) + reverseLink.randomLatencyMs(random)
     const callback = (): void => this.#sendUpgradeRequest()
     this.#handshakeTimer = setProcessTimer(this.#process, { delayMs: roundTripMs, callback })
   }
@@ -90,16 +90,16 @@ export class ConnectAttempt {
 
   #sendUpgradeRequest(): void {
     const { context, route } = this.#options
-    const { forwardLink: forward, isUnreachable: isStalled, listener } = route()
-    if (isStalled) {
+    const { forwardLink, isUnreachable, listener } = route()
+    if (isUnreachable) {
       this.#state = 'held'
-    } else if (listener === null || forward.refuseDials) {
+    } else if (listener === null || forwardLink.refuseDials) {
       context.counts.dialsRefused++
       this.#fail('connection refused; nothing listens there.')
     } else {
       this.#state = 'requested'
       this.#destination = listener.process
-      const delayMs = forward.randomLatencyMs(context.random)
+      const delayMs = forwardLink.randomLatencyMs(context.random)
       const callback = (): void => this.#onUpgradeRequestArrived(listener)
       setProcessTimer(listener.process, { delayMs, callback })
     }

@@ -30,26 +30,26 @@ export class ListenerTable {
     return this.#hostNameByAddress.get(hostPort(address)) ?? address.host
   }
 
-  listen(party: NetworkProcess, options: ListenOptions): Promise<Listener> {
+  listen(process: NetworkProcess, options: ListenOptions): Promise<Listener> {
     return new Promise((resolve, reject) => {
       // The promises of a terminated process never settle.
-      if (!party.isAlive) return
+      if (!process.isAlive) return
       const { host } = options
       const port = options.port === 0 ? this.#freePort(host) : options.port
       const key = hostPort({ host, port })
       if (this.#listeners.has(key)) {
         const detail = `port ${port} on ${host} is in use; choose another one, or stop what listens there.`
         const callback = (): void => reject(new VltavaError('INVALID_ARGUMENT', detail))
-        setProcessTimer(party, { delayMs: 0, callback })
+        setProcessTimer(process, { delayMs: 0, callback })
         return
       }
       const onClose = (): void => {
         this.#listeners.delete(key)
       }
-      const listener = new SimulatedListener({ process: party, options: { ...options, port }, onClose })
+      const listener = new SimulatedListener({ process, options: { ...options, port }, onClose })
       this.#listeners.set(key, listener)
-      this.#hostNameByAddress.set(key, party.name)
-      setProcessTimer(party, { delayMs: 0, callback: () => resolve(listener) })
+      this.#hostNameByAddress.set(key, process.name)
+      setProcessTimer(process, { delayMs: 0, callback: () => resolve(listener) })
     })
   }
 

@@ -56,20 +56,20 @@ export class Pipe {
   #hasReset = false
 
   constructor(options: PipeOptions) {
-    const { context, traceLabel: route, source, reverseLink: backLink } = options
+    const { context, traceLabel, source, reverseLink } = options
     this.#context = context
-    this.traceLabel = route
+    this.traceLabel = traceLabel
     this.#source = source
     this.#target = options.target
     this.#link = options.link
-    this.#reverseLink = backLink
+    this.#reverseLink = reverseLink
     this.#wasLinkBlocked = options.link.blocked
     this.#blockedAtMs = options.target.process.clock.monotonicMs()
     this.#sendWindow = new SendWindow({
       context,
-      traceLabel: route,
+      traceLabel,
       source,
-      reverseLink: backLink,
+      reverseLink,
       isPeerUnreachable: () => this.#isPeerUnreachable,
     })
   }
@@ -235,9 +235,11 @@ export class Pipe {
   }
 
   #onLinkUnblocked(): void {
-    const { random, hasRetransmitBackoff: backsOff } = this.#context
+    const { random, hasRetransmitBackoff } = this.#context
     const heldMs = Math.floor(this.#target.process.clock.monotonicMs() - this.#blockedAtMs)
-    const nextAttemptMaxMs = backsOff ? Math.max(RETRANSMIT_DELAY_MAX_MS, heldMs) : RETRANSMIT_DELAY_MAX_MS
+    const nextAttemptMaxMs = hasRetransmitBackoff
+      ? Math.max(RETRANSMIT_DELAY_MAX_MS, heldMs)
+      : RETRANSMIT_DELAY_MAX_MS
     const delayMs = this.#link.randomLatencyMs(random) + random.below(nextAttemptMaxMs)
     this.#transmitEndMs = NEVER_MS
     this.#retransmitAtMs = this.#target.process.clock.monotonicMs() + delayMs

@@ -47,8 +47,8 @@ export class SendWindow {
 
   recordDelivered(bytes: number): void {
     this.#deliveredBytes += bytes
-    const { reverseLink: backLink, source } = this.#options
-    if (backLink.blocked || source.isClosed) return
+    const { reverseLink, source } = this.#options
+    if (reverseLink.blocked || source.isClosed) return
     // Without backpressure the sender cannot observe an acknowledgement, so apply it at once and save a timer.
     if (this.bufferedBytes === 0) this.#acknowledgedBytes = this.#deliveredBytes
     else this.#scheduleAck()
@@ -77,17 +77,17 @@ export class SendWindow {
 
   #scheduleAck(): void {
     if (this.#ackTimer !== null) return
-    const { context, source, reverseLink: backLink } = this.#options
+    const { context, source, reverseLink } = this.#options
     this.#ackTimer = source.process.clock.setTimer(
-      backLink.randomLatencyMs(context.random),
+      reverseLink.randomLatencyMs(context.random),
       this.#acknowledge,
     )
   }
 
   readonly #acknowledge = (): void => {
     this.#ackTimer = null
-    const { source, reverseLink: backLink } = this.#options
-    if (source.isClosed || backLink.blocked) return
+    const { source, reverseLink } = this.#options
+    if (source.isClosed || reverseLink.blocked) return
     const hadBuffered = this.bufferedBytes > 0
     this.#acknowledgedBytes = this.#deliveredBytes
     if (hadBuffered && this.bufferedBytes === 0) source.onSendBufferDrained()
@@ -95,10 +95,10 @@ export class SendWindow {
 
   readonly #onRetransmitTimeout = (): void => {
     this.#retransmitTimer = null
-    const { context, traceLabel: route, source, isPeerUnreachable: isStalled } = this.#options
-    if (source.isClosed || !isStalled() || !this.hasUnacknowledgedBytes) return
+    const { context, traceLabel, source, isPeerUnreachable } = this.#options
+    if (source.isClosed || !isPeerUnreachable() || !this.hasUnacknowledgedBytes) return
     context.counts.retransmitTimeouts++
-    context.trace?.traceEvent(`retransmit-timeout ${route}`)
+    context.trace?.traceEvent(`retransmit-timeout ${traceLabel}`)
     source.onRetransmitTimeout()
   }
 }

@@ -222,11 +222,11 @@ export class SimulatedNetwork {
     readonly url: string
     readonly options: ConnectOptions
   }): Promise<Channel> {
-    const { process: party, url, options } = dial
+    const { process, url, options } = dial
     return new Promise((resolve, reject) => {
       const address = parseServerUrl(url)
       // The promises of a terminated process never settle.
-      if (!party.isAlive) return
+      if (!process.isAlive) return
       if (options.signal?.aborted === true) {
         reject(new VltavaError('CONNECTION_FAILED', `${url}: the caller gave up.`))
         return
@@ -234,13 +234,13 @@ export class SimulatedNetwork {
       const number = ++this.#connectAttemptCount
       const attempt: ConnectAttempt = new ConnectAttempt({
         context: this.#context,
-        process: party,
+        process,
         url,
         options,
-        traceLabel: `${party.name}>${address.host}:${address.port} #${number}`,
-        route: () => this.#route(party, address),
+        traceLabel: `${process.name}>${address.host}:${address.port} #${number}`,
+        route: () => this.#route(process, address),
         accept: (listener, onOpened) =>
-          this.#createConnection({ number, process: party, address, listener, onOpened }),
+          this.#createConnection({ number, process, address, listener, onOpened }),
         onFinished: () => this.#connectAttempts.delete(attempt),
         resolve,
         reject,
@@ -252,12 +252,12 @@ export class SimulatedNetwork {
   #route(party: NetworkProcess, address: Address): NetworkRoute {
     const listener = this.#listeners.at(address)
     const name = this.#listeners.hostNameAt(address)
-    const forward = this.#links.get(party.name, name)
-    const back = this.#links.get(name, party.name)
+    const forwardLink = this.#links.get(party.name, name)
+    const reverseLink = this.#links.get(name, party.name)
     return {
-      forwardLink: forward,
-      reverseLink: back,
-      isUnreachable: forward.blocked || back.blocked || this.#machine(name).isPoweredOff,
+      forwardLink,
+      reverseLink,
+      isUnreachable: forwardLink.blocked || reverseLink.blocked || this.#machine(name).isPoweredOff,
       listener,
     }
   }
@@ -269,12 +269,12 @@ export class SimulatedNetwork {
     readonly listener: SimulatedListener
     readonly onOpened: (channel: SimulatedChannel) => void
   }): SimulatedChannel {
-    const { number, process: party, address, listener } = ends
+    const { number: connectionNumber, process, address, listener } = ends
     const pair = new ChannelPair({
       context: this.#context,
       links: this.#links,
-      connectionNumber: number,
-      dialer: party,
+      connectionNumber,
+      dialer: process,
       acceptor: listener.process,
       address: `${address.host}:${address.port}`,
       onDialerOpened: ends.onOpened,

@@ -56,12 +56,12 @@ export async function drainPartitions(
     await consumer.assign(keys, { from: 'beginning' })
     for (;;) {
       largest.update(recorder.events)
-      const behind = findLaggingPartitions(consumer, { keys, largest, ends, isDeleted: isGone })
-      if (behind.size === 0) return { isComplete: true, laggingPartitions: behind }
+      const laggingPartitions = findLaggingPartitions(consumer, { keys, largest, ends, isDeleted: isGone })
+      if (laggingPartitions.size === 0) return { isComplete: true, laggingPartitions }
       const leftMs = restartAtMs - clock.monotonicMs()
       if (leftMs <= 0) {
         if (restartAtMs < deadlineMs) break
-        return { isComplete: false, laggingPartitions: behind }
+        return { isComplete: false, laggingPartitions }
       }
       await consumer.poll({ timeoutMs: Math.min(pollMs, leftMs) })
     }

@@ -126,13 +126,13 @@ export class RecordedConsumer {
     await this.#closeTopicConsumers()
   }
 
-  async #assign(keys: readonly TopicPartitionKey[], seekToBeginning: boolean): Promise<void> {
+  async #assign(assignedPartitions: readonly TopicPartitionKey[], seekToBeginning: boolean): Promise<void> {
     await this.#process.run(
-      { f: 'assign', keys, ...(seekToBeginning ? { seekToBeginning } : {}) },
+      { f: 'assign', keys: assignedPartitions, ...(seekToBeginning ? { seekToBeginning } : {}) },
       async () => {
         await this.#closeTopicConsumers()
-        this.#assignedPartitions = keys
-        if (seekToBeginning) for (const key of keys) this.#positions.delete(key)
+        this.#assignedPartitions = assignedPartitions
+        if (seekToBeginning) for (const key of assignedPartitions) this.#positions.delete(key)
         return { type: 'ok', error: null }
       },
     )

@@ -22,8 +22,8 @@ export class ProcessCrasher {
   }
 
   start(): void {
-    const { kernel, config: plan } = this.#options.environment
-    kernel.schedule(kernel.nowMs + plan.faultEveryMs * randomExponential(this.#random), () => {
+    const { kernel, config } = this.#options.environment
+    kernel.schedule(kernel.nowMs + config.faultEveryMs * randomExponential(this.#random), () => {
       if (this.#isStopped) return
       this.#crashRandomProcess()
       this.start()
@@ -35,15 +35,15 @@ export class ProcessCrasher {
   }
 
   #crashRandomProcess(): void {
-    const { environment: world, processes, onFault } = this.#options
+    const { environment, processes, onFault } = this.#options
     const running = processes.filter(({ isRunning }) => isRunning)
     if (running.length === 0) return
     const victim = randomElement(this.#random, running)
-    world.log(`fault crash-process ${victim.name}`)
+    environment.log(`fault crash-process ${victim.name}`)
     onFault('crash-process')
     victim.crash()
-    const { kernel, config: plan } = world
-    kernel.schedule(kernel.nowMs + faultDurationMs(this.#random, plan), () => {
+    const { kernel, config } = environment
+    kernel.schedule(kernel.nowMs + faultDurationMs(this.#random, config), () => {
       if (!this.#isStopped && !victim.isRunning) victim.restart()
     })
   }

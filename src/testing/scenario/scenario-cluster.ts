@@ -17,9 +17,9 @@ export class ScenarioCluster {
   readonly #environment: SimulationEnvironment
   readonly #processNames: () => readonly string[]
 
-  constructor({ environment: world, processNames: processes }: ScenarioClusterOptions) {
-    this.#environment = world
-    this.#processNames = processes
+  constructor({ environment, processNames }: ScenarioClusterOptions) {
+    this.#environment = environment
+    this.#processNames = processNames
   }
 
   /** The number of brokers. Their ids start at 1. */

@@ -57,9 +57,9 @@ export class ScenarioProcess {
   #currentIncarnation: ProcessIncarnation | null = null
   #isFinished = false
 
-  constructor(parts: ScenarioProcessDependencies) {
-    this.#dependencies = parts
-    this.name = parts.name
+  constructor(dependencies: ScenarioProcessDependencies) {
+    this.#dependencies = dependencies
+    this.name = dependencies.name
   }
 
   get isRunning(): boolean {
@@ -93,36 +93,36 @@ export class ScenarioProcess {
   }
 
   #start(): void {
-    const { environment: world, name, main } = this.#dependencies
-    const run: ProcessIncarnation = {
+    const { environment, name, main } = this.#dependencies
+    const currentIncarnation: ProcessIncarnation = {
       number: ++this.#startCount,
-      clock: new SimulatedClock({ kernel: world.kernel }),
+      clock: new SimulatedClock({ kernel: environment.kernel }),
     }
-    this.#currentIncarnation = run
-    world.log(`${name} starts run ${run.number}`)
-    const process = this.#createContext(run)
+    this.#currentIncarnation = currentIncarnation
+    environment.log(`${name} starts run ${currentIncarnation.number}`)
+    const process = this.#createContext(currentIncarnation)
     // Run `main` from a timer of the process's clock, so that halting that clock stops all of its code.
-    run.clock.setTimer(0, () => {
+    currentIncarnation.clock.setTimer(0, () => {
       const ended = (async () => main(process))()
       ended.then(
-        () => this.#onMainFinished(run),
-        (error: unknown) => this.#onMainFailed(run, error),
+        () => this.#onMainFinished(currentIncarnation),
+        (error: unknown) => this.#onMainFailed(currentIncarnation, error),
       )
     })
   }
 
   #createContext(run: ProcessIncarnation): SimulationProcess {
-    const { environment: world, name } = this.#dependencies
+    const { environment, name } = this.#dependencies
     const clock = withSleep(run.clock)
     return {
       name,
       run: run.number,
       clock,
-      random: world.randomStreams.stream(`process/${name}/${run.number}`),
-      client: (options = {}) => world.cluster.client({ name, clock: run.clock, options }).client,
+      random: environment.randomStreams.stream(`process/${name}/${run.number}`),
+      client: (options = {}) => environment.cluster.client({ name, clock: run.clock, options }).client,
       sleep: (ms) => clock.sleep(ms),
       log: (text) => {
-        if (this.#currentIncarnation === run) world.log(`${name}: ${text}`)
+        if (this.#currentIncarnation === run) environment.log(`${name}: ${text}`)
       },
     }
   }
@@ -135,23 +135,23 @@ export class ScenarioProcess {
 
   #onMainFailed(run: ProcessIncarnation, error: unknown): void {
     if (this.#currentIncarnation !== run) return
-    const { environment: world, onError, onFailure: onProblem } = this.#dependencies
+    const { environment, onError, onFailure } = this.#dependencies
     this.#terminate(`fails: ${String(error)}`)
     if (onError === 'fail') {
-      onProblem(`process ${this.name} threw ${String(error)}`, error)
+      onFailure(`process ${this.name} threw ${String(error)}`, error)
       return
     }
-    const { kernel } = world
+    const { kernel } = environment
     kernel.schedule(kernel.nowMs + RESTART_DELAY_MS, () => {
       if (this.#currentIncarnation === null) this.#start()
     })
   }
 
   #terminate(how: string): void {
-    const { environment: world, name } = this.#dependencies
-    world.log(`${name} ${how}`)
+    const { environment, name } = this.#dependencies
+    environment.log(`${name} ${how}`)
     this.#currentIncarnation!.clock.halt()
     this.#currentIncarnation = null
-    world.network.onProcessKilled(name)
+    environment.network.onProcessKilled(name)
   }
 }

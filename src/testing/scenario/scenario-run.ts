@@ -96,26 +96,26 @@ export class ScenarioRun<T> {
   /** @throws SimulationError on any failure. The patched globals are always restored. */
   async run(): Promise<SimulationReport<T>> {
     const { kernel, trace, nemesis } = this.#environment
-    const { resolvedOptions: resolved, scenario } = this.#options
+    const { resolvedOptions, scenario } = this.#options
     try {
       await this.#setUp()
       this.#environment.log('the scenario begins')
       nemesis.start()
-      if (resolved.faults.includes('crash-process')) this.#crasher.start()
+      if (resolvedOptions.faults.includes('crash-process')) this.#crasher.start()
       const sim = new Simulation({
-        seed: resolved.seed,
+        seed: resolvedOptions.seed,
         environment: this.#environment,
         processes: this.#processes,
         endFaults: () => this.#endFaults(),
         onFailure: (what, cause) => this.#fail(what, cause),
       })
       const value = await this.#simulateUntilSettled(async () => scenario(sim), {
-        limitMs: resolved.limitMs,
+        limitMs: resolvedOptions.limitMs,
         what: 'the scenario',
       })
       return {
         value,
-        seed: resolved.seed,
+        seed: resolvedOptions.seed,
         digest: trace.digest(),
         events: kernel.executedEventCount,
         virtualMs: kernel.nowMs,
@@ -130,8 +130,8 @@ export class ScenarioRun<T> {
   }
 
   async #setUp(): Promise<void> {
-    const { kernel, randomStreams: streams, cluster } = this.#environment
-    const random = streams.stream('start')
+    const { kernel, randomStreams, cluster } = this.#environment
+    const random = randomStreams.stream('start')
     for (const node of cluster.nodes) kernel.schedule(random.below(NODE_START_JITTER_MS), () => node.start())
     let events = 0
     await this.#simulateUntil({
@@ -182,12 +182,13 @@ export class ScenarioRun<T> {
     readonly isDone: () => boolean
     readonly timeoutMessage: () => string
   }): Promise<void> {
-    const { untilMs, isDone, timeoutMessage: onLate } = until
+    const { untilMs, isDone, timeoutMessage } = until
     const end = await this.#environment.kernel.run({
       untilMs,
       afterEvent: () => this.#firstFailure !== null || isDone(),
     })
-    if (this.#firstFailure === null && end !== 'condition' && !isDone()) this.#fail(onLate(), undefined)
+    if (this.#firstFailure === null && end !== 'condition' && !isDone())
+      this.#fail(timeoutMessage(), undefined)
     if (this.#firstFailure !== null)
       throw new Error(this.#firstFailure.description, { cause: this.#firstFailure.cause })
   }
@@ -219,19 +220,19 @@ export class ScenarioRun<T> {
     return place === null ? error.message : `${error.message} It was at ${place}.`
   }
 
-  #fail(what: string, cause: unknown): void {
-    this.#firstFailure ??= { description: what, cause }
+  #fail(description: string, cause: unknown): void {
+    this.#firstFailure ??= { description, cause }
   }
 
   #asSimulationError(thrown: unknown): unknown {
-    const { kernel, trace, recentNonIoTraceLines: highlights } = this.#environment
+    const { kernel, trace, recentNonIoTraceLines } = this.#environment
     const problem = this.#firstFailure ?? { description: showError(thrown), cause: thrown }
     return new SimulationError({
       description: problem.description,
       options: this.#options.options,
       virtualMs: kernel.nowMs,
       events: kernel.executedEventCount,
-      recentNonIoTraceLines: highlights,
+      recentNonIoTraceLines,
       trace: trace.recentLines,
       ...(problem.cause === undefined ? {} : { cause: problem.cause }),
     })

@@ -24,13 +24,13 @@ export async function simulate<T>(
   scenario: Scenario<T>,
 ): Promise<SimulationReport<T>> {
   checkScenario(scenario, 'simulate')
-  const resolved = resolveSimulateOptions(options)
+  const resolvedOptions = resolveSimulateOptions(options)
   if (NondeterministicApiGuard.isInstalled) {
     const detail = 'simulate: another simulation runs in this process; await it before the next one begins.'
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
   checkRealTimers('simulate')
-  return await new ScenarioRun({ options, resolvedOptions: resolved, scenario }).run()
+  return await new ScenarioRun({ options, resolvedOptions, scenario }).run()
 }
 
 /** The totals of `simulateMany`, over all seeds. */

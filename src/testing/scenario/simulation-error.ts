@@ -25,13 +25,13 @@ export class SimulationError extends Error {
   readonly trace: readonly string[]
 
   constructor(parts: SimulationErrorDetails) {
-    const { description: what, options, virtualMs, events, recentNonIoTraceLines: highlights } = parts
+    const { description, options, virtualMs, events, recentNonIoTraceLines } = parts
     const repro = formatReproductionCall(options)
     const lines = [
-      `seed ${options.seed}, ${virtualMs.toFixed(3)} ms of virtual time, event ${events}: ${what}`,
+      `seed ${options.seed}, ${virtualMs.toFixed(3)} ms of virtual time, event ${events}: ${description}`,
       `run it again: ${repro}`,
       `what happened last (more of it in \`trace\`):`,
-      ...highlights.map(
+      ...recentNonIoTraceLines.map(
         (line) =>
           `  ${line.length > TRACE_LINE_MAX_CHARACTERS ? `${line.slice(0, TRACE_LINE_MAX_CHARACTERS)}...` : line}`,
       ),

@@ -44,16 +44,16 @@ export class Simulation {
   readonly #clock: SimulatedClock
 
   /** Internal; use `simulate()`. */
-  constructor(parts: SimulationDependencies) {
-    const { seed, environment: world, processes } = parts
+  constructor(dependencies: SimulationDependencies) {
+    const { seed, environment, processes } = dependencies
     this.seed = seed
-    this.#dependencies = parts
-    this.#environment = world
-    this.#clock = new SimulatedClock({ kernel: world.kernel })
+    this.#dependencies = dependencies
+    this.#environment = environment
+    this.#clock = new SimulatedClock({ kernel: environment.kernel })
     this.clock = withSleep(this.#clock)
-    this.random = world.randomStreams.stream('scenario')
+    this.random = environment.randomStreams.stream('scenario')
     this.cluster = new ScenarioCluster({
-      environment: world,
+      environment,
       processNames: () => processes.map(({ name }) => name),
     })
   }
@@ -84,7 +84,7 @@ export class Simulation {
         `process: the name must be ${allowed}; got ${JSON.stringify(name)}.`,
       )
     }
-    const { environment: world, processes, onFailure: onProblem } = this.#dependencies
+    const { environment, processes, onFailure } = this.#dependencies
     if (processes.some((other) => other.name === name)) {
       throw new VltavaError('INVALID_ARGUMENT', `process: there is a process "${name}" already.`)
     }
@@ -97,7 +97,7 @@ export class Simulation {
         `process: onError must be "fail" or "restart", got ${String(onError)}.`,
       )
     }
-    const process = new ScenarioProcess({ environment: world, name, main, onError, onFailure: onProblem })
+    const process = new ScenarioProcess({ environment, name, main, onError, onFailure })
     processes.push(process)
     process.restart()
     return process

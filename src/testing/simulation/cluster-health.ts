@@ -17,10 +17,10 @@ export function activeControllerImage(cluster: SimulatedCluster): ClusterImage |
 /** Describes the first health problem; null if all nodes are ready, all ISRs are full and no reassignment is in progress. */
 export function unhealthyReason(
   cluster: SimulatedCluster,
-  { nodeAllowedDown: dead, topics }: ExpectedHealth = { nodeAllowedDown: null, topics: [] },
+  { nodeAllowedDown, topics }: ExpectedHealth = { nodeAllowedDown: null, topics: [] },
 ): string | null {
   for (const node of cluster.nodes) {
-    if (node.id !== dead && !node.isReady)
+    if (node.id !== nodeAllowedDown && !node.isReady)
       return `${node.name} is ${node.run === null ? 'down' : 'not ready'}`
   }
   const image = activeControllerImage(cluster)
@@ -28,7 +28,7 @@ export function unhealthyReason(
   for (const { name } of topics) if (!image.topicIds.has(name)) return `topic ${name} is not there yet`
   for (const { name, partitions } of image.topics.values()) {
     for (const { partition, leader, isr, elr, replicas, observers, reassignment } of partitions) {
-      const expected = replicas.filter((id) => id !== dead && !observers.includes(id))
+      const expected = replicas.filter((id) => id !== nodeAllowedDown && !observers.includes(id))
       if (leader === null)
         return `${name}/${partition} has no leader (ISR ${isr.join(',')}, ELR ${elr.join(',')})`
       if (reassignment !== null)

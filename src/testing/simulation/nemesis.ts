@@ -92,11 +92,11 @@ export class Nemesis {
   }
 
   #scheduleNextFault(): void {
-    const { kernel, random, config: plan } = this.#options
-    kernel.schedule(kernel.nowMs + plan.faultEveryMs * randomExponential(random), () => {
+    const { kernel, random, config } = this.#options
+    kernel.schedule(kernel.nowMs + config.faultEveryMs * randomExponential(random), () => {
       if (this.#isStopped) return
       if (this.#wipedNodeId === null || this.#options.mayInjectAfterWipe?.(this.#wipedNodeId) !== false)
-        this.#inject(randomElement(random, plan.faults))
+        this.#inject(randomElement(random, config.faults))
       this.#scheduleNextFault()
     })
   }
@@ -223,14 +223,14 @@ export class Nemesis {
 
   #injectNetworkFault(name: 'partition' | 'cut' | 'break' | 'slow-link', node: SimulatedNode): boolean {
     const { network, random, cluster } = this.#options
-    const { hostNames: parties } = cluster
+    const { hostNames } = cluster
     const other = randomElement(
       random,
-      parties.filter((party) => party !== node.name),
+      hostNames.filter((party) => party !== node.name),
     )
     switch (name) {
       case 'partition':
-        network.partition(this.#randomPartitionGroups(node.name, parties))
+        network.partition(this.#randomPartitionGroups(node.name, hostNames))
         this.#afterFaultDuration(() => network.heal())
         return true
       case 'cut':
@@ -314,15 +314,15 @@ export class Nemesis {
   }
 
   #afterFaultDuration(act: () => void): void {
-    const { kernel, random, config: plan } = this.#options
-    kernel.schedule(kernel.nowMs + faultDurationMs(random, plan), () => {
+    const { kernel, random, config } = this.#options
+    kernel.schedule(kernel.nowMs + faultDurationMs(random, config), () => {
       if (!this.#isStopped) act()
     })
   }
 
   #restoreNetworkSpeed(node: SimulatedNode): void {
-    const { network, config: plan, cluster } = this.#options
-    const { latency, bytesPerMs } = plan
+    const { network, config, cluster } = this.#options
+    const { latency, bytesPerMs } = config
     for (const party of cluster.hostNames) {
       if (party === node.name) continue
       network.setLink(node.name, party, { latency, bytesPerMs })

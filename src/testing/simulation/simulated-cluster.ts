@@ -118,16 +118,16 @@ export class SimulatedCluster {
       name = `client-${number}`,
       clock = new SimulatedClock({ kernel, onCall: () => this.#onProcessCallback(null) }),
     } = given
-    const counted = new HaltableClock(clock)
+    const timerCountingClock = new HaltableClock(clock)
     const client = createTestClient(given.options ?? {}, {
       bootstrap: this.bootstrap,
       nodeSettings: this.#options.settings,
       defaultAuth: this.#options.auth ?? operatorAuth(simulatedSecret(), clock),
-      clock: counted,
+      clock: timerCountingClock,
       random: streams.stream(`client-${number}`),
       transport: () => network.endpoint({ name, clock }),
     })
-    const made = { name, client, clock, timerCountingClock: counted }
+    const made = { name, client, clock, timerCountingClock }
     this.clients.push(made)
     return made
   }

@@ -112,24 +112,19 @@ export class SimulatedDisk {
 
   #randomFault(kind: FileOperation['kind'], path: string): InjectedFault {
     const { random, onFault } = this.#options
-    const {
-      shortWritesPerMille: shortWrites,
-      failedSyncsPerMille: failedSyncs,
-      full,
-      isFullForSegmentWrites: fullForRecords,
-    } = this.faults
+    const { shortWritesPerMille, failedSyncsPerMille, full, isFullForSegmentWrites } = this.faults
     if (
       (full && OPERATIONS_NEEDING_SPACE.has(kind)) ||
-      (fullForRecords && kind === 'write' && SEGMENT_PATH_PATTERN.test(path))
+      (isFullForSegmentWrites && kind === 'write' && SEGMENT_PATH_PATTERN.test(path))
     ) {
       onFault('disk-full')
       return posixError('ENOSPC', path)
     }
-    if (kind === 'write' && shortWrites > 0 && random.below(1_000) < shortWrites) {
+    if (kind === 'write' && shortWritesPerMille > 0 && random.below(1_000) < shortWritesPerMille) {
       onFault('short-write')
       return { writeBytes: 1 + random.below(64) }
     }
-    if (kind === 'sync' && failedSyncs > 0 && random.below(1_000) < failedSyncs) {
+    if (kind === 'sync' && failedSyncsPerMille > 0 && random.below(1_000) < failedSyncsPerMille) {
       onFault('failed-sync')
       return posixError('EIO', path)
     }

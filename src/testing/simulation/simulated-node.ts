@@ -82,17 +82,9 @@ export class SimulatedNode {
   /** Begins startup; `server` is set once it completes. Does nothing if the node is running. */
   start(): void {
     if (this.run !== null) return
-    const {
-      kernel,
-      streams,
-      network,
-      onTrace,
-      onLoggedError,
-      onLogEvent,
-      beforeTimerCallback: onCall,
-      id,
-    } = this.#options
-    const clock = new SimulatedClock({ kernel, ...this.clockSettings, onCall })
+    const { kernel, streams, network, onTrace, onLoggedError, onLogEvent, beforeTimerCallback, id } =
+      this.#options
+    const clock = new SimulatedClock({ kernel, ...this.clockSettings, onCall: beforeTimerCallback })
     const run = this.#lifecycle.begin({ clock, isStopping: false }, ({ reason, error }) =>
       this.#onFailed(run, reason, error),
     )

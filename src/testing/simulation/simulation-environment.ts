@@ -50,8 +50,8 @@ export class SimulationEnvironment {
   readonly #lastDiskFaultMs = new Map<NodeId, number>()
 
   constructor({
-    streams,
-    config: plan,
+    streams: randomStreams,
+    config,
     faultHooks,
     onLine,
     onTurn,
@@ -61,32 +61,32 @@ export class SimulationEnvironment {
     const onTrace = (text: string): void => this.log(text)
     const cpu = createNodeCpu()
     const kernel = new SimulationKernel({
-      random: streams.stream('order'),
+      random: randomStreams.stream('order'),
       runInOneLoopTurn: createMacrotaskRunner(),
       onTurn,
       onStray,
     })
     const network = new SimulatedNetwork({
-      random: streams.stream('network'),
+      random: randomStreams.stream('network'),
       onEvent: (event) => this.trace.add(event),
       crc32c: (bytes) => cpu.crc32c(bytes),
-      link: { latency: plan.latency, bytesPerMs: plan.bytesPerMs },
-      backsOff: plan.faults.includes('blackout'),
+      link: { latency: config.latency, bytesPerMs: config.bytesPerMs },
+      backsOff: config.faults.includes('blackout'),
     })
     const shared = { kernel, network, onTrace }
-    this.config = plan
-    this.randomStreams = streams
+    this.config = config
+    this.randomStreams = randomStreams
     this.kernel = kernel
     this.network = network
     this.trace = new Trace({ digest: createNodeDigest(), nowMs: () => kernel.nowMs, onLine })
     this.cluster = new SimulatedCluster({
       ...clusterOptions,
       ...shared,
-      streams,
-      nodes: plan.nodes,
-      voters: plan.voters,
-      racks: plan.racks ?? null,
-      diskSpeed: plan.disk,
+      streams: randomStreams,
+      nodes: config.nodes,
+      voters: config.voters,
+      racks: config.racks ?? null,
+      diskSpeed: config.disk,
       onDiskFault: (node, name) => {
         if (name !== 'short-write') this.#lastDiskFaultMs.set(node, kernel.nowMs)
         clusterOptions.onDiskFault?.(node, name)
@@ -95,9 +95,9 @@ export class SimulationEnvironment {
     this.nemesis = new Nemesis({
       ...faultHooks,
       ...shared,
-      config: plan,
+      config,
       cluster: this.cluster,
-      random: streams.stream('nemesis'),
+      random: randomStreams.stream('nemesis'),
     })
   }
 

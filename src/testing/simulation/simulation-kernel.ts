@@ -149,8 +149,8 @@ class EventLoopDriver {
   #error: { readonly thrown: unknown } | null = null
   #isFirstEventOfTurn = true
 
-  constructor(parts: EventLoopDriverOptions) {
-    this.#options = parts
+  constructor(options: EventLoopDriverOptions) {
+    this.#options = options
     const step = (): void => this.#checkAndRunNextEvent()
     this.#loopTurnCallbacks = [
       ...Array.from({ length: EVENTS_PER_EVENT_LOOP_TURN }, () => step),

@@ -94,7 +94,7 @@ interface FakeLog {
   logStartOffset: number
   /** Up to here old records are being removed; the log start follows. */
   trimmingTo: number
-  readonly readableFrom: number
+  readonly firstReadableOffset: number
   logEndOffset: number
   flushedOffset: number
   compaction: { compactedBelow: number }
@@ -109,7 +109,7 @@ export class FakeReplica {
   readonly log: FakeLog = {
     logStartOffset: 0,
     trimmingTo: 0,
-    get readableFrom() {
+    get firstReadableOffset() {
       return Math.max(this.logStartOffset, this.trimmingTo)
     },
     logEndOffset: 0,

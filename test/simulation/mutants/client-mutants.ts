@@ -20,8 +20,8 @@ export const CLIENT_MUTANTS: readonly Mutant[] = [
     item: 'REP-34, REP-35',
     edit: {
       file: 'src/broker/partition/readable-replica.ts',
-      text: 'return Math.min(core.highWatermark, core.logEndOffset, log.logEndOffset)',
-      replacement: 'return core.logEndOffset',
+      text: 'return Math.min(stateMachine.highWatermark, stateMachine.logEndOffset, log.logEndOffset)',
+      replacement: 'return stateMachine.logEndOffset',
     },
     killer: { kind: 'simulation', expected: /REP-35\b|CHK-/ },
   },

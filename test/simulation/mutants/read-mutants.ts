@@ -26,8 +26,8 @@ export const READ_MUTANTS: readonly Mutant[] = [
     item: 'MONOTONIC',
     edit: {
       file: 'src/client/session/one-shot-reader.ts',
-      text: 'session?.replace(met, committed)',
-      replacement: 'session?.forget(met)',
+      text: 'session?.replace(reachedTokenPositions, committed)',
+      replacement: 'session?.forget(reachedTokenPositions)',
     },
     killer: { kind: 'simulation', expected: /MONOTONIC/ },
   },

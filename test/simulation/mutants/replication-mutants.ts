@@ -245,8 +245,8 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     item: 'REP-20',
     edit: {
       file: 'src/replication/partition-leader.ts',
-      text: 'const highWatermarkAdvanced = !this.isBelowMinIsr && this.#highWatermark.raiseTo(this.#minReplicatedOffset())',
-      replacement: 'const highWatermarkAdvanced = this.#highWatermark.raiseTo(this.#minReplicatedOffset())',
+      text: '!this.isBelowMinIsr && this.#highWatermark.raiseTo(this.#minReplicatedOffset())',
+      replacement: 'this.#highWatermark.raiseTo(this.#minReplicatedOffset())',
     },
     killer: { kind: 'simulation', expected: /REP-20\b/ },
   },

@@ -35,7 +35,7 @@ function atRest(options: Partial<AtRestOptions> = {}): ClusterAtRest {
         isReady: !down.has(id) && !notReady.has(id),
       }))
     },
-    runningNodes: () => nodes.filter(({ id }) => !down.has(id)).map((node) => node.runningNodes()),
+    runningNodes: () => nodes.filter(({ id }) => !down.has(id)).map((node) => node.observed()),
     node: (id: number) => ({ disk: { fileSystem: nodes[id - 1]!.files.fileSystem } }),
   }
   return new ClusterAtRest(cluster as unknown as SimulatedCluster, {

@@ -134,7 +134,7 @@ class SimulationRun {
       copies: this.#copies,
       newestMetadata: () => this.#invariants.newestMetadata,
       hasFlips: () => this.#bitFlips.left.length > 0,
-      hasCutLinks: () => this.#network.hasBlockedLinks,
+      hasBlockedLinks: () => this.#network.hasBlockedLinks,
     })
     this.#bitFlips = new BitFlips({
       ...this.#common(),

@@ -15,7 +15,7 @@ export interface SpareNodesOptions {
   readonly newestMetadata: () => ClusterImage | null
   /** Whether flipped bits still need a repair from other replicas. */
   readonly hasFlips: () => boolean
-  readonly hasCutLinks: () => boolean
+  readonly hasBlockedLinks: () => boolean
 }
 
 export class SpareNodes {
@@ -89,10 +89,10 @@ export class SpareNodes {
    * min.insync.replicas=1 the replaced disk could then be the only copy that counts.
    */
   #areOthersSound(id: NodeId): boolean {
-    const { cluster, hasCutLinks } = this.#options
+    const { cluster, hasBlockedLinks } = this.#options
     const hasRoom = ({ disk, server }: SimulatedNode): boolean =>
       !disk.faults.full && server?.directory.readOnlyReason === null
-    return !hasCutLinks() && cluster.nodes.every((node) => node.id === id || hasRoom(node))
+    return !hasBlockedLinks() && cluster.nodes.every((node) => node.id === id || hasRoom(node))
   }
 
   /** The controllers that lost their disk and have no vote with the new one. */
