@@ -9,7 +9,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
     edit: {
       file: 'src/metadata/cluster-image.ts',
       text: 'return !broker.cordoned',
-      replacement: 'return !broker.cordoned || isActive(broker)',
+      replacement: 'return !broker.cordoned || isBrokerActive(broker)',
     },
     killer: { kind: 'simulation', expected: /REMOVAL\b/ },
   },
@@ -65,7 +65,7 @@ export const PLACEMENT_MUTANTS: readonly Mutant[] = [
       file: 'src/metadata/placement/place-new-partitions.ts',
       text: 'const all = [...image.brokers.values()].filter(mayTakeReplicas)',
       replacement:
-        'const all = [...image.brokers.values()].filter((one) => first !== null || mayTakeReplicas(one))',
+        'const all = [...image.brokers.values()].filter((one) => firstPartitionReplicas !== null || mayTakeReplicas(one))',
     },
     killer: { kind: 'simulation', expected: /REMOVAL\b/ },
   },

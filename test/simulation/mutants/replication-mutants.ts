@@ -135,7 +135,7 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
       file: 'src/replication/partition-leader.ts',
       text: '.map((id) => new FollowerProgress(id, isr.includes(id) ? nowMs : Number.NEGATIVE_INFINITY))',
       replacement: `.map((id) => {
-        const log = options.epochs as EpochView & { known?: Map<NodeId, FollowerProgress> }
+        const log = options.epochs as typeof options.epochs & { known?: Map<NodeId, FollowerProgress> }
         log.known ??= new Map()
         const known = log.known.get(id) ?? new FollowerProgress(id, isr.includes(id) ? nowMs : -Infinity)
         log.known.set(id, known)
