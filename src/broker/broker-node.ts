@@ -73,7 +73,7 @@ import { LogMaintenance } from './upkeep/log-maintenance.ts'
 export interface BrokerNodeOptions {
   readonly environment: BrokerEnvironment
   readonly settings: BrokerSettings
-  /** The node's settings. The broker applies dynamic config changes to them. */
+  /** The broker applies dynamic config changes to these settings. */
   readonly currentSettings: CurrentSettings
   /** Authentication, ACLs and quotas. The broker feeds it each metadata image. */
   readonly guard: SecurityServices
@@ -110,9 +110,7 @@ export class BrokerNode {
   readonly #followerThrottle: ReassignmentThrottle
   readonly #followerFetchHandler: FollowerFetch
   readonly #metadataNotifier: MetadataNotifier
-  /** Requests that wait for this broker to apply a metadata offset. */
   readonly #metadataOffsetWaiters: ThresholdWaiters
-  /** Whether the previous run flushed every log before it exited. */
   readonly #wasCleanShutdown: boolean
   readonly #backgroundLoops: Promise<void>[] = []
   readonly #lagCheck: LagCheck
@@ -295,7 +293,7 @@ export class BrokerNode {
     }
   }
 
-  /** The metadata image that clients see. It may be older than the newest one fetched. */
+  /** The metadata image that clients see, which may lag the newest one fetched. */
   get image(): ClusterImage {
     return this.registry.appliedImage
   }
@@ -359,7 +357,7 @@ export class BrokerNode {
     throw new VltavaError('BROKER_FENCED', `Broker ${this.#options.identity.nodeId} is starting.${why}`)
   }
 
-  /** Starts the background tasks and returns at once. The broker serves once `isReady` is true. */
+  /** Starts the background tasks. The broker serves once `isReady` is true. */
   start(): void {
     const { environment, settings } = this.#options
     const onFatal = (task: string) => (error: unknown) => environment.process.fail(`${task} stopped`, error)
@@ -465,7 +463,6 @@ export class BrokerNode {
     return this.#options.directory.readOnlyReason !== null
   }
 
-  /** Checks for unreachable brokers and a full disk. A change of the disk state triggers a heartbeat. */
   #checkPeersAndDisk(): void {
     this.#followerLiveness.tick()
     if (this.fetchers.checkLeaders(this.#peerProber.unreachablePeers)) this.#peerProber.start()
@@ -505,7 +502,7 @@ export class BrokerNode {
     const { currentSettings, environment } = this.#options
     const { changed, ignored } = currentSettings.onImage(image)
     for (const setting of changed) environment.log.info('setting-changed', { ...setting })
-    // This release rejects a dynamic setting's value, which a newer release may have written.
+    // A dynamic config value that this release rejects; a newer release may have written it.
     for (const setting of ignored) environment.log.warn('setting-ignored', { ...setting })
     const hasChanged = changed.length > 0
     if (hasChanged) this.#maintenance.settingsChanged()

@@ -19,7 +19,7 @@ export type TargetAssignment = ReadonlyMap<PartitionKey, string>
 
 interface CandidateMember {
   readonly member: Subscriber
-  /** How many more assignment units the member gets from this pool. */
+  /** How many more units (sets of co-assigned partitions) the member gets from this pool. */
   unitsToReceive: number
   /** The member's unit count over all pools that are balanced together. */
   readonly load: { units: number }
@@ -33,7 +33,7 @@ interface CoAssignedPartitions {
   readonly previousOwner: CandidateMember | undefined
 }
 
-/** Assignment units whose topics have the same subscribers. */
+/** Partitions of the topics that have the same subscribers. */
 interface SameSubscribersPool {
   readonly candidates: readonly CandidateMember[]
   readonly units: readonly CoAssignedPartitions[]

@@ -63,7 +63,7 @@ export class ClassicGroup {
   #joinDeadlineMs = NEVER
   #initialDelayEndMs: number | null = null
 
-  /** @param stored null for a new group. Stored members get a full session timeout to find this coordinator. */
+  /** `storedGeneration` is null for a new group. Stored members get a full session timeout to find this coordinator. */
   constructor(groupId: string, storedGeneration: Generation | null, ctx: CoordinatorContext) {
     this.#groupId = groupId
     this.#storedGeneration = storedGeneration
@@ -171,7 +171,6 @@ export class ClassicGroup {
     else respond(member, { ...this.#joinResult(member), leaderId, members: [] }, ctx)
   }
 
-  /** @throws VltavaError REBALANCE_IN_PROGRESS, INCONSISTENT_GROUP_PROTOCOL, GROUP_MAX_SIZE_REACHED, or as `heartbeat` */
   sync(request: SyncRequest, pendingRequestId: RequestId, ctx: CoordinatorContext): void {
     const member = this.#validateMember(request)
     if (this.#phase === 'joining') throw this.#rebalanceError()
@@ -187,7 +186,7 @@ export class ClassicGroup {
     if (this.#phase === 'stable') respond(member, this.#syncResult(member), ctx)
   }
 
-  /** @returns whether the member must rejoin @throws VltavaError UNKNOWN_MEMBER_ID, FENCED_INSTANCE_ID, ILLEGAL_GENERATION */
+  /** Returns whether the member must rejoin. */
   heartbeat(request: MemberGeneration, ctx: CoordinatorContext): boolean {
     const member = this.#validateMember(request)
     member.isConnected = true
@@ -276,7 +275,7 @@ export class ClassicGroup {
     return found
   }
 
-  /** @returns the protocol that the group would select with this member */
+  /** Returns the protocol that the group would select with this member. */
   #checkCompatible({ protocolType }: JoinRequest, member: Member, previous: Member | undefined): string {
     const others = this.#memberList.filter((other) => other !== previous)
     if (others.length >= MEMBERS_PER_GROUP_MAX) {

@@ -1,4 +1,4 @@
-// JoinGroup and SyncGroup wait for other members, so each has a `RequestId` that gets exactly one `Reply`, now or later.
+// JoinGroup and SyncGroup wait for other members, so each has a `RequestId` that gets exactly one reply, now or later.
 import type { VltavaError } from '../model/errors.ts'
 import type { ClassicMemberInfo, GenerationMember } from './group-records.ts'
 

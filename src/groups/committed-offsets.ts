@@ -66,8 +66,7 @@ export class CommittedOffsets {
   }
 
   /**
-   * Replaces offsets of deleted topics with placeholders, so that a recreated topic is read from the start. Call on topic
-   * changes.
+   * Call it when topics change. Replaces deleted topics' offsets with placeholders, so a recreated topic is read from the start.
    */
   markDeletedTopics(ctx: CoordinatorContext): void {
     const deleted: { readonly topic: TopicName; readonly committedAtMs: number }[] = []
@@ -122,10 +121,7 @@ export class CommittedOffsets {
     return [...found.values()]
   }
 
-  /**
-   * Writes a deleted topic's placeholder offsets before its tombstones, so a partial write still shows that the group consumed
-   * it.
-   */
+  /** Writes the placeholders before the tombstones, so a partial write still shows that the group consumed the topic. */
   #putDeletedTopicPlaceholders(
     {
       topic,

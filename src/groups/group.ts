@@ -62,7 +62,7 @@ export class Group {
   #members: Membership
   #classicGroup: ClassicGroup | null
 
-  /** @param stored the replayed state; the group takes ownership and mutates it */
+  /** The group takes ownership of `stored`, the replayed state, and mutates it. */
   constructor(groupId: string, stored: StoredGroup, ctx: CoordinatorContext) {
     this.groupId = groupId
     this.#members = new Membership(groupId, stored, ctx)
@@ -137,13 +137,13 @@ export class Group {
     throw new VltavaError('GROUP_ID_NOT_FOUND', `There is no group ${JSON.stringify(this.groupId)}.`)
   }
 
-  /** @throws VltavaError UNKNOWN_MEMBER_ID if the group is not classic; the client then rejoins and learns the real cause */
+  /** Throws UNKNOWN_MEMBER_ID if the group is not classic; the client then rejoins and learns the real cause. */
   requireClassic(): ClassicGroup {
     if (this.#classicGroup === null) throw unknownMemberError(this.groupId)
     return this.#classicGroup
   }
 
-  /** @returns an error or null for each offset @throws VltavaError if the sender may not commit at all */
+  /** Returns an error or null for each offset. Throws if the sender may not commit at all. */
   commit(
     request: OffsetCommitRequest,
     ends: LogEndsByPartition,
@@ -188,7 +188,7 @@ export class Group {
     })
   }
 
-  /** @returns the subscribed topics, whose offsets are kept @throws VltavaError NON_EMPTY_GROUP if subscriptions are unknown */
+  /** Returns the subscribed topics, whose offsets are kept. Throws NON_EMPTY_GROUP if the subscriptions are unknown. */
   deleteOffsets(
     targets: readonly { readonly topic: TopicName; readonly partition: PartitionIndex }[],
     ctx: CoordinatorContext,

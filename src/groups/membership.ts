@@ -79,7 +79,7 @@ export class Membership {
   readonly #ownedPartitions = new Set<PartitionKey>()
   #targetAssignment = new Map<PartitionKey, string>()
   #topics = new Set<TopicName>()
-  /** The state of the subscribed topics when the target assignment was last computed. */
+  /** The fingerprint of the subscribed topics when the target assignment was last computed. */
   #topicsFingerprint = ''
   #epoch: number
   #changedAtMs: number

@@ -1,10 +1,10 @@
 // Heap size estimates for the coordinator's memory budgets, measured on Node 20.
 import type { MemberMetadata } from './group-records.ts'
 
-/** Per group, excluding members and offsets. */
+/** Excludes the group's members and offsets. */
 export const HEAP_BYTES_PER_GROUP = 1_536
 export const HEAP_BYTES_PER_OFFSETS_TOPIC = 256
-/** Per member, including its ids and connection state. */
+/** Includes the member's ids and connection state. */
 export const HEAP_BYTES_PER_MEMBER = 2_048
 /** Per partition, in both the target and the current assignment. */
 export const ASSIGNED_PARTITION_BYTES = 160

@@ -25,7 +25,7 @@ export function isAcceptableEpoch(
   return [...toKeys(owned)].every((key) => current.assigned.has(key) || current.revoking.has(key))
 }
 
-/** @returns `current` itself if nothing changes, so that unaffected members write no record */
+/** Returns `current` itself if nothing changes, so that unaffected members write no record. */
 export function reconcile(
   current: CurrentAssignment,
   reported: MemberReportedState,

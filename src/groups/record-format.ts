@@ -142,7 +142,7 @@ function toTopicLists(epochs: PartitionEpochs): Encodable<typeof TOPIC_PARTITION
   }))
 }
 
-/** @returns null for an unknown record type, which Kafka skips too (KIP-915) @throws VltavaError if it is malformed */
+/** Returns null for an unknown record type, which Kafka skips too (KIP-915). Throws if the record is malformed. */
 export function decodeRecord({ key, value }: RecordBytes): GroupRecord | null {
   const decoder = new Decoder(key, 0, '', 0, false)
   const read = <F extends Field>(field: F): Decoded<F> =>

@@ -71,7 +71,6 @@ export class BrokerLifecycle {
   /** Whether the last heartbeat response said that this broker no longer leads any partition. */
   #mayShutDown = false
   #isHeartbeatDue = false
-  /** When the active controller last responded to a heartbeat. */
   #lastHeartbeatResponseAtMs = Number.NEGATIVE_INFINITY
 
   constructor(options: BrokerLifecycleOptions) {
@@ -97,7 +96,6 @@ export class BrokerLifecycle {
       // Time spent on a failed heartbeat counts toward the interval, so that the retry comes within the session timeout.
       const waitedMs =
         this.#lastHeartbeatResponseAtMs < sentAtMs ? environment.clock.monotonicMs() - sentAtMs : 0
-      // If `heartbeatNow` was called during the request, send the next heartbeat at once.
       if (!this.#isHeartbeatDue) await sleeper.sleep(Math.max(0, settings.heartbeatIntervalMs - waitedMs))
     }
   }
@@ -134,7 +132,7 @@ export class BrokerLifecycle {
     log.info('controlled-shutdown', { moved: this.#mayShutDown, ...(reason === null ? {} : { reason }) })
   }
 
-  /** Call it when the state that heartbeats report has changed. */
+  /** Call it when the broker state that heartbeats report has changed. */
   heartbeatNow(): void {
     this.#isHeartbeatDue = true
     this.#options.sleeper.wake()

@@ -19,7 +19,7 @@ const DISCOVERY_PAUSE_MS = 50
  * still open within broker.disconnect.grace.ms.
  */
 const DELAY_BEFORE_RELAYING_MS = 100
-/** If connecting through another voter takes this long, discovery restarts: a new controller may have been elected. */
+/** If a relayed connection takes this long to open, discovery restarts: a new controller may have been elected. */
 const RELAY_CONNECT_TIMEOUT_MS = 500
 const RELAYED_CONNECTION_ADVICE =
   'check the network between this broker and the controller; it returns to the direct link by itself'
@@ -49,7 +49,7 @@ export interface ControllerAddress {
   readonly isVoter: boolean
 }
 
-/** The configured controllers, and the other voters in the image. */
+/** The configured controllers, plus the other voters in the metadata image. */
 export function knownControllers(
   listed: readonly Omit<ControllerAddress, 'isVoter'>[],
   image: ClusterImage,
@@ -74,7 +74,6 @@ export class ControllerChannel {
   readonly #voters: ControllerChannelOptions['voters']
   readonly #relay: ControllerRelay
   #activeRoute: ControllerRoute | null = null
-  /** The voter that relayed the last connection to the controller; null if that was direct. */
   #lastRelayNodeId: NodeId | null = null
   #discovery: Promise<ControllerRoute | null> | null = null
   #removeCloseListener: () => void = () => {}
@@ -274,10 +273,7 @@ export class ControllerChannel {
       : this.#activateRoute({ controllerId: controller.nodeId, connection, viaNodeId: null })
   }
 
-  /**
-   * Connects through another voter if the controller is silent. `direct`: it responded, or no voter can relay. `undecided`: timed
-   * out.
-   */
+  /** `direct`: the controller responded, or no voter can relay to it. `undecided`: timed out. */
   async #relayIfControllerSilent(
     controllerId: NodeId,
     responses: DiscoveryResponses,

@@ -6,7 +6,7 @@ import type { Connection } from '../../net/connection.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 
 const CHECK_INTERVAL_MS = 1_000
-/** The direct connection to the controller is used again after this many successful probes in a row, to avoid flapping. */
+/** Consecutive successful probes before the direct connection is used again, to avoid flapping. */
 const PROBES_BEFORE_DIRECT_ROUTE = 2
 /**
  * An unused relayed connection stays open for this many periodic checks, so that the controller first hears from this broker on
@@ -28,9 +28,8 @@ export interface ControllerRelayOptions {
   readonly environment: Pick<BrokerEnvironment, 'clock' | 'log' | 'process'>
   readonly connectVia: ConnectViaRelay
   readonly activeRoute: () => ControllerRoute | null
-  /** @returns the direct connection to the controller if it responds to a probe, else null */
+  /** Resolves to null unless the controller responds on the direct connection. */
   readonly probeDirectConnection: (controllerId: NodeId) => Promise<Connection | null>
-  /** Called when the controller is directly reachable again while a relayed connection is in use. */
   readonly onDirectRouteRestored: (route: ControllerRoute) => void
 }
 

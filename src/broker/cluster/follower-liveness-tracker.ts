@@ -7,7 +7,7 @@ const SILENCE_PER_TICK_MAX_MS = 1_000
 /** A follower counts as down after this much silence, or a multiple of replica.fetch.wait.max.ms if that is longer. */
 const SILENCE_UNTIL_DOWN_MIN_MS = 2_000
 const SILENT_FETCH_WAITS_UNTIL_DOWN = 3
-/** A follower that is silent for this long plus replica.fetch.wait.max.ms is probed for reachability. */
+/** A follower that is silent for this long plus replica.fetch.wait.max.ms is probed. */
 const SILENCE_BEFORE_PROBE_MS = 500
 
 interface FollowerLiveness {
@@ -29,7 +29,6 @@ export interface FollowerLivenessOptions {
 export class FollowerLivenessTracker implements FollowerHealth {
   readonly #options: FollowerLivenessOptions
   readonly #livenessByFollower = new Map<NodeId, FollowerLiveness>()
-  /** The time at the last tick, on a clock that excludes stalls of this process. */
   #elapsedExcludingPausesMs = 0
   #tickedAtMs: number
 
@@ -61,7 +60,7 @@ export class FollowerLivenessTracker implements FollowerHealth {
     return this.#livenessByFollower.get(replicaId)?.isDiskFull ?? false
   }
 
-  /** Calls `onFollowerSilent` if any of these followers, which commits are waiting for, is silent. */
+  /** Calls `onFollowerSilent` if any of these followers is silent. */
   reportIfAnySilent(replicaIds: readonly NodeId[]): void {
     const suspiciousMs = this.#options.fetchWaitMaxMs() + SILENCE_BEFORE_PROBE_MS
     if (replicaIds.some((replicaId) => this.silentMs(replicaId) > suspiciousMs))

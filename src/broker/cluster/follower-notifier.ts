@@ -19,7 +19,7 @@ export interface FollowerNotifierOptions {
 
 export class FollowerNotifier {
   readonly #options: FollowerNotifierOptions
-  /** Pending notifications by follower, kept until the connection has opened or failed. */
+  /** Notifications are batched until the connection to the follower has opened or failed. */
   readonly #pendingByFollower = new Map<NodeId, Map<PartitionKey, PartitionAwaitingFollower>>()
 
   constructor(options: FollowerNotifierOptions) {

@@ -27,7 +27,7 @@ export interface MetadataFollowerOptions {
 export interface ImageChange {
   readonly before: ClusterImage
   readonly after: ClusterImage
-  /** Topics whose deletion was committed between the two images, from records or a snapshot. */
+  /** Topics deleted since the previous metadata image. */
   readonly deletedTopics: readonly TopicId[]
 }
 
@@ -39,7 +39,6 @@ type FetchedMetadata =
 export class MetadataFollower {
   readonly #options: MetadataFollowerOptions
   #image: ClusterImage = EMPTY_IMAGE
-  /** When the active controller last responded to a metadata fetch. */
   #imageConfirmedAtMs: number
   #stopped = false
 
@@ -78,7 +77,6 @@ export class MetadataFollower {
       })
       this.#imageConfirmedAtMs = environment.clock.monotonicMs()
       if (response.snapshot === null) return { kind: 'entries', entries: response.entries }
-      // The snapshot is older than this broker's image, so ignore it.
       if (response.snapshot.metadataOffset < fromOffset) return null
       const image = await downloadSnapshot(
         { link: controllerChannel, cpu: environment.cpu },

@@ -8,11 +8,11 @@ import type { NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import { describeReplicas } from '../../protocol/describe-replicas.ts'
 
-/** The time limit for connect, handshake and response together. */
+/** The time limit of a probe: connect, handshake and response together. */
 const PROBE_TIMEOUT_MS = 1_000
 const PROBE_PAUSE_MS = 1_000
 
-/** The errors that mean no response. Any other error came from the peer, which is therefore reachable. */
+/** Any other error came from the peer, which is therefore reachable. */
 const NO_RESPONSE_ERRORS: ReadonlySet<ErrorName> = new Set([
   'CONNECTION_FAILED',
   'CONNECTION_LOST',
@@ -23,7 +23,7 @@ export interface PeerProberOptions {
   readonly clock: Clock
   readonly log: Log
   readonly connect: (nodeId: NodeId) => Promise<Connection>
-  /** The other brokers that the metadata shows as serving. */
+  /** The other unfenced brokers. */
   readonly peers: () => readonly NodeId[]
   readonly onChanged: () => void
   readonly onError: (error: unknown) => void

@@ -27,7 +27,7 @@ export class VoterClockReader {
     return this.#isStopped
   }
 
-  /** Resolves when enough or all voters have responded, after a timeout, or on `stop`. The result lists all voters. */
+  /** Resolves when enough or all voters have responded, on timeout, or on `stop`. The result lists all voters. */
   query(
     isEnough: (voters: readonly VoterWallClockReply[]) => boolean,
   ): Promise<readonly VoterWallClockReply[]> {

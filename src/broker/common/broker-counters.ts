@@ -13,7 +13,7 @@ export class TopicCounters {
   replicationBytesOut = 0
   /** Records that local followers truncated because the leader does not have them. */
   truncatedRecords = 0
-  /** The request counters increase once for each partition of a request. */
+  /** The request counters count each partition of a request. */
   produceRequests = 0
   fetchRequests = 0
   failedProduceRequests = 0

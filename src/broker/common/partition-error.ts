@@ -3,9 +3,8 @@ import { VltavaError } from '../../model/errors.ts'
 import { toWireError, type WireError, wireError } from '../../protocol/error-schema.ts'
 
 /**
- * Converts an exception to the error for one partition of a response. The message of an unexpected error is withheld, because it
- * may reveal paths and addresses.
- * @throws AssertionError unchanged, so that it ends the process
+ * Converts an exception to a partition's error in a response. The message of an unexpected error is withheld, because it may
+ * reveal paths and addresses. An AssertionError is rethrown to end the process.
  */
 export function toPartitionError(thrown: unknown): WireError {
   if (thrown instanceof AssertionError) throw thrown

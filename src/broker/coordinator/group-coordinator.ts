@@ -148,7 +148,7 @@ export class GroupCoordinator {
     return this.#shardFor(groupId).sync(groupId, request)
   }
 
-  /** @returns whether the member must rejoin */
+  /** Resolves to whether the member must rejoin. */
   classicHeartbeat(groupId: string, request: MemberGeneration, link: MemberConnection): Promise<boolean> {
     return this.#shardFor(groupId).classicHeartbeat(groupId, request, link)
   }
@@ -183,7 +183,7 @@ export class GroupCoordinator {
     )
   }
 
-  /** @returns the subscribed topics, whose offsets are kept */
+  /** Resolves to the subscribed topics, whose offsets are kept. */
   deleteOffsets(
     groupId: string,
     partitions: Parameters<Group['deleteOffsets']>[0],
@@ -191,7 +191,7 @@ export class GroupCoordinator {
     return this.#shardFor(groupId).alter(groupId, (group, ctx) => group.deleteOffsets(partitions, ctx))
   }
 
-  /** Calls `read` now, even if the group does not exist; resolves once the group state that it read is replicated. */
+  /** Calls `read` now, even if the group does not exist; resolves once the group's state is replicated. */
   inspect<T>(groupId: string, read: (group: Group, catalog: TopicCatalog) => T): Promise<T> {
     return this.#shardFor(groupId).apply(groupId, (group, { catalog }) => read(group, catalog))
   }
@@ -234,19 +234,19 @@ export class GroupCoordinator {
     return registry.prioritize(key, 'write') || (registry.find(key)?.leader ?? null) !== null
   }
 
-  /** @throws VltavaError while a partition that this broker leads is loading */
+  /** Throws while a led partition of the offsets topic is loading. */
   loadedPartitions(): readonly PartitionIndex[] {
     return [...this.#shards].flatMap(([partition, { hasEnded }]) =>
       hasEnded ? [] : [this.#shardAt(partition).role.partition],
     )
   }
 
-  /** @throws VltavaError unless this broker coordinates the group and has loaded it */
+  /** Throws unless this broker coordinates the group and has loaded it. */
   requireCoordinator(groupId: string): void {
     this.#shardFor(groupId)
   }
 
-  /** The shard that coordinates the group. Do not keep it across an await: the leadership may end. */
+  /** Do not keep the shard across an await: the leadership may end. */
   #shardFor(groupId: string): GroupShard {
     return this.#shardAt(this.#partitionFor(checkGroupId(groupId)))
   }

@@ -52,7 +52,7 @@ export class GroupMemory {
     )
   }
 
-  /** @param isMember evaluated only when the budget is exhausted */
+  /** `isMember` is called only when the memory budget is exhausted. */
   admitMember(groupId: string, isMember: () => boolean): void {
     if (this.#membersBudget.usedBytes < this.#membersBudget.limitBytes || isMember()) return
     throw this.#exhaustedError(
@@ -61,7 +61,7 @@ export class GroupMemory {
     )
   }
 
-  /** @param haveMembersChanged false skips measuring the members, which is too slow for every commit */
+  /** Measures the members only if they changed, because that is too slow for every commit. */
   update(group: Group, haveMembersChanged: boolean): void {
     const charge = this.#usage.get(group) ?? { groupBytes: 0, membersBytes: 0, members: 0 }
     if (charge.groupBytes === 0) this.#usage.set(group, charge)

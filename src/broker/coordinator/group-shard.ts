@@ -30,7 +30,7 @@ import { loadGroups } from './load-groups.ts'
 import { type MemberConnection, MemberConnectionTracker } from './member-connection-tracker.ts'
 import { WaitingRequests } from './waiting-requests.ts'
 
-/** The delay between attempts to load the groups; a corrupt log may be repaired meanwhile. */
+/** Loading the groups is retried, because a corrupt log may be repaired meanwhile. */
 const LOAD_RETRY_MS = 1_000
 /** Session deadlines are rounded up to a multiple of this, so that members that fail together cause one rebalance. */
 const SESSION_EXPIRY_GRANULARITY_MS = 25
@@ -286,9 +286,7 @@ export class GroupShard {
     }
   }
 
-  /**
-   * Tracks the connection of a classic-protocol member. Not to be called inside `#applyNow`, which a closed connection re-enters.
-   */
+  /** Do not call it inside `#applyNow`: attaching a closed connection re-enters that. */
   #trackClassicConnection(groupId: string, { memberId }: MemberIdentity, link: MemberConnection): void {
     if (this.find(groupId)?.classic?.has(memberId)) this.#memberConnections.attach(groupId, memberId, link)
   }

@@ -46,7 +46,7 @@ export class GroupWriter {
     this.#writeTimeoutTimer = new WakeTimer(options.environment.clock, () => this.#failOverdueWrites())
   }
 
-  /** @throws VltavaError COORDINATOR_NOT_AVAILABLE if new records could not be committed now */
+  /** Throws COORDINATOR_NOT_AVAILABLE if new group records could not be committed now. */
   requireWritable(): void {
     const { role } = this.#options
     if (role.stateMachine.isBelowMinIsr)
@@ -125,7 +125,7 @@ export class GroupWriter {
     if (this.#pendingWrite !== null) this.#sendSoon()
   }
 
-  /** @returns the end offset; null once the leadership has ended. */
+  /** Resolves to the batch's end offset, or to null once the leadership has ended. */
   async #append(batch: Uint8Array): Promise<Offset | null> {
     const { role } = this.#options
     while (!role.hasEnded && !this.#sleeper.isStopped) {
@@ -166,7 +166,7 @@ export class GroupWriter {
   }
 }
 
-/** @returns false if the leadership ended before the high watermark reached the offset. */
+/** Resolves to false if the leadership ended before the high watermark reached the offset. */
 export function whenCommitted(role: LeaderRole, endOffset: Offset): Promise<boolean> {
   if (role.hasEnded) return Promise.resolve(false)
   return new Promise((resolve) => {

@@ -39,7 +39,7 @@ interface SampledGroup {
 
 export class LagTrends {
   readonly #options: LagTrendsOptions
-  /** Lag samples by group id, for lagging partitions only. Rebuilt for each sample, which bounds its size. */
+  /** Lag samples by group id, for lagging partitions only. Rebuilt at each sample to bound its size. */
   #histories = new Map<string, ReadonlyMap<PartitionKey, LagHistory>>()
   #timer: Timer | null = null
 

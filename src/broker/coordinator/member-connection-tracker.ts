@@ -2,7 +2,7 @@
 export interface MemberConnection {
   /** Asks the member to heartbeat now. Absent for Kafka clients, whose protocol has no server push. */
   notify?(groupId: string, memberId: string): void
-  /** Calls back immediately if already closed. @returns a function that unsubscribes */
+  /** Calls back at once if the connection is already closed. Returns a function that unsubscribes. */
   onClose(callback: () => void): () => void
 }
 
@@ -13,7 +13,7 @@ interface TrackedMember {
   readonly unsubscribe: () => void
 }
 
-/** A map key for a member. Ids contain no control characters, so keys cannot collide. */
+/** Ids contain no control characters, so these map keys cannot collide. */
 export function memberKey(groupId: string, memberId: string): string {
   return `${groupId}\n${memberId}`
 }

@@ -7,7 +7,7 @@ export class WaitingRequests {
   readonly #waiting = new Map<RequestId, Deferred<JoinResult | SyncResult>>()
   #nextRequestId = 0
 
-  /** @param submit passes the request to its group, synchronously */
+  /** `submit` must pass the request to its group synchronously. */
   async wait<T extends JoinResult | SyncResult>(submit: (requestId: RequestId) => void): Promise<T> {
     const requestId = this.#nextRequestId++
     const outcome = deferred<JoinResult | SyncResult>()

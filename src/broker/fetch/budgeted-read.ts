@@ -13,7 +13,7 @@ export interface BudgetedReadOptions {
   readonly connection: FetchConnection
   readonly response: PendingResponse
   readonly priority: ReadPriority
-  /** The size limit of the read. Its first batch may exceed it. */
+  /** The first batch may exceed this limit. */
   readonly maxBytes: number
 }
 

@@ -23,7 +23,7 @@ export class DelayedFetch<Result> implements ParkedFetch {
   readonly #timer: Timer
   #removeCloseListener: () => void = () => {}
 
-  /** @param tryComplete called now, whenever a partition changes, and at the timeout. If it throws, the request fails. */
+  /** `tryComplete` is called now, whenever a partition changes, and at the timeout. If it throws, the request fails. */
   constructor(options: DelayedFetchOptions, tryComplete: (delayed: DelayedFetch<Result>) => void) {
     this.#waitLists = options.waitLists
     this.#tryComplete = tryComplete

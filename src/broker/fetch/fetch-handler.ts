@@ -101,7 +101,7 @@ interface FetchCall<Position, Connection> {
   readonly context: FetchContext<Position>
 }
 
-/** The outcome of reading the partitions once. The caller must release its memory lease or send it as the response. */
+/** The outcome of reading the partitions once. The caller must release its memory reservation or send it as the response. */
 interface ReadAttempt<Position> {
   /** The partitions to include in the response, and the data of each. */
   readonly partitions: readonly SessionPartition<Position>[]
@@ -109,9 +109,8 @@ interface ReadAttempt<Position> {
   readonly memoryReservation: ResponseMemoryReservation
   /** Whether the fetch can complete: it has `minBytes`, or a result that must not wait, such as an error. */
   readonly isSatisfied: boolean
-  /** Whether records remain after this response. */
   readonly hasUnreadRecords: boolean
-  /** Whether there are records to read, but the budget has no memory for them. */
+  /** Whether there are records to read, but no response memory for them. */
   readonly lacksMemory: boolean
 }
 
@@ -235,7 +234,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
     }
     context.requeue(requeued)
     if (!hasUnreadRecords) context.memoryPriority.markCaughtUp()
-    // Waiting for `minBytes` is pointless when the budget has capped the response.
+    // Waiting for `minBytes` is pointless when the memory budget has capped the response.
     const isCapped = hasUnreadRecords && memoryReservation.maxBytes < request.maxBytes
     isSatisfied ||= bytes >= request.minBytes || (isCapped && bytes > 0)
     if (!isSatisfied && updates.length > 0) {
@@ -276,7 +275,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
           reject(error)
         }
       })
-      // The next request of the session, for example after a seek, ends the wait.
+      // The next request of the fetch session, for example after a seek, ends the wait for memory.
       const waiter = {
         wake: (): void => {
           if (context.mustComplete) endWait()

@@ -243,7 +243,6 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     this.#reportSize()
   }
 
-  /** The partitions that changed since the previous fetch request and that the current one does not list. */
   takeChangedNotInRequest(): readonly SessionPartition<Position>[] {
     return this.#state.takeChanged()
   }

@@ -24,9 +24,7 @@ export interface FetchStrategy<Request extends FetchRequest, Position, Connectio
   resolve(partition: Request['partitions'][number], request: Request, connection: Connection): Position
   /** Called for each partition of a session that changed since the previous request, and that this request omits. */
   confirm?(position: Position): void
-  /**
-   * The leader or follower role that serves the partition. When it changes, a session resends the high watermark and log start.
-   */
+  /** The leader or follower role that serves the partition. If it changes, a session resends the log's offsets. */
   servingRole(position: Position): unknown
   /** The wait lists that wake a fetch when the partition changes. */
   waitListsFor(position: Position): readonly ParkedFetches[]

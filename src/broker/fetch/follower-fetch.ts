@@ -24,13 +24,10 @@ interface FollowerPosition extends TopicPartition, ReadPosition {
   readonly replicaId: NodeId
   readonly brokerEpoch: number
   readonly request: PartitionRequest
-  /** null if this broker is not the leader, or rejected the position. Then `rejection` is the response. */
+  /** null if this broker is not the leader or rejected the fetch position; `rejection` is then the response. */
   readonly role: LeaderRole | null
   readonly rejection: PartitionData | null
-  /**
-   * Whether this is the follower's first fetch in the leader epoch. It never waits: the follower serves no reads until it
-   * returns.
-   */
+  /** A follower's first fetch in a leader epoch never waits, because the follower serves no reads until it returns. */
   readonly isFirstFetchInEpoch: boolean
 }
 

@@ -53,7 +53,7 @@ export function totalBytes(batches: readonly Uint8Array[]): number {
   return bytes
 }
 
-/** @param parts buffers of whole batches, whose framing the log has validated */
+/** `parts` are buffers of whole batches, whose framing the log has validated. */
 export function countRecords(parts: readonly Uint8Array[]): number {
   let records = 0
   for (const part of parts)

@@ -106,10 +106,7 @@ function readPriority({ from, after }: Request): ReadPriority {
   return from.type === 'last' || after.length > 0 ? 'tailing' : 'backlog'
 }
 
-/**
- * @returns the replica, or the reason why it cannot serve the read yet
- * @throws VltavaError if waiting would not help
- */
+/** Returns the replica, or the reason why it cannot serve the read yet. Throws if waiting would not help. */
 function checkReplicaReady(
   partition: Partition,
   { currentLeaderEpoch, after, from }: Request,

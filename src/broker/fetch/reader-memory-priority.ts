@@ -24,7 +24,7 @@ export class ReaderMemoryPriority {
     this.#laggingResponseCount = 0
   }
 
-  /** Called when a response had records but left others unread. */
+  /** Called when a fetch response had records but left others unread. */
   recordLaggingResponse(): void {
     this.#laggingResponseCount++
   }

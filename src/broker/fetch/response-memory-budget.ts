@@ -43,7 +43,6 @@ interface PriorityMemoryPool {
   readonly queue: Set<ConnectionMemoryAccount>
 }
 
-/** The response memory that one connection holds at one priority. */
 interface ConnectionMemoryAccount {
   readonly reader: FetchConnection
   readonly pool: PriorityMemoryPool
@@ -100,7 +99,7 @@ export class ResponseMemoryBudget {
     return this.#disconnectCount
   }
 
-  /** Grants memory for one response. The caller must start its reads and call the lease's `hold` synchronously. */
+  /** Grants memory for one response. The caller must start its reads and resize the reservation synchronously. */
   reserve(reader: FetchConnection, priority: ReadPriority, wantedBytes: number): ResponseMemoryReservation {
     const account = this.#account(reader, priority)
     const { pool } = account
@@ -119,8 +118,8 @@ export class ResponseMemoryBudget {
   }
 
   /**
-   * Waits for memory after `lease` granted none. Calls back once: when memory is available, at the timeout, or when the
-   * connection closes. The callback must call `lease` synchronously.
+   * Waits for memory after `reserve` granted none. Calls back once: when memory is available, at the timeout, or when the
+   * connection closes. The callback must call `reserve` synchronously.
    * @returns a function that ends the wait early and runs the callback
    */
   wait(
@@ -178,7 +177,7 @@ export class ResponseMemoryBudget {
     return Math.floor(Math.max(bytes, pool.reservedBytes) - pool.usedBytes)
   }
 
-  /** The size limit for the account's next response; 0 if it must wait. */
+  /** 0 if the connection must wait for memory. */
   #nextResponseMaxBytes(account: ConnectionMemoryAccount): number {
     const { pool, heldBytes } = account
     const freeBytes = this.#freeBytes(pool)

@@ -7,7 +7,7 @@ const BUFFER_VIEW_OVERHEAD_BYTES = 256
 
 interface ResponseReservationOptions {
   readonly maxBytes: number
-  /** The memory that was available at this response's priority when the lease was granted. */
+  /** The free memory at this response's priority when the reservation was granted. */
   readonly freeBytes: number
   readonly unsentResponses: UnsentResponses
   readonly onResize: (moreBytes: number) => void
@@ -32,8 +32,8 @@ export class ResponseMemoryReservation {
   }
 
   /**
-   * Reserves memory for file reads in flight. The size of the first batch is not known yet, so this holds enough for the largest
-   * batch, or all free memory. Otherwise many small leases could each return a large batch at once.
+   * The size of a file read's first batch is not known yet, so this holds enough for the largest batch, or all free memory.
+   * Otherwise many small reservations could each return a large batch at once.
    */
   resizeForFileRead(bytes: number): void {
     this.resize(Math.max(bytes, Math.min(BATCH_ABSOLUTE_MAX_BYTES, this.#options.freeBytes)))
@@ -43,7 +43,7 @@ export class ResponseMemoryReservation {
     this.resize(0)
   }
 
-  /** @param response null for a caller without a connection */
+  /** Releases the memory at once if `response` is null, as for a caller without a connection. */
   releaseWhenSent(response: PendingResponse | null): void {
     if (response === null || this.#reservedBytes === 0) {
       this.release()

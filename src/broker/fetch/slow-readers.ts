@@ -40,7 +40,7 @@ export class UnsentResponses {
     if (this.#bytes > 0) this.#resetSendClock()
   }
 
-  /** @returns the log fields if it disconnected the reader, else null */
+  /** Returns the fields to log if it disconnected the reader, else null. */
   disconnectIfSlow(): LogFields | null {
     const output = this.#output
     if (output === null || this.#bytes === 0) return null

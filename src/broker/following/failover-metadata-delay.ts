@@ -5,10 +5,7 @@ import type { Clock } from '../../base/clock.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import type { NodeId } from '../../model/ids.ts'
 
-/**
- * The longest delay of a Metadata response after a leader's connection is lost. It covers broker.disconnect.grace.ms and a
- * controller election.
- */
+/** Long enough for broker.disconnect.grace.ms and a controller election. */
 const DELAY_MAX_MS = 1_000
 
 export interface FailoverMetadataDelayOptions {

@@ -35,7 +35,7 @@ export class ReassignmentThrottle {
     return this.#options.bytesPerSecond() !== null
   }
 
-  /** The time until the replica may fetch more; 0 if it may fetch now. */
+  /** The time until the throttle lets the replica fetch again; 0 if it may now. */
   waitMs(replica: PartitionReplica): number {
     return this.#isThrottled(replica) ? this.#budget.waitMs(this.#nowMs) : 0
   }

@@ -25,9 +25,7 @@ const CONCURRENT_FETCH_WAIT_MAX_MS = 50
 /** How long the next fetch waits for the logs to apply a response. One slow log must not hold up the others. */
 const LOG_WRITE_WAIT_MAX_MS = 50
 const SESSION_ID = 1
-/**
- * A fetch requests at most this fraction of the connection's download allowance, so that it does not delay controller heartbeats.
- */
+/** The share of the connection's download allowance that a fetch may request, so that heartbeats are not delayed. */
 const DOWNLOAD_ALLOWANCE_FRACTION = 0.5
 /** If the fetcher has sent nothing for this long, on top of `maxWaitMs`, it sends a keepalive notification. */
 const KEEPALIVE_MS = 250
@@ -78,7 +76,7 @@ export class ReplicaFetcher {
   #backoffTimer: Timer | null = null
   #lastResponseAtMs: number
   #lastSentAtMs: number
-  /** When the oldest unanswered fetch was sent; null if there is none. */
+  /** When the oldest fetch without a response was sent; null if there is none. */
   #unansweredSinceMs: number | null = null
   #connectionLostAtMs: number | null = null
 
@@ -94,7 +92,6 @@ export class ReplicaFetcher {
     return this.#lastResponseAtMs
   }
 
-  /** When the connection to the leader was lost; null while connected. */
   get connectionLostAtMs(): number | null {
     return this.#connectionLostAtMs
   }
@@ -134,11 +131,9 @@ export class ReplicaFetcher {
   }
 
   /**
-   * Call it several times a second. While this broker cannot fetch, because its disk is slow or a response is large, it sends the
-   * leader a keepalive.
-   * @param isReachable whether the leader responds to other requests. If not, it gets no keepalive, and stops waiting for this
-   * follower.
-   * @returns whether a response is overdue
+   * Call it several times a second. Sends a keepalive while a slow disk or a large response keeps this broker from fetching. An
+   * unreachable leader gets none, so that it stops waiting for this follower.
+   * @returns whether a fetch response is overdue
    */
   checkLeader(isReachable: boolean): boolean {
     const { environment, settings, isDiskFull } = this.#options
@@ -305,7 +300,7 @@ export class ReplicaFetcher {
     return null
   }
 
-  /** Dispatches a response to its partitions. @returns the log operations that must finish before they fetch again */
+  /** Dispatches a response to its partitions. Returns the log operations that must finish before they fetch again. */
   #handleResponse(
     request: SessionRequest<FetchState>,
     body: ResponseOf<typeof replicaFetch>,
@@ -363,7 +358,7 @@ export interface FetchState {
   readonly body: RequestOf<typeof replicaFetch>['partitions'][number]
 }
 
-/** @returns null while the partition cannot fetch: it is truncating, appending or backing off */
+/** Returns null while the partition cannot fetch: it is truncating, appending or backing off. */
 function buildFetchState(role: FollowerRole, maxBytes: number): FetchState | null {
   const request = role.nextFetch()
   if (request === null) return null

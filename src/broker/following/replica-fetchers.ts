@@ -57,7 +57,7 @@ export class ReplicaFetchers implements LeaderFetchers {
     if (leaderId !== undefined) this.#fetchers.get(leaderId)?.markChanged(partition)
   }
 
-  /** @returns whether any leader's fetch response is overdue */
+  /** Returns whether any leader's fetch response is overdue. */
   checkLeaders(unreachable: ReadonlySet<NodeId>): boolean {
     let isOverdue = false
     for (const [leaderId, fetcher] of this.#fetchers)

@@ -6,7 +6,7 @@ import type { NodeId, Offset } from '../../model/ids.ts'
 /** A produce request that waits for the high watermark to reach `endOffset`. */
 export interface PendingAck {
   readonly endOffset: Offset
-  /** Called exactly once. */
+  /** Called exactly once; null means success. */
   settle(error: VltavaError | null): void
 }
 
@@ -57,7 +57,7 @@ export class PendingAcks {
 /** A DeleteRecords request that waits until the log start offset of every ISR member has reached `offset`. */
 export interface PendingDeletion {
   readonly offset: Offset
-  /** Called exactly once. */
+  /** Called exactly once; null means success. */
   settle(error: VltavaError | null): void
 }
 
@@ -89,7 +89,7 @@ export class PendingDeletions {
     this.#pending.delete(deletion)
   }
 
-  /** Completes the deletions that all ISR members have applied. @param followers the ISR without the leader */
+  /** Completes the deletions that all ISR followers have applied. */
   release(followers: () => readonly NodeId[]): void {
     if (this.#pending.size === 0 || this.#leader.isBelowMinIsr) return
     const replicas = followers()

@@ -107,10 +107,7 @@ export class FollowerRole implements TopicPartition {
     return this.#hasEnded || this.backoffMs > 0 ? null : this.stateMachine.nextFetch()
   }
 
-  /**
-   * Applies the leader's fetch response to the log.
-   * @returns null, or a promise that resolves when the partition can fetch again
-   */
+  /** Applies a fetch response to the log. A returned promise resolves when the partition can fetch again. */
   handleResponse(request: FetchRequest, response: FetchResponse<LeaderBatches>): Promise<void> | null {
     if (this.#hasEnded) return null
     const highWatermarkBefore = this.stateMachine.highWatermark
@@ -145,7 +142,7 @@ export class FollowerRole implements TopicPartition {
     this.replica.wakeIfChanged()
   }
 
-  /** Called after an fsync. @returns the offset to report to the leader; null if it must not be reported yet */
+  /** Called after an fsync. Returns the offset to report to the leader, or null if it must not be reported yet. */
   flushed(flushedOffset: Offset): Offset | null {
     return this.stateMachine.flushed(Math.min(flushedOffset, this.stateMachine.logEndOffset))
   }
@@ -189,7 +186,6 @@ export class FollowerRole implements TopicPartition {
     return offset > log.logStartOffset ? offset : null
   }
 
-  /** After the log operation, trims the log to the leader's log start offset if needed. */
   #advanceLogStartAfter(step: Promise<void> | null): Promise<void> | null {
     if (this.#frozenHighWatermark === null) return step
     return (step ?? Promise.resolve()).then(() => this.#advanceLogStart())
@@ -271,7 +267,7 @@ export class FollowerRole implements TopicPartition {
 
   /**
    * The leader's log may start inside a batch. A follower that starts there receives the whole batch, whose base offset is below
-   * its log start offset. @returns that base offset, or null in any other case
+   * its log start offset. Returns that base offset, or null in any other case.
    */
   #baseOffsetBelowStart(batches: readonly LeaderBatches[]): Offset | null {
     const { log } = this

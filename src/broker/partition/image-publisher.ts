@@ -74,7 +74,7 @@ export class ImagePublisher {
     if (work.length > 0 && before !== EMPTY_IMAGE) this.#trackPartitionChanges({ before, after: image }, done)
   }
 
-  /** Resolves when the partitions have applied a published offset, or after ADMIN_REQUEST_WAIT_MAX_MS; null if nothing is pending. */
+  /** Resolves when the partitions have applied a published offset, or on timeout; null if nothing is pending. */
   pendingChangesFor(offset: MetadataOffset): Promise<void> | null {
     for (const { afterOffset, lastOffset, done } of this.#unfinishedChanges)
       if (afterOffset < offset && offset <= lastOffset) return done

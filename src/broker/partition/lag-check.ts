@@ -5,12 +5,12 @@ import type { Clock, Timer } from '../../base/clock.ts'
 
 const INTERVAL_MS = 500
 
-/** Every nth check covers all partitions, in case a call to `watch` was missed. */
+/** Every nth check covers all partitions, in case a call to `tickUntilIdle` was missed. */
 const CHECKS_PER_FULL_CHECK = 20
 
 export interface Tickable {
   tick(): void
-  /** Whether `tick` would change nothing. Code that makes this false must call `watch`. */
+  /** Whether `tick` would change nothing. Code that makes this false must call `tickUntilIdle`. */
   readonly isIdle: boolean
 }
 
@@ -28,7 +28,6 @@ export class LagCheck {
     this.#beforeCheck = beforeCheck
   }
 
-  /** Calls the partition's `tick` periodically until it is idle. */
   tickUntilIdle(partition: Tickable): void {
     this.#nonIdlePartitions.add(partition)
   }

@@ -82,7 +82,7 @@ export class LocalLogs {
       this.#offlinePartitions.delete(key)
   }
 
-  /** Opens or creates a log. @returns a partition without a role; null if the log is corrupt and now offline */
+  /** Opens or creates a log. Resolves to a partition without a role, or to null if the log is corrupt and now offline. */
   async open(key: PartitionKey, { topic }: Assignment): Promise<Partition | null> {
     const { directory, environment, onCorruption } = this.#options
     const target = partitionOfKey(key)
@@ -132,7 +132,7 @@ export class LocalLogs {
     return partition.end()
   }
 
-  /** @param topic null if the topic was deleted; otherwise the partition was reassigned to other brokers */
+  /** `topic` is null if the topic was deleted; otherwise the partition was reassigned to other brokers. */
   async delete(key: PartitionKey, topic: TopicImage | null): Promise<void> {
     const { directory, environment } = this.#options
     const target = partitionOfKey(key)

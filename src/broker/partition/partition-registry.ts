@@ -144,7 +144,7 @@ export class PartitionRegistry {
     throw this.#notHostedError(key)
   }
 
-  /** Raises the priority for creating a partition's log. @returns whether the log is still pending */
+  /** Raises the priority for creating a partition's log. Returns whether the log is still pending. */
   prioritize(key: PartitionKey, priority: Priority): boolean {
     if (!this.#pendingPartitions.has(key)) return false
     this.#scheduler.prioritize(key, priority)
@@ -171,10 +171,7 @@ export class PartitionRegistry {
     if (work !== null) await settledWithin(this.#options.environment.clock, [work], timeoutMs)
   }
 
-  /**
-   * Records a committed topic deletion, which permits deleting its files. Call it before `apply` with the image that lacks the
-   * topic.
-   */
+  /** Records a committed topic deletion, which permits deleting the topic's files. Call it before `apply`. */
   topicDeleted(topicId: TopicId): void {
     this.#deletedTopics.add(topicId)
   }
@@ -230,7 +227,7 @@ export class PartitionRegistry {
     this.#hostedPartitions.clear()
   }
 
-  /** @returns the partitions that the target image removes from this broker */
+  /** Returns the partitions that the target image removes from this broker. */
   #markRemoved(before: ClusterImage, delta: ImageDelta): ReadonlySet<PartitionKey> {
     const removed = new Set(
       delta.stop.map(({ topic, before }) => partitionKey(topic.topicId, before.partition)),
@@ -257,7 +254,7 @@ export class PartitionRegistry {
     return removed
   }
 
-  /** @returns the assigned partitions that changed in the target image */
+  /** Returns the assigned partitions that changed in the target image. */
   #markChanged(before: ClusterImage, delta: ImageDelta): ReadonlySet<PartitionKey> {
     const changed = new Set<PartitionKey>()
     // Use partition order rather than leaders first, so that all brokers create a partition's replicas at about the same time.

@@ -1,4 +1,4 @@
-// Runs the steps that bring a broker's partitions to the state in the metadata. The steps of one partition never overlap, and
+// Runs the tasks that bring a broker's partitions to the state in the metadata. The tasks of one partition never overlap, and
 // each is chosen when it starts, so creation, deletion and leader changes cannot race. A role change starts at once. Disk I/O is
 // queued, because thousands of concurrent fsyncs would delay those of producers.
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
@@ -19,23 +19,23 @@ const IN_FLIGHT_MAX: Readonly<Record<QueuedTaskKind, number>> = { recover: 16, c
 
 export interface ReconcileTask {
   readonly kind: ReconcileTaskKind
-  /** Resolves to false if the step failed and the caller will schedule the partition again. */
+  /** Resolves to false if the task failed and the caller will schedule the partition again. */
   run(): Promise<boolean>
 }
 
 export interface PartitionSchedulerOptions {
-  /** The next step for a partition; null if it has reached its target state. Must have no side effects. */
+  /** null if the partition has reached its target state. Must have no side effects. */
   readonly nextReconcileTask: (key: PartitionKey) => ReconcileTask | null
-  /** Called if a step throws. No further steps start. */
+  /** Called if a task throws. No further tasks start. */
   readonly onFailure: (error: unknown) => void
 }
 
-/** A partition with unfinished steps. There is at most one for each partition. */
+/** A partition with unfinished tasks. There is at most one job per partition. */
 interface PartitionReconcileJob {
   readonly key: PartitionKey
   readonly done: Deferred<void>
   priority: Priority
-  /** null while a step is in flight. */
+  /** null while a task of the partition is in flight. */
   queue: FairQueue | null
   kind: QueuedTaskKind | null
 }
@@ -68,14 +68,14 @@ export class PartitionScheduler {
   }
 
   /**
-   * Call it whenever the next step of a partition may have changed.
-   * @returns resolves when no step is left, a step has failed, or the scheduler stops. Never rejects.
+   * Call it whenever a partition's next task may have changed. Resolves when no task is left, one has failed, or the scheduler
+   * stops. Never rejects.
    */
   schedule(key: PartitionKey): Promise<void> {
     const known = this.#jobs.get(key)
     const job = known ?? { key, done: deferred<void>(), priority: 'background', queue: null, kind: null }
     this.#jobs.set(key, job)
-    // If a step is in flight, the next one is chosen when it finishes.
+    // If a task is in flight, the next one is chosen when it finishes.
     if (known === undefined || known.queue !== null) this.#advance(job)
     return job.done.promise
   }
@@ -87,7 +87,7 @@ export class PartitionScheduler {
     if (job.kind !== null) this.#enqueue(job, job.kind)
   }
 
-  /** Drops the waiting steps, and resolves when those in flight have ended. */
+  /** Drops the queued tasks, and resolves when those in flight have ended. */
   async stop(): Promise<void> {
     this.#isStopped = true
     for (const job of this.#jobs.values()) if (job.queue !== null) this.#finish(job)

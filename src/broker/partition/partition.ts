@@ -72,7 +72,7 @@ export class Partition implements TopicPartition, Tickable {
   #epochWaiters: ThresholdWaiters | null = null
   #isClosed = false
 
-  /** @param highWatermark from the last checkpoint, clamped to the log */
+  /** `highWatermark` is that of the last checkpoint, clamped to the log. */
   constructor(log: PartitionLog, highWatermark: Offset, services: PartitionServices) {
     this.key = partitionKey(log.topicId, log.partition)
     this.log = log
@@ -109,7 +109,7 @@ export class Partition implements TopicPartition, Tickable {
     return Math.max(this.#role?.highWatermark ?? this.#highWatermark, this.log.logStartOffset)
   }
 
-  /** The replica that serves a consumer, or null. @param fromReplica whether the consumer accepts a follower */
+  /** The replica that serves a consumer, or null. `fromReplica` says whether the consumer accepts a follower. */
   readableReplica(fromReplica: boolean): ReadableReplica | null {
     return fromReplica && this.#role?.kind === 'follower' ? this.#role.replica : this.leader
   }
@@ -123,7 +123,7 @@ export class Partition implements TopicPartition, Tickable {
     )
   }
 
-  /** @throws VltavaError NOT_LEADER_OR_FOLLOWER, definite. */
+  /** Throws a definite NOT_LEADER_OR_FOLLOWER unless this broker leads the partition. */
   requireLeader(): LeaderRole {
     if (this.#role?.kind === 'leader') return this.#role
     throw new VltavaError(

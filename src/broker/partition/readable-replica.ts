@@ -26,16 +26,12 @@ import {
 export interface ReadableReplica extends Replica {
   readonly leaderEpoch: LeaderEpoch
   readonly highWatermark: Offset
-  /** @throws VltavaError FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH. -1 skips the check. */
+  /** Throws FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH if the epochs differ. -1 skips the check. */
   checkEpoch(currentLeaderEpoch: LeaderEpoch): void
-  /**
-   * @returns null if a consumer may read from the position
-   * @throws VltavaError if the replica cannot serve reads right now
-   */
+  /** Returns null if a consumer may read from the position. Throws if the replica cannot serve reads right now. */
   checkPosition(position: FetchPosition): ReadError | DivergingEpoch | null
 }
 
-/** @throws VltavaError FENCED_LEADER_EPOCH or UNKNOWN_LEADER_EPOCH if the epochs differ. -1 skips the check. */
 export function requireLeaderEpoch(
   currentLeaderEpoch: LeaderEpoch,
   own: { readonly kind: 'leader' | 'follower'; readonly leaderEpoch: LeaderEpoch },
@@ -134,7 +130,6 @@ export class ReadableFollower implements ReadableReplica {
     return null
   }
 
-  /** @throws VltavaError NOT_LEADER_OR_FOLLOWER, OFFSET_NOT_AVAILABLE */
   checkPosition(position: FetchPosition): ReadError | DivergingEpoch | null {
     const error = this.unavailableError(position.fetchOffset)
     if (error !== null) throw error

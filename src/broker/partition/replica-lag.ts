@@ -15,7 +15,7 @@ export function replicaOffsets(role: LeaderRole): readonly Omit<ReplicaLag, 'lag
   return role.stateMachine.describe().map((replica) => offsetLag(role, replica))
 }
 
-/** The lag of all replicas, leader first. @throws VltavaError STORAGE_ERROR */
+/** The lag of all replicas, leader first. Can reject with STORAGE_ERROR. */
 export async function replicaLags(role: LeaderRole): Promise<readonly ReplicaLag[]> {
   return Promise.all(
     replicaOffsets(role).map(async (lag) => ({ ...lag, lagBytes: await lagBytes(role, lag) })),

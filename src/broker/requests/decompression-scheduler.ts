@@ -24,8 +24,8 @@ export class DecompressionScheduler {
   }
 
   /**
-   * Calls `append` now or in a later iteration. Uncompressed batches wait only for earlier batches of their own partition.
-   * @throws VltavaError SERVER_BUSY
+   * Calls `append` now or in a later event loop iteration, or throws SERVER_BUSY. Uncompressed batches wait only for earlier
+   * batches of their own partition.
    */
   run<T>(partition: string, batches: Uint8Array, append: () => Promise<T>): Promise<T> {
     const queue = this.#queuedAppends.get(partition)

@@ -85,11 +85,7 @@ export class DeleteRecordsHandler {
   }
 }
 
-/**
- * The exclusive end of the records to delete.
- * @throws VltavaError OFFSET_OUT_OF_RANGE beyond the high watermark; OFFSET_NOT_AVAILABLE while a new leader does not know yet
- * what is committed
- */
+/** The exclusive end of the records to delete. Throws unless they are known to be committed. */
 function deletionOffset(role: LeaderRole, beforeOffset: Offset | null): Offset {
   const { bounds, stateMachine } = role
   const { highWatermark, logEndOffset } = bounds

@@ -28,10 +28,7 @@ export interface DescribedNode {
   readonly currentSettings: CurrentSettings
 }
 
-/**
- * Builds the describe-configs response from the published image.
- * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION; INVALID_REQUEST for another broker, whose static settings are not known here
- */
+/** Rejects a request about another broker, whose static settings are not known here. */
 export function describeResourceConfigs(node: DescribedNode, { resource, name }: Request): Response {
   if (resource === 'topic') return describeTopicConfigs(node.image, name)
   if (name === '') return describeForAllBrokers(node.image)

@@ -10,10 +10,6 @@ export interface ForwardingOptions {
   readonly whenApplied: (metadataOffset: MetadataOffset, timeoutMs: number) => Promise<void>
 }
 
-/**
- * Forwards a client's request to the active controller.
- * @throws VltavaError from the controller; REQUEST_TIMED_OUT if no controller was found in time
- */
 export async function forwardToController<A extends AnyApi>(
   api: A,
   request: RequestOf<A>,

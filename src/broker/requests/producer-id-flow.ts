@@ -25,7 +25,6 @@ export class ProducerIdAllocator {
     this.#options = options
   }
 
-  /** @throws VltavaError BROKER_FENCED before the registration, and errors of the controller. */
   async handle(): Promise<ResponseOf<typeof initProducerId>> {
     const { lifecycle, settings } = this.#options
     this.#block ??= lifecycle.brokerEpoch

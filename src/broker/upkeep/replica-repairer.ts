@@ -58,7 +58,7 @@ export class ReplicaRepairer {
     }
   }
 
-  /** @returns whether no corruption is left */
+  /** Resolves to whether no corruption is left. */
   async #repairAll(): Promise<boolean> {
     let isIntact = true
     for (const partition of [...this.#options.registry.hostedPartitions]) {

@@ -41,7 +41,7 @@ export class RetentionCheck {
     })
   }
 
-  /** A changed interval starts now, or when the check in progress ends. */
+  /** A changed retention check interval starts now, or when the check in progress ends. */
   settingsChanged(): void {
     const isSame = this.#options.settings.retentionCheckIntervalMs === this.#intervalMs
     if (this.#timer === null || this.#isStopped || isSame) return
