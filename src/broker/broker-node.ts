@@ -50,7 +50,7 @@ import { addGroupHandlers } from './coordinator/native-groups.ts'
 import { ConsumerFetch } from './fetch/consumer-fetch.ts'
 import { FollowerFetch } from './fetch/follower-fetch.ts'
 import { PointRead } from './fetch/point-read.ts'
-import { RepairRead } from './fetch/repair-read.ts'
+import { handleRepairRead } from './fetch/repair-read.ts'
 import { ResponseMemoryBudget } from './fetch/response-memory-budget.ts'
 import { FailoverMetadataDelay } from './following/failover-metadata-delay.ts'
 import { ReassignmentThrottle } from './following/reassignment-throttle.ts'
@@ -175,8 +175,8 @@ export class BrokerNode {
       onFollowerSilent: () => this.#peerProber.start(),
     })
     this.#followerLiveness = followerLiveness
-    const hosted = (): Iterable<Partition> => registry.hostedPartitions
-    this.#lagCheck = new LagCheck(clock, hosted, () => this.#checkPeersAndDisk())
+    const hostedPartitions = (): Iterable<Partition> => registry.hostedPartitions
+    this.#lagCheck = new LagCheck(clock, hostedPartitions, () => this.#checkPeersAndDisk())
     const registry = new PartitionRegistry({
       nodeId,
       environment,
@@ -205,10 +205,10 @@ export class BrokerNode {
 
     const budget = new ResponseMemoryBudget({ clock, log, maxBytes: settings.responsesMaxBytes })
     this.responseBudget = budget
-    const reading = { environment, registry, counters, budget }
+    const fetchOptions = { environment, registry, counters, budget }
     this.lagMeter = new LagMeter({ environment, registry, connectPeer })
     this.#followerFetchHandler = new FollowerFetch({
-      ...reading,
+      ...fetchOptions,
       throttle: this.#leaderThrottle,
       followerLiveness,
     })
@@ -281,7 +281,7 @@ export class BrokerNode {
       }),
       produce: new ProduceHandler({ environment, registry, counters }),
       producerIds: new ProducerIdAllocator({ lifecycle: this.#lifecycle, controllerChannel, settings }),
-      fetch: new ConsumerFetch(reading),
+      fetch: new ConsumerFetch(fetchOptions),
       listOffsets: new ListOffsetsHandler({ registry }),
       describeReplicas: new DescribeReplicasHandler({ registry }),
       deleteRecords: new DeleteRecordsHandler({ environment, registry }),
@@ -308,9 +308,7 @@ export class BrokerNode {
    */
   get cleanBrokerEpoch(): number | null {
     if (!this.registry.areStartupLogsOpen && !this.#wasCleanShutdown) return null
-    return (
-      this.#lifecycle.brokerEpoch ?? (this.#wasCleanShutdown ? this.#options.directory.lastBrokerEpoch : null)
-    )
+    return this.brokerEpoch ?? (this.#wasCleanShutdown ? this.#options.directory.lastBrokerEpoch : null)
   }
 
   get isControllerRelayed(): boolean {
@@ -414,8 +412,7 @@ export class BrokerNode {
     router.handle(replicaFetch, (call) =>
       this.#followerFetchHandler.handle(call.body, call.connection, call.response),
     )
-    const repairRead = new RepairRead(registry, this.responseBudget)
-    router.handle(replicaRead, (call) => repairRead.handle(call))
+    router.handle(replicaRead, (call) => handleRepairRead(call, registry, this.responseBudget))
     router.handle(flushedNote, ({ connection, body }) => {
       this.#followerFetchHandler.handleFlushNotification(body, connection.identity!.nodeId)
       return null

@@ -63,11 +63,9 @@ function buildPools(
   const similarTopics = new Map<string, TopicInfo[]>()
   for (const [name, indexes] of subscribers) {
     const topic = catalog.byName(name)
-    if (topic !== null)
-      getOrAdd(
-        similarTopics,
-        `${assignor === 'range' ? topic.partitions.length : ''}:${indexes.join()}`,
-      ).push(topic)
+    if (topic === null) continue
+    const poolKey = `${assignor === 'range' ? topic.partitions.length : ''}:${indexes.join()}`
+    getOrAdd(similarTopics, poolKey).push(topic)
   }
   const loads = members.map(() => ({ units: 0 }))
   return Array.from(similarTopics.values(), (topics) => {
@@ -83,12 +81,12 @@ function buildPools(
     )
     const units = groupCoAssignedPartitions(assignor, topics).map((partitions): CoAssignedPartitions => {
       let { racks } = partitions[0]!
-      let candidate: CandidateMember | undefined
+      let previousOwner: CandidateMember | undefined
       for (const partition of partitions) {
-        candidate ??= byMemberId.get(previous.get(partition.key))
+        previousOwner ??= byMemberId.get(previous.get(partition.key))
         if (partition.racks !== racks) racks = racks.filter((rack) => partition.racks.includes(rack))
       }
-      return { partitions, racks, previousOwner: candidate }
+      return { partitions, racks, previousOwner }
     })
     return { candidates, units }
   })
@@ -99,13 +97,13 @@ function groupCoAssignedPartitions(
   assignor: AssignorName,
   topics: readonly TopicInfo[],
 ): readonly PartitionInfo[][] {
-  const bundles: PartitionInfo[][] = []
+  const units: PartitionInfo[][] = []
   for (let index = 0, left = topics; left.length > 0; index++) {
-    if (assignor === 'range') bundles.push(left.map(({ partitions }) => partitions[index]!))
-    else for (const { partitions } of left) bundles.push([partitions[index]!])
+    if (assignor === 'range') units.push(left.map(({ partitions }) => partitions[index]!))
+    else for (const { partitions } of left) units.push([partitions[index]!])
     left = left.filter(({ partitions }) => partitions.length > index + 1)
   }
-  return bundles
+  return units
 }
 
 function balanceMemberLoads(pools: readonly SameSubscribersPool[]): void {
@@ -114,8 +112,8 @@ function balanceMemberLoads(pools: readonly SameSubscribersPool[]): void {
       if (previousOwner !== undefined) addUnitsToReceive(previousOwner, 1)
   // Count each unowned unit towards the least loaded member's share, starting with the pools that have the fewest subscribers.
   for (const { units, candidates } of pools.toSorted((a, b) => a.candidates.length - b.candidates.length))
-    for (const { previousOwner: previous } of units)
-      if (previous === undefined) addUnitsToReceive(leastLoaded(candidates), 1)
+    for (const { previousOwner } of units)
+      if (previousOwner === undefined) addUnitsToReceive(leastLoaded(candidates), 1)
   // Even out the members' shares of partitions. Terminates because each move lowers the sum of the squared loads.
   for (let hasMoved = true; hasMoved; ) {
     hasMoved = false

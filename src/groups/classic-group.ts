@@ -130,8 +130,8 @@ export class ClassicGroup {
     return this.#members.has(memberId)
   }
 
-  includes(name: MemberIdentity): boolean {
-    return this.has(name.memberId) || this.#findStaticMember(name) !== undefined
+  includes(identity: MemberIdentity): boolean {
+    return this.has(identity.memberId) || this.#findStaticMember(identity) !== undefined
   }
 
   nextExpiryMs(): number {
@@ -202,11 +202,12 @@ export class ClassicGroup {
   }
 
   /** Admin clients identify a static member by its instance id and an empty member id. */
-  leave(names: readonly MemberIdentity[], ctx: CoordinatorContext): readonly (VltavaError | null)[] {
+  leave(identities: readonly MemberIdentity[], ctx: CoordinatorContext): readonly (VltavaError | null)[] {
     const { size } = this
-    const outcomes = names.map((name) => {
-      if (this.#pendingMemberIds.delete(name.memberId)) return null
-      const found = (name.memberId === '' ? this.#findStaticMember(name) : undefined) ?? this.#find(name)
+    const outcomes = identities.map((identity) => {
+      if (this.#pendingMemberIds.delete(identity.memberId)) return null
+      const found =
+        (identity.memberId === '' ? this.#findStaticMember(identity) : undefined) ?? this.#find(identity)
       if (found instanceof VltavaError) return found
       this.#remove(found, 'it left', ctx)
       return null
@@ -418,18 +419,11 @@ export class ClassicGroup {
   }
 
   #storeGeneration(members: readonly GenerationMember[], ctx: CoordinatorContext): void {
-    const { protocolType, epoch: generation, assignor: protocol } = this
-    this.#writeGenerationRecord(
-      {
-        protocolType,
-        generation,
-        protocol: protocol || null,
-        leaderId: this.#leaderId || null,
-        changedAtMs: ctx.wallMs,
-        members,
-      },
-      ctx,
-    )
+    const { protocolType, epoch: generation } = this
+    const protocol = this.#protocol || null
+    const leaderId = this.#leaderId || null
+    const value = { protocolType, generation, protocol, leaderId, changedAtMs: ctx.wallMs, members }
+    this.#writeGenerationRecord(value, ctx)
   }
 
   #writeGenerationRecord(value: Generation, { records }: CoordinatorContext): void {
@@ -468,11 +462,14 @@ export class ClassicGroup {
   }
 
   /** The instance id is checked only if given, since older request versions lack it. */
-  #find(name: MemberIdentity): Member | VltavaError {
-    const member = this.#members.get(name.memberId)
-    if (member !== undefined && (name.instanceId === null || name.instanceId === member.info.instanceId))
+  #find(identity: MemberIdentity): Member | VltavaError {
+    const member = this.#members.get(identity.memberId)
+    if (
+      member !== undefined &&
+      (identity.instanceId === null || identity.instanceId === member.info.instanceId)
+    )
       return member
-    const owner = this.#findStaticMember(name)
+    const owner = this.#findStaticMember(identity)
     return owner === undefined ? unknownMemberError(this.#groupId) : this.#fencedError(owner)
   }
 

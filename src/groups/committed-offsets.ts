@@ -22,9 +22,10 @@ export class CommittedOffsets {
   constructor(groupId: string, stored: StoredGroup) {
     this.#groupId = groupId
     this.#topics = stored.offsets
-    for (const { size } of this.#topics.values()) this.#size += size
-    for (const offsets of this.#topics.values())
+    for (const offsets of this.#topics.values()) {
+      this.#size += offsets.size
       for (const committed of offsets.values()) this.#offsetsBytes += committedOffsetBytes(committed)
+    }
   }
 
   get memoryBytes(): number {
@@ -72,18 +73,18 @@ export class CommittedOffsets {
     const deleted: { readonly topic: TopicName; readonly committedAtMs: number }[] = []
     this.#recreatedTopicIds.clear()
     for (const [topic, offsets] of [...this.#topics]) {
-      const successor = ctx.catalog.byName(topic)
+      const recreated = ctx.catalog.byName(topic)
       let newest: CommittedOffset | null = null
       for (const committed of offsets.values())
         if (
-          committed.topicId !== successor?.topicId &&
+          committed.topicId !== recreated?.topicId &&
           committed.committedAtMs >= (newest?.committedAtMs ?? 0)
         )
           newest = committed
       if (newest === null) continue
-      this.#recreatedTopicIds.set(topic, successor?.topicId ?? null)
-      this.#putDeletedTopicPlaceholders({ topic, successor, newest }, ctx)
-      if (successor === null) deleted.push({ topic, committedAtMs: newest.committedAtMs })
+      this.#recreatedTopicIds.set(topic, recreated?.topicId ?? null)
+      this.#putDeletedTopicPlaceholders(topic, recreated, newest, ctx)
+      if (recreated === null) deleted.push({ topic, committedAtMs: newest.committedAtMs })
     }
     // Cap the number of deleted topics remembered, since a regex subscription may match many short-lived ones.
     const oldest = deleted.toSorted((a, b) => b.committedAtMs - a.committedAtMs).slice(TOPICS_PER_GROUP_MAX)
@@ -123,24 +124,21 @@ export class CommittedOffsets {
 
   /** Writes the placeholders before the tombstones, so a partial write still shows that the group consumed the topic. */
   #putDeletedTopicPlaceholders(
-    {
-      topic,
-      successor,
-      newest,
-    }: { readonly topic: TopicName; readonly successor: TopicInfo | null; readonly newest: CommittedOffset },
+    topic: TopicName,
+    recreated: TopicInfo | null,
+    { topicId, committedAtMs }: CommittedOffset,
     ctx: CoordinatorContext,
   ): void {
-    const { topicId, committedAtMs } = newest
-    const marker = { topicId, offset: successor === null ? -1 : 0, leaderEpoch: -1, committedAtMs }
-    const count = successor?.partitions.length ?? 1
+    const placeholder = { topicId, offset: recreated === null ? -1 : 0, leaderEpoch: -1, committedAtMs }
+    const count = recreated?.partitions.length ?? 1
     for (let partition = 0; partition < count; partition++) {
       const stored = this.get(topic, partition)
-      const needsMarker =
+      const needsPlaceholder =
         stored === undefined
           ? partition === 0 || this.#size < PARTITIONS_PER_GROUP_MAX
-          : stored.topicId !== successor?.topicId &&
-            (stored.offset !== marker.offset || stored.leaderEpoch !== -1 || Boolean(stored.metadata))
-      if (needsMarker) this.put({ topic, partition }, marker, ctx)
+          : stored.topicId !== recreated?.topicId &&
+            (stored.offset !== placeholder.offset || stored.leaderEpoch !== -1 || Boolean(stored.metadata))
+      if (needsPlaceholder) this.put({ topic, partition }, placeholder, ctx)
     }
     for (const partition of this.#topics.get(topic)!.keys())
       if (partition >= count) this.put({ topic, partition }, null, ctx)

@@ -157,7 +157,7 @@ export class Group {
       const info = ctx.catalog.byId(entry.topicId)
       const topic = info?.name ?? ''
       if (initial && this.offsets.hasTopic(topic)) return null
-      let error = validateOffset(entry, info, { mayCommit, ends })
+      let error = validateOffset(entry, info, mayCommit, ends)
       const stored = this.offsets.get(topic, entry.partition)
       if (error === null && stored === undefined && slotsLeft-- <= 0) error = this.#tooManyOffsetsError()
       const addedBytes = committedOffsetBytes(entry) - committedOffsetBytes(stored)
@@ -172,10 +172,8 @@ export class Group {
     if (initial) for (const each of checked) if (each?.error) failed.set(each.topic, each.error)
     return checked.map((each) => {
       if (each === null) return null
-      const {
-        topic,
-        entry: { topicId, partition, offset, leaderEpoch, rewind, metadata },
-      } = each
+      const { topic, entry } = each
+      const { topicId, partition, offset, leaderEpoch, rewind, metadata } = entry
       const error = each.error ?? failed.get(topic) ?? null
       const isRewind = !rewind && offset < (this.offsets.get(topic, partition)?.offset ?? 0)
       if (error === null && !isRewind)
@@ -297,7 +295,8 @@ export class Group {
 function validateOffset(
   { topicId, partition, offset, leaderEpoch }: OffsetToCommit,
   topic: TopicInfo | null,
-  { mayCommit, ends }: { readonly mayCommit: MayCommitPredicate; readonly ends: LogEndsByPartition },
+  mayCommit: MayCommitPredicate,
+  ends: LogEndsByPartition,
 ): CommitError | null {
   if (topic === null)
     return { code: 'UNKNOWN_TOPIC_ID', detail: `No topic has the id ${topicId}; it may have been deleted.` }

@@ -252,19 +252,19 @@ export class Membership {
       throw new VltavaError('INVALID_REQUEST', 'A member that joins owns no partitions; drop them first.')
     const duplicate = this.#findSameInstance(memberId, metadata.instanceId)
     if (duplicate?.isConnected) throw this.#instanceInUseError('UNRELEASED_INSTANCE_ID', duplicate)
-    const known = this.#members.get(memberId)
-    if (known === undefined && duplicate === undefined && this.size >= MEMBERS_PER_GROUP_MAX) {
+    const existing = this.#members.get(memberId)
+    if (existing === undefined && duplicate === undefined && this.size >= MEMBERS_PER_GROUP_MAX) {
       const detail = `Group ${this.#groupId} has ${MEMBERS_PER_GROUP_MAX} members, the most allowed. Divide its topics among several groups.`
       throw new VltavaError('GROUP_MAX_SIZE_REACHED', detail)
     }
-    this.#checkSubscription(metadata, known ?? duplicate, ctx)
+    this.#checkSubscription(metadata, existing ?? duplicate, ctx)
     if (duplicate !== undefined) {
       this.#remove(duplicate, `member ${memberId} took over its instance id`, ctx)
       for (const key of duplicate.target) this.#targetAssignment.set(key, memberId)
     }
-    if (known !== undefined) this.#setAssignment(known, emptyAssignment(0), ctx)
+    if (existing !== undefined) this.#setAssignment(existing, emptyAssignment(0), ctx)
     const member = this.#add(memberId, metadata, ctx)
-    member.target = [...(known?.target ?? []), ...(duplicate?.target ?? [])]
+    member.target = [...(existing?.target ?? []), ...(duplicate?.target ?? [])]
     this.#updateMetadata(member, metadata, ctx)
     member.current = emptyAssignment(this.#epoch)
     return member
@@ -369,12 +369,8 @@ export class Membership {
 
   #storeAssignment(member: Member, current: CurrentAssignment, ctx: CoordinatorContext): void {
     this.#setAssignment(member, current, ctx)
-    ctx.records.push({
-      type: 'assignment',
-      groupId: this.#groupId,
-      memberId: member.memberId,
-      value: current,
-    })
+    const { memberId } = member
+    ctx.records.push({ type: 'assignment', groupId: this.#groupId, memberId, value: current })
   }
 
   /** A static member that has left consumes nothing, so its partitions are revoked without acknowledgement. */

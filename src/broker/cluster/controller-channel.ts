@@ -219,19 +219,19 @@ export class ControllerChannel {
    */
   #newestController(responses: DiscoveryResponses): Promise<FoundController | null> {
     return new Promise((resolve, reject) => {
-      let best: FoundController | null = null
+      let newest: FoundController | null = null
       let responded = 0
       const votersCount = [...responses.keys()].filter(({ isVoter }) => isVoter).length
-      let left = responses.size
+      let pendingCount = responses.size
       for (const [voter, response] of responses) {
         response.then((reply) => {
-          left--
+          pendingCount--
           if (reply !== null && voter.isVoter) responded++
-          if (reply !== null && reply.controllerId !== null && (best === null || reply.term > best.term))
-            best = { controllerId: reply.controllerId, term: reply.term }
+          if (reply !== null && reply.controllerId !== null && (newest === null || reply.term > newest.term))
+            newest = { controllerId: reply.controllerId, term: reply.term }
           const isMajority = 2 * responded > votersCount
           if (isMajority) this.#majorityRespondedAtMs = this.#environment.clock.monotonicMs()
-          if (left === 0 || (best !== null && isMajority)) resolve(best)
+          if (pendingCount === 0 || (newest !== null && isMajority)) resolve(newest)
         }, reject)
       }
     })
@@ -257,12 +257,9 @@ export class ControllerChannel {
 
   /** Queries all voters at once, takes the controller with the highest term, and chooses a route to it. */
   async #findRoute(): Promise<ControllerRoute | null> {
-    const responses: DiscoveryResponses = new Map(
-      this.#voters().map((voter) => [voter, this.#queryVoter(voter)]),
-    )
-    const best = await this.#newestController(responses)
-    const isBest = ({ nodeId }: ControllerAddress): boolean => nodeId === best?.controllerId
-    const controller = this.#voters().find(isBest)
+    const responses = new Map(this.#voters().map((voter) => [voter, this.#queryVoter(voter)]))
+    const newest = await this.#newestController(responses)
+    const controller = this.#voters().find(({ nodeId }) => nodeId === newest?.controllerId)
     if (controller === undefined) return null
     const route = await this.#relayIfControllerSilent(controller.nodeId, responses)
     if (route === 'undecided') return null
@@ -279,10 +276,10 @@ export class ControllerChannel {
     responses: DiscoveryResponses,
   ): Promise<ControllerRoute | 'direct' | 'undecided'> {
     const { clock } = this.#environment
-    const own = [...responses].find(([{ nodeId }]) => nodeId === controllerId)?.[1]
-    if (own === undefined) return 'direct'
+    const ownResponse = [...responses].find(([{ nodeId }]) => nodeId === controllerId)?.[1]
+    if (ownResponse === undefined) return 'direct'
     const chosen: { route: ControllerRoute | 'direct' | 'undecided' } = { route: 'undecided' }
-    const direct = own.then((response) => {
+    const direct = ownResponse.then((response) => {
       if (response !== null) chosen.route = 'direct'
     })
     await settledWithin(clock, [direct], DELAY_BEFORE_RELAYING_MS)

@@ -57,9 +57,9 @@ export class ControllerRelay {
    * @returns null if all failed. Never rejects.
    */
   open(controllerId: NodeId, candidates: readonly Promise<NodeId | null>[]): Promise<ControllerRoute | null> {
-    const known = this.#attempt
-    if (known?.controllerId === controllerId && known.route?.connection.isOpen !== false)
-      return known.openedRoute
+    const current = this.#attempt
+    if (current?.controllerId === controllerId && current.route?.connection.isOpen !== false)
+      return current.openedRoute
     const openedRoute = this.#firstToConnect(controllerId, candidates).then((route) => {
       attempt.route = route
       if (route !== null) this.#monitorRelayedRoute(route).catch(this.#fail)

@@ -52,8 +52,8 @@ export class FollowerLivenessTracker implements FollowerHealth {
   }
 
   silentMs(replicaId: NodeId): number {
-    const contact = this.#livenessByFollower.get(replicaId)
-    return contact === undefined ? Number.POSITIVE_INFINITY : this.#nowMs - contact.heardAtMs
+    const liveness = this.#livenessByFollower.get(replicaId)
+    return liveness === undefined ? Number.POSITIVE_INFINITY : this.#nowMs - liveness.heardAtMs
   }
 
   isDiskFull(replicaId: NodeId): boolean {

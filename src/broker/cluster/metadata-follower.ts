@@ -1,6 +1,5 @@
 import { messageWithCauses } from '../../base/error-causes.ts'
-import type { ClusterImage } from '../../metadata/cluster-image.ts'
-import { EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
+import { type ClusterImage, EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
 import { applyBatch } from '../../metadata/image-apply.ts'
 import { metadataBatchSchema } from '../../metadata/metadata-records.ts'
 import { toVltavaError } from '../../model/errors.ts'
@@ -78,10 +77,7 @@ export class MetadataFollower {
       this.#imageConfirmedAtMs = environment.clock.monotonicMs()
       if (response.snapshot === null) return { kind: 'entries', entries: response.entries }
       if (response.snapshot.metadataOffset < fromOffset) return null
-      const image = await downloadSnapshot(
-        { link: controllerChannel, cpu: environment.cpu },
-        response.snapshot,
-      )
+      const image = await downloadSnapshot(controllerChannel, environment.cpu, response.snapshot)
       return { kind: 'snapshot', image }
     } catch (thrown) {
       const error = toVltavaError(thrown)

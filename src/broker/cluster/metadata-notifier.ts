@@ -56,10 +56,11 @@ export class MetadataNotifier {
   /** Omits the topics that the client is not authorized to see (SEC-37). */
   #visibleTo(connection: Connection, message: Notification, { topics }: ClusterImage): Notification {
     const permissions = this.#authorizer.permissionsFor(connection, 'native', metadataChanged.name)
-    const known = new Map<TopicId, boolean>()
+    const visibility = new Map<TopicId, boolean>()
     const isVisible = (topicId: TopicId): boolean => {
-      if (!known.has(topicId)) known.set(topicId, permissions.maySeeLeaders(topics.get(topicId)!.name))
-      return known.get(topicId)!
+      if (!visibility.has(topicId))
+        visibility.set(topicId, permissions.maySeeLeaders(topics.get(topicId)!.name))
+      return visibility.get(topicId)!
     }
     const partitions = message.partitions.filter(({ topicId }) => isVisible(topicId))
     return { ...message, partitions, configuredTopics: message.configuredTopics.filter(isVisible) }

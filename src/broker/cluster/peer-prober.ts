@@ -80,10 +80,13 @@ export class PeerProber {
   #recordReachability(nodeId: NodeId, isReachable: boolean): void {
     if (isReachable === !this.#unreachablePeers.has(nodeId) || this.#sleeper.isStopped) return
     const { log, onChanged } = this.#options
-    if (isReachable) this.#unreachablePeers.delete(nodeId)
-    else this.#unreachablePeers.add(nodeId)
-    if (isReachable) log.info('broker-reachable', { brokerId: nodeId })
-    else log.warn('broker-unreachable', { brokerId: nodeId, waitedMs: PROBE_TIMEOUT_MS })
+    if (isReachable) {
+      this.#unreachablePeers.delete(nodeId)
+      log.info('broker-reachable', { brokerId: nodeId })
+    } else {
+      this.#unreachablePeers.add(nodeId)
+      log.warn('broker-unreachable', { brokerId: nodeId, waitedMs: PROBE_TIMEOUT_MS })
+    }
     onChanged()
   }
 

@@ -21,14 +21,15 @@ export type SnapshotId = NonNullable<ResponseOf<typeof fetchMetadata>['snapshot'
  * INVALID_RECORD if the download is not the snapshot that the controller described
  */
 export async function downloadSnapshot(
-  { link, cpu }: { readonly link: ControllerChannel; readonly cpu: Cpu },
+  controllerChannel: ControllerChannel,
+  cpu: Cpu,
   { metadataOffset, term, sizeBytes }: SnapshotId,
 ): Promise<ClusterImage> {
   const parts: Uint8Array[] = []
   let position = 0
   while (position < sizeBytes) {
     const request = { metadataOffset, term, position, maxBytes: CHUNK_MAX_BYTES }
-    const { part } = await link.request(fetchSnapshot, request, { timeoutMs: CHUNK_TIMEOUT_MS })
+    const { part } = await controllerChannel.request(fetchSnapshot, request, { timeoutMs: CHUNK_TIMEOUT_MS })
     if (part.length === 0 || position + part.length > sizeBytes) {
       throw new VltavaError(
         'CORRUPT_MESSAGE',

@@ -65,7 +65,7 @@ export class VoterClockReader {
       const connection = await connectPeer(nodeId, url)
       const requestedAtMs = clock.monotonicMs()
       const { body } = await connection.request(findController, {}, { timeoutMs: TIMEOUT_MS })
-      return { wallMs: body.wallMs, requestedAtMs: requestedAtMs, respondedAtMs: clock.monotonicMs() }
+      return { wallMs: body.wallMs, requestedAtMs, respondedAtMs: clock.monotonicMs() }
     } catch {
       return null
     }

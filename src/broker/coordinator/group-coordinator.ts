@@ -122,8 +122,8 @@ export class GroupCoordinator {
     )
   }
 
-  heartbeat(groupId: string, request: Heartbeat, link: MemberConnection): Promise<HeartbeatResult> {
-    return this.#shardFor(groupId).heartbeat(groupId, request, link)
+  heartbeat(groupId: string, request: Heartbeat, connection: MemberConnection): Promise<HeartbeatResult> {
+    return this.#shardFor(groupId).heartbeat(groupId, request, connection)
   }
 
   leave(groupId: string, request: LeaveRequest): Promise<void> {
@@ -140,8 +140,8 @@ export class GroupCoordinator {
     )
   }
 
-  join(groupId: string, request: JoinRequest, link: MemberConnection): Promise<JoinResult> {
-    return this.#shardFor(groupId).join(groupId, request, link)
+  join(groupId: string, request: JoinRequest, connection: MemberConnection): Promise<JoinResult> {
+    return this.#shardFor(groupId).join(groupId, request, connection)
   }
 
   sync(groupId: string, request: SyncRequest): Promise<SyncResult> {
@@ -149,12 +149,19 @@ export class GroupCoordinator {
   }
 
   /** Resolves to whether the member must rejoin. */
-  classicHeartbeat(groupId: string, request: MemberGeneration, link: MemberConnection): Promise<boolean> {
-    return this.#shardFor(groupId).classicHeartbeat(groupId, request, link)
+  classicHeartbeat(
+    groupId: string,
+    request: MemberGeneration,
+    connection: MemberConnection,
+  ): Promise<boolean> {
+    return this.#shardFor(groupId).classicHeartbeat(groupId, request, connection)
   }
 
-  removeMembers(groupId: string, names: readonly MemberIdentity[]): Promise<readonly (VltavaError | null)[]> {
-    return this.#shardFor(groupId).removeMembers(groupId, names)
+  removeMembers(
+    groupId: string,
+    members: readonly MemberIdentity[],
+  ): Promise<readonly (VltavaError | null)[]> {
+    return this.#shardFor(groupId).removeMembers(groupId, members)
   }
 
   /** Like `commit`, but accepts offsets beyond the log end. */
@@ -178,8 +185,8 @@ export class GroupCoordinator {
   }
 
   fetchOffsets(groupId: string, requested: PartitionSet | null): Promise<readonly OffsetView[]> {
-    return this.#shardFor(groupId).apply(groupId, ({ offsets: positions }, ctx) =>
-      requested === null ? positions.all() : positions.select(requested, ctx),
+    return this.#shardFor(groupId).apply(groupId, ({ offsets }, ctx) =>
+      requested === null ? offsets.all() : offsets.select(requested, ctx),
     )
   }
 

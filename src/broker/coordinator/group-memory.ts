@@ -63,23 +63,23 @@ export class GroupMemory {
 
   /** Measures the members only if they changed, because that is too slow for every commit. */
   update(group: Group, haveMembersChanged: boolean): void {
-    const charge = this.#usage.get(group) ?? { groupBytes: 0, membersBytes: 0, members: 0 }
-    if (charge.groupBytes === 0) this.#usage.set(group, charge)
+    const usage = this.#usage.get(group) ?? { groupBytes: 0, membersBytes: 0, members: 0 }
+    if (usage.groupBytes === 0) this.#usage.set(group, usage)
     const { memoryBytes, activeMembership } = group
-    this.#groupsBudget.usedBytes += memoryBytes - charge.groupBytes
-    charge.groupBytes = memoryBytes
-    if (!haveMembersChanged && activeMembership.size === charge.members) return
+    this.#groupsBudget.usedBytes += memoryBytes - usage.groupBytes
+    usage.groupBytes = memoryBytes
+    if (!haveMembersChanged && activeMembership.size === usage.members) return
     const membersBytes = activeMembership.memoryBytes
-    this.#membersBudget.usedBytes += membersBytes - charge.membersBytes
-    charge.membersBytes = membersBytes
-    charge.members = activeMembership.size
+    this.#membersBudget.usedBytes += membersBytes - usage.membersBytes
+    usage.membersBytes = membersBytes
+    usage.members = activeMembership.size
   }
 
   release(group: Group): void {
-    const charge = this.#usage.get(group)
-    if (charge === undefined) return
-    this.#groupsBudget.usedBytes -= charge.groupBytes
-    this.#membersBudget.usedBytes -= charge.membersBytes
+    const usage = this.#usage.get(group)
+    if (usage === undefined) return
+    this.#groupsBudget.usedBytes -= usage.groupBytes
+    this.#membersBudget.usedBytes -= usage.membersBytes
     this.#usage.delete(group)
   }
 

@@ -131,14 +131,14 @@ export class GroupShard {
   }
 
   /** While the log is unwritable, existing members may still heartbeat; only joins are rejected. */
-  heartbeat(groupId: string, request: Heartbeat, link: MemberConnection): Promise<HeartbeatResult> {
+  heartbeat(groupId: string, request: Heartbeat, connection: MemberConnection): Promise<HeartbeatResult> {
     const { memberId, memberEpoch, metadata } = request
     if (memberEpoch === 0) this.#admitMember(groupId, { memberId, instanceId: metadata.instanceId })
     else this.#writer.requireCapacity()
     return this.apply(groupId, (group, ctx) => {
       const result = group.heartbeat(request, ctx)
       this.#groups.set(groupId, group)
-      this.#memberConnections.attach(groupId, memberId, link)
+      this.#memberConnections.attach(groupId, memberId, connection)
       this.#scheduleMemberExpiry(group.members.nextExpiryMs(memberId))
       return result
     })
@@ -149,12 +149,12 @@ export class GroupShard {
     return this.apply(groupId, (group, ctx) => group.members.leave(request, ctx))
   }
 
-  join(groupId: string, request: JoinRequest, link: MemberConnection): Promise<JoinResult> {
+  join(groupId: string, request: JoinRequest, connection: MemberConnection): Promise<JoinResult> {
     this.#admitMember(groupId, request.info)
     const joined = this.#applyAndAwaitReply<JoinResult>(groupId, (group, requestId, ctx) =>
       group.join(request, requestId, ctx),
     )
-    this.#trackClassicConnection(groupId, request.info, link)
+    this.#trackClassicConnection(groupId, request.info, connection)
     return joined
   }
 
@@ -165,15 +165,22 @@ export class GroupShard {
     )
   }
 
-  classicHeartbeat(groupId: string, request: MemberGeneration, link: MemberConnection): Promise<boolean> {
+  classicHeartbeat(
+    groupId: string,
+    request: MemberGeneration,
+    connection: MemberConnection,
+  ): Promise<boolean> {
     const mustJoin = this.apply(groupId, (group, ctx) => group.requireClassic().heartbeat(request, ctx))
-    this.#trackClassicConnection(groupId, request, link)
+    this.#trackClassicConnection(groupId, request, connection)
     return mustJoin
   }
 
-  removeMembers(groupId: string, names: readonly MemberIdentity[]): Promise<readonly (VltavaError | null)[]> {
+  removeMembers(
+    groupId: string,
+    members: readonly MemberIdentity[],
+  ): Promise<readonly (VltavaError | null)[]> {
     return this.apply(groupId, (group, ctx) => {
-      const outcomes = group.removeMembers(names, ctx)
+      const outcomes = group.removeMembers(members, ctx)
       this.#scheduleMemberExpiry(group.activeMembership.nextExpiryMs())
       return outcomes
     })
@@ -237,11 +244,11 @@ export class GroupShard {
     return null
   }
 
-  #admitMember(groupId: string, name: MemberIdentity): void {
+  #admitMember(groupId: string, member: MemberIdentity): void {
     this.#admitGroup(groupId)
     this.#options.memory.admitMember(
       groupId,
-      () => this.find(groupId)?.activeMembership.includes(name) ?? false,
+      () => this.find(groupId)?.activeMembership.includes(member) ?? false,
     )
   }
 
@@ -287,8 +294,9 @@ export class GroupShard {
   }
 
   /** Do not call it inside `#applyNow`: attaching a closed connection re-enters that. */
-  #trackClassicConnection(groupId: string, { memberId }: MemberIdentity, link: MemberConnection): void {
-    if (this.find(groupId)?.classic?.has(memberId)) this.#memberConnections.attach(groupId, memberId, link)
+  #trackClassicConnection(groupId: string, { memberId }: MemberIdentity, connection: MemberConnection): void {
+    if (this.find(groupId)?.classic?.has(memberId))
+      this.#memberConnections.attach(groupId, memberId, connection)
   }
 
   #applyNow<T>(groupId: string, operation: Operation<T>): T {

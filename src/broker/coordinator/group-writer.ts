@@ -63,9 +63,9 @@ export class GroupWriter {
 
   write(groupId: string, records: readonly GroupRecord[]): void {
     if (records.length === 0) return
-    const round = this.#pendingWrite ?? this.#newBufferedWrite()
-    for (const record of records) round.records.push(record)
-    this.#lastWriteByGroup.set(groupId, round)
+    const write = this.#pendingWrite ?? this.#newBufferedWrite()
+    for (const record of records) write.records.push(record)
+    this.#lastWriteByGroup.set(groupId, write)
   }
 
   /**
@@ -85,19 +85,19 @@ export class GroupWriter {
       'NOT_COORDINATOR',
       'The coordinator was replaced meanwhile; ask the new one.',
     )
-    for (const round of [this.#inFlightWrite, this.#pendingWrite]) round?.stored.reject(error)
+    for (const write of [this.#inFlightWrite, this.#pendingWrite]) write?.stored.reject(error)
   }
 
   #newBufferedWrite(): BufferedGroupWrite {
     const { environment, settings } = this.#options
     const deadlineMs = environment.clock.monotonicMs() + settings.commitTimeoutMs
-    const round: BufferedGroupWrite = { records: [], deadlineMs, stored: deferred() }
+    const write: BufferedGroupWrite = { records: [], deadlineMs, stored: deferred() }
     // Avoid an unhandled rejection: no request awaits the records written when a member or offset expires.
-    round.stored.promise.catch(() => {})
-    this.#pendingWrite = round
+    write.stored.promise.catch(() => {})
+    this.#pendingWrite = write
     this.#writeTimeoutTimer.arm(deadlineMs)
     if (this.#inFlightWrite === null) this.#sendSoon()
-    return round
+    return write
   }
 
   /** Appends the buffered records after pending I/O, so that requests already received share the append. */
@@ -110,18 +110,18 @@ export class GroupWriter {
 
   async #send(): Promise<void> {
     const { environment, role } = this.#options
-    const round = this.#pendingWrite!
-    this.#inFlightWrite = round
+    const write = this.#pendingWrite!
+    this.#inFlightWrite = write
     this.#pendingWrite = null
-    for (const batch of toBatches(round.records, environment)) {
+    for (const batch of toBatches(write.records, environment)) {
       const endOffset = await this.#append(batch)
       if (endOffset === null || !(await whenCommitted(role, endOffset))) return this.stop()
     }
     this.#inFlightWrite = null
     this.#writesBlockedReason = null
     for (const [groupId, last] of this.#lastWriteByGroup)
-      if (last === round) this.#lastWriteByGroup.delete(groupId)
-    round.stored.resolve()
+      if (last === write) this.#lastWriteByGroup.delete(groupId)
+    write.stored.resolve()
     if (this.#pendingWrite !== null) this.#sendSoon()
   }
 
@@ -147,12 +147,12 @@ export class GroupWriter {
 
   #failOverdueWrites(): void {
     const { environment, role } = this.#options
-    for (const round of [this.#inFlightWrite, this.#pendingWrite]) {
-      if (round === null) continue
-      if (round.deadlineMs > environment.clock.monotonicMs()) this.#writeTimeoutTimer.arm(round.deadlineMs)
+    for (const write of [this.#inFlightWrite, this.#pendingWrite]) {
+      if (write === null) continue
+      if (write.deadlineMs > environment.clock.monotonicMs()) this.#writeTimeoutTimer.arm(write.deadlineMs)
       else {
         this.#writesBlockedReason ??= `${role.describeAwaitedReplicas(role.log.logEndOffset)}.`
-        round.stored.reject(this.#unavailableError(this.#writesBlockedReason))
+        write.stored.reject(this.#unavailableError(this.#writesBlockedReason))
       }
     }
   }

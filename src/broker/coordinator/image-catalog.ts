@@ -16,8 +16,8 @@ export class ImageCatalog implements TopicCatalog {
   }
 
   byId(topicId: TopicId): TopicInfo | null {
-    const known = this.#cache.get(topicId)
-    if (known !== undefined) return known
+    const cached = this.#cache.get(topicId)
+    if (cached !== undefined) return cached
     const { topics, brokers } = this.#image
     const topic = topics.get(topicId)
     if (topic === undefined) return null

@@ -78,9 +78,9 @@ export class LagTrends {
       positions.length === 0 ? [] : await lagMeter.measure({ relay: true, positions, skipsAges: true })
     ).values()
     const next = new Map<string, ReadonlyMap<PartitionKey, LagHistory>>()
-    for (const { groupId, offsets: places } of groups) {
+    for (const { groupId, offsets } of groups) {
       const histories = new Map<PartitionKey, LagHistory>()
-      for (const groupOffset of places) {
+      for (const groupOffset of offsets) {
         const key = partitionKey(groupOffset.topicId, groupOffset.partition)
         const before = this.#histories.get(groupId)?.get(key)?.samples ?? []
         const { offset: committedOffset, committedAtMs } = groupOffset
@@ -102,18 +102,18 @@ export class LagTrends {
     const { topics } = this.#options.registry.appliedImage
     const partitionsCount = (topicId: TopicId): number => topics.get(topicId)?.partitions.length ?? 0
     const chosen: SampledGroup[] = []
-    let left = LAG_METRIC_PARTITIONS_MAX
-    let seen = 0
+    let slotsLeft = LAG_METRIC_PARTITIONS_MAX
+    let scannedCount = 0
     for (const view of this.#options.groups()) {
       const all = groupOffsets(view, partitionsCount)
-      const isFormer = unsubscribedTopicMatcher(view)
-      const offsets = all.filter((place) => isIncludedInLag(view.kind, place) && !isFormer(place.topic))
-      if (offsets.length <= left) {
+      const isUnsubscribed = unsubscribedTopicMatcher(view)
+      const offsets = all.filter((each) => isIncludedInLag(view.kind, each) && !isUnsubscribed(each.topic))
+      if (offsets.length <= slotsLeft) {
         chosen.push({ groupId: view.groupId, offsets })
-        left -= offsets.length
+        slotsLeft -= offsets.length
       }
-      seen += Math.max(1, all.length)
-      if (left === 0 || seen >= LAG_SCAN_PARTITIONS_MAX) break
+      scannedCount += Math.max(1, all.length)
+      if (slotsLeft === 0 || scannedCount >= LAG_SCAN_PARTITIONS_MAX) break
     }
     return chosen
   }

@@ -3,7 +3,7 @@ import { StoredGroup } from '../../groups/group-records.ts'
 import { decodeRecord, type RecordBytes } from '../../groups/record-format.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
-import { baseOffsetOf, lastOffsetDeltaOf } from '../../record/batch-format.ts'
+import { nextOffsetOf } from '../../record/batch-format.ts'
 import { forEachBatch, visitRecords } from '../../record/batch-reader.ts'
 import { validateBatch } from '../../record/batch-validation.ts'
 import type { RecordCursor } from '../../record/record-cursor.ts'
@@ -37,7 +37,7 @@ export async function loadGroups(
       forEachBatch(bytes, (position, sizeBytes) => {
         validateBatch(bytes, position, { cpu, maxBytes: BATCH_ABSOLUTE_MAX_BYTES, origin: 'log' })
         visitRecords(bytes.subarray(position, position + sizeBytes), (cursor) => replay.add(cursor))
-        offset = baseOffsetOf(bytes, position) + lastOffsetDeltaOf(bytes, position) + 1
+        offset = nextOffsetOf(bytes, position)
       })
     }
     replay.flush()

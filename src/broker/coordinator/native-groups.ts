@@ -19,17 +19,17 @@ export function addGroupHandlers(
   groups: GroupCoordinator,
   { settings, lagTrends }: { readonly settings: GroupSettings; readonly lagTrends: LagTrends },
 ): void {
-  const links = new WeakMap<Connection, MemberConnection>()
+  const memberConnections = new WeakMap<Connection, MemberConnection>()
   const { sessionTimeoutMs } = settings
   router.handle(findCoordinator, async ({ body }) => ({ body: await groups.finder.find(body) }))
   router.handle(groupHeartbeat, async ({ body, connection }) => {
-    if (!links.has(connection)) links.set(connection, toMemberConnection(connection))
+    if (!memberConnections.has(connection)) memberConnections.set(connection, toMemberConnection(connection))
     const { groupId, memberId, memberEpoch, owned, ...fields } = body
     const metadata = { ...fields, host: connection.remoteAddress }
     const result = await groups.heartbeat(
       groupId,
       { memberId, memberEpoch, owned, metadata },
-      links.get(connection)!,
+      memberConnections.get(connection)!,
     )
     return { body: { heartbeatIntervalMs: groups.nextHeartbeatMs, sessionTimeoutMs, ...result } }
   })

@@ -27,14 +27,14 @@ export async function readWithinBudget<Result extends { readonly payload: readon
   read: () => Promise<Result>,
 ): Promise<Result> {
   const { budget, connection, priority, response } = options
-  const lease =
+  const reservation =
     tryReserveMemory(options) ??
     (await new Promise<ResponseMemoryReservation | null>((resolve) => {
       budget.wait(connection, { priority, timeoutMs: MEMORY_WAIT_MIN_MS }, () =>
         resolve(tryReserveMemory(options)),
       )
     }))
-  if (lease === null)
+  if (reservation === null)
     throw new VltavaError(
       'SERVER_BUSY',
       'The memory for responses is in use. Try again, or raise queued.max.response.bytes of the broker.',
@@ -42,23 +42,19 @@ export async function readWithinBudget<Result extends { readonly payload: readon
   try {
     const result = await read()
     // Count whole buffers, because it is not known here whether the batches came from a file or the cache.
-    lease.resize(retainedBytes(result.payload, 'file'))
-    lease.releaseWhenSent(response)
+    reservation.resize(retainedBytes(result.payload, 'file'))
+    reservation.releaseWhenSent(response)
     return result
   } catch (error) {
-    lease.release()
+    reservation.release()
     throw error
   }
 }
 
-function tryReserveMemory({
-  budget,
-  connection,
-  priority,
-  maxBytes,
-}: BudgetedReadOptions): ResponseMemoryReservation | null {
-  const lease = budget.reserve(connection, priority, maxBytes)
-  if (lease.maxBytes === 0 || !connection.isOpen) return null
-  lease.resizeForFileRead(maxBytes)
-  return lease
+function tryReserveMemory(options: BudgetedReadOptions): ResponseMemoryReservation | null {
+  const { budget, connection, priority, maxBytes } = options
+  const reservation = budget.reserve(connection, priority, maxBytes)
+  if (reservation.maxBytes === 0 || !connection.isOpen) return null
+  reservation.resizeForFileRead(maxBytes)
+  return reservation
 }

@@ -73,11 +73,8 @@ export class FetchHandler<
       const context = new SessionlessFetchContext<Position>(priority)
       for (const partition of request.partitions) {
         const position = strategy.resolve(partition, request, connection)
-        context.add(
-          partitionKey(partition.topicId, partition.partition),
-          position,
-          strategy.waitListsFor(position),
-        )
+        const key = partitionKey(partition.topicId, partition.partition)
+        context.add(key, position, strategy.waitListsFor(position))
       }
       return new Fetch(this.#options, { request, connection, response, context }).run()
     }
@@ -88,7 +85,7 @@ export class FetchHandler<
         const key = partitionKey(partition.topicId, partition.partition)
         session.update(key, position, strategy.servingRole(position), strategy.waitListsFor(position))
       }
-      for (const { request: statement } of session.takeChangedNotInRequest()) strategy.confirm?.(statement)
+      for (const { request: position } of session.takeChangedNotInRequest()) strategy.confirm?.(position)
       return new Fetch(this.#options, { request, connection, response, context: session }).run()
     })
   }
@@ -106,7 +103,7 @@ interface ReadAttempt<Position> {
   /** The partitions to include in the response, and the data of each. */
   readonly partitions: readonly SessionPartition<Position>[]
   readonly data: readonly PartitionData[]
-  readonly memoryReservation: ResponseMemoryReservation
+  readonly reservation: ResponseMemoryReservation
   /** Whether the fetch can complete: it has `minBytes`, or a result that must not wait, such as an error. */
   readonly isSatisfied: boolean
   readonly hasUnreadRecords: boolean
@@ -134,7 +131,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
     const respondOrPark = (attempt: ReadAttempt<Position>): FetchResult | Promise<FetchResult> => {
       // A fetch with no hosted partition to wait on could never be woken, so respond now.
       if (attempt.isSatisfied || this.#call.context.waitLists.length === 0) return this.#respond(attempt)
-      attempt.memoryReservation.release()
+      attempt.reservation.release()
       return this.#park()
     }
     const first = this.#read()
@@ -152,7 +149,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
   #readPartitions(): ReadAttempt<Position> | Promise<ReadAttempt<Position>> {
     const { budget, strategy } = this.#options
     const { request, connection, context } = this.#call
-    const lease = budget.reserve(connection, context.memoryPriority.current, request.maxBytes)
+    const reservation = budget.reserve(connection, context.memoryPriority.current, request.maxBytes)
     const partitions: SessionPartition<Position>[] = []
     const reads: (PartitionData | Promise<PartitionData>)[] = []
     let bytesLeft = request.maxBytes
@@ -160,8 +157,8 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
     let fileBytes = 0
     let isPartial = false
     for (const partition of context.takePartitions()) {
-      const leaseLeft = lease.maxBytes - cacheBytes - fileBytes
-      const maxBytes = Math.min(bytesLeft, leaseLeft, partition.request.maxBytes)
+      const reservedBytesLeft = reservation.maxBytes - cacheBytes - fileBytes
+      const maxBytes = Math.min(bytesLeft, reservedBytesLeft, partition.request.maxBytes)
       const atLeastOneBatch = bytesLeft === request.maxBytes
       const read = strategy.read(partition.request, { maxBytes, atLeastOneBatch })
       partitions.push(partition)
@@ -171,23 +168,23 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
       if (read instanceof Promise) fileBytes += Math.max(maxBytes, READ_MIN_BYTES)
       else cacheBytes += retainedBytes(read.batches, 'cache')
       // Once the byte limit is reached, a fetch session leaves the remaining partitions for its next response.
-      const isLeaseUsed = lease.maxBytes > 0 && cacheBytes + fileBytes >= lease.maxBytes
-      isPartial = (bytesLeft <= 0 || isLeaseUsed) && context.id !== null
+      const isReservationUsed = reservation.maxBytes > 0 && cacheBytes + fileBytes >= reservation.maxBytes
+      isPartial = (bytesLeft <= 0 || isReservationUsed) && context.id !== null
       if (isPartial) break
     }
     if (fileBytes === 0) {
-      lease.resize(cacheBytes)
-      return this.#buildReadAttempt(partitions, reads as PartitionData[], { lease, isPartial })
+      reservation.resize(cacheBytes)
+      return this.#buildReadAttempt(partitions, reads as PartitionData[], reservation, isPartial)
     }
-    lease.resizeForFileRead(cacheBytes + fileBytes)
+    reservation.resizeForFileRead(cacheBytes + fileBytes)
     return Promise.all(reads.map((read) => Promise.resolve(read))).then(
       (results) => {
         const fromFiles = results.flatMap(({ batches }, i) => (reads[i] instanceof Promise ? batches : []))
-        lease.resize(cacheBytes + retainedBytes(fromFiles, 'file'))
-        return this.#buildReadAttempt(partitions, results, { lease, isPartial })
+        reservation.resize(cacheBytes + retainedBytes(fromFiles, 'file'))
+        return this.#buildReadAttempt(partitions, results, reservation, isPartial)
       },
       (error: unknown) => {
-        lease.release()
+        reservation.release()
         throw error
       },
     )
@@ -197,10 +194,8 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
   #buildReadAttempt(
     read: readonly SessionPartition<Position>[],
     results: readonly PartitionData[],
-    {
-      lease: memoryReservation,
-      isPartial,
-    }: { readonly lease: ResponseMemoryReservation; readonly isPartial: boolean },
+    reservation: ResponseMemoryReservation,
+    isPartial: boolean,
   ): ReadAttempt<Position> {
     const { strategy } = this.#options
     const { request, connection, context } = this.#call
@@ -235,20 +230,14 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
     context.requeue(requeued)
     if (!hasUnreadRecords) context.memoryPriority.markCaughtUp()
     // Waiting for `minBytes` is pointless when the memory budget has capped the response.
-    const isCapped = hasUnreadRecords && memoryReservation.maxBytes < request.maxBytes
+    const isCapped = hasUnreadRecords && reservation.maxBytes < request.maxBytes
     isSatisfied ||= bytes >= request.minBytes || (isCapped && bytes > 0)
     if (!isSatisfied && updates.length > 0) {
       strategy.sendHighWatermarks?.(updates, connection)
       for (const { partition, highWatermark } of updates) context.highWatermarkSent(partition, highWatermark)
     }
-    return {
-      partitions,
-      data,
-      memoryReservation,
-      isSatisfied,
-      hasUnreadRecords,
-      lacksMemory: isCapped && memoryReservation.maxBytes === 0,
-    }
+    const lacksMemory = isCapped && reservation.maxBytes === 0
+    return { partitions, data, reservation, isSatisfied, hasUnreadRecords, lacksMemory }
   }
 
   #hasMore(position: Position, data: PartitionData): boolean {
@@ -260,11 +249,11 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
   /** If no memory is freed in time, the fetch completes without records. */
   #readWhenMemoryIsFree(timeoutMs: number): Promise<ReadAttempt<Position>> {
     const { connection, context } = this.#call
-    const parkOn = context.id === null ? [] : context.waitLists
+    const waitLists = context.id === null ? [] : context.waitLists
     const priority = context.memoryPriority.current
     return new Promise((resolve, reject) => {
       const endWait = this.#options.budget.wait(connection, { priority, timeoutMs }, () => {
-        for (const waitList of parkOn) waitList.remove(waiter)
+        for (const waitList of waitLists) waitList.remove(waiter)
         try {
           if (!connection.isOpen) throw new VltavaError('CONNECTION_LOST', 'The reader has gone.')
           const attempt = this.#readPartitions()
@@ -281,7 +270,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
           if (context.mustComplete) endWait()
         },
       }
-      for (const waitList of parkOn) waitList.add(waiter)
+      for (const waitList of waitLists) waitList.add(waiter)
     })
   }
 
@@ -304,7 +293,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
         delayed.complete(() => this.#respond(attempt))
         return
       }
-      attempt.memoryReservation.release()
+      attempt.reservation.release()
       if (this.#wasWokenDuringRead) delayed.wake()
     }
     this.#isReading = true
@@ -314,10 +303,10 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
     else completeOrWait(attempt)
   }
 
-  #respond({ partitions, data, memoryReservation, hasUnreadRecords }: ReadAttempt<Position>): FetchResult {
+  #respond({ partitions, data, reservation, hasUnreadRecords }: ReadAttempt<Position>): FetchResult {
     const { response, context } = this.#call
     const payload = data.flatMap(({ batches }) => batches)
-    memoryReservation.releaseWhenSent(response)
+    reservation.releaseWhenSent(response)
     if (hasUnreadRecords && payload.length > 0) context.memoryPriority.recordLaggingResponse()
     for (let i = 0; i < partitions.length; i++) {
       context.onPartitionResponse(partitions[i]!, data[i]!)

@@ -133,9 +133,9 @@ export class SessionlessFetchContext<Position> implements FetchContext<Position>
     this.memoryPriority = memoryPriority
   }
 
-  add(key: PartitionKey, position: Position, parkOn: readonly ParkedFetches[]): void {
+  add(key: PartitionKey, position: Position, waitLists: readonly ParkedFetches[]): void {
     this.#partitions.push({ key, request: position, hasResponse: false, lastSent: null, isActive: true })
-    this.waitLists.push(...parkOn)
+    this.waitLists.push(...waitLists)
   }
 
   takePartitions(): readonly SessionPartition<Position>[] {

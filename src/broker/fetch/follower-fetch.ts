@@ -159,13 +159,9 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     const failed = (thrown: unknown): PartitionData => readErrorResult(role, thrown)
     const maxBytes = this.#throttledBytes(position, role, limit.maxBytes)
     const { atLeastOneBatch } = limit
+    const offset = request.fetchOffset
     try {
-      const result = role.read({
-        offset: request.fetchOffset,
-        isolation: 'logEndOffset',
-        maxBytes,
-        atLeastOneBatch,
-      })
+      const result = role.read({ offset, isolation: 'logEndOffset', maxBytes, atLeastOneBatch })
       return result instanceof Promise ? result.then(found, failed) : found(result)
     } catch (thrown) {
       return failed(thrown)

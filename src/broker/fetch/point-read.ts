@@ -54,16 +54,11 @@ export class PointRead {
     try {
       await this.#whenReady(partition, request, connection)
       const read = (): Promise<Result> => readNow(partition, request)
-      const leased = {
-        budget,
-        connection,
-        response,
-        priority: readPriority(request),
-        maxBytes: request.maxBytes,
-      }
+      const priority = readPriority(request)
+      const options = { budget, connection, response, priority, maxBytes: request.maxBytes }
       const result = await this.#enqueue(
         connection,
-        request.limit === 0 ? read : () => readWithinBudget(leased, read),
+        request.limit === 0 ? read : () => readWithinBudget(options, read),
       )
       topicCounters.messagesOut += countRecords(result.payload)
       topicCounters.bytesOut += totalBytes(result.payload)
@@ -124,7 +119,7 @@ function checkReplicaReady(
   if (unavailable !== null) return unavailable.message
   const leader = partition.leader?.stateMachine ?? null
   const state = { logStartOffset, logEndOffset, epochs: log.epochs, highWatermark, leaderEpoch, leader }
-  const tokenCheckResults = after.map((mark) => checkTokenPosition(mark, state))
+  const tokenCheckResults = after.map((position) => checkTokenPosition(position, state))
   const ready = { replica, tokenCheckResults, divergence: null }
   if (tokenCheckResults.includes('lost') || tokenCheckResults.includes('unwritten')) return ready
   if (tokenCheckResults.includes('behind'))
@@ -153,7 +148,7 @@ async function readNow(partition: Partition, request: Request): Promise<Result> 
   const { log, highWatermark, truncations } = replica
   const committed = { offset: highWatermark, leaderEpoch: log.epochs.epochAt(highWatermark - 1) }
   const body = { verdicts: tokenCheckResults, committed, firstOffset: highWatermark, divergence }
-  if (divergence !== null || tokenCheckResults.some((verdict) => verdict !== 'met'))
+  if (divergence !== null || tokenCheckResults.some((status) => status !== 'met'))
     return { body, payload: [] }
   const requireSameLog = (): void => {
     if (!replica.hasEnded && replica.truncations === truncations) return

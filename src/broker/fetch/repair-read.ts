@@ -14,37 +14,34 @@ interface Result {
   readonly payload: readonly Uint8Array[]
 }
 
-export class RepairRead {
-  readonly #registry: PartitionRegistry
-  readonly #budget: ResponseMemoryBudget
+export function handleRepairRead(
+  { body, connection, response }: Call<typeof replicaRead>,
+  registry: PartitionRegistry,
+  budget: ResponseMemoryBudget,
+): Promise<Result> {
+  const options = { budget, connection, response, maxBytes: body.maxBytes, priority: 'follower' } as const
+  return readWithinBudget(options, () => readRange(registry, body))
+}
 
-  constructor(registry: PartitionRegistry, budget: ResponseMemoryBudget) {
-    this.#registry = registry
-    this.#budget = budget
-  }
-
-  handle({ body, connection, response }: Call<typeof replicaRead>): Promise<Result> {
-    const leased = { budget: this.#budget, connection, response, maxBytes: body.maxBytes }
-    return readWithinBudget({ ...leased, priority: 'follower' }, () => this.#read(body))
-  }
-
-  async #read(request: RequestOf<typeof replicaRead>): Promise<Result> {
-    const { topicId, partition, offset, endOffset, maxBytes } = request
-    try {
-      const replica = this.#registry.require(partitionKey(topicId, partition))
-      const { log } = replica
-      if (offset >= log.logEndOffset) {
-        throw new VltavaError('OFFSET_OUT_OF_RANGE', `The log of this replica ends at ${log.logEndOffset}.`)
-      }
-      const read = { offset, isolation: 'logEndOffset', atLeastOneBatch: true } as const
-      const inRange = await replica.read({ ...read, endOffset, maxBytes })
-      // Compaction may have replaced several batches with an empty one that extends beyond the corrupt range.
-      const { batches } = inRange.batches.length > 0 ? inRange : await replica.read({ ...read, maxBytes: 1 })
-      // Read `compactedBelow` after the batches, because a compaction may have finished meanwhile.
-      const { compactedBelow } = log.compaction
-      return { body: { error: null, batchesBytes: totalBytes(batches), compactedBelow }, payload: batches }
-    } catch (thrown) {
-      return { body: { error: toPartitionError(thrown), batchesBytes: 0, compactedBelow: 0 }, payload: [] }
+async function readRange(
+  registry: PartitionRegistry,
+  request: RequestOf<typeof replicaRead>,
+): Promise<Result> {
+  const { topicId, partition, offset, endOffset, maxBytes } = request
+  try {
+    const replica = registry.require(partitionKey(topicId, partition))
+    const { log } = replica
+    if (offset >= log.logEndOffset) {
+      throw new VltavaError('OFFSET_OUT_OF_RANGE', `The log of this replica ends at ${log.logEndOffset}.`)
     }
+    const read = { offset, isolation: 'logEndOffset', atLeastOneBatch: true } as const
+    const inRange = await replica.read({ ...read, endOffset, maxBytes })
+    // Compaction may have replaced several batches with an empty one that extends beyond the corrupt range.
+    const { batches } = inRange.batches.length > 0 ? inRange : await replica.read({ ...read, maxBytes: 1 })
+    // Read `compactedBelow` after the batches, because a compaction may have finished meanwhile.
+    const { compactedBelow } = log.compaction
+    return { body: { error: null, batchesBytes: totalBytes(batches), compactedBelow }, payload: batches }
+  } catch (thrown) {
+    return { body: { error: toPartitionError(thrown), batchesBytes: 0, compactedBelow: 0 }, payload: [] }
   }
 }

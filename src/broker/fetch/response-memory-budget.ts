@@ -145,8 +145,8 @@ export class ResponseMemoryBudget {
 
   #account(reader: FetchConnection, priority: ReadPriority): ConnectionMemoryAccount {
     const pool = this.#pools.find((pool) => pool.priority === priority)!
-    const known = pool.accounts.get(reader)
-    if (known !== undefined) return known
+    const existing = pool.accounts.get(reader)
+    if (existing !== undefined) return existing
     const unsentResponses = new UnsentResponses(this.#clock)
     const account: ConnectionMemoryAccount = {
       reader,
@@ -259,9 +259,9 @@ export class ResponseMemoryBudget {
     for (const { unsentResponses } of pool.accountsHoldingMemory) unsentBytes += unsentResponses.bytes
     // Disconnecting slow readers helps only if unsent responses hold at least half of the memory.
     if (unsentBytes < (this.#freeBytes(pool) + pool.usedBytes) / 2) return
-    for (const { reader, unsentResponses: unsent } of [...pool.accountsHoldingMemory]) {
+    for (const { reader, unsentResponses } of [...pool.accountsHoldingMemory]) {
       if (this.#readersShortOfMemory.size === Number(this.#readersShortOfMemory.has(reader))) continue
-      const slowReader = unsent.disconnectIfSlow()
+      const slowReader = unsentResponses.disconnectIfSlow()
       if (slowReader === null) continue
       this.#disconnectCount++
       this.#warnings.warn('slow-reader-disconnected', slowReader)

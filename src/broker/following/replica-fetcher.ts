@@ -32,11 +32,6 @@ const KEEPALIVE_MS = 250
 /** A response is overdue after this long, on top of `maxWaitMs`. */
 const RESPONSE_OVERDUE_AFTER_MS = 500
 
-interface FollowedPartition {
-  readonly partition: Partition
-  readonly role: FollowerRole
-}
-
 interface FetchInFlight {
   readonly connection: Connection
   readonly request: SessionRequest<FetchState>
@@ -65,7 +60,7 @@ export interface ReplicaFetcherOptions {
 export class ReplicaFetcher {
   readonly #options: ReplicaFetcherOptions
   readonly #sessionReader = new FetchSessionReader<FetchState>({ id: SESSION_ID, isSame: isSameFetchState })
-  readonly #followedPartitions = new Map<PartitionKey, FollowedPartition>()
+  readonly #followerRoles = new Map<PartitionKey, FollowerRole>()
   readonly #inFlight = new Set<FetchInFlight>()
   readonly #sleeper: InterruptibleSleep
   /** The connection and broker epoch of the session. If either changes, a new session starts. */
@@ -77,7 +72,7 @@ export class ReplicaFetcher {
   #lastResponseAtMs: number
   #lastSentAtMs: number
   /** When the oldest fetch without a response was sent; null if there is none. */
-  #unansweredSinceMs: number | null = null
+  #awaitingResponseSinceMs: number | null = null
   #connectionLostAtMs: number | null = null
 
   constructor(options: ReplicaFetcherOptions) {
@@ -97,27 +92,27 @@ export class ReplicaFetcher {
   }
 
   get isIdle(): boolean {
-    return this.#followedPartitions.size === 0
+    return this.#followerRoles.size === 0
   }
 
   isFetching(partition: Partition): boolean {
-    return this.#followedPartitions.has(partition.key)
+    return this.#followerRoles.has(partition.key)
   }
 
   add(partition: Partition, role: FollowerRole): void {
-    this.#followedPartitions.set(partition.key, { partition, role })
+    this.#followerRoles.set(partition.key, role)
     this.#sessionReader.add(partition.key)
     role.replica.setLeaderLiveness(this)
     this.#maybeSendFetch()
   }
 
   remove(partition: Partition): void {
-    this.#followedPartitions.delete(partition.key)
+    this.#followerRoles.delete(partition.key)
     this.#sessionReader.remove(partition.key)
   }
 
   stop(): void {
-    this.#followedPartitions.clear()
+    this.#followerRoles.clear()
     this.#backoffTimer?.cancel()
     this.#sleeper.stop()
   }
@@ -145,20 +140,20 @@ export class ReplicaFetcher {
       const { connection, brokerEpoch } = session
       connection.notify(flushedNote, { brokerEpoch, partitions: [], diskFull: isDiskFull() })
     }
-    const sinceMs = this.#unansweredSinceMs
+    const sinceMs = this.#awaitingResponseSinceMs
     return sinceMs !== null && nowMs - sinceMs > waitMaxMs + RESPONSE_OVERDUE_AFTER_MS
   }
 
   /** Reports an fsync to the leader: at once if the partition is in the session, otherwise with the next fetch. */
   reportFlush(partition: Partition, flushedOffset: Offset): void {
     this.markChanged(partition)
-    const followed = this.#followedPartitions.get(partition.key)
+    const role = this.#followerRoles.get(partition.key)
     const session = this.#session
-    if (followed === undefined || session === null || !this.#sessionReader.isSent(partition.key)) return
+    if (role === undefined || session === null || !this.#sessionReader.isSent(partition.key)) return
     const { connection, brokerEpoch } = session
     if (!connection.isOpen || brokerEpoch !== this.#options.brokerEpoch()) return
     const { topicId, partition: index } = partition
-    const flush = { topicId, partition: index, leaderEpoch: followed.role.leaderEpoch, flushedOffset }
+    const flush = { topicId, partition: index, leaderEpoch: role.leaderEpoch, flushedOffset }
     const diskFull = this.#options.isDiskFull()
     connection.notify(flushedNote, { brokerEpoch, partitions: [flush], diskFull })
   }
@@ -179,7 +174,7 @@ export class ReplicaFetcher {
   readonly #fetchState = (key: PartitionKey): FetchState | null => {
     const { settings, throttle } = this.#options
     const { replicaFetchMaxBytes, replicaFetchResponseMaxBytes } = settings
-    const { role } = this.#followedPartitions.get(key)!
+    const role = this.#followerRoles.get(key)!
     const replica = this.#replica(role)
     // Leave out a throttled partition, so that it does not delay the others.
     if (throttle.waitMs(replica) > 0) return null
@@ -195,7 +190,7 @@ export class ReplicaFetcher {
   #fetchAfterBackoff(): void {
     let shortestMs = Number.POSITIVE_INFINITY
     for (const key of this.#sessionReader.partitionsToSend) {
-      const { role } = this.#followedPartitions.get(key)!
+      const role = this.#followerRoles.get(key)!
       const delayMs = Math.max(role.backoffMs, this.#options.throttle.waitMs(this.#replica(role)))
       if (delayMs > 0) shortestMs = Math.min(shortestMs, delayMs)
     }
@@ -209,7 +204,7 @@ export class ReplicaFetcher {
   async #fetch(): Promise<void> {
     const { environment, leaderId } = this.#options
     let isConnecting = true
-    this.#unansweredSinceMs ??= environment.clock.monotonicMs()
+    this.#awaitingResponseSinceMs ??= environment.clock.monotonicMs()
     try {
       const connection = await this.#options.connect()
       this.#connectionLostAtMs = null
@@ -218,7 +213,7 @@ export class ReplicaFetcher {
       this.#isConnecting = false
       isConnecting = false
       if (prepared === null) {
-        if (this.#inFlight.size === 0) this.#unansweredSinceMs = null
+        if (this.#inFlight.size === 0) this.#awaitingResponseSinceMs = null
         return
       }
       this.#maybeSendFetch()
@@ -270,7 +265,7 @@ export class ReplicaFetcher {
     const maxBytes = Math.min(this.#options.settings.replicaFetchResponseMaxBytes, windowBytes)
     const { session, forgotten } = request
     const diskFull = this.#options.isDiskFull()
-    let steps: readonly Promise<void>[]
+    let operations: readonly Promise<void>[]
     const { clock } = this.#options.environment
     this.#lastSentAtMs = prepared.sentAtMs
     try {
@@ -281,17 +276,17 @@ export class ReplicaFetcher {
         { timeoutMs: maxWaitMs + RESPONSE_GRACE_MS },
       )
       this.#lastResponseAtMs = clock.monotonicMs()
-      this.#unansweredSinceMs = this.#otherFetchSentAtMs(prepared)
-      steps = this.#handleResponse(request, body, payload)
+      this.#awaitingResponseSinceMs = this.#otherFetchSentAtMs(prepared)
+      operations = this.#handleResponse(request, body, payload)
     } catch (error) {
       this.#sessionReader.requestFailed(request)
       throw error
     } finally {
       this.#inFlight.delete(prepared)
     }
-    if (steps.length === 0) return
+    if (operations.length === 0) return
     this.#responsesInProgress++
-    await settledWithin(clock, steps, LOG_WRITE_WAIT_MAX_MS)
+    await settledWithin(clock, operations, LOG_WRITE_WAIT_MAX_MS)
     this.#responsesInProgress--
   }
 
@@ -312,7 +307,7 @@ export class ReplicaFetcher {
       about,
       needsNewOffset: partitions.map(needsNewFetchOffset),
     })
-    const steps: Promise<void>[] = []
+    const operations: Promise<void>[] = []
     let position = 0
     partitions.forEach((response, i) => {
       const batches = payload.subarray(position, position + response.batchesBytes)
@@ -325,16 +320,16 @@ export class ReplicaFetcher {
         this.#options.counters.topic(role.topicId).replicationBytesIn += batches.length
         this.#options.throttle.charge(this.#replica(role), batches.length)
       }
-      const step = role.handleResponse(fetchState.request, toFetchResponse(response, batches))
-      if (step !== null) steps.push(this.#finishLogOperation(key, role, step))
+      const operation = role.handleResponse(fetchState.request, toFetchResponse(response, batches))
+      if (operation !== null) operations.push(this.#finishLogOperation(key, role, operation))
     })
-    return steps
+    return operations
   }
 
-  async #finishLogOperation(key: PartitionKey, role: FollowerRole, step: Promise<void>): Promise<void> {
+  async #finishLogOperation(key: PartitionKey, role: FollowerRole, operation: Promise<void>): Promise<void> {
     const before = role.truncatedRecords
     try {
-      await step
+      await operation
     } catch (error) {
       this.#fail(error)
       return

@@ -111,8 +111,8 @@ export class FollowerRole implements TopicPartition {
   handleResponse(request: FetchRequest, response: FetchResponse<LeaderBatches>): Promise<void> | null {
     if (this.#hasEnded) return null
     const highWatermarkBefore = this.stateMachine.highWatermark
-    const step = this.stateMachine.onFetchResponse(request, response)
-    if (step.kind === 'idle') {
+    const action = this.stateMachine.onFetchResponse(request, response)
+    if (action.kind === 'idle') {
       this.#failureCount = 0
       this.replica.markReplicationProgress()
     }
@@ -120,7 +120,7 @@ export class FollowerRole implements TopicPartition {
       this.#freezeHighWatermark(highWatermarkBefore)
       this.log.producers.forgetUncommitted(this.highWatermark, this.#pendingLogStartOffset)
     }
-    const done = this.#advanceLogStartAfter(this.#applyFollowerAction(step))
+    const done = this.#advanceLogStartAfter(this.#applyFollowerAction(action))
     this.replica.wakeIfChanged()
     if (done === null) return null
     const settled = done.finally(() => {
@@ -162,16 +162,16 @@ export class FollowerRole implements TopicPartition {
     this.replica.wakeIfChanged()
   }
 
-  #applyFollowerAction(step: FollowerAction<LeaderBatches>): Promise<void> | null {
-    switch (step.kind) {
+  #applyFollowerAction(action: FollowerAction<LeaderBatches>): Promise<void> | null {
+    switch (action.kind) {
       case 'append':
-        return this.#append(step.batches)
+        return this.#append(action.batches)
       case 'truncate':
-        return this.#truncate(step)
+        return this.#truncate(action)
       case 'restart-at':
-        return this.#restartAt(step.offset)
+        return this.#restartAt(action.offset)
       case 'retry-later':
-        this.#backOff(step.code, step.reason)
+        this.#backOff(action.code, action.reason)
         return null
       case 'idle':
       case 'ignore':
@@ -186,9 +186,9 @@ export class FollowerRole implements TopicPartition {
     return offset > log.logStartOffset ? offset : null
   }
 
-  #advanceLogStartAfter(step: Promise<void> | null): Promise<void> | null {
-    if (this.#frozenHighWatermark === null) return step
-    return (step ?? Promise.resolve()).then(() => this.#advanceLogStart())
+  #advanceLogStartAfter(operation: Promise<void> | null): Promise<void> | null {
+    if (this.#frozenHighWatermark === null) return operation
+    return (operation ?? Promise.resolve()).then(() => this.#advanceLogStart())
   }
 
   /** Deletes the records below the leader's log start offset. Retries after an error, such as a full disk. */
@@ -311,13 +311,13 @@ export class FollowerRole implements TopicPartition {
     this.#backOff(code, message)
   }
 
-  async #truncate(step: { readonly offset: Offset; readonly belowHighWatermark: boolean }): Promise<void> {
+  async #truncate(action: { readonly offset: Offset; readonly belowHighWatermark: boolean }): Promise<void> {
     const { stateMachine, log, topicId, partition, leaderEpoch } = this
-    const fields = { topicId, partition, offset: step.offset, logEndOffset: log.logEndOffset, leaderEpoch }
+    const fields = { topicId, partition, offset: action.offset, logEndOffset: log.logEndOffset, leaderEpoch }
     this.replica.invalidateReads()
-    if (step.belowHighWatermark) this.#environment.log.error('log-truncated-below-high-watermark', fields)
+    if (action.belowHighWatermark) this.#environment.log.error('log-truncated-below-high-watermark', fields)
     else this.#environment.log.info('log-truncated', fields)
-    if (!(await this.#retryUntilDone(() => log.truncateTo(step.offset), fields))) return
+    if (!(await this.#retryUntilDone(() => log.truncateTo(action.offset), fields))) return
     this.#truncatedRecords += fields.logEndOffset - log.logEndOffset
     stateMachine.truncated(log.logEndOffset)
   }

@@ -65,13 +65,13 @@ export class ImagePublisher {
       unfinishedImageCount: 0,
       timer: before === EMPTY_IMAGE ? null : clock.setTimer(PUBLISH_WAIT_MAX_MS, () => this.#publish()),
     }
-    const batch = this.#pendingImages
-    batch.unfinishedImageCount++
+    const pending = this.#pendingImages
+    pending.unfinishedImageCount++
     const done = Promise.all(work)
     done.then(() => {
-      if (--batch.unfinishedImageCount === 0 && this.#pendingImages === batch) this.#publish()
+      if (--pending.unfinishedImageCount === 0 && this.#pendingImages === pending) this.#publish()
     }, this.#options.onFailure)
-    if (work.length > 0 && before !== EMPTY_IMAGE) this.#trackPartitionChanges({ before, after: image }, done)
+    if (work.length > 0 && before !== EMPTY_IMAGE) this.#trackPartitionChanges(before, image, done)
   }
 
   /** Resolves when the partitions have applied a published offset, or on timeout; null if nothing is pending. */
@@ -86,18 +86,15 @@ export class ImagePublisher {
     this.#pendingImages?.timer?.cancel()
   }
 
-  #trackPartitionChanges(
-    images: Readonly<Record<'before' | 'after', ClusterImage>>,
-    work: Promise<unknown>,
-  ): void {
-    const recent: PartitionChanges = {
-      afterOffset: images.before.metadataOffset,
-      lastOffset: images.after.metadataOffset,
+  #trackPartitionChanges(before: ClusterImage, after: ClusterImage, work: Promise<unknown>): void {
+    const changes: PartitionChanges = {
+      afterOffset: before.metadataOffset,
+      lastOffset: after.metadataOffset,
       done: settledWithin(this.#options.clock, [work], ADMIN_REQUEST_WAIT_MAX_MS).then(() => {
-        this.#unfinishedChanges.delete(recent)
+        this.#unfinishedChanges.delete(changes)
       }),
     }
-    this.#unfinishedChanges.add(recent)
+    this.#unfinishedChanges.add(changes)
   }
 
   #publish(): void {

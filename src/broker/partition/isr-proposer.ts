@@ -66,10 +66,8 @@ export class IsrProposer {
         .splice(0, PARTITIONS_PER_REQUEST_MAX)
         .filter(({ leader }) => !leader.hasEnded)
       const results = await this.#send(sent)
-      sent.forEach(({ proposal }, i) => {
-        this.#countResult(proposal, results[i]!)
-      })
-      const uncertain = sent.map((_, i) => isRetried(results[i]!))
+      for (const [i, { proposal }] of sent.entries()) this.#countResult(proposal, results[i]!)
+      const uncertain = results.map(isRetried)
       sent.forEach(({ leader, proposal }, i) => {
         if (!uncertain[i]) leader.onIsrResult(proposal, results[i]!)
       })
@@ -113,13 +111,8 @@ export class IsrProposer {
         const result = response.partitions[i]
         if (result === undefined) return { kind: 'error', code: 'UNKNOWN_SERVER_ERROR' }
         if (result.error !== null) return { kind: 'error', code: fromWireError(result.error).code }
-        return {
-          kind: 'committed',
-          leaderEpoch: result.leaderEpoch,
-          partitionEpoch: result.partitionEpoch,
-          isr: result.isr,
-          synced: result.synced,
-        }
+        const { leaderEpoch, partitionEpoch, isr, synced } = result
+        return { kind: 'committed', leaderEpoch, partitionEpoch, isr, synced }
       })
     } catch (thrown) {
       const { code, message } = toVltavaError(thrown)

@@ -3,7 +3,7 @@
 import { settledWithin } from '../../base/async/settled-within.ts'
 import { ThresholdWaiters } from '../../base/async/threshold-waiters.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
-import { type ClusterImage, EMPTY_IMAGE } from '../../metadata/cluster-image.ts'
+import { type ClusterImage, EMPTY_IMAGE, partitionOf } from '../../metadata/cluster-image.ts'
 import type { TruncationReport } from '../../metadata/decisions/decide-heartbeat.ts'
 import { minIsrOf } from '../../metadata/eligible-replicas.ts'
 import { type ImageDelta, imageDeltaForBroker } from '../../metadata/image-delta.ts'
@@ -29,7 +29,6 @@ import {
   type ReconcileTask,
   type ReconcileTaskKind,
 } from './partition-scheduler.ts'
-import { areTruncationsReported, truncationReports } from './tail-reports.ts'
 
 /** The backoff after a failure for lack of disk space, file descriptors or permissions. */
 const RETRY_MS = 1_000
@@ -112,13 +111,22 @@ export class PartitionRegistry {
     return this.#logs.damagedLogs
   }
 
-  /** Logs whose tail was truncated by recovery, to report to the controller. Complete once `areStartupLogsOpen`. */
+  /**
+   * These logs may lack acknowledged records, so the controller must learn of them before it unfences this broker. Includes those
+   * that the metadata still lists from an earlier run, whose end offset may have changed. Complete once `areStartupLogsOpen`.
+   */
   get logsTruncatedByRecovery(): readonly TruncationReport[] {
-    return truncationReports({
-      nodeId: this.#options.nodeId,
-      image: this.appliedImage,
-      hosted: this.#hostedPartitions.values(),
-    })
+    const { nodeId } = this.#options
+    const reports: TruncationReport[] = []
+    for (const partition of this.#hostedPartitions.values()) {
+      const { log } = partition
+      const listed = partitionOf(this.appliedImage, partition)?.droppedTails ?? []
+      if (!log.health.wasTruncatedByRecovery && !listed.some(({ brokerId }) => brokerId === nodeId)) continue
+      const endOffset = log.logEndOffset
+      const leaderEpoch = endOffset > log.logStartOffset ? log.epochs.epochAt(endOffset - 1) : -1
+      reports.push({ topicId: log.topicId, partition: log.partition, leaderEpoch, endOffset })
+    }
+    return reports
   }
 
   get pendingLogCount(): number {
@@ -239,9 +247,10 @@ export class PartitionRegistry {
     // records.
     if (before === EMPTY_IMAGE) {
       for (const key of this.#logs.partitionsOnDisk) {
-        const { topicId, partition } = partitionOfKey(key)
-        const exists = this.#targetImage.topics.get(topicId)?.partitions[partition] !== undefined
-        if (exists ? this.#assignment(key) === null : this.#deletedTopics.has(topicId)) removed.add(key)
+        const target = partitionOfKey(key)
+        const exists = partitionOf(this.#targetImage, target) !== null
+        if (exists ? this.#assignment(key) === null : this.#deletedTopics.has(target.topicId))
+          removed.add(key)
       }
     }
     this.#deletedTopics.clear()
@@ -286,24 +295,24 @@ export class PartitionRegistry {
   }
 
   #nextReconcileTask(key: PartitionKey): ReconcileTask | null {
-    const step = (kind: ReconcileTaskKind, work: () => Promise<void>): ReconcileTask => ({
+    const task = (kind: ReconcileTaskKind, work: () => Promise<void>): ReconcileTask => ({
       kind,
       run: () => this.#attempt(key, work),
     })
     const assignment = this.#assignment(key)
     const hosted = this.#hostedPartitions.get(key)
     if (assignment === null) {
-      if (hosted !== undefined) return step('role', () => this.#end(hosted))
-      return this.#partitionsToDelete.has(key) ? step('cleanup', () => this.#delete(key)) : null
+      if (hosted !== undefined) return task('role', () => this.#end(hosted))
+      return this.#partitionsToDelete.has(key) ? task('cleanup', () => this.#delete(key)) : null
     }
     if (hosted === undefined) {
       if (this.#logs.isOffline(key)) return null
-      return step(this.#unopenedLogs.has(key) ? 'recover' : 'create', () => this.#open(key, assignment))
+      return task(this.#unopenedLogs.has(key) ? 'recover' : 'create', () => this.#open(key, assignment))
     }
-    if (this.#outdatedPartitions.has(key)) return step('role', () => this.#update(hosted, assignment))
+    if (this.#outdatedPartitions.has(key)) return task('role', () => this.#update(hosted, assignment))
     const { health } = hosted.log
     return health.wasTruncatedByRecovery && this.#areTruncationsReported
-      ? step('cleanup', () => health.clearRecoveryTruncationFlag())
+      ? task('cleanup', () => health.clearRecoveryTruncationFlag())
       : null
   }
 
@@ -406,9 +415,10 @@ export class PartitionRegistry {
     return this.#stopping === null && this.#scheduler.has(key) && this.#isAssignedLeader(key)
   }
 
+  /** The controller commits this broker's reports of truncated logs when it unfences the broker. */
   get #areTruncationsReported(): boolean {
     const { nodeId, brokerEpoch } = this.#options
-    return areTruncationsReported({ nodeId, image: this.#targetImage, brokerEpoch: brokerEpoch()! })
+    return (this.#targetImage.brokers.get(nodeId)?.unfencedEpoch ?? -1) >= brokerEpoch()!
   }
 
   #notHostedError(key: PartitionKey): VltavaError {

@@ -72,11 +72,11 @@ export class PartitionScheduler {
    * stops. Never rejects.
    */
   schedule(key: PartitionKey): Promise<void> {
-    const known = this.#jobs.get(key)
-    const job = known ?? { key, done: deferred<void>(), priority: 'background', queue: null, kind: null }
+    const existing = this.#jobs.get(key)
+    const job = existing ?? { key, done: deferred<void>(), priority: 'background', queue: null, kind: null }
     this.#jobs.set(key, job)
     // If a task is in flight, the next one is chosen when it finishes.
-    if (known === undefined || known.queue !== null) this.#advance(job)
+    if (existing === undefined || existing.queue !== null) this.#advance(job)
     return job.done.promise
   }
 
@@ -95,12 +95,12 @@ export class PartitionScheduler {
   }
 
   #advance(job: PartitionReconcileJob): void {
-    const step = this.#isStopped ? null : this.#options.nextReconcileTask(job.key)
-    if (step === null) this.#finish(job)
-    else if (step.kind === 'role') this.#run(job, step, null)
+    const task = this.#isStopped ? null : this.#options.nextReconcileTask(job.key)
+    if (task === null) this.#finish(job)
+    else if (task.kind === 'role') this.#run(job, task, null)
     else {
-      this.#enqueue(job, step.kind)
-      this.#drain(step.kind)
+      this.#enqueue(job, task.kind)
+      this.#drain(task.kind)
     }
   }
 
@@ -120,21 +120,21 @@ export class PartitionScheduler {
   }
 
   #drain(kind: QueuedTaskKind): void {
-    const lane = this.#queues[kind]
-    while (lane.inFlight < IN_FLIGHT_MAX[kind] && !this.#isStopped) {
-      const { write, read, background } = lane.queues
+    const taskQueues = this.#queues[kind]
+    while (taskQueues.inFlight < IN_FLIGHT_MAX[kind] && !this.#isStopped) {
+      const { write, read, background } = taskQueues.queues
       const job = write.next() ?? read.next() ?? background.next()
       if (job === null) return
-      const step = this.#options.nextReconcileTask(job.key)
-      if (step?.kind === kind) this.#run(job, step, kind)
+      const task = this.#options.nextReconcileTask(job.key)
+      if (task?.kind === kind) this.#run(job, task, kind)
       else this.#advance(job)
     }
   }
 
-  #run(job: PartitionReconcileJob, step: ReconcileTask, kind: QueuedTaskKind | null): void {
+  #run(job: PartitionReconcileJob, task: ReconcileTask, kind: QueuedTaskKind | null): void {
     this.#dequeue(job)
     if (kind !== null) this.#queues[kind].inFlight++
-    step
+    task
       .run()
       .then((hasSucceeded) => {
         if (kind !== null) this.#queues[kind].inFlight--

@@ -107,8 +107,7 @@ export class ReadableFollower implements ReadableReplica {
   }
 
   checkEpoch(currentLeaderEpoch: LeaderEpoch): void {
-    const { leaderEpoch } = this.#options.stateMachine
-    requireLeaderEpoch(currentLeaderEpoch, { kind: 'follower', leaderEpoch })
+    requireLeaderEpoch(currentLeaderEpoch, { kind: 'follower', leaderEpoch: this.leaderEpoch })
   }
 
   /** The reason why this follower cannot serve a read from the offset right now; null if it can. */
@@ -143,8 +142,8 @@ export class ReadableFollower implements ReadableReplica {
     return readReplica(this, request)
   }
 
-  setLeaderLiveness(contact: LeaderLiveness): void {
-    this.#leaderLiveness = contact
+  setLeaderLiveness(liveness: LeaderLiveness): void {
+    this.#leaderLiveness = liveness
   }
 
   setServesConsumers(servesConsumers: boolean): void {

@@ -26,17 +26,13 @@ export class DeleteRecordsHandler {
 
   async handle(request: Request): Promise<Response> {
     const deadlineMs = this.#environment.clock.monotonicMs() + request.timeoutMs
-    return {
-      partitions: await Promise.all(
-        request.partitions.map((partition) => this.#delete(partition, deadlineMs)),
-      ),
-    }
+    const deletions = request.partitions.map((partition) => this.#delete(partition, deadlineMs))
+    return { partitions: await Promise.all(deletions) }
   }
 
   async #delete(request: PartitionRequest, deadlineMs: number): Promise<PartitionResponse> {
     try {
-      const partition = this.#registry.require(partitionKey(request.topicId, request.partition))
-      const role = partition.requireLeader()
+      const role = this.#registry.require(partitionKey(request.topicId, request.partition)).requireLeader()
       role.checkEpoch(request.currentLeaderEpoch)
       const { log } = role
       if (!log.settings.cleanupDeletes)

@@ -57,14 +57,8 @@ export class ListOffsetsHandler {
       const offset = (await lookUpOffset(role, request.spec))?.offset ?? null
       if (role.hasEnded) throw new VltavaError('NOT_LEADER_OR_FOLLOWER')
       const { logStartOffset, highWatermark, logEndOffset } = role.bounds
-      return {
-        error: null,
-        offset,
-        leaderEpoch: role.leaderEpoch,
-        logStartOffset,
-        highWatermark,
-        logEndOffset,
-      }
+      const { leaderEpoch } = role
+      return { error: null, offset, leaderEpoch, logStartOffset, highWatermark, logEndOffset }
     } catch (thrown) {
       const error = toPartitionError(thrown)
       return { error, offset: null, leaderEpoch: 0, logStartOffset: 0, highWatermark: 0, logEndOffset: 0 }

@@ -99,21 +99,21 @@ export class ProduceHandler {
     deadline: ProduceDeadline,
   ): Promise<PartitionResponse> {
     const { batches } = target
-    let counted: TopicCounters | null = null
+    let counters: TopicCounters | null = null
     try {
       const key = partitionKey(target.topicId, target.partition)
       const logCreated = this.#options.registry.whenLogCreated(key, deadline.timeoutMs)
       if (logCreated !== null) await logCreated
       const partition = this.#options.registry.require(key)
-      counted = this.#options.counters.topic(target.topicId)
-      counted.produceRequests++
+      counters = this.#options.counters.topic(target.topicId)
+      counters.produceRequests++
       const { currentLeaderEpoch } = target
       const epochKnown = partition.whenEpochKnown(
         currentLeaderEpoch,
         Math.min(deadline.timeoutMs, EPOCH_WAIT_MAX_MS),
       )
       if (epochKnown !== null) await epochKnown
-      const topicCounters = counted
+      const topicCounters = counters
       return await this.#scheduler.run(key, batches, async () => {
         const role = partition.requireLeader()
         if (role.isInternal)
@@ -136,7 +136,7 @@ export class ProduceHandler {
         }
       })
     } catch (thrown) {
-      if (counted !== null) countFailure(counted, thrown, batches.length)
+      if (counters !== null) countFailure(counters, thrown, batches.length)
       return failedResponse(thrown)
     }
   }
@@ -186,10 +186,10 @@ function failedResponse(thrown: unknown): PartitionResponse {
   return { error, baseOffset: 0, leaderEpoch: 0, logStartOffset: 0, replicas: [], producerEvicted }
 }
 
-function countFailure(counted: TopicCounters, thrown: unknown, bytes: number): void {
-  counted.failedProduceRequests++
+function countFailure(counters: TopicCounters, thrown: unknown, bytes: number): void {
+  counters.failedProduceRequests++
   const { code } = toVltavaError(thrown)
-  if (RECORD_ERRORS.has(code)) counted.bytesRejected += bytes
+  if (RECORD_ERRORS.has(code)) counters.bytesRejected += bytes
 }
 
 /** The deadline of a produce request. Its timer starts only when a partition waits. */

@@ -4,7 +4,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
 import { CACHED_RECORD_TIMESTAMPS_MAX } from '../../model/limits.ts'
 import { decompressRecords } from '../../record/batch-compression.ts'
-import { baseOffsetOf, batchSizeOf, lastOffsetDeltaOf } from '../../record/batch-format.ts'
+import { batchSizeOf, nextOffsetOf } from '../../record/batch-format.ts'
 import { RecordCursor } from '../../record/record-cursor.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 
@@ -31,9 +31,9 @@ export class RecordTimestampCache {
   }
 
   cached(target: LeaderOffset): number | null {
-    const name = cacheKey(target)
-    const timestampMs = this.#newGeneration.get(name) ?? this.#oldGeneration.get(name)
-    return timestampMs === undefined ? null : this.#store(name, timestampMs)
+    const entryKey = cacheKey(target)
+    const timestampMs = this.#newGeneration.get(entryKey) ?? this.#oldGeneration.get(entryKey)
+    return timestampMs === undefined ? null : this.#store(entryKey, timestampMs)
   }
 
   /** The timestamp of the first committed record at or after the offset; null if it cannot be read. */
@@ -54,7 +54,7 @@ export class RecordTimestampCache {
         const cursor = new RecordCursor(batch, decompressRecords(batch, this.#cpu))
         while (cursor.next())
           if (cursor.offset >= offset) return this.#store(cacheKey(target), cursor.timestampMs)
-        offset = baseOffsetOf(batch, 0) + lastOffsetDeltaOf(batch, 0) + 1
+        offset = nextOffsetOf(batch, 0)
       }
     } catch (thrown) {
       if (!(thrown instanceof VltavaError)) throw thrown
@@ -62,12 +62,12 @@ export class RecordTimestampCache {
     return null
   }
 
-  #store(name: string, timestampMs: number): number {
+  #store(entryKey: string, timestampMs: number): number {
     if (this.#newGeneration.size >= CACHED_RECORD_TIMESTAMPS_MAX) {
       this.#oldGeneration = this.#newGeneration
       this.#newGeneration = new Map()
     }
-    this.#newGeneration.set(name, timestampMs)
+    this.#newGeneration.set(entryKey, timestampMs)
     return timestampMs
   }
 }

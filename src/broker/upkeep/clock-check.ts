@@ -52,11 +52,11 @@ export class ClockCheck {
     const { voterClockReader } = this.#options
     const voters = await voterClockReader.query((times) => majorityAgreesWithClock(this.#readClocks(), times))
     const now = this.#readClocks()
-    const doubt = this.#trust.check({ ...now, newestRecordMs: this.#newestRecordMs }, voters)
+    const distrustReason = this.#trust.check({ ...now, newestRecordMs: this.#newestRecordMs }, voters)
     // Log nothing if there are no records to delete, or if the voters did not respond only because the broker is stopping.
     if (this.#newestRecordMs >= 0 && !voterClockReader.isStopped)
-      this.#logTrustChange(doubt, { ...now, voters })
-    const time = { ...now, isTrusted: doubt === null }
+      this.#logTrustChange(distrustReason, now.wallMs, voters)
+    const time = { ...now, isTrusted: distrustReason === null }
     this.#lastTrustedTime = time.isTrusted ? time : null
     return time
   }
@@ -79,11 +79,12 @@ export class ClockCheck {
 
   /** Logs changes only, because a clock may stay wrong for weeks. */
   #logTrustChange(
-    doubt: ClockDistrustReason | null,
-    { wallMs, voters }: { readonly wallMs: number; readonly voters: readonly VoterWallClockReply[] },
+    distrustReason: ClockDistrustReason | null,
+    wallMs: number,
+    voters: readonly VoterWallClockReply[],
   ): void {
-    if (doubt === this.#distrustReason) return
-    this.#distrustReason = doubt
+    if (distrustReason === this.#distrustReason) return
+    this.#distrustReason = distrustReason
     const { log } = this.#options.environment
     const times = {
       brokerTime: utcText(wallMs),
@@ -92,12 +93,12 @@ export class ClockCheck {
       ),
       newestRecord: utcText(this.#newestRecordMs),
     }
-    if (doubt === null) {
+    if (distrustReason === null) {
       log.info('retention-clock-believed', times)
       return
     }
     log.warn('retention-clock-doubted', {
-      reason: doubt,
+      reason: distrustReason,
       ...times,
       advice:
         'set the clocks of the brokers and controllers right (NTP); until then records count as being as old as this process ' +

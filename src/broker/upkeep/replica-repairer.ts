@@ -2,9 +2,10 @@
 // checksum is identical to the lost one, so any replica can supply it, even one outside the ISR.
 import { AssertionError } from '../../base/assert.ts'
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
-import { isBrokerActive } from '../../metadata/cluster-image.ts'
+import { isBrokerActive, partitionOf } from '../../metadata/cluster-image.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { NodeId, Offset } from '../../model/ids.ts'
+import type { NodeId } from '../../model/ids.ts'
+import type { RequestOf } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { replicaRead } from '../../protocol/replica-read.ts'
 import type { CorruptRange } from '../../storage/upkeep/corrupt-ranges.ts'
@@ -74,11 +75,12 @@ export class ReplicaRepairer {
     const { environment } = this.#options
     const { topicId, partition: index } = partition
     const { offset, endOffset } = range
+    const request = { topicId, partition: index, endOffset, maxBytes: READ_MAX_BYTES }
     for (const [brokerId, url] of this.#repairSources(partition)) {
       const fields = { topicId, partition: index, offset, endOffset, from: brokerId }
       try {
         const isRepaired = await partition.log.repair.repair(range, (offset) =>
-          this.#read({ partition, brokerId, url, offset, endOffset }),
+          this.#read(brokerId, url, { ...request, offset }),
         )
         if (!isRepaired) continue
         environment.log.warn('damage-repaired', fields)
@@ -95,33 +97,22 @@ export class ReplicaRepairer {
   /** The other replicas on active brokers: first the leader, then the ISR, then the rest. */
   #repairSources(partition: Partition): readonly (readonly [NodeId, string])[] {
     const { identity, registry } = this.#options
-    const { topics, brokers } = registry.appliedImage
-    const { topicId, partition: index } = partition
-    const known = topics.get(topicId)?.partitions[index]
-    if (known === undefined) return []
-    const order = new Set([known.leader, ...known.isr, ...known.replicas])
+    const { brokers } = registry.appliedImage
+    const partitionImage = partitionOf(registry.appliedImage, partition)
+    if (partitionImage === null) return []
+    const order = new Set([partitionImage.leader, ...partitionImage.isr, ...partitionImage.replicas])
     return [...order].flatMap((id) => {
       const broker = id === null || id === identity.nodeId ? undefined : brokers.get(id)
       return broker !== undefined && isBrokerActive(broker) ? [[broker.brokerId, broker.url] as const] : []
     })
   }
 
-  async #read(source: {
-    readonly partition: Partition
-    readonly brokerId: NodeId
-    readonly url: string
-    readonly offset: Offset
-    readonly endOffset: Offset
-  }): Promise<RepairBatches> {
+  async #read(brokerId: NodeId, url: string, request: RequestOf<typeof replicaRead>): Promise<RepairBatches> {
     if (this.#sleeper.isStopped) throw new VltavaError('CLOSED', 'The broker stops.')
-    const { partition, brokerId, url, offset, endOffset } = source
     const connection = await this.#options.connectPeer(brokerId, url)
-    const { topicId, partition: index } = partition
-    const { body, payload } = await connection.request(
-      replicaRead,
-      { topicId, partition: index, offset, endOffset, maxBytes: READ_MAX_BYTES },
-      { timeoutMs: REQUEST_TIMEOUT_MS },
-    )
+    const { body, payload } = await connection.request(replicaRead, request, {
+      timeoutMs: REQUEST_TIMEOUT_MS,
+    })
     if (body.error !== null) throw fromWireError(body.error)
     return { bytes: payload, compactedBelow: body.compactedBelow }
   }
