@@ -41,7 +41,7 @@ export function toBase64Url(bytes: Uint8Array): string {
   return text.join('')
 }
 
-/** The caller must have validated the input. */
+/** Decodes base64url that the caller has validated. */
 export function fromBase64Url(text: string): Uint8Array {
   const bytes = new Uint8Array((text.length * 6) >> 3)
   let word = 0
@@ -59,7 +59,7 @@ export function toBase64(bytes: Uint8Array): string {
   return text.padEnd(Math.ceil(text.length / 4) * 4, '=')
 }
 
-/** The caller must have validated the input. */
+/** Decodes base64 that the caller has validated. */
 export function fromBase64(text: string): Uint8Array {
   return fromBase64Url(text.replaceAll('+', '-').replaceAll('/', '_').replaceAll('=', ''))
 }

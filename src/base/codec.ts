@@ -7,10 +7,7 @@ export type Compress = (bytes: Uint8Array) => Uint8Array
 export interface Codec {
   /** null if this process can only decompress the format. */
   readonly compress: Compress | null
-  /**
-   * Decompresses. Memory and time are bounded by the input size and `maxBytes`, whatever sizes the input declares.
-   * @throws CodecError
-   */
+  /** Decompresses, or throws CodecError. Memory and time are bounded by `maxBytes` and the input size, not by declared sizes. */
   expand(bytes: Uint8Array, maxBytes: number): Uint8Array
 }
 

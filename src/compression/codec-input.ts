@@ -5,7 +5,7 @@ export function malformedDataError(problem: string): CodecError {
   return new CodecError('broken', problem)
 }
 
-/** A read cursor; reading past `end` throws a CodecError. Positions index the whole of `bytes`, even in a cursor from `part`. */
+/** A read cursor; reading past `end` throws a CodecError. Positions index the whole of `bytes`, even after `readSlice`. */
 export class CodecInput {
   readonly bytes: Uint8Array
   readonly view: DataView

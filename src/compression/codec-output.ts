@@ -34,7 +34,7 @@ export class CodecOutput {
     }
   }
 
-  /** Appends `count` uninitialized bytes, and may reallocate `bytes` and `view`. @returns their position. */
+  /** Appends `count` uninitialized bytes and returns their position. May reallocate `bytes` and `view`. */
   reserve(count: number): number {
     const start = this.length
     if (start + count > this.#capacity) this.#grow(start + count)

@@ -25,7 +25,7 @@ export class MatchFinder {
     return input.readSlice(Math.min(BLOCK_BYTES, input.remaining))
   }
 
-  /** Looks for the next repeat of earlier bytes, without advancing `block`. @returns whether one was found. */
+  /** Looks for the next repeat of earlier bytes, without advancing `block`. Returns whether one was found. */
   next(block: CodecInput): boolean {
     const { view, position, end } = block
     const positions = this.#positionsByHash

@@ -180,10 +180,7 @@ export class ZstdBlockDecoder {
     if (bits.remainingBits !== 0) throw malformedDataError('the sequences do not fit their bit stream')
   }
 
-  /**
-   * Returns a match's distance. Values 1 to 3 select a recent distance, shifted by one if there are no literals (RFC 8878 section
-   * 3.1.1.5).
-   */
+  /** A match's distance. Values 1 to 3 select a recent distance, shifted by one without literals (RFC 8878 section 3.1.1.5). */
   #resolveOffset(offsetValue: number, literalBytes: number): number {
     const distances = this.#repeatOffsets
     const rank = literalBytes === 0 ? offsetValue : offsetValue - 1

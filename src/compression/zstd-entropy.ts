@@ -17,7 +17,6 @@ const WEIGHTS_MAX = 255
  * `bits` input bits.
  */
 export interface EntropyDecodingTable {
-  /** The table has 2^log entries. */
   readonly sizeLog2: number
   readonly entries: Int32Array
 }
@@ -75,7 +74,7 @@ export class BackwardBitReader {
   }
 }
 
-/** @param counts the normalized count of each symbol, summing to 2^log; -1 means "less than 1" and takes one state. */
+/** @param counts each symbol's normalized count, summing to 2^sizeLog2; -1 means "less than 1" and takes one state. */
 export function buildFseTable(counts: readonly number[], sizeLog2: number): EntropyDecodingTable {
   const size = 1 << sizeLog2
   const entries = new Int32Array(size)

@@ -1,5 +1,4 @@
-// Builds a record batch in one buffer that grows by doubling. Records are encoded in place; one without headers allocates
-// nothing.
+// Builds a record batch in one buffer that grows by doubling. Encoding a record without headers allocates nothing.
 import { assert } from '../base/assert.ts'
 import type { Cpu } from '../base/cpu.ts'
 import { VltavaError } from '../model/errors.ts'

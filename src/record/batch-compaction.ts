@@ -26,11 +26,9 @@ interface KeptRecords {
 }
 
 /**
- * Filters the records of a batch by `keeps`.
+ * Returns the batch itself if `keeps` accepts all records, null if it accepts none, else a new batch.
  * @param batch exactly one batch, with a verified checksum.
  * @param options `decompressed`: the records of a compressed batch. The kept ones are compressed again.
- * @returns the batch itself if all records are kept, null if none is, else a new batch.
- * @throws VltavaError as RecordCursor does.
  */
 export function filterRecords(
   batch: Uint8Array,

@@ -50,10 +50,7 @@ export function decompressRecords(batch: Uint8Array, cpu: Cpu): Uint8Array | und
   }
 }
 
-/**
- * A compressed copy of an uncompressed batch, or the batch itself if the copy would not be smaller.
- * @throws VltavaError UNSUPPORTED_COMPRESSION_TYPE
- */
+/** A compressed copy of an uncompressed batch, or the batch itself if the copy would not be smaller. */
 export function compressBatch(batch: Uint8Array, compression: CompressionType, cpu: Cpu): Uint8Array {
   if (compression === 'none') return batch
   const records = requireCompressor(compression, cpu)(recordBytes(batch))
@@ -62,7 +59,7 @@ export function compressBatch(batch: Uint8Array, compression: CompressionType, c
     : batch
 }
 
-/** @throws VltavaError UNSUPPORTED_COMPRESSION_TYPE if this process has no such compressor; only zstd can be missing. */
+/** Only the zstd compressor can be missing. */
 export function requireCompressor(name: CodecName, cpu: Cpu): Compress {
   const { compress } = cpu.codec(name)
   if (compress !== null) return compress

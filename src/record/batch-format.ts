@@ -106,7 +106,7 @@ function writeInt64(bytes: Uint8Array, position: number, value: number): void {
   writeInt32(bytes, position + 4, value >>> 0)
 }
 
-/** The base offset; 0 in a batch from a producer. @throws VltavaError CORRUPT_MESSAGE if it exceeds 2^53. */
+/** 0 in a batch from a producer. Like all 64-bit getters, throws CORRUPT_MESSAGE for a value beyond 2^53. */
 export function baseOffsetOf(bytes: Uint8Array, position: number): Offset {
   return readInt64(bytes, position + BASE_OFFSET_POSITION, 'base offset')
 }
@@ -174,22 +174,21 @@ export function lastOffsetDeltaOf(bytes: Uint8Array, position: number): number {
   return readInt32(bytes, position + LAST_OFFSET_DELTA_POSITION)
 }
 
-/** The next offset after the last record. @throws VltavaError CORRUPT_MESSAGE when the base offset is beyond 2^53. */
+/** The offset after the last record. */
 export function nextOffsetOf(bytes: Uint8Array, position: number): Offset {
   return baseOffsetOf(bytes, position) + lastOffsetDeltaOf(bytes, position) + 1
 }
 
-/** @throws VltavaError CORRUPT_MESSAGE if the timestamp exceeds 2^53. */
 export function baseTimestampOf(bytes: Uint8Array, position: number): number {
   return readInt64(bytes, position + BASE_TIMESTAMP_POSITION, 'base timestamp')
 }
 
-/** Milliseconds since 1970. @throws VltavaError CORRUPT_MESSAGE beyond 2^53. */
+/** Milliseconds since 1970. */
 export function maxTimestampOf(bytes: Uint8Array, position: number): number {
   return readInt64(bytes, position + MAX_TIMESTAMP_POSITION, 'max timestamp')
 }
 
-/** -1 when the producer is not idempotent. @throws VltavaError CORRUPT_MESSAGE beyond 2^53. */
+/** -1 when the producer is not idempotent. */
 export function producerIdOf(bytes: Uint8Array, position: number): number {
   return readInt64(bytes, position + PRODUCER_ID_POSITION, 'producer id')
 }
@@ -207,10 +206,7 @@ export function recordsCountOf(bytes: Uint8Array, position: number): number {
   return readInt32(bytes, position + RECORDS_COUNT_POSITION)
 }
 
-/**
- * Sets the base offset and leader epoch in place. The CRC does not cover them, so it stays valid.
- * @param stamp `baseOffset` 0 to 2^53-1, `leaderEpoch` -1 to 2^31-1.
- */
+/** The CRC does not cover these two fields, so it stays valid. */
 export function writeBaseOffsetAndEpoch(
   bytes: Uint8Array,
   position: number,

@@ -55,11 +55,7 @@ interface ReadRecordsOptions {
   readonly decompressed?: Uint8Array | undefined
 }
 
-/**
- * Checks by the length field that a whole batch starts at `position`.
- * @returns the size of the batch, header included.
- * @throws VltavaError CORRUPT_MESSAGE
- */
+/** Returns the size of the batch at `position`, header included. Throws CORRUPT_MESSAGE if the batch is incomplete. */
 export function checkFraming(bytes: Uint8Array, position: number): number {
   const leftBytes = bytes.length - position
   if (leftBytes < LOG_OVERHEAD_BYTES) {
@@ -92,7 +88,7 @@ export function forEachBatch(bytes: Uint8Array, visit: (position: number, sizeBy
   }
 }
 
-/** Checks the batch length, not the CRC. @throws VltavaError CORRUPT_MESSAGE; INVALID_RECORD for an unknown compression type. */
+/** Checks the batch length and the compression type, but not the CRC. */
 export function readBatchHeader(bytes: Uint8Array, position: number): BatchHeader {
   return {
     sizeBytes: checkFraming(bytes, position),
@@ -117,8 +113,7 @@ export function readBatchHeader(bytes: Uint8Array, position: number): BatchHeade
 
 /**
  * Calls `visitor` for each record of one batch with a reused cursor, allocating nothing per record. Does not check the CRC.
- * @param decompressed the decompressed records, if the batch is compressed.
- * @throws VltavaError as RecordCursor does, after visiting the earlier records.
+ * @param decompressed the records, if the batch is compressed.
  */
 export function visitRecords(
   batch: Uint8Array,
@@ -129,10 +124,7 @@ export function visitRecords(
   while (cursor.next()) visitor(cursor)
 }
 
-/**
- * Decodes the records of one batch. Does not check the CRC.
- * @throws VltavaError as RecordCursor and `decompressRecords` do.
- */
+/** Decodes the records of one batch. Does not check the CRC. */
 export function readRecords(batch: Uint8Array, options: ReadRecordsOptions): RecordView[] {
   const { cpu, decompressed = decompressRecords(batch, cpu) } = options
   const records: RecordView[] = []

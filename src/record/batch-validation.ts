@@ -46,9 +46,8 @@ export interface BatchValidationOptions {
 }
 
 /**
- * Validates the framing, checksum and header of one batch; `deepValidateRecords` validates the records.
- * @param position where the batch starts; other batches may follow it.
- * @returns the size of the batch, header included.
+ * Validates the framing, checksum and header of the batch at `position`, and returns its size, header included.
+ * `deepValidateRecords` validates the records.
  * @throws VltavaError CORRUPT_MESSAGE, INVALID_RECORD, MESSAGE_TOO_LARGE
  */
 export function validateBatch(bytes: Uint8Array, position: number, options: BatchValidationOptions): number {
@@ -84,9 +83,7 @@ export function validateBatch(bytes: Uint8Array, position: number, options: Batc
 /**
  * Validates every record of exactly one batch: lengths, offset deltas (with gaps only in a compacted batch), timestamps, headers,
  * and that no bytes follow the last record.
- * @param decompressed the decompressed records, if the batch is compressed.
  * @returns the largest record timestamp; -1 if the batch is empty.
- * @throws VltavaError as RecordCursor does.
  */
 export function deepValidateRecords(batch: Uint8Array, decompressed?: Uint8Array): number {
   const cursor = new RecordCursor(batch, decompressed)

@@ -101,11 +101,7 @@ export class RecordCursor {
     }
   }
 
-  /**
-   * Advances to the next record.
-   * @returns false after the last one.
-   * @throws VltavaError INVALID_RECORD if the record is malformed, or bytes follow the last one.
-   */
+  /** Returns false after the last record. Throws INVALID_RECORD if a record is malformed, or bytes follow the last one. */
   next(): boolean {
     const recordIndex = this.#recordIndex + 1
     if (recordIndex >= this.recordsCount) {

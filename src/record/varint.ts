@@ -34,10 +34,7 @@ function wideVarlongBytes(value: number): number {
   return bytes
 }
 
-/**
- * @param value an int32.
- * @returns the position after the written bytes.
- */
+/** Writes an int32 and returns the position after it. */
 export function writeVarint(target: Uint8Array, position: number, value: number): number {
   const zigZag = (value << 1) ^ (value >> 31)
   if (zigZag >>> 7 !== 0) return writeMultiByteVarint(target, position, zigZag)
@@ -56,10 +53,7 @@ function writeMultiByteVarint(target: Uint8Array, start: number, zigZag: number)
   return position
 }
 
-/**
- * @param value a safe integer.
- * @returns the position after the written bytes.
- */
+/** Writes a safe integer and returns the position after it. */
 export function writeVarlong(target: Uint8Array, position: number, value: number): number {
   return value === (value | 0)
     ? writeVarint(target, position, value)

@@ -22,7 +22,7 @@ export class SerialExecutor {
     this.#idle.resolve()
   }
 
-  /** @throws ExecutorFullError, ExecutorClosedError (as rejections; the task then never starts). */
+  /** Rejects with ExecutorFullError or ExecutorClosedError without starting the task. */
   run<T>(task: () => Promise<T>): Promise<T> {
     if (this.#closed) return Promise.reject(new ExecutorClosedError('the executor is closed'))
     if (this.#queuedTasks.length >= this.#waitingMax) {

@@ -42,7 +42,6 @@ export const AUTH_OPTION: Option<Auth | null> = {
   isSecret: true,
 }
 
-/** @throws VltavaError INVALID_ARGUMENT on a page without `crypto.subtle` */
 export function requireHashing(hashing: Hashing | null): Hashing {
   if (hashing !== null) return hashing
   throw new VltavaError(
@@ -51,7 +50,7 @@ export function requireHashing(hashing: Hashing | null): Hashing {
   )
 }
 
-/** Derives the salted credential that the cluster stores instead of the password. @throws VltavaError as `requireHashing` */
+/** Derives the salted credential that the cluster stores instead of the password. */
 export async function makeScramCredential(
   environment: { readonly hashing: Hashing | null; readonly random: Random },
   params: { readonly mechanism: ScramMechanism; readonly password: string; readonly iterations?: number },

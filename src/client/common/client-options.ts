@@ -105,7 +105,6 @@ export interface ResolvedCreateClientOptions {
   readonly settings: ResolvedClientSettings
 }
 
-/** @param defaultLog used if `log` is not set. @throws VltavaError INVALID_ARGUMENT for an invalid option */
 export function resolveCreateClientOptions(
   options: CreateClientOptions,
   defaultLog: Log = silentLog,

@@ -75,7 +75,7 @@ function normalizeSignature(name: MethodSignature): {
   return typeof name === 'string' ? { call: name, required: [] } : name
 }
 
-/** Checks that the options are an object, since plain JavaScript can pass anything. @throws VltavaError INVALID_ARGUMENT */
+/** Checks that the options are an object, since plain JavaScript can pass anything. */
 export function requireObject<T extends object>(input: T, name: MethodSignature): T {
   const value: unknown = input
   if (typeof value === 'object' && value !== null && !Array.isArray(value)) return input
@@ -87,19 +87,19 @@ export function requireObject<T extends object>(input: T, name: MethodSignature)
 export const isNatural = (value: unknown): value is number =>
   Number.isSafeInteger(value) && (value as number) >= 0
 
-/** Only checks for a string; the broker validates the name. @throws VltavaError INVALID_ARGUMENT */
+/** Only checks for a string; the broker validates the name. */
 export function requireTopicName(topic: string, call: string): string {
   if (typeof topic === 'string') return topic
   throw new VltavaError('INVALID_ARGUMENT', `${call}: the topic must be text, got ${showValue(topic)}.`)
 }
 
-/** @param what the call and argument name for the error message. @throws VltavaError INVALID_ARGUMENT */
+/** @param what the call and argument name for the error message. */
 export function requireNatural(value: number, what: string): number {
   if (isNatural(value)) return value
   throw new VltavaError('INVALID_ARGUMENT', `${what} must be a whole number from 0, got ${showValue(value)}.`)
 }
 
-/** Validates options and applies defaults. @throws VltavaError INVALID_ARGUMENT */
+/** Validates options and applies defaults. */
 export function resolveOptions<T extends OptionTable>(
   table: T,
   input: OptionsInput<T>,
@@ -148,7 +148,7 @@ export function stripPeriod(message: string): string {
   return message.endsWith('.') ? message.slice(0, -1) : message
 }
 
-/** The error for a call after `close`. @param closed what was closed, such as `producer` */
+/** @param closed what was closed, such as `producer` */
 export function closedError(closed: string): VltavaError {
   return new VltavaError('CLOSED', `The ${closed} is closed.`)
 }

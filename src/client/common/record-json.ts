@@ -80,7 +80,7 @@ export interface RecordFromJson {
 const FIELDS = 'topic, partition, offset, timestamp, key, value, headers, keyEncoding and valueEncoding'
 const KNOWN_FIELDS: ReadonlySet<string> = new Set(FIELDS.split(/, | and /))
 
-/** Parses a line as `consume --json` prints it. Only `value` is required. @throws VltavaError INVALID_ARGUMENT */
+/** Parses a line as `consume --json` prints it. Only `value` is required. */
 export function recordFromJson(line: Uint8Array, codecs: JsonCodecs): RecordFromJson {
   const fields = parseObject(line)
   const unknown = Object.keys(fields).find((name) => !KNOWN_FIELDS.has(name))

@@ -65,7 +65,6 @@ function pemText(name: string, value: unknown): string {
   return texts.join('\n')
 }
 
-/** @throws VltavaError INVALID_ARGUMENT if the option has fields that a browser cannot use */
 export function rejectNodeOnlyTlsOptions({ credentials }: ResolvedTls): void {
   if (Object.keys(credentials).length === 0) return
   throw invalidTlsOptionError(

@@ -103,7 +103,7 @@ function parsePositions(text: string): readonly TokenPosition[] | null {
   return marks
 }
 
-/** @param topic the topic of the consumer that returned the record. @throws VltavaError INVALID_ARGUMENT */
+/** @param topic the topic of the consumer that returned the record. */
 export function recordToken(record: ConsumerRecord, topic: TopicIdentity | null): string {
   const { topic: name, partition, offset, leaderEpoch } = requireObject(record, 'tokenOf')
   if (topic !== null && name === topic.name && [partition, offset, leaderEpoch].every(isNatural))
@@ -122,7 +122,6 @@ export function tokenOption(): Option<string | null> {
   })
 }
 
-/** @throws VltavaError INVALID_TOKEN if the consistency token is from another cluster */
 export function requireSameCluster(marks: readonly TokenPosition[], clusterId: ClusterId): void {
   const own = hashClusterId(clusterId)
   if (marks.every(({ topic }) => topic.clusterTag === own)) return

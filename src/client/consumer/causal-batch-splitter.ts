@@ -55,8 +55,9 @@ export class CausalBatchSplitter {
   }
 
   /**
-   * @param open decompresses the batch. @returns the records up to the first with an unmet dependency. Even if there are none,
-   * the result may skip offsets removed by compaction. @throws VltavaError INVALID_RECORD
+   * Returns the records before the first with an unmet dependency. Even if there are none, the result may skip offsets removed by
+   * compaction.
+   * @param open decompresses the batch.
    */
   next({ state, batch }: DequeuedBatch, open: () => BatchSlice): DeliverableRecords {
     const order = this.#causalOrder
@@ -85,7 +86,7 @@ export class CausalBatchSplitter {
     return { slice: { ...slice, firstOffset, nextOffset }, records }
   }
 
-  /** Unblocks partitions whose dependency is met or timed out; call before reading a batch. @returns whether there were any. */
+  /** Call before reading a batch. Returns whether a partition was unblocked because its dependency is met or timed out. */
   recheckBlockedPartitions(): boolean {
     const order = this.#causalOrder
     const { size } = order.blockedPartitions

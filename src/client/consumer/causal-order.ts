@@ -1,5 +1,4 @@
-// Causal ordering: holds a record back until the records named in its `dependsOn` header are delivered. Only its own partition
-// waits.
+// Holds a record (and its partition) back until the records named in its `dependsOn` header are delivered.
 import type { Cpu } from '../../base/cpu.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
@@ -37,9 +36,7 @@ export class CausalOrder {
     PartitionState,
     { readonly offset: Offset; readonly marks: Set<string> }
   >()
-  /**
-   * Per partition: an offset that a dependent record waited for in vain. Later records do not wait while it stays unreachable.
-   */
+  /** Per partition: an offset that a dependent record waited for in vain. Later records do not wait while it is unreachable. */
   readonly #timedOutOffsets = new WeakMap<PartitionState, Offset>()
   /** Per topic: the lowest awaited partition that did not appear in the metadata in time. Later records do not wait for it. */
   readonly #missingPartitions = new Map<TopicId, PartitionIndex>()
@@ -66,7 +63,7 @@ export class CausalOrder {
     )
   }
 
-  /** Checks the next record of a partition. @returns false if the partition is now blocked on a dependency. */
+  /** Checks the next record of a partition. Returns false if the partition is now blocked on a dependency. */
   admitOrBlockPartition(state: PartitionState, record: ConsumerRecord, nowMs: number): boolean {
     const { topic, offset } = record
     const marks = parseDependencies(record, this.#options.cpu)
@@ -92,7 +89,7 @@ export class CausalOrder {
     return true
   }
 
-  /** Unblocks partitions whose dependency is met or timed out. @returns the next timeout; Infinity if there is none. */
+  /** Unblocks partitions whose dependency is met or timed out. Returns the next timeout; Infinity if there is none. */
   recheckBlockedPartitions(nowMs: number): number {
     let dueMs = Number.POSITIVE_INFINITY
     for (const state of this.#blockedPartitions) {

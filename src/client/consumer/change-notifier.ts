@@ -35,7 +35,7 @@ export class ChangeNotifier {
     return null
   }
 
-  /** Waits for the condition, and rethrows its errors. @returns false on timeout. */
+  /** Waits for the condition, and rethrows its errors. Returns false on timeout. */
   async until(condition: () => boolean, timeoutMs: number): Promise<boolean> {
     if (condition()) return true
     let isLate = false

@@ -15,7 +15,7 @@ export interface ConsistencyTokenWaiterOptions {
   readonly marks: TokenPositions
   /** The replica did not confirm the consistency token; a retry or the leader still may. */
   readonly onFailed: (pending: PendingPartitionRequest, error: VltavaError) => void
-  /** The consistency token can never be satisfied. @param state null if it does not match the topic as a whole. */
+  /** The consistency token can never be satisfied. `state` is null if the token does not match the topic as a whole. */
   readonly onRejected: (state: PartitionState | null, error: VltavaError) => void
   readonly onProgress: () => void
 }

@@ -27,7 +27,7 @@ export class BatchRecordCursor {
     this.#cursor = new RecordCursor(slice.bytes, slice.decompressed)
   }
 
-  /** @returns null after the last record. @throws VltavaError INVALID_RECORD */
+  /** Returns null after the last record. Throws INVALID_RECORD. */
   next(): ConsumerRecord | null {
     const cursor = this.#cursor
     do if (!cursor.next()) return null
@@ -52,7 +52,7 @@ export class ConsumerBatch {
   readonly #cpu: Cpu
   #records: readonly ConsumerRecord[] | null
 
-  /** Internal. @param records the records of `slice`, if they are already decoded. */
+  /** Internal. Pass `records` if they are already decoded. */
   constructor(slice: BatchSlice, cpu: Cpu, records: readonly ConsumerRecord[] | null = null) {
     this.#records = records
     this.#slice = slice

@@ -150,7 +150,6 @@ export type ConsumerOptions = OptionsInput<typeof CONSUMER_OPTIONS> & { readonly
 export type ResolvedConsumerOptions = ResolvedOptions<typeof CONSUMER_OPTIONS> & { readonly topic: string }
 export type FetchOptions = Omit<ResolvedOptions<typeof CONSUMER_OPTIONS>, 'partitions' | 'from'>
 
-/** @throws VltavaError INVALID_ARGUMENT, naming the option, its value and the allowed values; INVALID_TOPIC */
 export function resolveConsumerOptions(given: ConsumerOptions): ResolvedConsumerOptions {
   const { topic, ...rest } = requireObject(given, CONSUMER_SIGNATURE)
   if (typeof topic !== 'string') {

@@ -125,9 +125,7 @@ export function causalFetchLimits(
 const IDLE_WAIT_MS = 30_000
 const IDLE_BYTES_FRACTION = 1 / 64
 
-/**
- * While idle, a consumer long-polls longer and reserves little buffer; else 10,000 idle members cause 20,000 responses a second.
- */
+/** An idle consumer long-polls longer and reserves little buffer; else 10,000 idle members cause 20,000 responses a second. */
 export function fetchLimits(
   { maxWaitMs, minBytes, readFrom }: FetchOptions,
   { limitBytes, isIdle }: { readonly limitBytes: number; readonly isIdle: boolean },
@@ -148,10 +146,9 @@ export interface FetchLimits {
 const PARTITION_LIMIT_GROWTH_FACTOR = 4
 
 /**
- * Scales the fetch limits down to `windowBytes`, what the network link can transfer in a short time. The per-partition limit
- * shrinks in proportion: a broker reserves all of it for each partition that it reads from disk, so a small fetch would otherwise
- * return only one partition. @param largestPartitionBytes from the last response; lets a partition with a backlog fill the whole
- * fetch.
+ * Scales the fetch limits down to `windowBytes`, what the link can transfer in a short time. The per-partition limit shrinks too:
+ * a broker reserves all of it for each partition that it reads from disk, so a small fetch would return only one partition.
+ * `largestPartitionBytes` (of the last response) lets a partition with a backlog fill the whole fetch.
  */
 export function scaleLimitsToBandwidth(
   limits: FetchLimits,

@@ -84,7 +84,6 @@ export class FetchSessionHandler {
     return topicIds
   }
 
-  /** Lowers the fetch limits to what the network link can transfer in a short time. */
   limitToBandwidth(limits: FetchLimits, minBytes: number): FetchLimits {
     const { transferMonitor } = this.connection
     if (transferMonitor === null) return limits
@@ -137,7 +136,7 @@ export class FetchSessionHandler {
     return this.#reader.nextRequest((key) => this.#pending.get(key) ?? null)
   }
 
-  /** @returns the matching request for each partition of the response; null if the response does not fit the session. */
+  /** Returns the matching request for each partition of the response; null if the response does not fit the session. */
   handleResponse(
     request: SessionRequest<PendingFetch>,
     response: SessionResponse,
@@ -170,7 +169,7 @@ export class FetchSessionHandler {
     return lost
   }
 
-  /** Call when the connection has closed. @returns the unanswered partition requests. */
+  /** Call when the connection has closed. Returns the partition requests that got no response. */
   abandon(): readonly PendingPartitionRequest[] {
     const lost = [...this.#pending.values()]
     for (const key of [...this.#pending.keys()]) this.#forget(key)

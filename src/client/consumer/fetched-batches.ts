@@ -39,10 +39,7 @@ export interface FetchedBatch {
   readonly frame: RefCountedResponseBuffer
 }
 
-/**
- * @param bytes the concatenated batches of one partition.
- * @throws VltavaError CORRUPT_MESSAGE, INVALID_RECORD; none of the bytes may be used then.
- */
+/** Splits the concatenated batches of one partition. If it throws CORRUPT_MESSAGE or INVALID_RECORD, none may be used. */
 export function readFetchedBatches(
   bytes: Uint8Array,
   fetched: {

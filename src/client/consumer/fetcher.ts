@@ -255,8 +255,7 @@ export class Fetcher {
         brokersCount: hasDynamicAssignment ? 2 * Math.max(1, brokersCount) : brokersCount,
         partitionsCount: subscription.size,
       })
-      // Limit the buffer space counted for each in-flight fetch, so that a long poll sent when the topic had more cannot block
-      // others.
+      // Cap the space counted per in-flight fetch, or a long poll sent when the topic had a larger share would block others.
       const perFetchBytes = Math.floor(limits.maxBufferedBytes / Math.max(1, divided.brokersCount))
       const reserved = earlier.map((one) => Math.min(one.reservedBytes.get(topic) ?? 0, perFetchBytes))
       const takenBytes = bufferedBytes + sum(reserved)

@@ -129,9 +129,7 @@ export class PartitionState {
   readonly batches: FetchedBatch[] = []
   failure: { readonly error: VltavaError; readonly isReported: boolean } | null = null
   isPaused = false
-  /**
-   * Whether the partition is paused only because its record handlers are behind. Records that depend on it then keep waiting.
-   */
+  /** Whether the partition is paused only because its handlers are behind. Records that depend on it then keep waiting. */
   isThrottled = false
   /** The causal dependency that the next record is waiting for; cleared by a seek. */
   blockedOn: CausalDependencyWait | null = null
@@ -188,7 +186,7 @@ class FetchReplicaSelector {
     return this.#brokerId
   }
 
-  /** @returns the broker to fetch from; null while the partition has no leader, in which case followers do not serve either. */
+  /** The broker to fetch from; null while the partition has no leader, in which case followers do not serve either. */
   choose(context: ReplicaSelectionContext): BrokerView | null {
     const { view, topic, nowMs, readFrom, random } = context
     const leader = leaderOf(view, topic, this.#partition)
@@ -232,7 +230,7 @@ class FetchReplicaSelector {
     this.#lag = UNKNOWN_LAG
   }
 
-  /** Records that a follower returned records. @returns whether it differs from the previous one. */
+  /** Call when a follower returns records. Returns whether it differs from the previous such follower. */
   recordServingFollower(brokerId: NodeId): boolean {
     const isNew = this.#lastServingFollowerId !== brokerId
     this.#lastServingFollowerId = brokerId

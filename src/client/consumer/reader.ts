@@ -73,7 +73,7 @@ export class Reader {
     }
   }
 
-  /** @returns null if no record is available. @throws VltavaError of a failed partition */
+  /** Returns null if no record is available. Throws the error of a failed partition. */
   pollRecord(): ConsumerRecord | null {
     for (;;) {
       const ready = this.readyRecord()
@@ -106,7 +106,6 @@ export class Reader {
     }
   }
 
-  /** Returns the undelivered part of the current batch to the buffer. */
   returnBatchToBuffer(): void {
     if (this.#currentBatch === null) return
     const { topic, taken } = this.#currentBatch
@@ -163,7 +162,7 @@ export class Reader {
     }
   }
 
-  /** Decompresses the batch. `records` is null unless causal ordering has decoded them. @throws VltavaError */
+  /** Decompresses the batch. `records` is null unless causal ordering has decoded them. */
   #open(current: CurrentBatch): {
     readonly slice: BatchSlice
     readonly records: readonly ConsumerRecord[] | null
@@ -172,7 +171,7 @@ export class Reader {
     return this.#causalSplitter.next(current.taken, () => this.#decompress(current))
   }
 
-  /** Batches are buffered compressed and decompressed only here, one at a time (SEC-14). @throws VltavaError */
+  /** Batches are buffered compressed and decompressed only here, one at a time (SEC-14). */
   #decompress({ topic, taken: { state, batch } }: CurrentBatch): BatchSlice {
     const { bytes, firstOffset, nextOffset, leaderEpoch } = batch
     const { partition } = state

@@ -1,5 +1,4 @@
-// The assigned partitions of one topic, with their positions and buffered batches. The Fetcher adds batches; the Reader takes
-// them.
+// The assigned partitions of one topic, with their positions and the batches that the Fetcher buffers for the Reader.
 import { assert } from '../../base/assert.ts'
 import type { EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
@@ -129,9 +128,7 @@ export class SubscriptionState {
     position.epochStartOffset = batch.firstOffset
   }
 
-  /**
-   * Ends the delivery of a batch; its undelivered records return to the front of the queue. @returns whether memory was freed.
-   */
+  /** Ends the delivery of a batch; its undelivered records go to the front of the queue. Returns whether memory was freed. */
   returnBatchToBuffer({ state, batch, revision }: DequeuedBatch): boolean {
     const { position } = state
     const wasDecompressed = this.#decompressedBytes > 0

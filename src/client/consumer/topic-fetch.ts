@@ -117,7 +117,7 @@ export class TopicFetch {
     return { byBroker: plan.byBroker, dueMs }
   }
 
-  /** Sends the offset lookups and consistency token checks planned for a broker. @returns the partitions to fetch from it. */
+  /** Sends the offset lookups and consistency token checks planned for a broker. Returns the partitions to fetch from it. */
   sendPreFetchRequests({ broker, locate, confirm, fetch: due }: BrokerFetchPlan): readonly PartitionState[] {
     if (locate.length > 0) this.#lookUpOffsets(broker.brokerId, locate)
     for (const state of confirm)
@@ -137,7 +137,7 @@ export class TopicFetch {
     return { state, request }
   }
 
-  /** Validates and buffers one partition's batches. @returns false if the partition got an error instead. */
+  /** Validates and buffers one partition's batches. Returns false if the partition got an error instead. */
   handleResponse(
     pending: PendingPartitionRequest,
     response: ResponseOf<typeof fetch>['partitions'][number],

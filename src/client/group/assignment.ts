@@ -1,5 +1,4 @@
-// The partitions that a GroupConsumer owns: updates the Fetcher when they change, delivers their records, and implements seek and
-// pause.
+// The partitions that a GroupConsumer owns: keeps the Fetcher in step, delivers their records, and implements seek and pause.
 import type { Timer } from '../../base/clock.ts'
 import type { EpochPosition } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
@@ -58,8 +57,8 @@ export class Assignment {
   #nextEventLoopYield: { readonly endMs: number; readonly timer: Timer } | null = null
 
   /**
-   * @param session the read-your-writes state of the session that created the consumer. @param onProgress called when the offset
-   * to commit may have moved.
+   * @param session the read-your-writes state of the session that created the consumer.
+   * @param onProgress called when the offset to commit may have moved.
    */
   constructor(context: GroupContext, session: TokenPositions | null, onProgress: () => void) {
     const { client, options, changes, fail } = context
@@ -252,8 +251,8 @@ export class Assignment {
 
   /**
    * Moves a partition's position. With concurrent handlers, a seek never skips records before the calling handler's own, because
-   * that handler cannot know whether they are finished. If no record is passed, any running handler may be the caller. @param
-   * recordOffset the offset of the record passed to `seek`; null if only a partition was passed.
+   * that handler cannot know whether they are finished.
+   * @param recordOffset the offset of the record passed to `seek`. If null, any running handler may be the caller.
    */
   seek(owned: OwnedPartition, target: EpochPosition, recordOffset: Offset | null): void {
     owned.deferredSeek = null

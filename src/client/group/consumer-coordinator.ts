@@ -61,7 +61,7 @@ export class ConsumerCoordinator {
     return this.#closing !== null
   }
 
-  /** Handlers and callbacks may use the consumer while it closes. @throws VltavaError once it has closed. */
+  /** Throws once the consumer has closed. Handlers and callbacks may still use it while it is closing. */
   checkUsable(): void {
     if (this.#hasClosed) throw this.#fatalError ?? closedError('consumer')
   }
@@ -81,10 +81,7 @@ export class ConsumerCoordinator {
     this.#notConsumingSinceMs = this.#context.clock.monotonicMs()
   }
 
-  /**
-   * Whether reading must end. True only after the final commit, so that the program can then exit. @throws VltavaError the error
-   * to pass on to the application.
-   */
+  /** True only after the final commit, so that the program can then exit. Throws any error that the application must see. */
   hasConsumptionEnded(): boolean {
     if (this.#hasClosed && this.#fatalError !== null) throw this.#fatalError
     if (this.isClosing) return this.#hasClosed
@@ -97,7 +94,7 @@ export class ConsumerCoordinator {
     return false
   }
 
-  /** Waits for the assignment, and until the position of each owned partition is known. @throws VltavaError */
+  /** Waits for the assignment, and until the position of each owned partition is known. */
   async awaitPositions(): Promise<void> {
     const { client, options, changes } = this.#context
     this.#start()
@@ -143,8 +140,8 @@ export class ConsumerCoordinator {
   }
 
   /**
-   * Commits the processed offsets; requires a group. @param current the record or batch in the `for await` body. It counts as
-   * processed, unless a rebalance callback is running.
+   * Commits the processed offsets; requires a group. `current`, the record or batch in the `for await` body, counts as processed
+   * unless a rebalance callback is running.
    */
   commit(current: RecordDelivery | null): Promise<void> {
     this.checkUsable()

@@ -8,10 +8,7 @@ import type { GroupContext } from './group-context.ts'
 
 const HEADER_PREFIX = 'vltava-dead-letter-'
 
-/**
- * Codecs to try until a dead letter fits, most portable first. None suffices alone: gzip's window is 32 KiB, and zstd may be
- * unavailable.
- */
+/** Codecs to try until a dead letter fits, most portable first. gzip's window is only 32 KiB, and zstd may be unavailable. */
 const COMPRESSIONS: readonly CompressionType[] = ['none', 'gzip', 'zstd', 'lz4', 'snappy']
 
 export class DeadLetterProducer {
@@ -40,7 +37,7 @@ export class DeadLetterProducer {
     }
   }
 
-  /** Resolves when the dead letter is acknowledged. @throws VltavaError as `Producer.send` does. */
+  /** Resolves when the dead letter is acknowledged. Throws as `Producer.send` does. */
   async send(
     record: ConsumerRecord,
     failure: { readonly attempt: number; readonly error: string },

@@ -135,7 +135,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     return this.#assignment.partitions().map((one) => one.name)
   }
 
-  /** The oldest unprocessed offset of each owned partition. @throws VltavaError as `ready` does. */
+  /** The oldest unprocessed offset of each owned partition. Throws as `ready` does. */
   async positions(): Promise<readonly TopicPosition[]> {
     await this.#coordinator.awaitPositions()
     return this.#assignment
@@ -214,7 +214,10 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     this.#assignment.setPaused(partitions ?? null, true)
   }
 
-  /** Resumes these partitions, or all without an argument. @throws VltavaError INVALID_ARGUMENT, CLOSED */
+  /**
+   * Resumes these partitions, or all without an argument.
+   * @throws VltavaError INVALID_ARGUMENT, CLOSED
+   */
   resume(partitions?: readonly TopicPartition[]): void {
     this.#checkPartitions(partitions ?? [], 'resume')
     this.#assignment.setPaused(partitions ?? null, false)

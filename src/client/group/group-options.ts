@@ -113,7 +113,6 @@ export type ResolvedGroupOptions = ResolvedOptions<typeof GROUP_OPTIONS> & {
   readonly topics: readonly string[]
 }
 
-/** @throws VltavaError INVALID_ARGUMENT, naming the option and the allowed values; INVALID_TOPIC, INVALID_GROUP_ID */
 export function resolveGroupOptions(given: GroupConsumerOptions): ResolvedGroupOptions {
   const { topics, ...rest } = given
   if (!isTopics(topics)) {

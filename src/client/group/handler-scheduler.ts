@@ -8,7 +8,7 @@ import type { RecordHandler, ResolvedRunOptions } from './run-options.ts'
 
 export interface HandlerSchedulerOptions extends ResolvedRunOptions {
   readonly handler: RecordHandler
-  /** Whether the consumer has finished closing. @throws the error that ends `consumer.run()`. */
+  /** Whether the consumer has finished closing. Throws the error that ends `consumer.run()`. */
   readonly hasEnded: () => boolean
 }
 
@@ -112,8 +112,7 @@ export class HandlerScheduler {
   #handleOutcome(job: HandlerJob, outcome: HandlerOutcome): void {
     this.#runningCount--
     if (this.#hasFinished) {
-      // The handler outlived its `consumer.run()` call. Bypass that call's job queue, which could pause partitions of a later
-      // call.
+      // The handler outlived its `run` call. Bypass that call's job queue, which could pause partitions of a later call.
       this.#assignment.endDelivery(job, false)
     } else if (outcome === 'retry') {
       this.#queue.retry(job, this.#invoker.backoffMs(job.attempt))

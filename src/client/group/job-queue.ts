@@ -19,9 +19,7 @@ export class JobQueue {
   readonly #jobsByKey = new Map<number, HandlerJob[]>()
   readonly #readyJobs: HandlerJob[] = []
   readonly #retryTimers = new Map<HandlerJob, Timer>()
-  /**
-   * Jobs that wait for their causal dependencies to be processed. Each is its partition's newest, and not in `#jobsByKey` yet.
-   */
+  /** Jobs that wait for causal dependencies to be processed. Each is its partition's newest, and not in `#jobsByKey` yet. */
   readonly #blockedJobs = new Set<HandlerJob>()
   /** The attempt number of each record that was dropped to save memory and is being refetched. */
   readonly #attemptsOfEvictedRecords = new WeakMap<
@@ -47,7 +45,7 @@ export class JobQueue {
     return this.#readyJobs.length > 0
   }
 
-  /** @returns the next job to run; null if none may start now. @throws VltavaError of a failed partition */
+  /** The next job to run; null if none may start now. Throws the error of a failed partition. */
   next(): HandlerJob | null {
     for (;;) {
       const job = this.#readyJobs.shift()
@@ -82,7 +80,7 @@ export class JobQueue {
     changes.notify()
   }
 
-  /** Removes the job. @param isProcessed if false, commits do not pass its record, unless a seek has skipped it. */
+  /** Removes the job. If it is not processed, commits do not pass its record, unless a seek has skipped it. */
   end(job: HandlerJob, isProcessed: boolean): void {
     this.#assignment.endDelivery(job, isProcessed)
     this.#readAhead.remove(job)

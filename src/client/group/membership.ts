@@ -168,7 +168,7 @@ export class Membership implements MemberListener {
     this.#listener.onAssignment(partitions, response.missingTopics)
   }
 
-  /** @throws VltavaError if rejoining cannot fix it. */
+  /** Rethrows an error that rejoining cannot fix. */
   async #handleFailure(error: VltavaError): Promise<void> {
     const { clock, log } = this.#context
     this.#retryState = nextRetryState(this.#retryState, error, clock.monotonicMs())

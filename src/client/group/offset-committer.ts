@@ -131,7 +131,7 @@ export class OffsetCommitter {
     }
   }
 
-  /** Sends the latest offsets with the current member epoch. @throws VltavaError only if it is retriable */
+  /** Sends the latest offsets with the current member epoch. Throws only retriable errors. */
   async #send(connection: Connection): Promise<readonly CommitResult[]> {
     const { groupId, memberId, memberEpoch } = this.#membership
     const due = this.#assignment

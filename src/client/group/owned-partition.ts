@@ -192,7 +192,7 @@ export class OwnedPartition implements AssignedPartition {
     if (processed !== null && processed.offset !== this.commitTarget?.offset) this.commitTarget = processed
   }
 
-  /** Call when a commit of this offset is sent. @returns whether it may move the committed offset backwards. */
+  /** Call when a commit of this offset is sent. Returns whether it may move the committed offset backwards. */
   commitSent(offset: Offset): boolean {
     this.#highestSentOffset = Math.max(this.#highestSentOffset, offset)
     return offset < this.#highestSentOffset

@@ -28,16 +28,14 @@ export interface ReadAheadLimiterOptions {
   readonly maxBufferedBytes: number
   readonly maxAheadRecords: number
   readonly isConcurrent: boolean
-  /**
-   * Whether records that wait for a retry may be dropped and refetched. Not with causal ordering: dependents would overtake them.
-   */
+  /** Whether records awaiting a retry may be dropped and refetched. Not with causal order: dependents would overtake them. */
   readonly mayEvict: boolean
 }
 
 interface RetryDelayedJobs {
   count: number
   bytes: number
-  /** The job that keeps its partition paused: no later record is read until it ends or `release` is called. */
+  /** No later record of the partition is read until this job ends or `resumePartitionForJob` is called. */
   jobPausingPartition: HandlerJob | null
 }
 
@@ -99,7 +97,7 @@ export class ReadAheadLimiter {
     this.updateThrottle(owned)
   }
 
-  /** Pauses the job's partition until `release` is called or the job ends, and counts its memory as waiting for a retry. */
+  /** Pauses the partition until `resumePartitionForJob` or the job's end, and counts the job as delayed by a retry. */
   pausePartitionForJob(job: HandlerJob): void {
     this.#countAsRetryDelayed(job).jobPausingPartition = job
     this.updateThrottle(job.owned)

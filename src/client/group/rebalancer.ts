@@ -66,7 +66,7 @@ export class Rebalancer {
       return
     this.#targetAssignment = new Map(partitions.map((one) => [partitionKeyOf(one), one]))
     this.#wake()
-    // If a partition was unassigned before the consumer began to read it, tell the coordinator at once that it is free.
+    // If a partition was unassigned before the consumer began to read it, report at once that it is free.
     const isFree = (one: AssignedPartition): boolean =>
       !this.#targetAssignment!.has(partitionKeyOf(one)) && assignment.find(one) === null
     if ([...(before?.values() ?? [])].some(isFree)) membership?.heartbeatNow()
@@ -169,7 +169,7 @@ export class Rebalancer {
     for (const owned of added) assignment.activate(owned)
   }
 
-  /** Looks up the start offsets once, and backs off on failure. @returns null if it failed or the assignment changed. */
+  /** Looks up the start offsets once, and backs off on failure. Returns null if it failed or the assignment changed. */
   async #resolveOffsets(
     partitions: readonly AssignedPartition[],
     isOutdated: () => boolean,

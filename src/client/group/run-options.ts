@@ -55,7 +55,7 @@ export type ResolvedRunOptions = Omit<ResolvedOptions<typeof RUN_OPTIONS>, 'retr
   readonly retry: ResolvedRetryOptions
 }
 
-/** @param topics the topics that the consumer reads. @throws VltavaError INVALID_ARGUMENT, INVALID_TOPIC */
+/** @param topics the topics that the consumer reads. */
 export function resolveRunOptions(given: RunOptions, topics: readonly string[]): ResolvedRunOptions {
   const options = resolveOptions(RUN_OPTIONS, given, 'run')
   const retry = resolveOptions(RETRY_OPTIONS, options.retry, 'run: retry')

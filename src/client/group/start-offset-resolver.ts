@@ -32,9 +32,7 @@ export class StartOffsetResolver {
   readonly #context: GroupContext
   readonly #membership: Membership
   readonly #topicWatcher: TopicWatcher
-  /**
-   * Partitions whose first commit skips existing records, until a warning is logged. That commit may succeed without a response.
-   */
+  /** Partitions whose first commit skips records, until a warning is logged. That commit may succeed without a response. */
   readonly #startsAtEndToWarnAbout = new Map<PartitionKey, PartitionStart>()
 
   constructor(context: GroupContext, membership: Membership, topicWatcher: TopicWatcher) {
@@ -43,10 +41,7 @@ export class StartOffsetResolver {
     this.#topicWatcher = topicWatcher
   }
 
-  /**
-   * Makes one attempt. A partition that is missing from the result starts at its beginning.
-   * @throws VltavaError
-   */
+  /** Makes one attempt to find the start offsets. A partition that is missing from the result starts at its beginning. */
   async resolve(partitions: readonly AssignedPartition[]): Promise<ReadonlyMap<PartitionKey, EpochPosition>> {
     const committed = await this.#fetchCommitted(partitions)
     if (this.#context.options.from === 'beginning') return committed

@@ -43,8 +43,8 @@ export interface ReplicaResponse {
 }
 
 /**
- * Reads from one replica. A consistency token position that can never be reached causes one error and is then removed from
- * `marks`, so that the session can continue.
+ * Reads from one replica. A consistency token position that can never be reached causes one error and is then removed, so that
+ * the session can continue.
  * @throws VltavaError REPLICA_BEHIND, TOKEN_TRUNCATED, INVALID_TOKEN, LOG_TRUNCATED, or the request's error
  */
 export async function readReplica(context: ClientContext, request: ReplicaRequest): Promise<ReplicaResponse> {

@@ -14,7 +14,7 @@ export class TokenPositions {
   /** Positions by partition, least recently used first. Each list is sorted by leader epoch. */
   readonly #partitions = new Map<PartitionKey, readonly TokenPosition[]>()
 
-  /** Treats an empty string (a cleared cookie) as no token. @throws VltavaError as `parseToken` does, adding nothing. */
+  /** Treats an empty string (a cleared cookie) as no token. An invalid token throws and adds nothing. */
   addToken(token: string | null): this {
     if (token !== null && token !== '') for (const mark of parseToken(token)) this.add(mark)
     return this
@@ -61,7 +61,7 @@ export class TokenPositions {
     }
   }
 
-  /** Encodes the consistency token. @throws VltavaError TOKEN_TOO_LARGE, unless `dropOldest` is set. */
+  /** Encodes the consistency token. Throws TOKEN_TOO_LARGE, unless `dropOldest` is set. */
   token(dropOldest = false): string {
     const partitions = [...this.#partitions.values()]
     const without = (oldest: number): string => formatToken(partitions.slice(oldest).flat())

@@ -12,10 +12,7 @@ import type { TokenPositions } from './token-positions.ts'
 /** How long to wait for metadata to reach a consistency token's leader epoch. By then a deposed controller has resigned. */
 const METADATA_CATCH_UP_MS = 4_000
 
-/**
- * Returns the consistency token's positions in this topic that contradict its metadata. @throws VltavaError INVALID_TOKEN for
- * positions of another cluster, which are removed.
- */
+/** Checks the consistency token's positions in this topic. Positions of another cluster are removed and throw INVALID_TOKEN. */
 export function positionsContradictingMetadata(
   marks: TokenPositions,
   topic: TopicView,
@@ -31,9 +28,8 @@ export function positionsContradictingMetadata(
 }
 
 /**
- * Rechecks the positions of a consistency token that contradicted the cached metadata. @param mismatched those positions. Ones
- * added later may be newer than any response, and are not checked. @returns fresh metadata that matches them. @throws VltavaError
- * INVALID_TOKEN, after removing the rejected positions; or the error of a metadata request.
+ * Returns fresh metadata that matches the `mismatched` token positions, or removes the rejected ones and throws INVALID_TOKEN.
+ * Positions added later may be newer than any response, and are not checked.
  */
 export async function recheckTokenWithFreshMetadata(
   { calls, metadata }: ClientContext,

@@ -56,7 +56,6 @@ export class OneShotReader {
   }
 }
 
-/** @throws VltavaError CORRUPT_MESSAGE, INVALID_RECORD */
 function decodePage(
   response: ReadResponse,
   { topic, limit, maxBytes }: ResolvedReadOptions,

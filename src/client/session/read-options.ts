@@ -72,7 +72,6 @@ export type ResolvedReadOptions = ResolvedOptions<typeof READ_OPTIONS> & {
   readonly maxWaitMs: number
 }
 
-/** @throws VltavaError INVALID_ARGUMENT, INVALID_TOPIC */
 export function resolveReadOptions(given: ReadOptions): ResolvedReadOptions {
   const { topic, ...rest } = requireObject(given, READ_SIGNATURE)
   if (!requireTopicName(topic, 'read').startsWith('__')) checkTopicName(topic)
