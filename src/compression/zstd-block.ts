@@ -22,7 +22,7 @@ interface FseAlphabet extends FseLimits {
   readonly predefined: EntropyDecodingTable
 }
 
-function repeatValue(count: number, value: number): readonly number[] {
+function repeat(count: number, value: number): readonly number[] {
   return Array.from({ length: count }, () => value)
 }
 
@@ -32,37 +32,19 @@ const ALPHABETS: readonly FseAlphabet[] = [
     sizeLog2Max: 9,
     symbolMax: 35,
     predefined: buildFseTable(
-      [
-        4,
-        3,
-        ...repeatValue(11, 2),
-        1,
-        1,
-        1,
-        ...repeatValue(9, 2),
-        3,
-        2,
-        ...repeatValue(5, 1),
-        ...repeatValue(4, -1),
-      ],
+      [4, 3, ...repeat(11, 2), 1, 1, 1, ...repeat(9, 2), 3, 2, ...repeat(5, 1), ...repeat(4, -1)],
       6,
     ),
   },
   {
     sizeLog2Max: 8,
     symbolMax: 31,
-    predefined: buildFseTable(
-      [...repeatValue(6, 1), 2, 2, 2, ...repeatValue(15, 1), ...repeatValue(5, -1)],
-      5,
-    ),
+    predefined: buildFseTable([...repeat(6, 1), 2, 2, 2, ...repeat(15, 1), ...repeat(5, -1)], 5),
   },
   {
     sizeLog2Max: 9,
     symbolMax: 52,
-    predefined: buildFseTable(
-      [1, 4, 3, ...repeatValue(6, 2), ...repeatValue(37, 1), ...repeatValue(7, -1)],
-      6,
-    ),
+    predefined: buildFseTable([1, 4, 3, ...repeat(6, 2), ...repeat(37, 1), ...repeat(7, -1)], 6),
   },
 ]
 
@@ -77,9 +59,9 @@ function lengthCodes(smallest: number, extraBits: readonly number[]): Int32Array
 }
 
 const LITERAL_EXTRA_BITS = [1, 1, 1, 1, 2, 2, 3, 3, 4, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16] as const
-const LITERAL_CODES = lengthCodes(0, [...repeatValue(16, 0), ...LITERAL_EXTRA_BITS])
+const LITERAL_CODES = lengthCodes(0, [...repeat(16, 0), ...LITERAL_EXTRA_BITS])
 const MATCH_EXTRA_BITS = [1, 1, 1, 1, 2, 2, 3, 3, 4, 4, 5, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16] as const
-const MATCH_CODES = lengthCodes(3, [...repeatValue(32, 0), ...MATCH_EXTRA_BITS])
+const MATCH_CODES = lengthCodes(3, [...repeat(32, 0), ...MATCH_EXTRA_BITS])
 
 /** Decodes the compressed blocks of one frame, and keeps the tables and repeat offsets that later blocks reuse. */
 export class ZstdBlockDecoder {

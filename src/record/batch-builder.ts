@@ -4,13 +4,7 @@ import type { Cpu } from '../base/cpu.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../model/limits.ts'
-import {
-  ATTRIBUTES_POSITION,
-  HEADER_BYTES,
-  writeBatchSize,
-  writeCrc,
-  writeHeaderFields,
-} from './batch-format.ts'
+import { HEADER_BYTES, updateCrc, writeBatchSize, writeHeaderFields } from './batch-format.ts'
 import {
   VARINT_MAX_BYTES,
   VARLONG_MAX_BYTES,
@@ -161,8 +155,7 @@ export class BatchBuilder {
       recordsCount: this.#recordsCount,
     })
     writeBatchSize(batch, 0, batch.length)
-    writeCrc(batch, 0, this.#cpu.crc32c(batch.subarray(ATTRIBUTES_POSITION)))
-    return batch
+    return updateCrc(batch, this.#cpu)
   }
 
   /** A record may exceed `maxBytes` only if it is alone in the batch, and only up to `singleRecordMaxBytes`. */

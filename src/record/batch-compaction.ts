@@ -3,15 +3,14 @@
 import type { Cpu } from '../base/cpu.ts'
 import { compressBatch } from './batch-compression.ts'
 import {
-  ATTRIBUTES_POSITION,
   attributesOf,
   compressionOf,
   HEADER_BYTES,
   isLogAppendTime,
+  updateCrc,
   withCompression,
   writeAttributes,
   writeBatchSize,
-  writeCrc,
   writeMaxTimestamp,
   writeRecordsCount,
 } from './batch-format.ts'
@@ -56,7 +55,7 @@ export function filterRecords(
   writeRecordsCount(copy, 0, kept.recordsCount)
   // Timestamp lookups expect some record to have the batch's max timestamp. With LogAppendTime, all records have it.
   if (!isLogAppendTime(batch, 0)) writeMaxTimestamp(copy, 0, kept.maxTimestampMs)
-  writeCrc(copy, 0, cpu.crc32c(copy.subarray(ATTRIBUTES_POSITION)))
+  updateCrc(copy, cpu)
   const compression = compressionOf(batch, 0)
   if (compression === 'none') return copy
   // If this process cannot compress with zstd, gzip comes closest in size.

@@ -2,17 +2,16 @@
 // would then send a mix of old and new bytes.
 import type { Cpu } from '../base/cpu.ts'
 import {
-  ATTRIBUTES_POSITION,
   attributesOf,
-  type BatchFields,
   type CompressionType,
   HEADER_BYTES,
+  updateCrc,
   withCompression,
   writeAttributes,
   writeBatchSize,
-  writeCrc,
   writeProducerFields,
 } from './batch-format.ts'
+import type { ProducerHeaderFields } from './batch-sequence.ts'
 
 export function recordBytes(batch: Uint8Array): Uint8Array {
   return batch.subarray(HEADER_BYTES)
@@ -28,7 +27,7 @@ export function withRecords(
   copy.set(records, HEADER_BYTES)
   writeAttributes(copy, 0, withCompression(attributesOf(batch, 0), compression))
   writeBatchSize(copy, 0, copy.length)
-  return withCrc(copy, cpu)
+  return updateCrc(copy, cpu)
 }
 
 /**
@@ -37,15 +36,10 @@ export function withRecords(
  */
 export function withProducer(
   batch: Uint8Array,
-  options: Pick<BatchFields, 'producerId' | 'producerEpoch' | 'baseSequence'> & { readonly cpu: Cpu },
+  options: ProducerHeaderFields & { readonly cpu: Cpu },
 ): Uint8Array {
   // Not slice(): Buffer's slice returns a view, not a copy.
   const copy = new Uint8Array(batch)
   writeProducerFields(copy, 0, options)
-  return withCrc(copy, options.cpu)
-}
-
-function withCrc(batch: Uint8Array, cpu: Cpu): Uint8Array {
-  writeCrc(batch, 0, cpu.crc32c(batch.subarray(ATTRIBUTES_POSITION)))
-  return batch
+  return updateCrc(copy, options.cpu)
 }

@@ -27,12 +27,14 @@ import {
   producerIdOf,
   RESERVED_ATTRIBUTES_MASK,
   recordsCountOf,
-  writeCrc,
+  updateCrc,
   writeMaxTimestamp,
 } from './batch-format.ts'
 import { checkFraming, forEachBatch } from './batch-reader.ts'
 import { isEmptyBatch } from './empty-batch.ts'
 import { RecordCursor } from './record-cursor.ts'
+
+type BatchOrigin = 'producer' | 'log'
 
 export interface BatchValidationOptions {
   readonly cpu: Cpu
@@ -42,7 +44,7 @@ export interface BatchValidationOptions {
    * `producer`: from a client, which must leave the base offset 0 and may set no attribute but the compression. `log`: from a
    * replica's log, with offset and leader epoch assigned.
    */
-  readonly origin: 'producer' | 'log'
+  readonly origin: BatchOrigin
 }
 
 /**
@@ -132,7 +134,7 @@ export function validateBatches(
     }
     const maxTimestampMs = deepValidateRecords(batch, decompressed)
     if (needsKeys) requireKeys(new RecordCursor(batch, decompressed), position)
-    if (options.origin === 'producer') correctMaxTimestamp(batch, { maxTimestampMs, cpu })
+    if (options.origin === 'producer') correctMaxTimestamp(batch, maxTimestampMs, cpu)
   })
 }
 
@@ -149,13 +151,10 @@ function decompressionLimitError(position: number): VltavaError {
  * Too small a max timestamp would hide records from timestamp lookups and let retention delete them too early; too large a one
  * would keep them forever.
  */
-function correctMaxTimestamp(
-  batch: Uint8Array,
-  { maxTimestampMs, cpu }: { readonly maxTimestampMs: number; readonly cpu: Cpu },
-): void {
+function correctMaxTimestamp(batch: Uint8Array, maxTimestampMs: number, cpu: Cpu): void {
   if (maxTimestampOf(batch, 0) === maxTimestampMs) return
   writeMaxTimestamp(batch, 0, maxTimestampMs)
-  writeCrc(batch, 0, cpu.crc32c(batch.subarray(ATTRIBUTES_POSITION)))
+  updateCrc(batch, cpu)
 }
 
 function requireKeys(cursor: RecordCursor, position: number): void {
@@ -177,7 +176,7 @@ function checkAttributes(bytes: Uint8Array, position: number): void {
   compressionOf(bytes, position)
 }
 
-function checkCounts(bytes: Uint8Array, position: number, origin: BatchValidationOptions['origin']): void {
+function checkCounts(bytes: Uint8Array, position: number, origin: BatchOrigin): void {
   const recordsCount = recordsCountOf(bytes, position)
   const lastOffsetDelta = lastOffsetDeltaOf(bytes, position)
   // Compaction leaves empty batches in a log.
@@ -197,11 +196,7 @@ function checkCounts(bytes: Uint8Array, position: number, origin: BatchValidatio
   }
 }
 
-function checkTimestamps(
-  bytes: Uint8Array,
-  position: number,
-  origin: BatchValidationOptions['origin'],
-): void {
+function checkTimestamps(bytes: Uint8Array, position: number, origin: BatchOrigin): void {
   const baseTimestampMs = baseTimestampOf(bytes, position)
   const maxTimestampMs = maxTimestampOf(bytes, position)
   const timestampMin = isEmptyBatch(bytes, position) ? -1 : 0

@@ -5,15 +5,14 @@ import { assert } from '../base/assert.ts'
 import type { Cpu } from '../base/cpu.ts'
 import type { LeaderEpoch, Offset } from '../model/ids.ts'
 import {
-  ATTRIBUTES_POSITION,
   baseOffsetOf,
   batchSizeOf,
   HEADER_BYTES,
   leaderEpochOf,
   nextOffsetOf,
   recordsCountOf,
+  updateCrc,
   writeBatchSize,
-  writeCrc,
   writeHeaderFields,
 } from './batch-format.ts'
 import type { ProducerHeaderFields } from './batch-sequence.ts'
@@ -53,8 +52,7 @@ export function emptyBatch(
     recordsCount: 0,
   })
   writeBatchSize(batch, 0, HEADER_BYTES)
-  writeCrc(batch, 0, cpu.crc32c(batch.subarray(ATTRIBUTES_POSITION)))
-  return batch
+  return updateCrc(batch, cpu)
 }
 
 export function isEmptyBatch(bytes: Uint8Array, position: number): boolean {

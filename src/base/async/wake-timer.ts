@@ -14,7 +14,7 @@ export class WakeTimer {
 
   /** Schedules the wake-up for monotonic time `dueMs`. An earlier timer is kept, which is cheaper than replacing it. */
   arm(dueMs: number): void {
-    if (dueMs >= this.#dueMs || dueMs === Number.POSITIVE_INFINITY) return
+    if (dueMs >= this.#dueMs) return
     this.#timer?.cancel()
     this.#dueMs = dueMs
     this.#timer = this.#clock.setTimer(dueMs - this.#clock.monotonicMs(), () => {

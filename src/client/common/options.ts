@@ -68,10 +68,7 @@ export function customOption<T>(option: {
 /** An API method's name for error messages, optionally with its required options. */
 export type MethodSignature = string | { readonly call: string; readonly required: readonly string[] }
 
-function normalizeSignature(name: MethodSignature): {
-  readonly call: string
-  readonly required: readonly string[]
-} {
+function normalizeSignature(name: MethodSignature): Exclude<MethodSignature, string> {
   return typeof name === 'string' ? { call: name, required: [] } : name
 }
 

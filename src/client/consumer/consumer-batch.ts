@@ -107,8 +107,12 @@ export class ConsumerBatch {
    * @throws VltavaError INVALID_RECORD if a record is malformed
    */
   get records(): readonly ConsumerRecord[] {
-    this.#records ??= readAll(new BatchRecordCursor(this.#slice, this.#cpu))
-    return this.#records
+    if (this.#records !== null) return this.#records
+    const cursor = new BatchRecordCursor(this.#slice, this.#cpu)
+    const records: ConsumerRecord[] = []
+    for (let record = cursor.next(); record !== null; record = cursor.next()) records.push(record)
+    this.#records = records
+    return records
   }
 
   get #hasNoOffsetGaps(): boolean {
@@ -123,10 +127,4 @@ export class ConsumerBatch {
   [Symbol.iterator](): Iterator<ConsumerRecord> {
     return this.records[Symbol.iterator]()
   }
-}
-
-function readAll(batch: BatchRecordCursor): readonly ConsumerRecord[] {
-  const records: ConsumerRecord[] = []
-  for (let record = batch.next(); record !== null; record = batch.next()) records.push(record)
-  return records
 }

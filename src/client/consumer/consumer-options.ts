@@ -1,4 +1,4 @@
-import { VltavaError } from '../../model/errors.ts'
+import type { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { FETCH_RESPONSE_MAX_BYTES } from '../../model/limits.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
@@ -13,8 +13,8 @@ import {
   type OptionsInput,
   type ResolvedOptions,
   requireObject,
+  requireTopicName,
   resolveOptions,
-  showValue,
 } from '../common/options.ts'
 import { tokenOption } from '../common/token.ts'
 import { readFromOption } from '../reads/replica-choice.ts'
@@ -152,10 +152,7 @@ export type FetchOptions = Omit<ResolvedOptions<typeof CONSUMER_OPTIONS>, 'parti
 
 export function resolveConsumerOptions(given: ConsumerOptions): ResolvedConsumerOptions {
   const { topic, ...rest } = requireObject(given, CONSUMER_SIGNATURE)
-  if (typeof topic !== 'string') {
-    throw new VltavaError('INVALID_ARGUMENT', `consumer: the topic must be text, got ${showValue(topic)}.`)
-  }
   // Unlike producers, consumers may use internal topics.
-  if (!topic.startsWith('__')) checkTopicName(topic)
+  if (!requireTopicName(topic, 'consumer').startsWith('__')) checkTopicName(topic)
   return { topic, ...resolveOptions(CONSUMER_OPTIONS, rest, CONSUMER_SIGNATURE) }
 }

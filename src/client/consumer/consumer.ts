@@ -59,10 +59,10 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       readonly session: TokenPositions | null
     },
   ) {
+    const { options, onClosed, session } = consumer
     this.#context = context
-    this.#options = consumer.options
-    this.#onClosed = consumer.onClosed
-    const { session, options } = consumer
+    this.#options = options
+    this.#onClosed = onClosed
     this.#notifier = new ChangeNotifier(context.environment.clock)
     const onProgress = (): void => this.#notifier.notify()
     this.#fetcher = new Fetcher({
@@ -78,7 +78,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       },
     })
     this.#reader = new Reader(this.#fetcher, { context, options, session, onDue: onProgress })
-    const { signal } = this.#options
+    const { signal } = options
     if (signal?.aborted === true) this.#isClosed = true
     else if (signal !== null)
       this.#removeAbortListener = context.abortListeners.add(signal, () => this.#close())

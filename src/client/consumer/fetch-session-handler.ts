@@ -28,7 +28,7 @@ export function isRequestStillValid({ state, request }: PendingPartitionRequest)
   return state.fetch.inFlight === request
 }
 
-export interface FetchSessionHandlerOptions {
+interface FetchSessionHandlerOptions {
   readonly brokerId: NodeId
   readonly connection: Connection
   /** null: sessionless, so that every fetch lists all partitions. */

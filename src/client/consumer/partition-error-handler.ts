@@ -80,7 +80,8 @@ export class PartitionErrorHandler {
     const { error, logStartOffset } = response
     if (position.fetchEpoch < 0 && fetchOffset >= logStartOffset) {
       const nowMs = clock.monotonicMs()
-      if (this.#isOutOfRangeUnconfirmed(fetch.markOutOfRange(nowMs), nowMs)) {
+      fetch.outOfRangeSinceMs ??= nowMs
+      if (this.#isOutOfRangeUnconfirmed(fetch.outOfRangeSinceMs, nowMs)) {
         this.#scheduleRetry(state, error)
         this.#refreshLeader(state)
         return
@@ -155,7 +156,7 @@ export class PartitionErrorHandler {
     log.debug('consume-retry', { topic, partition, failures: fetch.retry.failures, code: error.code })
     const errorStreak = fetch.failed(error, nowMs)
     if (nowMs - errorStreak.reportedAtMs < problemAfterMs) return
-    fetch.markErrorsReported(errorStreak, nowMs)
+    fetch.errorStreak = { ...errorStreak, reportedAtMs: nowMs }
     const problem = { topic, partition, error, forMs: nowMs - errorStreak.sinceMs }
     log.warn('partition-not-readable', { ...problem, error: messageWithCauses(error) })
     // Defer the user's callback, so that it cannot throw into the fetch loop.
@@ -186,7 +187,7 @@ export function retriableIfCorrupt(error: VltavaError): VltavaError {
   return new VltavaError(error.code, error.message, { retriable: true, cause: error })
 }
 
-function withPartitionContext(
+export function withPartitionContext(
   topic: string,
   { partition, position }: PartitionState,
   error: VltavaError,

@@ -99,15 +99,6 @@ class PartitionFetchStatus {
     this.errorStreak = { sinceMs: nowMs, reportedAtMs: nowMs, ...this.errorStreak, lastError }
     return this.errorStreak
   }
-
-  markErrorsReported(streak: ConsecutiveFetchErrors, nowMs: number): void {
-    this.errorStreak = { ...streak, reportedAtMs: nowMs }
-  }
-
-  markOutOfRange(nowMs: number): number {
-    this.outOfRangeSinceMs ??= nowMs
-    return this.outOfRangeSinceMs
-  }
 }
 
 export interface CausalDependencyWait {
@@ -176,7 +167,7 @@ class FetchReplicaSelector {
   #failedReplicaId: NodeId | null = null
   /** Fetch from the leader until this monotonic time, because a follower failed or none was in sync. */
   #useLeaderUntilMs = 0
-  #lag = UNKNOWN_LAG
+  lag = UNKNOWN_LAG
 
   constructor(partition: PartitionIndex) {
     this.#partition = partition
@@ -213,21 +204,17 @@ class FetchReplicaSelector {
   }
 
   setPlannedBroker(brokerId: NodeId, isLeader: boolean): void {
-    if (isLeader) this.#lag = NO_LAG
-    else if (brokerId !== this.#brokerId) this.#lag = UNKNOWN_LAG
+    if (isLeader) this.lag = NO_LAG
+    else if (brokerId !== this.#brokerId) this.lag = UNKNOWN_LAG
     this.#brokerId = brokerId
   }
 
-  get lag(): ReplicaLag {
-    return this.#lag
-  }
-
   updateLag(replicas: readonly (ReplicaLag & { readonly brokerId: NodeId })[]): void {
-    this.#lag = replicas.find(({ brokerId }) => brokerId === this.#brokerId) ?? UNKNOWN_LAG
+    this.lag = replicas.find(({ brokerId }) => brokerId === this.#brokerId) ?? UNKNOWN_LAG
   }
 
   clearLag(): void {
-    this.#lag = UNKNOWN_LAG
+    this.lag = UNKNOWN_LAG
   }
 
   /** Call when a follower returns records. Returns whether it differs from the previous such follower. */

@@ -10,6 +10,7 @@ import { CausalBatchSplitter } from './causal-batch-splitter.ts'
 import { BatchRecordCursor, type BatchSlice, ConsumerBatch } from './consumer-batch.ts'
 import type { FetchOptions } from './consumer-options.ts'
 import type { Fetcher } from './fetcher.ts'
+import { withPartitionContext } from './partition-error-handler.ts'
 import type { PartitionState } from './partition-state.ts'
 import type { DequeuedBatch } from './subscription-state.ts'
 import type { TopicFetch } from './topic-fetch.ts'
@@ -207,11 +208,8 @@ export class Reader {
     const { state } = taken
     this.#currentBatch = null
     subscription.returnBatchToBuffer(taken)
-    const { offset, leaderEpoch } = state.position
-    subscription.seek(state, { offset, leaderEpoch })
-    const { definite, retriable, code } = thrown
-    const detail = `Topic "${name}" partition ${state.partition}, at offset ${offset}: ${thrown.message}`
-    subscription.fail(state, new VltavaError(code, detail, { definite, retriable, cause: thrown }))
+    subscription.seek(state, state.position)
+    subscription.fail(state, withPartitionContext(name, state, thrown))
     this.#fetcher.wake()
   }
 

@@ -24,10 +24,6 @@ export class SubscriptionState {
   /** Set by `pause()` without arguments. */
   pausesNewPartitions = false
 
-  constructor(positions: ReadonlyMap<PartitionIndex, StartPosition>) {
-    for (const [partition, start] of positions) this.add(partition, start)
-  }
-
   add(partition: PartitionIndex, start: StartPosition): PartitionState {
     assert(!this.#partitions.has(partition), `partition ${partition} is read already`)
     const state = new PartitionState(partition, start)
@@ -105,10 +101,10 @@ export class SubscriptionState {
   take(): DequeuedBatch | null {
     const index = this.#partitionsWithBatches.findIndex(isDeliverable)
     if (index === -1) return null
-    const [state] = this.#partitionsWithBatches.splice(index, 1)
-    const batch = state!.batches.shift()!
-    if (state!.batches.length > 0) this.#partitionsWithBatches.push(state!)
-    return { state: state!, batch, revision: state!.position.revision }
+    const state = this.#partitionsWithBatches.splice(index, 1)[0]!
+    const batch = state.batches.shift()!
+    if (state.batches.length > 0) this.#partitionsWithBatches.push(state)
+    return { state, batch, revision: state.position.revision }
   }
 
   /** Counts the decompressed size of the batch being delivered in `bufferedBytes`, until `returnBatchToBuffer`. */

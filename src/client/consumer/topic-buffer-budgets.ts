@@ -33,9 +33,8 @@ export class TopicBufferBudgets {
   }
 
   limitBytes(ownBytes: number): number {
-    const shareBytes =
-      ownBytes > this.#equalBytesPerTopic ? this.#equalBytesPerTopic : this.#leftoverBytesPerTopic
-    return Math.min(shareBytes, this.#equalBytesPerTopic, this.#freeBytes + ownBytes)
+    const limitBytes = Math.min(this.#equalBytesPerTopic, this.#freeBytes + ownBytes)
+    return this.exceedsEqualBudget(ownBytes) ? limitBytes : Math.min(limitBytes, this.#leftoverBytesPerTopic)
   }
 
   isFull(ownBytes: number): boolean {

@@ -1,6 +1,6 @@
 // The per-topic part of the Fetcher: plans requests, looks up start offsets, and buffers the fetched batches.
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import type { NodeId, TopicId } from '../../model/ids.ts'
+import type { NodeId, Offset, TopicId } from '../../model/ids.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import type { fetch } from '../../protocol/fetch.ts'
@@ -16,9 +16,11 @@ import { isRequestStillValid, type PendingPartitionRequest } from './fetch-sessi
 import { type RefCountedResponseBuffer, readFetchedBatches } from './fetched-batches.ts'
 import { PartitionErrorHandler, retriableIfCorrupt } from './partition-error-handler.ts'
 import type { PartitionState } from './partition-state.ts'
-import { PausedRecordEvictor } from './paused-record-evictor.ts'
 import { ReplicaLagPoller } from './replica-lag-poller.ts'
 import { SubscriptionState } from './subscription-state.ts'
+
+/** Evicted records must be refetched, so a short pause keeps its records. */
+const EVICTION_DELAY_MS = 1_000
 
 /** How a consumer binds a topic name to a topic and its partitions. An error that a method throws is fatal. */
 export interface TopicResolver {
@@ -43,7 +45,7 @@ export interface TopicFetchOptions {
 export class TopicFetch {
   readonly name: string
   readonly readsAllPartitions: boolean
-  readonly subscription: SubscriptionState = new SubscriptionState(new Map())
+  readonly subscription: SubscriptionState = new SubscriptionState()
   /** Identifies the topic in consistency tokens; null until its metadata arrives. */
   identity: TopicIdentity | null = null
   brokersCount = 0
@@ -51,7 +53,11 @@ export class TopicFetch {
   readonly #resolver: TopicResolver
   readonly #errorHandler: PartitionErrorHandler
   readonly #tokenWaiter: ConsistencyTokenWaiter
-  readonly #pausedRecordEvictor = new PausedRecordEvictor()
+  /** Each paused partition's position, and since when it has held buffer space at that position. */
+  readonly #pausedPositions = new WeakMap<
+    PartitionState,
+    { readonly offset: Offset; readonly sinceMs: number }
+  >()
   #replicaLagPoller: ReplicaLagPoller | null = null
   #view: TopicView | null = null
   #hasFailed = false
@@ -195,8 +201,22 @@ export class TopicFetch {
     }
   }
 
+  /**
+   * Drops the buffered records of long-paused partitions. Call when another partition lacks buffer space for a fetch.
+   * @returns when to call again; Infinity if there is nothing to drop.
+   */
   evictPausedRecords(nowMs: number): number {
-    return this.#pausedRecordEvictor.evict(this.subscription, nowMs)
+    let dueMs = Number.POSITIVE_INFINITY
+    for (const state of this.subscription.partitions()) {
+      const { isPaused, position, failure } = state
+      if (!isPaused || !position.hasBuffered || failure !== null) continue
+      const before = this.#pausedPositions.get(state)
+      const sinceMs = before?.offset === position.offset ? before.sinceMs : nowMs
+      this.#pausedPositions.set(state, { offset: position.offset, sinceMs })
+      if (nowMs >= sinceMs + EVICTION_DELAY_MS) this.subscription.dropFetchedBatches(state)
+      dueMs = Math.min(dueMs, Math.max(nowMs, sinceMs + EVICTION_DELAY_MS))
+    }
+    return dueMs
   }
 
   close(): void {

@@ -130,7 +130,7 @@ export class ConsumerCoordinator {
       } catch (thrown) {
         const error = toVltavaError(thrown)
         if (!(error.retriable || isFenced(error)) || clock.monotonicMs() >= deadlineMs) throw error
-        await this.#membership!.backOff(failures)
+        await this.#membership!.coordinator.backOff(failures)
       }
     }
   }

@@ -51,11 +51,12 @@ export class JobQueue {
       const job = this.#readyJobs.shift()
       if (job === undefined) {
         if (this.#isDraining || !this.#queueNextRecord()) return null
-      } else if (!this.#isObsolete(job) && job.value !== null) {
+      } else if (this.#isObsolete(job)) {
+        this.end(job, false)
+      } else if (job.value !== null) {
         return job
       } else {
-        if (!this.#isObsolete(job))
-          this.#attemptsOfEvictedRecords.set(job.owned, { offset: job.pending.offset, attempt: job.attempt })
+        this.#attemptsOfEvictedRecords.set(job.owned, { offset: job.pending.offset, attempt: job.attempt })
         this.end(job, false)
       }
     }
@@ -135,15 +136,8 @@ export class JobQueue {
     if (delivery === null) return false
     const { value, owned, pending } = delivery
     const keyHash = this.#isConcurrent && value.key !== null ? murmur2(value.key) : null
-    const job: HandlerJob = {
-      value,
-      owned,
-      pending,
-      keyHash,
-      attempt: this.#initialAttemptNumber(owned, pending.offset),
-      bytes: 0,
-      isDelayed: false,
-    }
+    const attempt = this.#initialAttemptNumber(owned, pending.offset)
+    const job: HandlerJob = { value, owned, pending, keyHash, attempt, bytes: 0, isDelayed: false }
     this.#readAhead.add(job)
     if (this.#hasUnfinishedDependency(job)) this.#blockedJobs.add(job)
     else this.#enqueue(job)

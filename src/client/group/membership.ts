@@ -11,7 +11,7 @@ import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { metadataChanged } from '../../protocol/cluster-metadata.ts'
 import { groupHeartbeat, leaveGroup } from '../../protocol/groups/membership.ts'
 import type { MemberListener } from '../cluster/client-context.ts'
-import { COORDINATOR_TIMEOUT_MS, Coordinator, type CoordinatorRequest } from '../cluster/coordinator.ts'
+import { COORDINATOR_TIMEOUT_MS, Coordinator } from '../cluster/coordinator.ts'
 import { type GroupContext, nextRetryState, type RetryState } from './group-context.ts'
 import { type AssignedPartition, groupByTopic } from './owned-partition.ts'
 
@@ -34,7 +34,7 @@ export function isFenced({ code }: VltavaError): boolean {
 export class Membership implements MemberListener {
   readonly groupId: string
   readonly memberId: string
-  readonly #coordinator: Coordinator
+  readonly coordinator: Coordinator
   readonly #context: GroupContext
   readonly #listener: MembershipListener
   readonly #heartbeatSleeper: InterruptibleSleep
@@ -54,7 +54,7 @@ export class Membership implements MemberListener {
     random.fill(id)
     this.groupId = groupId
     this.memberId = toBase64Url(id)
-    this.#coordinator = new Coordinator(context.client, groupId, { create: true })
+    this.coordinator = new Coordinator(context.client, groupId, { create: true })
     this.#context = context
     this.#listener = listener
     this.#heartbeatSleeper = new InterruptibleSleep(clock)
@@ -78,18 +78,8 @@ export class Membership implements MemberListener {
     this.#heartbeatSleeper.wake()
   }
 
-  /** Sends one request to the group's coordinator, without retries. @throws VltavaError */
-  request<T>(request: CoordinatorRequest<T>): Promise<T> {
-    return this.#coordinator.sendOnce(request)
-  }
-
-  /** Waits before retrying a `request`, or until the coordinator changes. @param failures consecutive failures, from 1. */
-  backOff(failures: number): Promise<void> {
-    return this.#coordinator.backOff(failures)
-  }
-
   applyMetadataChange(change: RequestOf<typeof metadataChanged>): void {
-    if (this.#coordinator.applyMetadataChange(change)) this.heartbeatNow()
+    if (this.coordinator.applyMetadataChange(change)) this.heartbeatNow()
   }
 
   /** Never rejects. */
@@ -99,7 +89,7 @@ export class Membership implements MemberListener {
     if (this.#watchedConnection !== null) await settledWithin(clock, [this.#sendLeave()], LEAVE_TIMEOUT_MS)
     this.#watchedConnection?.stop()
     this.#memberEpoch = 0
-    this.#coordinator.close()
+    this.coordinator.close()
     client.members.delete(this.memberId)
   }
 
@@ -109,7 +99,7 @@ export class Membership implements MemberListener {
     // Wait for an in-flight join, which could otherwise undo the leave.
     if (this.#memberEpoch === 0) await this.#heartbeatLoop
     const body = { groupId: this.groupId, memberId: this.memberId, willReturn: options.instanceId !== null }
-    await this.#coordinator.send(
+    await this.coordinator.send(
       (connection, timeoutMs) => connection.request(leaveGroup, body, { timeoutMs }),
       deadlineMs,
     )
@@ -119,7 +109,7 @@ export class Membership implements MemberListener {
     while (!this.#heartbeatSleeper.isStopped) {
       this.#isHeartbeatDue = false
       try {
-        const response = await this.#coordinator.sendOnce(
+        const response = await this.coordinator.sendOnce(
           (connection) => this.#heartbeat(connection),
           this.#timeoutMs,
         )
@@ -181,6 +171,6 @@ export class Membership implements MemberListener {
       if (!isFenced(error)) throw error
     }
     this.#context.changes.notify()
-    if (failures > 1) await this.#coordinator.backOff(failures - 1)
+    if (failures > 1) await this.coordinator.backOff(failures - 1)
   }
 }

@@ -29,7 +29,7 @@ const isUncommitted = ({ hasUncommitted }: OwnedPartition): boolean => hasUncomm
 export class OffsetCommitter {
   readonly #context: GroupContext
   readonly #membership: Membership
-  readonly #assignment: Pick<Assignment, 'partitions'>
+  readonly #assignment: Assignment
   #timer: Timer | null = null
   /** Sequence numbers of the latest requested commit and of the latest one that got a response. */
   #lastRequestedCommitNumber = 0
@@ -37,7 +37,7 @@ export class OffsetCommitter {
   #retryState: RetryState | null = null
   #isClosed = false
 
-  constructor(context: GroupContext, membership: Membership, assignment: Pick<Assignment, 'partitions'>) {
+  constructor(context: GroupContext, membership: Membership, assignment: Assignment) {
     this.#context = context
     this.#membership = membership
     this.#assignment = assignment
@@ -117,7 +117,7 @@ export class OffsetCommitter {
     while (this.#lastCompletedCommitNumber < this.#lastRequestedCommitNumber && !this.#isClosed) {
       const sequence = this.#lastRequestedCommitNumber
       try {
-        this.#applyOutcomes(await membership.request((connection) => this.#send(connection)))
+        this.#applyOutcomes(await membership.coordinator.sendOnce((connection) => this.#send(connection)))
         this.#retryState = null
         this.#lastCompletedCommitNumber = sequence
         changes.notify()
@@ -126,7 +126,7 @@ export class OffsetCommitter {
         this.#retryState = nextRetryState(this.#retryState, error, clock.monotonicMs())
         const { failures } = this.#retryState
         log.debug('commit-retry', { group: membership.groupId, failures, code: error.code })
-        await membership.backOff(failures)
+        await membership.coordinator.backOff(failures)
       }
     }
   }

@@ -40,17 +40,14 @@ interface RetryDelayedJobs {
 }
 
 export class ReadAheadLimiter {
-  readonly #assignment: Pick<Assignment, 'rewindToRefetch' | 'throttle'>
+  readonly #assignment: Assignment
   readonly #options: ReadAheadLimiterOptions
   readonly #limitBytes: number
   readonly #retryDelayedByPartition = new Map<OwnedPartition, RetryDelayedJobs>()
   #activeJobBytes = 0
   #retryDelayedBytes = 0
 
-  constructor(
-    assignment: Pick<Assignment, 'rewindToRefetch' | 'throttle'>,
-    options: ReadAheadLimiterOptions,
-  ) {
+  constructor(assignment: Assignment, options: ReadAheadLimiterOptions) {
     this.#assignment = assignment
     this.#options = options
     this.#limitBytes = Math.floor(options.maxBufferedBytes / 2)

@@ -13,10 +13,10 @@ import type { TopicWatcher } from './topic-watcher.ts'
 
 export interface RebalancerOptions {
   readonly assignment: Assignment
-  readonly topicWatcher: Pick<TopicWatcher, 'isNew'>
+  readonly topicWatcher: TopicWatcher
   /** null without a group, like `committer` and `startOffsets`. */
-  readonly membership: Pick<Membership, 'heartbeatNow' | 'backOff'> | null
-  readonly committer: Pick<OffsetCommitter, 'commitFinal'> | null
+  readonly membership: Membership | null
+  readonly committer: OffsetCommitter | null
   readonly startOffsets: StartOffsetResolver | null
 }
 
@@ -55,8 +55,7 @@ export class Rebalancer {
   }
 
   owned(): readonly AssignedPartition[] {
-    const { assignment } = this.#options
-    return [...(this.#targetAssignment?.values() ?? []), ...assignment.partitions()]
+    return [...(this.#targetAssignment?.values() ?? []), ...this.#options.assignment.partitions()]
   }
 
   assign(partitions: readonly AssignedPartition[]): void {
@@ -129,12 +128,8 @@ export class Rebalancer {
     const { assignment, membership, committer } = this.#options
     const revoking = new Set(partitions)
     const isLost = (): boolean => partitions[0]!.phase === 'released'
-    if (
-      !(await changes.until(
-        () => isLost() || !assignment.hasUnfinishedDeliveries(revoking),
-        options.revokeTimeoutMs,
-      ))
-    )
+    const isDrained = (): boolean => isLost() || !assignment.hasUnfinishedDeliveries(revoking)
+    if (!(await changes.until(isDrained, options.revokeTimeoutMs)))
       log.warn('work-abandoned', { group: options.group, revokeTimeoutMs: options.revokeTimeoutMs })
     if (isLost()) return
     // Records that finish after `onRevoked` has started must not be committed.
@@ -182,7 +177,7 @@ export class Rebalancer {
       this.#retryState = nextRetryState(this.#retryState, error, clock.monotonicMs())
       if (isFenced(error)) membership!.heartbeatNow()
       else if (!error.retriable) fail(error)
-      await membership!.backOff(this.#retryState.failures)
+      await membership!.coordinator.backOff(this.#retryState.failures)
       return null
     })
     return await changes.awaitUnlessCancelled(isOutdated, attempt)

@@ -83,7 +83,7 @@ export class StartOffsetResolver {
   ): Promise<ReadonlyMap<PartitionKey, EpochPosition>> {
     const { groupId } = this.#membership
     const request = { groupId, topics: groupByTopic(partitions) }
-    const { body } = await this.#membership.request((connection, timeoutMs) =>
+    const { body } = await this.#membership.coordinator.sendOnce((connection, timeoutMs) =>
       connection.request(fetchPositions, request, { timeoutMs }),
     )
     return new Map(
@@ -114,7 +114,7 @@ export class StartOffsetResolver {
     }))
     const { groupId, memberId, memberEpoch } = this.#membership
     const request = { groupId, member: { memberId, memberEpoch }, initial: true, positions }
-    const { body } = await this.#membership.request((connection, timeoutMs) =>
+    const { body } = await this.#membership.coordinator.sendOnce((connection, timeoutMs) =>
       connection.request(commitPositions, request, { timeoutMs }),
     )
     for (const { error } of body.positions) if (error !== null) throw fromWireError(error)

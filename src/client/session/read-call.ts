@@ -120,16 +120,8 @@ export class ReadCall {
     const range = { from: toWireStart(options.from), limit, maxBytes: options.maxBytes }
     try {
       if (broker === null) throw new VltavaError('LEADER_NOT_AVAILABLE')
-      const response = await readReplica(context, {
-        broker,
-        topic,
-        partition,
-        marks,
-        range,
-        maxWaitMs,
-        timeoutMs,
-      })
-      return { ...response, brokerId: broker.brokerId }
+      const request = { broker, topic, partition, marks, range, maxWaitMs, timeoutMs }
+      return { ...(await readReplica(context, request)), brokerId: broker.brokerId }
     } catch (thrown) {
       const cause = toVltavaError(thrown)
       const { code, divergence } = cause

@@ -47,7 +47,9 @@ function deliver(
 }
 
 function reading(positions: Readonly<Record<number, number>>): SubscriptionState {
-  return new SubscriptionState(new Map(Object.entries(positions).map(([key, value]) => [Number(key), value])))
+  const subscription = new SubscriptionState()
+  for (const [partition, offset] of Object.entries(positions)) subscription.add(Number(partition), offset)
+  return subscription
 }
 
 describe('fetched batches', () => {
