@@ -14,5 +14,5 @@ export interface Hashing {
   /** `text` is encoded as UTF-8. */
   hmac(hash: HashName, key: Uint8Array, text: string): Promise<Uint8Array>
   /** PBKDF2 with an output of one digest (`Hi` in RFC 5802). It takes milliseconds, so it runs off the event loop. */
-  stretch(hash: HashName, password: string, stretching: Pbkdf2Params): Promise<Uint8Array>
+  stretch(hash: HashName, password: string, pbkdf2: Pbkdf2Params): Promise<Uint8Array>
 }

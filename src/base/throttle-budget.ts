@@ -28,11 +28,11 @@ export class ThrottleBudget {
   setRate(bytesPerSecond: number | null, nowMs: number): void {
     assert(bytesPerSecond === null || bytesPerSecond >= 1, 'a rate must be 1 byte per second or more')
     if (bytesPerSecond === this.#bytesPerSecond) return
-    const wasOn = this.hasRateLimit
+    const wasLimited = this.hasRateLimit
     this.#refill(nowMs)
     this.#bytesPerSecond = bytesPerSecond
     if (bytesPerSecond === null) return
-    this.#availableBytes = wasOn ? Math.min(this.#availableBytes, this.#capacity) : this.#capacity
+    this.#availableBytes = wasLimited ? Math.min(this.#availableBytes, this.#capacity) : this.#capacity
     this.#refilledAtMs = nowMs
   }
 

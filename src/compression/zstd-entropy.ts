@@ -106,10 +106,10 @@ export function readFseTable(input: CodecInput, { sizeLog2Max, symbolMax }: FseL
     if (bit > 8 * input.end) throw malformedDataError('a table ends too early')
     return bitsAt(input.view, bit - count, count)
   }
-  const log = 5 + read(4)
-  if (log > sizeLog2Max) throw malformedDataError('a table has too many states')
+  const sizeLog2 = 5 + read(4)
+  if (sizeLog2 > sizeLog2Max) throw malformedDataError('a table has too many states')
   const counts: number[] = []
-  for (let left = 1 << log; left > 0; ) {
+  for (let left = 1 << sizeLog2; left > 0; ) {
     // The next symbol count is encoded as a value from 0 to `left` + 1; the smallest values take one bit less.
     const bits = highestBit(left + 1)
     const shortValues = (2 << bits) - (left + 2)
@@ -124,7 +124,7 @@ export function readFseTable(input: CodecInput, { sizeLog2Max, symbolMax }: FseL
     if (counts.length > symbolMax + 1) throw malformedDataError('a table has too many symbols')
   }
   input.position = (bit + 7) >> 3
-  return buildFseTable(counts, log)
+  return buildFseTable(counts, sizeLog2)
 }
 
 /** Reads a Huffman table (RFC 8878 section 4.2.1). Weight w takes 2^(w-1) entries; the last symbol takes the rest. */

@@ -137,21 +137,21 @@ export class BatchBuilder {
   }
 
   /** Writes the header and the CRC. The batch must have at least one record. */
-  build(stamp: AssignedBatchHeaderFields = {}): Uint8Array {
+  build(fields: AssignedBatchHeaderFields = {}): Uint8Array {
     assert(!this.#isBuilt, 'a batch builder builds one batch')
     assert(this.#recordsCount > 0, 'a record batch has at least one record')
     this.#isBuilt = true
     const batch = this.#bytes.subarray(0, this.#position)
     writeHeaderFields(batch, 0, {
-      baseOffset: stamp.baseOffset ?? 0,
-      leaderEpoch: stamp.leaderEpoch ?? -1,
+      baseOffset: fields.baseOffset ?? 0,
+      leaderEpoch: fields.leaderEpoch ?? -1,
       attributes: 0,
       lastOffsetDelta: this.#recordsCount - 1,
       baseTimestampMs: this.#baseTimestampMs,
       maxTimestampMs: this.#maxTimestampMs,
-      producerId: stamp.producerId ?? -1,
-      producerEpoch: stamp.producerEpoch ?? -1,
-      baseSequence: stamp.baseSequence ?? -1,
+      producerId: fields.producerId ?? -1,
+      producerEpoch: fields.producerEpoch ?? -1,
+      baseSequence: fields.baseSequence ?? -1,
       recordsCount: this.#recordsCount,
     })
     writeBatchSize(batch, 0, batch.length)

@@ -217,9 +217,9 @@ export function recordsCountOf(bytes: Uint8Array, position: number): number {
 export function writeBaseOffsetAndEpoch(
   bytes: Uint8Array,
   position: number,
-  stamp: { readonly baseOffset: Offset; readonly leaderEpoch: LeaderEpoch },
+  fields: { readonly baseOffset: Offset; readonly leaderEpoch: LeaderEpoch },
 ): void {
-  const { baseOffset, leaderEpoch } = stamp
+  const { baseOffset, leaderEpoch } = fields
   assert(Number.isSafeInteger(baseOffset) && baseOffset >= 0, 'a base offset is a safe integer from 0')
   assert(isBetween(leaderEpoch, -1, INT32_MAX), 'a leader epoch is an int32 from -1')
   writeInt64(bytes, position + BASE_OFFSET_POSITION, baseOffset)

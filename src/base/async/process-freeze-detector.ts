@@ -50,10 +50,10 @@ export async function withFreezeAwareDeadline<T>(
   deadlineMs: number,
   call: (deadlineMs: () => number) => Promise<T>,
 ): Promise<T> {
-  const watch = new ProcessFreezeDetector(clock).start()
+  const detector = new ProcessFreezeDetector(clock).start()
   try {
-    return await call(() => deadlineMs + watch.frozenMs)
+    return await call(() => deadlineMs + detector.frozenMs)
   } finally {
-    watch.stop()
+    detector.stop()
   }
 }

@@ -28,8 +28,8 @@ export class ScramClient {
   async prove(first: ClientFirst, send: (message: string) => Promise<string>): Promise<void> {
     const hash = SCRAM_HASHES[this.mechanism]
     const challenge = await send(first.header + first.bare)
-    const { nonce, ...stretching } = readServerFirst(challenge, first.nonce)
-    const { clientKey, storedKey, serverKey } = await this.#keys(stretching)
+    const { nonce, ...pbkdf2 } = readServerFirst(challenge, first.nonce)
+    const { clientKey, storedKey, serverKey } = await this.#keys(pbkdf2)
     // `biws` is the Base64 of SCRAM's GS2 header `n,,` (no channel binding).
     const withoutProof = `c=biws,r=${nonce}`
     const signed = `${first.bare},${challenge},${withoutProof}`
@@ -43,10 +43,10 @@ export class ScramClient {
     }
   }
 
-  #keys(stretching: Pbkdf2Params): Promise<ScramKeys> {
-    const id = `${stretching.iterations} ${toBase64(stretching.salt)}`
+  #keys(pbkdf2: Pbkdf2Params): Promise<ScramKeys> {
+    const id = `${pbkdf2.iterations} ${toBase64(pbkdf2.salt)}`
     if (this.#cachedDerivedKeys?.id !== id) {
-      const params = { ...stretching, password: this.#password }
+      const params = { ...pbkdf2, password: this.#password }
       this.#cachedDerivedKeys = {
         id,
         keys: keysFromPassword(this.#hashing, SCRAM_HASHES[this.mechanism], params),

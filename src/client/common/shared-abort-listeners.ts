@@ -21,15 +21,15 @@ export class SharedAbortListeners {
       for (const callback of [...callbacks]) callback()
     }
     signal.addEventListener('abort', listener)
-    const watched = { callbacks, listener }
-    this.#listenersBySignal.set(signal, watched)
-    return watched
+    const shared = { callbacks, listener }
+    this.#listenersBySignal.set(signal, shared)
+    return shared
   }
 
   #removeSharedListener(signal: AbortSignal): void {
-    const watched = this.#listenersBySignal.get(signal)
-    if (watched === undefined) return
-    signal.removeEventListener('abort', watched.listener)
+    const shared = this.#listenersBySignal.get(signal)
+    if (shared === undefined) return
+    signal.removeEventListener('abort', shared.listener)
     this.#listenersBySignal.delete(signal)
   }
 }

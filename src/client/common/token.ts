@@ -42,9 +42,9 @@ export function topicIdentity(
 }
 
 /** Encodes log positions as a consistency token, in order. The result may exceed CONSISTENCY_TOKEN_MAX_CHARACTERS. */
-export function formatToken(marks: readonly TokenPosition[]): string {
+export function formatToken(positions: readonly TokenPosition[]): string {
   const topics = new Map<string, number>()
-  const entries = marks.map(({ topic, partition, leaderEpoch, offset }) => {
+  const entries = positions.map(({ topic, partition, leaderEpoch, offset }) => {
     const text = topic.topicId + topic.nameTag + topic.clusterTag
     if (!topics.has(text)) topics.set(text, topics.size)
     return [topics.get(text)!, partition, leaderEpoch + 1, offset].map((n) => n.toString(RADIX)).join('-')
@@ -71,10 +71,10 @@ export function parseToken(input: string): readonly TokenPosition[] {
     throw invalid(`is a token of version ${version}; this client knows version ${VERSION}. Upgrade it.`)
   if (text.length > CONSISTENCY_TOKEN_MAX_CHARACTERS)
     throw invalid(`has ${text.length} characters; a token has ${CONSISTENCY_TOKEN_MAX_CHARACTERS} at most.`)
-  const marks = parsePositions(text)
-  if (marks === null)
+  const positions = parsePositions(text)
+  if (positions === null)
     throw invalid('is a token that was cut or altered. Pass it on unchanged, or go on without it.')
-  return marks
+  return positions
 }
 
 function parsePositions(text: string): readonly TokenPosition[] | null {
@@ -88,7 +88,7 @@ function parsePositions(text: string): readonly TokenPosition[] | null {
       name: null,
     }),
   )
-  const marks: TokenPosition[] = []
+  const positions: TokenPosition[] = []
   for (const entry of entries === '' ? [] : entries.split('_')) {
     if (!POSITION_PATTERN.test(entry)) return null
     const [index = 0, partition = 0, epoch = 0, offset = 0] = entry
@@ -98,9 +98,9 @@ function parsePositions(text: string): readonly TokenPosition[] | null {
     const leaderEpoch = epoch - 1
     if (topic === undefined || Math.max(partition, leaderEpoch) > INT32_MAX || !Number.isSafeInteger(offset))
       return null
-    marks.push({ topic, partition, leaderEpoch, offset })
+    positions.push({ topic, partition, leaderEpoch, offset })
   }
-  return marks
+  return positions
 }
 
 /** @param topic the topic of the consumer that returned the record. */
@@ -122,9 +122,9 @@ export function tokenOption(): Option<string | null> {
   })
 }
 
-export function requireSameCluster(marks: readonly TokenPosition[], clusterId: ClusterId): void {
+export function requireSameCluster(positions: readonly TokenPosition[], clusterId: ClusterId): void {
   const own = hashClusterId(clusterId)
-  if (marks.every(({ topic }) => topic.clusterTag === own)) return
+  if (positions.every(({ topic }) => topic.clusterTag === own)) return
   const detail = `The token comes from another cluster than ${clusterId}. Check the bootstrap addresses, or go on without it.`
   throw new VltavaError('INVALID_TOKEN', detail)
 }

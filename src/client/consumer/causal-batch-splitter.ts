@@ -63,19 +63,19 @@ export class CausalBatchSplitter {
     const order = this.#causalOrder
     const { firstOffset } = batch
     const kept = this.#takeSavedCursor(state)
-    const bookmark =
+    const saved =
       kept?.slice.bytes === batch.bytes && kept.offset === firstOffset ? kept : this.#openCursor(open())
-    const { slice, cursor } = bookmark
+    const { slice, cursor } = saved
     const records: ConsumerRecord[] = []
-    let { record } = bookmark
+    let { record } = saved
     // Advance over a compaction gap before blocking: other partitions may depend on the offsets in the gap.
-    let passes =
+    let isDeliverable =
       record?.offset === firstOffset &&
       order.admitOrBlockPartition(state, record, this.#environment.clock.monotonicMs())
-    while (passes) {
+    while (isDeliverable) {
       records.push(record!)
       record = cursor.next()
-      passes = record !== null && order.areDependenciesMet(state, record)
+      isDeliverable = record !== null && order.areDependenciesMet(state, record)
     }
     const nextOffset = record?.offset ?? batch.nextOffset
     const bytes = slice.decompressed?.length ?? 0
@@ -121,9 +121,9 @@ export class CausalBatchSplitter {
   }
 
   #takeSavedCursor(state: PartitionState): SavedBatchCursor | undefined {
-    const bookmark = this.#savedCursors.get(state)
+    const saved = this.#savedCursors.get(state)
     this.#savedCursors.delete(state)
-    this.#decompressedBytes -= bookmark?.slice.decompressed?.length ?? 0
-    return bookmark
+    this.#decompressedBytes -= saved?.slice.decompressed?.length ?? 0
+    return saved
   }
 }

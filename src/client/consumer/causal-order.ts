@@ -11,7 +11,7 @@ export interface CausalOrderOptions {
   readonly cpu: Cpu
   readonly causalWaitMs: number
   /** Finds a dependency's partition. `'expected'`: it will be consumed once it is in the metadata. null: not consumed. */
-  readonly find: (mark: TokenPosition) => PartitionState | 'expected' | null
+  readonly find: (dependency: TokenPosition) => PartitionState | 'expected' | null
   readonly onUnmet: (problem: ConsumerProblem) => void
 }
 
@@ -34,7 +34,7 @@ export class CausalOrder {
   /** Per partition: the dependencies that its next record has stopped waiting for, and that record's offset. */
   readonly #waivedDependencies = new WeakMap<
     PartitionState,
-    { readonly offset: Offset; readonly marks: Set<string> }
+    { readonly offset: Offset; readonly keys: Set<string> }
   >()
   /** Per partition: an offset that a dependent record waited for in vain. Later records do not wait while it is unreachable. */
   readonly #timedOutOffsets = new WeakMap<PartitionState, Offset>()
@@ -56,30 +56,30 @@ export class CausalOrder {
 
   areDependenciesMet(state: PartitionState, record: ConsumerRecord): boolean {
     if (record.headers.length === 0) return true
-    const marks = parseDependencies(record, this.#options.cpu)
+    const dependencies = parseDependencies(record, this.#options.cpu)
     return (
-      !(marks instanceof VltavaError) &&
-      marks.every((mark) => this.#dependencyStatus(mark, state, record) === 'met')
+      !(dependencies instanceof VltavaError) &&
+      dependencies.every((dependency) => this.#dependencyStatus(dependency, state, record) === 'met')
     )
   }
 
   /** Checks the next record of a partition. Returns false if the partition is now blocked on a dependency. */
   admitOrBlockPartition(state: PartitionState, record: ConsumerRecord, nowMs: number): boolean {
     const { topic, offset } = record
-    const marks = parseDependencies(record, this.#options.cpu)
-    if (marks instanceof VltavaError) {
+    const dependencies = parseDependencies(record, this.#options.cpu)
+    if (dependencies instanceof VltavaError) {
       this.#reportUnmetDependency(
         state,
         { topic, offset, forMs: 0 },
-        `has an unreadable header ${DEPENDS_ON_HEADER}: ${marks.message}`,
+        `has an unreadable header ${DEPENDS_ON_HEADER}: ${dependencies.message}`,
       )
       return true
     }
     const waived = this.#waivedDependencies.get(state)
-    for (const mark of marks) {
-      if (this.#dependencyStatus(mark, state, record) === 'met') continue
-      if (waived?.offset === offset && waived.marks.has(dependencyKey(mark))) continue
-      state.blockedOn = { topic, offset, mark, sinceMs: nowMs, progressAtMs: nowMs, seenOffset: -1 }
+    for (const dependency of dependencies) {
+      if (this.#dependencyStatus(dependency, state, record) === 'met') continue
+      if (waived?.offset === offset && waived.keys.has(dependencyKey(dependency))) continue
+      state.blockedOn = { topic, offset, dependency, sinceMs: nowMs, progressAtMs: nowMs, seenOffset: -1 }
       this.#blockedPartitions.add(state)
       if (this.#isInDependencyCycle(state))
         this.#giveUpOnDependency(state, nowMs, 'and that waits for this record: dependsOn has a cycle')
@@ -103,7 +103,7 @@ export class CausalOrder {
     const { blockedOn } = state
     // Stop waiting after a seek, or if the partition is paused: its dependencies are checked again on resume.
     if (blockedOn === null || state.isPaused) return this.#unblock(state)
-    const status = this.#dependencyStatus(blockedOn.mark, state, blockedOn)
+    const status = this.#dependencyStatus(blockedOn.dependency, state, blockedOn)
     if (status === 'met') return this.#unblock(state)
     if (status === 'lost')
       return this.#giveUpOnDependency(state, nowMs, 'which was lost in a change of leader')
@@ -111,11 +111,11 @@ export class CausalOrder {
     const target = this.#awaitedPartition(blockedOn)
     if (target !== null && isMakingProgress(target, blockedOn)) blockedOn.progressAtMs = nowMs
     else if (
-      this.#hasDependencyTimedOut(target, blockedOn.mark) ||
+      this.#hasDependencyTimedOut(target, blockedOn.dependency) ||
       nowMs >= blockedOn.progressAtMs + causalWaitMs
     ) {
-      if (!this.#hasDependencyTimedOut(target, blockedOn.mark))
-        this.#markDependencyTimedOut(target, blockedOn.mark)
+      if (!this.#hasDependencyTimedOut(target, blockedOn.dependency))
+        this.#markDependencyTimedOut(target, blockedOn.dependency)
       return this.#giveUpOnDependency(
         state,
         nowMs,
@@ -131,14 +131,17 @@ export class CausalOrder {
     else this.#timedOutOffsets.set(target, offset)
   }
 
-  #hasDependencyTimedOut(target: PartitionState | null, mark: TokenPosition): boolean {
+  #hasDependencyTimedOut(target: PartitionState | null, dependency: TokenPosition): boolean {
     if (target === null)
-      return mark.partition >= (this.#missingPartitions.get(mark.topic.topicId) ?? Number.POSITIVE_INFINITY)
+      return (
+        dependency.partition >=
+        (this.#missingPartitions.get(dependency.topic.topicId) ?? Number.POSITIVE_INFINITY)
+      )
     const overdue = this.#timedOutOffsets.get(target)
     if (overdue === undefined || target.position.offset >= overdue) return false
     // A paused or failing partition delivers nothing, so waiting for it again is pointless.
     if (target.isPaused || target.lastError !== null) return true
-    return overdue <= mark.offset && overdue > (target.fetch.highWatermark ?? Number.POSITIVE_INFINITY)
+    return overdue <= dependency.offset && overdue > (target.fetch.highWatermark ?? Number.POSITIVE_INFINITY)
   }
 
   /** A dependency before the consumer's start offset, or in a partition that it does not consume, counts as met. */
@@ -164,27 +167,27 @@ export class CausalOrder {
       left > 0 && state !== null && state.blockedOn !== null;
       left--
     ) {
-      if (this.#dependencyStatus(state.blockedOn.mark, state, state.blockedOn) !== 'open') return false
+      if (this.#dependencyStatus(state.blockedOn.dependency, state, state.blockedOn) !== 'open') return false
       state = this.#awaitedPartition(state.blockedOn)
       if (state === start) return true
     }
     return false
   }
 
-  #awaitedPartition({ mark }: CausalDependencyWait): PartitionState | null {
-    const target = this.#options.find(mark)
+  #awaitedPartition({ dependency }: CausalDependencyWait): PartitionState | null {
+    const target = this.#options.find(dependency)
     return target === 'expected' ? null : target
   }
 
   #giveUpOnDependency(state: PartitionState, nowMs: number, reason: string): false {
-    const { topic, offset, mark, sinceMs } = state.blockedOn!
+    const { topic, offset, dependency, sinceMs } = state.blockedOn!
     const before = this.#waivedDependencies.get(state)
-    const marks = before?.offset === offset ? before.marks : new Set<string>()
-    this.#waivedDependencies.set(state, { offset, marks: marks.add(dependencyKey(mark)) })
+    const keys = before?.offset === offset ? before.keys : new Set<string>()
+    this.#waivedDependencies.set(state, { offset, keys: keys.add(dependencyKey(dependency)) })
     this.#reportUnmetDependency(
       state,
       { topic, offset, forMs: nowMs - sinceMs },
-      `depends on offset ${mark.offset - 1} of partition ${mark.partition}, ${reason}.`,
+      `depends on offset ${dependency.offset - 1} of partition ${dependency.partition}, ${reason}.`,
     )
     return this.#unblock(state)
   }
@@ -207,9 +210,9 @@ export class CausalOrder {
 }
 
 /** Whether the awaited partition is advancing toward the dependency. A backlog or slow handler must not cause a timeout. */
-function isMakingProgress(target: PartitionState, { mark, seenOffset }: CausalDependencyWait): boolean {
+function isMakingProgress(target: PartitionState, { dependency, seenOffset }: CausalDependencyWait): boolean {
   if (target.isThrottled) return true
-  if (target.isPaused || mark.offset > (target.fetch.highWatermark ?? 0)) return false
+  if (target.isPaused || dependency.offset > (target.fetch.highWatermark ?? 0)) return false
   return (
     target.batches.length > 0 ||
     target.blockedOn !== null ||

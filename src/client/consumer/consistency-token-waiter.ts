@@ -12,7 +12,7 @@ const RESPONSE_TIMEOUT_MARGIN_MS = 5_000
 
 export interface ConsistencyTokenWaiterOptions {
   readonly context: ClientContext
-  readonly marks: TokenPositions
+  readonly tokenPositions: TokenPositions
   /** The replica did not confirm the consistency token; a retry or the leader still may. */
   readonly onFailed: (pending: PendingPartitionRequest, error: VltavaError) => void
   /** The consistency token can never be satisfied. `state` is null if the token does not match the topic as a whole. */
@@ -39,19 +39,19 @@ export class ConsistencyTokenWaiter {
 
   mayFetchPartition(state: PartitionState, { topicId }: TopicView): boolean {
     if (this.#confirmedPartitions.has(state)) return true
-    if (this.#options.marks.forPartition(topicId, state.partition).length > 0) return false
+    if (this.#options.tokenPositions.forPartition(topicId, state.partition).length > 0) return false
     this.#confirmedPartitions.add(state)
     return true
   }
 
   awaitReplicaCatchUp(pending: PendingPartitionRequest, broker: BrokerView, topic: TopicView): void {
-    const { context, marks } = this.#options
+    const { context, tokenPositions } = this.#options
     const { partition } = pending.state
     const times = {
       maxWaitMs: REPLICA_WAIT_MAX_MS,
       timeoutMs: REPLICA_WAIT_MAX_MS + RESPONSE_TIMEOUT_MARGIN_MS,
     }
-    readReplica(context, { broker, topic, partition, marks, range: NO_RECORDS, ...times }).then(
+    readReplica(context, { broker, topic, partition, tokenPositions, range: NO_RECORDS, ...times }).then(
       () => this.#handleResponse(pending, null),
       (thrown: unknown) => this.#handleResponse(pending, toVltavaError(thrown)),
     )
@@ -71,13 +71,13 @@ export class ConsistencyTokenWaiter {
   }
 
   async #validate(cached: TopicView): Promise<void> {
-    const { context, marks } = this.#options
+    const { context, tokenPositions } = this.#options
     const { metadata, calls } = context
-    const mismatched = positionsContradictingMetadata(marks, cached, metadata.view.clusterId!)
+    const mismatched = positionsContradictingMetadata(tokenPositions, cached, metadata.view.clusterId!)
     this.#validation = mismatched.length === 0 ? 'valid' : 'pending'
     if (this.#validation === 'valid') return
     await recheckTokenWithFreshMetadata(context, {
-      marks,
+      tokenPositions,
       mismatched,
       name: cached.name,
       deadlineMs: calls.deadlineMs(),

@@ -88,7 +88,10 @@ export function partitionHealth(state: PartitionState, nowMs: number): Partition
     brokerId: source.brokerId,
     replicaLagRecords: source.lag.lagRecords,
     replicaLagMs: source.lag.lagMs,
-    waitsFor: blockedOn && { partition: blockedOn.mark.partition, offset: blockedOn.mark.offset - 1 },
+    waitsFor: blockedOn && {
+      partition: blockedOn.dependency.partition,
+      offset: blockedOn.dependency.offset - 1,
+    },
     lastError,
   }
 }

@@ -68,7 +68,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     this.#fetcher = new Fetcher({
       context,
       options,
-      marks: (session ?? new TokenPositions()).addToken(options.after),
+      tokenPositions: (session ?? new TokenPositions()).addToken(options.after),
       hasDynamicAssignment: false,
       reservedBytes: () => 0,
       onProgress,

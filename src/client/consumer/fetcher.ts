@@ -184,13 +184,13 @@ export class Fetcher {
     const inSession = [...this.#fetches].filter((one) => one.session === session && one.request.session)
     if (session.isOpen && inSession.length >= FETCHES_PER_SESSION_MAX) return
     if (additions.size === 0 && inSession.some(isResponseStillNeeded)) return
-    const shares = this.topicBufferBudgets()
-    if (shares.starvesEmptyTopics) this.#evictPausedOverBudget(shares)
-    const allowances = this.#topicLimits(session, additions, shares)
+    const budgets = this.topicBufferBudgets()
+    if (budgets.starvesEmptyTopics) this.#evictPausedOverBudget(budgets)
+    const allowances = this.#topicLimits(session, additions, budgets)
     if (additions.size > 0 && ![...additions.keys()].some((topic) => allowances.has(topic))) return
     const allowedBytes = [...allowances.values()].map(({ maxBytes }) => maxBytes)
     const inFlightBytes = sum([...this.#fetches].filter(isResponseStillNeeded).map((one) => one.maxBytes))
-    const limitBytes = Math.min(options.maxBytes, shares.fetchBytes(allowedBytes, inFlightBytes))
+    const limitBytes = Math.min(options.maxBytes, budgets.fetchBytes(allowedBytes, inFlightBytes))
     if (limitBytes <= 0) return
 
     const fitted = (maxPartitionBytes: number): FetchLimits =>
@@ -216,40 +216,40 @@ export class Fetcher {
     }
     // Exclude topics whose buffer share is full, or they would take the space of the others.
     const request = session.nextRequest((topicId) =>
-      shares.isFull(this.#topicsById.get(topicId)!.subscription.bufferedBytes),
+      budgets.isFull(this.#topicsById.get(topicId)!.subscription.bufferedBytes),
     )
     this.#send({ session, request, maxBytes, reservedBytes, sentAtMs: this.#nowMs() }, maxWaitMs)
   }
 
   /** Evicts records of paused partitions in topics above their buffer share, which could starve other topics. */
-  #evictPausedOverBudget(shares: TopicBufferBudgets): void {
+  #evictPausedOverBudget(budgets: TopicBufferBudgets): void {
     const topics = [...this.#topics]
     if (!topics.some(({ subscription }) => subscription.hasReadablePartition)) return
     for (const topic of topics)
-      if (shares.exceedsEqualBudget(topic.subscription.bufferedBytes))
+      if (budgets.exceedsEqualBudget(topic.subscription.bufferedBytes))
         this.wakeAt(topic.evictPausedRecords(this.#nowMs()))
   }
 
   #topicLimits(
     session: FetchSessionHandler,
     additions: AddedPartitions,
-    shares: TopicBufferBudgets,
+    budgets: TopicBufferBudgets,
   ): ReadonlyMap<TopicFetch, FetchLimits> {
     const earlier = [...this.#fetches]
       .filter(isResponseStillNeeded)
       .map((one) => ({ session: one.session, reservedBytes: reservedBytesByTopic(one) }))
     const { options, hasDynamicAssignment } = this.#options
-    const watched = session.isOpen ? [...session.topicIds()].map((id) => this.#topicsById.get(id)) : []
+    const sessionTopics = session.isOpen ? [...session.topicIds()].map((id) => this.#topicsById.get(id)) : []
     const mayOverlap = session.isOpen && additions.size > 0
     const blocking = earlier.filter(
       (other) => other.session.brokerId === session.brokerId && !(mayOverlap && other.session === session),
     )
     const allowances = new Map<TopicFetch, FetchLimits>()
-    for (const topic of new Set([...additions.keys(), ...watched])) {
+    for (const topic of new Set([...additions.keys(), ...sessionTopics])) {
       if (!topic?.isFetchable || blocking.some(({ reservedBytes }) => reservedBytes.has(topic))) continue
       const { subscription, brokersCount } = topic
       const { bufferedBytes } = subscription
-      const limits = { ...options, maxBufferedBytes: shares.limitBytes(bufferedBytes) }
+      const limits = { ...options, maxBufferedBytes: budgets.limitBytes(bufferedBytes) }
       const divided = causalFetchLimits(limits, {
         // Leave half of the buffer share unreserved, so that a newly assigned partition need not wait for a long poll.
         brokersCount: hasDynamicAssignment ? 2 * Math.max(1, brokersCount) : brokersCount,
@@ -259,7 +259,7 @@ export class Fetcher {
       const perFetchBytes = Math.floor(limits.maxBufferedBytes / Math.max(1, divided.brokersCount))
       const reserved = earlier.map((one) => Math.min(one.reservedBytes.get(topic) ?? 0, perFetchBytes))
       const takenBytes = bufferedBytes + sum(reserved)
-      const bytes = shares.isFull(bufferedBytes) ? null : fetchBytes({ ...limits, ...divided, takenBytes })
+      const bytes = budgets.isFull(bufferedBytes) ? null : fetchBytes({ ...limits, ...divided, takenBytes })
       if (bytes !== null)
         allowances.set(topic, { maxBytes: bytes, maxPartitionBytes: divided.maxPartitionBytes })
       else if (subscription.hasReadablePartition) this.wakeAt(topic.evictPausedRecords(this.#nowMs()))

@@ -104,7 +104,7 @@ class PartitionFetchStatus {
 export interface CausalDependencyWait {
   readonly topic: string
   readonly offset: Offset
-  readonly mark: TokenPosition
+  readonly dependency: TokenPosition
   readonly sinceMs: number
   /** When the awaited partition last advanced toward the dependency. `seenOffset` is its position at the last check. */
   progressAtMs: number

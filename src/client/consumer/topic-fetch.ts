@@ -37,7 +37,7 @@ export interface TopicFetchOptions {
   readonly context: ClientContext
   readonly options: FetchOptions
   /** The consistency token's log positions, which a replica must have before it is read. */
-  readonly marks: TokenPositions
+  readonly tokenPositions: TokenPositions
   readonly onProgress: () => void
   readonly onFatal: (error: VltavaError) => void
 }
@@ -63,7 +63,7 @@ export class TopicFetch {
   #hasFailed = false
 
   constructor(resolver: TopicResolver, topicOptions: TopicFetchOptions) {
-    const { context, options, marks, onProgress } = topicOptions
+    const { context, options, tokenPositions, onProgress } = topicOptions
     this.name = resolver.name
     this.readsAllPartitions = resolver.readsAllPartitions
     this.#resolver = resolver
@@ -75,7 +75,7 @@ export class TopicFetch {
     )
     this.#tokenWaiter = new ConsistencyTokenWaiter({
       context,
-      marks,
+      tokenPositions,
       onFailed: (pending, error) => this.requestFailed(pending, error),
       onRejected: (state, error) =>
         state === null ? this.#fail(error) : this.#errorHandler.leaderFailed(state, error),

@@ -70,7 +70,7 @@ export class Assignment {
     this.#fetcher = new Fetcher({
       context: client,
       options,
-      marks: (session ?? new TokenPositions()).addToken(options.after),
+      tokenPositions: (session ?? new TokenPositions()).addToken(options.after),
       hasDynamicAssignment: true,
       reservedBytes: () => this.#readAhead?.reservedBytes ?? 0,
       onProgress: this.#onProgress,

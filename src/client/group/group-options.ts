@@ -122,11 +122,11 @@ export function resolveGroupOptions(given: GroupConsumerOptions): ResolvedGroupO
   }
   for (const topic of topics) if (!topic.startsWith('__')) checkTopicName(topic)
   const options = resolveOptions(GROUP_OPTIONS, rest, CONSUMER_SIGNATURE)
-  const [ofMember] =
+  const [memberOption] =
     Object.entries(rest).find(([name, value]) => name in MEMBER_OPTIONS && value !== undefined) ?? []
   if (options.group !== null) checkGroupId(options.group)
-  else if (ofMember !== undefined)
-    throw new VltavaError('INVALID_ARGUMENT', `consumer: option "${ofMember}" needs the option "group".`)
+  else if (memberOption !== undefined)
+    throw new VltavaError('INVALID_ARGUMENT', `consumer: option "${memberOption}" needs the option "group".`)
   return { ...options, topics: [...new Set(topics)] }
 }
 

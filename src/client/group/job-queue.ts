@@ -85,21 +85,21 @@ export class JobQueue {
   end(job: HandlerJob, isProcessed: boolean): void {
     this.#assignment.endDelivery(job, isProcessed)
     this.#readAhead.remove(job)
-    const lane = job.keyHash === null ? undefined : this.#jobsByKey.get(job.keyHash)
-    if (lane?.[0] !== job) return
-    lane.shift()
-    if (lane.length === 0) this.#jobsByKey.delete(job.keyHash!)
-    else this.#readyJobs.push(lane[0]!)
+    const sameKey = job.keyHash === null ? undefined : this.#jobsByKey.get(job.keyHash)
+    if (sameKey?.[0] !== job) return
+    sameKey.shift()
+    if (sameKey.length === 0) this.#jobsByKey.delete(job.keyHash!)
+    else this.#readyJobs.push(sameKey[0]!)
   }
 
   /** Ends the jobs discarded by a seek or a rebalance, so that they block neither same-key records nor the rebalance. */
   removeObsoleteJobs(): void {
     if (this.#seenAssignmentRevision === this.#assignment.revision) return
     this.#seenAssignmentRevision = this.#assignment.revision
-    for (const lane of this.#jobsByKey.values()) {
-      for (const job of lane.splice(1)) {
+    for (const sameKey of this.#jobsByKey.values()) {
+      for (const job of sameKey.splice(1)) {
         if (this.#isObsolete(job)) this.end(job, false)
-        else lane.push(job)
+        else sameKey.push(job)
       }
     }
     for (const job of [...this.#retryTimers.keys(), ...this.#blockedJobs])
@@ -152,14 +152,14 @@ export class JobQueue {
   }
 
   #enqueue(job: HandlerJob): void {
-    const lane = job.keyHash === null ? undefined : this.#jobsByKey.get(job.keyHash)
-    if (lane === undefined) {
+    const sameKey = job.keyHash === null ? undefined : this.#jobsByKey.get(job.keyHash)
+    if (sameKey === undefined) {
       if (job.keyHash !== null) this.#jobsByKey.set(job.keyHash, [job])
       this.#readyJobs.push(job)
       return
     }
-    lane.push(job)
-    if (lane[0]!.attempt > 1) this.#readAhead.markDelayedByRetry(job)
+    sameKey.push(job)
+    if (sameKey[0]!.attempt > 1) this.#readAhead.markDelayedByRetry(job)
   }
 
   /**

@@ -26,7 +26,7 @@ export interface ReplicaRequest {
   readonly broker: BrokerView
   readonly topic: TopicView
   readonly partition: PartitionIndex
-  readonly marks: TokenPositions
+  readonly tokenPositions: TokenPositions
   readonly range: ReadRange
   readonly maxWaitMs: number
   /** Timeout for connecting and the request together. */
@@ -49,7 +49,7 @@ export interface ReplicaResponse {
  */
 export async function readReplica(context: ClientContext, request: ReplicaRequest): Promise<ReplicaResponse> {
   const { clock } = context.environment
-  const { broker, topic, partition, marks, range, maxWaitMs } = request
+  const { broker, topic, partition, tokenPositions, range, maxWaitMs } = request
   const deadlineMs = clock.monotonicMs() + request.timeoutMs
   const connection = context.connections.connectedTo(broker) ?? (await dial(context, request))
   if (connection.requestsInFlight >= READS_IN_FLIGHT_MAX)
@@ -59,7 +59,7 @@ export async function readReplica(context: ClientContext, request: ReplicaReques
     )
   const { topicId } = topic
   const { leaderEpoch } = topic.partitions[partition]!
-  const after = marks.forPartition(topicId, partition)
+  const after = tokenPositions.forPartition(topicId, partition)
   const { body, payload } = await connection.request(
     read,
     { topicId, partition, currentLeaderEpoch: leaderEpoch, after, maxWaitMs, ...range },
@@ -73,7 +73,7 @@ export async function readReplica(context: ClientContext, request: ReplicaReques
   }
   const unmet = after.filter((_, i) => verdicts[i] === 'lost' || verdicts[i] === 'unwritten')
   if (unmet.length > 0) {
-    marks.replace(unmet, committed)
+    tokenPositions.replace(unmet, committed)
     throw missingTokenRecordError(unmet[0]!, {
       committed,
       isLost: verdicts[after.indexOf(unmet[0]!)] === 'lost',

@@ -16,24 +16,24 @@ export class TokenPositions {
 
   /** Treats an empty string (a cleared cookie) as no token. An invalid token throws and adds nothing. */
   addToken(token: string | null): this {
-    if (token !== null && token !== '') for (const mark of parseToken(token)) this.add(mark)
+    if (token !== null && token !== '') for (const position of parseToken(token)) this.add(position)
     return this
   }
 
-  add(mark: TokenPosition): void {
-    const { topic, partition, leaderEpoch, offset } = mark
+  add(position: TokenPosition): void {
+    const { topic, partition, leaderEpoch, offset } = position
     if (offset === 0) return
     const key = partitionKey(topic.topicId, partition)
     const before = this.#partitions.get(key) ?? []
     const same = before.find((other) => other.leaderEpoch === leaderEpoch)
-    const marks = [
+    const positions = [
       ...before.filter((other) => other !== same),
-      same !== undefined && same.offset >= offset ? same : mark,
+      same !== undefined && same.offset >= offset ? same : position,
     ]
     this.#partitions.delete(key)
     this.#partitions.set(
       key,
-      marks.sort((a, b) => a.leaderEpoch - b.leaderEpoch).slice(-CONSISTENCY_TOKEN_EPOCHS_MAX),
+      positions.sort((a, b) => a.leaderEpoch - b.leaderEpoch).slice(-CONSISTENCY_TOKEN_EPOCHS_MAX),
     )
   }
 
@@ -52,10 +52,10 @@ export class TokenPositions {
   }
 
   /** Removes these positions by object identity, so a newer one that has replaced one of them is kept. */
-  forget(marks: readonly TokenPosition[]): void {
-    for (const mark of marks) {
-      const key = partitionKey(mark.topic.topicId, mark.partition)
-      const rest = this.#partitions.get(key)?.filter((other) => other !== mark) ?? []
+  forget(positions: readonly TokenPosition[]): void {
+    for (const position of positions) {
+      const key = partitionKey(position.topic.topicId, position.partition)
+      const rest = this.#partitions.get(key)?.filter((other) => other !== position) ?? []
       if (rest.length === 0) this.#partitions.delete(key)
       else this.#partitions.set(key, rest)
     }
@@ -77,7 +77,7 @@ export class TokenPositions {
     if (dropOldest) return without(enough)
     const names = partitions
       .slice(0, Math.min(enough, ERROR_MESSAGE_PARTITIONS_MAX))
-      .map(([mark]) => this.#partitionName(mark!))
+      .map(([position]) => this.#partitionName(position!))
     const more = enough > names.length ? ` and ${enough - names.length} more` : ''
     throw new VltavaError(
       'TOKEN_TOO_LARGE',

@@ -14,17 +14,19 @@ const METADATA_CATCH_UP_MS = 4_000
 
 /** Checks the consistency token's positions in this topic. Positions of another cluster are removed and throw INVALID_TOKEN. */
 export function positionsContradictingMetadata(
-  marks: TokenPositions,
+  tokenPositions: TokenPositions,
   topic: TopicView,
   clusterId: ClusterId,
 ): readonly TokenPosition[] {
-  const all = marks.all()
+  const all = tokenPositions.all()
   if (all.length === 0) return all
   const own = topicIdentity(clusterId, topic)
-  const foreign = all.filter((mark) => mark.topic.clusterTag !== own.clusterTag)
-  marks.forget(foreign)
+  const foreign = all.filter((position) => position.topic.clusterTag !== own.clusterTag)
+  tokenPositions.forget(foreign)
   requireSameCluster(foreign, clusterId)
-  return all.filter((mark) => mark.topic.nameTag === own.nameTag && mismatchReason(mark, topic) !== null)
+  return all.filter(
+    (position) => position.topic.nameTag === own.nameTag && mismatchReason(position, topic) !== null,
+  )
 }
 
 /**
@@ -34,17 +36,17 @@ export function positionsContradictingMetadata(
 export async function recheckTokenWithFreshMetadata(
   { calls, metadata }: ClientContext,
   check: {
-    readonly marks: TokenPositions
+    readonly tokenPositions: TokenPositions
     readonly mismatched: readonly TokenPosition[]
     readonly name: string
     readonly deadlineMs: number
   },
 ): Promise<TopicView> {
-  const { marks, mismatched, name, deadlineMs } = check
+  const { tokenPositions, mismatched, name, deadlineMs } = check
   const rejectedBy = (known: TopicView): readonly TokenPosition[] =>
-    mismatched.filter((mark) => mismatchReason(mark, known) !== null)
+    mismatched.filter((position) => mismatchReason(position, known) !== null)
   let { topic } = await calls.topic(name, deadlineMs)
-  const ahead = rejectedBy(topic).find((mark) => mark.topic.topicId === topic.topicId)
+  const ahead = rejectedBy(topic).find((position) => position.topic.topicId === topic.topicId)
   if (ahead !== undefined) {
     const waitEndMs = calls.deadlineMs(METADATA_CATCH_UP_MS)
     await calls.pollUntilTrue(Math.min(deadlineMs, waitEndMs), async () => {
@@ -74,7 +76,7 @@ export async function recheckTokenWithFreshMetadata(
   metadata.requestRefresh()
   const rejected = rejectedBy(topic)
   if (rejected.length === 0) return topic
-  marks.forget(rejected)
+  tokenPositions.forget(rejected)
   throw new VltavaError(
     'INVALID_TOKEN',
     `The token ${mismatchReason(rejected[0]!, topic)}. Go on without it.`,

@@ -25,11 +25,11 @@ export interface ReadResult {
 
 export class OneShotReader {
   readonly #context: ClientContext
-  readonly #readMetadata: ReadRoutingCache
+  readonly #routing: ReadRoutingCache
 
   constructor(context: ClientContext) {
     this.#context = context
-    this.#readMetadata = new ReadRoutingCache(context)
+    this.#routing = new ReadRoutingCache(context)
   }
 
   /** @param session a session's log positions, which the read waits for and then advances. */
@@ -37,10 +37,10 @@ export class OneShotReader {
     const context = this.#context
     const options = resolveReadOptions(given)
     const own = new TokenPositions().addToken(options.after)
-    const marks = session?.addToken(options.after) ?? own
+    const tokenPositions = session?.addToken(options.after) ?? own
     context.metadata.retain(options.topic)
     try {
-      const response = await new ReadCall({ context, readMetadata: this.#readMetadata, options, marks }).run()
+      const response = await new ReadCall({ context, routing: this.#routing, options, tokenPositions }).run()
       const { reachedTokenPositions, committed, brokerId } = response
       const page = decodePage(response, options, context.environment.cpu)
       session?.replace(reachedTokenPositions, committed)
@@ -52,7 +52,7 @@ export class OneShotReader {
   }
 
   close(): void {
-    this.#readMetadata.close()
+    this.#routing.close()
   }
 }
 

@@ -22,9 +22,9 @@ const INITIAL_TIMEOUT_MARGIN_MS = 2_000
 
 export interface ReadCallOptions {
   readonly context: ClientContext
-  readonly readMetadata: ReadRoutingCache
+  readonly routing: ReadRoutingCache
   readonly options: ResolvedReadOptions
-  readonly marks: TokenPositions
+  readonly tokenPositions: TokenPositions
 }
 
 interface ReadTarget {
@@ -46,13 +46,13 @@ export class ReadCall {
   }
 
   async run(): Promise<ReadResponse> {
-    const { readMetadata, options } = this.#call
+    const { routing, options } = this.#call
     const { readFrom } = options
     const target = await this.#resolveTopicPartition()
     const waitEndMs = Math.min(this.#nowMs() + options.maxWaitMs, this.#deadlineMs)
     if (readFrom === 'leader') return this.#fromLeader(waitEndMs)
     if (typeof readFrom === 'number') return this.#fromReplica(readFrom, waitEndMs)
-    const replica = readMetadata.chooseReplica(target.topic, target.partition, readFrom)
+    const replica = routing.chooseReplica(target.topic, target.partition, readFrom)
     if (replica === null) return this.#fromLeader(this.#deadlineMs)
     try {
       return await this.#fromReplica(replica.brokerId, waitEndMs)
@@ -61,7 +61,7 @@ export class ReadCall {
       if (isTokenError(error)) throw error
       const response = await this.#fromLeader(this.#deadlineMs)
       // Avoid the replica only after the leader succeeded; otherwise one bad request would divert all other reads.
-      if (error.code !== 'SERVER_BUSY') readMetadata.avoidReplica(replica)
+      if (error.code !== 'SERVER_BUSY') routing.avoidReplica(replica)
       return response
     }
   }
@@ -108,7 +108,7 @@ export class ReadCall {
     broker: BrokerView | null,
     attempt: ReadTarget & { readonly waitEndMs: number; readonly limit?: number },
   ): Promise<ReadResponse | VltavaError> {
-    const { context, options, marks } = this.#call
+    const { context, options, tokenPositions } = this.#call
     const { topic, partition, waitEndMs, limit = options.limit } = attempt
     const nowMs = this.#nowMs()
     // An unresponsive follower gets half of the remaining time, leaving the rest for the leader.
@@ -120,7 +120,7 @@ export class ReadCall {
     const range = { from: toWireStart(options.from), limit, maxBytes: options.maxBytes }
     try {
       if (broker === null) throw new VltavaError('LEADER_NOT_AVAILABLE')
-      const request = { broker, topic, partition, marks, range, maxWaitMs, timeoutMs }
+      const request = { broker, topic, partition, tokenPositions, range, maxWaitMs, timeoutMs }
       return { ...(await readReplica(context, request)), brokerId: broker.brokerId }
     } catch (thrown) {
       const cause = toVltavaError(thrown)
@@ -144,14 +144,18 @@ export class ReadCall {
 
   /** Resolves the topic and partition. The cache may be stale, so the arguments are rejected only on fresh metadata. */
   async #resolveTopicPartition(): Promise<ReadTarget> {
-    const { context, readMetadata, options, marks } = this.#call
+    const { context, routing, options, tokenPositions } = this.#call
     const { topic: name } = options
-    const cached = await readMetadata.topic(name, this.#deadlineMs)
-    const mismatched = positionsContradictingMetadata(marks, cached, context.metadata.view.clusterId!)
+    const cached = await routing.topic(name, this.#deadlineMs)
+    const mismatched = positionsContradictingMetadata(
+      tokenPositions,
+      cached,
+      context.metadata.view.clusterId!,
+    )
     const guess = this.#resolvePartition(cached)
     if (typeof guess === 'number' && mismatched.length === 0) return { topic: cached, partition: guess }
     const topic = await recheckTokenWithFreshMetadata(context, {
-      marks,
+      tokenPositions,
       mismatched,
       name,
       deadlineMs: this.#deadlineMs,
@@ -181,9 +185,9 @@ export class ReadCall {
   }
 
   #backOff(): Promise<void> {
-    const { context, readMetadata } = this.#call
+    const { context, routing } = this.#call
     const delayMs = retryDelayMs(++this.#failures, context.settings, context.environment.random)
-    return readMetadata.sleep(Math.min(delayMs, this.#deadlineMs - this.#nowMs()))
+    return routing.sleep(Math.min(delayMs, this.#deadlineMs - this.#nowMs()))
   }
 
   /** Treats the last part of the timeout as expired: a request started then would time out and hide the real error. */

@@ -31,8 +31,11 @@ export type SessionOptions = OptionsInput<typeof SESSION_OPTIONS>
 
 export interface SessionCalls {
   producer(): Producer
-  read(options: ReadOptions, marks: TokenPositions): Promise<ReadResult>
-  consumer(options: ConsumerOptions | GroupConsumerOptions, marks: TokenPositions): Consumer | GroupConsumer
+  read(options: ReadOptions, tokenPositions: TokenPositions): Promise<ReadResult>
+  consumer(
+    options: ConsumerOptions | GroupConsumerOptions,
+    tokenPositions: TokenPositions,
+  ): Consumer | GroupConsumer
 }
 
 /**
@@ -82,7 +85,7 @@ export class Session {
    * @throws VltavaError INVALID_TOKEN, INVALID_ARGUMENT; the session is then unchanged.
    */
   observe(token: string): void {
-    for (const mark of parseToken(token)) this.#tokenPositions.add(mark)
+    for (const position of parseToken(token)) this.#tokenPositions.add(position)
   }
 
   /**
