@@ -320,19 +320,20 @@ export class Fetcher {
     const cameEarly = payload.length === 0 && nowMs - sentAtMs < this.#options.options.maxWaitMs
     session.isIdle = session.isOpen && payload.length === 0 && !cameEarly
     if (cameEarly) session.notBeforeMs = nowMs + EMPTY_RESPONSE_BACKOFF_MS
-    // Copy the batches out of a multi-topic response, or a slow topic would keep the others' bytes in memory. Track memory per
-    // topic, not per partition, because each release replans all partitions.
-    const topicBytes = new Map<TopicId, number>()
+    const bytesByTopic = new Map<TopicId, number>()
     for (const [i, one] of matched.entries()) {
       const { batchesBytes } = partitions[i]!
       if (one === null || batchesBytes === 0) continue
       const { topicId } = one.fetchState.body
-      topicBytes.set(topicId, (topicBytes.get(topicId) ?? 0) + batchesBytes)
+      bytesByTopic.set(topicId, (bytesByTopic.get(topicId) ?? 0) + batchesBytes)
     }
-    const wholeFrame = topicBytes.size > 1 ? null : new RefCountedResponseBuffer(payload.length)
-    const frames = new Map(
-      [...topicBytes].map(([topicId, bytes]) => [topicId, new RefCountedResponseBuffer(bytes)]),
-    )
+    // Copy the batches out of a multi-topic response, or a slow topic would keep the others' bytes in memory. Track memory per
+    // topic, not per partition, because each release replans all partitions.
+    const topicFrames =
+      bytesByTopic.size > 1
+        ? new Map([...bytesByTopic].map(([topicId, bytes]) => [topicId, new RefCountedResponseBuffer(bytes)]))
+        : null
+    const wholeFrame = new RefCountedResponseBuffer(payload.length)
     let position = 0
     for (const [i, one] of matched.entries()) {
       const result = partitions[i]!
@@ -345,8 +346,9 @@ export class Fetcher {
       const hasEnded = sessionId === null || ends[i] === true
       if (hasEnded) state.fetch.end()
       const succeeded = topic.handleResponse(one.fetchState, result, {
-        batches: wholeFrame ? payload.subarray(start, position) : copyBytes(payload, start, position),
-        frame: wholeFrame ?? frames.get(topic.topicId!) ?? new RefCountedResponseBuffer(0),
+        batches:
+          topicFrames === null ? payload.subarray(start, position) : copyBytes(payload, start, position),
+        frame: topicFrames?.get(topic.topicId!) ?? wholeFrame,
       })
       if (succeeded && cameEarly && hasEnded) state.fetch.retry.waitUntil(nowMs + EMPTY_RESPONSE_BACKOFF_MS)
     }
