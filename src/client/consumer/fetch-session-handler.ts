@@ -40,6 +40,7 @@ export class FetchSessionHandler {
   readonly connection: Connection
   readonly #reader: FetchSessionReader<PendingFetch>
   readonly #pending = new Map<PartitionKey, PendingFetch>()
+  readonly #pendingCountByTopic = new Map<TopicId, number>()
   readonly #id: number | null
   /** The earliest monotonic time for the next fetch, unless it adds partitions to the fetch session. */
   notBeforeMs = 0
@@ -78,10 +79,8 @@ export class FetchSessionHandler {
     return this.#pending.values()
   }
 
-  topicIds(): ReadonlySet<TopicId> {
-    const topicIds = new Set<TopicId>()
-    for (const { body } of this.#pending.values()) topicIds.add(body.topicId)
-    return topicIds
+  topicIds(): readonly TopicId[] {
+    return [...this.#pendingCountByTopic.keys()]
   }
 
   limitToBandwidth(limits: FetchLimits, minBytes: number): FetchLimits {
@@ -108,6 +107,7 @@ export class FetchSessionHandler {
     }
     this.#forget(key)
     this.#pending.set(key, { state, request, body })
+    this.#pendingCountByTopic.set(topicId, (this.#pendingCountByTopic.get(topicId) ?? 0) + 1)
     this.#reader.add(key)
   }
 
@@ -190,7 +190,12 @@ export class FetchSessionHandler {
   }
 
   #forget(key: PartitionKey): void {
-    this.#pending.delete(key)
     this.#reader.remove(key)
+    const topicId = this.#pending.get(key)?.body.topicId
+    if (topicId === undefined) return
+    this.#pending.delete(key)
+    const count = this.#pendingCountByTopic.get(topicId)! - 1
+    if (count === 0) this.#pendingCountByTopic.delete(topicId)
+    else this.#pendingCountByTopic.set(topicId, count)
   }
 }

@@ -77,7 +77,7 @@ export class Fetcher {
     if (!this.#topics.delete(topic)) return
     this.#topicsById.delete(topic.topicId!)
     for (const session of this.#sessions.values()) {
-      if ([...session.topicIds()].some((topicId) => this.#topicsById.has(topicId))) continue
+      if (session.topicIds().some((topicId) => this.#topicsById.has(topicId))) continue
       session.end()
       this.#sessions.delete(session.brokerId)
     }
@@ -239,7 +239,7 @@ export class Fetcher {
       .filter(isResponseStillNeeded)
       .map((one) => ({ session: one.session, reservedBytes: reservedBytesByTopic(one) }))
     const { options, hasDynamicAssignment } = this.#options
-    const sessionTopics = session.isOpen ? [...session.topicIds()].map((id) => this.#topicsById.get(id)) : []
+    const sessionTopics = session.isOpen ? session.topicIds().map((id) => this.#topicsById.get(id)) : []
     const mayOverlap = session.isOpen && additions.size > 0
     const blocking = earlier.filter(
       (other) => other.session.brokerId === session.brokerId && !(mayOverlap && other.session === session),

@@ -123,6 +123,17 @@ describe('FetchSessionHandler', () => {
     ])
   })
 
+  it('a topic is listed until its last partition leaves the session', () => {
+    const { session, states } = watching()
+    ask(session, states[0]!)
+    const listed = states.map((state) => {
+      state.fetch.end()
+      session.nextRequest()
+      return session.topicIds()
+    })
+    expect(listed).toEqual([[TOPIC], []])
+  })
+
   it('without a number: no session, each fetch is about all', () => {
     const { session } = sessionOf(null)
     ask(session, new PartitionState(0, 7))
