@@ -119,9 +119,9 @@ export const CONSUMER_OPTIONS = {
    */
   maxWaitMs: integerOption({ min: 0, max: 300_000, fallback: 500 }),
   /**
-   * Milliseconds to wait for a response, on top of `maxWaitMs`; at most 5,000 for a broker that leads none of the requested
-   * partitions. Time in which a slow link is transferring data does not count. Kafka's `request.timeout.ms`. 100 to 300,000,
-   * default 30,000.
+   * Milliseconds to wait for a response, on top of `maxWaitMs`; at most 5,000 for a topic of which the broker leads none of the
+   * requested partitions. Time in which a slow link is transferring data does not count. Kafka's `request.timeout.ms`. 100 to
+   * 300,000, default 30,000.
    */
   requestTimeoutMs: integerOption({ min: 100, max: 300_000, fallback: 30_000 }),
   /** Milliseconds before the first retry; doubles with each further failure. 1 to 60,000, default 50. */

@@ -1,8 +1,10 @@
 // A consumer's fetch session (KIP-227) with one broker. The broker keeps a partition's fetch offset until it returns records or
 // an error for it, so an idle partition is listed only once.
+import { setTimerAfterIo } from '../../base/async/timer-after-io.ts'
+import type { Clock, Timer } from '../../base/clock.ts'
 import { type NodeId, type PartitionKey, partitionKey, type TopicId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
-import { LARGE_TRANSFER_BYTES } from '../../net/link/transfer-monitor.ts'
+import { LARGE_TRANSFER_BYTES, MIN_PROGRESS_BYTES } from '../../net/link/transfer-monitor.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { fetch } from '../../protocol/fetch.ts'
 import {
@@ -73,6 +75,13 @@ export class FetchSessionHandler {
   get hasOnlyFollowerReads(): boolean {
     for (const { request } of this.#pending.values()) if (!request.fromReplica) return false
     return this.#pending.size > 0
+  }
+
+  /** The requests for the topics of which the broker leads none of the requested partitions. */
+  requestsOfFollowerOnlyTopics(): readonly PendingFetch[] {
+    const all = [...this.#pending.values()]
+    const led = new Set(all.filter(({ request }) => !request.fromReplica).map(({ body }) => body.topicId))
+    return all.filter(({ body }) => !led.has(body.topicId))
   }
 
   get pending(): Iterable<PendingPartitionRequest> {
@@ -198,4 +207,21 @@ export class FetchSessionHandler {
     if (count === 0) this.#pendingCountByTopic.delete(topicId)
     else this.#pendingCountByTopic.set(topicId, count)
   }
+}
+
+/** Calls back after `timeoutMs`. The timeout restarts if the connection has received data meanwhile, as on a slow link. */
+export function setSilenceTimer(
+  clock: Clock,
+  { connection: { liveness }, timeoutMs }: { readonly connection: Connection; readonly timeoutMs: number },
+  onSilent: () => void,
+): Timer {
+  const start = (): Timer => {
+    const startBytes = liveness?.receivedBytes ?? 0
+    return setTimerAfterIo(clock, timeoutMs, () => {
+      if ((liveness?.receivedBytes ?? 0) - startBytes < MIN_PROGRESS_BYTES) onSilent()
+      else timer = start()
+    })
+  }
+  let timer = start()
+  return { cancel: () => timer.cancel() }
 }

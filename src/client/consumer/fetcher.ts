@@ -1,5 +1,6 @@
 // Fetches the records of one consumer, with one fetch session per broker for all of its topics. Each run of the loop plans
 // every topic (topic-fetch.ts), merges the plans by broker, and sends the fetches that the buffer has space for.
+import type { Timer } from '../../base/clock.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId, TopicId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
@@ -15,7 +16,12 @@ import {
   fetchBytes,
   fetchLimits,
 } from './fetch-plan.ts'
-import { FetchSessionHandler, isRequestStillValid, type PendingFetch } from './fetch-session-handler.ts'
+import {
+  FetchSessionHandler,
+  isRequestStillValid,
+  type PendingFetch,
+  setSilenceTimer,
+} from './fetch-session-handler.ts'
 import { copyBytes, RefCountedResponseBuffer } from './fetched-batches.ts'
 import type { PartitionState } from './partition-state.ts'
 import { sum, TopicBufferBudgets } from './topic-buffer-budgets.ts'
@@ -283,6 +289,8 @@ export class Fetcher {
     const graceMs = session.hasOnlyFollowerReads
       ? Math.min(requestTimeoutMs, FOLLOWER_TIMEOUT_MS)
       : requestTimeoutMs
+    const followerTimer =
+      graceMs > FOLLOWER_TIMEOUT_MS ? this.#setFollowerTimer(session, maxWaitMs + FOLLOWER_TIMEOUT_MS) : null
     const endDownload = session.expectsLargeResponse
       ? session.connection.transferMonitor?.beginDownload()
       : undefined
@@ -294,11 +302,24 @@ export class Fetcher {
       )
       .then(() => {
         this.#fetches.delete(inFlight)
+        followerTimer?.cancel()
         endDownload?.()
         // If a new connection has replaced this fetch session, free its partitions so that they are requested again.
         if (this.#sessions.get(session.brokerId) !== session) this.#dropSession(session)
         this.#notifyProgress()
       }, throwUncaught)
+  }
+
+  /** A fetch waits `requestTimeoutMs` for topics that the broker leads. Its other topics fall back to their leaders sooner. */
+  #setFollowerTimer(session: FetchSessionHandler, timeoutMs: number): Timer | null {
+    const { context, options } = this.#options
+    if (options.readFrom === 'leader' || this.#topics.size === 1) return null
+    const requests = session.requestsOfFollowerOnlyTopics()
+    if (requests.length === 0) return null
+    return setSilenceTimer(context.environment.clock, { connection: session.connection, timeoutMs }, () => {
+      this.#failRequests(requests, new VltavaError('REQUEST_TIMED_OUT'))
+      this.#notifyProgress()
+    })
   }
 
   #handleResponse(inFlight: FetchInFlight, response: ResponseOf<typeof fetch>, payload: Uint8Array): void {
@@ -355,7 +376,11 @@ export class Fetcher {
   }
 
   #handleFailure({ session, request }: FetchInFlight, error: VltavaError): void {
-    for (const pending of session.handleFailure(request)) {
+    this.#failRequests(session.handleFailure(request), error)
+  }
+
+  #failRequests(requests: readonly PendingFetch[], error: VltavaError): void {
+    for (const pending of requests) {
       if (!isRequestStillValid(pending)) continue
       pending.state.fetch.end()
       this.#topicsById.get(pending.body.topicId)?.requestFailed(pending, error)

@@ -1,9 +1,10 @@
 import { describe, expect, it } from 'vitest'
 import { FetchSessionIds } from '../../../src/client/cluster/client-context.ts'
-import { FetchSessionHandler } from '../../../src/client/consumer/fetch-session-handler.ts'
+import { FetchSessionHandler, setSilenceTimer } from '../../../src/client/consumer/fetch-session-handler.ts'
 import { PartitionState } from '../../../src/client/consumer/partition-state.ts'
 import { FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../../src/model/limits.ts'
 import type { Connection } from '../../../src/net/connection.ts'
+import { TestClock } from '../test-clock.ts'
 
 const TOPIC = 'AAAAAAAAAAAAAAAAAAAAAA'
 const target = (partition: number) => ({ topicId: TOPIC, partition })
@@ -160,5 +161,23 @@ describe('FetchSessionIds', () => {
     ids.release(3)
     ids.release(null)
     expect([ids.acquire(), ids.acquire()]).toEqual([3, null])
+  })
+})
+
+describe('setSilenceTimer', () => {
+  it('data arrives -> the timeout restarts; a few bytes of pongs do not count; a cancel also ends a restarted timer', async () => {
+    const clock = new TestClock()
+    const liveness = { receivedBytes: 0 }
+    const options = { connection: { liveness } as unknown as Connection, timeoutMs: 1_000 }
+    const fired: string[] = []
+    setSilenceTimer(clock, options, () => fired.push('kept'))
+    const cancelled = setSilenceTimer(clock, options, () => fired.push('cancelled'))
+    liveness.receivedBytes += 100_000
+    await clock.run(1_500)
+    expect(fired).toEqual([])
+    cancelled.cancel()
+    liveness.receivedBytes += 10
+    await clock.run(1_000)
+    expect(fired).toEqual(['kept'])
   })
 })

@@ -15,6 +15,34 @@ async function createTopics(stage: Stage, count: number): Promise<string[]> {
 
 describe('GroupConsumer: isolation of topics', () => {
   it(
+    'a silent broker follows one topic and leads another -> the first is read from its leader after 5 s, the other waits on',
+    staged({ brokers: 3 }, async (stage, sim) => {
+      const [ordersLeader, silent] = await Promise.all(
+        topics.map(async (name) => (await stage.client.admin.describeTopic(name)).partitions[0]!.leader!),
+      )
+      await stage.fill(1)
+      const consumer = stage.client.consumer({ topics, from: 'beginning', readFrom: silent! })
+      const { done } = work(consumer)
+      const sources = () =>
+        consumer.health().partitions.map(({ brokerId, lastError }) => [brokerId, lastError])
+      await sim.sleep(10_000)
+      expect([done.length, ...sources()]).toEqual([1, [silent, null], [silent, null]])
+      sim.cluster.partition(['scenario'], [silent!])
+      const [waitedMs] = await Promise.all([stage.timeUntil(() => done.length === 2), stage.fill(1)])
+      expect(waitedMs).toBeLessThan(6_000)
+      expect(sources()).toEqual([
+        [ordersLeader, null],
+        [silent, null],
+      ])
+      sim.cluster.heal()
+      await stage.fill(1, { topic: 'refunds' })
+      await stage.fill(1)
+      await sim.sleep(40_000)
+      expect(done.toSorted()).toEqual(['orders/0@0', 'orders/0@1', 'orders/0@2', 'refunds/0@0'])
+    }),
+  )
+
+  it(
     'no session, and a seek during a long poll for two topics -> the records come at once',
     staged({}, async (stage, sim) => {
       await stage.fill(1)
