@@ -35,7 +35,6 @@ export interface ClientInit {
 }
 
 const CLOSE_OPTIONS = {
-  /** How long producers may take to flush. 0 to 86,400,000 ms. */
   timeoutMs: integerOption({ min: 0, max: 86_400_000, fallback: 30_000 }),
 } as const
 
@@ -56,7 +55,7 @@ export class Client {
   #isOpen = true
   #closing: Promise<void> | null = null
 
-  /** Internal; use `createClient()`. @throws VltavaError INVALID_ARGUMENT for invalid bootstrap addresses */
+  /** Internal; use `createClient()`. */
   constructor(parts: ClientInit) {
     const { settings } = parts
     const givenUrls = parseBootstrap(parts.bootstrap)

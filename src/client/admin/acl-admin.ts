@@ -120,7 +120,7 @@ function resolveAcl(input: NewAcl): Acl {
   return acl
 }
 
-/** Rejects an empty filter: `{ principal: undefined }` is far more likely a mistake than a request to remove every ACL. */
+/** Rejects an empty ACL filter: `{ principal: undefined }` is more likely a mistake than a request to remove every ACL. */
 function resolveRemovalFilter(input: AclFilter): AclQuery {
   const filter = resolveOptions(FILTER_FIELDS, input, 'acls.remove')
   const matchesAll = Object.values({ ...filter, pattern: null }).every((value) => value === null)

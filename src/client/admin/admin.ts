@@ -271,7 +271,7 @@ export class Admin {
     if (!change.validateOnly) await awaitPropagation(this.#context, { metadataOffset, deadlineMs })
   }
 
-  /** Lists all configs of a topic, including defaults, sorted by name. @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION */
+  /** Lists all configs of a topic, including defaults, sorted by name. Throws UNKNOWN_TOPIC_OR_PARTITION. */
   async describeConfigs(topic: string, options: TimeoutOptions = {}): Promise<readonly ConfigDescription[]> {
     const deadlineMs = this.#deadlineMs(options, 'describeConfigs')
     const resource = { resource: 'topic', name: requireTopicName(topic, 'describeConfigs') } as const
@@ -348,7 +348,7 @@ export class Admin {
     return listings.toSorted((a, b) => (a.name < b.name ? -1 : 1))
   }
 
-  /** Describes a topic with the offsets and replicas of its partitions. @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION */
+  /** Describes a topic with the offsets and replicas of its partitions. Throws UNKNOWN_TOPIC_OR_PARTITION. */
   async describeTopic(name: string, options: TimeoutOptions = {}): Promise<TopicDescription> {
     const { calls } = this.#context
     const deadlineMs = this.#deadlineMs(options, 'describeTopic')

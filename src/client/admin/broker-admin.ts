@@ -141,7 +141,7 @@ export class BrokerAdmin {
     await this.#cordon('brokers.cordon', options, true)
   }
 
-  /** Undoes `cordon`, including the one set by `drain`. @throws VltavaError BROKER_ID_NOT_REGISTERED, INVALID_ARGUMENT */
+  /** Undoes `cordon`, including the one set by `drain`. Throws BROKER_ID_NOT_REGISTERED or INVALID_ARGUMENT. */
   async uncordon(options: BrokerOptions): Promise<void> {
     await this.#cordon('brokers.uncordon', options, false)
   }

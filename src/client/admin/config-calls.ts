@@ -61,7 +61,7 @@ export function resolveAlterBrokerConfigs(input: AlterBrokerConfigsOptions): Res
   return { resource: 'broker', name, ...resolveConfigChanges('brokers.alterConfigs', change) }
 }
 
-/** The config resource name of a broker; empty for the cluster-wide default. @throws VltavaError INVALID_ARGUMENT */
+/** The config resource name of a broker; empty for the cluster-wide default. */
 export function brokerResourceName(call: string, broker: NodeId | null): string {
   if (broker === null) return ''
   if (isNatural(broker)) return String(broker)
@@ -94,7 +94,6 @@ function resolveConfigChanges(
   return { changes, validateOnly, timeoutMs }
 }
 
-/** Fetches configs from any broker. @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION */
 export async function fetchConfigs(
   calls: ClusterRequests,
   body: RequestOf<typeof describeConfigs>,

@@ -20,7 +20,6 @@ export interface ControllerRequest<Request extends { readonly timeoutMs: number 
 /**
  * Sends the request through any broker, with retries. Brokers may lag behind the controller, so the client afterwards rejects
  * metadata older than the response.
- * @param onFailure called for each failed attempt
  */
 export function sendToController<Request extends { readonly timeoutMs: number }, Response>(
   calls: ClusterRequests,
@@ -45,9 +44,8 @@ function hasMetadataOffset(response: unknown): response is { readonly metadataOf
 }
 
 /**
- * Sends a mutating request. An attempt without a response may have applied the change, so a retry can find it already done.
+ * Sends a mutating request. An attempt without a response may have applied the change, so any later error is not `definite`.
  * @param change `alreadyDoneError`: the error of a retry after a successful attempt; absent if the request is idempotent
- * @throws VltavaError not `definite` if an attempt got no response
  */
 export async function sendMutation<Request extends { readonly timeoutMs: number }, Response>(
   calls: ClusterRequests,

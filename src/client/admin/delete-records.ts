@@ -1,4 +1,3 @@
-// The leader responds to a delete-records request once all in-sync replicas have deleted the records.
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import { deleteRecords } from '../../protocol/delete-records.ts'
@@ -14,7 +13,7 @@ export interface RecordsDeletion {
   readonly deadlineMs: number
 }
 
-/** @returns the new log start offset */
+/** Returns the new log start offset, once all in-sync replicas have deleted the records. */
 export async function deletePartitionRecords(
   calls: ClusterRequests,
   { topic, partition, before, deadlineMs }: RecordsDeletion,

@@ -43,7 +43,7 @@ export class GroupAdmin {
     this.#context = context
   }
 
-  /** Lists all groups, sorted by name. @throws VltavaError if a coordinator fails until `timeoutMs`; the list is never partial */
+  /** Lists all groups, sorted by name. The list is never partial: this throws if a coordinator fails until `timeoutMs`. */
   async list(options: TimeoutOptions = {}): Promise<readonly GroupListing[]> {
     const { calls } = this.#context
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'groups.list'))
@@ -73,7 +73,7 @@ export class GroupAdmin {
       .toSorted((a, b) => (a.group < b.group ? -1 : 1))
   }
 
-  /** Describes a group's members, committed offsets, lag and health. @throws VltavaError GROUP_ID_NOT_FOUND, INVALID_GROUP_ID */
+  /** Describes a group's members, committed offsets, lag and health. Throws GROUP_ID_NOT_FOUND or INVALID_GROUP_ID. */
   async describe(group: string, options: TimeoutOptions = {}): Promise<GroupDescription> {
     const coordinator = this.#coordinator(group, 'groups.describe')
     const deadlineMs = this.#context.calls.deadlineMs(resolveTimeoutMs(options, 'groups.describe'))
@@ -132,7 +132,7 @@ export class GroupAdmin {
     return plan.map(({ topicId: _topicId, ...reset }) => reset)
   }
 
-  /** Deletes an empty group and its offsets. @throws VltavaError NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND, INVALID_GROUP_ID */
+  /** Deletes an empty group and its offsets. Throws NON_EMPTY_GROUP, GROUP_ID_NOT_FOUND or INVALID_GROUP_ID. */
   async delete(group: string, options: TimeoutOptions = {}): Promise<void> {
     const coordinator = this.#coordinator(group, 'groups.delete')
     const deadlineMs = this.#context.calls.deadlineMs(resolveTimeoutMs(options, 'groups.delete'))

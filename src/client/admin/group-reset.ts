@@ -92,7 +92,7 @@ interface ResetRequest {
   readonly deadlineMs: number
 }
 
-/** @returns the new offsets, sorted by topic and partition. @throws VltavaError */
+/** Returns the new offsets, sorted by topic and partition. */
 export async function planReset(
   calls: ClusterRequests,
   reset: ResetRequest,

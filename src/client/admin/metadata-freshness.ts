@@ -7,7 +7,7 @@ import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
 
-/** The timeout for asking each broker for fresher metadata; connecting to a dead host would hang. */
+/** The timeout for probing brokers for fresher metadata; connecting to a dead host would hang. */
 const BROKER_METADATA_TIMEOUT_MS = 2_000
 
 export interface MaybeStale {
@@ -29,7 +29,7 @@ export function staleFlag({ controllerId }: Pick<MetadataFreshness, 'controllerI
   return controllerId === null ? { isStale: true } : {}
 }
 
-/** Fetches metadata, preferably from a broker in contact with the active controller. @param topics null for all topics */
+/** Fetches metadata of these topics (null: all), preferably from a broker in contact with the active controller. */
 export function freshestMetadata(
   context: ClientContext,
   topics: readonly string[] | null,
@@ -65,7 +65,6 @@ async function askBrokersForFreshMetadata(
     const { body } = await connection.request(clusterMetadata, { topics: [] }, { timeoutMs })
     reachable.push(broker.brokerId)
     if (body.controllerId === null) throw new Error('The metadata of this broker is stale too.')
-    // Make the client reject older metadata from now on.
     calls.view.observeMetadataOffset(body.metadataOffset)
     controllerId = body.controllerId
   }

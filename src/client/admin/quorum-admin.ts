@@ -124,7 +124,6 @@ export class QuorumAdmin {
     change: {
       readonly api: VoterApi
       readonly call: string
-      /** The error that a retry gets if an earlier attempt succeeded. */
       readonly alreadyDoneError: 'DUPLICATE_VOTER' | 'VOTER_NOT_FOUND'
     },
     options: VoterOptions,

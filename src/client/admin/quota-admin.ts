@@ -43,7 +43,7 @@ export class QuotaAdmin {
     this.#context = context
   }
 
-  /** Changes quotas, and waits up to 2 s until they are in effect on every live broker. @throws VltavaError INVALID_ARGUMENT */
+  /** Changes quotas, and waits up to 2 s until they are in effect on every live broker. Throws INVALID_ARGUMENT. */
   async set(target: QuotaTarget, changes: QuotaChanges, options: TimeoutOptions = {}): Promise<void> {
     const call = 'quotas.set'
     const entity = resolveOptions(ENTITY_FIELDS, target, call)

@@ -65,7 +65,7 @@ export class UserAdmin {
     return this.#storeCredentials('create', options, 'users.create')
   }
 
-  /** Replaces a user's credentials for all mechanisms. @throws VltavaError RESOURCE_NOT_FOUND */
+  /** Replaces a user's credentials for all mechanisms. Throws RESOURCE_NOT_FOUND. */
   setPassword(options: UserOptions): Promise<void> {
     return this.#storeCredentials('replace', options, 'users.setPassword')
   }

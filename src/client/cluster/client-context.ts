@@ -31,7 +31,7 @@ export interface MemberListener {
 export class FetchSessionIds {
   readonly #usedIds = new Set<number>()
 
-  /** @returns null if no fetch session id is free; the consumer then fetches without a session */
+  /** Returns null if no fetch session id is free; the consumer then fetches without a session. */
   acquire(): number | null {
     for (let id = 1; id <= FETCH_SESSIONS_PER_CONNECTION_MAX; id++) {
       if (this.#usedIds.has(id)) continue

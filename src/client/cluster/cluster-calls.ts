@@ -124,7 +124,7 @@ export class ClusterRequests {
     }
   }
 
-  /** Fetches metadata that is no older than any seen before. @param topics null for all topics */
+  /** Fetches metadata of these topics (null: all) that is no older than any seen before. */
   async metadata(topics: readonly string[] | null, deadlineMs: number): Promise<MetadataResponse> {
     const { clock, view } = this.#options
     const response = await this.sendToAny(metadataRequest(view, topics), deadlineMs)
@@ -132,7 +132,7 @@ export class ClusterRequests {
     return response
   }
 
-  /** Fetches a topic's latest metadata. @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION after UNKNOWN_TOPIC_WAIT_MS */
+  /** Fetches a topic's latest metadata. Throws UNKNOWN_TOPIC_OR_PARTITION after UNKNOWN_TOPIC_WAIT_MS. */
   async topic(name: string, deadlineMs: number): Promise<TopicSnapshot> {
     const { clock } = this.#options
     const view = new ClusterView()
@@ -278,7 +278,7 @@ export class ClusterRequests {
     return new VltavaError('FENCED_LEADER_EPOCH', detail)
   }
 
-  /** Backs off before the next attempt. @returns false if no time is left for one, or the client is closing */
+  /** Sleeps before the next attempt. Returns false if no time is left for one, or the client is closing. */
   async #backOff(failures: number, deadlineMs: number): Promise<boolean> {
     const { clock, random, settings } = this.#options
     const pauseMs = retryDelayMs(failures, settings, random)

@@ -257,7 +257,7 @@ export class ClusterView {
   }
 }
 
-/** null also if the partition's leader is not among the known brokers. */
+/** The partition's leader; null if there is none or it is not among the known brokers. */
 export function leaderOf(view: ClusterView, topic: TopicView, partition: PartitionIndex): BrokerView | null {
   const leader = topic.partitions[partition]?.leader ?? null
   return leader === null ? null : view.broker(leader)

@@ -27,7 +27,6 @@ export class Coordinator {
   readonly #groupId: string
   readonly #mayCreateOffsetsTopic: boolean
   readonly #backoffSleeper: InterruptibleSleep
-  /** Rejects each request that is in flight to the coordinator. */
   readonly #inFlightRejectCallbacks = new Set<(error: VltavaError) => void>()
   #currentCoordinator: CoordinatorInfo | null = null
   #needsLookup = false
@@ -46,7 +45,7 @@ export class Coordinator {
     return this.#currentCoordinator?.brokerId ?? null
   }
 
-  /** Sends a request to the coordinator, with retries. @throws VltavaError the first non-retriable error, or the last error */
+  /** Sends a request to the coordinator, with retries. Throws the first non-retriable error, or the last error. */
   send<T>(request: CoordinatorRequest<T>, deadlineMs: number): Promise<T> {
     return withFreezeAwareDeadline(this.#context.environment.clock, deadlineMs, (endMs) =>
       this.#retry(request, endMs),
@@ -97,7 +96,7 @@ export class Coordinator {
     }
   }
 
-  /** Backs off until the next attempt is due or a new coordinator is known. @param failures consecutive failures, from 1 */
+  /** Backs off after this many consecutive failures, until the next attempt is due or a new coordinator is known. */
   backOff(failures: number): Promise<void> {
     const { settings, environment } = this.#context
     const attempt = Math.min(failures, BACKOFF_GROWTH_STEPS_MAX)

@@ -85,7 +85,7 @@ export class MetadataCache {
     return triedMs >= this.#options.settings.bootstrapTimeoutMs ? this.#lastFailure : null
   }
 
-  /** Calls back after every change and every completed request, successful or not. @returns an unsubscribe function */
+  /** Calls back after every metadata change and every completed request, successful or not. Returns an unsubscribe function. */
   onUpdate(listener: () => void): () => void {
     this.#listeners.add(listener)
     return () => this.#listeners.delete(listener)

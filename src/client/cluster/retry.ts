@@ -25,7 +25,10 @@ export function retryAction(error: VltavaError): RetryAction {
   return RETRY_ON_SAME_BROKER_ERRORS.has(error.code) ? 'retry' : 'refresh'
 }
 
-/** Trying another broker is pointless after this error: all store the same credentials (a lagging one says LOGIN_UNAVAILABLE). */
+/**
+ * Trying another broker is pointless after an authentication error: all brokers store the same credentials, and a lagging one
+ * returns LOGIN_UNAVAILABLE instead.
+ */
 export function isAuthenticationError(error: VltavaError | null): boolean {
   return error?.code === 'SASL_AUTHENTICATION_FAILED'
 }
@@ -51,7 +54,7 @@ export class LeaderRetryState {
   /** Failed attempts in the current leader epoch. Only these increase the backoff, so it restarts with a new leader. */
   #failuresInEpoch = 0
 
-  /** Counts a failure. @returns the backoff; at least 1 ms, because WorkLoop needs a wake-up time in the future */
+  /** Counts a failure and returns the backoff: at least 1 ms, because WorkLoop needs a wake-up time in the future. */
   nextBackoffMs(settings: BackoffSettings, random: Random): number {
     this.failures++
     return Math.max(1, retryDelayMs(++this.#failuresInEpoch, settings, random))
@@ -71,7 +74,6 @@ export class LeaderRetryState {
     this.notBeforeMs = Math.min(this.notBeforeMs, nowMs)
   }
 
-  /** Ends the backoff if this leader epoch is newer than the last one tried. */
   endBackoffIfNewLeader(leaderEpoch: LeaderEpoch, nowMs: number): void {
     if (leaderEpoch > this.triedEpoch) this.endBackoff(nowMs)
   }

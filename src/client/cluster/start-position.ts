@@ -77,7 +77,6 @@ function toPerPartitionPositions(value: unknown): ReadonlyMap<unknown, unknown> 
   return new Map(Object.entries(value).map(([key, position]) => [Number(key), position]))
 }
 
-/** Validates a StartPositions value. A map must not be empty. */
 export function isStartPositions(value: unknown): boolean {
   const map = toPerPartitionPositions(value)
   if (map === null) return isStartPosition(value)
@@ -155,7 +154,6 @@ export function resolveStartOffset(position: StartPosition, bounds: LogBounds): 
   return bounds.offset ?? bounds.highWatermark
 }
 
-/** @throws VltavaError INVALID_ARGUMENT */
 export function parseSeekTarget(to: unknown): EpochPosition {
   const position = isStartPosition(to) ? toEpochPosition(to) : null
   if (position !== null) return position

@@ -14,8 +14,8 @@ export interface WorkLoopOptions {
   readonly connections: Pick<Connections, 'dial'>
   readonly metadata: Pick<MetadataCache, 'onUpdate'>
   /**
-   * One iteration of the loop: checks every partition and sends the requests that are ready. @param metadataUpdated whether a
-   * metadata request completed or failed since the last iteration
+   * One iteration of the loop: checks every partition and sends the requests that are ready.
+   * @param metadataUpdated whether a metadata request completed or failed since the last iteration
    */
   readonly run: (nowMs: number, metadataUpdated: boolean) => void
   readonly onDialFailed: (broker: BrokerView, error: VltavaError) => void

@@ -237,7 +237,6 @@ export class Accumulator {
     return 'appended'
   }
 
-  /** Starts a new batch with the record. @param lastBytes the size of the previous batch */
   #startBatch(queue: PartitionQueue, entry: PendingRecord, lastBytes: number): ProducerBatch {
     const batch = this.#newBatch(queue, entry.enqueuedAtMs, lastBytes)
     const fits = batch.tryAppend(entry.record, entry.onSettled)

@@ -2,7 +2,7 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 
 interface BufferSpaceWaiter {
-  /** Tries to claim buffer space. @returns false while there is not enough */
+  /** Tries to claim buffer space; returns false while there is not enough. */
   readonly attempt: () => boolean
   readonly fail: (error: VltavaError) => void
   readonly timer: Timer

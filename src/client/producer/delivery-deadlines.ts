@@ -27,10 +27,7 @@ export class DeliveryDeadlines {
     for (const topic of appender.topicsAwaitingMetadata()) topic.extendMetadataWait(frozenMs, nowMs)
   }
 
-  /**
-   * Call at the end of each iteration of the sender loop.
-   * @returns when the next one is due; Infinity if no records are buffered
-   */
+  /** Call at the end of each iteration of the sender loop. Returns when the next is due; Infinity if no records are buffered. */
   scheduleNextSenderLoop(nowMs: number): number {
     const isIdle = this.#options.accumulator.bufferedRecords === 0
     this.#nextSenderLoopDueMs = isIdle ? Number.POSITIVE_INFINITY : nowMs + SENDER_LOOP_MAX_INTERVAL_MS

@@ -55,7 +55,6 @@ export class DeliveryHistory {
     this.#maybeAppended = true
   }
 
-  /** Records an error that prevented sending. @param broker the unreachable broker, if any */
   couldNotSend(error: VltavaError, broker?: string): void {
     this.#lastError = error
     if (broker !== undefined) this.#unreachableBrokers.add(broker)

@@ -78,7 +78,7 @@ export class PartitionSequence {
       this.#sequenceGapReason ??= 'An earlier batch has failed, and its records were told so.'
   }
 
-  /** Handles a sequence error for the first batch. @returns the error with an explanation of its cause */
+  /** Records a sequence error of the queue's first batch, and returns it with an explanation of its cause. */
   rejected(rejection: VltavaError, leaderEpoch: LeaderEpoch): VltavaError {
     if (rejection.code === 'UNKNOWN_PRODUCER_ID') {
       this.#sequenceGapReason = 'The partition had evicted this producer.'

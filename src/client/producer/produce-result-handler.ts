@@ -144,7 +144,7 @@ export class ProduceResultHandler {
     metadata.requestRefresh(error.code === 'REQUEST_TIMED_OUT' ? (view?.leader ?? null) : null)
   }
 
-  /** Schedules a retry for a batch that could not be sent at all. @param broker the unreachable broker, if that was the reason */
+  /** Schedules a retry for a batch that could not be sent at all. */
   couldNotSend(queue: PartitionQueue, error: VltavaError, broker?: string): void {
     const { environment, accumulator, metadata, options } = this.#options
     const { clock, random } = environment
@@ -154,7 +154,7 @@ export class ProduceResultHandler {
     metadata.requestRefresh()
   }
 
-  /** Notes an unreachable replica of the partition, so that a delivery error can name it. */
+  /** Records an unreachable replica of the partition, so that a delivery error can name it. */
   noteUnreachableReplica(queue: PartitionQueue, broker: string): void {
     queue.batches[0]?.history.addUnreachableBroker(broker)
   }

@@ -75,7 +75,7 @@ export class ProducerBatch {
     return this.#builder.sizeBytes
   }
 
-  /** @returns false if the batch is sealed or full. @throws VltavaError as BatchBuilder.tryAppend */
+  /** Returns false if the batch is sealed or full. Throws the errors of `BatchBuilder.tryAppend`. */
   tryAppend(record: RecordInput, onSettled: OnSettled): boolean {
     if (this.isSealed || !this.#builder.tryAppend(record)) return false
     const { timestampMs } = record

@@ -12,7 +12,6 @@ import type { ResolvedProducerOptions } from './producer-options.ts'
 /** The fraction of producer.id.expiration.ms that the client relies on. The rest is a margin for requests in transit. */
 const USABLE_ID_LIFETIME_FRACTION = 0.5
 
-/** Called when an init-producer-id request completes; `error` is null if the producer can continue. */
 type OnInitProducerIdDone = (broker: BrokerView, error: VltavaError | null) => void
 
 export class ProducerIds {
@@ -53,7 +52,7 @@ export class ProducerIds {
     return false
   }
 
-  /** Allocates an unused epoch. @returns null if there is no valid producer id, in which case it requests one from the broker */
+  /** Allocates an unused producer epoch. Without a valid producer id, it requests one from the broker and returns null. */
   nextEpoch(broker: BrokerView, connection: Connection): ProducerIdAndEpoch | null {
     const identity = this.#unexpiredIdAndEpoch
     if (identity === null) {

@@ -16,7 +16,6 @@ import { RecordAppender } from './record-appender.ts'
 import { Sender } from './sender.ts'
 
 const CLOSE_OPTIONS = {
-  /** How long the flush may take. 0 to 86,400,000 ms. */
   timeoutMs: integerOption({ min: 0, max: 86_400_000, fallback: 30_000 }),
 } as const
 

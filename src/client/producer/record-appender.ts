@@ -1,5 +1,5 @@
 // Encodes records, chooses their partitions and appends them to the accumulator. Records of a topic without metadata wait in its
-// TopicQueue until the sender calls `advance`, after a metadata update or a deadline.
+// TopicQueue until the sender calls `applyMetadata`, after a metadata update or a deadline.
 import type { Clock } from '../../base/clock.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
@@ -310,7 +310,7 @@ function exceedsBufferError(
   )
 }
 
-/** Checked in the client, because the broker would reject the whole batch. */
+/** The client checks for a missing key itself, because the broker would reject the whole batch. */
 function missingKeyError(topic: string): VltavaError {
   return new VltavaError(
     'INVALID_RECORD',

@@ -96,7 +96,7 @@ export class Sender {
     this.loop.wakeAt(Math.min(dueMs, accumulator.nextDeadlineMs, appender.nextDeadlineMs))
   }
 
-  /** Sends all ready batches. @returns when the next lingering or backed-off batch is due; Infinity if there is none */
+  /** Sends all ready batches. Returns when the next lingering or backed-off batch is due; Infinity if there is none. */
   #sendAll(nowMs: number): number {
     const { accumulator } = this.#options
     // Each pass sends at most one batch per partition, which keeps its batches in order.
@@ -119,10 +119,7 @@ export class Sender {
     return earliestMs
   }
 
-  /**
-   * Adds the partition's next batch to those to send to its leader.
-   * @returns false if it cannot be sent now
-   */
+  /** Adds the partition's next batch to those to send to its leader. Returns false if it cannot be sent now. */
   #addToLeaderBatches(queue: PartitionQueue, dispatches: Map<NodeId, BrokerBatches>, nowMs: number): boolean {
     const { accumulator, connections, options } = this.#options
     const broker =
@@ -193,7 +190,7 @@ export class Sender {
     return leaderOf(metadata.view, topic.view, partition)
   }
 
-  /** Assigns the next batch its sequence number, if idempotence is in use. @returns whether the batch may be sent */
+  /** Assigns the next batch its sequence number, if idempotence is in use. Returns whether the batch may be sent. */
   #assignSequence(queue: PartitionQueue, { broker, connection }: BrokerBatches, nowMs: number): boolean {
     const { sequence, batches, attempts } = queue
     if (!this.#producerIds.isIdempotentOn(connection)) return attempts.length === 0

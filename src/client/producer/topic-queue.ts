@@ -98,7 +98,6 @@ export class TopicQueue {
     }))
   }
 
-  /** Removes the records that wait for metadata, passing each to `handle`. */
   drainRecordsAwaitingMetadata(handle: (record: PendingRecord) => void): void {
     const waiting = this.#recordsAwaitingMetadata
     this.#recordsAwaitingMetadata = []
@@ -143,6 +142,5 @@ export class TopicQueue {
     )
   }
 
-  /** Bytes that the partition has buffered, those in flight included. */
   readonly loadBytes = (partition: PartitionIndex): number => this.#queues[partition]?.bufferedBytes ?? 0
 }

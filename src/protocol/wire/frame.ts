@@ -21,7 +21,7 @@ interface FrameFields {
   readonly kind: FrameKind
   readonly apiKey: number
   readonly apiVersion: number
-  /** 0 to 2^32-1. */
+  /** An unsigned 32-bit integer. */
   readonly correlationId: number
   /** 0: no error. Only responses have other codes. */
   readonly errorCode: number

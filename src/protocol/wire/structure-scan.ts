@@ -15,7 +15,7 @@ export function scanStructure(bytes: Uint8Array): void {
   if (end < bytes.length) throw protocolViolationError(end, `${bytes.length - end} bytes follow the value`)
 }
 
-/** Like `scanStructure`, for the value at `start`. @returns its exclusive end. @throws VltavaError PROTOCOL_VIOLATION */
+/** Like `scanStructure`, for the value at `start`. Returns its exclusive end. */
 export function scanValue(bytes: Uint8Array, start: number): number {
   const end = bytes.length
   /** For each enclosing array: the number of its remaining values. */
