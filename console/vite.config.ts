@@ -29,6 +29,7 @@ const LEFT_OUT = [
   /^(\.\/common\/default-log|\.\.\/\.\.\/base\/logger-adapter|\.\/unknown-field-warner)\.ts$/,
   /^\.\/(consistency-token-waiter|replica-lag-poller)\.ts$/,
   /^\.\.\/protocol\/wire\/api-table\.ts$/,
+  /^fflate\/browser$/,
 ]
 
 export default defineConfig({

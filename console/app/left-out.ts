@@ -1,5 +1,6 @@
-// The page joins no group, has no session or causal order, consumes only from leaders, drains no broker, manages no access and
-// keeps no log. vite.config.ts puts this file in place of those parts of the client, which keeps the page below 150 KB.
+// The page joins no group, has no session or causal order, consumes only from leaders, compresses nothing, drains no broker,
+// manages no access and keeps no log. vite.config.ts puts this file in place of those parts of the client, which keeps the page
+// below 150 KB.
 import { type Log, silentLog } from '../../src/base/log.ts'
 import type { ConsistencyTokenWaiter as RealTokenWaiter } from '../../src/client/consumer/consistency-token-waiter.ts'
 import type { UnknownFieldWarner as RealFieldWarner } from '../../src/client/producer/unknown-field-warner.ts'
@@ -33,7 +34,11 @@ export class UnknownFieldWarner implements Pick<RealFieldWarner, 'check'> {
   check(): void {}
 }
 
+/** The page reads gzip batches, but writes none. */
+export { Gunzip } from 'fflate'
+
 export {
+  leftOut as gzipSync,
   leftOut as isLogger,
   leftOut as toLog,
   leftOut as drainPlan,
