@@ -11,13 +11,13 @@ import { ClusterView } from './cluster/cluster-view.ts'
 import { Connections } from './cluster/connections.ts'
 import { MetadataCache } from './cluster/metadata-cache.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from './common/client-options.ts'
-import { closedError, integerOption, resolveOptions } from './common/options.ts'
+import { closedError, resolveOptions } from './common/options.ts'
 import { SharedAbortListeners } from './common/shared-abort-listeners.ts'
 import { Consumer } from './consumer/consumer.ts'
 import { type ConsumerOptions, resolveConsumerOptions } from './consumer/consumer-options.ts'
 import { GroupConsumer } from './group/group-consumer.ts'
 import { type GroupConsumerOptions, resolveGroupOptions } from './group/group-options.ts'
-import { Producer } from './producer/producer.ts'
+import { CLOSE_OPTIONS, Producer } from './producer/producer.ts'
 import { type ProducerOptions, resolveProducerOptions } from './producer/producer-options.ts'
 import type { TokenPositions } from './reads/token-positions.ts'
 import { OneShotReader, type ReadResult } from './session/one-shot-reader.ts'
@@ -33,10 +33,6 @@ export interface ClientInit {
   /** Whether to force TLS on every connection. Default: true if `auth` is set and every bootstrap address uses TLS. */
   readonly requiresTls?: boolean | undefined
 }
-
-const CLOSE_OPTIONS = {
-  timeoutMs: integerOption({ min: 0, max: 86_400_000, fallback: 30_000 }),
-} as const
 
 /**
  * A client for one cluster, created by `createClient()`. It connects on first use, and its producers, consumers and admin calls
@@ -56,15 +52,15 @@ export class Client {
   #closing: Promise<void> | null = null
 
   /** Internal; use `createClient()`. */
-  constructor(parts: ClientInit) {
-    const { settings } = parts
-    const givenUrls = parseBootstrap(parts.bootstrap)
+  constructor(init: ClientInit) {
+    const { settings } = init
+    const givenUrls = parseBootstrap(init.bootstrap)
     // Programs written for 0.1.0 may bootstrap through a TLS proxy and then use plaintext. Forbid that if credentials are set.
     const requiresTls =
-      parts.requiresTls ?? (settings.auth !== null && givenUrls.every((url) => url === toSecureUrl(url)))
+      init.requiresTls ?? (settings.auth !== null && givenUrls.every((url) => url === toSecureUrl(url)))
     const environment = requiresTls
-      ? { ...parts.environment, transport: onlyTls(parts.environment.transport) }
-      : parts.environment
+      ? { ...init.environment, transport: onlyTls(init.environment.transport) }
+      : init.environment
     const { clock, random, log } = environment
     const bootstrapUrls = requiresTls ? givenUrls.map(toSecureUrl) : givenUrls
     const view = new ClusterView()
@@ -145,8 +141,8 @@ export class Client {
     const session = new Session(
       {
         producer: () => (this.#sessionProducer ??= this.producer()),
-        read: (given, marks) => this.#oneShotReader.read(given, marks),
-        consumer: (given, marks) => this.#consumer(given, marks),
+        read: (input, tokenPositions) => this.#oneShotReader.read(input, tokenPositions),
+        consumer: (input, tokenPositions) => this.#consumer(input, tokenPositions),
       },
       options,
     )
@@ -208,6 +204,6 @@ export class Client {
   }
 }
 
-function isForGroupConsumer(given: unknown): given is GroupConsumerOptions {
-  return typeof given === 'object' && given !== null && ('topics' in given || 'group' in given)
+function isForGroupConsumer(input: unknown): input is GroupConsumerOptions {
+  return typeof input === 'object' && input !== null && ('topics' in input || 'group' in input)
 }

@@ -67,9 +67,9 @@ export class AclAdmin {
    * Adds ACLs atomically. An ACL that already exists is not an error.
    * @throws VltavaError INVALID_ARGUMENT; POLICY_VIOLATION if no user could change ACLs afterwards
    */
-  async add(rules: NewAcl | readonly NewAcl[], options: TimeoutOptions = {}): Promise<void> {
+  async add(newAcls: NewAcl | readonly NewAcl[], options: TimeoutOptions = {}): Promise<void> {
     const { calls } = this.#context
-    const acls = toCheckedList(rules, 'acls.add').map(resolveAcl)
+    const acls = toCheckedList(newAcls, 'acls.add').map(resolveAcl)
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'acls.add'))
     await sendMutation(calls, { api: createAcls, request: { acls }, deadlineMs })
   }

@@ -18,10 +18,10 @@ import { alterPartitionReassignments, listPartitionReassignments } from '../../p
 import { changeReplicaRole } from '../../protocol/replica-role.ts'
 import { createPartitions, createTopic, deleteTopic } from '../../protocol/topics.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import type { PartitionOffsets, TopicSnapshot } from '../cluster/cluster-calls.ts'
+import type { OffsetResults, PartitionOffsets, TopicSnapshot } from '../cluster/cluster-calls.ts'
 import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
 import { retryAction } from '../cluster/retry.ts'
-import { noSuchPartitionError } from '../cluster/start-position.ts'
+import { requirePartitionExists } from '../cluster/start-position.ts'
 import { requireTopicName, showValue } from '../common/options.ts'
 import { AclAdmin } from './acl-admin.ts'
 import {
@@ -65,11 +65,11 @@ import {
   toReassignmentResults,
   type WantedReplicas,
 } from './reassign-calls.ts'
-import { type ReplicaState, replicaStates } from './replica-calls.ts'
+import { fetchReplicaStates, type ReplicaState } from './replica-calls.ts'
 import { TokenAdmin } from './token-admin.ts'
 import { UserAdmin } from './user-admin.ts'
 
-const METADATA_READ_BYTES = 1024 * 1024
+const METADATA_LOG_PAGE_BYTES = 1024 * 1024
 
 export interface ClusterDescription extends MaybeStale {
   readonly clusterId: ClusterId
@@ -182,17 +182,16 @@ export class Admin {
     const { name } = topic
     const { calls, metadata } = this.#context
     const deadlineMs = calls.deadlineMs(timeoutMs)
-    const settings = Object.entries(configs).map(([key, value]) => ({ name: key, value }))
+    const configEntries = Object.entries(configs).map(([key, value]) => ({ name: key, value }))
     try {
-      const { metadataOffset, ...created } = await sendMutation(calls, {
+      const { metadataOffset, topicId, partitions, replicationFactor } = await sendMutation(calls, {
         api: createTopic,
-        request: { ...topic, configs: settings },
+        request: { ...topic, configs: configEntries },
         deadlineMs,
         alreadyDoneError: 'TOPIC_ALREADY_EXISTS',
       })
       metadata.topicChanged(name)
       await awaitPropagation(this.#context, { metadataOffset, deadlineMs, awaitLeadersOf: name })
-      const { topicId, partitions, replicationFactor } = created
       return { topicId, partitions, replicationFactor }
     } catch (error) {
       if (!(ifNotExists && toVltavaError(error).code === 'TOPIC_ALREADY_EXISTS')) throw error
@@ -287,7 +286,7 @@ export class Admin {
    */
   async readMetadataLog(options: ReadMetadataLogOptions = {}): Promise<MetadataLogPart> {
     const { fromOffset, timeoutMs } = resolveReadMetadataLog(options)
-    const request = { fromOffset, maxBytes: METADATA_READ_BYTES }
+    const request = { fromOffset, maxBytes: METADATA_LOG_PAGE_BYTES }
     const { calls } = this.#context
     const part = await this.#sendToController(readMetadataLog, request, calls.deadlineMs(timeoutMs))
     calls.view.observeMetadataOffset(part.endOffset)
@@ -352,9 +351,9 @@ export class Admin {
   async describeTopic(name: string, options: TimeoutOptions = {}): Promise<TopicDescription> {
     const { calls } = this.#context
     const deadlineMs = this.#deadlineMs(options, 'describeTopic')
-    const wanted = requireTopicName(name, 'describeTopic')
+    requireTopicName(name, 'describeTopic')
     const read = async (): Promise<TopicSnapshot & { readonly controllerId: NodeId | null }> => {
-      const found = await calls.topic(wanted, deadlineMs)
+      const found = await calls.topic(name, deadlineMs)
       return { ...found, controllerId: found.view.controllerId }
     }
     let snapshot = await readWithFreshMetadata(this.#context, read, deadlineMs)
@@ -368,7 +367,7 @@ export class Admin {
       const response = offsets.get(partition)
       return response === undefined || response instanceof VltavaError ? null : response
     }
-    const states = await replicaStates(
+    const states = await fetchReplicaStates(
       this.#context.connections,
       snapshot,
       (partition) => offsetsFor(partition) !== null,
@@ -426,11 +425,8 @@ export class Admin {
     return calls.allOffsets(name, {
       deadlineMs: calls.deadlineMs(timeoutMs),
       queriesFor: (topic) => {
-        const partitionsCount = topic.partitions.length
         const wanted = partitions ?? topic.partitions.map(({ partition }) => partition)
-        for (const partition of wanted) {
-          if (partition >= partitionsCount) throw noSuchPartitionError(name, { partition, partitionsCount })
-        }
+        for (const partition of wanted) requirePartitionExists(name, partition, topic.partitions.length)
         return new Map(wanted.map((partition) => [partition, offsetSpecAt(at)]))
       },
     })
@@ -468,9 +464,7 @@ export class Admin {
     await awaitPropagation(this.#context, { metadataOffset, deadlineMs })
   }
 
-  async #endOffsets(
-    snapshot: TopicSnapshot,
-  ): Promise<ReadonlyMap<PartitionIndex, PartitionOffsets | VltavaError>> {
+  async #endOffsets(snapshot: TopicSnapshot): Promise<OffsetResults> {
     const queries = snapshot.topic.partitions.map(
       ({ partition }) => [partition, offsetSpecAt('end')] as const,
     )

@@ -109,7 +109,7 @@ export class BrokerAdmin {
     }
     const { calls } = this.#context
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(rest, 'brokers.drain'))
-    if (movesMax > 0) await this.#setCordoned({ brokerId: broker, cordoned: true }, deadlineMs)
+    if (movesMax > 0) await this.#setCordoned(broker, true, deadlineMs)
     const { partitions: ongoing } = await sendToController(calls, {
       api: listPartitionReassignments,
       request: {},
@@ -208,13 +208,11 @@ export class BrokerAdmin {
     const { broker, ...rest } = requireObject(options, call)
     requireNatural(broker, `${call}: the broker`)
     const deadlineMs = this.#context.calls.deadlineMs(resolveTimeoutMs(rest, call))
-    await this.#setCordoned({ brokerId: broker, cordoned }, deadlineMs)
+    await this.#setCordoned(broker, cordoned, deadlineMs)
   }
 
-  async #setCordoned(
-    request: { readonly brokerId: NodeId; readonly cordoned: boolean },
-    deadlineMs: number,
-  ): Promise<void> {
+  async #setCordoned(brokerId: NodeId, cordoned: boolean, deadlineMs: number): Promise<void> {
+    const request = { brokerId, cordoned }
     await sendToController(this.#context.calls, { api: cordonBroker, request, deadlineMs })
   }
 }

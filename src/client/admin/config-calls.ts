@@ -44,9 +44,7 @@ export interface ConfigDescription {
 
 type AlterConfigsRequest = RequestOf<typeof alterConfigs>
 
-type ResolvedAlterConfigs = Omit<AlterConfigsRequest, 'timeoutMs'> & { readonly timeoutMs: number }
-
-export function resolveAlterConfigs(input: AlterConfigsOptions): ResolvedAlterConfigs {
+export function resolveAlterConfigs(input: AlterConfigsOptions): AlterConfigsRequest {
   const { topic, ...change } = requireObject(input, 'alterConfigs')
   return {
     resource: 'topic',
@@ -55,7 +53,7 @@ export function resolveAlterConfigs(input: AlterConfigsOptions): ResolvedAlterCo
   }
 }
 
-export function resolveAlterBrokerConfigs(input: AlterBrokerConfigsOptions): ResolvedAlterConfigs {
+export function resolveAlterBrokerConfigs(input: AlterBrokerConfigsOptions): AlterConfigsRequest {
   const { broker, ...change } = requireObject(input, 'brokers.alterConfigs')
   const name = brokerResourceName('brokers.alterConfigs', broker)
   return { resource: 'broker', name, ...resolveConfigChanges('brokers.alterConfigs', change) }
@@ -74,24 +72,21 @@ export function brokerResourceName(call: string, broker: NodeId | null): string 
 function resolveConfigChanges(
   call: string,
   input: Omit<AlterConfigsOptions, 'topic'>,
-): Pick<ResolvedAlterConfigs, 'changes' | 'validateOnly' | 'timeoutMs'> {
+): Pick<AlterConfigsRequest, 'changes' | 'validateOnly' | 'timeoutMs'> {
   const { set = {}, delete: deleted = [], validateOnly = false, ...rest } = input
   const isText = (value: unknown): boolean => typeof value === 'string'
-  const problem =
-    typeof set !== 'object' || set === null || !Object.values(set).every(isText)
-      ? `set must be an object of text values, got ${showValue(set)}`
-      : !Array.isArray(deleted) || !deleted.every(isText)
-        ? `delete must be a list of names, got ${showValue(deleted)}`
-        : typeof validateOnly !== 'boolean'
-          ? `validateOnly must be true or false, got ${showValue(validateOnly)}`
-          : null
-  if (problem !== null) throw new VltavaError('INVALID_ARGUMENT', `${call}: ${problem}.`)
+  const invalid = (problem: string, value: unknown): VltavaError =>
+    new VltavaError('INVALID_ARGUMENT', `${call}: ${problem}, got ${showValue(value)}.`)
+  if (typeof set !== 'object' || set === null || !Object.values(set).every(isText))
+    throw invalid('set must be an object of text values', set)
+  if (!Array.isArray(deleted) || !deleted.every(isText))
+    throw invalid('delete must be a list of names', deleted)
+  if (typeof validateOnly !== 'boolean') throw invalid('validateOnly must be true or false', validateOnly)
   const changes = [
     ...Object.entries(set).map(([name, value]) => ({ name, value })),
     ...deleted.map((name) => ({ name, value: null })),
   ]
-  const timeoutMs = resolveTimeoutMs(rest, call)
-  return { changes, validateOnly, timeoutMs }
+  return { changes, validateOnly, timeoutMs: resolveTimeoutMs(rest, call) }
 }
 
 export async function fetchConfigs(

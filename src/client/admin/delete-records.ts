@@ -4,7 +4,7 @@ import { deleteRecords } from '../../protocol/delete-records.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import { brokerTimeoutMs } from '../cluster/retry.ts'
-import { noSuchPartitionError } from '../cluster/start-position.ts'
+import { requirePartitionExists } from '../cluster/start-position.ts'
 
 export interface RecordsDeletion {
   readonly topic: string
@@ -45,8 +45,7 @@ async function fetchHighWatermark(
   const offsets = await calls.allOffsets(topic, {
     deadlineMs,
     queriesFor: ({ partitions }) => {
-      if (partition >= partitions.length)
-        throw noSuchPartitionError(topic, { partition, partitionsCount: partitions.length })
+      requirePartitionExists(topic, partition, partitions.length)
       return new Map([[partition, { type: 'latest' as const }]])
     },
   })

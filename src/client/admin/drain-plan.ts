@@ -1,21 +1,13 @@
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
+import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
 import type { OngoingReassignment, WantedReplicas } from './reassign-calls.ts'
 
 export interface DrainInput {
   readonly broker: NodeId
-  readonly brokers: readonly {
-    readonly brokerId: NodeId
-    readonly fenced: boolean
-    /** Racks are considered only if every candidate broker has one. */
-    readonly rack: string | null
-    readonly cordoned: boolean
-  }[]
+  readonly brokers: readonly Pick<BrokerView, 'brokerId' | 'fenced' | 'rack' | 'cordoned'>[]
   readonly topics: readonly {
     readonly name: string
-    readonly partitions: readonly {
-      readonly partition: PartitionIndex
-      readonly replicas: readonly NodeId[]
-    }[]
+    readonly partitions: readonly Pick<PartitionView, 'partition' | 'replicas'>[]
   }[]
   readonly ongoing: readonly OngoingReassignment[]
 }
@@ -42,7 +34,7 @@ export interface DrainPlan {
  */
 export function drainPlan(input: DrainInput): DrainPlan {
   const { broker, topics } = input
-  const load = countReplicas(input)
+  const replicaCounts = countReplicas(input)
   const rackOf = racksByBroker(input)
   const ongoing = new Map(input.ongoing.map((move) => [partitionName(move.topic, move.partition), move]))
   const moves: WantedReplicas[] = []
@@ -56,12 +48,13 @@ export function drainPlan(input: DrainInput): DrainPlan {
         underWay++
         continue
       }
-      const target = move === undefined ? pickReplacementBroker(load, { broker, replicas, rackOf }) : null
+      const target =
+        move === undefined ? pickReplacementBroker(replicaCounts, { broker, replicas, rackOf }) : null
       if (target === null) {
         stuck.push({ topic, partition, reason: whyPartitionCannotMove(move, replicas) })
         continue
       }
-      load.set(target, load.get(target)! + 1)
+      replicaCounts.set(target, replicaCounts.get(target)! + 1)
       moves.push({
         topic,
         partition,
@@ -77,41 +70,44 @@ function partitionName(topic: string, partition: PartitionIndex): string {
 }
 
 function countReplicas({ broker, brokers, topics }: DrainInput): Map<NodeId, number> {
-  const open = brokers.filter(({ brokerId, fenced, cordoned }) => !fenced && !cordoned && brokerId !== broker)
-  const load = new Map(open.map(({ brokerId }) => [brokerId, 0]))
+  const eligible = brokers.filter(
+    ({ brokerId, fenced, cordoned }) => !fenced && !cordoned && brokerId !== broker,
+  )
+  const replicaCounts = new Map(eligible.map(({ brokerId }) => [brokerId, 0]))
   for (const replica of topics.flatMap(({ partitions }) => partitions.flatMap(({ replicas }) => replicas))) {
-    const known = load.get(replica)
-    if (known !== undefined) load.set(replica, known + 1)
+    const count = replicaCounts.get(replica)
+    if (count !== undefined) replicaCounts.set(replica, count + 1)
   }
-  return load
+  return replicaCounts
 }
 
 /** The rack of each broker; empty if a broker that may receive replicas has no rack. */
 function racksByBroker({ broker, brokers }: DrainInput): ReadonlyMap<NodeId, string | null> {
-  const isKnown = brokers.every(
+  const allHaveRacks = brokers.every(
     ({ brokerId, fenced, cordoned, rack }) => fenced || cordoned || brokerId === broker || rack !== null,
   )
-  return new Map(isKnown ? brokers.map(({ brokerId, rack }) => [brokerId, rack]) : [])
+  return new Map(allHaveRacks ? brokers.map(({ brokerId, rack }) => [brokerId, rack]) : [])
 }
 
 function pickReplacementBroker(
-  load: ReadonlyMap<NodeId, number>,
-  moved: {
+  replicaCounts: ReadonlyMap<NodeId, number>,
+  move: {
     readonly broker: NodeId
     readonly replicas: readonly NodeId[]
     readonly rackOf: ReadonlyMap<NodeId, string | null>
   },
 ): NodeId | null {
-  const { broker, replicas, rackOf } = moved
+  const { broker, replicas, rackOf } = move
   const racks = replicas.filter((replica) => replica !== broker).map((replica) => rackOf.get(replica))
-  const free = [...load]
+  const candidates = [...replicaCounts]
     .filter(([brokerId]) => !replicas.includes(brokerId))
     .map(([brokerId, replicasCount]) => {
       const rack = rackOf.get(brokerId)
-      return { brokerId, replicasCount, inItsRack: racks.filter((other) => other === rack).length }
+      return { brokerId, replicasCount, replicasInRack: racks.filter((other) => other === rack).length }
     })
-  const [first] = free.toSorted(
-    (a, b) => a.inItsRack - b.inItsRack || a.replicasCount - b.replicasCount || a.brokerId - b.brokerId,
+  const [first] = candidates.toSorted(
+    (a, b) =>
+      a.replicasInRack - b.replicasInRack || a.replicasCount - b.replicasCount || a.brokerId - b.brokerId,
   )
   return first?.brokerId ?? null
 }

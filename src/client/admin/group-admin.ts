@@ -59,11 +59,11 @@ export class GroupAdmin {
     )
     const listed = await Promise.all(responses)
     // A controller may have been elected while the call waited for a coordinator.
-    const mark = staleFlag({ controllerId: metadata.controllerId ?? calls.view.controllerId })
+    const staleness = staleFlag({ controllerId: metadata.controllerId ?? calls.view.controllerId })
     return listed
       .flatMap(({ groups }) =>
         groups.map(({ groupId, kind, state, members }) => ({
-          ...mark,
+          ...staleness,
           group: groupId,
           kind,
           state,
@@ -78,27 +78,15 @@ export class GroupAdmin {
     const coordinator = this.#coordinator(group, 'groups.describe')
     const deadlineMs = this.#context.calls.deadlineMs(resolveTimeoutMs(options, 'groups.describe'))
     const response = await coordinator.send(requestSender(describeGroup, { groupId: group }), deadlineMs)
-    const { places: groupOffsets, ...staleness } = await this.#groupPartitions(response, deadlineMs)
+    const { groupOffsets, ...staleness } = await this.#groupPartitions(response, deadlineMs)
     const lags: PartitionLags[] = []
-    for (let at = 0; at < groupOffsets.length; at += PARTITIONS_PER_REQUEST_MAX) {
-      const positions = groupOffsets.slice(at, at + PARTITIONS_PER_REQUEST_MAX)
-      lags.push(
-        (
-          await coordinator.send(
-            requestSender(measureLag, { relay: true, positions, skipsAges: false }),
-            deadlineMs,
-          )
-        ).lags,
-      )
+    for (let start = 0; start < groupOffsets.length; start += PARTITIONS_PER_REQUEST_MAX) {
+      const positions = groupOffsets.slice(start, start + PARTITIONS_PER_REQUEST_MAX)
+      const request = requestSender(measureLag, { relay: true, positions, skipsAges: false })
+      lags.push((await coordinator.send(request, deadlineMs)).lags)
     }
-    const parts = {
-      group,
-      coordinator: coordinator.brokerId!,
-      response,
-      groupOffsets,
-      lags: lags.flat(),
-    }
-    return { ...staleness, ...buildGroupDescription(parts) }
+    const input = { group, coordinator: coordinator.brokerId!, response, groupOffsets, lags: lags.flat() }
+    return { ...staleness, ...buildGroupDescription(input) }
   }
 
   /**
@@ -154,7 +142,7 @@ export class GroupAdmin {
   async #groupPartitions(
     response: DescribeGroupResponse,
     deadlineMs: number,
-  ): Promise<MaybeStale & { readonly places: readonly GroupOffset[] }> {
+  ): Promise<MaybeStale & { readonly groupOffsets: readonly GroupOffset[] }> {
     const names = [...topicsOfGroup(response).values()]
     const metadata = await freshestMetadata(
       this.#context,
@@ -165,7 +153,8 @@ export class GroupAdmin {
     // The broker that supplied the metadata may lag behind the coordinator.
     for (const { topicId, partition } of response.positions)
       counts.set(topicId, Math.max(counts.get(topicId) ?? 0, partition + 1))
-    return { ...staleFlag(metadata), places: groupOffsets(response, (topicId) => counts.get(topicId) ?? 0) }
+    const offsets = groupOffsets(response, (topicId) => counts.get(topicId) ?? 0)
+    return { ...staleFlag(metadata), groupOffsets: offsets }
   }
 
   /** The offsets are absolute, so the commit is safe to retry. */

@@ -105,14 +105,14 @@ interface GroupDescriptionInput {
   readonly lags: PartitionLags
 }
 
-export function buildGroupDescription(parts: GroupDescriptionInput): GroupDescription {
-  const { group, coordinator } = parts
-  const { kind, state, groupEpoch, assignor, members } = parts.response
-  const partitions = describePartitions(parts)
-  const read = partitions.filter(({ isFormerTopic }) => !isFormerTopic)
-  const counted = read.filter((one) => isIncludedInLag(kind, one))
+export function buildGroupDescription(input: GroupDescriptionInput): GroupDescription {
+  const { group, coordinator } = input
+  const { kind, state, groupEpoch, assignor, members } = input.response
+  const partitions = describePartitions(input)
+  const subscribed = partitions.filter(({ isFormerTopic }) => !isFormerTopic)
+  const counted = subscribed.filter((one) => isIncludedInLag(kind, one))
   // A classic group's lag covers only partitions with a committed offset; without any, it is unknown.
-  const summed = counted.length > 0 ? counted : read
+  const summed = counted.length > 0 ? counted : subscribed
   const growths = summed.flatMap(({ lagGrowthPerSecond }) => lagGrowthPerSecond ?? [])
   const growth = growths.length === 0 ? null : Number(growths.reduce((sum, one) => sum + one).toPrecision(3))
   return {
@@ -164,8 +164,8 @@ function describePartitions({
     ),
   )
   const subscribed = new Set(members.flatMap(({ topics }) => topics))
-  const hasReaders = members.some(({ isConnected }) => isConnected)
-  const isFormer = unsubscribedTopicMatcher(response)
+  const hasConnectedMember = members.some(({ isConnected }) => isConnected)
+  const isUnsubscribed = unsubscribedTopicMatcher(response)
   const trends = new Map(
     lagTrends.map(({ topicId, partition, growthPerSecond }) => [
       partitionKey(topicId, partition),
@@ -175,15 +175,15 @@ function describePartitions({
   return groupOffsets.map(({ topic, topicId, partition, offset, committedAtMs }, i): GroupPartition => {
     const owner = owners.get(partitionKey(topicId, partition))
     const measured = lags[i] ?? null
-    const counts = isIncludedInLag(kind, { committedAtMs })
+    const countsTowardLag = isIncludedInLag(kind, { committedAtMs })
     const { logStartOffset = null, highWatermark = null } = measured ?? {}
-    const { lag = null, lagMs = null } = (counts ? measured : null) ?? {}
+    const { lag = null, lagMs = null } = (countsTowardLag ? measured : null) ?? {}
     const position = committedAtMs === null ? null : offset
     // A partition has no owner for a moment while it moves to another member.
-    const isRead = owner?.isConnected ?? (hasReaders && subscribed.has(topic))
+    const isConsumed = owner?.isConnected ?? (hasConnectedMember && subscribed.has(topic))
     // A rebalance does not reset the time since the last commit, or a consumer that crash-loops would never count as stalled.
     const sinceCommitMs = nowMs - (committedAtMs ?? owner?.assignedAtMs ?? nowMs)
-    const isFormerTopic = isFormer(topic)
+    const isFormerTopic = isUnsubscribed(topic)
     const lagGrowthPerSecond = lag ? (trends.get(partitionKey(topicId, partition)) ?? null) : null
     return {
       topic,
@@ -198,9 +198,9 @@ function describePartitions({
       lagGrowthPerSecond,
       isFormerTopic,
       ...partitionHealthStatus({
-        isRead,
+        isConsumed,
         isFormerTopic,
-        counts,
+        countsTowardLag,
         position,
         sinceCommitMs,
         measured,
@@ -224,19 +224,19 @@ function describeMember({
 }
 
 function partitionHealthStatus(partition: {
-  readonly isRead: boolean
+  readonly isConsumed: boolean
   readonly isFormerTopic: boolean
   readonly lagGrowthPerSecond: number | null
-  readonly counts: boolean
+  readonly countsTowardLag: boolean
   readonly position: Offset | null
   readonly sinceCommitMs: number
   readonly measured: PartitionLags[number]
 }): Pick<GroupPartition, 'verdict' | 'reason'> {
-  const { isRead, counts, position, sinceCommitMs, measured } = partition
+  const { isConsumed, countsTowardLag, position, sinceCommitMs, measured } = partition
   if (partition.isFormerTopic) return { verdict: 'stopped', reason: 'no member subscribes to the topic' }
-  if (!isRead) return { verdict: 'stopped', reason: 'no connected member reads it' }
+  if (!isConsumed) return { verdict: 'stopped', reason: 'no connected member reads it' }
   if (measured === null) return { verdict: 'stalled', reason: 'no leader answers' }
-  if (!counts) return { verdict: 'ok', reason: null }
+  if (!countsTowardLag) return { verdict: 'ok', reason: null }
   if (position !== null && (position < measured.logStartOffset || position > measured.highWatermark))
     return { verdict: 'stalled', reason: 'the position is outside the log' }
   // An old commit alone is not a stall: an idle partition needs no commits.

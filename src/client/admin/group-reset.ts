@@ -6,7 +6,7 @@ import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import {
   isStartPosition,
   type LogBounds,
-  noSuchPartitionError,
+  requirePartitionExists,
   resolveStartOffset,
   toOffsetSpec,
 } from '../cluster/start-position.ts'
@@ -115,17 +115,15 @@ async function planTopicOffsetResets(
 ): Promise<readonly PlannedOffsetReset[]> {
   const { to, selectors, committedOffsets, deadlineMs } = reset
   const { topicId, partitions } = (await calls.topic(topic, deadlineMs)).topic
-  const named = selectors.flatMap((one) =>
+  const namedPartitions = selectors.flatMap((one) =>
     typeof one !== 'string' && one.topic === topic ? [one.partition] : [],
   )
-  for (const partition of named)
-    if (partition >= partitions.length)
-      throw noSuchPartitionError(topic, { partition, partitionsCount: partitions.length })
+  for (const partition of namedPartitions) requirePartitionExists(topic, partition, partitions.length)
   const wanted = selectors.includes(topic)
     ? [...partitions.keys()]
-    : [...new Set(named)].toSorted((a, b) => a - b)
+    : [...new Set(namedPartitions)].toSorted((a, b) => a - b)
   const spec = (isShiftByTarget(to) ? null : toOffsetSpec(to)) ?? ({ type: 'latest' } as const)
-  const logs = await calls.allOffsets(topic, {
+  const logBounds = await calls.allOffsets(topic, {
     deadlineMs,
     queriesFor: () => new Map(wanted.map((partition) => [partition, spec])),
   })
@@ -133,7 +131,7 @@ async function planTopicOffsetResets(
     committedOffsets.filter((one) => one.topicId === topicId).map((one) => [one.partition, one.offset]),
   )
   return wanted.map((partition) => {
-    const log = logs.get(partition)!
+    const log = logBounds.get(partition)!
     const before = offsets.get(partition) ?? null
     const position = isShiftByTarget(to)
       ? clampToLog(log, (before ?? log.logStartOffset) + to.by)

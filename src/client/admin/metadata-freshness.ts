@@ -2,10 +2,9 @@
 // fencing or elections. That broker may just be partitioned, so the others are probed before a result is marked as stale.
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { NodeId } from '../../model/ids.ts'
-import type { ResponseOf } from '../../protocol/api.ts'
 import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import type { BrokerView } from '../cluster/cluster-view.ts'
+import type { BrokerView, MetadataResponse } from '../cluster/cluster-view.ts'
 
 /** The timeout for probing brokers for fresher metadata; connecting to a dead host would hang. */
 const BROKER_METADATA_TIMEOUT_MS = 2_000
@@ -34,7 +33,7 @@ export function freshestMetadata(
   context: ClientContext,
   topics: readonly string[] | null,
   deadlineMs: number,
-): Promise<ResponseOf<typeof clusterMetadata> & MetadataFreshness> {
+): Promise<MetadataResponse & MetadataFreshness> {
   return readWithFreshMetadata(context, () => context.calls.metadata(topics, deadlineMs), deadlineMs)
 }
 
@@ -46,14 +45,11 @@ export async function readWithFreshMetadata<T extends Pick<MetadataFreshness, 'c
 ): Promise<T & MetadataFreshness> {
   const first = await read()
   if (first.controllerId !== null) return { ...first, reachableBrokers: [] }
-  const freshness = await askBrokersForFreshMetadata(context, deadlineMs)
+  const freshness = await probeBrokers(context, deadlineMs)
   return { ...(freshness.controllerId === null ? first : await read()), ...freshness }
 }
 
-async function askBrokersForFreshMetadata(
-  context: ClientContext,
-  deadlineMs: number,
-): Promise<MetadataFreshness> {
+async function probeBrokers(context: ClientContext, deadlineMs: number): Promise<MetadataFreshness> {
   const { calls, connections, environment } = context
   // Leave at least half of the remaining time for the rest of the call.
   const remainingMs = deadlineMs - environment.clock.monotonicMs()

@@ -6,8 +6,6 @@ import { requireNatural, requireObject, showValue } from '../common/options.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 import { sendMutation, sendToController } from './controller-requests.ts'
 
-type VoterApi = typeof addVoter
-
 /** A controller: a voter or a learner of the quorum. */
 export interface QuorumMember {
   readonly nodeId: NodeId
@@ -122,7 +120,7 @@ export class QuorumAdmin {
 
   async #changeVoters(
     change: {
-      readonly api: VoterApi
+      readonly api: typeof addVoter
       readonly call: string
       readonly alreadyDoneError: 'DUPLICATE_VOTER' | 'VOTER_NOT_FOUND'
     },

@@ -43,19 +43,18 @@ export function toReassignmentResults(
 }
 
 export function checkReassignments(partitions: readonly WantedReplicas[]): void {
-  const problem = !Array.isArray(partitions)
-    ? 'the partitions must be a list'
-    : partitions.some((wanted: unknown) => typeof wanted !== 'object' || wanted === null)
-      ? 'every partition must be an object such as { topic, partition, replicas }'
-      : partitions.some(({ topic }) => typeof topic !== 'string')
-        ? 'every topic must be text'
-        : partitions.some(({ partition }) => !isNatural(partition))
-          ? 'every partition must be a number from 0'
-          : partitions.some(
-                ({ replicas }) =>
-                  replicas !== null && !(Array.isArray(replicas) && replicas.every(isNatural)),
-              )
-            ? 'the replicas must be a list of broker ids, or null to cancel'
-            : null
-  if (problem !== null) throw new VltavaError('INVALID_ARGUMENT', `reassignPartitions: ${problem}.`)
+  const invalid = (problem: string): VltavaError =>
+    new VltavaError('INVALID_ARGUMENT', `reassignPartitions: ${problem}.`)
+  if (!Array.isArray(partitions)) throw invalid('the partitions must be a list')
+  if (partitions.some((entry: unknown) => typeof entry !== 'object' || entry === null))
+    throw invalid('every partition must be an object such as { topic, partition, replicas }')
+  if (partitions.some(({ topic }) => typeof topic !== 'string')) throw invalid('every topic must be text')
+  if (partitions.some(({ partition }) => !isNatural(partition)))
+    throw invalid('every partition must be a number from 0')
+  if (
+    partitions.some(
+      ({ replicas }) => replicas !== null && !(Array.isArray(replicas) && replicas.every(isNatural)),
+    )
+  )
+    throw invalid('the replicas must be a list of broker ids, or null to cancel')
 }

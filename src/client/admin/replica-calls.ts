@@ -21,18 +21,16 @@ export interface ReplicaState {
   readonly lagMs: number | null
 }
 
-export type ReplicaStates = ReadonlyMap<PartitionIndex, readonly ReplicaState[]>
-
 /**
  * Queries each leader once; the leader comes first in each list. Never rejects: partitions whose leader fails or does not support
  * the request are omitted.
  * @param isResponsive whether the partition's leader has just responded to another request; others are skipped
  */
-export async function replicaStates(
+export async function fetchReplicaStates(
   connections: Connections,
   { view, topic }: TopicSnapshot,
   isResponsive: (partition: PartitionIndex) => boolean,
-): Promise<ReplicaStates> {
+): Promise<ReadonlyMap<PartitionIndex, readonly ReplicaState[]>> {
   const byLeader = new Map<BrokerView, PartitionIndex[]>()
   for (const { partition } of topic.partitions) {
     const leader = leaderOf(view, topic, partition)

@@ -1,9 +1,10 @@
-import { VltavaError } from '../../model/errors.ts'
 import { TOKEN_LIFETIME_MAX_MS } from '../../model/limits.ts'
 import { type Scope, scopesValidationError } from '../../model/login.ts'
 import { createToken } from '../../protocol/security/login.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { booleanOption, integerOption, type Option, resolveOptions } from '../common/options.ts'
+import { REQUIRED_TEXT_OPTION, throwIfInvalidArgument } from './access-calls.ts'
+import { TIMEOUT_OPTIONS } from './admin-options.ts'
 
 export interface TokenScope extends Omit<Scope, 'isPrefix'> {
   /** Whether `name` is a prefix. Default false. */
@@ -37,7 +38,7 @@ const requiredOption = <T>(allowed: string, check: (value: unknown) => boolean):
 const TOKEN_OPTIONS = {
   scopes: requiredOption<readonly TokenScope[]>('a list of { resource, name, access }', Array.isArray),
   lifetimeMs: integerOption({ min: 1_000, max: TOKEN_LIFETIME_MAX_MS, fallback: 900_000 }),
-  timeoutMs: integerOption({ min: 100, max: 300_000, fallback: 30_000 }),
+  ...TIMEOUT_OPTIONS,
 } as const
 
 const SCOPE_FIELDS = {
@@ -45,7 +46,7 @@ const SCOPE_FIELDS = {
     '"topic" or "group"',
     (value) => value === 'topic' || value === 'group',
   ),
-  name: requiredOption<string>('text', (value) => typeof value === 'string'),
+  name: REQUIRED_TEXT_OPTION,
   isPrefix: booleanOption(false),
   access: requiredOption<Scope['access']>(
     '"read" or "write"',
@@ -71,8 +72,7 @@ export class TokenAdmin {
     const scopes = input.map((scope, index) =>
       resolveOptions(SCOPE_FIELDS, scope, `${CALL_NAME}: scopes[${index}]`),
     )
-    const problem = scopesValidationError(scopes)
-    if (problem !== null) throw new VltavaError('INVALID_ARGUMENT', `${CALL_NAME}: ${problem}`)
+    throwIfInvalidArgument(scopesValidationError(scopes), CALL_NAME)
     const { calls } = this.#context
     const { body } = await calls.sendToAny(
       (connection, remainingMs) =>

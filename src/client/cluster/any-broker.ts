@@ -6,10 +6,9 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import { tlsFailureCause } from '../../net/tls.ts'
-import type { ResponseOf } from '../../protocol/api.ts'
 import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import { stripPeriod } from '../common/options.ts'
-import type { ClusterView } from './cluster-view.ts'
+import type { ClusterView, MetadataResponse } from './cluster-view.ts'
 import type { BrokerAddress, Connections } from './connections.ts'
 import { isAuthenticationError, retryAction } from './retry.ts'
 
@@ -77,8 +76,8 @@ export class AnyBrokerSender {
       const reasons = [...failures.values()].join(' ')
       throw new VltavaError('BOOTSTRAP_UNREACHABLE', `No connection to ${reasons}`, { cause: tlsFailures[0] })
     }
-    const each = [...failures].map(([url, why]) => `${url} (${stripPeriod(why)})`).join('; ')
-    const tried = each === '' ? 'the time was up before any could be tried' : each
+    const failureList = [...failures].map(([url, why]) => `${url} (${stripPeriod(why)})`).join('; ')
+    const tried = failureList === '' ? 'the time was up before any could be tried' : failureList
     const message = isBootstrap
       ? `None of the bootstrap servers answered: ${tried}. Check the addresses, and that the brokers run.`
       : `None of the brokers answered: ${tried}.`
@@ -90,12 +89,12 @@ export class AnyBrokerSender {
     const { connections, view, bootstrapUrls } = this.#options
     const known: readonly BrokerAddress[] = view.brokers().filter(({ fenced }) => !fenced)
     const bootstrap: readonly BrokerAddress[] = bootstrapUrls.map((url) => ({ url, brokerId: null }))
-    const last = new Set([...tryLast].map((brokerId) => view.broker(brokerId)?.url))
+    const tryLastUrls = new Set([...tryLast].map((brokerId) => view.broker(brokerId)?.url))
     const rank = (address: BrokerAddress): number => {
       const isOpen = connections.connectedTo(address) !== null
       if (!isOpen && connections.isBackingOff(address)) return 3
-      if (last.has(address.url)) return 2
-      return isOpen || last.size > 0 ? 0 : 1
+      if (tryLastUrls.has(address.url)) return 2
+      return isOpen || tryLastUrls.size > 0 ? 0 : 1
     }
     const candidates = [...this.#shuffled(known), ...this.#shuffled(bootstrap)]
     // The sort is stable: within a rank, known brokers stay before bootstrap servers. An address that is both counts as a
@@ -125,7 +124,7 @@ export class AnyBrokerSender {
 export function metadataRequest(
   view: ClusterView,
   topics: readonly string[] | null,
-): (connection: Connection, timeoutMs: number) => Promise<ResponseOf<typeof clusterMetadata>> {
+): (connection: Connection, timeoutMs: number) => Promise<MetadataResponse> {
   return async (connection, timeoutMs) => {
     const { body } = await connection.request(clusterMetadata, { topics }, { timeoutMs })
     // Even a stale first response completes the bootstrap and lists other brokers to try.

@@ -1,10 +1,9 @@
 import { FETCH_SESSIONS_PER_CONNECTION_MAX } from '../../model/limits.ts'
-import type { RequestOf } from '../../protocol/api.ts'
-import type { metadataChanged } from '../../protocol/cluster-metadata.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
 import type { SharedAbortListeners } from '../common/shared-abort-listeners.ts'
 import type { AnyBrokerSender } from './any-broker.ts'
 import type { ClusterRequests } from './cluster-calls.ts'
+import type { MetadataChange } from './cluster-view.ts'
 import type { Connections } from './connections.ts'
 import type { MetadataCache } from './metadata-cache.ts'
 
@@ -23,7 +22,7 @@ export interface ClientContext {
 
 /** Receives the notifications that brokers push to a group member. */
 export interface MemberListener {
-  applyMetadataChange(change: RequestOf<typeof metadataChanged>): void
+  applyMetadataChange(change: MetadataChange): void
   heartbeatNow(): void
 }
 

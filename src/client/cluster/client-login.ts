@@ -20,7 +20,7 @@ import { ScramClient } from '../common/scram-client.ts'
 
 /** Re-authenticate after this fraction of the token's remaining lifetime, to leave time for retries. */
 const RENEW_AT_LIFETIME_FRACTION = 0.7
-const RENEWAL_PAUSE_MIN_MS = 250
+const RENEWAL_DELAY_MIN_MS = 250
 
 /** Obtains the credentials for one connection. Runs before connecting, because the broker's handshake timeout is short. */
 type PrepareLogin = () => Promise<LogIn>
@@ -71,8 +71,8 @@ export class ClientLogin {
   async #withToken(provider: TokenAuth['token']): Promise<LogIn> {
     const token = typeof provider === 'string' ? checkedToken(provider) : await this.#getToken(provider)
     return async (connection, remainingMs) => {
-      const endMs = await this.#sendToken(token, connection, remainingMs())
-      if (typeof provider !== 'string') this.#renewBeforeExpiry(connection, provider, endMs)
+      const expiresAtMs = await this.#sendToken(token, connection, remainingMs())
+      if (typeof provider !== 'string') this.#renewBeforeExpiry(connection, provider, expiresAtMs)
     }
   }
 
@@ -86,29 +86,29 @@ export class ClientLogin {
     return this.#options.environment.clock.monotonicMs() + (body.lifetimeMs ?? Number.POSITIVE_INFINITY)
   }
 
-  #renewBeforeExpiry(connection: Connection, provider: () => unknown, firstEndMs: number): void {
+  #renewBeforeExpiry(connection: Connection, provider: () => unknown, firstExpiresAtMs: number): void {
     const { environment, timeoutMs } = this.#options
     const { clock, log } = environment
-    let endMs = firstEndMs
+    let expiresAtMs = firstExpiresAtMs
     let timer: Timer | null = null
-    const wait = (): void => {
-      const pauseMs = Math.max(
-        RENEWAL_PAUSE_MIN_MS,
-        (endMs - clock.monotonicMs()) * RENEW_AT_LIFETIME_FRACTION,
+    const scheduleRenewal = (): void => {
+      const delayMs = Math.max(
+        RENEWAL_DELAY_MIN_MS,
+        (expiresAtMs - clock.monotonicMs()) * RENEW_AT_LIFETIME_FRACTION,
       )
-      if (connection.isOpen) timer = clock.setTimer(pauseMs, () => void renew())
+      if (connection.isOpen) timer = clock.setTimer(delayMs, () => void renew())
     }
     const renew = async (): Promise<void> => {
       try {
         if (connection.isOpen)
-          endMs = await this.#sendToken(await this.#getToken(provider), connection, timeoutMs)
+          expiresAtMs = await this.#sendToken(await this.#getToken(provider), connection, timeoutMs)
       } catch (thrown) {
         const { code, message } = toVltavaError(thrown)
         if (code !== 'CLOSED') log.warn('login-renewal-failed', { code, detail: message })
       }
-      wait()
+      scheduleRenewal()
     }
-    wait()
+    scheduleRenewal()
     connection.onClose(() => timer?.cancel())
   }
 

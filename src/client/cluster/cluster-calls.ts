@@ -8,8 +8,6 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import { tlsFailureCause } from '../../net/tls.ts'
-import type { ResponseOf } from '../../protocol/api.ts'
-import type { clusterMetadata } from '../../protocol/cluster-metadata.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { listOffsets } from '../../protocol/list-offsets.ts'
 import type { ResolvedClientSettings } from '../common/client-options.ts'
@@ -19,13 +17,14 @@ import {
   type BrokerView,
   ClusterView,
   leaderOf,
+  type MetadataResponse,
   type TopicView,
   UNKNOWN_TOPIC_WAIT_MS,
   unknownTopicError,
 } from './cluster-view.ts'
 import type { Connections } from './connections.ts'
 import { retryAction, retryDelayMs } from './retry.ts'
-import { type LogBounds, noSuchPartitionError, type OffsetSpec } from './start-position.ts'
+import { type LogBounds, type OffsetSpec, requirePartitionExists } from './start-position.ts'
 
 /** The backoff for an unknown topic stops growing at this attempt, since the topic may just have been created. */
 const UNKNOWN_TOPIC_BACKOFF_STEPS_MAX = 3
@@ -55,8 +54,6 @@ export interface TopicSnapshot {
 
 export type OffsetQueries = ReadonlyMap<PartitionIndex, OffsetSpec>
 export type OffsetResults = ReadonlyMap<PartitionIndex, PartitionOffsets | VltavaError>
-
-type MetadataResponse = ResponseOf<typeof clusterMetadata>
 
 export class ClusterRequests {
   readonly #options: ClusterRequestsOptions
@@ -89,7 +86,7 @@ export class ClusterRequests {
   ): Promise<T> {
     const { clock, settings, anyBroker } = this.#options
     const afterBootstrapMs = Math.max(0, deadlineMs - clock.monotonicMs() - settings.bootstrapTimeoutMs)
-    return await withFreezeAwareDeadline(this.#options.clock, deadlineMs, async (endMs) => {
+    return await withFreezeAwareDeadline(clock, deadlineMs, async (endMs) => {
       for (let failures = 1; ; failures++) {
         try {
           return await anyBroker.send({ request, attemptTimeoutMs: ATTEMPT_TIMEOUT_MS, deadlineMs: endMs() })
@@ -113,10 +110,9 @@ export class ClusterRequests {
     deadlineMs: number,
     request: (timeoutMs: number) => Promise<T>,
   ): Promise<T> {
-    const { clock } = this.#options
     for (let failures = 1; ; failures++) {
       try {
-        return await request(Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs())))
+        return await request(this.#remainingMs(deadlineMs))
       } catch (thrown) {
         const error = toVltavaError(thrown)
         if (error.code !== 'BROKER_FENCED' || !(await this.#backOff(failures, deadlineMs))) throw error
@@ -136,7 +132,7 @@ export class ClusterRequests {
   async topic(name: string, deadlineMs: number): Promise<TopicSnapshot> {
     const { clock } = this.#options
     const view = new ClusterView()
-    return await withFreezeAwareDeadline(this.#options.clock, deadlineMs, async (endMs) => {
+    return await withFreezeAwareDeadline(clock, deadlineMs, async (endMs) => {
       for (let failures = 1; ; failures++) {
         const response = await this.metadata([name], endMs())
         view.applyResponse(response, clock.monotonicMs(), (other) => other === name)
@@ -154,19 +150,16 @@ export class ClusterRequests {
 
   /** Queries the partition leaders once. Never rejects: each partition gets offsets or an error. */
   async offsets(snapshot: TopicSnapshot, queries: OffsetQueries): Promise<OffsetResults> {
+    const { view, topic } = snapshot
     const results = new Map<PartitionIndex, PartitionOffsets | VltavaError>()
     const byLeader = new Map<BrokerView, PartitionIndex[]>()
     for (const partition of queries.keys()) {
-      const leader = leaderOf(snapshot.view, snapshot.topic, partition)
-      const outdated = this.#staleLeaderError(
-        snapshot.topic,
-        partition,
-        snapshot.topic.partitions[partition]?.leaderEpoch,
-      )
+      const leader = leaderOf(view, topic, partition)
+      const outdated = this.#staleLeaderError(topic, partition, topic.partitions[partition]?.leaderEpoch)
       if (outdated !== null) {
         results.set(partition, outdated)
       } else if (leader === null) {
-        const detail = `Partition ${partition} of topic "${snapshot.topic.name}" has no leader at the moment.`
+        const detail = `Partition ${partition} of topic "${topic.name}" has no leader at the moment.`
         results.set(partition, new VltavaError('LEADER_NOT_AVAILABLE', detail))
       } else {
         byLeader.set(leader, [...(byLeader.get(leader) ?? []), partition])
@@ -178,7 +171,7 @@ export class ClusterRequests {
         for (const [i, partition] of partitions.entries()) {
           const response = responses[i]!
           const epoch = response instanceof VltavaError ? undefined : response.leaderEpoch
-          results.set(partition, this.#staleLeaderError(snapshot.topic, partition, epoch) ?? response)
+          results.set(partition, this.#staleLeaderError(topic, partition, epoch) ?? response)
         }
       }),
     )
@@ -202,8 +195,8 @@ export class ClusterRequests {
         const results = await this.offsets(snapshot, args.queriesFor(snapshot.topic))
         const errors = [...results.values()].filter((result) => result instanceof VltavaError)
         if (errors.length === 0) return results as ReadonlyMap<PartitionIndex, PartitionOffsets>
-        const final = errors.find((error) => retryAction(error) === 'fail')
-        if (final !== undefined) throw final
+        const nonRetriable = errors.find((error) => retryAction(error) === 'fail')
+        if (nonRetriable !== undefined) throw nonRetriable
         if (!(await this.#backOff(failures, endMs()))) throw errors[0]!
       }
     })
@@ -224,12 +217,10 @@ export class ClusterRequests {
   }): Promise<T> {
     const { clock, connections, settings } = this.#options
     const { partition } = args
-    return await withFreezeAwareDeadline(this.#options.clock, args.deadlineMs, async (endMs) => {
+    return await withFreezeAwareDeadline(clock, args.deadlineMs, async (endMs) => {
       for (let failures = 1; ; failures++) {
         const { view, topic } = await this.topic(args.topic, endMs())
-        const partitionsCount = topic.partitions.length
-        if (partition >= partitionsCount)
-          throw noSuchPartitionError(args.topic, { partition, partitionsCount })
+        requirePartitionExists(args.topic, partition, topic.partitions.length)
         try {
           const leader = leaderOf(view, topic, partition)
           if (leader === null)
@@ -238,8 +229,7 @@ export class ClusterRequests {
               `Partition ${partition} of "${args.topic}" has no leader.`,
             )
           const connection = await connections.dial(leader)
-          const remainingMs = Math.max(1, Math.ceil(endMs() - clock.monotonicMs()))
-          const timeoutMs = Math.min(remainingMs, settings.requestTimeoutMs)
+          const timeoutMs = Math.min(this.#remainingMs(endMs()), settings.requestTimeoutMs)
           const { leaderEpoch } = topic.partitions[partition]!
           return await args.request(connection, { topicId: topic.topicId, leaderEpoch, timeoutMs })
         } catch (thrown) {
@@ -252,11 +242,10 @@ export class ClusterRequests {
 
   /** Repeats the check until it returns true, throws, or the time is up. Never rejects with a VltavaError. */
   async pollUntilTrue(deadlineMs: number, check: (timeoutMs: number) => Promise<boolean>): Promise<void> {
-    const { clock, settings } = this.#options
+    const { settings } = this.#options
     try {
       for (let failures = 1; ; failures++) {
-        const remainingMs = Math.max(1, Math.ceil(deadlineMs - clock.monotonicMs()))
-        if (await check(Math.min(remainingMs, settings.requestTimeoutMs))) return
+        if (await check(Math.min(this.#remainingMs(deadlineMs), settings.requestTimeoutMs))) return
         if (!(await this.#backOff(failures, deadlineMs))) return
       }
     } catch (thrown) {
@@ -276,6 +265,10 @@ export class ClusterRequests {
     if (epoch >= newest) return null
     const detail = `Partition ${partition} of topic "${topic.name}" has a leader of epoch ${newest}; one of epoch ${epoch} does not count.`
     return new VltavaError('FENCED_LEADER_EPOCH', detail)
+  }
+
+  #remainingMs(deadlineMs: number): number {
+    return Math.max(1, Math.ceil(deadlineMs - this.#options.clock.monotonicMs()))
   }
 
   /** Sleeps before the next attempt. Returns false if no time is left for one, or the client is closing. */

@@ -18,8 +18,8 @@ import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { clusterMetadata, metadataChanged } from '../../protocol/cluster-metadata.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 
-type MetadataResponse = ResponseOf<typeof clusterMetadata>
-type MetadataChange = RequestOf<typeof metadataChanged>
+export type MetadataResponse = ResponseOf<typeof clusterMetadata>
+export type MetadataChange = RequestOf<typeof metadataChanged>
 type TopicMetadata = MetadataResponse['topics'][number]
 
 export interface BrokerView {
@@ -219,8 +219,7 @@ export class ClusterView {
   applyMetadataChange(change: MetadataChange): ReadonlySet<string> {
     const changed = new Set<string>()
     for (const { topicId, partition, leader, leaderEpoch } of change.partitions) {
-      const name = this.#namesById.get(topicId)
-      const topic = name === undefined ? undefined : this.#topics.get(name)
+      const topic = this.#topicById(topicId)
       const known = topic?.partitions[partition]
       if (topic === undefined || known === undefined || leaderEpoch <= known.leaderEpoch) continue
       const partitions = topic.partitions.with(partition, { ...known, leader, leaderEpoch })
@@ -234,10 +233,14 @@ export class ClusterView {
   needsRefreshAfter(change: MetadataChange): boolean {
     if (change.configuredTopics.some((topicId) => this.#namesById.has(topicId))) return true
     return change.partitions.some(({ topicId, partition }) => {
-      const name = this.#namesById.get(topicId)
-      const topic = name === undefined ? undefined : this.#topics.get(name)
+      const topic = this.#topicById(topicId)
       return topic !== undefined && partition >= topic.partitions.length
     })
+  }
+
+  #topicById(topicId: TopicId): TopicView | undefined {
+    const name = this.#namesById.get(topicId)
+    return name === undefined ? undefined : this.#topics.get(name)
   }
 
   #applyTopic(response: TopicMetadata, metadataOffset: MetadataOffset, nowMs: number): void {

@@ -8,12 +8,12 @@ import type { Connection } from '../../net/connection.ts'
 import { type HelloResponse, type OpenedConnection, openConnection } from '../../net/open-connection.ts'
 import { Router } from '../../net/router.ts'
 import { StuckConnectionReplacer } from '../../net/stuck-connection-replacer.ts'
-import type { RequestOf } from '../../protocol/api.ts'
 import { metadataChanged } from '../../protocol/cluster-metadata.ts'
 import { groupChanged } from '../../protocol/groups/membership.ts'
 import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
 import { closedError } from '../common/options.ts'
 import { ClientLogin } from './client-login.ts'
+import type { MetadataChange } from './cluster-view.ts'
 import { retryDelayMs } from './retry.ts'
 
 export interface BrokerAddress {
@@ -28,7 +28,7 @@ export interface ConnectionsOptions {
   readonly software: string
   /** Returns null until the first metadata response. */
   readonly clusterId: () => ClusterId | null
-  readonly onMetadataChange: (change: RequestOf<typeof metadataChanged>) => void
+  readonly onMetadataChange: (change: MetadataChange) => void
   readonly onGroupChanged: (memberId: string) => void
 }
 
@@ -49,7 +49,7 @@ export class Connections {
   readonly #entries = new Map<string, PoolEntry>()
   readonly #backoffSleeper: InterruptibleSleep
   readonly #abort = new AbortController()
-  readonly #stuckConnectionWatch: StuckConnectionReplacer
+  readonly #stuckConnectionReplacer: StuckConnectionReplacer
   readonly #login: ClientLogin | null
 
   constructor(options: ConnectionsOptions) {
@@ -57,7 +57,7 @@ export class Connections {
     const { auth, connectTimeoutMs: timeoutMs } = options.settings
     this.#login =
       auth === null ? null : new ClientLogin(auth, { environment: options.environment, timeoutMs })
-    this.#stuckConnectionWatch = new StuckConnectionReplacer(options.environment)
+    this.#stuckConnectionReplacer = new StuckConnectionReplacer(options.environment)
     this.#backoffSleeper = new InterruptibleSleep(options.environment.clock)
     this.#router = new Router(options.environment.log)
     this.#router.handle(metadataChanged, ({ body }) => {
@@ -77,8 +77,8 @@ export class Connections {
       return direct.connection
     }
     if (brokerId === null) return null
-    for (const link of this.#entries.values()) {
-      if (link.nodeId === brokerId && isOpen(link)) return link.connection
+    for (const entry of this.#entries.values()) {
+      if (entry.nodeId === brokerId && isOpen(entry)) return entry.connection
     }
     return null
   }
@@ -98,24 +98,24 @@ export class Connections {
     const open = this.connectedTo(address)
     if (open !== null) return open
     const { url, brokerId } = address
-    const link = this.#entryFor(url)
-    if (!isOpen(link)) {
-      link.dialing ??= this.#dial(link).finally(() => {
-        link.dialing = null
+    const entry = this.#entryFor(url)
+    if (!isOpen(entry)) {
+      entry.dialing ??= this.#dial(entry).finally(() => {
+        entry.dialing = null
       })
-      await link.dialing
+      await entry.dialing
     }
-    const { connection, nodeId } = link
+    const { connection, nodeId } = entry
     if (connection !== null && (brokerId === null || nodeId === brokerId)) return connection
-    const who = connection === null ? 'it closed the connection at once' : `node ${nodeId} answered`
-    throw new VltavaError('CONNECTION_FAILED', `${url} should be broker ${brokerId}, but ${who}.`)
+    const reason = connection === null ? 'it closed the connection at once' : `node ${nodeId} answered`
+    throw new VltavaError('CONNECTION_FAILED', `${url} should be broker ${brokerId}, but ${reason}.`)
   }
 
   /** Resolves once all connections are closed; requests in flight fail. */
   async close(): Promise<void> {
     this.#backoffSleeper.stop()
     this.#abort.abort()
-    this.#stuckConnectionWatch.stop()
+    this.#stuckConnectionReplacer.stop()
     this.#login?.close()
     const closing: Promise<unknown>[] = []
     for (const { connection, dialing } of this.#entries.values()) {
@@ -128,40 +128,44 @@ export class Connections {
   }
 
   #entryFor(url: string): PoolEntry {
-    let link = this.#entries.get(url)
-    if (link === undefined) {
-      link = { url, connection: null, nodeId: null, dialing: null, failures: 0, notBeforeMs: 0 }
-      this.#entries.set(url, link)
+    let entry = this.#entries.get(url)
+    if (entry === undefined) {
+      entry = { url, connection: null, nodeId: null, dialing: null, failures: 0, notBeforeMs: 0 }
+      this.#entries.set(url, entry)
     }
-    return link
+    return entry
   }
 
-  async #dial(link: PoolEntry): Promise<Connection> {
+  async #dial(entry: PoolEntry): Promise<Connection> {
     const { clock, log } = this.#options.environment
-    const waitMs = link.notBeforeMs - clock.monotonicMs()
+    const waitMs = entry.notBeforeMs - clock.monotonicMs()
     if (waitMs > 0) await this.#backoffSleeper.sleep(waitMs)
     if (this.#backoffSleeper.isStopped) throw closedError('client')
     try {
-      const { connection, server } = await this.#open(link, this.#abort.signal)
-      this.#onConnectionOpened(link, connection, server.nodeId)
+      const { connection, server } = await this.#open(entry, this.#abort.signal)
+      this.#onConnectionOpened(entry, connection, server.nodeId)
       return connection
     } catch (thrown) {
       const error = toVltavaError(thrown)
-      this.#backOff(link)
+      this.#backOff(entry)
       if (!this.#backoffSleeper.isStopped) {
-        log.debug('dial-failed', { url: link.url, failures: link.failures, detail: messageWithCauses(error) })
+        log.debug('dial-failed', {
+          url: entry.url,
+          failures: entry.failures,
+          detail: messageWithCauses(error),
+        })
       }
       throw error
     }
   }
 
-  async #open(link: PoolEntry, signal: AbortSignal): Promise<OpenedConnection> {
+  async #open(entry: PoolEntry, signal: AbortSignal): Promise<OpenedConnection> {
     const { environment, settings, software, clusterId } = this.#options
     const { clock, log, transport } = environment
     const logIn = this.#login === null ? undefined : await this.#login.prepare()
     const opened = await openConnection({
       transport,
-      url: link.url,
+      url: entry.url,
       router: this.#router,
       clock,
       log,
@@ -173,59 +177,59 @@ export class Connections {
       timeoutMs: settings.connectTimeoutMs,
       signal,
     })
-    const error = this.#unusableBrokerError(link, opened.server)
+    const error = this.#unusableBrokerError(entry, opened.server)
     if (error === null) return opened
     opened.connection.close()
     throw error
   }
 
-  async #openReplacement(link: PoolEntry, signal: AbortSignal): Promise<Connection> {
-    const { connection, server } = await this.#open(link, signal)
-    if (server.nodeId === link.nodeId) return connection
+  async #openReplacement(entry: PoolEntry, signal: AbortSignal): Promise<Connection> {
+    const { connection, server } = await this.#open(entry, signal)
+    if (server.nodeId === entry.nodeId) return connection
     connection.close()
-    throw new VltavaError('CONNECTION_FAILED', `${link.url} leads to node ${server.nodeId} by now.`)
+    throw new VltavaError('CONNECTION_FAILED', `${entry.url} leads to node ${server.nodeId} by now.`)
   }
 
-  #onConnectionOpened(link: PoolEntry, connection: Connection, nodeId: NodeId): void {
+  #onConnectionOpened(entry: PoolEntry, connection: Connection, nodeId: NodeId): void {
     const { clock, log } = this.#options.environment
     const openedAtMs = clock.monotonicMs()
     const handshakeResponses = connection.responseCount
-    link.connection = connection
-    link.nodeId = nodeId
-    log.debug('connected', { url: link.url, nodeId })
-    this.#stuckConnectionWatch.add({
+    entry.connection = connection
+    entry.nodeId = nodeId
+    log.debug('connected', { url: entry.url, nodeId })
+    this.#stuckConnectionReplacer.add({
       connection,
-      dial: (signal) => this.#openReplacement(link, signal),
-      onReplaced: (successor) => this.#onConnectionOpened(link, successor, nodeId),
+      dial: (signal) => this.#openReplacement(entry, signal),
+      onReplaced: (successor) => this.#onConnectionOpened(entry, successor, nodeId),
     })
     connection.onClose(({ code, reason }) => {
       // A connection that served requests resets the backoff, however short-lived it was.
-      if (connection.responseCount > handshakeResponses) link.failures = 0
-      if (link.connection !== connection) return
-      link.connection = null
+      if (connection.responseCount > handshakeResponses) entry.failures = 0
+      if (entry.connection !== connection) return
+      entry.connection = null
       // Reconnect immediately after a long-lived connection, but back off in a connect-and-close loop.
       const lastedMs = clock.monotonicMs() - openedAtMs
-      if (lastedMs >= this.#options.settings.retryBackoffMaxMs) link.failures = 0
-      else this.#backOff(link)
-      log.debug('disconnected', { url: link.url, nodeId, code, reason })
+      if (lastedMs >= this.#options.settings.retryBackoffMaxMs) entry.failures = 0
+      else this.#backOff(entry)
+      log.debug('disconnected', { url: entry.url, nodeId, code, reason })
     })
   }
 
-  #unusableBrokerError(link: PoolEntry, server: HelloResponse): VltavaError | null {
+  #unusableBrokerError(entry: PoolEntry, server: HelloResponse): VltavaError | null {
     if (this.#backoffSleeper.isStopped) return closedError('client')
     if (server.isBroker) return null
-    const detail = `Node ${server.nodeId} at ${link.url} is a controller only; give the addresses of brokers.`
+    const detail = `Node ${server.nodeId} at ${entry.url} is a controller only; give the addresses of brokers.`
     return new VltavaError('CONNECTION_FAILED', detail)
   }
 
-  #backOff(link: PoolEntry): void {
+  #backOff(entry: PoolEntry): void {
     const { environment, settings } = this.#options
-    link.failures++
-    const pauseMs = retryDelayMs(link.failures, settings, environment.random)
-    link.notBeforeMs = environment.clock.monotonicMs() + pauseMs
+    entry.failures++
+    const pauseMs = retryDelayMs(entry.failures, settings, environment.random)
+    entry.notBeforeMs = environment.clock.monotonicMs() + pauseMs
   }
 }
 
-function isOpen(link: PoolEntry): boolean {
-  return link.connection?.isOpen ?? false
+function isOpen(entry: PoolEntry): boolean {
+  return entry.connection?.isOpen ?? false
 }

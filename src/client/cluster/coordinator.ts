@@ -6,10 +6,10 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import { isSlowNetworkTimeout } from '../../net/request-table.ts'
-import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
-import type { metadataChanged } from '../../protocol/cluster-metadata.ts'
+import type { ResponseOf } from '../../protocol/api.ts'
 import { findCoordinator } from '../../protocol/groups/membership.ts'
 import type { ClientContext } from './client-context.ts'
+import type { MetadataChange } from './cluster-view.ts'
 import { retryAction, retryDelayMs } from './retry.ts'
 
 /** Timeout per attempt before the coordinator is rediscovered. */
@@ -104,7 +104,7 @@ export class Coordinator {
   }
 
   /** @returns whether the notification announces a new coordinator */
-  applyMetadataChange(change: RequestOf<typeof metadataChanged>): boolean {
+  applyMetadataChange(change: MetadataChange): boolean {
     const found = this.#currentCoordinator
     if (found === null) return false
     const update = change.partitions.find(
@@ -140,7 +140,7 @@ export class Coordinator {
     if (known?.topicId === found.topicId && known.leaderEpoch >= found.leaderEpoch) return known
     this.#currentCoordinator = found
     const detail = `Broker ${found.brokerId} has taken over group "${this.#groupId}".`
-    for (const end of this.#inFlightRejectCallbacks) end(new VltavaError('NOT_COORDINATOR', detail))
+    for (const reject of this.#inFlightRejectCallbacks) reject(new VltavaError('NOT_COORDINATOR', detail))
     this.#backoffSleeper.wake()
     return found
   }

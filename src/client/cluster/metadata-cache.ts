@@ -10,11 +10,9 @@ import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { TOPICS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import { tlsFailureCause } from '../../net/tls.ts'
-import type { RequestOf } from '../../protocol/api.ts'
-import type { metadataChanged } from '../../protocol/cluster-metadata.ts'
 import type { ResolvedClientSettings } from '../common/client-options.ts'
 import { type AnyBrokerSender, metadataRequest } from './any-broker.ts'
-import type { ClusterView, TopicView } from './cluster-view.ts'
+import type { ClusterView, MetadataChange, TopicView } from './cluster-view.ts'
 import { isAuthenticationError, retryDelayMs } from './retry.ts'
 
 /** Timeout per broker before the next one is tried. A healthy broker responds from memory within a millisecond. */
@@ -42,7 +40,7 @@ export class MetadataCache {
   #isRefreshInFlight = false
   /** Set if the metadata request in flight omits a newly used topic or predates a known change. */
   #needsAnotherRefresh = false
-  #timer: Timer | null = null
+  #refreshTimer: Timer | null = null
   #notBeforeMs = Number.NEGATIVE_INFINITY
   #failures = 0
   /** Consecutive responses that changed nothing; increases the backoff. */
@@ -50,19 +48,19 @@ export class MetadataCache {
   #lastFailure: VltavaError | null = null
   /** The last failure, if it was an authentication error. `retain` clears it, so that a new caller tries again. */
   #authError: VltavaError | null = null
-  readonly #processPauseDetector: ProcessFreezeDetector
+  readonly #freezeDetector: ProcessFreezeDetector
   #bootstrapStartExcludingPausesMs: number | null = null
   #isClosed = false
 
   constructor(options: MetadataCacheOptions) {
     this.#options = options
     this.view = options.view
-    this.#processPauseDetector = new ProcessFreezeDetector(options.clock)
+    this.#freezeDetector = new ProcessFreezeDetector(options.clock)
   }
 
   /** Total time that the process was paused while waiting for metadata. Metadata deadlines exclude it. */
   get frozenMs(): number {
-    return this.#processPauseDetector.frozenMs
+    return this.#freezeDetector.frozenMs
   }
 
   get #bootstrapStartMs(): number | null {
@@ -101,7 +99,7 @@ export class MetadataCache {
     if (this.view.unknownTopic(topic)?.error.code === 'TOPIC_AUTHORIZATION_FAILED')
       this.view.invalidate(topic)
     if (this.#isRefreshInFlight) this.#needsAnotherRefresh = true
-    else if (this.#failures === 0) this.#start()
+    else if (this.#failures === 0) this.#startRefresh()
     else this.requestRefresh()
   }
 
@@ -126,16 +124,16 @@ export class MetadataCache {
    */
   requestRefresh(tryLast: NodeId | null = null): void {
     if (tryLast !== null) this.#brokersToTryLast.add(tryLast)
-    if (this.#isClosed || this.#isRefreshInFlight || this.#timer !== null) return
+    if (this.#isClosed || this.#isRefreshInFlight || this.#refreshTimer !== null) return
     const waitMs = this.#notBeforeMs - this.#options.clock.monotonicMs()
     if (waitMs <= 0) {
-      this.#start()
+      this.#startRefresh()
       return
     }
-    this.#processPauseDetector.start()
-    this.#timer = this.#options.clock.setTimer(waitMs, () => {
-      this.#timer = null
-      this.#start()
+    this.#freezeDetector.start()
+    this.#refreshTimer = this.#options.clock.setTimer(waitMs, () => {
+      this.#refreshTimer = null
+      this.#startRefresh()
     })
   }
 
@@ -154,7 +152,7 @@ export class MetadataCache {
   }
 
   /** Applies a pushed notification. It does not describe added partitions or changed configs, so those trigger a refresh. */
-  applyMetadataChange(change: RequestOf<typeof metadataChanged>): void {
+  applyMetadataChange(change: MetadataChange): void {
     if (this.#isClosed) return
     if (this.view.needsRefreshAfter(change)) this.#requestNewerMetadata()
     const changed = this.view.applyMetadataChange(change)
@@ -166,16 +164,16 @@ export class MetadataCache {
 
   close(): void {
     this.#isClosed = true
-    this.#timer?.cancel()
-    this.#timer = null
-    this.#processPauseDetector.stop()
+    this.#refreshTimer?.cancel()
+    this.#refreshTimer = null
+    this.#freezeDetector.stop()
     this.#listeners.clear()
   }
 
   /** Forgets old failures (say, of an earlier serverless invocation), so that a new caller gets a fresh attempt. */
   #clearStaleFailures(): void {
     const { clock, settings } = this.#options
-    if (this.#failures === 0 || this.#isRefreshInFlight || this.#timer !== null) return
+    if (this.#failures === 0 || this.#isRefreshInFlight || this.#refreshTimer !== null) return
     if (clock.monotonicMs() < this.#notBeforeMs + settings.retryBackoffMaxMs) return
     this.#failures = 0
     this.#lastFailure = null
@@ -188,12 +186,12 @@ export class MetadataCache {
     else this.requestRefresh()
   }
 
-  #start(): void {
+  #startRefresh(): void {
     if (this.#isClosed || this.#isRefreshInFlight) return
-    this.#timer?.cancel()
-    this.#timer = null
+    this.#refreshTimer?.cancel()
+    this.#refreshTimer = null
     this.#isRefreshInFlight = true
-    this.#processPauseDetector.start()
+    this.#freezeDetector.start()
     this.#needsAnotherRefresh = false
     this.#refresh().then(
       () => this.#onRefreshDone(null),
@@ -233,7 +231,7 @@ export class MetadataCache {
   #onRefreshDone(failure: VltavaError | null): void {
     const { clock, random, settings, log } = this.#options
     this.#isRefreshInFlight = false
-    this.#processPauseDetector.stop()
+    this.#freezeDetector.stop()
     if (this.#isClosed) return
     this.#failures = failure === null ? 0 : this.#failures + 1
     this.#lastFailure = failure
@@ -250,7 +248,7 @@ export class MetadataCache {
     this.#notBeforeMs = clock.monotonicMs() + pauseMs
     const needsAnother = this.#needsAnotherRefresh
     this.#notify()
-    if (needsAnother && failure === null) this.#start()
+    if (needsAnother && failure === null) this.#startRefresh()
     else if (needsAnother) this.requestRefresh()
   }
 

@@ -78,9 +78,12 @@ function toPerPartitionPositions(value: unknown): ReadonlyMap<unknown, unknown> 
 }
 
 export function isStartPositions(value: unknown): boolean {
-  const map = toPerPartitionPositions(value)
-  if (map === null) return isStartPosition(value)
-  return map.size > 0 && [...map].every(([key, position]) => isNatural(key) && isStartPosition(position))
+  const byPartition = toPerPartitionPositions(value)
+  if (byPartition === null) return isStartPosition(value)
+  return (
+    byPartition.size > 0 &&
+    [...byPartition].every(([key, position]) => isNatural(key) && isStartPosition(position))
+  )
 }
 
 /**
@@ -97,17 +100,17 @@ export function startingPositions(
   },
 ): ReadonlyMap<PartitionIndex, StartPosition> {
   const { name, partitionsCount, chosen } = topic
-  const map = toPerPartitionPositions(starts) as ReadonlyMap<PartitionIndex, StartPosition> | null
+  const byPartition = toPerPartitionPositions(starts) as ReadonlyMap<PartitionIndex, StartPosition> | null
   const all = Array.from({ length: partitionsCount }, (_, i) => i)
-  const partitions = chosen ?? (map === null ? all : [...map.keys()])
+  const partitions = chosen ?? (byPartition === null ? all : [...byPartition.keys()])
   const positions = new Map<PartitionIndex, StartPosition>()
   for (const partition of partitions.toSorted((a, b) => a - b)) {
-    if (partition >= partitionsCount) throw noSuchPartitionError(name, { partition, partitionsCount })
-    const position = map === null ? (starts as StartPosition) : map.get(partition)
+    requirePartitionExists(name, partition, partitionsCount)
+    const position = byPartition === null ? (starts as StartPosition) : byPartition.get(partition)
     if (position === undefined) {
       throw new VltavaError(
         'INVALID_ARGUMENT',
-        `consumer: option "from" has no position for partition ${partition}, which is to be read; got ${showValue([...map!.keys()])}.`,
+        `consumer: option "from" has no position for partition ${partition}, which is to be read; got ${showValue([...byPartition!.keys()])}.`,
       )
     }
     positions.set(partition, position)
@@ -123,11 +126,18 @@ export function readsAllPartitions(
   return chosen === null && toPerPartitionPositions(starts) === null
 }
 
+export function requirePartitionExists(
+  topic: string,
+  partition: PartitionIndex,
+  partitionsCount: number,
+): void {
+  if (partition >= partitionsCount) throw noSuchPartitionError(topic, { partition, partitionsCount })
+}
+
 export function noSuchPartitionError(
   topic: string,
-  which: { readonly partition: PartitionIndex; readonly partitionsCount: number },
+  { partition, partitionsCount }: { readonly partition: PartitionIndex; readonly partitionsCount: number },
 ): VltavaError {
-  const { partition, partitionsCount } = which
   return new VltavaError(
     'UNKNOWN_TOPIC_OR_PARTITION',
     `Topic "${topic}" has no partition ${partition}; it has ${partitionsCount} (0 to ${partitionsCount - 1}).`,
@@ -138,8 +148,7 @@ export function noSuchPartitionError(
 export function toOffsetSpec(position: StartPosition): OffsetSpec | null {
   if (typeof position === 'number') return null
   if (position === 'beginning') return { type: 'earliest' }
-  if (position === 'end') return { type: 'latest' }
-  if ('last' in position) return { type: 'latest' }
+  if (position === 'end' || 'last' in position) return { type: 'latest' }
   if ('timestampMs' in position) return { type: 'timestamp', timestampMs: position.timestampMs }
   if ('offset' in position) return null
   return unreachable(position)

@@ -130,12 +130,12 @@ export class Accumulator {
     const next = batches[attempts.length]!
     // Full batches and retries do not linger.
     if (next !== batches.at(-1) || next.isSealed || retry.notBeforeMs !== 0) return retry.notBeforeMs
-    const lingeredMs = next.createdAtMs + this.#options.lingerMs
-    const latestMs = next.createdAtMs + PIPELINED_LINGER_MS
-    if (attempts.length > 0) return Math.max(lingeredMs, latestMs)
+    const lingerEndMs = next.createdAtMs + this.#options.lingerMs
+    const pipelinedLingerEndMs = next.createdAtMs + PIPELINED_LINGER_MS
+    if (attempts.length > 0) return Math.max(lingerEndMs, pipelinedLingerEndMs)
     // While keyless records are filling batch after batch, linger briefly: this one will be full soon too.
-    if (next !== this.#keylessSpilloverBatch || this.#inFlightRecords === 0) return lingeredMs
-    return Math.max(lingeredMs, Math.min(latestMs, this.#appendedAtMs + RECORD_BURST_MAX_GAP_MS))
+    if (next !== this.#keylessSpilloverBatch || this.#inFlightRecords === 0) return lingerEndMs
+    return Math.max(lingerEndMs, Math.min(pipelinedLingerEndMs, this.#appendedAtMs + RECORD_BURST_MAX_GAP_MS))
   }
 
   startAttempt(queue: PartitionQueue, leaderEpoch: LeaderEpoch): SendAttempt {
@@ -237,12 +237,15 @@ export class Accumulator {
     return 'appended'
   }
 
-  #startBatch(queue: PartitionQueue, entry: PendingRecord, lastBytes: number): ProducerBatch {
-    const batch = this.#newBatch(queue, entry.enqueuedAtMs, lastBytes)
+  #startBatch(queue: PartitionQueue, entry: PendingRecord, previousBatchBytes: number): ProducerBatch {
+    const batch = this.#newBatch(queue, entry.enqueuedAtMs, previousBatchBytes)
     const fits = batch.tryAppend(entry.record, entry.onSettled)
     assert(fits, 'an empty batch takes any record that is not too large')
     if (batch.sizeBytes > queue.topic.batchMaxBytes) requireCompressedFit(batch, queue.topic.batchMaxBytes)
-    this.#pushBatch(queue, batch)
+    queue.batches.push(batch)
+    this.#nextDeadlineMs = Math.min(this.#nextDeadlineMs, batch.deadlineMs)
+    this.#nonEmptyQueues.add(queue)
+    this.#updateSendable(queue)
     this.#countRecord(queue, batch, entry)
     return batch
   }
@@ -259,7 +262,7 @@ export class Accumulator {
     this.#appendedAtMs = enqueuedAtMs
   }
 
-  #newBatch(queue: PartitionQueue, createdAtMs: number, lastBytes: number): ProducerBatch {
+  #newBatch(queue: PartitionQueue, createdAtMs: number, previousBatchBytes: number): ProducerBatch {
     const { cpu, compression, batchBytes, deliveryTimeoutMs } = this.#options
     const { topic, partition } = queue
     const { batchMaxBytes } = topic
@@ -268,21 +271,14 @@ export class Accumulator {
       compression,
       maxBytes: Math.min(batchBytes, batchMaxBytes),
       singleRecordMaxBytes: compression === 'none' ? batchMaxBytes : BATCH_ABSOLUTE_MAX_BYTES,
-      buffer: this.#bufferPool.take(lastBytes),
+      buffer: this.#bufferPool.take(previousBatchBytes),
       // Add 1/8 headroom, because growing the buffer copies the batch.
-      expectedBytes: lastBytes + (lastBytes >> 3),
+      expectedBytes: previousBatchBytes + (previousBatchBytes >> 3),
       topic: topic.name,
       partition,
       createdAtMs,
       deadlineMs: createdAtMs + deliveryTimeoutMs,
     })
-  }
-
-  #pushBatch(queue: PartitionQueue, batch: ProducerBatch): void {
-    queue.batches.push(batch)
-    this.#nextDeadlineMs = Math.min(this.#nextDeadlineMs, batch.deadlineMs)
-    this.#nonEmptyQueues.add(queue)
-    this.#updateSendable(queue)
   }
 
   #updateSendable(queue: PartitionQueue): void {

@@ -55,9 +55,9 @@ export class DeliveryHistory {
     this.#maybeAppended = true
   }
 
-  couldNotSend(error: VltavaError, broker?: string): void {
+  couldNotSend(error: VltavaError, unreachableBroker?: string): void {
     this.#lastError = error
-    if (broker !== undefined) this.#unreachableBrokers.add(broker)
+    if (unreachableBroker !== undefined) this.#unreachableBrokers.add(unreachableBroker)
   }
 
   addUnreachableBroker(broker: string): void {
@@ -74,26 +74,16 @@ export class DeliveryHistory {
     if (this.#unreachableBrokers.size > 0)
       parts.push(`not reachable: ${[...this.#unreachableBrokers].join(', ')}`)
     parts.push(this.#describeOutcome())
-    return new VltavaError('DELIVERY_TIMEOUT', `${parts.join('; ')}.`, this.#errorOptions(last))
+    const options = { definite: this.isDefinitelyNotAppended, cause: last ?? undefined }
+    return new VltavaError('DELIVERY_TIMEOUT', `${parts.join('; ')}.`, options)
   }
 
   /** Wraps the error that permanently failed the batch with its partition and whether the outcome is known. */
   finalError(target: DeliveryTarget, error: VltavaError): VltavaError {
     const outcome = this.isDefinitelyNotAppended ? '' : ` (${this.#describeOutcome()})`
-    return new VltavaError(
-      error.code,
-      `${describeTarget(target)}: ${stripPeriod(error.message)}${outcome}.`,
-      {
-        ...this.#errorOptions(error),
-        retriable: error.retriable,
-      },
-    )
-  }
-
-  #errorOptions(cause: VltavaError | null): { readonly definite: boolean; readonly cause?: unknown } {
-    return cause === null
-      ? { definite: this.isDefinitelyNotAppended }
-      : { definite: this.isDefinitelyNotAppended, cause }
+    const detail = `${describeTarget(target)}: ${stripPeriod(error.message)}${outcome}.`
+    const options = { definite: this.isDefinitelyNotAppended, retriable: error.retriable, cause: error }
+    return new VltavaError(error.code, detail, options)
   }
 
   #describeOutcome(): string {

@@ -85,9 +85,9 @@ export class InFlightRequests {
    */
   hasCapacity(brokerId: NodeId, plannedBytes: number, quotaBytes: number = IN_FLIGHT_MAX_BYTES): boolean {
     const maxBytes = Math.min(quotaBytes, IN_FLIGHT_MAX_BYTES)
-    const load = this.#totalsByBroker.get(brokerId)
-    if (load === undefined) return plannedBytes < maxBytes
-    return load.bytes + plannedBytes < maxBytes && load.requests < IN_FLIGHT_MAX_REQUESTS
+    const totals = this.#totalsByBroker.get(brokerId)
+    if (totals === undefined) return plannedBytes < maxBytes
+    return totals.bytes + plannedBytes < maxBytes && totals.requests < IN_FLIGHT_MAX_REQUESTS
   }
 
   isIdle(brokerId: NodeId): boolean {
@@ -95,19 +95,19 @@ export class InFlightRequests {
   }
 
   sent(brokerId: NodeId, bytes: number): void {
-    const load = this.#totalsByBroker.get(brokerId)
-    if (load === undefined) {
+    const totals = this.#totalsByBroker.get(brokerId)
+    if (totals === undefined) {
       this.#totalsByBroker.set(brokerId, { bytes, requests: 1 })
     } else {
-      load.bytes += bytes
-      load.requests++
+      totals.bytes += bytes
+      totals.requests++
     }
   }
 
   ended(brokerId: NodeId, bytes: number): void {
-    const load = this.#totalsByBroker.get(brokerId)!
-    load.bytes -= bytes
-    load.requests--
-    if (load.requests === 0) this.#totalsByBroker.delete(brokerId)
+    const totals = this.#totalsByBroker.get(brokerId)!
+    totals.bytes -= bytes
+    totals.requests--
+    if (totals.requests === 0) this.#totalsByBroker.delete(brokerId)
   }
 }

@@ -145,17 +145,17 @@ export class ProduceResultHandler {
   }
 
   /** Schedules a retry for a batch that could not be sent at all. */
-  couldNotSend(queue: PartitionQueue, error: VltavaError, broker?: string): void {
+  couldNotSend(queue: PartitionQueue, error: VltavaError, unreachableBroker?: string): void {
     const { environment, accumulator, metadata, options } = this.#options
     const { clock, random } = environment
-    queue.batches[0]!.history.couldNotSend(error, broker)
+    queue.batches[0]!.history.couldNotSend(error, unreachableBroker)
     accumulator.reenqueue(queue, clock.monotonicMs() + queue.retry.nextBackoffMs(options, random))
     queue.topic.stickyPartitioner.switchFrom(queue.partition)
     metadata.requestRefresh()
   }
 
   /** Records an unreachable replica of the partition, so that a delivery error can name it. */
-  noteUnreachableReplica(queue: PartitionQueue, broker: string): void {
+  recordUnreachableReplica(queue: PartitionQueue, broker: string): void {
     queue.batches[0]?.history.addUnreachableBroker(broker)
   }
 

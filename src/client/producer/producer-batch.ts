@@ -151,12 +151,13 @@ export class ProducerBatch {
     this.#completeRecords(({ onSettled }) => invokeCallback(onSettled, error, null))
   }
 
-  #forEachRecord(call: (run: SameCallbackRecordRange, index: number) => void): void {
+  #forEachRecord(call: (range: SameCallbackRecordRange, index: number) => void): void {
     let index = 0
-    for (const run of this.#callbackRanges) for (let left = run.count; left > 0; left--) call(run, index++)
+    for (const range of this.#callbackRanges)
+      for (let left = range.count; left > 0; left--) call(range, index++)
   }
 
-  #completeRecords(call: (run: SameCallbackRecordRange, index: number) => void): void {
+  #completeRecords(call: (range: SameCallbackRecordRange, index: number) => void): void {
     assert(!this.#isSettled, 'a batch is settled once')
     this.#isSettled = true
     this.isSealed = true

@@ -15,11 +15,11 @@ export interface ProducerHealth {
 
 export function producerHealth(producer: {
   readonly accumulator: Accumulator
-  readonly unresolved: readonly TopicQueue[]
+  readonly topicsAwaitingMetadata: readonly TopicQueue[]
   readonly metadata: MetadataCache
   readonly nowMs: number
 }): ProducerHealth {
-  const { accumulator, unresolved, metadata, nowMs } = producer
+  const { accumulator, topicsAwaitingMetadata, metadata, nowMs } = producer
   let oldestMs = nowMs
   let lastError: VltavaError | null = null
   for (const { batches } of accumulator.nonEmptyQueues) {
@@ -28,7 +28,7 @@ export function producerHealth(producer: {
     oldestMs = createdAtMs
     lastError = history.lastError
   }
-  for (const { recordsAwaitingMetadata } of unresolved) {
+  for (const { recordsAwaitingMetadata } of topicsAwaitingMetadata) {
     const enqueuedAtMs = recordsAwaitingMetadata[0]?.enqueuedAtMs ?? nowMs
     if (enqueuedAtMs >= oldestMs) continue
     oldestMs = enqueuedAtMs

@@ -12,12 +12,13 @@ import type { ResolvedProducerOptions } from './producer-options.ts'
 /** The fraction of producer.id.expiration.ms that the client relies on. The rest is a margin for requests in transit. */
 const USABLE_ID_LIFETIME_FRACTION = 0.5
 
+/** Called when an init-producer-id request completes; `error` is null if the producer can continue. */
 type OnInitProducerIdDone = (broker: BrokerView, error: VltavaError | null) => void
 
 export class ProducerIds {
   readonly #environment: ClientEnvironment
   readonly #options: ResolvedProducerOptions
-  readonly #onResponse: OnInitProducerIdDone
+  readonly #onRequestDone: OnInitProducerIdDone
   /** Connections with an init-producer-id request in flight. Each leader is asked, so a hung broker blocks no other. */
   readonly #requestingConnections = new Set<Connection>()
   /** Connections to brokers that cannot allocate ids until all nodes are upgraded. */
@@ -30,11 +31,11 @@ export class ProducerIds {
   constructor(
     environment: ClientEnvironment,
     options: ResolvedProducerOptions,
-    onResponse: OnInitProducerIdDone,
+    onRequestDone: OnInitProducerIdDone,
   ) {
     this.#environment = environment
     this.#options = options
-    this.#onResponse = onResponse
+    this.#onRequestDone = onRequestDone
   }
 
   /** Whether batches on this connection are idempotent. Warns once if the broker is too old for idempotence. */
@@ -54,15 +55,15 @@ export class ProducerIds {
 
   /** Allocates an unused producer epoch. Without a valid producer id, it requests one from the broker and returns null. */
   nextEpoch(broker: BrokerView, connection: Connection): ProducerIdAndEpoch | null {
-    const identity = this.#unexpiredIdAndEpoch
-    if (identity === null) {
+    const idAndEpoch = this.#unexpiredIdAndEpoch
+    if (idAndEpoch === null) {
       this.#requestId(broker, connection)
       return null
     }
-    const { producerEpoch } = identity
+    const { producerEpoch } = idAndEpoch
     this.#nextIdAndEpoch =
-      producerEpoch === PRODUCER_EPOCH_MAX ? null : { ...identity, producerEpoch: producerEpoch + 1 }
-    return identity
+      producerEpoch === PRODUCER_EPOCH_MAX ? null : { ...idAndEpoch, producerEpoch: producerEpoch + 1 }
+    return idAndEpoch
   }
 
   /** Makes new sequences use a new producer id. */
@@ -93,14 +94,14 @@ export class ProducerIds {
           }
           this.#receivedAtMs = this.#environment.clock.monotonicMs()
         }
-        this.#onResponse(broker, null)
+        this.#onRequestDone(broker, null)
       },
       (thrown: unknown) => {
         this.#requestingConnections.delete(connection)
         const error = toVltavaError(thrown)
         const isTooOld = error.code === 'UNSUPPORTED_VERSION'
         if (isTooOld) this.#unsupportedConnections.add(connection)
-        this.#onResponse(broker, isTooOld ? null : error)
+        this.#onRequestDone(broker, isTooOld ? null : error)
       },
     )
   }

@@ -15,7 +15,7 @@ import type { ResolvedProducerOptions } from './producer-options.ts'
 import { RecordAppender } from './record-appender.ts'
 import { Sender } from './sender.ts'
 
-const CLOSE_OPTIONS = {
+export const CLOSE_OPTIONS = {
   timeoutMs: integerOption({ min: 0, max: 86_400_000, fallback: 30_000 }),
 } as const
 
@@ -50,8 +50,8 @@ export class Producer {
     this.#options = options
     this.#context = context
     this.#onClosed = producer.onClosed
-    this.#accumulator = new Accumulator({ ...options, cpu, random })
-    const accumulator = this.#accumulator
+    const accumulator = new Accumulator({ ...options, cpu, random })
+    this.#accumulator = accumulator
     this.#appender = new RecordAppender({ clock, cpu, log, metadata, accumulator, options })
     this.#bufferWaiters = new BufferWaiters({ clock, ...options })
     this.#sender = new Sender({
@@ -90,7 +90,7 @@ export class Producer {
     const { environment, metadata } = this.#context
     return producerHealth({
       accumulator: this.#accumulator,
-      unresolved: this.#appender.topicsAwaitingMetadata(),
+      topicsAwaitingMetadata: this.#appender.topicsAwaitingMetadata(),
       metadata,
       nowMs: environment.clock.monotonicMs(),
     })

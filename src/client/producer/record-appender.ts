@@ -10,7 +10,7 @@ import { type RecordHeader, type RecordInput, recordSizeBytes } from '../../reco
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../cluster/cluster-view.ts'
 import type { MetadataCache } from '../cluster/metadata-cache.ts'
 import { noSuchPartitionError } from '../cluster/start-position.ts'
-import { requireObject, showValue } from '../common/options.ts'
+import { isNatural, requireObject, showValue } from '../common/options.ts'
 import type { OnSettled, ProducerHeader, ProducerRecord } from '../common/records.ts'
 import {
   DEPENDS_ON_HEADER,
@@ -61,13 +61,15 @@ export class RecordAppender {
     this.#readClocks()
     const { dependsOn = null } = requireObject(input, 'a record')
     this.#unknownFieldWarner.check(input)
-    const marks = dependsOn === null ? undefined : parseToken(dependsOn)
+    const positions = dependsOn === null ? undefined : parseToken(dependsOn)
     const record =
-      marks === undefined ? this.#encode(input) : this.#withDependsOnHeader(marks, this.#encode(input))
+      positions === undefined
+        ? this.#encode(input)
+        : this.#withDependsOnHeader(positions, this.#encode(input))
     const recordBytes = recordSizeBytes(record)
     if (!accumulator.hasCapacity(recordBytes)) {
       const { bufferBytes } = options
-      if (recordBytes > bufferBytes) throw exceedsBufferError(input.topic, { recordBytes, bufferBytes })
+      if (recordBytes > bufferBytes) throw exceedsBufferError(input.topic, recordBytes, bufferBytes)
       this.#rejectedBytes = recordBytes
       return false
     }
@@ -77,7 +79,7 @@ export class RecordAppender {
       record,
       recordBytes,
       partition: input.partition ?? null,
-      dependsOn: marks,
+      dependsOn: positions,
       enqueuedAtMs: this.#monotonicMs,
       onSettled,
     }
@@ -235,7 +237,7 @@ export class RecordAppender {
         'DELIVERY_TIMEOUT',
         `Topic "${topic.name}": no metadata of the topic within ${this.#metadataWaitMs} ms (${setting}); ${why}; ` +
           'the outcome is definite: never sent.',
-        { definite: true, ...(last === null ? {} : { cause: last }) },
+        { definite: true, cause: last ?? undefined },
       ),
     )
   }
@@ -243,7 +245,7 @@ export class RecordAppender {
   #encode(input: ProducerRecord): RecordInput {
     const { cpu } = this.#options
     const { key = null, value, headers, partition, timestampMs = this.#wallMs } = input
-    if (partition !== undefined && !(Number.isSafeInteger(partition) && partition >= 0)) {
+    if (partition !== undefined && !isNatural(partition)) {
       throw invalidFieldError('partition', 'an integer from 0', partition)
     }
     return {
@@ -254,8 +256,8 @@ export class RecordAppender {
     }
   }
 
-  #withDependsOnHeader(marks: readonly TokenPosition[], record: RecordInput): RecordInput {
-    const header = { key: DEPENDS_ON_HEADER, value: this.#options.cpu.encodeUtf8(formatToken(marks)) }
+  #withDependsOnHeader(positions: readonly TokenPosition[], record: RecordInput): RecordInput {
+    const header = { key: DEPENDS_ON_HEADER, value: this.#options.cpu.encodeUtf8(formatToken(positions)) }
     return { ...record, headers: [...(record.headers ?? []), header] }
   }
 
@@ -299,11 +301,7 @@ function copyBytes(bytes: Uint8Array | null): Uint8Array | null {
   return bytes === null ? null : new Uint8Array(bytes)
 }
 
-function exceedsBufferError(
-  topic: string,
-  sizes: { readonly recordBytes: number; readonly bufferBytes: number },
-): VltavaError {
-  const { recordBytes, bufferBytes } = sizes
+function exceedsBufferError(topic: string, recordBytes: number, bufferBytes: number): VltavaError {
   return new VltavaError(
     'RECORD_TOO_LARGE',
     `Topic "${topic}": the record takes ${recordBytes} bytes, and the buffer of the producer (bufferBytes) holds ${bufferBytes}.`,

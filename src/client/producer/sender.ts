@@ -101,13 +101,13 @@ export class Sender {
     const { accumulator } = this.#options
     // Each pass sends at most one batch per partition, which keeps its batches in order.
     for (let queues = [...accumulator.sendableQueues]; queues.length > 0; ) {
-      const dispatches = new Map<NodeId, BrokerBatches>()
+      const byBroker = new Map<NodeId, BrokerBatches>()
       const isDue = (queue: PartitionQueue): boolean =>
         accumulator.sendableQueues.has(queue) && accumulator.dueMs(queue) <= nowMs
       const sending: PartitionQueue[] = []
       for (const queue of queues)
-        if (isDue(queue) && this.#addToLeaderBatches(queue, dispatches, nowMs)) sending.push(queue)
-      for (const dispatch of dispatches.values()) this.#send(dispatch, nowMs)
+        if (isDue(queue) && this.#addToLeaderBatches(queue, byBroker, nowMs)) sending.push(queue)
+      for (const brokerBatches of byBroker.values()) this.#send(brokerBatches, nowMs)
       queues = sending.filter(({ attempts }) => attempts.length > 0)
     }
     let earliestMs = Number.POSITIVE_INFINITY
@@ -120,41 +120,41 @@ export class Sender {
   }
 
   /** Adds the partition's next batch to those to send to its leader. Returns false if it cannot be sent now. */
-  #addToLeaderBatches(queue: PartitionQueue, dispatches: Map<NodeId, BrokerBatches>, nowMs: number): boolean {
+  #addToLeaderBatches(queue: PartitionQueue, byBroker: Map<NodeId, BrokerBatches>, nowMs: number): boolean {
     const { accumulator, connections, options } = this.#options
     const broker =
       queue.attempts.length === 0 ? this.#findLeader(queue, nowMs) : this.#leaderIfUnchanged(queue, nowMs)
     if (broker === null) return false
-    let dispatch = dispatches.get(broker.brokerId)
-    if (dispatch === undefined) {
+    let brokerBatches = byBroker.get(broker.brokerId)
+    if (brokerBatches === undefined) {
       const connection = connections.connectedTo(broker)
       if (connection === null) {
         if (queue.attempts.length === 0) this.loop.dial(broker)
         return false
       }
       const uploadCapacityBytes = connection.transferMonitor?.uploadCapacityBytes ?? Number.POSITIVE_INFINITY
-      dispatch = { broker, connection, batches: [], uploadCapacityBytes, bytes: 0 }
-      dispatches.set(broker.brokerId, dispatch)
+      brokerBatches = { broker, connection, batches: [], uploadCapacityBytes, bytes: 0 }
+      byBroker.set(broker.brokerId, brokerBatches)
     }
     this.#throttles.extendDeadlines(queue, options.deliveryTimeoutMs)
-    const quotaBytes = this.#throttles.allowedBytes(dispatch.connection, nowMs)
+    const quotaBytes = this.#throttles.allowedBytes(brokerBatches.connection, nowMs)
     if (quotaBytes === 0) return false
-    if (!this.#hasUploadCapacity(dispatch)) {
-      const link = dispatch.connection.transferMonitor!
-      this.#deadlines.restart(queue, link.uploadProgressAtMs)
-      link.onUploadCapacity(this.#wake)
+    if (!this.#hasUploadCapacity(brokerBatches)) {
+      const monitor = brokerBatches.connection.transferMonitor!
+      this.#deadlines.restart(queue, monitor.uploadProgressAtMs)
+      monitor.onUploadCapacity(this.#wake)
       return false
     }
-    if (!this.#hasCapacity(dispatch, quotaBytes)) {
-      if (options.acks === 0) this.#wakeOnceDrained(dispatch.connection)
+    if (!this.#hasCapacity(brokerBatches, quotaBytes)) {
+      if (options.acks === 0) this.#wakeOnceDrained(brokerBatches.connection)
       return false
     }
-    if (!this.#assignSequence(queue, dispatch, nowMs)) return false
+    if (!this.#assignSequence(queue, brokerBatches, nowMs)) return false
     const { leaderEpoch } = queue.view!
     const attempt = accumulator.startAttempt(queue, leaderEpoch)
     const bytes = attempt.batch.bytes()
-    dispatch.batches.push({ attempt, bytes, topicId: queue.topic.view!.topicId, leaderEpoch })
-    dispatch.bytes += bytes.length
+    brokerBatches.batches.push({ attempt, bytes, topicId: queue.topic.view!.topicId, leaderEpoch })
+    brokerBatches.bytes += bytes.length
     return true
   }
 
@@ -164,7 +164,7 @@ export class Sender {
     const { topic, partition } = queue
     const { name, view } = topic
     if (view === null) {
-      this.#topicIsMissing(queue, nowMs)
+      this.#handleMissingTopic(queue, nowMs)
       return null
     }
     metadata.refreshIfOld(view, nowMs)
@@ -202,9 +202,9 @@ export class Sender {
         return false
       }
       if (sequence.needsNewEpoch(batches[0]!, nowMs)) {
-        const identity = this.#producerIds.nextEpoch(broker, connection)
-        if (identity === null) return false
-        sequence.restart(identity, batches)
+        const idAndEpoch = this.#producerIds.nextEpoch(broker, connection)
+        if (idAndEpoch === null) return false
+        sequence.restart(idAndEpoch, batches)
       }
     }
     sequence.assignSequence(batches[attempts.length]!, nowMs)
@@ -287,7 +287,7 @@ export class Sender {
     this.loop.wake()
   }
 
-  #topicIsMissing(queue: PartitionQueue, nowMs: number): void {
+  #handleMissingTopic(queue: PartitionQueue, nowMs: number): void {
     const { appender } = this.#options
     const { topic } = queue
     const error = appender.missingTopicError(topic, nowMs)
@@ -314,7 +314,7 @@ export class Sender {
         this.#resultHandler.couldNotSend(queue, error, name)
         this.#dialOtherReplicas(view)
       } else if (view?.replicas.includes(broker.brokerId) === true) {
-        this.#resultHandler.noteUnreachableReplica(queue, name)
+        this.#resultHandler.recordUnreachableReplica(queue, name)
       }
     }
   }

@@ -69,9 +69,9 @@ export class Throttles {
     const stopListening = connection.onThrottle((apiKey, throttleMs) => {
       if (apiKey !== produce.key) return
       const nowMs = clock.monotonicMs()
-      if (nowMs >= watched.untilMs + POST_THROTTLE_COOLDOWN_MS)
+      if (nowMs >= state.untilMs + POST_THROTTLE_COOLDOWN_MS)
         log.info('producer-throttled', { remoteAddress: connection.remoteAddress, throttleMs })
-      watched.untilMs = nowMs + throttleMs
+      state.untilMs = nowMs + throttleMs
       this.#onChange()
     })
     const stopWaiting = connection.onClose(() => {
@@ -82,8 +82,8 @@ export class Throttles {
       stopListening()
       stopWaiting()
     }
-    const watched: ThrottleState = { untilMs: Number.NEGATIVE_INFINITY, stop }
-    this.#stateByConnection.set(connection, watched)
-    return watched
+    const state: ThrottleState = { untilMs: Number.NEGATIVE_INFINITY, stop }
+    this.#stateByConnection.set(connection, state)
+    return state
   }
 }

@@ -121,17 +121,14 @@ export class TopicQueue {
   }
 
   queue(partition: PartitionIndex): PartitionQueue {
-    const known = this.#queues[partition]
-    if (known !== undefined) return known
-    const queue = new PartitionQueue(this, partition)
-    this.#queues[partition] = queue
-    return queue
+    this.#queues[partition] ??= new PartitionQueue(this, partition)
+    return this.#queues[partition]
   }
 
   /** The queue for the next keyless record. Requires topic metadata. */
   stickyQueue(random: Random): PartitionQueue {
     const { partitions, available } = this.#view!
-    const choice = { partitionsCount: partitions.length, available, loadBytes: this.loadBytes, random }
+    const choice = { partitionsCount: partitions.length, available, loadBytes: this.#loadBytes, random }
     return this.queue(this.stickyPartitioner.partition(choice))
   }
 
@@ -142,5 +139,6 @@ export class TopicQueue {
     )
   }
 
-  readonly loadBytes = (partition: PartitionIndex): number => this.#queues[partition]?.bufferedBytes ?? 0
+  /** Bytes that a partition has buffered, including those in flight. */
+  readonly #loadBytes = (partition: PartitionIndex): number => this.#queues[partition]?.bufferedBytes ?? 0
 }
