@@ -119,7 +119,6 @@ async function drain(id: string, options: DrainOptions, terminal: Terminal): Pro
   })
 }
 
-/** Moves all replicas off a broker, polling until it is empty or no reassignment can make progress. */
 async function drainAll(
   client: Client,
   wanted: { readonly broker: number; readonly movesMax: number },

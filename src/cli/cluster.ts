@@ -225,7 +225,6 @@ async function up(options: UpOptions, terminal: Terminal): Promise<number> {
   return reportExitsUntilInterrupted(cluster, terminal)
 }
 
-/** Waits for an interrupt, and reports brokers that exit on their own. */
 async function reportExitsUntilInterrupted(cluster: LocalCluster, terminal: Terminal): Promise<number> {
   const alive = new Set(cluster.nodes)
   while (!terminal.interrupted.aborted && alive.size > 0) {
@@ -247,7 +246,7 @@ async function reportExitsUntilInterrupted(cluster: LocalCluster, terminal: Term
   return EXIT.done
 }
 
-/** Queries the running brokers for the cluster state. A running broker that does not respond is shown as fenced. */
+/** A running broker that does not respond is reported as fenced. */
 export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatus> {
   const running = cluster.nodes.filter((node) => cluster.isRunning(node))
   const described =

@@ -1,4 +1,3 @@
-// vltava completion: generates shell completion scripts from the command definitions.
 import { Command } from 'commander'
 import { type CommandEntry, type ConfigureCommand, commandName } from './terminal/command-entry.ts'
 import { EXIT, type Terminal, UsageError } from './terminal/terminal.ts'

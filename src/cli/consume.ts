@@ -1,4 +1,3 @@
-// vltava consume: prints records of one or several topics to standard output.
 import type { Command } from 'commander'
 import { printable } from '../base/printable.ts'
 import type { Client } from '../client/client.ts'
@@ -196,10 +195,7 @@ function openConsumer(
 const NULL_TEXT = Buffer.from('NULL')
 const EMPTY = new Uint8Array(0)
 
-/**
- * Builds the function that formats records for stdout. Control characters are escaped on a TTY; pipes and files get raw bytes.
- * @throws UsageError
- */
+/** Returns a formatter of records for stdout. It escapes control characters on a TTY; pipes and files get raw bytes. */
 export function createRenderer(
   options: Pick<ConsumeOptions, 'delimiter' | 'format' | 'json' | 'keySeparator' | 'null'>,
   { isTty = false }: { readonly isTty?: boolean } = {},

@@ -69,7 +69,7 @@ async function runDemoCommand(
 const LINES_MAX = 500_000
 const TEXT_MAX_BYTES = 64 * 1024 * 1024
 
-/** Reads the input lines the same way as `produce --file`. @throws UsageError */
+/** Reads the input lines the same way as `produce --file`. */
 export async function readLines(file: string | undefined): Promise<readonly Uint8Array[]> {
   const path = file ?? packageFile('docs/demo-text.txt')
   const lines: Uint8Array[] = []

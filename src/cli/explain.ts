@@ -79,7 +79,7 @@ interface LoadedHistory {
   readonly startOffset: MetadataOffset
 }
 
-/** @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION if the partition is in neither the current metadata nor the log */
+/** Throws UNKNOWN_TOPIC_OR_PARTITION if the partition is in neither the current metadata nor the metadata log. */
 export async function loadHistory(client: Client, topic: string, partition: number): Promise<LoadedHistory> {
   const { startOffset, batches } = await readAll(client)
   const current = await findTopic(client, topic)

@@ -53,10 +53,7 @@ function inheritSettings(command: Command): void {
   }
 }
 
-/**
- * Runs a command and returns its exit code.
- * @param args the arguments after the program name
- */
+/** Runs a command and returns its exit code. `args` excludes the program name. */
 export async function runCommand(args: readonly string[], terminal: Terminal): Promise<number> {
   let exitCode: number = EXIT.done
   try {
@@ -89,7 +86,7 @@ function exitCodeOf(thrown: unknown, terminal: Terminal): number {
   return error.code === 'INVALID_ARGUMENT' || error.code === 'INVALID_CONFIG' ? EXIT.usage : EXIT.failed
 }
 
-/** Runs the CLI; called by bin/vltava.cjs. */
+/** Called by bin/vltava.cjs. */
 export async function main(args: readonly string[]): Promise<void> {
   process.exitCode = await runCommand(args, processTerminal())
 }

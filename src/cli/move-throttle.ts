@@ -1,5 +1,4 @@
-// The replication throttle of `vltava partition reassign --throttle`. It is set cluster-wide, and removed once no reassignment is
-// in progress.
+// The cluster-wide replication throttle of `vltava partition reassign --throttle`.
 import type { ConfigDescription } from '../client/admin/config-calls.ts'
 import type { OngoingReassignment } from '../client/admin/reassign-calls.ts'
 import { THROTTLE_SETTINGS, throttleConfigs } from '../model/reassignment-throttle.ts'
@@ -23,7 +22,7 @@ export interface ThrottleAdmin {
 /** The replication throttle was not set (`none`), stays for ongoing reassignments (`kept`), or was just `removed`. */
 export type ThrottleState = 'none' | 'kept' | 'removed'
 
-/** Parses --throttle into bytes per second. @throws UsageError */
+/** Parses --throttle into bytes per second. */
 export function parseThrottle(text: string): number {
   return parseInteger(text, { option: '--throttle', min: RATE_MIN, max: Number.MAX_SAFE_INTEGER - 1 })
 }

@@ -1,4 +1,3 @@
-// vltava produce: sends records from the command line, a file or standard input.
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import type { Command } from 'commander'

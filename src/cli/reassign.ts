@@ -98,7 +98,7 @@ async function start(
   return { results, throttle: request.throttle === null ? 'none' : 'kept' }
 }
 
-/** Parses --throttle into bytes per second; null if absent. @throws UsageError unless the command starts a reassignment */
+/** Parses --throttle into bytes per second; null if absent. It is only valid when starting a reassignment. */
 export function parseThrottleOption(
   options: Pick<ReassignOptions, 'throttle' | 'list' | 'verify' | 'cancel'>,
 ): number | null {

@@ -110,9 +110,7 @@ async function serve(options: ServeOptions, terminal: Terminal): Promise<number>
   return EXIT.done
 }
 
-/**
- * The default Kafka port: disabled (-1) if the node has peers; otherwise 9092, or any free port (0) if its own port is near 9092.
- */
+/** Disabled (-1) if the node has peers; otherwise 9092, or any free port (0) if the node's own port is near 9092. */
 function defaultKafkaPortOf({ peers, integers }: NodeConfig): number {
   if (peers !== null) return -1
   return Math.abs(integers['listener.port'] - KAFKA_PORT) < NEARBY_PORT_RANGE ? 0 : KAFKA_PORT

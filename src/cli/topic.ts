@@ -1,4 +1,3 @@
-// vltava topic create | alter | list | describe | delete | delete-records
 import type { Command } from 'commander'
 import type { Admin, TopicDescription } from '../client/admin/admin.ts'
 import { offlineReason } from '../client/cluster/cluster-view.ts'

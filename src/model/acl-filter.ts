@@ -10,10 +10,7 @@ export type AclQuery = { readonly [Field in Exclude<keyof Acl, 'pattern'>]: Acl[
   readonly pattern: AclPattern | 'match' | null
 }
 
-/**
- * Returns a predicate for the ACLs that match the filter.
- * @param stored a prebuilt index of the ACL principals, to speed up many filters
- */
+/** `stored` is an optional index of the principals in all ACLs, which speeds up matching many filters. */
 export function aclMatcher(query: AclQuery, stored?: PrincipalIndex): (acl: Acl) => boolean {
   const { resource, principal, host, operation, permission } = withCanonicalHost(query)
   const isPrincipal = principal === null ? null : principalMatcher(principal, stored)

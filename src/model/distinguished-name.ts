@@ -68,10 +68,7 @@ const ATTRIBUTE = String.raw`(${TYPE}) *= *(?:"((?:\\.|[^\\"])*)" *|((?:\\.|[^\\
 const CHARACTER_BYTES: Readonly<Record<number, number>> = { 18: 1, 19: 1, 20: 1, 22: 1, 26: 1, 28: 4, 30: 2 }
 const UTF8_STRING_TAG = 0x0c
 
-/**
- * Parses a certificate subject; returns null if it is malformed.
- * @param uid how to read `uid`: OpenSSL means uniqueIdentifier by it, all other tools the user id
- */
+/** Returns null if the subject is malformed. The attribute `uid` means uniqueIdentifier to OpenSSL, and the user id in LDAP. */
 export function parseDistinguishedName(text: string, uid: 'openssl' | 'ldap'): DistinguishedName | null {
   const source = text.startsWith('/') ? fromSlashForm(text) : text
   const attribute = new RegExp(ATTRIBUTE, 'isy')

@@ -35,10 +35,7 @@ export function topicsOfGroup({ positions, members }: GroupTopics): ReadonlyMap<
   return new Map(all.map(({ topicId, topic }) => [topicId, topic]))
 }
 
-/**
- * The committed offset for every partition of the group's topics, sorted. Includes partitions without a commit, which have lag
- * too.
- */
+/** The committed offsets of the group's topics, sorted. Includes partitions without a commit, which have lag too. */
 export function groupOffsets(
   group: GroupTopics,
   partitionsCount: (topicId: TopicId) => number,

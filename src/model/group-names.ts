@@ -22,7 +22,6 @@ export const GROUP_NAME_PATTERN = {
   meaning: `1 to ${GROUP_NAME_MAX_CHARACTERS} characters without control characters`,
 } as const
 
-/** @throws VltavaError INVALID_GROUP_ID */
 export function checkGroupId(groupId: string): string {
   if (groupId.length <= GROUP_NAME_MAX_CHARACTERS && GROUP_NAME_PATTERN.regex.test(groupId)) return groupId
   const shown = JSON.stringify(groupId.length > 60 ? `${groupId.slice(0, 60)}...` : groupId)

@@ -78,7 +78,7 @@ export interface MemoryUse {
 /** Memory set aside for the Node runtime and in-flight traffic. */
 const RESERVED_BYTES = 192 * MIB
 
-/** @param memoryMaxBytes the memory limit of the process; may be Infinity */
+/** `memoryMaxBytes` is the memory limit of the process, and may be Infinity. */
 export function budgetBytes(name: MemoryBudgetName, memoryMaxBytes: number): number {
   const { relativeTo, divisor, maxBytes } = MEMORY_BUDGETS[name]
   const spareBytes = Math.max(memoryMaxBytes - RESERVED_BYTES, memoryMaxBytes / 4)

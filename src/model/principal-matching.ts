@@ -57,7 +57,7 @@ export class PrincipalIndex {
     return this.#withSpellings(client, key === null ? [] : [key])
   }
 
-  /** The configured name comes first in the result. */
+  /** The configured name itself, followed by the other spellings of the same certificate subject. */
   spellingsOf(configured: string): readonly string[] {
     return this.#withSpellings(configured, subjectKeys(configured))
   }

@@ -12,7 +12,6 @@ export const RACK_PATTERN = {
 /** null if the broker has no rack. */
 export const rackSchema = withOmittedFallback(nullable(text(RACK_MAX_CHARACTERS)), null)
 
-/** Validates the rack in a broker registration. @throws VltavaError INVALID_REQUEST */
 export function checkRack(brokerId: NodeId, rack: string | null): void {
   if (rack === null || RACK_PATTERN.regex.test(rack)) return
   throw new VltavaError(

@@ -3,11 +3,7 @@ import { OFFSETS_TOPIC } from './group-names.ts'
 import type { TopicName } from './ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from './limits.ts'
 
-/**
- * Checks a topic name by Kafka's rule: 1 to 249 of the characters a-z A-Z 0-9 . _ -, not "." or "..". A name that
- * starts with "__" is reserved for internal topics, one that starts with "-" would read as an option of a command.
- * @throws VltavaError INVALID_TOPIC
- */
+/** Applies Kafka's rules, and also rejects a leading "__" (internal topics) or "-" (it would read as a CLI option). */
 export function checkTopicName(name: string): TopicName {
   const problem = topicNameValidationError(name)
   if (problem !== null) throw new VltavaError('INVALID_TOPIC', problem)

@@ -55,10 +55,7 @@ export function parseAcls(options: AclOptions): readonly Acl[] {
   })
 }
 
-/**
- * Builds ACL filters; an omitted flag matches everything.
- * @param pattern the default pattern type for names without a wildcard
- */
+/** Builds ACL filters; an omitted flag matches everything. `pattern` is the default for names without a wildcard. */
 export function parseFilters(options: AclOptions, pattern: 'literal' | 'match'): readonly AclFilter[] {
   const principals = [
     ...(options.principal ?? []).map((name) => ({ principal: parsePrincipal(name) })),

@@ -84,10 +84,7 @@ async function add(options: Options, terminal: Terminal): Promise<number> {
   return EXIT.done
 }
 
-/**
- * Warns about a principal whose certificate subject is malformed or in reverse order, as OpenSSL prints it by default. It cannot
- * be corrected silently, because the reversed order is a different valid subject.
- */
+/** Warns of a malformed or reversed certificate subject. It is not corrected: the reverse is a different valid subject. */
 function certificateSubjectWarning(principal: string): string | null {
   const [, label, text = ''] = /^User:(subject *[=:] *)?(.*)$/is.exec(principal) ?? []
   if (!text.includes('=')) return null

@@ -21,7 +21,7 @@ export interface WriteRun {
   readonly producers: readonly Pick<Producer, 'enqueue' | 'writable' | 'flush'>[]
 }
 
-/** @throws VltavaError the error of the first failed record */
+/** Rejects with the error of the first failed record. */
 export function runProduce(run: WriteRun, stats: BenchStats): Promise<void> {
   return sendLoad(run, {
     stats,
@@ -31,7 +31,7 @@ export function runProduce(run: WriteRun, stats: BenchStats): Promise<void> {
   })
 }
 
-/** @param consumer must be positioned at the end of the topic; it is closed afterwards */
+/** The consumer must start at the end of the topic, and is closed afterwards. */
 export async function runLatency(
   run: WriteRun,
   {

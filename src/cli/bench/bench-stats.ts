@@ -15,7 +15,7 @@ export interface BenchResult {
   readonly latency: LatencySummary | null
 }
 
-/** The counters of one benchmark run. Timing starts at construction. */
+/** Timing starts at construction. */
 export class BenchStats {
   records = 0
   bytes = 0
@@ -56,7 +56,6 @@ export function progressText(figures: BenchResult): string {
   return rateText(figures) + (figures.latency === null ? '' : `, p99 ${msText(figures.latency.p99Ms)}`)
 }
 
-/** @param goal the label for when a record counts as complete, such as "acknowledged" */
 export function reportText(figures: BenchResult, goal: string): string {
   const { latency, failed } = figures
   const lines = [

@@ -1,4 +1,3 @@
-// A latency histogram in constant memory.
 import { createHistogram } from 'node:perf_hooks'
 
 export interface LatencySummary {

@@ -1,5 +1,4 @@
-// The cluster under a chaos test: real processes whose connections, including those of clients, pass through fault-injecting
-// proxies.
+// The cluster of a chaos test: real processes whose peer and client connections pass through fault-injecting proxies.
 import { setTimeout as delay } from 'node:timers/promises'
 import { freePorts } from '../local/free-ports.ts'
 import { lastLines } from '../local/last-lines.ts'
@@ -73,7 +72,6 @@ export class ChaosCluster {
     return this.#unexpectedExits
   }
 
-  /** Nodes that did not stop within 30 s of SIGTERM. */
   get nodesKilledAfterStopTimeout(): readonly number[] {
     return this.#nodesKilledAfterStopTimeout
   }
@@ -144,7 +142,7 @@ export class ChaosCluster {
     this.#removeExitHook()
   }
 
-  /** The controller.quorum.voters value for node `id`, which routes it to the other voters through fault-injecting proxies. */
+  /** The controller.quorum.voters of node `id`, which reaches the other voters through fault-injecting proxies. */
   #voterList(id: number): string {
     return this.nodes
       .map((node) => `${node.id}@127.0.0.1:${node.id === id ? node.port : this.network.port(id, node.id)}`)

@@ -8,11 +8,7 @@ export interface FaultsOptions {
   readonly onFault: (text: string) => void
 }
 
-/**
- * Injects each scheduled fault for its duration. Resolves when all have ended or the signal aborts; after an abort the caller
- * must heal the remaining faults.
- * @returns how many faults of each kind were injected
- */
+/** Injects the scheduled faults and returns their count by kind. After an abort the caller must heal those still active. */
 export async function injectFaults(options: FaultsOptions): Promise<ReadonlyMap<ChaosFaultName, number>> {
   const { schedule, signal, onFault } = options
   const injected = new Map<ChaosFaultName, number>()

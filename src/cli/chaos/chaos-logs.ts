@@ -1,5 +1,4 @@
-// Scans the node logs for unexpected errors (JEP-4). A correct node does not log an error when it or a peer is killed, paused or
-// disconnected.
+// Scans the node logs for errors. A correct node logs none when it or a peer is killed, paused or disconnected (JEP-4).
 import { existsSync, readFileSync } from 'node:fs'
 import type { LocalNode } from '../local/local-cluster.ts'
 
@@ -19,9 +18,7 @@ export function scanLogs(nodes: readonly LocalNode[]): readonly UnexpectedLogErr
   )
 }
 
-/**
- * Finds events of level error or fatal, and non-JSON lines, such as an uncaught exception. A line truncated by a kill is ignored.
- */
+/** Finds error and fatal events, and non-JSON lines such as an uncaught exception. Ignores a line truncated by a kill. */
 export function scanLog(node: number, text: string): readonly UnexpectedLogError[] {
   const problems = new Map<string, { line: number; text: string; repeated: number }>()
   text.split('\n').forEach((line, i) => {
@@ -34,7 +31,7 @@ export function scanLog(node: number, text: string): readonly UnexpectedLogError
   return [...problems.values()].map((problem) => ({ node, ...problem }))
 }
 
-/** A deduplication key for the problem in this line; null if the line is harmless. */
+/** A key to deduplicate the error in this log line; null if the line is harmless. */
 function errorKeyOfLogLine(line: string): string | null {
   const trimmed = line.trim()
   if (trimmed === '' || isStackFrame(trimmed)) return null
@@ -51,7 +48,7 @@ function errorKeyOfLogLine(line: string): string | null {
   return `${String(level)} ${String(event)}`
 }
 
-/** Stack trace lines are not reported as problems, because the error message above them already was. */
+/** Stack frames are skipped, because the error message above them is already reported. */
 function isStackFrame(trimmed: string): boolean {
   return trimmed.startsWith('at ') || trimmed === '}'
 }

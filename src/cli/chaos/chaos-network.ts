@@ -3,7 +3,6 @@ import { ChaosProxy, HEALTHY_NETWORK, type NetworkConditions } from './chaos-pro
 
 export type Endpoint = number | 'clients'
 
-/** One direction of traffic between two endpoints (nodes or the clients). */
 export interface TrafficDirection {
   readonly from: Endpoint
   readonly to: Endpoint

@@ -3,12 +3,10 @@ import { connect, createServer, type Server, type Socket } from 'node:net'
 import { ChaosPipe, dropSocket, type PipeConditions } from './chaos-pipe.ts'
 
 const HOST = '127.0.0.1'
-/**
- * How many new connections may queue during a network partition. Beyond that the oldest is reset; its client has retried by then.
- */
+/** New connections queued during a network partition. Beyond this the oldest is reset; its client has retried by then. */
 const QUEUED_SOCKETS_MAX = 64
 
-/** The faults that a proxy applies. "Forward" means from the connecting side to the listening side. */
+/** The faults that a proxy applies. The "client" is the side that opened the connection, which may be a node. */
 export interface NetworkConditions {
   readonly blocksClientToServer: boolean
   readonly blocksServerToClient: boolean
@@ -74,7 +72,6 @@ export class ChaosProxy {
     return this.#establishedConnections.size
   }
 
-  /** The number of new connections that are queued until the network partition ends. */
   get queuedConnectionCount(): number {
     return this.#queuedSockets.size
   }

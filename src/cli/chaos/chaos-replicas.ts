@@ -16,14 +16,14 @@ export interface ReplicaCheckOptions {
   readonly signal: AbortSignal
 }
 
-/** Waits until every partition has a leader and a full ISR. @returns the problems left at the timeout, if any */
+/** Waits until every partition has a leader and a full ISR. Returns the problems left at the timeout. */
 export function whenIsrsComplete(options: ReplicaCheckOptions): Promise<readonly string[]> {
   return pollUntilTopicCheckPasses(options, describeIncompleteIsrs)
 }
 
 /**
- * Waits until every partition is fully committed and its replicas are byte-identical. Producers must have stopped.
- * @returns the differences left at the timeout, if any
+ * Waits until every partition is fully committed and its replicas are byte-identical. Producers must have stopped. Returns the
+ * differences left at the timeout.
  */
 export function whenReplicasIdentical(
   options: ReplicaCheckOptions & { readonly nodes: readonly LocalNode[] },

@@ -157,7 +157,7 @@ class ChaosRun {
     }
   }
 
-  /** Waits until each partition acknowledges a new send. @returns an error message for each partition that did not */
+  /** Returns an error message for each partition that acknowledges no new record in time. */
   async #whenAllPartitionsAcknowledge(keys: readonly TopicPartitionKey[]): Promise<readonly string[]> {
     const { statistics, signal } = this.#run
     const sinceMs = this.#nowMs()

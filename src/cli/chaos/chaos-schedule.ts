@@ -1,5 +1,4 @@
-// Generates the fault schedule of a chaos run from a seed. The same seed gives the same schedule, but cluster timing still
-// varies.
+// Generates the fault schedule of a chaos run. The same seed gives the same schedule, but cluster timing still varies.
 
 import { type Random, seededRandom } from '../../base/random.ts'
 import type { FaultAlias, FaultName } from '../../testing/cluster/faults.ts'
@@ -106,10 +105,7 @@ class FaultGenerator {
     return Math.ceil(meanMs / 2) + this.#random.below(Math.max(1, meanMs))
   }
 
-  /**
-   * Generates a fault of this kind; null if no target is free of faults. A fault that would take down a majority is usually
-   * skipped too.
-   */
+  /** Returns null if no target is free of faults, and usually also if the fault would take down a majority of the nodes. */
   fault(kind: ChaosFaultName, atMs: number): Fault | null {
     const free = this.#nodes.filter((node) => (this.#faultEndMsByTarget.get(node) ?? 0) <= atMs)
     switch (kind) {

@@ -8,7 +8,6 @@ const VIOLATIONS_SHOWN_MAX = 20
 
 export interface ChaosReport {
   readonly seed: number
-  /** Whether the chaos test was aborted, in which case the consistency checks did not run. */
   readonly isInterrupted: boolean
   readonly durationMs: number
   readonly statistics: Pick<
@@ -16,7 +15,7 @@ export interface ChaosReport {
     'operations' | 'acknowledged' | 'indefinite' | 'failed' | 'read' | 'worstGapMs'
   >
   readonly faults: Readonly<Partial<Record<ChaosFaultName, number>>>
-  /** The result of checking the recorded client operations for consistency; null if that did not run. */
+  /** The consistency check of the recorded client operations; null if the chaos test was interrupted. */
   readonly check: CheckedHistory | null
   /** Problems other than consistency violations: crashed nodes, diverged replicas, stuck partitions. */
   readonly problems: readonly string[]

@@ -1,5 +1,4 @@
-// The workload of a chaos run (JEP-1): producers send unique values, consumers read them, and clients are randomly closed
-// mid-operation.
+// The workload of a chaos run (JEP-1): producers send unique values, consumers read them, and clients crash at random.
 
 import { setTimeout as delay } from 'node:timers/promises'
 import type { Clock } from '../../base/clock.ts'

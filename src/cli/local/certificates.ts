@@ -1,5 +1,5 @@
-// Issues X.509 certificates for a local cluster (RFC 5280, section 4). node:crypto generates keys and signatures but cannot
-// encode certificates. This is only a DER encoder; it never parses untrusted input.
+// Issues X.509 certificates for a local cluster (RFC 5280, section 4), which node:crypto cannot encode. This DER encoder never
+// parses untrusted input.
 import { createHash, createPublicKey, generateKeyPairSync, randomBytes, sign } from 'node:crypto'
 import { isIPv4 } from 'node:net'
 
@@ -58,7 +58,7 @@ const VERSION_3 = 2
 const SIGNS_CERTIFICATES = [2, 0x04] as const
 const SIGNS_HANDSHAKES = [7, 0x80] as const
 
-/** @param issuer null for a self-signed certificate */
+/** With a null `issuer`, the certificate is self-signed. */
 export function issueCertificate(
   request: CertificateRequest,
   issuer: IssuedCertificate | null,

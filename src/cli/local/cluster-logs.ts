@@ -5,7 +5,6 @@ import { readableLine } from '../../server/readable-log.ts'
 import { jsonForOutput, type Terminal, write } from '../terminal/terminal.ts'
 import type { LocalCluster } from './local-cluster.ts'
 
-/** Only this many bytes at the end of each log are read. */
 const TAIL_MAX_BYTES = 4 * 1024 * 1024
 const FOLLOW_INTERVAL_MS = 250
 

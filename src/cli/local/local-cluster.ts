@@ -79,7 +79,6 @@ export class LocalCluster {
     }
   }
 
-  /** Creates the directory and files of a new cluster, without starting it. */
   static create(options: CreateClusterOptions): LocalCluster {
     const dataDir = resolve(options.dataDir)
     mkdirSync(dataDir, { recursive: true })
@@ -128,7 +127,7 @@ export class LocalCluster {
     this.#nodes = this.nodes.map((node) => localNode(this.dataDir, node))
   }
 
-  /** Spawns the node's process with these extra settings, unless it is already running. */
+  /** Spawns the node's process with these extra settings, unless it is running. */
   start(id: number, settings: Readonly<Record<string, string>> = {}): void {
     const node = this.node(id)
     if (this.isRunning(node)) return
@@ -169,8 +168,8 @@ export class LocalCluster {
   }
 
   /**
-   * Resolves when every started node reports that it is ready. Responses from another program on its port are ignored.
-   * @throws VltavaError on timeout, or with the tail of its log if a node exits
+   * Resolves when every started node reports that it is ready; ignores responses from another program on its port. Rejects on
+   * timeout, or with the tail of its log if a node exits.
    */
   async whenReady(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs
@@ -229,7 +228,7 @@ export class LocalCluster {
     return killed
   }
 
-  /** Kills the nodes when this process exits, unless it gets SIGKILL. @returns a function that removes the hook */
+  /** Kills the nodes when this process exits, unless it gets SIGKILL. Returns a function that removes the hook. */
   killAtExit(): () => void {
     const killAll = (): void => {
       for (const { id } of this.nodes) this.signal(id, 'SIGKILL')

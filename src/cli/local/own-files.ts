@@ -10,13 +10,13 @@ import { hasLocalTls } from './local-tls.ts'
 
 const tlsDirectory = (dataDir: string): string => dirname(localCaFileOf(dataDir))
 
-/** @throws UsageError if an unrelated tls/ directory exists, into which a new cluster would write its certificates */
+/** A new cluster would write its certificates into an existing tls/ directory, so that is a usage error. */
 export function rejectUnrelatedTlsDirectory(dataDir: string): void {
   if (!hasLocalTls(dataDir)) return
   throw new UsageError(`--data-dir: ${tlsDirectory(dataDir)} belongs to no cluster; name another directory`)
 }
 
-/** Deletes the files of a stopped cluster. @returns whether the directory was then empty and was deleted too */
+/** Deletes the files of a stopped cluster. Returns whether its directory was then empty and was deleted too. */
 export function deleteClusterFiles({ dataDir, nodes }: LocalCluster): boolean {
   const own = [
     ...nodes.flatMap((node) => [node.dataDir, node.logFile]),

@@ -5,7 +5,7 @@ import { VltavaError } from '../../model/errors.ts'
 
 const HOST = '127.0.0.1'
 const RESPONSE_TIMEOUT_MS = 1_000
-/** The maximum response size. A node's response to GET /readyz is a few hundred bytes. */
+/** A node's response to GET /readyz is a few hundred bytes. */
 const RESPONSE_MAX_LENGTH = 64 * 1024
 
 /** The body of a node's response to GET /readyz. Release 0.1.0 did not include the node id. */
@@ -17,7 +17,7 @@ export interface ReadyzResponse {
   readonly warnings?: readonly string[]
 }
 
-/** @throws VltavaError CONNECTION_FAILED if a port is in use, describing the program that listens there */
+/** If a port is in use, throws an error that describes the program listening there. */
 export async function expectFreePorts(ports: readonly number[]): Promise<void> {
   for (const port of ports) {
     if (!(await isInUse(port))) continue

@@ -39,7 +39,7 @@ export function parseUpSettings(pairs: readonly string[], env: Terminal['env']):
   return { fromSetFlags, config }
 }
 
-/** @throws UsageError if several brokers would advertise the same address, which would misroute clients and peers */
+/** Several brokers must not advertise the same address, which would misroute clients and peers. */
 export function expectDistinctAddresses({ texts, integers }: NodeConfig, brokers: number): void {
   if (brokers === 1 || (texts['advertised.url'] === null && integers['kafka.advertised.port'] === 0)) return
   const name = texts['advertised.url'] === null ? 'kafka.advertised.port' : 'advertised.url'

@@ -1,4 +1,3 @@
-// vltava log dump: shows the content of the files in a data directory.
 import { resolve } from 'node:path'
 import { silentLog } from '../../base/log.ts'
 import { printable } from '../../base/printable.ts'
@@ -58,10 +57,7 @@ export async function dumpLog(path: string, options: LogDumpOptions, terminal: T
   return EXIT.failed
 }
 
-/**
- * Redacts credentials, since dumps get pasted into bug reports (SEC-36). Detects them by content, because a copied file can have
- * any path.
- */
+/** Redacts credentials, since dumps get pasted into bug reports (SEC-36). Goes by content: a copied file has any path. */
 function withoutCredentials(item: DumpItem): DumpItem {
   if (item.type !== 'record' || !containsCredentials(item.record.value)) return item
   return { type: 'unshown', count: 1, reason: 'it holds the credentials of a user' }

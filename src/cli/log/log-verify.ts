@@ -1,5 +1,3 @@
-// vltava log verify: checks all files in a data directory for corruption.
-
 import { resolve } from 'node:path'
 import { silentLog } from '../../base/log.ts'
 import { printable } from '../../base/printable.ts'

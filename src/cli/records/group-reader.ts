@@ -73,7 +73,7 @@ export class GroupReader {
     })
   }
 
-  /** Consumes, commits and leaves the group. @returns whether all printed records were committed */
+  /** Consumes, commits and leaves the group. Returns whether all printed records were committed. */
   async run(): Promise<boolean> {
     try {
       const ends = this.#options.exitAtEnd ? await this.#fetchEndOffsets() : null

@@ -12,10 +12,7 @@ const ARRAY_DETECTION_MAX_BYTES = 64 * 1024
 
 /** Matches the start of a JSON array, but not a line such as `[INFO] started`. */
 const ARRAY_START = /^\s*\[\s*(?:[{\]]|$)/
-/**
- * Matches the first line of a multi-line JSON object. Only the first record is tested: a later match is more likely a truncated
- * line.
- */
+/** The first line of a multi-line JSON object. Tested only on the first record: later it is more likely a truncated line. */
 const FIRST_LINE_OF_OBJECT = /^\s*\{.*[[{,]\s*$/s
 const LONE_BRACE = /^\s*\{\s*$/
 

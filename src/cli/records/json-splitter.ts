@@ -49,15 +49,11 @@ export class JsonSplitter {
     this.#valueMaxBytes = options.valueMaxBytes
   }
 
-  /**
-   * Set after an unbalanced string or bracket. The remaining input is ignored, since nested objects could be mistaken for
-   * records.
-   */
+  /** Set after an unbalanced string or bracket. Further input is ignored: nested objects could be mistaken for records. */
   get isBroken(): boolean {
     return this.#isBroken
   }
 
-  /** Consumes a chunk of input and returns the JSON values that it completes. */
   push(chunk: Uint8Array): JsonValue[] {
     const values: JsonValue[] = []
     let start = 0
@@ -102,7 +98,7 @@ export class JsonSplitter {
     return [...values, { line: this.#line, element: undefined, bytes: null, problem }]
   }
 
-  /** Tracks the top-level array's brackets and separators. @returns false if the byte starts a JSON value instead */
+  /** Tracks the top-level array's brackets and separators. Returns false if the byte starts a JSON value instead. */
   #skipSeparator(byte: number): boolean {
     if (byte === OPEN_BRACKET && this.#elementCount === null) this.#elementCount = 0
     else if (byte === CLOSE_BRACKET && this.#elementCount !== null) this.#elementCount = null

@@ -30,7 +30,7 @@ export async function* withLineEndWarning(
   }
 }
 
-/** @param lastByte the last byte of the previous chunk; undefined for the first chunk */
+/** `lastByte` is the last byte of the previous chunk; undefined for the first chunk. */
 function warningFor(chunk: Buffer, lastByte: number | undefined): string | null {
   if (chunk.includes('\r\n') || (lastByte === CR && chunk[0] === LF)) return CRLF_WARNING
   const hasOnlyCr = lastByte === undefined && !chunk.includes(LF) && chunk.subarray(0, -1).includes(CR)

@@ -12,10 +12,7 @@ export class RecordSplitter {
   #buffer: Uint8Array = new Uint8Array(0)
   #bufferUsed = 0
 
-  /**
-   * @param delimiter one byte or more
-   * @param recordMaxBytes a longer record is reported as null and not kept in memory
-   */
+  /** `delimiter` must not be empty. A record longer than `recordMaxBytes` is reported as null and not kept in memory. */
   constructor(delimiter: Uint8Array, recordMaxBytes: number) {
     this.#delimiter = delimiter
     this.#recordMaxBytes = recordMaxBytes

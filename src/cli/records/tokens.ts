@@ -6,7 +6,7 @@ import { TokenPositions } from '../../client/reads/token-positions.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import { UsageError } from '../terminal/terminal.ts'
 
-/** Validates a consistency token given as an option, before connecting. @throws UsageError */
+/** Validates a consistency token before connecting. */
 export function parseTokenOption(token: string | undefined, option: string): string | undefined {
   try {
     if (token !== undefined) parseToken(token)
@@ -26,7 +26,7 @@ export class ConsistencyTokenBuilder {
       this.#highestReceipts.set(key, receipt)
   }
 
-  /** Encodes the consistency token. @throws VltavaError TOKEN_TOO_LARGE */
+  /** Throws TOKEN_TOO_LARGE if the consistency token would not fit in a cookie. */
   text(): string {
     const marks = new TokenPositions()
     for (const { token } of this.#highestReceipts.values()) marks.addToken(token)
@@ -37,7 +37,6 @@ export class ConsistencyTokenBuilder {
 /**
  * Waits until the records that a consistency token names are committed. With acks=1 they may still be above the high watermark,
  * where `--exit-at-end` would stop.
- * @throws VltavaError the errors of `client.read`
  */
 export async function whenTokenOffsetsCommitted(
   client: Client,

@@ -71,7 +71,6 @@ async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAss
   ]
 }
 
-/** Collects the keys of the first two records, in delivery order. */
 function collectFirstTwoKeys(consumer: Consumer): {
   readonly heard: readonly string[]
   readonly done: Promise<void>

@@ -1,5 +1,4 @@
-// The shell commands printed after a demo scenario, for users to reproduce it. They contain no comments, because interactive zsh
-// treats # as an argument.
+// Shell commands for users to reproduce a demo scenario. They have no comments, as interactive zsh treats # as an argument.
 
 export interface ManualReproductionSteps {
   readonly purpose: string

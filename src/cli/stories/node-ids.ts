@@ -1,5 +1,4 @@
-// The node ids in every demo scenario. The controller is a dedicated node, so that a broker failure triggers no controller
-// election.
+// The nodes of every demo scenario. The controller is separate, so that a broker failure triggers no controller election.
 import type { NodeId } from '../../model/ids.ts'
 
 export const BROKERS: readonly NodeId[] = [1, 2, 3]

@@ -9,7 +9,6 @@ import type { DemoScenario } from './story.ts'
 /** Guards against hangs. A demo scenario takes a few seconds, but much longer on an overloaded machine. */
 const SCENARIO_TIMEOUT_MS = 120_000
 
-/** Runs a demo scenario and returns the exit code. @throws VltavaError if it fails or times out */
 export async function runDemoScenario(
   story: DemoScenario,
   terminal: Terminal,

@@ -23,7 +23,6 @@ export const slowFollowerScenario: DemoScenario = {
   },
 }
 
-/** A write's latency and replicas at the moment of its acknowledgement. */
 interface WriteResult {
   readonly latencyText: string
   /** The brokers that had the record in their segment files when it was acknowledged. */

@@ -111,7 +111,7 @@ export class DemoScenarioCluster {
     )
   }
 
-  /** Polls until `isMet` returns true. @param condition describes it in the error if the whole scenario times out */
+  /** Polls until `isMet` returns true. `condition` describes it in the error if the whole scenario times out. */
   async waitUntil(condition: string, isMet: () => boolean): Promise<void> {
     this.awaitedCondition = condition
     while (!isMet()) await this.sleep(POLL_MS)

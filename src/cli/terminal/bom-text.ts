@@ -37,8 +37,8 @@ export interface BomTextOptions {
 }
 
 /**
- * Strips the BOM and converts UTF-16 to UTF-8. Binary input and input without a BOM pass through unchanged.
- * @throws VltavaError INVALID_RECORD at invalid UTF-16, after yielding everything before it
+ * Strips the BOM and converts UTF-16 to UTF-8. Binary input and input without a BOM pass through unchanged. Throws INVALID_RECORD
+ * at invalid UTF-16, after yielding everything before it.
  */
 export async function* stripBom(
   input: AsyncIterable<Uint8Array>,

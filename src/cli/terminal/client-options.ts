@@ -14,7 +14,6 @@ const BOOTSTRAP_TIMEOUT_MS = 4_000
 const CONNECT_TIMEOUT_MS = 3_000
 /** The timeout of the check for stale metadata: long enough to give up on one unresponsive broker and try the others. */
 const STALE_METADATA_CHECK_TIMEOUT_MS = 10_000
-/** How long the client may take to close after Ctrl-C. */
 const CLOSE_AFTER_SIGINT_TIMEOUT_MS = 2_000
 
 export interface BootstrapOptions extends TlsOptions, AuthOptions {

@@ -3,8 +3,8 @@ import { VltavaError } from '../../model/errors.ts'
 import type { Terminal } from './terminal.ts'
 
 /**
- * Writes to stdout and returns whether the OS accepted every byte. An interrupt stops waiting for a slow reader.
- * @throws VltavaError STORAGE_ERROR if stdout is a file that cannot be written
+ * Writes to stdout and returns whether the OS accepted every byte. An interrupt stops waiting for a slow reader. Throws
+ * STORAGE_ERROR if stdout is a file that cannot be written.
  */
 export async function confirmedWrite({ stdout, interrupted }: Terminal, bytes: Uint8Array): Promise<boolean> {
   if (interrupted.aborted) return false

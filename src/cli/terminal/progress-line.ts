@@ -2,10 +2,7 @@ import { printToStderr, type Terminal } from './terminal.ts'
 
 const INTERVAL_MS = 500
 
-/**
- * A status line on stderr that is redrawn in place. Disabled if stderr is not a TTY, or if the user is typing the command's
- * input.
- */
+/** A status line on stderr, redrawn in place. Disabled if stderr is not a TTY, or the user is typing the command's input. */
 export class ProgressLine {
   readonly #terminal: Terminal
   readonly #timer: NodeJS.Timeout | null = null

@@ -26,7 +26,7 @@ export async function readPassword(file: SecretFile, terminal: Terminal): Promis
   return line
 }
 
-/** Reads an auth token, removing whitespace introduced by wrapping or indentation. @throws UsageError */
+/** Reads an auth token, removing whitespace introduced by wrapping or indentation. */
 export async function readToken(file: SecretFile, terminal: Terminal): Promise<string> {
   // Strip the quotes that `jq` prints without -r.
   const text = (await readText(file, terminal)).trim().replace(/^"(.*)"$/s, '$1')

@@ -3,11 +3,7 @@ import { unknownSettingMessage } from '../../server/setting-names.ts'
 import { UsageError } from './terminal.ts'
 import { parsePair } from './text-options.ts'
 
-/**
- * Parses repeated `--set name=value` options.
- * @param fixed settings that the command sets itself
- * @throws UsageError for an unknown or fixed setting
- */
+/** Parses repeated `--set name=value` options. Rejects the `fixed` settings, which the command sets itself. */
 export function parseSetOptions(
   pairs: readonly string[],
   fixed: readonly string[] = [],

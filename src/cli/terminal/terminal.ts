@@ -66,10 +66,7 @@ export function isOutputTty({ stdout }: Terminal): boolean {
   return 'isTTY' in stdout && stdout.isTTY === true
 }
 
-/**
- * On a TTY, escapes the C1 and bidi control characters that JSON.stringify leaves raw; the JSON stays equivalent. Pipes and files
- * get the text unchanged.
- */
+/** On a TTY, escapes the C1 and bidi control characters that JSON.stringify leaves raw; the JSON stays equivalent. */
 export function jsonForOutput(terminal: Terminal, lines: string): string {
   return isOutputTty(terminal) ? printable(lines) : lines
 }
@@ -78,10 +75,7 @@ export function printJson(terminal: Terminal, value: unknown): void {
   terminal.stdout.write(jsonForOutput(terminal, `${JSON.stringify(value)}\n`))
 }
 
-/**
- * Whether a stdout error just means that the reader went away: EPIPE from a closed pipe, or EIO from a closed terminal. EIO on a
- * file is a real disk error.
- */
+/** Whether stdout's reader went away: EPIPE from a closed pipe, or EIO from a closed terminal. EIO on a file is a disk error. */
 export function isBrokenPipe(code: string | undefined, isTty: boolean): boolean {
   return code === 'EPIPE' || (code === 'EIO' && isTty)
 }

@@ -5,10 +5,7 @@ import { durationMs, parseTime, TIME_FORMS } from './time-text.ts'
 
 const ESCAPES: Readonly<Record<string, number>> = { n: 10, t: 9, r: 13, '0': 0, '\\': 92 }
 
-/**
- * Parses a delimiter into UTF-8 bytes, supporting the usual backslash escapes and \xHH.
- * @throws UsageError if it is empty or has an unknown escape
- */
+/** Parses a delimiter into UTF-8 bytes, supporting the usual backslash escapes and \xHH. */
 export function parseDelimiter(text: string, option: string): Uint8Array {
   const bytes: number[] = []
   const encoder = new TextEncoder()
@@ -49,11 +46,7 @@ const START_POSITION_ALIASES: Readonly<Record<string, 'beginning' | 'end'>> = {
   latest: 'end',
 }
 
-/**
- * Parses beginning | end | <offset> | -<last N> | @<time>, including the aliases in START_POSITION_ALIASES.
- * @param nowMs the reference for relative times
- * @throws UsageError
- */
+/** Parses beginning | end | <offset> | -<last N> | @<time>. A relative time counts back from `nowMs`. */
 export function parseFrom(text: string, nowMs: number, option = '--from'): StartPosition {
   const end = Object.hasOwn(START_POSITION_ALIASES, text.toLowerCase())
     ? START_POSITION_ALIASES[text.toLowerCase()]
@@ -115,7 +108,7 @@ export function parseCompression(text: string): CompressionType {
   )
 }
 
-/** Parses `--acks`; -1 means all, as in Kafka. @throws UsageError */
+/** -1 means all, as in Kafka. */
 export function parseAcks(text: string): 'all' | 1 | 0 {
   if (text === 'all' || text === '-1') return 'all'
   if (text === '1') return 1
@@ -123,12 +116,12 @@ export function parseAcks(text: string): 'all' | 1 | 0 {
   throw new UsageError(`--acks: must be all, 1 or 0, got ${JSON.stringify(text)}`)
 }
 
-/** A Commander argument parser that collects the values of a repeatable option. */
+/** A Commander argument parser. */
 export function collectRepeatedOption(value: string, before: readonly string[] = []): readonly string[] {
   return [...before, value]
 }
 
-/** Matches ignoring case, - and _, so DescribeConfigs and DESCRIBE_CONFIGS both mean describe-configs. @throws UsageError */
+/** Matches ignoring case, - and _, so DescribeConfigs and DESCRIBE_CONFIGS both mean describe-configs. */
 export function parseChoice<const Choice extends string>(
   text: string,
   choices: readonly Choice[],

@@ -18,10 +18,7 @@ type DateParts = [number, number, number, number, number, number]
 const DATE_TIME =
   /^(\d{4})([-/])(\d\d)\2(\d\d)(?:(?:[Tt]|\s+)(\d\d):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)?\s*([Zz]|UTC|GMT|[+-](?:[01]\d|2[0-3])(?::?[0-5]\d)?)?)?$/
 
-/**
- * Returns Unix milliseconds, or null if the string is not a time.
- * @param nowMs the reference for relative times
- */
+/** Returns Unix milliseconds, or null if the text is not a time. A relative time counts back from `nowMs`. */
 export function parseTime(text: string, nowMs: number): number | null {
   const given = text.trim()
   if (/^\d+$/.test(given)) return parseUnixTime(given)
