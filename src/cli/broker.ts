@@ -2,12 +2,11 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { BrokerListing, Drained } from '../client/admin/broker-admin.ts'
 import type { Client } from '../client/client.ts'
-import { INT32_MAX } from '../model/id-schemas.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
 import { formatColumns, plural } from './terminal/output.ts'
 import { ProgressLine } from './terminal/progress-line.ts'
 import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from './terminal/terminal.ts'
-import { parseInteger } from './terminal/text-options.ts'
+import { parseId, parseInteger } from './terminal/text-options.ts'
 
 /** Request timeout; shorter than the client's default because the command is interactive. */
 const REQUEST_TIMEOUT_MS = 15_000
@@ -79,7 +78,7 @@ async function changeBroker(
   { id, options }: { readonly id: string; readonly options: BootstrapOptions },
   terminal: Terminal,
 ): Promise<number> {
-  const broker = parseBrokerId(id)
+  const broker = parseId(id, '<broker>')
   await withClient(options, terminal, ({ admin }) =>
     admin.brokers[kind]({ broker, timeoutMs: REQUEST_TIMEOUT_MS }),
   )
@@ -94,12 +93,8 @@ const DONE_MESSAGES: Readonly<Record<BrokerChange, (broker: number) => string>> 
     `Broker ${broker} is no part of the cluster any more. Started again, it would come back as a new one.`,
 }
 
-function parseBrokerId(id: string): number {
-  return parseInteger(id, { option: '<broker>', min: 0, max: INT32_MAX })
-}
-
 async function drain(id: string, options: DrainOptions, terminal: Terminal): Promise<number> {
-  const broker = parseBrokerId(id)
+  const broker = parseId(id, '<broker>')
   const movesMax = parseInteger(options.atOnce, {
     option: '--at-once',
     min: 1,

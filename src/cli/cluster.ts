@@ -5,7 +5,6 @@ import type { Command } from 'commander'
 import type { ClusterDescription } from '../client/admin/admin.ts'
 import { createClient } from '../client/node.ts'
 import { VltavaError } from '../model/errors.ts'
-import { INT32_MAX } from '../model/id-schemas.ts'
 import { expandTilde, type NodeConfig } from '../server/config.ts'
 import { printLogs } from './local/cluster-logs.ts'
 import { chooseKafkaPorts, kafkaAddressOf } from './local/kafka-ports.ts'
@@ -27,7 +26,12 @@ import {
   type Terminal,
   UsageError,
 } from './terminal/terminal.ts'
-import { parseInteger } from './terminal/text-options.ts'
+import {
+  collectRepeatedOption,
+  parseId,
+  parseInteger,
+  parseOptionalInteger,
+} from './terminal/text-options.ts'
 import { DEFAULT_DATA_DIR } from './terminal/tls-options.ts'
 
 const READY_TIMEOUT_MS = 30_000
@@ -75,17 +79,24 @@ interface LogsCommandOptions {
 const parseDataDir = (path: string): string =>
   path.trim() === '' ? DEFAULT_DATA_DIR : expandTilde(path, '--data-dir')
 
+const DATA_DIR_OPTION = [
+  '--data-dir <directory>',
+  'where the cluster lives',
+  parseDataDir,
+  DEFAULT_DATA_DIR,
+] as const
+
 export function addClusterCommands(cluster: Command, terminal: Terminal, run: RunAction): void {
   cluster
     .command('up')
     .description('start the brokers; again after a crash, starts those that are down')
     .option('--brokers <count>', 'how many brokers, 1 to 9 (default 3)')
-    .option('--data-dir <directory>', 'where the cluster lives', parseDataDir, DEFAULT_DATA_DIR)
+    .option(...DATA_DIR_OPTION)
     .option('--base-port <port>', 'the port of the first broker (default 7101, or what the cluster had)')
     .option(
       '--set <name=value>',
       'a setting of the brokers that this starts; may be repeated (see vltava serve --help)',
-      (value: string, before: readonly string[]): readonly string[] => [...before, value],
+      collectRepeatedOption,
       [],
     )
     .option('--tls', 'make a local authority and certificates, and speak only TLS from now on')
@@ -95,13 +106,13 @@ export function addClusterCommands(cluster: Command, terminal: Terminal, run: Ru
   cluster
     .command('status')
     .description('show the brokers and the active controller')
-    .option('--data-dir <directory>', 'where the cluster lives', parseDataDir, DEFAULT_DATA_DIR)
+    .option(...DATA_DIR_OPTION)
     .option('--json', 'print one JSON object')
     .action((options: { dataDir: string; json?: boolean }) => run(() => status(options, terminal)))
   cluster
     .command('logs [broker]')
     .description('show what the brokers logged, or one of them')
-    .option('--data-dir <directory>', 'where the cluster lives', parseDataDir, DEFAULT_DATA_DIR)
+    .option(...DATA_DIR_OPTION)
     .option('-f, --follow', 'go on with what they log from now on')
     .option('-n, --lines <count>', 'how many lines of the past', '50')
     .option('--json', 'print the lines as they stand in the files')
@@ -111,7 +122,7 @@ export function addClusterCommands(cluster: Command, terminal: Terminal, run: Ru
   cluster
     .command('down')
     .description('stop the brokers; the data stays')
-    .option('--data-dir <directory>', 'where the cluster lives', parseDataDir, DEFAULT_DATA_DIR)
+    .option(...DATA_DIR_OPTION)
     .option('--delete-data', 'delete the files of the cluster afterwards; needs --yes')
     .option('--yes', 'do it without asking')
     .action((options: { dataDir: string; deleteData?: boolean; yes?: boolean }) =>
@@ -120,14 +131,12 @@ export function addClusterCommands(cluster: Command, terminal: Terminal, run: Ru
 }
 
 async function createOrLoadCluster(options: UpOptions, config: NodeConfig): Promise<LocalCluster> {
-  const brokers =
-    options.brokers === undefined
-      ? null
-      : parseInteger(options.brokers, { option: '--brokers', min: 1, max: 9 })
-  const basePort =
-    options.basePort === undefined
-      ? null
-      : parseInteger(options.basePort, { option: '--base-port', min: 1, max: PORT_MAX - 8 })
+  const brokers = parseOptionalInteger(options.brokers, { option: '--brokers', min: 1, max: 9 })
+  const basePort = parseOptionalInteger(options.basePort, {
+    option: '--base-port',
+    min: 1,
+    max: PORT_MAX - 8,
+  })
   if (!LocalCluster.exists(options.dataDir)) {
     const ports = Array.from({ length: brokers ?? 3 }, (_, i) => (basePort ?? 7101) + i)
     // Validate the addresses before creating any directory, so that the user can retry with other options.
@@ -143,27 +152,26 @@ async function createOrLoadCluster(options: UpOptions, config: NodeConfig): Prom
     )
   }
   expectDistinctAddresses(config, cluster.nodes.length)
-  const down = cluster.nodes.filter((node) => !cluster.isRunning(node))
   if (basePort !== null && basePort !== cluster.nodes[0]!.port) {
-    if (down.length < cluster.nodes.length) {
+    if (cluster.runningNodes().length > 0) {
       throw new UsageError(
         `--base-port: the cluster in ${cluster.dataDir} runs with base port ${cluster.nodes[0]!.port}; stop it first`,
       )
     }
     cluster.reassignPorts(basePort)
   }
-  await expectFreePorts(cluster.nodes.filter((node) => !cluster.isRunning(node)).map(({ port }) => port))
+  await expectFreePorts(cluster.stoppedNodes().map(({ port }) => port))
   return cluster
 }
 
 function prepareAuth(cluster: LocalCluster): void {
-  if (!cluster.nodes.some((node) => cluster.isRunning(node))) enableAuth(cluster.dataDir)
+  if (cluster.runningNodes().length === 0) enableAuth(cluster.dataDir)
   else if (!requiresAuth(cluster.dataDir))
     throw new UsageError(`--locked: the cluster in ${cluster.dataDir} runs without it; stop it first`)
 }
 
 function prepareTls(cluster: LocalCluster): void {
-  if (!cluster.nodes.some((node) => cluster.isRunning(node))) cluster.useTls()
+  if (cluster.runningNodes().length === 0) cluster.useTls()
   else if (!cluster.hasTls)
     throw new UsageError(`--tls: the cluster in ${cluster.dataDir} runs without TLS; stop it first`)
 }
@@ -186,7 +194,7 @@ async function up(options: UpOptions, terminal: Terminal): Promise<number> {
   if (options.locked === true) prepareAuth(cluster)
   if (options.tls === true || cluster.hasTls || requiresAuth(cluster.dataDir)) prepareTls(cluster)
   await chooseKafkaPorts(cluster, kafkaPort)
-  const started = cluster.nodes.filter((node) => !cluster.isRunning(node))
+  const started = cluster.stoppedNodes()
   if (started.length === 0) {
     printToStderr(
       terminal,
@@ -248,14 +256,9 @@ async function reportExitsUntilInterrupted(cluster: LocalCluster, terminal: Term
 
 /** A running broker that does not respond is reported as fenced. */
 export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatus> {
-  const running = cluster.nodes.filter((node) => cluster.isRunning(node))
-  const described =
-    running.length === 0
-      ? null
-      : await describe(
-          cluster,
-          running.map((node) => node.url),
-        )
+  const running = cluster.runningNodes()
+  const urls = running.map((node) => node.url)
+  const described = running.length === 0 ? null : await describe(cluster, urls)
   const brokers = cluster.nodes.map((node): BrokerStatus => {
     const isRunning = running.includes(node)
     const registered = described?.brokers.find((broker) => broker.brokerId === node.id)
@@ -282,7 +285,7 @@ export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatu
 }
 
 async function fetchWarnings(cluster: LocalCluster): Promise<readonly string[]> {
-  const running = cluster.nodes.filter((node) => cluster.isRunning(node))
+  const running = cluster.runningNodes()
   const responses = await Promise.all(running.map(({ port }) => fetchReadyz(port)))
   return responses.flatMap((response, i) =>
     typeof response === 'string'
@@ -326,8 +329,7 @@ async function logs(
   terminal: Terminal,
 ): Promise<number> {
   const wanted = {
-    broker:
-      broker === undefined ? null : parseInteger(broker, { option: 'the broker', min: 0, max: INT32_MAX }),
+    broker: broker === undefined ? null : parseId(broker, 'the broker'),
     lines: parseInteger(options.lines, { option: '--lines', min: 0, max: 1_000_000 }),
     isFollowing: options.follow === true,
     isJson: options.json === true,
@@ -374,7 +376,7 @@ async function down(
       `--delete-data deletes the cluster in ${resolve(options.dataDir)} with all records; add --yes if you mean it`,
     )
   }
-  const running = cluster.nodes.filter((node) => cluster.isRunning(node)).length
+  const running = cluster.runningNodes().length
   const killed = await cluster.stop(STOP_TIMEOUT_MS)
   if (options.deleteData === true && !deleteClusterFiles(cluster))
     printToStderr(terminal, `${cluster.dataDir} stays, because it has files that are not the cluster's.`)

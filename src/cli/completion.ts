@@ -22,13 +22,14 @@ export function completionCommand(entries: readonly CommandEntry[]): ConfigureCo
         'after',
         '\nbash: source <(vltava completion bash)\nzsh:  source <(vltava completion zsh)\nfish: vltava completion fish | source\nPut the line into ~/.bashrc, ~/.zshrc or ~/.config/fish/config.fish to keep it.',
       )
-      .action((shell: string) => run(() => complete(shell, { entries, terminal })))
+      .action((shell: string) => run(() => complete(shell, entries, terminal)))
   }
 }
 
 async function complete(
   shell: string,
-  { entries, terminal }: { readonly entries: readonly CommandEntry[]; readonly terminal: Terminal },
+  entries: readonly CommandEntry[],
+  terminal: Terminal,
 ): Promise<number> {
   const script = Object.hasOwn(SHELLS, shell) ? SHELLS[shell] : undefined
   if (script === undefined)

@@ -1,7 +1,5 @@
 import type { Command } from 'commander'
 import type { ConfigDescription } from '../client/admin/config-calls.ts'
-import type { Client } from '../client/client.ts'
-import { INT32_MAX } from '../model/id-schemas.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
 import { formatColumns } from './terminal/output.ts'
 import {
@@ -12,7 +10,7 @@ import {
   type Terminal,
   UsageError,
 } from './terminal/terminal.ts'
-import { parseInteger, parsePair } from './terminal/text-options.ts'
+import { collectRepeatedOption, parseId, parsePair } from './terminal/text-options.ts'
 
 /** Selects the topic or brokers whose configs are meant. Exactly one option must be given. */
 interface ResourceOptions {
@@ -33,7 +31,6 @@ interface AlterOptions extends BootstrapOptions, ResourceOptions {
 }
 
 export function addConfigCommands(config: Command, terminal: Terminal, run: RunAction): void {
-  const collect = (value: string, before: readonly string[]): readonly string[] => [...before, value]
   const withResource = (command: Command): Command =>
     withBootstrap(command)
       .option('--topic <topic>', 'of this topic')
@@ -45,11 +42,11 @@ export function addConfigCommands(config: Command, terminal: Terminal, run: RunA
     .action((options: DescribeOptions) => run(() => describe(options, terminal)))
   withResource(config.command('alter'))
     .description('change settings of a topic or of brokers; those not named stay as they are')
-    .option('--set <name=value>', 'a new value; may be repeated', collect, [])
+    .option('--set <name=value>', 'a new value; may be repeated', collectRepeatedOption, [])
     .option(
       '--delete <name>',
       'a setting that goes back to what counts without it; may be repeated',
-      collect,
+      collectRepeatedOption,
       [],
     )
     .option('--validate-only', 'only check the change')
@@ -63,11 +60,11 @@ export type ConfigResource =
   | { readonly kind: 'broker'; readonly broker: number | null }
 
 export function parseConfigResource({ topic, broker, allBrokers = false }: ResourceOptions): ConfigResource {
-  const given = [topic !== undefined, broker !== undefined, allBrokers].filter((is) => is)
+  const given = [topic !== undefined, broker !== undefined, allBrokers].filter(Boolean)
   if (given.length !== 1) throw new UsageError('give one of --topic <topic>, --broker <id> or --all-brokers')
   if (topic !== undefined) return { kind: 'topic', topic }
   if (broker === undefined) return { kind: 'broker', broker: null }
-  return { kind: 'broker', broker: parseInteger(broker, { option: '--broker', min: 0, max: INT32_MAX }) }
+  return { kind: 'broker', broker: parseId(broker, '--broker') }
 }
 
 async function describe(options: DescribeOptions, terminal: Terminal): Promise<number> {
@@ -110,7 +107,11 @@ async function alter(options: AlterOptions, terminal: Terminal): Promise<number>
   const { validateOnly = false } = options
   const resource = parseConfigResource(options)
   const change = { ...parseConfigChange(options), validateOnly }
-  await withClient(options, terminal, ({ admin }) => alterResource(admin, resource, change))
+  await withClient(options, terminal, ({ admin }) =>
+    resource.kind === 'topic'
+      ? admin.alterConfigs({ topic: resource.topic, ...change })
+      : admin.brokers.alterConfigs({ broker: resource.broker, ...change }),
+  )
   if (options.json === true) printJson(terminal, { ...resource, ...change })
   else
     printToStderr(
@@ -118,15 +119,6 @@ async function alter(options: AlterOptions, terminal: Terminal): Promise<number>
       validateOnly ? 'The change would be taken.' : `Changed the settings of ${resourceName(resource)}.`,
     )
   return EXIT.done
-}
-
-function alterResource(
-  admin: Client['admin'],
-  resource: ConfigResource,
-  change: ReturnType<typeof parseConfigChange> & { readonly validateOnly: boolean },
-): Promise<void> {
-  if (resource.kind === 'topic') return admin.alterConfigs({ topic: resource.topic, ...change })
-  return admin.brokers.alterConfigs({ broker: resource.broker, ...change })
 }
 
 function resourceName(resource: ConfigResource): string {

@@ -2,10 +2,8 @@ import type { Command } from 'commander'
 import { printable } from '../base/printable.ts'
 import type { Client } from '../client/client.ts'
 import type { StartPosition as ClientPosition } from '../client/cluster/start-position.ts'
-import type { ConsumerRecord } from '../client/common/records.ts'
 import type { Consumer } from '../client/consumer/consumer.ts'
-import type { ReadFrom } from '../client/reads/replica-choice.ts'
-import { GroupReader } from './records/group-reader.ts'
+import { GroupReader, type GroupReaderOptions } from './records/group-reader.ts'
 import {
   noEscaping,
   PLACEHOLDER_HELP,
@@ -30,7 +28,8 @@ import {
 import {
   parseDelimiter,
   parseFrom,
-  parseInteger,
+  parseId,
+  parseOptionalInteger,
   parseReadFrom,
   type StartPosition,
 } from './terminal/text-options.ts'
@@ -92,15 +91,8 @@ export function addConsumeCommand(command: Command, terminal: Terminal, run: Run
     )
 }
 
-interface ParsedOptions {
-  readonly from: ClientPosition
+interface ParsedOptions extends Omit<GroupReaderOptions, 'group' | 'topics'> {
   readonly partition: number | null
-  readonly readFrom: ReadFrom
-  readonly after: string | undefined
-  readonly causal: boolean
-  readonly exitAtEnd: boolean
-  readonly maxRecords: number
-  readonly render: (records: readonly ConsumerRecord[]) => Uint8Array
 }
 
 function toClientPosition(start: StartPosition): ClientPosition {
@@ -115,21 +107,15 @@ function parse(options: ConsumeOptions, terminal: Terminal): ParsedOptions {
     throw new UsageError('--max-records and --num mean the same; use one of them')
   if (options.group !== undefined && partition !== undefined)
     throw new UsageError('a group assigns the partitions; leave out --partition or --group')
-  const maxText = maxRecords ?? num
+  const maxRecordsSpec = { option: '--max-records', min: 1, max: Number.MAX_SAFE_INTEGER }
   return {
     from: toClientPosition(parseFrom(from ?? 'beginning', wallMs())),
-    partition:
-      partition === undefined
-        ? null
-        : parseInteger(partition, { option: '--partition', min: 0, max: 2 ** 31 - 1 }),
+    partition: partition === undefined ? null : parseId(partition, '--partition'),
     readFrom: parseReadFrom(options.readFrom),
     after: parseTokenOption(options.after, '--after'),
     causal: options.causal === true,
     exitAtEnd: options.exitAtEnd === true,
-    maxRecords:
-      maxText === undefined
-        ? Number.POSITIVE_INFINITY
-        : parseInteger(maxText, { option: '--max-records', min: 1, max: Number.MAX_SAFE_INTEGER }),
+    maxRecords: parseOptionalInteger(maxRecords ?? num, maxRecordsSpec) ?? Infinity,
     render: createRenderer(options, { isTty: isOutputTty(terminal) }),
   }
 }
@@ -149,12 +135,12 @@ async function consume(
       const isCommitted = await new GroupReader(client, { ...parsed, group, topics }, terminal).run()
       return isCommitted || terminal.interrupted.aborted ? exitCodeOf(terminal) : EXIT.failed
     }
-    const consumers = [...new Set(topics)].map((topic) => openConsumer(client, { topic, parsed, terminal }))
+    const consumers = [...new Set(topics)].map((topic) => openConsumer(client, { topic, parsed }, terminal))
     try {
       await readTopics(consumers, {
         from: parsed.from,
         exitAtEnd: parsed.exitAtEnd,
-        quota: { left: parsed.maxRecords },
+        remainingRecords: { left: parsed.maxRecords },
         print: (records) => write(terminal.stdout, parsed.render(records)),
         isOutputClosed: () => terminal.isOutputClosed(),
       })
@@ -171,9 +157,9 @@ function exitCodeOf(terminal: Terminal): number {
 
 function openConsumer(
   client: Client,
-  reading: { readonly topic: string; readonly parsed: ParsedOptions; readonly terminal: Terminal },
+  { topic, parsed }: { readonly topic: string; readonly parsed: ParsedOptions },
+  terminal: Terminal,
 ): Consumer {
-  const { topic, parsed, terminal } = reading
   return client.consumer({
     topic,
     from: parsed.from,

@@ -117,7 +117,7 @@ async function demo(options: DemoOptions, terminal: Terminal): Promise<number> {
     const client = createClient({ bootstrap: cluster.bootstrap, log: null })
     try {
       const result = await runFailoverDemo({ client, cluster, lines, narrate, signal: terminal.interrupted })
-      report(result, { terminal, isJson: options.json === true })
+      terminal.stdout.write(`${options.json === true ? JSON.stringify(result) : reportText(result)}\n`)
       const violations = result.lost + result.duplicates + result.reordered + result.group.lost
       return violations === 0 ? EXIT.done : EXIT.failed
     } finally {
@@ -131,11 +131,7 @@ async function demo(options: DemoOptions, terminal: Terminal): Promise<number> {
   }
 }
 
-function report(result: DemoResult, to: { readonly terminal: Terminal; readonly isJson: boolean }): void {
-  if (to.isJson) {
-    to.terminal.stdout.write(`${JSON.stringify(result)}\n`)
-    return
-  }
+function reportText(result: DemoResult): string {
   const { group } = result
   const lines = [
     '',
@@ -151,5 +147,5 @@ function report(result: DemoResult, to: { readonly terminal: Terminal; readonly 
     `killed worker      ${group.takeoverMs === null ? 'had finished' : `replaced after ${formatSeconds(group.takeoverMs)}`}; ${plural(group.repeated, 'record')} since its last commit came again`,
     '',
   ]
-  to.terminal.stdout.write(`${lines.join('\n')}\n`)
+  return lines.join('\n')
 }

@@ -13,7 +13,7 @@ import {
   UsageError,
   wallMs,
 } from './terminal/terminal.ts'
-import { parseFrom, parseInteger } from './terminal/text-options.ts'
+import { collectRepeatedOption, parseFrom, parseInteger } from './terminal/text-options.ts'
 
 interface GroupOptions extends BootstrapOptions {
   readonly json?: boolean
@@ -60,7 +60,7 @@ export function addGroupCommands(group: Command, terminal: Terminal, run: RunAct
     .option(
       '-t, --topic <topic[/partition]>',
       'only this topic or partition; may be repeated; makes a missing group (default: all topics with positions)',
-      (value: string, before: readonly string[] | undefined) => [...(before ?? []), value],
+      collectRepeatedOption,
     )
     .option('--dry-run', 'print the new positions and change nothing')
     .option('--json', 'print one JSON object')

@@ -1,6 +1,5 @@
 import type { Command } from 'commander'
 import type { LeaderElection } from '../client/admin/admin.ts'
-import { INT32_MAX } from '../model/id-schemas.ts'
 import { addReassignCommand } from './reassign.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
@@ -12,7 +11,7 @@ import {
   type Terminal,
   UsageError,
 } from './terminal/terminal.ts'
-import { parseInteger } from './terminal/text-options.ts'
+import { parseId } from './terminal/text-options.ts'
 
 export const UNCLEAN_ELECTION_WARNING =
   'an unclean election makes a replica the leader that may lack acknowledged records. Records that only the other replicas have ' +
@@ -62,8 +61,7 @@ export function addPartitionCommands(partition: Command, terminal: Terminal, run
 
 export function parseElection(options: ElectOptions): LeaderElection {
   const { preferred = false, unclean = false } = options
-  const replica =
-    options.to === undefined ? null : parseInteger(options.to, { option: '--to', min: 0, max: INT32_MAX })
+  const replica = options.to === undefined ? null : parseId(options.to, '--to')
   if (preferred ? unclean || replica !== null : !unclean && replica === null) {
     throw new UsageError(
       'give one of --preferred, --to <broker> or --unclean (with or without --to <broker>)',
@@ -77,10 +75,7 @@ export function parseElection(options: ElectOptions): LeaderElection {
 
 async function elect(topic: string, options: ElectOptions, terminal: Terminal): Promise<number> {
   const election = parseElection(options)
-  const partitions =
-    options.partition === undefined
-      ? null
-      : [parseInteger(options.partition, { option: '--partition', min: 0, max: INT32_MAX })]
+  const partitions = options.partition === undefined ? null : [parseId(options.partition, '--partition')]
   const results = await withClient(options, terminal, (client) =>
     client.admin.electLeaders({ topic, partitions, election }),
   )
@@ -107,7 +102,7 @@ async function changeRole(
 ): Promise<number> {
   const { name, role } = change
   const which = parsePartitionName(name)
-  const broker = parseInteger(options.broker, { option: '--broker', min: 0, max: INT32_MAX })
+  const broker = parseId(options.broker, '--broker')
   await withClient(options, terminal, ({ admin }) =>
     role === 'voter' ? admin.promoteReplica({ ...which, broker }) : admin.demoteReplica({ ...which, broker }),
   )

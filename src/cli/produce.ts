@@ -1,9 +1,7 @@
 import { createReadStream } from 'node:fs'
 import { stat } from 'node:fs/promises'
 import type { Command } from 'commander'
-import type { Client } from '../client/client.ts'
 import type { ProducerHeader } from '../client/common/records.ts'
-import type { Producer } from '../client/producer/producer.ts'
 import type { VltavaError } from '../model/errors.ts'
 import type { CompressionType } from '../record/batch-format.ts'
 import { expectsLf, withLineEndWarning } from './records/line-ends.ts'
@@ -15,10 +13,12 @@ import { type BootstrapOptions, withBootstrap, withClient } from './terminal/cli
 import { printToStderr, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
 import {
   COMPRESSION_OPTION,
+  collectRepeatedOption,
   parseAcks,
   parseCompression,
   parseDelimiter,
-  parseInteger,
+  parseId,
+  parseOptionalInteger,
   parsePair,
 } from './terminal/text-options.ts'
 
@@ -41,7 +41,6 @@ interface ProduceOptions extends BootstrapOptions {
 }
 
 export function addProduceCommand(command: Command, terminal: Terminal, run: RunAction): void {
-  const collect = (value: string, before: readonly string[]): readonly string[] => [...before, value]
   withBootstrap(command)
     .option('-f, --file <file>', 'read this file instead of standard input')
     .option(
@@ -57,7 +56,12 @@ export function addProduceCommand(command: Command, terminal: Terminal, run: Run
     .option(...COMPRESSION_OPTION)
     .option('-k, --key <text>', 'the key of all records')
     .option('-K, --key-separator <text>', 'what stands between key and value; a line without it has no key')
-    .option('-H, --header <name=value>', 'a header of all records; may be repeated', collect, [])
+    .option(
+      '-H, --header <name=value>',
+      'a header of all records; may be repeated',
+      collectRepeatedOption,
+      [],
+    )
     .option(
       '-Z, --null',
       'send null for an empty key or value; a null value deletes a key of a compacted topic',
@@ -80,7 +84,7 @@ interface ParsedOptions {
   readonly acks: 'all' | 1 | 0
   readonly compression: CompressionType
   readonly partition: number | undefined
-  readonly deliveryTimeoutMs: number | undefined
+  readonly deliveryTimeoutMs: number | null
   readonly delimiter: Uint8Array
   readonly dependsOn: string | undefined
   readonly read: RecordReader
@@ -103,14 +107,12 @@ function parse(options: ProduceOptions): ParsedOptions {
     acks,
     dependsOn: parseTokenOption(options.dependsOn, '--depends-on'),
     compression: parseCompression(options.compression),
-    partition:
-      partition === undefined
-        ? undefined
-        : parseInteger(partition, { option: '--partition', min: 0, max: 2 ** 31 - 1 }),
-    deliveryTimeoutMs:
-      deliveryTimeout === undefined
-        ? undefined
-        : parseInteger(deliveryTimeout, { option: '--delivery-timeout', min: 100, max: 86_400_000 }),
+    partition: partition === undefined ? undefined : parseId(partition, '--partition'),
+    deliveryTimeoutMs: parseOptionalInteger(deliveryTimeout, {
+      option: '--delivery-timeout',
+      min: 100,
+      max: 86_400_000,
+    }),
     read: recordReader({
       isJson: input === 'json',
       delimiter,
@@ -126,49 +128,50 @@ function parse(options: ProduceOptions): ParsedOptions {
   }
 }
 
-async function produce(command: {
+interface ProduceCommand {
   readonly topic: string
   readonly records: readonly string[]
   readonly options: ProduceOptions
   readonly terminal: Terminal
-}): Promise<number> {
+}
+
+async function produce(command: ProduceCommand): Promise<number> {
   const { topic, records, options, terminal } = command
   const parsed = parse(options)
+  const { acks, compression, deliveryTimeoutMs, partition } = parsed
   if (options.file !== undefined) await checkReadable(options.file)
   if (records.length > 0 && options.file !== undefined)
     throw new UsageError('give records on the command line or in a --file, not both')
   return withClient(options, terminal, async (client) => {
     // Describe the topic first, so that a wrong topic or address gives one error instead of one per record.
     const described = await client.admin.describeTopic(topic)
-    if (parsed.partition !== undefined && parsed.partition >= described.partitions.length) {
+    if (partition !== undefined && partition >= described.partitions.length) {
       throw new UsageError(
-        `--partition: topic ${topic} has partitions 0 to ${described.partitions.length - 1}, got ${parsed.partition}`,
+        `--partition: topic ${topic} has partitions 0 to ${described.partitions.length - 1}, got ${partition}`,
       )
     }
     const run = new ProduceRun({
       topic,
-      partition: parsed.partition,
+      partition,
       terminal,
-      producer: createProducer(client, parsed),
-      verb: parsed.acks === 0 ? 'sent' : 'acknowledged',
+      producer: client.producer({
+        acks,
+        compression,
+        ...(deliveryTimeoutMs === null ? {} : { deliveryTimeoutMs }),
+      }),
+      verb: acks === 0 ? 'sent' : 'acknowledged',
       isJson: options.json === true,
       dependsOn: parsed.dependsOn,
       written: options.printToken === true ? new ConsistencyTokenBuilder() : undefined,
     })
-    return run.run(readInput({ records, options, terminal }, parsed))
+    return run.run(readInput(command, parsed))
   })
 }
 
 async function* readInput(
-  source: {
-    readonly records: readonly string[]
-    readonly options: ProduceOptions
-    readonly terminal: Terminal
-  },
-  parsed: ParsedOptions,
+  { records, options, terminal }: ProduceCommand,
+  { read, delimiter }: ParsedOptions,
 ): ReturnType<RecordReader> {
-  const { read, delimiter } = parsed
-  const { records, options, terminal } = source
   if (records.length > 0) {
     yield* read(records.map((record) => Buffer.from(record)))
     return
@@ -219,12 +222,12 @@ async function* readText(
 /** Passes the input through unchanged, since it may be binary, but warns about a BOM or apparent UTF-16. */
 async function* withEncodingWarning(
   input: AsyncIterable<Uint8Array>,
-  { keepsBom: keepsMark }: { readonly keepsBom: boolean },
+  { keepsBom }: { readonly keepsBom: boolean },
   terminal: Terminal,
 ): AsyncGenerator<Uint8Array> {
   let isFirst = true
   for await (const chunk of input) {
-    const bom = isFirst && keepsMark ? detectBom(chunk) : null
+    const bom = isFirst && keepsBom ? detectBom(chunk) : null
     if (bom !== null)
       printToStderr(
         terminal,
@@ -238,14 +241,6 @@ async function* withEncodingWarning(
     isFirst = false
     yield chunk
   }
-}
-
-function createProducer(client: Client, { acks, compression, deliveryTimeoutMs }: ParsedOptions): Producer {
-  return client.producer({
-    acks,
-    compression,
-    ...(deliveryTimeoutMs === undefined ? {} : { deliveryTimeoutMs }),
-  })
 }
 
 async function checkReadable(file: string): Promise<void> {

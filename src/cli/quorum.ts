@@ -1,10 +1,9 @@
 import type { Command } from 'commander'
 import type { QuorumDescription, QuorumMember } from '../client/admin/quorum-admin.ts'
-import { INT32_MAX } from '../model/id-schemas.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
 import { formatColumns, formatCount, formatSeconds } from './terminal/output.ts'
 import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from './terminal/terminal.ts'
-import { parseInteger } from './terminal/text-options.ts'
+import { parseId } from './terminal/text-options.ts'
 
 /** Request timeout; shorter than the client's default because the command is interactive. */
 const REQUEST_TIMEOUT_MS = 15_000
@@ -86,7 +85,7 @@ async function changeVoter(
   terminal: Terminal,
 ): Promise<number> {
   const { kind, options } = change
-  const nodeId = parseNodeId(change.node)
+  const nodeId = parseId(change.node, '<node>')
   const { directory } = options
   const request = {
     nodeId,
@@ -119,15 +118,11 @@ export function votersText(voters: readonly number[]): string {
 }
 
 async function transfer(node: string, options: QuorumOptions, terminal: Terminal): Promise<number> {
-  const nodeId = parseNodeId(node)
+  const nodeId = parseId(node, '<node>')
   await withClient(options, terminal, (client) =>
     client.admin.quorum.transferController({ nodeId, timeoutMs: REQUEST_TIMEOUT_MS }),
   )
   if (options.json === true) printJson(terminal, { controllerId: nodeId })
   else printToStderr(terminal, `Node ${nodeId} is the active controller.`)
   return EXIT.done
-}
-
-function parseNodeId(text: string): number {
-  return parseInteger(text, { option: '<node>', min: 0, max: INT32_MAX })
 }

@@ -12,7 +12,7 @@ import { REASSIGNMENT_FILE_MAX_BYTES } from '../model/limits.ts'
 import { readBoundedFile } from '../server/security/bounded-file.ts'
 import { parseThrottle, removeIdleThrottle, setThrottle, type ThrottleState } from './move-throttle.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
-import { formatColumns } from './terminal/output.ts'
+import { table } from './terminal/output.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
 import {
   EXIT,
@@ -22,7 +22,7 @@ import {
   type Terminal,
   UsageError,
 } from './terminal/terminal.ts'
-import { parseInteger } from './terminal/text-options.ts'
+import { parseId } from './terminal/text-options.ts'
 
 interface ReassignOptions extends BootstrapOptions {
   readonly replicas?: string
@@ -150,7 +150,7 @@ export function parseReassignments(args: PartitionArgs, planText: string | null)
 function parseBrokerIds(text: string): readonly number[] {
   const ids = splitList(text)
   if (ids.length === 0) throw new UsageError('--replicas: give the ids of brokers, separated by commas')
-  return ids.map((id) => parseInteger(id, { option: '--replicas', min: 0, max: INT32_MAX }))
+  return ids.map((id) => parseId(id, '--replicas'))
 }
 
 function parseReassignmentFile(text: string): readonly WantedReplicas[] {
@@ -199,10 +199,9 @@ async function list(options: ReassignOptions, terminal: Terminal): Promise<numbe
 
 function printReassignments(ongoing: readonly OngoingReassignment[], terminal: Terminal): void {
   if (ongoing.length === 0) printToStderr(terminal, 'No replicas are being moved.')
-  else terminal.stdout.write(`${formatColumns([HEADER, ...ongoing.map(reassignmentRow)])}\n`)
+  else
+    terminal.stdout.write(table('TOPIC PARTITION LEADER FROM TO ISR WAITS-FOR', ongoing.map(reassignmentRow)))
 }
-
-const HEADER: readonly string[] = ['TOPIC', 'PARTITION', 'LEADER', 'FROM', 'TO', 'ISR', 'WAITS-FOR']
 
 /** Formats a table row. Its WAITS-FOR column lists the target replicas, except observers, that are not in the ISR yet. */
 export function reassignmentRow(move: OngoingReassignment): string[] {

@@ -10,6 +10,7 @@ import { createNodeEnvironment } from '../server/node-environment.ts'
 import { NodeServer } from '../server/node-server.ts'
 import { parseSetOptions } from './terminal/set-option.ts'
 import { EXIT, type RunAction, type Terminal } from './terminal/terminal.ts'
+import { collectRepeatedOption } from './terminal/text-options.ts'
 
 const KAFKA_PORT = 9092
 /** Nodes on one machine often use consecutive ports, so ports this close to a node's own may be taken by its peers. */
@@ -31,7 +32,6 @@ interface ServeOptions {
 }
 
 export function addServeCommand(command: Command, terminal: Terminal, run: RunAction): void {
-  const collect = (value: string, before: readonly string[]): readonly string[] => [...before, value]
   command
     .option('--config <file>', 'a YAML or JSON file of settings')
     .option('--node-id <id>', 'the id of this node (default 1)')
@@ -50,7 +50,7 @@ export function addServeCommand(command: Command, terminal: Terminal, run: RunAc
     .option('--advertised-url <url>', 'where others reach this node (default ws://<host>:<port>)')
     .option('--cluster-secret-file <file>', 'the secret that the nodes share; or VLTAVA_CLUSTER_SECRET')
     .option('--log-level <level>', 'debug, info, warn, error or silent (default info)')
-    .option('--set <name=value>', 'any other setting; may be repeated', collect, [])
+    .option('--set <name=value>', 'any other setting; may be repeated', collectRepeatedOption, [])
     .addHelpText(
       'after',
       () =>

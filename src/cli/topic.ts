@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import type { Admin, TopicDescription } from '../client/admin/admin.ts'
 import { offlineReason } from '../client/cluster/cluster-view.ts'
 import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
-import { byteSize, formatColumns, formatSeconds, plural } from './terminal/output.ts'
+import { byteSize, formatSeconds, plural, table } from './terminal/output.ts'
 import {
   EXIT,
   printJson,
@@ -11,7 +11,13 @@ import {
   type Terminal,
   UsageError,
 } from './terminal/terminal.ts'
-import { parseInteger, parsePair } from './terminal/text-options.ts'
+import {
+  collectRepeatedOption,
+  parseId,
+  parseInteger,
+  parseOptionalInteger,
+  parsePairs,
+} from './terminal/text-options.ts'
 
 const INT32 = { min: -(2 ** 31), max: 2 ** 31 - 1 } as const
 
@@ -36,7 +42,6 @@ interface CreateOptions extends BootstrapOptions {
 }
 
 export function addTopicCommands(topic: Command, terminal: Terminal, run: RunAction): void {
-  const collect = (value: string, before: readonly string[]): readonly string[] => [...before, value]
   withBootstrap(topic.command('create <topic>'))
     .description('create a topic')
     .option('-p, --partitions <count>', 'how many partitions', '1')
@@ -45,7 +50,7 @@ export function addTopicCommands(topic: Command, terminal: Terminal, run: RunAct
       'replicas of each partition (default: 3, or the number of brokers if less)',
     )
     .option('--observers <count>', 'asynchronous replicas of each partition, beside those', '0')
-    .option('-c, --config <name=value>', 'a setting of the topic; may be repeated', collect, [])
+    .option('-c, --config <name=value>', 'a setting of the topic; may be repeated', collectRepeatedOption, [])
     .option('--if-not-exists', 'do nothing where there is a topic of this name')
     .option('--json', 'print one JSON object')
     .action((name: string, options: CreateOptions) => run(() => create(name, options, terminal)))
@@ -95,14 +100,12 @@ async function alter(
 
 async function create(name: string, options: CreateOptions, terminal: Terminal): Promise<number> {
   const partitions = parseInteger(options.partitions, { option: '--partitions', ...INT32 })
-  const replicationFactor =
-    options.replicationFactor === undefined
-      ? null
-      : parseInteger(options.replicationFactor, { option: '--replication-factor', ...INT32 })
+  const replicationFactor = parseOptionalInteger(options.replicationFactor, {
+    option: '--replication-factor',
+    ...INT32,
+  })
   const observers = parseInteger(options.observers, { option: '--observers', min: 0, max: INT32.max })
-  const configs = Object.fromEntries(
-    options.config.map((pair) => parsePair(pair, '--config')).map((pair) => [pair.name, pair.value]),
-  )
+  const configs = parsePairs(options.config, '--config')
   const { created, offline } = await withClient(options, terminal, async ({ admin }) => {
     const size = { partitions, observers, ...(replicationFactor === null ? {} : { replicationFactor }) }
     const made = await admin.createTopic({
@@ -148,7 +151,7 @@ async function list(options: ListOptions, terminal: Terminal): Promise<number> {
   const topics = await withClient(options, terminal, (client) =>
     client.admin.listTopics({ internal: options.internal }),
   )
-  const sorted = [...topics].sort((a, b) => (a.name < b.name ? -1 : 1))
+  const sorted = topics.toSorted((a, b) => (a.name < b.name ? -1 : 1))
   if (options.json === true) {
     printJson(
       terminal,
@@ -191,35 +194,24 @@ async function describe(
     return EXIT.done
   }
   const hasObservers = topic.partitions.some(({ observers }) => observers.length > 0)
-  const header = [
-    'PARTITION',
-    'LEADER',
-    'EPOCH',
-    'REPLICAS',
-    'ISR',
-    'ELR',
-    'LOG-START',
-    'HIGH-WATERMARK',
-    'LOG-END',
-    ...(hasObservers ? ['OBSERVERS'] : []),
-  ]
-  const shown = (value: number | null): string => (value === null ? '-' : String(value))
+  const header = 'PARTITION LEADER EPOCH REPLICAS ISR ELR LOG-START HIGH-WATERMARK LOG-END'
   const rows = topic.partitions.map((partition) => [
-    String(partition.partition),
-    shown(partition.leader),
-    String(partition.leaderEpoch),
+    partition.partition,
+    partition.leader,
+    partition.leaderEpoch,
     partition.replicas.join(','),
-    partition.isr.join(',') || '-',
-    partition.elr.join(',') || '-',
-    shown(partition.logStartOffset),
-    shown(partition.highWatermark),
-    shown(partition.logEndOffset),
-    ...(hasObservers ? [partition.observers.join(',') || '-'] : []),
+    partition.isr.join(','),
+    partition.elr.join(','),
+    partition.logStartOffset,
+    partition.highWatermark,
+    partition.logEndOffset,
+    ...(hasObservers ? [partition.observers.join(',')] : []),
   ])
+  const partitionsTable = table(hasObservers ? `${header} OBSERVERS` : header, rows)
   const stale = topic.isStale ? ' (stale metadata: leaders and ISR as last known)' : ''
-  terminal.stdout.write(`topic ${topic.name}, id ${topic.id}${stale}\n${formatColumns([header, ...rows])}\n`)
-  const lagging = lagRows(topic)
-  if (lagging.length > 0) terminal.stdout.write(`\n${formatColumns([LAG_HEADER, ...lagging])}\n`)
+  terminal.stdout.write(`topic ${topic.name}, id ${topic.id}${stale}\n${partitionsTable}`)
+  const lagging = lagTable(topic)
+  if (lagging !== '') terminal.stdout.write(`\n${lagging}`)
   for (const partition of topic.partitions) {
     if (partition.leader === null)
       terminal.stdout.write(`partition ${partition.partition}: ${offlineReason(partition)}\n`)
@@ -227,26 +219,23 @@ async function describe(
   return EXIT.done
 }
 
-const LAG_HEADER = ['PARTITION', 'REPLICA', 'IN-SYNC', 'LOG-END', 'LAG', 'LAG-BYTES', 'LAG-TIME'] as const
-
 /** One row per follower that lags or is not in the ISR. */
-function lagRows({ partitions }: TopicDescription): readonly (readonly string[])[] {
-  const shown = <T>(value: T | null, show: (value: T) => string = String): string =>
-    value === null ? '-' : show(value)
-  return partitions.flatMap(({ partition, replicaStates }) =>
+function lagTable({ partitions }: TopicDescription): string {
+  const rows = partitions.flatMap(({ partition, replicaStates }) =>
     replicaStates
       .slice(1)
       .filter(({ lagRecords, isInSync }) => lagRecords !== 0 || !isInSync)
       .map(({ brokerId, isInSync, logEndOffset, lagRecords, lagBytes, lagMs }) => [
-        String(partition),
-        String(brokerId),
+        partition,
+        brokerId,
         isInSync ? 'yes' : 'no',
-        shown(logEndOffset),
-        shown(lagRecords),
-        shown(lagBytes, byteSize),
-        shown(lagMs, formatSeconds),
+        logEndOffset,
+        lagRecords,
+        lagBytes === null ? null : byteSize(lagBytes),
+        lagMs === null ? null : formatSeconds(lagMs),
       ]),
   )
+  return table('PARTITION REPLICA IN-SYNC LOG-END LAG LAG-BYTES LAG-TIME', rows)
 }
 
 async function remove(
@@ -269,7 +258,7 @@ async function deleteRecords(
   options: DeleteRecordsOptions,
   terminal: Terminal,
 ): Promise<number> {
-  const partition = parseInteger(options.partition, { option: '--partition', min: 0, max: INT32.max })
+  const partition = parseId(options.partition, '--partition')
   const before =
     options.before === 'end'
       ? options.before

@@ -6,7 +6,8 @@ import {
   parseCompression,
   parseDuration,
   parseInteger,
-  parsePair,
+  parseOptionalInteger,
+  parsePairs,
 } from '../terminal/text-options.ts'
 import type { TopicSpec } from './bench-topic.ts'
 import { LATENCY_HEADER_BYTES } from './bench-values.ts'
@@ -61,7 +62,7 @@ export function parseWriteBenchmarkConfig(
   options: WriteOptions,
 ): WriteBenchmarkConfig {
   const min = kind === 'latency' ? LATENCY_HEADER_BYTES : 1
-  const configs = options.config.map((pair) => parsePair(pair, '--config'))
+  const configs = parsePairs(options.config, '--config')
   return {
     load: {
       ...parseLimits(options.records === undefined ? { duration: DEFAULT_DURATION, ...options } : options),
@@ -78,12 +79,12 @@ export function parseWriteBenchmarkConfig(
       name,
       partitions: parseCount(options.partitions, '--partitions', 2 ** 31 - 1),
       replicationFactor: parseCount(options.replicationFactor, '--replication-factor', 2 ** 31 - 1),
-      configs: Object.fromEntries(configs.map((pair) => [pair.name, pair.value])),
+      configs,
       allowNonEmpty: options.append === true,
     },
   }
 }
 
 function parseCount(text: string | undefined, option: string, max: number): number | null {
-  return text === undefined ? null : parseInteger(text, { option, min: 1, max })
+  return parseOptionalInteger(text, { option, min: 1, max })
 }

@@ -31,14 +31,16 @@ export function runProduce(run: WriteRun, stats: BenchStats): Promise<void> {
   })
 }
 
-/** The consumer must start at the end of the topic, and is closed afterwards. */
+interface LatencyOptions {
+  /** Must start at the end of the topic; it is closed after the benchmark. */
+  readonly consumer: Consumer
+  readonly stats: BenchStats
+  readonly idleTimeoutMs?: number
+}
+
 export async function runLatency(
   run: WriteRun,
-  {
-    consumer,
-    stats: tally,
-    silenceMaxMs = IDLE_TIMEOUT_MS,
-  }: { readonly consumer: Consumer; readonly stats: BenchStats; readonly silenceMaxMs?: number },
+  { consumer, stats, idleTimeoutMs = IDLE_TIMEOUT_MS }: LatencyOptions,
 ): Promise<void> {
   const { values, load } = run
   let acknowledged = 0
@@ -48,23 +50,23 @@ export async function runLatency(
       for (const { value } of batch.records) {
         const dueMs = values.dueMsOf(value)
         if (dueMs === null) continue
-        tally.record(load.sizeBytes, dueMs)
+        stats.record(load.sizeBytes, dueMs)
         activeMs = performance.now()
       }
     }
   }
   const send = async (): Promise<void> => {
     await sendLoad(run, {
-      stats: tally,
+      stats,
       valueAt: (dueMs) => values.nextWithSendTime(dueMs),
       onAcknowledged: () => acknowledged++,
       shouldStop: () => consumer.isClosed,
     })
     activeMs = performance.now()
-    while (tally.records < acknowledged && !consumer.isClosed) {
-      if (performance.now() - activeMs >= silenceMaxMs) {
-        tally.failed = acknowledged - tally.records
-        const detail = `${plural(tally.failed, 'record')} did not reach the consumer within ${silenceMaxMs / 1_000} s. See "vltava topic describe ${run.topic}".`
+    while (stats.records < acknowledged && !consumer.isClosed) {
+      if (performance.now() - activeMs >= idleTimeoutMs) {
+        stats.failed = acknowledged - stats.records
+        const detail = `${plural(stats.failed, 'record')} did not reach the consumer within ${idleTimeoutMs / 1_000} s. See "vltava topic describe ${run.topic}".`
         throw new VltavaError('REQUEST_TIMED_OUT', detail)
       }
       await delay(1)
@@ -83,7 +85,7 @@ export async function runConsume(consumer: Consumer, limits: Limits, stats: Benc
   const reading = readTopics([consumer], {
     from: 'beginning',
     exitAtEnd: true,
-    quota: { left: limits.records },
+    remainingRecords: { left: limits.records },
     isOutputClosed: () => false,
     print: async (records) => {
       stats.records += records.length

@@ -16,7 +16,7 @@ import {
   UsageError,
   write,
 } from '../terminal/terminal.ts'
-import { COMPRESSION_OPTION } from '../terminal/text-options.ts'
+import { COMPRESSION_OPTION, collectRepeatedOption } from '../terminal/text-options.ts'
 import {
   type BenchOptions,
   DEFAULT_DURATION,
@@ -63,14 +63,18 @@ function withLimits(command: Command, defaultEnd: string): Command {
 }
 
 function withWriteOptions(command: Command): Command {
-  const collect = (value: string, before: readonly string[]): readonly string[] => [...before, value]
   return withLimits(command, `default without --records: ${DEFAULT_DURATION}`)
     .option('-p, --partitions <count>', `partitions of a new topic (default: ${DEFAULT_PARTITIONS})`)
     .option(
       '-r, --replication-factor <count>',
       'replicas of a new topic (default: 3, or the number of brokers if less)',
     )
-    .option('-c, --config <name=value>', 'a setting of a new topic; may be repeated', collect, [])
+    .option(
+      '-c, --config <name=value>',
+      'a setting of a new topic; may be repeated',
+      collectRepeatedOption,
+      [],
+    )
     .option('--append', 'write to the topic although it holds records')
     .option('-s, --size <bytes>', 'the size of each value', '100')
     .option('--producers <count>', 'how many producers, each with its own connections', '1')

@@ -25,55 +25,41 @@ export interface UnexpectedExit {
 
 export class ChaosCluster {
   readonly network: ChaosNetwork
+  readonly unexpectedExits: UnexpectedExit[] = []
+  readonly nodesKilledAfterStopTimeout: number[] = []
   readonly #cluster: LocalCluster
   readonly #settings: Readonly<Record<string, string>>
   /** The ids of the nodes that should be running; an id is removed before a deliberate kill or stop. */
   readonly #nodesExpectedRunning = new Set<number>()
   readonly #pausedNodes = new Set<number>()
-  readonly #unexpectedExits: UnexpectedExit[] = []
-  readonly #nodesKilledAfterStopTimeout: number[] = []
   readonly #crashCheckTimer: NodeJS.Timeout
   readonly #removeExitHook: () => void
 
-  private constructor(parts: {
-    readonly cluster: LocalCluster
-    readonly network: ChaosNetwork
-    readonly settings: Readonly<Record<string, string>>
-  }) {
-    this.#cluster = parts.cluster
-    this.network = parts.network
-    this.#settings = parts.settings
+  private constructor(
+    cluster: LocalCluster,
+    network: ChaosNetwork,
+    settings: ChaosClusterOptions['settings'],
+  ) {
+    this.#cluster = cluster
+    this.network = network
+    this.#settings = settings
     this.#crashCheckTimer = setInterval(() => this.#restartCrashed(), CRASH_CHECK_INTERVAL_MS)
     // The nodes are detached processes, and would otherwise outlive this command if it crashed.
-    this.#removeExitHook = parts.cluster.killAtExit()
+    this.#removeExitHook = cluster.killAtExit()
   }
 
   /** Creates the data directories and fault-injecting proxies, without starting the nodes. */
-  static async create(options: ChaosClusterOptions): Promise<ChaosCluster> {
-    const { dataDir, brokers, settings } = options
+  static async create({ dataDir, brokers, settings }: ChaosClusterOptions): Promise<ChaosCluster> {
     const cluster = LocalCluster.create({ dataDir, brokers, ports: await freePorts(brokers) })
-    const network = await ChaosNetwork.open(cluster.nodes)
-    return new ChaosCluster({ cluster, network, settings })
+    return new ChaosCluster(cluster, await ChaosNetwork.open(cluster.nodes), settings)
   }
 
   get nodes(): readonly LocalNode[] {
     return this.#cluster.nodes
   }
 
-  get dataDir(): string {
-    return this.#cluster.dataDir
-  }
-
   get bootstrap(): string {
     return this.nodes.map(({ id }) => this.#clientUrl(id)).join(',')
-  }
-
-  get unexpectedExits(): readonly UnexpectedExit[] {
-    return this.#unexpectedExits
-  }
-
-  get nodesKilledAfterStopTimeout(): readonly number[] {
-    return this.#nodesKilledAfterStopTimeout
   }
 
   isRunning(id: number): boolean {
@@ -126,7 +112,7 @@ export class ChaosCluster {
     this.resume(id)
     this.#cluster.signal(id, 'SIGTERM')
     if (await this.#cluster.whenStopped(id, STOP_TIMEOUT_MS)) return
-    this.#nodesKilledAfterStopTimeout.push(id)
+    this.nodesKilledAfterStopTimeout.push(id)
     await this.kill(id)
   }
 
@@ -157,11 +143,11 @@ export class ChaosCluster {
     for (const id of [...this.#nodesExpectedRunning]) {
       if (this.isRunning(id)) continue
       this.#nodesExpectedRunning.delete(id)
-      this.#unexpectedExits.push({
+      this.unexpectedExits.push({
         node: id,
         lastLines: lastLines(this.#cluster.node(id).logFile, CRASH_LOG_LINES),
       })
-      const ends = this.#unexpectedExits.filter(({ node }) => node === id).length
+      const ends = this.unexpectedExits.filter(({ node }) => node === id).length
       if (ends < UNEXPECTED_EXITS_MAX) this.start(id)
     }
   }

@@ -73,16 +73,13 @@ export class ChaosNetwork {
     }
   }
 
-  /**
-   * Resets the connections that were opened in these directions.
-   * @param afterBytes null resets all now; a number breaks one connection per direction after that many more bytes
-   * @returns the number of connections reset now
-   */
-  reset(directions: readonly TcpConnectDirection[], afterBytes: number | null): number {
+  /** With null `afterBytes`, resets all connections now; otherwise breaks one per direction after that many more bytes. */
+  reset(directions: readonly TcpConnectDirection[], afterBytes: number | null): void {
     const proxies = directions.map(({ from, to }) => this.#findProxiedRoute(from, to).proxy)
-    if (afterBytes === null) return proxies.reduce((count, proxy) => count + proxy.resetConnections(), 0)
-    for (const proxy of proxies) proxy.disconnectAfterBytes(afterBytes)
-    return 0
+    for (const proxy of proxies) {
+      if (afterBytes === null) proxy.resetConnections()
+      else proxy.disconnectAfterBytes(afterBytes)
+    }
   }
 
   heal(): void {
@@ -131,13 +128,7 @@ export function networkConditionsFor(
     const narrowest = Math.min(bytesPerSecond ?? Infinity, slow.bytesPerSecond ?? Infinity)
     bytesPerSecond = Number.isFinite(narrowest) ? narrowest : null
   }
-  return {
-    blocksClientToServer,
-    blocksServerToClient,
-    refusesConnections,
-    delayMs,
-    bytesPerSecond,
-  }
+  return { blocksClientToServer, blocksServerToClient, refusesConnections, delayMs, bytesPerSecond }
 }
 
 function includesDirection(directions: readonly TrafficDirection[], wanted: TrafficDirection): boolean {

@@ -3,7 +3,7 @@ import { isNodeSetting } from '../../metadata/settings/node-settings.ts'
 import { unknownSettingMessage } from '../../server/setting-names.ts'
 import { FAULT_ALIASES } from '../../testing/cluster/faults.ts'
 import { UsageError } from '../terminal/terminal.ts'
-import { parseDuration, parseInteger, parsePair } from '../terminal/text-options.ts'
+import { parseDuration, parseInteger, parseOptionalInteger, parsePair } from '../terminal/text-options.ts'
 import { CHAOS_FAULT_NAMES, type ChaosFaultName } from './chaos-schedule.ts'
 
 export interface RawChaosOptions {
@@ -57,10 +57,7 @@ export function parseChaosOptions(given: RawChaosOptions): ChaosOptions {
     durationMs: parseDuration(given.duration, { option: '--duration', minMs: 1_000, maxMs: 24 * HOUR_MS }),
     intervalMs: parseDuration(given.interval, { option: '--interval', minMs: 100, maxMs: HOUR_MS }),
     faults: parseFaults(given.faults),
-    seed:
-      given.seed === undefined
-        ? null
-        : parseInteger(given.seed, { option: '--seed', min: 0, max: 2 ** 32 - 1 }),
+    seed: parseOptionalInteger(given.seed, { option: '--seed', min: 0, max: 2 ** 32 - 1 }),
     brokers: integer('brokers', { min: 1, max: 9 }),
     partitions: integer('partitions', { min: 1, max: 64 }),
     producers: integer('producers', { min: 1, max: 64 }),

@@ -44,10 +44,10 @@ export class ChaosProxy {
   /** How many more bytes are forwarded before a connection is broken; null if no break is pending. */
   #bytesUntilDisconnect: number | null = null
 
-  private constructor(server: Server, ports: { readonly own: number; readonly target: number }) {
+  private constructor(server: Server, port: number, targetPort: number) {
     this.#server = server
-    this.port = ports.own
-    this.#targetPort = ports.target
+    this.port = port
+    this.#targetPort = targetPort
     server.on('connection', (socket) => this.#accept(socket))
   }
 
@@ -59,7 +59,7 @@ export class ChaosProxy {
       server.listen(0, HOST, () => {
         const address = server.address()
         if (address === null || typeof address === 'string') reject(new Error('no port'))
-        else resolve(new ChaosProxy(server, { own: address.port, target: targetPort }))
+        else resolve(new ChaosProxy(server, address.port, targetPort))
       })
     })
   }
@@ -140,12 +140,7 @@ export class ChaosProxy {
   }
 
   #dial(inbound: Socket): void {
-    const outbound = connect({
-      port: this.#targetPort,
-      host: HOST,
-      allowHalfOpen: true,
-      noDelay: true,
-    })
+    const outbound = connect({ port: this.#targetPort, host: HOST, allowHalfOpen: true, noDelay: true })
     const pair = { inbound, outbound }
     this.#connectingSocketPairs.add(pair)
     const refused = (): void => {

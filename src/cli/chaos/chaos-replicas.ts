@@ -3,6 +3,7 @@ import { join } from 'node:path'
 import type { TopicDescription } from '../../client/admin/admin.ts'
 import type { Client } from '../../client/client.ts'
 import { toVltavaError } from '../../model/errors.ts'
+import type { TopicPartition } from '../../model/ids.ts'
 import type { LocalNode } from '../local/local-cluster.ts'
 import { sleep } from './chaos-cluster.ts'
 
@@ -81,10 +82,7 @@ async function pollUntilTopicCheckPasses(
 }
 
 /** Reads and concatenates the segment files of one replica. */
-export function logBytes(
-  dataDir: string,
-  { topicId, partition }: { readonly topicId: string; readonly partition: number },
-): Buffer {
+export function logBytes(dataDir: string, { topicId, partition }: TopicPartition): Buffer {
   const directory = join(dataDir, 'topics', topicId, String(partition))
   const segments = readdirSync(directory)
     .filter((file) => file.endsWith('.log'))

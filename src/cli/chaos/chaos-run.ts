@@ -42,17 +42,17 @@ export interface ChaosRunOptions {
 export async function runChaos(run: ChaosRunOptions): Promise<ChaosReport> {
   const { options, dataDir, historyFile } = run
   const { brokers, settings } = options
-  const file = openSync(historyFile, 'w')
+  const historyFd = openSync(historyFile, 'w')
   try {
-    writeSync(file, HISTORY_HEADER)
+    writeSync(historyFd, HISTORY_HEADER)
     const cluster = await ChaosCluster.create({ dataDir, brokers, settings })
     try {
-      return await new ChaosRun(run, { cluster, file }).execute()
+      return await new ChaosRun(run, cluster, historyFd).execute()
     } finally {
       await cluster.close()
     }
   } finally {
-    closeSync(file)
+    closeSync(historyFd)
   }
 }
 
@@ -64,13 +64,13 @@ class ChaosRun {
   readonly #failureMessages: string[] = []
   #injectedFaultCounts: ReadonlyMap<ChaosFaultName, number> = new Map()
 
-  constructor(run: ChaosRunOptions, parts: { readonly cluster: ChaosCluster; readonly file: number }) {
+  constructor(run: ChaosRunOptions, cluster: ChaosCluster, historyFd: number) {
     this.#run = run
-    this.#cluster = parts.cluster
+    this.#cluster = cluster
     this.#recorder = new HistoryRecorder({
       onEvent: (event: HistoryEvent) => {
         // Write synchronously, so that the recorded operations survive a crash of this process.
-        writeSync(parts.file, historyLine(event))
+        writeSync(historyFd, historyLine(event))
         run.statistics.add(event)
       },
     })

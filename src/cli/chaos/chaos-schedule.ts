@@ -20,6 +20,12 @@ export const FAULTS = {
 export type ChaosFaultName = keyof typeof FAULTS
 export const CHAOS_FAULT_NAMES = Object.keys(FAULTS) as readonly ChaosFaultName[]
 
+interface NetworkPartitionLayout {
+  /** The sides of the network partition as text, such as "1 | 2, 3". */
+  readonly shape: string
+  readonly cut: readonly TrafficDirection[]
+}
+
 export type Fault =
   | { readonly kind: 'kill' | 'restart'; readonly node: number; readonly downMs: number }
   | { readonly kind: 'kill-all'; readonly downMs: number }
@@ -33,13 +39,7 @@ export type Fault =
       readonly downMs: number
       readonly afterMs: number
     }
-  | {
-      readonly kind: 'partition'
-      /** The two sides of the network partition as text, such as "1 | 2, 3". */
-      readonly shape: string
-      readonly cut: readonly TrafficDirection[]
-      readonly durationMs: number
-    }
+  | ({ readonly kind: 'partition'; readonly durationMs: number } & NetworkPartitionLayout)
   | {
       readonly kind: 'reset'
       readonly dialled: readonly TcpConnectDirection[]
@@ -166,11 +166,9 @@ class FaultGenerator {
   #pauseAndKillFault(free: readonly number[], atMs: number): Fault {
     const [killed, ...others] = shuffled(this.#random, free)
     const paused = others.slice(0, 1 + this.#random.below(others.length)).toSorted((a, b) => a - b)
-    const [beforeMs, downMs, afterMs] = [
-      this.#durationMs() / 3,
-      this.#durationMs() / 3,
-      this.#durationMs() / 3,
-    ]
+    const beforeMs = this.#durationMs() / 3
+    const downMs = this.#durationMs() / 3
+    const afterMs = this.#durationMs() / 3
     this.#markFaultedUntil([killed!, ...paused], atMs + beforeMs + downMs + afterMs)
     return { kind: 'pause-kill', paused, killed: killed!, beforeMs, downMs, afterMs }
   }
@@ -185,10 +183,7 @@ class FaultGenerator {
     return { kind: 'partition', shape, cut, durationMs }
   }
 
-  #partitionLayout(
-    name: string,
-    nodes: readonly number[],
-  ): { readonly shape: string; readonly cut: readonly TrafficDirection[] } {
+  #partitionLayout(name: string, nodes: readonly number[]): NetworkPartitionLayout {
     const [first, ...rest] = nodes
     const middle = Math.floor(nodes.length / 2)
     switch (name) {
@@ -218,10 +213,7 @@ class FaultGenerator {
     }
   }
 
-  #partitionIntoTwoSides(
-    left: readonly number[],
-    right: readonly number[],
-  ): { readonly shape: string; readonly cut: readonly TrafficDirection[] } {
+  #partitionIntoTwoSides(left: readonly number[], right: readonly number[]): NetworkPartitionLayout {
     const cut = directionsBetween(left, right)
     const clientsSee = this.#random.below(3)
     if (clientsSee === 0) return { shape: `${endpointsText(left)} | ${endpointsText(right)}`, cut }
@@ -229,7 +221,7 @@ class FaultGenerator {
     const sides: readonly (readonly Endpoint[])[] =
       clientsSee === 1 ? [['clients', ...left], right] : [left, ['clients', ...right]]
     return {
-      shape: sides.map((side) => endpointsText(side)).join(' | '),
+      shape: sides.map(endpointsText).join(' | '),
       cut: [...cut, ...directionsBetween(['clients'], unseen)],
     }
   }

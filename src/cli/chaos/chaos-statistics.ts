@@ -1,5 +1,5 @@
 // Counts the client operations of a chaos test, for the progress line and the summary.
-import type { HistoryEvent, HistoryOperation, TopicPartitionKey } from '../../history/history.ts'
+import type { HistoryEvent, TopicPartitionKey } from '../../history/history.ts'
 
 export class ChaosStatistics {
   operations = 0
@@ -17,7 +17,8 @@ export class ChaosStatistics {
   add({ type, operation, timeMs }: HistoryEvent): void {
     if (type === 'invoke') return
     this.operations++
-    for (const [f, key] of sendsAndPollsOf(operation)) {
+    if (!('steps' in operation)) return
+    for (const [f, key] of operation.steps) {
       if (f === 'poll') {
         for (const seen of Object.values(key ?? {})) this.read += seen.length
       } else if (type === 'ok') {
@@ -50,10 +51,4 @@ export class ChaosStatistics {
     this.worstGapMs = Math.max(this.worstGapMs, nowMs - this.#ackGapStartMs)
     this.#ackGapStartMs = nowMs
   }
-}
-
-function sendsAndPollsOf(
-  operation: HistoryOperation,
-): Extract<HistoryOperation, { readonly f: 'send' | 'poll' | 'txn' }>['steps'] {
-  return 'steps' in operation ? operation.steps : []
 }

@@ -43,11 +43,12 @@ export interface WorkloadOptions {
 
 export class ChaosWorkload {
   readonly keys: readonly TopicPartitionKey[]
+  /** Unexpected client errors, such as failed assertions. Errors from the cluster are recorded as operation results instead. */
+  readonly failures: string[] = []
   readonly #options: WorkloadOptions
   readonly #recorderOptions: Pick<WorkloadOptions, 'recorder' | 'nowMs'>
   readonly #producersAbort = new AbortController()
   readonly #consumersAbort = new AbortController()
-  readonly #failures: string[] = []
   readonly #producers: readonly Promise<void>[]
   readonly #consumers: readonly Promise<void>[]
 
@@ -62,11 +63,6 @@ export class ChaosWorkload {
     this.#consumers = Array.from({ length: options.consumers }, (_, i) =>
       this.#consume(seededRandom(seed + 2_000 + i)),
     )
-  }
-
-  /** Unexpected client errors, such as failed assertions. Errors from the cluster are recorded as operation results instead. */
-  get failures(): readonly string[] {
-    return this.#failures
   }
 
   async stopProducing(): Promise<void> {
@@ -174,7 +170,7 @@ export class ChaosWorkload {
         await client.close({ timeoutMs: 0 })
       }
     } catch (thrown) {
-      this.#failures.push(
+      this.failures.push(
         `a client failed: ${thrown instanceof Error ? (thrown.stack ?? thrown.message) : String(thrown)}`,
       )
     }

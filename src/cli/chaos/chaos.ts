@@ -10,6 +10,7 @@ import { LocalCluster } from '../local/local-cluster.ts'
 import { formatColumns, formatCount, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
 import { printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
+import { collectRepeatedOption } from '../terminal/text-options.ts'
 import { parseChaosOptions, type RawChaosOptions } from './chaos-options.ts'
 import { type ChaosRunOptions, runChaos } from './chaos-run.ts'
 import { FAULTS } from './chaos-schedule.ts'
@@ -20,7 +21,6 @@ import { chaosExitCode, hasChaosRunPassed, reportAsJson, reportAsText } from './
 const PROGRESS_WIDTH = 100
 
 export function addChaosCommands(group: Command, terminal: Terminal, run: RunAction): void {
-  const collect = (value: string, before: readonly string[]): readonly string[] => [...before, value]
   group
     .command('run')
     .description(
@@ -34,7 +34,7 @@ export function addChaosCommands(group: Command, terminal: Terminal, run: RunAct
     .option('--partitions <count>', 'how many partitions, 1 to 64', '4')
     .option('--producers <count>', 'how many producers, 1 to 64', '3')
     .option('--consumers <count>', 'how many consumers, 0 to 64', '2')
-    .option('--set <name=value>', 'a setting of all nodes; may be repeated', collect, [])
+    .option('--set <name=value>', 'a setting of all nodes; may be repeated', collectRepeatedOption, [])
     .option('--history <file>', 'where the history goes (default ./chaos-<seed>.jsonl); it is kept')
     .option('--data-dir <directory>', 'where the nodes live; it is kept (default: a temporary directory)')
     .option('--keep', 'keep the temporary directory also after a clean run')

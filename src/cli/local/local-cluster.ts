@@ -82,9 +82,7 @@ export class LocalCluster {
   static create(options: CreateClusterOptions): LocalCluster {
     const dataDir = resolve(options.dataDir)
     mkdirSync(dataDir, { recursive: true })
-    writeFileSync(secretFilePath(dataDir), `${randomBytes(32).toString('base64url')}\n`, {
-      mode: 0o600,
-    })
+    writeFileSync(secretFilePath(dataDir), `${randomBytes(32).toString('base64url')}\n`, { mode: 0o600 })
     const nodes = Array.from({ length: options.brokers }, (_, i) =>
       localNode(dataDir, { id: i + 1, port: options.ports[i]!, process: null }),
     )
@@ -112,6 +110,14 @@ export class LocalCluster {
     return node.process !== null && nodeProcess().isRunning(node.process)
   }
 
+  runningNodes(): readonly LocalNode[] {
+    return this.nodes.filter((node) => this.isRunning(node))
+  }
+
+  stoppedNodes(): readonly LocalNode[] {
+    return this.nodes.filter((node) => !this.isRunning(node))
+  }
+
   /** Assigns the nodes consecutive ports from `basePort` for their next start. All nodes must be stopped. */
   reassignPorts(basePort: number): void {
     this.#nodes = this.nodes.map((node, i) => localNode(this.dataDir, { ...node, port: basePort + i }))
@@ -132,16 +138,8 @@ export class LocalCluster {
     const node = this.node(id)
     if (this.isRunning(node)) return
     this.#removeCopiedLockFiles()
-    const args = [
-      'serve',
-      '--node-id',
-      String(node.id),
-      '--data-dir',
-      node.dataDir,
-      '--port',
-      String(node.port),
-    ]
-    args.push('--cluster-secret-file', secretFilePath(this.dataDir))
+    const args = ['serve', '--node-id', String(node.id), '--data-dir', node.dataDir]
+    args.push('--port', String(node.port), '--cluster-secret-file', secretFilePath(this.dataDir))
     if (node.kafkaPort !== null) args.push('--kafka-port', String(node.kafkaPort))
     const peers = this.nodes.map((peer) => `${peer.id}@127.0.0.1:${peer.port}`).join(',')
     const all = {
@@ -216,7 +214,7 @@ export class LocalCluster {
 
   /** Stops all nodes with SIGTERM, and with SIGKILL after the timeout. Returns the ids of killed nodes. */
   async stop(timeoutMs: number): Promise<readonly number[]> {
-    const running = this.nodes.filter((node) => this.isRunning(node))
+    const running = this.runningNodes()
     for (const node of running) this.signal(node.id, 'SIGTERM')
     const killed: number[] = []
     for (const node of running) {

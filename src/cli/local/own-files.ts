@@ -20,9 +20,12 @@ export function rejectUnrelatedTlsDirectory(dataDir: string): void {
 export function deleteClusterFiles({ dataDir, nodes }: LocalCluster): boolean {
   const own = [
     ...nodes.flatMap((node) => [node.dataDir, node.logFile]),
-    ...[tlsDirectory(dataDir), authEnabledMarkerPath(dataDir), secretFilePath(dataDir)],
+    tlsDirectory(dataDir),
+    authEnabledMarkerPath(dataDir),
+    secretFilePath(dataDir),
+    `${clusterFilePath(dataDir)}.tmp`,
     // Delete cluster.json last, so that an interrupted deletion can be retried.
-    ...[`${clusterFilePath(dataDir)}.tmp`, clusterFilePath(dataDir)],
+    clusterFilePath(dataDir),
   ]
   for (const path of own) rmSync(path, { recursive: true, force: true })
   if (readdirSync(dataDir).length > 0) return false

@@ -1,17 +1,18 @@
 import { resolve } from 'node:path'
 import { silentLog } from '../../base/log.ts'
 import { printable } from '../../base/printable.ts'
-import type { BatchHeader, RecordView } from '../../record/batch-reader.ts'
+import type { RecordView } from '../../record/batch-reader.ts'
 import { containsCredentials } from '../../server/metadata-batch.ts'
 import { createNodeEnvironment } from '../../server/node-environment.ts'
 import { type DumpItem, dump } from '../../storage/inspect/file-dump.ts'
 import { encodeBytes } from '../records/record-json.ts'
 import { plural } from '../terminal/output.ts'
 import { EXIT, jsonForOutput, printToStderr, type Terminal, write } from '../terminal/terminal.ts'
-import { parseInteger } from '../terminal/text-options.ts'
+import { parseInteger, parseOptionalInteger } from '../terminal/text-options.ts'
 import { withFileErrors } from './log-access.ts'
-import { overviewAsText } from './log-overview.ts'
-import { smallFileAsText } from './log-small-file.ts'
+import { overviewAsText, smallFileAsText } from './log-overview.ts'
+
+type BatchItem = Extract<DumpItem, { type: 'batch' }>
 
 export interface LogDumpOptions {
   readonly records?: boolean
@@ -26,10 +27,7 @@ const CHUNK_CHARACTERS = 64 * 1024
 export async function dumpLog(path: string, options: LogDumpOptions, terminal: Terminal): Promise<number> {
   const range = { min: 0, max: Number.MAX_SAFE_INTEGER }
   const fromOffset = parseInteger(options.from, { option: '--from', ...range })
-  const limit =
-    options.limit === undefined
-      ? Number.POSITIVE_INFINITY
-      : parseInteger(options.limit, { option: '--limit', ...range, min: 1 })
+  const limit = parseOptionalInteger(options.limit, { option: '--limit', ...range, min: 1 }) ?? Infinity
   const { fileSystem, cpu } = createNodeEnvironment(silentLog)
   const items = dump({ fileSystem, cpu, path: resolve(path), records: options.records === true, fromOffset })
   const render = (item: DumpItem): string =>
@@ -85,7 +83,7 @@ function asJson(item: DumpItem): string {
   }
 }
 
-function batchFields({ header, isCrcRight }: { readonly header: BatchHeader; readonly isCrcRight: boolean }) {
+function batchFields({ header, isCrcRight }: BatchItem) {
   const { crc, lastOffsetDelta, baseOffset, ...rest } = header
   return {
     baseOffset,
@@ -135,15 +133,7 @@ function asText(item: DumpItem): string {
   }
 }
 
-function batchAsText({
-  position,
-  header,
-  isCrcRight,
-}: {
-  readonly position: number
-  readonly header: BatchHeader
-  readonly isCrcRight: boolean
-}): string {
+function batchAsText({ position, header, isCrcRight }: BatchItem): string {
   const { baseOffset, lastOffsetDelta, leaderEpoch, sizeBytes, compression, recordsCount } = header
   const { baseTimestampMs, maxTimestampMs, producerId, producerEpoch, baseSequence } = header
   const times =

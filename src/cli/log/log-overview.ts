@@ -1,6 +1,6 @@
 import type { DirectoryOverview, LogOverview } from '../../storage/inspect/directory-overview.ts'
+import type { StateFile } from '../../storage/inspect/state-files.ts'
 import { byteSize, formatColumns, plural } from '../terminal/output.ts'
-import { smallFileAsText } from './log-small-file.ts'
 
 export function overviewAsText(overview: DirectoryOverview): string {
   const { path, isDataDirectory, smallFiles, logs, foreign } = overview
@@ -48,4 +48,17 @@ function logAsText({ segments, recoveryPoint, highWatermark, smallFiles }: LogOv
 
 function totalBytes(segments: LogOverview['segments']): number {
   return segments.reduce((bytes, segment) => bytes + segment.sizeBytes, 0)
+}
+
+export function smallFileAsText(name: string, content: StateFile): string {
+  switch (content.status) {
+    case 'absent':
+      return `${name}: there is no such file`
+    case 'ok':
+      return `${name}: checksum ok  ${JSON.stringify(content.data)}`
+    case 'newer':
+      return `${name}: format version ${content.version}, which a later release wrote`
+    case 'damaged':
+      return `${name}: DAMAGED: ${content.reason}. ${content.whenDamaged}`
+  }
 }

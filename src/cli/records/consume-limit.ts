@@ -16,16 +16,16 @@ export class ConsumeLimit {
 
   constructor(limit: {
     /** The offset at which to stop in each partition; null to read indefinitely. */
-    readonly ends: Offsets | null
+    readonly endOffsets: Offsets | null
     /** The start offset of each partition; a missing partition starts at 0. */
-    readonly positions: Offsets
-    readonly quota: RemainingRecordCount
+    readonly startOffsets: Offsets
+    readonly remainingRecords: RemainingRecordCount
   }) {
-    const { ends: endOffsets, positions, quota } = limit
+    const { endOffsets, startOffsets, remainingRecords } = limit
     this.#endOffsets = endOffsets
-    this.#remainingRecords = quota
+    this.#remainingRecords = remainingRecords
     const isBehind = ([partition, end]: readonly [number, number]): boolean =>
-      (positions.get(partition) ?? 0) < end
+      (startOffsets.get(partition) ?? 0) < end
     this.#unfinishedPartitions = new Set(
       [...(endOffsets ?? [])].filter(isBehind).map(([partition]) => partition),
     )

@@ -12,7 +12,7 @@ export type TopicConsumer = Pick<Consumer, 'positions' | 'endOffsets' | 'batches
 export interface ReadOptions {
   readonly from: StartPosition
   readonly exitAtEnd: boolean
-  readonly quota: RemainingRecordCount
+  readonly remainingRecords: RemainingRecordCount
   readonly print: (records: readonly ConsumerRecord[]) => Promise<void>
   readonly isOutputClosed: () => boolean
 }
@@ -25,17 +25,17 @@ export async function readTopics(consumers: readonly TopicConsumer[], options: R
   const exhausted = deferred<void>()
   const all = consumers.map(async (consumer) => {
     await readTopic(consumer, options)
-    if (options.quota.left <= 0) exhausted.resolve()
+    if (options.remainingRecords.left <= 0) exhausted.resolve()
   })
   await Promise.race([Promise.all(all), exhausted.promise])
 }
 
 async function readTopic(consumer: TopicConsumer, options: ReadOptions): Promise<void> {
-  const { quota, print, isOutputClosed } = options
+  const { remainingRecords, print, isOutputClosed } = options
   const range = options.exitAtEnd
     ? await resolveRange(consumer, options.from)
-    : { positions: new Map(), ends: null }
-  const limit = new ConsumeLimit({ ...range, quota })
+    : { startOffsets: new Map(), endOffsets: null }
+  const limit = new ConsumeLimit({ ...range, remainingRecords })
   if (limit.isReached) return
   for await (const batch of consumer.batches()) {
     await print(limit.take(batch))
@@ -47,17 +47,17 @@ async function readTopic(consumer: TopicConsumer, options: ReadOptions): Promise
 async function resolveRange(
   consumer: TopicConsumer,
   start: StartPosition,
-): Promise<{ readonly positions: Offsets; readonly ends: Offsets }> {
+): Promise<{ readonly startOffsets: Offsets; readonly endOffsets: Offsets }> {
   // Fetch the start offsets before the end offsets, or with `--from end` on a busy topic they could lie beyond them.
-  const positions = await consumer.positions()
-  const ends = await consumer.endOffsets()
-  checkPositions(positions, ends)
+  const startOffsets = await consumer.positions()
+  const endOffsets = await consumer.endOffsets()
+  checkStartOffsets(startOffsets, endOffsets)
   const countMax = countFromEnd(start)
-  const capped = [...ends].map(([partition, end]): readonly [number, number] => {
-    const position = positions.get(partition)
+  const capped = [...endOffsets].map(([partition, end]): readonly [number, number] => {
+    const position = startOffsets.get(partition)
     return [partition, position === undefined ? end : Math.min(end, position + countMax)]
   })
-  return { positions, ends: new Map(capped) }
+  return { startOffsets, endOffsets: new Map(capped) }
 }
 
 /** How many offsets to read per partition: N for `--from -N`, 0 for `--from end`, otherwise Infinity. */
@@ -67,9 +67,9 @@ function countFromEnd(start: StartPosition): number {
 }
 
 /** Throws if a start offset is beyond its partition's end, instead of silently printing nothing. */
-function checkPositions(positions: Offsets, ends: Offsets): void {
-  for (const [partition, position] of positions) {
-    const end = ends.get(partition)
+function checkStartOffsets(startOffsets: Offsets, endOffsets: Offsets): void {
+  for (const [partition, position] of startOffsets) {
+    const end = endOffsets.get(partition)
     if (end === undefined || position <= end) continue
     throw new VltavaError(
       'OFFSET_OUT_OF_RANGE',

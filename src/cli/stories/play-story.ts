@@ -1,10 +1,12 @@
 import { setTimeout as delay } from 'node:timers/promises'
+import { isDeepStrictEqual } from 'node:util'
 import { VltavaError } from '../../model/errors.ts'
 import { formatSeconds } from '../terminal/output.ts'
 import { EXIT, type Terminal } from '../terminal/terminal.ts'
-import { assertionPasses, scenarioIntroLines, scenarioResultLines } from './page.ts'
+import { shellCommands } from './by-hand.ts'
+import { formatTimelineRow } from './row.ts'
 import { DemoScenarioCluster } from './stage.ts'
-import type { DemoScenario } from './story.ts'
+import type { DemoAssertion, DemoScenario } from './story.ts'
 
 /** Guards against hangs. A demo scenario takes a few seconds, but much longer on an overloaded machine. */
 const SCENARIO_TIMEOUT_MS = 120_000
@@ -32,4 +34,37 @@ export async function runDemoScenario(
   } finally {
     await stage.close()
   }
+}
+
+function scenarioIntroLines({ name, summary }: DemoScenario): readonly string[] {
+  return [
+    `${name}: ${summary}`,
+    'Three brokers and a controller run in this one process, on real sockets and files.',
+    'The columns show the records in the files of each broker; * acts as leader, (...) is down.',
+    '',
+    ...formatTimelineRow('time', ['broker 1', 'broker 2', 'broker 3'], ''),
+  ]
+}
+
+function assertionPasses({ seen, expected }: DemoAssertion): boolean {
+  return isDeepStrictEqual(seen, expected)
+}
+
+function scenarioResultLines(
+  { name, manualSteps }: DemoScenario,
+  checks: readonly DemoAssertion[],
+): readonly string[] {
+  return [
+    '',
+    checks.every(assertionPasses) ? 'Verdict: it holds.' : 'Verdict: it does NOT hold.',
+    ...checks.map(formatAssertion),
+    '',
+    `Try it by hand: ${manualSteps.purpose}`,
+    ...shellCommands(name, manualSteps).map((command) => `  ${command}`),
+  ]
+}
+
+function formatAssertion(check: DemoAssertion): string {
+  if (assertionPasses(check)) return `  ok  ${check.claim}`
+  return `  NO  ${check.claim} Expected ${JSON.stringify(check.expected)}, saw ${JSON.stringify(check.seen)}.`
 }

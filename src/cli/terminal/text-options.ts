@@ -64,15 +64,27 @@ export function parseFrom(text: string, nowMs: number, option = '--from'): Start
   )
 }
 
-export function parseInteger(
-  text: string,
-  spec: { readonly option: string; readonly min: number; readonly max: number },
-): number {
+interface IntegerOption {
+  readonly option: string
+  readonly min: number
+  readonly max: number
+}
+
+export function parseInteger(text: string, spec: IntegerOption): number {
   const value = /^-?\d+$/.test(text) ? Number(text) : Number.NaN
   if (Number.isSafeInteger(value) && value >= spec.min && value <= spec.max) return value
   throw new UsageError(
     `${spec.option}: must be an integer from ${spec.min} to ${spec.max}, got ${JSON.stringify(text)}`,
   )
+}
+
+export function parseOptionalInteger(text: string | undefined, spec: IntegerOption): number | null {
+  return text === undefined ? null : parseInteger(text, spec)
+}
+
+/** Parses a node id or a partition index. */
+export function parseId(text: string, option: string): number {
+  return parseInteger(text, { option, min: 0, max: 2 ** 31 - 1 })
 }
 
 export function parseReadFrom(given: string): ReadFrom {
@@ -85,6 +97,11 @@ export function parsePair(text: string, option: string): { readonly name: string
   const at = text.indexOf('=')
   if (at < 1) throw new UsageError(`${option}: must be name=value, got ${JSON.stringify(text)}`)
   return { name: text.slice(0, at), value: text.slice(at + 1) }
+}
+
+export function parsePairs(texts: readonly string[], option: string): Readonly<Record<string, string>> {
+  const pairs = texts.map((text) => parsePair(text, option))
+  return Object.fromEntries(pairs.map(({ name, value }) => [name, value]))
 }
 
 export function parseDuration(

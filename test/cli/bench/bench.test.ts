@@ -148,9 +148,9 @@ describe('vltava bench', () => {
     consumer.pause()
     const load = { records: 3, durationMs: Infinity, sizeBytes: 16, rate: null }
     const writing = { topic: 'silent', load, values: new BenchValues(16), producers: [client.producer()] }
-    await expect(runLatency(writing, { consumer, stats: new BenchStats(), silenceMaxMs: 0 })).rejects.toThrow(
-      '3 records did not reach',
-    )
+    await expect(
+      runLatency(writing, { consumer, stats: new BenchStats(), idleTimeoutMs: 0 }),
+    ).rejects.toThrow('3 records did not reach')
   })
 
   it('latency: values of other writers -> not counted', () => {

@@ -20,24 +20,28 @@ const offsetsOf = (records: readonly ConsumerRecord[]): readonly number[] =>
 
 describe('where vltava consume stops', () => {
   it('no end -> everything counts, of partitions that are added as well', () => {
-    const limit = new ConsumeLimit({ ends: null, positions: new Map(), quota: { left: FOR_EVER } })
+    const limit = new ConsumeLimit({
+      endOffsets: null,
+      startOffsets: new Map(),
+      remainingRecords: { left: FOR_EVER },
+    })
     expect(offsetsOf(limit.take(batchOf(0, 0, 2)))).toEqual([0, 1])
     expect(offsetsOf(limit.take(batchOf(7, 0, 1)))).toEqual([0])
     expect(limit.isReached).toBe(false)
   })
 
   it('the ends of the start -> reached once each partition is read up to its own; what lies behind does not count', () => {
-    const ends = new Map([
+    const endOffsets = new Map([
       [0, 3],
       [1, 5],
       [2, 4],
     ])
-    const positions = new Map([
+    const startOffsets = new Map([
       [0, 0],
       [1, 2],
       [2, 4],
     ])
-    const limit = new ConsumeLimit({ ends, positions, quota: { left: FOR_EVER } })
+    const limit = new ConsumeLimit({ endOffsets, startOffsets, remainingRecords: { left: FOR_EVER } })
     expect(offsetsOf(limit.take(batchOf(0, 0, 4)))).toEqual([0, 1, 2])
     expect(limit.isReached).toBe(false)
     expect(offsetsOf(limit.take(batchOf(2, 4, 6)))).toEqual([])
@@ -47,9 +51,9 @@ describe('where vltava consume stops', () => {
 
   it('the ends of the start, and a partition is added -> nothing of it counts, nor does it keep anybody waiting', () => {
     const limit = new ConsumeLimit({
-      ends: new Map([[0, 1]]),
-      positions: new Map([[0, 0]]),
-      quota: { left: 1 },
+      endOffsets: new Map([[0, 1]]),
+      startOffsets: new Map([[0, 0]]),
+      remainingRecords: { left: 1 },
     })
     expect(limit.take(batchOf(1, 0, 9))).toEqual([])
     expect(limit.isReached).toBe(false)
@@ -58,24 +62,36 @@ describe('where vltava consume stops', () => {
   })
 
   it('an end of a partition that the consumer has not heard of yet -> waited for', () => {
-    const ends = new Map([
+    const endOffsets = new Map([
       [0, 1],
       [1, 2],
     ])
-    const limit = new ConsumeLimit({ ends, positions: new Map([[0, 1]]), quota: { left: FOR_EVER } })
+    const limit = new ConsumeLimit({
+      endOffsets,
+      startOffsets: new Map([[0, 1]]),
+      remainingRecords: { left: FOR_EVER },
+    })
     expect(limit.isReached).toBe(false)
     expect(offsetsOf(limit.take(batchOf(1, 0, 2)))).toEqual([0, 1])
     expect(limit.isReached).toBe(true)
   })
 
   it('empty, or read already -> reached before anything comes', () => {
-    const ends = new Map([[0, 2]])
-    const reached = new ConsumeLimit({ ends, positions: new Map([[0, 2]]), quota: { left: FOR_EVER } })
+    const endOffsets = new Map([[0, 2]])
+    const reached = new ConsumeLimit({
+      endOffsets,
+      startOffsets: new Map([[0, 2]]),
+      remainingRecords: { left: FOR_EVER },
+    })
     expect(reached.isReached).toBe(true)
   })
 
   it('a quota of records -> no more than that, and none of the batch behind the last', () => {
-    const limit = new ConsumeLimit({ ends: null, positions: new Map(), quota: { left: 3 } })
+    const limit = new ConsumeLimit({
+      endOffsets: null,
+      startOffsets: new Map(),
+      remainingRecords: { left: 3 },
+    })
     expect(offsetsOf(limit.take(batchOf(0, 0, 2)))).toEqual([0, 1])
     expect(offsetsOf(limit.take(batchOf(0, 2, 9)))).toEqual([2])
     expect(limit.isReached).toBe(true)

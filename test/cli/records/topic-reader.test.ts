@@ -37,7 +37,7 @@ function readingOf(options: Partial<ReadOptions>): {
 } {
   const offsets: number[] = []
   const reading: ReadOptions = {
-    ...{ from: 'beginning', exitAtEnd: true, quota: { left: Number.POSITIVE_INFINITY } },
+    ...{ from: 'beginning', exitAtEnd: true, remainingRecords: { left: Number.POSITIVE_INFINITY } },
     print: (records) => {
       offsets.push(...records.map(({ offset }) => offset))
       return Promise.resolve()
@@ -70,7 +70,7 @@ describe('reading several topics', () => {
         throw new Error('nothing can be read')
       },
     }
-    const { reading, offsets } = readingOf({ quota: { left: 1 } })
+    const { reading, offsets } = readingOf({ remainingRecords: { left: 1 } })
     await readTopics([withoutLeader, busyTopic('beginning')], reading)
     expect(offsets).toEqual([0])
   })
