@@ -46,8 +46,8 @@ async function allCompletions(
 ): Promise<readonly Completions[]> {
   const program = new Command('vltava')
   for (const entry of entries) {
-    const fill = await entry.load()
-    fill(program.command(commandName(entry)), terminal, async () => {})
+    const configure = await entry.load()
+    configure(program.command(commandName(entry)), terminal, async () => {})
   }
   return collectCompletions(program, [])
 }

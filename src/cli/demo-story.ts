@@ -59,20 +59,24 @@ class AcknowledgementTracker {
 }
 
 /** Produces numbered records, kills a group consumer and then the leader, restarts it, and checks that nothing was lost. */
-export async function runFailoverDemo(story: FailoverDemoContext): Promise<DemoResult> {
-  const workers = new DemoConsumerProcesses({ ...story, bootstrap: story.cluster.bootstrap, topic: TOPIC })
+export async function runFailoverDemo(context: FailoverDemoContext): Promise<DemoResult> {
+  const workers = new DemoConsumerProcesses({
+    ...context,
+    bootstrap: context.cluster.bootstrap,
+    topic: TOPIC,
+  })
   try {
-    return await produceAndKillLeader(story, workers)
+    return await produceAndKillLeader(context, workers)
   } finally {
     await workers.stop()
   }
 }
 
 async function produceAndKillLeader(
-  story: FailoverDemoContext,
+  context: FailoverDemoContext,
   workers: DemoConsumerProcesses,
 ): Promise<DemoResult> {
-  const { client, cluster, narrate } = story
+  const { client, cluster, narrate } = context
   await client.admin.createTopic({ name: TOPIC, partitions: 1, replicationFactor: 3 })
   await workers.start()
   const leaderBefore = await currentLeader(client)
@@ -81,23 +85,23 @@ async function produceAndKillLeader(
   )
   const acks = new AcknowledgementTracker()
   const startMs = performance.now()
-  const killed = delay(KILL_LEADER_AFTER_MS, undefined, { signal: story.signal }).then(() => {
+  const killed = delay(KILL_LEADER_AFTER_MS, undefined, { signal: context.signal }).then(() => {
     cluster.signal(leaderBefore, 'SIGKILL')
     narrate(
       `SIGKILL to broker ${leaderBefore}, the leader, after ${formatCount(acks.recordNumbers.size)} acknowledged records`,
     )
-    return waitForNewLeader(story, leaderBefore)
+    return waitForNewLeader(context, leaderBefore)
   })
-  const workerKilled = delay(KILL_CONSUMER_AFTER_MS, undefined, { signal: story.signal }).then(() =>
+  const workerKilled = delay(KILL_CONSUMER_AFTER_MS, undefined, { signal: context.signal }).then(() =>
     workers.killActiveConsumer(),
   )
-  const [leaderAfter] = await Promise.all([killed, workerKilled, produceNumberedRecords(story, acks)])
+  const [leaderAfter] = await Promise.all([killed, workerKilled, produceNumberedRecords(context, acks)])
   const streamMs = performance.now() - startMs
   narrate(
     `stream ended: ${formatCount(acks.recordNumbers.size)} records acknowledged, the longest gap was ${formatSeconds(acks.longestGapMs)}`,
   )
-  const rejoinMs = await restartAndAwaitIsrRejoin(story, leaderBefore)
-  const read = await verifyAcknowledgedRecords(story, acks)
+  const rejoinMs = await restartAndAwaitIsrRejoin(context, leaderBefore)
+  const read = await verifyAcknowledgedRecords(context, acks)
   return {
     ...read,
     acknowledged: acks.recordNumbers.size,

@@ -48,21 +48,21 @@ export function addDemoCommand(command: Command, terminal: Terminal, run: RunAct
 }
 
 async function runDemoCommand(
-  story: DemoScenario | undefined,
+  scenario: DemoScenario | undefined,
   options: DemoOptions,
   terminal: Terminal,
 ): Promise<number> {
-  if (story === undefined) {
+  if (scenario === undefined) {
     if (options.list !== true) return demo(options, terminal)
     terminal.stdout.write(formatScenarioList())
     return EXIT.done
   }
   const [option] = Object.keys(options)
   if (option !== undefined)
-    throw new UsageError(`a story takes no options; leave out --${option} or ${story.name}`)
+    throw new UsageError(`a story takes no options; leave out --${option} or ${scenario.name}`)
   // Imported lazily, because only the named demo scenarios run brokers inside this process.
   const { runDemoScenario } = await import('./stories/play-story.ts')
-  return runDemoScenario(story, terminal)
+  return runDemoScenario(scenario, terminal)
 }
 
 /** The input is held in memory and sent repeatedly, so only the start of a large file is read. */

@@ -162,7 +162,7 @@ async function produce(command: ProduceCommand): Promise<number> {
       verb: acks === 0 ? 'sent' : 'acknowledged',
       isJson: options.json === true,
       dependsOn: parsed.dependsOn,
-      written: options.printToken === true ? new ConsistencyTokenBuilder() : undefined,
+      tokenBuilder: options.printToken === true ? new ConsistencyTokenBuilder() : undefined,
     })
     return run.run(readInput(command, parsed))
   })

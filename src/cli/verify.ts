@@ -53,7 +53,7 @@ async function verify(path: string, options: VerifyOptions, terminal: Terminal):
     allowed: parseCheckNames(options.allow, '--allow'),
     forbidden: parseCheckNames(options.forbid, '--forbid'),
     wwEdges: options.wwEdges === true,
-    ...(options.finalLagMs === undefined ? {} : { finalLagMaxMs: parseLag(options.finalLagMs) }),
+    ...(options.finalLagMs === undefined ? {} : { finalLagMaxMs: parseFinalLagMs(options.finalLagMs) }),
   }
   const source = path === '-' ? terminal.stdin : createReadStream(path)
   const file = await readHistory(source, { path, allowTornTail: options.allowTornTail === true, terminal })
@@ -75,7 +75,7 @@ function parseCheckNames(list: string | undefined, option: string): readonly Che
   })
 }
 
-function parseLag(text: string): number {
+function parseFinalLagMs(text: string): number {
   return parseInteger(text, { option: '--final-lag-ms', min: 0, max: 86_400_000 })
 }
 

@@ -10,10 +10,10 @@ export type AclQuery = { readonly [Field in Exclude<keyof Acl, 'pattern'>]: Acl[
   readonly pattern: AclPattern | 'match' | null
 }
 
-/** `stored` is an optional index of the principals in all ACLs, which speeds up matching many filters. */
-export function aclMatcher(query: AclQuery, stored?: PrincipalIndex): (acl: Acl) => boolean {
+/** An `index` of the principals in all ACLs speeds up matching many filters. */
+export function aclMatcher(query: AclQuery, index?: PrincipalIndex): (acl: Acl) => boolean {
   const { resource, principal, host, operation, permission } = withCanonicalHost(query)
-  const isPrincipal = principal === null ? null : principalMatcher(principal, stored)
+  const isPrincipal = principal === null ? null : principalMatcher(principal, index)
   return (acl) =>
     (resource === null || resource === acl.resource) &&
     (host === null || host === acl.host) &&

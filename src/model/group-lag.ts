@@ -40,14 +40,16 @@ export function groupOffsets(
   group: GroupTopics,
   partitionsCount: (topicId: TopicId) => number,
 ): readonly GroupOffset[] {
-  const stored = new Map(group.positions.map((place) => [`${place.topicId}/${place.partition}`, place]))
+  const committed = new Map(
+    group.positions.map((offset) => [`${offset.topicId}/${offset.partition}`, offset]),
+  )
   return [...topicsOfGroup(group)]
     .toSorted(([, a], [, b]) => (a < b ? -1 : 1))
     .flatMap(([topicId, topic]) =>
       Array.from(
         { length: partitionsCount(topicId) },
         (_, partition) =>
-          stored.get(`${topicId}/${partition}`) ?? {
+          committed.get(`${topicId}/${partition}`) ?? {
             topic,
             topicId,
             partition,

@@ -17,11 +17,11 @@ function subjectKeys(configured: string): readonly string[] {
 }
 
 /** Returns a predicate for configured names that are equivalent to `wanted`, for list and delete filters. */
-export function principalMatcher(wanted: string, stored?: PrincipalIndex): (configured: string) => boolean {
+export function principalMatcher(wanted: string, index?: PrincipalIndex): (configured: string) => boolean {
   const keys = subjectKeys(wanted)
   if (keys.length === 0) return (configured) => configured === wanted
-  if (stored !== undefined) {
-    const spellings = new Set(stored.spellingsOf(wanted))
+  if (index !== undefined) {
+    const spellings = new Set(index.spellingsOf(wanted))
     return (configured) => spellings.has(configured)
   }
   const results = new Map<string, boolean>()

@@ -31,7 +31,7 @@ export class BenchStats {
     this.latencies.add(performance.now() - dueMs)
   }
 
-  stats(): BenchResult {
+  result(): BenchResult {
     const { records, bytes, failed } = this
     const durationMs = Math.max(1, Math.round(performance.now() - this.#startMs))
     const { user, system } = process.cpuUsage(this.#startUsage)
@@ -52,17 +52,17 @@ function rateText({ records, durationMs, recordsPerSecond, bytesPerSecond }: Ben
   return `${plural(records, 'record')} in ${formatSeconds(durationMs)}: ${formatCount(recordsPerSecond)}/s, ${byteSize(bytesPerSecond)}/s`
 }
 
-export function progressText(figures: BenchResult): string {
-  return rateText(figures) + (figures.latency === null ? '' : `, p99 ${msText(figures.latency.p99Ms)}`)
+export function progressText(result: BenchResult): string {
+  return rateText(result) + (result.latency === null ? '' : `, p99 ${msText(result.latency.p99Ms)}`)
 }
 
-export function reportText(figures: BenchResult, goal: string): string {
-  const { latency, failed } = figures
+export function reportText(result: BenchResult, completionLabel: string): string {
+  const { latency, failed } = result
   const lines = [
-    `${goal} ${rateText(figures)}`,
-    `processor time of this client: ${formatSeconds(figures.clientProcessorMs)}`,
+    `${completionLabel} ${rateText(result)}`,
+    `processor time of this client: ${formatSeconds(result.clientProcessorMs)}`,
   ]
-  if (failed > 0) lines.push(`not ${goal}: ${plural(failed, 'record')}`)
+  if (failed > 0) lines.push(`not ${completionLabel}: ${plural(failed, 'record')}`)
   if (latency !== null) {
     const { p50Ms, p90Ms, p99Ms, p999Ms, maxMs, histogram } = latency
     const percentiles = Object.entries({ p50: p50Ms, p90: p90Ms, p99: p99Ms, 'p99.9': p999Ms, max: maxMs })

@@ -14,12 +14,12 @@ export interface TopicSpec {
   readonly allowNonEmpty: boolean
 }
 
-export interface TopicShape {
+export interface TopicLayout {
   readonly partitions: number
   readonly replicationFactor: number
 }
 
-export async function prepareTopic(admin: Admin, spec: TopicSpec): Promise<TopicShape> {
+export async function prepareTopic(admin: Admin, spec: TopicSpec): Promise<TopicLayout> {
   const { name } = spec
   const { partitions, replicationFactor } = await admin.createTopic({
     name,

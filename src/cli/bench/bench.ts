@@ -181,19 +181,19 @@ async function measure(
   { settings, completionLabel, producers, run }: BenchmarkSpec,
 ): Promise<number> {
   const stats = new BenchStats()
-  const progress = new ProgressLine(terminal, () => progressText(stats.stats()))
-  const notices = producers.map(
+  const progress = new ProgressLine(terminal, () => progressText(stats.result()))
+  const reporters = producers.map(
     (producer) => new BlockedProducerReporter(producer, (line) => progress.printLine(line)),
   )
   try {
     await run(stats)
   } finally {
-    for (const shown of [...notices, progress]) shown.end()
-    const figures = stats.stats()
-    const all = { ...settings, interrupted: terminal.interrupted.aborted, ...figures }
+    for (const shown of [...reporters, progress]) shown.end()
+    const result = stats.result()
+    const all = { ...settings, interrupted: terminal.interrupted.aborted, ...result }
     await write(
       terminal.stdout,
-      `${options.json === true ? JSON.stringify(all) : reportText(figures, completionLabel)}\n`,
+      `${options.json === true ? JSON.stringify(all) : reportText(result, completionLabel)}\n`,
     )
   }
   return terminal.interrupted.aborted ? EXIT.interrupted : EXIT.done

@@ -147,8 +147,8 @@ export class ChaosCluster {
         node: id,
         lastLines: lastLines(this.#cluster.node(id).logFile, CRASH_LOG_LINES),
       })
-      const ends = this.unexpectedExits.filter(({ node }) => node === id).length
-      if (ends < UNEXPECTED_EXITS_MAX) this.start(id)
+      const exitCount = this.unexpectedExits.filter(({ node }) => node === id).length
+      if (exitCount < UNEXPECTED_EXITS_MAX) this.start(id)
     }
   }
 }

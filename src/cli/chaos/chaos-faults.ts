@@ -48,9 +48,9 @@ async function inject(fault: Fault, options: FaultsOptions): Promise<void> {
       return cluster.resume(fault.node)
     case 'pause-kill':
       for (const id of fault.paused) cluster.pause(id)
-      await sleep(fault.beforeMs, signal)
+      await sleep(fault.killAfterMs, signal)
       await inject({ kind: 'kill', node: fault.killed, downMs: fault.downMs }, options)
-      await sleep(fault.afterMs, signal)
+      await sleep(fault.resumeAfterMs, signal)
       for (const id of fault.paused) cluster.resume(id)
       return
     case 'partition': {
@@ -59,8 +59,8 @@ async function inject(fault: Fault, options: FaultsOptions): Promise<void> {
       return end()
     }
     case 'reset': {
-      const end = network.applyFault({ refuse: fault.refusedMs > 0 ? fault.dialled : [] })
-      network.reset(fault.dialled, fault.afterBytes)
+      const end = network.applyFault({ refuse: fault.refusedMs > 0 ? fault.directions : [] })
+      network.reset(fault.directions, fault.afterBytes)
       await sleep(fault.refusedMs, signal)
       return end()
     }

@@ -48,16 +48,16 @@ export class ChaosNetwork {
     const directions = nodes.flatMap(({ id, port }) =>
       endpoints.filter((source) => source !== id).map((source) => ({ from: source, to: id, port })),
     )
-    const links: ProxiedRoute[] = []
+    const routes: ProxiedRoute[] = []
     try {
       for (const { from, to, port } of directions) {
-        links.push({ from, to, proxy: await ChaosProxy.open(port) })
+        routes.push({ from, to, proxy: await ChaosProxy.open(port) })
       }
     } catch (error) {
-      await Promise.all(links.map(({ proxy }) => proxy.close()))
+      await Promise.all(routes.map(({ proxy }) => proxy.close()))
       throw error
     }
-    return new ChaosNetwork(links)
+    return new ChaosNetwork(routes)
   }
 
   port(source: Endpoint, target: number): number {
@@ -93,9 +93,11 @@ export class ChaosNetwork {
   }
 
   #findProxiedRoute(source: Endpoint, target: number): ProxiedRoute {
-    const link = this.#proxiedRoutes.find((candidate) => candidate.from === source && candidate.to === target)
-    if (link === undefined) throw new Error(`there is no link from ${source} to ${target}`)
-    return link
+    const route = this.#proxiedRoutes.find(
+      (candidate) => candidate.from === source && candidate.to === target,
+    )
+    if (route === undefined) throw new Error(`there is no link from ${source} to ${target}`)
+    return route
   }
 
   #applyFaultsToProxies(): void {

@@ -158,7 +158,7 @@ export class ChaosProxy {
   #startForwarding({ inbound, outbound }: SocketPair): void {
     const forwardableBytes = (bytes: number): number => this.#takeForwardableBytes(bytes)
     const { blocksClientToServer, blocksServerToClient } = this.#conditions
-    const joined: ProxiedConnection = {
+    const connection: ProxiedConnection = {
       inbound,
       outbound,
       forward: new ChaosPipe({
@@ -174,9 +174,9 @@ export class ChaosProxy {
         forwardableBytes,
       }),
     }
-    this.#establishedConnections.add(joined)
+    this.#establishedConnections.add(connection)
     const closed = (): void => {
-      if (inbound.destroyed && outbound.destroyed) this.#establishedConnections.delete(joined)
+      if (inbound.destroyed && outbound.destroyed) this.#establishedConnections.delete(connection)
     }
     inbound.once('close', closed)
     outbound.once('close', closed)

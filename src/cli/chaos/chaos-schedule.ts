@@ -22,7 +22,7 @@ export const CHAOS_FAULT_NAMES = Object.keys(FAULTS) as readonly ChaosFaultName[
 
 interface NetworkPartitionLayout {
   /** The sides of the network partition as text, such as "1 | 2, 3". */
-  readonly shape: string
+  readonly description: string
   readonly cut: readonly TrafficDirection[]
 }
 
@@ -34,15 +34,15 @@ export type Fault =
       readonly kind: 'pause-kill'
       readonly paused: readonly number[]
       readonly killed: number
-      /** Delay from pausing nodes to killing another; `downMs` later that one restarts, and `afterMs` later the rest resume. */
-      readonly beforeMs: number
+      /** Delay from pausing nodes to killing another. It restarts after `downMs`, and `resumeAfterMs` later the rest resume. */
+      readonly killAfterMs: number
       readonly downMs: number
-      readonly afterMs: number
+      readonly resumeAfterMs: number
     }
   | ({ readonly kind: 'partition'; readonly durationMs: number } & NetworkPartitionLayout)
   | {
       readonly kind: 'reset'
-      readonly dialled: readonly TcpConnectDirection[]
+      readonly directions: readonly TcpConnectDirection[]
       /** Break a connection after this many more bytes; null resets all connections at once. */
       readonly afterBytes: number | null
       readonly refusedMs: number
@@ -73,7 +73,7 @@ export interface ScheduleOptions {
 /** Fault durations range from too short to be noticed to well above the broker session timeout (3 s). */
 const FAULT_DURATION_MIN_MS = 50
 const FAULT_DURATION_MAX_MS = 6_000
-const MAJORITY_LOSS_ODDS = 4
+const MAJORITY_LOSS_ONE_IN = 4
 
 /** Faults may overlap, but each node has at most one kill, restart or pause at a time, and the network at most one partition. */
 export function generateSchedule(options: ScheduleOptions): readonly ScheduledFault[] {
@@ -130,7 +130,7 @@ class FaultGenerator {
       case 'reset': {
         const afterBytes = this.#chance(2) ? this.#random.below(64 * 1024) : null
         const refusedMs = this.#chance(2) ? this.#durationMs() : 0
-        return { kind, dialled: this.#pickConnectDirections(), afterBytes, refusedMs }
+        return { kind, directions: this.#pickConnectDirections(), afterBytes, refusedMs }
       }
       case 'slow': {
         const delayMs = this.#logUniform(1, 500)
@@ -149,9 +149,9 @@ class FaultGenerator {
   /** Rarely lets a majority of nodes be down: the cluster then makes no progress, and most bugs only show under load. */
   #mayFailAnotherNode(free: readonly number[]): boolean {
     if (free.length === 0) return false
-    const hit = this.#nodes.length - free.length
-    const keepsMajority = hit + 1 <= Math.floor((this.#nodes.length - 1) / 2)
-    return hit === 0 || keepsMajority || this.#chance(MAJORITY_LOSS_ODDS)
+    const faultedCount = this.#nodes.length - free.length
+    const keepsMajority = faultedCount + 1 <= Math.floor((this.#nodes.length - 1) / 2)
+    return faultedCount === 0 || keepsMajority || this.#chance(MAJORITY_LOSS_ONE_IN)
   }
 
   #processFault(
@@ -166,11 +166,11 @@ class FaultGenerator {
   #pauseAndKillFault(free: readonly number[], atMs: number): Fault {
     const [killed, ...others] = shuffled(this.#random, free)
     const paused = others.slice(0, 1 + this.#random.below(others.length)).toSorted((a, b) => a - b)
-    const beforeMs = this.#durationMs() / 3
+    const killAfterMs = this.#durationMs() / 3
     const downMs = this.#durationMs() / 3
-    const afterMs = this.#durationMs() / 3
-    this.#markFaultedUntil([killed!, ...paused], atMs + beforeMs + downMs + afterMs)
-    return { kind: 'pause-kill', paused, killed: killed!, beforeMs, downMs, afterMs }
+    const resumeAfterMs = this.#durationMs() / 3
+    this.#markFaultedUntil([killed!, ...paused], atMs + killAfterMs + downMs + resumeAfterMs)
+    return { kind: 'pause-kill', paused, killed: killed!, killAfterMs, downMs, resumeAfterMs }
   }
 
   #networkPartitionFault(atMs: number): Fault {
@@ -179,8 +179,8 @@ class FaultGenerator {
     const nodes = shuffled(this.#random, this.#nodes)
     const shapes = nodes.length < 2 ? ['clients'] : ['halves', 'alone', 'one-way', 'clients']
     if (nodes.length > 2) shapes.push('bridge')
-    const { shape, cut } = this.#partitionLayout(randomElement(this.#random, shapes), nodes)
-    return { kind: 'partition', shape, cut, durationMs }
+    const { description, cut } = this.#partitionLayout(randomElement(this.#random, shapes), nodes)
+    return { kind: 'partition', description, cut, durationMs }
   }
 
   #partitionLayout(name: string, nodes: readonly number[]): NetworkPartitionLayout {
@@ -196,7 +196,7 @@ class FaultGenerator {
         const half = Math.floor(rest.length / 2)
         const cut = directionsBetween(rest.slice(0, half), rest.slice(half))
         return {
-          shape: `${endpointsText(rest.slice(0, half))} | ${endpointsText(rest.slice(half))} over ${first}`,
+          description: `${endpointsText(rest.slice(0, half))} | ${endpointsText(rest.slice(half))} over ${first}`,
           cut,
         }
       }
@@ -204,24 +204,24 @@ class FaultGenerator {
         const hears = this.#chance(2)
         const cut = rest.map((other) => (hears ? { from: first!, to: other } : { from: other, to: first! }))
         return {
-          shape: `${first} ${hears ? 'hears the others, who do not hear it' : 'does not hear the others'}`,
+          description: `${first} ${hears ? 'hears the others, who do not hear it' : 'does not hear the others'}`,
           cut,
         }
       }
       default:
-        return { shape: `clients | ${first}`, cut: directionsBetween(['clients'], [first!]) }
+        return { description: `clients | ${first}`, cut: directionsBetween(['clients'], [first!]) }
     }
   }
 
   #partitionIntoTwoSides(left: readonly number[], right: readonly number[]): NetworkPartitionLayout {
     const cut = directionsBetween(left, right)
     const clientsSee = this.#random.below(3)
-    if (clientsSee === 0) return { shape: `${endpointsText(left)} | ${endpointsText(right)}`, cut }
+    if (clientsSee === 0) return { description: `${endpointsText(left)} | ${endpointsText(right)}`, cut }
     const unseen = clientsSee === 1 ? right : left
     const sides: readonly (readonly Endpoint[])[] =
       clientsSee === 1 ? [['clients', ...left], right] : [left, ['clients', ...right]]
     return {
-      shape: sides.map(endpointsText).join(' | '),
+      description: sides.map(endpointsText).join(' | '),
       cut: [...cut, ...directionsBetween(['clients'], unseen)],
     }
   }
@@ -259,8 +259,8 @@ class FaultGenerator {
   }
 
   /** Picks a log-uniform random number, because the timeouts under test span orders of magnitude. */
-  #logUniform(least: number, most: number): number {
-    return Math.round(least * (most / least) ** (this.#random.below(1_001) / 1_000))
+  #logUniform(min: number, max: number): number {
+    return Math.round(min * (max / min) ** (this.#random.below(1_001) / 1_000))
   }
 }
 
@@ -292,15 +292,15 @@ export function describeFault(fault: Fault): string {
     case 'pause':
       return `pause node ${fault.node} for ${seconds(fault.pausedMs)}`
     case 'pause-kill': {
-      const pausedMs = fault.beforeMs + fault.downMs + fault.afterMs
+      const pausedMs = fault.killAfterMs + fault.downMs + fault.resumeAfterMs
       return `pause ${endpointsText(fault.paused)} for ${seconds(pausedMs)}, kill ${fault.killed} meanwhile and start it after ${seconds(fault.downMs)}`
     }
     case 'partition':
-      return `partition ${fault.shape} for ${seconds(fault.durationMs)}`
+      return `partition ${fault.description} for ${seconds(fault.durationMs)}`
     case 'reset': {
       const when = fault.afterBytes === null ? 'at once' : `behind ${fault.afterBytes} bytes`
       const refusing = fault.refusedMs === 0 ? '' : `, refuse new ones for ${seconds(fault.refusedMs)}`
-      return `reset connections ${directionsText(fault.dialled)} ${when}${refusing}`
+      return `reset connections ${directionsText(fault.directions)} ${when}${refusing}`
     }
     case 'slow': {
       const width = fault.bytesPerSecond === null ? '' : `, ${fault.bytesPerSecond} bytes/s`

@@ -22,7 +22,7 @@ export interface ProduceRunOptions {
   /** The consistency token from --depends-on, attached to every record. */
   readonly dependsOn?: string | undefined
   /** Collects the acknowledged offsets into the consistency token that --print-token prints. */
-  readonly written?: ConsistencyTokenBuilder | undefined
+  readonly tokenBuilder?: ConsistencyTokenBuilder | undefined
 }
 
 type InputLocation = Pick<InputRecord, 'line' | 'element'>
@@ -69,10 +69,10 @@ export class ProduceRun {
       this.#fail({ line, element }, { message: problem ?? '', definite: true })
       return
     }
-    const { topic, partition, producer, terminal, dependsOn, written } = this.#options
+    const { topic, partition, producer, terminal, dependsOn, tokenBuilder } = this.#options
     const message = { ...record, topic, partition: partition ?? record.partition, dependsOn }
     const settled: OnSettled = (error, receipt) => {
-      if (receipt !== null) written?.add(receipt)
+      if (receipt !== null) tokenBuilder?.add(receipt)
       this.#recordOutcome(error, { line, element, bytes })
     }
     try {
@@ -111,7 +111,7 @@ export class ProduceRun {
   }
 
   #report(): void {
-    const { terminal, verb, isJson, written } = this.#options
+    const { terminal, verb, isJson, tokenBuilder } = this.#options
     const elapsedMs = Math.max(1, performance.now() - this.#startMs)
     for (const failure of this.#failures) printToStderr(terminal, failure)
     if (this.#failedCount > this.#failures.length)
@@ -128,7 +128,7 @@ export class ProduceRun {
       terminal,
       `${plural(this.#acknowledgedCount, 'record')} ${verb}, ${byteSize(this.#acknowledgedBytes)} in ${formatSeconds(elapsedMs)} (${formatCount(rate)} records/s)${failed}`,
     )
-    const token = written?.text()
+    const token = tokenBuilder?.text()
     if (isJson) {
       const summary = {
         records: this.#acknowledgedCount,

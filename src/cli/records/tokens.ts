@@ -28,9 +28,9 @@ export class ConsistencyTokenBuilder {
 
   /** Throws TOKEN_TOO_LARGE if the consistency token would not fit in a cookie. */
   text(): string {
-    const marks = new TokenPositions()
-    for (const { token } of this.#highestReceipts.values()) marks.addToken(token)
-    return marks.token()
+    const positions = new TokenPositions()
+    for (const { token } of this.#highestReceipts.values()) positions.addToken(token)
+    return positions.token()
   }
 }
 

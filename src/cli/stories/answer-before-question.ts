@@ -7,7 +7,7 @@ import type { DemoAssertion, DemoScenario } from './story.ts'
 export const answerBeforeQuestionScenario: DemoScenario = {
   name: 'answer-before-question',
   summary: 'A reader of two partitions gets an answer before its question.',
-  play: runScenario,
+  run: runScenario,
   manualSteps: {
     purpose: 'tie an answer to its question in another partition, and read both.',
     topicOptions: '--partitions 2',
@@ -39,14 +39,14 @@ async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAss
   // A long maxWaitMs, because a consumer falls back to the leader when a replica's response is overdue.
   const reading = { topic: topic.name, from: 0, readFrom: 3, maxWaitMs: 30_000 }
   const carol = collectFirstTwoKeys(client.consumer(reading))
-  await stage.waitUntil('Carol gets a record', () => carol.heard.length > 0)
+  await stage.waitUntil('Carol gets a record', () => carol.keys.length > 0)
   stage.narrate(
-    `A PLAIN CONSUMER, Carol, reads broker 3 and gets ${carol.heard.join(', ')} first. Each partition is in order, but nothing orders the two.`,
+    `A PLAIN CONSUMER, Carol, reads broker 3 and gets ${carol.keys.join(', ')} first. Each partition is in order, but nothing orders the two.`,
   )
   const causal = client.consumer({ ...reading, causal: true, causalWaitMs: READ_TIMEOUT_MS })
   const dave = collectFirstTwoKeys(causal)
   const isHolding = (): boolean => causal.health().partitions.some(({ waitsFor }) => waitsFor !== null)
-  await stage.waitUntil('the answer reaches Dave', () => isHolding() || dave.heard.length > 0)
+  await stage.waitUntil('the answer reaches Dave', () => isHolding() || dave.keys.length > 0)
   stage.narrate(
     'A CAUSAL CONSUMER, Dave, has causal: true. It fetches A too, finds the token, and holds A back.',
   )
@@ -55,29 +55,29 @@ async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAss
   stage.cluster.heal()
   await Promise.all([carol.done, dave.done])
   stage.narrate(
-    `The link recovers. Carol has read ${carol.heard.join(', ')}. Dave has read ${dave.heard.join(', ')}.`,
+    `The link recovers. Carol has read ${carol.keys.join(', ')}. Dave has read ${dave.keys.join(', ')}.`,
   )
   return [
     {
       claim: 'The plain consumer got the answer before the question.',
-      seen: carol.heard,
+      actual: carol.keys,
       expected: ['A', 'Q'],
     },
     {
       claim: 'The causal consumer got the question first: "consistent prefix".',
-      seen: dave.heard,
+      actual: dave.keys,
       expected: ['Q', 'A'],
     },
   ]
 }
 
 function collectFirstTwoKeys(consumer: Consumer): {
-  readonly heard: readonly string[]
+  readonly keys: readonly string[]
   readonly done: Promise<void>
 } {
-  const heard: string[] = []
+  const keys: string[] = []
   const collect = async (): Promise<void> => {
-    for await (const record of consumer) if (heard.push(recordKeyText(record)) === 2) return
+    for await (const record of consumer) if (keys.push(recordKeyText(record)) === 2) return
   }
-  return { heard, done: suppressUnhandledRejection(collect()) }
+  return { keys, done: suppressUnhandledRejection(collect()) }
 }

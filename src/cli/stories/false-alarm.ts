@@ -8,7 +8,7 @@ export const falseAlarmScenario: DemoScenario = {
   summary: 'One link breaks, and a healthy leader looks dead to its follower.',
   // The production default, with which a leader drops a silent follower from the ISR after 2 s.
   settings: { 'replica.fetch.wait.max.ms': 500 },
-  play: runScenario,
+  run: runScenario,
   manualSteps: {
     purpose: 'freeze a leader for one second, less than its session of three. It stays leader.',
     commands: [
@@ -49,17 +49,17 @@ async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAss
   return [
     {
       claim: 'The alarm caused no election: the leader and its epoch are the same.',
-      seen: { leader: topic.firstPartition.leader, leaderEpoch: topic.firstPartition.leaderEpoch },
+      actual: { leader: topic.firstPartition.leader, leaderEpoch: topic.firstPartition.leaderEpoch },
       expected: { leader, leaderEpoch },
     },
     {
       claim: 'Writes went on with two copies while the link was broken.',
-      seen: whileCut,
+      actual: whileCut,
       expected: ['1-60', '1-60', '1-50'],
     },
     {
       claim: 'Every broker has every record in the end.',
-      seen: topic.keyRangesPerBroker,
+      actual: topic.keyRangesPerBroker,
       expected: ['1-60', '1-60', '1-60'],
     },
   ]

@@ -7,7 +7,7 @@ import type { DemoAssertion, DemoScenario } from './story.ts'
 export const followerRejoinScenario: DemoScenario = {
   name: 'follower-returns',
   summary: 'A follower crashes, comes back and copies only the records it missed.',
-  play: runScenario,
+  run: runScenario,
   manualSteps: {
     purpose: 'kill a broker, write, start it again, and read the history of the partition.',
     commands: [
@@ -48,13 +48,17 @@ async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAss
   return [
     {
       claim: 'Writes went on while the follower was down.',
-      seen: whileDown,
+      actual: whileDown,
       expected: ['1-70', '1-70', '1-50'],
     },
-    { claim: 'It fetched records 51 to 70, and not a byte more.', seen: copiedBytes, expected: missedBytes },
+    {
+      claim: 'It fetched records 51 to 70, and not a byte more.',
+      actual: copiedBytes,
+      expected: missedBytes,
+    },
     {
       claim: "Its log equals the leader's, byte for byte.",
-      seen: topic.segmentBytes(3).equals(topic.segmentBytes(1)),
+      actual: topic.segmentBytes(3).equals(topic.segmentBytes(1)),
       expected: true,
     },
   ]

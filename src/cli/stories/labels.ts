@@ -10,12 +10,12 @@ export function numberedRecordKeys(first: number, last: number): readonly string
 }
 
 /** Collapses consecutive numbers into ranges. Gaps, duplicates and reordering stay visible, so checks can compare the string. */
-export function formatKeyRanges(labels: readonly string[]): string {
+export function formatKeyRanges(keys: readonly string[]): string {
   const runs: { readonly first: string; last: string }[] = []
-  for (const label of labels) {
+  for (const key of keys) {
     const run = runs.at(-1)
-    if (run !== undefined && Number(label) === Number(run.last) + 1) run.last = label
-    else runs.push({ first: label, last: label })
+    if (run !== undefined && Number(key) === Number(run.last) + 1) run.last = key
+    else runs.push({ first: key, last: key })
   }
   return runs.map(({ first, last }) => (first === last ? first : `${first}-${last}`)).join(',') || 'none'
 }
@@ -41,11 +41,11 @@ export interface PendingSends {
 export function sendRecordsWithKeys(
   producer: Producer,
   topic: string,
-  labels: readonly string[],
+  keys: readonly string[],
 ): PendingSends {
   const acknowledgedKeys: string[] = []
   const done = Promise.all(
-    labels.map(async (key) => {
+    keys.map(async (key) => {
       const receipt = await producer.send({ topic, key, value: `record ${key}` })
       acknowledgedKeys.push(key)
       return receipt

@@ -14,7 +14,7 @@ import type { TopicInspector } from './topic-watch.ts'
 export const lostWritesScenario: DemoScenario = {
   name: 'lost-writes',
   summary: 'A leader dies with records that no follower has: acks=1 and acks=all.',
-  play: runScenario,
+  run: runScenario,
   manualSteps: {
     purpose: 'kill a leader right after a write with acks=all, and count the records.',
     commands: [
@@ -45,12 +45,12 @@ async function withAcksOne(stage: DemoScenarioCluster): Promise<readonly DemoAss
   return [
     {
       claim: 'acks=1: records 71 to 80 were acknowledged, and no broker has them.',
-      seen: { acknowledged: formatKeyRanges(sending.acknowledgedKeys), logs: topic.keyRangesPerBroker },
+      actual: { acknowledged: formatKeyRanges(sending.acknowledgedKeys), logs: topic.keyRangesPerBroker },
       expected: { acknowledged: '71-80', logs: ['1-70', '1-70', '1-70'] },
     },
     {
       claim: 'The writer could find out: its token reported the loss.',
-      seen: read,
+      actual: read,
       expected: 'TOKEN_TRUNCATED',
     },
   ]
@@ -68,7 +68,7 @@ async function withAcksAll(stage: DemoScenarioCluster): Promise<DemoAssertion> {
   stage.narrate('Broker 1 returns and follows.')
   return {
     claim: 'acks=all: they were acknowledged later, and every broker has them once.',
-    seen: topic.keyRangesPerBroker,
+    actual: topic.keyRangesPerBroker,
     expected: ['1-80', '1-80', '1-80'],
   }
 }

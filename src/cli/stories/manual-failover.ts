@@ -11,7 +11,7 @@ const WRITE_INTERVAL_MS = 10
 export const manualFailoverScenario: DemoScenario = {
   name: 'manual-failover',
   summary: 'An operator moves the leadership for maintenance, while writes go on.',
-  play: runScenario,
+  run: runScenario,
   manualSteps: {
     purpose: 'move a leadership twice, and read the history of the partition.',
     commands: [
@@ -29,11 +29,11 @@ interface WriterState {
 
 async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAssertion[]> {
   const topic = await stage.createTopic('orders')
-  const stream: WriterState = { acknowledgedCount: 0, slowestWriteMs: 0, shouldStop: false }
-  const writing = suppressUnhandledRejection(keepWriting(stage, topic.name, stream))
+  const writer: WriterState = { acknowledgedCount: 0, slowestWriteMs: 0, shouldStop: false }
+  const writing = suppressUnhandledRejection(keepWriting(stage, topic.name, writer))
   const moreWrites = (): Promise<void> => {
-    const wanted = stream.acknowledgedCount + RECORDS_BETWEEN_ADMIN_CALLS
-    return Promise.race([writing, stage.waitUntil('writes go on', () => stream.acknowledgedCount >= wanted)])
+    const wanted = writer.acknowledgedCount + RECORDS_BETWEEN_ADMIN_CALLS
+    return Promise.race([writing, stage.waitUntil('writes go on', () => writer.acknowledgedCount >= wanted)])
   }
   const elect = async (replica: number): Promise<LeaderElected> => {
     const [elected] = await stage.client.admin.electLeaders({
@@ -66,39 +66,39 @@ async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAss
   await stage.waitUntil('broker 1 is in sync', () => topic.firstPartition.isr.includes(1))
   stage.narrate('Broker 1 gets its link and catches up.')
   const back = await elect(1)
-  stream.shouldStop = true
+  writer.shouldStop = true
   await writing
   await stage.whenInSync()
   stage.narrate(
-    `The operator tries again, and broker ${back.leader} leads. The slowest of ${formatCount(stream.acknowledgedCount)} writes took ${formatSeconds(stream.slowestWriteMs)}.`,
+    `The operator tries again, and broker ${back.leader} leads. The slowest of ${formatCount(writer.acknowledgedCount)} writes took ${formatSeconds(writer.slowestWriteMs)}.`,
   )
-  const all = `1-${stream.acknowledgedCount}`
+  const all = `1-${writer.acknowledgedCount}`
   return [
     {
       claim: 'The leadership moved to broker 2 and back on command.',
-      seen: [away.leader, back.leader],
+      actual: [away.leader, back.leader],
       expected: [2, 1],
     },
     {
       claim: 'A broker that lacked records was refused.',
-      seen: early.error?.code ?? null,
+      actual: early.error?.code ?? null,
       expected: 'ELIGIBLE_LEADERS_NOT_AVAILABLE',
     },
     {
       claim: 'No write failed, and every broker has each record once, in order.',
-      seen: topic.keyRangesPerBroker,
+      actual: topic.keyRangesPerBroker,
       expected: [all, all, all],
     },
   ]
 }
 
-async function keepWriting(stage: DemoScenarioCluster, topic: string, stream: WriterState): Promise<void> {
+async function keepWriting(stage: DemoScenarioCluster, topic: string, writer: WriterState): Promise<void> {
   const producer = stage.client.producer()
-  while (!stream.shouldStop) {
+  while (!writer.shouldStop) {
     const startMs = performance.now()
-    await sendRecordsWithKeys(producer, topic, [String(stream.acknowledgedCount + 1)]).done
-    stream.slowestWriteMs = Math.max(stream.slowestWriteMs, performance.now() - startMs)
-    stream.acknowledgedCount++
+    await sendRecordsWithKeys(producer, topic, [String(writer.acknowledgedCount + 1)]).done
+    writer.slowestWriteMs = Math.max(writer.slowestWriteMs, performance.now() - startMs)
+    writer.acknowledgedCount++
     await stage.sleep(WRITE_INTERVAL_MS)
   }
 }

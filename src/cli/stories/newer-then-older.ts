@@ -6,7 +6,7 @@ import type { DemoAssertion, DemoScenario } from './story.ts'
 export const nonMonotonicReadScenario: DemoScenario = {
   name: 'newer-then-older',
   summary: 'A reader sees new records, reloads, and they are gone again.',
-  play: runScenario,
+  run: runScenario,
   manualSteps: {
     purpose: 'ask each broker for the last record. With the token none shows an older one.',
     commands: [
@@ -51,12 +51,12 @@ async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAss
   return [
     {
       claim: 'Without a session the second page was older than the first.',
-      seen: [first, second],
+      actual: [first, second],
       expected: ['1-8', '1-5'],
     },
     {
       claim: 'With a session it was not, on the same replicas: "monotonic reads".',
-      seen: [third, fourth],
+      actual: [third, fourth],
       expected: ['1-8', '1-8'],
     },
   ]

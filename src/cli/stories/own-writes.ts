@@ -6,7 +6,7 @@ import type { DemoAssertion, DemoScenario } from './story.ts'
 export const readYourWritesScenario: DemoScenario = {
   name: 'own-writes',
   summary: 'A user posts a comment, reloads the page, and her comment is not there.',
-  play: runScenario,
+  run: runScenario,
   manualSteps: {
     purpose: 'write, keep the token, and read with it from a follower.',
     commands: [
@@ -44,12 +44,12 @@ async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAss
   )
   stage.narrate(`A patient read waits until the link recovers. Alice sees ${patient}.`)
   return [
-    { claim: 'Without the token Alice missed her own write.', seen: without, expected: '1-5' },
+    { claim: 'Without the token Alice missed her own write.', actual: without, expected: '1-5' },
     {
       claim: 'With it the lagging replica did not show the old page.',
-      seen: impatient === without,
+      actual: impatient === without,
       expected: false,
     },
-    { claim: 'It answered once it had her comment: "read your writes".', seen: patient, expected: '1-6' },
+    { claim: 'It answered once it had her comment: "read your writes".', actual: patient, expected: '1-6' },
   ]
 }

@@ -12,24 +12,24 @@ import type { DemoAssertion, DemoScenario } from './story.ts'
 const SCENARIO_TIMEOUT_MS = 120_000
 
 export async function runDemoScenario(
-  story: DemoScenario,
+  scenario: DemoScenario,
   terminal: Terminal,
   timeoutMs: number = SCENARIO_TIMEOUT_MS,
 ): Promise<number> {
   // Ignore a second Ctrl-C: the cleanup is short, and interrupting it would leave files behind.
   terminal.requireGracefulStop(() => {})
   const print = (lines: readonly string[]): void => void terminal.stdout.write(`${lines.join('\n')}\n`)
-  print(scenarioIntroLines(story))
-  const stage = await DemoScenarioCluster.open(story.settings ?? {}, print)
+  print(scenarioIntroLines(scenario))
+  const stage = await DemoScenarioCluster.open(scenario.settings ?? {}, print)
   try {
     terminal.interrupted.throwIfAborted()
     const deadline = delay(timeoutMs, null, { signal: terminal.interrupted, ref: false })
-    const checks = await Promise.race([story.play(stage), deadline])
+    const checks = await Promise.race([scenario.run(stage), deadline])
     if (checks === null) {
       const detail = `The story did not end within ${formatSeconds(timeoutMs)}: it waited until ${stage.awaitedCondition ?? 'a broker answers'}.`
       throw new VltavaError('REQUEST_TIMED_OUT', detail)
     }
-    print(scenarioResultLines(story, checks))
+    print(scenarioResultLines(scenario, checks))
     return checks.every(assertionPasses) ? EXIT.done : EXIT.failed
   } finally {
     await stage.close()
@@ -46,8 +46,8 @@ function scenarioIntroLines({ name, summary }: DemoScenario): readonly string[] 
   ]
 }
 
-function assertionPasses({ seen, expected }: DemoAssertion): boolean {
-  return isDeepStrictEqual(seen, expected)
+function assertionPasses({ actual, expected }: DemoAssertion): boolean {
+  return isDeepStrictEqual(actual, expected)
 }
 
 function scenarioResultLines(
@@ -66,5 +66,5 @@ function scenarioResultLines(
 
 function formatAssertion(check: DemoAssertion): string {
   if (assertionPasses(check)) return `  ok  ${check.claim}`
-  return `  NO  ${check.claim} Expected ${JSON.stringify(check.expected)}, saw ${JSON.stringify(check.seen)}.`
+  return `  NO  ${check.claim} Expected ${JSON.stringify(check.expected)}, saw ${JSON.stringify(check.actual)}.`
 }

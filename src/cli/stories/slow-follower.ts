@@ -11,7 +11,7 @@ const FOLLOWER_DISCONNECTED_MS = 500
 export const slowFollowerScenario: DemoScenario = {
   name: 'slow-follower',
   summary: 'One follower is slow: wait for it, wait for no follower, or make it an observer.',
-  play: runScenario,
+  run: runScenario,
   manualSteps: {
     purpose: 'make broker 3 an observer, freeze it, and write.',
     commands: [
@@ -77,17 +77,17 @@ async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAss
   return [
     {
       claim: 'Synchronous: the acknowledgement waited for all three copies.',
-      seen: synchronous.brokersWithRecord,
+      actual: synchronous.brokersWithRecord,
       expected: [1, 2, 3],
     },
     {
       claim: 'Asynchronous: it came before the slow follower had the record.',
-      seen: asynchronous.brokersWithRecord.includes(3),
+      actual: asynchronous.brokersWithRecord.includes(3),
       expected: false,
     },
     {
       claim: 'Observer: it came with two copies, and without the slow one.',
-      seen: observed.brokersWithRecord,
+      actual: observed.brokersWithRecord,
       expected: [1, 2],
     },
   ]

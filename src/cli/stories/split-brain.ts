@@ -12,7 +12,7 @@ export const splitBrainScenario: DemoScenario = {
   summary: 'A replaced leader comes back, believes that it leads, and tries to write.',
   // Use the production session timeout, so that the controller fences the isolated leader.
   settings: { 'broker.session.timeout.ms': 3_000 },
-  play: runScenario,
+  run: runScenario,
   manualSteps: {
     purpose: 'freeze a leader until another one takes a write, then wake it.',
     commands: [
@@ -64,11 +64,11 @@ async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAss
     "Broker 1 learns of the new epoch, steps down and drops X. Alice's producer sends X again, to the true leader.",
   )
   return [
-    { claim: 'Two brokers acted as leader at the same time.', seen: leadersCount, expected: 2 },
-    { claim: 'The old leader acknowledged nothing.', seen: acknowledged, expected: 'none' },
+    { claim: 'Two brokers acted as leader at the same time.', actual: leadersCount, expected: 2 },
+    { claim: 'The old leader acknowledged nothing.', actual: acknowledged, expected: 'none' },
     {
       claim: 'All logs agree, with the records of Bob and Alice once each.',
-      seen: topic.keyRangesPerBroker,
+      actual: topic.keyRangesPerBroker,
       expected: ['1-60,X', '1-60,X', '1-60,X'],
     },
   ]

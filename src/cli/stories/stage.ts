@@ -165,13 +165,13 @@ export class DemoScenarioCluster {
   }
 }
 
-function unreachableBrokerRecordingLog(alarms: Set<string>, own: LogFields): Log {
+function unreachableBrokerRecordingLog(unreachablePairs: Set<string>, boundFields: LogFields): Log {
   return {
     ...silentLog,
     warn(event, fields) {
       if (event === 'broker-unreachable')
-        alarms.add(`${String(own['nodeId'])} ${String(fields?.['brokerId'])}`)
+        unreachablePairs.add(`${String(boundFields['nodeId'])} ${String(fields?.['brokerId'])}`)
     },
-    child: (fields) => unreachableBrokerRecordingLog(alarms, { ...own, ...fields }),
+    child: (fields) => unreachableBrokerRecordingLog(unreachablePairs, { ...boundFields, ...fields }),
   }
 }

@@ -3,10 +3,10 @@ import type { TestSettings } from '../../testing/cluster/test-settings.ts'
 import type { ManualReproductionSteps } from './by-hand.ts'
 import type { DemoScenarioCluster } from './stage.ts'
 
-/** An assertion printed at the end of a demo. It passes if `seen` and `expected` are deeply equal. */
+/** An assertion printed at the end of a demo. It passes if `actual` and `expected` are deeply equal. */
 export interface DemoAssertion {
   readonly claim: string
-  readonly seen: unknown
+  readonly actual: unknown
   readonly expected: unknown
 }
 
@@ -15,6 +15,6 @@ export interface DemoScenario {
   readonly summary: string
   /** Broker settings for the timeouts that this scenario demonstrates. All other timeouts are very long. */
   readonly settings?: TestSettings
-  readonly play: (stage: DemoScenarioCluster) => Promise<readonly DemoAssertion[]>
+  readonly run: (stage: DemoScenarioCluster) => Promise<readonly DemoAssertion[]>
   readonly manualSteps: ManualReproductionSteps
 }

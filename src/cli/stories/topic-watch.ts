@@ -111,10 +111,10 @@ export class TopicInspector {
 
   #storedRecordKeys(id: NodeId, partition: number): readonly string[] {
     const bytes = this.segmentBytes(id, partition)
-    const labels: string[] = []
+    const keys: string[] = []
     try {
       forEachBatch(bytes, (position, sizeBytes) => {
-        labels.push(
+        keys.push(
           ...readRecords(bytes.subarray(position, position + sizeBytes), { cpu: this.#cpu }).map(
             recordKeyText,
           ),
@@ -124,6 +124,6 @@ export class TopicInspector {
       // Ignore a partial last batch: the broker may be writing it right now.
       if (!(error instanceof VltavaError && error.code === 'CORRUPT_MESSAGE')) throw error
     }
-    return labels
+    return keys
   }
 }

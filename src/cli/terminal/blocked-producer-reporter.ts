@@ -10,8 +10,8 @@ export class BlockedProducerReporter {
   readonly #timer: NodeJS.Timeout
   #nextReportAfterMs = REPORT_AFTER_BLOCKED_MS
 
-  constructor(producer: { health(): ProducerHealth }, say: (line: string) => void) {
-    this.#timer = setInterval(() => this.#check(producer.health(), say), CHECK_INTERVAL_MS)
+  constructor(producer: { health(): ProducerHealth }, printLine: (line: string) => void) {
+    this.#timer = setInterval(() => this.#check(producer.health(), printLine), CHECK_INTERVAL_MS)
     this.#timer.unref()
   }
 
@@ -19,12 +19,15 @@ export class BlockedProducerReporter {
     clearInterval(this.#timer)
   }
 
-  #check({ waitingForMs, bufferedRecords, lastError }: ProducerHealth, say: (line: string) => void): void {
+  #check(
+    { waitingForMs, bufferedRecords, lastError }: ProducerHealth,
+    printLine: (line: string) => void,
+  ): void {
     if (waitingForMs < REPORT_AFTER_BLOCKED_MS) this.#nextReportAfterMs = REPORT_AFTER_BLOCKED_MS
     if (waitingForMs < this.#nextReportAfterMs) return
     this.#nextReportAfterMs += REPORT_AFTER_BLOCKED_MS
     const why = lastError === null ? 'no broker has answered yet' : `${lastError.code}: ${lastError.message}`
     const waiting = `${plural(bufferedRecords, 'record')} ${bufferedRecords === 1 ? 'waits' : 'wait'}`
-    say(`${waiting}, the first for ${Math.round(waitingForMs / 1_000)} s: ${why}`)
+    printLine(`${waiting}, the first for ${Math.round(waitingForMs / 1_000)} s: ${why}`)
   }
 }

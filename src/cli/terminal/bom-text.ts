@@ -68,14 +68,14 @@ async function* prepend(first: Uint8Array, rest: AsyncIterable<Uint8Array>): Asy
 
 export async function* crlfToLf(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   /** Whether a CR at the end of the last chunk is held back until the next chunk shows whether LF follows. */
-  let isHeld = false
+  let hasPendingCr = false
   for await (const chunk of input) {
     if (chunk.length === 0) continue
-    const bytes: Uint8Array = isHeld ? Buffer.concat([Uint8Array.of(CR), chunk]) : chunk
-    isHeld = bytes.at(-1) === CR
-    yield withoutCr(isHeld ? bytes.subarray(0, -1) : bytes)
+    const bytes: Uint8Array = hasPendingCr ? Buffer.concat([Uint8Array.of(CR), chunk]) : chunk
+    hasPendingCr = bytes.at(-1) === CR
+    yield withoutCr(hasPendingCr ? bytes.subarray(0, -1) : bytes)
   }
-  if (isHeld) yield Uint8Array.of(CR)
+  if (hasPendingCr) yield Uint8Array.of(CR)
 }
 
 function withoutCr(bytes: Uint8Array): Uint8Array {

@@ -23,7 +23,7 @@ function processWindow(fault: Fault): { readonly nodes: readonly number[]; reado
     case 'pause-kill':
       return {
         nodes: [fault.killed, ...fault.paused],
-        ms: fault.beforeMs + fault.downMs + fault.afterMs,
+        ms: fault.killAfterMs + fault.downMs + fault.resumeAfterMs,
       }
     case 'kill-all':
       return { nodes: OPTIONS.nodes, ms: fault.downMs }
@@ -79,7 +79,7 @@ describe('drawSchedule', () => {
   it('all faults for long -> every kind, and every shape of partition, comes up', () => {
     const schedule = generateSchedule({ ...OPTIONS, seed: 1, durationMs: 2_000_000 })
     expect(new Set(schedule.map(({ fault }) => fault.kind))).toEqual(new Set(CHAOS_FAULT_NAMES))
-    const shapes = schedule.flatMap(({ fault }) => (fault.kind === 'partition' ? [fault.shape] : []))
+    const shapes = schedule.flatMap(({ fault }) => (fault.kind === 'partition' ? [fault.description] : []))
     for (const pattern of [
       /^\d \| \d, \d$/,
       /over \d/,

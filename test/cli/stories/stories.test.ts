@@ -93,11 +93,11 @@ describe.concurrent('vltava demo <story>', () => {
     async (name, { expect }) => {
       const story = findScenarioByName(name)
       const [plant, claim] = DEFECTS[name]!
-      const play: DemoScenario['play'] = (stage) => {
+      const run: DemoScenario['run'] = (stage) => {
         plant(stage)
-        return story.play(stage)
+        return story.run(stage)
       }
-      const { code, text } = await capture((terminal) => runDemoScenario({ ...story, play }, terminal))
+      const { code, text } = await capture((terminal) => runDemoScenario({ ...story, run }, terminal))
       expect(text).toContain('Verdict: it does NOT hold.')
       expect(text).toContain(`  NO  ${claim}`)
       expect(code).toBe(1)
@@ -106,13 +106,13 @@ describe.concurrent('vltava demo <story>', () => {
 
   it('a story that hangs -> names the condition, and its files go', async ({ expect }) => {
     let directory = '.'
-    const play: DemoScenario['play'] = async (stage) => {
+    const run: DemoScenario['run'] = async (stage) => {
       directory = stage.cluster.directory!
       await stage.waitUntil('pigs fly', () => false)
       return []
     }
     await expect(
-      capture((terminal) => runDemoScenario({ ...DEMO_SCENARIOS[0]!, play }, terminal, 1)),
+      capture((terminal) => runDemoScenario({ ...DEMO_SCENARIOS[0]!, run }, terminal, 1)),
     ).rejects.toThrow('waited until pigs fly')
     expect(existsSync(directory)).toBe(false)
   })
