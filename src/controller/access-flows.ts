@@ -26,7 +26,7 @@ import type { Controller } from './controller.ts'
 const BROKERS_APPLY_WAIT_MS = 2_000
 
 export interface AccessHandlerOptions {
-  /** @throws VltavaError NOT_CONTROLLER */
+  /** Throws NOT_CONTROLLER if this node is not a running quorum member. */
   readonly controller: () => Controller
   readonly clock: Clock
   readonly authorizer: AuthorizerConfig

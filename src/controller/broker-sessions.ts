@@ -41,7 +41,6 @@ export class BrokerSessions {
   readonly #appliedOffsetWaiters: ThresholdWaiters
   /** Keyed by incarnation id, because a request from a dead broker process may arrive after one from its replacement. */
   readonly #activityByIncarnation = new Map<IncarnationId, BrokerConnectionActivity>()
-  /** All registered brokers, fenced ones included. */
   #registeredBrokers: ClusterImage['brokers'] = new Map()
   #unfencedBrokers = new Map<NodeId, BrokerImage>()
   readonly #startedAtMs: number
@@ -71,7 +70,7 @@ export class BrokerSessions {
     this.#expiryCheckTimer?.cancel()
   }
 
-  /** Updates the broker sessions from new metadata. A new broker epoch starts with a full session timeout. */
+  /** A broker with a new epoch starts with a full session timeout. */
   onImage(image: ClusterImage): void {
     const unfencedBrokers = new Map<NodeId, BrokerImage>()
     for (const broker of image.brokers.values()) {
@@ -131,7 +130,6 @@ export class BrokerSessions {
     return clock.monotonicMs() - this.#startedAtMs < settings.sessionTimeoutMs ? 'unknown' : 'silent'
   }
 
-  /** Renews the session of a broker. Heartbeats of earlier broker epochs are ignored. */
   heartbeat(
     broker: { readonly brokerId: NodeId; readonly brokerEpoch: number },
     report: HealthReport & { readonly metadataOffset: MetadataOffset },

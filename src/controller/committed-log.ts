@@ -53,7 +53,6 @@ export class CommittedLog {
     return this.#snapshot
   }
 
-  /** Discards all log entries; the log then starts right after the snapshot. */
   restore(snapshot: Snapshot): void {
     assert(
       snapshot.index >= this.endOffset,
@@ -64,7 +63,7 @@ export class CommittedLog {
     this.#snapshot = snapshot
   }
 
-  /** Records a local snapshot and drops the entries up to and including `lastDropped`. */
+  /** Records a local snapshot and drops the log entries up to and including `lastDropped`. */
   compact(snapshot: Snapshot, lastDropped: MetadataOffset): void {
     assert(
       lastDropped <= snapshot.index && snapshot.index <= this.endOffset,
@@ -97,10 +96,7 @@ export class CommittedLog {
     return this.#entries.slice(start, end)
   }
 
-  /**
-   * Resolves when the log reaches the offset, on timeout, or on `wakeWaitingFetches`.
-   * @throws VltavaError SERVER_BUSY if too many fetches are waiting
-   */
+  /** Resolves when the log reaches the offset, on timeout, or on `wakeWaitingFetches`. */
   waitForEntries(fromOffset: MetadataOffset, maxWaitMs: number): Promise<void> {
     if (this.endOffset >= fromOffset || maxWaitMs === 0) return Promise.resolve()
     if (this.#waitingFetches.size >= WAITING_FETCHES_MAX) {
@@ -112,7 +108,6 @@ export class CommittedLog {
     return this.#waitingFetches.sleep(maxWaitMs)
   }
 
-  /** Wakes all long-polling fetches, after a commit or a loss of leadership. */
   wakeWaitingFetches(): void {
     this.#waitingFetches.wake()
   }

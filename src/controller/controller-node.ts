@@ -123,16 +123,12 @@ export class ControllerNode {
     return this.#voter?.controller.image ?? EMPTY_IMAGE
   }
 
-  /** Calls the listener with each newly committed image. @returns a function that removes the listener */
   onImage(listener: (image: ClusterImage) => void): () => void {
     this.#imageListeners.add(listener)
     return () => this.#imageListeners.delete(listener)
   }
 
-  /**
-   * Loads the data directory and starts. Cluster formation may continue in the background (see `formed`).
-   * @throws VltavaError STORAGE_ERROR if the stored state is unreadable, INCONSISTENT_CLUSTER_ID if it mixes two clusters
-   */
+  /** Loads the data directory and starts. Cluster formation may continue in the background (see `formed`). */
   async start(): Promise<void> {
     const { fileSystem, directory, process } = this.#options
     await makeDurableDirectory(fileSystem, metadataPathOf(directory))
@@ -199,7 +195,6 @@ export class ControllerNode {
     router.handle(quorumProbe, () => ({ body: this.#handleDiscoveryRequest() }))
   }
 
-  /** @throws VltavaError NOT_CONTROLLER if this node is not a running member of the quorum */
   #requireVoter(): Voter {
     if (this.#voter !== null && !this.#stopped) return this.#voter
     const why = this.#stopped

@@ -47,7 +47,6 @@ export interface ControllerOptions {
   readonly snapshotFiles: SnapshotFiles
 }
 
-/** The state that exists only while this node leads the quorum. */
 interface ActiveControllerState {
   readonly term: number
   readonly speculativeImage: SpeculativeImage
@@ -67,7 +66,7 @@ export class Controller implements StateMachine {
   #image: ClusterImage = EMPTY_IMAGE
   #activeTermState: ActiveControllerState | null = null
 
-  /** @param driver a getter, because the driver and the controller depend on each other */
+  /** `driver` is a getter, because the Raft driver and the controller depend on each other. */
   constructor(options: ControllerOptions, driver: () => RaftDriver) {
     this.#options = options
     this.#driver = driver
@@ -97,12 +96,10 @@ export class Controller implements StateMachine {
     return this.#latestImage.metadataVersion
   }
 
-  /** The nodes that cannot read metadata of this version. */
   nodesBelowMetadataVersion(version: number): readonly NodeId[] {
     return nodesBelowMetadataVersion(this.#latestImage, version, this.#otherQuorumMembers())
   }
 
-  /** A node's URL from its voter entry, falling back to its broker registration. */
   urlOf(nodeId: NodeId): string | null {
     const voter = this.#image.voters.find((candidate) => candidate.nodeId === nodeId)
     return voter?.url ?? this.#image.brokers.get(nodeId)?.url ?? null
@@ -118,7 +115,6 @@ export class Controller implements StateMachine {
     return this.#activeTermState?.sessions ?? null
   }
 
-  /** Calls the listener with each committed image. @returns a function that removes the listener */
   onImage(listener: (image: ClusterImage) => void): () => void {
     this.#imageListeners.add(listener)
     return () => this.#imageListeners.delete(listener)
@@ -223,7 +219,6 @@ export class Controller implements StateMachine {
     await this.#snapshotGenerator.stop()
   }
 
-  /** The committed metadata image, plus the uncommitted records on the active controller. */
   get #latestImage(): ClusterImage {
     return this.#activeTermState?.speculativeImage.image ?? this.#image
   }
@@ -344,7 +339,7 @@ export class Controller implements StateMachine {
     return await this.#runInternalCommand('fence-broker', (context) => decideFenceBroker(context, due))
   }
 
-  /** Runs a command that the controller itself initiated. @returns whether it was committed */
+  /** Runs a command that the controller itself initiated, and returns whether it was committed. */
   async #runInternalCommand(what: string, decide: DecideCommand<unknown>): Promise<boolean> {
     try {
       await this.run(decide)

@@ -32,7 +32,7 @@ export class FormationFile {
     })
   }
 
-  /** @throws VltavaError STORAGE_ERROR if the file is unreadable, since this node then cannot know whether it may vote */
+  /** Throws STORAGE_ERROR if the file is unreadable, since this node then cannot know whether it may vote. */
   async read(): Promise<QuorumMembership | null> {
     const content = await this.#file.read()
     switch (content.status) {

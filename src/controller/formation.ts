@@ -55,10 +55,7 @@ export class ClusterFormation {
     return this.#membership
   }
 
-  /**
-   * Reads the stored membership; null in an empty directory.
-   * @throws VltavaError STORAGE_ERROR when it cannot be read, INCONSISTENT_CLUSTER_ID when the directory has another cluster id
-   */
+  /** Reads the stored quorum membership; null in an empty data directory. */
   async load(): Promise<QuorumMembership | null> {
     const membership = await this.#file.read()
     if (membership === null) return null
@@ -91,9 +88,8 @@ export class ClusterFormation {
   }
 
   /**
-   * Tells a bootstrapping voter whether this node already belongs to a cluster.
-   * @throws VltavaError INCONSISTENT_CLUSTER_ID if the directory has a cluster id but no formation file; reporting it as empty
-   * could bootstrap a second cluster
+   * Reports whether this node already belongs to a cluster. Throws if the directory has a cluster id but no formation file:
+   * reporting it as empty could bootstrap a second cluster.
    */
   discoveryResponse(): DiscoveryResponse {
     const { directory, voters } = this.#options

@@ -20,13 +20,12 @@ export class HardStateFile {
     })
   }
 
-  /** Creates the file with term 0 and no vote, unless it exists. Call before the node joins the quorum. */
+  /** Call before the node joins the quorum. */
   async createIfAbsent(): Promise<void> {
     const content = await this.#file.read()
     if (content.status === 'absent') await this.write(INITIAL_HARD_STATE)
   }
 
-  /** @throws VltavaError STORAGE_ERROR if the file is missing or unreadable */
   async read(): Promise<HardState> {
     const content = await this.#file.read()
     switch (content.status) {

@@ -36,7 +36,7 @@ export class LeaderBalancer {
     this.#scheduleDebouncedBalance()
   }
 
-  /** Call with each committed metadata image. Restarts the timers if the rebalance interval or a broker's state changed. */
+  /** Call with each committed metadata image. */
   onImage(image: ClusterImage): void {
     const { brokers } = this.#image
     this.#image = image

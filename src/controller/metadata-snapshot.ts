@@ -35,7 +35,7 @@ export function voterKeysOf({ voters }: Pick<ClusterImage, 'voters'>): readonly 
     : voters.map(({ nodeId, directoryId }) => ({ id: nodeId, directoryId }))
 }
 
-/** @throws VltavaError if the data is corrupt or incomplete, or ends at a different offset */
+/** Throws a VltavaError if the snapshot is corrupt or incomplete, or ends at a different offset. */
 export function decodeSnapshot({ index, term, data }: Snapshot, cpu: Cpu): ClusterImage {
   const image = imageOfRecords(decodeRecords(unpackValues(data, { cpu, leaderEpoch: term })))
   if (image.metadataOffset !== index) {

@@ -32,10 +32,7 @@ export class PendingCommands {
     this.#term = term
   }
 
-  /**
-   * Resolves when the entry of this term at the offset is committed.
-   * @throws VltavaError REQUEST_TIMED_OUT, NOT_CONTROLLER; the outcome is unknown if records were proposed
-   */
+  /** Resolves when this term's entry at the offset is committed. Rejects on timeout or loss of leadership. */
   wait({ offset, proposed, timeoutMs }: CommitWaitOptions): Promise<void> {
     assert(offset >= (this.#pending.at(-1)?.offset ?? 0), 'commands wait in the order of the log')
     return new Promise((resolve, reject) => {
@@ -51,10 +48,7 @@ export class PendingCommands {
     })
   }
 
-  /**
-   * Resolves or rejects the commands that wait for this committed offset or an earlier one.
-   * @param term the committed entry's term; if it differs from ours, another leader overwrote the proposals
-   */
+  /** Settles the commands waiting for offsets up to this committed one. Another `term` means that they were overwritten. */
   settleUpTo(offset: MetadataOffset, term: number): void {
     let count = 0
     for (const pending of this.#pending) {

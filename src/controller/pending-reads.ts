@@ -16,10 +16,7 @@ export class PendingReads {
     this.#clock = clock
   }
 
-  /**
-   * Resolves when the read is confirmed.
-   * @throws VltavaError NOT_CONTROLLER, REQUEST_TIMED_OUT; both safe to retry, since a read changes nothing
-   */
+  /** Resolves when the read is confirmed. Every error is safe to retry, since a read changes nothing. */
   wait(read: number, timeoutMs: number): Promise<void> {
     return new Promise((resolve, reject) => {
       const timer = this.#clock.setTimer(timeoutMs, () => {

@@ -43,7 +43,6 @@ export class QuorumHandlers {
     this.#leaderTransferPollSleeper = new InterruptibleSleep(options.clock)
   }
 
-  /** Aborts the requests that are waiting for a leadership transfer. */
   stop(): void {
     this.#leaderTransferPollSleeper.stop()
   }

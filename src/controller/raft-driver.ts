@@ -166,7 +166,6 @@ export class RaftDriver {
   /**
    * Appends an entry if this node is the leader. Nothing is sent, written or applied until `flush`, so the caller can register
    * the accepted entry first.
-   * @param voterChange present if the entry changes the voters
    */
   propose(data: Uint8Array, voterChange?: MetadataVoterChange): VoterChangeResult {
     if (this.#stopped) return { kind: 'not-leader', leader: null }
@@ -184,10 +183,7 @@ export class RaftDriver {
     return result
   }
 
-  /**
-   * Linearizable read barrier: resolves once the state machine has applied everything committed before this call.
-   * @throws VltavaError NOT_CONTROLLER, REQUEST_TIMED_OUT, SERVER_BUSY
-   */
+  /** Linearizable read barrier: resolves once the state machine has applied everything committed before this call. */
   async readBarrier(timeoutMs: number): Promise<void> {
     if (this.#stopped) throw new VltavaError('NOT_CONTROLLER', 'This node is stopping.')
     const result = this.#node.readIndex(this.#nowMs())
@@ -325,10 +321,7 @@ export class RaftDriver {
     this.#writeLoop = null
   }
 
-  /**
-   * Compacts the stored log. A transient failure, such as a full disk, is retried after the next snapshot.
-   * @returns false after a fatal error
-   */
+  /** Returns false after a fatal error. A compaction that fails transiently (a full disk) is retried after the next snapshot. */
   async #compactStore(): Promise<boolean> {
     if (this.#stopped) return true
     try {

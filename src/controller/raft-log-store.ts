@@ -62,9 +62,8 @@ export class RaftLogStore implements RaftStore {
   }
 
   /**
-   * Recovers the log, and returns the latest snapshot and the entries after it, all durable.
-   * @throws VltavaError STORAGE_ERROR if the hard state is unreadable or there is a gap between snapshot and log; CORRUPT_MESSAGE
-   * or CorruptLogError if possibly acknowledged entries are corrupt
+   * Recovers the log, and returns the latest snapshot and the entries after it, all durable. Throws if possibly acknowledged
+   * entries are corrupt.
    */
   async open(): Promise<StoredLog> {
     const { directory, segmentBytes = SEGMENT_BYTES_DEFAULT } = this.#options

@@ -34,7 +34,6 @@ interface PeerConnection {
   readonly queuedMessages: Message[]
   /** The highest metadata version that the peer supports, negotiated per connection; null until first connected. */
   metadataVersion: number | null
-  /** Whether this connection already logged the warning that the peer is too old to read the metadata. */
   hasWarnedVersionTooOld: boolean
 }
 
@@ -58,7 +57,6 @@ export interface RaftPeersOptions {
 export class RaftPeers {
   readonly #options: RaftPeersOptions
   readonly #peerConnections = new Map<NodeId, PeerConnection>()
-  /** The voters and configured controllers, which are reconnected whenever their connection closes. */
   #alwaysReconnectedPeers: ReadonlySet<NodeId> = new Set()
   readonly #advertisedUrls = new Map<NodeId, string>()
   #stopped = false
@@ -71,7 +69,7 @@ export class RaftPeers {
     this.setVoters(this.#options.voterIds)
   }
 
-  /** Maintains connections to these voters and the configured controllers. Other connections are not reopened once they close. */
+  /** Keeps reconnecting to these voters and the configured controllers. Other connections are not reopened. */
   setVoters(voterIds: readonly NodeId[]): void {
     const { bootstrapNodeIds, nodeId: own } = this.#options
     this.#alwaysReconnectedPeers = new Set(
@@ -92,7 +90,6 @@ export class RaftPeers {
     return this.#advertisedUrls.get(nodeId) ?? this.#options.urlInMetadata(nodeId)
   }
 
-  /** The highest metadata version that the node supports; null before the first connection to it. */
   metadataVersionOf(nodeId: NodeId): number | null {
     return this.#peerConnections.get(nodeId)?.metadataVersion ?? null
   }

@@ -115,10 +115,7 @@ export class SnapshotFiles {
     return concatBytes(written)
   }
 
-  /**
-   * Removes all but the latest two snapshots.
-   * @returns the last log index that both snapshots cover; 0 if there is only one
-   */
+  /** Removes all but the latest two snapshots. Returns the last log index that both cover; 0 if there is only one. */
   async removeOld(): Promise<number> {
     const { fileSystem, path } = this.#options
     const ids = await this.list()

@@ -37,10 +37,7 @@ export class SnapshotGenerator {
     this.#lastSnapshotAtMs = options.clock.monotonicMs()
   }
 
-  /**
-   * Counts committed entries and starts a snapshot if one is due.
-   * @param state the state after applying `entries`
-   */
+  /** Starts a snapshot if one is due. `state` is the state after applying the newly committed `entries`. */
   maybeSnapshot(entries: readonly Entry[], state: SnapshotState): void {
     for (const { data } of entries) this.#bytesSinceSnapshot += ENTRY_OVERHEAD_BYTES + (data?.length ?? 0)
     const { clock, bytesBetweenSnapshots, snapshotIntervalMs } = this.#options

@@ -1,5 +1,4 @@
-// Wires up one running member (voter or learner) of the controller quorum: Raft node, log store, peer connections, controller and
-// request handlers.
+// Wires up one running member (voter or learner) of the controller quorum.
 import { brokersExpectedToRegister } from '../metadata/placement/awaited-brokers.ts'
 import type { DirectoryId, IncarnationId, NodeId } from '../model/ids.ts'
 import { RAFT_DEFAULTS, type RaftConfig } from '../raft/config.ts'

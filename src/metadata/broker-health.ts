@@ -20,7 +20,6 @@ export class BrokerHealth {
     return this.#unhealthyBrokers.size === 0
   }
 
-  /** Incremented whenever a broker's reported health changes. */
   get revision(): number {
     return this.#revision
   }
@@ -39,7 +38,6 @@ export class BrokerHealth {
     else this.#unhealthyBrokers.delete(brokerId)
   }
 
-  /** Drops a broker's health report when it is fenced or re-registers. */
   forget(brokerId: NodeId): void {
     if (this.#reports.delete(brokerId)) this.#revision++
     this.#unhealthyBrokers.delete(brokerId)

@@ -1,10 +1,9 @@
-// The failure detector for brokers. A broker is fenced when its heartbeat session expires, or a short grace period after its
-// connection to the active controller closes, which gives sub-second failover. Epochs make a false positive safe.
+// The failure detector for brokers. A broker is fenced when its heartbeat session expires, or shortly after its connection to the
+// active controller closes. Epochs make a false positive safe.
 import { assert } from '../base/assert.ts'
 import type { BrokerEpoch, MetadataOffset, NodeId } from '../model/ids.ts'
 
 export interface LivenessSettings {
-  /** broker.session.timeout.ms: a broker without a heartbeat for this long is fenced. */
   readonly sessionTimeoutMs: number
   /** broker.disconnect.grace.ms: how long a disconnected broker has to reconnect before it is fenced. */
   readonly disconnectGraceMs: number
@@ -52,7 +51,6 @@ export class BrokerLiveness {
     return this.#sessions.has(brokerId)
   }
 
-  /** Renews the session. Ignores a heartbeat with a different broker epoch. */
   heartbeat(broker: { readonly brokerId: NodeId; readonly brokerEpoch: BrokerEpoch }, nowMs: number): void {
     const session = this.#sessions.get(broker.brokerId)
     if (session?.brokerEpoch !== broker.brokerEpoch) return
@@ -77,7 +75,6 @@ export class BrokerLiveness {
       session.appliedOffset = metadataOffset
   }
 
-  /** The metadata offset that the broker has applied; 0 until it reports one. */
   appliedOffset(brokerId: NodeId): MetadataOffset {
     return this.#sessions.get(brokerId)?.appliedOffset ?? 0
   }
@@ -101,7 +98,7 @@ export class BrokerLiveness {
     return expired
   }
 
-  /** The earliest time at which a session or grace period expires; null if no broker is tracked. */
+  /** When the next broker session or grace period expires; null if no broker is tracked. */
   nextDueAtMs(): number | null {
     let next: number | null = null
     for (const session of this.#sessions.values()) {

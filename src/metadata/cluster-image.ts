@@ -45,7 +45,7 @@ export interface BrokerImage {
   readonly rack: string | null
   /** A cordoned broker is assigned no new replicas. Persists across registrations. */
   readonly cordoned: boolean
-  /** The highest metadata version that the broker supports (model/metadata-forms.ts). */
+  /** The highest metadata version that the broker supports (model/metadata-format-changes.ts). */
   readonly metadataVersion: number
   /** host:port of the broker's Kafka listener; null if it has none, or if some node is too old to read this field. */
   readonly kafkaAddress: string | null
@@ -143,7 +143,6 @@ export function isBrokerActive(broker: BrokerImage | undefined): boolean {
   return broker !== undefined && !broker.fenced && !broker.shuttingDown
 }
 
-/** Whether a broker is registered and unfenced, even if it is shutting down. */
 export function isBrokerUnfenced(broker: BrokerImage | undefined): boolean {
   return broker?.fenced === false
 }
@@ -153,7 +152,6 @@ export function mayTakeReplicas(broker: BrokerImage): boolean {
   return !broker.cordoned
 }
 
-/** The non-observer replicas, in assignment order. */
 export function nonObserverReplicas({
   replicas,
   observers,
@@ -161,7 +159,7 @@ export function nonObserverReplicas({
   return observers.length === 0 ? replicas : replicas.filter((brokerId) => !observers.includes(brokerId))
 }
 
-/** Whether a replica is in the ISR or ELR, and can thus be elected without losing committed records. */
+/** Replicas in the ISR or ELR can be elected without losing committed records. */
 export function isInIsrOrElr({ isr, elr }: PartitionImage, brokerId: NodeId): boolean {
   return isr.includes(brokerId) || elr.includes(brokerId)
 }
@@ -173,7 +171,6 @@ export function partitionOf(
   return image.topics.get(topicId)?.partitions[partition] ?? null
 }
 
-/** @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION */
 export function topicNamed(image: ClusterImage, name: string): TopicImage {
   const topic = image.topics.get(image.topicIds.get(name) ?? '')
   if (topic !== undefined) return topic

@@ -8,12 +8,7 @@ import { ImageDraft } from './image-draft.ts'
 import type { MetadataRecord, MetadataRecordOf } from './metadata-records.ts'
 import { metadataVersionNeeded } from './readable-records.ts'
 
-/**
- * Applies one batch atomically and returns the new image.
- * @param records empty for a Raft leader's no-op entry, which only advances the offset
- * @param metadataOffset the batch's Raft index, which must follow the image's offset
- * @throws AssertionError if a record is inconsistent with the image
- */
+/** Applies one batch atomically. `metadataOffset` is its Raft index; a leader's no-op entry has no records. */
 export function applyBatch(
   image: ClusterImage,
   records: readonly MetadataRecord[],
@@ -245,7 +240,6 @@ function assertValidIsr({ partition, replicas, isr, leader }: PartitionImage): v
   )
 }
 
-/** Checks a partition's invariants for its observer replicas, ELR, last known ELR and reports of truncated logs. */
 function assertValidElr(
   topic: TopicImage,
   { partition, replicas, isr, elr, lastKnownElr, droppedTails, observers }: PartitionImage,

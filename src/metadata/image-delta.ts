@@ -22,13 +22,11 @@ export interface ImageDelta {
   readonly follow: readonly PartitionDelta[]
   /** Partitions that were reassigned away from this broker; excludes deleted topics. */
   readonly stop: readonly RemovedPartition[]
-  /** All deleted topics in the cluster. */
   readonly deletedTopics: readonly TopicImage[]
   /** All new or changed partitions in the cluster. */
   readonly changed: readonly PartitionDelta[]
   /** Otherwise unchanged partitions on this broker whose topic configs changed. */
   readonly reconfigured: readonly PartitionDelta[]
-  /** All topics in the cluster whose configs changed. */
   readonly reconfiguredTopics: readonly TopicImage[]
   /** Brokers whose registration, URL or fencing changed. */
   readonly brokers: readonly NodeId[]

@@ -1,5 +1,4 @@
-// A copy-on-write builder for the next image. Each map or list is copied once, at its first change; the rest is shared with the
-// base image.
+// A copy-on-write builder for the next image. Each map or list is copied at its first change; the rest is shared.
 import { assert } from '../base/assert.ts'
 import type { MetadataOffset, NodeId, TopicId, TopicName, TopicPartition } from '../model/ids.ts'
 import { DELETED_TOPICS_MAX } from '../model/limits.ts'
@@ -17,7 +16,6 @@ export class ImageDraft {
   #topicIds: Map<TopicName, TopicId> | null = null
   #deletedTopics: Map<TopicId, MetadataOffset> | null = null
   #brokerConfigs: Map<NodeId | null, ReadonlyMap<string, string>> | null = null
-  /** The partition arrays that were already copied from the base image and may be modified. */
   readonly #copiedPartitions = new Map<TopicId, PartitionImage[]>()
   readonly #changedPartitions = new Map<TopicId, Set<number>>()
 
@@ -78,7 +76,7 @@ export class ImageDraft {
     this.#writableTopicIds().set(topic.name, topic.topicId)
   }
 
-  /** Replaces a topic's configs. Marks all its partitions as changed, because their invariants depend on the configs. */
+  /** Marks all the topic's partitions as changed, because their invariants depend on its configs. */
   setConfigs(topicId: TopicId, configs: TopicImage['configs']): void {
     const topic = this.topic(topicId)
     assert(topic !== undefined, `settings of unknown topic ${topicId}`)

@@ -13,7 +13,7 @@ import {
 } from './cluster-image.ts'
 import type { SnapshotRecord } from './snapshot-records.ts'
 
-/** Yields the records of a snapshot, in order. The image must not be EMPTY_IMAGE. */
+/** The metadata image must not be EMPTY_IMAGE. */
 export function* recordsOfImage(image: ClusterImage): Generator<SnapshotRecord> {
   let recordsCount = 0
   for (const record of stateRecords(image)) {
@@ -49,7 +49,7 @@ function* stateRecords(image: ClusterImage): Generator<SnapshotRecord> {
   yield* accessRecordsOf(image)
 }
 
-/** @throws VltavaError CORRUPT_MESSAGE if the records are not a complete snapshot */
+/** Throws CORRUPT_MESSAGE if the records are not a complete snapshot. */
 export function imageOfRecords(records: Iterable<SnapshotRecord>): ClusterImage {
   const builder = new ImageBuilder()
   for (const record of records) builder.add(record)

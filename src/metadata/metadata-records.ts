@@ -131,7 +131,7 @@ export const metadataRecordSchema = union({
     cause: causeSchema,
     /** The broker's broker.rack; null if not set. */
     rack: rackSchema,
-    /** The highest metadata version that the broker supports (model/metadata-forms.ts). */
+    /** The highest metadata version that the broker supports (model/metadata-format-changes.ts). */
     metadataVersion: withOmittedFallback(metadataVersionSchema, 0),
   }),
   'broker-fencing-changed': struct({

@@ -55,7 +55,6 @@ export function brokerEligibility(image: ClusterImage): BrokerEligibility {
   }
 }
 
-/** The broker states of a metadata image, with one broker's state overridden. */
 export function brokerEligibilityWithOverride(
   image: ClusterImage,
   changed: { readonly brokerId: NodeId; readonly serves: boolean; readonly mayLead: boolean },
@@ -201,7 +200,6 @@ export function maybeCompleteReassignment(
   return { ...state, ...ended, leader, isr, elr: [], lastKnownElr: [] }
 }
 
-/** Returns the record that moves a partition to `state`, or null if nothing changes. */
 export function changeRecordIfDifferent(
   change: TopicAndPartitionImage & Pick<PartitionChange, 'cause' | 'droppedTails'>,
   state: PartitionState,
@@ -223,10 +221,7 @@ export function changeRecordIfDifferent(
   return isSame ? null : unconditionalChangeRecord(change, state)
 }
 
-/**
- * Returns the record that moves a partition to `state`, even if nothing changes. It always bumps the partition epoch, which
- * invalidates the leader's in-flight ISR proposals.
- */
+/** Bumps the partition epoch even if nothing else changes, which invalidates the leader's in-flight ISR proposals. */
 export function unconditionalChangeRecord(
   change: TopicAndPartitionImage & Pick<PartitionChange, 'cause' | 'droppedTails'>,
   state: PartitionState,

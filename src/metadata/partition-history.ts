@@ -41,7 +41,7 @@ export class PartitionHistory {
   /** The partition's last known state; null until its first record. */
   #state: PartitionState | null = null
 
-  /** @param before null if the partition does not exist yet */
+  /** `before` is null if the partition does not exist yet. */
   constructor(target: TopicPartition, before: InitialPartition | null) {
     this.#target = target
     this.#topicName = before?.topicName ?? target.topicId

@@ -9,7 +9,7 @@ import type { Cause, MetadataRecord } from './metadata-records.ts'
 type RecordType = MetadataRecord['type']
 type RecordWithCause = Extract<MetadataRecord, { readonly cause: Cause }>
 
-/** What one metadata version added: a record type, a field or a cause kind. Type-checks METADATA_FORMAT_CHANGES against the schemas. */
+/** What one metadata version added: a record type, a field or a cause kind. */
 export type FormatChange =
   | { readonly cause: Cause['kind']; readonly before: Cause['kind'] }
   | { readonly record: RecordType; readonly field: string; readonly without: unknown }
@@ -67,10 +67,7 @@ function versionForTypeAndFields(record: MetadataRecord, { records, fields }: Fo
   return version
 }
 
-/**
- * Downgrades records so that every node can read them.
- * @throws VltavaError UNSUPPORTED_VERSION if a record has no older format
- */
+/** Downgrades records so that every node can read them. Throws UNSUPPORTED_VERSION if one has no older format. */
 export function downgradeRecords(
   records: readonly MetadataRecord[],
   below: NodesBelowVersion,
@@ -138,7 +135,6 @@ export function nodesBelowMetadataVersion(
     .toSorted((a, b) => a - b)
 }
 
-/** @throws VltavaError UNSUPPORTED_VERSION if the node does not support the log's metadata version */
 export function checkMetadataVersion(
   image: Pick<ClusterImage, 'metadataVersion'>,
   node: { readonly nodeId: NodeId; readonly metadataVersion: number },

@@ -8,7 +8,7 @@ import type { MetadataRecord } from './metadata-records.ts'
 export class SpeculativeImage {
   #image: ClusterImage
 
-  /** @param committed the committed image, which must include the last entry of the Raft log */
+  /** The committed image must include the last entry of the Raft log. */
   constructor(committed: ClusterImage) {
     this.#image = committed
   }
@@ -21,15 +21,12 @@ export class SpeculativeImage {
     return this.#image.metadataOffset + 1
   }
 
-  /**
-   * Returns the image with this batch applied, without making it current, since Raft may still reject the batch.
-   * @throws AssertionError if the batch violates an invariant and must not be proposed
-   */
+  /** Does not adopt the new image, since Raft may still reject the batch. Throws if the batch violates an invariant. */
   imageAfterRecords(records: readonly MetadataRecord[]): ClusterImage {
     return applyBatch(this.#image, records, this.nextOffset)
   }
 
-  /** Adopts the image that `preview` returned, once the Raft log has accepted its batch at `nextOffset`. */
+  /** Adopts the result of `imageAfterRecords`, once the Raft log has accepted its batch at `nextOffset`. */
   accept(preview: ClusterImage): void {
     this.#image = preview
   }

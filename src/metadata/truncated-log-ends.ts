@@ -11,7 +11,6 @@ export interface TruncatedLogEnd {
   readonly endOffset: Offset
 }
 
-/** Adds a replica's report of a truncated log, replacing an earlier report from the same broker. */
 export function withTruncatedLogEnd(
   tails: readonly TruncatedLogEnd[],
   tail: TruncatedLogEnd,
@@ -19,7 +18,7 @@ export function withTruncatedLogEnd(
   return [...tails.filter(({ brokerId }) => brokerId !== tail.brokerId), tail]
 }
 
-/** Keeps only the truncation reports of ELR members: ISR members have caught up again, and other replicas cannot be elected. */
+/** Only ELR members' truncations matter: ISR members have caught up again, and other replicas cannot be elected. */
 export function truncationsOfElrMembers(
   tails: readonly TruncatedLogEnd[],
   elr: readonly NodeId[],
@@ -83,7 +82,6 @@ export function elrMembersAwaitedAsLeader({
   return intact.length > 0 ? intact : longestLogs(dropped).map(({ brokerId }) => brokerId)
 }
 
-/** The electable replica with the longest truncated log, if any. */
 export function electableReplicaWithLongestLog(election: ElrElection): NodeId | undefined {
   const alive = truncationsOfElrMembers(election.tails, election.elr).filter(({ brokerId }) =>
     election.mayLead(brokerId),

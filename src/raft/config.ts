@@ -50,7 +50,6 @@ export const RAFT_DEFAULTS: RaftConfig = Object.fromEntries(
   Object.entries(SETTINGS).map(([name, setting]) => [name, setting.default]),
 ) as RaftConfig
 
-/** @throws RangeError that names the invalid setting and its allowed range */
 export function validateConfig(config: RaftConfig): void {
   for (const [name, { min, max }] of Object.entries(SETTINGS)) {
     const value = config[name as keyof RaftConfig]

@@ -84,9 +84,7 @@ export function progressOfVoter(raft: RaftState, voter: VoterKey): Progress | nu
   return progress !== undefined && progress.directoryId === voter.directoryId ? progress : null
 }
 
-/**
- * Returns one number per voter: `measure` of its replication progress, `own` for this node, or `unheard` if it is not tracked.
- */
+/** One number per voter: `measure` of its replication progress, `own` for this node, or `unheard` if untracked. */
 export function mapVoterProgress(
   raft: RaftState,
   values: {

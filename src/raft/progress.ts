@@ -99,7 +99,7 @@ export class Progress {
     this.#probeSent = false
   }
 
-  /** Records a sent append. @param lastIndex its last entry, or prevIndex if it is empty */
+  /** `lastIndex` is the last entry of the sent append, or its prevIndex if it is empty. */
   onAppendSent(lastIndex: number, commitIndex: number): void {
     this.#commitIndexSent = Math.max(this.#commitIndexSent, Math.min(commitIndex, lastIndex))
     if (this.#state === 'probe') {
@@ -110,10 +110,7 @@ export class Progress {
     }
   }
 
-  /**
-   * Records a successful append response. A stale response never lowers matchIndex.
-   * @returns whether matchIndex advanced
-   */
+  /** Returns whether matchIndex advanced. A stale append response never lowers it. */
   onAppendAccepted(index: number): boolean {
     if (index < this.#matchIndex) return false
     const grew = index > this.#matchIndex
@@ -153,9 +150,7 @@ export class Progress {
       this.#probeSent = false
   }
 
-  /**
-   * In-flight appends may be lost with the connection, so fall back to the probe state. An unanswered probe is not resent yet.
-   */
+  /** In-flight appends may be lost with the connection, so probe again. A probe in flight is not resent yet. */
   onPeerDisconnected(): void {
     if (this.#state !== 'probe') this.#restartProbe()
   }

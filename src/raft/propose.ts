@@ -11,7 +11,6 @@ export interface Proposal {
   readonly voters?: readonly VoterKey[]
 }
 
-/** @throws AssertionError when the data is too long */
 export function propose(raft: RaftState, { data, voters }: Proposal): ProposeResult {
   const { roleState, log, config, term, leader } = raft
   assert(

@@ -22,9 +22,8 @@ function snapshotEntryId(snapshot: Snapshot | null): EntryId {
 }
 
 export class RaftLog {
-  /** The entry just before the first retained entry. */
   #idBeforeFirstEntry: EntryId
-  /** Entry i is at position i - 1 - base.index. */
+  /** Entry i is at position i - 1 - idBeforeFirstEntry.index. */
   readonly #entries: Entry[] = []
   readonly #voterHistory = new VoterHistory()
   /** The latest snapshot, which covers at least all compacted entries; null if there is none. */
@@ -32,17 +31,15 @@ export class RaftLog {
   /** A snapshot received from the leader, until a Ready hands it to storage (unwritten) and the state machine (unapplied). */
   #unwrittenSnapshot: Snapshot | null = null
   #unappliedSnapshot: Snapshot | null = null
-  // Invariants: 0 <= applied <= commit <= last, applied <= durable <= written <= last, base <= applied. While a snapshot of the
-  // leader is being stored: applied <= durable < base = snapshot.index <= written, commit.
+  // Invariants, with base = idBeforeFirstEntry.index: 0 <= base <= applied <= commit <= last, and
+  // applied <= durable <= written <= last. While a leader's snapshot is being stored:
+  // applied <= durable < base = snapshot.index <= written, commit.
   #writtenIndex: number
   #durableIndex: number
   #commitIndex: number
   #appliedIndex: number
 
-  /**
-   * @param durable the recovered entries after the snapshot, or from index 1
-   * @param snapshot the recovered snapshot, which the state machine has loaded
-   */
+  /** `durable` has the recovered entries after `snapshot`, which the state machine has already loaded. */
   constructor(durable: readonly Entry[], snapshot: Snapshot | null = null) {
     this.#snapshot = snapshot
     this.#idBeforeFirstEntry = snapshotEntryId(snapshot)
@@ -168,7 +165,6 @@ export class RaftLog {
     for (let i = firstNew; i < entries.length; i++) this.#push(entries[i]!)
   }
 
-  /** Advances the commit index; never lowers it. */
   commitTo(index: number): void {
     if (index <= this.#commitIndex) return
     const lastIndex = this.last.index

@@ -51,10 +51,7 @@ export class RaftNode {
   readonly #raft: RaftState
   #lastReadId = 0
 
-  /**
-   * @throws RangeError for an invalid config; AssertionError if the recovered state is inconsistent, e.g. the log has a higher
-   * term than the hard state
-   */
+  /** Throws for an invalid config or inconsistent recovered state, such as a log with a higher term than the hard state. */
   constructor(options: RaftNodeOptions) {
     const { hardState } = options
     validateConfig(options.config)

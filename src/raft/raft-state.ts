@@ -33,7 +33,6 @@ interface LearnerCatchUpTarget {
 
 interface LeaderTransfer {
   readonly to: number
-  /** When the leadership transfer times out. */
   readonly dueMs: number
   timeoutNowSent: boolean
 }

@@ -49,7 +49,7 @@ export class ReadQueue {
     this.#readsForNextHeartbeat = []
   }
 
-  /** Records that a majority, including this node, acknowledged the heartbeat round `round` or a later one. */
+  /** Records that a majority, including this node, acknowledged this heartbeat round or a later one. */
   confirmLeadership(round: number): void {
     while (this.#unconfirmedBatches.length > 0 && this.#unconfirmedBatches[0]!.heartbeatSequence <= round) {
       this.#confirmedBatches.push(this.#unconfirmedBatches.shift()!)

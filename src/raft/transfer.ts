@@ -34,7 +34,6 @@ export function advanceLeaderTransfer(raft: RaftState): void {
   sendTimeoutNow(raft, leaderTransfer.to)
 }
 
-/** Aborts the transfer after an election timeout, e.g. if the target is down. This node remains leader. */
 export function abortExpiredLeaderTransfer(raft: RaftState): void {
   const { leadership, nowMs } = raft
   if (leadership.leaderTransfer !== null && nowMs >= leadership.leaderTransfer.dueMs)

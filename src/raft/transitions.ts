@@ -5,7 +5,6 @@ import { voteOutcome } from './quorum.ts'
 import type { RaftState } from './raft-state.ts'
 import { ReadQueue } from './read-queue.ts'
 
-/** Becomes a follower in the same or a higher term. `leader` is null if unknown. */
 export function becomeFollower(raft: RaftState, next: { term: number; leader: number | null }): void {
   assert(next.term >= raft.term, `raft: the term cannot go back from ${raft.term} to ${next.term}`)
   if (next.term > raft.term) {
@@ -41,7 +40,7 @@ export function startPreVote(raft: RaftState): void {
   recordVote(raft, { voter: from, granted: true })
 }
 
-/** @param forced true in a leadership transfer, where voters ignore the leader lease */
+/** `forced` is set in a leadership transfer, where voters ignore the leader lease. */
 export function startElection(raft: RaftState, forced: boolean): void {
   assert(raft.mayCampaign, 'raft: only a voter whose log is on its disk campaigns')
   raft.term += 1
@@ -52,7 +51,7 @@ export function startElection(raft: RaftState, forced: boolean): void {
   const { id: from, term, log } = raft
   const last = { lastIndex: log.last.index, lastTerm: log.last.term }
   for (const to of raft.peers) raft.send({ type: 'vote', from, to, term, ...last, forced })
-  // RaftNode.persisted counts the candidate's own vote once it is durable.
+  // RaftNode.onPersisted counts the candidate's own vote once it is durable.
 }
 
 /** Counts the first response of each voter in a campaign. */

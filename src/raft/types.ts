@@ -18,7 +18,7 @@ export interface Snapshot {
   readonly voters?: readonly VoterKey[]
 }
 
-/** Identifies the state that a Ready asks to persist. The driver passes it to RaftNode.persisted once that state is durable. */
+/** Identifies the state that a Ready persists. The driver passes it to RaftNode.onPersisted once that state is durable. */
 export interface PersistToken {
   readonly term: number
   readonly votedFor: number | null
@@ -50,7 +50,7 @@ export interface Ready {
   readonly committed: readonly Entry[]
   /** Ids from readIndex() that can be served after applying `committed`. Reads pending when leadership ends are dropped. */
   readonly reads: readonly number[]
-  /** Pass to persisted() once the data is durable; null if there is nothing to persist. */
+  /** Pass to RaftNode.onPersisted once the data is durable; null if there is nothing to persist. */
   readonly persistToken: PersistToken | null
 }
 

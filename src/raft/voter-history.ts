@@ -10,7 +10,6 @@ export interface VoterSet {
   readonly ids: readonly number[]
 }
 
-/** @throws AssertionError when the voters are empty or have duplicates */
 export function createVoterSet(index: number, voters: readonly VoterKey[]): VoterSet {
   const ids = voters.map(({ id }) => id)
   assert(ids.length > 0, 'raft: there must be at least one voter')

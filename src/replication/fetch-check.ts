@@ -32,10 +32,7 @@ export type FetchCheck =
 const VALID: FetchCheck = { kind: 'valid' }
 const OUT_OF_RANGE: FetchCheck = { kind: 'error', code: 'OFFSET_OUT_OF_RANGE' }
 
-/**
- * Rejects a request with a different leader epoch: if older, the sender's metadata is stale; if newer, this broker's is.
- * @param current the leader epoch in the request
- */
+/** `current` is the request's leader epoch. If it is older, the sender's metadata is stale; if newer, this broker's is. */
 export function checkLeaderEpoch(current: LeaderEpoch, local: LeaderEpoch): LeaderEpochError | null {
   if (current < local) return 'FENCED_LEADER_EPOCH'
   if (current > local) return 'UNKNOWN_LEADER_EPOCH'

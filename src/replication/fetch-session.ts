@@ -52,7 +52,7 @@ export class FetchSession<S> {
     return this.#partitions.get(key) ?? null
   }
 
-  /** Advances the session epoch. @returns false if `epoch` is not the expected one. */
+  /** Advances the fetch session's epoch; returns false if `epoch` is not the expected one. */
   advance(epoch: number): boolean {
     if (epoch !== this.#nextEpoch) return false
     this.#nextEpoch++
@@ -66,8 +66,8 @@ export class FetchSession<S> {
   }
 
   /**
-   * Adds a partition, or replaces its request.
-   * @param update `source` is the role that serves the partition; when it changes, the high watermark and log start are resent.
+   * `source` is the leader or follower role that serves the partition. If it changes, the high watermark and log start are
+   * resent.
    */
   upsert(key: PartitionKey, update: { readonly request: S; readonly source: unknown }): SessionPartition<S> {
     const before = this.#partitions.get(key)
@@ -93,7 +93,6 @@ export class FetchSession<S> {
     return entry
   }
 
-  /** @returns the removed partition; null if it was not in the session. */
   forget(key: PartitionKey): SessionPartition<S> | null {
     const entry = this.#partitions.get(key)
     if (entry === undefined) return null
@@ -112,7 +111,7 @@ export class FetchSession<S> {
     this.#changedSinceRequest.add(entry)
   }
 
-  /** Call on each fetch request. @returns the partitions that changed since the last request and are not listed in this one. */
+  /** Call on each fetch request. Returns the partitions that changed since the last request and are not listed in this one. */
   takeChanged(): readonly SessionPartition<S>[] {
     const changed = [...this.#changedSinceRequest].filter((entry) => entry.isActive)
     this.#changedSinceRequest.clear()

@@ -33,7 +33,7 @@ export class FollowerProgress {
   /** Whether the follower's last fetch reported corruption in its log. */
   isDamaged = false
 
-  /** @param caughtUpAtMs -Infinity if the follower has not been caught up in this leader epoch. */
+  /** `caughtUpAtMs` is -Infinity if the follower has not been caught up in this leader epoch. */
   constructor(replicaId: NodeId, caughtUpAtMs: number) {
     this.replicaId = replicaId
     this.#caughtUpAtMs = caughtUpAtMs
@@ -79,12 +79,11 @@ export class FollowerProgress {
     return this.#mustFetchToRejoin
   }
 
-  /** @param countsWritten true if flush.messages > 1, where records count toward the high watermark before their fsync. */
+  /** True if flush.messages > 1, where records count toward the high watermark before their fsync. */
   setAcksBeforeFsync(acksBeforeFsync: boolean): void {
     this.#acksBeforeFsync = acksBeforeFsync
   }
 
-  /** A newer broker epoch means that the follower restarted and may have lost data, so its offsets are reset. */
   updateBrokerEpoch(brokerEpoch: BrokerEpoch): void {
     if (brokerEpoch <= this.#brokerEpoch) return
     this.#brokerEpoch = brokerEpoch

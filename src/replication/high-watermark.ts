@@ -5,9 +5,7 @@ import type { Offset } from '../model/ids.ts'
 export class HighWatermark {
   #offset: Offset
 
-  /**
-   * @param checkpointed the last known value. It is clamped to the log's range, since a crash or a deletion may leave it outside.
-   */
+  /** Clamps the last known high watermark to the log's range, since a crash or a deletion may leave it outside. */
   constructor(checkpointed: Offset, log: { readonly logStartOffset: Offset; readonly logEndOffset: Offset }) {
     assert(log.logStartOffset <= log.logEndOffset, 'a log must not end before it starts')
     this.#offset = Math.min(Math.max(checkpointed, log.logStartOffset), log.logEndOffset)
@@ -17,7 +15,7 @@ export class HighWatermark {
     return this.#offset
   }
 
-  /** Ignores lower offsets. @returns whether the high watermark advanced. */
+  /** Returns whether the high watermark advanced. */
   raiseTo(offset: Offset): boolean {
     if (offset <= this.#offset) return false
     this.#offset = offset

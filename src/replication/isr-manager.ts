@@ -56,13 +56,12 @@ export class IsrManager {
   readonly #eligibility: JoinEligibility
   readonly #health: FollowerHealth
   #state: IsrState
-  /** Whether all committed records are known to be fsynced on the ISR. */
   #areCommittedRecordsFsynced: boolean
   #lagTimeMaxMs: number
   #shrinkBackoffUntilMs = Number.NEGATIVE_INFINITY
   #fsyncProposalBackoffUntilMs = Number.NEGATIVE_INFINITY
 
-  /** @param followers all replicas except the leader. This object updates their broker epochs and ISR membership. */
+  /** `followers` are all replicas except the leader. This class updates their broker epochs and ISR membership. */
   constructor(options: IsrManagerOptions, followers: readonly FollowerProgress[]) {
     this.#options = options
     this.#followers = followers
@@ -108,7 +107,6 @@ export class IsrManager {
     return outcome
   }
 
-  /** Whether a record must reach this follower before it is committed. */
   isRequiredForCommit(follower: FollowerProgress, leader: LeaderPosition): boolean {
     if (this.#state.maximalIsr.includes(follower.replicaId)) return true
     return (
@@ -238,7 +236,7 @@ export class IsrManager {
     return this.#eligibility.mayJoin(follower, leader) && !this.#health.isDiskFull(follower.replicaId)
   }
 
-  /** @returns null while the metadata has not yet delivered the broker epoch of every member. */
+  /** Proposes an ISR change; null while the metadata has not yet delivered the broker epoch of every member. */
   #propose(
     change: IsrProposal['change'],
     wanted: { readonly isr: readonly NodeId[]; readonly reason: string },

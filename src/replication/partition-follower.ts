@@ -179,10 +179,7 @@ export class PartitionFollower {
     this.#endLogOperation('appending')
   }
 
-  /**
-   * Completes a `truncate` step.
-   * @param logEndOffset lower than the requested offset if that was inside a batch (REP-03).
-   */
+  /** Completes a `truncate` step. The log end is below the requested offset if that was inside a batch (REP-03). */
   truncated(logEndOffset: Offset): void {
     this.#endLogOperation('truncating')
     assert(logEndOffset <= this.#targetOffset, 'a truncation must reach its offset')

@@ -16,7 +16,7 @@ export interface ReplicaLogState extends LogBounds {
   readonly leader: { readonly areOldEpochsFinal: boolean } | null
 }
 
-/** @param mark the offset after the record, and its leader epoch (-1 if the record was deleted before the token was created). */
+/** `mark` is the offset after the record, and its leader epoch (-1 if the record was deleted before the token was created). */
 export function checkTokenPosition(mark: EpochPosition, replica: ReplicaLogState): ConsistencyTokenStatus {
   const { offset, leaderEpoch } = mark
   const { logStartOffset, logEndOffset, highWatermark, epochs, leader } = replica

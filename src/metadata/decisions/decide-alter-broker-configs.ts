@@ -18,7 +18,6 @@ export interface AlterBrokerConfigs {
   readonly validateOnly: boolean
 }
 
-/** @throws VltavaError INVALID_CONFIG; INVALID_REQUEST for an unknown broker */
 export function decideAlterBrokerConfigs(
   context: DecisionContext,
   request: AlterBrokerConfigs,
@@ -40,10 +39,7 @@ export function decideAlterBrokerConfigs(
   }
 }
 
-/**
- * Parses a config resource name as the id of a broker or controller; null means cluster-wide.
- * @throws VltavaError INVALID_REQUEST for an unknown node
- */
+/** Parses a config resource name as the id of a broker or controller; null means cluster-wide. */
 function parseNodeId(image: ClusterImage, name: string): NodeId | null {
   if (name === '') return null
   const nodeId = /^\d{1,10}$/.test(name) ? Number(name) : Number.NaN

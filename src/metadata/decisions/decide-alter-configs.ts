@@ -40,7 +40,6 @@ export interface ConfigsAltered {
   readonly metadataOffset: MetadataOffset
 }
 
-/** @throws VltavaError INVALID_TOPIC, UNKNOWN_TOPIC_OR_PARTITION, INVALID_CONFIG */
 export function decideAlterTopicConfigs(
   context: DecisionContext,
   request: AlterTopicConfigs,
@@ -106,7 +105,6 @@ function changedConfigs(
   return after
 }
 
-/** @throws VltavaError INVALID_CONFIG if the list is empty or has duplicates */
 export function checkDistinctNames(names: readonly string[]): void {
   if (names.length === 0) throw new VltavaError('INVALID_CONFIG', 'Name at least one setting to change.')
   const duplicate = names.find((name, i) => names.indexOf(name) !== i)
@@ -114,10 +112,7 @@ export function checkDistinctNames(names: readonly string[]): void {
     throw new VltavaError('INVALID_CONFIG', `${duplicate} is changed twice; change it once.`)
 }
 
-/**
- * Describes the changed configs for the metadata log; empty if nothing changed.
- * @param unset the text to show for a config without a value
- */
+/** Describes the changed configs for the metadata log; empty if there are none. `unset` is shown for a missing value. */
 export function describeChanges(
   before: ReadonlyMap<string, string>,
   after: ReadonlyMap<string, string>,

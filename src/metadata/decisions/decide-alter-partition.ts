@@ -55,10 +55,7 @@ export type AlterPartitionResult =
   | { readonly error: Rejection }
   | { readonly error: null; readonly partition: PartitionImage }
 
-/**
- * Processes the proposed ISR changes in order; each sees the effects of the previous ones.
- * @throws VltavaError STALE_BROKER_EPOCH if the sender's epoch is not the registered one
- */
+/** Processes the proposed ISR changes in order; each sees the effects of the previous ones. */
 export function decideAlterPartition(
   context: DecisionContext,
   request: AlterPartition,
@@ -90,7 +87,7 @@ export function decideAlterPartition(
   return { records, response }
 }
 
-/** Returns NEW_LEADER_ELECTED if the ISR change completed a reassignment and so bumped the leader epoch; otherwise null. */
+/** An ISR change that completes a reassignment bumps the leader epoch, which is reported as NEW_LEADER_ELECTED. */
 function newLeaderError(
   topic: TopicImage,
   { partition, leader, leaderEpoch }: PartitionImage,
@@ -199,8 +196,8 @@ function validateIsrMemberEligibility(
 }
 
 /**
- * Validates a proposal's `synced` flag (all committed records are fsynced); returns null if valid or unset. A correct leader
- * never fails this check, since it has applied the configs of this partition epoch.
+ * Validates a proposal's `synced` flag (all committed records are fsynced). A correct leader never fails this check, since it has
+ * applied the configs of this partition epoch.
  */
 function validateFsyncedFlag(
   label: string,

@@ -1,5 +1,4 @@
-// Decommissions a broker in two steps: cordon it so that it gets no new replicas, then unregister it once it is empty and
-// stopped.
+// Decommissioning a broker: cordon it so that it gets no new replicas, then unregister it once it is empty and stopped.
 import { VltavaError } from '../../model/errors.ts'
 import type { IncarnationId, MetadataOffset, NodeId } from '../../model/ids.ts'
 import type { BrokerImage, ClusterImage } from '../cluster-image.ts'
@@ -23,10 +22,6 @@ export interface UnregisterBroker {
   readonly incarnationLiveness: (incarnationId: IncarnationId) => IncarnationLiveness
 }
 
-/**
- * A cordoned broker keeps its replicas and gets no new ones. A repeated request changes nothing.
- * @throws VltavaError BROKER_ID_NOT_REGISTERED
- */
 export function decideCordonBroker(
   context: DecisionContext,
   { brokerId, cordoned }: CordonBroker,
@@ -43,10 +38,7 @@ export function decideCordonBroker(
   }
 }
 
-/**
- * Removes a stopped, empty broker and its dynamic configs. If it returns, it registers as a new broker.
- * @throws VltavaError BROKER_ID_NOT_REGISTERED; INVALID_REQUEST if it is unfenced, may still be running, or hosts replicas
- */
+/** Removes a stopped, empty broker and its dynamic configs. If it returns, it registers as a new broker. */
 export function decideUnregisterBroker(
   context: DecisionContext,
   { brokerId, incarnationLiveness }: UnregisterBroker,
@@ -73,7 +65,7 @@ function registeredBroker({ brokers }: ClusterImage, brokerId: NodeId): BrokerIm
   )
 }
 
-/** Returns an error if the broker may still be running: its process would exit on being unregistered. */
+/** A broker process that is still running would exit on being unregistered. */
 function stillRunningError({ fenced, url }: BrokerImage, contact: IncarnationLiveness): string | null {
   if (!fenced) return 'is not fenced. Stop it first; the controller notices within broker.session.timeout.ms.'
   if (contact === 'silent') return null
@@ -83,7 +75,7 @@ function stillRunningError({ fenced, url }: BrokerImage, contact: IncarnationLiv
         'Ask again once broker.session.timeout.ms has passed.'
 }
 
-/** Returns an error if the broker still hosts replicas, which could never catch up once it is unregistered. */
+/** Replicas left on an unregistered broker could never catch up. */
 function hostsReplicasError(image: ClusterImage, brokerId: NodeId): string | null {
   let replicas = 0
   let first: string | null = null

@@ -16,7 +16,6 @@ export type TopicChange =
   | ({ readonly type: 'grow' } & CreatePartitions)
   | { readonly type: 'delete'; readonly topicId: TopicId }
 
-/** @throws VltavaError the errors of the underlying operation; UNKNOWN_TOPIC_ID */
 export function decideChangeTopic(
   context: PlacementContext,
   { change, validateOnly }: { readonly change: TopicChange; readonly validateOnly: boolean },

@@ -13,10 +13,7 @@ export type VoterChangeRequest = VoterChange & {
   readonly url: string | null
 }
 
-/**
- * Adds or removes one voter of the controller quorum. Raft decides whether the change is safe when the records are proposed.
- * @throws VltavaError DUPLICATE_VOTER, VOTER_NOT_FOUND, INVALID_REQUEST
- */
+/** Adds or removes one voter of the controller quorum. Raft checks that this is safe when the records are proposed. */
 export function decideChangeVoters(
   context: DecisionContext,
   request: VoterChangeRequest,

@@ -1,4 +1,3 @@
-// Adds partitions to a topic. The count never shrinks, since that would lose records.
 import { VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, NodeId } from '../../model/ids.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../model/limits.ts'
@@ -26,11 +25,7 @@ export interface PartitionsCreated {
   readonly metadataOffset: MetadataOffset
 }
 
-/**
- * New partitions get as many replicas and observers as partition 0, and continue its placement pattern.
- * @throws VltavaError INVALID_TOPIC, UNKNOWN_TOPIC_OR_PARTITION, INVALID_PARTITIONS, INVALID_REPLICATION_FACTOR,
- * INVALID_REPLICA_ASSIGNMENT; BROKER_FENCED while the required brokers may still be starting
- */
+/** New partitions get as many replicas and observers as partition 0, and continue its placement pattern. */
 export function decideCreatePartitions(
   context: PlacementContext,
   request: CreatePartitions,
@@ -93,7 +88,6 @@ function checkNewPartitionCount(
   }
 }
 
-/** The replicas of partition 0, or its target replicas during a reassignment. */
 function firstPartitionReplicas({ partitions }: TopicImage): readonly NodeId[] {
   const { replicas, reassignment } = partitions[0]!
   return reassignment?.target ?? replicas

@@ -41,20 +41,15 @@ export interface TopicCreated {
 
 export interface PlacementContext extends DecisionContext {
   readonly random: Random
-  /** Brokers that may register soon. Default: none. */
   readonly awaited?: BrokersExpectedToRegister
 }
 
-/**
- * @throws VltavaError INVALID_TOPIC, TOPIC_ALREADY_EXISTS, INVALID_PARTITIONS, INVALID_REPLICATION_FACTOR,
- * INVALID_REPLICA_ASSIGNMENT, INVALID_CONFIG; BROKER_FENCED while the brokers that it needs may still be starting
- */
 export function decideCreateTopic(context: PlacementContext, request: CreateTopic): Decision<TopicCreated> {
   checkTopicName(request.name)
   return createWithoutNameCheck(context, request)
 }
 
-/** Like `decideCreateTopic`, without validating the name; used for internal topics. */
+/** For internal topics, whose names `decideCreateTopic` rejects. */
 export function createWithoutNameCheck(
   context: PlacementContext,
   request: CreateTopic,
@@ -102,10 +97,7 @@ export function createWithoutNameCheck(
   }
 }
 
-/**
- * Builds a partition-created record. Replicas beyond the replication factor are observers, and inactive brokers start outside the
- * ISR.
- */
+/** Replicas beyond the replication factor become observers, and inactive brokers start outside the ISR. */
 export function partitionCreatedRecord(
   created: Pick<MetadataRecordOf<'partition-created'>, 'topicId' | 'partition' | 'cause' | 'synced'>,
   placed: {
@@ -131,7 +123,7 @@ export function partitionCreatedRecord(
   }
 }
 
-/** @throws VltavaError INVALID_REPLICATION_FACTOR; BROKER_FENCED if a retry may succeed soon */
+/** Throws the retriable BROKER_FENCED while the required brokers may still be starting. */
 export function checkedReplicationFactor(
   { image, awaited = NO_BROKERS_EXPECTED }: Pick<PlacementContext, 'image' | 'awaited'>,
   request: { readonly replicationFactor: number | null; readonly observersCount: number },
@@ -185,7 +177,6 @@ function brokerStateText({ fenced, shuttingDown, cordoned }: BrokerImage): strin
   return cordoned ? `${state}, cordoned` : state
 }
 
-/** @throws VltavaError INVALID_PARTITIONS if the new replicas would put a broker over its replica limit */
 export function checkReplicasPerBrokerLimit(
   { image, replicasMax }: Pick<DecisionContext, 'image' | 'replicasMax'>,
   placed: readonly (readonly NodeId[])[],

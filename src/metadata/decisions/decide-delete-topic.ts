@@ -8,10 +8,7 @@ export interface TopicDeleted {
   readonly metadataOffset: MetadataOffset
 }
 
-/**
- * Deletes a topic with all its partitions. Replicas remove the data when they apply the committed record, not before.
- * @throws VltavaError INVALID_TOPIC, UNKNOWN_TOPIC_OR_PARTITION
- */
+/** Replicas remove a deleted topic's data when they apply the committed record, not before. */
 export function decideDeleteTopic(
   context: DecisionContext,
   request: { readonly name: string },

@@ -1,5 +1,4 @@
-// Manual and preferred leader elections. An unclean election must be requested explicitly, and is marked as possible data loss in
-// the metadata log.
+// Manual and preferred leader elections. An unclean one must be requested explicitly, and is recorded as possible data loss.
 import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, MetadataOffset, NodeId, PartitionIndex } from '../../model/ids.ts'
@@ -46,7 +45,6 @@ interface ElectedLeader {
   readonly error: ElectionError | null
   readonly leader: NodeId | null
   readonly leaderEpoch: LeaderEpoch
-  /** Whether the election was unclean, so that acknowledged records may be lost. */
   readonly unclean: boolean
 }
 
@@ -55,7 +53,6 @@ export interface LeadersElected {
   readonly partitions: readonly ElectedLeader[]
 }
 
-/** @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, INVALID_TOPIC, INVALID_REQUEST */
 export function decideElectLeaders(
   context: DecisionContext,
   request: ElectLeaders,
@@ -161,8 +158,8 @@ function elect(
 }
 
 /**
- * Runs an unclean election for a leaderless partition. Every candidate may lack committed records, or it would already be leader.
- * Prefers the longest of the logs that crash recovery truncated.
+ * Every candidate in an unclean election may lack committed records, or it would already be leader. Prefers the longest of the
+ * logs that crash recovery truncated.
  */
 function electUncleanly(
   context: DecisionContext,

@@ -14,7 +14,6 @@ export interface FenceBroker {
   readonly detail: string
 }
 
-/** Returns no records if the broker is already fenced or has re-registered. */
 export function decideFenceBroker(
   context: DecisionContext,
   { brokerId, brokerEpoch, evidence, detail }: FenceBroker,

@@ -22,7 +22,6 @@ const HANDOVERS_PER_BATCH_MAX = 1_000
  */
 export class LeaderHandover {
   readonly #health: BrokerHealth
-  /** The metadata image and broker health revision of the last scan that found no leader to replace. */
   #lastScanWithoutHandovers: { readonly image: ClusterImage; readonly revision: number } | null = null
 
   constructor(health: BrokerHealth) {
@@ -44,7 +43,6 @@ export class LeaderHandover {
   }
 }
 
-/** Returns no records if every leader can commit or has no better successor. */
 export function decideHandOvers(context: DecisionContext, health: BrokerHealth): Decision<null> {
   const records: MetadataRecord[] = []
   if (health.allHealthy) return { records, response: null }

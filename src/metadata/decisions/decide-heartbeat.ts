@@ -52,7 +52,6 @@ export interface HeartbeatResponse {
   readonly mayShutDown: boolean
 }
 
-/** @throws VltavaError BROKER_ID_NOT_REGISTERED, STALE_BROKER_EPOCH */
 export function decideHeartbeat(context: DecisionContext, heartbeat: Heartbeat): Decision<HeartbeatResponse> {
   const broker = registeredBroker(context, heartbeat)
   if (heartbeat.wantShutdown) return decideShutdown(context, broker, heartbeat)
@@ -120,9 +119,7 @@ function metadataVersionRecord(
   })
 }
 
-/**
- * Records a changed Kafka listener address, once all nodes can read that record. Every heartbeat carries the address (ADR 32).
- */
+/** Every heartbeat carries the Kafka listener address, so recording it can wait until all nodes can read the record (ADR 32). */
 function kafkaAddressRecords(
   context: DecisionContext,
   broker: BrokerImage,
@@ -151,8 +148,7 @@ interface HeartbeatContext {
  * The partition changes caused by a heartbeat:
  * - A replica whose log is missing or has an unknown end leaves the ISR and ELR; electing it would lose acknowledged records.
  * - A replica with a corrupt range leaves the ISR if another member can lead.
- * - A newly unfenced broker is elected for leaderless partitions where it is eligible; with a truncated log only as a last resort
- *   (dropped-tails.ts).
+ * - A newly unfenced broker is elected for leaderless partitions where it is eligible (but see truncated-log-ends.ts).
  */
 function partitionChanges(
   context: DecisionContext,

@@ -6,7 +6,6 @@ import type { Decision } from './decision.ts'
 /** Small segments, because a new coordinator must replay the whole active segment, which is never compacted. */
 const SEGMENT_BYTES = 4 * 1024 * 1024
 
-/** Does nothing if the topic exists. @throws VltavaError like `decideCreateTopic` */
 export function decideOffsetsTopic(
   context: PlacementContext,
   { partitions, replicationFactor }: Pick<CreateTopic, 'partitions' | 'replicationFactor'>,

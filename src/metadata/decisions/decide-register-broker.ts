@@ -23,12 +23,7 @@ export interface RegisterBroker {
   readonly isRunning: (incarnationId: IncarnationId) => boolean
 }
 
-/**
- * Registers the broker as fenced. The previous incarnation must already be fenced. A retry by the same incarnation returns the
- * same epoch.
- * @throws VltavaError DUPLICATE_BROKER_REGISTRATION while another incarnation is unfenced or alive; INVALID_REQUEST;
- * UNSUPPORTED_VERSION if the broker could not read the metadata
- */
+/** Registers the broker as fenced. Its previous incarnation must already be fenced. A retry returns the same epoch. */
 export function decideRegisterBroker(
   context: DecisionContext,
   request: RegisterBroker,

@@ -1,5 +1,4 @@
-// Promotes an observer (an asynchronous replica, never in the ISR) to a voter (a regular replica), or demotes a voter. A demotion
-// requires enough other in-sync replicas.
+// Promotes an observer (an asynchronous replica, never in the ISR) to a voter (a regular replica), or demotes a voter.
 
 import { VltavaError } from '../../model/errors.ts'
 import type { MetadataOffset, NodeId, PartitionIndex } from '../../model/ids.ts'
@@ -26,10 +25,6 @@ export interface ReplicaRoleChanged {
   readonly metadataOffset: MetadataOffset
 }
 
-/**
- * @throws VltavaError INVALID_TOPIC; UNKNOWN_TOPIC_OR_PARTITION; INVALID_REQUEST for a non-replica or for demoting the leader;
- * POLICY_VIOLATION if the ISR would be too small; REASSIGNMENT_IN_PROGRESS
- */
 export function decideReplicaRole(
   context: DecisionContext,
   request: ChangeReplicaRole,

@@ -10,7 +10,7 @@ export interface DecisionContext {
   readonly image: ClusterImage
   /** The metadata offset that the records will have. A registration uses it as the broker epoch. */
   readonly nextOffset: MetadataOffset
-  /** The active controller's node id, recorded in the `cause` field for events that the controller itself observed. */
+  /** The active controller's node id, for the `cause` field of records. */
   readonly observerId: NodeId
   /** Wall-clock time, used only for the `cause` field of records. */
   readonly wallMs: number

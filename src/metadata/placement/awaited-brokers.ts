@@ -7,7 +7,6 @@ import type { ClusterImage } from '../cluster-image.ts'
 export const BROKER_REGISTRATION_WAIT_MS = 30_000
 
 export interface BrokersExpectedToRegister {
-  /** Nodes that may be about to register as brokers. */
   readonly ids: readonly NodeId[]
   /** Whether the cluster is new, in which case brokers that have yet to register count toward the default replication factor. */
   readonly isNew: boolean
@@ -18,7 +17,6 @@ export const NO_BROKERS_EXPECTED: BrokersExpectedToRegister = { ids: [], isNew: 
 /**
  * The quorum voters that have never registered as brokers. A node's roles are unknown until it registers, so controller-only
  * nodes are included, which also gives dedicated brokers time to register.
- * @param start.sinceMs the controller's uptime
  */
 export function brokersExpectedToRegister(
   { voters, brokers }: ClusterImage,

@@ -12,7 +12,6 @@ interface ExpectedCounts {
   readonly replicationFactor: number
 }
 
-/** @throws VltavaError INVALID_REPLICA_ASSIGNMENT */
 export function checkedAssignments(
   image: ClusterImage,
   assignments: Assignments,

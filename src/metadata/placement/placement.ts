@@ -161,8 +161,8 @@ interface FollowerPlacementSearch {
 }
 
 /**
- * Picks the next follower: the first suitable broker, or with `loads` the least loaded. Returns its distance from the leader, as
- * the number of brokers to skip.
+ * Picks the first suitable broker as the next follower, or with `loads` the least loaded. Returns the number of brokers between
+ * the leader and it.
  */
 function nextFollowerRingDistance(
   first: number,

@@ -24,7 +24,6 @@ export function accessDecision(
   return { records, response: { metadataOffset: records.length === 0 ? image.metadataOffset : nextOffset } }
 }
 
-/** @throws VltavaError POLICY_VIOLATION */
 export function checkLimit(noun: string, count: number, countMax: number): void {
   if (count <= countMax) return
   throw new VltavaError(

@@ -12,7 +12,6 @@ export interface AclsRemoved extends AccessChanged {
   readonly removed: readonly (readonly Acl[])[]
 }
 
-/** @throws VltavaError INVALID_REQUEST, POLICY_VIOLATION */
 export function decideCreateAcls(context: AccessContext, wanted: readonly Acl[]): Decision<AccessChanged> {
   const { acls } = context.image
   const newAcls = new Map<string, Acl>()
@@ -31,7 +30,6 @@ export function decideCreateAcls(context: AccessContext, wanted: readonly Acl[])
   )
 }
 
-/** @throws VltavaError INVALID_REQUEST if the request has too many filters or matches; POLICY_VIOLATION */
 export function decideDeleteAcls(
   context: AccessContext,
   filters: readonly AclQuery[],

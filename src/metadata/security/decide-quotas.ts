@@ -15,7 +15,6 @@ import type { ClusterImage } from '../cluster-image.ts'
 import type { Decision, DecisionContext } from '../decisions/decision.ts'
 import { type AccessChanged, accessDecision, checkLimit } from './access-decision.ts'
 
-/** @throws VltavaError INVALID_REQUEST, POLICY_VIOLATION */
 export function decideAlterQuotas(
   context: DecisionContext,
   change: QuotaChange & { readonly validateOnly: boolean },

@@ -19,10 +19,7 @@ export interface UserChange {
   readonly removed: readonly ScramMechanism[]
 }
 
-/**
- * As in Kafka, deleting a user keeps its ACLs and quotas, since a certificate or JWT may map to the same principal.
- * @throws VltavaError UNACCEPTABLE_CREDENTIAL, DUPLICATE_RESOURCE, RESOURCE_NOT_FOUND, POLICY_VIOLATION
- */
+/** As in Kafka, deleting a user keeps its ACLs and quotas, since a certificate or JWT may map to the same principal. */
 export function decideAlterUser(context: AccessContext, change: UserChange): Decision<AccessChanged> {
   checkChange(change)
   const { name, mode, removed } = change

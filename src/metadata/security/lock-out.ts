@@ -7,7 +7,6 @@ import type { AccessContext } from './access-decision.ts'
 
 const LOCK_OUT_HINT = 'First allow another principal to alter the cluster, or name one in super.users.'
 
-/** @throws VltavaError POLICY_VIOLATION */
 export function checkAdministratorRemains(
   { image, authorizer }: AccessContext,
   { added = [], removed = [] }: { readonly added?: readonly Acl[]; readonly removed?: readonly Acl[] },
@@ -29,7 +28,6 @@ export function checkAdministratorRemains(
   )
 }
 
-/** @throws VltavaError POLICY_VIOLATION */
 export function checkNotLastAdministrator({ image, authorizer }: AccessContext, name: string): void {
   const isOther = (principal: string): boolean => principal !== `User:${name}`
   if (!authorizer.isOn || [...authorizer.superUsers].some(isOther)) return

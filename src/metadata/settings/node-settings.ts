@@ -491,10 +491,7 @@ export function parseBoundedInteger({ min, max }: Bounds, text: string): number 
   return value >= min && value <= max ? value : null
 }
 
-/**
- * Validates a dynamic config value and returns its canonical form.
- * @throws VltavaError INVALID_CONFIG that names the setting, the value and the allowed range
- */
+/** Validates a dynamic config value and returns its canonical form. */
 export function checkedDynamicValue(name: DynamicSettingName, text: string): string {
   const value = parseBoundedInteger(NODE_SETTINGS[name], text.trim())
   if (value !== null) return String(value)
@@ -504,7 +501,6 @@ export function checkedDynamicValue(name: DynamicSettingName, text: string): str
   )
 }
 
-/** @throws VltavaError INVALID_CONFIG if the setting is unknown or not dynamic */
 export function checkedDynamicName(name: string): DynamicSettingName {
   if (isDynamicSetting(name)) return name
   const known = `While nodes run, ${DYNAMIC_SETTING_NAMES.join(', ')} can be changed.`

@@ -240,10 +240,7 @@ export function effectiveMinInsyncReplicas(config: TopicConfig, replicationFacto
   return Math.min(config.minInsyncReplicas, replicationFactor)
 }
 
-/**
- * Validates user-supplied topic configs and returns their canonical values.
- * @throws VltavaError INVALID_CONFIG that names the config, the value and the allowed values
- */
+/** Validates user-supplied topic configs and returns their canonical values. */
 export function checkTopicConfigs(
   configs: readonly { readonly name: string; readonly value: string }[],
 ): ReadonlyMap<TopicSettingName, string> {
@@ -256,7 +253,6 @@ export function checkTopicConfigs(
   return checked
 }
 
-/** @throws VltavaError INVALID_CONFIG for an unknown topic config */
 export function knownTopicSetting(name: string): TopicSettingName {
   if (Object.hasOwn(TOPIC_SETTINGS, name)) return name as TopicSettingName
   throw new VltavaError(
