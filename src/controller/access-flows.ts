@@ -1,8 +1,8 @@
 // Handlers for user, ACL and quota requests. The broker that forwarded the request has already authorized it.
 import type { Clock } from '../base/clock.ts'
 import type { AccessImage } from '../metadata/cluster-image.ts'
-import type { Decision } from '../metadata/decisions/decision.ts'
-import type { AccessChanged, AccessContext, AuthorizerConfig } from '../metadata/security/access-decision.ts'
+import type { Decision, MetadataChanged } from '../metadata/decisions/decision.ts'
+import type { AccessContext, AuthorizerConfig } from '../metadata/security/access-decision.ts'
 import { decideCreateAcls, decideDeleteAcls } from '../metadata/security/decide-acls.ts'
 import { decideAlterQuotas } from '../metadata/security/decide-quotas.ts'
 import { decideAlterUser } from '../metadata/security/decide-user.ts'
@@ -72,7 +72,7 @@ function readImage({ controller }: AccessHandlerOptions, { timeoutMs }: WithTime
  * Commits a change and responds once the unfenced brokers have applied it. Clients treat failed authentication as fatal, so a new
  * user must not connect before the broker knows it. Waiting on the server also covers Kafka's tools.
  */
-async function commitAccessChange<Response extends AccessChanged>(
+async function commitAccessChange<Response extends MetadataChanged>(
   { controller: current, clock, authorizer }: AccessHandlerOptions,
   { timeoutMs }: WithTimeout,
   decide: (context: AccessContext) => Decision<Response>,

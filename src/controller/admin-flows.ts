@@ -6,12 +6,13 @@ import { decideAlterTopicConfigs } from '../metadata/decisions/decide-alter-conf
 import { decideCordonBroker, decideUnregisterBroker } from '../metadata/decisions/decide-broker-removal.ts'
 import { decideChangeTopic } from '../metadata/decisions/decide-change-topic.ts'
 import { decideCreatePartitions } from '../metadata/decisions/decide-create-partitions.ts'
-import { decideCreateTopic } from '../metadata/decisions/decide-create-topic.ts'
+import { decideCreateTopic, type PlacementContext } from '../metadata/decisions/decide-create-topic.ts'
 import { decideDeleteTopic } from '../metadata/decisions/decide-delete-topic.ts'
 import { decideElectLeaders } from '../metadata/decisions/decide-elect-leader.ts'
 import { decideOffsetsTopic } from '../metadata/decisions/decide-offsets-topic.ts'
 import { decideReassign } from '../metadata/decisions/decide-reassign.ts'
 import { decideReplicaRole } from '../metadata/decisions/decide-replica-role.ts'
+import type { DecisionContext } from '../metadata/decisions/decision.ts'
 import type { BrokersExpectedToRegister } from '../metadata/placement/awaited-brokers.ts'
 import { reassignmentsOf } from '../metadata/reassignment.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../model/limits.ts'
@@ -26,7 +27,8 @@ import type { readMetadataLog } from '../protocol/metadata-log.ts'
 import type { alterPartitionReassignments, listPartitionReassignments } from '../protocol/reassign.ts'
 import type { changeReplicaRole } from '../protocol/replica-role.ts'
 import type { changeTopic, createPartitions, createTopic, deleteTopic } from '../protocol/topics.ts'
-import type { Controller } from './controller.ts'
+import type { Controller, DecideCommand } from './controller.ts'
+import type { Reply } from './controller-environment.ts'
 import { withoutCredentials } from './credential-secrecy.ts'
 
 export interface AdminHandlersOptions {
@@ -36,8 +38,6 @@ export interface AdminHandlersOptions {
   readonly log: Log
 }
 
-type Reply<A> = Promise<{ readonly body: ResponseOf<A> }>
-
 export class AdminHandlers {
   readonly #options: AdminHandlersOptions
 
@@ -45,52 +45,32 @@ export class AdminHandlers {
     this.#options = options
   }
 
-  async createTopic({ body: request }: Call<typeof createTopic>): Reply<typeof createTopic> {
-    const { controller, random, brokersExpectedToRegister: awaited } = this.#options
-    const body = await controller.runNonIdempotent(
-      (context) => decideCreateTopic({ ...context, random, awaited: awaited(context.image) }, request),
-      request.timeoutMs,
-    )
-    return { body }
+  createTopic({ body }: Call<typeof createTopic>): Reply<typeof createTopic> {
+    return this.#runNonIdempotent(body, (context) => decideCreateTopic(this.#placementContext(context), body))
   }
 
   async createOffsetsTopic({
     body: request,
   }: Call<typeof createOffsetsTopic>): Reply<typeof createOffsetsTopic> {
-    const { controller, random, brokersExpectedToRegister: awaited } = this.#options
-    const body = await controller.run(
-      (context) => decideOffsetsTopic({ ...context, random, awaited: awaited(context.image) }, request),
+    const body = await this.#options.controller.run(
+      (context) => decideOffsetsTopic(this.#placementContext(context), request),
       request.timeoutMs,
     )
     return { body }
   }
 
-  async createPartitions({ body: request }: Call<typeof createPartitions>): Reply<typeof createPartitions> {
-    const { controller, random, brokersExpectedToRegister: awaited } = this.#options
-    const body = await controller.runNonIdempotent(
-      (context) => decideCreatePartitions({ ...context, random, awaited: awaited(context.image) }, request),
-      request.timeoutMs,
+  createPartitions({ body }: Call<typeof createPartitions>): Reply<typeof createPartitions> {
+    return this.#runNonIdempotent(body, (context) =>
+      decideCreatePartitions(this.#placementContext(context), body),
     )
-    return { body }
   }
 
-  async changeTopic({ body: request }: Call<typeof changeTopic>): Reply<typeof changeTopic> {
-    const { controller, random, brokersExpectedToRegister: awaited } = this.#options
-    const body = await controller.runNonIdempotent(
-      (context) => decideChangeTopic({ ...context, random, awaited: awaited(context.image) }, request),
-      request.timeoutMs,
-    )
-    return { body }
+  changeTopic({ body }: Call<typeof changeTopic>): Reply<typeof changeTopic> {
+    return this.#runNonIdempotent(body, (context) => decideChangeTopic(this.#placementContext(context), body))
   }
 
-  async deleteTopic({ body: request }: Call<typeof deleteTopic>): Reply<typeof deleteTopic> {
-    const { controller } = this.#options
-    return {
-      body: await controller.runNonIdempotent(
-        (context) => decideDeleteTopic(context, request),
-        request.timeoutMs,
-      ),
-    }
+  deleteTopic({ body }: Call<typeof deleteTopic>): Reply<typeof deleteTopic> {
+    return this.#runNonIdempotent(body, (context) => decideDeleteTopic(context, body))
   }
 
   async electLeaders({ body: request }: Call<typeof electLeaders>): Reply<typeof electLeaders> {
@@ -106,28 +86,17 @@ export class AdminHandlers {
     return { body: { metadataOffset, partitions: results } }
   }
 
-  async alterConfigs({ body: request }: Call<typeof alterConfigs>): Reply<typeof alterConfigs> {
-    const { resource, name, changes, validateOnly, timeoutMs } = request
-    const body = await this.#options.controller.runNonIdempotent(
-      (context) =>
-        resource === 'broker'
-          ? decideAlterBrokerConfigs(context, { name, changes, validateOnly })
-          : decideAlterTopicConfigs(context, { topic: name, changes, validateOnly }),
-      timeoutMs,
+  alterConfigs({ body }: Call<typeof alterConfigs>): Reply<typeof alterConfigs> {
+    const { resource, name, changes, validateOnly } = body
+    return this.#runNonIdempotent(body, (context) =>
+      resource === 'broker'
+        ? decideAlterBrokerConfigs(context, { name, changes, validateOnly })
+        : decideAlterTopicConfigs(context, { topic: name, changes, validateOnly }),
     )
-    return { body }
   }
 
-  async changeReplicaRole({
-    body: request,
-  }: Call<typeof changeReplicaRole>): Reply<typeof changeReplicaRole> {
-    const { controller } = this.#options
-    return {
-      body: await controller.runNonIdempotent(
-        (context) => decideReplicaRole(context, request),
-        request.timeoutMs,
-      ),
-    }
+  changeReplicaRole({ body }: Call<typeof changeReplicaRole>): Reply<typeof changeReplicaRole> {
+    return this.#runNonIdempotent(body, (context) => decideReplicaRole(context, body))
   }
 
   async alterPartitionReassignments({
@@ -192,5 +161,17 @@ export class AdminHandlers {
     const fromOffset = Math.max(startOffset, Math.min(body.fromOffset, endOffset + 1))
     const entries = committedLog.read({ fromOffset, maxBytes: body.maxBytes }).map(withoutCredentials)
     return { body: { startOffset, endOffset, fromOffset, entries } }
+  }
+
+  async #runNonIdempotent<Response>(
+    { timeoutMs }: { readonly timeoutMs: number },
+    decide: DecideCommand<Response>,
+  ): Promise<{ readonly body: Response }> {
+    return { body: await this.#options.controller.runNonIdempotent(decide, timeoutMs) }
+  }
+
+  #placementContext(context: DecisionContext): PlacementContext {
+    const { random, brokersExpectedToRegister } = this.#options
+    return { ...context, random, expectedBrokers: brokersExpectedToRegister(context.image) }
   }
 }

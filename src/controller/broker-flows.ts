@@ -24,14 +24,13 @@ import { wireError } from '../protocol/error-schema.ts'
 import type { allocateProducerIds } from '../protocol/produce.ts'
 import type { Snapshot } from '../raft/types.ts'
 import type { Controller, DecideCommand } from './controller.ts'
+import type { Reply } from './controller-environment.ts'
 
 export interface BrokerHandlersOptions {
   readonly nodeId: NodeId
   readonly controller: Controller
   readonly log: Log
 }
-
-type Reply<A> = Promise<{ readonly body: ResponseOf<A> }>
 
 export class BrokerHandlers {
   readonly #options: BrokerHandlersOptions
@@ -62,10 +61,7 @@ export class BrokerHandlers {
       decideRegisterBroker(context, { ...body, brokerId: nodeId, isRunning }),
     )
     const { url, rack } = body
-    log.info('broker-registered', {
-      ...{ brokerId: nodeId, url, ...response },
-      ...(rack === null ? {} : { rack }),
-    })
+    log.info('broker-registered', { brokerId: nodeId, url, ...response, ...(rack === null ? {} : { rack }) })
     return { body: response }
   }
 
@@ -134,9 +130,7 @@ export class BrokerHandlers {
     }
   }
 
-  fetchSnapshot(call: Call<typeof fetchSnapshot>): {
-    body: ResponseOf<typeof fetchSnapshot>
-  } {
+  fetchSnapshot(call: Call<typeof fetchSnapshot>): { body: ResponseOf<typeof fetchSnapshot> } {
     const { body, connection } = call
     const { controller } = this.#options
     if (controller.activeTerm === null) throw controller.notControllerError()

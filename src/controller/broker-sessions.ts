@@ -21,7 +21,7 @@ export interface BrokerSessionsOptions {
   /** Whether this node's connection to that broker incarnation closed or was refused. */
   readonly isDisconnected: (broker: BrokerImage) => boolean
   /** Resolves to true once the broker is fenced or no longer needs to be. Never rejects. */
-  readonly fence: (due: ExpiredBroker) => Promise<boolean>
+  readonly fence: (expired: ExpiredBroker) => Promise<boolean>
 }
 
 /** The time and connection (possibly closed since) of a broker incarnation's last request. */
@@ -95,32 +95,32 @@ export class BrokerSessions {
     const { nodeId, incarnationId } = peer
     const lastRequestAtMs = this.#options.clock.monotonicMs()
     const known = this.#activityByIncarnation.get(incarnationId)
-    const contact = known ?? { connection, lastRequestAtMs, openConnections: new Set<Connection>() }
-    contact.lastRequestAtMs = lastRequestAtMs
+    const activity = known ?? { connection, lastRequestAtMs, openConnections: new Set<Connection>() }
+    activity.lastRequestAtMs = lastRequestAtMs
     if (known?.connection === connection) return
-    contact.connection = connection
-    this.#activityByIncarnation.set(incarnationId, contact)
+    activity.connection = connection
+    this.#activityByIncarnation.set(incarnationId, activity)
     if (this.#unfencedBrokers.get(nodeId)?.incarnationId === incarnationId) this.#liveness.onReconnect(nodeId)
-    if (contact.openConnections.has(connection)) return
-    contact.openConnections.add(connection)
+    if (activity.openConnections.has(connection)) return
+    activity.openConnections.add(connection)
     connection.onClose(() => {
-      contact.openConnections.delete(connection)
+      activity.openConnections.delete(connection)
       if (this.#stopped || this.#activityByIncarnation.get(incarnationId)?.connection !== connection) return
       if (this.#registeredBrokers.get(nodeId)?.incarnationId !== incarnationId)
         this.#activityByIncarnation.delete(incarnationId)
       if (this.#unfencedBrokers.get(nodeId)?.incarnationId !== incarnationId) return
       this.#liveness.onDisconnect(nodeId, this.#options.clock.monotonicMs())
       this.#scheduleExpiryCheck()
-      for (const other of contact.openConnections) this.#checkAliveOnConnection(peer, other)
+      for (const other of activity.openConnections) this.#checkAliveOnConnection(peer, other)
     })
   }
 
   /** Whether the incarnation, fenced or not, sent a request within the session timeout on a connection that is still open. */
   isAlive(incarnationId: IncarnationId): boolean {
-    const contact = this.#activityByIncarnation.get(incarnationId)
-    if (contact === undefined || !contact.connection.isOpen) return false
+    const activity = this.#activityByIncarnation.get(incarnationId)
+    if (activity === undefined || !activity.connection.isOpen) return false
     const { clock, settings } = this.#options
-    return clock.monotonicMs() - contact.lastRequestAtMs < settings.sessionTimeoutMs
+    return clock.monotonicMs() - activity.lastRequestAtMs < settings.sessionTimeoutMs
   }
 
   /** Like `isAlive`, but returns `unknown` instead of `silent` until this controller has been active for a session timeout. */
@@ -201,11 +201,11 @@ export class BrokerSessions {
 
   #fenceExpiredBrokers(): void {
     this.#expiryCheckTimer = null
-    for (const due of this.#liveness.expired(this.#options.clock.monotonicMs())) {
+    for (const expired of this.#liveness.expired(this.#options.clock.monotonicMs())) {
       // Stop tracking the broker, so that it is not fenced twice concurrently.
-      this.#liveness.forget(due.brokerId)
-      const retry = (): void => this.#retryFencing(due)
-      this.#options.fence(due).then((done) => (done ? this.#restartSession(due) : retry()), retry)
+      this.#liveness.forget(expired.brokerId)
+      const retry = (): void => this.#retryFencing(expired)
+      this.#options.fence(expired).then((done) => (done ? this.#restartSession(expired) : retry()), retry)
     }
     this.#scheduleExpiryCheck()
   }

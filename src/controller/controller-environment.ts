@@ -6,6 +6,7 @@ import type { Random } from '../base/random.ts'
 import type { ComponentSettings } from '../metadata/settings/node-settings.ts'
 import type { NodeId } from '../model/ids.ts'
 import type { Connection } from '../net/connection.ts'
+import type { ResponseOf } from '../protocol/api.ts'
 import type { FileSystem } from '../storage/files/file-system.ts'
 import type { LogDirectory } from '../storage/log-directory.ts'
 
@@ -28,6 +29,8 @@ export type ControllerDirectory = Pick<
 
 /** Returns an authenticated connection to another node, opening it if needed. A configured address overrides `url`. */
 export type ConnectPeer = (nodeId: NodeId, url?: string | null) => Promise<Connection>
+
+export type Reply<A> = Promise<{ readonly body: ResponseOf<A> }>
 
 /** How long a request without its own timeout waits for its records to be committed. */
 export const COMMAND_TIMEOUT_MS = 2_000

@@ -152,38 +152,37 @@ export class ControllerNode {
   }
 
   addHandlers(router: Pick<Router, 'handle'>): void {
+    const brokers = (): Voter['brokers'] => this.#requireVoter().brokers
+    const admin = (): Voter['admin'] => this.#requireVoter().admin
     this.#addQuorumHandlers(router)
     addAccessHandlers(router, { ...this.#options, controller: () => this.#requireVoter().controller })
-    router.handle(registerBroker, (call) => this.#requireVoter().brokers.registerBroker(call))
-    router.handle(brokerHeartbeat, (call) => this.#requireVoter().brokers.brokerHeartbeat(call))
-    router.handle(alterPartition, (call) => this.#requireVoter().brokers.alterPartition(call))
-    router.handle(allocateProducerIds, (call) => this.#requireVoter().brokers.allocateProducerIds(call))
-    router.handle(fetchMetadata, (call) => this.#requireVoter().brokers.fetchMetadata(call))
-    router.handle(fetchSnapshot, (call) => this.#requireVoter().brokers.fetchSnapshot(call))
-    router.handle(createTopic, (call) => this.#requireVoter().admin.createTopic(call))
-    router.handle(createOffsetsTopic, (call) => this.#requireVoter().admin.createOffsetsTopic(call))
-    router.handle(createPartitions, (call) => this.#requireVoter().admin.createPartitions(call))
-    router.handle(changeTopic, (call) => this.#requireVoter().admin.changeTopic(call))
-    router.handle(deleteTopic, (call) => this.#requireVoter().admin.deleteTopic(call))
-    router.handle(alterConfigs, (call) => this.#requireVoter().admin.alterConfigs(call))
-    router.handle(electLeaders, (call) => this.#requireVoter().admin.electLeaders(call))
-    router.handle(changeReplicaRole, (call) => this.#requireVoter().admin.changeReplicaRole(call))
-    router.handle(alterPartitionReassignments, (call) =>
-      this.#requireVoter().admin.alterPartitionReassignments(call),
-    )
-    router.handle(listPartitionReassignments, (call) =>
-      this.#requireVoter().admin.listPartitionReassignments(call),
-    )
-    router.handle(readMetadataLog, (call) => this.#requireVoter().admin.readMetadataLog(call))
-    router.handle(cordonBroker, (call) => this.#requireVoter().admin.cordonBroker(call))
-    router.handle(unregisterBroker, (call) => this.#requireVoter().admin.unregisterBroker(call))
+    router.handle(registerBroker, (call) => brokers().registerBroker(call))
+    router.handle(brokerHeartbeat, (call) => brokers().brokerHeartbeat(call))
+    router.handle(alterPartition, (call) => brokers().alterPartition(call))
+    router.handle(allocateProducerIds, (call) => brokers().allocateProducerIds(call))
+    router.handle(fetchMetadata, (call) => brokers().fetchMetadata(call))
+    router.handle(fetchSnapshot, (call) => brokers().fetchSnapshot(call))
+    router.handle(createTopic, (call) => admin().createTopic(call))
+    router.handle(createOffsetsTopic, (call) => admin().createOffsetsTopic(call))
+    router.handle(createPartitions, (call) => admin().createPartitions(call))
+    router.handle(changeTopic, (call) => admin().changeTopic(call))
+    router.handle(deleteTopic, (call) => admin().deleteTopic(call))
+    router.handle(alterConfigs, (call) => admin().alterConfigs(call))
+    router.handle(electLeaders, (call) => admin().electLeaders(call))
+    router.handle(changeReplicaRole, (call) => admin().changeReplicaRole(call))
+    router.handle(alterPartitionReassignments, (call) => admin().alterPartitionReassignments(call))
+    router.handle(listPartitionReassignments, (call) => admin().listPartitionReassignments(call))
+    router.handle(readMetadataLog, (call) => admin().readMetadataLog(call))
+    router.handle(cordonBroker, (call) => admin().cordonBroker(call))
+    router.handle(unregisterBroker, (call) => admin().unregisterBroker(call))
   }
 
   #addQuorumHandlers(router: Pick<Router, 'handle'>): void {
-    router.handle(describeQuorum, (call) => this.#requireVoter().quorum.describe(call))
-    router.handle(addVoter, (call) => this.#requireVoter().quorum.addVoter(call))
-    router.handle(removeVoter, (call) => this.#requireVoter().quorum.removeVoter(call))
-    router.handle(transferController, (call) => this.#requireVoter().quorum.transferLeadership(call))
+    const quorum = (): Voter['quorum'] => this.#requireVoter().quorum
+    router.handle(describeQuorum, (call) => quorum().describe(call))
+    router.handle(addVoter, (call) => quorum().addVoter(call))
+    router.handle(removeVoter, (call) => quorum().removeVoter(call))
+    router.handle(transferController, (call) => quorum().transferLeadership(call))
     router.handle(raftMessage, (call) => this.#voter?.quorum.raftMessage(call) ?? null)
     router.handle(findController, () => ({
       body: {

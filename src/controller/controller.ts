@@ -16,7 +16,7 @@ import {
 } from '../metadata/readable-records.ts'
 import { SpeculativeImage } from '../metadata/speculative-image.ts'
 import { VltavaError } from '../model/errors.ts'
-import type { IncarnationId, MetadataOffset, NodeId } from '../model/ids.ts'
+import type { IncarnationId, NodeId } from '../model/ids.ts'
 import { decodeWire, encodeWire } from '../protocol/wire/codec.ts'
 import type { Entry, Snapshot, VoterKey } from '../raft/types.ts'
 import { BrokerSessions } from './broker-sessions.ts'
@@ -247,8 +247,7 @@ export class Controller implements StateMachine {
     )
   }
 
-  #decisionContext(speculative: SpeculativeImage): DecisionContext {
-    const { image, nextOffset } = speculative
+  #decisionContext({ image, nextOffset }: SpeculativeImage): DecisionContext {
     return {
       image,
       nextOffset,
@@ -272,12 +271,16 @@ export class Controller implements StateMachine {
           'Ask for less at once, for example for fewer partitions.',
       )
     }
-    const preview = speculativeImage.imageAfterRecords(records)
+    const nextImage = speculativeImage.imageAfterRecords(records)
     const result = this.#driver().propose(data, voterChange)
     if (result.kind === 'not-leader') throw this.notControllerError()
     if (result.kind !== 'accepted') throw proposalRejectedError(result)
-    assertExpectedIndex({ offset: speculativeImage.nextOffset, term }, result)
-    speculativeImage.accept(preview)
+    const { nextOffset } = speculativeImage
+    assert(
+      result.index === nextOffset && result.term === term,
+      `proposed ${nextOffset} in term ${term}, accepted as ${result.index} in term ${result.term}`,
+    )
+    speculativeImage.accept(nextImage)
   }
 
   #activate(term: number): void {
@@ -295,7 +298,7 @@ export class Controller implements StateMachine {
         // This node has no connection to itself, so its own broker is down if the registered incarnation is not this process.
         isDisconnected: ({ brokerId, incarnationId }) =>
           brokerId === nodeId ? incarnationId !== own : peers.isDown(brokerId, incarnationId),
-        fence: (due) => this.#fenceBroker(due).catch(this.#fail),
+        fence: (expired) => this.#fenceBroker(expired).catch(this.#fail),
       },
       this.#image,
     )
@@ -333,10 +336,10 @@ export class Controller implements StateMachine {
     this.committedLog.wakeWaitingFetches()
   }
 
-  async #fenceBroker(due: ExpiredBroker): Promise<boolean> {
-    const { brokerId, brokerEpoch, evidence, detail } = due
+  async #fenceBroker(expired: ExpiredBroker): Promise<boolean> {
+    const { brokerId, brokerEpoch, evidence, detail } = expired
     this.#options.environment.log.warn('broker-fenced', { brokerId, brokerEpoch, evidence, detail })
-    return await this.#runInternalCommand('fence-broker', (context) => decideFenceBroker(context, due))
+    return await this.#runInternalCommand('fence-broker', (context) => decideFenceBroker(context, expired))
   }
 
   /** Runs a command that the controller itself initiated, and returns whether it was committed. */
@@ -363,14 +366,4 @@ function assertSameVoters(image: ClusterImage, voters: readonly VoterKey[]): voi
     keys.map(({ id, directoryId }) => `${id}@${directoryId}`).join(', ')
   const inImage = shown(voterKeysOf(image) ?? [])
   assert(inImage === shown(voters), `the records make ${inImage} the voters, their entry ${shown(voters)}`)
-}
-
-function assertExpectedIndex(
-  expected: { readonly offset: MetadataOffset; readonly term: number },
-  accepted: { readonly index: number; readonly term: number },
-): void {
-  assert(
-    accepted.index === expected.offset && accepted.term === expected.term,
-    `proposed ${expected.offset} in term ${expected.term}, accepted as ${accepted.index} in term ${accepted.term}`,
-  )
 }

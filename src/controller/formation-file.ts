@@ -1,6 +1,5 @@
 // The metadata/formation file: the cluster id, the initial voters, and whether this node may vote.
 import { VltavaError } from '../model/errors.ts'
-import type { NodeId } from '../model/ids.ts'
 import { clusterBootstrapSchema } from '../protocol/quorum.ts'
 import { type Infer, SchemaError } from '../schema/schema.ts'
 import { AtomicFile, isObject } from '../storage/files/atomic-file.ts'
@@ -80,8 +79,4 @@ export class FormationFile {
       retriable: false,
     })
   }
-}
-
-export function voterIdsOf(formation: Formation): readonly NodeId[] {
-  return formation.voters.map(({ nodeId }) => nodeId)
 }

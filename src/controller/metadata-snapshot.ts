@@ -18,9 +18,8 @@ export interface SnapshotState {
 /** Yields the snapshot batch by batch, so that encoding does not block the event loop. */
 export function encodeSnapshot(
   { image, term }: SnapshotState,
-  options: { readonly cpu: Cpu; readonly wallMs: number },
+  { cpu, wallMs }: { readonly cpu: Cpu; readonly wallMs: number },
 ): Generator<Uint8Array> {
-  const { cpu, wallMs } = options
   return packValues(encodeRecords(recordsOfImage(image)), {
     cpu,
     leaderEpoch: term,

@@ -14,6 +14,7 @@ import { type Message, raftMessageSchema } from '../raft/messages.ts'
 import { SchemaError } from '../schema/schema.ts'
 import { peerIdentity } from './broker-flows.ts'
 import type { Controller } from './controller.ts'
+import type { Reply } from './controller-environment.ts'
 import type { RaftDriver } from './raft-driver.ts'
 import { leaderTransferRefusedError } from './raft-errors.ts'
 import type { RaftPeers } from './raft-peers.ts'
@@ -31,7 +32,6 @@ export interface QuorumHandlersOptions {
   readonly log: Log
 }
 
-type Reply<A> = Promise<{ readonly body: ResponseOf<A> }>
 type QuorumMemberDescription = ResponseOf<typeof describeQuorum>['members'][number]
 
 export class QuorumHandlers {

@@ -6,6 +6,7 @@ import { WakeTimer } from '../base/async/wake-timer.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import type { Log } from '../base/log.ts'
 import type { Process } from '../base/process.ts'
+import type { VoterChange as MetadataVoterChange } from '../metadata/decisions/decision.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { ReceivedMessage } from '../raft/messages.ts'
 import type { RaftNode } from '../raft/raft-node.ts'
@@ -67,13 +68,6 @@ export interface RaftDriverOptions {
   readonly diskStallMs: number
 }
 
-/** A `VoterChange` with the field names used in metadata records. */
-export interface MetadataVoterChange {
-  readonly kind: VoterChange['kind']
-  readonly nodeId: number
-  readonly directoryId: string
-}
-
 export class RaftDriver {
   readonly #options: RaftDriverOptions
   readonly #node: RaftNode
@@ -115,10 +109,6 @@ export class RaftDriver {
 
   get isLeader(): boolean {
     return this.#node.role === 'leader'
-  }
-
-  get commitIndex(): number {
-    return this.#node.commitIndex
   }
 
   get lastIndex(): number {
@@ -218,7 +208,7 @@ export class RaftDriver {
     } finally {
       this.#flushing = false
     }
-    if (this.#node.role !== 'leader') this.#pendingReads.failAll()
+    if (!this.isLeader) this.#pendingReads.failAll()
     if (this.#stopped) return
     if (this.#nextTick === null) this.#wakeTimer.arm(this.#node.nextTickDueMs)
     this.#options.stateMachine.updateRole()
@@ -271,7 +261,7 @@ export class RaftDriver {
 
   /** Resigns on a stalled disk. Heartbeats need no disk, so followers would not notice that nothing commits (RAFT-36). */
   #resignOnDiskStall(): void {
-    if (this.#node.role !== 'leader') return
+    if (!this.isLeader) return
     const stalledMs = Math.round(this.#nowMs() - this.#writingSinceMs)
     this.#options.log.warn('metadata-disk-stalled', { stalledMs, term: this.#node.term })
     this.#node.resign(this.#nowMs())
@@ -341,7 +331,7 @@ export class RaftDriver {
    * resigns immediately. The process keeps running, since a restart would not help.
    */
   #onWriteFailed(error: unknown): void {
-    if (this.#node.role === 'leader') this.#runAndFlush(() => this.#node.resign(this.#nowMs()))
+    if (this.isLeader) this.#runAndFlush(() => this.#node.resign(this.#nowMs()))
     if (this.#isWriteFailing) return
     this.#isWriteFailing = true
     this.#options.log.error('metadata-log-stuck', {

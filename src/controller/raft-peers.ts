@@ -97,36 +97,36 @@ export class RaftPeers {
   /** Stops reconnecting. Open connections stay open, since `connectPeer` shares them with other components. */
   stop(): void {
     this.#stopped = true
-    for (const link of this.#peerConnections.values()) {
-      link.reconnectTimer?.cancel()
-      link.connection = null
+    for (const peer of this.#peerConnections.values()) {
+      peer.reconnectTimer?.cancel()
+      peer.connection = null
     }
   }
 
   send(message: Message): void {
     if (this.#stopped) return
-    const link = this.#peerConnections.get(message.to) ?? this.#addPeer(message.to)
-    if (link === null) return
-    if (link.connection !== null) {
-      this.#transmit(link, link.connection, message)
+    const peer = this.#peerConnections.get(message.to) ?? this.#addPeer(message.to)
+    if (peer === null) return
+    if (peer.connection !== null) {
+      this.#transmit(peer, peer.connection, message)
       return
     }
-    if (link.queuedMessages.length >= QUEUED_MESSAGES_MAX) link.queuedMessages.shift()
-    link.queuedMessages.push(message)
+    if (peer.queuedMessages.length >= QUEUED_MESSAGES_MAX) peer.queuedMessages.shift()
+    peer.queuedMessages.push(message)
   }
 
   /** Whether the connection to this incarnation closed or was refused; false if none was attempted. */
   isDown(nodeId: NodeId, incarnationId: IncarnationId): boolean {
-    const link = this.#peerConnections.get(nodeId)
-    if (link === undefined) return false
-    if (link.connection === null) return link.failedAttempts > 0
-    const incarnation = link.connection.identity?.incarnationId
+    const peer = this.#peerConnections.get(nodeId)
+    if (peer === undefined) return false
+    if (peer.connection === null) return peer.failedAttempts > 0
+    const incarnation = peer.connection.identity?.incarnationId
     return incarnation !== undefined && incarnation !== incarnationId
   }
 
   #addPeer(nodeId: NodeId): PeerConnection | null {
     if (this.#peerConnections.size >= PEERS_MAX) return null
-    const link: PeerConnection = {
+    const peer: PeerConnection = {
       nodeId,
       connection: null,
       failedAttempts: 0,
@@ -135,62 +135,62 @@ export class RaftPeers {
       metadataVersion: null,
       hasWarnedVersionTooOld: false,
     }
-    this.#peerConnections.set(nodeId, link)
-    this.#connect(link)
-    return link
+    this.#peerConnections.set(nodeId, peer)
+    this.#connect(peer)
+    return peer
   }
 
-  #connect(link: PeerConnection): void {
-    this.#options.connectPeer(link.nodeId, this.urlOf(link.nodeId)).then(
-      (connection) => this.#onConnected(link, connection),
+  #connect(peer: PeerConnection): void {
+    this.#options.connectPeer(peer.nodeId, this.urlOf(peer.nodeId)).then(
+      (connection) => this.#onConnected(peer, connection),
       (thrown: unknown) => {
         const { code, message } = toVltavaError(thrown)
-        const attempt = link.failedAttempts + 1
+        const attempt = peer.failedAttempts + 1
         const { log } = this.#options.environment
-        log.debug('voter-unreachable', { voterId: link.nodeId, attempt, code, reason: message })
-        this.#scheduleReconnect(link)
+        log.debug('voter-unreachable', { voterId: peer.nodeId, attempt, code, reason: message })
+        this.#scheduleReconnect(peer)
       },
     )
   }
 
-  #onConnected(link: PeerConnection, connection: Connection): void {
+  #onConnected(peer: PeerConnection, connection: Connection): void {
     if (this.#stopped) return
     if (!connection.isOpen) {
-      this.#scheduleReconnect(link)
+      this.#scheduleReconnect(peer)
       return
     }
-    link.connection = connection
-    link.failedAttempts = 0
-    link.metadataVersion = connection.versionFor(raftMessage)
-    link.hasWarnedVersionTooOld = false
+    peer.connection = connection
+    peer.failedAttempts = 0
+    peer.metadataVersion = connection.versionFor(raftMessage)
+    peer.hasWarnedVersionTooOld = false
     connection.onClose(() => {
       if (this.#stopped) return
-      link.connection = null
-      this.#options.onPeerDisconnected(link.nodeId)
-      this.#scheduleReconnect(link)
+      peer.connection = null
+      this.#options.onPeerDisconnected(peer.nodeId)
+      this.#scheduleReconnect(peer)
     })
-    for (const message of link.queuedMessages.splice(0)) this.#transmit(link, connection, message)
-    this.#options.onPeerConnected(link.nodeId)
+    for (const message of peer.queuedMessages.splice(0)) this.#transmit(peer, connection, message)
+    this.#options.onPeerConnected(peer.nodeId)
   }
 
-  #scheduleReconnect(link: PeerConnection): void {
+  #scheduleReconnect(peer: PeerConnection): void {
     if (this.#stopped) return
-    link.failedAttempts++
+    peer.failedAttempts++
     const { clock, random } = this.#options.environment
-    const delayMs = backoffMs({ attempt: link.failedAttempts, random })
-    link.reconnectTimer = clock.setTimer(delayMs, () => {
-      if (this.#alwaysReconnectedPeers.has(link.nodeId) || link.queuedMessages.length > 0) this.#connect(link)
-      else this.#peerConnections.delete(link.nodeId)
+    const delayMs = backoffMs({ attempt: peer.failedAttempts, random })
+    peer.reconnectTimer = clock.setTimer(delayMs, () => {
+      if (this.#alwaysReconnectedPeers.has(peer.nodeId) || peer.queuedMessages.length > 0) this.#connect(peer)
+      else this.#peerConnections.delete(peer.nodeId)
     })
   }
 
-  #transmit(link: PeerConnection, connection: Connection, message: Message): void {
+  #transmit(peer: PeerConnection, connection: Connection, message: Message): void {
     if (connection.bufferedBytes > BUFFERED_MAX_BYTES) return
     // Unknown metadata records would crash the peer, so withhold the log until it is upgraded.
     const neededVersion = this.#options.metadataVersion()
-    const readVersion = link.metadataVersion ?? neededVersion
+    const readVersion = peer.metadataVersion ?? neededVersion
     if (LOG_REPLICATION_MESSAGE_TYPES.has(message.type) && readVersion < neededVersion) {
-      this.#warnPeerVersionTooOld(link, neededVersion)
+      this.#warnPeerVersionTooOld(peer, neededVersion)
       return
     }
     try {
@@ -206,12 +206,12 @@ export class RaftPeers {
     }
   }
 
-  #warnPeerVersionTooOld(link: PeerConnection, neededVersion: number): void {
-    if (link.hasWarnedVersionTooOld) return
-    link.hasWarnedVersionTooOld = true
+  #warnPeerVersionTooOld(peer: PeerConnection, neededVersion: number): void {
+    if (peer.hasWarnedVersionTooOld) return
+    peer.hasWarnedVersionTooOld = true
     this.#options.environment.log.warn('node-too-old', {
-      nodeId: link.nodeId,
-      reason: `it reads metadata up to version ${link.metadataVersion}, this cluster has written version ${neededVersion}`,
+      nodeId: peer.nodeId,
+      reason: `it reads metadata up to version ${peer.metadataVersion}, this cluster has written version ${neededVersion}`,
       advice: 'start it with the release of the other nodes',
     })
   }

@@ -8,7 +8,7 @@ import { AdminHandlers } from './admin-flows.ts'
 import { BrokerHandlers } from './broker-flows.ts'
 import { Controller } from './controller.ts'
 import type { ConnectPeer, ControllerEnvironment, ControllerSettings } from './controller-environment.ts'
-import { type Formation, voterIdsOf } from './formation-file.ts'
+import type { Formation } from './formation-file.ts'
 import { QuorumHandlers } from './quorum-flows.ts'
 import { RaftDriver, type RaftStore } from './raft-driver.ts'
 import type { StoredLog } from './raft-log-store.ts'
@@ -55,7 +55,7 @@ export class Voter {
       directoryId,
       url,
       connectPeer: options.connectPeer,
-      voterIds: voterIdsOf(options.formation),
+      voterIds: options.formation.voters.map((voter) => voter.nodeId),
       bootstrapNodeIds: options.configuredVoters,
       urlInMetadata: (id) => this.controller.urlOf(id),
       metadataVersion: () => this.controller.metadataVersion,
@@ -77,12 +77,12 @@ export class Voter {
     })
     const parts = { nodeId, controller: this.controller, driver: this.driver, peers, log }
     const startedAtMs = clock.monotonicMs()
-    const isNew = storedLog.loaded === null && storedLog.entries.length === 0
+    const isNewCluster = storedLog.loaded === null && storedLog.entries.length === 0
     this.admin = new AdminHandlers({
       ...parts,
       random,
       brokersExpectedToRegister: (image) =>
-        brokersExpectedToRegister(image, { sinceMs: clock.monotonicMs() - startedAtMs, isNew }),
+        brokersExpectedToRegister(image, { uptimeMs: clock.monotonicMs() - startedAtMs, isNewCluster }),
     })
     this.brokers = new BrokerHandlers(parts)
     this.quorum = new QuorumHandlers({ ...parts, directoryId, url, clock })
@@ -109,7 +109,7 @@ function createRaftNode(options: VoterOptions, config: RaftConfig): RaftNode {
   return new RaftNode({
     id: nodeId,
     directoryId,
-    contacts: configuredVoters,
+    bootstrapNodeIds: configuredVoters,
     voters: formation.voters.map((voter) => ({ id: voter.nodeId, directoryId: voter.directoryId })),
     hardState: storedLog.hardState,
     snapshot: storedLog.loaded?.snapshot ?? null,

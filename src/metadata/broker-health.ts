@@ -1,6 +1,7 @@
 // Broker health reported in heartbeats: unreachable peers and full disks. It is kept only in the active controller's memory; a
 // new controller rebuilds it from the first heartbeats.
 import type { NodeId } from '../model/ids.ts'
+import { sameOrder } from './partition-change.ts'
 
 export interface HealthReport {
   readonly unreachable: readonly NodeId[]
@@ -31,7 +32,7 @@ export class BrokerHealth {
   report(brokerId: NodeId, { unreachable, diskFull, replicasMax }: HealthReport): void {
     if (replicasMax !== undefined) this.#replicasMax.set(brokerId, replicasMax)
     const before = this.#reports.get(brokerId)
-    if (before?.diskFull === diskFull && isSameList(before.unreachable, unreachable)) return
+    if (before?.diskFull === diskFull && sameOrder(before.unreachable, unreachable)) return
     this.#revision++
     this.#reports.set(brokerId, { unreachable, diskFull })
     if (unreachable.length > 0 || diskFull) this.#unhealthyBrokers.add(brokerId)
@@ -63,8 +64,4 @@ export class BrokerHealth {
   #cannotReach(a: NodeId, b: NodeId): boolean {
     return this.#reports.get(a)?.unreachable.includes(b) ?? false
   }
-}
-
-function isSameList(a: readonly NodeId[], b: readonly NodeId[]): boolean {
-  return a.length === b.length && a.every((brokerId, i) => brokerId === b[i])
 }

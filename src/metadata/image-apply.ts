@@ -7,6 +7,7 @@ import { minIsrOf } from './eligible-replicas.ts'
 import { ImageDraft } from './image-draft.ts'
 import type { MetadataRecord, MetadataRecordOf } from './metadata-records.ts'
 import { metadataVersionNeeded } from './readable-records.ts'
+import { toConfigMap } from './settings/topic-configs.ts'
 
 /** Applies one batch atomically. `metadataOffset` is its Raft index; a leader's no-op entry has no records. */
 export function applyBatch(
@@ -31,15 +32,16 @@ export function applyBatch(
 }
 
 export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataOffset: MetadataOffset): void {
-  draft.raiseMetadataVersion(metadataVersionNeeded(record))
+  draft.metadataVersion = Math.max(draft.metadataVersion, metadataVersionNeeded(record))
   switch (record.type) {
     case 'cluster-formed':
       assert(draft.clusterId === null, 'a cluster is formed once')
-      draft.initCluster({ clusterId: record.clusterId, voters: record.voters })
+      draft.clusterId = record.clusterId
+      draft.voters = record.voters
       return
     case 'voters-changed':
       assert(draft.clusterId !== null, 'the voters change before the cluster is formed')
-      draft.setVoters(record.voters)
+      draft.voters = record.voters
       return
     case 'broker-registered':
       applyRegistration(draft, record, metadataOffset)
@@ -60,14 +62,10 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
     case 'topic-created':
       assert(draft.topic(record.topicId) === undefined, `topic id ${record.topicId} is used twice`)
       assert(draft.topicIdOf(record.name) === undefined, `topic ${record.name} exists already`)
-      draft.addTopic({
-        topicId: record.topicId,
-        name: record.name,
-        configs: new Map(record.configs.map(({ name, value }) => [name, value])),
-      })
+      draft.addTopic({ topicId: record.topicId, name: record.name, configs: toConfigMap(record.configs) })
       return
     case 'topic-configs-changed':
-      draft.setConfigs(record.topicId, new Map(record.configs.map(({ name, value }) => [name, value])))
+      draft.setConfigs(record.topicId, toConfigMap(record.configs))
       return
     case 'topic-deleted': {
       const topic = draft.topic(record.topicId)
@@ -76,7 +74,7 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
       return
     }
     case 'broker-configs-changed':
-      draft.setBrokerConfigs(record.brokerId, new Map(record.configs.map(({ name, value }) => [name, value])))
+      draft.setBrokerConfigs(record.brokerId, toConfigMap(record.configs))
       return
     case 'partition-created':
       applyPartitionCreated(draft, record)

@@ -1,6 +1,6 @@
 // The difference between two images from one broker's perspective. Unchanged topics are shared between images and skipped by
 // identity. A delta across several batches yields the same state as applying each in turn (REP-42).
-import type { NodeId, TopicId } from '../model/ids.ts'
+import type { NodeId } from '../model/ids.ts'
 import type { ClusterImage, PartitionImage, TopicImage } from './cluster-image.ts'
 
 export interface PartitionDelta {
@@ -95,8 +95,7 @@ function reconfiguredPartitions(
 
 function deletedTopics(before: ClusterImage, after: ClusterImage): readonly TopicImage[] {
   if (before.topics === after.topics) return []
-  const isGone = ({ topicId }: { readonly topicId: TopicId }): boolean => !after.topics.has(topicId)
-  return [...before.topics.values()].filter(isGone)
+  return [...before.topics.values()].filter(({ topicId }) => !after.topics.has(topicId))
 }
 
 function changedBrokers(before: ClusterImage, after: ClusterImage): readonly NodeId[] {

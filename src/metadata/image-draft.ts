@@ -5,12 +5,12 @@ import { DELETED_TOPICS_MAX } from '../model/limits.ts'
 import { AccessDraft } from './access-draft.ts'
 import type { BrokerImage, ClusterImage, PartitionImage, TopicImage } from './cluster-image.ts'
 
-type Mutable<T> = { -readonly [Field in keyof T]: T[Field] }
-
 export class ImageDraft {
   readonly access = new AccessDraft()
+  clusterId: ClusterImage['clusterId']
+  voters: ClusterImage['voters']
+  metadataVersion: number
   readonly #base: ClusterImage
-  readonly #clusterFields: Pick<Mutable<ClusterImage>, 'clusterId' | 'voters' | 'metadataVersion'>
   #brokers: Map<NodeId, BrokerImage> | null = null
   #topics: Map<TopicId, TopicImage> | null = null
   #topicIds: Map<TopicName, TopicId> | null = null
@@ -21,29 +21,9 @@ export class ImageDraft {
 
   constructor(base: ClusterImage) {
     this.#base = base
-    const { clusterId, voters, metadataVersion } = base
-    this.#clusterFields = { clusterId, voters, metadataVersion }
-  }
-
-  get voters(): ClusterImage['voters'] {
-    return this.#clusterFields.voters
-  }
-
-  get clusterId(): ClusterImage['clusterId'] {
-    return this.#clusterFields.clusterId
-  }
-
-  initCluster(header: Pick<ClusterImage, 'clusterId' | 'voters'>): void {
-    this.#clusterFields.clusterId = header.clusterId
-    this.#clusterFields.voters = header.voters
-  }
-
-  raiseMetadataVersion(metadataVersion: number): void {
-    this.#clusterFields.metadataVersion = Math.max(this.#clusterFields.metadataVersion, metadataVersion)
-  }
-
-  setVoters(voters: ClusterImage['voters']): void {
-    this.#clusterFields.voters = voters
+    this.clusterId = base.clusterId
+    this.voters = base.voters
+    this.metadataVersion = base.metadataVersion
   }
 
   broker(brokerId: NodeId): BrokerImage | undefined {
@@ -132,7 +112,9 @@ export class ImageDraft {
   finish(metadataOffset: MetadataOffset): ClusterImage {
     return {
       metadataOffset,
-      ...this.#clusterFields,
+      clusterId: this.clusterId,
+      voters: this.voters,
+      metadataVersion: this.metadataVersion,
       brokers: this.#brokers ?? this.#base.brokers,
       topics: this.#topics ?? this.#base.topics,
       topicIds: this.#topicIds ?? this.#base.topicIds,

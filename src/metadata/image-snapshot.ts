@@ -11,6 +11,7 @@ import {
   type PartitionImage,
   type TopicImage,
 } from './cluster-image.ts'
+import { toConfigList, toConfigMap } from './settings/topic-configs.ts'
 import type { SnapshotRecord } from './snapshot-records.ts'
 
 /** The metadata image must not be EMPTY_IMAGE. */
@@ -28,23 +29,14 @@ function* stateRecords(image: ClusterImage): Generator<SnapshotRecord> {
   yield { type: 'snapshot', metadataOffset, clusterId, voters, metadataVersion }
   for (const broker of image.brokers.values()) yield { type: 'broker', ...broker }
   for (const { topicId, name, configs, partitions } of image.topics.values()) {
-    yield {
-      type: 'topic',
-      topicId,
-      name,
-      configs: [...configs].map(([key, value]) => ({ name: key, value })),
-    }
+    yield { type: 'topic', topicId, name, configs: toConfigList(configs) }
     for (const partition of partitions) yield { type: 'partition', ...partition }
   }
   for (const [topicId, deletedAt] of image.deletedTopics) {
     yield { type: 'deleted-topic', topicId, metadataOffset: deletedAt }
   }
   for (const [brokerId, configs] of image.brokerConfigs) {
-    yield {
-      type: 'broker-configs',
-      brokerId,
-      configs: [...configs].map(([key, value]) => ({ name: key, value })),
-    }
+    yield { type: 'broker-configs', brokerId, configs: toConfigList(configs) }
   }
   yield* accessRecordsOf(image)
 }
@@ -85,7 +77,7 @@ class ImageBuilder {
         const { topicId, name } = record
         check(!this.#topics.has(topicId) && !this.#topicIds.has(name), `has topic ${name} twice`)
         this.#partitions = []
-        const configs = new Map(record.configs.map((config) => [config.name, config.value]))
+        const configs = toConfigMap(record.configs)
         this.#topics.set(topicId, { topicId, name, configs, partitions: this.#partitions })
         this.#topicIds.set(name, topicId)
         break
@@ -103,10 +95,7 @@ class ImageBuilder {
         this.#deletedTopics.set(record.topicId, record.metadataOffset)
         break
       case 'broker-configs':
-        this.#brokerConfigs.set(
-          record.brokerId,
-          new Map(record.configs.map((config) => [config.name, config.value])),
-        )
+        this.#brokerConfigs.set(record.brokerId, toConfigMap(record.configs))
         break
       case 'user-changed':
       case 'acl-added':

@@ -33,6 +33,8 @@ import {
   withOmittedFallback,
 } from '../schema/schema.ts'
 
+export const DETAIL_MAX_CHARACTERS = 300
+
 /** The reason for a change, with the node that observed it and when. Shown by `vltava explain`. */
 const causeSchema = struct({
   kind: oneOf([
@@ -61,12 +63,14 @@ const causeSchema = struct({
   /** The wall clock of the node that observed the cause, in milliseconds since the Unix epoch. */
   observedAtMs: integer(0, Number.MAX_SAFE_INTEGER),
   /** The evidence, such as "no heartbeat of broker 2 for 3,012 ms". */
-  detail: text(300),
+  detail: text(DETAIL_MAX_CHARACTERS),
 })
 
 export type Cause = Infer<typeof causeSchema>
 
 const replicas = list(nodeIdSchema, REPLICAS_MAX)
+
+export const configsSchema = list(struct({ name: text(200), value: text(1_000) }), 100)
 
 export const truncatedLogEndsSchema = list(
   struct({
@@ -146,7 +150,7 @@ export const metadataRecordSchema = union({
   'topic-created': struct({
     topicId: topicIdSchema,
     name: text(TOPIC_NAME_MAX_CHARACTERS),
-    configs: list(struct({ name: text(200), value: text(1_000) }), 100),
+    configs: configsSchema,
   }),
   /** Deletes the topic with its partitions. Brokers delete the data after this record is committed. */
   'topic-deleted': struct({ topicId: topicIdSchema }),
@@ -194,7 +198,7 @@ export const metadataRecordSchema = union({
   /** Replaces all config overrides of a topic. The resulting partition changes are in the same batch. */
   'topic-configs-changed': struct({
     topicId: topicIdSchema,
-    configs: list(struct({ name: text(200), value: text(1_000) }), 100),
+    configs: configsSchema,
     cause: causeSchema,
   }),
   /** A voter was added to or removed from the controller quorum. The record's Raft entry lists the same voters. */
@@ -207,7 +211,7 @@ export const metadataRecordSchema = union({
   'broker-configs-changed': struct({
     /** The node id; null for the cluster-wide defaults, which per-node values override. */
     brokerId: nullable(nodeIdSchema),
-    configs: list(struct({ name: text(200), value: text(1_000) }), 100),
+    configs: configsSchema,
     cause: causeSchema,
   }),
   /** Cordons or uncordons a broker. A cordoned broker keeps its replicas but is assigned no new ones. */

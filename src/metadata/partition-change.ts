@@ -9,7 +9,7 @@ import {
   type TopicImage,
 } from './cluster-image.ts'
 import { computeElr, minIsrOf } from './eligible-replicas.ts'
-import type { Cause, MetadataRecordOf } from './metadata-records.ts'
+import { type Cause, DETAIL_MAX_CHARACTERS, type MetadataRecordOf } from './metadata-records.ts'
 import { topicConfigOf } from './settings/topic-configs.ts'
 import {
   type ElrElection,
@@ -82,14 +82,13 @@ export function changePartition(change: PartitionChange): PartitionChanged | nul
   const { replicas } = partition
   const minIsr = minIsrOf(topic, partition)
   const isr = partition.isr.filter((member) => brokers.serves(member) && !distrusted.includes(member))
-  if (partition.leader !== null && isr.includes(partition.leader) && !handsOver) {
+  const keepsLeader = partition.leader !== null && isr.includes(partition.leader) && !handsOver
+  const leader = keepsLeader
+    ? partition.leader
+    : replicas.find((brokerId) => isr.includes(brokerId) && brokers.mayLead(brokerId))
+  if (leader !== undefined) {
     const eligible = computeElr(partition, { isr, minIsr, distrusted })
-    return changeAndFinishReassignment(change, { leader: partition.leader, isr, ...eligible })
-  }
-  const inIsr = replicas.find((brokerId) => isr.includes(brokerId) && brokers.mayLead(brokerId))
-  if (inIsr !== undefined) {
-    const eligible = computeElr(partition, { isr, minIsr, distrusted })
-    return changeAndFinishReassignment(change, { leader: inIsr, isr, ...eligible })
+    return changeAndFinishReassignment(change, { leader, isr, ...eligible })
   }
   const { elr, lastKnownElr } = computeElr(partition, { isr: [], minIsr, distrusted })
   const tails = change.droppedTails ?? partition.droppedTails
@@ -100,15 +99,15 @@ export function changePartition(change: PartitionChange): PartitionChanged | nul
       inElr.longest === null ? change.cause : longestLogElectionCause(change.cause, inElr.longest, elr)
     return electAsOnlyIsrMember({ ...change, cause }, inElr.leader)
   }
-  const any = allowsUncleanElection(change)
+  const uncleanLeader = allowsUncleanElection(change)
     ? (electableReplicaWithLongestLog(election) ??
       nonObserverReplicas(partition).find(
         (brokerId) => brokers.mayLead(brokerId) && !distrusted.includes(brokerId),
       ))
     : undefined
-  return any === undefined
+  return uncleanLeader === undefined
     ? changeRecordIfDifferent(change, { leader: null, isr: [], elr, lastKnownElr })
-    : electUnclean(change, any)
+    : electUnclean(change, uncleanLeader)
 }
 
 function allowsUncleanElection({ topic, mayBeUnclean = true }: PartitionChange): boolean {
@@ -172,8 +171,6 @@ export function electUnclean(
     { leader, isr, elr: [], lastKnownElr, observers },
   )
 }
-
-const DETAIL_MAX_CHARACTERS = 300
 
 /** The new state of a partition. Optional fields that are absent keep their values. */
 export type PartitionState = Pick<PartitionImage, 'leader' | 'isr' | 'elr' | 'lastKnownElr'> &
@@ -254,7 +251,7 @@ export function unconditionalChangeRecord(
   }
 }
 
-function sameOrder(a: readonly NodeId[], b: readonly NodeId[]): boolean {
+export function sameOrder(a: readonly NodeId[], b: readonly NodeId[]): boolean {
   return a.length === b.length && a.every((brokerId, i) => brokerId === b[i])
 }
 

@@ -1,8 +1,8 @@
 // Renders the history of one partition for `vltava explain`: each relevant metadata record as a sentence with its cause.
-import type { LeaderEpoch, MetadataOffset, NodeId, TopicPartition } from '../model/ids.ts'
-import type { Reassignment } from './cluster-image.ts'
+import type { MetadataOffset, NodeId, TopicPartition } from '../model/ids.ts'
+import type { PartitionImage, Reassignment } from './cluster-image.ts'
 import type { Cause, MetadataRecord, MetadataRecordOf } from './metadata-records.ts'
-import { sameMembers } from './partition-change.ts'
+import { type PartitionChanged, sameMembers } from './partition-change.ts'
 
 export interface HistoryEvent {
   readonly metadataOffset: MetadataOffset
@@ -17,15 +17,10 @@ export interface HistoryEvent {
   readonly record: MetadataRecord
 }
 
-interface PartitionState {
-  readonly isr: readonly NodeId[]
-  readonly elr: readonly NodeId[]
-  readonly leader: NodeId | null
-  readonly leaderEpoch: LeaderEpoch
-  readonly synced: boolean
-  readonly observers: readonly NodeId[]
-  readonly reassignment: Reassignment | null
-}
+type PartitionState = Pick<
+  PartitionImage,
+  'isr' | 'elr' | 'leader' | 'leaderEpoch' | 'synced' | 'observers' | 'reassignment'
+>
 
 /** What is known of the partition before the first available record. */
 export interface InitialPartition {
@@ -81,8 +76,6 @@ export class PartitionHistory {
         return record.topicId === this.#target.topicId
           ? [`The settings of topic ${this.#topicName} changed.`]
           : []
-      case 'broker-configs-changed':
-        return []
       case 'partition-created':
         return this.#isTarget(record) ? this.#describeCreation(record) : []
       case 'partition-changed':
@@ -116,7 +109,7 @@ export class PartitionHistory {
     ]
   }
 
-  #describeChange(record: MetadataRecordOf<'partition-changed'>): readonly string[] {
+  #describeChange(record: PartitionChanged): readonly string[] {
     const before = this.#state
     const replicas = this.#replicas
     this.#state = record
@@ -138,11 +131,7 @@ export class PartitionHistory {
 }
 
 /** Describes a partition's leader and ISR when its previous state is no longer in the metadata log. */
-function describeInitialState({
-  leader,
-  leaderEpoch,
-  isr,
-}: MetadataRecordOf<'partition-changed'>): readonly string[] {
+function describeInitialState({ leader, leaderEpoch, isr }: PartitionChanged): readonly string[] {
   return [
     leader === null
       ? 'The partition has no leader.'
@@ -201,7 +190,7 @@ function describeFsyncedFlagChange(before: boolean, after: boolean): readonly st
 
 function describeLeaderChange(
   before: PartitionState,
-  { leader, leaderEpoch, isr, elr }: MetadataRecordOf<'partition-changed'>,
+  { leader, leaderEpoch, isr, elr }: PartitionChanged,
 ): readonly string[] {
   if (leader === before.leader) {
     if (leaderEpoch === before.leaderEpoch) return []

@@ -40,11 +40,11 @@ export function buildFormatVersionIndex(table: readonly FormatChange[]): FormatV
   const causes = new Map<Cause['kind'], VersionedCauseKind>()
   const records = new Map<RecordType, number>()
   const fields = new Map<RecordType, readonly VersionedRecordField[]>()
-  for (const [i, form] of table.entries()) {
+  for (const [i, change] of table.entries()) {
     const version = i + 1
-    if ('cause' in form) causes.set(form.cause, { version, before: form.before })
-    else if (!('field' in form)) records.set(form.record, version)
-    else fields.set(form.record, [...(fields.get(form.record) ?? []), { ...form, version }])
+    if ('cause' in change) causes.set(change.cause, { version, before: change.before })
+    else if (!('field' in change)) records.set(change.record, version)
+    else fields.set(change.record, [...(fields.get(change.record) ?? []), { ...change, version }])
   }
   return { causes, records, fields }
 }
@@ -100,9 +100,9 @@ function downgradeCause(
   { causes }: FormatVersionIndex,
 ): MetadataRecord {
   let { kind } = record.cause
-  for (let form = causes.get(kind); form !== undefined; form = causes.get(kind)) {
-    if (below(form.version).length === 0) break
-    kind = form.before
+  for (let change = causes.get(kind); change !== undefined; change = causes.get(kind)) {
+    if (below(change.version).length === 0) break
+    kind = change.before
   }
   if (kind === record.cause.kind) return record
   return { ...record, cause: { ...record.cause, kind } }

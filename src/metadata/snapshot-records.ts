@@ -32,6 +32,7 @@ import {
 import type { BrokerImage, PartitionImage, VoterImage } from './cluster-image.ts'
 import {
   aclRecordSchema,
+  configsSchema,
   quotaRecordSchema,
   truncatedLogEndsSchema,
   userRecordSchema,
@@ -93,7 +94,7 @@ export const snapshotRecordSchema = union({
   topic: struct({
     topicId: topicIdSchema,
     name: text(TOPIC_NAME_MAX_CHARACTERS),
-    configs: list(struct({ name: text(200), value: text(1_000) }), 100),
+    configs: configsSchema,
   }),
   partition: struct(partitionFields),
   'deleted-topic': struct({ topicId: topicIdSchema, metadataOffset: metadataOffsetSchema }),
@@ -105,7 +106,7 @@ export const snapshotRecordSchema = union({
   /** The dynamic configs of a node, or the cluster-wide defaults if brokerId is null. */
   'broker-configs': struct({
     brokerId: nullable(nodeIdSchema),
-    configs: list(struct({ name: text(200), value: text(1_000) }), 100),
+    configs: configsSchema,
   }),
   'user-changed': userRecordSchema,
   'acl-added': aclRecordSchema,

@@ -27,7 +27,7 @@ export class SpeculativeImage {
   }
 
   /** Adopts the result of `imageAfterRecords`, once the Raft log has accepted its batch at `nextOffset`. */
-  accept(preview: ClusterImage): void {
-    this.#image = preview
+  accept(image: ClusterImage): void {
+    this.#image = image
   }
 }

@@ -84,19 +84,19 @@ export function progressOfVoter(raft: RaftState, voter: VoterKey): Progress | nu
   return progress !== undefined && progress.directoryId === voter.directoryId ? progress : null
 }
 
-/** One number per voter: `measure` of its replication progress, `own` for this node, or `unheard` if untracked. */
+/** One number per voter: `measure` of its replication progress, `own` for this node, or `untracked`. */
 export function mapVoterProgress(
   raft: RaftState,
   values: {
     readonly own: number
-    readonly unheard: number
+    readonly untracked: number
     readonly measure: (progress: Progress) => number
   },
 ): readonly number[] {
   return raft.voterSet.voters.map((voter) => {
     if (voter.id === raft.id && voter.directoryId === raft.directoryId) return values.own
     const progress = progressOfVoter(raft, voter)
-    return progress === null ? values.unheard : values.measure(progress)
+    return progress === null ? values.untracked : values.measure(progress)
   })
 }
 

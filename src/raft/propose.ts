@@ -74,7 +74,7 @@ function checkVoterChange(raft: RaftState, change: VoterChange): VoterChangeReje
 function hasQuorumWithout(raft: RaftState, removed: number): boolean {
   const lastContactMs = mapVoterProgress(raft, {
     own: raft.nowMs,
-    unheard: Number.NEGATIVE_INFINITY,
+    untracked: Number.NEGATIVE_INFINITY,
     measure: (progress) => progress.lastContactMs,
   }).filter((_, i) => raft.voters[i] !== removed)
   const sinceMs = raft.nowMs - raft.config.electionTimeoutMs

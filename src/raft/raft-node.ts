@@ -26,7 +26,7 @@ export interface RaftNodeOptions {
    */
   readonly voters: readonly VoterKey[]
   /** Additional nodes to send join requests to, in case all known voters are gone. */
-  readonly contacts?: readonly number[]
+  readonly bootstrapNodeIds?: readonly number[]
   /** The recovered hard state; term 0 and no vote for a new node. */
   readonly hardState: HardState
   /** The latest recovered snapshot, if any, already loaded by the state machine. */
@@ -60,7 +60,7 @@ export class RaftNode {
       log.last.term <= hardState.term,
       `raft: the log ends in term ${log.last.term} but the stored term is ${hardState.term}: was the vote lost?`,
     )
-    this.#raft = new RaftState({ ...options, bootstrapNodeIds: options.contacts ?? [], log })
+    this.#raft = new RaftState({ ...options, bootstrapNodeIds: options.bootstrapNodeIds ?? [], log })
     // A sole voter campaigns immediately, and a learner sends its join requests immediately.
     if (this.#raft.voters.length === 1 || !this.#raft.isVoter) this.#raft.electionDueMs = options.nowMs
   }

@@ -59,7 +59,7 @@ export function advanceCommit(raft: RaftState): void {
   const index = majorityValue(
     mapVoterProgress(raft, {
       own: durableIndex,
-      unheard: 0,
+      untracked: 0,
       measure: ({ matchIndex }) => Math.min(durableIndex, matchIndex),
     }),
   )
@@ -74,7 +74,7 @@ export function confirmReads(raft: RaftState): void {
   const { reads } = raft.leadership
   const acknowledged = mapVoterProgress(raft, {
     own: reads.heartbeatSequence,
-    unheard: 0,
+    untracked: 0,
     measure: (progress) => progress.ackedHeartbeatSequence,
   })
   reads.confirmLeadership(majorityValue(acknowledged))
@@ -85,7 +85,7 @@ export function tickLeader(raft: RaftState): void {
   const { leadership, nowMs, config } = raft
   const lastContactMs = mapVoterProgress(raft, {
     own: nowMs,
-    unheard: Number.NEGATIVE_INFINITY,
+    untracked: Number.NEGATIVE_INFINITY,
     measure: (progress) => progress.lastContactMs,
   })
   const silentMs = nowMs - majorityValue(lastContactMs)

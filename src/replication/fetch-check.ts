@@ -11,6 +11,11 @@ export interface LogBounds {
   readonly epochs: ReadonlyEpochHistory
 }
 
+export interface ReplicaLogBounds extends LogBounds {
+  readonly highWatermark: Offset
+  readonly leaderEpoch: LeaderEpoch
+}
+
 export interface FetchPosition {
   readonly fetchOffset: Offset
   /** The leader epoch of the last record below `fetchOffset`; -1 if the fetcher has no records. */
@@ -65,7 +70,7 @@ export type ReadError = 'OFFSET_OUT_OF_RANGE' | 'OFFSET_NOT_AVAILABLE' | 'UNKNOW
  */
 export function checkReadPosition(
   position: FetchPosition,
-  log: LogBounds & { readonly highWatermark: Offset; readonly leaderEpoch: LeaderEpoch },
+  log: ReplicaLogBounds,
 ): ReadError | DivergingEpoch | null {
   const { fetchOffset, lastFetchedEpoch } = position
   if (lastFetchedEpoch > log.leaderEpoch) return 'UNKNOWN_LEADER_EPOCH'
@@ -80,7 +85,7 @@ export function checkReadPosition(
  */
 export function checkReplicaReadPosition(
   position: FetchPosition,
-  log: LogBounds & { readonly highWatermark: Offset; readonly leaderEpoch: LeaderEpoch },
+  log: ReplicaLogBounds,
 ): ReadError | DivergingEpoch | null {
   const { fetchOffset, lastFetchedEpoch } = position
   if (lastFetchedEpoch > log.leaderEpoch) return 'UNKNOWN_LEADER_EPOCH'

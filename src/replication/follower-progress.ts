@@ -138,10 +138,10 @@ export class FollowerProgress {
   }
 
   #updateCaughtUp(leader: LeaderLogEnd): void {
-    const counted = this.replicatedOffset
-    if (counted >= leader.logEndOffset) this.#caughtUpAtMs = leader.nowMs
+    const replicatedOffset = this.replicatedOffset
+    if (replicatedOffset >= leader.logEndOffset) this.#caughtUpAtMs = leader.nowMs
     else if (this.#catchUpTargetOffset !== UNKNOWN) {
-      if (counted < this.#catchUpTargetOffset) return
+      if (replicatedOffset < this.#catchUpTargetOffset) return
       this.#caughtUpAtMs = Math.max(this.#caughtUpAtMs, this.#catchUpTargetSetAtMs)
     }
     this.#catchUpTargetOffset = leader.logEndOffset

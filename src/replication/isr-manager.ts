@@ -28,15 +28,18 @@ const REASON_CHARACTERS_MAX = 300
 
 export interface IsrManagerOptions {
   readonly brokerId: NodeId
+  /** Never changes: a new broker epoch ends the leadership. */
   readonly brokerEpoch: BrokerEpoch
   readonly leaderEpoch: LeaderEpoch
   readonly partitionEpoch: PartitionEpoch
+  /** The committed ISR, including this broker. */
   readonly isr: readonly NodeId[]
   /** Whether all committed records are known to be fsynced on the ISR. Default true. */
   readonly synced?: boolean
   readonly brokers: BrokerStates
+  /** replica.lag.time.max.ms: how long an ISR member may lag before the leader proposes its removal. */
   readonly lagTimeMaxMs: number
-  /** By default all followers are considered healthy. */
+  /** A live view of which followers are down or have a full disk. By default none. */
   readonly health?: FollowerHealth
   readonly nowMs: number
 }

@@ -1,25 +1,15 @@
 import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
 import type { ErrorName } from '../model/error-codes.ts'
-import type { BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch } from '../model/ids.ts'
+import type { BrokerEpoch, LeaderEpoch, NodeId, Offset } from '../model/ids.ts'
 import type { DivergingEpoch } from './fetch-check.ts'
-import type { FollowerHealth } from './follower-progress.ts'
 import type { IsrProposal } from './isr.ts'
-import type { BrokerStates } from './join-eligibility.ts'
+import type { IsrManagerOptions } from './isr-manager.ts'
+import type { FetchRequest } from './partition-follower.ts'
 
-export interface PartitionLeaderOptions {
-  readonly brokerId: NodeId
-  /** Never changes: a new broker epoch ends the leadership. */
-  readonly brokerEpoch: BrokerEpoch
-  readonly leaderEpoch: LeaderEpoch
-  readonly partitionEpoch: PartitionEpoch
+export interface PartitionLeaderOptions extends IsrManagerOptions {
   /** All replicas, including this broker. */
   readonly replicas: readonly NodeId[]
   readonly observers?: readonly NodeId[]
-  /** The committed ISR, including this broker. */
-  readonly isr: readonly NodeId[]
-  /** Whether all committed records are known to be fsynced on the ISR. Default true. */
-  readonly synced?: boolean
-  readonly brokers: BrokerStates
   /** The configured min.insync.replicas. The effective value is capped at the number of non-observer replicas. */
   readonly minInsyncReplicas: number
   /** flush.messages: if 1, only fsynced records count toward the high watermark; if higher, written records count too. */
@@ -33,11 +23,6 @@ export interface PartitionLeaderOptions {
   readonly highWatermark: Offset
   /** A live view of the leader epoch cache, which must already contain this epoch (REP-08). */
   readonly epochs: ReadonlyEpochHistory
-  /** replica.lag.time.max.ms: how long an ISR member may lag before the leader proposes its removal. */
-  readonly lagTimeMaxMs: number
-  /** A live view of which followers are down or have a full disk. By default none. */
-  readonly health?: FollowerHealth
-  readonly nowMs: number
 }
 
 /** The effects of an event, for LeaderRole to execute. */
@@ -52,17 +37,10 @@ export interface LeaderUpdate {
   readonly isrProposal: IsrProposal | null
 }
 
-export interface FollowerFetch {
+export interface FollowerFetch extends FetchRequest {
   /** Taken from the authenticated connection, never from the request body. */
   readonly replicaId: NodeId
   readonly brokerEpoch: BrokerEpoch
-  readonly currentLeaderEpoch: LeaderEpoch
-  /** The follower's log end offset. */
-  readonly fetchOffset: Offset
-  /** The leader epoch of the follower's last record; -1 if its log is empty. */
-  readonly lastFetchedEpoch: LeaderEpoch
-  /** The follower's fsynced offset (exclusive). */
-  readonly flushedOffset: Offset
   /** The follower's durable log start offset. Default 0. */
   readonly logStartOffset?: Offset
   /** Whether the follower's log is corrupt; it cannot join the ISR until repaired. Default false. */

@@ -26,6 +26,7 @@ export interface PartitionFollowerOptions {
 export interface FetchRequest {
   /** The follower's log end offset. */
   readonly fetchOffset: Offset
+  /** The follower's fsynced offset (exclusive). */
   readonly flushedOffset: Offset
   /** The leader epoch of the follower's last record; -1 if its log is empty. */
   readonly lastFetchedEpoch: LeaderEpoch
@@ -272,15 +273,15 @@ export class PartitionFollower {
     return { kind: 'restart-at', offset, belowHighWatermark: offset < this.#highWatermark.offset }
   }
 
-  #beginLogOperation(activity: LogOperationState, offset: Offset): void {
-    this.#logOperationState = activity
+  #beginLogOperation(operation: LogOperationState, offset: Offset): void {
+    this.#logOperationState = operation
     this.#targetOffset = offset
   }
 
-  #endLogOperation(activity: LogOperationState): void {
+  #endLogOperation(operation: LogOperationState): void {
     assert(
-      this.#logOperationState === activity,
-      `the end of ${activity} came while ${this.#logOperationState}`,
+      this.#logOperationState === operation,
+      `the end of ${operation} came while ${this.#logOperationState}`,
     )
     this.#logOperationState = 'ready'
   }

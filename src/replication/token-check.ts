@@ -1,7 +1,6 @@
 // Checks whether a replica has the record that a consistency (read-your-writes) token refers to (ADR 30).
 import type { EpochPosition } from '../model/errors.ts'
-import type { LeaderEpoch, Offset } from '../model/ids.ts'
-import type { LogBounds } from './fetch-check.ts'
+import type { ReplicaLogBounds } from './fetch-check.ts'
 
 /**
  * `met`: the record is committed here, or was deleted since. `behind`: it may still arrive. `lost`: no clean election can bring
@@ -9,9 +8,7 @@ import type { LogBounds } from './fetch-check.ts'
  */
 export type ConsistencyTokenStatus = 'met' | 'behind' | 'lost' | 'unwritten'
 
-export interface ReplicaLogState extends LogBounds {
-  readonly highWatermark: Offset
-  readonly leaderEpoch: LeaderEpoch
+export interface ReplicaLogState extends ReplicaLogBounds {
   /** null on a follower. */
   readonly leader: { readonly areOldEpochsFinal: boolean } | null
 }

@@ -145,7 +145,7 @@ export class Cluster {
       id,
       directoryId: disk.directoryId,
       voters: voterKeysOf(this.voters),
-      contacts: this.ids,
+      bootstrapNodeIds: this.ids,
       hardState: disk.hardState,
       snapshot,
       entries: disk.entries.slice(snapshot?.index ?? 0),

@@ -14,7 +14,7 @@ export interface LoneNodeOptions {
   readonly hardState?: HardState
   readonly config?: Partial<RaftConfig>
   readonly seed?: number
-  readonly contacts?: readonly number[]
+  readonly bootstrapNodeIds?: readonly number[]
 }
 
 /** Everybody with the first disk, which is called as the node. */
@@ -51,7 +51,7 @@ export class LoneNode {
       id: this.id,
       directoryId: String(this.id),
       voters: voterKeysOf(options.voters ?? [1, 2, 3]),
-      contacts: options.contacts ?? [],
+      bootstrapNodeIds: options.bootstrapNodeIds ?? [],
       hardState: options.hardState ?? { term: entries.at(-1)?.term ?? 0, votedFor: null },
       entries,
       config: { ...RAFT_DEFAULTS, ...options.config },

@@ -234,7 +234,7 @@ describe('another disk of a voter', () => {
 
 describe('a node without a vote', () => {
   it('asks the voters and its contacts for the log, each once, and again when it hears no leader', () => {
-    const node = new LoneNode({ id: 9, contacts: [2, 7, 9] })
+    const node = new LoneNode({ id: 9, bootstrapNodeIds: [2, 7, 9] })
     node.tick(0)
     expect(node.takeSent()).toMatchObject([1, 2, 3, 7].map((to) => ({ type: 'join', to, term: 0 })))
     node.append({ from: 2, term: 1 })

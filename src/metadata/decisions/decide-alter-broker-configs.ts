@@ -3,13 +3,9 @@ import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { ClusterImage } from '../cluster-image.ts'
 import { checkedDynamicName, checkedDynamicValue } from '../settings/node-settings.ts'
-import {
-  type ConfigChange,
-  type ConfigsAltered,
-  checkDistinctNames,
-  describeChanges,
-} from './decide-alter-configs.ts'
-import { causeOf, type Decision, type DecisionContext } from './decision.ts'
+import { toConfigList } from '../settings/topic-configs.ts'
+import { type ConfigChange, checkDistinctNames, describeChanges } from './decide-alter-configs.ts'
+import { causeOf, type Decision, type DecisionContext, decisionOf, type MetadataChanged } from './decision.ts'
 
 export interface AlterBrokerConfigs {
   /** A node id, or the empty string for the cluster-wide default. */
@@ -21,22 +17,17 @@ export interface AlterBrokerConfigs {
 export function decideAlterBrokerConfigs(
   context: DecisionContext,
   request: AlterBrokerConfigs,
-): Decision<ConfigsAltered> {
+): Decision<MetadataChanged> {
   const { image } = context
   const brokerId = parseNodeId(image, request.name)
   const before = image.brokerConfigs.get(brokerId) ?? new Map<string, string>()
   const after = changedConfigs(before, request.changes)
   const detail = describeChanges(before, after, 'what counts without it')
-  if (detail === '' || request.validateOnly) {
-    return { records: [], response: { metadataOffset: image.metadataOffset } }
-  }
+  if (detail === '' || request.validateOnly) return decisionOf(context, [])
   const resource = brokerId === null ? 'all brokers' : `broker ${brokerId}`
   const cause = causeOf(context, 'configs-changed', `an operator changed for ${resource}: ${detail}`)
-  const configs = [...after].map(([name, value]) => ({ name, value }))
-  return {
-    records: [{ type: 'broker-configs-changed', brokerId, configs, cause }],
-    response: { metadataOffset: context.nextOffset },
-  }
+  const configs = toConfigList(after)
+  return decisionOf(context, [{ type: 'broker-configs-changed', brokerId, configs, cause }])
 }
 
 /** Parses a config resource name as the id of a broker or controller; null means cluster-wide. */

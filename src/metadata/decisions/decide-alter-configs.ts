@@ -5,7 +5,6 @@
 // controller already keeps the removed ones in the ELR. The same applies to flush.messages and the `synced` (fsynced) flag.
 import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
-import type { MetadataOffset } from '../../model/ids.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
 import { type PartitionImage, type TopicImage, topicNamed } from '../cluster-image.ts'
 import { computeElr, minIsrOf } from '../eligible-replicas.ts'
@@ -20,9 +19,10 @@ import {
   checkTopicConfigs,
   flushMessagesOf,
   knownTopicSetting,
+  toConfigList,
   topicConfigOf,
 } from '../settings/topic-configs.ts'
-import { causeOf, type Decision, type DecisionContext } from './decision.ts'
+import { causeOf, type Decision, type DecisionContext, decisionOf, type MetadataChanged } from './decision.ts'
 
 export interface ConfigChange {
   readonly name: string
@@ -36,38 +36,25 @@ export interface AlterTopicConfigs {
   readonly validateOnly: boolean
 }
 
-export interface ConfigsAltered {
-  readonly metadataOffset: MetadataOffset
-}
-
 export function decideAlterTopicConfigs(
   context: DecisionContext,
   request: AlterTopicConfigs,
-): Decision<ConfigsAltered> {
-  const { image } = context
-  const topic = topicNamed(image, checkExistingTopicName(request.topic))
+): Decision<MetadataChanged> {
+  const topic = topicNamed(context.image, checkExistingTopicName(request.topic))
   const configs = changedConfigs(topic.configs, request.changes)
   if (topic.name === OFFSETS_TOPIC) checkOffsetsTopicConfigs(topic.configs, configs)
   const detail = describeChanges(topic.configs, configs, 'the default')
-  if (detail === '' || request.validateOnly) {
-    return { records: [], response: { metadataOffset: image.metadataOffset } }
-  }
+  if (detail === '' || request.validateOnly) return decisionOf(context, [])
   const cause = causeOf(context, 'configs-changed', `an operator changed ${detail}`)
-  const { topicId } = topic
   const records: MetadataRecord[] = [
-    {
-      type: 'topic-configs-changed',
-      topicId,
-      configs: [...configs].map(([key, value]) => ({ name: key, value })),
-      cause,
-    },
+    { type: 'topic-configs-changed', topicId: topic.topicId, configs: toConfigList(configs), cause },
   ]
   const after = { ...topic, configs }
   for (const partition of topic.partitions) {
     const record = reconfigurePartition(context, { before: topic, after, partition, cause })
     if (record !== null) records.push(record)
   }
-  return { records, response: { metadataOffset: context.nextOffset } }
+  return decisionOf(context, records)
 }
 
 /**
@@ -140,14 +127,14 @@ function reconfigurePartition(
 ): PartitionChanged | null {
   const minIsr = minIsrOf(after, partition)
   const minIsrChanged = minIsr !== minIsrOf(before, partition)
-  const countsWritten = flushMessagesOf(before.configs) === 1 && flushMessagesOf(after.configs) > 1
-  const synced = partition.synced && !countsWritten
+  const startsAckingBeforeFsync = flushMessagesOf(before.configs) === 1 && flushMessagesOf(after.configs) > 1
+  const synced = partition.synced && !startsAckingBeforeFsync
   const target = { topic: after, partition: { ...partition, synced }, cause }
   if (enablesUncleanElection(before, after) && partition.leader === null) {
     const elected = changePartition({ ...target, brokers: brokerEligibility(image) })
     if (elected !== null) return elected
   }
-  if (!minIsrChanged && !countsWritten) return null
+  if (!minIsrChanged && !startsAckingBeforeFsync) return null
   return unconditionalChangeRecord(target, {
     ...target.partition,
     ...elrAfterConfigChange(partition, minIsr, minIsrChanged),

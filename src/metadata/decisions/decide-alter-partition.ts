@@ -1,6 +1,5 @@
 // Handles AlterPartition, a leader's proposal to change the ISR. The checks run in Kafka's order, which matters: the leader
 // reacts differently to each error, and may roll back and retry after INELIGIBLE_REPLICA.
-import type { ErrorName } from '../../model/error-codes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, PartitionEpoch, TopicPartition } from '../../model/ids.ts'
 import {
@@ -21,7 +20,7 @@ import {
   sameMembers,
 } from '../partition-change.ts'
 import { flushMessagesOf } from '../settings/topic-configs.ts'
-import { causeOf, type Decision, type DecisionContext } from './decision.ts'
+import { causeOf, type Decision, type DecisionContext, type PartitionError } from './decision.ts'
 
 interface IsrMember {
   readonly brokerId: NodeId
@@ -46,13 +45,8 @@ export interface AlterPartition {
   readonly partitions: readonly IsrProposal[]
 }
 
-interface Rejection {
-  readonly code: ErrorName
-  readonly detail: string
-}
-
 export type AlterPartitionResult =
-  | { readonly error: Rejection }
+  | { readonly error: PartitionError }
   | { readonly error: null; readonly partition: PartitionImage }
 
 /** Processes the proposed ISR changes in order; each sees the effects of the previous ones. */
@@ -72,17 +66,25 @@ export function decideAlterPartition(
   const records: MetadataRecord[] = []
   const response = request.partitions.map((proposal): AlterPartitionResult => {
     const topic = draft.topic(proposal.topicId)
+    if (topic === undefined) {
+      return { error: { code: 'UNKNOWN_TOPIC_ID', detail: `No topic has the id ${proposal.topicId}.` } }
+    }
     const partition = draft.partition(proposal)
-    const error = validateProposal({ brokers: context.image.brokers, sender, topic, partition, proposal })
+    if (partition === undefined) {
+      const detail = noSuchPartitionMessage(topic, proposal.partition)
+      return { error: { code: 'UNKNOWN_TOPIC_OR_PARTITION', detail } }
+    }
+    const proposed = { brokers: context.image.brokers, sender, topic, partition, proposal }
+    const error = validateProposal(proposed)
     if (error !== null) return { error }
-    const record = isrChange(context, { sender, topic: topic!, partition: partition!, proposal })
+    const record = isrChange(context, proposed)
     if (record !== null) {
       applyRecord(draft, record, context.nextOffset)
       records.push(record)
     }
     const changed = draft.partition(proposal)!
-    const newEpoch = newLeaderError(topic!, changed, proposal)
-    return newEpoch === null ? { error: null, partition: changed } : { error: newEpoch }
+    const newLeader = newLeaderError(topic, changed, proposal)
+    return newLeader === null ? { error: null, partition: changed } : { error: newLeader }
   })
   return { records, response }
 }
@@ -92,7 +94,7 @@ function newLeaderError(
   topic: TopicImage,
   { partition, leader, leaderEpoch }: PartitionImage,
   proposal: IsrProposal,
-): Rejection | null {
+): PartitionError | null {
   if (leaderEpoch === proposal.leaderEpoch) return null
   return {
     code: 'NEW_LEADER_ELECTED',
@@ -103,25 +105,14 @@ function newLeaderError(
 interface IsrProposalContext {
   readonly brokers: ReadonlyMap<NodeId, BrokerImage>
   readonly sender: BrokerImage
-  readonly topic: TopicImage | undefined
-  readonly partition: PartitionImage | undefined
+  readonly topic: TopicImage
+  readonly partition: PartitionImage
   readonly proposal: IsrProposal
 }
 
-function validateProposal({
-  brokers,
-  sender,
-  topic,
-  partition,
-  proposal,
-}: IsrProposalContext): Rejection | null {
+function validateProposal(proposed: IsrProposalContext): PartitionError | null {
+  const { sender, topic, partition, proposal } = proposed
   const { leaderEpoch, partitionEpoch, isr } = proposal
-  if (topic === undefined) {
-    return { code: 'UNKNOWN_TOPIC_ID', detail: `No topic has the id ${proposal.topicId}.` }
-  }
-  if (partition === undefined) {
-    return { code: 'UNKNOWN_TOPIC_OR_PARTITION', detail: noSuchPartitionMessage(topic, proposal.partition) }
-  }
   const label = `${topic.name}/${partition.partition}`
   if (leaderEpoch > partition.leaderEpoch || partitionEpoch > partition.partitionEpoch) {
     return {
@@ -151,8 +142,8 @@ function validateProposal({
   }
   return (
     validateProposedIsr(label, partition, isr) ??
-    validateIsrMemberEligibility(label, { brokers, partition, isr }) ??
-    validateFsyncedFlag(label, { topic, partition, proposal })
+    validateIsrMemberEligibility(label, proposed) ??
+    validateFsyncedFlag(label, proposed)
   )
 }
 
@@ -160,10 +151,13 @@ function validateProposedIsr(
   label: string,
   partition: PartitionImage,
   isr: readonly IsrMember[],
-): Rejection | null {
+): PartitionError | null {
   const members = isr.map(({ brokerId }) => brokerId)
   const shown = `${label}: the proposed ISR [${members.join(', ')}]`
-  const invalid = (problem: string): Rejection => ({ code: 'INVALID_REQUEST', detail: `${shown} ${problem}` })
+  const invalid = (problem: string): PartitionError => ({
+    code: 'INVALID_REQUEST',
+    detail: `${shown} ${problem}`,
+  })
   if (members.length === 0) return invalid('is empty.')
   if (new Set(members).size < members.length) return invalid('names a broker twice.')
   if (!members.every((brokerId) => partition.replicas.includes(brokerId))) {
@@ -175,16 +169,9 @@ function validateProposedIsr(
 
 function validateIsrMemberEligibility(
   label: string,
-  {
-    brokers,
-    partition,
-    isr,
-  }: Pick<IsrProposalContext, 'brokers'> & {
-    readonly partition: PartitionImage
-    readonly isr: readonly IsrMember[]
-  },
-): Rejection | null {
-  for (const { brokerId, brokerEpoch } of isr) {
+  { brokers, partition, proposal }: IsrProposalContext,
+): PartitionError | null {
+  for (const { brokerId, brokerEpoch } of proposal.isr) {
     const problem = partition.observers.includes(brokerId)
       ? 'is an observer'
       : ineligibleReason(brokers.get(brokerId), brokerEpoch)
@@ -201,10 +188,10 @@ function validateIsrMemberEligibility(
  */
 function validateFsyncedFlag(
   label: string,
-  { topic, partition, proposal }: Omit<ValidIsrProposal, 'sender'>,
-): Rejection | null {
+  { topic, partition, proposal }: IsrProposalContext,
+): PartitionError | null {
   if (proposal.synced !== true) return null
-  const reject = (problem: string): Rejection => ({
+  const reject = (problem: string): PartitionError => ({
     code: 'OPERATION_NOT_ATTEMPTED',
     detail: `${label}: not noted as synced, because ${problem}.`,
   })
@@ -226,16 +213,9 @@ function ineligibleReason(member: BrokerImage | undefined, seenEpoch: BrokerEpoc
   return null
 }
 
-interface ValidIsrProposal {
-  readonly sender: BrokerImage
-  readonly topic: TopicImage
-  readonly partition: PartitionImage
-  readonly proposal: IsrProposal
-}
-
 function isrChange(
   context: DecisionContext,
-  { sender, topic, partition, proposal }: ValidIsrProposal,
+  { sender, topic, partition, proposal }: IsrProposalContext,
 ): PartitionChanged | null {
   const isr = proposal.isr.map(({ brokerId }) => brokerId)
   const grows = isr.some((brokerId) => !partition.isr.includes(brokerId))

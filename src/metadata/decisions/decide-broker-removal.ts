@@ -1,13 +1,9 @@
 // Decommissioning a broker: cordon it so that it gets no new replicas, then unregister it once it is empty and stopped.
 import { VltavaError } from '../../model/errors.ts'
-import type { IncarnationId, MetadataOffset, NodeId } from '../../model/ids.ts'
+import type { IncarnationId, NodeId } from '../../model/ids.ts'
 import type { BrokerImage, ClusterImage } from '../cluster-image.ts'
 import { partitionsOf } from '../partition-change.ts'
-import { causeOf, type Decision, type DecisionContext } from './decision.ts'
-
-export interface BrokerChanged {
-  readonly metadataOffset: MetadataOffset
-}
+import { causeOf, type Decision, type DecisionContext, decisionOf, type MetadataChanged } from './decision.ts'
 
 export interface CordonBroker {
   readonly brokerId: NodeId
@@ -25,34 +21,27 @@ export interface UnregisterBroker {
 export function decideCordonBroker(
   context: DecisionContext,
   { brokerId, cordoned }: CordonBroker,
-): Decision<BrokerChanged> {
-  const { image } = context
-  const broker = registeredBroker(image, brokerId)
-  if (broker.cordoned === cordoned) return { records: [], response: { metadataOffset: image.metadataOffset } }
+): Decision<MetadataChanged> {
+  if (registeredBroker(context.image, brokerId).cordoned === cordoned) return decisionOf(context, [])
   const detail = `an operator ${cordoned ? 'cordoned' : 'uncordoned'} broker ${brokerId}`
-  return {
-    records: [
-      { type: 'broker-cordon-changed', brokerId, cordoned, cause: causeOf(context, 'operator', detail) },
-    ],
-    response: { metadataOffset: context.nextOffset },
-  }
+  const cause = causeOf(context, 'operator', detail)
+  return decisionOf(context, [{ type: 'broker-cordon-changed', brokerId, cordoned, cause }])
 }
 
 /** Removes a stopped, empty broker and its dynamic configs. If it returns, it registers as a new broker. */
 export function decideUnregisterBroker(
   context: DecisionContext,
   { brokerId, incarnationLiveness }: UnregisterBroker,
-): Decision<BrokerChanged> {
+): Decision<MetadataChanged> {
   const broker = registeredBroker(context.image, brokerId)
   const problem =
     hostsReplicasError(context.image, brokerId) ??
     stillRunningError(broker, incarnationLiveness(broker.incarnationId))
   if (problem !== null) throw new VltavaError('INVALID_REQUEST', `Broker ${brokerId} ${problem}`)
   const cause = causeOf(context, 'operator', `an operator unregistered broker ${brokerId}`)
-  return {
-    records: [{ type: 'broker-unregistered', brokerId, brokerEpoch: broker.brokerEpoch, cause }],
-    response: { metadataOffset: context.nextOffset },
-  }
+  return decisionOf(context, [
+    { type: 'broker-unregistered', brokerId, brokerEpoch: broker.brokerEpoch, cause },
+  ])
 }
 
 function registeredBroker({ brokers }: ClusterImage, brokerId: NodeId): BrokerImage {
@@ -66,10 +55,10 @@ function registeredBroker({ brokers }: ClusterImage, brokerId: NodeId): BrokerIm
 }
 
 /** A broker process that is still running would exit on being unregistered. */
-function stillRunningError({ fenced, url }: BrokerImage, contact: IncarnationLiveness): string | null {
+function stillRunningError({ fenced, url }: BrokerImage, liveness: IncarnationLiveness): string | null {
   if (!fenced) return 'is not fenced. Stop it first; the controller notices within broker.session.timeout.ms.'
-  if (contact === 'silent') return null
-  return contact === 'heard'
+  if (liveness === 'silent') return null
+  return liveness === 'heard'
     ? `is fenced, but its process at ${url} runs: the controller hears it. Stop it first.`
     : `is fenced, but the controller has just become active and does not know yet whether the process at ${url} runs. ` +
         'Ask again once broker.session.timeout.ms has passed.'

@@ -9,9 +9,7 @@ export interface VotersChanged {
   readonly voters: readonly VoterImage[]
 }
 
-export type VoterChangeRequest = VoterChange & {
-  readonly url: string | null
-}
+export type VoterChangeRequest = VoterChange & { readonly url: string | null }
 
 /** Adds or removes one voter of the controller quorum. Raft checks that this is safe when the records are proposed. */
 export function decideChangeVoters(

@@ -1,5 +1,5 @@
 import { VltavaError } from '../../model/errors.ts'
-import type { MetadataOffset, NodeId } from '../../model/ids.ts'
+import type { MetadataOffset } from '../../model/ids.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../model/limits.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import { type TopicImage, topicNamed } from '../cluster-image.ts'
@@ -38,20 +38,21 @@ export function decideCreatePartitions(
   if (partitions === existing) {
     return { records: [], response: { partitions, metadataOffset: image.metadataOffset } }
   }
-  const first = firstPartitionReplicas(topic)
-  const observersCount = topic.partitions[0]!.observers.filter((brokerId) => first.includes(brokerId)).length
-  const wanted = { replicationFactor: first.length - observersCount, observersCount }
+  const firstPartition = topic.partitions[0]!
+  const firstPartitionReplicas = firstPartition.reassignment?.target ?? firstPartition.replicas
+  const observersCount = firstPartition.observers.filter((brokerId) =>
+    firstPartitionReplicas.includes(brokerId),
+  ).length
+  const wanted = { replicationFactor: firstPartitionReplicas.length - observersCount, observersCount }
   const replicationFactor = checkedReplicationFactor(context, wanted)
-  const replicasCount = first.length
+  const replicasCount = firstPartitionReplicas.length
   const placed = assignments
     ? checkedAssignments(image, assignments, {
         partitions: partitions - existing,
         replicasCount,
         replicationFactor,
       })
-    : placeNewPartitions(image, { partitions, replicasCount, firstPartitionReplicas: first }, random).slice(
-        existing,
-      )
+    : placeNewPartitions(image, { partitions, replicasCount, firstPartitionReplicas }, random).slice(existing)
   checkReplicasPerBrokerLimit(context, placed)
   const cause = causeOf(
     context,
@@ -86,9 +87,4 @@ function checkNewPartitionCount(
       `A topic can have up to ${PARTITIONS_PER_TOPIC_MAX} partitions, got ${wanted}.`,
     )
   }
-}
-
-function firstPartitionReplicas({ partitions }: TopicImage): readonly NodeId[] {
-  const { replicas, reassignment } = partitions[0]!
-  return reassignment?.target ?? replicas
 }

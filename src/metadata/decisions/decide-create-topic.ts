@@ -11,7 +11,12 @@ import { partitionsOf } from '../partition-change.ts'
 import { type BrokersExpectedToRegister, NO_BROKERS_EXPECTED } from '../placement/awaited-brokers.ts'
 import { type Assignments, checkedAssignments } from '../placement/manual-placement.ts'
 import { placeNewPartitions } from '../placement/place-new-partitions.ts'
-import { checkTopicConfigs, topicConfigOf } from '../settings/topic-configs.ts'
+import {
+  type ConfigEntry,
+  checkTopicConfigs,
+  toConfigList,
+  topicConfigOf,
+} from '../settings/topic-configs.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 const TOPIC_ID_BYTES = 16
@@ -25,7 +30,7 @@ export interface CreateTopic {
    * minus the observers. That number includes fenced brokers and, in a new cluster, those expected to register.
    */
   readonly replicationFactor: number | null
-  readonly configs: readonly { readonly name: string; readonly value: string }[]
+  readonly configs: readonly ConfigEntry[]
   /** Asynchronous replicas of each partition, in addition to the replication factor. Default 0. */
   readonly observers?: number
   /** Manual replica assignment, which also sets the replication factor. By default the controller places the replicas. */
@@ -41,7 +46,7 @@ export interface TopicCreated {
 
 export interface PlacementContext extends DecisionContext {
   readonly random: Random
-  readonly awaited?: BrokersExpectedToRegister
+  readonly expectedBrokers?: BrokersExpectedToRegister
 }
 
 export function decideCreateTopic(context: PlacementContext, request: CreateTopic): Decision<TopicCreated> {
@@ -55,11 +60,10 @@ export function createWithoutNameCheck(
   request: CreateTopic,
 ): Decision<TopicCreated> {
   const { image, random } = context
-  const { name } = request
+  const { name, partitions, assignments } = request
   if (image.topicIds.has(name)) {
     throw new VltavaError('TOPIC_ALREADY_EXISTS', `A topic ${JSON.stringify(name)} exists already.`)
   }
-  const { partitions, assignments } = request
   if (partitions < 1 || partitions > PARTITIONS_PER_TOPIC_MAX) {
     throw new VltavaError(
       'INVALID_PARTITIONS',
@@ -78,14 +82,7 @@ export function createWithoutNameCheck(
   const topicId = newTopicId(image, random)
   const cause = causeOf(context, 'topic-created', `topic ${name} was created`)
   const synced = topicConfigOf(configs).flushMessages === 1
-  const records: MetadataRecord[] = [
-    {
-      type: 'topic-created',
-      topicId,
-      name,
-      configs: [...configs].map(([setting, value]) => ({ name: setting, value })),
-    },
-  ]
+  const records: MetadataRecord[] = [{ type: 'topic-created', topicId, name, configs: toConfigList(configs) }]
   for (const [partition, replicas] of placed.entries()) {
     records.push(
       partitionCreatedRecord({ topicId, partition, cause, synced }, { image, replicas, replicationFactor }),
@@ -107,12 +104,12 @@ export function partitionCreatedRecord(
   },
 ): MetadataRecord {
   const { image, replicationFactor } = placed
-  const isAlive = (brokerId: NodeId): boolean => isBrokerActive(image.brokers.get(brokerId))
-  const alive = placed.replicas.filter(isAlive)
-  const inactive = placed.replicas.filter((brokerId) => !isAlive(brokerId))
+  const isActive = (brokerId: NodeId): boolean => isBrokerActive(image.brokers.get(brokerId))
+  const active = placed.replicas.filter(isActive)
+  const inactive = placed.replicas.filter((brokerId) => !isActive(brokerId))
   // If enough brokers are active to fill the replication factor, the inactive ones become the observers (asynchronous replicas).
-  const replicas = alive.length >= replicationFactor ? [...alive, ...inactive] : placed.replicas
-  const isr = replicas.slice(0, replicationFactor).filter(isAlive)
+  const replicas = active.length >= replicationFactor ? [...active, ...inactive] : placed.replicas
+  const isr = replicas.slice(0, replicationFactor).filter(isActive)
   return {
     type: 'partition-created',
     ...created,
@@ -125,7 +122,7 @@ export function partitionCreatedRecord(
 
 /** Throws the retriable BROKER_FENCED while the required brokers may still be starting. */
 export function checkedReplicationFactor(
-  { image, awaited = NO_BROKERS_EXPECTED }: Pick<PlacementContext, 'image' | 'awaited'>,
+  { image, expectedBrokers = NO_BROKERS_EXPECTED }: Pick<PlacementContext, 'image' | 'expectedBrokers'>,
   request: { readonly replicationFactor: number | null; readonly observersCount: number },
 ): number {
   const { observersCount } = request
@@ -136,7 +133,7 @@ export function checkedReplicationFactor(
     )
   }
   const brokers = [...image.brokers.values()].filter(mayTakeReplicas)
-  const expected = brokers.length + (awaited.isNew ? awaited.ids.length : 0)
+  const expected = brokers.length + (expectedBrokers.isNewCluster ? expectedBrokers.ids.length : 0)
   const replicationFactor =
     request.replicationFactor ?? Math.max(1, Math.min(REPLICATION_FACTOR_DEFAULT, expected - observersCount))
   if (replicationFactor < 1 || replicationFactor > REPLICAS_MAX) {
@@ -151,11 +148,11 @@ export function checkedReplicationFactor(
     const problem =
       `${what} needs ${needed} brokers that are not cordoned, but there are ${brokers.length}. ` +
       `Known brokers: ${registeredBrokersText(image)}.`
-    if (awaited.ids.length === 0 || needed > REPLICAS_MAX)
+    if (expectedBrokers.ids.length === 0 || needed > REPLICAS_MAX)
       throw new VltavaError('INVALID_REPLICATION_FACTOR', problem)
     throw new VltavaError(
       'BROKER_FENCED',
-      `${problem} Nodes ${awaited.ids.join(', ')} may still be starting.`,
+      `${problem} Nodes ${expectedBrokers.ids.join(', ')} may still be starting.`,
     )
   }
   if (brokers.some(isBrokerActive)) return replicationFactor

@@ -20,7 +20,7 @@ import {
   type TopicAndPartitionImage,
 } from '../partition-change.ts'
 import { electableReplicaWithLongestLog, elrMembersAwaitedAsLeader } from '../truncated-log-ends.ts'
-import { causeOf, type Decision, type DecisionContext } from './decision.ts'
+import { causeOf, type Decision, type DecisionContext, type PartitionError } from './decision.ts'
 
 /** `preferred`: the first replica. `replica`: a specific replica. `unclean`: a replica that may lack committed records. */
 type ElectionKind = 'preferred' | 'replica' | 'unclean'
@@ -34,15 +34,10 @@ export interface ElectLeaders {
   readonly replica: NodeId | null
 }
 
-interface ElectionError {
-  readonly code: ErrorName
-  readonly detail: string
-}
-
 interface ElectedLeader {
   readonly partition: PartitionIndex
   /** Null if the requested replica is now the leader. */
-  readonly error: ElectionError | null
+  readonly error: PartitionError | null
   readonly leader: NodeId | null
   readonly leaderEpoch: LeaderEpoch
   readonly unclean: boolean
@@ -99,7 +94,8 @@ export function decidePreferredLeaders(context: DecisionContext, health: BrokerH
   for (const topic of context.image.topics.values()) {
     for (const partition of topic.partitions) {
       const preferred = nonObserverReplicas(partition)[0]!
-      if (partition.leader === null || !mayLead(context.image, { topic, partition }, preferred)) continue
+      if (partition.leader === null) continue
+      if (reasonReplicaIsUnelectable(context.image, partition, preferred) !== null) continue
       if (wouldLoseLeadership(preferred, { partition, health })) continue
       const record = changeRecordIfDifferent({ topic, partition, cause }, { ...partition, leader: preferred })
       if (record !== null) records.push(record)
@@ -133,7 +129,7 @@ export function hasLeaderImbalance(image: ClusterImage): boolean {
   return false
 }
 
-type ElectionOutcome = { readonly error: ElectionError } | { readonly record: PartitionChanged | null }
+type ElectionOutcome = { readonly error: PartitionError } | { readonly record: PartitionChanged | null }
 
 function elect(
   context: DecisionContext,
@@ -144,7 +140,7 @@ function elect(
   const isPreferred = request.election === 'preferred'
   const wanted = isPreferred ? nonObserverReplicas(partition)[0]! : request.replica!
   if (partition.leader === wanted) return { record: null }
-  const problem = reasonReplicaIsUnelectable(context.image, target, wanted)
+  const problem = reasonReplicaIsUnelectable(context.image, partition, wanted)
   if (problem !== null) {
     const code = isPreferred ? 'PREFERRED_LEADER_NOT_AVAILABLE' : 'ELIGIBLE_LEADERS_NOT_AVAILABLE'
     return { error: { code, detail: `${describePartition(target)}: broker ${wanted} ${problem}` } }
@@ -176,16 +172,16 @@ function electUncleanly(
   if (wanted !== null && !partition.replicas.includes(wanted)) {
     return reject('INVALID_REQUEST', `broker ${wanted} is none of its replicas.`)
   }
-  const isAlive = (brokerId: NodeId): boolean => isBrokerActive(context.image.brokers.get(brokerId))
+  const isActive = (brokerId: NodeId): boolean => isBrokerActive(context.image.brokers.get(brokerId))
   const { elr, droppedTails: tails } = partition
   const replicas = nonObserverReplicas(partition)
   const leader =
     wanted ??
-    electableReplicaWithLongestLog({ replicas, elr, tails, mayLead: isAlive }) ??
-    replicas.find(isAlive) ??
+    electableReplicaWithLongestLog({ replicas, elr, tails, mayLead: isActive }) ??
+    replicas.find(isActive) ??
     null
-  if (leader === null || !isAlive(leader)) {
-    const observers = partition.observers.filter(isAlive)
+  if (leader === null || !isActive(leader)) {
+    const observers = partition.observers.filter(isActive)
     const orObserver =
       observers.length === 0
         ? ''
@@ -200,14 +196,10 @@ function electUncleanly(
   return { record: electUnclean({ ...target, cause }, leader) }
 }
 
-function mayLead(image: ClusterImage, target: TopicAndPartitionImage, brokerId: NodeId): boolean {
-  return reasonReplicaIsUnelectable(image, target, brokerId) === null
-}
-
 /** Explains why a replica cannot be elected cleanly, with the remedy; null if it can. */
 function reasonReplicaIsUnelectable(
   image: ClusterImage,
-  { partition }: TopicAndPartitionImage,
+  partition: PartitionImage,
   brokerId: NodeId,
 ): string | null {
   if (!partition.replicas.includes(brokerId)) {

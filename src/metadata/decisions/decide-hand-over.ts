@@ -87,9 +87,9 @@ function leaderHandoverRecord(context: DecisionContext, handover: HandoverContex
   if (successor === null || successor.reachable.length < minIsr) return null
   const { reachable } = successor
   // A replica that cannot follow the new leader would only delay commits. Keep it only if the ISR would otherwise be too small.
-  const isEnough = isr.filter((brokerId) => reachable.includes(brokerId)).length >= minIsr
+  const hasEnoughReachableInIsr = isr.filter((brokerId) => reachable.includes(brokerId)).length >= minIsr
   const stays = (brokerId: NodeId): boolean =>
-    reachable.includes(brokerId) || (!isEnough && brokerId !== leader)
+    reachable.includes(brokerId) || (!hasEnoughReachableInIsr && brokerId !== leader)
   const others = reachable.filter((brokerId) => brokerId !== successor.brokerId)
   const detail = isFull
     ? `the disk of broker ${leader} takes no records`

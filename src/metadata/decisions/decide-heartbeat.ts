@@ -61,15 +61,15 @@ export function decideHeartbeat(context: DecisionContext, heartbeat: Heartbeat):
     !broker.shuttingDown &&
     heartbeat.metadataOffset >= broker.brokerEpoch
   const serves = unfences || !broker.fenced
-  const changes = kafkaAddressRecords(context, broker, heartbeat)
+  const records = kafkaAddressRecords(context, broker, heartbeat)
   if (heartbeat.metadataVersion !== broker.metadataVersion) {
-    changes.push(metadataVersionRecord(context, broker, heartbeat))
+    records.push(metadataVersionRecord(context, broker, heartbeat))
   }
   if (unfences)
-    changes.push(fencingRecord(broker, { fenced: false, cause: brokerCaughtUpCause(context, broker) }))
+    records.push(fencingRecord(broker, { fenced: false, cause: brokerCaughtUpCause(context, broker) }))
   // Ignore the failed logs that a fenced broker reports: it reports them all again when it asks to be unfenced.
-  if (serves) changes.push(...partitionChanges(context, { broker, unfences, heartbeat }))
-  return { records: changes, response: { fenced: !serves, mayShutDown: false } }
+  if (serves) records.push(...partitionChanges(context, { broker, unfences, heartbeat }))
+  return { records, response: { fenced: !serves, mayShutDown: false } }
 }
 
 function registeredBroker(context: DecisionContext, { brokerId, brokerEpoch }: Heartbeat): BrokerImage {
@@ -217,14 +217,14 @@ function truncatedLogEndLookup({
 }: HeartbeatContext): (target: TopicAndPartitionImage) => TruncatedLogEnd | null {
   if (!unfences || heartbeat.droppedTails.length === 0) return () => null
   const { brokerId } = broker
-  const isFirst = broker.unfencedEpoch < broker.brokerEpoch
+  const isFirstUnfencing = broker.unfencedEpoch < broker.brokerEpoch
   const reports = new Map(
     heartbeat.droppedTails.map((tail) => [partitionKey(tail.topicId, tail.partition), tail]),
   )
   return ({ topic, partition }) => {
     const found = reports.get(partitionKey(topic.topicId, partition.partition))
     if (found === undefined || !isInIsrOrElr(partition, brokerId)) return null
-    if (!isFirst && !partition.droppedTails.some((tail) => tail.brokerId === brokerId)) return null
+    if (!isFirstUnfencing && !partition.droppedTails.some((tail) => tail.brokerId === brokerId)) return null
     return { brokerId, leaderEpoch: found.leaderEpoch, endOffset: found.endOffset }
   }
 }

@@ -1,7 +1,6 @@
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
-import type { MetadataOffset } from '../../model/ids.ts'
 import { type CreateTopic, createWithoutNameCheck, type PlacementContext } from './decide-create-topic.ts'
-import type { Decision } from './decision.ts'
+import { type Decision, decisionOf, type MetadataChanged } from './decision.ts'
 
 /** Small segments, because a new coordinator must replay the whole active segment, which is never compacted. */
 const SEGMENT_BYTES = 4 * 1024 * 1024
@@ -9,9 +8,8 @@ const SEGMENT_BYTES = 4 * 1024 * 1024
 export function decideOffsetsTopic(
   context: PlacementContext,
   { partitions, replicationFactor }: Pick<CreateTopic, 'partitions' | 'replicationFactor'>,
-): Decision<{ readonly metadataOffset: MetadataOffset }> {
-  const { topicIds, metadataOffset } = context.image
-  if (topicIds.has(OFFSETS_TOPIC)) return { records: [], response: { metadataOffset } }
+): Decision<MetadataChanged> {
+  if (context.image.topicIds.has(OFFSETS_TOPIC)) return decisionOf(context, [])
   const configs = [
     { name: 'cleanup.policy', value: 'compact' },
     { name: 'segment.bytes', value: String(SEGMENT_BYTES) },

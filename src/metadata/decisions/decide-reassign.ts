@@ -1,5 +1,4 @@
 // Starts or cancels partition reassignments. Rejects any that could lose records or leave too few replicas.
-import type { ErrorName } from '../../model/error-codes.ts'
 import type { MetadataOffset, NodeId, PartitionIndex } from '../../model/ids.ts'
 import { REPLICAS_MAX, REPLICAS_PER_BROKER_MAX } from '../../model/limits.ts'
 import {
@@ -19,10 +18,11 @@ import {
   maybeCompleteReassignment,
   type PartitionChanged,
   partitionsOf,
+  sameOrder,
   type TopicAndPartitionImage,
 } from '../partition-change.ts'
 import { combinedReplicas } from '../reassignment.ts'
-import { causeOf, type Decision, type DecisionContext } from './decision.ts'
+import { causeOf, type Decision, type DecisionContext, type PartitionError } from './decision.ts'
 
 export interface ReassignPartition {
   readonly topic: string
@@ -31,16 +31,11 @@ export interface ReassignPartition {
   readonly replicas: readonly NodeId[] | null
 }
 
-interface ReassignmentError {
-  readonly code: ErrorName
-  readonly detail: string
-}
-
 interface PartitionReassigned {
   readonly topic: string
   readonly partition: PartitionIndex
   /** Null if the reassignment was started, completed or cancelled. */
-  readonly error: ReassignmentError | null
+  readonly error: PartitionError | null
 }
 
 export interface ReassignResult {
@@ -82,7 +77,7 @@ interface PartitionReassignContext {
 function reassign(
   context: DecisionContext,
   { draft, replicaCounts, wanted }: PartitionReassignContext,
-): ReassignmentError | PartitionChanged | null {
+): PartitionError | PartitionChanged | null {
   const topicId = draft.topicIdOf(wanted.topic)
   const topic = topicId === undefined ? undefined : draft.topic(topicId)
   const partition = topic?.partitions[wanted.partition]
@@ -97,8 +92,7 @@ function reassign(
   const label = `${topic.name}/${partition.partition}`
   const { replicas } = wanted
   if (replicas === null) return cancelReassignment(context, target, label)
-  const known = partition.reassignment?.target ?? partition.replicas
-  if (replicas.length === known.length && replicas.every((brokerId, i) => brokerId === known[i])) return null
+  if (sameOrder(replicas, partition.reassignment?.target ?? partition.replicas)) return null
   if (partition.reassignment !== null) {
     const { original, target: inProgress } = partition.reassignment
     return {
@@ -106,7 +100,7 @@ function reassign(
       detail: `${label} moves from [${original.join(', ')}] to [${inProgress.join(', ')}]; wait for the end or cancel it first.`,
     }
   }
-  const problem = invalidAssignmentReason(context, { ...target, replicas, load: replicaCounts })
+  const problem = invalidAssignmentReason(context, { ...target, replicas, replicaCounts })
   if (problem !== null) return { code: 'INVALID_REPLICA_ASSIGNMENT', detail: `${label}: ${problem}` }
   return startReassignment(context, target, replicas)
 }
@@ -120,7 +114,10 @@ function startReassignment(
   const original = partition.replicas
   const { leader, isr, elr, lastKnownElr } = partition
   const state = {
-    ...{ leader, isr, elr, lastKnownElr },
+    leader,
+    isr,
+    elr,
+    lastKnownElr,
     replicas: combinedReplicas(original, wanted),
     reassignment: { original, target: wanted },
   }
@@ -137,7 +134,7 @@ function cancelReassignment(
   context: DecisionContext,
   target: TopicAndPartitionImage,
   label: string,
-): ReassignmentError | PartitionChanged | null {
+): PartitionError | PartitionChanged | null {
   const { topic, partition } = target
   if (partition.reassignment === null) {
     return { code: 'NO_REASSIGNMENT_IN_PROGRESS', detail: `The replicas of ${label} are not being moved.` }
@@ -147,7 +144,7 @@ function cancelReassignment(
   const isr = partition.isr.filter((brokerId) => original.includes(brokerId))
   const after: PartitionImage = { ...partition, replicas: original }
   const eligible = computeElr(after, { isr, minIsr, distrusted: [] })
-  const reject = (problem: string): ReassignmentError => ({
+  const reject = (problem: string): PartitionError => ({
     code: 'INVALID_REPLICA_ASSIGNMENT',
     detail: `${label} cannot go back to [${original.join(', ')}]: ${problem} Start these brokers and try again, or let the change complete.`,
   })
@@ -181,16 +178,16 @@ function invalidAssignmentReason(
   context: DecisionContext,
   wanted: TopicAndPartitionImage & {
     readonly replicas: readonly NodeId[]
-    readonly load: PartitionReassignContext['replicaCounts']
+    readonly replicaCounts: ReadonlyMap<NodeId, number>
   },
 ): string | null {
-  const { topic, partition, replicas, load } = wanted
+  const { topic, partition, replicas, replicaCounts } = wanted
   const shown = `[${replicas.join(', ')}]`
   if (replicas.length === 0) return 'the list of replicas is empty; name at least one broker.'
   if (new Set(replicas).size < replicas.length) return `${shown} names a broker twice.`
-  const during = combinedReplicas(partition.replicas, replicas).length
-  if (during > REPLICAS_MAX) {
-    return `the replicas before and after are ${during} together, at most ${REPLICAS_MAX} are possible. Move in two steps.`
+  const combinedCount = combinedReplicas(partition.replicas, replicas).length
+  if (combinedCount > REPLICAS_MAX) {
+    return `the replicas before and after are ${combinedCount} together, at most ${REPLICAS_MAX} are possible. Move in two steps.`
   }
   const minIsr = minIsrOf(topic, partition)
   const { observers } = partition
@@ -201,7 +198,7 @@ function invalidAssignmentReason(
     return `${shown} has fewer ${which} than min.insync.replicas asks for, which is ${minIsr}.`
   }
   for (const brokerId of replicas) {
-    const problem = invalidTargetBrokerReason(context, { brokerId, partition, load })
+    const problem = invalidTargetBrokerReason(context, { brokerId, partition, replicaCounts })
     if (problem !== null) return `broker ${brokerId} ${problem}`
   }
   return null
@@ -213,10 +210,10 @@ function invalidTargetBrokerReason(
   replica: {
     readonly brokerId: NodeId
     readonly partition: PartitionImage
-    readonly load: PartitionReassignContext['replicaCounts']
+    readonly replicaCounts: ReadonlyMap<NodeId, number>
   },
 ): string | null {
-  const { brokerId, partition, load } = replica
+  const { brokerId, partition, replicaCounts } = replica
   if (partition.replicas.includes(brokerId)) return null
   const broker = image.brokers.get(brokerId)
   if (broker === undefined) return `is not known. Known brokers: [${[...image.brokers.keys()].join(', ')}].`
@@ -224,18 +221,20 @@ function invalidTargetBrokerReason(
   if (broker.shuttingDown) return 'is stopping.'
   if (broker.cordoned)
     return `is cordoned: it gets no new replicas. Uncordon it first (vltava broker uncordon ${brokerId}).`
+  const replicaCount = replicaCounts.get(brokerId) ?? 0
   const memoryLimit = replicasMax?.get(brokerId) ?? REPLICAS_PER_BROKER_MAX
-  if (memoryLimit < REPLICAS_PER_BROKER_MAX && (load.get(brokerId) ?? 0) >= memoryLimit)
+  if (memoryLimit < REPLICAS_PER_BROKER_MAX && replicaCount >= memoryLimit)
     return `hosts all the replicas that its memory limit allows (${memoryLimit}). Give it more memory.`
-  return (load.get(brokerId) ?? 0) >= REPLICAS_PER_BROKER_MAX
+  return replicaCount >= REPLICAS_PER_BROKER_MAX
     ? `hosts ${REPLICAS_PER_BROKER_MAX} replicas already, which is the limit.`
     : null
 }
 
 function replicaCountsByBroker(image: ClusterImage): Map<NodeId, number> {
-  const load = new Map<NodeId, number>()
+  const replicaCounts = new Map<NodeId, number>()
   for (const { partition } of partitionsOf(image)) {
-    for (const brokerId of partition.replicas) load.set(brokerId, (load.get(brokerId) ?? 0) + 1)
+    for (const brokerId of partition.replicas)
+      replicaCounts.set(brokerId, (replicaCounts.get(brokerId) ?? 0) + 1)
   }
-  return load
+  return replicaCounts
 }

@@ -1,7 +1,7 @@
 // Promotes an observer (an asynchronous replica, never in the ISR) to a voter (a regular replica), or demotes a voter.
 
 import { VltavaError } from '../../model/errors.ts'
-import type { MetadataOffset, NodeId, PartitionIndex } from '../../model/ids.ts'
+import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
 import { noSuchPartitionMessage, topicNamed } from '../cluster-image.ts'
 import { computeElr, minIsrOf } from '../eligible-replicas.ts'
@@ -10,7 +10,7 @@ import {
   type TopicAndPartitionImage,
   unconditionalChangeRecord,
 } from '../partition-change.ts'
-import { causeOf, type Decision, type DecisionContext } from './decision.ts'
+import { causeOf, type Decision, type DecisionContext, decisionOf, type MetadataChanged } from './decision.ts'
 
 export type ReplicaRole = 'voter' | 'observer'
 
@@ -21,14 +21,10 @@ export interface ChangeReplicaRole {
   readonly role: ReplicaRole
 }
 
-export interface ReplicaRoleChanged {
-  readonly metadataOffset: MetadataOffset
-}
-
 export function decideReplicaRole(
   context: DecisionContext,
   request: ChangeReplicaRole,
-): Decision<ReplicaRoleChanged> {
+): Decision<MetadataChanged> {
   const target = findPartition(context, request)
   const { partition } = target
   const { brokerId, role } = request
@@ -38,9 +34,7 @@ export function decideReplicaRole(
       `Broker ${brokerId} is none of the replicas [${partition.replicas.join(', ')}] of ${partitionName(target)}.`,
     )
   }
-  if ((role === 'observer') === partition.observers.includes(brokerId)) {
-    return { records: [], response: { metadataOffset: context.image.metadataOffset } }
-  }
+  if ((role === 'observer') === partition.observers.includes(brokerId)) return decisionOf(context, [])
   if (partition.reassignment !== null) {
     const { original, target: wanted } = partition.reassignment
     throw new VltavaError(
@@ -53,7 +47,7 @@ export function decideReplicaRole(
     role === 'voter'
       ? promoteObserver(context, target, brokerId)
       : demoteToObserver(context, target, brokerId)
-  return { records: [record], response: { metadataOffset: context.nextOffset } }
+  return decisionOf(context, [record])
 }
 
 function findPartition({ image }: DecisionContext, request: ChangeReplicaRole): TopicAndPartitionImage {

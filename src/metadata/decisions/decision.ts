@@ -1,8 +1,10 @@
 // Each file in this directory implements one controller command as a pure function, which reads the image and returns metadata
 // records and a response (like Kafka's ControllerResult). The records take effect once committed.
+
+import type { ErrorName } from '../../model/error-codes.ts'
 import type { DirectoryId, MetadataOffset, NodeId } from '../../model/ids.ts'
 import type { ClusterImage } from '../cluster-image.ts'
-import type { Cause, MetadataRecord } from '../metadata-records.ts'
+import { type Cause, DETAIL_MAX_CHARACTERS, type MetadataRecord } from '../metadata-records.ts'
 import type { NodesBelowVersion } from '../readable-records.ts'
 
 export interface DecisionContext {
@@ -38,7 +40,22 @@ export interface VoterChange {
   readonly directoryId: DirectoryId
 }
 
-const DETAIL_MAX_CHARACTERS = 300
+export interface MetadataChanged {
+  readonly metadataOffset: MetadataOffset
+}
+
+export interface PartitionError {
+  readonly code: ErrorName
+  readonly detail: string
+}
+
+/** A decision that responds with the metadata offset of its records, or with the current one if there are none. */
+export function decisionOf(
+  { image, nextOffset }: DecisionContext,
+  records: readonly MetadataRecord[],
+): Decision<MetadataChanged> {
+  return { records, response: { metadataOffset: records.length === 0 ? image.metadataOffset : nextOffset } }
+}
 
 /** Builds a record's `cause` field: why this controller made the change, and when. */
 export function causeOf(context: DecisionContext, kind: Cause['kind'], detail: string): Cause {

@@ -9,10 +9,10 @@ export const BROKER_REGISTRATION_WAIT_MS = 30_000
 export interface BrokersExpectedToRegister {
   readonly ids: readonly NodeId[]
   /** Whether the cluster is new, in which case brokers that have yet to register count toward the default replication factor. */
-  readonly isNew: boolean
+  readonly isNewCluster: boolean
 }
 
-export const NO_BROKERS_EXPECTED: BrokersExpectedToRegister = { ids: [], isNew: false }
+export const NO_BROKERS_EXPECTED: BrokersExpectedToRegister = { ids: [], isNewCluster: false }
 
 /**
  * The quorum voters that have never registered as brokers. A node's roles are unknown until it registers, so controller-only
@@ -20,9 +20,9 @@ export const NO_BROKERS_EXPECTED: BrokersExpectedToRegister = { ids: [], isNew: 
  */
 export function brokersExpectedToRegister(
   { voters, brokers }: ClusterImage,
-  start: { readonly sinceMs: number; readonly isNew: boolean },
+  start: { readonly uptimeMs: number; readonly isNewCluster: boolean },
 ): BrokersExpectedToRegister {
-  if (start.sinceMs >= BROKER_REGISTRATION_WAIT_MS) return NO_BROKERS_EXPECTED
+  if (start.uptimeMs >= BROKER_REGISTRATION_WAIT_MS) return NO_BROKERS_EXPECTED
   const ids = voters.map(({ nodeId }) => nodeId).filter((nodeId) => !brokers.has(nodeId))
-  return { ids, isNew: start.isNew }
+  return { ids, isNewCluster: start.isNewCluster }
 }

@@ -15,16 +15,16 @@ interface ExpectedCounts {
 export function checkedAssignments(
   image: ClusterImage,
   assignments: Assignments,
-  shape: ExpectedCounts,
+  expected: ExpectedCounts,
 ): Assignments {
-  if (assignments.length !== shape.partitions) {
+  if (assignments.length !== expected.partitions) {
     throw new VltavaError(
       'INVALID_REPLICA_ASSIGNMENT',
-      `There are ${shape.partitions} new partitions, but ${assignments.length} lists of replicas. Give one list for each.`,
+      `There are ${expected.partitions} new partitions, but ${assignments.length} lists of replicas. Give one list for each.`,
     )
   }
   for (const replicas of assignments) {
-    const problem = invalidAssignmentReason(image, replicas, shape)
+    const problem = invalidAssignmentReason(image, replicas, expected)
     if (problem !== null) {
       throw new VltavaError(
         'INVALID_REPLICA_ASSIGNMENT',
@@ -38,10 +38,10 @@ export function checkedAssignments(
 function invalidAssignmentReason(
   { brokers }: ClusterImage,
   replicas: readonly NodeId[],
-  shape: ExpectedCounts,
+  expected: ExpectedCounts,
 ): string | null {
-  if (replicas.length !== shape.replicasCount)
-    return `must name ${shape.replicasCount} brokers, like that of partition 0`
+  if (replicas.length !== expected.replicasCount)
+    return `must name ${expected.replicasCount} brokers, like that of partition 0`
   if (new Set(replicas).size < replicas.length) return 'names a broker twice'
   for (const brokerId of replicas) {
     const broker = brokers.get(brokerId)
@@ -49,7 +49,7 @@ function invalidAssignmentReason(
       return `names the unknown broker ${brokerId}. Known brokers: [${[...brokers.keys()].join(', ')}]`
     if (!mayTakeReplicas(broker)) return `names broker ${brokerId}, which is cordoned. Uncordon it first`
   }
-  const voters = replicas.slice(0, shape.replicationFactor)
+  const voters = replicas.slice(0, expected.replicationFactor)
   return voters.some((brokerId) => isBrokerActive(brokers.get(brokerId)))
     ? null
     : 'needs a broker that is alive, to lead'

@@ -21,11 +21,11 @@ export function placeNewPartitions(
   random: Random,
 ): readonly (readonly NodeId[])[] {
   const all = [...image.brokers.values()].filter(mayTakeReplicas)
-  const alive = all.filter(isBrokerActive)
-  const isEnough = alive.length >= replicasCount
-  const brokers = isEnough ? alive : all
+  const active = all.filter(isBrokerActive)
+  const hasEnoughActive = active.length >= replicasCount
+  const brokers = hasEnoughActive ? active : all
   const start = firstPartitionReplicas === null ? null : inferRoundRobinStart(firstPartitionReplicas, brokers)
-  return isEnough
+  return hasEnoughActive
     ? placeReplicas({ brokers, partitions, replicationFactor: replicasCount, start }, random)
     : placeUsingAllActiveBrokers({ brokers, partitions, replicasCount, start }, random)
 }
@@ -43,14 +43,14 @@ function placeUsingAllActiveBrokers(
 ): readonly (readonly NodeId[])[] {
   const { partitions, replicasCount } = plan
   const { brokers: ids, racks } = buildRing(plan.brokers)
-  const alive = new Set(plan.brokers.filter(isBrokerActive).map(({ brokerId }) => brokerId))
+  const active = new Set(plan.brokers.filter(isBrokerActive).map(({ brokerId }) => brokerId))
   const begin = plan.start?.first ?? random.below(ids.length)
   const replicaCounts = ids.map(() => 0)
   const leaderCounts = ids.map(() => 0)
   return Array.from({ length: partitions }, (_, partition) => {
     const rotation = ids.map((_id, step) => (begin + partition + step) % ids.length)
-    const positions = rotation.filter((at) => alive.has(ids[at]!))
-    const inactive = new Set(rotation.filter((at) => !alive.has(ids[at]!)))
+    const positions = rotation.filter((at) => active.has(ids[at]!))
+    const inactive = new Set(rotation.filter((at) => !active.has(ids[at]!)))
     while (positions.length < replicasCount) {
       const inRackOf = (at: number): number => positions.filter((taken) => racks[taken] === racks[at]).length
       const next = minBy([...inactive], (at) => inRackOf(at) * partitions + replicaCounts[at]!)

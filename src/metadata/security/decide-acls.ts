@@ -3,16 +3,16 @@ import { type Acl, aclKey, aclValidationError } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ACL_COMPARISONS_MAX, ACLS_MAX, ACLS_PER_CHANGE_MAX } from '../../model/limits.ts'
 import { PrincipalIndex } from '../../model/principal-matching.ts'
-import type { Decision } from '../decisions/decision.ts'
-import { type AccessChanged, type AccessContext, accessDecision, checkLimit } from './access-decision.ts'
+import { type Decision, decisionOf, type MetadataChanged } from '../decisions/decision.ts'
+import { type AccessContext, checkLimit } from './access-decision.ts'
 import { checkAdministratorRemains } from './lock-out.ts'
 
-export interface AclsRemoved extends AccessChanged {
+export interface AclsRemoved extends MetadataChanged {
   /** The removed ACLs per filter. Each ACL is listed under the first filter that matches it. */
   readonly removed: readonly (readonly Acl[])[]
 }
 
-export function decideCreateAcls(context: AccessContext, wanted: readonly Acl[]): Decision<AccessChanged> {
+export function decideCreateAcls(context: AccessContext, wanted: readonly Acl[]): Decision<MetadataChanged> {
   const { acls } = context.image
   const newAcls = new Map<string, Acl>()
   for (const acl of wanted.map(withCanonicalHost)) {
@@ -24,7 +24,7 @@ export function decideCreateAcls(context: AccessContext, wanted: readonly Acl[])
   const added = [...newAcls.values()]
   checkLimit('rules', acls.size + added.length, ACLS_MAX)
   checkAdministratorRemains(context, { added })
-  return accessDecision(
+  return decisionOf(
     context,
     added.map((acl) => ({ type: 'acl-added', acl })),
   )
@@ -45,7 +45,7 @@ export function decideDeleteAcls(
   const byFilter = filters.map((): Acl[] => [])
   for (const [acl, at] of found) byFilter[at]!.push(acl)
   checkAdministratorRemains(context, { removed })
-  const { records, response } = accessDecision(
+  const { records, response } = decisionOf(
     context,
     removed.map((acl) => ({ type: 'acl-removed', acl })),
   )
@@ -60,7 +60,7 @@ function matchAcls(acls: ReadonlyMap<string, Acl>, filters: readonly AclQuery[])
     hasSubjectFilter ? [...acls.values()].map(({ principal }) => principal) : [],
   )
   const searches = filters.flatMap((filter, at) =>
-    isExact(filter) ? [] : [{ at, finds: aclMatcher(filter, principals) }],
+    isExact(filter) ? [] : [{ at, matches: aclMatcher(filter, principals) }],
   )
   const searchesMax = Math.floor(ACL_COMPARISONS_MAX / acls.size)
   if (searches.length > searchesMax) {
@@ -72,7 +72,7 @@ function matchAcls(acls: ReadonlyMap<string, Acl>, filters: readonly AclQuery[])
   const found = new Map<Acl, number>()
   // Evaluate all filters in one pass over the ACLs, for cache locality.
   for (const acl of searches.length === 0 ? [] : acls.values()) {
-    const search = searches.find(({ finds }) => finds(acl))
+    const search = searches.find(({ matches }) => matches(acl))
     if (search !== undefined) found.set(acl, search.at)
   }
   for (const [at, filter] of filters.entries()) {

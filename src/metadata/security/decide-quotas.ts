@@ -12,13 +12,18 @@ import {
   withCanonicalIp,
 } from '../../model/quotas.ts'
 import type { ClusterImage } from '../cluster-image.ts'
-import type { Decision, DecisionContext } from '../decisions/decision.ts'
-import { type AccessChanged, accessDecision, checkLimit } from './access-decision.ts'
+import {
+  type Decision,
+  type DecisionContext,
+  decisionOf,
+  type MetadataChanged,
+} from '../decisions/decision.ts'
+import { checkLimit } from './access-decision.ts'
 
 export function decideAlterQuotas(
   context: DecisionContext,
   change: QuotaChange & { readonly validateOnly: boolean },
-): Decision<AccessChanged> {
+): Decision<MetadataChanged> {
   const problem = quotaChangeValidationError(change)
   if (problem !== null) throw new VltavaError('INVALID_REQUEST', problem)
   const { quotas } = context.image
@@ -28,9 +33,9 @@ export function decideAlterQuotas(
     ({ name }) => !change.removed.includes(name),
   )
   const after = toQuotaValues(values)
-  if (QUOTA_NAMES.every((name) => before?.[name] === after[name])) return accessDecision(context, [])
+  if (QUOTA_NAMES.every((name) => before?.[name] === after[name])) return decisionOf(context, [])
   if (before === undefined) checkLimit('entities with quotas', quotas.size + 1, QUOTAS_MAX)
-  return accessDecision(context, change.validateOnly ? [] : [{ type: 'quota-changed', entity, values }])
+  return decisionOf(context, change.validateOnly ? [] : [{ type: 'quota-changed', entity, values }])
 }
 
 /** Resolves a certificate subject to the stored entity with an equivalent spelling. SCRAM users are matched exactly. */

@@ -8,8 +8,8 @@ import {
   type ScramMechanism,
   userNameValidationError,
 } from '../../model/users.ts'
-import type { Decision } from '../decisions/decision.ts'
-import { type AccessChanged, type AccessContext, accessDecision, checkLimit } from './access-decision.ts'
+import { type Decision, decisionOf, type MetadataChanged } from '../decisions/decision.ts'
+import { type AccessContext, checkLimit } from './access-decision.ts'
 import { checkNotLastAdministrator } from './lock-out.ts'
 
 export interface UserChange {
@@ -20,7 +20,7 @@ export interface UserChange {
 }
 
 /** As in Kafka, deleting a user keeps its ACLs and quotas, since a certificate or JWT may map to the same principal. */
-export function decideAlterUser(context: AccessContext, change: UserChange): Decision<AccessChanged> {
+export function decideAlterUser(context: AccessContext, change: UserChange): Decision<MetadataChanged> {
   checkChange(change)
   const { name, mode, removed } = change
   const { users } = context.image
@@ -41,7 +41,7 @@ export function decideAlterUser(context: AccessContext, change: UserChange): Dec
     before.length === credentials.length &&
     before.every((old, i) => isSameCredential(old, credentials[i]!))
   )
-    return accessDecision(context, [])
+    return decisionOf(context, [])
   if (mode === 'create' && before.length > 0) {
     throw new VltavaError(
       'DUPLICATE_RESOURCE',
@@ -50,7 +50,7 @@ export function decideAlterUser(context: AccessContext, change: UserChange): Dec
   }
   if (before.length === 0) checkLimit('users', users.size + 1, USERS_MAX)
   if (credentials.length === 0) checkNotLastAdministrator(context, name)
-  return accessDecision(context, [{ type: 'user-changed', name, credentials }])
+  return decisionOf(context, [{ type: 'user-changed', name, credentials }])
 }
 
 function checkChange({ name, credentials, removed }: UserChange): void {

@@ -56,8 +56,8 @@ export class CurrentSettings {
   #configs: DynamicConfigs = new Map()
   #dynamicOverrides: ReadonlyMap<NodeSettingName, CurrentSetting & { readonly value: number }> = new Map()
 
-  constructor(start: StaticSettings) {
-    this.#staticSettings = start
+  constructor(staticSettings: StaticSettings) {
+    this.#staticSettings = staticSettings
   }
 
   /** Returns a setting for DescribeConfigs. Any client may call that, so the cluster secret is masked. */
@@ -79,19 +79,19 @@ export class CurrentSettings {
   }
 
   /** Returns one component's settings as getters for the current values. A copy of the object would miss later changes. */
-  forComponent<Part extends string>(part: Part): ComponentSettings<Part> {
+  forComponent<Component extends string>(component: Component): ComponentSettings<Component> {
     const settings = {}
     for (const [name, row] of Object.entries(NODE_SETTINGS) as [IntegerSettingName, NodeSetting][]) {
-      if (row.type !== 'integer' || !row.usedAs?.startsWith(`${part}.`)) continue
+      if (row.type !== 'integer' || !row.usedAs?.startsWith(`${component}.`)) continue
       const get = (): number | null => {
         const value = this.value(name)
         if (value === row.noLimit) return null
         if (row.unit === 'minutes') return value * 60_000
         return row.unit === 's' ? value * 1_000 : value
       }
-      Object.defineProperty(settings, row.usedAs.slice(part.length + 1), { get, enumerable: true })
+      Object.defineProperty(settings, row.usedAs.slice(component.length + 1), { get, enumerable: true })
     }
-    return settings as ComponentSettings<Part>
+    return settings as ComponentSettings<Component>
   }
 
   /** Applies the dynamic configs of an image. Unknown names and invalid values, e.g. from a newer release, are ignored. */

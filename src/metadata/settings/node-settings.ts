@@ -446,15 +446,18 @@ export type IntegerSettingName = SettingNameOf<IntegerSetting>
 export type TextSettingName = SettingNameOf<TextSetting>
 export type DynamicSettingName = SettingNameOf<{ readonly isLive: true }>
 
-type ComponentFieldName<Name extends NodeSettingName, Part extends string> = NodeSettingsTable[Name] extends {
-  readonly usedAs: `${Part}.${infer Field}`
+type ComponentFieldName<
+  Name extends NodeSettingName,
+  Component extends string,
+> = NodeSettingsTable[Name] extends {
+  readonly usedAs: `${Component}.${infer Field}`
 }
   ? Field
   : never
 
 /** One component's settings, keyed by the field names that it uses. Times are in milliseconds; null means no limit. */
-export type ComponentSettings<Part extends string> = {
-  readonly [Name in NodeSettingName as ComponentFieldName<Name, Part>]: NodeSettingsTable[Name] extends {
+export type ComponentSettings<Component extends string> = {
+  readonly [Name in NodeSettingName as ComponentFieldName<Name, Component>]: NodeSettingsTable[Name] extends {
     readonly noLimit: number
   }
     ? number | null

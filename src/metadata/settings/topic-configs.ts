@@ -200,6 +200,19 @@ export interface TopicConfig {
   readonly deleteRetentionMs: number
 }
 
+export interface ConfigEntry {
+  readonly name: string
+  readonly value: string
+}
+
+export function toConfigList(configs: ReadonlyMap<string, string>): readonly ConfigEntry[] {
+  return [...configs].map(([name, value]) => ({ name, value }))
+}
+
+export function toConfigMap(configs: readonly ConfigEntry[]): ReadonlyMap<string, string> {
+  return new Map(configs.map(({ name, value }) => [name, value]))
+}
+
 /** Parses a topic's already validated configs, filling in defaults. */
 export function topicConfigOf(configs: ReadonlyMap<string, string>): TopicConfig {
   const text = (name: TopicSettingName): string => configs.get(name) ?? String(TOPIC_SETTINGS[name].default)
@@ -241,9 +254,7 @@ export function effectiveMinInsyncReplicas(config: TopicConfig, replicationFacto
 }
 
 /** Validates user-supplied topic configs and returns their canonical values. */
-export function checkTopicConfigs(
-  configs: readonly { readonly name: string; readonly value: string }[],
-): ReadonlyMap<TopicSettingName, string> {
+export function checkTopicConfigs(configs: readonly ConfigEntry[]): ReadonlyMap<TopicSettingName, string> {
   const checked = new Map<TopicSettingName, string>()
   for (const { name, value } of configs) {
     const known = knownTopicSetting(name)

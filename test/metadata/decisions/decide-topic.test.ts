@@ -252,7 +252,7 @@ describe('create a topic while the cluster starts', () => {
     const context = {
       ...contextOf(image),
       random: seededRandom(1),
-      awaited: brokersExpectedToRegister(image, start),
+      expectedBrokers: brokersExpectedToRegister(image, start),
     }
     const request = { name: 'orders', partitions: 1, replicationFactor, configs: [] }
     try {
@@ -263,9 +263,9 @@ describe('create a topic while the cluster starts', () => {
   }
 
   type Start = Parameters<typeof brokersExpectedToRegister>[1]
-  const fresh = { sinceMs: 0, isNew: true }
-  const restarted = { sinceMs: 0, isNew: false }
-  const late = { sinceMs: BROKER_REGISTRATION_WAIT_MS, isNew: true }
+  const fresh = { uptimeMs: 0, isNewCluster: true }
+  const restarted = { uptimeMs: 0, isNewCluster: false }
+  const late = { uptimeMs: BROKER_REGISTRATION_WAIT_MS, isNewCluster: true }
 
   it.each<[string, number, number | null, Start, number | string]>([
     ['one of three brokers has come', 1, null, fresh, 'BROKER_FENCED'],
