@@ -22,7 +22,6 @@ import {
 } from '../protocol/security/access-admin.ts'
 import type { Controller } from './controller.ts'
 
-/** Maximum time to wait for brokers to apply a change before responding anyway. */
 const BROKERS_APPLY_WAIT_MS = 2_000
 
 export interface AccessHandlerOptions {

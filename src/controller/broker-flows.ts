@@ -34,7 +34,6 @@ export interface BrokerHandlersOptions {
 
 export class BrokerHandlers {
   readonly #options: BrokerHandlersOptions
-  /** The broker epoch and sequence number of each broker's latest AlterPartition request. */
   readonly #lastIsrRequests = new Map<
     NodeId,
     { readonly brokerEpoch: BrokerEpoch; readonly sequence: number }

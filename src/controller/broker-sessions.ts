@@ -24,7 +24,7 @@ export interface BrokerSessionsOptions {
   readonly fence: (expired: ExpiredBroker) => Promise<boolean>
 }
 
-/** The time and connection (possibly closed since) of a broker incarnation's last request. */
+/** `connection` is the one of the broker process's last request, and may have closed since. */
 interface BrokerConnectionActivity {
   connection: Connection
   lastRequestAtMs: number
@@ -34,7 +34,6 @@ interface BrokerConnectionActivity {
 
 export class BrokerSessions {
   readonly health = new BrokerHealth()
-  /** Finds the partitions whose leader has a full disk or cannot reach its followers. */
   readonly leaderHandover = new LeaderHandover(this.health)
   readonly #options: BrokerSessionsOptions
   readonly #liveness: BrokerLiveness
@@ -218,7 +217,6 @@ export class BrokerSessions {
     this.#scheduleExpiryCheck()
   }
 
-  /** Retries a failed attempt to fence a broker after the disconnect grace period, but no sooner than FENCE_RETRY_MIN_MS. */
   #retryFencing({ brokerId, brokerEpoch }: ExpiredBroker): void {
     const broker = this.#unfencedBrokers.get(brokerId)
     if (this.#stopped || broker?.brokerEpoch !== brokerEpoch) return

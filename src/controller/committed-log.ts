@@ -43,7 +43,7 @@ export class CommittedLog {
     return this.#startOffset
   }
 
-  /** Estimated memory use of the entries. Takes O(n) time. */
+  /** An estimate, computed in O(n) time. */
   get memoryBytes(): number {
     return this.#entries.reduce((sum, data) => sum + ENTRY_HEAP_OVERHEAD_BYTES + (data?.length ?? 0), 0)
   }

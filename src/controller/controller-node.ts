@@ -86,7 +86,7 @@ export class ControllerNode {
     })
   }
 
-  /** Resolves with the cluster id once the cluster has been bootstrapped or discovered. */
+  /** Resolves once the cluster has been bootstrapped or discovered. */
   get formed(): Promise<ClusterId> {
     return this.#clusterFormed.promise
   }

@@ -110,7 +110,7 @@ export class Controller implements StateMachine {
     return this.#activeTermState?.term ?? null
   }
 
-  /** The broker heartbeat sessions; null on a standby controller. */
+  /** Null on a standby controller. */
   get sessions(): BrokerSessions | null {
     return this.#activeTermState?.sessions ?? null
   }
@@ -156,11 +156,9 @@ export class Controller implements StateMachine {
   }
 
   /**
-   * Runs a command synchronously against the metadata image that includes uncommitted records, and resolves once its records are
-   * committed. Errors and read-only results also wait, because the uncommitted records that they are based on could be lost.
-   * @throws VltavaError the command's own errors; NOT_CONTROLLER on a standby or when leadership is lost (outcome unknown if
-   * records were proposed); REQUEST_TIMED_OUT; SERVER_BUSY if too much is uncommitted; INVALID_REQUEST if the records exceed one
-   * batch; UNSUPPORTED_VERSION if a node could not read them
+   * Runs a command synchronously against the image that includes uncommitted records, and resolves once its records are
+   * committed. Errors and read-only results also wait, because the uncommitted records behind them could be lost. Throws
+   * NOT_CONTROLLER on a standby, or when leadership is lost (outcome unknown if records were proposed).
    */
   async run<Response>(decide: DecideCommand<Response>, timeoutMs = COMMAND_TIMEOUT_MS): Promise<Response> {
     const active = this.#activeTermState

@@ -50,7 +50,7 @@ export class ClusterFormation {
     this.#retryBackoffSleeper = new InterruptibleSleep(options.environment.clock)
   }
 
-  /** This node's stored quorum membership; null until the cluster is bootstrapped or discovered. */
+  /** Null until the cluster is bootstrapped or discovered. */
   get membership(): QuorumMembership | null {
     return this.#membership
   }

@@ -40,7 +40,7 @@ export class HardStateFile {
     }
   }
 
-  /** Replaces the file atomically, and resolves once it is durable. */
+  /** Resolves once the hard state is durable. */
   async write({ term, votedFor }: HardState): Promise<void> {
     await this.#file.write({ term, votedFor })
   }

@@ -75,7 +75,7 @@ export class RaftDriver {
   #unwrittenReadys: Ready[] = []
   /** Set when a new snapshot allows compacting the stored log after the next write. */
   #mustCompact = false
-  /** The running loop that persists Raft state; null while there is nothing to write. */
+  /** Null while there is no Raft state to write. */
   #writeLoop: Promise<void> | null = null
   #writingSinceMs = 0
   #isWriteFailing = false
@@ -132,7 +132,6 @@ export class RaftDriver {
     return this.#node.leaderTransferTarget
   }
 
-  /** Replication status of each follower; empty on a non-leader. */
   get followers(): readonly FollowerStatus[] {
     return this.#node.followers
   }
@@ -327,8 +326,8 @@ export class RaftDriver {
   }
 
   /**
-   * Handles a transient write failure. Until a write succeeds, this node neither votes nor acknowledges entries, and a leader
-   * resigns immediately. The process keeps running, since a restart would not help.
+   * Until a write succeeds again, this node neither votes nor acknowledges entries, and a leader resigns immediately. The process
+   * keeps running, since a restart would not help.
    */
   #onWriteFailed(error: unknown): void {
     if (this.isLeader) this.#runAndFlush(() => this.#node.resign(this.#nowMs()))
@@ -341,7 +340,6 @@ export class RaftDriver {
     })
   }
 
-  /** Sends the Raft messages that waited for these Ready batches to be durable, and reports the completion to the Raft node. */
   #onPersisted(readys: readonly Ready[]): void {
     const token = lastPersistToken(readys)
     for (const { messagesAfterPersist } of readys) {

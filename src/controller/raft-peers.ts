@@ -26,7 +26,7 @@ const LOG_REPLICATION_MESSAGE_TYPES: ReadonlySet<Message['type']> = new Set([
 
 interface PeerConnection {
   readonly nodeId: NodeId
-  /** The open connection; null while connecting or backing off. */
+  /** Null while connecting or backing off. */
   connection: Connection | null
   /** Failures since the last successful connect. A closed connection counts as one. */
   failedAttempts: number

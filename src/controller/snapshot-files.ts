@@ -81,10 +81,8 @@ export class SnapshotFiles {
   }
 
   /**
-   * Writes a snapshot and resolves once it is durable. Calls for different snapshots may run concurrently.
-   * @param parts consumed lazily, so that a generator can encode between writes
-   * @returns the snapshot's bytes
-   * @throws VltavaError INVALID_REQUEST above SNAPSHOT_MAX_BYTES, or a file system error; only a temporary file remains
+   * Resolves with the snapshot's bytes once it is durable; a failed write leaves only a temporary file. `parts` is consumed
+   * lazily, so a generator can encode between writes. Different snapshots may be written concurrently.
    */
   async write(id: SnapshotId, parts: Iterable<Uint8Array>): Promise<Uint8Array> {
     const { fileSystem, path } = this.#options

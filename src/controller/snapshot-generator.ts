@@ -52,7 +52,7 @@ export class SnapshotGenerator {
     })
   }
 
-  /** Resets the byte and time counters, when a snapshot starts locally or arrives from the leader. */
+  /** Call when a snapshot starts locally or arrives from the leader. */
   restartInterval(): void {
     this.#bytesSinceSnapshot = 0
     this.#lastSnapshotAtMs = this.#options.clock.monotonicMs()

@@ -55,7 +55,7 @@ export function* accessRecordsOf({ users, acls, quotas }: AccessImage): Generato
     yield { type: 'quota-changed', entity, values: listedQuotaValues(values) }
 }
 
-/** Copies the byte fields: decoded bytes are views, which would pin a whole message or snapshot in memory. */
+/** Decoded bytes are views, which would pin a whole message or snapshot in memory. */
 function copyCredential({ salt, storedKey, serverKey, ...rest }: ScramCredential): ScramCredential {
   return {
     ...rest,

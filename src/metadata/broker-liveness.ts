@@ -33,7 +33,6 @@ export class BrokerLiveness {
     this.#settings = settings
   }
 
-  /** Starts a new session, when a broker registers or the controller becomes active. */
   track(broker: { readonly brokerId: NodeId; readonly brokerEpoch: BrokerEpoch }, nowMs: number): void {
     this.#sessions.set(broker.brokerId, {
       brokerEpoch: broker.brokerEpoch,

@@ -53,7 +53,7 @@ export interface BrokerImage {
 
 /** A partition reassignment in progress. Until it completes, the partition has both the original and the target replicas. */
 export interface Reassignment {
-  /** The replicas before the reassignment, in order. Cancelling restores them. */
+  /** The replicas before the reassignment; cancelling restores them. */
   readonly original: readonly NodeId[]
   /** The replicas after the reassignment, preferred leader first. */
   readonly target: readonly NodeId[]
@@ -113,8 +113,8 @@ export interface ClusterImage extends AccessImage {
   readonly topics: ReadonlyMap<TopicId, TopicImage>
   readonly topicIds: ReadonlyMap<TopicName, TopicId>
   /**
-   * The metadata offset at which each topic was deleted, oldest first, at most DELETED_TOPICS_MAX. Brokers delete data only on a
-   * committed deletion; this map tells a returning broker about deletions whose records were compacted into a snapshot.
+   * The metadata offset of each topic deletion, oldest first, at most DELETED_TOPICS_MAX. Brokers delete data only on a committed
+   * deletion, and a returning broker may find its record compacted into a snapshot.
    */
   readonly deletedTopics: ReadonlyMap<TopicId, MetadataOffset>
   /** Dynamic broker configs by node id; the key null holds the cluster-wide defaults. Nodes without overrides are absent. */

@@ -28,9 +28,8 @@ export function minIsrLookup(topic: TopicImage): (partition: PartitionImage) => 
 }
 
 /**
- * Computes the ELR and last known ELR after an ISR change. Both are empty at or above min.insync.replicas, since only ISR members
- * get new commits. Below it, a replica that leaves the ISR stays eligible.
- * @param change.distrusted replicas whose logs may lack committed records; they lose their eligibility
+ * The ELR and last known ELR after an ISR change. Both are empty at or above min.insync.replicas, since only ISR members get new
+ * commits. `distrusted` replicas may lack committed records and lose their eligibility.
  */
 export function computeElr(
   partition: PartitionImage,

@@ -108,7 +108,7 @@ export class ImageDraft {
     }
   }
 
-  /** Returns the new image. The draft must not be used afterwards. */
+  /** The draft must not be used afterwards. */
   finish(metadataOffset: MetadataOffset): ClusterImage {
     return {
       metadataOffset,

@@ -56,7 +56,7 @@ class ImageBuilder {
   readonly #deletedTopics = new Map<TopicId, MetadataOffset>()
   readonly #brokerConfigs = new Map<NodeId | null, ReadonlyMap<string, string>>()
   readonly #access = new AccessDraft()
-  /** The partitions read so far for the current topic. */
+  /** The partitions of the topic being read. */
   #partitions: PartitionImage[] = []
   #recordsCount = 0
   #hasEnded = false

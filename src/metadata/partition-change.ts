@@ -131,7 +131,6 @@ function changeAndFinishReassignment(
   return changeRecordIfDifferent(change, maybeCompleteReassignment(change, state))
 }
 
-/** Elects an ISR or ELR member as the leader and only member of the ISR. */
 function electAsOnlyIsrMember(change: PartitionChange, leader: NodeId): PartitionChanged | null {
   const { topic, partition, distrusted = [] } = change
   const isr = [leader]
@@ -255,7 +254,7 @@ export function sameOrder(a: readonly NodeId[], b: readonly NodeId[]): boolean {
   return a.length === b.length && a.every((brokerId, i) => brokerId === b[i])
 }
 
-/** Every partition of the cluster, in the order the topics were created. */
+/** In the order in which the topics were created. */
 export function* partitionsOf(image: ClusterImage): Iterable<TopicAndPartitionImage> {
   for (const topic of image.topics.values()) {
     for (const partition of topic.partitions) yield { topic, partition }

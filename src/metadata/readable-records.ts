@@ -29,7 +29,7 @@ interface VersionedRecordField {
   readonly without: unknown
 }
 
-/** The metadata version that introduced each cause kind, record type and record field. */
+/** The metadata version that introduced each cause kind, record type and field. */
 export interface FormatVersionIndex {
   readonly causes: ReadonlyMap<Cause['kind'], VersionedCauseKind>
   readonly records: ReadonlyMap<RecordType, number>
@@ -53,7 +53,6 @@ const FORMAT_VERSION_INDEX: FormatVersionIndex = buildFormatVersionIndex(
   METADATA_FORMAT_CHANGES satisfies readonly FormatChange[],
 )
 
-/** The lowest metadata version that can read this record. */
 export function metadataVersionNeeded(record: MetadataRecord, formats = FORMAT_VERSION_INDEX): number {
   const causeVersion = 'cause' in record ? (formats.causes.get(record.cause.kind)?.version ?? 0) : 0
   return Math.max(causeVersion, versionForTypeAndFields(record, formats))

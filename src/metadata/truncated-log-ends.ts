@@ -3,7 +3,6 @@
 // then the longest log wins (KIP-966, unclean recovery).
 import type { LeaderEpoch, NodeId, Offset } from '../model/ids.ts'
 
-/** The log end of an ELR member after crash recovery truncated its tail. */
 export interface TruncatedLogEnd {
   readonly brokerId: NodeId
   /** The leader epoch of the last remaining batch; -1 if the log is empty. */

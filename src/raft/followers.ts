@@ -62,7 +62,7 @@ export function addLearner(raft: RaftState, { from, directoryId }: ReceivedMessa
   followers.set(from, newProgress(raft, { directoryId, nextIndex: raft.log.last.index + 1 }))
 }
 
-/** A learner without a leader sends a join request to every node that might be the leader. */
+/** A learner without a leader asks every node that might be the leader. */
 export function sendJoinRequests(raft: RaftState): void {
   const { id: from, term } = raft
   for (const to of new Set([...raft.voters, ...raft.bootstrapNodeIds])) {

@@ -72,7 +72,6 @@ export class Progress {
     return this.#commitIndexSent < Math.min(commitIndex, this.#nextIndex - 1)
   }
 
-  /** The snapshot that is being sent; only in state snapshot. */
   get snapshotTransfer(): Readonly<SnapshotTransfer> {
     assert(this.#snapshotTransfer !== null, 'raft: no snapshot is being sent')
     return this.#snapshotTransfer
@@ -89,7 +88,7 @@ export class Progress {
     this.#snapshotTransfer!.sentAtMs = nowMs
   }
 
-  /** Records that the follower has the snapshot up to `position`. Ignores duplicates and responses for another snapshot. */
+  /** Ignores duplicate acknowledgements and those of another snapshot. */
   onChunkAcked(snapshotIndex: number, position: number): void {
     const transfer = this.#snapshotTransfer
     if (transfer === null || transfer.snapshot.index !== snapshotIndex || transfer.position === position)
@@ -129,7 +128,7 @@ export class Progress {
     return grew
   }
 
-  /** Records a rejected append after `prevIndex`; the logs may match at `candidateIndex`. Ignores stale rejections. */
+  /** The logs differ at `prevIndex` and may match at `candidateIndex`. Ignores stale rejections. */
   onAppendRejected(prevIndex: number, candidateIndex: number): void {
     if (prevIndex <= this.#matchIndex) return
     if (this.#state === 'replicate') {

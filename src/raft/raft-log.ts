@@ -175,7 +175,7 @@ export class RaftLog {
     this.#commitIndex = index
   }
 
-  /** Returns the entries not yet handed to storage, and marks them as written. */
+  /** Returns the entries not yet handed to storage. */
   takeUnwrittenEntries(): readonly Entry[] {
     const entries = this.#entries.slice(this.#arrayIndex(this.#writtenIndex + 1))
     this.#writtenIndex = this.last.index

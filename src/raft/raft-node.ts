@@ -94,7 +94,7 @@ export class RaftNode {
     return this.#raft.log.idBeforeFirstEntry.index + 1
   }
 
-  /** The last entry covered by the newest snapshot; 0 without a snapshot. */
+  /** 0 without a snapshot. */
   get snapshotIndex(): number {
     return this.#raft.log.snapshot?.index ?? 0
   }
@@ -118,7 +118,7 @@ export class RaftNode {
     return roleState.role === 'leader' ? (roleState.leaderTransfer?.to ?? null) : null
   }
 
-  /** Replication status of each follower; empty on a non-leader. */
+  /** Empty on a non-leader. */
   get followers(): readonly types.FollowerStatus[] {
     return this.role === 'leader' ? followerStatuses(this.#raft) : []
   }
@@ -198,7 +198,7 @@ export class RaftNode {
     return { kind: 'accepted', read: this.#lastReadId }
   }
 
-  /** Handles a closed connection. A follower that lost its leader campaigns immediately; a leader probes that follower again. */
+  /** A follower that lost its leader campaigns immediately; a leader probes the disconnected follower again. */
   onPeerDisconnected(peer: number, nowMs: number): void {
     const raft = this.#advanceTo(nowMs)
     if (raft.roleState.role === 'leader') {
@@ -213,8 +213,8 @@ export class RaftNode {
   }
 
   /**
-   * Handles a new connection. Without a known leader, a majority may just have become reachable (at startup, or when a network
-   * partition heals), so start a pre-vote early. Voters reject it if a leader is alive.
+   * Without a known leader, a new connection may mean that a majority just became reachable, so start a pre-vote early. Voters
+   * reject it if a leader is alive.
    */
   onPeerConnected(peer: number, nowMs: number): void {
     const raft = this.#advanceTo(nowMs)

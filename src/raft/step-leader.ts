@@ -11,7 +11,7 @@ import { becomeFollower } from './transitions.ts'
 /** The leader steps down after this many election timeouts without responses from a majority (CheckQuorum). */
 const CHECK_QUORUM_ELECTION_TIMEOUTS = 1.5
 
-/** Handles a response of the current term. Ignores senders that are not followers. */
+/** Handles a follower's response of the current term. */
 export function stepLeader(
   raft: RaftState,
   message: ReceivedMessageOf<'append-response' | 'heartbeat-response' | 'snapshot-response'>,

@@ -21,7 +21,6 @@ export function startLeaderTransfer(raft: RaftState, to: number): LeaderTransfer
   return { kind: 'started' }
 }
 
-/** Sends timeout-now once the target has the whole log. */
 export function advanceLeaderTransfer(raft: RaftState): void {
   const { leaderTransfer } = raft.leadership
   if (

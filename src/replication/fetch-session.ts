@@ -103,7 +103,7 @@ export class FetchSession<S> {
     return entry
   }
 
-  /** Marks a partition as changed (records, offsets, ISR or leader). */
+  /** Call when a partition's records, offsets, ISR or leader change. */
   markDirty(key: PartitionKey): void {
     const entry = this.#partitions.get(key)
     if (entry?.isActive !== true) return
@@ -139,7 +139,7 @@ export class FetchSession<S> {
     for (const entry of newer) this.#dirtyPartitions.add(entry)
   }
 
-  /** Records a high watermark that was sent in a notification rather than in a fetch response. */
+  /** For a high watermark sent in a notification rather than in a fetch response. */
   onHighWatermarkSent(key: PartitionKey, highWatermark: Offset): void {
     const entry = this.#partitions.get(key)
     if (entry !== undefined)

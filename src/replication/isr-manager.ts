@@ -1,5 +1,4 @@
-// Leader-side ISR management: which followers must have a record before it is committed, and which ISR changes to propose. See
-// isr.ts for the state machine and follower-progress.ts for the per-follower state.
+// Leader-side ISR management: which followers a commit waits for, and which ISR changes to propose (states in isr.ts).
 import { assert } from '../base/assert.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch } from '../model/ids.ts'
 import { ALL_HEALTHY, type FollowerHealth, type FollowerProgress, UNKNOWN } from './follower-progress.ts'
@@ -226,7 +225,7 @@ export class IsrManager {
     return !follower.hasBeenCaughtUp(leader, this.#lagTimeMaxMs)
   }
 
-  /** Describes why the follower cannot replicate at all (full disk or down); null if it is merely slow. */
+  /** Why the follower cannot replicate at all (full disk or down); null if it is merely slow. */
   #outageReason({ replicaId }: FollowerProgress, { nowMs }: LeaderPosition): string | null {
     if (this.#health.isDiskFull(replicaId)) return 'and its disk takes no records'
     // Count silence only since this leadership began: before that, the follower had no reason to fetch from this broker.
@@ -234,7 +233,7 @@ export class IsrManager {
     return silentMs > this.#health.silenceUntilDownMs ? `and silent for ${Math.round(silentMs)} ms` : null
   }
 
-  /** Whether the follower may join the ISR. Not with a full disk: it would be removed again immediately. */
+  /** A follower with a full disk would be removed from the ISR again immediately. */
   #mayJoin(follower: FollowerProgress, leader: LeaderPosition): boolean {
     return this.#eligibility.mayJoin(follower, leader) && !this.#health.isDiskFull(follower.replicaId)
   }

@@ -137,7 +137,7 @@ export class PartitionLeader {
     this.#logStartOffset = logStartOffset
   }
 
-  /** Handles a follower's fetch. An error or divergence does not advance its progress, but a newer broker epoch resets it. */
+  /** An error or divergence does not advance the follower's progress, but a newer broker epoch resets it. */
   followerFetched(fetch: FollowerFetch): FollowerFetchResult {
     const epochError = checkLeaderEpoch(fetch.currentLeaderEpoch, this.leaderEpoch)
     if (epochError !== null) return { kind: 'error', code: epochError }
@@ -154,7 +154,6 @@ export class PartitionLeader {
     return { kind: 'accepted', ...this.#update(this.#isrManager.proposeExpand(follower, this)) }
   }
 
-  /** Handles a follower's flush notification. Ignored if its leader epoch or broker epoch is not current. */
   followerFlushed(flush: FollowerFlush): LeaderUpdate {
     const follower = this.#followerOf(flush.replicaId)
     const isCurrent =
@@ -245,7 +244,7 @@ export class PartitionLeader {
     return this.#isrManager.isIdle(this, { mayBeUnsynced: this.#acksBeforeFsync })
   }
 
-  /** Returns the error for a produce request, or null if it may be appended. acks=all (-1) requires min.insync.replicas. */
+  /** Null if the produce request may be appended. acks=all (-1) requires min.insync.replicas. */
   checkProduce(acks: -1 | 0 | 1): 'NOT_ENOUGH_REPLICAS' | null {
     return acks === -1 && this.isBelowMinIsr ? 'NOT_ENOUGH_REPLICAS' : null
   }
@@ -356,7 +355,7 @@ export class PartitionLeader {
     return Math.min(this.#minInsyncReplicas, voters)
   }
 
-  /** The candidate high watermark: the lowest `replicatedOffset` among the replicas required for a commit. */
+  /** The candidate high watermark. */
   #minReplicatedOffset(): Offset {
     let lowest = this.#replicatedOffset
     for (const follower of this.#followers) {

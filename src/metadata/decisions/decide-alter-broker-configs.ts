@@ -1,4 +1,3 @@
-// Alters dynamic broker configs. Each node picks up the new values when it applies the metadata.
 import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { ClusterImage } from '../cluster-image.ts'

@@ -1,4 +1,4 @@
-// Creates a topic. The random topic id and placement are stored in the records, so applying them is deterministic (RAFT-33).
+// A new topic's random id and placement are stored in its records, so applying them is deterministic (RAFT-33).
 import { toBase64Url } from '../../base/bytes.ts'
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'

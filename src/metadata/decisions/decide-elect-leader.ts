@@ -87,7 +87,7 @@ export function decideElectLeaders(
   return { records, response: { metadataOffset, partitions } }
 }
 
-/** Elects each preferred replica that is active, in the ISR, and as healthy as the current leader. */
+/** Elects each preferred replica that is active, in the ISR, and as healthy as the leader. */
 export function decidePreferredLeaders(context: DecisionContext, health: BrokerHealth): Decision<null> {
   const records: MetadataRecord[] = []
   const cause = causeOf(context, 'preferred-leader', 'the preferred replica is in sync again')
@@ -196,7 +196,6 @@ function electUncleanly(
   return { record: electUnclean({ ...target, cause }, leader) }
 }
 
-/** Explains why a replica cannot be elected cleanly, with the remedy; null if it can. */
 function reasonReplicaIsUnelectable(
   image: ClusterImage,
   partition: PartitionImage,

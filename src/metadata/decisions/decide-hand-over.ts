@@ -17,8 +17,8 @@ import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 const HANDOVERS_PER_BATCH_MAX = 1_000
 
 /**
- * Skips the scan for leaders that cannot commit if the last scan found none and neither the metadata nor the broker health has
- * changed. The scan would otherwise run on every heartbeat, and a network or disk failure can last for days.
+ * Skips the scan for leaders that cannot commit while neither metadata nor broker health has changed since it last found none. It
+ * would otherwise run on every heartbeat, and a network or disk failure can last for days.
  */
 export class LeaderHandover {
   readonly #health: BrokerHealth

@@ -1,4 +1,4 @@
-// Handles a broker heartbeat. Most produce no records; others unfence the broker, report failed logs, or request a shutdown.
+// Most broker heartbeats produce no records; others unfence the broker, report failed logs, or request a shutdown.
 import { VltavaError } from '../../model/errors.ts'
 import {
   type BrokerEpoch,

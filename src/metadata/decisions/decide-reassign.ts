@@ -204,7 +204,7 @@ function invalidAssignmentReason(
   return null
 }
 
-/** Validates a target broker. An existing replica may be down; the reassignment then completes when it returns. */
+/** A broker that already has the replica may be down; the reassignment then completes when it returns. */
 function invalidTargetBrokerReason(
   { image, replicasMax }: DecisionContext,
   replica: {

@@ -57,10 +57,7 @@ function findPartition({ image }: DecisionContext, request: ChangeReplicaRole): 
   throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', noSuchPartitionMessage(topic, request.partition))
 }
 
-/**
- * Makes an observer a regular replica, which joins the ISR once it has caught up. If that raises the effective
- * min.insync.replicas, the ELR is cleared, as for a config change.
- */
+/** A promoted observer joins the ISR once it has caught up. If the effective min.insync.replicas rises, the ELR is cleared. */
 function promoteObserver(
   context: DecisionContext,
   target: TopicAndPartitionImage,
@@ -76,10 +73,7 @@ function promoteObserver(
   return unconditionalChangeRecord({ ...target, cause }, { ...partition, ...eligible, observers })
 }
 
-/**
- * Makes a regular replica an observer, which leaves the ISR immediately. The remaining ISR must still satisfy the effective
- * min.insync.replicas from before the change.
- */
+/** A demoted replica leaves the ISR at once. The rest must still satisfy the previous effective min.insync.replicas. */
 function demoteToObserver(
   context: DecisionContext,
   target: TopicAndPartitionImage,

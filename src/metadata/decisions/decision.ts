@@ -57,7 +57,7 @@ export function decisionOf(
   return { records, response: { metadataOffset: records.length === 0 ? image.metadataOffset : nextOffset } }
 }
 
-/** Builds a record's `cause` field: why this controller made the change, and when. */
+/** Why this controller made a change, and when. */
 export function causeOf(context: DecisionContext, kind: Cause['kind'], detail: string): Cause {
   return {
     kind,

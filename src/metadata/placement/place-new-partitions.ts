@@ -14,7 +14,7 @@ export interface NewPartitions {
   readonly firstPartitionReplicas: readonly NodeId[] | null
 }
 
-/** Returns each partition's replica list. The first replica is the preferred leader, which may be a fenced broker. */
+/** Each partition's replicas. The first is the preferred leader, which may be a fenced broker. */
 export function placeNewPartitions(
   image: ClusterImage,
   { partitions, replicasCount, firstPartitionReplicas }: NewPartitions,

@@ -27,7 +27,6 @@ export interface RoundRobinStart {
   readonly distance: number
 }
 
-/** The brokers in round-robin order. */
 export interface BrokerRing {
   readonly brokers: readonly NodeId[]
   /** Each broker's rack number, from 0; all 0 if any broker has no rack. */

@@ -54,7 +54,7 @@ export function decideDeleteAcls(
 
 /** Maps each matching ACL to the index of the first filter that matches it. */
 function matchAcls(acls: ReadonlyMap<string, Acl>, filters: readonly AclQuery[]): ReadonlyMap<Acl, number> {
-  // Parse each stored certificate subject once, regardless of the number of filters.
+  // Parse each stored certificate subject once, not once per filter.
   const hasSubjectFilter = filters.some(({ principal }) => principal?.includes('='))
   const principals = new PrincipalIndex(
     hasSubjectFilter ? [...acls.values()].map(({ principal }) => principal) : [],

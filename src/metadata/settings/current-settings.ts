@@ -101,7 +101,6 @@ export class CurrentSettings {
     const before = DYNAMIC_SETTING_NAMES.map((name) => this.value(name))
     const dynamicOverrides = new Map<NodeSettingName, CurrentSetting & { readonly value: number }>()
     const ignored: IgnoredSetting[] = []
-    // Per-node dynamic configs override the cluster-wide ones.
     const levels = [
       { nodeId: null, source: 'all-brokers' },
       { nodeId: this.#staticSettings.integers['node.id'], source: 'broker' },
