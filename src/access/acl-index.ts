@@ -36,9 +36,9 @@ const UNMATCHED_SUFFIX = '\n'
 export class AclIndex {
   readonly #acls = new Map<string, Acl[]>()
   readonly #byResource = new Map<string, Partial<Record<AclResource, ResourceAcls>>>()
-  /** Matches certificate subjects to ACL principals. Built on the first request that needs it. */
+  /** Matches certificate subjects to ACL principals. Built on first use. */
   #principals: PrincipalIndex | null = null
-  /** Caches the ACL principals that match each certificate subject, to avoid parsing it on every request. */
+  /** Caches the ACL principals that match each certificate subject. */
   readonly #principalsBySubject = new Map<string, readonly string[]>()
 
   constructor(acls: Iterable<Acl>) {
@@ -59,7 +59,7 @@ export class AclIndex {
     return (verdict.allowed & ~verdict.denied & OPERATION_BITS[operation]) !== 0
   }
 
-  /** Also considers resources that do not exist. */
+  /** Whether the ACLs allow the operation on some resource name, even one that does not exist. */
   allowsAnyResource(requester: Requester, operation: Operation, resource: AclResource): boolean {
     const grants = (acl: Acl): boolean =>
       acl.resource === resource &&

@@ -16,10 +16,7 @@ export class QuotaBudgets {
     return this.#budgets.size
   }
 
-  /**
-   * Returns the token bucket for a quota. Do not cache it: it may be evicted.
-   * @param share the client's quota, whose `value` is a rate per second
-   */
+  /** Returns the token bucket for a quota, whose `value` is a rate per second. Do not keep the bucket: it may be evicted. */
   bucketFor(share: ResolvedQuota, nowMs: number): ThrottleBudget {
     const budget = this.#budgets.get(share.key) ?? this.#add(share, nowMs)
     budget.setRate(Math.max(1, share.value), nowMs)

@@ -1,14 +1,11 @@
 import { PrincipalIndex } from '../model/principal-matching.ts'
 import type { Quota } from '../model/quotas.ts'
 
-/**
- * Maps a user to the names that its quotas may be stored under, as a certificate subject has several spellings. All connections
- * of a node share one index.
- */
+/** Finds the names that a user's quotas may be stored under, as a certificate subject has several spellings. */
 export class QuotaUserNameResolver {
   #cachedIndex: { readonly quotas: ReadonlyMap<string, Quota>; readonly index: PrincipalIndex } | null = null
 
-  /** @returns the user's own name first, then other spellings of its certificate subject */
+  /** The user's own name first, then other spellings of its certificate subject. */
   userNameSpellings(user: string, quotas: ReadonlyMap<string, Quota>): readonly string[] {
     if (!user.includes('=')) return [user]
     if (this.#cachedIndex?.quotas !== quotas) {

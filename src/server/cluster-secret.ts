@@ -33,7 +33,7 @@ export function readClusterSecret({ texts, secretSource = '' }: NodeConfig, log:
   return secret
 }
 
-/** Reads a secret file as a node does, for CLI authentication. @throws VltavaError INVALID_CONFIG */
+/** Reads a cluster secret file as a node does, for CLI authentication. */
 export function loadSecretFile(path: string, source: string): Uint8Array {
   return checkedSecret(readSecretFile(path, source), `${source}: ${path}`)
 }

@@ -26,10 +26,7 @@ const YAML_ERROR_MESSAGES: Readonly<Partial<Record<ErrorCode, string>>> = {
   MULTIPLE_DOCS: 'a second document begins here; keep one',
 }
 
-/**
- * `log: { dir: /data }` is the same as `log.dir: /data`.
- * @throws VltavaError INVALID_CONFIG naming the file, line and problem.
- */
+/** Reads a YAML config file, in which `log: { dir: /data }` is the same as `log.dir: /data`. Throws INVALID_CONFIG. */
 export async function readConfigFile(path: string): Promise<ConfigFile> {
   let bytes: Uint8Array
   try {

@@ -27,7 +27,7 @@ export function invalidSetting(source: string, problem: string): VltavaError {
   return new VltavaError('INVALID_CONFIG', `${source}: ${problem}`)
 }
 
-/** Validates the argument's shape for plain JavaScript callers. @throws VltavaError INVALID_ARGUMENT */
+/** Validates the argument's shape for plain JavaScript callers. */
 export function checkSources(sources: ConfigSources): void {
   const isObject = (value: unknown): boolean => typeof value === 'object' && value !== null
   const { flags, environment, file } = isObject(sources) ? sources : ({} as Partial<ConfigSources>)
@@ -44,9 +44,8 @@ export function fileLocation(file: NonNullable<ConfigSources['file']>, name: str
 }
 
 /**
- * An empty value counts as unset in every source: Compose files write `${HOST:-}`, and an empty host would listen on all
- * addresses.
- * @throws VltavaError INVALID_CONFIG for an empty voter list, which would make the node form a cluster of its own.
+ * An empty value counts as unset: Compose files write `${HOST:-}`, and an empty host would listen on all addresses. An empty
+ * voter list throws instead, because the node would form a cluster of its own.
  */
 export function resolveValue(name: NodeSettingName, sources: ConfigSources): SourcedValue | null {
   for (const given of suppliedValues(name, sources)) {
@@ -63,8 +62,8 @@ export function isSecretName(name: NodeSettingName): name is SecretName {
 }
 
 /**
- * Finds the cluster secret in the source with the highest precedence; within a source, `cluster.secret.file` wins.
- * @throws VltavaError INVALID_CONFIG if only empty values are set, since the node would generate a random secret.
+ * Finds the cluster secret in the source with the highest precedence; within a source, `cluster.secret.file` wins. Throws if only
+ * empty values are set, since the node would generate a random secret.
  */
 export function resolveSecret(sources: ConfigSources): (SourcedValue & { readonly name: SecretName }) | null {
   const names = ['cluster.secret.file', 'cluster.secret'] as const

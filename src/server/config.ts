@@ -172,17 +172,14 @@ function checkSettingConflicts(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers
 
 const PATH_SETTINGS = ['log.dir', 'cluster.secret.file', ...Object.values(TLS_FILE_SETTINGS)] as const
 
-/** Expands `~` in paths. Shells do not expand it in files, variables and `--name=~/x`. */
+/** Shells do not expand `~` in config files, environment variables and `--name=~/x`. */
 function withTildesExpanded(config: NodeConfig): NodeConfig {
   const texts = { ...config.texts }
   for (const name of PATH_SETTINGS) texts[name] = texts[name] === null ? null : expandTilde(texts[name], name)
   return { ...config, texts }
 }
 
-/**
- * Expands `~`, unless a path with that literal name exists: release 0.1.0 put its data there.
- * @throws VltavaError INVALID_CONFIG for `~user`.
- */
+/** Expands `~`, unless a path with that literal name exists: release 0.1.0 put its data there. Rejects `~user`. */
 export function expandTilde(path: string, source: string): string {
   if (!path.startsWith('~') || existsSync(path)) return path
   if (path === '~' || /^~[/\\]/.test(path)) return homedir() + path.slice(1)

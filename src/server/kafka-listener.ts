@@ -24,7 +24,7 @@ export interface KafkaListener extends Listener {
   serve(broker: BrokerNode): void
 }
 
-/** Returns null if disabled. @throws VltavaError INVALID_ARGUMENT (port in use), INVALID_CONFIG */
+/** Returns null if the Kafka listener is disabled. Throws INVALID_ARGUMENT if the port is in use. */
 export async function listenForKafka(
   options: KafkaListenerOptions,
   native: AdvertisedUrl,

@@ -42,7 +42,10 @@ export interface Environment {
   readonly tuneHeap?: () => Timer
 }
 
-/** Creates the production environment. @param logger from `createLogger`, or any logger that `createClient` accepts. */
+/**
+ * Creates the production environment.
+ * @param logger from `createLogger`, or any logger that `createClient` accepts.
+ */
 export function createNodeEnvironment(logger: Logger): Environment {
   const log = toLog(logger)
   const clock = createNodeClock()

@@ -49,7 +49,7 @@ export class PeerConnections {
     })
   }
 
-  /** `url` is the advertised address, used if none is configured. @throws VltavaError CONNECTION_FAILED, handshake errors */
+  /** `url` is the advertised address, used if none is configured. Rejects with CONNECTION_FAILED or a handshake error. */
   connect(nodeId: NodeId, url: string | null = null): Promise<Connection> {
     if (this.#closeAbortController.signal.aborted)
       return Promise.reject(new VltavaError('SHUTTING_DOWN', 'The node is stopping.'))
@@ -66,10 +66,7 @@ export class PeerConnections {
     return dialling
   }
 
-  /**
-   * Opens a connection that is relayed through another, already connected node. It is not shared; the caller closes it.
-   * @throws VltavaError CONNECTION_FAILED, or a handshake error.
-   */
+  /** Opens a connection that is relayed through another, already connected node. It is not shared; the caller closes it. */
   async connectVia(nodeId: NodeId, viaNodeId: NodeId): Promise<Connection> {
     const carrier = this.#connections.get(viaNodeId)
     if (carrier === undefined || [nodeId, viaNodeId].includes(this.#options.nodeId))

@@ -4,10 +4,10 @@ import { splitFileDescriptorLimit } from '../model/file-descriptor-limits.ts'
 import { budgetBytes } from '../model/memory-budgets.ts'
 import { LOG_DIRECTORY_SETTINGS_DEFAULT, type LogDirectorySettings } from '../storage/log-directory.ts'
 
-/** After this, a broker tries another controller. */
+/** After this timeout, a broker tries another controller. */
 const CONTROLLER_REQUEST_TIMEOUT_MS = 2_000
 
-/** The heartbeat timeout is the session timeout divided by this. */
+/** A broker heartbeat times out after at most the session timeout divided by this. */
 const HEARTBEATS_PER_SESSION = 4
 
 export function brokerSettings(current: CurrentSettings): BrokerSettings {

@@ -17,7 +17,7 @@ export interface SecuredNetwork {
   stop(): void
 }
 
-/** Returns null for a simulated network. @throws VltavaError INVALID_CONFIG */
+/** Returns null for a simulated network. */
 export async function secureNetwork(
   environment: Environment,
   config: NodeConfig,

@@ -20,7 +20,7 @@ export interface Action<Target = void> {
 
 export type TopicRef = string | { readonly topicId: TopicId }
 
-/** Checks whether the caller has the permission that an API requires on one resource. */
+/** Returns null if the caller has the API's required permission on the target, else the error. */
 export type PermissionCheck<Target = TopicRef> = (target: Target) => WireError | null
 
 export const ACTIONS = {

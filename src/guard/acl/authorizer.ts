@@ -22,7 +22,7 @@ export class Authorizer implements AclSource {
   readonly audit: AuditLog
   readonly #metadata: MetadataCache
   readonly #superUserIndex: PrincipalIndex
-  /** Caches whether a certificate subject is a super user, to avoid parsing it per request. */
+  /** Caches whether a certificate subject is a super user. */
   readonly #superUserCache = new Map<string, boolean>()
   readonly #hostByCaller = new WeakMap<Caller, string>()
   #aclCache: { readonly acls: ClusterImage['acls']; readonly index: AclIndex } | null = null
@@ -35,7 +35,7 @@ export class Authorizer implements AclSource {
     this.#metadata = options.metadata
   }
 
-  /** @throws VltavaError BROKER_FENCED (retriable) until the metadata is loaded (SEC-38) */
+  /** Throws the retriable BROKER_FENCED until the metadata is loaded (SEC-38). */
   get image(): ClusterImage {
     const { image } = this.#metadata
     if (image !== null) return image

@@ -80,7 +80,7 @@ export function splitByTopic<Entry extends { readonly topicId: TopicId }>(
   }
 }
 
-/** Allows or denies each partition separately. @param blank the other response fields of a denied partition */
+/** Allows or denies each partition separately. A denied partition's response is `blank` plus the error. */
 export function authorizePartitions<
   Request extends { readonly partitions: readonly { readonly topicId: TopicId }[] },
   Result,

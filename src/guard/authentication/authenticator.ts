@@ -86,7 +86,7 @@ export class Authenticator {
     return `${cause}. This connection can use ${offered.join(', ') || 'none'}.`
   }
 
-  /** Handles the first SASL message. @throws VltavaError SASL_AUTHENTICATION_FAILED, or a retriable error */
+  /** Handles the first SASL message. Throws SASL_AUTHENTICATION_FAILED or a retriable error. */
   async beginSaslExchange(attempt: LoginAttempt, message: string): Promise<SaslStepResult> {
     const { mechanism, tls } = attempt
     const bearer = mechanism === 'OAUTHBEARER' ? readBearer(message) : null

@@ -7,9 +7,7 @@ import type { MetadataCache } from '../common/metadata-cache.ts'
 
 /** Failed logins within this window share one controller request. Equals Kafka's connection.failed.authentication.delay.ms. */
 const FAILED_LOGIN_BATCH_DELAY_MS = 100
-/**
- * Applies twice: to fetching the controller's commit offset, and to replaying metadata up to it. Both fit in the login timeout.
- */
+/** Limits fetching the controller's commit offset, and again replaying up to it. Twice this fits in the login timeout. */
 const CATCH_UP_TIMEOUT_MS = 1_500
 
 export type FetchCommitOffset = (timeoutMs: number) => Promise<MetadataOffset>
@@ -30,7 +28,7 @@ export class MetadataCatchUp {
     metadata.onImage((image) => this.#metadataOffsetWaiters.advanceTo(image.metadataOffset))
   }
 
-  /** Resolves once the node has all metadata committed before this call. @throws VltavaError LOGIN_UNAVAILABLE */
+  /** Resolves once the node has all metadata committed before this call, or rejects with LOGIN_UNAVAILABLE. */
   async run(): Promise<void> {
     this.#pendingCatchUp ??= this.#catchUpWithController()
     if (await this.#pendingCatchUp) return

@@ -31,7 +31,7 @@ export class LoginExpiryMonitor {
     metadata.onImage((image) => this.#onImage(image))
   }
 
-  /** @throws VltavaError LOGIN_UNAVAILABLE if the password changed during authentication */
+  /** Throws LOGIN_UNAVAILABLE if the password changed during authentication. */
   watch(grant: LoginGrant, onEnd: (reason: string) => void): LoginLifetime {
     if (isRevoked(grant, this.#metadata.image)) throw usersChangedError()
     const watched: MonitoredLogin = { grant, onEnd, timer: null }

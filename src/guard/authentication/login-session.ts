@@ -57,7 +57,7 @@ export class LoginSession {
     return this.#grant
   }
 
-  /** Authenticates by client certificate, or else as anonymous. @throws VltavaError SASL_AUTHENTICATION_FAILED */
+  /** Authenticates by client certificate, or else as anonymous. Throws SASL_AUTHENTICATION_FAILED. */
   authenticateWithoutSasl(): void {
     const { connection, protocol } = this.#options
     const grant = certificateGrant(connection.tls, this.#authenticator.clock.wallMs())
@@ -68,7 +68,7 @@ export class LoginSession {
       throw this.reject('none', `This cluster needs a login. ${LOGIN_HINTS[protocol]}`)
   }
 
-  /** Handles one (re-)authentication message. @throws VltavaError SASL_AUTHENTICATION_FAILED, or a retriable error */
+  /** Handles one (re-)authentication message. Throws SASL_AUTHENTICATION_FAILED or a retriable error. */
   async handleSaslMessage(mechanism: string, message: string): Promise<SaslReply> {
     const inProgress = this.#saslExchangeInProgress
     const attempt = inProgress?.attempt ?? this.#newAttempt(mechanism)
@@ -92,9 +92,7 @@ export class LoginSession {
     }
   }
 
-  /**
-   * Awaits a request that alters users. If it revokes the caller's own login, permissions end at once but the response is sent.
-   */
+  /** Awaits a request that alters users. If it revokes the caller's login, permissions end at once but the response is sent. */
   async whileChangingUsers<T>(change: T | Promise<T>): Promise<T> {
     this.#pendingUserChanges++
     try {
@@ -106,7 +104,7 @@ export class LoginSession {
     }
   }
 
-  /** Audits a failed login. @returns the error for the client */
+  /** Audits a failed login and returns the error for the client. */
   reject(mechanism: string, detail: string): VltavaError {
     const error = authenticationFailed(detail)
     this.#authenticator.auditFailure(
@@ -129,7 +127,7 @@ export class LoginSession {
     return { protocol, remoteAddress, tls: connection.tls, mechanism, user: null }
   }
 
-  /** @returns the remaining lifetime in ms */
+  /** Returns the login's remaining lifetime in ms; null if unlimited. */
   #applyGrant(grant: LoginGrant): number | null {
     const { connection } = this.#options
     if (this.#grant !== null && connection.login.principal !== grant.login.principal) {

@@ -5,12 +5,12 @@ import type { Cpu, Mac } from '../../base/cpu.ts'
 import type { ClusterId } from '../../model/ids.ts'
 import type { Scope } from '../../model/login.ts'
 
-/** {"alg":"HS256","kid":"vltava.v1"} */
+/** The JWT header {"alg":"HS256","kid":"vltava.v1"} in base64url. */
 const HEADER = 'eyJhbGciOiJIUzI1NiIsImtpZCI6InZsdGF2YS52MSJ9'
 
 export interface Claims {
   readonly sub: string
-  /** Unix time in seconds. */
+  /** Expiry as Unix time in seconds. */
   readonly exp: number
   /** Absent, like `scopes`, only in the super user tokens that operators sign with the cluster secret. */
   readonly aud?: ClusterId
@@ -49,7 +49,7 @@ export class TokenSigner {
     return this.#withSignature(toBase64Url(this.#cpu.encodeUtf8(JSON.stringify(claims))))
   }
 
-  /** @returns null unless the token was signed with the cluster secret */
+  /** Returns null unless the token was signed with the cluster secret. */
   verify(token: string): Claims | null {
     const cpu = this.#cpu
     const [, body = ''] = token.split('.', 2)

@@ -11,7 +11,7 @@ import type { MetadataCache } from '../common/metadata-cache.ts'
 import { type LoginGrant, requireImage } from './grant.ts'
 import { isClusterToken, TokenSigner } from './token-signer.ts'
 
-/** @throws VltavaError SASL_AUTHENTICATION_FAILED, LOGIN_UNAVAILABLE */
+/** Verifies an identity provider's JWT. Throws SASL_AUTHENTICATION_FAILED or LOGIN_UNAVAILABLE. */
 export type CheckJwt = (token: string) => Promise<{ readonly user: string; readonly expiresAtMs: number }>
 
 export interface TokensOptions {
@@ -32,9 +32,7 @@ export class Tokens {
     this.#signer = new TokenSigner(options.environment, options.secret)
   }
 
-  /**
-   * Issues an auth token that expires no later than its creator's session. @throws VltavaError INVALID_REQUEST, LOGIN_UNAVAILABLE
-   */
+  /** Issues an auth token that expires no later than its creator's session. */
   create(
     creator: LoginGrant,
     { scopes, lifetimeMs }: RequestOf<typeof createToken>,

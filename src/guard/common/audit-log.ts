@@ -6,7 +6,7 @@ const LINES_PER_INTERVAL_MAX = 20
 /** Per-address limit, so that a flood from one IP cannot hide other events. */
 const LINES_PER_ADDRESS_MAX = 5
 const RATE_LIMIT_INTERVAL_MS = 10_000
-/** Logged strings are truncated to this, which fits any topic name. */
+/** Logged strings are truncated to this length, which fits any topic name. */
 const STRING_MAX_LENGTH = 300
 
 interface AuditEvent {

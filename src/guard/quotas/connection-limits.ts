@@ -44,10 +44,7 @@ export class ConnectionLimits {
     return this.#creationRateLimits(ip, nowMs).every(([, budget]) => budget.waitMs(nowMs) === 0)
   }
 
-  /**
-   * Counts a connection until it closes. A rejected one does not count towards the creation rate. @returns the error if over a
-   * limit
-   */
+  /** Counts a connection until it closes, or returns an error if it is over a limit, without charging the creation rate. */
   add(connection: Closable, ip: string): VltavaError | null {
     const { clock, settings } = this.#options
     const open = this.#openCountByAddress.get(ip) ?? 0
@@ -67,7 +64,7 @@ export class ConnectionLimits {
     return null
   }
 
-  /** Anonymous clients and the operator are exempt from the per-user limit. @returns the error if over it */
+  /** Returns an error if over the per-user connection limit. Anonymous clients and the operator are exempt. */
   addForUser(connection: Closable, ip: string, { principal, scopes }: Login): VltavaError | null {
     if (principal === ANONYMOUS_PRINCIPAL || (principal === OPERATOR_PRINCIPAL && scopes === null))
       return null

@@ -90,7 +90,7 @@ export class DelayedRequests {
     request.onRelease(expired, waitedMs)
   }
 
-  /** Delayed requests are dropped later, when their connections close. */
+  /** Stops polling. Delayed requests are dropped when their connections close. */
   stop(): void {
     this.#isStopped = true
     this.#timer?.cancel()
@@ -127,7 +127,7 @@ export class DelayedRequests {
     this.#schedulePoll()
   }
 
-  /** Records which quota buckets the request waits for. @returns whether any delayed request waits for one of its buckets */
+  /** Records which quota buckets the request waits for. Returns whether any delayed request waits for one of its buckets. */
   #trackQuotaContention({ account, usage }: DelayedRequest): boolean {
     const shares = account.quotasFor(usage)
     for (const share of shares)

@@ -41,7 +41,7 @@ export class NativeQuotas implements QuotaEnforcer {
     return client !== null && this.#quotas.isOn ? client.throttler.recordResponse(call, response.payload) : 0
   }
 
-  /** @returns null if the connection is closed or was rejected */
+  /** Returns null if the connection is closed or was rejected. */
   #clientState(call: MeteredCall): ClientState | null {
     const { connection } = call
     const { principal } = connection.login

@@ -62,7 +62,7 @@ export class NativeThrottler {
     else this.#delay(queue, throttled)
   }
 
-  /** Charges fetched bytes. @returns the response's throttle time */
+  /** Charges fetched bytes, and returns the response's throttle time. */
   recordResponse(call: MeteredCall, payload: readonly Uint8Array[] = []): number {
     const quota = quotaClassOfCall(call)
     if (quotaUsage(quota) === 'fetch')
@@ -96,10 +96,7 @@ export class NativeThrottler {
     })
   }
 
-  /**
-   * Delays an acks=0 produce, which cannot be rejected. If memory runs out despite pausing the socket, the oldest are served
-   * early.
-   */
+  /** Delays an acks=0 produce, which cannot be rejected. If memory runs out anyway, the oldest are served early. */
   #delayOneWay(queue: DelayQueue, throttled: ThrottledCall): void {
     const { delayedRequests, delayedRequestsMaxBytes } = this.#quotas
     this.#delay(queue, throttled)

@@ -51,7 +51,7 @@ export class QuotaManager {
   }
 }
 
-/** How long a request may be delayed. @param limitMs the protocol's own limit for it */
+/** How long a request may be delayed, given the protocol's own limit for it. */
 export function maxDelayMs(quota: QuotaClass, request: unknown, limitMs: number): number {
   if (quota === 'priority') return PRIORITY_REQUEST_DELAY_MAX_MS
   if (quota !== 'fetch') return limitMs

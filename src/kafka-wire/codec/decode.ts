@@ -19,7 +19,6 @@ export class Decoder {
   #elementsAllowedLeft: number
   #fieldName = ''
 
-  /** @param subject names the message in errors */
   constructor(
     bytes: Uint8Array,
     start: number,

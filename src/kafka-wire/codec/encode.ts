@@ -177,7 +177,7 @@ export class Encoder {
     this.#bytes.set(bytes, at)
   }
 
-  /** May reallocate `#bytes`. @returns the start of the reserved range */
+  /** Returns the start of the reserved range. May reallocate `#bytes`. */
   #reserve(length: number): number {
     const start = this.#position
     this.#position += length

@@ -50,7 +50,7 @@ export type Struct<F extends Fields> = Field<
   { readonly [Name in keyof F]?: Encodable<F[Name]> | undefined }
 >
 
-/** A version number that is never reached: greater than any int16. */
+/** Greater than any API version, which is an int16. */
 export const UNREACHABLE_VERSION = 0x8000
 /** The all-zero UUID, which means "no id" in Kafka. */
 export const NO_UUID = 'AAAAAAAAAAAAAAAAAAAAAA'

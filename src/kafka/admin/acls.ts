@@ -73,10 +73,7 @@ export async function handleDeleteAcls(
   return { filterResults }
 }
 
-/**
- * Sends ACL changes to the controller in batches, since each request costs a Raft commit. An invalid one fails alone.
- * @param translate returns null to skip an entry
- */
+/** Sends ACL changes in batches, as each costs a Raft commit. An invalid entry fails alone; one translated to null is skipped. */
 async function processInBatches<Entry, Native, Result>(
   entries: readonly Entry[],
   translate: (entry: Entry) => Native | null,

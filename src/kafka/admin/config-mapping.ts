@@ -135,9 +135,7 @@ function configTypeName(resource: Resource, name: string): keyof typeof CONFIG_T
   }
 }
 
-/**
- * Drops changes to Kafka configs that Vltava only emulates; the controller validates the rest. @throws VltavaError INVALID_CONFIG
- */
+/** Drops valid changes to fixed-value configs, and throws INVALID_CONFIG for invalid ones. The controller validates the rest. */
 export function toNativeConfigChanges<Change extends ConfigChange>(
   resource: Resource,
   changes: readonly Change[],

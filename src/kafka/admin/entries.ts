@@ -30,7 +30,7 @@ export const TOO_MANY_ENTRIES: EntryResult = {
   errorMessage: `A request takes ${KAFKA_ADMIN_ENTRIES_MAX} entries; send the rest in another.`,
 }
 
-/** @param error a thrown value, a native wire error, or null for success */
+/** Converts a thrown value, a native wire error, or null (success) to Kafka's error fields. */
 export function toEntryResult(error: unknown): EntryResult {
   return error === null ? SUCCESS : toKafkaError(error, 'admin')
 }
@@ -107,7 +107,7 @@ export function requirePartition(
   throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', noSuchPartitionMessage(topic, partitionIndex))
 }
 
-/** A null list selects all partitions. */
+/** A null topic list selects all partitions. */
 export function partitionFilter(
   topics: readonly { readonly topic: string; readonly partitions: readonly number[] }[] | null,
 ): (topic: string, partitionIndex: number) => boolean {
@@ -119,7 +119,7 @@ export function partitionFilter(
   return (topic, partitionIndex) => wanted.get(topic)?.has(partitionIndex) ?? false
 }
 
-/** Node 20 lacks Map.groupBy. */
+/** Like Map.groupBy, which Node 20 lacks. */
 export function groupBy<T>(items: readonly T[], keyOf: (item: T) => string): Map<string, T[]> {
   const groups = new Map<string, T[]>()
   for (const item of items) {

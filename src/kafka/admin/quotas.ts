@@ -65,10 +65,7 @@ export async function handleAlterQuotas(
   return { entries }
 }
 
-/**
- * A quota entity must match every filter component, and with `strict` have no others. As in Kafka, `any` includes the default
- * entity.
- */
+/** A quota must match every filter component, and with `strict` have no others. As in Kafka, `any` matches the default. */
 function toQuotaFilter({ components, strict }: RequestOf<DescribeQuotasApi>): (quota: Quota) => boolean {
   const hasNames = quotaMatcher(
     toEntity(components, ({ matchType, match }) => {

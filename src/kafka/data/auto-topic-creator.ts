@@ -20,7 +20,7 @@ export class AutoTopicCreator {
     this.#warnings = new RateLimitedLog(broker.environment)
   }
 
-  /** @returns the error code to use if the topic is still missing afterwards */
+  /** Returns the error code to report if the topic is still missing afterwards. */
   create(name: string): number | Promise<number> {
     if (!this.#pendingCreations.has(name) && this.#pendingCreations.size < KAFKA_AUTO_CREATES_MAX)
       this.#pendingCreations.set(

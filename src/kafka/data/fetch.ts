@@ -75,7 +75,7 @@ export async function handleFetch(broker: BrokerServices, call: Call): Promise<R
   return { responses, nodeEndpoints: scope.hints.nodeEndpoints }
 }
 
-/** @returns the position to read from, or an error code */
+/** Returns what to read from the partition, or a Kafka error code. */
 function preparePartitionRead(
   scope: FetchContext,
   topic: TopicImage | null,
@@ -105,7 +105,7 @@ function preparePartitionRead(
   }
 }
 
-/** See KIP-392 (fetch from follower). */
+/** For fetching from the closest replica (KIP-392). */
 function isrInClientRack({ broker, call }: FetchContext, { isr }: PartitionImage): readonly NodeId[] {
   const { rackId } = call.request
   return rackId === ''

@@ -8,7 +8,7 @@ import type { BatchSequence } from '../../record/batch-sequence.ts'
 export class PendingSequences {
   readonly #earliestUnappendedBatches = new Map<string, BatchSequence>()
 
-  /** @returns whether an earlier batch of the same producer is still pending */
+  /** Returns whether an earlier batch of the same producer is still pending. */
   track(partition: string, batch: BatchSequence): boolean {
     const pending = this.#earliestUnappendedBatches.get(partition)
     const isSameProducer =

@@ -97,7 +97,7 @@ async function produce(context: ProduceContext): Promise<Response | null> {
   return acks === 0 ? null : { responses, nodeEndpoints: hints.nodeEndpoints }
 }
 
-/** @throws VltavaError with acks=0, where closing the connection is the only way to report an error */
+/** Throws with acks=0, where closing the connection is the only way to report an error. */
 function failedAppend(error: KafkaError, acks: number): KafkaError & { readonly baseOffset: number } {
   if (acks !== 0) return { ...error, baseOffset: -1 }
   throw new VltavaError('INVALID_REQUEST', `A produce with acks=0 failed: ${error.errorMessage}`)

@@ -6,7 +6,7 @@ export function clamp(value: number, min: number, max: number): number {
   return Math.max(min, Math.min(value, max))
 }
 
-/** @throws VltavaError INVALID_REQUEST for more partitions than any broker hosts */
+/** Throws INVALID_REQUEST for more partitions than any broker hosts. */
 export function checkPartitionsCount(ofTopics: readonly (readonly unknown[])[]): void {
   const count = ofTopics.reduce((sum, partitions) => sum + partitions.length, 0)
   if (count <= PARTITIONS_PER_REQUEST_MAX) return

@@ -4,7 +4,7 @@ import { KAFKA_ERRORS, type KafkaError, toKafkaError } from '../serving/kafka-er
 
 type ErrorSubstitutes = Readonly<Partial<Record<ErrorName, keyof typeof KAFKA_ERRORS>>>
 
-/** @param substitutes replaces error codes that Kafka never sends for this API, on which Java clients fail */
+/** `substitutes` replaces error codes that Kafka never sends for this API, on which Java clients fail. */
 export function toGroupError(thrown: unknown, substitutes: ErrorSubstitutes = {}): KafkaError {
   const error = toKafkaError(thrown, 'group')
   const name = thrown instanceof VltavaError ? substitutes[thrown.code] : undefined

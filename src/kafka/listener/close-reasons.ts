@@ -17,7 +17,7 @@ const PROTOCOL_HINTS = {
   'a native client': "This port speaks Kafka's protocol. Give the client the ws:// address (listener.port).",
 } as const
 
-/** Explains an invalid frame size, often caused by a non-Kafka client. @param bytes the frame's first bytes */
+/** Explains an invalid frame size from the frame's first bytes. The cause is often a non-Kafka client. */
 export function badFrameSizeReason(
   bytes: Uint8Array,
   isBeforeLogin = false,

@@ -35,8 +35,8 @@ export class Dispatcher implements KafkaRouter {
   }
 
   /**
-   * Calls the handler synchronously unless throttled. @returns the response buffers; none for acks=0
-   * @throws VltavaError UNSUPPORTED_VERSION, INVALID_REQUEST synchronously, so that no later request starts
+   * Calls the handler, synchronously unless throttled, and resolves with the response buffers (none for acks=0). Throws
+   * UNSUPPORTED_VERSION and INVALID_REQUEST synchronously, so that no later request starts.
    */
   serve(frame: Uint8Array, connection: KafkaCaller): Promise<readonly Uint8Array[]> {
     const header = decodeRequestHeader(frame)

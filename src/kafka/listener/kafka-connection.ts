@@ -135,7 +135,7 @@ export class KafkaConnection implements KafkaCaller {
     this.#stream.limitFrames?.(MESSAGE_UNAUTHENTICATED_MAX_BYTES)
   }
 
-  /** Lifts the pre-authentication limits. @throws VltavaError SERVER_BUSY if no connection slot is free */
+  /** Throws SERVER_BUSY if no connection slot is free. */
   liftPreLoginLimits(): void {
     if (!this.#isUnauthenticated) return
     if (this.#stream.admit?.() === false)

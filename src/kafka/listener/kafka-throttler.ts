@@ -37,7 +37,7 @@ export class KafkaThrottler {
     this.#quotas = quotas
   }
 
-  /** Calls the handler, synchronously unless over quota. @throws VltavaError SERVER_BUSY if it cannot be delayed */
+  /** Calls the handler, synchronously unless over quota. Throws SERVER_BUSY if the request cannot be delayed. */
   serve(throttled: ThrottledCall): Response {
     const { api, call, handler } = throttled
     if (!this.#quotas.isOn) return handler(call)

@@ -152,7 +152,7 @@ export class SaslAuthenticator {
     return reply
   }
 
-  /** @returns the error message for the final response */
+  /** Returns the error message for the final response. */
   #closeAfterResponse({ message }: VltavaError): string {
     this.#connection.endAfterResponse({ looksLike: 'a refused login', reason: message })
     return message

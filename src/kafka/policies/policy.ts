@@ -40,7 +40,7 @@ export function toErrorFields({ code, detail }: WireError): KafkaError {
   return { errorCode: code, errorMessage: detail }
 }
 
-/** Allows or denies the request as a whole. @param denied builds the response; by default a top-level error */
+/** Allows or denies the request as a whole. `denied` builds the response, by default a top-level error. */
 export function authorizeRequest<A extends KafkaApi>(
   api: A,
   action: Action,

@@ -14,13 +14,13 @@ export interface KafkaCaller {
   readonly brokerAddress: KafkaAddress
   readonly login: Login
   readonly isOpen: boolean
-  /** Calls back immediately if already closed. @returns a function that unsubscribes */
+  /** Calls back immediately if already closed. Returns a function that unsubscribes. */
   onClose(callback: () => void): () => void
   /** The response to the in-flight request. Not valid for produces, which can overlap. */
   readonly currentResponse?: PendingResponse | undefined
   /** Memory held by this connection's requests. */
   readonly heldBytes?: number
-  /** Stops reading and starting requests. Until unmuted, the caller tracks their memory. @returns a function that unmutes */
+  /** Stops reading and starting requests until the returned function is called. Meanwhile the caller tracks their memory. */
   mute?(): () => void
 }
 

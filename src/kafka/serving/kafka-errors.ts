@@ -68,7 +68,7 @@ export interface KafkaError {
   readonly errorMessage: string
 }
 
-/** @param failure a thrown value or a native wire error. An AssertionError is rethrown. */
+/** Converts a thrown value or a native wire error. An AssertionError is rethrown. */
 export function toKafkaError(failure: unknown, kind: RequestKind): KafkaError {
   const { code, detail } = isWireError(failure) ? failure : toPartitionError(failure)
   return {

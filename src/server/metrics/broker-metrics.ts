@@ -69,7 +69,7 @@ function topicCounter(
   }
 }
 
-/** In records, behind the high watermark that each leader last reported. */
+/** The largest follower lag on this broker, in records behind the high watermark that the leader last reported. */
 function maxLag(broker: BrokerNode): number {
   let lag = 0
   for (const { hosted } of hostedPartitions({ broker, controller: null })) {

@@ -11,7 +11,7 @@ export interface GroupLagReport {
   readonly isTruncated: boolean
 }
 
-/** @param views defaults to all groups, with all their topics. */
+/** Without `views`, measures all groups with all their topics. */
 export async function measureGroupLag(
   broker: BrokerNode | null,
   views?: Iterable<GroupView>,

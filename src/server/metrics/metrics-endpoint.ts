@@ -35,7 +35,7 @@ export class MetricsEndpoint {
   #groupLag: Promise<GroupLagReport> | null = null
   #scrape: Promise<string> | null = null
 
-  /** @param node read on each scrape, because its broker and controller are created later. */
+  /** `node` is read on each scrape, because its broker and controller are created later. */
   constructor(node: MetricsSource, load = loadPrometheus) {
     this.#node = node
     this.#load = load

@@ -40,7 +40,7 @@ function metadataMetric(
   return { ...leaderMetric(name, help, value), needsCurrentMetadata: true }
 }
 
-/** @param lags all replicas, leader first. Replicas whose `value` is null have not fetched yet, and are omitted. */
+/** One sample per follower that has fetched (`value` is not null). `lags` lists the leader first. */
 function replicaMetric<Lag extends { readonly brokerId: NodeId }>(
   row: Pick<MetricDefinition, 'name' | 'help'>,
   lags: (role: LeaderRole) => readonly Lag[] | Promise<readonly Lag[]>,

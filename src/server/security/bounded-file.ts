@@ -3,7 +3,7 @@ import { closeSync, createReadStream, openSync, readSync } from 'node:fs'
 
 const CHUNK_BYTES = 64 * 1024
 
-/** @throws Error whose message can follow "cannot be read: ". */
+/** The message of a thrown error can follow "cannot be read: ". */
 export async function readBoundedFile(path: string | URL, maxBytes: number): Promise<Buffer> {
   const chunks: Buffer[] = []
   // `end` is inclusive, so this reads one extra byte, which reveals an oversized file.

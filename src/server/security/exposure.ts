@@ -14,7 +14,7 @@ export class NetworkExposureCheck {
   readonly #host: string
   #hasUsersOrAcls = false
 
-  /** @throws VltavaError INVALID_CONFIG if the settings forbid this node to listen without TLS */
+  /** Throws INVALID_CONFIG if the settings forbid this node to listen without TLS. */
   constructor({ texts: textSettings }: StaticSettings) {
     this.#textSettings = textSettings
     this.#host = textSettings['listener.host'] ?? '127.0.0.1'

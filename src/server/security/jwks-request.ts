@@ -14,7 +14,7 @@ export interface JwksRequest {
   readonly nowMs: number
 }
 
-/** @throws an error that may name paths and hosts: log it, but do not send it to clients */
+/** A thrown error may name paths and hosts: log it, but do not send it to clients. */
 export async function requestJwks(request: JwksRequest): Promise<unknown> {
   const { url } = request
   const bytes =

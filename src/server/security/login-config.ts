@@ -25,7 +25,7 @@ const splitCommas = (text: string | null): string[] =>
     .map((item) => item.trim())
     .filter((item) => item !== '')
 
-/** @throws VltavaError INVALID_CONFIG for inconsistent settings, or a JWKS file without keys */
+/** Throws INVALID_CONFIG for inconsistent settings, or a JWKS file without keys. */
 export function readLoginConfig({ texts, named }: StaticSettings): LoginConfig {
   const mode = texts.login as LoginMode
   const unused = [...named].find((name) => name.startsWith('sasl.'))

@@ -21,7 +21,6 @@ export interface NodeTlsOptions {
 }
 
 interface LoadedTls {
-  /** The raw content of the PEM files. */
   readonly rawPemFiles: TlsCredentials
   readonly credentials: TlsCredentials
   readonly outgoingCredentials: TlsCredentials
@@ -45,7 +44,7 @@ export class NodeTls {
     this.listener = { clientAuth, allowsPlain, credentials: () => this.#loadedTls.credentials }
   }
 
-  /** @throws VltavaError INVALID_CONFIG */
+  /** Throws INVALID_CONFIG if the TLS files are unusable. */
   static async open(options: NodeTlsOptions): Promise<NodeTls> {
     return new NodeTls(options, await readTlsFiles(tlsFiles(options)))
   }

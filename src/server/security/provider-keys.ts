@@ -61,7 +61,7 @@ export class ProviderKeys {
     })
   }
 
-  /** @throws VltavaError SASL_AUTHENTICATION_FAILED, LOGIN_UNAVAILABLE */
+  /** Returns a token's public key. Throws SASL_AUTHENTICATION_FAILED or LOGIN_UNAVAILABLE. */
   async find(...lookup: KeyLookupArguments): Promise<Key> {
     if (this.#lastGoodKeys === null) await this.#refresh('done')
     else if (!this.#remoteKeySet.fresh && !this.#refreshFailedWithin(JWKS_REFRESH_COOLDOWN_MS))

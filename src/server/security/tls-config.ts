@@ -13,10 +13,7 @@ export interface TlsConfig extends Omit<ListenerTls, 'credentials'> {
   readonly dialsPeersInPlaintext: boolean
 }
 
-/**
- * @returns null for a node without TLS
- * @throws VltavaError INVALID_CONFIG for settings that contradict each other
- */
+/** Returns null for a node without TLS. Throws INVALID_CONFIG for contradictory settings. */
 export function readTlsConfig({ texts }: StaticSettings): TlsConfig | null {
   const { [TLS_FILE_SETTINGS.cert]: cert, [TLS_FILE_SETTINGS.key]: key, [TLS_FILE_SETTINGS.ca]: ca } = texts
   const clientAuth = texts['ssl.client.auth'] as TlsConfig['clientAuth']

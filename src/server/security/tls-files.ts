@@ -9,18 +9,17 @@ export interface TlsFiles extends Omit<ParseCredentialsOptions, 'nowMs'> {
   readonly paths: Readonly<Record<PemPart, string | null>>
 }
 
-/** @throws VltavaError that names the setting and the file */
+/** Errors name the setting and the file. */
 export async function readTlsFiles(files: TlsFiles): Promise<TlsCredentials> {
   return { cert: await read(files, 'cert'), key: await read(files, 'key'), ca: await read(files, 'ca') }
 }
 
-/** Parses and validates the PEM contents. @throws VltavaError that names the setting and the file */
+/** Parses and validates the PEM contents. Errors name the setting and the file. */
 export function parseTlsFiles(files: TlsFiles, content: TlsCredentials, nowMs: number): TlsCredentials {
   const names = { cert: fileLabel(files, 'cert'), key: fileLabel(files, 'key'), ca: fileLabel(files, 'ca') }
   return parseCredentials(content, { names, code: files.code, nowMs })
 }
 
-/** @throws VltavaError INVALID_CONFIG */
 export async function loadCaFile(path: string, nowMs: number): Promise<TlsCredentials> {
   const paths = { ca: path, cert: null, key: null }
   const files: TlsFiles = { paths, names: TLS_FILE_SETTINGS, code: 'INVALID_CONFIG' }
