@@ -3,9 +3,9 @@ import { existsSync } from 'node:fs'
 import { join } from 'node:path'
 import type { Log } from '../base/log.ts'
 import { detectEncoding } from '../base/text-encoding.ts'
-import { VltavaError } from '../model/errors.ts'
 import { CLUSTER_SECRET_MIN_BYTES, SECRET_FILE_MAX_BYTES } from '../model/limits.ts'
 import type { NodeConfig } from './config.ts'
+import { invalidSetting } from './config-sources.ts'
 import { readBoundedFileSync } from './security/bounded-file.ts'
 
 /**
@@ -25,7 +25,7 @@ export function readClusterSecret({ texts, secretSource = '' }: NodeConfig, log:
   const advice = 'Give all nodes the same file with one line of plain text, such as 32 random bytes in base64'
   const directory = texts['log.dir']
   const isNew = directory !== null && !existsSync(join(directory, 'meta.json'))
-  if (isNew && path !== null) throw invalidSecret(origin, `${ambiguity}. ${advice}`)
+  if (isNew && path !== null) throw invalidSetting(origin, `${ambiguity}. ${advice}`)
   log.warn('cluster-secret-doubtful', {
     source: origin,
     reason: `It ${ambiguity}. ${advice}, when all nodes can stop.`,
@@ -41,7 +41,7 @@ export function loadSecretFile(path: string, source: string): Uint8Array {
 function checkedSecret(raw: Buffer, origin: string): Uint8Array {
   const secret = normalizeSecret(raw)
   if (secret.length >= CLUSTER_SECRET_MIN_BYTES) return secret
-  throw invalidSecret(
+  throw invalidSetting(
     origin,
     `has ${secret.length} bytes; at least ${CLUSTER_SECRET_MIN_BYTES} random bytes are needed`,
   )
@@ -51,12 +51,8 @@ function readSecretFile(path: string, source: string): Buffer {
   try {
     return readBoundedFileSync(path, SECRET_FILE_MAX_BYTES)
   } catch (cause) {
-    throw invalidSecret(source, `${path} cannot be read: ${(cause as Error).message}`, cause)
+    throw invalidSetting(source, `${path} cannot be read: ${(cause as Error).message}`, cause)
   }
-}
-
-function invalidSecret(origin: string, problem: string, cause?: unknown): VltavaError {
-  return new VltavaError('INVALID_CONFIG', `${origin}: ${problem}`, { cause })
 }
 
 /** Never change this normalization, or nodes of different versions would fail to authenticate each other. */

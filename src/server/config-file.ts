@@ -1,9 +1,8 @@
 import type { Document, ErrorCode, LineCounter, ParsedNode, Scalar, YAMLMap } from 'yaml'
 import { decodeText } from '../base/text-encoding.ts'
 import { isNodeSetting, NODE_SETTINGS, type NodeSetting } from '../metadata/settings/node-settings.ts'
-import { VltavaError } from '../model/errors.ts'
 import { CONFIG_FILE_ENTRIES_MAX, CONFIG_FILE_MAX_BYTES } from '../model/limits.ts'
-import type { ConfigSources } from './config-sources.ts'
+import { type ConfigSources, invalidSetting } from './config-sources.ts'
 import { readBoundedFile } from './security/bounded-file.ts'
 
 type ConfigFile = NonNullable<ConfigSources['file']>
@@ -11,6 +10,8 @@ type Value = string | number
 
 const NO_BREAK_SPACE = '\u00a0'
 
+/** What decoding puts in place of invalid UTF-8. */
+const REPLACEMENT_CHARACTER = '\ufffd'
 const MALFORMED_KEY_MESSAGE =
   'a name needs a colon and a blank behind it, and a quote or bracket its other one'
 /** Messages by the parser's error code. The parser's own messages may quote the value, which may be the secret. */
@@ -32,7 +33,7 @@ export async function readConfigFile(path: string): Promise<ConfigFile> {
   try {
     bytes = await readBoundedFile(path, CONFIG_FILE_MAX_BYTES)
   } catch (cause) {
-    throw invalidFileError(path, `cannot be read: ${(cause as Error).message}`, cause)
+    throw invalidSetting(path, `cannot be read: ${(cause as Error).message}`, cause)
   }
   // Loaded lazily: most nodes have no config file, and the parser adds 38 ms to startup.
   const yaml = await import('yaml')
@@ -40,7 +41,7 @@ export async function readConfigFile(path: string): Promise<ConfigFile> {
   // The YAML parser does not treat a lone carriage return as a line break.
   const text = decodeText(bytes).replaceAll(/\r\n?/g, '\n')
   if (countEntries(text) > CONFIG_FILE_ENTRIES_MAX)
-    throw invalidFileError(
+    throw invalidSetting(
       path,
       `has more than ${CONFIG_FILE_ENTRIES_MAX} entries; check that this is the right file`,
     )
@@ -52,10 +53,6 @@ export async function readConfigFile(path: string): Promise<ConfigFile> {
 /** Estimates the number of YAML keys and list items without parsing. */
 function countEntries(text: string): number {
   return text.replaceAll(/^ *#.*/gm, '').match(/[-:?]\s|":|[[{,]/g)?.length ?? 0
-}
-
-function invalidFileError(location: string, problem: string, cause?: unknown): VltavaError {
-  return new VltavaError('INVALID_CONFIG', `${location}: ${problem}`, { cause })
 }
 
 interface ParsedYaml {
@@ -81,12 +78,12 @@ class SettingsReader {
     const error = document.errors[0] ?? document.warnings.find(({ code }) => code === 'TAG_RESOLVE_FAILED')
     if (error !== undefined) {
       const { line, col } = this.#parsedYaml.lines.linePos(error.pos[0])
-      const problem = this.#describeError(error.code, { line, col })
+      const problem = this.#describeError(error.code, line, col)
       // Do not attach the parser's error as the cause: it would be logged, and may quote the secret.
-      throw invalidFileError(`${path}, line ${line}, column ${col}`, `is not valid YAML: ${problem}`)
+      throw invalidSetting(`${path}, line ${line}, column ${col}`, `is not valid YAML: ${problem}`)
     }
     if (!yaml.isMap(document.contents)) {
-      throw invalidFileError(path, 'must hold names and values, such as "node.id: 1"')
+      throw invalidSetting(path, 'must hold names and values, such as "node.id: 1"')
     }
     this.#readMap(document.contents, '')
     return {
@@ -96,7 +93,7 @@ class SettingsReader {
     }
   }
 
-  #describeError(code: ErrorCode, { line, col }: { readonly line: number; readonly col: number }): string {
+  #describeError(code: ErrorCode, line: number, col: number): string {
     const text = this.#parsedYaml.text.split('\n')[line - 1] ?? ''
     if (text.includes(NO_BREAK_SPACE)) return 'the line has a no-break space, which is no blank to YAML'
     const isAtStart = text.slice(0, col - 1).trim() === ''
@@ -119,11 +116,11 @@ class SettingsReader {
       }
       const before = this.#lineNumberBySetting.get(name)
       if (before !== undefined) {
-        throw invalidFileError(this.#location(at), `${name} is set in line ${before} already; set it once`)
+        throw invalidSetting(this.#location(at), `${name} is set in line ${before} already; set it once`)
       }
       const value = yaml.isAlias(given) ? given.resolve(document) : given
       this.#lineNumberBySetting.set(name, this.#lineAt(at))
-      this.#values.set(name, this.#readValue(name, { value, at }))
+      this.#values.set(name, this.#readValue(name, value, at))
     }
   }
 
@@ -136,11 +133,11 @@ class SettingsReader {
     return isNodeSetting(name) && !items.every(({ key }) => isNodeSetting(`${name}.${this.#keyName(key)}`))
   }
 
-  #readValue(name: string, { value, at }: { readonly value: unknown; readonly at: number }): Value {
+  #readValue(name: string, value: unknown, at: number): Value {
     const { yaml } = this.#parsedYaml
     const row: NodeSetting | undefined = isNodeSetting(name) ? NODE_SETTINGS[name] : undefined
     if (yaml.isScalar(value) && value.value === null && value.anchor !== undefined)
-      throw invalidFileError(this.#location(at), `${name} begins with &, so it needs quotes`)
+      throw invalidSetting(this.#location(at), `${name} begins with &, so it needs quotes`)
     let text: Value = ''
     if (yaml.isScalar(value)) text = row?.type === 'integer' ? scalarNumber(value) : scalarText(value)
     else if (
@@ -151,10 +148,10 @@ class SettingsReader {
     ) {
       text = value.items.map((item) => scalarText(item as Scalar)).join(row.form === 'principals' ? ';' : ',')
     } else if (value !== null) {
-      throw invalidFileError(this.#location(at), `${name} must be one value; only lists may have several`)
+      throw invalidSetting(this.#location(at), `${name} must be one value; only lists may have several`)
     }
-    if (typeof text === 'string' && hasInvalidBytes(text)) {
-      throw invalidFileError(
+    if (typeof text === 'string' && text.includes(REPLACEMENT_CHARACTER)) {
+      throw invalidSetting(
         this.#location(at),
         `${name} has characters that are no UTF-8; save the file as UTF-8`,
       )
@@ -179,10 +176,4 @@ function scalarText(scalar: Scalar): string {
 /** Accepts any YAML number, such as 1e3 or 0x10; otherwise returns the source text for the error message. */
 function scalarNumber(scalar: Scalar): Value {
   return typeof scalar.value === 'number' ? scalar.value : scalarText(scalar)
-}
-
-const REPLACEMENT_CHARACTER = '\ufffd'
-
-function hasInvalidBytes(text: string): boolean {
-  return text.includes(REPLACEMENT_CHARACTER)
 }

@@ -23,8 +23,8 @@ export interface SourcedValue {
   readonly source: string
 }
 
-export function invalidSetting(source: string, problem: string): VltavaError {
-  return new VltavaError('INVALID_CONFIG', `${source}: ${problem}`)
+export function invalidSetting(source: string, problem: string, cause?: unknown): VltavaError {
+  return new VltavaError('INVALID_CONFIG', `${source}: ${problem}`, { cause })
 }
 
 /** Validates the argument's shape for plain JavaScript callers. */

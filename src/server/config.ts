@@ -4,6 +4,7 @@ import { type AuthorizerSettings, parseAuthorizerSettings } from '../metadata/se
 import type { StaticSettings } from '../metadata/settings/current-settings.ts'
 import {
   type IntegerSetting,
+  type IntegerSettingName,
   isNodeSetting,
   NODE_SETTING_NAMES,
   NODE_SETTINGS,
@@ -11,7 +12,6 @@ import {
   type NodeSettingName,
   type TextSetting,
 } from '../metadata/settings/node-settings.ts'
-import { VltavaError } from '../model/errors.ts'
 import { hostInUrl } from '../net/server-address.ts'
 import {
   type ConfigSources,
@@ -146,21 +146,12 @@ function checkSettingConflicts(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers
       `names this node (${nodeId}), which has not the role controller`,
     )
   }
-  if (integers['broker.heartbeat.interval.ms'] * 2 > integers['broker.session.timeout.ms']) {
-    throw invalidSetting(
-      'broker.session.timeout.ms',
-      `must be at least twice broker.heartbeat.interval.ms (${integers['broker.heartbeat.interval.ms']}), got ${integers['broker.session.timeout.ms']}`,
-    )
-  }
-  if (
-    integers['controller.quorum.heartbeat.interval.ms'] * 2 >
-    integers['controller.quorum.election.timeout.ms']
-  ) {
-    throw invalidSetting(
-      'controller.quorum.election.timeout.ms',
-      `must be at least twice controller.quorum.heartbeat.interval.ms (${integers['controller.quorum.heartbeat.interval.ms']}), got ${integers['controller.quorum.election.timeout.ms']}`,
-    )
-  }
+  checkHeartbeatTimeout(integers, 'broker.heartbeat.interval.ms', 'broker.session.timeout.ms')
+  checkHeartbeatTimeout(
+    integers,
+    'controller.quorum.heartbeat.interval.ms',
+    'controller.quorum.election.timeout.ms',
+  )
   if (integers['log.disk.usage.warn.percent'] > integers['log.disk.usage.max.percent']) {
     throw invalidSetting(
       'log.disk.usage.warn.percent',
@@ -168,6 +159,19 @@ function checkSettingConflicts(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers
     )
   }
   return config
+}
+
+function checkHeartbeatTimeout(
+  integers: NodeConfig['integers'],
+  interval: IntegerSettingName,
+  timeout: IntegerSettingName,
+): void {
+  if (integers[interval] * 2 > integers[timeout]) {
+    throw invalidSetting(
+      timeout,
+      `must be at least twice ${interval} (${integers[interval]}), got ${integers[timeout]}`,
+    )
+  }
 }
 
 const PATH_SETTINGS = ['log.dir', 'cluster.secret.file', ...Object.values(TLS_FILE_SETTINGS)] as const
@@ -183,8 +187,5 @@ function withTildesExpanded(config: NodeConfig): NodeConfig {
 export function expandTilde(path: string, source: string): string {
   if (!path.startsWith('~') || existsSync(path)) return path
   if (path === '~' || /^~[/\\]/.test(path)) return homedir() + path.slice(1)
-  throw new VltavaError(
-    'INVALID_CONFIG',
-    `${source}: write the whole path instead of ${JSON.stringify(path)}`,
-  )
+  throw invalidSetting(source, `write the whole path instead of ${JSON.stringify(path)}`)
 }

@@ -38,25 +38,16 @@ export function healthHandler(options: HealthOptions): HttpHandler {
     }
     if (path !== '/readyz') return null
     const warnings = options.warnings?.() ?? []
-    return readyResponse(
-      { ...(isStale && { stale: STALE_METADATA_WARNING }), ...options.readiness() },
-      {
-        readOnly,
-        ...options.identity(),
-        ...(warnings.length > 0 && { warnings }),
-      },
-    )
-  }
-}
-
-function readyResponse(
-  readiness: Readiness & { readonly stale?: string },
-  more: NodeIdentity & { readonly readOnly: string | null; readonly warnings?: readonly string[] },
-): HttpResponse {
-  return {
-    status: readiness.ready ? 200 : 503,
-    body: `${JSON.stringify({ ...readiness, ...more })}\n`,
-    contentType: 'application/json',
+    const readiness = options.readiness()
+    const report = {
+      ...(isStale && { stale: STALE_METADATA_WARNING }),
+      ...readiness,
+      readOnly,
+      ...options.identity(),
+      ...(warnings.length > 0 && { warnings }),
+    }
+    const body = `${JSON.stringify(report)}\n`
+    return { status: readiness.ready ? 200 : 503, body, contentType: 'application/json' }
   }
 }
 
@@ -78,11 +69,9 @@ export interface Readiness {
 }
 
 /** A combined node is ready when its broker is, because unfencing requires a controller quorum. */
-export function computeReadiness(node: {
-  readonly isStopping: boolean
-  readonly broker: BrokerReadiness | null
-  readonly controller: { readonly leaderKnown: boolean } | null
-}): Readiness {
+export function computeReadiness(
+  node: Pick<Readiness, 'broker' | 'controller'> & { readonly isStopping: boolean },
+): Readiness {
   const { broker, controller } = node
   const reason = node.isStopping ? 'the node is stopping' : notReadyReason(broker, controller)
   return { ready: reason === null, reason, broker, controller }

@@ -51,11 +51,6 @@ function makeQuotaManager({ environment, config }: SecurityOptions, metadata: Me
   const current = new CurrentSettings(config)
   metadata.onImage((image) => void current.onImage(image))
   const delayedRequestsMaxBytes = budgetBytes('throttled_requests', process.memoryMaxBytes)
-  return new QuotaManager({
-    clock,
-    log,
-    metadata,
-    settings: current.forComponent('connections'),
-    delayedRequestsMaxBytes,
-  })
+  const settings = current.forComponent('connections')
+  return new QuotaManager({ clock, log, metadata, settings, delayedRequestsMaxBytes })
 }

@@ -123,7 +123,7 @@ export class NodeServer {
       onFailure: (error) => environment.process.fail(`the data directory ${path} failed`, error),
     })
     try {
-      return new NodeServer(await assembleNodeComponents(secured, { directory, secret, current }), network)
+      return new NodeServer(await assembleNodeComponents(secured, directory, secret, current), network)
     } catch (error) {
       network?.stop()
       await directory.close({ cleanBrokerEpoch: null })
@@ -165,7 +165,7 @@ export class NodeServer {
 
   /** Runs every shutdown step even if one fails, and then throws the first error. */
   async #stop(): Promise<void> {
-    const { broker, controller, peers, listeners, directory, heapTuning } = this.#components
+    const { broker, controller, guard, peers, listeners, directory, heapTuning } = this.#components
     heapTuning?.cancel()
     this.#network?.stop()
     const failures: unknown[] = []
@@ -176,10 +176,10 @@ export class NodeServer {
         failures.push(error)
       }
     }
-    this.#components.guard.authenticator.stop()
+    guard.authenticator.stop()
     await attempt(() => broker?.stop())
     await attempt(() => controller?.stop())
-    this.#components.guard.quotas.delayedRequests.stop()
+    guard.quotas.delayedRequests.stop()
     peers.close()
     for (const listener of listeners) await attempt(() => listener.close())
     const cleanBrokerEpoch = failures.length === 0 ? (broker?.cleanBrokerEpoch ?? null) : null
@@ -223,14 +223,11 @@ function readiness({ broker, controller }: Roles): Readiness {
 
 async function assembleNodeComponents(
   options: OptionsWithSecuredNetwork,
-  opened: {
-    readonly directory: LogDirectory
-    readonly secret: Uint8Array
-    readonly current: CurrentSettings
-  },
+  directory: LogDirectory,
+  secret: Uint8Array,
+  current: CurrentSettings,
 ): Promise<NodeComponents> {
   const { environment, config, software } = options
-  const { directory, secret, current } = opened
   const { clock, log } = environment
   const identity = { nodeId: config.integers['node.id'], incarnationId: randomId(environment) }
   const guard = makeSecurityServices({ ...options, secret, broker: () => roles.broker })
@@ -257,7 +254,7 @@ async function assembleNodeComponents(
   }
   const loopback = new MemoryNetwork(clock)
   const onChannel = (channel: Channel): void => void accept(channel)
-  const listener = await listen({ options, roles, directory, onChannel })
+  const listener = await listen(options, roles, directory, onChannel)
   const listeners = [listener, await loopback.listen({ host: 'self', port: 1, onChannel })]
   const { url, isGuess: isUrlGuess } = resolveAdvertisedUrl(config, listener)
   // A single node (no cluster secret) needs no advertised URL: each client is given the address that it connected to.
@@ -283,8 +280,7 @@ async function assembleNodeComponents(
     Object.assign(roles, makeRoles({ options, directory, current, peers, voters, guard, identity: broker }))
     addHandlers(logins.wrap(router), roles)
     kafka?.serve(roles.broker!)
-    if (roles.broker !== null)
-      addStatsHandlers(router, { ...options, ...identity, directory, broker: roles.broker })
+    if (roles.broker !== null) addStatsHandlers(router, { ...options, directory, broker: roles.broker })
     options.network?.start(guard.metadata)
     await roles.controller?.start()
     roles.broker?.start()
@@ -296,14 +292,13 @@ async function assembleNodeComponents(
   }
 }
 
-function listen(parts: {
-  readonly options: OptionsWithSecuredNetwork
-  readonly roles: Required<MetricsSource>
-  readonly directory: LogDirectory
-  readonly onChannel: (channel: Channel) => void
-}): Promise<Listener> {
-  const { environment, config } = parts.options
-  const metrics = new MetricsEndpoint(parts.roles)
+function listen(
+  { environment, config, network }: OptionsWithSecuredNetwork,
+  roles: Required<MetricsSource>,
+  directory: LogDirectory,
+  onChannel: (channel: Channel) => void,
+): Promise<Listener> {
+  const metrics = new MetricsEndpoint(roles)
   const listening: ListenOptions = {
     host: config.texts['listener.host'] ?? '127.0.0.1',
     port: config.integers['listener.port'],
@@ -311,19 +306,19 @@ function listen(parts: {
     httpHandler: healthHandler({
       identity: () => ({
         nodeId: config.integers['node.id'],
-        clusterId: parts.directory.clusterId,
-        runId: parts.directory.runId,
+        clusterId: directory.clusterId,
+        runId: directory.runId,
       }),
-      readiness: () => readiness(parts.roles),
-      metrics: metricsWithAccessControl(parts.roles.guard, config, () => metrics.scrape()),
-      warnings: parts.options.network?.warnings,
-      isMetadataStale: () => parts.roles.broker?.isMetadataStale ?? false,
-      readOnlyReason: () => parts.directory.readOnlyReason,
+      readiness: () => readiness(roles),
+      metrics: metricsWithAccessControl(roles.guard, config, () => metrics.scrape()),
+      warnings: network?.warnings,
+      isMetadataStale: () => roles.broker?.isMetadataStale ?? false,
+      readOnlyReason: () => directory.readOnlyReason,
     }),
-    onChannel: parts.onChannel,
+    onChannel,
   }
   const hasConsole = config.roles.broker && config.texts['console.enable'] === 'true'
-  const brokers = () => parts.roles.broker?.image.brokers.values() ?? []
+  const brokers = () => roles.broker?.image.brokers.values() ?? []
   return environment.listeners.listen(hasConsole ? withConsole(listening, brokers) : listening)
 }
 
@@ -336,7 +331,7 @@ function makeRoles(parts: {
   readonly guard: SecurityServices
   readonly identity: BrokerIdentity
 }): Roles {
-  const { directory, current: currentSettings, voters, guard, identity } = parts
+  const { directory, current, voters, guard, identity } = parts
   const { environment, config } = parts.options
   const connectPeer = (id: NodeId, url: string | null = null): Promise<Connection> =>
     parts.peers.connect(id, url)
@@ -364,8 +359,8 @@ function makeRoles(parts: {
   const broker = config.roles.broker
     ? new BrokerNode({
         environment,
-        settings: brokerSettings(currentSettings),
-        currentSettings,
+        settings: brokerSettings(current),
+        currentSettings: current,
         guard,
         identity,
         directory,

@@ -12,6 +12,8 @@ import type { Environment } from './node-environment.ts'
 
 const CONNECT_TIMEOUT_MS = 2_000
 
+type Dial = (signal: AbortSignal) => Promise<Connection>
+
 export interface PeerConnectionsOptions {
   readonly environment: Environment
   readonly router: Router
@@ -57,9 +59,9 @@ export class PeerConnections {
     if (open?.isOpen === true) return Promise.resolve(open)
     let dialling = this.#pendingDials.get(nodeId)
     if (dialling === undefined) {
-      const dial = (signal: AbortSignal): Promise<Connection> => this.#dial({ nodeId, url, signal })
+      const dial: Dial = (signal) => this.#dial(nodeId, url, signal)
       dialling = dial(this.#closeAbortController.signal)
-        .then((connection) => this.#register({ nodeId, connection, dial }))
+        .then((connection) => this.#register(nodeId, connection, dial))
         .finally(() => this.#pendingDials.delete(nodeId))
       this.#pendingDials.set(nodeId, dialling)
     }
@@ -73,7 +75,7 @@ export class PeerConnections {
       throw new VltavaError('CONNECTION_FAILED', `Node ${viaNodeId} cannot relay to node ${nodeId}.`)
     const transport = this.#relays.transportTo(nodeId, carrier)
     const url = `node ${nodeId} through node ${viaNodeId}`
-    return await this.#handshake({ nodeId, transport, url, signal: this.#closeAbortController.signal })
+    return await this.#handshake(nodeId, transport, url, this.#closeAbortController.signal)
   }
 
   close(): void {
@@ -84,20 +86,15 @@ export class PeerConnections {
     this.#connections.clear()
   }
 
-  async #dial(target: {
-    readonly nodeId: NodeId
-    readonly url: string | null
-    readonly signal: AbortSignal
-  }): Promise<Connection> {
-    const { nodeId, signal } = target
+  async #dial(nodeId: NodeId, advertisedUrl: string | null, signal: AbortSignal): Promise<Connection> {
     const { environment, nodeId: ownId, loopback } = this.#options
     const isSelf = nodeId === ownId
     // Prefer the configured address: the advertised one may suit only clients (a proxy, another network).
-    const url = isSelf ? loopback.url : (this.#options.configuredUrl(nodeId) ?? target.url)
+    const url = isSelf ? loopback.url : (this.#options.configuredUrl(nodeId) ?? advertisedUrl)
     if (url === null)
       throw new VltavaError('CONNECTION_FAILED', `The address of node ${nodeId} is not known yet.`)
     const transport = isSelf ? loopback.transport : environment.transport
-    const connection = await this.#handshake({ nodeId, transport, url, signal }).catch((error: unknown) => {
+    const connection = await this.#handshake(nodeId, transport, url, signal).catch((error: unknown) => {
       this.#dialFailureLog.failed(nodeId, error, { peerId: nodeId, url })
       throw error
     })
@@ -106,17 +103,18 @@ export class PeerConnections {
     return connection
   }
 
-  async #handshake(target: {
-    readonly nodeId: NodeId
-    readonly transport: Transport
-    readonly url: string
-    readonly signal: AbortSignal
-  }): Promise<Connection> {
-    const { nodeId: expectedNodeId, ...dialed } = target
+  async #handshake(
+    expectedNodeId: NodeId,
+    transport: Transport,
+    url: string,
+    signal: AbortSignal,
+  ): Promise<Connection> {
     const { environment, router, nodeId, incarnationId, secret, software } = this.#options
     const { clock, random, log, mac } = environment
     const { connection } = await openConnection({
-      ...dialed,
+      transport,
+      url,
+      signal,
       router,
       clock,
       log,
@@ -148,12 +146,7 @@ export class PeerConnections {
     })
   }
 
-  #register(link: {
-    readonly nodeId: NodeId
-    readonly connection: Connection
-    readonly dial: (signal: AbortSignal) => Promise<Connection>
-  }): Connection {
-    const { nodeId, connection, dial } = link
+  #register(nodeId: NodeId, connection: Connection, dial: Dial): Connection {
     if (this.#closeAbortController.signal.aborted) {
       connection.close('SHUTTING_DOWN')
       throw new VltavaError('SHUTTING_DOWN', 'The node is stopping.')
@@ -162,8 +155,7 @@ export class PeerConnections {
     connection.onClose(() => {
       if (this.#connections.get(nodeId) === connection) this.#connections.delete(nodeId)
     })
-    const onReplaced = (successor: Connection): void =>
-      void this.#register({ ...link, connection: successor })
+    const onReplaced = (successor: Connection): void => void this.#register(nodeId, successor, dial)
     this.#stuckConnectionReplacer.add({ connection, dial, onReplaced })
     return connection
   }

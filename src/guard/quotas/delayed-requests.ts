@@ -109,12 +109,10 @@ export class DelayedRequests {
     this.#awaitedQuotaKeys.clear()
     for (const queue of this.#queues) {
       let first = queue.requests[0]
-      for (
-        ;
-        first && isExpired(first.request, this.#clock.monotonicMs() - first.sinceMs);
-        first = queue.requests[0]
-      )
+      while (first && isExpired(first.request, this.#clock.monotonicMs() - first.sinceMs)) {
         this.release(queue, true)
+        first = queue.requests[0]
+      }
       if (
         first !== undefined &&
         !this.#trackQuotaContention(first.request) &&

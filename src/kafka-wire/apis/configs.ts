@@ -36,6 +36,16 @@ export const describeConfigsApi = defineKafkaApi({
   },
 })
 
+const alterResponse = {
+  throttleTimeMs: int32(),
+  responses: list({
+    errorCode: int16(),
+    errorMessage: nullable(string()),
+    resourceType: int8(),
+    resourceName: string(),
+  }),
+}
+
 export const alterConfigsApi = defineKafkaApi({
   key: 33,
   name: 'AlterConfigs',
@@ -49,15 +59,7 @@ export const alterConfigsApi = defineKafkaApi({
     }),
     validateOnly: bool(),
   },
-  response: {
-    throttleTimeMs: int32(),
-    responses: list({
-      errorCode: int16(),
-      errorMessage: nullable(string()),
-      resourceType: int8(),
-      resourceName: string(),
-    }),
-  },
+  response: alterResponse,
 })
 
 export const incrementalAlterConfigsApi = defineKafkaApi({
@@ -73,13 +75,5 @@ export const incrementalAlterConfigsApi = defineKafkaApi({
     }),
     validateOnly: bool(),
   },
-  response: {
-    throttleTimeMs: int32(),
-    responses: list({
-      errorCode: int16(),
-      errorMessage: nullable(string()),
-      resourceType: int8(),
-      resourceName: string(),
-    }),
-  },
+  response: alterResponse,
 })

@@ -20,8 +20,14 @@ import {
   TOPIC_NAME_MAX_CHARACTERS,
 } from '../../model/limits.ts'
 import { createAcls, deleteAcls } from '../../protocol/security/access-admin.ts'
-import { describeSecurityMetadata } from './describe-access.ts'
-import { type EntryResult, groupBy, SUCCESS, TOO_MANY_ENTRIES, toEntryResult } from './entries.ts'
+import {
+  describeSecurityMetadata,
+  type EntryResult,
+  groupBy,
+  SUCCESS,
+  TOO_MANY_ENTRIES,
+  toEntryResult,
+} from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
 type AclFilter = RequestOf<typeof describeAclsApi>

@@ -105,14 +105,12 @@ export async function handleDescribeQuorum(
         lastCaughtUpTimestamp: isCaughtUp ? lastSeenMs : -1,
       }
     })
-    const currentVoters = replicas.filter(({ isVoter }) => isVoter)
-    const observers = replicas.filter(({ isVoter }) => !isVoter)
     const partition = {
       leaderId,
       leaderEpoch: term,
       highWatermark: committedOffset + 1,
-      currentVoters,
-      observers,
+      currentVoters: replicas.filter(({ isVoter }) => isVoter),
+      observers: replicas.filter(({ isVoter }) => !isVoter),
     }
     // No listeners are reported, because controllers do not speak Kafka's protocol.
     const nodes = [...new Set(members.map(({ nodeId }) => nodeId))].map((nodeId) => ({ nodeId }))

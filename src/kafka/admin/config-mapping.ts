@@ -164,10 +164,7 @@ function exceedsSafeInteger(value = ''): boolean {
   return /^\d{16,19}$/.test(value) && !Number.isSafeInteger(Number(value))
 }
 
-export function requireValue({ name, value }: ConfigChange): {
-  readonly name: string
-  readonly value: string
-} {
+export function requireValue({ name, value }: ConfigChange): ConfigChange & { readonly value: string } {
   if (value !== null) return { name, value }
   throw new VltavaError('INVALID_CONFIG', `${name} has no value; give one or leave the setting out.`)
 }

@@ -1,5 +1,7 @@
 // Kafka's admin requests are lists of entries that succeed or fail independently.
+import type { BrokerServices } from '../../broker/broker-flows.ts'
 import {
+  type AccessImage,
   type ClusterImage,
   noSuchPartitionMessage,
   type PartitionImage,
@@ -61,6 +63,19 @@ export async function processEach<Entry, Id extends object, Result extends objec
   }
   await Promise.all(Array.from({ length: Math.min(concurrency, groups.length) }, work))
   return outcomes as (Id & EntryResult & Partial<Result>)[]
+}
+
+/** Reads users, ACLs or quotas. Fails until the metadata is loaded, since an empty list would be wrong (SEC-38). */
+export function describeSecurityMetadata<Response>(
+  { guard }: BrokerServices,
+  describe: (image: AccessImage) => Response,
+): Response | EntryResult {
+  const { image } = guard.metadata
+  try {
+    return image === null ? toEntryResult(new VltavaError('BROKER_FENCED')) : describe(image)
+  } catch (thrown) {
+    return toEntryResult(thrown)
+  }
 }
 
 export interface NamedPartition {

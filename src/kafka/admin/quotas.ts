@@ -15,8 +15,7 @@ import {
   quotaMatcher,
 } from '../../model/quotas.ts'
 import { alterQuotas } from '../../protocol/security/access-admin.ts'
-import { describeSecurityMetadata } from './describe-access.ts'
-import { processEach, SUCCESS } from './entries.ts'
+import { describeSecurityMetadata, processEach, SUCCESS } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
 type DescribeQuotasApi = typeof describeClientQuotasApi

@@ -17,8 +17,7 @@ import {
 import { keysFromSaltedPassword, SCRAM_HASHES } from '../../net/scram-keys.ts'
 import { alterUser } from '../../protocol/security/access-admin.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import { describeSecurityMetadata } from './describe-access.ts'
-import { type EntryResult, groupBy, processEach, SUCCESS } from './entries.ts'
+import { describeSecurityMetadata, type EntryResult, groupBy, processEach, SUCCESS } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
 type DescribeUsersApi = typeof describeUserScramCredentialsApi
@@ -68,7 +67,8 @@ export async function handleAlterUsers(
   const deletions = groupBy(request.deletions, ({ name }) => name)
   const upsertions = groupBy(request.upsertions, ({ name }) => name)
   const alter = async (name: string): Promise<EntryResult> => {
-    const [deleted, upserted] = [deletions.get(name) ?? [], upsertions.get(name) ?? []]
+    const deleted = deletions.get(name) ?? []
+    const upserted = upsertions.get(name) ?? []
     const named = [...deleted, ...upserted].map(({ mechanism }) => toMechanism(mechanism))
     if (named.includes(undefined)) return UNSUPPORTED_MECHANISM_ERROR
     if (new Set(named).size < named.length) return DUPLICATE_ENTRY

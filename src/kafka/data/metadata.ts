@@ -16,6 +16,7 @@ const TOPIC_IDS_FROM_VERSION = 12
 
 type Call = KafkaCall<typeof metadataApi>
 type Response = ResponseOf<typeof metadataApi>
+type RequestedTopic = NonNullable<Call['request']['topics']>[number]
 type TopicMetadata = NonNullable<Response['topics']>[number]
 
 export function addMetadataHandler(router: KafkaRouter, broker: BrokerServices): void {
@@ -43,10 +44,7 @@ export function addMetadataHandler(router: KafkaRouter, broker: BrokerServices):
 }
 
 /** The requested topic name; null if the topic is requested by id, for which Java sends an empty name. */
-export function requestedName({
-  name,
-  topicId,
-}: NonNullable<Call['request']['topics']>[number]): string | null {
+export function requestedName({ name, topicId }: RequestedTopic): string | null {
   return name === '' && topicId !== NO_UUID ? null : name
 }
 

@@ -118,10 +118,10 @@ function toGroupListing({
   return { groupId, groupState, groupType: 'classic', protocolType: classic?.protocolType ?? '' }
 }
 
-function classicDescription({ phase, assignor, storedMembers: roster }: ClassicGroup): Description {
+function classicDescription({ phase, assignor, storedMembers }: ClassicGroup): Description {
   return {
     protocolData: phase === 'stable' ? assignor : '',
-    members: roster.map(({ memberId, instanceId, clientId, host, subscription, assignment }) => ({
+    members: storedMembers.map(({ memberId, instanceId, clientId, host, subscription, assignment }) => ({
       memberId,
       groupInstanceId: instanceId,
       clientId,

@@ -10,9 +10,10 @@ import { addGroupHandlers } from '../groups/group-handlers.ts'
 import { kafkaAuthorization } from '../policies/kafka-authorization.ts'
 import { addApiVersionsHandler } from './api-versions.ts'
 import { Dispatcher } from './dispatch.ts'
+import { KafkaThrottler } from './kafka-throttler.ts'
 
 export function allHandlers(broker: BrokerServices): Dispatcher {
-  const router = new Dispatcher(kafkaAuthorization(broker))
+  const router = new Dispatcher(kafkaAuthorization(broker), new KafkaThrottler(broker.guard.quotas))
   addApiVersionsHandler(router, broker)
   addMetadataHandler(router, broker)
   addAdminHandlers(router, broker)

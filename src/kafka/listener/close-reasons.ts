@@ -30,10 +30,7 @@ export function badFrameSizeReason(
   const allowed = isBeforeLogin
     ? `${MESSAGE_UNAUTHENTICATED_MAX_BYTES} are allowed before the login`
     : `${maxBytes} are allowed${maxBytes < KAFKA_FRAME_MAX_BYTES ? " with this broker's memory limit" : ''}`
-  return {
-    looksLike: 'a wrong size',
-    reason: `A request announces ${size} bytes; up to ${allowed}.`,
-  }
+  return { looksLike: 'a wrong size', reason: `A request announces ${size} bytes; up to ${allowed}.` }
 }
 
 export function truncatedRequestReason(sizeBytes: number): CloseReason {

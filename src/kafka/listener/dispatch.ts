@@ -11,19 +11,15 @@ import type { KafkaThrottler } from './kafka-throttler.ts'
 export class Dispatcher implements KafkaRouter {
   readonly #routes = new Map<number, { readonly api: KafkaApi; readonly handler: KafkaHandler<KafkaApi> }>()
   readonly #authorization: KafkaAuthorization
+  readonly #throttler: KafkaThrottler | undefined
 
-  constructor(authorization: KafkaAuthorization = (_api, handler) => handler) {
+  constructor(authorization: KafkaAuthorization = (_api, handler) => handler, throttler?: KafkaThrottler) {
     this.#authorization = authorization
-  }
-
-  #throttler: KafkaThrottler | null = null
-
-  setThrottler(throttler: KafkaThrottler): void {
     this.#throttler = throttler
   }
 
   get apis(): readonly KafkaApi[] {
-    return [...this.#routes.values()].map(({ api }) => api).sort((a, b) => a.key - b.key)
+    return [...this.#routes.values()].map(({ api }) => api)
   }
 
   handle<A extends KafkaApi>(api: A, handler: KafkaHandler<A>): void {
@@ -58,7 +54,7 @@ export class Dispatcher implements KafkaRouter {
     const request = decodeRequest(api, header, frame)
     const call = { request, version, clientId: header.clientId, connection }
     const result =
-      this.#throttler === null
+      this.#throttler === undefined
         ? handler(call)
         : this.#throttler.serve({ api, call, handler, sizeBytes: frame.length })
     return Promise.resolve(result).then((response) =>

@@ -1,14 +1,13 @@
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerNode } from '../../broker/broker-node.ts'
-import { canonicalIp } from '../../model/ip-address.ts'
+import { remoteIp } from '../../guard/common/remote-ip.ts'
 import type { KafkaAddress } from '../../model/kafka-address.ts'
 import type { FrameStream } from '../../net/frame-stream.ts'
 import { allHandlers } from './all-handlers.ts'
 import type { CloseReason } from './close-reasons.ts'
 import type { Dispatcher } from './dispatch.ts'
 import { KafkaConnection } from './kafka-connection.ts'
-import { KafkaThrottler } from './kafka-throttler.ts'
 import { SaslAuthenticator } from './sasl-authenticator.ts'
 
 /** How long a new connection is held while the broker starts, because kcat gives up on a closed one. */
@@ -26,7 +25,6 @@ export class KafkaService {
   constructor(broker: BrokerNode) {
     this.#broker = broker
     this.#dispatcher = allHandlers(broker.services)
-    this.#dispatcher.setThrottler(new KafkaThrottler(broker.services.guard.quotas))
     this.#warnings = new RateLimitedLog(broker.services.environment)
     this.#acceptPollSleep = new InterruptibleSleep(broker.services.environment.clock)
   }
@@ -40,7 +38,7 @@ export class KafkaService {
     )
       await this.#acceptPollSleep.sleep(ACCEPT_POLL_INTERVAL_MS)
     const limits = broker.services.guard.quotas.connections
-    const ip = canonicalIp(stream.remoteHost) ?? stream.remoteHost
+    const ip = remoteIp({ host: stream.remoteHost })
     for (
       let waitedMs = 0;
       waitedMs < CONNECTION_RATE_WAIT_MS && !limits.isUnderCreationRate(ip);

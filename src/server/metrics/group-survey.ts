@@ -30,14 +30,14 @@ export async function measureGroupLag(
   })
   let end = 0
   const groups = chosen.map((view, i) => {
-    const groupOffsets = offsetsByGroup[i]!
-    end += groupOffsets.length
+    const offsets = offsetsByGroup[i]!
+    end += offsets.length
     return buildGroupDescription({
       group: view.groupId,
       coordinator: nodeId,
       response: { ...view, nowMs, lagTrends: broker.lagTrends.forGroup(view.groupId) },
-      groupOffsets,
-      lags: lags.slice(end - groupOffsets.length, end),
+      groupOffsets: offsets,
+      lags: lags.slice(end - offsets.length, end),
     })
   })
   return { groups, isTruncated }

@@ -1,9 +1,9 @@
+import type { BrokerNode } from '../../broker/broker-node.ts'
 import type { LeaderRole } from '../../broker/partition/leader-role.ts'
 import type { Partition } from '../../broker/partition/partition.ts'
 import { nonObserverReplicas, type PartitionImage, type TopicImage } from '../../metadata/cluster-image.ts'
 import { minIsrOf } from '../../metadata/eligible-replicas.ts'
 import { addingReplicas } from '../../metadata/reassignment.ts'
-import type { MetricsSource } from './metric-row.ts'
 
 export interface HostedPartition {
   readonly hosted: Partition
@@ -16,7 +16,7 @@ export interface LeaderPartition extends HostedPartition {
 }
 
 /** Omits partitions whose topic is not in the metadata. */
-export function* hostedPartitions({ broker }: MetricsSource): Iterable<HostedPartition> {
+export function* hostedPartitions(broker: BrokerNode | null): Iterable<HostedPartition> {
   if (broker === null) return
   for (const hosted of broker.registry.hostedPartitions) {
     const topic = broker.image.topics.get(hosted.topicId)
@@ -25,8 +25,8 @@ export function* hostedPartitions({ broker }: MetricsSource): Iterable<HostedPar
   }
 }
 
-export function* leaderPartitions(node: MetricsSource): Iterable<LeaderPartition> {
-  for (const partition of hostedPartitions(node)) {
+export function* leaderPartitions(broker: BrokerNode | null): Iterable<LeaderPartition> {
+  for (const partition of hostedPartitions(broker)) {
     const role = partition.hosted.leader
     if (role !== null) yield { ...partition, role }
   }

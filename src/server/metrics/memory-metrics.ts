@@ -4,7 +4,7 @@ import {
   type MemoryBudgetName,
   type MemoryUse,
 } from '../../model/memory-budgets.ts'
-import { brokerMetric } from './broker-metrics.ts'
+import { brokerCounter, brokerGauge } from './broker-metrics.ts'
 import { countWhere } from './hosted-partitions.ts'
 import type { MetricDefinition, MetricsSource } from './metric-row.ts'
 
@@ -68,33 +68,29 @@ export const MEMORY_METRICS: readonly MetricDefinition[] = [
     "The size of a budget, which follows the node's memory limit.",
     'limitBytes',
   ),
-  brokerMetric(
+  brokerGauge(
     'vltava_log_segments',
     'Segments of all logs on this broker. Each takes memory outside of the budgets.',
-    {
-      value: ({ registry }) =>
-        [...registry.hostedPartitions].reduce((sum, { log }) => sum + log.segmentCount, 0),
-    },
+    ({ registry }) => [...registry.hostedPartitions].reduce((sum, { log }) => sum + log.segmentCount, 0),
   ),
-  brokerMetric('vltava_fetch_response_waiting', 'Fetches that wait for the budget fetch_responses now.', {
-    value: ({ responseBudget }) => responseBudget.waitingRequestCount,
-  }),
-  brokerMetric(
+  brokerGauge(
+    'vltava_fetch_response_waiting',
+    'Fetches that wait for the budget fetch_responses now.',
+    ({ responseBudget }) => responseBudget.waitingRequestCount,
+  ),
+  brokerCounter(
     'vltava_fetch_response_waits_total',
     'Fetches that had to wait for the budget fetch_responses.',
-    {
-      type: 'counter',
-      value: ({ responseBudget }) => responseBudget.waitCount,
-    },
+    ({ responseBudget }) => responseBudget.waitCount,
   ),
-  brokerMetric(
+  brokerCounter(
     'vltava_slow_readers_disconnected_total',
     'Consumers that were disconnected because they did not read their responses while others needed the memory.',
-    { type: 'counter', value: ({ responseBudget }) => responseBudget.disconnectCount },
+    ({ responseBudget }) => responseBudget.disconnectCount,
   ),
-  brokerMetric(
+  brokerCounter(
     'vltava_producers_evicted_total',
     'Producers whose state a partition has evicted before it expired. A retry of such a producer fails.',
-    { type: 'counter', value: ({ services }) => services.directory.memory.producers.evictedCount },
+    ({ services }) => services.directory.memory.producers.evictedCount,
   ),
 ]

@@ -25,8 +25,8 @@ function leaderMetric(
     help,
     type: 'gauge',
     labels: PARTITION_LABELS,
-    *samples(node) {
-      for (const partition of leaderPartitions(node))
+    *samples({ broker }) {
+      for (const partition of leaderPartitions(broker))
         yield { labels: partitionLabels(partition), value: value(partition) }
     },
   }
@@ -42,13 +42,14 @@ function metadataMetric(
 
 /** One sample per follower that has fetched (`value` is not null). `lags` lists the leader first. */
 function replicaMetric<Lag extends { readonly brokerId: NodeId }>(
-  row: Pick<MetricDefinition, 'name' | 'help'>,
+  name: string,
+  help: string,
   lags: (role: LeaderRole) => readonly Lag[] | Promise<readonly Lag[]>,
   value: (lag: Lag) => number | null,
 ): MetricDefinition {
-  const samples = async (node: MetricsSource): Promise<readonly Sample[]> => {
+  const samples = async ({ broker }: MetricsSource): Promise<readonly Sample[]> => {
     const found: Sample[] = []
-    for (const partition of leaderPartitions(node)) {
+    for (const partition of leaderPartitions(broker)) {
       for (const lag of (await lags(partition.role)).slice(1)) {
         const measured = value(lag)
         if (measured !== null)
@@ -57,7 +58,7 @@ function replicaMetric<Lag extends { readonly brokerId: NodeId }>(
     }
     return found
   }
-  return { ...row, type: 'gauge', labels: REPLICA_LABELS, samples }
+  return { name, help, type: 'gauge', labels: REPLICA_LABELS, samples }
 }
 
 export const PARTITION_METRICS: readonly MetricDefinition[] = [
@@ -97,26 +98,20 @@ export const PARTITION_METRICS: readonly MetricDefinition[] = [
     (partition) => (isUnderReplicated(partition) ? 1 : 0),
   ),
   replicaMetric(
-    {
-      name: 'vltava_replica_lag_records',
-      help: 'Records of the leader that the follower has not fetched yet.',
-    },
+    'vltava_replica_lag_records',
+    'Records of the leader that the follower has not fetched yet.',
     replicaOffsets,
     ({ lagRecords }) => lagRecords,
   ),
   replicaMetric(
-    {
-      name: 'vltava_replica_lag_bytes',
-      help: 'Bytes of the batches that the follower has not fetched yet, at most an index interval and a batch too many.',
-    },
+    'vltava_replica_lag_bytes',
+    'Bytes of the batches that the follower has not fetched yet, at most an index interval and a batch too many.',
     replicaLags,
     ({ lagBytes }) => lagBytes,
   ),
   replicaMetric(
-    {
-      name: 'vltava_replica_lag_seconds',
-      help: 'How long the follower has lacked what counts of the log end; 0 when it has it.',
-    },
+    'vltava_replica_lag_seconds',
+    'How long the follower has lacked what counts of the log end; 0 when it has it.',
     replicaOffsets,
     ({ lagMs }) => (lagMs === null ? null : lagMs / 1_000),
   ),
@@ -125,8 +120,8 @@ export const PARTITION_METRICS: readonly MetricDefinition[] = [
     help: 'Log end of the replica on this broker.',
     type: 'gauge',
     labels: PARTITION_LABELS,
-    *samples(node) {
-      for (const partition of hostedPartitions(node))
+    *samples({ broker }) {
+      for (const partition of hostedPartitions(broker))
         yield { labels: partitionLabels(partition), value: partition.hosted.log.logEndOffset }
     },
   },

@@ -22,7 +22,6 @@ import {
 import type { LogDirectory } from '../../storage/log-directory.ts'
 import { measureGroupLag } from './group-survey.ts'
 import { countWhere, isUnderReplicated, leaderPartitions } from './hosted-partitions.ts'
-import { visibleGroups } from './visible-groups.ts'
 
 export interface StatsSource {
   readonly software: string
@@ -36,21 +35,22 @@ type LogStatsRow = ResponseOf<typeof surveyLogs>['logs'][number]
 type GroupLagsResponse = ResponseOf<typeof surveyLags>
 
 export function addStatsHandlers(router: Pick<Router, 'handle'>, node: StatsSource): void {
+  const { broker } = node
   router.handle(surveyBroker, () => ({ body: brokerStats(node) }))
   router.handle(surveyTopics, ({ body }) => {
-    node.broker.requireMetadata()
-    const { metadataOffset, topics } = node.broker.image
+    broker.requireMetadata()
+    const { metadataOffset, topics } = broker.image
     const isKnown = metadataOffset === body.knownOffset
     return { body: { metadataOffset, topics: isKnown ? null : [...topics.values()].map(topicHealth) } }
   })
-  router.handle(surveyLogs, async ({ body }) => ({ body: { logs: await logStats(node.broker, body.topic) } }))
+  router.handle(surveyLogs, async ({ body }) => ({ body: { logs: await logStats(broker, body.topic) } }))
   // Concurrent requests share one consumer lag measurement.
   let lags: Promise<GroupLagsResponse> | null = null
   router.handle(surveyLags, async ({ body }) => {
     const { mayDescribe }: AuthorizedLagRequest = body
     if (mayDescribe !== undefined)
-      return { body: await groupLags(node, visibleGroups(node.broker.groups.views(), mayDescribe)) }
-    lags ??= groupLags(node, node.broker.groups.views()).finally(() => {
+      return { body: await groupLags(broker, visibleGroups(broker.groups.views(), mayDescribe)) }
+    lags ??= groupLags(broker, broker.groups.views()).finally(() => {
       lags = null
     })
     return { body: await lags }
@@ -123,7 +123,7 @@ function replicationCondition(spareReplicas: number, lacksReplica: boolean): Top
 
 async function logStats(broker: BrokerNode, wanted: string | null): Promise<readonly LogStatsRow[]> {
   const rows = new Map<string | number, LogStatsRow>()
-  for (const { topic, image, role } of leaderPartitions({ broker, controller: null })) {
+  for (const { topic, image, role } of leaderPartitions(broker)) {
     if (wanted !== null && topic.name !== wanted) continue
     const { logStartOffset, retentionStats } = role.log
     // Retention may delete a segment concurrently; skip the log until the next request.
@@ -142,7 +142,24 @@ async function logStats(broker: BrokerNode, wanted: string | null): Promise<read
   return [...rows.values()]
 }
 
-async function groupLags({ broker }: StatsSource, views: Iterable<GroupView>): Promise<GroupLagsResponse> {
+/** Keeps the groups, and the topics in them, that the client may describe. */
+function* visibleGroups(
+  views: Iterable<GroupView>,
+  mayDescribe: (resource: 'topic' | 'group', name: string) => boolean,
+): Iterable<GroupView> {
+  const isVisible = (topic: string): boolean => mayDescribe('topic', topic)
+  for (const view of views) {
+    if (!mayDescribe('group', view.groupId)) continue
+    const members = view.members.map((member) => ({
+      ...member,
+      topics: member.topics.filter(isVisible),
+      assignment: member.assignment.filter(({ topic }) => isVisible(topic)),
+    }))
+    yield { ...view, members, positions: view.positions.filter(({ topic }) => isVisible(topic)) }
+  }
+}
+
+async function groupLags(broker: BrokerNode, views: Iterable<GroupView>): Promise<GroupLagsResponse> {
   const survey = await measureGroupLag(broker, views)
   const groups = survey.groups.map((description): GroupLagsResponse['groups'][number] => {
     const { group: groupId, kind, state, members, verdict } = description

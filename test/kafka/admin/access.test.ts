@@ -3,7 +3,7 @@ import { createHash, createHmac, pbkdf2Sync } from 'node:crypto'
 import kafkajs from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
 import type { BrokerServices } from '../../../src/broker/broker-flows.ts'
-import { describeSecurityMetadata } from '../../../src/kafka/admin/describe-access.ts'
+import { describeSecurityMetadata } from '../../../src/kafka/admin/entries.ts'
 import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../../src/kafka-wire/apis/acls.ts'
 import {
   alterClientQuotasApi,
