@@ -50,13 +50,13 @@ export class AclIndex {
   }
 
   allows({ principal, host }: Requester, operation: Operation, resource: AclResource, name: string): boolean {
-    const verdict = { allowed: 0, denied: 0 }
-    if (!principal.includes('=')) this.#aclsFor(principal, resource)?.evaluate(name, host, verdict)
+    const masks = { allowed: 0, denied: 0 }
+    if (!principal.includes('=')) this.#aclsFor(principal, resource)?.evaluate(name, host, masks)
     else
       for (const one of this.#matchingPrincipals(principal))
-        this.#aclsFor(one, resource)?.evaluate(name, host, verdict)
-    this.#aclsFor(ANY_PRINCIPAL, resource)?.evaluate(name, host, verdict)
-    return (verdict.allowed & ~verdict.denied & OPERATION_BITS[operation]) !== 0
+        this.#aclsFor(one, resource)?.evaluate(name, host, masks)
+    this.#aclsFor(ANY_PRINCIPAL, resource)?.evaluate(name, host, masks)
+    return (masks.allowed & ~masks.denied & OPERATION_BITS[operation]) !== 0
   }
 
   /** Whether the ACLs allow the operation on some resource name, even one that does not exist. */
@@ -77,10 +77,10 @@ export class AclIndex {
 
   /** Whether an ACL denies the operation, as opposed to none allowing it. */
   denies({ principal, host }: Requester, operation: Operation, resource: AclResource, name: string): boolean {
-    const verdict = { allowed: 0, denied: 0 }
+    const masks = { allowed: 0, denied: 0 }
     for (const one of [...this.#matchingPrincipals(principal), ANY_PRINCIPAL])
-      this.#aclsFor(one, resource)?.evaluate(name, host, verdict)
-    return (verdict.denied & OPERATION_BITS[operation]) !== 0
+      this.#aclsFor(one, resource)?.evaluate(name, host, masks)
+    return (masks.denied & OPERATION_BITS[operation]) !== 0
   }
 
   #matchingPrincipals(principal: string): readonly string[] {
@@ -96,13 +96,13 @@ export class AclIndex {
   }
 
   #aclsFor(principal: string, resource: AclResource): ResourceAcls | null {
-    const sorted = this.#byResource.get(principal)
-    const known = sorted?.[resource]
+    const byResource = this.#byResource.get(principal)
+    const known = byResource?.[resource]
     if (known !== undefined) return known
     const own = this.#acls.get(principal)
     if (own === undefined) return null
     const created = new ResourceAcls(resource, own)
-    this.#byResource.set(principal, { ...sorted, [resource]: created })
+    this.#byResource.set(principal, { ...byResource, [resource]: created })
     return created
   }
 }
@@ -121,21 +121,21 @@ class ResourceAcls {
       if (acl.resource !== resource) continue
       const names = acl.pattern === 'literal' ? this.#literals : prefixes
       const hosts: OperationsByHost = names.get(acl.name) ?? new Map()
-      const verdict = hosts.get(acl.host) ?? { allowed: 0, denied: 0 }
-      if (acl.permission === 'allow') verdict.allowed |= impliedOperationBits(acl.operation)
-      else verdict.denied |= OPERATION_BITS[acl.operation]
-      names.set(acl.name, hosts.set(acl.host, verdict))
+      const masks = hosts.get(acl.host) ?? { allowed: 0, denied: 0 }
+      if (acl.permission === 'allow') masks.allowed |= impliedOperationBits(acl.operation)
+      else masks.denied |= OPERATION_BITS[acl.operation]
+      names.set(acl.name, hosts.set(acl.host, masks))
     }
     for (const text of [...prefixes.keys()].sort())
       this.#prefixes.push({ text, hosts: prefixes.get(text)!, parent: this.#longestPrefixOf(text) })
   }
 
-  evaluate(name: string, host: string, verdict: OperationMasks): void {
-    const open = patternGrantableOperationBits(this.#resource, name)
-    addAclOperations(verdict, this.#literals.get(name), host, OPERATION_BITS.all)
-    addAclOperations(verdict, this.#literals.get(ACL_WILDCARD), host, open)
+  evaluate(name: string, host: string, masks: OperationMasks): void {
+    const grantableBits = patternGrantableOperationBits(this.#resource, name)
+    addAclOperations(masks, this.#literals.get(name), host, OPERATION_BITS.all)
+    addAclOperations(masks, this.#literals.get(ACL_WILDCARD), host, grantableBits)
     for (let prefix = this.#longestPrefixOf(name); prefix !== null; prefix = prefix.parent)
-      addAclOperations(verdict, prefix.hosts, host, open)
+      addAclOperations(masks, prefix.hosts, host, grantableBits)
   }
 
   /** Finds the longest ACL prefix of `name`: binary search for the last prefix at or before it, then follow `parent`. */
@@ -154,14 +154,14 @@ class ResourceAcls {
 }
 
 function addAclOperations(
-  verdict: OperationMasks,
+  masks: OperationMasks,
   hosts: OperationsByHost | undefined,
   host: string,
-  open: number,
+  grantableBits: number,
 ): void {
   if (hosts === undefined) return
   const own = hosts.get(host)
   const any = hosts.get(ACL_WILDCARD)
-  verdict.allowed |= ((own?.allowed ?? 0) | (any?.allowed ?? 0)) & open
-  verdict.denied |= (own?.denied ?? 0) | (any?.denied ?? 0)
+  masks.allowed |= ((own?.allowed ?? 0) | (any?.allowed ?? 0)) & grantableBits
+  masks.denied |= (own?.denied ?? 0) | (any?.denied ?? 0)
 }

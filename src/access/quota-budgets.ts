@@ -17,18 +17,18 @@ export class QuotaBudgets {
   }
 
   /** Returns the token bucket for a quota, whose `value` is a rate per second. Do not keep the bucket: it may be evicted. */
-  bucketFor(share: ResolvedQuota, nowMs: number): ThrottleBudget {
-    const budget = this.#budgets.get(share.key) ?? this.#add(share, nowMs)
-    budget.setRate(Math.max(1, share.value), nowMs)
+  bucketFor(quota: ResolvedQuota, nowMs: number): ThrottleBudget {
+    const budget = this.#budgets.get(quota.key) ?? this.#add(quota, nowMs)
+    budget.setRate(Math.max(1, quota.value), nowMs)
     return budget
   }
 
-  #add(share: ResolvedQuota, nowMs: number): ThrottleBudget {
+  #add(quota: ResolvedQuota, nowMs: number): ThrottleBudget {
     if (nowMs >= this.#sweptAtMs + SWEEP_INTERVAL_MS) {
       this.#sweptAtMs = nowMs
       for (const [key, budget] of this.#budgets) if (budget.isFull(nowMs)) this.#budgets.delete(key)
     }
-    const key = this.#budgets.size < QUOTA_BUDGETS_MAX ? share.key : share.commonKey
+    const key = this.#budgets.size < QUOTA_BUDGETS_MAX ? quota.key : quota.fallbackKey
     const budget = this.#budgets.get(key) ?? new ThrottleBudget()
     this.#budgets.set(key, budget)
     return budget

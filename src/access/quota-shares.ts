@@ -4,7 +4,7 @@ export interface ResolvedQuota {
   /** The token bucket's key. A default quota gives each user, client id or address its own bucket. */
   readonly key: string
   /** The key of the fallback bucket that all clients of this quota share when there are too many buckets. */
-  readonly commonKey: string
+  readonly fallbackKey: string
   readonly value: number
 }
 
@@ -21,12 +21,12 @@ export function resolveQuota(
   userNames: readonly (string | null)[] = [client.user],
 ): ResolvedQuota | null {
   for (const entity of candidateEntities(client, userNames)) {
-    const stored = quotaKey(entity)
-    const value = quotas.get(stored)?.values[name]
+    const entityKey = quotaKey(entity)
+    const value = quotas.get(entityKey)?.values[name]
     if (value === undefined) continue
     const user = entity.user === null ? null : client.user
     const clientId = entity.clientId === null ? null : client.clientId
-    return { key: name + quotaKey({ user, clientId, ip: client.ip }), commonKey: name + stored, value }
+    return { key: name + quotaKey({ user, clientId, ip: client.ip }), fallbackKey: name + entityKey, value }
   }
   return null
 }

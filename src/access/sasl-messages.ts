@@ -32,8 +32,8 @@ function matchMessage(form: RegExp, message: string, name: string): RegExpExecAr
 const unescapeSaslName = (name: string): string => name.replaceAll('=2C', ',').replaceAll('=3D', '=')
 
 /** Rejects impersonation: the SASL authorization id must be empty or equal to the user. */
-export function checkAuthzid(actsAs: string, user: string): void {
-  if (actsAs !== '' && actsAs !== user)
+export function checkAuthzid(authzid: string, user: string): void {
+  if (authzid !== '' && authzid !== user)
     throw authenticationFailed('A client cannot act as another user. Leave the authorization id empty.')
 }
 
@@ -55,12 +55,12 @@ export function buildClientFirst(user: string, nonce: string): ClientFirst {
 }
 
 export function readClientFirst(message: string): ClientFirst {
-  const [, header, actsAs = '', bare, user, nonce] = matchMessage(
+  const [, header, authzid = '', bare, user, nonce] = matchMessage(
     CLIENT_FIRST,
     message,
     'first message of SCRAM',
   )
-  checkAuthzid(actsAs, user!)
+  checkAuthzid(authzid, user!)
   return { header: header!, bare: bare!, user: unescapeSaslName(user!), nonce: nonce! }
 }
 
@@ -109,12 +109,12 @@ export function xorBytes(bytes: Uint8Array, signature: Uint8Array): Uint8Array {
 }
 
 export function readPlain(message: string): { readonly user: string; readonly password: string } {
-  const [, actsAs, user, password] = matchMessage(
+  const [, authzid, user, password] = matchMessage(
     /^([^\0]*)\0([^\0]+)\0([^\0]+)$/,
     message,
     'user and password of PLAIN',
   )
-  checkAuthzid(actsAs!, user!)
+  checkAuthzid(authzid!, user!)
   return { user: user!, password: password! }
 }
 
@@ -122,10 +122,10 @@ export function buildBearer(token: string): string {
   return `n,,\x01auth=Bearer ${token}\x01\x01`
 }
 
-export function readBearer(message: string): { readonly token: string; readonly actsAs: string } {
+export function readBearer(message: string): { readonly token: string; readonly authzid: string } {
   const [header, ...pairs] = message.split('\x01')
-  const [, actsAs = ''] = matchMessage(BEARER_HEADER, header!, 'message of OAUTHBEARER')
+  const [, authzid = ''] = matchMessage(BEARER_HEADER, header!, 'message of OAUTHBEARER')
   const auth = pairs.find((pair) => pair.startsWith('auth=')) ?? ''
   const [, token] = matchMessage(/^auth=Bearer +([^ ][^\0]*)$/i, auth, 'message of OAUTHBEARER')
-  return { token: token!, actsAs: unescapeSaslName(actsAs) }
+  return { token: token!, authzid: unescapeSaslName(authzid) }
 }

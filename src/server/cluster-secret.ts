@@ -20,15 +20,15 @@ export function readClusterSecret({ texts, secretSource = '' }: NodeConfig, log:
   const raw = path === null ? Buffer.from(text ?? '') : readSecretFile(path, secretSource)
   const origin = path === null ? secretSource : `${secretSource}: ${path}`
   const secret = checkedSecret(raw, origin)
-  const ambiguity = findEncodingProblem(raw)
-  if (ambiguity === null) return secret
+  const problem = findEncodingProblem(raw)
+  if (problem === null) return secret
   const advice = 'Give all nodes the same file with one line of plain text, such as 32 random bytes in base64'
   const directory = texts['log.dir']
   const isNew = directory !== null && !existsSync(join(directory, 'meta.json'))
-  if (isNew && path !== null) throw invalidSetting(origin, `${ambiguity}. ${advice}`)
+  if (isNew && path !== null) throw invalidSetting(origin, `${problem}. ${advice}`)
   log.warn('cluster-secret-doubtful', {
     source: origin,
-    reason: `It ${ambiguity}. ${advice}, when all nodes can stop.`,
+    reason: `It ${problem}. ${advice}, when all nodes can stop.`,
   })
   return secret
 }

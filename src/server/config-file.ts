@@ -135,18 +135,20 @@ class SettingsReader {
 
   #readValue(name: string, value: unknown, at: number): Value {
     const { yaml } = this.#parsedYaml
-    const row: NodeSetting | undefined = isNodeSetting(name) ? NODE_SETTINGS[name] : undefined
+    const setting: NodeSetting | undefined = isNodeSetting(name) ? NODE_SETTINGS[name] : undefined
     if (yaml.isScalar(value) && value.value === null && value.anchor !== undefined)
       throw invalidSetting(this.#location(at), `${name} begins with &, so it needs quotes`)
     let text: Value = ''
-    if (yaml.isScalar(value)) text = row?.type === 'integer' ? scalarNumber(value) : scalarText(value)
+    if (yaml.isScalar(value)) text = setting?.type === 'integer' ? scalarNumber(value) : scalarText(value)
     else if (
-      row?.type === 'text' &&
-      row.isList === true &&
+      setting?.type === 'text' &&
+      setting.isList === true &&
       yaml.isSeq(value) &&
       value.items.every(yaml.isScalar)
     ) {
-      text = value.items.map((item) => scalarText(item as Scalar)).join(row.form === 'principals' ? ';' : ',')
+      text = value.items
+        .map((item) => scalarText(item as Scalar))
+        .join(setting.form === 'principals' ? ';' : ',')
     } else if (value !== null) {
       throw invalidSetting(this.#location(at), `${name} must be one value; only lists may have several`)
     }

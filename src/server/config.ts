@@ -44,26 +44,27 @@ export interface NodeConfig extends StaticSettings {
   readonly peers: readonly PeerAddress[] | null
 }
 
-function checkInteger(row: IntegerSetting, { value, source }: SourcedValue): number {
+function checkInteger(setting: IntegerSetting, { value, source }: SourcedValue): number {
   const text = String(value).trim()
   const parsed = typeof value === 'number' ? value : /^-?\d+$/.test(text) ? Number(text) : Number.NaN
-  if (Number.isSafeInteger(parsed) && parsed >= row.min && parsed <= row.max) return parsed
+  if (Number.isSafeInteger(parsed) && parsed >= setting.min && parsed <= setting.max) return parsed
   throw invalidSetting(
     source,
-    `must be an integer from ${row.min} to ${row.max}, got ${JSON.stringify(value)}`,
+    `must be an integer from ${setting.min} to ${setting.max}, got ${JSON.stringify(value)}`,
   )
 }
 
-function checkText(row: TextSetting, { value, source }: SourcedValue): string {
+function checkText(setting: TextSetting, { value, source }: SourcedValue): string {
   // Docker env files with Windows line endings leave a carriage return in the value.
   const given = String(value).replace(/[\r\n]+$/, '')
-  const read = readSetting(row.form, given)
-  const allowed = row.pattern === undefined ? '' : `must be ${row.pattern.meaning}`
+  const read = readSetting(setting.form, given)
+  const allowed = setting.pattern === undefined ? '' : `must be ${setting.pattern.meaning}`
   if ('problem' in read) {
     throw invalidSetting(source, allowed === '' ? read.problem : `${read.problem}; it ${allowed}`)
   }
-  if (row.synonyms !== undefined && Object.hasOwn(row.synonyms, read.text)) return row.synonyms[read.text]!
-  if (row.pattern !== undefined && !row.pattern.regex.test(read.text)) {
+  if (setting.synonyms !== undefined && Object.hasOwn(setting.synonyms, read.text))
+    return setting.synonyms[read.text]!
+  if (setting.pattern !== undefined && !setting.pattern.regex.test(read.text)) {
     throw invalidSetting(source, `${allowed}, got ${JSON.stringify(given)}`)
   }
   return read.text
@@ -94,12 +95,13 @@ export function readConfig(sources: ConfigSources): NodeConfig {
   const texts: Record<string, string | null> = {}
   const named = new Set<NodeSettingName>()
   const secret = resolveSecret(sources)
-  for (const [name, row] of Object.entries(NODE_SETTINGS) as [NodeSettingName, NodeSetting][]) {
+  for (const [name, setting] of Object.entries(NODE_SETTINGS) as [NodeSettingName, NodeSetting][]) {
     const isOtherSecret = isSecretName(name) && name !== secret?.name
     const given = isOtherSecret ? null : resolveValue(name, sources)
     if (given !== null) named.add(name)
-    if (row.type === 'integer') integers[name] = given === null ? row.fallback : checkInteger(row, given)
-    else texts[name] = given === null ? row.fallback : checkText(row, given)
+    if (setting.type === 'integer')
+      integers[name] = given === null ? setting.fallback : checkInteger(setting, given)
+    else texts[name] = given === null ? setting.fallback : checkText(setting, given)
   }
   const unknownNames = [...unknownFlags(sources.flags), ...unknownVariables(sources.environment)]
   const config = checkSettingConflicts({

@@ -66,18 +66,18 @@ async function openPort(
       'INVALID_CONFIG',
       'kafka.listener.port: needs real sockets, and this node has none.',
     )
-  const where = {
+  const listenOptions = {
     host: config.texts['listener.host'] ?? '127.0.0.1',
     frameMaxBytes: KAFKA_FRAME_MAX_BYTES,
     needsLogin: config.texts.login === 'required',
     onStream,
   }
   try {
-    return await frameListeners.listen({ ...where, port })
+    return await frameListeners.listen({ ...listenOptions, port })
   } catch (cause) {
     if (!(cause instanceof VltavaError)) throw cause
     if (!isDefault) throw new VltavaError(cause.code, `kafka.listener.port: ${cause.message}`, { cause })
-    const listener = await frameListeners.listen({ ...where, port: 0 })
+    const listener = await frameListeners.listen({ ...listenOptions, port: 0 })
     const reason = `Port ${port} is not free, so Kafka's clients connect to ${listener.port}. Set kafka.listener.port to choose one.`
     log.info('kafka-port-taken', { port: listener.port, reason })
     return listener

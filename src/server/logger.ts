@@ -13,24 +13,27 @@ const PINO_FIELDS: ReadonlySet<string> = new Set(['level', 'time', 'event'])
  * Errors become stack traces with causes, as pino would print {}. A field whose name the log line already uses gets the prefix
  * "other", because JSON parsers keep only the last duplicate key.
  */
-function toPinoFields(fields: LogFields | undefined, taken: ReadonlySet<string>): Record<string, unknown> {
+function toPinoFields(
+  fields: LogFields | undefined,
+  usedNames: ReadonlySet<string>,
+): Record<string, unknown> {
   const copy: Record<string, unknown> = {}
   for (const [name, value] of Object.entries(fields ?? {})) {
-    const free = taken.has(name) ? `other${name.charAt(0).toUpperCase()}${name.slice(1)}` : name
-    copy[free] = value instanceof Error ? stackWithCauses(value) : value
+    const key = usedNames.has(name) ? `other${name.charAt(0).toUpperCase()}${name.slice(1)}` : name
+    copy[key] = value instanceof Error ? stackWithCauses(value) : value
   }
   return copy
 }
 
-function wrapPino(logger: Logger, taken: ReadonlySet<string>): Log {
+function wrapPino(logger: Logger, usedNames: ReadonlySet<string>): Log {
   return {
-    debug: (event, fields) => logger.debug(toPinoFields(fields, taken), event),
-    info: (event, fields) => logger.info(toPinoFields(fields, taken), event),
-    warn: (event, fields) => logger.warn(toPinoFields(fields, taken), event),
-    error: (event, fields) => logger.error(toPinoFields(fields, taken), event),
+    debug: (event, fields) => logger.debug(toPinoFields(fields, usedNames), event),
+    info: (event, fields) => logger.info(toPinoFields(fields, usedNames), event),
+    warn: (event, fields) => logger.warn(toPinoFields(fields, usedNames), event),
+    error: (event, fields) => logger.error(toPinoFields(fields, usedNames), event),
     child: (fields) => {
-      const bound = toPinoFields(fields, taken)
-      return wrapPino(logger.child(bound), new Set([...taken, ...Object.keys(bound)]))
+      const bound = toPinoFields(fields, usedNames)
+      return wrapPino(logger.child(bound), new Set([...usedNames, ...Object.keys(bound)]))
     },
   }
 }

@@ -105,7 +105,7 @@ export class NodeServer {
     const path = config.texts['log.dir']
     if (path === null)
       throw new VltavaError('INVALID_CONFIG', 'log.dir: is needed; name the data directory with --data-dir.')
-    const secret = resolveSecret(options)
+    const secret = secretOrRandom(options)
     const network = await secureNetwork(environment, config)
     const secured = { ...options, config, environment: network?.environment ?? environment, network }
     // Dynamic config changes come from the broker role's metadata, since disk limits apply only to its partitions.
@@ -188,7 +188,7 @@ export class NodeServer {
   }
 }
 
-function resolveSecret({ config, secret, environment }: NodeServerOptions): Uint8Array {
+function secretOrRandom({ config, secret, environment }: NodeServerOptions): Uint8Array {
   if (secret !== null) return secret
   if (config.peers?.some((peer) => peer.nodeId !== config.integers['node.id'])) {
     throw new VltavaError(
@@ -233,12 +233,12 @@ async function assembleNodeComponents(
   const guard = makeSecurityServices({ ...options, secret, broker: () => roles.broker })
   const router = new Router(log, nativeAuthorization(guard.authorizer))
   router.setQuotas(new NativeQuotas(guard.quotas))
-  const logins = new NativeAuthentication(guard, router)
+  const authentication = new NativeAuthentication(guard, router)
   const clusterId = (): string | null => directory.clusterId
   const accept = registerHandshake({
     ...environment,
     router,
-    admission: logins,
+    admission: authentication,
     ...identity,
     isBroker: config.roles.broker,
     isController: config.roles.controller,
@@ -278,7 +278,7 @@ async function assembleNodeComponents(
     const kafkaAddress = options.secret === null ? null : (kafka?.address ?? null)
     const broker = { ...identity, url, isUrlGuess, kafkaAddress, rack: config.texts['broker.rack'] }
     Object.assign(roles, makeRoles({ options, directory, current, peers, voters, guard, identity: broker }))
-    addHandlers(logins.wrap(router), roles)
+    addHandlers(authentication.wrap(router), roles)
     kafka?.serve(roles.broker!)
     if (roles.broker !== null) addStatsHandlers(router, { ...options, directory, broker: roles.broker })
     options.network?.start(guard.metadata)

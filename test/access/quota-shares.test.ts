@@ -45,7 +45,7 @@ describe('the share of a client', () => {
 
 it('SEC-23: a flood of client ids -> bounded budgets, no debt forgiven, and none left once they are paid', () => {
   const budgets = new QuotaBudgets()
-  const share = (id: number): ResolvedQuota => ({ key: String(id), commonKey: 'default', value: 100 })
+  const share = (id: number): ResolvedQuota => ({ key: String(id), fallbackKey: 'default', value: 100 })
   for (let id = 0; id < QUOTA_BUDGETS_MAX + 3; id++) budgets.bucketFor(share(id), 0).charge(399, 0)
   expect(budgets.bucketFor(share(-1), 2_000).waitMs(2_000)).toBeGreaterThan(8_000)
   expect(budgets.bucketFor(share(0), 2_000).waitMs(2_000)).toBe(1_000)

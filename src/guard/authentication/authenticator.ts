@@ -98,7 +98,7 @@ export class Authenticator {
       attempt.user = claimed === null ? null : userNameOf(claimed)
       const grant = await this.tokens.check(bearer.token)
       attempt.user = userNameOf(grant.login.principal)
-      checkAuthzid(bearer.actsAs, attempt.user)
+      checkAuthzid(bearer.authzid, attempt.user)
       return { reply: '', grant }
     }
     if (mechanism === 'PLAIN') {

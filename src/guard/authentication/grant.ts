@@ -42,11 +42,11 @@ export function certificateRejectionReason(tls: TlsInfo | null): string | null {
     : 'The certificate of the client has no subject, and no URI, DNS name, email or IP address as an alternative name. Issue it with one of these.'
 }
 
-export function isRevoked({ password: restsOn }: LoginGrant, image: ClusterImage | null): boolean {
-  if (restsOn === null) return false
-  const stored = image?.users.get(restsOn.user)?.credentials ?? []
+export function isRevoked({ password }: LoginGrant, image: ClusterImage | null): boolean {
+  if (password === null) return false
+  const stored = image?.users.get(password.user)?.credentials ?? []
   // No constant-time comparison needed: both keys come from the metadata.
-  return !stored.some(({ storedKey }) => equalBytes(storedKey, restsOn.credential.storedKey))
+  return !stored.some(({ storedKey }) => equalBytes(storedKey, password.credential.storedKey))
 }
 
 export function requireImage({ image }: MetadataCache): ClusterImage {

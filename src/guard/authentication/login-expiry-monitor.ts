@@ -34,17 +34,17 @@ export class LoginExpiryMonitor {
   /** Throws LOGIN_UNAVAILABLE if the password changed during authentication. */
   watch(grant: LoginGrant, onEnd: (reason: string) => void): LoginLifetime {
     if (isRevoked(grant, this.#metadata.image)) throw usersChangedError()
-    const watched: MonitoredLogin = { grant, onEnd, timer: null }
-    this.#monitoredLogins.add(watched)
-    const remainingMs = grant.expiresAtMs === null ? null : this.#scheduleExpiry(watched, grant.expiresAtMs)
-    return { remainingMs, cancel: () => this.#stopMonitoring(watched) }
+    const login: MonitoredLogin = { grant, onEnd, timer: null }
+    this.#monitoredLogins.add(login)
+    const remainingMs = grant.expiresAtMs === null ? null : this.#scheduleExpiry(login, grant.expiresAtMs)
+    return { remainingMs, cancel: () => this.#stopMonitoring(login) }
   }
 
-  #scheduleExpiry(watched: MonitoredLogin, expiresAtMs: number): number {
+  #scheduleExpiry(login: MonitoredLogin, expiresAtMs: number): number {
     const remainingMs = Math.max(1, Math.ceil(expiresAtMs - this.#clock.wallMs()))
-    watched.timer = this.#clock.setTimer(Math.min(remainingMs, EXPIRY_CHECK_MS), () => {
-      if (this.#clock.wallMs() < expiresAtMs) this.#scheduleExpiry(watched, expiresAtMs)
-      else this.#end(watched, 'The token or certificate of the login has expired.')
+    login.timer = this.#clock.setTimer(Math.min(remainingMs, EXPIRY_CHECK_MS), () => {
+      if (this.#clock.wallMs() < expiresAtMs) this.#scheduleExpiry(login, expiresAtMs)
+      else this.#end(login, 'The token or certificate of the login has expired.')
     })
     return remainingMs
   }
@@ -52,18 +52,18 @@ export class LoginExpiryMonitor {
   #onImage(image: ClusterImage): void {
     if (image.users === this.#users) return
     this.#users = image.users
-    for (const watched of this.#monitoredLogins) {
-      if (isRevoked(watched.grant, image)) this.#end(watched, 'The user was deleted or has a new password.')
+    for (const login of this.#monitoredLogins) {
+      if (isRevoked(login.grant, image)) this.#end(login, 'The user was deleted or has a new password.')
     }
   }
 
-  #end(watched: MonitoredLogin, reason: string): void {
-    this.#stopMonitoring(watched)
-    watched.onEnd(reason)
+  #end(login: MonitoredLogin, reason: string): void {
+    this.#stopMonitoring(login)
+    login.onEnd(reason)
   }
 
-  #stopMonitoring(watched: MonitoredLogin): void {
-    watched.timer?.cancel()
-    this.#monitoredLogins.delete(watched)
+  #stopMonitoring(login: MonitoredLogin): void {
+    login.timer?.cancel()
+    this.#monitoredLogins.delete(login)
   }
 }

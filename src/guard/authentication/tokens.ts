@@ -41,8 +41,8 @@ export class Tokens {
     const problem = scopesValidationError(scopes)
     if (problem !== null) throw new VltavaError('INVALID_REQUEST', problem)
     const { principal } = creator.login
-    const wanted = Math.ceil((environment.clock.wallMs() + lifetimeMs) / 1_000)
-    const exp = Math.min(wanted, Math.floor((creator.expiresAtMs ?? Number.POSITIVE_INFINITY) / 1_000))
+    const requestedExp = Math.ceil((environment.clock.wallMs() + lifetimeMs) / 1_000)
+    const exp = Math.min(requestedExp, Math.floor((creator.expiresAtMs ?? Number.POSITIVE_INFINITY) / 1_000))
     const stamp =
       creator.password === null
         ? {}
@@ -92,11 +92,11 @@ export class Tokens {
     }
     if (claims.stamp === undefined) return { ...grant, password: null }
     const user = userNameOf(claims.sub)
-    const stamped = (): ScramCredential | undefined =>
+    const findCredential = (): ScramCredential | undefined =>
       requireImage(metadata)
         .users.get(user)
         ?.credentials.find((one) => this.#signer.passwordFingerprint(one.storedKey) === claims.stamp)
-    const credential = stamped() ?? (await catchUp().then(stamped))
+    const credential = findCredential() ?? (await catchUp().then(findCredential))
     if (credential !== undefined) return { ...grant, password: { user, credential } }
     throw authenticationFailed('The maker of the token was deleted or has a new password. Get a new token.')
   }

@@ -11,9 +11,9 @@ import type { MetadataCache } from '../common/metadata-cache.ts'
 /** Every request counts against `request_percentage`; produces and fetches also against their byte rate. */
 export type QuotaUsage = 'produce' | 'fetch' | 'request'
 
-export function quotaUsage(quota: QuotaClass): QuotaUsage {
-  if (quota === 'produce') return 'produce'
-  return quota === 'fetch' || quota === 'read' ? 'fetch' : 'request'
+export function quotaUsage(quotaClass: QuotaClass): QuotaUsage {
+  if (quotaClass === 'produce') return 'produce'
+  return quotaClass === 'fetch' || quotaClass === 'read' ? 'fetch' : 'request'
 }
 
 export interface FetchBounds {
@@ -53,8 +53,8 @@ export class QuotaAccount {
   }
 
   quotasFor(usage: QuotaUsage): readonly ResolvedQuota[] {
-    const shares = this.#currentQuotas
-    return [shares.request, usage === 'request' ? null : shares[usage]].filter((share) => share !== null)
+    const quotas = this.#currentQuotas
+    return [quotas.request, usage === 'request' ? null : quotas[usage]].filter((quota) => quota !== null)
   }
 
   bytesPerSecond(usage: 'produce' | 'fetch'): number {
@@ -62,33 +62,33 @@ export class QuotaAccount {
   }
 
   throttleMs(usage: QuotaUsage): number {
-    const shares = this.#currentQuotas
-    return Math.max(this.msUntilWithinQuota(shares.request), this.msUntilWithinQuota(shares[usage]))
+    const quotas = this.#currentQuotas
+    return Math.max(this.msUntilWithinQuota(quotas.request), this.msUntilWithinQuota(quotas[usage]))
   }
 
-  msUntilWithinQuota(share: ResolvedQuota | null): number {
-    if (share === null) return 0
+  msUntilWithinQuota(quota: ResolvedQuota | null): number {
+    if (quota === null) return 0
     const nowMs = this.#options.clock.monotonicMs()
-    return this.#options.budgets.bucketFor(share, nowMs).waitMs(nowMs)
+    return this.#options.budgets.bucketFor(quota, nowMs).waitMs(nowMs)
   }
 
   charge(usage: QuotaUsage, amount: number): void {
-    const share = this.#currentQuotas[usage]
-    if (share === null) return
+    const quota = this.#currentQuotas[usage]
+    if (quota === null) return
     const nowMs = this.#options.clock.monotonicMs()
-    this.#options.budgets.bucketFor(share, nowMs).charge(amount, nowMs)
+    this.#options.budgets.bucketFor(quota, nowMs).charge(amount, nowMs)
   }
 
   /** Runs a request of either protocol and charges its time and, for a produce, `sizeBytes`. */
   runAndChargeRequest<T>(
-    quota: QuotaClass,
+    quotaClass: QuotaClass,
     request: unknown,
     sizeBytes: number,
     waitedMs: number,
     handler: (request: unknown) => T,
   ): T {
-    if (quota === 'produce') this.charge('produce', sizeBytes)
-    const limited = quota === 'fetch' ? this.#limitFetch(request as FetchBounds, waitedMs) : request
+    if (quotaClass === 'produce') this.charge('produce', sizeBytes)
+    const limited = quotaClass === 'fetch' ? this.#limitFetch(request as FetchBounds, waitedMs) : request
     return this.runAndChargeTime(() => handler(limited))
   }
 
@@ -102,16 +102,16 @@ export class QuotaAccount {
   }
 
   runAndChargeTime<T>(work: () => T): T {
-    const share = this.#currentQuotas.request
-    if (share === null) return work()
+    const quota = this.#currentQuotas.request
+    if (quota === null) return work()
     const { clock } = this.#options
     const startMs = clock.monotonicMs()
     try {
       return work()
     } finally {
       const microseconds = REQUEST_BASE_COST_MICROSECONDS + 1_000 * (clock.monotonicMs() - startMs)
-      if (this.msUntilWithinQuota(share) < REQUEST_TIME_THROTTLE_MAX_MS)
-        this.charge('request', Math.min(microseconds, share.value))
+      if (this.msUntilWithinQuota(quota) < REQUEST_TIME_THROTTLE_MAX_MS)
+        this.charge('request', Math.min(microseconds, quota.value))
     }
   }
 

@@ -84,10 +84,10 @@ export class ConnectionLimits {
     this.#creationBudget.setRate(settings.perSecondMax, nowMs)
     const nodeRate = ['max.connection.creation.rate', this.#creationBudget] as const
     const client = { user: null, clientId: null, ip }
-    const share = metadata.image && resolveQuota(metadata.image.quotas, 'connection_creation_rate', client)
-    return share === null
+    const quota = metadata.image && resolveQuota(metadata.image.quotas, 'connection_creation_rate', client)
+    return quota === null
       ? [nodeRate]
-      : [['connection_creation_rate', budgets.bucketFor(share, nowMs)], nodeRate]
+      : [['connection_creation_rate', budgets.bucketFor(quota, nowMs)], nodeRate]
   }
 
   #reject(limit: LimitSettingName, remoteAddress: string, cause: string): VltavaError {

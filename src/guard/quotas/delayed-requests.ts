@@ -63,7 +63,7 @@ export class DelayedRequests {
     if (queue.requests.length > 0) return true
     return account
       .quotasFor(usage)
-      .some((share) => this.#awaitedQuotaKeys.has(share.key) || account.msUntilWithinQuota(share) > 0)
+      .some((quota) => this.#awaitedQuotaKeys.has(quota.key) || account.msUntilWithinQuota(quota) > 0)
   }
 
   add(queue: DelayQueue, request: DelayedRequest): void {
@@ -127,10 +127,10 @@ export class DelayedRequests {
 
   /** Records which quota buckets the request waits for. Returns whether any delayed request waits for one of its buckets. */
   #trackQuotaContention({ account, usage }: DelayedRequest): boolean {
-    const shares = account.quotasFor(usage)
-    for (const share of shares)
-      if (account.msUntilWithinQuota(share) > 0) this.#awaitedQuotaKeys.add(share.key)
-    return shares.some(({ key }) => this.#awaitedQuotaKeys.has(key))
+    const quotas = account.quotasFor(usage)
+    for (const quota of quotas)
+      if (account.msUntilWithinQuota(quota) > 0) this.#awaitedQuotaKeys.add(quota.key)
+    return quotas.some(({ key }) => this.#awaitedQuotaKeys.has(key))
   }
 }
 

@@ -26,7 +26,7 @@ import { groupBy, processEach } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
 export const RESOURCE_TYPES = { topic: 2, broker: 4 } as const
-const OPERATIONS = { set: 0, delete: 1, append: 2, subtract: 3 } as const
+const OPERATION_CODES = { set: 0, delete: 1, append: 2, subtract: 3 } as const
 
 export interface NamedResource {
   readonly resourceType: number
@@ -104,9 +104,9 @@ function toConfigChange(
   config: ConfigChange & { readonly configOperation: number },
 ): ConfigChange {
   const { name, configOperation: operation } = config
-  if (operation === OPERATIONS.set) return requireValue(config)
-  if (operation === OPERATIONS.delete) return { name, value: null }
-  if (operation !== OPERATIONS.append && operation !== OPERATIONS.subtract) {
+  if (operation === OPERATION_CODES.set) return requireValue(config)
+  if (operation === OPERATION_CODES.delete) return { name, value: null }
+  if (operation !== OPERATION_CODES.append && operation !== OPERATION_CODES.subtract) {
     throw new VltavaError(
       'INVALID_REQUEST',
       `The operation must be 0 (set), 1 (delete), 2 (append) or 3 (subtract), got ${operation}.`,
@@ -117,7 +117,7 @@ function toConfigChange(
     throw new VltavaError('INVALID_CONFIG', `${name} is no list; set its whole value.`)
   const entries = new Set(splitList(current.value ?? ''))
   for (const entry of splitList(requireValue(config).value.toLowerCase())) {
-    if (operation === OPERATIONS.append) entries.add(entry)
+    if (operation === OPERATION_CODES.append) entries.add(entry)
     else entries.delete(entry)
   }
   return { name, value: [...entries].join(',') }

@@ -27,7 +27,7 @@ const UNKNOWN_USER_ERROR: EntryResult = {
   errorCode: KAFKA_ERRORS.RESOURCE_NOT_FOUND,
   errorMessage: 'There is no such user.',
 }
-const DUPLICATE_ENTRY: EntryResult = {
+const DUPLICATE_RESOURCE_ERROR: EntryResult = {
   errorCode: KAFKA_ERRORS.DUPLICATE_RESOURCE,
   errorMessage: 'The request names this twice; name it once.',
 }
@@ -51,7 +51,7 @@ export function handleDescribeUsers(
         mechanism: SCRAM_MECHANISMS.indexOf(mechanism) + 1,
         iterations,
       }))
-      if (length > 1) return { user, ...DUPLICATE_ENTRY }
+      if (length > 1) return { user, ...DUPLICATE_RESOURCE_ERROR }
       return credentialInfos === undefined ? { user, ...UNKNOWN_USER_ERROR } : { user, credentialInfos }
     })
     return { results }
@@ -71,7 +71,7 @@ export async function handleAlterUsers(
     const upserted = upsertions.get(name) ?? []
     const named = [...deleted, ...upserted].map(({ mechanism }) => toMechanism(mechanism))
     if (named.includes(undefined)) return UNSUPPORTED_MECHANISM_ERROR
-    if (new Set(named).size < named.length) return DUPLICATE_ENTRY
+    if (new Set(named).size < named.length) return DUPLICATE_RESOURCE_ERROR
     rejectCredentialIf(userNameValidationError(name))
     const credentials = await Promise.all(
       upserted.map((each) => toCredential(broker.environment.hashing, each)),

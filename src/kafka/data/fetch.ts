@@ -40,22 +40,22 @@ export async function handleFetch(broker: BrokerServices, call: Call): Promise<R
   checkPartitionsCount(request.topics.map(({ partitions }) => partitions))
   if (request.sessionEpoch > 0 && request.sessionId !== 0)
     return { errorCode: KAFKA_ERRORS.FETCH_SESSION_ID_NOT_FOUND }
-  const scope = { broker, call, hints: new LeaderHints(broker, connection) }
+  const context = { broker, call, hints: new LeaderHints(broker, connection) }
   const image = broker.newestImage
   const reads: PartitionReadRequest[] = []
-  let isUrgent = request.maxWaitMs <= 0
+  let mustNotWait = request.maxWaitMs <= 0
   const plans = request.topics.map(({ topic: name, topicId, partitions }) => {
     const topic =
       version >= TOPIC_IDS_FROM_VERSION ? (image.topics.get(topicId) ?? null) : findTopic(image, name)
     return partitions.map((requested) => {
-      const plan = preparePartitionRead(scope, topic, requested)
+      const plan = preparePartitionRead(context, topic, requested)
       if (typeof plan !== 'number') reads.push(plan)
-      isUrgent ||= typeof plan === 'number' || plan.preferredReplica !== null
+      mustNotWait ||= typeof plan === 'number' || plan.preferredReplica !== null
       return plan
     })
   })
   const maxBytes = clamp(request.maxBytes, 1, FETCH_RESPONSE_MAX_BYTES)
-  const minBytes = isUrgent ? 0 : clamp(request.minBytes, 0, maxBytes)
+  const minBytes = mustNotWait ? 0 : clamp(request.minBytes, 0, maxBytes)
   const maxWaitMs = clamp(request.maxWaitMs, 0, KAFKA_WAIT_MAX_MS)
   const { data } = await broker.fetch.handle(
     { maxWaitMs, minBytes, maxBytes, partitions: reads, session: null, forgotten: [] },
@@ -69,27 +69,27 @@ export async function handleFetch(broker: BrokerServices, call: Call): Promise<R
     partitions: plans[t]!.map((plan, p) =>
       typeof plan === 'number'
         ? failedPartition(partitions[p]!.partition, plan)
-        : toPartitionResponse(scope, plan, data[next++]!),
+        : toPartitionResponse(context, plan, data[next++]!),
     ),
   }))
-  return { responses, nodeEndpoints: scope.hints.nodeEndpoints }
+  return { responses, nodeEndpoints: context.hints.nodeEndpoints }
 }
 
 /** Returns what to read from the partition, or a Kafka error code. */
 function preparePartitionRead(
-  scope: FetchContext,
+  context: FetchContext,
   topic: TopicImage | null,
   requested: PartitionRequest,
 ): PartitionReadRequest | number {
-  const { request, version } = scope.call
+  const { request, version } = context.call
   // An Apache Kafka broker cannot be a follower: replicas authenticate with the cluster secret on the native port.
   if (request.replicaId >= 0 || request.replicaState.replicaId >= 0)
     return KAFKA_ERRORS.CLUSTER_AUTHORIZATION_FAILED
   if (topic === null && version >= TOPIC_IDS_FROM_VERSION) return KAFKA_ERRORS.UNKNOWN_TOPIC_ID
   const partition = topic?.partitions[requested.partition]
   if (topic === null || partition === undefined) return KAFKA_ERRORS.UNKNOWN_TOPIC_OR_PARTITION
-  const sameRack = isrInClientRack(scope, partition)
-  const isSameRack = sameRack.includes(scope.broker.nodeId)
+  const sameRack = isrInClientRack(context, partition)
+  const isSameRack = sameRack.includes(context.broker.nodeId)
   const preferredReplica = isSameRack ? null : (sameRack[0] ?? null)
   return {
     topicId: topic.topicId,

@@ -7,8 +7,8 @@ export function clamp(value: number, min: number, max: number): number {
 }
 
 /** Throws INVALID_REQUEST for more partitions than any broker hosts. */
-export function checkPartitionsCount(ofTopics: readonly (readonly unknown[])[]): void {
-  const count = ofTopics.reduce((sum, partitions) => sum + partitions.length, 0)
+export function checkPartitionsCount(partitionsByTopic: readonly (readonly unknown[])[]): void {
+  const count = partitionsByTopic.reduce((sum, partitions) => sum + partitions.length, 0)
   if (count <= PARTITIONS_PER_REQUEST_MAX) return
   throw new VltavaError(
     'INVALID_REQUEST',

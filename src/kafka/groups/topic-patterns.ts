@@ -25,9 +25,9 @@ export class TopicPatterns {
     this.#engine ??= (await import('re2js')).RE2JS
   }
 
-  matching(text: string, topics: Topics): Iterable<TopicName> {
-    if (text === '') return []
-    const pattern = this.#find(text)
+  matching(regex: string, topics: Topics): Iterable<TopicName> {
+    if (regex === '') return []
+    const pattern = this.#find(regex)
     const { program, testedTopics, matches } = pattern
     if (testedTopics === topics) return matches
     pattern.matches = new Set(
@@ -41,21 +41,21 @@ export class TopicPatterns {
     return pattern.matches
   }
 
-  notMatching(text: string, names: readonly TopicName[]): readonly TopicName[] {
-    if (text === '') return names
-    const { program, matches } = this.#find(text)
+  notMatching(regex: string, names: readonly TopicName[]): readonly TopicName[] {
+    if (regex === '') return names
+    const { program, matches } = this.#find(regex)
     return names.filter((name) => !matches.has(name) && !isMatch(program, name))
   }
 
-  #find(text: string): Pattern {
-    const pattern: Pattern = this.#cache.get(text) ?? {
-      program: compile(this.#engine!, text),
+  #find(regex: string): Pattern {
+    const pattern: Pattern = this.#cache.get(regex) ?? {
+      program: compile(this.#engine!, regex),
       testedTopics: new Map(),
       matches: new Set(),
     }
-    this.#cache.delete(text)
+    this.#cache.delete(regex)
     if (this.#cache.size >= TOPIC_PATTERNS_CACHED_MAX) this.#cache.delete(this.#cache.keys().next().value!)
-    this.#cache.set(text, pattern)
+    this.#cache.set(regex, pattern)
     return pattern
   }
 }
@@ -64,9 +64,9 @@ function isMatch(program: RE2JS, name: TopicName): boolean {
   return name !== OFFSETS_TOPIC && program.testExact(name)
 }
 
-function compile(engine: typeof RE2JS, text: string): RE2JS {
+function compile(engine: typeof RE2JS, regex: string): RE2JS {
   try {
-    const program = text.length > TOPIC_PATTERN_SIZE_MAX ? null : engine.compile(text)
+    const program = regex.length > TOPIC_PATTERN_SIZE_MAX ? null : engine.compile(regex)
     if (program !== null && program.programSize() <= TOPIC_PATTERN_SIZE_MAX) return program
   } catch (cause) {
     throw new VltavaError(

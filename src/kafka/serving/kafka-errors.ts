@@ -30,34 +30,37 @@ export const KAFKA_ERRORS = {
 
 interface ErrorMapping {
   /** The retriable errors that clients expect for this kind of request. */
-  readonly known: readonly ErrorName[]
+  readonly expectedRetriable: readonly ErrorName[]
   /** The error to send in place of any other retriable error. */
-  readonly retry: ErrorName
-  readonly except?: Readonly<Partial<Record<ErrorName, ErrorName>>>
+  readonly fallbackRetriable: ErrorName
+  readonly overrides?: Readonly<Partial<Record<ErrorName, ErrorName>>>
 }
 
 const ERROR_MAPPINGS = {
   produce: {
-    known: ['REQUEST_TIMED_OUT', 'NOT_ENOUGH_REPLICAS', 'NOT_ENOUGH_REPLICAS_AFTER_APPEND'],
-    retry: 'NOT_LEADER_OR_FOLLOWER',
+    expectedRetriable: ['REQUEST_TIMED_OUT', 'NOT_ENOUGH_REPLICAS', 'NOT_ENOUGH_REPLICAS_AFTER_APPEND'],
+    fallbackRetriable: 'NOT_LEADER_OR_FOLLOWER',
     // NOT_ENOUGH_REPLICAS fits both errors below: it means that nothing was appended, and triggers no metadata refresh.
-    except: { SERVER_BUSY: 'NOT_ENOUGH_REPLICAS', DISK_FULL: 'NOT_ENOUGH_REPLICAS' },
+    overrides: { SERVER_BUSY: 'NOT_ENOUGH_REPLICAS', DISK_FULL: 'NOT_ENOUGH_REPLICAS' },
   },
   read: {
-    known: ['FENCED_LEADER_EPOCH', 'UNKNOWN_LEADER_EPOCH', 'OFFSET_NOT_AVAILABLE'],
-    retry: 'NOT_LEADER_OR_FOLLOWER',
+    expectedRetriable: ['FENCED_LEADER_EPOCH', 'UNKNOWN_LEADER_EPOCH', 'OFFSET_NOT_AVAILABLE'],
+    fallbackRetriable: 'NOT_LEADER_OR_FOLLOWER',
   },
-  group: { known: ['COORDINATOR_LOAD_IN_PROGRESS', 'NOT_COORDINATOR'], retry: 'COORDINATOR_NOT_AVAILABLE' },
+  group: {
+    expectedRetriable: ['COORDINATOR_LOAD_IN_PROGRESS', 'NOT_COORDINATOR'],
+    fallbackRetriable: 'COORDINATOR_NOT_AVAILABLE',
+  },
   admin: {
-    known: [
+    expectedRetriable: [
       'NOT_CONTROLLER',
       'NOT_LEADER_OR_FOLLOWER',
       'LEADER_NOT_AVAILABLE',
       'UNKNOWN_TOPIC_ID',
       'STORAGE_ERROR',
     ],
-    retry: 'REQUEST_TIMED_OUT',
-    except: { DISK_FULL: 'STORAGE_ERROR' },
+    fallbackRetriable: 'REQUEST_TIMED_OUT',
+    overrides: { DISK_FULL: 'STORAGE_ERROR' },
   },
 } as const satisfies Record<string, ErrorMapping>
 
@@ -77,11 +80,14 @@ export function toKafkaError(failure: unknown, kind: RequestKind): KafkaError {
   }
 }
 
-function toKafkaErrorName(name: ErrorName, { known, retry, except }: ErrorMapping): ErrorName {
+function toKafkaErrorName(
+  name: ErrorName,
+  { expectedRetriable, fallbackRetriable, overrides }: ErrorMapping,
+): ErrorName {
   if (name === 'INVALID_ARGUMENT' || name === 'PROTOCOL_VIOLATION') return 'INVALID_REQUEST'
   // CLOSED means that the partition moved away or the broker is stopping.
   const isTransient = ERRORS[name].retriable || name === 'CLOSED'
-  return except?.[name] ?? (isTransient && !known.includes(name) ? retry : name)
+  return overrides?.[name] ?? (isTransient && !expectedRetriable.includes(name) ? fallbackRetriable : name)
 }
 
 function isWireError(failure: unknown): failure is WireError {

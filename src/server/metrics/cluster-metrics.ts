@@ -5,11 +5,11 @@ import { countWhere } from './hosted-partitions.ts'
 import type { MetricDefinition, Sample } from './metric-row.ts'
 
 function clusterMetric(
-  row: Pick<MetricDefinition, 'name' | 'help' | 'labels'>,
+  metric: Pick<MetricDefinition, 'name' | 'help' | 'labels'>,
   samples: (image: ClusterImage) => readonly Sample[],
 ): MetricDefinition {
   return {
-    ...row,
+    ...metric,
     type: 'gauge',
     // Omit the metric on stale metadata: this broker may have been fenced, and another may be reporting it.
     needsCurrentMetadata: true,

@@ -59,10 +59,10 @@ function groupAggregate(
   )
 }
 
-function gauge(suffix: string, help: string, scope: GroupMetricBreakdown): MetricDefinition {
+function gauge(suffix: string, help: string, breakdown: GroupMetricBreakdown): MetricDefinition {
   const label = suffix.startsWith('group_') ? 'group' : 'consumergroup'
   const groupSamples = (group: GroupDescription): readonly Sample[] =>
-    scope
+    breakdown
       .values(group)
       .flatMap(([labels, value]) =>
         value === null ? [] : [{ labels: { [label]: group.group, ...labels }, value }],
@@ -71,8 +71,8 @@ function gauge(suffix: string, help: string, scope: GroupMetricBreakdown): Metri
     name: `kafka_consumergroup_${suffix}`,
     help,
     type: 'gauge',
-    labels: [label, ...scope.labels],
-    samples: async (_node, survey) => (await survey()).groups.flatMap(groupSamples),
+    labels: [label, ...breakdown.labels],
+    samples: async (_node, lagReport) => (await lagReport()).groups.flatMap(groupSamples),
   }
 }
 
@@ -114,8 +114,8 @@ export const GROUP_METRICS: readonly MetricDefinition[] = [
     help: '1 when the verdict of the group is "falling behind": records have waited for 10 s, and the lag grows.',
     type: 'gauge',
     labels: ['group'],
-    samples: async (_node, survey) =>
-      (await survey()).groups.map(({ group, verdict }) => ({
+    samples: async (_node, lagReport) =>
+      (await lagReport()).groups.map(({ group, verdict }) => ({
         labels: { group },
         value: Number(verdict === 'falling behind'),
       })),
@@ -127,7 +127,7 @@ export const GROUP_METRICS: readonly MetricDefinition[] = [
     help: '1 when this broker leaves groups out of its metrics, because they have too many partitions.',
     type: 'gauge',
     labels: [],
-    samples: async ({ broker }, survey) =>
-      broker === null ? [] : [{ value: Number((await survey()).isTruncated) }],
+    samples: async ({ broker }, lagReport) =>
+      broker === null ? [] : [{ value: Number((await lagReport()).isTruncated) }],
   },
 ]

@@ -27,6 +27,6 @@ export interface MetricDefinition {
   readonly needsCurrentMetadata?: boolean
   readonly samples: (
     node: MetricsSource,
-    survey: () => Promise<GroupLagReport>,
+    lagReport: () => Promise<GroupLagReport>,
   ) => Iterable<Sample> | Promise<Iterable<Sample>>
 }

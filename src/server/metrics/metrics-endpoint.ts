@@ -58,7 +58,7 @@ export class MetricsEndpoint {
     prometheus.collectDefaultMetrics({ register: registry })
     const node = this.#node
     // Group lag is measured once per scrape, for all metrics.
-    const survey = (): Promise<GroupLagReport> => {
+    const lagReport = (): Promise<GroupLagReport> => {
       this.#groupLag ??= measureGroupLag(node.broker)
       return this.#groupLag
     }
@@ -70,7 +70,7 @@ export class MetricsEndpoint {
         registers: [registry],
         async collect(this: Counter | Gauge) {
           const isUnknown = needsCurrentMetadata === true && node.broker?.isMetadataStale === true
-          const found = isUnknown ? [] : await samples(node, survey)
+          const found = isUnknown ? [] : await samples(node, lagReport)
           this.reset()
           // For a metric without labels, reset() leaves a sample of 0, even if this node has no value to report.
           if (labels.length === 0) this.remove()

@@ -160,8 +160,8 @@ function* visibleGroups(
 }
 
 async function groupLags(broker: BrokerNode, views: Iterable<GroupView>): Promise<GroupLagsResponse> {
-  const survey = await measureGroupLag(broker, views)
-  const groups = survey.groups.map((description): GroupLagsResponse['groups'][number] => {
+  const report = await measureGroupLag(broker, views)
+  const groups = report.groups.map((description): GroupLagsResponse['groups'][number] => {
     const { group: groupId, kind, state, members, verdict } = description
     return {
       groupId,
@@ -173,8 +173,8 @@ async function groupLags(broker: BrokerNode, views: Iterable<GroupView>): Promis
       isFallingBehind: verdict === 'falling behind',
     }
   })
-  const positions = survey.groups.reduce((sum, { partitions }) => sum + partitions.length, 0)
-  return { groups, positions, isTruncated: survey.isTruncated }
+  const positions = report.groups.reduce((sum, { partitions }) => sum + partitions.length, 0)
+  return { groups, positions, isTruncated: report.isTruncated }
 }
 
 function lagsByTopic({ kind, partitions }: GroupDescription): GroupLagsResponse['groups'][number]['topics'] {

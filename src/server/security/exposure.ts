@@ -15,14 +15,14 @@ export class NetworkExposureCheck {
   #hasUsersOrAcls = false
 
   /** Throws INVALID_CONFIG if the settings forbid this node to listen without TLS. */
-  constructor({ texts: textSettings }: StaticSettings) {
-    this.#textSettings = textSettings
-    this.#host = textSettings['listener.host'] ?? '127.0.0.1'
+  constructor({ texts }: StaticSettings) {
+    this.#textSettings = texts
+    this.#host = texts['listener.host'] ?? '127.0.0.1'
     if (!this.#isImplicitPlaintext) return
-    if (textSettings['allow.plaintext.listeners'] === 'false')
+    if (texts['allow.plaintext.listeners'] === 'false')
       throw this.#configError('allow.plaintext.listeners is false')
-    if (textSettings.login !== 'off') throw this.#configError('logins are on')
-    if (textSettings.authorizer === 'on') throw this.#configError('the authorizer is on')
+    if (texts.login !== 'off') throw this.#configError('logins are on')
+    if (texts.authorizer === 'on') throw this.#configError('the authorizer is on')
   }
 
   get warnings(): readonly string[] {

@@ -8,6 +8,7 @@ const LIFETIME_S = 300
 
 /** Signs a super user token with the cluster secret. Nodes always accept it, even before they have metadata. */
 export function operatorToken(secret: Uint8Array, nowMs: number): Promise<string> {
-  const seal = new TokenSigner({ cpu: createNodeCpu(), mac: createNodeMac() }, secret)
-  return Promise.resolve(seal.sign({ sub: OPERATOR_PRINCIPAL, exp: Math.floor(nowMs / 1_000) + LIFETIME_S }))
+  const signer = new TokenSigner({ cpu: createNodeCpu(), mac: createNodeMac() }, secret)
+  const exp = Math.floor(nowMs / 1_000) + LIFETIME_S
+  return Promise.resolve(signer.sign({ sub: OPERATOR_PRINCIPAL, exp }))
 }

@@ -17,11 +17,11 @@ export interface TlsConfig extends Omit<ListenerTls, 'credentials'> {
 export function readTlsConfig({ texts }: StaticSettings): TlsConfig | null {
   const { [TLS_FILE_SETTINGS.cert]: cert, [TLS_FILE_SETTINGS.key]: key, [TLS_FILE_SETTINGS.ca]: ca } = texts
   const clientAuth = texts['ssl.client.auth'] as TlsConfig['clientAuth']
-  const dialled = texts['security.inter.broker.protocol']
+  const interBrokerProtocol = texts['security.inter.broker.protocol']
   if (cert === null) {
     // A node without TLS may still need ssl.ca.location for its identity provider.
     const isCaUnused = ca !== null && !texts['sasl.oauthbearer.jwks.endpoint.url']?.startsWith('https:')
-    if (key === null && !isCaUnused && clientAuth === 'none' && dialled !== 'ssl') return null
+    if (key === null && !isCaUnused && clientAuth === 'none' && interBrokerProtocol !== 'ssl') return null
     throw invalidConfigError(
       'ssl.certificate.location: is missing, but other settings ask for TLS; name the certificate of this node.',
     )
@@ -35,7 +35,7 @@ export function readTlsConfig({ texts }: StaticSettings): TlsConfig | null {
       'ssl.client.auth: needs ssl.ca.location, or every public authority could name your clients.',
     )
   const allowsPlain = texts['allow.plaintext.listeners'] === 'true'
-  const dialsPeersInPlaintext = dialled === 'plaintext'
+  const dialsPeersInPlaintext = interBrokerProtocol === 'plaintext'
   if (dialsPeersInPlaintext && !allowsPlain)
     throw invalidConfigError(
       'security.inter.broker.protocol: PLAINTEXT needs allow.plaintext.listeners=true, or the nodes would refuse each other.',

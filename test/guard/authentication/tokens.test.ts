@@ -36,7 +36,7 @@ describe('tokens of the cluster', () => {
   it('the example of RFC 7628 -> its token', () => {
     const example = 'vF9dft4qmTc2Nvb3RlckBhbHRhdmlzdGEuY29tCg=='
     const message = `n,a=user@example.com,\x01host=server.example.com\x01port=143\x01auth=Bearer ${example}\x01\x01`
-    expect(readBearer(message)).toEqual({ token: example, actsAs: 'user@example.com' })
+    expect(readBearer(message)).toEqual({ token: example, authzid: 'user@example.com' })
   })
 
   it('a token -> a JWT that jose verifies', async () => {
