@@ -117,7 +117,7 @@ type EvidenceFor<Name extends CheckName> = Name extends keyof EvidenceByCheck
 /** The maximum items per list in an anomaly report. Further items are only counted. */
 export const EVIDENCE_ITEMS_MAX = 20
 
-/** An anomaly as a check reports it. `FindingList` decides whether it is an error. */
+/** An anomaly as a check reports it. `AnomalyCollector` decides whether it is an error. */
 export type AnomalyReport = {
   readonly [Name in CheckName]: {
     readonly name: Name

@@ -19,10 +19,7 @@ const G0_WRITE_CYCLE_SEARCH: CycleSearch = {
   edgeKindMask: EDGE_KIND_BITS.ww,
   requiredEdgeKind: EDGE_KIND_BITS.ww,
 }
-/**
- * Searches for G1c (cycles with a write-read edge): first without write-write edges, then with them, because cycles that
- * need them are tolerated by default.
- */
+/** G1c is searched first without write-write edges, then with them: cycles that need them are tolerated by default. */
 const G1C_READ_CYCLE_SEARCHES: readonly CycleSearch[] = [
   { name: 'G1c', edgeKindMask: EDGE_KIND_BITS.wr, requiredEdgeKind: EDGE_KIND_BITS.wr },
   {

@@ -1,5 +1,5 @@
-// Runs all checks over one history. The simulator, the chaos command and `vltava verify` share them. The checks are those of Jepsen's
-// Kafka workload (jepsen-io/jepsen, tests/kafka.clj).
+// The checks of Jepsen's Kafka workload (jepsen-io/jepsen, tests/kafka.clj). The simulator, the chaos command and `vltava verify`
+// share them.
 
 import type { CheckName, ClassifiedAnomaly, EmitAnomaly } from './anomaly.ts'
 import { AnomalyCollector, type AnomalyCounts, type AnomalyToleranceRules } from './anomaly-collector.ts'

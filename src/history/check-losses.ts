@@ -6,7 +6,7 @@ import type { LogStartOffsets, SupersededRecords } from './superseded.ts'
 /** Lost values must not be reported as unread too. */
 export type LostValues = ReadonlyMap<ObservedLog, ReadonlySet<HistoryValue>>
 
-/** What is needed to tell whether retention or compaction may have removed a record. */
+/** Needed to decide whether retention or compaction may have removed a record. */
 export interface LogCleanupState {
   readonly logStarts: LogStartOffsets
   readonly superseded: SupersededRecords

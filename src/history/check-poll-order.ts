@@ -46,7 +46,6 @@ interface LastRead {
   readonly event: number
 }
 
-/** The last record that a consumer read from each partition, counting only successful operations. */
 interface ConsumerState {
   lastReads: Map<ObservedLog, LastRead>
   isSubscribed: boolean

@@ -13,9 +13,9 @@ import {
 } from './history-index.ts'
 
 interface SentRecord {
-  /** The offset and value of the sent record; null if the offset is unknown. */
+  /** null if the offset is unknown. */
   readonly record: SeenRecord | null
-  /** Whether this may be a duplicate written by a retry, in which case later sends may legitimately precede it. */
+  /** If so, later sends may legitimately precede this record in the log. */
   readonly mayBeRetryDuplicate: boolean
   readonly event: number
 }

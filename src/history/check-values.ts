@@ -41,9 +41,7 @@ export function checkDuplicates({ logsByPartition }: HistoryIndex, emit: EmitAno
   }
 }
 
-/**
- * CHK-3: a read of a value whose send definitely failed. CHK-14: a read of a value that was never sent. One finding per value.
- */
+/** CHK-3: a read of a value whose send definitely failed. CHK-14: a read of a value never sent. One finding per value. */
 export function checkReadsWereSent({ operations }: HistoryIndex, emit: EmitAnomaly): void {
   const reported = new Map<ObservedLog, Set<unknown>>()
   for (const operation of operations) {

@@ -31,7 +31,6 @@ const OPERATION_FIELDS: Readonly<Record<HistoryOperation['f'], readonly string[]
   'final-phase': [],
 }
 
-/** @throws DecodeError */
 export function decodeEvent(json: unknown): HistoryEvent {
   const fields = decodeFields(json, { at: 'the event', allowed: EVENT_FIELDS })
   const type = decodeEnum(fields['type'], { at: 'type', allowed: EVENT_TYPES })

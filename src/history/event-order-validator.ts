@@ -7,12 +7,12 @@ export class EventOrderValidator {
   #nextIndex = 0
   #lastTimeMs = Number.NEGATIVE_INFINITY
 
-  /** Pending invocations, by process. */
+  /** By process id. */
   get pendingInvocations(): ReadonlyMap<number, HistoryEvent> {
     return this.#pendingInvocations
   }
 
-  /** Validates and records the next event. @returns the violated rule, or null */
+  /** Records the next event and returns null, or returns the rule that it violates. */
   add(event: HistoryEvent): string | null {
     const problem = this.#indexOrTimeViolation(event) ?? this.#invocationMatchViolation(event)
     if (problem !== null) return problem

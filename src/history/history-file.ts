@@ -161,10 +161,7 @@ function isBlank(line: string): boolean {
 
 const JSON_STRING_OR_NUMBER_PATTERN = /"[^"\\]*(?:\\.[^"\\]*)*"|-?\d[\d.eE+-]*/g
 
-/**
- * Turns numbers that a double cannot represent into strings. Otherwise distinct values, such as nanosecond timestamps, could
- * compare equal.
- */
+/** Quotes numbers that a double cannot represent, so that distinct values, such as nanosecond timestamps, stay distinct. */
 function quoteImpreciseNumbers(line: string): string {
   if (!/[\d.]{16}/.test(line)) return line
   return line.replace(JSON_STRING_OR_NUMBER_PATTERN, (token) =>

@@ -49,9 +49,9 @@ export interface IndexedOperation {
 
 export interface HistoryIndex {
   readonly events: readonly HistoryEvent[]
-  /** All operations, in invocation order. */
+  /** In invocation order. */
   readonly operations: readonly IndexedOperation[]
-  /** Only the operations that completed, in completion order. */
+  /** In completion order. */
   readonly completedOperations: readonly IndexedOperation[]
   readonly logsByPartition: ReadonlyMap<TopicPartitionKey, ObservedLog>
   /** The event that starts the final reads, after all faults are healed; null if there is none. */

@@ -7,7 +7,6 @@ export function topicPartitionKey(topic: TopicName, partition: PartitionIndex): 
   return `${topic}/${partition}`
 }
 
-/** @throws VltavaError INVALID_ARGUMENT unless the key has the form `topic/partition`. */
 export function parseTopicPartitionKey(key: TopicPartitionKey): {
   readonly topic: TopicName
   readonly partition: PartitionIndex

@@ -1,4 +1,4 @@
-/** A graph in compressed sparse row form: the edges of node n are at the indexes from `starts[n]` up to `starts[n + 1]`. */
+/** The edges of node n are at the indexes from `firstEdgeIndexByNode[n]` up to `firstEdgeIndexByNode[n + 1]`. */
 export interface CompressedSparseRowGraph {
   readonly nodesCount: number
   readonly firstEdgeIndexByNode: Int32Array

@@ -8,7 +8,7 @@ export interface ObservedValue {
 }
 
 interface OffsetObservations extends ObservedValue {
-  /** Conflicting values at the same offset, with their events; null in a correct log. */
+  /** Other values seen at this offset, with their event indexes; null in a correct log. */
   conflictingValues: Map<HistoryValue, number> | null
 }
 
@@ -35,7 +35,7 @@ export class VersionOrder {
     slot.conflictingValues.set(value, event)
   }
 
-  /** Sorts the offsets. Call it once, after the last `observe` and before any other method. */
+  /** Call it once, after the last `observe` and before any other method. */
   sortAndRankOffsets(): void {
     assert(this.#offsets.length === 0, 'an order is sealed once')
     this.#offsets = [...this.#byOffset.keys()].sort((a, b) => a - b)
@@ -76,7 +76,7 @@ export class VersionOrder {
     ]
   }
 
-  /** The index of the history event that first observed this value at this log position. The value must be there. */
+  /** The value must have been observed at this rank. */
   firstObservingEventIndex(value: HistoryValue, rank: number): number {
     const slot = this.#byOffset.get(this.#offsets[rank]!)!
     return slot.value === value ? slot.event : slot.conflictingValues!.get(value)!

@@ -2,13 +2,12 @@ import { VltavaError } from '../model/errors.ts'
 import type { ClusterId } from '../model/ids.ts'
 
 export interface ClusterIdClaim {
-  /** What the cluster id mismatch error calls this party; both ends of the connection see that message. */
+  /** Names the client or node in the mismatch error, which both ends of the connection see. */
   readonly name: string
   /** null if the cluster id is not known yet. */
   readonly clusterId: ClusterId | null
 }
 
-/** @throws VltavaError INCONSISTENT_CLUSTER_ID if both cluster ids are known and differ */
 export function checkClusterId(one: ClusterIdClaim, other: ClusterIdClaim): void {
   if (one.clusterId === null || other.clusterId === null || one.clusterId === other.clusterId) return
   const detail =

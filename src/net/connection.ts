@@ -73,10 +73,7 @@ export interface ConnectionOptions {
   readonly router: Dispatcher
   readonly clock: Clock
   readonly log: Log
-  /**
-   * Which end opened the connection. An accepted one serves only the hello request at first; a dialed one serves client APIs at
-   * once.
-   */
+  /** Which end opened the connection. An accepted one serves only hello at first; a dialed one serves client APIs at once. */
   readonly side: 'dialed' | 'accepted'
 }
 
@@ -92,7 +89,7 @@ export class Connection {
   readonly tls: TlsInfo | null
   /** Pings and byte counters for detecting a dead connection; null for in-process channels. */
   readonly liveness: LivenessSignals | null
-  /** Measures throughput and transfer progress; null for in-process channels. */
+  /** null for in-process channels. */
   readonly transferMonitor: TransferMonitor | null
   readonly inboundRequests: InboundRequestTracker
   clientId = ''
@@ -182,7 +179,6 @@ export class Connection {
     return this.#requests.size
   }
 
-  /** Whether a large message may be in transit, in either direction. */
   get mayCarryLargeMessage(): boolean {
     return this.#controlMessages.monitor.isUploading || this.#requests.awaitsPayload
   }
@@ -258,14 +254,14 @@ export class Connection {
     this.#channel.abort(reason)
   }
 
-  /** Calls back once the channel has closed, immediately if it already has. @returns an unsubscribe function */
+  /** Calls back once the channel has closed, immediately if it already has. Returns an unsubscribe function. */
   onClose(callback: (reason: CloseReason) => void): () => void {
     if (this.#isChannelClosed && this.#closeReason !== null) callback(this.#closeReason)
     else this.#closeCallbacks.add(callback)
     return () => this.#closeCallbacks.delete(callback)
   }
 
-  /** Calls back whenever `bufferedBytes` falls to 0 from DRAIN_THRESHOLD_BYTES or more. @returns an unsubscribe function */
+  /** Calls back whenever `bufferedBytes` falls to 0 from DRAIN_THRESHOLD_BYTES or more. Returns an unsubscribe function. */
   onDrain(callback: () => void): () => void {
     this.#drainCallbacks.add(callback)
     return () => this.#drainCallbacks.delete(callback)
@@ -277,13 +273,13 @@ export class Connection {
     this.#handshakeStage = 'greeted'
   }
 
-  /** Calls back with each throttle time received, which supersedes the previous one. @returns an unsubscribe function */
+  /** Calls back with each throttle time received, which supersedes the previous one. Returns an unsubscribe function. */
   onThrottle(callback: (apiKey: number, throttleMs: number) => void): () => void {
     this.#throttleCallbacks.add(callback)
     return () => this.#throttleCallbacks.delete(callback)
   }
 
-  /** Handshake step: serves the remote end as a client. @throws VltavaError SERVER_BUSY at the limit of client connections */
+  /** Handshake step: serves the remote end as a client. Throws SERVER_BUSY at the limit of client connections. */
   admit(): void {
     assert(!this.isAdmitted, 'a connection is admitted once')
     if (this.#channel.admit?.('client') === false) {
@@ -320,7 +316,7 @@ export class Connection {
     if (this.#channel.hidesPartialMessages === true) this.#controlMessages.ping()
   }
 
-  /** Does nothing on a closed connection. @throws VltavaError MESSAGE_TOO_LARGE */
+  /** Does nothing on a closed connection. May throw MESSAGE_TOO_LARGE. */
   respond<A extends AnyApi>(
     api: A,
     request: Frame,
@@ -380,7 +376,7 @@ export class Connection {
     return this.#send(encodeFrame(header, payload))
   }
 
-  /** The highest version that both ends support. @throws VltavaError UNSUPPORTED_VERSION if the remote end lacks the API */
+  /** The highest version that both ends support. Throws UNSUPPORTED_VERSION if the remote end lacks the API. */
   versionFor(api: AnyApi): number {
     if (this.#remoteVersions === null) return api.version
     const remote = this.#remoteVersions.get(api.key)
@@ -420,10 +416,7 @@ export class Connection {
     else this.#router.dispatch(this, frame)
   }
 
-  /**
-   * @returns null for a chunk of an incomplete message, and for control messages such as pings
-   * @throws VltavaError
-   */
+  /** Returns null for a chunk of an incomplete message, and for control messages such as pings. */
   #decode(bytes: Uint8Array): Frame | null {
     const message = this.#controlMessages.reassembleChunks(bytes)
     if (message === null) return null

@@ -1,4 +1,4 @@
-// Handles a connection's control messages: pings, reports of the bytes received so far, and the chunking of large messages.
+// Handles a connection's control messages: pings, progress reports (bytes received so far), and the chunking of large messages.
 import type { Clock } from '../base/clock.ts'
 import { VltavaError } from '../model/errors.ts'
 import { KEEPALIVE_INTERVAL_MS } from '../model/limits.ts'
@@ -15,39 +15,33 @@ import { CHUNKED_FROM_BYTES, ChunkedMessage, splitIntoChunks } from './link/mess
 import { MIN_PROGRESS_BYTES, TransferMonitor } from './link/transfer-monitor.ts'
 import type { Channel, LivenessSignals } from './transport.ts'
 
-/**
- * How often a receiver reports its count of received bytes; well below the 500 ms after which a sender suspects a stuck
- * connection.
- */
+/** Well below the 500 ms after which a sender suspects a stuck connection. */
 const PROGRESS_REPORT_INTERVAL_MS = 200
 
 export interface ControlMessageHandlerOptions {
   readonly channel: Channel
   readonly clock: Clock
-  /**
-   * Sends a control message on the connection.
-   * @returns false if the connection is closed
-   */
+  /** Returns false if the connection is closed. */
   readonly sendMessage: (parts: readonly Uint8Array[]) => boolean
   readonly nextCorrelationId: () => number
   readonly onUploadProgress: () => void
 }
 
-/** Handles one connection's control messages. Its pings replace WebSocket pings where those are unavailable, as in browsers. */
+/** Its pings replace WebSocket pings where those are unavailable, as in browsers. */
 export class ControlMessageHandler implements LivenessSignals {
   readonly monitor: TransferMonitor
   readonly #options: ControlMessageHandlerOptions
   #completedMessageBytes = 0
   #incomingChunks: ChunkedMessage | null = null
   #sendsChunks = false
-  /** Whether the remote end is a browser (it has asked for chunked messages), and so cannot see WebSocket pongs. */
+  /** True if the remote end is a browser (it has requested chunks), which cannot see WebSocket pongs. */
   #remoteNeedsProgressReports = false
   #requestedChunks = false
   #pongCount = 0
   #progressReportCount = 0
   #isSupportedByRemote = false
   #lastSilenceCheck = { atMs: Number.NEGATIVE_INFINITY, sentBytes: 0 }
-  /** When to next tell the sender how much of its message has arrived; null between messages. */
+  /** null between messages. */
   #progressReportDueMs: number | null = null
 
   constructor(options: ControlMessageHandlerOptions) {
@@ -100,7 +94,7 @@ export class ControlMessageHandler implements LivenessSignals {
     this.monitor.recordSent(messageBytes)
   }
 
-  /** Reassembles chunks. @returns a complete message, or null while chunks are missing. @throws VltavaError PROTOCOL_VIOLATION */
+  /** Returns the complete message, or null while chunks are missing. Throws PROTOCOL_VIOLATION for excess bytes. */
   reassembleChunks(bytes: Uint8Array): Uint8Array | null {
     if (this.#options.channel.hidesPartialMessages === true && bytes.length >= MIN_PROGRESS_BYTES)
       this.#pingIfSilent()
@@ -112,10 +106,7 @@ export class ControlMessageHandler implements LivenessSignals {
     return message
   }
 
-  /**
-   * Handles a ping, a pong, a count of received bytes or a chunk announcement.
-   * @throws VltavaError if it is malformed
-   */
+  /** Handles a ping, a pong, a progress report or a chunk announcement. Throws a VltavaError if it is malformed. */
   handle({ kind, correlationId, errorCode, body }: Frame): void {
     if (kind === FRAME_KIND.request) {
       this.#sendsChunks = decodeWire(pingSchema, body).wantsChunks
@@ -141,7 +132,7 @@ export class ControlMessageHandler implements LivenessSignals {
     }
   }
 
-  /** Called after each socket read. @param partialBytes the bytes received of an incomplete message, or 0 */
+  /** `partialBytes` counts the received bytes of an incomplete message; 0 between messages. */
   onSocketRead(partialBytes: number): void {
     if (partialBytes === 0) {
       this.#progressReportDueMs = null
@@ -153,10 +144,7 @@ export class ControlMessageHandler implements LivenessSignals {
     this.#progressReportDueMs = nowMs + PROGRESS_REPORT_INTERVAL_MS
   }
 
-  /**
-   * While reading is paused, shows a browser that this end is alive by sending the count of received bytes; it cannot see
-   * WebSocket pongs.
-   */
+  /** A browser cannot see WebSocket pongs, so it gets a progress report instead. */
   keepAliveWhilePaused(): void {
     if (this.#remoteNeedsProgressReports) this.#sendReceivedBytes(0, 0)
   }
@@ -176,7 +164,7 @@ export class ControlMessageHandler implements LivenessSignals {
     this.#options.sendMessage(controlFrame(FRAME_KIND.response, correlationId, body))
   }
 
-  /** Splitting messages into chunks costs a copy, so fast connections skip it. stuck-watch.ts replaces one that slows down. */
+  /** Chunking costs a copy, so fast connections skip it. stuck-connection-replacer.ts replaces one that slows down. */
   get #wantsChunks(): boolean {
     return this.#options.channel.hidesPartialMessages === true && !this.monitor.isDownloadFast
   }

@@ -6,10 +6,10 @@ import type { Listener, RequestMemoryTracker } from './transport.ts'
 export interface FrameHandlers {
   /** Receives each frame without its size prefix. The handler owns the bytes, which can be a view of a larger buffer. */
   onFrame(frame: Uint8Array): void
-  /** The size prefix is negative or above the limit; no more frames follow. @param bytes the prefix and the data read with it */
+  /** The size prefix is negative or above the limit; no more frames follow. `bytes` starts with that prefix. */
   onBadSize(bytes: Uint8Array, maxBytes?: number): void
   onDrain(): void
-  /** Called once, after all other handlers. @param unfinishedBytes the size of a partly received frame, or 0 */
+  /** Called once, after all other handlers, with the size of a partly received frame, or 0. */
   onClose(unfinishedBytes: number): void
 }
 
@@ -29,15 +29,13 @@ export interface FrameStream {
   start(handlers: FrameHandlers): void
   /** The parts include the size prefix and must not be modified afterwards. */
   send(parts: readonly Uint8Array[]): void
-  /** Acquires a client connection slot; absent if the stream already has one. @returns false if none is free */
+  /** Acquires a client connection slot, or returns false if none is free. Absent if the stream already has one. */
   readonly admit?: (() => boolean) | undefined
   /** Overrides `frameMaxBytes` for subsequent frames. Absent if the implementation does not limit memory. */
   limitFrames?(maxBytes: number): void
   /** Stops or resumes reading. Frames that were already read are still delivered. */
   setPaused(isPaused: boolean): void
-  /**
-   * While a quota pauses the stream, its partly received frame does not count against the request memory limit, if there is one.
-   */
+  /** While a quota pauses the stream, its partly received frame does not count against the request memory limit. */
   setThrottled?(isThrottled: boolean): void
   /** Closes once pending bytes are sent, or after CLOSE_TIMEOUT_MS. */
   close(): void

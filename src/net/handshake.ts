@@ -31,7 +31,7 @@ type HelloResponse = ResponseOf<typeof hello>
 
 type PeerIdentityClaim = NonNullable<RequestOf<typeof hello>['peer']>
 
-/** Checks each client's hello request. A client that says it will log in is served only after it has. */
+/** Checks each client's hello request. A client that announces a login is served only once it has authenticated. */
 export interface ClientAdmission {
   readonly needsLogin: boolean
   /** @throws VltavaError if authentication is required and the client does not announce it */
@@ -62,9 +62,8 @@ export interface AcceptorOptions {
 export type Acceptor = (channel: Channel) => Connection
 
 /**
- * Registers the handlers of hello and authenticate.
- * @returns the acceptor; it closes connections that do not finish the handshake within HELLO_TIMEOUT_MS
- * @throws VltavaError INVALID_ARGUMENT for a secret that is too short
+ * Registers the handlers of hello and authenticate. The returned acceptor closes connections that do not finish the handshake
+ * within HELLO_TIMEOUT_MS.
  */
 export function registerHandshake(options: AcceptorOptions): Acceptor {
   const { router, clock, log, secret, nodeId } = options

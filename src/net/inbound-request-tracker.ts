@@ -33,7 +33,7 @@ export class InboundRequestTracker implements ResponseOutput {
     this.#channel.setPaused?.(isPaused)
   }
 
-  /** Counts a request as in flight. @returns false at REQUESTS_IN_FLIGHT_MAX */
+  /** Counts a request as in flight, or returns false at REQUESTS_IN_FLIGHT_MAX. */
   begin(): boolean {
     if (this.#inFlightCount >= REQUESTS_IN_FLIGHT_MAX) return false
     this.#inFlightCount++
@@ -44,7 +44,6 @@ export class InboundRequestTracker implements ResponseOutput {
     this.#inFlightCount--
   }
 
-  /** Counts the payload of a request in progress against the request memory limit, until `free`. */
   reservePayloadMemory({ payload }: Frame): void {
     if (payload.length > 0) this.#channel.requestBytes?.hold(payload.length)
   }

@@ -29,14 +29,14 @@ export interface PeerCredentials {
   readonly incarnationId: IncarnationId
   /** The handshake fails if a different node responds. */
   readonly expectedNodeId: NodeId
-  /** The cluster secret; at least CLUSTER_SECRET_MIN_BYTES long. */
+  /** At least CLUSTER_SECRET_MIN_BYTES long. */
   readonly secret: Uint8Array
   readonly mac: Mac
   /** Generates the nonce; cryptographically strong outside of tests. */
   readonly random: Random
 }
 
-/** Authenticates a client after its hello. @param remainingMs the time until the handshake deadline */
+/** Authenticates a client after its hello. `remainingMs` returns the time until the handshake deadline. */
 export type LogIn = (connection: Connection, remainingMs: () => number) => Promise<void>
 
 export interface OpenOptions {

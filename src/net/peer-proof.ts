@@ -10,7 +10,7 @@ import type { ClusterId, IncarnationId, NodeId } from '../model/ids.ts'
 import { CLUSTER_SECRET_MIN_BYTES } from '../model/limits.ts'
 import { NONCE_BYTES } from '../protocol/hello.ts'
 
-/** The close reason that tells the accepting node that its proof of the cluster secret was wrong. */
+/** Lets the accepting node log that the dialer rejected its proof. */
 export const WRONG_SECRET_CLOSE_REASON = 'the proof of the cluster secret is wrong'
 
 export interface HandshakeParticipant {
@@ -49,7 +49,6 @@ export function computeProof(options: {
   return mac.hmacSha256(secret, concatBytes(fields.flatMap((field) => [lengthPrefix(field), field])))
 }
 
-/** @throws VltavaError INVALID_ARGUMENT for a secret that is too short */
 export function checkClusterSecret(secret: Uint8Array): void {
   if (secret.length >= CLUSTER_SECRET_MIN_BYTES) return
   throw new VltavaError(

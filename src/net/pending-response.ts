@@ -1,4 +1,4 @@
-// Lets a handler learn when its response has left the process, so that it can account for the memory of the response until then.
+// Lets a handler account for the memory of its response until that has left the process.
 
 /** The outgoing bytes that the process buffers for one socket. */
 export interface SendQueue {

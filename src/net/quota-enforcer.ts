@@ -13,6 +13,6 @@ export interface MeteredCall {
 export interface QuotaEnforcer {
   /** Calls `serve` now or after a delay, possibly with reduced limits in the body, or sends an error response itself. */
   admit(call: MeteredCall, serve: (body: unknown) => void): void
-  /** Called just before a response is sent. @returns the throttle time in milliseconds */
+  /** Called just before a response is sent. Returns the throttle time in milliseconds. */
   recordResponse(call: MeteredCall, response: OutgoingMessage<unknown>): number
 }

@@ -30,16 +30,13 @@ interface RequestEntry {
   readonly hardDeadlineMs: number
   /** Total bytes sent on the connection, up to and including this request. */
   readonly sentBytesAtEnd: number
-  /**
-   * Total bytes sent when the request became overdue; null until then. It fails once the remote end acknowledges any later byte.
-   */
+  /** null until the request is overdue. It then fails once the remote end acknowledges any later byte. */
   sentBytesWhenOverdue: number | null
   wasExtendedForPause: boolean
 }
 
 const CORRELATION_ID_COUNT = 2 ** 32
 
-/** How often download progress is checked within a request's timeout. */
 const POLLS_PER_TIMEOUT = 4
 const POLL_INTERVAL_MIN_MS = 25
 const POLL_INTERVAL_MAX_MS = 500
@@ -58,7 +55,7 @@ export class RequestTable {
   /** No overdue request can fail by being overtaken until the remote end has acknowledged more than this many bytes. */
   #minSentBytesWhenOverdue = Number.POSITIVE_INFINITY
 
-  /** @param link measures transfer progress; if null, deadlines are never extended */
+  /** Without a `transferMonitor`, deadlines are never extended. */
   constructor(clock: Clock, transferMonitor: TransferMonitor | null = null) {
     this.#clock = clock
     this.#transferMonitor = transferMonitor

@@ -9,7 +9,7 @@ import type { Connection } from './connection.ts'
 import { MIN_PROGRESS_BYTES } from './link/transfer-monitor.ts'
 import type { LivenessSignals } from './transport.ts'
 
-/** How often a connection is checked, and how often a replacement is attempted while it is silent. */
+/** Also the interval between attempts to replace a silent connection. */
 const LIVENESS_CHECK_INTERVAL_MS = 500
 /** The initial time to wait for a pong before trying a new connection. */
 const PING_TIMEOUT_MIN_MS = 500
@@ -22,14 +22,11 @@ const PING_TIMEOUT_GROWTH = 4
 const PROCESS_PAUSE_THRESHOLD_MS = 300
 /** How long the old connection may stay silent after a new one responds. A stalled remote process resumes both at once. */
 const OLD_CONNECTION_GRACE_MS = 200
-/**
- * How many times the old connection is rechecked before giving up on replacing it: responses from before the outage may still
- * arrive.
- */
+/** A silent connection is rechecked this often, because responses from before the outage may still arrive. */
 const RECHECKS_MAX = 5
-/** The fewest bytes that count as download progress; more than the notifications that can arrive while connecting. */
+/** More than the bytes of the notifications that can arrive while connecting. */
 const DOWNLOAD_PROGRESS_MIN_BYTES = 8 * 1024
-/** Maximum concurrent connection attempts, so that the first one after an outage need not wait for hanging ones. */
+/** Several connection attempts may overlap, so that the first one after an outage need not wait for hanging ones. */
 const CONCURRENT_DIALS_MAX = 4
 
 export interface ReplaceableConnection {
@@ -102,7 +99,7 @@ class ConnectionLivenessChecker {
   readonly #stopController = new AbortController()
   readonly #interruptibleSleep: InterruptibleSleep
   #timer: Timer
-  /** The activity count (pongs, responses, received data) when the connection was last active or idle. */
+  /** `#activityCount` when the connection was last seen active or idle. */
   #lastActivityCount = 0
   #sentBytes = 0
   #pongCountAtLastCheck = 0
@@ -198,9 +195,7 @@ class ConnectionLivenessChecker {
     this.#pingedAtMs = null
   }
 
-  /**
-   * Called when a transfer resumes after a gap. The network delivers in bursts, so the ping timeout must cover another such gap.
-   */
+  /** A transfer resumed after a gap. The network delivers in bursts, so the ping timeout must cover another such gap. */
   #onProgress(nowMs: number): void {
     if (this.#pingedAtMs === null) return
     const silentMs = nowMs - this.#activeAtMs - LIVENESS_CHECK_INTERVAL_MS
@@ -253,7 +248,7 @@ class ConnectionLivenessChecker {
       .finally(() => this.#dialsInFlight--)
   }
 
-  /** Replaces the connection if it stays silent although `successor` works. @param before the counters before connecting */
+  /** Replaces the connection if it stays silent although `successor` works. `before` was read before connecting. */
   async #replaceIfSilent(successor: Connection, before: ActivityCounters): Promise<void> {
     let { activity } = before
     for (let i = 0; i < RECHECKS_MAX; i++) {

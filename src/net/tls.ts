@@ -6,7 +6,7 @@ export interface TlsInfo {
    * subject is empty. null without a certificate, and for one that has neither.
    */
   readonly subject: string | null
-  /** When the client certificate expires, in epoch milliseconds. null without a certificate. */
+  /** When the client certificate expires; null without one. */
   readonly expiresAtMs: number | null
 }
 

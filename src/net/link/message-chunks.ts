@@ -3,10 +3,7 @@
 import { VltavaError } from '../../model/errors.ts'
 
 const CHUNK_MIN_BYTES = 16 * 1024
-/**
- * The most chunks per message; each costs the receiver an event. Messages are sized to the network's speed, so these suffice to
- * show progress.
- */
+/** Each chunk costs the receiver an event. Messages are sized to the network's speed, so this many suffice to show progress. */
 const CHUNKS_MAX = 32
 
 export const CHUNKED_FROM_BYTES = 2 * CHUNK_MIN_BYTES
@@ -46,7 +43,7 @@ export class ChunkedMessage {
     return this.#filledBytes
   }
 
-  /** @returns the message once it is complete, else null. @throws VltavaError PROTOCOL_VIOLATION */
+  /** Returns the message once it is complete, else null. */
   add(chunk: Uint8Array): Uint8Array | null {
     const { length } = this.#message
     if (this.#filledBytes + chunk.length > length) {

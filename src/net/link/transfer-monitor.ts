@@ -17,10 +17,7 @@ export interface TransferMonitorOptions {
   readonly clock: Clock
   /** Total bytes received, including those of an incomplete message. */
   readonly receivedBytes: () => number
-  /**
-   * Sends a ping.
-   * @returns its correlation id; null if the connection is closed
-   */
+  /** Returns the ping's correlation id, or null if the connection is closed. */
   readonly sendPing: () => number | null
 }
 
@@ -28,7 +25,7 @@ export class TransferMonitor {
   readonly #options: TransferMonitorOptions
   readonly #downloadWindow = new TransferWindow()
   readonly #uploadWindow = new TransferWindow()
-  /** For each unanswered ping, by correlation id: the total bytes sent up to and including it. */
+  /** For each ping in flight, by correlation id: the total bytes sent up to and including it. */
   readonly #sentBytesByPingId = new Map<number, number>()
   readonly #uploadWaiters = new Set<() => void>()
   #largeFetchCount = 0
@@ -79,10 +76,7 @@ export class TransferMonitor {
     )
   }
 
-  /**
-   * Counts a large fetch as in flight, so that others get less bandwidth.
-   * @returns a function to call when it completes
-   */
+  /** Counts a large fetch as in flight until the returned function is called, so that others get less bandwidth. */
   beginDownload(): () => void {
     this.#largeFetchCount++
     return () => void this.#largeFetchCount--
@@ -134,10 +128,7 @@ export class TransferMonitor {
     this.confirmDelivered(this.#sentBytesByPingId.get(correlationId) ?? 0)
   }
 
-  /**
-   * Handles the remote end's count of received bytes.
-   * @returns whether the count confirms additional bytes
-   */
+  /** Takes the remote end's count of received bytes. Returns whether it confirms additional bytes. */
   progressReported(receivedBytes: number): boolean {
     if (receivedBytes <= Math.max(this.#confirmedBytes, this.#remoteReceivedBytes)) return false
     const nowMs = this.#options.clock.monotonicMs()
@@ -168,9 +159,7 @@ export class TransferMonitor {
     return this.#downloadedAtMs
   }
 
-  /**
-   * Lowers the limits on bytes in flight after a request timeout, which may be the only sign that the network has slowed down.
-   */
+  /** Shrinks both windows: a timeout may be the only sign that the network has slowed down. */
   onRequestTimeout(nowMs: number): void {
     this.#downloadWindow.reset(this.#options.receivedBytes(), nowMs)
     this.#uploadWindow.reset(this.#confirmedBytes, nowMs)

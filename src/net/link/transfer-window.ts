@@ -1,13 +1,8 @@
-/**
- * Bytes in flight are limited to what the network transfers in this time, which bounds how long heartbeats queue behind bulk
- * data.
- */
+/** In-flight bytes are limited to this much transfer time, which bounds how long heartbeats queue behind bulk data. */
 const WINDOW_MS = 2_000
 /** Minimum duration of a rate sample, so that a burst absorbed by a buffer has little effect. */
 const SAMPLE_MS = 1_000
-/**
- * The throughput sampling period until the network first saturates; short, so that the window can grow eightfold per round trip.
- */
+/** The sampling period until the network first saturates; short, so that the window can grow eightfold per round trip. */
 const STARTUP_SAMPLE_MS = 250
 /** The initial limit on bytes in flight: one second at 2 Mbit/s. A fast network outgrows it in a few round trips. */
 const INITIAL_BYTES = 256 * 1024

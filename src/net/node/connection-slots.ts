@@ -12,7 +12,7 @@ export interface ConnectionSlotsOptions {
  */
 export class ConnectionSlots {
   readonly #options: ConnectionSlotsOptions
-  /** Sockets that have not completed the handshake, oldest first; includes plain HTTP ones. */
+  /** Oldest first; includes plain HTTP sockets. */
   readonly #pendingHandshakes = new Set<Socket>()
   readonly #sockets = new Set<Socket>()
   #clientCount = 0
@@ -46,10 +46,7 @@ export class ConnectionSlots {
     this.#pendingHandshakes.delete(socket)
   }
 
-  /**
-   * Called when a socket completes its handshake.
-   * @returns false at the limit of client connections
-   */
+  /** Called when a socket completes its handshake. Returns false at the limit of client connections. */
   admit(socket: Socket, caller: 'client' | 'peer'): boolean {
     if (caller === 'client') {
       if (this.#clientCount >= this.#options.total - this.#options.forPeers) return false

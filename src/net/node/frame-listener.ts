@@ -9,7 +9,7 @@ import { type AcceptedSocket, TlsTerminator } from './tls-terminator.ts'
 
 const NEEDS_TLS = 'this port requires TLS; set security.protocol of the client to SSL or SASL_SSL.'
 
-/** A TCP listener for size-prefixed frames. Only clients connect to it, never other nodes. */
+/** A TCP listener for size-prefixed Kafka frames. Other nodes never connect to it. */
 export class TcpListenerFactory implements FrameListenerFactory {
   readonly #settings: ListenerSettings
 

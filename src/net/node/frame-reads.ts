@@ -11,7 +11,7 @@ const SCRATCH_BYTES = 16 * 1024
 /** Chooses the buffer for each read and forwards all bytes in order. It never overwrites bytes that it has forwarded. */
 export class FrameReadBuffers {
   readonly #scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
-  /** The WebSocket frame header parser; null until the HTTP upgrade. */
+  /** null until the HTTP upgrade. */
   #headerParser: FrameHeaderParser | null = null
   /** The partly received frame payload. The buffer is uninitialized, so it is passed on only when full. */
   #payload: Buffer | null = null
@@ -26,7 +26,7 @@ export class FrameReadBuffers {
     this.#headerParser = new FrameHeaderParser()
   }
 
-  /** Called after a read into `target`. @returns the bytes to forward; null while a payload is incomplete */
+  /** Called after a read into `target`. Returns the bytes to forward, or null while a payload is incomplete. */
   take(readBytes: number): Buffer | null {
     const headers = this.#headerParser
     headers?.read(this.#target, readBytes)

@@ -29,7 +29,7 @@ export class FrameSplitter {
     this.#frame = null
   }
 
-  /** @returns whether a frame ended in this read. */
+  /** Returns whether a frame ended in this read. */
   push(read: Buffer, receiver: Receiver): boolean {
     const bytes = this.#joinPartialFrame(read)
     let at = 0
@@ -58,7 +58,6 @@ export class FrameSplitter {
     return at > 0
   }
 
-  /** Combines the buffered start of a frame with the next socket read. */
   #joinPartialFrame(read: Buffer): Buffer {
     const partial = this.#partialFrameStart
     if (partial === null) return read

@@ -17,7 +17,7 @@ interface HttpResult {
   readonly body: AsyncIterable<Uint8Array> | null
 }
 
-/** @returns the body of a response with status 200 */
+/** Returns the response body; throws unless the status is 200. */
 export async function httpGet(request: HttpGet): Promise<Uint8Array> {
   const { status, body } = await send(request)
   const chunks: Uint8Array[] = []

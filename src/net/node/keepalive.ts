@@ -42,10 +42,7 @@ export class Keepalive {
     this.#messagesSinceTick++
   }
 
-  /**
-   * Called for each ping or pong received.
-   * @param bytes its size including the frame header
-   */
+  /** Called for each ping or pong received; `bytes` includes the frame header. */
   controlReceived(bytes: number): void {
     this.#controlFramesSinceTick++
     this.#controlBytes += bytes

@@ -52,7 +52,7 @@ interface Address {
   readonly port: number
 }
 
-/** @returns the port. @throws VltavaError INVALID_ARGUMENT */
+/** Resolves to the bound port; rejects with INVALID_ARGUMENT if listening fails. */
 export function listenOn(server: Server, { host, port }: Address, log: Log): Promise<number> {
   return new Promise((resolve, reject) => {
     const onError = (error: Error): void => reject(listenError(error, { host, port }))

@@ -71,10 +71,7 @@ export class OutputBuffers {
     this.#unsentBySocket.delete(socket)
   }
 
-  /**
-   * Updates each socket's unsent response bytes. A socket reports only its total, record batches included, so they are scaled in
-   * proportion.
-   */
+  /** A socket reports only its total unsent bytes, record batches included, so the counted part shrinks in proportion. */
   #subtractSent(): void {
     this.#usedBytes = 0
     for (const [{ writableLength }, queue] of this.#unsentBySocket) {

@@ -7,8 +7,8 @@ import type { MemoryUse } from '../../model/memory-budgets.ts'
 import type { RequestMemoryTracker } from '../transport.ts'
 
 /**
- * How often paused clients get a keepalive. A client that hears nothing for 500 ms tries another connection (net/stuck-watch.ts),
- * and gives up after KEEPALIVE_TIMEOUT_MS.
+ * A client that hears nothing for 500 ms tries another connection (stuck-connection-replacer.ts), and gives up after
+ * KEEPALIVE_TIMEOUT_MS.
  */
 export const PAUSED_KEEPALIVE_MS = 200
 /** How long one slow upload may keep other clients waiting; less than the clients' request timeout. */
@@ -17,7 +17,7 @@ const MESSAGE_RECEIVE_TIMEOUT_MS = KEEPALIVE_TIMEOUT_MS
 export interface PausableSocket {
   pause(): void
   resume(): void
-  /** Sends a keepalive, since a paused socket cannot read and respond to pings. */
+  /** Needed because a paused socket cannot read pings and respond to them. */
   sendKeepalive(): void
   /** Aborts the connection because its upload is too slow. */
   abort(): void
@@ -139,7 +139,6 @@ export class ConnectionMemoryAccount implements RequestMemoryTracker {
   /**
    * Called after each socket read. A client that sends only small requests without a payload, as consumers do, never waits.
    * @param unfinishedBytes the size of the partly received message; 0 between messages
-   * @param hasMessageEnded whether a message ended since the last call
    */
   read(unfinishedBytes: number, hasMessageEnded: boolean): void {
     if (this.#bytesAwaitingMemory !== null) {

@@ -12,7 +12,7 @@ interface StreamHandle {
 export class SocketSendQueue implements SendQueue {
   readonly isEncrypted: boolean
   readonly #socket: Socket
-  /** The pending `whenSent` callbacks; created lazily, as most sockets have none. */
+  /** Pending `whenSent` callbacks; created lazily, as most sockets have none. */
   #callbacks: Set<() => void> | null = null
 
   constructor(socket: Socket) {

@@ -27,7 +27,7 @@ export interface ParseCredentialsOptions {
 
 type ErrorFactory = (part: PemPart, problem: string) => VltavaError
 
-/** The secure context options for clients and servers (SEC-06). */
+/** The TLS options of both clients and servers (SEC-06). */
 export function secureContextOptions({ ca, cert, key }: TlsCredentials): SecureContextOptions {
   // A renegotiation could change the certificate of a connection, and a resumed session would skip its check.
   const secureOptions = constants.SSL_OP_NO_RENEGOTIATION | constants.SSL_OP_NO_TICKET

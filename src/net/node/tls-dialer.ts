@@ -8,7 +8,7 @@ import { secureContextOptions } from './tls-credentials.ts'
 export class TlsDialer {
   #cachedContext: { readonly from: TlsCredentials | undefined; readonly context: SecureContext } | null = null
 
-  /** @returns the TLS socket and the underlying TCP socket, since only the latter can be reset */
+  /** Also returns the underlying TCP socket, since only that can be reset. */
   dial({ host, port }: ServerUrl, credentials?: TlsCredentials): { socket: Socket; tcp: Socket } {
     if (this.#cachedContext === null || this.#cachedContext.from !== credentials)
       this.#cachedContext = {

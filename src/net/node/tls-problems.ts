@@ -32,7 +32,7 @@ export function describeClientCertError(code: string): string {
   return `the client certificate ${problem ?? `is refused (${code}); issue a new one.`}`
 }
 
-/** Explains a handshake failure on the server; null if the client merely disconnected. */
+/** Returns null if the client merely disconnected. */
 export function describeServerHandshakeError(code: string): string | null {
   if (!code.startsWith('ERR_SSL_')) return null
   if (code.includes('DID_NOT_RETURN_A_CERTIFICATE')) return NO_CLIENT_CERTIFICATE
@@ -48,7 +48,7 @@ export interface DialError extends NodeJS.ErrnoException {
 
 const ALT_NAMES_MAX_CHARACTERS = 300
 
-/** Explains a handshake failure on the client; null for errors that may be transient. */
+/** Returns null for errors that may be transient. */
 export function describeClientHandshakeError(error: DialError, isPeer: boolean): string | null {
   const { code = '', message } = error
   const problem = describeCertificateError(code, isPeer ? 'ssl.ca.location' : 'tls.ca (--ca, VLTAVA_CA)')

@@ -45,7 +45,7 @@ export class TlsTerminator {
   readonly #options: TlsTerminatorOptions
   /** This server never listens. It exists because a tls.Server verifies client certificates and a bare TLSSocket does not. */
   readonly #server: Server
-  /** TLS handshakes in progress, keyed by address because a TLSSocket hides its TCP socket. Bounded by the connection limit. */
+  /** Keyed by address, because a TLSSocket hides its TCP socket. Bounded by the connection limit. */
   readonly #pendingHandshakes = new Map<string, PendingHandshake>()
   #credentials: TlsCredentials
 

@@ -39,10 +39,10 @@ export interface WsChannelOptions {
   readonly remoteAddress: string
   readonly dialedUrl?: string | null
   readonly clock: Clock
-  /** Limits the memory of incoming requests. Set only on the server side. */
+  /** Set only on the server side. */
   readonly memoryPool?: RequestMemoryPool
   readonly outputBuffers?: OutputBuffers
-  /** Reserves a connection slot. @returns false if none is free */
+  /** Reserves a connection slot; returns false if none is free. */
   readonly admit?: (caller: 'client' | 'peer') => boolean
   readonly onClosed?: (channel: WsChannel) => void
 }
@@ -70,10 +70,9 @@ export class WsChannel implements Channel, LivenessSignals {
   readonly #memoryPool: RequestMemoryPool | undefined
   readonly #outputBuffers: OutputBuffers | undefined
   readonly #frameHeaders = new FrameHeaderParser()
-  /** Accounts for this connection's request memory; set only on the server side of client connections. */
+  /** Set only on the server side of client connections. */
   #memoryAccount: ConnectionMemoryAccount | null = null
   #handlers: ChannelHandlers | null = null
-  /** False once this end has closed; no more messages are delivered. */
   #isDelivering = true
   #messageMaxBytes = MESSAGE_MAX_BYTES
   #bytesSinceMessage = 0

@@ -48,7 +48,7 @@ class WsListener implements Listener {
   readonly #slots: ConnectionSlots
   readonly #memoryPool: RequestMemoryPool
   readonly #outputBuffers: OutputBuffers
-  /** The open channels, tracked here because ws's clientTracking is off. Bounded by the connection limit. */
+  /** Tracked here because ws's clientTracking is off. Bounded by the connection limit. */
   readonly #channels = new Set<WsChannel>()
   readonly #tlsTerminator: TlsTerminator | null
   readonly #tlsSockets = new WeakMap<Duplex, AcceptedSocket>()
@@ -256,7 +256,7 @@ const NEEDS_TLS: UpgradeRejection = {
   isAboutTls: true,
 }
 
-/** Health check paths, served without TLS too, because probes have no certificates. */
+/** Served without TLS too, because health probes have no certificates. */
 const HEALTH_CHECK_PATHS: ReadonlySet<string> = new Set(['/healthz', '/readyz'])
 
 function rejectionResponse({ status, problem, isAboutTls }: UpgradeRejection): string {

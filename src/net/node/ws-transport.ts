@@ -1,4 +1,4 @@
-// This directory has the Node sockets: WebSocket for the native protocol (ws-*.ts), Kafka framing (frame-*.ts), and TLS for both.
+// Node sockets: WebSocket for the native protocol (ws-*.ts), Kafka framing (frame-*.ts), and TLS for both.
 import type { IncomingMessage } from 'node:http'
 import type { Socket } from 'node:net'
 import type { ClientOptions } from 'ws'

@@ -13,7 +13,7 @@ import { RelayChannel } from './relay-channel.ts'
 export interface RelaysOptions {
   readonly clock: Clock
   readonly router: Pick<Router, 'handle'>
-  /** Opens a channel to another node, without a handshake. @throws VltavaError */
+  /** Opens a channel to another node, without a handshake. */
   readonly dial: (nodeId: NodeId) => Promise<Channel>
 }
 

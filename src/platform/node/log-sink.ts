@@ -4,7 +4,7 @@
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
 import { isatty } from 'node:tty'
 
-/** The buffer limit: a few thousand log lines, enough to show how a problem began. */
+/** A few thousand log lines, enough to show how a problem began. */
 const PENDING_MAX_BYTES = 1024 * 1024
 /** Retry delay for a slow reader, which drains a 64 KiB pipe quickly. */
 const WOULD_BLOCK_RETRY_MS = 50
@@ -15,13 +15,12 @@ const EXIT_POLL_MS = 5
 
 interface LogSinkOptions {
   readonly fd: number
-  /** Formats the newline-terminated log line that reports how many lines were dropped. */
+  /** The result must end with a newline. */
   readonly formatDroppedLinesNotice: (count: number) => string
   /** Like `fs.writeSync`: returns the bytes written, or throws. */
   readonly write?: (fd: number, bytes: Uint8Array) => number
 }
 
-/** A non-blocking output stream for the pino logger. */
 export class LogSink {
   readonly #options: LogSinkOptions
   readonly #write: (fd: number, bytes: Uint8Array) => number
@@ -68,7 +67,7 @@ export class LogSink {
     }, delayMs).unref()
   }
 
-  /** @returns the write error; null if all lines were written. */
+  /** Returns the write error, or null if all lines were written. */
   #writePending(): unknown {
     try {
       while (this.#pendingLines.length > 0 || this.#droppedLines > 0) {

@@ -1,4 +1,4 @@
-// This directory implements the interfaces of base/ for Node: process (this file), clock, randomness, checksums, hashes, codecs.
+// Node implementations of the interfaces in base/: process (this file), clock, randomness, checksums, hashes, codecs.
 import { readFileSync, writeSync } from 'node:fs'
 import { totalmem } from 'node:os'
 import { inspect } from 'node:util'

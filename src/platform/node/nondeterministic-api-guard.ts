@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from 'node:module'
 type PatchableObject = Record<string, unknown>
 type AnyFunction = (...args: unknown[]) => unknown
 
-/** The nondeterministic functions that throw during a simulation, by built-in module; null means the global object. */
+/** By built-in module; null means the global object. */
 const NONDETERMINISTIC_FUNCTIONS: readonly (readonly [module: string | null, names: readonly string[]])[] = [
   [null, ['setTimeout', 'setInterval', 'setImmediate', 'fetch']],
   ['node:timers', ['setTimeout', 'setInterval', 'setImmediate']],
@@ -28,7 +28,7 @@ const NONDETERMINISTIC_METHODS: readonly (readonly [owner: string, names: readon
   ['AbortSignal', ['timeout']],
 ]
 
-/** The constructors that throw during a simulation; `Date` only when it would read the clock. */
+/** These constructors throw during a simulation; `Date` only when it would read the clock. */
 const NONDETERMINISTIC_CLASSES = [
   'Date',
   'WeakRef',
@@ -54,7 +54,7 @@ export class NondeterministicApiGuard {
   readonly #onForbiddenCall: (error: PoisonError) => void
   #isEnforcing = false
 
-  /** @param onUse called whenever a nondeterministic API throws, because the simulated code may catch the error. */
+  /** `onForbiddenCall` gets each error before it is thrown, because the simulated code may catch it. */
   constructor(onForbiddenCall: (error: PoisonError) => void) {
     this.#onForbiddenCall = onForbiddenCall
     for (const [module, names] of NONDETERMINISTIC_FUNCTIONS) {
@@ -78,7 +78,6 @@ export class NondeterministicApiGuard {
     return Object.hasOwn(globalThis.setTimeout, WRAPPER_TAG)
   }
 
-  /** Makes every wrapped nondeterministic API throw a PoisonError. */
   begin(): void {
     this.#isEnforcing = true
   }

@@ -1,4 +1,4 @@
-// This directory implements the interfaces of base/ that a client needs in browsers and Bun.
+// Browser and Bun implementations of the interfaces in base/ that a client needs.
 import { codecsOnDemand } from '../../base/codec.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import { crc32c } from '../../base/crc32c.ts'

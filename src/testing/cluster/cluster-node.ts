@@ -76,7 +76,7 @@ export class ClusterNode {
     return this.#lastFailures.map(({ reason, error }) => `${reason}: ${String(error)}`)
   }
 
-  /** @throws VltavaError like NodeServer.start; INVALID_ARGUMENT if the node is already running or is killed during startup */
+  /** Throws like NodeServer.start, and INVALID_ARGUMENT if the node is already running or is killed during startup. */
   async start(): Promise<void> {
     if (this.isRunning) throw new VltavaError('INVALID_ARGUMENT', `node ${this.id} runs already`)
     const { network, clock, log } = this.#options
@@ -101,12 +101,12 @@ export class ClusterNode {
     }
   }
 
-  /** Like SIGKILL. @throws VltavaError INVALID_ARGUMENT if the node is down */
+  /** Like SIGKILL. */
   async kill(): Promise<void> {
     await this.#terminate(this.#requireRunning())
   }
 
-  /** @throws VltavaError INVALID_ARGUMENT if the node is down or its storage is not in memory */
+  /** Throws INVALID_ARGUMENT unless the node's storage is in memory. */
   async losePower(loss: PowerLoss): Promise<void> {
     const run = this.#requireRunning()
     this.storage.afterPowerLoss(loss)
@@ -114,7 +114,7 @@ export class ClusterNode {
     this.#lifecycle.machine.reboot()
   }
 
-  /** Like SIGTERM. @throws VltavaError INVALID_ARGUMENT if the node is down or is killed meanwhile; any shutdown error */
+  /** Like SIGTERM. Throws any shutdown error, and INVALID_ARGUMENT if the node is killed meanwhile. */
   async stop(): Promise<void> {
     const run = this.#requireRunning()
     const { server } = this

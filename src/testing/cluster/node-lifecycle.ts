@@ -1,5 +1,5 @@
-// The life cycle of a node that runs inside this process, shared by the test cluster and the simulation. A "run" is one process
-// lifetime, from a start to the next kill, crash or shutdown. The caller supplies the clock, disk and network of each run.
+// The life cycle of an in-process node, shared by the test cluster and the simulation. A run, or incarnation, is one process
+// lifetime, from a start to the next kill, crash or shutdown.
 import type { Clock } from '../../base/clock.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { createNodeCpu } from '../../platform/node/node-cpu.ts'

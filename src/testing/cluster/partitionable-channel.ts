@@ -20,7 +20,7 @@ export interface PartitionableChannelOptions {
 /**
  * Wraps a channel so that a test can block it (a network partition) or kill it (a process crash). While it is blocked, messages
  * are buffered in both directions, as with TCP retransmission. If its owner closes it meanwhile, or KEEPALIVE_TIMEOUT_MS pass,
- * the owner sees the close immediately and the peer sees it after `release`.
+ * the owner sees the close immediately and the peer sees it after `resumeTraffic`.
  */
 export class PartitionableChannel implements Channel {
   readonly #channel: Channel
@@ -31,7 +31,7 @@ export class PartitionableChannel implements Channel {
   /** Counts the times the channel was blocked, so that a delayed unblock does not undo a later block. */
   #blockGeneration = 0
   #keepaliveTimer: Timer | null = null
-  /** Events received while blocked, in order. `release` delivers them. */
+  /** Events received while blocked, in order. `resumeTraffic` delivers them. */
   readonly #heldEvents: (() => void)[] = []
   readonly #unsentMessages: (readonly Uint8Array[])[] = []
   #unsentBytes = 0
@@ -93,7 +93,6 @@ export class PartitionableChannel implements Channel {
     else this.#channel.abort(reason)
   }
 
-  /** Blocks the channel: all messages are buffered until `release`. */
   blockTraffic(): void {
     this.#isBlocked = true
     this.#blockGeneration++
@@ -162,7 +161,7 @@ export class PartitionableChannel implements Channel {
     this.#onClosed(this)
   }
 
-  /** Calls the local `onClose` handler without delay. The underlying channel stays open until `release`. */
+  /** Calls the local `onClose` handler without delay. The underlying channel stays open until `resumeTraffic`. */
   #closeWhileBlocked(reason: CloseReason, closeUnderlying: () => void): void {
     if (this.#deferredClose !== null) return
     this.#deferredClose = closeUnderlying

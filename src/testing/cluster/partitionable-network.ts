@@ -1,4 +1,4 @@
-// Adds network partitions to the real or in-memory network of a test cluster. A "party" is a node, or all clients together.
+// Adds network partitions to the real or in-memory network of a test cluster. A host is a node, or all clients together.
 import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { parseServerUrl } from '../../net/server-address.ts'
@@ -120,7 +120,7 @@ interface EndpointOptions {
   readonly onChannelClosed: (channel: PartitionableChannel) => void
 }
 
-/** Tracks the channels, connection attempts and listeners of one process, so that `die` can close them all. */
+/** Tracks the channels, connection attempts and listeners of one process, so that `closeOnProcessExit` can close them all. */
 export class KillableEndpoint implements Transport, ListenerFactory {
   readonly #options: EndpointOptions
   readonly #channels = new Set<PartitionableChannel>()

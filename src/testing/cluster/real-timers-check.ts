@@ -1,7 +1,7 @@
 import { VltavaError } from '../../model/errors.ts'
 import { hasRealTimers } from '../../platform/node/real-timers.ts'
 
-/** @throws VltavaError INVALID_ARGUMENT if fake timers installed before the import hide the real ones, as `call` would hang */
+/** Throws if fake timers installed before the import hide the real ones, because the cluster would hang. */
 export function checkRealTimers(call: string): void {
   if (hasRealTimers()) return
   throw new VltavaError(

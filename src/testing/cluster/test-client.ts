@@ -21,7 +21,6 @@ interface TestClientContext {
   readonly transport: () => Transport
 }
 
-/** @throws VltavaError INVALID_ARGUMENT naming the invalid option */
 export function createTestClient(options: TestClientOptions, context: TestClientContext): Client {
   const { nodeSettings, defaultAuth, clock, random } = context
   const needsAuth = String(nodeSettings?.['login']).trim().toLowerCase() === 'required'

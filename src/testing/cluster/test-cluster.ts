@@ -1,6 +1,3 @@
-// A test cluster: real brokers and controllers in one process, with real or in-memory sockets and disks. Tests can kill nodes,
-// partition the network and simulate power loss.
-
 import type { Clock } from '../../base/clock.ts'
 import { type Log, silentLog } from '../../base/log.ts'
 import { type Random, seededRandom } from '../../base/random.ts'
@@ -256,7 +253,10 @@ export class TestCluster {
     return this.stop()
   }
 
-  /** The node's server, for tests of Vltava's internals. @throws VltavaError INVALID_ARGUMENT if the node is down */
+  /**
+   * The node's server, for tests of Vltava's internals.
+   * @throws VltavaError INVALID_ARGUMENT if the node is down
+   */
   server(id: NodeId): NodeServer {
     return this.#node(id).server
   }
@@ -299,7 +299,6 @@ export class TestCluster {
   }
 }
 
-/** @throws VltavaError INVALID_ARGUMENT if the two sides of a network partition overlap */
 export function checkDisjointGroups(
   groupA: readonly (NodeId | string)[],
   groupB: readonly (NodeId | string)[],

@@ -17,10 +17,7 @@ export interface ChannelPairOptions {
   readonly onBothEndsClosed: (pair: ChannelPair) => void
 }
 
-/**
- * A simulated connection: its two ends and a pipe for each direction. The connecting end opens when the handshake response
- * arrives.
- */
+/** A simulated connection: two ends and a pipe for each direction. The dialer's end opens when the handshake response arrives. */
 export class ChannelPair {
   readonly dialerChannel: SimulatedChannel
   readonly acceptedChannel: SimulatedChannel
@@ -96,7 +93,6 @@ export class ChannelPair {
     this.#backwardPipe.break()
   }
 
-  /** Updates delivery in both directions after a change to the network, a machine or an end of the connection. */
   onNetworkChanged(): void {
     this.#forwardPipe.onNetworkChanged()
     this.#backwardPipe.onNetworkChanged()

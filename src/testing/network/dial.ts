@@ -42,8 +42,8 @@ export class ConnectAttempt {
   readonly #options: ConnectAttemptOptions
   readonly #timeoutTimer: Timer
   /**
-   * `held`: the route is stalled. `requested`: the upgrade request is in flight. `answered`: the response is in flight, as the
-   * first message of the channel.
+   * `blocked`: the target is unreachable. `requested`: the upgrade request is in flight. `accepted`: the response is in flight,
+   * as the first message of the channel.
    */
   #state: 'held' | 'handshake' | 'requested' | 'answered' | 'over' = 'held'
   #handshakeTimer: Timer | null = null
@@ -64,7 +64,7 @@ export class ConnectAttempt {
     this.retryIfBlocked()
   }
 
-  /** Retries a stalled connection attempt after a network link or machine has changed. */
+  /** Called after a network link or machine has changed. */
   retryIfBlocked(): void {
     if (this.#state !== 'held') return
     const { random } = this.#options.context

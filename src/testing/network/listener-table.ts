@@ -3,7 +3,6 @@ import type { Listener, ListenOptions } from '../../net/transport.ts'
 import { type NetworkProcess, setProcessTimer } from './network-process.ts'
 import { SimulatedListener } from './simulated-listener.ts'
 
-/** Listeners that request port 0 get ports from here up. */
 const FIRST_EPHEMERAL_PORT = 49_152
 
 export interface Address {

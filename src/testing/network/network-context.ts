@@ -8,7 +8,6 @@ export interface NetworkContext {
   readonly socketBufferBytes: number
   readonly retransmitTimeoutMs: { readonly minMs: number; readonly maxMs: number }
   readonly hasKeepalive: boolean
-  /** Whether TCP retransmits with exponential backoff. */
   readonly hasRetransmitBackoff: boolean
 }
 

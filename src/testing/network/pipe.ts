@@ -17,7 +17,7 @@ export interface PipeOptions {
   readonly source: PipeEnd
   readonly target: PipeEnd
   readonly link: NetworkLink
-  /** The network link in the opposite direction, which carries TCP acknowledgements. */
+  /** Carries the TCP acknowledgements. */
   readonly reverseLink: NetworkLink
 }
 
@@ -40,7 +40,7 @@ export class Pipe {
   readonly #link: NetworkLink
   readonly #reverseLink: NetworkLink
   readonly #sendWindow: SendWindow
-  /** The opposite direction of the connection. Set by `join`. */
+  /** Set by `pairDirections`. */
   #reversePipe!: Pipe
   readonly #queue: Packet[] = []
   #deliveryTimer: Timer | null = null
@@ -92,7 +92,6 @@ export class Pipe {
     return this.#hasReset
   }
 
-  /** The bytes of the next message that have already arrived. */
   get partlyArrivedBytes(): number {
     const head = this.#queue[0]
     if (head === undefined || this.#link.blocked || head.content.kind !== 'message') return 0
@@ -126,7 +125,6 @@ export class Pipe {
     this.#scheduleDelivery()
   }
 
-  /** Drops all packets in flight, because the receiving end has closed. */
   onTargetClosed(): void {
     this.#dropPacketsFrom(0)
   }
@@ -148,7 +146,6 @@ export class Pipe {
     this.#dropPacketsFrom(this.#context.random.below(this.#queue.length + 1))
   }
 
-  /** Drops all packets in flight, because the sender's TCP has given up retransmitting. */
   onSourceRetransmitTimeout(): void {
     this.#sendWindow.cancelRetransmitTimeout()
     this.#dropPacketsFrom(0)

@@ -31,7 +31,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
   readonly #context: NetworkContext
   readonly #onOpened: ((channel: SimulatedChannel) => void) | undefined
   readonly #onClosed: (channel: SimulatedChannel) => void
-  /** The two directions of the connection, set by `attach`. */
+  /** Set by `attach`. */
   #outgoingPipe!: Pipe
   #incomingPipe!: Pipe
   #handlers: ChannelHandlers | null = null
@@ -111,7 +111,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
     this.#notifyCloseLater()
   }
 
-  /** Closes this end because its process has terminated. If the machine is still up, it sends a reset to the peer. */
+  /** If the machine is still up, the peer gets a reset. */
   closeOnProcessExit(): void {
     if (this.#state !== 'gone') {
       if (this.process.machine.isPoweredOff) this.#outgoingPipe.onSourceLostPower()

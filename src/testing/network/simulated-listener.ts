@@ -4,7 +4,6 @@ import type { Listener, ListenOptions } from '../../net/transport.ts'
 import { type NetworkProcess, setProcessTimer } from './network-process.ts'
 import type { SimulatedChannel } from './simulated-channel.ts'
 
-/** A listener on one host and port, for WebSocket only. */
 export class SimulatedListener implements Listener {
   readonly process: NetworkProcess
   readonly port: number

@@ -159,7 +159,7 @@ export class SimulatedNetwork {
     return between.length
   }
 
-  /** Resets one random open channel. @returns the host names of its two ends; null if no channel is open */
+  /** Resets one random open channel. Returns the host names of its two ends, or null if no channel is open. */
   breakRandomChannel(): readonly [string, string] | null {
     const intact = [...this.#connections].filter(({ isIntact: isWhole }) => isWhole)
     if (intact.length === 0) return null
@@ -168,10 +168,7 @@ export class SimulatedNetwork {
     return pair.hostNames
   }
 
-  /**
-   * Reports that a process has terminated. Its machine still delivers some sent messages, resets its channels and refuses
-   * connections.
-   */
+  /** The killed process's machine still delivers some sent messages, resets its channels and refuses connections. */
   onProcessKilled(name: string): void {
     this.#traceEvent(`killed ${name}`)
     this.#terminateProcesses(name)

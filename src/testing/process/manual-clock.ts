@@ -9,7 +9,6 @@ export interface ManualClockOptions {
 }
 
 interface ManualTimer extends Timer {
-  /** The timer's sequence number, from 1. */
   readonly sequenceNumber: number
   readonly dueMs: number
   readonly callback: () => void

@@ -56,7 +56,7 @@ export class RecordedConsumer {
   #assignedPartitions: readonly TopicPartitionKey[] = []
   /** The logical client id (Jepsen's process) under which the last assignment was recorded. */
   #assignedProcessId: number
-  /** Where to start in partitions that have not been read yet. */
+  /** Applies to partitions that have not been read yet. */
   #defaultStartPosition: 'beginning' | 'end' = 'beginning'
   readonly #positions = new Map<TopicPartitionKey, Offset>()
   /** The leader epoch of the last record before each position. */
@@ -202,7 +202,7 @@ export class RecordedConsumer {
     return taken.length
   }
 
-  /** Opens any missing topic consumers. @returns the first error, or null */
+  /** Opens any missing topic consumers. Returns the first error, or null. */
   #openTopicConsumers(): unknown {
     for (const [topic, partitions] of this.#partitionsByTopic()) {
       if (this.#consumersByTopic.has(topic)) continue
@@ -246,7 +246,7 @@ export class RecordedConsumer {
       : { offset, leaderEpoch: this.#lastLeaderEpochs.get(key)! }
   }
 
-  /** Closes the topic consumers that failed; the next poll reopens them. @returns the first error, or null */
+  /** The next poll reopens them. Returns the first error, or null. */
   async #closeFailedConsumers(): Promise<unknown> {
     let failure: unknown = null
     for (const feed of [...this.#consumersByTopic.values()]) {

@@ -1,4 +1,3 @@
-// A simulated process that runs user code. It can be killed at any `await` and is then restarted from scratch.
 import type { Random } from '../../base/random.ts'
 import type { Client } from '../../client/client.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -84,7 +83,10 @@ export class ScenarioProcess {
     if (this.#currentIncarnation !== null) this.#terminate('is killed')
   }
 
-  /** Starts the process again. @throws VltavaError INVALID_ARGUMENT if it is running or has finished */
+  /**
+   * Starts the process again.
+   * @throws VltavaError INVALID_ARGUMENT if it is running or has finished
+   */
   restart(): void {
     if (this.#currentIncarnation !== null)
       throw new VltavaError('INVALID_ARGUMENT', `process ${this.name} runs already`)

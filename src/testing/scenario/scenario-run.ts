@@ -14,7 +14,6 @@ import { SimulationError, userCodeLocation } from './simulation-error.ts'
 
 /** The virtual time allowed for cluster startup and topic creation, during which no faults are injected. */
 const SETUP_LIMIT_MS = 120_000
-/** All nodes start within this time. */
 const NODE_START_JITTER_MS = 100
 const EVENTS_PER_HEALTH_CHECK = 20
 

@@ -112,13 +112,11 @@ export type SimulateManyOptions = ScenarioOptions & {
 
 export type ResolvedScenarioOptions = ResolvedOptions<typeof SCENARIO_OPTIONS> & { readonly seed: number }
 
-/** @throws VltavaError INVALID_ARGUMENT or INVALID_CONFIG */
 export function resolveSimulateOptions(given: SimulateOptions): ResolvedScenarioOptions {
   const resolved = resolveOptions(SIMULATE_OPTIONS, requireOptionsObject(given, 'simulate'), 'simulate')
   return { ...resolved, settings: checkTestSettings('simulate', { given: resolved.settings, defaults: {} }) }
 }
 
-/** @throws VltavaError INVALID_ARGUMENT, also if the seed range exceeds 2^32-1 */
 export function resolveSimulateManyOptions(given: SimulateManyOptions): {
   readonly seeds: number
   readonly from: number

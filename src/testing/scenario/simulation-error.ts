@@ -7,7 +7,6 @@ export interface SimulationErrorDetails {
   readonly options: SimulateOptions
   readonly virtualMs: number
   readonly events: number
-  /** The last trace lines, without network and disk operations. */
   readonly recentNonIoTraceLines: readonly string[]
   readonly trace: readonly string[]
   readonly cause?: unknown

@@ -58,7 +58,10 @@ export class Simulation {
     })
   }
 
-  /** Creates a client that faults never kill. @throws VltavaError INVALID_ARGUMENT for an invalid option */
+  /**
+   * Creates a client that faults never kill.
+   * @throws VltavaError INVALID_ARGUMENT for an invalid option
+   */
   client(options: TestClientOptions = {}): Client {
     return this.#environment.cluster.client({ name: SCENARIO_HOST, clock: this.#clock, options }).client
   }

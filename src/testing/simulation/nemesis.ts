@@ -335,7 +335,7 @@ export function faultDurationMs(random: Random, plan: FaultInjectionConfig): num
   return random.below(5) === 0 ? 0 : plan.faultLastsMs * randomExponential(random)
 }
 
-/** Cuts every link. @returns the virtual milliseconds until the caller must heal them. */
+/** Cuts every link. Returns the virtual milliseconds until the caller must heal them. */
 export function startNetworkOutage({
   network,
   cluster,

@@ -39,7 +39,6 @@ export interface SimulatedClient {
   readonly name: string
   readonly client: Client
   readonly clock: SimulatedClock
-  /** Wraps `clock` to count the client's pending timers. */
   readonly timerCountingClock: HaltableClock
 }
 
@@ -85,7 +84,6 @@ export class SimulatedCluster {
     return this.nodes[id - 1]!
   }
 
-  /** The started nodes, for invariant checks. */
   runningNodes(): readonly RunningNodeView[] {
     const observed: RunningNodeView[] = []
     for (const { id, run, disk } of this.nodes) {
@@ -110,7 +108,6 @@ export class SimulatedCluster {
     return changed
   }
 
-  /** @throws VltavaError INVALID_ARGUMENT for an invalid option */
   client(given: SimulatedClientOptions = {}): SimulatedClient {
     const { kernel, network, streams } = this.#options
     const number = this.clients.length + 1

@@ -10,7 +10,6 @@ import {
 } from '../../storage/files/memory-file-system.ts'
 import { randomExponential } from '../process/random-choices.ts'
 
-/** The active faults of a disk. Probabilities are per thousand operations. */
 export interface DiskFaults {
   /** Multiplies all delays; 1 is healthy. */
   readonly latencyMultiplier: number

@@ -45,7 +45,7 @@ export class SimulationEnvironment {
   readonly network: SimulatedNetwork
   readonly cluster: SimulatedCluster
   readonly nemesis: Nemesis
-  /** The last trace lines without network and disk operations, oldest first. */
+  /** Oldest first; excludes network and disk operations. */
   readonly recentNonIoTraceLines: string[] = []
   readonly #lastDiskFaultMs = new Map<NodeId, number>()
 

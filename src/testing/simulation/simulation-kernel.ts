@@ -141,7 +141,7 @@ interface EventLoopDriverOptions {
   }) => void
 }
 
-/** Drives one call of `SimulationKernel.run`, with up to EVENTS_PER_EVENT_LOOP_TURN events per turn of the real event loop. */
+/** Drives one call of `SimulationKernel.run` on the real event loop. */
 class EventLoopDriver {
   readonly #options: EventLoopDriverOptions
   readonly #loopTurnCallbacks: readonly (() => void)[]
