@@ -20,22 +20,22 @@ export function checkConsumeCounts({ operations }: HistoryIndex, emit: EmitAnoma
     if (operation.f === 'crash' || operation.f === 'assign') subscribed.delete(process)
     if (operation.f === 'subscribe' && type !== 'fail') subscribed.add(process)
     if (operation.f !== 'txn' || type !== 'ok' || !subscribed.has(process)) continue
-    const ofProcess: ConsumeCounts = counts.get(process) ?? new Map()
-    counts.set(process, ofProcess)
+    const byPartition: ConsumeCounts = counts.get(process) ?? new Map()
+    counts.set(process, byPartition)
     for (const { log, records } of indexed.reads) {
-      const ofKey = ofProcess.get(log) ?? new Map<HistoryValue, ConsumedValue>()
-      ofProcess.set(log, ofKey)
+      const byValue = byPartition.get(log) ?? new Map<HistoryValue, ConsumedValue>()
+      byPartition.set(log, byValue)
       for (const [offset, value] of records) {
-        const consumed = ofKey.get(value) ?? { offset, count: 0, events: [] }
-        ofKey.set(value, consumed)
+        const consumed = byValue.get(value) ?? { offset, count: 0, events: [] }
+        byValue.set(value, consumed)
         consumed.count++
         if (consumed.events.length < EVIDENCE_ITEMS_MAX) consumed.events.push(eventIndex(indexed))
       }
     }
   }
-  for (const [process, ofProcess] of counts) {
-    for (const [{ key }, ofKey] of ofProcess) {
-      for (const [value, { offset, count, events }] of ofKey) {
+  for (const [process, byPartition] of counts) {
+    for (const [{ key }, byValue] of byPartition) {
+      for (const [value, { offset, count, events }] of byValue) {
         if (count === 1) continue
         emit({
           name: 'consume-count',

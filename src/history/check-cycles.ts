@@ -42,19 +42,15 @@ export function checkCycles(history: HistoryIndex, wwEdges: boolean, emit: EmitA
   // If the full graph is acyclic, so is every subgraph.
   const all = EDGE_KIND_BITS.ww | EDGE_KIND_BITS.wr | EDGE_KIND_BITS.process | EDGE_KIND_BITS.realtime
   if (strongComponents(graph, all).every((component) => component === -1)) return
-  for (const families of [[G0_WRITE_CYCLE_SEARCH], G1C_READ_CYCLE_SEARCHES]) {
+  for (const searches of [[G0_WRITE_CYCLE_SEARCH], G1C_READ_CYCLE_SEARCHES]) {
     // Nodes of the cycles already reported, so that each strongly connected component is reported once.
-    const known = new Set<number>()
-    for (const family of families) {
-      for (const order of ORDERING_EDGE_MASKS) {
-        const { edgeKindMask, requiredEdgeKind } = family
-        for (const cycle of findCycles(graph, {
-          mask: edgeKindMask | order,
-          closing: requiredEdgeKind,
-          known,
-        })) {
-          for (const { node } of cycle) known.add(node)
-          reportCycle(graph, { family, cycle }, emit)
+    const reportedNodes = new Set<number>()
+    for (const search of searches) {
+      for (const orderingMask of ORDERING_EDGE_MASKS) {
+        const edgeKindMask = search.edgeKindMask | orderingMask
+        for (const cycle of findCycles(graph, { ...search, edgeKindMask }, reportedNodes)) {
+          for (const { node } of cycle) reportedNodes.add(node)
+          reportCycle(graph, { search, cycle }, emit)
         }
       }
     }
@@ -66,20 +62,20 @@ interface NodeAndOutgoingEdge {
   readonly edge: number
 }
 
-/** Yields one cycle with an edge of kind `closing` per strongly connected component, skipping those already reported. */
+/** Yields one cycle with an edge of the required kind per strongly connected component, skipping those already reported. */
 function* findCycles(
   graph: OperationGraph,
-  search: { readonly mask: number; readonly closing: number; readonly known: ReadonlySet<number> },
+  { edgeKindMask: mask, requiredEdgeKind }: CycleSearch,
+  reportedNodes: ReadonlySet<number>,
 ): Generator<readonly NodeAndOutgoingEdge[]> {
   const { nodesCount, firstEdgeIndexByNode, targets, kinds } = graph
-  const { mask, closing, known } = search
   const components = strongComponents(graph, mask)
-  const done = new Set([...known].map((node) => components[node]!))
+  const done = new Set([...reportedNodes].map((node) => components[node]!))
   for (let node = 0; node < nodesCount; node++) {
     const component = components[node]!
     if (component === -1 || done.has(component)) continue
     for (let edge = firstEdgeIndexByNode[node]!; edge < firstEdgeIndexByNode[node + 1]!; edge++) {
-      if ((kinds[edge]! & closing) === 0 || components[targets[edge]!] !== component) continue
+      if ((kinds[edge]! & requiredEdgeKind) === 0 || components[targets[edge]!] !== component) continue
       const back = shortestPath(graph, { from: targets[edge]!, to: node, mask, components })
       done.add(component)
       yield [{ node, edge }, ...back]
@@ -100,15 +96,15 @@ function shortestPath(
 ): readonly NodeAndOutgoingEdge[] {
   const { firstEdgeIndexByNode, targets, kinds, operations } = graph
   const { from, to, mask, components } = search
-  const cameBy = new Map<number, NodeAndOutgoingEdge | null>()
+  const predecessors = new Map<number, NodeAndOutgoingEdge | null>()
   const isCompletion = (node: number): boolean => node >= operations.length
   let level: { readonly node: number; readonly by: NodeAndOutgoingEdge | null }[] = [{ node: from, by: null }]
-  while (!cameBy.has(to)) {
+  while (!predecessors.has(to)) {
     const next: typeof level = []
     // Nodes reached by zero-length edges are appended to `level`, so this loop visits them too.
     for (const { node, by } of level) {
-      if (cameBy.has(node)) continue
-      cameBy.set(node, by)
+      if (predecessors.has(node)) continue
+      predecessors.set(node, by)
       for (let edge = firstEdgeIndexByNode[node]!; edge < firstEdgeIndexByNode[node + 1]!; edge++) {
         const target = targets[edge]!
         if ((kinds[edge]! & mask) === 0 || components[target] !== components[from]) continue
@@ -120,19 +116,19 @@ function shortestPath(
     level = next
   }
   const path: NodeAndOutgoingEdge[] = []
-  for (let step = cameBy.get(to)!; step !== null; step = cameBy.get(step.node)!) path.push(step)
+  for (let step = predecessors.get(to)!; step !== null; step = predecessors.get(step.node)!) path.push(step)
   return path.toReversed()
 }
 
 function reportCycle(
   graph: OperationGraph,
-  found: { readonly family: CycleSearch; readonly cycle: readonly NodeAndOutgoingEdge[] },
+  { search, cycle }: { readonly search: CycleSearch; readonly cycle: readonly NodeAndOutgoingEdge[] },
   emit: EmitAnomaly,
 ): void {
-  const edges = cycleEdges(graph, found.cycle)
+  const edges = cycleEdges(graph, cycle)
   const types = new Set(edges.map(({ type }) => type))
   const suffix = types.has('realtime') ? '-realtime' : types.has('process') ? '-process' : ''
-  const name: CycleAnomalyName = `${found.family.name}${suffix}`
+  const name: CycleAnomalyName = `${search.name}${suffix}`
   const keys = new Set(edges.flatMap(({ key }) => (key === undefined ? [] : [key])))
   const events = [...new Set(edges.map(({ from }) => from))]
   const report: AnomalyReport = {
@@ -143,7 +139,7 @@ function reportCycle(
     evidence: { edges },
     message: `A circle, so that no order of the operations explains what was seen: ${edges.map(describeEdge).join('; ')}.`,
   }
-  emit(report, found.family.exemption)
+  emit(report, search.exemption)
 }
 
 /** Converts a cycle to edges between operations, skipping the auxiliary nodes that encode real-time order. */

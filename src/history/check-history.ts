@@ -73,8 +73,8 @@ export interface CheckedHistory {
  */
 export function checkHistory(events: readonly HistoryEvent[], options: CheckOptions = {}): CheckedHistory {
   const history = indexHistory(events)
-  const list = new AnomalyCollector(options)
-  const emit: EmitAnomaly = (report, exemption) => list.add(report, exemption)
+  const collector = new AnomalyCollector(options)
+  const emit: EmitAnomaly = (report, exemption) => collector.add(report, exemption)
   checkOneValuePerOffset(history, emit)
   checkReadsWereSent(history, emit)
   const logStarts = options.logStartOffsets ?? new Map<TopicPartitionKey, number>()
@@ -90,9 +90,9 @@ export function checkHistory(events: readonly HistoryEvent[], options: CheckOpti
   const worstLagMs = checkLag(history, options.finalLagMaxMs ?? null, emit)
   checkConsumeCounts(history, emit)
   return {
-    valid: !list.hasErrors,
-    findings: list.anomalies,
-    counts: list.counts,
+    valid: !collector.hasErrors,
+    findings: collector.anomalies,
+    counts: collector.counts,
     statistics: { ...countOperations(history), unread, worstLagMs },
   }
 }

@@ -30,10 +30,10 @@ interface ConsumerState {
  */
 export function checkLag(history: HistoryIndex, maxMs: number | null, emit: EmitAnomaly): number {
   const firstSeen = firstSeenTimes(history)
-  const readers = new Map<number, ConsumerState>()
+  const consumers = new Map<number, ConsumerState>()
   let worstMs = 0
   // Measures the lag at one position. Lag only grows while a consumer stays there, so only its last poll there matters.
-  const settle = ({ log, position, assignedAtMs }: ReadPosition, poll: IndexedOperation | null): void => {
+  const measureLag = ({ log, position, assignedAtMs }: ReadPosition, poll: IndexedOperation | null): void => {
     if (poll === null) return
     const availableMs = Math.max(assignedAtMs, firstSeenMs(firstSeen.get(log), position + 1))
     worstMs = Math.max(worstMs, poll.invoked.timeMs - availableMs)
@@ -46,20 +46,20 @@ export function checkLag(history: HistoryIndex, maxMs: number | null, emit: Emit
   for (const operation of history.completedOperations) {
     const { f } = operation.operation
     if (operation.type === 'fail') continue
-    let reader = readers.get(operation.process)
-    if (reader === undefined) {
-      reader = { readPositions: new Map(), assignedMs: new Map(), lastPoll: null }
-      readers.set(operation.process, reader)
+    let consumer = consumers.get(operation.process)
+    if (consumer === undefined) {
+      consumer = { readPositions: new Map(), assignedMs: new Map(), lastPoll: null }
+      consumers.set(operation.process, consumer)
     }
     if (f === 'assign' || f === 'subscribe' || f === 'crash') {
-      for (const reading of reader.readPositions.values()) settle(reading, reader.lastPoll)
-      applyAssignment(reader, operation, history)
+      for (const readPosition of consumer.readPositions.values()) measureLag(readPosition, consumer.lastPoll)
+      applyAssignment(consumer, operation, history)
     } else if ((f === 'poll' || f === 'txn') && operation.type === 'ok') {
-      applyPoll(reader, operation, settle)
+      applyPoll(consumer, operation, measureLag)
     }
   }
-  for (const { readPositions, lastPoll } of readers.values()) {
-    for (const reading of readPositions.values()) settle(reading, lastPoll)
+  for (const { readPositions, lastPoll } of consumers.values()) {
+    for (const readPosition of readPositions.values()) measureLag(readPosition, lastPoll)
   }
   return worstMs
 }
@@ -75,10 +75,10 @@ function firstSeenTimes({
     offsets.push(offset)
     timesMs.push(timeMs)
   }
-  for (const { completed: end, reads, writes, isCommitted } of completedOperations) {
-    for (const { log, records } of reads) for (const [offset] of records) see(log, offset, end!.timeMs)
+  for (const { completed, reads, writes, isCommitted } of completedOperations) {
+    for (const { log, records } of reads) for (const [offset] of records) see(log, offset, completed!.timeMs)
     if (!isCommitted) continue
-    for (const { log, offset } of writes) if (offset !== null) see(log, offset, end!.timeMs)
+    for (const { log, offset } of writes) if (offset !== null) see(log, offset, completed!.timeMs)
   }
   return firstSeen
 }
@@ -100,38 +100,40 @@ function firstSeenMs(firstSeen: OffsetFirstSeenTimes | undefined, offset: number
  * beginning. Subscribed consumers are not checked, because the history may not show that a rebalance revoked a partition.
  */
 function applyAssignment(
-  reader: ConsumerState,
+  consumer: ConsumerState,
   { operation, completed }: IndexedOperation,
   { logsByPartition }: HistoryIndex,
 ): void {
-  const given = operation.f === 'assign' ? operation.keys : []
-  const startsAnew = operation.f === 'assign' && operation.seekToBeginning === true
+  const assignedKeys = operation.f === 'assign' ? operation.keys : []
+  const seeksToBeginning = operation.f === 'assign' && operation.seekToBeginning === true
   const { timeMs } = completed!
-  const before = startsAnew ? new Map<TopicPartitionKey, number>() : reader.assignedMs
-  reader.assignedMs = new Map(given.map((key) => [key, before.get(key) ?? timeMs]))
+  const before = seeksToBeginning ? new Map<TopicPartitionKey, number>() : consumer.assignedMs
+  consumer.assignedMs = new Map(assignedKeys.map((key) => [key, before.get(key) ?? timeMs]))
   const readPositions = new Map<ObservedLog, ReadPosition>()
-  for (const key of given) {
+  for (const key of assignedKeys) {
     const log = logsByPartition.get(key)
     if (log === undefined) continue
-    const reading = startsAnew ? { log, position: -1, assignedAtMs: timeMs } : reader.readPositions.get(log)
-    if (reading !== undefined) readPositions.set(log, reading)
+    const readPosition = seeksToBeginning
+      ? { log, position: -1, assignedAtMs: timeMs }
+      : consumer.readPositions.get(log)
+    if (readPosition !== undefined) readPositions.set(log, readPosition)
   }
-  reader.readPositions = readPositions
+  consumer.readPositions = readPositions
 }
 
 function applyPoll(
-  reader: ConsumerState,
+  consumer: ConsumerState,
   poll: IndexedOperation,
-  settle: (reading: ReadPosition, poll: IndexedOperation | null) => void,
+  measureLag: (readPosition: ReadPosition, poll: IndexedOperation | null) => void,
 ): void {
   for (const { log, records } of poll.reads) {
-    const assignedAtMs = reader.assignedMs.get(log.key)
+    const assignedAtMs = consumer.assignedMs.get(log.key)
     if (assignedAtMs === undefined) continue
-    const before = reader.readPositions.get(log)
-    if (before !== undefined) settle(before, reader.lastPoll)
-    reader.readPositions.set(log, { log, position: records[records.length - 1]![0], assignedAtMs })
+    const before = consumer.readPositions.get(log)
+    if (before !== undefined) measureLag(before, consumer.lastPoll)
+    consumer.readPositions.set(log, { log, position: records[records.length - 1]![0], assignedAtMs })
   }
-  reader.lastPoll = poll
+  consumer.lastPoll = poll
 }
 
 function reportExcessiveLag(

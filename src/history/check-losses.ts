@@ -29,33 +29,33 @@ function mayBeDeleted(
  */
 export function checkLostWrites(
   { logsByPartition }: HistoryIndex,
-  removals: LogCleanupState,
+  cleanup: LogCleanupState,
   emit: EmitAnomaly,
 ): LostValues {
   const lost = new Map<ObservedLog, Set<HistoryValue>>()
   for (const log of logsByPartition.values()) {
     const { key, order, successfullyReadValues, writers } = log
-    let bound = -1
-    let boundValue: HistoryValue = ''
+    let lastReadRank = -1
+    let lastReadValue: HistoryValue = ''
     for (const value of successfullyReadValues) {
       const rank = order.firstRankOf(value)!
-      if (rank <= bound) continue
-      bound = rank
-      boundValue = value
+      if (rank <= lastReadRank) continue
+      lastReadRank = rank
+      lastReadValue = value
     }
     for (const value of order.values()) {
       const writer = writers.get(value)
       if (
-        order.lastRankOf(value)! > bound ||
+        order.lastRankOf(value)! > lastReadRank ||
         successfullyReadValues.has(value) ||
         writer?.isCommitted !== true
       )
         continue
-      if (mayBeDeleted(log, value, removals)) continue
+      if (mayBeDeleted(log, value, cleanup)) continue
       const values = lost.get(log) ?? new Set()
       lost.set(log, values.add(value))
       const [offset, sendEvent] = [order.offsetAt(order.firstRankOf(value)!), eventIndex(writer)]
-      const readUpTo = [order.offsetAt(bound), boundValue] as const
+      const readUpTo = [order.offsetAt(lastReadRank), lastReadValue] as const
       const how = writer.type === 'ok' ? 'was acknowledged' : 'has taken place, as other reads show,'
       emit({
         name: 'lost-write',
@@ -77,24 +77,24 @@ export function checkLostWrites(
  */
 export function checkUnreadValues(
   history: HistoryIndex,
-  removals: LogCleanupState & { readonly lost: LostValues },
+  cleanup: LogCleanupState & { readonly lost: LostValues },
   emit: EmitAnomaly,
 ): number {
   const reread = finalPhaseReads(history)
   let unseenCount = 0
   for (const log of history.logsByPartition.values()) {
-    const again = reread.get(log)
+    const finalReads = reread.get(log)
     const unseen: { readonly value: HistoryValue; readonly event: number }[] = []
     for (const [value, writer] of log.writers) {
       if (!writer.isCommitted) continue
       if (log.successfullyReadValues.has(value)) {
-        if (again === undefined || again.has(value)) continue
+        if (finalReads === undefined || finalReads.has(value)) continue
       } else {
         if (writer.type !== 'ok') continue
         unseenCount++
-        if (removals.lost.get(log)?.has(value) === true) continue
+        if (cleanup.lost.get(log)?.has(value) === true) continue
       }
-      if (mayBeDeleted(log, value, removals)) continue
+      if (mayBeDeleted(log, value, cleanup)) continue
       unseen.push({ value, event: eventIndex(writer) })
     }
     if (history.finalReadsStartEvent === null || unseen.length === 0) continue

@@ -23,17 +23,19 @@ export function checkOrderWithinPolls(
     for (const { log, records } of operation.reads) {
       if (rebalanced.includes(log.key)) continue
       for (let i = 1; i < records.length; i++) {
-        const delta = distanceInObservedLog(log, records[i - 1]!, records[i]!)
-        if (delta === 1 || isGapDueToCompaction(superseded, log, [records[i - 1]!, records[i]!])) continue
-        const pair = { from: records[i - 1]!, to: records[i]!, delta }
+        const from = records[i - 1]!
+        const to = records[i]!
+        const delta = distanceInObservedLog(log, from, to)
+        if (delta === 1 || isGapDueToCompaction(superseded, log, [from, to])) continue
+        const pair = { from, to, delta }
         const where = `${log.key}: one poll of process ${operation.process} (event ${eventIndex(operation)})`
         const origin = { key: log.key, process: operation.process, events: [eventIndex(operation)] }
         if (delta < 1) {
-          const message = `${where} returned ${describeRecord(pair.to)} after ${describeRecord(pair.from)}.`
+          const message = `${where} returned ${describeRecord(to)} after ${describeRecord(from)}.`
           emit({ name: 'int-nonmonotonic-poll', ...origin, evidence: pair, message })
         } else {
           const gap = skippedRecords(log, pair)
-          const message = `${where} returned ${describeRecord(pair.to)} after ${describeRecord(pair.from)} and left out ${describeGap(gap)}.`
+          const message = `${where} returned ${describeRecord(to)} after ${describeRecord(from)} and left out ${describeGap(gap)}.`
           emit({ name: 'int-poll-skip', ...origin, evidence: gap, message })
         }
       }
@@ -57,33 +59,33 @@ export function checkOrderBetweenPolls(
   superseded: SupersededRecords,
   emit: EmitAnomaly,
 ): void {
-  const readers = new Map<number, ConsumerState>()
+  const consumers = new Map<number, ConsumerState>()
   for (const operation of operations) {
-    let reader = readers.get(operation.process)
-    if (reader === undefined) {
-      reader = { lastReads: new Map(), isSubscribed: false }
-      readers.set(operation.process, reader)
+    let consumer = consumers.get(operation.process)
+    if (consumer === undefined) {
+      consumer = { lastReads: new Map(), isSubscribed: false }
+      consumers.set(operation.process, consumer)
     }
-    applyAssignment(reader, operation)
+    applyAssignment(consumer, operation)
     for (const { log, records } of operation.reads) {
-      const lastRead = reader.lastReads.get(log)
+      const lastRead = consumer.lastReads.get(log)
       const next = records[0]!
       if (lastRead !== undefined && !isGapDueToCompaction(superseded, log, [lastRead.record, next]))
-        checkPollContinuity(reader, { log, lastRead, operation, next }, emit)
+        checkPollContinuity(consumer, { log, lastRead, operation, next }, emit)
       // After a failed operation the consumer must continue from its previous position.
       if (operation.type !== 'ok') continue
-      reader.lastReads.set(log, { record: records[records.length - 1]!, event: eventIndex(operation) })
+      consumer.lastReads.set(log, { record: records[records.length - 1]!, event: eventIndex(operation) })
     }
   }
 }
 
 /** Forgets the positions that an assignment, a subscription or a crash has reset. */
-function applyAssignment(reader: ConsumerState, { operation, type }: IndexedOperation): void {
-  if (operation.f === 'crash') reader.lastReads = new Map()
+function applyAssignment(consumer: ConsumerState, { operation, type }: IndexedOperation): void {
+  if (operation.f === 'crash') consumer.lastReads = new Map()
   if (!('keys' in operation) || type === 'fail') return
-  reader.isSubscribed = operation.f === 'subscribe'
+  consumer.isSubscribed = operation.f === 'subscribe'
   const covered = new Set<TopicPartitionKey>(operation.seekToBeginning === true ? [] : operation.keys)
-  reader.lastReads = new Map([...reader.lastReads].filter(([{ key }]) => covered.has(key)))
+  consumer.lastReads = new Map([...consumer.lastReads].filter(([{ key }]) => covered.has(key)))
 }
 
 function checkPollContinuity(
@@ -130,7 +132,11 @@ function isGapDueToCompaction(
 }
 
 /** The distance between two records in the log, ignoring offsets with no known record; 1 if they are adjacent. */
-function distanceInObservedLog({ order }: ObservedLog, previous: SeenRecord, next: SeenRecord): number {
+export function distanceInObservedLog(
+  { order }: ObservedLog,
+  previous: SeenRecord,
+  next: SeenRecord,
+): number {
   return order.rankOf(next[0])! - order.rankOf(previous[0])!
 }
 

@@ -2,7 +2,7 @@
 
 import type { EmitAnomaly } from './anomaly.ts'
 import type { LogCleanupState } from './check-losses.ts'
-import { describeGap, describeRecord, skippedRecords } from './check-poll-order.ts'
+import { describeGap, describeRecord, distanceInObservedLog, skippedRecords } from './check-poll-order.ts'
 import type { SeenRecord } from './history.ts'
 import {
   eventIndex,
@@ -23,29 +23,29 @@ interface SentRecord {
 /** Checks send order between a process's operations (CHK-10) and within one operation (CHK-11). Skips failed sends. */
 export function checkSendOrder(
   { operations }: HistoryIndex,
-  removals: LogCleanupState,
+  cleanup: LogCleanupState,
   emit: EmitAnomaly,
 ): void {
   const lastSends = new Map<number, Map<ObservedLog, SentRecord>>()
   for (const operation of operations) {
     if (operation.writes.length === 0 || operation.type === 'fail') continue
-    const before = lastSends.get(operation.process) ?? new Map<ObservedLog, SentRecord>()
-    lastSends.set(operation.process, before)
-    const now = new Map<ObservedLog, SentRecord>()
+    const earlierSends = lastSends.get(operation.process) ?? new Map<ObservedLog, SentRecord>()
+    lastSends.set(operation.process, earlierSends)
+    const currentSends = new Map<ObservedLog, SentRecord>()
     const event = eventIndex(operation)
     for (const write of operation.writes) {
       const sent = {
         record: locateWrite(write),
-        mayBeRetryDuplicate: mayBeRetryDuplicate(write, removals),
+        mayBeRetryDuplicate: mayBeRetryDuplicate(write, cleanup),
         event,
       }
-      const inside = now.get(write.log)
-      if (inside !== undefined)
-        checkWithinOperation(operation, { log: write.log, from: inside, to: sent }, emit)
-      else checkAcrossOperations(operation, { log: write.log, from: before.get(write.log), to: sent }, emit)
-      now.set(write.log, sent)
+      const { log } = write
+      const previous = currentSends.get(log)
+      if (previous !== undefined) checkWithinOperation(operation, { log, from: previous, to: sent }, emit)
+      else checkAcrossOperations(operation, { log, from: earlierSends.get(log), to: sent }, emit)
+      currentSends.set(log, sent)
     }
-    for (const [log, sent] of now) before.set(log, sent)
+    for (const [log, sent] of currentSends) earlierSends.set(log, sent)
   }
 }
 
@@ -58,25 +58,25 @@ interface ConsecutiveSends {
 function toConsecutiveRecords({ log, from, to }: ConsecutiveSends) {
   if (from === undefined || from.record === null || to.record === null || from.mayBeRetryDuplicate)
     return null
-  const delta = log.order.rankOf(to.record[0])! - log.order.rankOf(from.record[0])!
+  const delta = distanceInObservedLog(log, from.record, to.record)
   return { from: from.record, to: to.record, delta }
 }
 
 function checkWithinOperation(
   { process }: IndexedOperation,
-  step: ConsecutiveSends,
+  sends: ConsecutiveSends,
   emit: EmitAnomaly,
 ): void {
-  const pair = toConsecutiveRecords(step)
+  const pair = toConsecutiveRecords(sends)
   if (pair === null || pair.delta === 1) return
-  const { key } = step.log
-  const origin = { key, process, events: [step.to.event] }
-  const where = `${key}: one operation of process ${process} (event ${step.to.event}) sent`
+  const { key } = sends.log
+  const origin = { key, process, events: [sends.to.event] }
+  const where = `${key}: one operation of process ${process} (event ${sends.to.event}) sent`
   if (pair.delta < 1) {
     const message = `${where} ${describeRecord(pair.to)} after ${describeRecord(pair.from)}: the order was turned round.`
     emit({ name: 'int-nonmonotonic-send', ...origin, evidence: pair, message })
   } else {
-    const gap = skippedRecords(step.log, pair)
+    const gap = skippedRecords(sends.log, pair)
     const message = `${where} ${describeRecord(pair.from)} and ${describeRecord(pair.to)}; in between stands ${describeGap(gap)}.`
     emit({ name: 'int-send-skip', ...origin, evidence: gap, message })
   }
@@ -84,19 +84,19 @@ function checkWithinOperation(
 
 function checkAcrossOperations(
   { process }: IndexedOperation,
-  step: ConsecutiveSends,
+  sends: ConsecutiveSends,
   emit: EmitAnomaly,
 ): void {
-  const pair = toConsecutiveRecords(step)
+  const pair = toConsecutiveRecords(sends)
   if (pair === null || pair.delta >= 1) return
-  const { key } = step.log
+  const { key } = sends.log
   emit({
     name: 'nonmonotonic-send',
     key,
     process,
-    events: [step.from!.event, step.to.event],
+    events: [sends.from!.event, sends.to.event],
     evidence: pair,
-    message: `${key}: process ${process} sent ${describeRecord(pair.from)} (event ${step.from!.event}) and after it ${describeRecord(pair.to)} (event ${step.to.event}): the order was turned round.`,
+    message: `${key}: process ${process} sent ${describeRecord(pair.from)} (event ${sends.from!.event}) and after it ${describeRecord(pair.to)} (event ${sends.to.event}): the order was turned round.`,
   })
 }
 

@@ -32,8 +32,8 @@ const OPERATION_FIELDS: Readonly<Record<HistoryOperation['f'], readonly string[]
 }
 
 export function decodeEvent(json: unknown): HistoryEvent {
-  const fields = decodeFields(json, { at: 'the event', allowed: EVENT_FIELDS })
-  const type = decodeEnum(fields['type'], { at: 'type', allowed: EVENT_TYPES })
+  const fields = decodeFields(json, 'the event', EVENT_FIELDS)
+  const type = decodeEnum(fields['type'], 'type', EVENT_TYPES)
   const event: HistoryEvent = {
     index: nonNegativeInteger(fields['index'], 'index'),
     timeMs: decodeTimeMs(fields['timeMs']),
@@ -41,7 +41,7 @@ export function decodeEvent(json: unknown): HistoryEvent {
     type,
     operation: decodeOperation(fields['operation'], type),
   }
-  const { error } = fields as { readonly error?: unknown }
+  const { error } = fields
   if (error === undefined) return event
   if (type === 'invoke' || type === 'ok')
     throwDecodeError('error', 'must be absent where nothing failed', error)
@@ -49,14 +49,13 @@ export function decodeEvent(json: unknown): HistoryEvent {
 }
 
 function decodeOperation(json: unknown, type: HistoryEventType): HistoryOperation {
-  const all = Object.keys(OPERATION_FIELDS) as readonly HistoryOperation['f'][]
-  const any = decodeObject(json, 'operation')
-  const f = decodeEnum(any['f'], { at: 'operation.f', allowed: all })
-  const fields = decodeFields(json, { at: 'operation', allowed: ['f', ...OPERATION_FIELDS[f]] })
+  const operationTypes = Object.keys(OPERATION_FIELDS) as readonly HistoryOperation['f'][]
+  const f = decodeEnum(decodeObject(json, 'operation')['f'], 'operation.f', operationTypes)
+  const fields = decodeFields(json, 'operation', ['f', ...OPERATION_FIELDS[f]])
   if (f === 'crash' || f === 'final-phase') return { f }
   if (f === 'assign' || f === 'subscribe') {
     const keys = decodeKeys(fields['keys'], 'operation.keys')
-    const { seekToBeginning } = fields as { readonly seekToBeginning?: unknown }
+    const { seekToBeginning } = fields
     if (seekToBeginning === undefined) return { f, keys }
     if (typeof seekToBeginning === 'boolean') return { f, keys, seekToBeginning }
     return throwDecodeError('operation.seekToBeginning', 'must be true or false', seekToBeginning)
@@ -64,7 +63,7 @@ function decodeOperation(json: unknown, type: HistoryEventType): HistoryOperatio
   const steps = decodeArray(fields['steps'], 'operation.steps').map((step, i) =>
     decodeSendOrPoll(step, { jsonPath: `operation.steps[${i}]`, f, type }),
   )
-  const { rebalanced } = fields as { readonly rebalanced?: unknown }
+  const { rebalanced } = fields
   if (rebalanced === undefined) return { f, steps }
   return { f, steps, rebalanced: decodeKeys(rebalanced, 'operation.rebalanced') }
 }
@@ -78,7 +77,7 @@ interface SendOrPollDecodeContext {
 function decodeSendOrPoll(json: unknown, context: SendOrPollDecodeContext): SendOrPollMicroOp {
   const { jsonPath, f } = context
   const parts = decodeArray(json, jsonPath)
-  const kind = decodeEnum(parts[0], { at: `${jsonPath}[0]`, allowed: f === 'txn' ? ['send', 'poll'] : [f] })
+  const kind = decodeEnum(parts[0], `${jsonPath}[0]`, f === 'txn' ? ['send', 'poll'] : [f])
   return kind === 'send' ? decodeSend(parts, context) : decodePoll(parts, context)
 }
 
@@ -121,44 +120,37 @@ function decodePoll(
   return ['poll', Object.fromEntries(records)]
 }
 
-function decodeRecord(json: unknown, at: string): SeenRecord {
-  const parts = decodeArray(json, at)
-  if (parts.length !== 2) throwDecodeError(at, 'must be [offset, value]', json)
-  return [nonNegativeInteger(parts[0], `${at}[0]`), decodeHistoryValue(parts[1], `${at}[1]`)]
+function decodeRecord(json: unknown, jsonPath: string): SeenRecord {
+  const parts = decodeArray(json, jsonPath)
+  if (parts.length !== 2) throwDecodeError(jsonPath, 'must be [offset, value]', json)
+  return [nonNegativeInteger(parts[0], `${jsonPath}[0]`), decodeHistoryValue(parts[1], `${jsonPath}[1]`)]
 }
 
-function decodeFields(
-  json: unknown,
-  rule: { readonly at: string; readonly allowed: readonly string[] },
-): JsonObject {
-  const fields = decodeObject(json, rule.at)
-  const unknown = Object.keys(fields).find((name) => !rule.allowed.includes(name))
+function decodeFields(json: unknown, jsonPath: string, allowed: readonly string[]): JsonObject {
+  const fields = decodeObject(json, jsonPath)
+  const unknown = Object.keys(fields).find((name) => !allowed.includes(name))
   if (unknown === undefined) return fields
-  return throwDecodeError(rule.at, `must have no fields but ${rule.allowed.join(', ')}`, unknown)
+  return throwDecodeError(jsonPath, `must have no fields but ${allowed.join(', ')}`, unknown)
 }
 
-function decodeObject(json: unknown, at: string): JsonObject {
+function decodeObject(json: unknown, jsonPath: string): JsonObject {
   if (typeof json === 'object' && json !== null && !Array.isArray(json)) return json as JsonObject
-  return throwDecodeError(at, 'must be an object', json)
+  return throwDecodeError(jsonPath, 'must be an object', json)
 }
 
-function decodeArray(json: unknown, at: string): readonly unknown[] {
-  return Array.isArray(json) ? json : throwDecodeError(at, 'must be a list', json)
+function decodeArray(json: unknown, jsonPath: string): readonly unknown[] {
+  return Array.isArray(json) ? json : throwDecodeError(jsonPath, 'must be a list', json)
 }
 
-function decodeEnum<T extends string>(
-  json: unknown,
-  rule: { readonly at: string; readonly allowed: readonly T[] },
-): T {
-  const { at, allowed } = rule
+function decodeEnum<T extends string>(json: unknown, jsonPath: string, allowed: readonly T[]): T {
   if (allowed.includes(json as T)) return json as T
   const names = allowed.map((name) => JSON.stringify(name)).join(', ')
-  return throwDecodeError(at, allowed.length === 1 ? `must be ${names}` : `must be one of ${names}`, json)
+  return throwDecodeError(jsonPath, `must be ${allowed.length === 1 ? '' : 'one of '}${names}`, json)
 }
 
-function nonNegativeInteger(json: unknown, at: string): number {
+function nonNegativeInteger(json: unknown, jsonPath: string): number {
   if (Number.isSafeInteger(json) && (json as number) >= 0) return json as number
-  return throwDecodeError(at, 'must be an integer from 0 to 2^53-1', json)
+  return throwDecodeError(jsonPath, 'must be an integer from 0 to 2^53-1', json)
 }
 
 function decodeTimeMs(json: unknown): number {
@@ -166,26 +158,26 @@ function decodeTimeMs(json: unknown): number {
   return throwDecodeError('timeMs', 'must be a number of milliseconds from 0', json)
 }
 
-function decodeKeys(json: unknown, at: string): readonly TopicPartitionKey[] {
-  return decodeArray(json, at).map((key, i) => decodeKey(key, `${at}[${i}]`))
+function decodeKeys(json: unknown, jsonPath: string): readonly TopicPartitionKey[] {
+  return decodeArray(json, jsonPath).map((key, i) => decodeKey(key, `${jsonPath}[${i}]`))
 }
 
-function decodeKey(json: unknown, at: string): TopicPartitionKey {
+function decodeKey(json: unknown, jsonPath: string): TopicPartitionKey {
   if (typeof json === 'string' && json !== '') return json
-  return throwDecodeError(at, 'must be a key: text such as "orders/0"', json)
+  return throwDecodeError(jsonPath, 'must be a key: text such as "orders/0"', json)
 }
 
-function decodeHistoryValue(json: unknown, at: string): HistoryValue {
+function decodeHistoryValue(json: unknown, jsonPath: string): HistoryValue {
   if (typeof json === 'string' || typeof json === 'number') return json
-  return throwDecodeError(at, 'must be a value: text or a number', json)
+  return throwDecodeError(jsonPath, 'must be a value: text or a number', json)
 }
 
-function decodeString(json: unknown, at: string): string {
-  return typeof json === 'string' ? json : throwDecodeError(at, 'must be text', json)
+function decodeString(json: unknown, jsonPath: string): string {
+  return typeof json === 'string' ? json : throwDecodeError(jsonPath, 'must be text', json)
 }
 
-function throwDecodeError(at: string, rule: string, got: unknown): never {
-  throw new DecodeError(`${at} ${rule}, got ${showJson(got)}`)
+function throwDecodeError(jsonPath: string, rule: string, got: unknown): never {
+  throw new DecodeError(`${jsonPath} ${rule}, got ${showJson(got)}`)
 }
 
 export function showJson(value: unknown): string {

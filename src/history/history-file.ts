@@ -75,7 +75,7 @@ export class HistoryParser {
     if (piece === '') return
     this.#lineCharacters += piece.length
     if (this.#lineCharacters > LINE_MAX_CHARACTERS) {
-      throw this.#invalidLine(this.#linesCount + 1, ` is longer than ${LINE_MAX_CHARACTERS} characters`)
+      throw invalidLineError(this.#linesCount + 1, ` is longer than ${LINE_MAX_CHARACTERS} characters`)
     }
     this.#lineChunks.push(piece)
   }
@@ -89,23 +89,23 @@ export class HistoryParser {
 
   #parseLine(line: string): void {
     // Count blank lines too, so that line numbers in errors match the file.
-    const number = ++this.#linesCount
+    const lineNumber = ++this.#linesCount
     if (isBlank(line)) return
     let json: unknown
     try {
       json = JSON.parse(quoteImpreciseNumbers(line))
     } catch {
-      throw this.#invalidLine(number, ` is not JSON: ${showJson(line)}`)
+      throw invalidLineError(lineNumber, ` is not JSON: ${showJson(line)}`)
     }
-    if (!this.#hasHeader) this.#parseHeader(json, number)
-    else this.#parseEvent(json, number)
+    if (!this.#hasHeader) this.#parseHeader(json, lineNumber)
+    else this.#parseEvent(json, lineNumber)
   }
 
-  #parseHeader(json: unknown, number: number): void {
+  #parseHeader(json: unknown, lineNumber: number): void {
     const { format, version } = (json ?? {}) as { readonly format?: unknown; readonly version?: unknown }
     if (format !== FORMAT) {
-      throw this.#invalidLine(
-        number,
+      throw invalidLineError(
+        lineNumber,
         ` must be the header ${HISTORY_HEADER.trimEnd()}, got ${showJson(json)}`,
       )
     }
@@ -114,33 +114,29 @@ export class HistoryParser {
       return
     }
     const detail = ` has version ${showJson(version)}; this program reads version ${VERSION}. Use the one that wrote it`
-    throw this.#invalidLine(number, detail)
+    throw invalidLineError(lineNumber, detail)
   }
 
-  #parseEvent(json: unknown, number: number): void {
+  #parseEvent(json: unknown, lineNumber: number): void {
     let event: HistoryEvent
     try {
       event = decodeEvent(json)
     } catch (thrown) {
       if (!(thrown instanceof DecodeError)) throw thrown
-      throw this.#invalidLine(number, `: ${thrown.message}`)
+      throw invalidLineError(lineNumber, `: ${thrown.message}`)
     }
     const problem = this.#orderValidator.add(event)
-    if (problem !== null) throw this.#invalidLine(number, `: ${problem}`)
+    if (problem !== null) throw invalidLineError(lineNumber, `: ${problem}`)
     this.#events.push(event)
   }
 
   #handleTornLine(): number {
-    const number = this.#linesCount + 1
-    if (this.#allowTornTail && number > 1) return number
-    throw this.#invalidLine(
-      number,
+    const lineNumber = this.#linesCount + 1
+    if (this.#allowTornTail && lineNumber > 1) return lineNumber
+    throw invalidLineError(
+      lineNumber,
       ' is torn: the recorder was cut off while writing; remove it or pass --allow-torn-tail',
     )
-  }
-
-  #invalidLine(number: number, detail: string): VltavaError {
-    return unreadableHistoryError(`line ${number}${detail}`)
   }
 }
 
@@ -187,6 +183,10 @@ function isJson(text: string): boolean {
   } catch {
     return false
   }
+}
+
+function invalidLineError(lineNumber: number, detail: string): VltavaError {
+  return unreadableHistoryError(`line ${lineNumber}${detail}`)
 }
 
 function unreadableHistoryError(detail: string): VltavaError {

@@ -65,14 +65,14 @@ export function eventIndex(operation: IndexedOperation): number {
 
 /** @throws VltavaError INVALID_ARGUMENT if the history is malformed, or a value was sent twice to one partition */
 export function indexHistory(events: readonly HistoryEvent[]): HistoryIndex {
-  const ends = completionsByInvocation(events)
+  const completions = completionsByInvocation(events)
   const builder = new IndexBuilder()
   const operations: IndexedOperation[] = []
   const byInvocation = new Map<number, IndexedOperation>()
   let finalReadsStartEvent: HistoryEvent | null = null
   for (const event of events) {
     if (event.type !== 'invoke') continue
-    const indexed = builder.add(event, ends.get(event.index) ?? null)
+    const indexed = builder.add(event, completions.get(event.index) ?? null)
     operations.push(indexed)
     byInvocation.set(event.index, indexed)
     if (event.operation.f === 'final-phase') finalReadsStartEvent ??= event
@@ -81,7 +81,7 @@ export function indexHistory(events: readonly HistoryEvent[]): HistoryIndex {
   return {
     events,
     operations,
-    completedOperations: [...ends.keys()].map((invocation) => byInvocation.get(invocation)!),
+    completedOperations: [...completions.keys()].map((invocation) => byInvocation.get(invocation)!),
     logsByPartition: builder.logsByPartition,
     finalReadsStartEvent,
   }
@@ -89,15 +89,15 @@ export function indexHistory(events: readonly HistoryEvent[]): HistoryIndex {
 
 /** The result is in completion order. */
 function completionsByInvocation(events: readonly HistoryEvent[]): ReadonlyMap<number, HistoryEvent> {
-  const pairing = new EventOrderValidator()
-  const ends = new Map<number, HistoryEvent>()
+  const validator = new EventOrderValidator()
+  const completions = new Map<number, HistoryEvent>()
   for (const event of events) {
-    const invoked = pairing.pendingInvocations.get(event.process)
-    const problem = pairing.add(event)
+    const invoked = validator.pendingInvocations.get(event.process)
+    const problem = validator.add(event)
     if (problem !== null) throw new VltavaError('INVALID_ARGUMENT', `Event ${event.index}: ${problem}.`)
-    if (event.type !== 'invoke') ends.set(invoked!.index, event)
+    if (event.type !== 'invoke') completions.set(invoked!.index, event)
   }
-  return ends
+  return completions
 }
 
 class IndexBuilder {
@@ -152,12 +152,12 @@ class IndexBuilder {
   }
 
   #partitionLog(key: TopicPartitionKey): ObservedLog {
-    let index = this.logsByPartition.get(key)
-    if (index === undefined) {
-      index = { key, writers: new Map(), successfullyReadValues: new Set(), order: new VersionOrder() }
-      this.logsByPartition.set(key, index)
+    let log = this.logsByPartition.get(key)
+    if (log === undefined) {
+      log = { key, writers: new Map(), successfullyReadValues: new Set(), order: new VersionOrder() }
+      this.logsByPartition.set(key, log)
     }
-    return index
+    return log
   }
 }
 

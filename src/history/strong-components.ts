@@ -15,8 +15,8 @@ export interface CompressedSparseRowGraph {
 export function strongComponents(graph: CompressedSparseRowGraph, mask: number): Int32Array {
   const { nodesCount, firstEdgeIndexByNode, targets, kinds } = graph
   const components = new Int32Array(nodesCount).fill(-1)
-  const numbers = new Int32Array(nodesCount)
-  const lows = new Int32Array(nodesCount)
+  const visitOrder = new Int32Array(nodesCount)
+  const lowLinks = new Int32Array(nodesCount)
   const isOnStack = new Uint8Array(nodesCount)
   const nextEdges = firstEdgeIndexByNode.slice(0, nodesCount)
   const stack = new Int32Array(nodesCount)
@@ -25,7 +25,7 @@ export function strongComponents(graph: CompressedSparseRowGraph, mask: number):
   let visited = 0
   let componentsCount = 0
 
-  const close = (node: number): void => {
+  const popComponent = (node: number): void => {
     const size = stackSize
     do {
       stackSize--
@@ -37,15 +37,15 @@ export function strongComponents(graph: CompressedSparseRowGraph, mask: number):
   }
 
   for (let root = 0; root < nodesCount; root++) {
-    if (numbers[root] !== 0) continue
+    if (visitOrder[root] !== 0) continue
     let depth = 0
     path[0] = root
     while (depth >= 0) {
       const node = path[depth]!
-      if (numbers[node] === 0) {
+      if (visitOrder[node] === 0) {
         visited++
-        numbers[node] = visited
-        lows[node] = visited
+        visitOrder[node] = visited
+        lowLinks[node] = visited
         stack[stackSize++] = node
         isOnStack[node] = 1
       }
@@ -54,8 +54,8 @@ export function strongComponents(graph: CompressedSparseRowGraph, mask: number):
       for (; edge < end; edge++) {
         if ((kinds[edge]! & mask) === 0) continue
         const target = targets[edge]!
-        if (numbers[target] === 0) break
-        if (isOnStack[target] === 1 && lows[target]! < lows[node]!) lows[node] = lows[target]!
+        if (visitOrder[target] === 0) break
+        if (isOnStack[target] === 1 && lowLinks[target]! < lowLinks[node]!) lowLinks[node] = lowLinks[target]!
       }
       nextEdges[node] = edge
       if (edge < end) {
@@ -63,7 +63,7 @@ export function strongComponents(graph: CompressedSparseRowGraph, mask: number):
         path[++depth] = targets[edge]!
         continue
       }
-      if (lows[node] === numbers[node]) close(node)
+      if (lowLinks[node] === visitOrder[node]) popComponent(node)
       depth--
     }
   }

@@ -1,6 +1,8 @@
 // WebSocket close codes. Vltava sends only 1000 and 4000 to 4999, since browsers cannot send others. The WebSocket layer itself
 // sends 1001 to 1015 (1002 malformed frame, 1003 text message, 1006 no close frame, 1008 too many fragments, 1009 too large).
 
+import type { CloseReason } from './transport.ts'
+
 export interface CloseCode {
   readonly code: number
   readonly meaning: string
@@ -62,6 +64,8 @@ export const CLOSE_CODES = {
   ),
 } as const satisfies Record<string, CloseCode>
 
+export const ABNORMAL_CLOSE: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: '' }
+
 export type CloseCodeName = keyof typeof CLOSE_CODES
 export type SentCloseCodeName = Exclude<CloseCodeName, 'ABNORMAL'>
 
@@ -73,7 +77,7 @@ export function sanitizeCloseReason(text: string): string {
   return text.replaceAll(/[^\x20-\x7e]/g, '?').slice(0, REASON_MAX_BYTES)
 }
 
-export function describeClose(end: { readonly code: number; readonly reason: string } | null): string {
-  const { code, reason } = end ?? { code: CLOSE_CODES.ABNORMAL.code, reason: '' }
+export function describeClose(closeReason: CloseReason | null): string {
+  const { code, reason } = closeReason ?? ABNORMAL_CLOSE
   return reason === '' ? `code ${code}` : `code ${code}: ${reason}`
 }

@@ -11,11 +11,12 @@ import type { Random } from '../base/random.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { ClusterId, IncarnationId, NodeId } from '../model/ids.ts'
 import { HELLO_TIMEOUT_MS } from '../model/limits.ts'
-import type { RequestOf, ResponseOf } from '../protocol/api.ts'
+import type { ResponseOf } from '../protocol/api.ts'
 import { authenticate, hello } from '../protocol/hello.ts'
 import { APIS } from '../protocol/wire/api-table.ts'
 import { checkClusterId } from './cluster-id-check.ts'
 import { Connection } from './connection.ts'
+import type { HelloResponse, PeerIdentityClaim } from './open-connection.ts'
 import { PeerFailureLog } from './peer-failure-log.ts'
 import {
   checkClusterSecret,
@@ -26,10 +27,6 @@ import {
 } from './peer-proof.ts'
 import type { Call, Router } from './router.ts'
 import type { Channel } from './transport.ts'
-
-type HelloResponse = ResponseOf<typeof hello>
-
-type PeerIdentityClaim = NonNullable<RequestOf<typeof hello>['peer']>
 
 /** Checks each client's hello request. A client that announces a login is served only once it has authenticated. */
 export interface ClientAdmission {
@@ -115,19 +112,21 @@ interface HandshakeCallContext<A extends typeof hello | typeof authenticate> {
   readonly call: Call<A>
 }
 
-function handleHello(step: HandshakeCallContext<typeof hello>): HelloResponse {
-  const { options, claims, call } = step
+function handleHello(context: HandshakeCallContext<typeof hello>): HelloResponse {
+  const { options, claims, call } = context
   const { connection, body: request } = call
   if (connection.handshakeStage !== 'new') {
     throw new VltavaError('INVALID_REQUEST', 'A connection says hello once.')
   }
   const clusterId = options.clusterId()
-  const { peer, clusterId: otherId } = request
+  const { peer } = request
   connection.clientId = request.clientId
   const caller = `${peer === null ? 'the client' : `node ${peer.nodeId}`} at ${connection.remoteAddress}`
-  checkClusterId({ name: `Node ${options.nodeId}`, clusterId }, { name: caller, clusterId: otherId })
-  const proof =
-    request.peer === null ? null : handlePeerIdentityClaim({ step, claim: request.peer, clusterId })
+  checkClusterId(
+    { name: `Node ${options.nodeId}`, clusterId },
+    { name: caller, clusterId: request.clusterId },
+  )
+  const proof = peer === null ? null : handlePeerIdentityClaim(context, peer, clusterId)
   if (proof === null) options.admission?.checkHello(connection, request.logsIn)
   if (proof !== null || request.logsIn) connection.awaitAuthentication()
   else connection.admit()
@@ -145,13 +144,11 @@ function handleHello(step: HandshakeCallContext<typeof hello>): HelloResponse {
   }
 }
 
-function handlePeerIdentityClaim(input: {
-  readonly step: HandshakeCallContext<typeof hello>
-  readonly claim: PeerIdentityClaim
-  readonly clusterId: ClusterId | null
-}): { readonly transcript: ProofTranscript; readonly mac: Uint8Array } {
-  const { claim, clusterId } = input
-  const { options, call } = input.step
+function handlePeerIdentityClaim(
+  { options, call }: HandshakeCallContext<typeof hello>,
+  claim: PeerIdentityClaim,
+  clusterId: ClusterId | null,
+): { readonly transcript: ProofTranscript; readonly mac: Uint8Array } {
   const { nodeId, incarnationId, mac, secret } = options
   if (claim.expectedNodeId !== nodeId) {
     const detail = `The caller expected node ${claim.expectedNodeId} at this address, but this is node ${nodeId}.`
@@ -179,9 +176,9 @@ function handlePeerIdentityClaim(input: {
 }
 
 function verifyClusterSecretProof(
-  step: HandshakeCallContext<typeof authenticate>,
+  context: HandshakeCallContext<typeof authenticate>,
 ): ResponseOf<typeof authenticate> {
-  const { options, claims, call } = step
+  const { options, claims, call } = context
   const { connection, body } = call
   const transcript = claims.get(connection)
   // Allow only one authentication attempt per hello.

@@ -1,12 +1,11 @@
 import { assert } from '../base/assert.ts'
+import { concatBytes } from '../base/bytes.ts'
 import type { Clock, Timer } from '../base/clock.ts'
 import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../model/limits.ts'
-import { CLOSE_CODES, sanitizeCloseReason } from './close-codes.ts'
+import { ABNORMAL_CLOSE, CLOSE_CODES, sanitizeCloseReason } from './close-codes.ts'
 import type { Channel, ChannelHandlers, CloseReason } from './transport.ts'
 
 type Packet = { readonly bytes: Uint8Array } | { readonly close: CloseReason }
-
-const ABNORMAL: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: '' }
 
 /**
  * One end of an in-process channel. Messages are copied and delivered in order through Clock.afterPendingIo, never synchronously,
@@ -16,7 +15,7 @@ export class MemoryChannel implements Channel {
   readonly remoteAddress: string
   readonly #clock: Clock
   readonly #onClosed: (channel: MemoryChannel) => void
-  #other!: MemoryChannel
+  #otherEnd!: MemoryChannel
   #handlers: ChannelHandlers | null = null
   #inbox: Packet[] = []
   #isDeliveryScheduled = false
@@ -26,19 +25,15 @@ export class MemoryChannel implements Channel {
   #messageMaxBytes = MESSAGE_MAX_BYTES
   #state: 'open' | 'closing' | 'closed' = 'open'
 
-  constructor(options: {
-    readonly clock: Clock
-    readonly remoteAddress: string
-    readonly onClosed: (channel: MemoryChannel) => void
-  }) {
-    this.#clock = options.clock
-    this.remoteAddress = options.remoteAddress
-    this.#onClosed = options.onClosed
+  constructor(clock: Clock, remoteAddress: string, onClosed: (channel: MemoryChannel) => void) {
+    this.#clock = clock
+    this.remoteAddress = remoteAddress
+    this.#onClosed = onClosed
   }
 
   static join(a: MemoryChannel, b: MemoryChannel): void {
-    a.#other = b
-    b.#other = a
+    a.#otherEnd = b
+    b.#otherEnd = a
   }
 
   get bufferedBytes(): number {
@@ -57,35 +52,23 @@ export class MemoryChannel implements Channel {
 
   send(parts: readonly Uint8Array[]): void {
     if (this.#state !== 'open') return
-    let length = 0
-    for (const part of parts) length += part.length
-    // Copy even a message that consists of one buffer: the two ends must not share memory.
-    const bytes = new Uint8Array(length)
-    let position = 0
-    for (const part of parts) {
-      bytes.set(part, position)
-      position += part.length
-    }
-    this.#bufferedBytes += length
-    this.#otherEnd().#enqueue({ bytes })
+    const bytes = concatIntoCopy(parts)
+    this.#bufferedBytes += bytes.length
+    this.#otherEnd.#enqueue({ bytes })
   }
 
   close(code: number, reason: string): void {
     if (this.#state !== 'open') return
     this.#state = 'closing'
-    this.#otherEnd().#enqueue({ close: { code, reason: sanitizeCloseReason(reason) } })
+    this.#otherEnd.#enqueue({ close: { code, reason: sanitizeCloseReason(reason) } })
     // Time out the close: an end that was never started does not echo the close frame.
     this.#closeTimer = this.#clock.setTimer(CLOSE_TIMEOUT_MS, () => this.abort())
   }
 
-  abort(reason: CloseReason = ABNORMAL): void {
+  abort(reason: CloseReason = ABNORMAL_CLOSE): void {
     if (this.#state === 'closed') return
-    this.#otherEnd().#drop(ABNORMAL)
+    this.#otherEnd.#drop(ABNORMAL_CLOSE)
     this.#drop(reason)
-  }
-
-  #otherEnd(): MemoryChannel {
-    return this.#other
   }
 
   /** Closes this end asynchronously and discards undelivered messages. */
@@ -119,7 +102,7 @@ export class MemoryChannel implements Channel {
     this.#inbox = []
     for (const packet of packets) {
       if ('close' in packet) {
-        if (this.#state === 'open') this.#otherEnd().#enqueue(packet)
+        if (this.#state === 'open') this.#otherEnd.#enqueue(packet)
         this.#finish(packet.close)
         return
       }
@@ -130,7 +113,7 @@ export class MemoryChannel implements Channel {
   }
 
   #receive(bytes: Uint8Array): void {
-    this.#otherEnd().#onReadByRemote(bytes.length)
+    this.#otherEnd.#onReadByRemote(bytes.length)
     if (this.#state !== 'open') return
     if (bytes.length <= this.#messageMaxBytes) this.#handlers?.onMessage(bytes)
     else this.close(CLOSE_CODES.MESSAGE_TOO_LARGE.code, `a message of ${bytes.length} bytes`)
@@ -150,4 +133,9 @@ export class MemoryChannel implements Channel {
     this.#handlers?.onClose(reason)
     this.#onClosed(this)
   }
+}
+
+/** Copies even a single part: the two ends of a channel must not share memory. */
+export function concatIntoCopy(parts: readonly Uint8Array[]): Uint8Array {
+  return parts.length === 1 ? new Uint8Array(parts[0]!) : concatBytes(parts)
 }

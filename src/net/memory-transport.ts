@@ -3,7 +3,7 @@ import type { Clock } from '../base/clock.ts'
 import { VltavaError } from '../model/errors.ts'
 import { CLOSE_CODES } from './close-codes.ts'
 import { MemoryChannel } from './memory-channel.ts'
-import { parseServerUrl } from './server-address.ts'
+import { formatHostPort, parseServerUrl } from './server-address.ts'
 import type {
   Channel,
   ConnectOptions,
@@ -37,7 +37,7 @@ export class MemoryNetwork implements Transport, ListenerFactory {
   }
 
   connect(url: string, options: ConnectOptions): Promise<Channel> {
-    return this.#connect({ name: DEFAULT_ENDPOINT, url, options })
+    return this.#connect(DEFAULT_ENDPOINT, url, options)
   }
 
   listen(options: ListenOptions): Promise<Listener> {
@@ -47,7 +47,7 @@ export class MemoryNetwork implements Transport, ListenerFactory {
   /** A view of the network whose channels and listeners belong to the named endpoint. */
   endpoint(name: string): Transport & ListenerFactory {
     return {
-      connect: (url, options) => this.#connect({ name, url, options }),
+      connect: (url, options) => this.#connect(name, url, options),
       listen: (options) => this.#listen(name, options),
     }
   }
@@ -61,15 +61,9 @@ export class MemoryNetwork implements Transport, ListenerFactory {
     }
   }
 
-  #connect(dial: {
-    readonly name: string
-    readonly url: string
-    readonly options: ConnectOptions
-  }): Promise<Channel> {
-    const { name, url } = dial
-    const { signal } = dial.options
+  #connect(name: string, url: string, { signal }: ConnectOptions): Promise<Channel> {
     return new Promise((resolve, reject) => {
-      const key = addressKey(parseServerUrl(url))
+      const key = formatHostPort(parseServerUrl(url))
       const onAbort = (): void => reject(new VltavaError('CONNECTION_FAILED', `${url}: the caller gave up.`))
       if (signal?.aborted === true) {
         onAbort()
@@ -88,19 +82,12 @@ export class MemoryNetwork implements Transport, ListenerFactory {
   }
 
   #createChannelPair(dialerName: string, listener: MemoryListener): Channel {
-    const clock = this.#clock
-    const accepted = new MemoryChannel({
-      clock,
-      remoteAddress: dialerName,
-      onClosed: (channel) => listener.remove(channel),
-    })
-    const dialer = new MemoryChannel({
-      clock,
-      remoteAddress: addressKey(listener.options),
-      onClosed: () => this.#openChannels.delete(link),
-    })
-    const link = { dialerName, listenerName: listener.name, dialer }
-    this.#openChannels.add(link)
+    const accepted = new MemoryChannel(this.#clock, dialerName, (channel) => listener.remove(channel))
+    const dialer = new MemoryChannel(this.#clock, formatHostPort(listener.options), () =>
+      this.#openChannels.delete(openChannel),
+    )
+    const openChannel = { dialerName, listenerName: listener.name, dialer }
+    this.#openChannels.add(openChannel)
     MemoryChannel.join(dialer, accepted)
     listener.accept(accepted)
     return dialer
@@ -108,22 +95,18 @@ export class MemoryNetwork implements Transport, ListenerFactory {
 
   #listen(name: string, options: ListenOptions): Promise<Listener> {
     const port = options.port === 0 ? this.#freePort(options.host) : options.port
-    const key = addressKey({ host: options.host, port })
+    const key = formatHostPort({ host: options.host, port })
     if (this.#listeners.has(key)) {
       const detail = `port ${port} on ${options.host} is in use; choose another one, or stop what listens there.`
       return Promise.reject(new VltavaError('INVALID_ARGUMENT', detail))
     }
-    const listener = new MemoryListener({
-      name,
-      options: { ...options, port },
-      onClose: () => this.#listeners.delete(key),
-    })
+    const listener = new MemoryListener(name, { ...options, port }, () => this.#listeners.delete(key))
     this.#listeners.set(key, listener)
     return Promise.resolve(listener)
   }
 
   #freePort(host: string): number {
-    while (this.#listeners.has(addressKey({ host, port: this.#nextPort }))) this.#nextPort++
+    while (this.#listeners.has(formatHostPort({ host, port: this.#nextPort }))) this.#nextPort++
     return this.#nextPort++
   }
 }
@@ -135,14 +118,10 @@ class MemoryListener implements Listener {
   readonly #channels = new Set<MemoryChannel>()
   #closed: Deferred<void> | null = null
 
-  constructor(settings: {
-    readonly name: string
-    readonly options: ListenOptions
-    readonly onClose: () => void
-  }) {
-    this.name = settings.name
-    this.options = settings.options
-    this.#onClose = settings.onClose
+  constructor(name: string, options: ListenOptions, onClose: () => void) {
+    this.name = name
+    this.options = options
+    this.#onClose = onClose
   }
 
   get port(): number {
@@ -168,8 +147,4 @@ class MemoryListener implements Listener {
     for (const channel of [...this.#channels]) channel.close(code, meaning)
     return this.#closed.promise
   }
-}
-
-function addressKey(address: { readonly host: string; readonly port: number }): string {
-  return `${address.host}:${address.port}`
 }

@@ -20,7 +20,7 @@ import {
 import type { Router } from './router.ts'
 import type { Transport } from './transport.ts'
 
-type PeerIdentityClaim = NonNullable<RequestOf<typeof hello>['peer']>
+export type PeerIdentityClaim = NonNullable<RequestOf<typeof hello>['peer']>
 
 export type HelloResponse = ResponseOf<typeof hello>
 
@@ -82,7 +82,7 @@ export async function openConnection(options: OpenOptions): Promise<OpenedConnec
   signal?.addEventListener('abort', onAbort)
   try {
     if (signal?.aborted === true) onAbort()
-    const server = await performHandshake({ options, connection, deadlineMs })
+    const server = await performHandshake(options, connection, deadlineMs)
     connection.handshakeCompleted()
     return { connection, server }
   } catch (error) {
@@ -94,12 +94,11 @@ export async function openConnection(options: OpenOptions): Promise<OpenedConnec
   }
 }
 
-async function performHandshake(input: {
-  readonly options: OpenOptions
-  readonly connection: Connection
-  readonly deadlineMs: number
-}): Promise<HelloResponse> {
-  const { options, connection, deadlineMs } = input
+async function performHandshake(
+  options: OpenOptions,
+  connection: Connection,
+  deadlineMs: number,
+): Promise<HelloResponse> {
   const { clock, software, clusterId, asPeer, url, clientId = CLIENT_ID_DEFAULT } = options
   const remainingMs = (): number => Math.max(0, deadlineMs - clock.monotonicMs())
   const claim = asPeer === null ? null : createPeerIdentityClaim(asPeer)

@@ -63,8 +63,8 @@ export function freshNonce(random: Random): Uint8Array {
   return nonce
 }
 
-function encodeParticipantFields(party: HandshakeParticipant): readonly Uint8Array[] {
-  const { nodeId, incarnationId, clusterId, nonce } = party
+function encodeParticipantFields(participant: HandshakeParticipant): readonly Uint8Array[] {
+  const { nodeId, incarnationId, clusterId, nonce } = participant
   return [ascii(String(nodeId)), ascii(incarnationId), ascii(clusterId ?? ''), nonce]
 }
 

@@ -126,9 +126,7 @@ export class RequestTable {
   }
 
   failAll(createError: (request: PendingRequest) => VltavaError): void {
-    this.#timer?.cancel()
-    this.#timer = null
-    this.#timerDueMs = Number.POSITIVE_INFINITY
+    this.#cancelTimer()
     const requests = [...this.#entries].map(([id, entry]) => this.#remove(id, entry))
     for (const request of requests) request.onFailure(createError(request))
   }
@@ -151,12 +149,16 @@ export class RequestTable {
     this.#timer = setTimerAfterIo(this.#clock, dueMs - this.#clock.monotonicMs(), () => this.#expire())
   }
 
-  #expire(): void {
-    const nowMs = this.#clock.monotonicMs()
-    const lateMs = nowMs - this.#timerDueMs
+  #cancelTimer(): void {
     this.#timer?.cancel()
     this.#timer = null
     this.#timerDueMs = Number.POSITIVE_INFINITY
+  }
+
+  #expire(): void {
+    const nowMs = this.#clock.monotonicMs()
+    const lateMs = nowMs - this.#timerDueMs
+    this.#cancelTimer()
     this.#minSentBytesWhenOverdue = Number.POSITIVE_INFINITY
     const downloadedAtMs = this.#transferMonitor?.pollDownloadProgress(nowMs) ?? Number.NEGATIVE_INFINITY
     const expired: { readonly request: PendingRequest; readonly isDelayed: boolean }[] = []
@@ -165,8 +167,8 @@ export class RequestTable {
     for (const [id, entry] of this.#entries) {
       const { timeoutMs } = entry.request!
       if (this.#transferMonitor !== null && lateMs >= FREEZE_THRESHOLD_MS)
-        extendDeadlineForProcessPause(entry, { lateMs, nowMs })
-      const endMs = this.#timeoutAtMs(entry, { nowMs, downloadedAtMs })
+        extendDeadlineForProcessPause(entry, lateMs, nowMs)
+      const endMs = this.#timeoutAtMs(entry, nowMs, downloadedAtMs)
       if (Math.min(endMs, entry.hardDeadlineMs) <= nowMs) {
         expired.push({ request: this.#remove(id, entry), isDelayed: endMs > nowMs })
         continue
@@ -188,15 +190,12 @@ export class RequestTable {
   }
 
   /** When the request times out, unless more response bytes arrive. */
-  #timeoutAtMs(
-    entry: RequestEntry,
-    times: { readonly nowMs: number; readonly downloadedAtMs: number },
-  ): number {
+  #timeoutAtMs(entry: RequestEntry, nowMs: number, downloadedAtMs: number): number {
     const { deadlineMs, sentBytesWhenOverdue, request } = entry
     const isOvertaken =
       sentBytesWhenOverdue !== null && this.#transferMonitor!.confirmedBytes > sentBytesWhenOverdue
-    if (deadlineMs > times.nowMs || isOvertaken) return deadlineMs
-    return times.downloadedAtMs + request!.timeoutMs
+    if (deadlineMs > nowMs || isOvertaken) return deadlineMs
+    return downloadedAtMs + request!.timeoutMs
   }
 
   #nextPollMs(nowMs: number, timeoutMs: number): number {
@@ -208,10 +207,7 @@ export class RequestTable {
 }
 
 /** Extends a deadline by the time the process was paused. Only once, since a hidden browser tab always runs timers late. */
-function extendDeadlineForProcessPause(
-  entry: RequestEntry,
-  { lateMs, nowMs }: { readonly lateMs: number; readonly nowMs: number },
-): void {
+function extendDeadlineForProcessPause(entry: RequestEntry, lateMs: number, nowMs: number): void {
   if (entry.wasExtendedForPause) return
   entry.wasExtendedForPause = true
   entry.deadlineMs = Math.min(entry.deadlineMs + lateMs, nowMs + entry.request!.timeoutMs)

@@ -124,26 +124,30 @@ export class Router implements Dispatcher {
     }
     const { payload, apiVersion } = frame
     const response = new PendingResponse(connection.inboundRequests)
-    let isParked = false
+    let isAsync = false
     try {
       const result = route.handler({ connection, body, payload, apiVersion, response })
-      isParked = result instanceof Promise
+      isAsync = result instanceof Promise
       if (result instanceof Promise) this.#awaitHandler(call, result, response)
       else this.#respond(call, result)
     } catch (error) {
       this.#fail({ ...call, error })
     } finally {
-      if (!isParked) {
+      if (!isAsync) {
         connection.inboundRequests.end()
         response.finish()
       }
     }
   }
 
-  #awaitHandler(call: RoutedCall, parked: Promise<HandlerResult<AnyApi>>, response: PendingResponse): void {
+  #awaitHandler(
+    call: RoutedCall,
+    pendingResult: Promise<HandlerResult<AnyApi>>,
+    response: PendingResponse,
+  ): void {
     const { connection, frame } = call
     connection.inboundRequests.reservePayloadMemory(frame)
-    parked.then(
+    pendingResult.then(
       (result) => {
         connection.inboundRequests.releasePayloadMemory(frame)
         connection.inboundRequests.end()

@@ -63,11 +63,18 @@ function parseHostname(url: string): string | null {
   }
 }
 
-export interface ServerUrl {
+export interface HostPort {
   /** A name or an address; an IPv6 address without its brackets. */
   readonly host: string
   readonly port: number
+}
+
+export interface ServerUrl extends HostPort {
   readonly isSecure: boolean
+}
+
+export function formatHostPort({ host, port }: HostPort): string {
+  return `${host}:${port}`
 }
 
 /**
@@ -86,7 +93,7 @@ export function parseServerUrl(url: string): ServerUrl {
   if (parsed.username !== '' || parsed.password !== '')
     throw invalidAddressError(parsed.host, 'has a user or password')
   return {
-    host: parsed.hostname.replace(/^\[|\]$/g, ''),
+    host: withoutBrackets(parsed.hostname),
     port: parsed.port === '' ? defaultPort : Number(parsed.port),
     isSecure: parsed.protocol === 'wss:',
   }

@@ -22,7 +22,7 @@ const PING_TIMEOUT_GROWTH = 4
 const PROCESS_PAUSE_THRESHOLD_MS = 300
 /** How long the old connection may stay silent after a new one responds. A stalled remote process resumes both at once. */
 const OLD_CONNECTION_GRACE_MS = 200
-/** A silent connection is rechecked this often, because responses from before the outage may still arrive. */
+/** A silent connection is rechecked up to this many times: responses from before the outage may still arrive. */
 const RECHECKS_MAX = 5
 /** More than the bytes of the notifications that can arrive while connecting. */
 const DOWNLOAD_PROGRESS_MIN_BYTES = 8 * 1024
@@ -47,30 +47,30 @@ export class StuckConnectionReplacer {
     this.#log = options.log
   }
 
-  add(watched: ReplaceableConnection): void {
-    const { connection } = watched
+  add(replaceable: ReplaceableConnection): void {
+    const { connection } = replaceable
     const { liveness } = connection
     if (liveness === null || !connection.isOpen) return
-    const watch = new ConnectionLivenessChecker({
-      ...watched,
+    const checker = new ConnectionLivenessChecker({
+      ...replaceable,
       liveness,
       clock: this.#clock,
       log: this.#log,
       inheritedTimeoutMs: this.#inheritedTimeoutMs.get(connection) ?? 0,
       onReplaced: (successor, pingTimeoutMs) => {
         this.#inheritedTimeoutMs.set(successor, pingTimeoutMs)
-        watched.onReplaced(successor)
+        replaceable.onReplaced(successor)
       },
     })
-    this.#livenessCheckers.add(watch)
+    this.#livenessCheckers.add(checker)
     connection.onClose(() => {
-      watch.stop()
-      this.#livenessCheckers.delete(watch)
+      checker.stop()
+      this.#livenessCheckers.delete(checker)
     })
   }
 
   stop(): void {
-    for (const watch of this.#livenessCheckers) watch.stop()
+    for (const checker of this.#livenessCheckers) checker.stop()
   }
 }
 
@@ -152,31 +152,31 @@ class ConnectionLivenessChecker {
     const lateMs = nowMs - this.#checkDueMs
     this.#timer = this.#scheduleCheck()
     if (liveness.hidesProgress === true) return
-    const { sentBytes, pongs: pongCountAtLastCheck } = liveness
-    const lastActivityCount = this.#activityCount
+    const { sentBytes, pongs } = liveness
+    const activityCount = this.#activityCount
     if (lateMs >= PROCESS_PAUSE_THRESHOLD_MS) this.#excludeProcessPause(lateMs)
-    if (pongCountAtLastCheck !== this.#pongCountAtLastCheck) this.#onPong(nowMs)
+    if (pongs !== this.#pongCountAtLastCheck) this.#onPong(nowMs)
     else if (
-      lastActivityCount !== this.#lastActivityCount &&
+      activityCount !== this.#lastActivityCount &&
       connection.responseCount === this.#responseCountAtLastCheck
     )
       this.#onProgress(nowMs)
-    this.#pongCountAtLastCheck = pongCountAtLastCheck
+    this.#pongCountAtLastCheck = pongs
     this.#responseCountAtLastCheck = connection.responseCount
     const hasCaughtUp =
       connection.requestsInFlight === 0 && connection.responseCount > this.#handshakeResponseCount
     if (hasCaughtUp && !connection.mayCarryLargeMessage) this.#inheritedTimeoutMs = 0
     const expectsResponse = sentBytes > this.#sentBytes || connection.requestsInFlight > 0
-    const isActive = lastActivityCount !== this.#lastActivityCount || !expectsResponse
+    const isActive = activityCount !== this.#lastActivityCount || !expectsResponse
     if (isActive) {
-      this.#lastActivityCount = lastActivityCount
+      this.#lastActivityCount = activityCount
       this.#sentBytes = sentBytes
       this.#activeAtMs = nowMs
     }
     if (this.#pingedAtMs === null) {
       // While the ping timeout is raised, ping even an active connection, so that the timeout can shrink again.
-      const isLearning = expectsResponse && this.#pingTimeoutMs > PING_TIMEOUT_MIN_MS
-      if (isActive && !isLearning) return
+      const isTimeoutRaised = expectsResponse && this.#pingTimeoutMs > PING_TIMEOUT_MIN_MS
+      if (isActive && !isTimeoutRaised) return
       liveness.ping()
       this.#pingedAtMs = nowMs
     } else if (!isActive) {
@@ -214,14 +214,12 @@ class ConnectionLivenessChecker {
 
   #readCounters(): ActivityCounters {
     const { connection, liveness } = this.#options
-    const { responseCount, progressReportCount } = connection
-    const { pongs, receivedBytes } = liveness
     return {
       activity: this.#activityCount,
-      pongs,
-      responses: responseCount,
-      progressReports: progressReportCount,
-      receivedBytes,
+      pongs: liveness.pongs,
+      responses: connection.responseCount,
+      progressReports: connection.progressReportCount,
+      receivedBytes: liveness.receivedBytes,
     }
   }
 

@@ -28,7 +28,7 @@ export interface Schema<T> {
   /** @throws SchemaError */
   decode(wire: unknown, path: string): T
   /** The default for a field that an older writer does not send. Absent if the field is required. */
-  readonly fallback?: { readonly value: T; readonly isLeftOut: boolean }
+  readonly fallback?: { readonly value: T; readonly isOmitted: boolean }
   describe(): SchemaDoc
 }
 
@@ -142,7 +142,7 @@ export function nullable<T>(inner: Schema<T>): Schema<T | null> {
 
 /** Makes a field optional: readers use `value` if an older client or node omits it. */
 export function withFallback<T>(inner: Schema<T>, value: T): Schema<T> {
-  return { ...inner, fallback: { value, isLeftOut: false } }
+  return { ...inner, fallback: { value, isOmitted: false } }
 }
 
 /**
@@ -153,7 +153,7 @@ export function withOmittedFallback<T extends null | boolean | number | string>(
   inner: Schema<T>,
   value: NoInfer<T>,
 ): Schema<T> {
-  return { ...inner, fallback: { value, isLeftOut: true } }
+  return { ...inner, fallback: { value, isOmitted: true } }
 }
 
 /** An enum, encoded as the index of the name. Only append to `names`. */
@@ -189,7 +189,7 @@ type AnySchema = Schema<any>
 /** Encoded as an array of the field values, in declaration order. */
 export function struct<F extends Readonly<Record<string, AnySchema>>>(fields: F): Schema<StructValue<F>> {
   const entries = Object.entries(fields)
-  const alwaysWritten = 1 + entries.findLastIndex(([, { fallback }]) => fallback?.isLeftOut !== true)
+  const alwaysWritten = 1 + entries.findLastIndex(([, { fallback }]) => fallback?.isOmitted !== true)
   return {
     encode(value) {
       const values = value as Record<string, unknown>

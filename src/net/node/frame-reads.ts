@@ -3,6 +3,7 @@
 // consumers), and not for TLS over a resettable socket (tls-dialer.ts).
 import { connect, type Socket } from 'node:net'
 import { MESSAGE_MAX_BYTES } from '../../model/limits.ts'
+import type { HostPort } from '../server-address.ts'
 import { FrameHeaderParser } from './frame-header-parser.ts'
 
 /** The size of the read buffer used between frames; small, because its contents are copied. */
@@ -59,13 +60,10 @@ export class FrameReadBuffers {
   }
 }
 
-export function connectWithReadBuffers(
-  reads: FrameReadBuffers,
-  address: { readonly host: string; readonly port: number },
-): Socket {
+export function connectWithReadBuffers(buffers: FrameReadBuffers, { host, port }: HostPort): Socket {
   const callback = (readBytes: number): boolean => {
     try {
-      const bytes = reads.take(readBytes)
+      const bytes = buffers.take(readBytes)
       return bytes === null || socket.push(bytes)
     } catch (error) {
       // After an exception Node would read into the same buffer again, which may belong to a message by now.
@@ -73,7 +71,6 @@ export function connectWithReadBuffers(
       throw error
     }
   }
-  const { host, port } = address
-  const socket = connect({ host, port, onread: { buffer: () => reads.target, callback } })
+  const socket = connect({ host, port, onread: { buffer: () => buffers.target, callback } })
   return socket
 }

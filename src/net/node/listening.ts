@@ -4,6 +4,7 @@ import type { Log } from '../../base/log.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { CONNECTIONS_MAX } from '../../model/limits.ts'
+import type { HostPort } from '../server-address.ts'
 import { ConnectionSlots } from './connection-slots.ts'
 import { OutputBuffers } from './output-buffers.ts'
 import { RequestMemoryPool } from './request-memory-pool.ts'
@@ -47,13 +48,8 @@ export function resolveCapacity(settings: ListenerSettings): ListenerCapacity {
   }
 }
 
-interface Address {
-  readonly host: string
-  readonly port: number
-}
-
 /** Resolves to the bound port; rejects with INVALID_ARGUMENT if listening fails. */
-export function listenOn(server: Server, { host, port }: Address, log: Log): Promise<number> {
+export function listenOn(server: Server, { host, port }: HostPort, log: Log): Promise<number> {
   return new Promise((resolve, reject) => {
     const onError = (error: Error): void => reject(listenError(error, { host, port }))
     server.once('error', onError)
@@ -65,7 +61,7 @@ export function listenOn(server: Server, { host, port }: Address, log: Log): Pro
   })
 }
 
-function listenError(error: Error, { host, port }: Address): VltavaError {
+function listenError(error: Error, { host, port }: HostPort): VltavaError {
   const problem = LISTEN_ERROR_MESSAGES['code' in error ? String(error.code) : ''] ?? error.message
   return new VltavaError('INVALID_ARGUMENT', `port ${port} on ${host} ${problem}`, { cause: error })
 }

@@ -50,20 +50,20 @@ export class OutputBuffers {
    */
   add(socket: SendingSocket, parts: readonly { readonly length: number }[]): void {
     if (socket.destroyed) return
-    const queue = this.#unsentBySocket.get(socket) ?? this.#trackSocket(socket)
+    const unsent = this.#unsentBySocket.get(socket) ?? this.#trackSocket(socket)
     const bytes =
       WRITE_OVERHEAD_BYTES + Math.min(parts[0]?.length ?? 0, this.#limitBytes * RESPONSE_FRACTION_MAX)
-    queue.bytesAgainstLimit += bytes
-    for (const { length } of parts) queue.totalBytes += length
+    unsent.bytesAgainstLimit += bytes
+    for (const { length } of parts) unsent.totalBytes += length
     this.#usedBytes += bytes
     if (this.#usedBytes > this.#limitBytes) this.#closeLargestBacklogs()
   }
 
   #trackSocket(socket: SendingSocket): UnsentBytes {
-    const queue = { bytesAgainstLimit: 0, totalBytes: 0 }
-    this.#unsentBySocket.set(socket, queue)
+    const unsent = { bytesAgainstLimit: 0, totalBytes: 0 }
+    this.#unsentBySocket.set(socket, unsent)
     socket.once('close', () => this.#remove(socket))
-    return queue
+    return unsent
   }
 
   #remove(socket: SendingSocket): void {
@@ -74,12 +74,12 @@ export class OutputBuffers {
   /** A socket reports only its total unsent bytes, record batches included, so the counted part shrinks in proportion. */
   #subtractSent(): void {
     this.#usedBytes = 0
-    for (const [{ writableLength }, queue] of this.#unsentBySocket) {
-      if (writableLength < queue.totalBytes) {
-        queue.bytesAgainstLimit = Math.ceil((queue.bytesAgainstLimit * writableLength) / queue.totalBytes)
-        queue.totalBytes = writableLength
+    for (const [{ writableLength }, unsent] of this.#unsentBySocket) {
+      if (writableLength < unsent.totalBytes) {
+        unsent.bytesAgainstLimit = Math.ceil((unsent.bytesAgainstLimit * writableLength) / unsent.totalBytes)
+        unsent.totalBytes = writableLength
       }
-      this.#usedBytes += queue.bytesAgainstLimit
+      this.#usedBytes += unsent.bytesAgainstLimit
     }
   }
 

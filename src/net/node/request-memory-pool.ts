@@ -69,28 +69,28 @@ export class RequestMemoryPool {
 
   free(bytes: number): void {
     this.#bytes -= bytes
-    for (const reader of this.#accountsAwaitingMemory) {
+    for (const account of this.#accountsAwaitingMemory) {
       if (this.isFull) return
-      this.#accountsAwaitingMemory.delete(reader)
-      reader.admit()
+      this.#accountsAwaitingMemory.delete(account)
+      account.admit()
     }
   }
 
-  messageStarted(reader: ConnectionMemoryAccount): void {
-    this.#messageStartMsByAccount.set(reader, this.#clock.monotonicMs())
+  messageStarted(account: ConnectionMemoryAccount): void {
+    this.#messageStartMsByAccount.set(account, this.#clock.monotonicMs())
   }
 
-  messageEnded(reader: ConnectionMemoryAccount): void {
-    this.#messageStartMsByAccount.delete(reader)
+  messageEnded(account: ConnectionMemoryAccount): void {
+    this.#messageStartMsByAccount.delete(account)
   }
 
-  wait(reader: ConnectionMemoryAccount): void {
-    this.#accountsAwaitingMemory.add(reader)
+  wait(account: ConnectionMemoryAccount): void {
+    this.#accountsAwaitingMemory.add(account)
     this.#scheduleTick()
   }
 
-  cancelWait(reader: ConnectionMemoryAccount): void {
-    this.#accountsAwaitingMemory.delete(reader)
+  cancelWait(account: ConnectionMemoryAccount): void {
+    this.#accountsAwaitingMemory.delete(account)
   }
 
   #scheduleTick(): void {
@@ -98,7 +98,7 @@ export class RequestMemoryPool {
     this.#isTickScheduled = true
     setTimerAfterIo(this.#clock, PAUSED_KEEPALIVE_MS, () => {
       this.#isTickScheduled = false
-      for (const reader of this.#accountsAwaitingMemory) reader.source.sendKeepalive()
+      for (const account of this.#accountsAwaitingMemory) account.source.sendKeepalive()
       if (this.#accountsAwaitingMemory.size > 0) this.#abortSlowestUpload()
       if (this.#accountsAwaitingMemory.size > 0) this.#scheduleTick()
     })
@@ -107,8 +107,8 @@ export class RequestMemoryPool {
   #abortSlowestUpload(): void {
     const [first] = this.#messageStartMsByAccount
     if (first === undefined) return
-    const [reader, sinceMs] = first
-    if (this.#clock.monotonicMs() - sinceMs >= MESSAGE_RECEIVE_TIMEOUT_MS) reader.source.abort()
+    const [account, sinceMs] = first
+    if (this.#clock.monotonicMs() - sinceMs >= MESSAGE_RECEIVE_TIMEOUT_MS) account.source.abort()
   }
 }
 

@@ -41,7 +41,7 @@ export function secureContextOptions({ ca, cert, key }: TlsCredentials): SecureC
  */
 function hasCertificateWithoutIssuer(ca: string): boolean {
   const all = parsePem(ca).flatMap(({ label, der }) => parseCertificate(label, der) ?? [])
-  return all.some((one) => one.subject !== one.issuer && !all.some((issuer) => one.checkIssued(issuer)))
+  return all.some((cert) => cert.subject !== cert.issuer && !all.some((issuer) => cert.checkIssued(issuer)))
 }
 
 /**
@@ -67,22 +67,22 @@ export function parseCredentials(
   if (cert === undefined) throw invalid('key', `needs its certificate; give ${names.cert} too`)
   if (key === undefined) throw invalid('cert', `needs its private key; give ${names.key} too`)
   const all = parseCertificates(cert, 'cert', invalid).map(({ certificate }) => certificate)
-  const pairs = parseKeys(key, invalid).flatMap((one) =>
-    all.filter((own) => own.checkPrivateKey(one.key)).map((own) => ({ own, pem: one.pem })),
+  const pairs = parseKeys(key, invalid).flatMap((parsed) =>
+    all.filter((leaf) => leaf.checkPrivateKey(parsed.key)).map((leaf) => ({ leaf, pem: parsed.pem })),
   )
   // If several certificates match a key, prefer a non-CA one, then a currently valid one: the files may include a CA with its
   // own key, or both an old and a renewed certificate.
-  const rank = (own: X509Certificate): number =>
-    (own.ca ? 2 : 0) + (validityPeriodError(own, nowMs) === null ? 0 : 1)
-  const [pair] = pairs.toSorted((a, b) => rank(a.own) - rank(b.own))
+  const rank = (leaf: X509Certificate): number =>
+    (leaf.ca ? 2 : 0) + (validityPeriodError(leaf, nowMs) === null ? 0 : 1)
+  const [pair] = pairs.toSorted((a, b) => rank(a.leaf) - rank(b.leaf))
   if (pair === undefined)
     throw invalid(
       'key',
       `does not match any certificate of ${names.cert}; give the key that it was issued for`,
     )
-  const problem = validityPeriodError(pair.own, nowMs)
+  const problem = validityPeriodError(pair.leaf, nowMs)
   if (problem !== null) throw invalid('cert', problem)
-  const chain = orderChain(pair.own, all).map(({ raw }) => formatPem('CERTIFICATE', raw))
+  const chain = orderChain(pair.leaf, all).map(({ raw }) => formatPem('CERTIFICATE', raw))
   const credentials = { ...trusted, cert: chain.join(''), key: pair.pem }
   try {
     createSecureContext(secureContextOptions({ cert: credentials.cert, key: credentials.key }))
@@ -110,10 +110,10 @@ function validityPeriodError({ validFrom, validTo }: X509Certificate, nowMs: num
 }
 
 /** Puts each certificate before its issuer, as Java requires. Unrelated ones come last; duplicates are dropped. */
-function orderChain(own: X509Certificate, all: readonly X509Certificate[]): readonly X509Certificate[] {
-  const rest = new Map(all.map((one) => [one.fingerprint256, one]))
+function orderChain(leaf: X509Certificate, all: readonly X509Certificate[]): readonly X509Certificate[] {
+  const rest = new Map(all.map((cert) => [cert.fingerprint256, cert]))
   const chain: X509Certificate[] = []
-  for (let next: X509Certificate | undefined = own; next !== undefined; ) {
+  for (let next: X509Certificate | undefined = leaf; next !== undefined; ) {
     const last: X509Certificate = next
     chain.push(last)
     rest.delete(last.fingerprint256)

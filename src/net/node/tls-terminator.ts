@@ -72,16 +72,16 @@ export class TlsTerminator {
       tcp.destroy()
       return
     }
-    const addresses = socketKey(tcp)
+    const key = socketKey(tcp)
     // One deadline for the whole handshake, which trickling bytes cannot extend (SEC-07).
     const deadline = setTimerAfterIo(this.#options.clock, TLS_HANDSHAKE_TIMEOUT_MS, () => {
       this.#warn('timeout', remoteAddress, `no handshake within ${TLS_HANDSHAKE_TIMEOUT_MS} ms.`)
       tcp.destroy()
     })
-    this.#pendingHandshakes.set(addresses, { tcp, deadline })
+    this.#pendingHandshakes.set(key, { tcp, deadline })
     tcp.once('close', () => {
       deadline.cancel()
-      if (this.#pendingHandshakes.get(addresses)?.tcp === tcp) this.#pendingHandshakes.delete(addresses)
+      if (this.#pendingHandshakes.get(key)?.tcp === tcp) this.#pendingHandshakes.delete(key)
     })
     tcp.once('readable', () => this.#beginHandshake(tcp))
   }
@@ -142,13 +142,13 @@ export class TlsTerminator {
   }
 
   #onAccepted(socket: Socket, tls: TlsInfo | null): void {
-    const addresses = socketKey(socket)
-    const pending = this.#pendingHandshakes.get(addresses)
+    const key = socketKey(socket)
+    const pending = this.#pendingHandshakes.get(key)
     if (pending === undefined || pending.tcp.destroyed) {
       socket.destroy()
       return
     }
-    this.#pendingHandshakes.delete(addresses)
+    this.#pendingHandshakes.delete(key)
     pending.deadline.cancel()
     this.#options.onAccepted({ socket, tcp: pending.tcp, tls })
   }

@@ -1,7 +1,7 @@
 import type { IncomingMessage } from 'node:http'
 import { isIP } from 'node:net'
 import { TLSSocket } from 'node:tls'
-import { isWildcardUrl, parseServerAddress } from '../server-address.ts'
+import { isWildcardUrl, parseServerAddress, withoutBrackets } from '../server-address.ts'
 import { type ListenOptions, SUBPROTOCOL } from '../transport.ts'
 
 const ORIGIN_IN_ERROR_MAX_CHARACTERS = 300
@@ -12,13 +12,10 @@ export interface UpgradeRejection {
   readonly isAboutTls?: true
 }
 
-/**
- * Validates a WebSocket upgrade request; returns null if it is allowed. ws itself checks method, version and key.
- * @param pages the web origins that may connect, in addition to this server's own
- */
+/** Returns null if the WebSocket upgrade is allowed. ws itself checks method, version and key. */
 export function checkUpgrade(
   request: IncomingMessage,
-  pages: Pick<ListenOptions, 'allowedOrigins' | 'consoleOrigins' | 'tls'>,
+  options: Pick<ListenOptions, 'allowedOrigins' | 'consoleOrigins' | 'tls'>,
 ): UpgradeRejection | null {
   if (requestPath(request) !== '/') {
     return { status: 404, problem: 'WebSockets are served at / only' }
@@ -31,9 +28,9 @@ export function checkUpgrade(
   if (host === undefined) return { status: 400, problem: 'the Host header is missing' }
   if (origin === undefined) return null
   // On a TLS-only port, reject http:// console origins: such a page is forged, and could use the user's client certificate.
-  const scheme = pages.tls?.allowsPlain === false ? 'https:' : 'http'
-  const consoles = pages.consoleOrigins?.().filter((one) => one.startsWith(scheme)) ?? []
-  const allowedOrigins = [...(pages.allowedOrigins ?? []), ...consoles]
+  const scheme = options.tls?.allowsPlain === false ? 'https:' : 'http'
+  const allowedConsoleOrigins = options.consoleOrigins?.().filter((url) => url.startsWith(scheme)) ?? []
+  const allowedOrigins = [...(options.allowedOrigins ?? []), ...allowedConsoleOrigins]
   if (!isAllowedOrigin({ origin, host, allowedOrigins })) {
     return {
       status: 403,
@@ -80,6 +77,6 @@ function isAllowedOrigin(check: {
   if (allowedOrigins.includes(origin)) return true
   if (!URL.canParse(origin)) return false
   const page = new URL(origin)
-  const hostname = page.hostname.replace(/^\[|\]$/g, '')
+  const hostname = withoutBrackets(page.hostname)
   return page.host === host && (hostname === 'localhost' || isIP(hostname) !== 0)
 }

@@ -105,7 +105,7 @@ export class WsChannel implements Channel, LivenessSignals {
       bytesRead: () => this.receivedBytes,
       bytesWritten: () => this.sentBytes,
       ping: () => this.ping(),
-      onDead: (why) => this.abort({ code: CLOSE_CODES.KEEPALIVE_TIMEOUT.code, reason: why }),
+      onDead: (reason) => this.abort({ code: CLOSE_CODES.KEEPALIVE_TIMEOUT.code, reason }),
     })
     // Frames that a server receives are masked.
     const controlHeaderBytes = CONTROL_HEADER_BYTES + (masking === 'none' ? MASK_BYTES : 0)

@@ -27,14 +27,14 @@ import { WsChannel } from './ws-channel.ts'
 import { type WebSocket, WebSocketServer, WS_OPTIONS } from './ws-library.ts'
 
 export class WsListenerFactory implements ListenerFactory {
-  readonly #options: ListenerSettings
+  readonly #settings: ListenerSettings
 
-  constructor(options: ListenerSettings) {
-    this.#options = options
+  constructor(settings: ListenerSettings) {
+    this.#settings = settings
   }
 
   listen(options: ListenOptions): Promise<Listener> {
-    return new WsListener(this.#options, options).open()
+    return new WsListener(this.#settings, options).open()
   }
 }
 
@@ -93,7 +93,7 @@ class WsListener implements Listener {
         response.writeHead(rejection.status, { Connection: 'close' }).end(`${rejection.problem}\n`)
       else serveHttp({ request, response, tls, handler: options.httpHandler, log: this.#log, outputBuffers })
     })
-    this.#server.on('upgrade', (request, socket, head) => this.#upgrade({ request, socket, head }))
+    this.#server.on('upgrade', (request, socket, head) => this.#upgrade(request, socket, head))
   }
 
   get port(): number {
@@ -183,12 +183,7 @@ class WsListener implements Listener {
     socket.destroy()
   }
 
-  #upgrade(upgrade: {
-    readonly request: IncomingMessage
-    readonly socket: Duplex
-    readonly head: Buffer
-  }): void {
-    const { request, socket, head } = upgrade
+  #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const rejection =
       this.#checkPlaintext(request.socket) ??
       (this.#closed === null ? checkUpgrade(request, this.#options) : SHUTTING_DOWN)

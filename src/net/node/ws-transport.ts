@@ -4,7 +4,7 @@ import type { Socket } from 'node:net'
 import type { ClientOptions } from 'ws'
 import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { isLoopbackHost, parseServerUrl, type ServerUrl } from '../server-address.ts'
+import { formatHostPort, isLoopbackHost, parseServerUrl, type ServerUrl } from '../server-address.ts'
 import { TLS_PROBLEM_HEADER } from '../tls.ts'
 import { type Channel, type ConnectOptions, SUBPROTOCOL, type Transport } from '../transport.ts'
 import { connectWithReadBuffers, FrameReadBuffers } from './frame-reads.ts'
@@ -28,10 +28,10 @@ export class WsTransport implements Transport {
       const address = parseServerUrl(url)
       const { signal, timeoutMs } = options
       const masking = options.isPeer || needsNoMask(address) ? 'zero-key' : 'random-key'
-      const reads = address.isSecure ? null : new FrameReadBuffers()
+      const readBuffers = address.isSecure ? null : new FrameReadBuffers()
       let sockets: { readonly socket: Socket; readonly tcp: Socket }
       const dial = (): Socket => {
-        const plain = reads === null ? null : connectWithReadBuffers(reads, address)
+        const plain = readBuffers === null ? null : connectWithReadBuffers(readBuffers, address)
         sockets =
           plain === null ? this.#tls.dial(address, options.credentials) : { socket: plain, tcp: plain }
         return sockets.socket
@@ -75,8 +75,8 @@ export class WsTransport implements Transport {
         // Nothing is read before the channel is started.
         ws.pause()
         // Bytes that arrived with the HTTP response may end mid-frame; in that case leave reassembly to ws.
-        if (sockets.socket.readableLength === 0) reads?.beginFrames()
-        const remoteAddress = `${address.host}:${address.port}`
+        if (sockets.socket.readableLength === 0) readBuffers?.beginFrames()
+        const remoteAddress = formatHostPort(address)
         const corkMode = options.isPeer ? 'turn' : 'microtask'
         resolve(new WsChannel({ ws, ...sockets, masking, corkMode, remoteAddress, clock: this.#clock }))
       })
@@ -87,9 +87,7 @@ export class WsTransport implements Transport {
 }
 
 function clientOptions(hasZeroMask: boolean, dial: () => Socket): ClientOptions {
-  const options: ClientOptions = { ...WS_OPTIONS }
-  if (hasZeroMask) options.generateMask = zeroMask
-  return { ...options, createConnection: dial }
+  return { ...WS_OPTIONS, ...(hasZeroMask && { generateMask: zeroMask }), createConnection: dial }
 }
 
 function zeroMask(mask: Buffer): void {

@@ -7,7 +7,7 @@ import { CLOSE_CODES } from '../close-codes.ts'
 import type { Connection } from '../connection.ts'
 import type { Channel, ChannelHandlers, CloseReason } from '../transport.ts'
 
-const ABNORMAL: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: 'the relay ended' }
+const RELAY_ENDED: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: 'the relay ended' }
 
 export interface RelayChannelOptions {
   readonly clock: Pick<Clock, 'afterPendingIo'>
@@ -68,7 +68,7 @@ export class RelayChannel implements Channel {
     this.abort({ code, reason })
   }
 
-  abort(reason: CloseReason = ABNORMAL): void {
+  abort(reason: CloseReason = RELAY_ENDED): void {
     if (!this.isOpen) return
     const { carrier, relayId } = this.#options
     this.ended(reason)
@@ -82,7 +82,7 @@ export class RelayChannel implements Channel {
   }
 
   /** Called when the other end closes the tunnel, or the connection that carries it closes. */
-  ended(reason: CloseReason = ABNORMAL): void {
+  ended(reason: CloseReason = RELAY_ENDED): void {
     if (!this.isOpen) return
     this.#closeReason = reason
     this.#options.onEnded()

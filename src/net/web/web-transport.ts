@@ -5,7 +5,7 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import { isArrayBuffer } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../model/limits.ts'
-import { CLOSE_CODES, sanitizeCloseReason } from '../close-codes.ts'
+import { ABNORMAL_CLOSE, CLOSE_CODES, sanitizeCloseReason } from '../close-codes.ts'
 import { parseServerUrl } from '../server-address.ts'
 import {
   type Channel,
@@ -74,7 +74,7 @@ export class WebTransport implements Transport {
       signal?.addEventListener('abort', onAbort)
       ws.onopen = () => {
         settle()
-        resolve(new WebChannel({ ws, clock, remoteAddress: `${host}:${port}` }))
+        resolve(new WebChannel(ws, clock, `${host}:${port}`))
       }
       ws.onclose = () =>
         fail(
@@ -99,14 +99,10 @@ class WebChannel implements Channel {
   /** The close reason, held back until the messages that arrived before `start` are delivered. */
   #earlyClose: CloseReason | null = null
 
-  constructor(options: {
-    readonly ws: BrowserWebSocket
-    readonly clock: Clock
-    readonly remoteAddress: string
-  }) {
-    this.#ws = options.ws
-    this.#clock = options.clock
-    this.remoteAddress = options.remoteAddress
+  constructor(ws: BrowserWebSocket, clock: Clock, remoteAddress: string) {
+    this.#ws = ws
+    this.#clock = clock
+    this.remoteAddress = remoteAddress
     this.#ws.onmessage = (event) => this.#onMessage(event.data)
     this.#ws.onclose = ({ code, reason }) => this.#onClosed({ code, reason: sanitizeCloseReason(reason) })
   }
@@ -141,13 +137,10 @@ class WebChannel implements Channel {
     this.#state = 'closing'
     this.#ws.close(code, sanitizeCloseReason(reason))
     // Browsers wait for the close handshake until TCP times out.
-    const { code: abnormal } = CLOSE_CODES.ABNORMAL
-    this.#closeTimer = this.#clock.setTimer(CLOSE_TIMEOUT_MS, () =>
-      this.#onClosed({ code: abnormal, reason: '' }),
-    )
+    this.#closeTimer = this.#clock.setTimer(CLOSE_TIMEOUT_MS, () => this.#onClosed(ABNORMAL_CLOSE))
   }
 
-  abort(reason: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: '' }): void {
+  abort(reason: CloseReason = ABNORMAL_CLOSE): void {
     if (this.#state === 'closed') return
     this.#state = 'closing'
     this.#ws.onclose = null

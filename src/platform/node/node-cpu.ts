@@ -20,10 +20,10 @@ function loadCrc32c(): Crc32c {
 
 /** @param native a native CRC-32C, or null for none. Defaults to @node-rs/crc32, which is loaded on the first large input. */
 export function createNodeCpu(native?: Crc32c | null): Cpu {
-  let fast = native
+  let loadedCrc32c = native
   const nativeCrc32c = (bytes: Uint8Array, previous: number): number => {
-    fast ??= loadCrc32c()
-    return fast(bytes, previous)
+    loadedCrc32c ??= loadCrc32c()
+    return loadedCrc32c(bytes, previous)
   }
   const decoder = new TextDecoder('utf-8', { ignoreBOM: true })
   return {

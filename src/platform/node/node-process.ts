@@ -60,17 +60,15 @@ export function readProcessIdentity(pid: number, procDirectory = '/proc'): Proce
 
 /** Reads the soft limit on open files (Node raises it to the hard limit) from /proc, or else Node's diagnostic report. */
 function readDescriptorsMax(procDirectory: string): number {
-  const [, soft] =
-    /^Max open files +(\S+)/m.exec(readText(`${procDirectory}/self/limits`) ?? '') ??
-    fdLimitFromProcessReport()
-  const limit = Number(soft)
+  const limits = readText(`${procDirectory}/self/limits`) ?? ''
+  const limit = Number(/^Max open files +(\S+)/m.exec(limits)?.[1] ?? fdLimitFromProcessReport())
   return Number.isSafeInteger(limit) && limit > 0 ? limit : Number.POSITIVE_INFINITY
 }
 
-function fdLimitFromProcessReport(): readonly unknown[] {
-  if (process.platform === 'win32') return []
+function fdLimitFromProcessReport(): unknown {
+  if (process.platform === 'win32') return undefined
   const report = process.report.getReport() as { readonly userLimits?: Record<string, { soft: unknown }> }
-  return ['', report.userLimits?.['open_files']?.soft]
+  return report.userLimits?.['open_files']?.soft
 }
 
 function readStartTime(pid: number, procDirectory: string): string | null {

@@ -105,54 +105,54 @@ export class NondeterministicApiGuard {
 
   /** Also wraps the function's own function properties, such as process.hrtime.bigint and the promisified exec. */
   #wrap(real: AnyFunction, label: string): AnyFunction {
-    const throwIfOn = (): void => this.#throwIfEnforcing(label)
-    const trap = function (this: unknown, ...args: unknown[]): unknown {
-      throwIfOn()
+    const throwIfEnforcing = (): void => this.#throwIfEnforcing(label)
+    const wrapper = function (this: unknown, ...args: unknown[]): unknown {
+      throwIfEnforcing()
       return real.apply(this, args)
     }
     const own: Record<PropertyKey, PropertyDescriptor> = Object.getOwnPropertyDescriptors(real)
     for (const key of Reflect.ownKeys(own)) {
       const { value } = own[key]! as { readonly value?: unknown }
       // A promisified function refers to itself through `promisify.custom`.
-      if (value === real) own[key] = { ...own[key], value: trap }
+      if (value === real) own[key] = { ...own[key], value: wrapper }
       else if (typeof value === 'function')
         own[key] = { ...own[key], value: this.#wrap(value as AnyFunction, `${String(key)} of ${label}`) }
     }
-    Object.defineProperties(trap, { ...own, [WRAPPER_TAG]: { value: true } })
-    return trap
+    Object.defineProperties(wrapper, { ...own, [WRAPPER_TAG]: { value: true } })
+    return wrapper
   }
 
   #guardConstructor(name: string): void {
     const real = (globalThis as unknown as PatchableObject)[name]
     if (typeof real !== 'function') return
-    const throwIfOn = (method = ''): void => this.#throwIfEnforcing(`${name}${method}`)
+    const throwIfEnforcing = (method = ''): void => this.#throwIfEnforcing(`${name}${method}`)
     const readsClock = (args: readonly unknown[]): boolean => name !== 'Date' || args.length === 0
-    const trap: unknown = new Proxy(real, {
+    const wrapper: unknown = new Proxy(real, {
       construct(target, args: unknown[], newTarget): object {
-        if (readsClock(args)) throwIfOn()
-        return Reflect.construct(target, args, newTarget === trap ? target : newTarget) as object
+        if (readsClock(args)) throwIfEnforcing()
+        return Reflect.construct(target, args, newTarget === wrapper ? target : newTarget) as object
       },
       apply(target, self, args: unknown[]): unknown {
-        throwIfOn()
+        throwIfEnforcing()
         return Reflect.apply(target, self, args)
       },
       get(target, property, receiver): unknown {
         if (name === 'Date' && property === 'now') {
           return () => {
-            throwIfOn('.now')
+            throwIfEnforcing('.now')
             return Date.prototype.getTime.call(Reflect.construct(target, []))
           }
         }
         return Reflect.get(target, property, receiver)
       },
     })
-    this.#replace(globalThis as unknown as PatchableObject, name, trap)
+    this.#replace(globalThis as unknown as PatchableObject, name, wrapper)
   }
 
-  #replace(owner: PatchableObject, name: string, trap: unknown): void {
+  #replace(owner: PatchableObject, name: string, wrapper: unknown): void {
     const before = Object.getOwnPropertyDescriptor(owner, name)
     Object.defineProperty(owner, name, {
-      value: trap,
+      value: wrapper,
       configurable: true,
       writable: true,
       enumerable: before?.enumerable ?? false,

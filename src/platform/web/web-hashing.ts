@@ -2,7 +2,7 @@ import { HASH_BYTES, type Hashing } from '../../base/hashing.ts'
 
 interface Subtle {
   digest(hash: string, data: Uint8Array): Promise<ArrayBuffer>
-  importKey(...given: ['raw', Uint8Array, string | object, false, string[]]): Promise<object>
+  importKey(...args: ['raw', Uint8Array, string | object, false, string[]]): Promise<object>
   sign(algorithm: 'HMAC', key: object, data: Uint8Array): Promise<ArrayBuffer>
   deriveBits(algorithm: object, key: object, bits: number): Promise<ArrayBuffer>
 }

@@ -24,28 +24,25 @@ export class NodePort implements ListenerFactory {
   /** null once the node has taken the listener over. */
   #reservedListener: Listener | null
 
-  private constructor(
-    options: NodePortOptions,
-    reserved: { readonly listener: Listener; readonly queue: AcceptQueue },
-  ) {
+  private constructor(options: NodePortOptions, listener: Listener, queue: AcceptQueue) {
     this.#options = options
-    this.#queue = reserved.queue
-    this.#reservedListener = reserved.listener
-    this.port = reserved.listener.port
+    this.#queue = queue
+    this.#reservedListener = listener
+    this.port = listener.port
   }
 
   static async reserve(options: NodePortOptions): Promise<NodePort> {
-    const door = new AcceptQueue()
+    const queue = new AcceptQueue()
     const { host, allowedOrigins } = options
     const listener = await options.listeners.listen({
       host,
       port: 0,
       allowedOrigins,
-      consoleOrigins: () => door.nodeListenOptions?.consoleOrigins?.() ?? [],
-      onChannel: (channel) => door.accept(channel),
-      httpHandler: (request) => door.nodeListenOptions?.httpHandler?.(request) ?? null,
+      consoleOrigins: () => queue.nodeListenOptions?.consoleOrigins?.() ?? [],
+      onChannel: (channel) => queue.accept(channel),
+      httpHandler: (request) => queue.nodeListenOptions?.httpHandler?.(request) ?? null,
     })
-    return new NodePort(options, { listener, queue: door })
+    return new NodePort(options, listener, queue)
   }
 
   async listen(options: ListenOptions): Promise<Listener> {

@@ -1,10 +1,9 @@
 import { assert } from '../../base/assert.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { KEEPALIVE_TIMEOUT_MS } from '../../model/limits.ts'
-import { CLOSE_CODES } from '../../net/close-codes.ts'
+import { ABNORMAL_CLOSE, CLOSE_CODES } from '../../net/close-codes.ts'
 import type { Channel, ChannelHandlers, CloseReason } from '../../net/transport.ts'
 
-const ABNORMAL_CLOSE: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: '' }
 const KEEPALIVE_TIMEOUT_CLOSE: CloseReason = {
   code: CLOSE_CODES.KEEPALIVE_TIMEOUT.code,
   reason: `no sign of life for ${KEEPALIVE_TIMEOUT_MS} ms`,
@@ -103,9 +102,9 @@ export class PartitionableChannel implements Channel {
 
   /** Delivers the buffered messages in a later event loop turn. */
   resumeTraffic(): void {
-    const holds = this.#blockGeneration
+    const generation = this.#blockGeneration
     this.#clock.afterPendingIo(() => {
-      if (!this.#isBlocked || holds !== this.#blockGeneration) return
+      if (!this.#isBlocked || generation !== this.#blockGeneration) return
       this.#unblock()
       this.#flushUnsent()
       for (const deliver of this.#heldEvents.splice(0)) deliver()

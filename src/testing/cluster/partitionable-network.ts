@@ -1,7 +1,7 @@
 // Adds network partitions to the real or in-memory network of a test cluster. A host is a node, or all clients together.
 import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { parseServerUrl } from '../../net/server-address.ts'
+import { formatHostPort, parseServerUrl } from '../../net/server-address.ts'
 import type {
   Channel,
   ConnectOptions,
@@ -14,13 +14,7 @@ import { PartitionableChannel } from './partitionable-channel.ts'
 
 export interface PartitionableNetworkOptions {
   readonly clock: Clock
-  readonly endpoint: (party: string) => Transport & ListenerFactory
-}
-
-interface TrackedChannel {
-  readonly from: string
-  readonly to: string
-  readonly channel: PartitionableChannel
+  readonly endpoint: (hostName: string) => Transport & ListenerFactory
 }
 
 /** Enforces partitions at the connecting end of each channel, where both hosts are known. External clients are unaffected. */
@@ -28,43 +22,46 @@ export class PartitionableNetwork {
   readonly #options: PartitionableNetworkOptions
   readonly #nodeByAddress = new Map<string, string>()
   readonly #partitionedHostPairs = new Set<string>()
-  readonly #trackedChannels = new Set<TrackedChannel>()
+  readonly #hostsByChannel = new Map<
+    PartitionableChannel,
+    { readonly source: string; readonly target: string }
+  >()
   readonly #blockedConnects = new Set<() => void>()
 
   constructor(options: PartitionableNetworkOptions) {
     this.#options = options
   }
 
-  registerNodeAddress(url: string, party: string): void {
-    this.#nodeByAddress.set(hostPort(url), party)
+  registerNodeAddress(url: string, hostName: string): void {
+    this.#nodeByAddress.set(hostPort(url), hostName)
   }
 
   /** Creates the network interface for one node process or one client. */
-  endpoint(party: string): KillableEndpoint {
+  endpoint(hostName: string): KillableEndpoint {
     const { clock, endpoint } = this.#options
     return new KillableEndpoint({
       clock,
-      network: endpoint(party),
-      whenReachable: (url, options) => this.#whenReachable(party, url, options),
-      onDialled: (url, channel) => this.#trackChannel(party, url, channel),
-      onChannelClosed: (channel) => this.#untrackChannel(channel),
+      network: endpoint(hostName),
+      whenReachable: (url, options) => this.#whenReachable(hostName, url, options),
+      onDialed: (url, channel) => this.#trackChannel(hostName, url, channel),
+      onChannelClosed: (channel) => this.#hostsByChannel.delete(channel),
     })
   }
 
   partition(groupA: readonly string[], groupB: readonly string[]): void {
     for (const a of groupA) for (const b of groupB) this.#partitionedHostPairs.add(hostPairKey(a, b))
-    for (const { from, to, channel } of this.#trackedChannels)
-      if (this.#isPartitioned(from, to)) channel.blockTraffic()
+    for (const [channel, { source, target }] of this.#hostsByChannel)
+      if (this.#isPartitioned(source, target)) channel.blockTraffic()
   }
 
   heal(): void {
     this.#partitionedHostPairs.clear()
-    for (const { channel } of [...this.#trackedChannels]) channel.resumeTraffic()
+    for (const channel of [...this.#hostsByChannel.keys()]) channel.resumeTraffic()
     for (const resume of [...this.#blockedConnects]) resume()
   }
 
   destroy(): void {
-    for (const { channel } of [...this.#trackedChannels]) channel.destroy()
+    for (const channel of [...this.#hostsByChannel.keys()]) channel.destroy()
   }
 
   #isPartitioned(source: string, target: string | undefined): boolean {
@@ -103,12 +100,8 @@ export class PartitionableNetwork {
   #trackChannel(source: string, url: string, channel: PartitionableChannel): void {
     const target = this.#nodeByAddress.get(hostPort(url))
     if (target === undefined) return
-    this.#trackedChannels.add({ from: source, to: target, channel })
+    this.#hostsByChannel.set(channel, { source, target })
     if (this.#isPartitioned(source, target)) channel.blockTraffic()
-  }
-
-  #untrackChannel(channel: PartitionableChannel): void {
-    for (const link of this.#trackedChannels) if (link.channel === channel) this.#trackedChannels.delete(link)
   }
 }
 
@@ -116,7 +109,7 @@ interface EndpointOptions {
   readonly clock: Clock
   readonly network: Transport & ListenerFactory
   readonly whenReachable: (url: string, options: ConnectOptions) => Promise<number>
-  readonly onDialled: (url: string, channel: PartitionableChannel) => void
+  readonly onDialed: (url: string, channel: PartitionableChannel) => void
   readonly onChannelClosed: (channel: PartitionableChannel) => void
 }
 
@@ -151,9 +144,9 @@ export class KillableEndpoint implements Transport, ListenerFactory {
       const opening = this.#options.network.listen({
         ...options,
         onChannel: (channel) => {
-          const controlled = this.#wrapChannel(channel)
-          if (this.#isDead) controlled.closeOnProcessExit()
-          else options.onChannel(controlled)
+          const wrapped = this.#wrapChannel(channel)
+          if (this.#isDead) wrapped.closeOnProcessExit()
+          else options.onChannel(wrapped)
         },
       })
       this.#listenerPromises.add(opening)
@@ -171,7 +164,7 @@ export class KillableEndpoint implements Transport, ListenerFactory {
   /** Simulates a process crash: closes everything without delivering further events. */
   async closeOnProcessExit(): Promise<void> {
     this.#isDead = true
-    for (const dial of [...this.#connectAbortControllers]) dial.abort()
+    for (const controller of [...this.#connectAbortControllers]) controller.abort()
     for (const channel of [...this.#channels]) channel.closeOnProcessExit()
     const opened = await Promise.allSettled(this.#listenerPromises)
     await Promise.all(
@@ -181,44 +174,43 @@ export class KillableEndpoint implements Transport, ListenerFactory {
 
   /** Resolves to null if the process died while connecting. */
   async #connect(url: string, options: ConnectOptions): Promise<PartitionableChannel | null> {
-    const { network, whenReachable, onDialled } = this.#options
+    const { network, whenReachable, onDialed } = this.#options
     const { signal, ...rest } = options
-    const dial = new AbortController()
-    const onAbort = (): void => dial.abort()
-    this.#connectAbortControllers.add(dial)
+    const controller = new AbortController()
+    const onAbort = (): void => controller.abort()
+    this.#connectAbortControllers.add(controller)
     signal?.addEventListener('abort', onAbort)
-    if (signal?.aborted === true || this.#isDead) dial.abort()
+    if (signal?.aborted === true || this.#isDead) controller.abort()
     try {
-      const timeoutMs = await whenReachable(url, { ...rest, signal: dial.signal })
-      const opened = await network.connect(url, { ...rest, timeoutMs, signal: dial.signal })
+      const timeoutMs = await whenReachable(url, { ...rest, signal: controller.signal })
+      const opened = await network.connect(url, { ...rest, timeoutMs, signal: controller.signal })
       const channel = this.#wrapChannel(opened)
-      onDialled(url, channel)
+      onDialed(url, channel)
       if (!this.#isDead) return channel
       channel.closeOnProcessExit()
       return null
     } finally {
-      this.#connectAbortControllers.delete(dial)
+      this.#connectAbortControllers.delete(controller)
       signal?.removeEventListener('abort', onAbort)
     }
   }
 
   #wrapChannel(channel: Channel): PartitionableChannel {
-    const controlled = new PartitionableChannel({
+    const wrapped = new PartitionableChannel({
       channel,
       clock: this.#options.clock,
-      onClosed: (gone) => {
-        this.#channels.delete(gone)
-        this.#options.onChannelClosed(gone)
+      onClosed: (closed) => {
+        this.#channels.delete(closed)
+        this.#options.onChannelClosed(closed)
       },
     })
-    this.#channels.add(controlled)
-    return controlled
+    this.#channels.add(wrapped)
+    return wrapped
   }
 }
 
 function hostPort(url: string): string {
-  const { host, port } = parseServerUrl(url)
-  return `${host}:${port}`
+  return formatHostPort(parseServerUrl(url))
 }
 
 function hostPairKey(a: string, b: string): string {

@@ -60,11 +60,11 @@ export type StartClusterOptions = OptionsInput<typeof START_CLUSTER_OPTIONS>
  * REQUEST_TIMED_OUT if the nodes are not ready within 30 s
  */
 export async function startCluster(options: StartClusterOptions = {}): Promise<TestCluster> {
-  const parts = resolveOptions(START_CLUSTER_OPTIONS, options, 'startCluster')
+  const resolved = resolveOptions(START_CLUSTER_OPTIONS, options, 'startCluster')
   const settings = checkTestSettings('startCluster', {
-    given: parts.settings,
+    given: resolved.settings,
     defaults: SHORT_TIMEOUT_SETTINGS,
   })
   checkRealTimers('startCluster')
-  return await TestCluster.start({ ...parts, settings, log: toLog(parts.log ?? null) })
+  return await TestCluster.start({ ...resolved, settings, log: toLog(resolved.log ?? null) })
 }

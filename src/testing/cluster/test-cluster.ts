@@ -8,6 +8,7 @@ import type { NodeId } from '../../model/ids.ts'
 import { MemoryNetwork } from '../../net/memory-transport.ts'
 import { WsListenerFactory } from '../../net/node/ws-listener.ts'
 import { WsTransport } from '../../net/node/ws-transport.ts'
+import { formatHostPort, type HostPort } from '../../net/server-address.ts'
 import type { ListenerFactory, Transport } from '../../net/transport.ts'
 import { createNodeClock } from '../../platform/node/node-clock.ts'
 import { createNodeRandom } from '../../platform/node/node-crypto.ts'
@@ -89,7 +90,7 @@ export class TestCluster {
     for (const id of ids) this.#network.registerNodeAddress(urls[id - 1]!, nodeName(id))
     const voters = ids
       .filter((id) => processRoles(config, id) !== 'broker')
-      .map((id) => `${id}@${addresses[id - 1]!.host}:${addresses[id - 1]!.port}`)
+      .map((id) => `${id}@${formatHostPort(addresses[id - 1]!)}`)
       .join(',')
     const secret = new Uint8Array(SECRET_BYTES)
     createNodeRandom().fill(secret)
@@ -122,8 +123,8 @@ export class TestCluster {
    * Internal; use `startCluster()`. Starts all nodes and waits until they are ready.
    * @throws VltavaError like NodeServer.start and `whenReady`, after cleaning up
    */
-  static async start(parts: TestClusterConfig): Promise<TestCluster> {
-    const cluster = new TestCluster(await createResources(parts))
+  static async start(config: TestClusterConfig): Promise<TestCluster> {
+    const cluster = new TestCluster(await createResources(config))
     try {
       await Promise.all(cluster.#nodes.map((node) => node.start()))
       await cluster.whenReady()
@@ -295,7 +296,7 @@ export class TestCluster {
   }
 
   #resolveHostNames(group: readonly Party[]): readonly string[] {
-    return group.map((party) => (party === CLIENTS_HOST_NAME ? CLIENTS_HOST_NAME : this.#node(party).name))
+    return group.map((member) => (member === CLIENTS_HOST_NAME ? CLIENTS_HOST_NAME : this.#node(member).name))
   }
 }
 
@@ -303,7 +304,7 @@ export function checkDisjointGroups(
   groupA: readonly (NodeId | string)[],
   groupB: readonly (NodeId | string)[],
 ): void {
-  const both = groupA.find((party) => groupB.includes(party))
+  const both = groupA.find((member) => groupB.includes(member))
   if (both === undefined) return
   throw new VltavaError('INVALID_ARGUMENT', `partition: ${both} is in both groups; the groups must differ.`)
 }
@@ -342,10 +343,7 @@ function processRoles({ brokers, isControllerApart = false }: TestClusterConfig,
   return id > brokers ? 'controller' : 'broker'
 }
 
-function nodeAddress(
-  { ports }: ClusterResources,
-  id: NodeId,
-): { readonly host: string; readonly port: number } {
+function nodeAddress({ ports }: ClusterResources, id: NodeId): HostPort {
   const port = ports[id - 1]
   return port === undefined
     ? { host: nodeName(id), port: MEMORY_NETWORK_PORT }
@@ -356,10 +354,10 @@ function endpointFactory({
   config,
   clock,
   ports,
-}: ClusterResources): (party: string) => Transport & ListenerFactory {
+}: ClusterResources): (hostName: string) => Transport & ListenerFactory {
   if (!config.sockets) {
     const network = new MemoryNetwork(clock)
-    return (party) => network.endpoint(party)
+    return (hostName) => network.endpoint(hostName)
   }
   const transport = new WsTransport(clock)
   return () => ({

@@ -27,8 +27,12 @@ export type TestSettings = { readonly [Name in TestSettingName]?: string | numbe
 
 export const SEED_MAX = 2 ** 32 - 1
 
+export function isIntegerBetween(value: unknown, min: number, max: number): boolean {
+  return Number.isInteger(value) && (value as number) >= min && (value as number) <= max
+}
+
 export function isSeed(value: unknown): boolean {
-  return Number.isInteger(value) && (value as number) >= 0 && (value as number) <= SEED_MAX
+  return isIntegerBetween(value, 0, SEED_MAX)
 }
 
 /** The `settings` option. `checkTestSettings` validates its names and values. */
@@ -46,13 +50,13 @@ export function checkTestSettings(
   what: string,
   { given, defaults }: { readonly given: TestSettings; readonly defaults: TestSettings },
 ): TestSettings {
-  const own: readonly string[] = CLUSTER_MANAGED_SETTINGS
+  const managed: readonly string[] = CLUSTER_MANAGED_SETTINGS
   for (const name of Object.keys(given)) {
-    if (own.includes(name)) {
+    if (managed.includes(name)) {
       throw new VltavaError('INVALID_ARGUMENT', `${what}: settings: the cluster sets "${name}" by itself.`)
     }
     if (!isNodeSetting(name)) {
-      const names = NODE_SETTING_NAMES.filter((known) => !own.includes(known))
+      const names = NODE_SETTING_NAMES.filter((known) => !managed.includes(known))
       const detail = `${what}: settings: there is no setting "${name}"; there are ${names.join(', ')}.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }

@@ -98,9 +98,9 @@ export class ChannelPair {
     this.#backwardPipe.onNetworkChanged()
   }
 
-  onProcessEnded(party: NetworkProcess): void {
-    if (this.dialerChannel.process === party) this.dialerChannel.closeOnProcessExit()
-    if (this.acceptedChannel.process === party) this.acceptedChannel.closeOnProcessExit()
+  onProcessEnded(process: NetworkProcess): void {
+    if (this.dialerChannel.process === process) this.dialerChannel.closeOnProcessExit()
+    if (this.acceptedChannel.process === process) this.acceptedChannel.closeOnProcessExit()
   }
 
   #notifyIfBothEndsClosed(): void {

@@ -45,7 +45,7 @@ export class ConnectAttempt {
    * `blocked`: the target is unreachable. `requested`: the upgrade request is in flight. `accepted`: the response is in flight,
    * as the first message of the channel.
    */
-  #state: 'held' | 'handshake' | 'requested' | 'answered' | 'over' = 'held'
+  #state: 'blocked' | 'handshake' | 'requested' | 'accepted' | 'finished' = 'blocked'
   #handshakeTimer: Timer | null = null
   #destination: NetworkProcess | null = null
   #channel: SimulatedChannel | null = null
@@ -54,11 +54,10 @@ export class ConnectAttempt {
     this.#options = options
     this.#process = options.process
     const { signal, timeoutMs } = options.options
-    const callback = (): void => {
+    this.#timeoutTimer = setProcessTimer(this.#process, timeoutMs, () => {
       options.context.counts.dialsTimedOut++
       this.#fail(`no channel was opened within ${timeoutMs} ms.`)
-    }
-    this.#timeoutTimer = setProcessTimer(this.#process, { delayMs: timeoutMs, callback })
+    })
     signal?.addEventListener('abort', this.#onAbort)
     this.#trace('dial')
     this.retryIfBlocked()
@@ -66,20 +65,19 @@ export class ConnectAttempt {
 
   /** Called after a network link or machine has changed. */
   retryIfBlocked(): void {
-    if (this.#state !== 'held') return
+    if (this.#state !== 'blocked') return
     const { random } = this.#options.context
     const { forwardLink, reverseLink } = this.#options.route()
     this.#state = 'handshake'
     const roundTripMs = forwardLink.randomLatencyMs(random) + reverseLink.randomLatencyMs(random)
-    const callback = (): void => this.#sendUpgradeRequest()
-    this.#handshakeTimer = setProcessTimer(this.#process, { delayMs: roundTripMs, callback })
+    this.#handshakeTimer = setProcessTimer(this.#process, roundTripMs, () => this.#sendUpgradeRequest())
   }
 
   /** Abandons the attempt if the connecting process has terminated, or restarts it if the target process has. */
-  onProcessEnded(party: NetworkProcess): void {
-    if (this.#process === party) {
+  onProcessEnded(process: NetworkProcess): void {
+    if (this.#process === process) {
       this.#finishAttempt()
-    } else if (this.#state === 'requested' && this.#destination === party) {
+    } else if (this.#state === 'requested' && this.#destination === process) {
       this.#retry()
     }
   }
@@ -92,7 +90,7 @@ export class ConnectAttempt {
     const { context, route } = this.#options
     const { forwardLink, isUnreachable, listener } = route()
     if (isUnreachable) {
-      this.#state = 'held'
+      this.#state = 'blocked'
     } else if (listener === null || forwardLink.refuseDials) {
       context.counts.dialsRefused++
       this.#fail('connection refused; nothing listens there.')
@@ -100,19 +98,18 @@ export class ConnectAttempt {
       this.#state = 'requested'
       this.#destination = listener.process
       const delayMs = forwardLink.randomLatencyMs(context.random)
-      const callback = (): void => this.#onUpgradeRequestArrived(listener)
-      setProcessTimer(listener.process, { delayMs, callback })
+      setProcessTimer(listener.process, delayMs, () => this.#onUpgradeRequestArrived(listener))
     }
   }
 
   #onUpgradeRequestArrived(listener: SimulatedListener): void {
     const isLost = this.#options.route().forwardLink.blocked || listener.isClosed
-    if (this.#state === 'over') {
+    if (this.#state === 'finished') {
       if (!isLost) this.#acceptAfterTimeout(listener)
     } else if (isLost) {
       this.#retry()
     } else {
-      this.#state = 'answered'
+      this.#state = 'accepted'
       this.#channel = this.#accept(listener)
     }
   }
@@ -126,7 +123,7 @@ export class ConnectAttempt {
   }
 
   #retry(): void {
-    this.#state = 'held'
+    this.#state = 'blocked'
     this.retryIfBlocked()
   }
 
@@ -136,7 +133,7 @@ export class ConnectAttempt {
   }
 
   #onChannelOpened(channel: SimulatedChannel): void {
-    if (this.#state === 'over') return
+    if (this.#state === 'finished') return
     if (channel.isClosed) {
       this.#fail('the connection was reset before it was open.')
       return
@@ -156,7 +153,7 @@ export class ConnectAttempt {
 
   /** Ends the connection attempt. An upgrade request already in flight still reaches the listener. */
   #finishAttempt(): void {
-    this.#state = 'over'
+    this.#state = 'finished'
     this.#timeoutTimer.cancel()
     this.#handshakeTimer?.cancel()
     this.#options.options.signal?.removeEventListener('abort', this.#onAbort)

@@ -1,14 +1,10 @@
 import { VltavaError } from '../../model/errors.ts'
+import { formatHostPort, type HostPort } from '../../net/server-address.ts'
 import type { Listener, ListenOptions } from '../../net/transport.ts'
 import { type NetworkProcess, setProcessTimer } from './network-process.ts'
 import { SimulatedListener } from './simulated-listener.ts'
 
 const FIRST_EPHEMERAL_PORT = 49_152
-
-export interface Address {
-  readonly host: string
-  readonly port: number
-}
 
 export class ListenerTable {
   readonly #listeners = new Map<string, SimulatedListener>()
@@ -20,13 +16,13 @@ export class ListenerTable {
     return this.#listeners.size
   }
 
-  at(address: Address): SimulatedListener | null {
-    return this.#listeners.get(hostPort(address)) ?? null
+  at(address: HostPort): SimulatedListener | null {
+    return this.#listeners.get(formatHostPort(address)) ?? null
   }
 
   /** The name of the host that owns an address. If nothing ever listened there, it is the address's host name. */
-  hostNameAt(address: Address): string {
-    return this.#hostNameByAddress.get(hostPort(address)) ?? address.host
+  hostNameAt(address: HostPort): string {
+    return this.#hostNameByAddress.get(formatHostPort(address)) ?? address.host
   }
 
   listen(process: NetworkProcess, options: ListenOptions): Promise<Listener> {
@@ -35,33 +31,26 @@ export class ListenerTable {
       if (!process.isAlive) return
       const { host } = options
       const port = options.port === 0 ? this.#freePort(host) : options.port
-      const key = hostPort({ host, port })
+      const key = formatHostPort({ host, port })
       if (this.#listeners.has(key)) {
         const detail = `port ${port} on ${host} is in use; choose another one, or stop what listens there.`
-        const callback = (): void => reject(new VltavaError('INVALID_ARGUMENT', detail))
-        setProcessTimer(process, { delayMs: 0, callback })
+        setProcessTimer(process, 0, () => reject(new VltavaError('INVALID_ARGUMENT', detail)))
         return
       }
-      const onClose = (): void => {
-        this.#listeners.delete(key)
-      }
-      const listener = new SimulatedListener({ process, options: { ...options, port }, onClose })
+      const listener = new SimulatedListener(process, { ...options, port }, () => this.#listeners.delete(key))
       this.#listeners.set(key, listener)
       this.#hostNameByAddress.set(key, process.name)
-      setProcessTimer(process, { delayMs: 0, callback: () => resolve(listener) })
+      setProcessTimer(process, 0, () => resolve(listener))
     })
   }
 
-  onProcessEnded(party: NetworkProcess): void {
-    for (const [key, listener] of this.#listeners) if (listener.process === party) this.#listeners.delete(key)
+  onProcessEnded(process: NetworkProcess): void {
+    for (const [key, listener] of this.#listeners)
+      if (listener.process === process) this.#listeners.delete(key)
   }
 
   #freePort(host: string): number {
-    while (this.#listeners.has(hostPort({ host, port: this.#nextPort }))) this.#nextPort++
+    while (this.#listeners.has(formatHostPort({ host, port: this.#nextPort }))) this.#nextPort++
     return this.#nextPort++
   }
-}
-
-function hostPort({ host, port }: Address): string {
-  return `${host}:${port}`
 }

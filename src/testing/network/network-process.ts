@@ -16,11 +16,8 @@ export interface NetworkProcess {
 }
 
 /** Sets a timer on a simulated process's clock. The callback is skipped if the process has terminated by then. */
-export function setProcessTimer(
-  party: NetworkProcess,
-  timer: { delayMs: number; callback: () => void },
-): Timer {
-  return party.clock.setTimer(timer.delayMs, () => {
-    if (party.isAlive) timer.callback()
+export function setProcessTimer(process: NetworkProcess, delayMs: number, callback: () => void): Timer {
+  return process.clock.setTimer(delayMs, () => {
+    if (process.isAlive) callback()
   })
 }

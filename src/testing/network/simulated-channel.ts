@@ -1,8 +1,8 @@
 import { assert, unreachable } from '../../base/assert.ts'
-import { concatBytes } from '../../base/bytes.ts'
 import type { Timer } from '../../base/clock.ts'
 import { CLOSE_TIMEOUT_MS, MESSAGE_MAX_BYTES } from '../../model/limits.ts'
-import { CLOSE_CODES, sanitizeCloseReason } from '../../net/close-codes.ts'
+import { ABNORMAL_CLOSE, CLOSE_CODES, sanitizeCloseReason } from '../../net/close-codes.ts'
+import { concatIntoCopy } from '../../net/memory-channel.ts'
 import { Keepalive } from '../../net/node/keepalive.ts'
 import type { Channel, ChannelHandlers, CloseReason, LivenessSignals } from '../../net/transport.ts'
 import type { NetworkContext } from './network-context.ts'
@@ -22,8 +22,6 @@ export interface SimulatedChannelOptions {
   readonly onClosed: (channel: SimulatedChannel) => void
 }
 
-const ABNORMAL_CLOSE: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: '' }
-
 /** One end of a simulated WebSocket, with closing handshake and keepalive. Its pipes simulate TCP. */
 export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
   readonly process: NetworkProcess
@@ -35,7 +33,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
   #outgoingPipe!: Pipe
   #incomingPipe!: Pipe
   #handlers: ChannelHandlers | null = null
-  #state: 'opening' | 'open' | 'closing' | 'gone'
+  #state: 'opening' | 'open' | 'closing' | 'closed'
   /** The close reason, until `onClose` has been called with it. */
   #pendingCloseReason: CloseReason | null = null
   #keepalive: Keepalive | null = null
@@ -61,15 +59,15 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
   }
 
   get isClosed(): boolean {
-    return this.#state === 'gone'
+    return this.#state === 'closed'
   }
 
   get isReceiving(): boolean {
-    return this.#state === 'opening' || (this.#handlers !== null && this.#state !== 'gone')
+    return this.#state === 'opening' || (this.#handlers !== null && this.#state !== 'closed')
   }
 
   get bufferedBytes(): number {
-    return this.#state === 'gone' ? 0 : this.#outgoingPipe.bufferedBytes
+    return this.#state === 'closed' ? 0 : this.#outgoingPipe.bufferedBytes
   }
 
   start(handlers: ChannelHandlers): void {
@@ -98,12 +96,11 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
     this.#state = 'closing'
     this.#context.trace?.traceEvent(`close ${this.#outgoingPipe.traceLabel} ${code}`)
     this.#outgoingPipe.send({ kind: 'close', reason: { code, reason: sanitizeCloseReason(reason) } })
-    const callback = (): void => this.abort()
-    this.#closeTimer = setProcessTimer(this.process, { delayMs: CLOSE_TIMEOUT_MS, callback })
+    this.#closeTimer = setProcessTimer(this.process, CLOSE_TIMEOUT_MS, () => this.abort())
   }
 
   abort(reason: CloseReason = ABNORMAL_CLOSE): void {
-    if (this.#state === 'gone') return
+    if (this.#state === 'closed') return
     this.#context.trace?.traceEvent(`abort ${this.#outgoingPipe.traceLabel}`)
     this.#outgoingPipe.onSourceAborted()
     this.#markClosed()
@@ -113,7 +110,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
 
   /** If the machine is still up, the peer gets a reset. */
   closeOnProcessExit(): void {
-    if (this.#state !== 'gone') {
+    if (this.#state !== 'closed') {
       if (this.process.machine.isPoweredOff) this.#outgoingPipe.onSourceLostPower()
       else this.#outgoingPipe.onSourceClosed()
       this.#markClosed()
@@ -213,16 +210,16 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
       bytesRead: () => this.receivedBytes,
       bytesWritten: () => this.sentBytes,
       ping: () => this.ping(),
-      onDead: (why) => {
+      onDead: (reason) => {
         this.#context.counts.keepaliveTimeouts++
         this.#context.trace?.traceEvent(`keepalive-timeout ${this.#outgoingPipe.traceLabel}`)
-        this.abort({ code: CLOSE_CODES.KEEPALIVE_TIMEOUT.code, reason: why })
+        this.abort({ code: CLOSE_CODES.KEEPALIVE_TIMEOUT.code, reason })
       },
     })
   }
 
   #markClosed(): void {
-    this.#state = 'gone'
+    this.#state = 'closed'
     this.#incomingPipe.onTargetClosed()
     this.#keepalive?.stop()
     this.#closeTimer?.cancel()
@@ -239,7 +236,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
 
   #notifyCloseLater(): void {
     if (this.#handlers === null) this.#onClosed(this)
-    else setProcessTimer(this.process, { delayMs: 0, callback: () => this.#notifyClose() })
+    else setProcessTimer(this.process, 0, () => this.#notifyClose())
   }
 
   #notifyClose(): void {
@@ -249,9 +246,4 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
     this.#handlers?.onClose(reason)
     this.#onClosed(this)
   }
-}
-
-/** Copies even a single part, because two processes never share memory over a network. */
-function concatIntoCopy(parts: readonly Uint8Array[]): Uint8Array {
-  return parts.length === 1 ? new Uint8Array(parts[0]!) : concatBytes(parts)
 }

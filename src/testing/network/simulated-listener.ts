@@ -12,15 +12,11 @@ export class SimulatedListener implements Listener {
   readonly #channels = new Set<SimulatedChannel>()
   #closed: Deferred<void> | null = null
 
-  constructor(settings: {
-    readonly process: NetworkProcess
-    readonly options: ListenOptions
-    readonly onClose: () => void
-  }) {
-    this.process = settings.process
-    this.port = settings.options.port
-    this.#options = settings.options
-    this.#onClose = settings.onClose
+  constructor(process: NetworkProcess, options: ListenOptions, onClose: () => void) {
+    this.process = process
+    this.port = options.port
+    this.#options = options
+    this.#onClose = onClose
   }
 
   get isClosed(): boolean {
@@ -43,7 +39,7 @@ export class SimulatedListener implements Listener {
     const closed = deferred<void>()
     this.#closed = closed
     this.#onClose()
-    if (this.#channels.size === 0) setProcessTimer(this.process, { delayMs: 0, callback: closed.resolve })
+    if (this.#channels.size === 0) setProcessTimer(this.process, 0, closed.resolve)
     const { code, meaning } = CLOSE_CODES.SHUTTING_DOWN
     for (const channel of [...this.#channels]) channel.close(code, meaning)
     return closed.promise

@@ -3,11 +3,11 @@ import type { Clock } from '../../base/clock.ts'
 import { crc32c as tableCrc32c } from '../../base/crc32c.ts'
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { parseServerUrl } from '../../net/server-address.ts'
+import { formatHostPort, type HostPort, parseServerUrl } from '../../net/server-address.ts'
 import type { Channel, ConnectOptions, ListenerFactory, Transport } from '../../net/transport.ts'
 import { ChannelPair } from './channel-pair.ts'
 import { ConnectAttempt, type NetworkRoute } from './dial.ts'
-import { type Address, ListenerTable } from './listener-table.ts'
+import { ListenerTable } from './listener-table.ts'
 import {
   emptyNetworkCounts,
   type NetworkContext,
@@ -101,19 +101,15 @@ export class SimulatedNetwork {
     return this.openChannels === 0 && this.pendingDials === 0 && this.openListeners === 0
   }
 
-  /**
-   * Creates the network interface for one process.
-   * @param process the name that identifies it in faults, and the clock through which the network calls it
-   */
-  endpoint(process: { readonly name: string; readonly clock: Clock }): Transport & ListenerFactory {
-    const { name, clock } = process
+  /** Creates the network interface for one process. Faults refer to it by `name`, and the network calls it through `clock`. */
+  endpoint({ name, clock }: { readonly name: string; readonly clock: Clock }): Transport & ListenerFactory {
     const machine = this.#machine(name)
     assert(!machine.isPoweredOff, `${name} has no power; call poweredOn first`)
-    const party: NetworkProcess = { name, clock, machine, isAlive: true }
-    this.#processes.add(party)
+    const process: NetworkProcess = { name, clock, machine, isAlive: true }
+    this.#processes.add(process)
     return {
-      connect: (url, options) => this.#connect({ process: party, url, options }),
-      listen: (options) => this.#listeners.listen(party, options),
+      connect: (url, options) => this.#connect(process, url, options),
+      listen: (options) => this.#listeners.listen(process, options),
     }
   }
 
@@ -152,8 +148,10 @@ export class SimulatedNetwork {
    * @returns the number of channels reset
    */
   breakChannels(nameA: string, nameB: string): number {
-    const between = [...this.#connections].filter(({ isIntact: isWhole, hostNames: [dialer, acceptor] }) => {
-      return isWhole && ((dialer === nameA && acceptor === nameB) || (dialer === nameB && acceptor === nameA))
+    const between = [...this.#connections].filter(({ isIntact, hostNames: [dialer, acceptor] }) => {
+      return (
+        isIntact && ((dialer === nameA && acceptor === nameB) || (dialer === nameB && acceptor === nameA))
+      )
     })
     for (const pair of between) pair.break()
     return between.length
@@ -161,7 +159,7 @@ export class SimulatedNetwork {
 
   /** Resets one random open channel. Returns the host names of its two ends, or null if no channel is open. */
   breakRandomChannel(): readonly [string, string] | null {
-    const intact = [...this.#connections].filter(({ isIntact: isWhole }) => isWhole)
+    const intact = [...this.#connections].filter(({ isIntact }) => isIntact)
     if (intact.length === 0) return null
     const pair = intact[this.#context.random.below(intact.length)]!
     pair.break()
@@ -198,28 +196,23 @@ export class SimulatedNetwork {
   }
 
   #terminateProcesses(name: string): void {
-    const ended = [...this.#processes].filter((party) => party.name === name)
-    for (const party of ended) {
-      party.isAlive = false
-      this.#processes.delete(party)
-      this.#listeners.onProcessEnded(party)
-      for (const dial of [...this.#connectAttempts]) dial.onProcessEnded(party)
-      for (const pair of [...this.#connections]) pair.onProcessEnded(party)
+    const ended = [...this.#processes].filter((process) => process.name === name)
+    for (const process of ended) {
+      process.isAlive = false
+      this.#processes.delete(process)
+      this.#listeners.onProcessEnded(process)
+      for (const attempt of [...this.#connectAttempts]) attempt.onProcessEnded(process)
+      for (const pair of [...this.#connections]) pair.onProcessEnded(process)
     }
     this.#notifyNetworkChanged()
   }
 
   #notifyNetworkChanged(): void {
     for (const pair of [...this.#connections]) pair.onNetworkChanged()
-    for (const dial of [...this.#connectAttempts]) dial.retryIfBlocked()
+    for (const attempt of [...this.#connectAttempts]) attempt.retryIfBlocked()
   }
 
-  #connect(dial: {
-    readonly process: NetworkProcess
-    readonly url: string
-    readonly options: ConnectOptions
-  }): Promise<Channel> {
-    const { process, url, options } = dial
+  #connect(process: NetworkProcess, url: string, options: ConnectOptions): Promise<Channel> {
     return new Promise((resolve, reject) => {
       const address = parseServerUrl(url)
       // The promises of a terminated process never settle.
@@ -228,16 +221,16 @@ export class SimulatedNetwork {
         reject(new VltavaError('CONNECTION_FAILED', `${url}: the caller gave up.`))
         return
       }
-      const number = ++this.#connectAttemptCount
+      const connectionNumber = ++this.#connectAttemptCount
       const attempt: ConnectAttempt = new ConnectAttempt({
         context: this.#context,
         process,
         url,
         options,
-        traceLabel: `${process.name}>${address.host}:${address.port} #${number}`,
+        traceLabel: `${process.name}>${formatHostPort(address)} #${connectionNumber}`,
         route: () => this.#route(process, address),
         accept: (listener, onOpened) =>
-          this.#createConnection({ number, process, address, listener, onOpened }),
+          this.#createConnection({ connectionNumber, process, address, listener, onOpened }),
         onFinished: () => this.#connectAttempts.delete(attempt),
         resolve,
         reject,
@@ -246,11 +239,11 @@ export class SimulatedNetwork {
     })
   }
 
-  #route(party: NetworkProcess, address: Address): NetworkRoute {
+  #route(process: NetworkProcess, address: HostPort): NetworkRoute {
     const listener = this.#listeners.at(address)
     const name = this.#listeners.hostNameAt(address)
-    const forwardLink = this.#links.get(party.name, name)
-    const reverseLink = this.#links.get(name, party.name)
+    const forwardLink = this.#links.get(process.name, name)
+    const reverseLink = this.#links.get(name, process.name)
     return {
       forwardLink,
       reverseLink,
@@ -260,23 +253,23 @@ export class SimulatedNetwork {
   }
 
   #createConnection(ends: {
-    readonly number: number
+    readonly connectionNumber: number
     readonly process: NetworkProcess
-    readonly address: Address
+    readonly address: HostPort
     readonly listener: SimulatedListener
     readonly onOpened: (channel: SimulatedChannel) => void
   }): SimulatedChannel {
-    const { number: connectionNumber, process, address, listener } = ends
+    const { connectionNumber, process, address, listener } = ends
     const pair = new ChannelPair({
       context: this.#context,
       links: this.#links,
       connectionNumber,
       dialer: process,
       acceptor: listener.process,
-      address: `${address.host}:${address.port}`,
+      address: formatHostPort(address),
       onDialerOpened: ends.onOpened,
       onAcceptedChannelClosed: (channel) => listener.removeChannel(channel),
-      onBothEndsClosed: (over) => this.#connections.delete(over),
+      onBothEndsClosed: (closed) => this.#connections.delete(closed),
     })
     this.#connections.add(pair)
     listener.accept(pair.acceptedChannel)

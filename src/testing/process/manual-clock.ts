@@ -44,14 +44,14 @@ export class ManualClock implements Clock {
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {
-    const timer = this.#enqueueTimer(this.#timers, clampTimerDelayMs(delayMs), callback)
+    const timer = this.#createTimer(this.#timers, clampTimerDelayMs(delayMs), callback)
     const later = this.#timers.findIndex((other) => other.dueMs > timer.dueMs)
     this.#timers.splice(later === -1 ? this.#timers.length : later, 0, timer)
     return timer
   }
 
   afterPendingIo(callback: () => void): Timer {
-    const timer = this.#enqueueTimer(this.#afterIoCallbacks, 0, callback)
+    const timer = this.#createTimer(this.#afterIoCallbacks, 0, callback)
     this.#afterIoCallbacks.push(timer)
     return timer
   }
@@ -120,7 +120,7 @@ export class ManualClock implements Clock {
     }
   }
 
-  #enqueueTimer(queue: ManualTimer[], delayMs: number, callback: () => void): ManualTimer {
+  #createTimer(queue: ManualTimer[], delayMs: number, callback: () => void): ManualTimer {
     const timer: ManualTimer = {
       sequenceNumber: ++this.#timersCreated,
       dueMs: this.#monotonicMs + delayMs,

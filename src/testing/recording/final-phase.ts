@@ -45,7 +45,7 @@ export async function drainPartitions(
   options: DrainOptions,
 ): Promise<DrainResult> {
   const { recorder, clock, timeoutMs = 200_000, restartMs = 10_000, pollMs = 1_000 } = options
-  const { ends = NO_END_OFFSETS, isDeleted: isGone = () => false } = options
+  const { ends = NO_END_OFFSETS, isDeleted = () => false } = options
   const largest = new LargestOffsets()
   const deadlineMs = clock.monotonicMs() + timeoutMs
   for (;;) {
@@ -56,7 +56,7 @@ export async function drainPartitions(
     await consumer.assign(keys, { from: 'beginning' })
     for (;;) {
       largest.update(recorder.events)
-      const laggingPartitions = findLaggingPartitions(consumer, { keys, largest, ends, isDeleted: isGone })
+      const laggingPartitions = findLaggingPartitions(consumer, { keys, largest, ends, isDeleted })
       if (laggingPartitions.size === 0) return { isComplete: true, laggingPartitions }
       const leftMs = restartAtMs - clock.monotonicMs()
       if (leftMs <= 0) {
@@ -89,12 +89,13 @@ function findLaggingPartitions(
     readonly isDeleted: (key: TopicPartitionKey, offset: number) => boolean
   },
 ): DrainResult['laggingPartitions'] {
-  const { keys, largest, ends, isDeleted: isGone } = options
-  const behind = new Map<TopicPartitionKey, { readonly position: number; readonly largestOffset: number }>()
+  const { keys, largest, ends, isDeleted } = options
+  const lagging = new Map<TopicPartitionKey, { readonly position: number; readonly largestOffset: number }>()
   for (const key of keys) {
     const largestOffset = Math.max(largest.byPartition.get(key) ?? -1, (ends.get(key) ?? 0) - 1)
     const position = consumer.positions.get(key) ?? 0
-    if (position <= largestOffset && !isGone(key, largestOffset)) behind.set(key, { position, largestOffset })
+    if (position <= largestOffset && !isDeleted(key, largestOffset))
+      lagging.set(key, { position, largestOffset })
   }
-  return behind
+  return lagging
 }

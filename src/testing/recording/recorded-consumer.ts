@@ -140,9 +140,9 @@ export class RecordedConsumer {
   }
 
   async #poll(records: RecordsByPartition, limits: Required<PollOptions>): Promise<OperationResult> {
-    const notOpened = this.#openTopicConsumers()
+    const openError = this.#openTopicConsumers()
     await this.#collectRecords(records, limits)
-    const failure = notOpened ?? (await this.#closeFailedConsumers())
+    const failure = openError ?? (await this.#closeFailedConsumers())
     if (failure !== null && records.size === 0) throw failure
     return {
       type: 'ok',
@@ -156,24 +156,24 @@ export class RecordedConsumer {
     { timeoutMs, recordsMax }: Required<PollOptions>,
   ): Promise<void> {
     const { clock } = this.#options
-    let isOver = false
-    const over = (): void => {
-      isOver = true
+    let hasTimedOut = false
+    const onTimeout = (): void => {
+      hasTimedOut = true
       this.#pollWakeup?.resolve()
     }
-    let timer = clock.setTimer(timeoutMs, over)
+    let timer = clock.setTimer(timeoutMs, onTimeout)
     let left = recordsMax
     try {
       for (;;) {
         this.#pollWakeup = deferred<void>()
         const before = left
-        for (const feed of [...this.#consumersByTopic.values()])
-          left -= this.#takeBuffered(records, feed, left)
-        if (left === 0 || isOver) return
+        for (const consumer of [...this.#consumersByTopic.values()])
+          left -= this.#takeBuffered(records, consumer, left)
+        if (left === 0 || hasTimedOut) return
         if (before === recordsMax && left < before) {
           // The first record has arrived. Collect whatever else is available without waiting.
           timer.cancel()
-          timer = clock.setTimer(0, over)
+          timer = clock.setTimer(0, onTimeout)
         }
         await this.#pollWakeup.promise
       }
@@ -183,12 +183,12 @@ export class RecordedConsumer {
     }
   }
 
-  #takeBuffered(records: RecordsByPartition, feed: PollableConsumer, recordsMax: number): number {
-    const taken = feed.take(recordsMax)
+  #takeBuffered(records: RecordsByPartition, consumer: PollableConsumer, recordsMax: number): number {
+    const taken = consumer.take(recordsMax)
     if (taken.length > 0) {
       // Move the topic to the back of the queue, so that a busy topic does not starve the others.
-      this.#consumersByTopic.delete(feed.topic)
-      this.#consumersByTopic.set(feed.topic, feed)
+      this.#consumersByTopic.delete(consumer.topic)
+      this.#consumersByTopic.set(consumer.topic, consumer)
     }
     for (const { topic, partition, offset, leaderEpoch, value } of taken) {
       const key = topicPartitionKey(topic, partition)
@@ -216,15 +216,15 @@ export class RecordedConsumer {
   }
 
   #createTopicConsumer(topic: string, starts: ReadonlyMap<PartitionIndex, StartPosition>): PollableConsumer {
-    const feed: PollableConsumer = new PollableConsumer({
+    const consumer: PollableConsumer = new PollableConsumer({
       client: this.#options.client,
       consumer: { ...this.#options.consumer, topic, from: starts },
       onReady: () => {
         // Wake the pending poll, unless this topic's consumer has been replaced.
-        if (this.#consumersByTopic.get(topic) === feed) this.#pollWakeup?.resolve()
+        if (this.#consumersByTopic.get(topic) === consumer) this.#pollWakeup?.resolve()
       },
     })
-    return feed
+    return consumer
   }
 
   #partitionsByTopic(): ReadonlyMap<string, ReadonlyMap<PartitionIndex, StartPosition>> {
@@ -249,19 +249,19 @@ export class RecordedConsumer {
   /** The next poll reopens them. Returns the first error, or null. */
   async #closeFailedConsumers(): Promise<unknown> {
     let failure: unknown = null
-    for (const feed of [...this.#consumersByTopic.values()]) {
-      if (feed.failure === null) continue
-      failure ??= feed.failure
-      this.#consumersByTopic.delete(feed.topic)
-      await feed.close()
+    for (const consumer of [...this.#consumersByTopic.values()]) {
+      if (consumer.failure === null) continue
+      failure ??= consumer.failure
+      this.#consumersByTopic.delete(consumer.topic)
+      await consumer.close()
     }
     return failure
   }
 
   async #closeTopicConsumers(): Promise<void> {
     assert(this.#pollWakeup === null, 'the consumer is not closed during a poll')
-    const feeds = [...this.#consumersByTopic.values()]
+    const consumers = [...this.#consumersByTopic.values()]
     this.#consumersByTopic.clear()
-    await Promise.all(feeds.map((feed) => feed.close()))
+    await Promise.all(consumers.map((consumer) => consumer.close()))
   }
 }

@@ -46,18 +46,18 @@ export class RecordedProcess {
     this.#isBusy = true
     const invocation = recorder.invoke({ process: this.#id, timeMs: nowMs(), operation })
     let bug: AssertionError | null = null
-    let ended: OperationResult
+    let result: OperationResult
     try {
-      ended = await work()
+      result = await work()
     } catch (thrown) {
       if (thrown instanceof AssertionError) bug = thrown
-      ended = errorOutcome(thrown)
+      result = errorOutcome(thrown)
     }
-    const { type, error } = ended
+    const { type, error } = result
     recorder.complete(invocation, {
       type,
       timeMs: nowMs(),
-      ...(ended.operation === undefined ? {} : { operation: ended.operation }),
+      ...(result.operation === undefined ? {} : { operation: result.operation }),
       ...(error === null ? {} : { error: error.code }),
     })
     if (type === 'info') this.#id = recorder.newProcess()

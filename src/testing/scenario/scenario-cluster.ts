@@ -74,10 +74,8 @@ export class ScenarioCluster {
    */
   partition(groupA: readonly (NodeId | string)[], groupB: readonly (NodeId | string)[]): void {
     checkDisjointGroups(groupA, groupB)
-    const [a, b] = [
-      groupA.map((party) => this.#resolveHostName(party)),
-      groupB.map((party) => this.#resolveHostName(party)),
-    ]
+    const a = groupA.map((member) => this.#resolveHostName(member))
+    const b = groupB.map((member) => this.#resolveHostName(member))
     this.#environment.log(`partition ${a.join(',')} | ${b.join(',')}`)
     this.#environment.network.partition([a, b])
   }
@@ -95,11 +93,11 @@ export class ScenarioCluster {
     throw new VltavaError('INVALID_ARGUMENT', `There is no broker ${String(id)}; ${range}.`)
   }
 
-  #resolveHostName(party: NodeId | string): string {
-    if (typeof party === 'number') return this.#node(party).name
+  #resolveHostName(member: NodeId | string): string {
+    if (typeof member === 'number') return this.#node(member).name
     const names = [SCENARIO_HOST, ...this.#processNames()]
-    if (names.includes(party)) return party
-    const detail = `There is no party "${party}"; there are the ids of the brokers, and ${names.join(', ')}.`
+    if (names.includes(member)) return member
+    const detail = `There is no party "${member}"; there are the ids of the brokers, and ${names.join(', ')}.`
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
 }

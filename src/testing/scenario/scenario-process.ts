@@ -43,7 +43,7 @@ export interface ScenarioProcessDependencies {
   readonly onFailure: (what: string, cause: unknown) => void
 }
 
-interface ProcessIncarnation {
+interface ProcessRun {
   readonly number: number
   readonly clock: SimulatedClock
 }
@@ -53,7 +53,7 @@ export class ScenarioProcess {
   readonly name: string
   readonly #dependencies: ScenarioProcessDependencies
   #startCount = 0
-  #currentIncarnation: ProcessIncarnation | null = null
+  #currentRun: ProcessRun | null = null
   #isFinished = false
 
   constructor(dependencies: ScenarioProcessDependencies) {
@@ -62,7 +62,7 @@ export class ScenarioProcess {
   }
 
   get isRunning(): boolean {
-    return this.#currentIncarnation !== null
+    return this.#currentRun !== null
   }
 
   /** Whether `main` has resolved. A finished process never restarts. */
@@ -80,7 +80,7 @@ export class ScenarioProcess {
    * until `restart()` or `sim.quiesce()`. Does nothing if it is not running.
    */
   crash(): void {
-    if (this.#currentIncarnation !== null) this.#terminate('is killed')
+    if (this.#currentRun !== null) this.#terminate('is killed')
   }
 
   /**
@@ -88,7 +88,7 @@ export class ScenarioProcess {
    * @throws VltavaError INVALID_ARGUMENT if it is running or has finished
    */
   restart(): void {
-    if (this.#currentIncarnation !== null)
+    if (this.#currentRun !== null)
       throw new VltavaError('INVALID_ARGUMENT', `process ${this.name} runs already`)
     if (this.#isFinished) throw new VltavaError('INVALID_ARGUMENT', `process ${this.name} has finished`)
     this.#start()
@@ -96,24 +96,24 @@ export class ScenarioProcess {
 
   #start(): void {
     const { environment, name, main } = this.#dependencies
-    const currentIncarnation: ProcessIncarnation = {
+    const run: ProcessRun = {
       number: ++this.#startCount,
       clock: new SimulatedClock({ kernel: environment.kernel }),
     }
-    this.#currentIncarnation = currentIncarnation
-    environment.log(`${name} starts run ${currentIncarnation.number}`)
-    const process = this.#createContext(currentIncarnation)
+    this.#currentRun = run
+    environment.log(`${name} starts run ${run.number}`)
+    const process = this.#createContext(run)
     // Run `main` from a timer of the process's clock, so that halting that clock stops all of its code.
-    currentIncarnation.clock.setTimer(0, () => {
+    run.clock.setTimer(0, () => {
       const ended = (async () => main(process))()
       ended.then(
-        () => this.#onMainFinished(currentIncarnation),
-        (error: unknown) => this.#onMainFailed(currentIncarnation, error),
+        () => this.#onMainFinished(run),
+        (error: unknown) => this.#onMainFailed(run, error),
       )
     })
   }
 
-  #createContext(run: ProcessIncarnation): SimulationProcess {
+  #createContext(run: ProcessRun): SimulationProcess {
     const { environment, name } = this.#dependencies
     const clock = withSleep(run.clock)
     return {
@@ -124,19 +124,19 @@ export class ScenarioProcess {
       client: (options = {}) => environment.cluster.client({ name, clock: run.clock, options }).client,
       sleep: (ms) => clock.sleep(ms),
       log: (text) => {
-        if (this.#currentIncarnation === run) environment.log(`${name}: ${text}`)
+        if (this.#currentRun === run) environment.log(`${name}: ${text}`)
       },
     }
   }
 
-  #onMainFinished(run: ProcessIncarnation): void {
-    if (this.#currentIncarnation !== run) return
+  #onMainFinished(run: ProcessRun): void {
+    if (this.#currentRun !== run) return
     this.#isFinished = true
     this.#terminate('has finished')
   }
 
-  #onMainFailed(run: ProcessIncarnation, error: unknown): void {
-    if (this.#currentIncarnation !== run) return
+  #onMainFailed(run: ProcessRun, error: unknown): void {
+    if (this.#currentRun !== run) return
     const { environment, onError, onFailure } = this.#dependencies
     this.#terminate(`fails: ${String(error)}`)
     if (onError === 'fail') {
@@ -145,15 +145,15 @@ export class ScenarioProcess {
     }
     const { kernel } = environment
     kernel.schedule(kernel.nowMs + RESTART_DELAY_MS, () => {
-      if (this.#currentIncarnation === null) this.#start()
+      if (this.#currentRun === null) this.#start()
     })
   }
 
   #terminate(how: string): void {
     const { environment, name } = this.#dependencies
     environment.log(`${name} ${how}`)
-    this.#currentIncarnation!.clock.halt()
-    this.#currentIncarnation = null
+    this.#currentRun!.clock.halt()
+    this.#currentRun = null
     environment.network.onProcessKilled(name)
   }
 }

@@ -76,8 +76,9 @@ export class ScenarioRun<T> {
       onTurn: { begin: () => this.#setSimulating(true), end: () => this.#setSimulating(false) },
       onStray: () => this.#failOnRealIo(),
       onFailure: ({ node, reason, error }) => {
-        const world = this.#environment
-        if (world.hasRecentDiskFault(node)) world.nemesis.restartCrashedNode(world.cluster.node(node))
+        const environment = this.#environment
+        if (environment.hasRecentDiskFault(node))
+          environment.nemesis.restartCrashedNode(environment.cluster.node(node))
         else this.#fail(`broker ${node} ended itself, which is a bug of Vltava: ${reason}`, error)
       },
     })
@@ -192,9 +193,9 @@ export class ScenarioRun<T> {
       throw new Error(this.#firstFailure.description, { cause: this.#firstFailure.cause })
   }
 
-  #setSimulating(isBeginning: boolean): void {
-    this.#isSimulating = isBeginning
-    if (isBeginning) this.#realIoGuard.begin()
+  #setSimulating(isSimulating: boolean): void {
+    this.#isSimulating = isSimulating
+    if (isSimulating) this.#realIoGuard.begin()
     else this.#realIoGuard.end()
   }
 
@@ -215,8 +216,8 @@ export class ScenarioRun<T> {
   }
 
   #messageWithLocation(error: Error): string {
-    const place = userCodeLocation(error)
-    return place === null ? error.message : `${error.message} It was at ${place}.`
+    const location = userCodeLocation(error)
+    return location === null ? error.message : `${error.message} It was at ${location}.`
   }
 
   #fail(description: string, cause: unknown): void {
@@ -225,15 +226,14 @@ export class ScenarioRun<T> {
 
   #asSimulationError(thrown: unknown): unknown {
     const { kernel, trace, recentNonIoTraceLines } = this.#environment
-    const problem = this.#firstFailure ?? { description: showError(thrown), cause: thrown }
+    const failure = this.#firstFailure ?? { description: showError(thrown), cause: thrown }
     return new SimulationError({
-      description: problem.description,
+      ...failure,
       options: this.#options.options,
       virtualMs: kernel.nowMs,
       events: kernel.executedEventCount,
       recentNonIoTraceLines,
       trace: trace.recentLines,
-      ...(problem.cause === undefined ? {} : { cause: problem.cause }),
     })
   }
 }

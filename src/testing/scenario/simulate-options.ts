@@ -10,7 +10,13 @@ import {
 } from '../../client/common/options.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { PUBLIC_FAULTS } from '../cluster/faults.ts'
-import { checkTestSettings, isSeed, SEED_MAX, settingsOption } from '../cluster/test-settings.ts'
+import {
+  checkTestSettings,
+  isIntegerBetween,
+  isSeed,
+  SEED_MAX,
+  settingsOption,
+} from '../cluster/test-settings.ts'
 
 /** A broker, disk or network fault, or `'crash-process'`, which kills a process started with `sim.process()`. */
 export type SimulationFault = (typeof PUBLIC_FAULTS)[number] | 'crash-process'
@@ -41,14 +47,10 @@ const seedOption: Option<number> = {
   check: isSeed,
 }
 
-const isFunctionOrNull = (value: unknown): boolean => value === null || typeof value === 'function'
-const isMeanDurationOrNull = (value: unknown): boolean =>
-  value === null ||
-  (Number.isInteger(value) && (value as number) >= 10 && (value as number) <= 10 * MINUTE_MS)
 const meanDurationOption = customOption<number | null>({
   fallback: null,
   allowed: `an integer from 10 to ${10 * MINUTE_MS}, or null`,
-  check: isMeanDurationOrNull,
+  check: (value) => value === null || isIntegerBetween(value, 10, 10 * MINUTE_MS),
 })
 
 const SCENARIO_OPTIONS = {
@@ -81,7 +83,7 @@ const SCENARIO_OPTIONS = {
   onLine: customOption<((line: string) => void) | null>({
     fallback: null,
     allowed: 'a function or null',
-    check: isFunctionOrNull,
+    check: (value) => value === null || typeof value === 'function',
   }),
   /** Settings for every broker. Default: the production defaults. */
   settings: settingsOption,
@@ -97,7 +99,7 @@ const SIMULATE_MANY_OPTIONS = {
 } as const
 
 function isValidSeedCount(value: unknown): boolean {
-  return Number.isInteger(value) && (value as number) >= 1 && (value as number) <= 1_000_000
+  return isIntegerBetween(value, 1, 1_000_000)
 }
 
 /** The options shared by `simulate` and `simulateMany`. */

@@ -23,8 +23,8 @@ export class SimulationError extends Error {
   /** The last lines of the trace, oldest first. */
   readonly trace: readonly string[]
 
-  constructor(parts: SimulationErrorDetails) {
-    const { description, options, virtualMs, events, recentNonIoTraceLines } = parts
+  constructor(details: SimulationErrorDetails) {
+    const { description, options, virtualMs, events, recentNonIoTraceLines } = details
     const repro = formatReproductionCall(options)
     const lines = [
       `seed ${options.seed}, ${virtualMs.toFixed(3)} ms of virtual time, event ${events}: ${description}`,
@@ -35,11 +35,11 @@ export class SimulationError extends Error {
           `  ${line.length > TRACE_LINE_MAX_CHARACTERS ? `${line.slice(0, TRACE_LINE_MAX_CHARACTERS)}...` : line}`,
       ),
     ]
-    super(lines.join('\n'), parts.cause === undefined ? undefined : { cause: parts.cause })
+    super(lines.join('\n'), details.cause === undefined ? undefined : { cause: details.cause })
     this.seed = options.seed
     this.virtualMs = virtualMs
     this.repro = repro
-    this.trace = parts.trace
+    this.trace = details.trace
   }
 }
 
@@ -58,8 +58,8 @@ const PACKAGE_DIRECTORY = decodeURIComponent(new URL('../..', import.meta.url).p
 export function userCodeLocation(error: Error): string | null {
   for (const line of (error.stack ?? '').split('\n')) {
     if (!/^\s+at /.test(line) || line.includes(PACKAGE_DIRECTORY) || /\bnode:/.test(line)) continue
-    const place = /\(?((?:file:\/\/)?[^\s()]+:\d+:\d+)\)?$/.exec(line)?.[1]
-    if (place !== undefined) return place
+    const location = /\(?((?:file:\/\/)?[^\s()]+:\d+:\d+)\)?$/.exec(line)?.[1]
+    if (location !== undefined) return location
   }
   return null
 }

@@ -185,10 +185,10 @@ export class Nemesis {
   }
 
   #losePower(node: SimulatedNode): boolean {
-    const ran = node.run !== null
+    const wasRunning = node.run !== null
     node.losePower()
-    if (ran) this.#startLater(node)
-    return ran
+    if (wasRunning) this.#startLater(node)
+    return wasRunning
   }
 
   #restart(node: SimulatedNode): boolean {
@@ -226,7 +226,7 @@ export class Nemesis {
     const { hostNames } = cluster
     const other = randomElement(
       random,
-      hostNames.filter((party) => party !== node.name),
+      hostNames.filter((host) => host !== node.name),
     )
     switch (name) {
       case 'partition':
@@ -234,9 +234,8 @@ export class Nemesis {
         this.#afterFaultDuration(() => network.heal())
         return true
       case 'cut':
-        network.blockOneWay(
-          ...((random.below(2) === 0 ? [node.name, other] : [other, node.name]) as [string, string]),
-        )
+        if (random.below(2) === 0) network.blockOneWay(node.name, other)
+        else network.blockOneWay(other, node.name)
         this.#afterFaultDuration(() => network.heal())
         return true
       case 'break':
@@ -267,20 +266,19 @@ export class Nemesis {
     return true
   }
 
-  #randomPartitionGroups(name: string, parties: readonly string[]): readonly (readonly string[])[] {
+  #randomPartitionGroups(name: string, hostNames: readonly string[]): readonly (readonly string[])[] {
     const { random } = this.#options
-    if (random.below(2) === 0) return [[name], parties.filter((party) => party !== name)]
-    const order = shuffled(random, parties)
+    if (random.below(2) === 0) return [[name], hostNames.filter((host) => host !== name)]
+    const order = shuffled(random, hostNames)
     const at = randomIntBetween(random, 1, order.length - 1)
     return [order.slice(0, at), order.slice(at)]
   }
 
-  #injectDiskFault({ disk, id }: SimulatedNode, faults: Partial<DiskFaults>): boolean {
+  #injectDiskFault({ disk }: SimulatedNode, faults: Partial<DiskFaults>): boolean {
     disk.faults = { ...disk.faults, ...faults }
     this.#afterFaultDuration(() => {
       const healthy = Object.keys(faults).map((name) => [name, HEALTHY_DISK[name as keyof DiskFaults]])
-      const { disk: now } = this.#options.cluster.node(id)
-      now.faults = { ...now.faults, ...(Object.fromEntries(healthy) as Partial<DiskFaults>) }
+      disk.faults = { ...disk.faults, ...(Object.fromEntries(healthy) as Partial<DiskFaults>) }
     })
     return true
   }
@@ -298,7 +296,7 @@ export class Nemesis {
   #wipeDisk(node: SimulatedNode): boolean {
     if (!this.#options.mayWipe?.(node.id)) return false
     this.#wipedNodeId = node.id
-    if (node.run !== null) node.kill()
+    node.kill()
     node.wipeDisk()
     this.#options.onWiped?.(node.id)
     this.#startLater(node)
@@ -323,16 +321,16 @@ export class Nemesis {
   #restoreNetworkSpeed(node: SimulatedNode): void {
     const { network, config, cluster } = this.#options
     const { latency, bytesPerMs } = config
-    for (const party of cluster.hostNames) {
-      if (party === node.name) continue
-      network.setLink(node.name, party, { latency, bytesPerMs })
-      network.setLink(party, node.name, { latency, bytesPerMs })
+    for (const host of cluster.hostNames) {
+      if (host === node.name) continue
+      network.setLink(node.name, host, { latency, bytesPerMs })
+      network.setLink(host, node.name, { latency, bytesPerMs })
     }
   }
 }
 
-export function faultDurationMs(random: Random, plan: FaultInjectionConfig): number {
-  return random.below(5) === 0 ? 0 : plan.faultLastsMs * randomExponential(random)
+export function faultDurationMs(random: Random, config: FaultInjectionConfig): number {
+  return random.below(5) === 0 ? 0 : config.faultLastsMs * randomExponential(random)
 }
 
 /** Cuts every link. Returns the virtual milliseconds until the caller must heal them. */

@@ -85,10 +85,10 @@ export class SimulatedCluster {
   }
 
   runningNodes(): readonly RunningNodeView[] {
-    const observed: RunningNodeView[] = []
+    const views: RunningNodeView[] = []
     for (const { id, run, disk } of this.nodes) {
       if (run === null || run.server === null) continue
-      observed.push({
+      views.push({
         id,
         run: run.number,
         server: run.server,
@@ -97,7 +97,7 @@ export class SimulatedCluster {
         dataDir: DATA_DIR,
       })
     }
-    return observed
+    return views
   }
 
   /** The nodes that may have changed since the last call, so that invariant checks can skip the others. null means all. */
@@ -124,9 +124,9 @@ export class SimulatedCluster {
       random: streams.stream(`client-${number}`),
       transport: () => network.endpoint({ name, clock }),
     })
-    const made = { name, client, clock, timerCountingClock }
-    this.clients.push(made)
-    return made
+    const simulatedClient = { name, client, clock, timerCountingClock }
+    this.clients.push(simulatedClient)
+    return simulatedClient
   }
 
   #onProcessCallback(id: NodeId | null): void {
@@ -136,7 +136,7 @@ export class SimulatedCluster {
 
   #nodeConfig(id: NodeId): ConfigSource {
     const { voters, settings, racks = null } = this.#options
-    const listed = Array.from({ length: voters }, (_, i) => `${i + 1}@${nodeName(i + 1)}:${PORT}`)
+    const voterAddresses = Array.from({ length: voters }, (_, i) => `${i + 1}@${nodeName(i + 1)}:${PORT}`)
     return {
       ...settings,
       'node.id': id,
@@ -144,7 +144,7 @@ export class SimulatedCluster {
       'log.dir': DATA_DIR,
       'listener.host': nodeName(id),
       'listener.port': PORT,
-      'controller.quorum.voters': listed.join(','),
+      'controller.quorum.voters': voterAddresses.join(','),
       ...(racks === null ? {} : { 'broker.rack': `rack-${1 + ((id - 1) % racks)}` }),
     }
   }

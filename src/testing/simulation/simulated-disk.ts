@@ -8,7 +8,7 @@ import {
   posixError,
   randomPowerLoss,
 } from '../../storage/files/memory-file-system.ts'
-import { randomExponential } from '../process/random-choices.ts'
+import { randomChance, randomExponential } from '../process/random-choices.ts'
 
 export interface DiskFaults {
   /** Multiplies all delays; 1 is healthy. */
@@ -57,13 +57,14 @@ const ZERO_LATENCY_IO_PERCENT = 40
 export class SimulatedDisk {
   faults: DiskFaults = HEALTHY_DISK
   readonly #options: SimulatedDiskOptions
+  readonly #fileSystemOptions = { onOperation: (operation: FileOperation) => this.#onOperation(operation) }
   #fileSystem: MemoryFileSystem
   /** The clock of the node process that uses this disk; null before the first start. */
   #clock: Clock | null = null
 
   constructor(options: SimulatedDiskOptions) {
     this.#options = options
-    this.#fileSystem = this.#createEmptyFileSystem()
+    this.#fileSystem = new MemoryFileSystem(this.#fileSystemOptions)
   }
 
   get fileSystem(): MemoryFileSystem {
@@ -77,25 +78,20 @@ export class SimulatedDisk {
 
   /** Abandons the file operations of a killed process. Written data is kept. */
   afterKill(): void {
-    this.#fileSystem = this.#fileSystem.afterKill({
-      onOperation: (operation) => this.#onOperation(operation),
-    })
+    this.#fileSystem = this.#fileSystem.afterKill(this.#fileSystemOptions)
   }
 
   /** Each unsynced sector is randomly lost or kept. */
   afterPowerLoss(): void {
-    this.#fileSystem = this.#fileSystem.afterPowerLoss(randomPowerLoss(this.#options.random), {
-      onOperation: (operation) => this.#onOperation(operation),
-    })
+    this.#fileSystem = this.#fileSystem.afterPowerLoss(
+      randomPowerLoss(this.#options.random),
+      this.#fileSystemOptions,
+    )
   }
 
   replaceWithEmptyDisk(): void {
     this.#fileSystem.halt()
-    this.#fileSystem = this.#createEmptyFileSystem()
-  }
-
-  #createEmptyFileSystem(): MemoryFileSystem {
-    return new MemoryFileSystem({ onOperation: (operation) => this.#onOperation(operation) })
+    this.#fileSystem = new MemoryFileSystem(this.#fileSystemOptions)
   }
 
   #onOperation({ kind, path, sequence }: FileOperation): InjectedFault | Promise<InjectedFault> {
@@ -105,7 +101,7 @@ export class SimulatedDisk {
     const delayMs = this.#randomDelayMs(kind)
     const clock = this.#clock
     if (clock === null) return fault
-    if (delayMs === 0 && random.below(100) < ZERO_LATENCY_IO_PERCENT) return fault
+    if (delayMs === 0 && randomChance(random, ZERO_LATENCY_IO_PERCENT)) return fault
     return new Promise((resolve) => clock.setTimer(delayMs, () => resolve(fault)))
   }
 
@@ -133,7 +129,7 @@ export class SimulatedDisk {
   #randomDelayMs(kind: FileOperation['kind']): number {
     const { random, speed } = this.#options
     const isSync = kind === 'sync' || kind === 'syncDirectory'
-    if (!isSync && random.below(100) < ZERO_LATENCY_IO_PERCENT) return 0
+    if (!isSync && randomChance(random, ZERO_LATENCY_IO_PERCENT)) return 0
     const meanMs = (isSync ? speed.syncMs : speed.otherMs) * this.faults.latencyMultiplier
     return meanMs * randomExponential(random)
   }

@@ -50,7 +50,7 @@ export class SimulationEnvironment {
   readonly #lastDiskFaultMs = new Map<NodeId, number>()
 
   constructor({
-    streams: randomStreams,
+    streams,
     config,
     faultHooks,
     onLine,
@@ -61,13 +61,13 @@ export class SimulationEnvironment {
     const onTrace = (text: string): void => this.log(text)
     const cpu = createNodeCpu()
     const kernel = new SimulationKernel({
-      random: randomStreams.stream('order'),
+      random: streams.stream('order'),
       runInOneLoopTurn: createMacrotaskRunner(),
       onTurn,
       onStray,
     })
     const network = new SimulatedNetwork({
-      random: randomStreams.stream('network'),
+      random: streams.stream('network'),
       onEvent: (event) => this.trace.add(event),
       crc32c: (bytes) => cpu.crc32c(bytes),
       link: { latency: config.latency, bytesPerMs: config.bytesPerMs },
@@ -75,14 +75,14 @@ export class SimulationEnvironment {
     })
     const shared = { kernel, network, onTrace }
     this.config = config
-    this.randomStreams = randomStreams
+    this.randomStreams = streams
     this.kernel = kernel
     this.network = network
     this.trace = new Trace({ digest: createNodeDigest(), nowMs: () => kernel.nowMs, onLine })
     this.cluster = new SimulatedCluster({
       ...clusterOptions,
       ...shared,
-      streams: randomStreams,
+      streams,
       nodes: config.nodes,
       voters: config.voters,
       racks: config.racks ?? null,
@@ -97,17 +97,15 @@ export class SimulationEnvironment {
       ...shared,
       config,
       cluster: this.cluster,
-      random: randomStreams.stream('nemesis'),
+      random: streams.stream('nemesis'),
     })
   }
 
   log(text: string): void {
     const line = this.trace.add(text)
-    if (
-      !DISK_TRACE_LINE_PATTERN.test(text) &&
-      this.recentNonIoTraceLines.push(line) > NON_IO_TRACE_LINES_KEPT
-    )
-      this.recentNonIoTraceLines.shift()
+    if (DISK_TRACE_LINE_PATTERN.test(text)) return
+    this.recentNonIoTraceLines.push(line)
+    if (this.recentNonIoTraceLines.length > NON_IO_TRACE_LINES_KEPT) this.recentNonIoTraceLines.shift()
   }
 
   hasRecentDiskFault(node: NodeId): boolean {

@@ -87,8 +87,8 @@ export class SimulationKernel {
     assert(!this.#isRunning, 'the kernel runs already')
     this.#isRunning = true
     return new Promise((resolve, reject) => {
-      const run = new EventLoopDriver({
-        options,
+      const driver = new EventLoopDriver({
+        afterEvent: options.afterEvent,
         runNextEvent: () => this.#runNextEvent(options),
         runInOneLoopTurn: this.#options.runInOneLoopTurn,
         onLoopTurnBoundary: (isBeginning) => this.#setInEventLoopTurn(isBeginning),
@@ -98,7 +98,7 @@ export class SimulationKernel {
           else reject(end.error.thrown)
         },
       })
-      run.start()
+      driver.start()
     })
   }
 
@@ -131,7 +131,7 @@ export class SimulationKernel {
 }
 
 interface EventLoopDriverOptions {
-  readonly options: RunOptions
+  readonly afterEvent: RunOptions['afterEvent']
   readonly runNextEvent: () => StopReason | null
   readonly runInOneLoopTurn: SequentialMacrotaskRunner
   readonly onLoopTurnBoundary: (isBeginning: boolean) => void
@@ -169,13 +169,10 @@ class EventLoopDriver {
   }
 
   #checkAndRunNextEvent(): void {
+    if (!this.#isFirstEventOfTurn) this.#checkStopCondition()
     if (this.#hasStopped) return
     try {
       if (this.#isFirstEventOfTurn) this.#options.onLoopTurnBoundary(true)
-      else if (this.#options.options.afterEvent?.() === true) {
-        this.#stopReason = 'condition'
-        return
-      }
       this.#isFirstEventOfTurn = false
       this.#stopReason = this.#options.runNextEvent()
     } catch (thrown) {
@@ -186,7 +183,7 @@ class EventLoopDriver {
   #checkStopCondition(): void {
     if (this.#hasStopped) return
     try {
-      if (this.#options.options.afterEvent?.() === true) this.#stopReason = 'condition'
+      if (this.#options.afterEvent?.() === true) this.#stopReason = 'condition'
     } catch (thrown) {
       this.#error = { thrown }
     }
