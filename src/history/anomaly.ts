@@ -1,4 +1,4 @@
-// The anomalies ("findings") that the history checker reports, and their evidence.
+// The anomalies ("findings") that the history checker reports.
 import type { HistoryValue, SeenRecord, TopicPartitionKey } from './history.ts'
 
 export const CHECK_ID_BY_NAME = {
@@ -60,7 +60,7 @@ export interface CycleEdge {
   readonly value?: HistoryValue
 }
 
-/** The evidence that each kind of anomaly carries. `event` fields are indexes into the history. */
+/** `event` fields are indexes into the history. */
 export interface EvidenceByCheck {
   'inconsistent-offsets': {
     readonly offset: number
@@ -114,7 +114,7 @@ type EvidenceFor<Name extends CheckName> = Name extends keyof EvidenceByCheck
   ? EvidenceByCheck[Name]
   : { readonly edges: readonly CycleEdge[] }
 
-/** The maximum items per list in an anomaly report. Further items are only counted. */
+/** Further items of a list in an anomaly report are only counted. */
 export const EVIDENCE_ITEMS_MAX = 20
 
 /** An anomaly as a check reports it. `AnomalyCollector` decides whether it is an error. */

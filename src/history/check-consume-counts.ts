@@ -6,7 +6,7 @@ import { eventIndex, type HistoryIndex, type ObservedLog } from './history-index
 interface ConsumedValue {
   readonly offset: number
   count: number
-  /** The indexes of the first history events that consumed this value, up to `EVIDENCE_ITEMS_MAX`. */
+  /** Indexes into the history; the first `EVIDENCE_ITEMS_MAX` only. */
   readonly events: number[]
 }
 

@@ -17,7 +17,6 @@ export interface ObservedLog {
   readonly key: TopicPartitionKey
   /** The operation that sent each value, with any outcome. */
   readonly writers: Map<HistoryValue, IndexedOperation>
-  /** The values that successful polls returned. */
   readonly successfullyReadValues: Set<HistoryValue>
   readonly order: VersionOrder
 }
@@ -54,7 +53,7 @@ export interface HistoryIndex {
   /** In completion order. */
   readonly completedOperations: readonly IndexedOperation[]
   readonly logsByPartition: ReadonlyMap<TopicPartitionKey, ObservedLog>
-  /** The event that starts the final reads, after all faults are healed; null if there is none. */
+  /** The final reads begin after all faults are healed; null if the history has none. */
   readonly finalReadsStartEvent: HistoryEvent | null
 }
 
@@ -132,7 +131,7 @@ class IndexBuilder {
     return indexed
   }
 
-  /** Determines which operations took effect, and reconstructs each partition's log from them. */
+  /** Also determines which operations took effect. */
   reconstructLogs(operations: readonly IndexedOperation[]): void {
     for (const operation of operations) {
       if (operation.type === 'info') {

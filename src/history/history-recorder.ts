@@ -2,7 +2,7 @@ import { assert } from '../base/assert.ts'
 import { EventOrderValidator } from './event-order-validator.ts'
 import type { HistoryEvent, HistoryEventType, HistoryOperation } from './history.ts'
 
-/** The event that begins an operation. Pass it to `complete`. */
+/** Pass it to `complete`. */
 export type Invocation = HistoryEvent & { readonly type: 'invoke' }
 
 export interface HistoryRecorderOptions {

@@ -7,7 +7,6 @@ export type TopicPartitionKey = string
 /** The value of a record. It must be unique within its partition. */
 export type HistoryValue = string | number
 
-/** A record that was read: its offset and its value. */
 export type SeenRecord = readonly [offset: number, value: HistoryValue]
 
 /** A send. The offset is absent if unknown. A known offset counts even if the operation did not complete as `ok`. */

@@ -5,7 +5,6 @@ import type { CompressedSparseRowGraph } from './strong-components.ts'
 
 export const EDGE_KIND_BITS = { ww: 1, wr: 2, process: 4, realtime: 8 } as const
 
-/** The record that proves a write-write or write-read dependency. */
 interface DependencyEvidence {
   readonly key: TopicPartitionKey
   readonly value: HistoryValue

@@ -5,7 +5,6 @@ import type { HistoryIndex, ObservedLog } from './history-index.ts'
 /** Returns the key of the record with this value; null for records without a key, which compaction keeps. */
 export type RecordKeyOf = (value: HistoryValue) => string | null
 
-/** Each partition's final log start offset. */
 export type LogStartOffsets = ReadonlyMap<TopicPartitionKey, number>
 
 export class SupersededRecords {
@@ -33,7 +32,6 @@ export class SupersededRecords {
     }
   }
 
-  /** Whether compaction may have removed all copies of this value. */
   mayBeCompactedAway(log: ObservedLog, value: HistoryValue): boolean {
     const rank = log.order.lastRankOf(value)
     return rank !== undefined && this.#isSupersededAt(log, value, rank)

@@ -42,7 +42,7 @@ export interface PeerIdentity {
  */
 export type HandshakeStage = 'new' | 'greeted' | 'client' | 'peer'
 
-/** A message to send. The payload is not copied, so the caller must not modify it afterwards. */
+/** The payload is not copied, so the caller must not modify it afterwards. */
 export interface OutgoingMessage<T> {
   readonly body: T
   readonly payload?: readonly Uint8Array[]
@@ -87,7 +87,7 @@ export class Connection {
   readonly dialedUrl: string | null
   /** Set on the accepting side of a connection with TLS. */
   readonly tls: TlsInfo | null
-  /** Pings and byte counters for detecting a dead connection; null for in-process channels. */
+  /** Detects a dead connection; null for in-process channels. */
   readonly liveness: LivenessSignals | null
   /** null for in-process channels. */
   readonly transferMonitor: TransferMonitor | null
@@ -187,21 +187,19 @@ export class Connection {
     return this.#controlMessages.progressReportCount
   }
 
-  /** Number of responses received, including late ones. */
+  /** Includes late responses. */
   get responseCount(): number {
     return this.#responseCount
   }
 
-  /** Number of responses ignored because their request had already failed or never existed. */
+  /** Responses ignored because their request had already failed or never existed. */
   get lateResponseCount(): number {
     return this.#lateResponseCount
   }
 
   /**
-   * Sends a request and waits for its response.
-   * @throws VltavaError the remote error; REQUEST_TIMED_OUT and CONNECTION_LOST (outcome unknown); CONNECTION_FAILED on a closed
-   * connection and SERVER_BUSY at REQUESTS_IN_FLIGHT_MAX (not sent); MESSAGE_TOO_LARGE; UNSUPPORTED_VERSION for an unsupported
-   * API
+   * Rejects with the remote error; REQUEST_TIMED_OUT or CONNECTION_LOST (outcome unknown); CONNECTION_FAILED if closed or
+   * SERVER_BUSY at REQUESTS_IN_FLIGHT_MAX (not sent); MESSAGE_TOO_LARGE; or UNSUPPORTED_VERSION.
    */
   request<A extends AnyApi>(
     api: A,
@@ -229,9 +227,8 @@ export class Connection {
   }
 
   /**
-   * Sends a one-way message, or a request that needs no response (produce with acks 0).
-   * @returns false on a closed connection; true means queued, not delivered
-   * @throws VltavaError MESSAGE_TOO_LARGE, UNSUPPORTED_VERSION
+   * Sends without awaiting a response (also produce with acks 0). Returns false on a closed connection; true means queued, not
+   * delivered. May throw MESSAGE_TOO_LARGE or UNSUPPORTED_VERSION.
    */
   notify<A extends AnyApi>(api: A, body: RequestOf<A>, payload?: readonly Uint8Array[]): boolean {
     const isSent = this.#sendCall({ kind: FRAME_KIND.oneWay, api, correlationId: 0, body, payload })
@@ -239,14 +236,14 @@ export class Connection {
     return isSent
   }
 
-  /** Closes the connection. Requests in flight fail now with CONNECTION_LOST; `closed` resolves later. */
+  /** Requests in flight fail now with CONNECTION_LOST; `closed` resolves later. */
   close(code: SentCloseCodeName = 'NORMAL', detail: string = CLOSE_CODES[code].meaning): void {
     if (!this.#isOpen) return
     this.#markClosed({ code: CLOSE_CODES[code].code, reason: detail })
     this.#channel.close(CLOSE_CODES[code].code, detail)
   }
 
-  /** Closes the connection without a close frame. */
+  /** Sends no close frame. */
   abort(code: CloseCodeName = 'ABNORMAL', detail: string = CLOSE_CODES[code].meaning): void {
     if (!this.#isOpen) return
     const reason = { code: CLOSE_CODES[code].code, reason: detail }

@@ -1,4 +1,4 @@
-// Handles a connection's control messages: pings, progress reports (bytes received so far), and the chunking of large messages.
+// Control messages: pings, progress reports (bytes received so far), and the chunking of large messages.
 import type { Clock } from '../base/clock.ts'
 import { VltavaError } from '../model/errors.ts'
 import { KEEPALIVE_INTERVAL_MS } from '../model/limits.ts'
@@ -80,7 +80,6 @@ export class ControlMessageHandler implements LivenessSignals {
     this.monitor.ping()
   }
 
-  /** Sends a message, in chunks if it is large and the remote end has requested chunks. */
   send(parts: readonly Uint8Array[]): void {
     const { channel } = this.#options
     let messageBytes = 0

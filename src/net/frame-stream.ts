@@ -22,7 +22,7 @@ export interface FrameStream {
   /** Whether the client reads more slowly than the broker sends. */
   readonly isCongested: boolean
   readonly requestBytes: RequestMemoryTracker
-  /** Tracks when written bytes leave the process; absent if the stream does not buffer them. */
+  /** Absent if the stream does not buffer outgoing bytes. */
   readonly sendQueue?: SendQueue
   readonly unfinishedBytes?: number
   /** Starts delivering frames, including any that arrived earlier. */

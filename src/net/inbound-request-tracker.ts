@@ -4,7 +4,7 @@ import { CLOSE_CODES } from './close-codes.ts'
 import type { ResponseOutput, SendQueue } from './pending-response.ts'
 import type { Channel } from './transport.ts'
 
-/** Limits the incoming requests in progress on one connection, and accounts for the memory of their payloads. */
+/** Limits one connection's incoming requests in progress, and accounts for their payload memory. */
 export class InboundRequestTracker implements ResponseOutput {
   readonly #channel: Channel
   #inFlightCount = 0

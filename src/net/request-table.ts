@@ -28,7 +28,7 @@ interface RequestEntry {
   request: PendingRequest | null
   deadlineMs: number
   readonly hardDeadlineMs: number
-  /** Total bytes sent on the connection, up to and including this request. */
+  /** Up to and including this request. */
   readonly sentBytesAtEnd: number
   /** null until the request is overdue. It then fails once the remote end acknowledges any later byte. */
   sentBytesWhenOverdue: number | null

@@ -64,12 +64,12 @@ export class Router implements Dispatcher {
     this.#log = log
   }
 
-  /** Number of calls that their connection was not allowed to make (SEC-30, SEC-31). */
+  /** Calls that their connection was not allowed to make (SEC-30, SEC-31). */
   get rejectedCalls(): number {
     return this.#rejectedCalls
   }
 
-  /** Number of one-way messages that failed, had no handler or exceeded the in-flight limit. Their senders are not notified. */
+  /** One-way messages that failed, had no handler or exceeded the in-flight limit. Their senders are not notified. */
   get droppedCalls(): number {
     return this.#droppedCalls
   }
@@ -90,7 +90,7 @@ export class Router implements Dispatcher {
     this.#quotas = quotas
   }
 
-  /** Handles a request or one-way message. A synchronous handler's response is sent before this returns. */
+  /** A synchronous handler's response is sent before this returns. */
   dispatch(connection: Connection, frame: Frame): void {
     // Authorize before looking up the handler, so that unauthenticated callers cannot probe which APIs this node serves.
     const api = API_BY_KEY.get(frame.apiKey)

@@ -26,10 +26,7 @@ export function parseServerAddress(text: string): string | null {
   return parseHostname(url) === null ? null : url
 }
 
-/**
- * Formats a listener host for use in a URL, with brackets around an IPv6 address.
- * @returns null if a URL cannot contain it, such as an address with a zone id (`fe80::1%eth0`)
- */
+/** Puts brackets around an IPv6 address. Returns null if a URL cannot contain the host, as with a zone id (`fe80::1%eth0`). */
 export function hostInUrl(host: string): string | null {
   const bare = withoutBrackets(host)
   const formatted = bare.includes(':') ? `[${bare}]` : bare

@@ -11,7 +11,7 @@ import type { LivenessSignals } from './transport.ts'
 
 /** Also the interval between attempts to replace a silent connection. */
 const LIVENESS_CHECK_INTERVAL_MS = 500
-/** The initial time to wait for a pong before trying a new connection. */
+/** The initial wait for a pong before a new connection is tried. */
 const PING_TIMEOUT_MIN_MS = 500
 /**
  * The factor by which a replacement connection's ping timeout grows until it is idle. On a slow network a ping queues behind a

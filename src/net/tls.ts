@@ -30,7 +30,7 @@ export interface ListenerTls {
   readonly allowsPlain: boolean
 }
 
-/** The HTTP response header in which a node explains a TLS misconfiguration to the client. */
+/** In this response header a node explains a TLS misconfiguration to the client. */
 export const TLS_PROBLEM_HEADER = 'vltava-tls-problem'
 
 /** The TLS_FAILED cause of a connection error, which retrying cannot fix; null for all other errors. */

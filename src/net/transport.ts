@@ -1,4 +1,4 @@
-// The transport interface: message channels between processes. test/contracts/transport-contract.ts checks every implementation.
+// Message channels between processes. test/contracts/transport-contract.ts checks every implementation.
 import type { SendQueue } from './pending-response.ts'
 import type { ListenerTls, TlsCredentials, TlsInfo } from './tls.ts'
 
@@ -21,8 +21,7 @@ export interface ChannelHandlers {
   /** Called when `bufferedBytes` falls to 0 from above DRAIN_THRESHOLD_BYTES, and possibly also from smaller amounts. */
   onDrain?(): void
   /**
-   * Called on the accepting side after each socket read, once the messages that it completed have been delivered.
-   * @param partialBytes the bytes received of an incomplete message, or 0
+   * Called on the accepting side after each socket read and its messages, with the received bytes of an incomplete message, or 0.
    */
   onRead?(partialBytes: number): void
   /** Called several times a second while reading is paused. */
@@ -40,7 +39,7 @@ export interface LivenessSignals {
   readonly pongs: number
   /** True while `receivedBytes` excludes incomplete messages, so that silence does not imply a dead connection. */
   readonly hidesProgress?: boolean
-  /** Sends a ping. Both ping and pong queue behind earlier messages. */
+  /** Both ping and pong queue behind earlier messages. */
   ping(): void
 }
 
@@ -68,7 +67,7 @@ export interface Channel {
   readonly liveness?: LivenessSignals
   /** Absent if the channel cannot tell when sent bytes have left the process. */
   readonly sendQueue?: SendQueue
-  /** Accounts for the memory of requests in progress; absent if that is not limited. */
+  /** Absent if request memory is not limited. */
   readonly requestBytes?: RequestMemoryTracker | undefined
   /**
    * Tells the listener whether an accepted channel is a client or a peer. Only clients are paused while request memory is full,

@@ -19,7 +19,6 @@ export function parseOrigin(text: string): string | null {
   return url.origin === OPAQUE_ORIGIN ? `${url.protocol}//${url.host}` : url.origin
 }
 
-/** The web origins of a broker's console, derived from its advertised URL. */
 export function consoleOriginsOf(brokerUrl: string): readonly string[] {
   if (!URL.canParse(brokerUrl)) return []
   const { protocol, hostname, port } = new URL(brokerUrl)

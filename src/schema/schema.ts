@@ -65,7 +65,7 @@ export function boolean(): Schema<boolean> {
   }
 }
 
-/** A string with a maximum length in UTF-16 code units and an optional pattern. */
+/** `charactersMax` counts UTF-16 code units. */
 export function text<T extends string = string>(
   charactersMax: number,
   pattern?: { readonly regex: RegExp; readonly meaning: string },
@@ -101,7 +101,7 @@ export function decimal(): Schema<number> {
   }
 }
 
-/** Bytes with a length from min to max. The decoded value is a view on the received message. */
+/** The decoded value is a view on the received message. */
 export function bytes(lengthMin: number, lengthMax: number): Schema<Bytes> {
   return {
     encode: inThisRealm,

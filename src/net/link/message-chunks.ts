@@ -8,7 +8,7 @@ const CHUNKS_MAX = 32
 
 export const CHUNKED_FROM_BYTES = 2 * CHUNK_MIN_BYTES
 
-/** Splits a message without copying it. Each chunk is a list of byte views. */
+/** Copies nothing: each chunk is a list of views. */
 export function splitIntoChunks(
   parts: readonly Uint8Array[],
   messageBytes: number,

@@ -118,7 +118,7 @@ export class TransferMonitor {
     if (this.#uploadWaiters.size > 0) this.wakeUploaders()
   }
 
-  /** Sends a ping. Its pong arrives after all data that either end has sent so far. */
+  /** The pong arrives after all data that either end has sent so far. */
   ping(): void {
     const id = this.#options.sendPing()
     if (id !== null) this.#sentBytesByPingId.set(id, this.#sentBytes)
@@ -140,10 +140,7 @@ export class TransferMonitor {
     return true
   }
 
-  /**
-   * Measures download progress; call regularly while requests are in flight.
-   * @returns a lower bound of when response bytes last arrived
-   */
+  /** Call regularly while requests are in flight. Returns a lower bound of when response bytes last arrived. */
   pollDownloadProgress(nowMs: number): number {
     const receivedBytes = this.#options.receivedBytes()
     const requestedBytes = receivedBytes - this.#unrequestedBytes

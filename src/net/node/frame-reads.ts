@@ -6,7 +6,7 @@ import { MESSAGE_MAX_BYTES } from '../../model/limits.ts'
 import type { HostPort } from '../server-address.ts'
 import { FrameHeaderParser } from './frame-header-parser.ts'
 
-/** The size of the read buffer used between frames; small, because its contents are copied. */
+/** The read buffer used between frames is small, because its contents are copied. */
 const SCRATCH_BYTES = 16 * 1024
 
 /** Chooses the buffer for each read and forwards all bytes in order. It never overwrites bytes that it has forwarded. */
@@ -22,7 +22,6 @@ export class FrameReadBuffers {
     return this.#target
   }
 
-  /** Called after the HTTP upgrade: the next read starts with a WebSocket frame. */
   beginFrames(): void {
     this.#headerParser = new FrameHeaderParser()
   }

@@ -4,7 +4,7 @@ const SIZE_BYTES = 4
 
 type Receiver = Pick<FrameHandlers, 'onFrame' | 'onBadSize'>
 
-/** Splits socket reads into size-prefixed frames. A frame within one read is a view of it; a longer one is copied once. */
+/** A frame within one socket read is a view of it; a longer one is copied once. */
 export class FrameSplitter {
   maxBytes: number
   #partialFrameStart: Buffer | null = null
@@ -17,7 +17,7 @@ export class FrameSplitter {
     this.maxBytes = maxBytes
   }
 
-  /** The full size of the partly received frame; 0 between frames. */
+  /** 0 between frames. */
   get unfinishedBytes(): number {
     if (this.#partialFrameStart === null) return this.#frame?.length ?? 0
     return this.#partialFrameStart.length < SIZE_BYTES ? SIZE_BYTES : this.#partialFrameStart.readInt32BE(0)

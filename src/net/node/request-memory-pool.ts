@@ -19,7 +19,7 @@ export interface PausableSocket {
   resume(): void
   /** Needed because a paused socket cannot read pings and respond to them. */
   sendKeepalive(): void
-  /** Aborts the connection because its upload is too slow. */
+  /** Called if the upload is too slow. */
   abort(): void
 }
 
@@ -45,7 +45,6 @@ export class RequestMemoryPool {
     this.#maxBytes = maxBytes
   }
 
-  /** Bytes of messages that are being received or served. */
   get bytes(): number {
     return this.#bytes
   }

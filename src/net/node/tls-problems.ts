@@ -3,7 +3,6 @@ const UNKNOWN_CA = /^(UNABLE_TO_(GET_ISSUER_CERT|VERIFY_LEAF)|SELF_SIGNED_CERT_I
 export const NO_CLIENT_CERTIFICATE =
   'the node requires a client certificate; give one with its key (tls.cert, --tls-cert, or the key store of a Kafka client).'
 
-/** Whether trusting another CA could make the certificate valid. */
 export function isUntrustedCertificate(code: string): boolean {
   return UNKNOWN_CA.test(code) || code === 'DEPTH_ZERO_SELF_SIGNED_CERT'
 }

@@ -30,7 +30,7 @@ export class WsFrameWriter {
     this.#hasZeroMask = hasZeroMask
   }
 
-  /** Writes one message. The socket must be open, with no partly written frame. */
+  /** The socket must be open, with no partly written frame. */
   write(parts: readonly Uint8Array[]): void {
     let length = 0
     for (const part of parts) length += part.length

@@ -22,7 +22,7 @@ export class Relays {
   readonly #channels = new Map<Connection, Map<number, RelayChannel>>()
   #nextRelayId = 0
 
-  /** Registers the relay API handlers, which only authenticated peers may call. */
+  /** Only authenticated peers may call the relay APIs. */
   constructor(options: RelaysOptions) {
     this.#options = options
     const { router } = options

@@ -6,9 +6,9 @@ import { isatty } from 'node:tty'
 
 /** A few thousand log lines, enough to show how a problem began. */
 const PENDING_MAX_BYTES = 1024 * 1024
-/** Retry delay for a slow reader, which drains a 64 KiB pipe quickly. */
+/** For a slow reader, which drains a 64 KiB pipe quickly. */
 const WOULD_BLOCK_RETRY_MS = 50
-/** Retry delay for a full disk or a closed terminal. */
+/** For a full disk or a closed terminal. */
 const WRITE_ERROR_RETRY_MS = 1_000
 const EXIT_FLUSH_MS = 500
 const EXIT_POLL_MS = 5

@@ -5,7 +5,6 @@ import type { Timer } from '../../base/clock.ts'
 
 /** The most that a small heap may grow between full GCs. More gains nothing: V8 also starts one after 64 MiB of new buffers. */
 const HEADROOM_MAX_BYTES = 128 * 1024 * 1024
-/** The growth granted to a small heap between full GCs is at most 1/16 of the memory limit. */
 const MEMORY_TO_HEADROOM_RATIO = 16
 /** V8's --heap-growing-percent is relative to the heap size, so it is recomputed at this interval. */
 const UPDATE_INTERVAL_MS = 1_000

@@ -11,7 +11,7 @@ interface NodeProcessOptions {
   readonly procDirectory?: string
 }
 
-/** Placeholder for a boot id or process start time that the OS does not provide. */
+/** Used if the OS provides no boot id or process start time. */
 const UNKNOWN_IDENTITY_FIELD = ''
 
 /** Indexes into the fields of /proc/<pid>/stat after the command name. The state is field 3 in proc_pid_stat(5). */

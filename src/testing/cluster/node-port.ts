@@ -60,7 +60,6 @@ export class NodePort implements ListenerFactory {
   }
 }
 
-/** Retries while the port is busy. */
 export async function listenWithRetry(clock: Clock, listen: () => Promise<Listener>): Promise<Listener> {
   const deadlineMs = clock.monotonicMs() + REOPEN_TIMEOUT_MS
   for (;;) {

@@ -36,7 +36,7 @@ export class PartitionableNetwork {
     this.#nodeByAddress.set(hostPort(url), hostName)
   }
 
-  /** Creates the network interface for one node process or one client. */
+  /** Each node process and each client gets its own endpoint. */
   endpoint(hostName: string): KillableEndpoint {
     const { clock, endpoint } = this.#options
     return new KillableEndpoint({

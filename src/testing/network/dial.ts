@@ -151,7 +151,7 @@ export class ConnectAttempt {
     this.#options.reject(new VltavaError('CONNECTION_FAILED', `${this.#options.url}: ${problem}`))
   }
 
-  /** Ends the connection attempt. An upgrade request already in flight still reaches the listener. */
+  /** An upgrade request already in flight still reaches the listener. */
   #finishAttempt(): void {
     this.#state = 'finished'
     this.#timeoutTimer.cancel()

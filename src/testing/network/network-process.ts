@@ -15,7 +15,7 @@ export interface NetworkProcess {
   isAlive: boolean
 }
 
-/** Sets a timer on a simulated process's clock. The callback is skipped if the process has terminated by then. */
+/** The callback is skipped if the process has terminated by then. */
 export function setProcessTimer(process: NetworkProcess, delayMs: number, callback: () => void): Timer {
   return process.clock.setTimer(delayMs, () => {
     if (process.isAlive) callback()

@@ -49,7 +49,7 @@ export class Pipe {
   /** When the queued bytes are fully transmitted. All times here are on the receiver's clock. */
   #transmitEndMs = NEVER_MS
   #wasLinkBlocked: boolean
-  /** When the network link was last blocked; meaningless if it never was. */
+  /** Meaningless if the link was never blocked. */
   #blockedAtMs: number
   /** When TCP retransmits the packets that a network partition dropped. */
   #retransmitAtMs = NEVER_MS
@@ -129,7 +129,7 @@ export class Pipe {
     this.#dropPacketsFrom(0)
   }
 
-  /** The source has closed its socket: some packets in flight still arrive, then a reset. */
+  /** Some packets in flight still arrive, then a reset. */
   onSourceClosed(): void {
     this.onSourceLostPower()
     this.#enqueueReset({ isLocal: false, delayMs: this.#link.randomLatencyMs(this.#context.random) })
@@ -140,7 +140,7 @@ export class Pipe {
     this.onSourceClosed()
   }
 
-  /** The source machine has lost power: some packets in flight still arrive, and no reset follows. */
+  /** Some packets in flight still arrive, and no reset follows. */
   onSourceLostPower(): void {
     this.#sendWindow.cancelRetransmitTimeout()
     this.#dropPacketsFrom(this.#context.random.below(this.#queue.length + 1))
@@ -151,7 +151,7 @@ export class Pipe {
     this.#dropPacketsFrom(0)
   }
 
-  /** Breaks the connection: some packets in flight still arrive, then a reset. */
+  /** Some packets in flight still arrive, then a reset. */
   break(): void {
     const { random } = this.#context
     this.#dropPacketsFrom(this.#awaitsRetransmit ? 0 : random.below(this.#queue.length + 1))
@@ -244,7 +244,7 @@ export class Pipe {
     this.#rescheduleDelivery()
   }
 
-  /** Sends a reset (RST) back to the sender, as TCP does for an unknown connection. */
+  /** TCP responds to a packet for an unknown connection with a reset (RST). */
   #sendResetToSource(delayMs: number): void {
     const reverse = this.#reversePipe
     if (reverse.#hasReset) return

@@ -80,7 +80,7 @@ export class SimulatedNetwork {
     }
   }
 
-  /** The number of channels with at least one live end. */
+  /** Counts channels with at least one live end. */
   get openChannels(): number {
     return this.#connections.size
   }
@@ -113,7 +113,7 @@ export class SimulatedNetwork {
     }
   }
 
-  /** Changes the link from one named host to another. The hosts need not exist yet. */
+  /** The hosts need not exist yet. */
   setLink(source: string, target: string, change: Partial<NetworkLinkState>): void {
     this.#links.get(source, target).set(change)
     this.#traceEvent(`link ${source}>${target} ${JSON.stringify(change)}`)
@@ -172,14 +172,14 @@ export class SimulatedNetwork {
     this.#terminateProcesses(name)
   }
 
-  /** Turns off a machine. Its peers get no reset, and messages to it are lost. */
+  /** The machine's peers get no reset, and messages to it are lost. */
   onPowerLost(name: string): void {
     this.#traceEvent(`power-lost ${name}`)
     this.#machine(name).isPoweredOff = true
     this.#terminateProcesses(name)
   }
 
-  /** Turns a machine on again. It resets connections from before the outage when their peers send. */
+  /** The machine resets connections from before the outage when their peers send. */
   onPoweredOn(name: string): void {
     this.#traceEvent(`powered-on ${name}`)
     this.#machine(name).isPoweredOff = false

@@ -1,6 +1,6 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 
-/** Wraps a clock and tracks its timers. Once halted it fires no more callbacks, as if the process had been killed. */
+/** Once halted, this clock fires no more callbacks, as if the process had been killed. */
 export class HaltableClock implements Clock {
   readonly #clock: Clock
   /** Pending timers. `halt` cancels them, because they would keep Node's event loop alive. */

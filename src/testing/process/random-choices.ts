@@ -13,7 +13,7 @@ export function randomChance(random: Random, percent: number): boolean {
   return random.below(100) < percent
 }
 
-/** An exponentially distributed number with mean 1, at most about 22. */
+/** Mean 1, at most about 22. */
 export function randomExponential(random: Random): number {
   return -Math.log((random.u32() + 1) / 2 ** 32)
 }

@@ -10,7 +10,7 @@ export interface ProcessCrasherOptions {
   readonly onFault: (name: 'crash-process') => void
 }
 
-/** Injects the `crash-process` fault: kills scenario processes at random times and restarts them later. */
+/** The `crash-process` fault: kills scenario processes at random times and restarts them later. */
 export class ProcessCrasher {
   readonly #options: ProcessCrasherOptions
   readonly #random: Random

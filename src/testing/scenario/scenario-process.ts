@@ -6,7 +6,7 @@ import { SimulatedClock } from '../simulation/simulated-clock.ts'
 import type { SimulationEnvironment } from '../simulation/simulation-environment.ts'
 import { type SimulationClock, withSleep } from './simulation-clock.ts'
 
-/** The delay before a failed process is restarted, as by a supervisor. */
+/** A failed process is restarted after this delay, as by a supervisor. */
 const RESTART_DELAY_MS = 500
 
 /** The argument of a simulated process's `main`. Await only promises from this object: they never settle after a kill. */

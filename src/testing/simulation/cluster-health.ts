@@ -14,7 +14,7 @@ export function activeControllerImage(cluster: SimulatedCluster): ClusterImage |
   return active?.server.controller?.image ?? null
 }
 
-/** Describes the first health problem; null if all nodes are ready, all ISRs are full and no reassignment is in progress. */
+/** null if all nodes are ready, all ISRs are full and no reassignment is in progress. */
 export function unhealthyReason(
   cluster: SimulatedCluster,
   { nodeAllowedDown, topics }: ExpectedHealth = { nodeAllowedDown: null, topics: [] },

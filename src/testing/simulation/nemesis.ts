@@ -74,7 +74,7 @@ export class Nemesis {
     if (this.#options.config.faults.length > 0) this.#scheduleNextFault()
   }
 
-  /** Restarts a crashed node after a delay, as a supervisor would. */
+  /** Restarts it after a delay, as a supervisor would. */
   restartCrashedNode(node: SimulatedNode): void {
     this.#startLater(node)
   }

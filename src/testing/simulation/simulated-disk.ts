@@ -13,9 +13,9 @@ import { randomChance, randomExponential } from '../process/random-choices.ts'
 export interface DiskFaults {
   /** Multiplies all delays; 1 is healthy. */
   readonly latencyMultiplier: number
-  /** The probability of a partial write, which POSIX always allows. */
+  /** POSIX always allows partial writes. */
   readonly shortWritesPerMille: number
-  /** The probability that an fsync fails, possibly losing its data. */
+  /** A failed fsync may lose its data. */
   readonly failedSyncsPerMille: number
   /** Whether writes, mkdir and link fail with ENOSPC. */
   readonly full: boolean

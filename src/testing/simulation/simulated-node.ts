@@ -48,7 +48,7 @@ export class SimulatedNode {
   readonly id: NodeId
   readonly name: string
   readonly disk: SimulatedDisk
-  /** The drift and offset of the clock. Takes effect at the next start. */
+  /** Takes effect at the next start. */
   clockSettings: Pick<SimulatedClockOptions, 'rate' | 'wallAheadMs'> = {}
   readonly #options: PerNodeOptions
   readonly #lifecycle = new NodeLifecycle<IncarnationState>()
@@ -65,7 +65,7 @@ export class SimulatedNode {
     })
   }
 
-  /** The node's current process lifetime; null while the node is down. */
+  /** The current process lifetime; null while the node is down. */
   get run(): (NodeIncarnation & IncarnationState) | null {
     return this.#lifecycle.run
   }

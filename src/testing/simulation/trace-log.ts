@@ -7,7 +7,7 @@ export interface TraceLogOptions {
   readonly onError: (text: string) => void
 }
 
-/** A logger that writes each event to the simulation trace, in a deterministic format. */
+/** Writes each log event to the simulation trace, in a deterministic format. */
 export class TraceLog implements Log {
   readonly #options: TraceLogOptions
   readonly #fields: LogFields

@@ -30,7 +30,6 @@ export class Trace {
     return this.#lineCount
   }
 
-  /** The running digest after every 1,000 trace lines. */
   get intermediateDigests(): readonly string[] {
     return this.#intermediateDigests
   }
