@@ -74,10 +74,7 @@ function cleanableSegments<S extends CleanableSegment>({
   return end === -1 ? [...segments] : segments.slice(0, end)
 }
 
-/**
- * Groups adjacent segments to be merged into one, by their sizes before compaction.
- * @param limits the maximum bytes and offset range of a group.
- */
+/** Groups adjacent segments to be merged into one, by their sizes before compaction. */
 export function groupSegments<S extends CleanableSegment>(
   segments: readonly S[],
   limits: { readonly segmentBytes: number; readonly offsetsMax: number },

@@ -44,7 +44,7 @@ export class CompactionRecordFilter {
     return this.#removedCount
   }
 
-  /** Whether the record survives compaction. Call in offset order, from the log start offset on. */
+  /** Call for each record in offset order, from the log start offset on. */
   keeps(record: RecordCursor): boolean {
     const isKept = this.#shouldKeep(record)
     if (!isKept) this.#removedCount++

@@ -18,7 +18,6 @@ export interface EpochEnd {
   readonly endOffset: Offset
 }
 
-/** A live, read-only view of a log's leader epoch history. */
 export interface ReadonlyEpochHistory {
   /** -1 if the history is empty. */
   readonly latestEpoch: LeaderEpoch

@@ -66,7 +66,7 @@ export class EvictedProducers {
     this.#growableIdRanges = []
   }
 
-  /** Adds a producer id range, or widens the nearest one. Widening is safe: it only makes more batches look like retries. */
+  /** Adds a producer id range, or widens the nearest one, which is safe: it only makes more batches look like retries. */
   #addRange(added: EvictedIdRange): void {
     let nearest: EvictedIdRange | null = null
     for (const range of this.#growableIdRanges) {
@@ -88,10 +88,7 @@ export class EvictedProducers {
   }
 }
 
-/**
- * The cost of merging two producer id ranges. Ids are allocated in blocks, and a merge across blocks costs most, because it would
- * cover unassigned ids.
- */
+/** Producer ids are allocated in blocks. A merge across blocks costs most, because it would cover unassigned ids. */
 function idRangeMergeCost(a: EvictedIdRange, b: EvictedIdRange): number {
   const blocksApart = Math.abs(
     producerIdBlockIndex(a.lastProducerId) - producerIdBlockIndex(b.lastProducerId),

@@ -66,11 +66,7 @@ export class KeyMap {
     return this.#count
   }
 
-  /**
-   * Stores the offset of a key, unless a higher one is known.
-   * @param key at most COMPACTION_KEY_MAX_BYTES long.
-   * @returns false, with nothing changed, if the map is full.
-   */
+  /** Stores the offset of a key, unless a higher one is known. Returns false, with nothing changed, if the map is full. */
   put(key: KeySlice, offset: Offset): boolean {
     const hash = halfSipHash(key, this.#hashSeed)
     const slot = this.#findHashSlot(hash, key)

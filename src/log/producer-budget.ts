@@ -3,7 +3,7 @@
 
 export interface EvictableProducerState {
   readonly sizeBytes: number
-  /** Evicts some of the least recently seen producers, never the last one. @returns whether it evicted any. */
+  /** Evicts some of the least recently seen producers, never the last one. Returns whether it evicted any. */
   evict(): boolean
 }
 
@@ -16,9 +16,7 @@ export class ProducerBudget {
   evictedCount = 0
   readonly #bytesByProducerState = new Map<EvictableProducerState, number>()
   #usedBytes = 0
-  /**
-   * The memory usage that triggers eviction. Raised above the limit while nothing is evictable, so appends do not keep trying.
-   */
+  /** Raised above the limit while no producer is evictable, so that appends do not keep trying. */
   #evictAboveBytes: number
 
   constructor(limitBytes: number) {

@@ -41,7 +41,7 @@ export class ProducerState implements EvictableProducerState {
     this.#budget = budget
   }
 
-  /** The producers as of the last written batch; queued appends are not included. */
+  /** The producers as of the last written batch, without queued appends. */
   get entries(): ProducerEntries {
     return this.#producersAsOfLastWrite
   }
@@ -179,7 +179,7 @@ export class ProducerState implements EvictableProducerState {
     })
   }
 
-  /** Forgets the batches that start in a range, and each producer whose last batch does. @returns whether anything changed. */
+  /** Forgets the batches that start in a range, and each producer whose last batch does. Returns whether anything changed. */
   forgetBatchesInRange(fromOffset: Offset, endOffset: Offset): boolean {
     return this.#mapEntries((entry) => {
       const batches = entry.batches.filter(
@@ -196,7 +196,7 @@ export class ProducerState implements EvictableProducerState {
     this.#budget?.onStateResized(this)
   }
 
-  /** Transforms each producer's entry in order; null removes it. @returns whether any entry changed. */
+  /** Transforms each producer's entry in order; null removes it. Returns whether any entry changed. */
   #mapEntries(change: (entry: ProducerEntry) => ProducerEntry | null): boolean {
     const rewritten = new ProducerTable()
     let hasChanged = false

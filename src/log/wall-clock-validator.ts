@@ -19,7 +19,6 @@ interface ClockReading {
   readonly newestRecordMs: number
 }
 
-/** A controller quorum voter's reply to a request for its wall clock time. */
 export interface VoterWallClockReply {
   readonly nodeId: NodeId
   /** null if the voter did not respond. */
@@ -41,7 +40,7 @@ export type ClockDistrustReason =
 export class WallClockValidator {
   #previousReading: ClockReading | null = null
   #hasJumped = false
-  /** True if controllers have reported a time that differs from the local clock, until a majority agrees with it again. */
+  /** Stays true until a majority of the controllers agrees with the local clock again. */
   #differsFromControllerClocks = false
 
   /**

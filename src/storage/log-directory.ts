@@ -251,15 +251,11 @@ export class LogDirectory {
     return this.#diskSpace.rejectionReason
   }
 
-  /** @throws VltavaError INCONSISTENT_CLUSTER_ID when the directory belongs to another cluster. */
   expectClusterId(clusterId: ClusterId): void {
     checkClusterId(this.#files.meta, clusterId)
   }
 
-  /**
-   * Durably stores the id of the cluster that the node has joined.
-   * @throws VltavaError INCONSISTENT_CLUSTER_ID if the directory belongs to another cluster.
-   */
+  /** Durably stores the id of the cluster that the node has joined. Throws as `expectClusterId` does. */
   async adoptClusterId(clusterId: ClusterId): Promise<void> {
     this.expectClusterId(clusterId)
     // The broker and the controller of one node may call this concurrently.
@@ -388,11 +384,7 @@ export class LogDirectory {
     this.#cleanlyClosedLogSettings.set(key, log.settings)
   }
 
-  /**
-   * Saves the recovery points and the high watermarks.
-   * @param highWatermarks partitions that are not in the map keep their previous value.
-   * @throws VltavaError STORAGE_ERROR
-   */
+  /** Saves the recovery points and the high watermarks. Partitions that are not in the map keep their previous high watermark. */
   async checkpoint(highWatermarks: ReadonlyMap<PartitionKey, Offset>): Promise<void> {
     for (const log of this.#logs.values()) await this.#writeIndexes(log)
     await this.#files.saveCheckpoints(highWatermarks)

@@ -1,5 +1,5 @@
-// The appends of one log that wait to be written. Appends that arrive during a write are coalesced into one CoalescedAppends: a single
-// writev, whose appends succeed or fail together and share one promise.
+// The appends of one log that wait to be written. Appends that arrive during a write are coalesced into a single writev; they
+// succeed or fail together and share one promise.
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import type { EpochEntry } from '../../log/epoch-history.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
@@ -56,11 +56,7 @@ export class AppendQueue {
     return this.#queuedBytes
   }
 
-  /**
-   * Queues an append, coalescing it with the previous ones if possible.
-   * @param segmentBytes `segment.bytes`: appends that are written together must fit into one segment.
-   * @returns a promise for their shared write.
-   */
+  /** Queues an append, coalescing it with the previous ones if they fit into one segment. Resolves when they are written. */
   push(append: Append, segmentBytes: number): Promise<void> {
     this.#queuedBytes += append.bytes.length
     const last = this.#items.at(-1)

@@ -44,13 +44,12 @@ export class Flusher {
     this.#writtenOffset = endOffset
   }
 
-  /** Requests an fsync of everything written so far, unless it is already flushed. */
+  /** Requests an fsync of everything written so far. */
   requestFlush(): void {
     this.#isFlushRequested = true
     this.#start()
   }
 
-  /** Schedules a `request` in `flushMs`, unless one is already scheduled. */
   requestFlushWithin(flushMs: number): void {
     this.#timer ??= this.#options.clock.setTimer(flushMs, () => {
       this.#timer = null
@@ -63,7 +62,7 @@ export class Flusher {
     this.#timer = null
   }
 
-  /** Resolves when everything written so far is flushed. @throws VltavaError STORAGE_ERROR if the directory fails first. */
+  /** Resolves when everything written so far is flushed; rejects with STORAGE_ERROR if the directory fails first. */
   flush(): Promise<void> {
     const { failure } = this.#options
     if (this.#flushedOffset === this.#writtenOffset) return Promise.resolve()
@@ -91,7 +90,7 @@ export class Flusher {
     this.#flushedOffset = Math.min(this.#flushedOffset, endOffset)
   }
 
-  /** Undoes `lower` if the truncation was abandoned. Call while paused. */
+  /** Undoes `lowerOffsets` if the truncation was abandoned. Call while paused. */
   restoreOffsets(before: { readonly writtenOffset: Offset; readonly flushedOffset: Offset }): void {
     this.#writtenOffset = before.writtenOffset
     this.#flushedOffset = before.flushedOffset

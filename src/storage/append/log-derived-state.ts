@@ -33,9 +33,9 @@ export interface LogDerivedState {
   truncateTo(endOffset: Offset): void
   /** Whether rebuilding this state from the log needs the batch's header, which compaction must then keep. */
   dependsOn(batch: Uint8Array): boolean
-  /** Copies the state now. @returns a function that encodes the copy as a JSON object that includes `id`. */
+  /** Copies the state now, and returns a function that encodes the copy as a JSON object that includes `id`. */
   snapshot(id: SnapshotId): () => unknown
-  /** Replaces the state by an encoded snapshot. @returns false, with nothing changed, if the data is malformed. */
+  /** Replaces the state by an encoded snapshot. Returns false, with nothing changed, if the data is malformed. */
   restore(data: unknown): boolean
   clear(): void
 }
@@ -151,7 +151,7 @@ export class LogDerivedStateManager {
     if (this.#isSnapshotStale && this.#lastGoodSnapshotOffset < startOffset) await this.#removeSnapshotFile()
   }
 
-  /** Marks the snapshot file as outdated. Call after a state change that replaying the log would not reproduce. */
+  /** Call after a state change that replaying the log would not reproduce. */
   markSnapshotStale(): void {
     this.#lastGoodSnapshotOffset = 0
     this.#isSnapshotStale = true
@@ -170,12 +170,12 @@ export class LogDerivedStateManager {
     await this.#pendingSnapshotWrites
   }
 
-  /** Whether the snapshot misses batches below `offset`. An empty state without a snapshot file needs no snapshot. */
+  /** An empty state without a snapshot file needs no snapshot. */
   #snapshotMissesBatchesBelow(offset: Offset): boolean {
     return this.#snapshotEndOffset < offset && (this.#hasSnapshotFile || !this.#state.isEmpty)
   }
 
-  /** Whether a new snapshot pays off: many bytes were appended, or a segment was rolled, since the last one. */
+  /** True if many bytes were appended, or a segment was rolled, since the last snapshot. */
   get #isSnapshotWorthSaving(): boolean {
     if (this.#bytesSinceSnapshot >= SNAPSHOT_MIN_APPENDED_BYTES) return true
     const { first, active } = this.#options.segments

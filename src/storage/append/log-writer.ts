@@ -36,7 +36,6 @@ export class LogWriter {
   readonly #queue = new AppendQueue()
   readonly #roller: SegmentRoller
   #settings: LogSettings
-  /** The log end offset once all queued appends are written; equal to `#endOffset` while the queue is empty. */
   #endOffsetWithQueued: Offset
   #latestEpochWithQueued: LeaderEpoch
   #endOffset: Offset
@@ -76,10 +75,7 @@ export class LogWriter {
     this.#flushIfDue()
   }
 
-  /**
-   * Admits an append and reserves disk space for it.
-   * @throws VltavaError SERVER_BUSY if the queue is full, DISK_FULL, or STORAGE_ERROR if the directory has failed.
-   */
+  /** Throws SERVER_BUSY if the append queue is full, DISK_FULL, or STORAGE_ERROR if the directory has failed. */
   reserveAppendSpace(bytes: number): void {
     this.#options.failure.throwIfFailed()
     this.#requireQueueCapacity(bytes)
@@ -137,12 +133,12 @@ export class LogWriter {
     this.#endOffsetWithQueued = endOffset
   }
 
-  /** Rolls the active segment unless it is empty. Call inside `run`. */
+  /** Rolls the active segment unless it is empty. Call inside `runBetweenWrites`. */
   async roll(): Promise<void> {
     if (this.#options.localLog.activeSegmentView.sizeBytes > 0) await this.#roller.roll(this.#endOffset)
   }
 
-  /** Rolls the active segment if it is older than `segment.ms`. Call inside `run`. */
+  /** Rolls the active segment if it is older than `segment.ms`. Call inside `runBetweenWrites`. */
   async rollIfOld(): Promise<void> {
     await this.#roller.loadActiveSegmentAge()
     if (this.#roller.isOlderThan(this.#settings.segmentMs)) await this.roll()

@@ -101,7 +101,6 @@ export class DirectoryFiles {
     return this.#cleanShutdownFile.write({ brokerEpoch })
   }
 
-  /** @throws VltavaError UNSUPPORTED_VERSION */
   async load(): Promise<void> {
     const { log } = this.#options
     this.#brokerEpoch = await this.#readBrokerEpoch(this.#brokerEpochFile)
@@ -123,7 +122,7 @@ export class DirectoryFiles {
     return this.#recoveryPoints.get(key) ?? 0
   }
 
-  /** Whether the log was created here and not deleted. Also true if a corrupt checkpoint makes that unknown. */
+  /** False for a deleted log. Also true if a corrupt checkpoint makes it unknown whether the log was created. */
   wasLogCreatedHere(key: PartitionKey): boolean {
     return this.#recoveryPoints.has(key) || this.#recoveryPointsFile.wasCorrupt
   }

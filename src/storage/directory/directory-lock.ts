@@ -47,7 +47,7 @@ export class DirectoryLock {
     this.#path = joinPath(options.directory, 'lock')
   }
 
-  /** Locks an existing directory. @throws VltavaError INVALID_REQUEST if a running process holds the lock. */
+  /** Locks an existing directory. Throws INVALID_REQUEST if a running process holds the lock. */
   static async acquire(options: DirectoryLockOptions): Promise<DirectoryLock> {
     const lock = new DirectoryLock(options)
     const claim = joinPath(options.directory, lock.#tempLockName)

@@ -79,7 +79,6 @@ export function newMeta(nodeId: NodeId, random: Random): DirectoryMeta {
   return { clusterId: null, nodeId, directoryId: toBase64Url(directoryId), metadataVersion: 0 }
 }
 
-/** @throws VltavaError INCONSISTENT_CLUSTER_ID unless the directory belongs to the cluster or to none. */
 export function checkClusterId(meta: DirectoryMeta, clusterId: ClusterId): void {
   if (meta.clusterId === null || meta.clusterId === clusterId) return
   throw new VltavaError(

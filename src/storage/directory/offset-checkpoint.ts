@@ -20,10 +20,7 @@ export class OffsetCheckpoint {
     this.#offsets = offsets
   }
 
-  /**
-   * @returns an empty map if the file is absent or corrupt.
-   * @throws VltavaError UNSUPPORTED_VERSION
-   */
+  /** Returns an empty map if the file is absent or corrupt. */
   async load(log: Log): Promise<Map<string, Offset>> {
     const content = await this.#file.read()
     if (content.status === 'newer') {

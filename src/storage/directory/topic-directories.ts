@@ -87,7 +87,7 @@ export class TopicDirectories {
     await makeDurableDirectory(fileSystem, this.pathOf(partition))
   }
 
-  /** Durably renames a partition directory to `.deleted`; on error nothing changes. @returns null if it does not exist. */
+  /** Durably renames a partition directory to `.deleted`; on error nothing changes. Returns null if it does not exist. */
   async markDeleted(partition: TopicPartition, dueMs: number): Promise<DeletedPartition | null> {
     const { fileSystem, random } = this.#options
     const path = this.pathOf(partition)

@@ -25,7 +25,7 @@ export const DISK_SPACE_SETTINGS_DEFAULT: DiskSpaceSettings = {
 }
 
 export interface DiskSpaceLimit {
-  /** Counts the bytes as used. @throws VltavaError DISK_FULL (definite, retriable) if the disk is too full. */
+  /** Counts the bytes as used. Throws DISK_FULL (definite, retriable) if the disk is too full. */
   reserve(bytes: number): void
   /** Reports a failed write. Only ENOSPC and EDQUOT have an effect. */
   writeFailed(thrown: unknown): void

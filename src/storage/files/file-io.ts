@@ -14,7 +14,7 @@ class NothingWrittenError extends Error {
   readonly code = 'EIO'
 }
 
-/** Reads until `target` is full or the file ends. @returns the number of bytes read. */
+/** Reads until `target` is full or the file ends. Returns the number of bytes read. */
 export async function readFully(handle: ReadableFile, target: Uint8Array, position: number): Promise<number> {
   let filled = await handle.read(target, position)
   while (filled < target.length) {

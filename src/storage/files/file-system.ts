@@ -16,7 +16,7 @@ import { isError } from '../../base/type-checks.ts'
 
 /** Calls after `close` reject with EBADF. */
 export interface FileHandle {
-  /** Like pread(2). @returns the bytes read: a short read is always possible, 0 only at the end of the file. */
+  /** Like pread(2). Returns the bytes read: a short read is always possible, 0 only at the end of the file. */
   read(target: Uint8Array, position: number): Promise<number>
   /**
    * Like pwritev(2). The buffers must not change until the call has returned.

@@ -4,10 +4,7 @@ import { type FileHandle, type FileSystem, isOutOfDescriptors, type OpenMode } f
 import type { StorageFailure } from './storage-failure.ts'
 
 export interface FsyncGuardedFileHandle extends FileHandle {
-  /**
-   * Fsyncs once the limit on concurrent fsyncs allows. @param onStart called when the fsync starts; it covers everything written
-   * by then.
-   */
+  /** `onStart` is called when the fsync starts; the fsync covers everything written by then. */
   syncWithConcurrencyLimit(onStart: () => void): Promise<void>
 }
 
@@ -80,7 +77,7 @@ export class FlushLimiter {
   readonly #permitWaiters: (() => void)[] = []
   #runningFsyncCount = 0
 
-  /** @param runningMax 1 or more, and less than UV_THREADPOOL_SIZE (4 unless set). */
+  /** The limit should be less than UV_THREADPOOL_SIZE (4 unless set). */
   constructor(concurrentFsyncsMax: number) {
     assert(concurrentFsyncsMax >= 1, `at least one fsync must be able to run, got ${concurrentFsyncsMax}`)
     this.#concurrentFsyncsMax = concurrentFsyncsMax

@@ -61,7 +61,7 @@ type DirectoryEntryChange = readonly (readonly [name: string, node: FileTreeNode
 
 class MemoryDirectory {
   readonly entriesByName = new Map<string, FileTreeNode>()
-  /** The entries that survive power loss; `unsynced` has the later changes. */
+  /** The directory entries that survive power loss. */
   readonly durableEntries = new Map<string, FileTreeNode>()
   readonly unsyncedChanges: { readonly version: number; readonly change: DirectoryEntryChange }[] = []
   version = 0
@@ -185,12 +185,12 @@ export class MemoryFileSystem implements FileSystem {
     this.#isHalted = true
   }
 
-  /** Halts this file system. @returns the disk after a process kill, which loses no writes. */
+  /** Halts this file system, and returns the disk after a process kill, which loses no writes. */
   afterKill(options: MemoryFileSystemOptions = {}): MemoryFileSystem {
     return this.#afterCrash(options, copyTree(this.#root, new Map()))
   }
 
-  /** Halts this file system. @returns the disk after power loss. May be called again for another outcome. */
+  /** Halts this file system, and returns the disk after power loss. May be called again for another outcome. */
   afterPowerLoss(loss: PowerLoss = {}, options: MemoryFileSystemOptions = {}): MemoryFileSystem {
     return this.#afterCrash(options, treeAfterPowerLoss(this.#root, { loss, path: '', done: new Map() }))
   }

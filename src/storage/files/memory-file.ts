@@ -42,7 +42,6 @@ export class MemoryFile {
     return this.#bytes.subarray(0, this.#sizeBytes)
   }
 
-  /** The content as written, without injected bit flips. */
   get contentWithoutBitFlips(): Uint8Array {
     const flips = this.flippedPositions
     if (flips.length === 0) return this.view

@@ -208,7 +208,7 @@ interface StatFsSizes {
   readonly frsize?: number
 }
 
-/** @returns the block size; null if this machine cannot report it. @throws if a retry may succeed. */
+/** Resolves to null if this machine cannot report the block size; rejects if a retry may succeed. */
 type QueryBlockSize = (path: string) => Promise<number | null>
 
 /**

@@ -24,7 +24,6 @@ export interface DirectoryLayout {
   readonly foreign: readonly string[]
 }
 
-/** @throws VltavaError INVALID_ARGUMENT if the path is neither a data directory nor a log directory. */
 export async function detectLayout(fileSystem: FileSystem, path: string): Promise<DirectoryLayout> {
   const entries = await fileSystem.list(path)
   const names = new Set(entries.map(({ name }) => name))

@@ -107,7 +107,7 @@ class LogVerifier {
     if (what !== null) this.#reportInfoNote(name, what)
   }
 
-  /** Explains a file that is not a segment's log file. @returns null if the file is expected. */
+  /** Explains a file that is not a segment's log file; null if the file is expected. */
   #describeFile(
     name: string,
     { isDirectory, logs }: { readonly isDirectory: boolean; readonly logs: ReadonlySet<Offset> },

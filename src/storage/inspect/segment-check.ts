@@ -66,7 +66,7 @@ function describeOffsetOrEpochMismatch(batch: ScannedBatch, expected: BatchScanP
   return null
 }
 
-/** Reports corruption as findings and continues after it. @throws file system errors. */
+/** Reports corruption as findings and continues after it. Throws file system errors. */
 export async function verifySegment(options: SegmentCheckOptions): Promise<CheckedSegment> {
   const { fileSystem, files, baseOffset } = options
   // Read the indexes first: a running broker may add entries for batches beyond the file size read below.

@@ -223,7 +223,7 @@ class LogLoader {
     return localLog
   }
 
-  /** @returns null if the file is absent or corrupt; the epochs can be rebuilt from the batches. */
+  /** Returns null if the file is absent or corrupt; the epochs can be rebuilt from the batches. */
   async #readEpochs(): Promise<EpochEntry[] | null> {
     const content = await this.#epochsFile.read()
     const { path } = this.#epochsFile

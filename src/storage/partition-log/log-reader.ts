@@ -45,7 +45,6 @@ export class LogReader {
     )
   }
 
-  /** @throws VltavaError OFFSET_OUT_OF_RANGE */
   checkOffset(offset: Offset): void {
     const { trim, writer } = this.#options
     const { firstReadableOffset } = trim

@@ -288,7 +288,7 @@ export class PartitionLog {
     return this.#reader.offsetForTimestamp(search)
   }
 
-  /** Resolves when all earlier appends are fsynced, regardless of `flush.messages`. @throws VltavaError STORAGE_ERROR */
+  /** Resolves when all earlier appends are fsynced, regardless of `flush.messages`. */
   async flush(): Promise<void> {
     await this.#writer.runBetweenWrites(async () => {})
     await this.#flusher.flush()

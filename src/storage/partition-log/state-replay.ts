@@ -16,10 +16,7 @@ const READ_BYTES = 1024 * 1024
  */
 const REPLAY_WITHOUT_SNAPSHOT_MAX_BYTES = 2 * SNAPSHOT_INTERVAL_BYTES
 
-/**
- * Rebuilds state, such as producer sequences, from the log's batches. Corrupt ranges are skipped until they are repaired. @throws
- * file system errors.
- */
+/** Corrupt ranges are skipped until they are repaired. Throws file system errors. */
 export async function replayState(
   derived: LogDerivedStateManager,
   log: PartitionLog,

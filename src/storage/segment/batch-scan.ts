@@ -110,7 +110,7 @@ export async function scanBatches(options: ScanOptions): Promise<ScanResult> {
   return { end, corruption: null }
 }
 
-/** Parses a batch header from untrusted bytes. @returns the reason if they are not a valid header. */
+/** Parses a batch header from untrusted bytes, or returns the reason why it is invalid. */
 export function parseBatchHeader(source: {
   readonly bytes: Uint8Array
   readonly at: number
@@ -159,7 +159,7 @@ export interface ValidationContext {
   readonly epochs: ReadonlyEpochHistory | null
 }
 
-/** Validates the checksum and the leader epoch. @returns the reason if either is wrong, else null. */
+/** Returns why the batch's checksum or leader epoch is wrong; null if both are right. */
 export function validateStoredBatch(
   batch: Pick<ScannedBatch, 'bytes' | 'at' | 'sizeBytes' | 'baseOffset' | 'nextOffset' | 'leaderEpoch'>,
   { cpu, epochs }: ValidationContext,

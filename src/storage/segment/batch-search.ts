@@ -88,8 +88,8 @@ function fitsSegmentIndex({ nextOffset }: ScannedBatch, segmentBaseOffset: Offse
 }
 
 /**
- * Finds the end of a corrupt batch by its checksum, which works if only its length or other fields outside the checksum are
- * corrupt. @returns the following batch, which need not be valid.
+ * Finds the end of a corrupt batch by its checksum, which works if only fields outside the checksum, such as the length, are
+ * corrupt. Returns the following batch, which need not be valid.
  */
 export async function findNextBatchByChecksum(search: SearchPastCorruption): Promise<ScannedBatch | null> {
   const { handle, corruption, validation } = search

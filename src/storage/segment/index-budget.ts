@@ -70,7 +70,7 @@ export class IndexBudget {
     return loaded
   }
 
-  /** Recounts the large indexes of active segments. Indexes grow by doubling, so this is rare. */
+  /** Indexes grow by doubling, so they rarely need to be measured again. */
   #measureActiveSegmentIndexes(): void {
     this.#largeIndexBytesBySegment.clear()
     for (const segment of this.#activeSegments)

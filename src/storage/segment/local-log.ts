@@ -115,8 +115,8 @@ export class LocalLog implements LogSegments {
   }
 
   /**
-   * Writes batches at the end of the active segment; `publish` then makes them readable. A failed write is rolled back durably:
-   * its bytes could look like a batch after a crash, although the producer got a definite error.
+   * Writes batches at the end of the active segment; call `makeBatchesReadable` next. A failed write is rolled back durably: its
+   * bytes could look like a batch after a crash, although the producer got a definite error.
    */
   write(parts: readonly Uint8Array[]): Promise<void> {
     const open = this.#active.writableSegment
@@ -132,7 +132,6 @@ export class LocalLog implements LogSegments {
     })
   }
 
-  /** Indexes written batches, which end at `endOffset`, and makes them readable. */
   makeBatchesReadable(batches: Uint8Array, endOffset: Offset): void {
     const active = this.#active
     active.writableSegment.indexAppendedBatches(batches)
@@ -302,7 +301,7 @@ export class LocalLog implements LogSegments {
   }
 
   async close(): Promise<void> {
-    // Retire all segments first: a read that continues in the next segment must not reopen it.
+    // Mark all segments as removed first: a read that continues in the next segment must not reopen it.
     await Promise.all(this.#segments.map((segment) => segment.markRemovedFromLog()))
     for (const segment of this.#segments) await segment.close()
   }

@@ -198,7 +198,7 @@ export class OpenSegment implements SegmentView {
     this.#writtenTimeIndexCrc = crc
   }
 
-  /** Sets how many entries of the time index file are still valid; the next write overwrites the rest. */
+  /** The next write overwrites the later entries of the time index file. */
   #setValidTimeEntriesOnDisk(count: number): void {
     if (count !== this.#timeEntriesWritten) this.#writtenTimeIndexCrc = count === 0 ? 0 : null
     this.#timeEntriesWritten = count

@@ -14,7 +14,7 @@ export interface DescriptorPool {
   release(handle: FsyncGuardedFileHandle): Promise<void>
   /** Removes the file from the eviction candidates, because it is in use or has no descriptor. */
   markBusy(file: PooledFile): void
-  /** Lets the pool close the file's descriptor. @returns the number of `closeUnused` sweeps so far, to measure idle time by. */
+  /** Lets the pool close the file's descriptor. Returns the number of `closeUnused` calls so far, which measures idle time. */
   markIdle(file: PooledFile): number
 }
 
@@ -28,7 +28,7 @@ export class PooledFile implements FsyncGuardedFileHandle {
   #pendingOpenOrClose: Promise<void> | null = null
   #callsInFlight = 0
   #completedWriteCount = 0
-  /** How many of the completed writes and truncations (`#completedWriteCount`) have been fsynced. */
+  /** How many of the completed writes and truncations have been fsynced. */
   #syncedWriteCount = 0
   /** The error of a failed fsync at eviction: written bytes may be lost, so every later call rethrows it. */
   #failure: { readonly error: unknown } | null = null
@@ -53,10 +53,7 @@ export class PooledFile implements FsyncGuardedFileHandle {
     if (mode === 'create') this.#mode = 'read-write'
   }
 
-  /**
-   * Pins the descriptor until `work` settles, so that it cannot fail midway for lack of one.
-   * @throws errors of opening the file, before `work` starts.
-   */
+  /** Pins the descriptor until `work` settles, so that `work` cannot fail midway for lack of one. */
   withDescriptorHeld<T>(work: () => Promise<T>): Promise<T> {
     return this.#use(work)
   }

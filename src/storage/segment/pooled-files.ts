@@ -28,7 +28,6 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
   readonly #idleFiles = new Set<PooledFile>()
   readonly #descriptorWaiters: Deferred<void>[] = []
   #openFiles = 0
-  /** Counts `closeUnused` calls, by which idle time is measured. */
   #closeUnusedPassCount = 0
 
   constructor(options: FilePoolOptions) {

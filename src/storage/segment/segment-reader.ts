@@ -59,7 +59,6 @@ class SegmentRead {
   #position: number
   #offset: Offset
   #readBuffer = new Uint8Array(0)
-  /** The file position of `#readBuffer[0]`. */
   #readBufferFilePosition = 0
 
   constructor(segment: SegmentView, start: ReadStartPosition, options: SegmentReadOptions) {

@@ -29,7 +29,7 @@ export interface SegmentContext {
  *
  * - active: the last segment of the log, open for writing until `seal`
  * - sealed: immutable. The first read opens it and the SegmentCache closes it, which bounds open files and index memory
- * - retired: removed from the log. Reads in flight continue; new ones fail
+ * - removed from the log: reads in flight continue, but the files are not opened again
  */
 export class Segment implements LogSegment, CachedSegment, FileOwner {
   readonly baseOffset: Offset
@@ -224,7 +224,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
   async #rebuildIndexes(open: OpenSegment): Promise<void> {
     const start = open.truncateIndexes(this.baseOffset)
     await indexBatches(open, { ...start, leaderEpoch: -1 }, () => this.#isRemovedFromLog)
-    // Skip writing the indexes of a removed segment: `retire` is waiting, and another segment may reuse the file names.
+    // Skip the index files of a removed segment: `markRemovedFromLog` is waiting, and another segment may reuse their names.
     if (this.#isRemovedFromLog) throw new SegmentRemovedError(this.path)
     // A segment too small for an index entry has no offset index file, so that is no reason to warn.
     const entries = open.offsetIndex.count

@@ -92,7 +92,7 @@ export class TailCacheBudget {
 /** The latest batches of one log, without gaps. After a truncation inside an entry they end before the log end offset. */
 export class TailCache {
   readonly #budget: TailCacheBudget
-  /** In offset order; entries before index `#firstLiveEntryIndex` have been evicted. */
+  /** In offset order. */
   #entries: TailCacheEntry[] = []
   #firstLiveEntryIndex = 0
 
@@ -225,7 +225,7 @@ function reachesEntryEnd(entry: TailCacheEntry, view: Uint8Array): boolean {
   return view.byteOffset + view.length === entry.bytes.byteOffset + entry.bytes.length
 }
 
-/** The batches of the range as one view, which may be empty. @param bytes whole batches. */
+/** The batches of the range as one view, which may be empty. `bytes` must hold whole batches. */
 function selectBatches(bytes: Uint8Array, range: ReadRange): Uint8Array {
   let start = 0
   while (start < bytes.length && nextOffsetOf(bytes, start) <= range.offset)

@@ -38,9 +38,10 @@ const CHUNK_BYTES = 256 * 1024
 const FIRST_CHUNK_BYTES = 16 * 1024
 
 /**
- * Visits the batches of a segment, verifying checksums: a corrupted key could make compaction delete a valid record. @param
- * options `visit` returns false to stop before this batch; its bytes are valid only during the call. The log may change during
- * `afterChunk`. @throws CorruptLogError
+ * Visits the batches of a segment, verifying checksums: a corrupted key could make compaction delete a valid record.
+ * @param options `visit` returns false to stop before this batch; its bytes are valid only during the call. The log may change
+ * during `afterChunk`.
+ * @throws CorruptLogError
  */
 export async function scanSegment(
   segment: LogSegment,

@@ -47,7 +47,6 @@ export class CompactionState {
   /**
    * If the file is corrupt, the log counts as compacted up to its end offset (see `rewriteIfCorrupt`). That loses no record; it
    * only makes a truncation fetch the whole log again.
-   * @throws VltavaError UNSUPPORTED_VERSION
    */
   static async load(file: AtomicFile, log: Log): Promise<CompactionState> {
     const content = await file.read()
@@ -87,7 +86,7 @@ export class CompactionState {
     return this.#progress.cleanings
   }
 
-  /** Replaces a corrupt state file. Call after recovery, when the log end offset is known. */
+  /** Call after recovery, when the log end offset is known. */
   async rewriteIfCorrupt(logEndOffset: Offset): Promise<void> {
     if (this.#isCorrupt) await this.#write({ ...NEVER_COMPACTED, compactedBelow: logEndOffset })
     this.#isCorrupt = false
@@ -97,7 +96,7 @@ export class CompactionState {
     if (offset > this.compactedBelow) await this.#write({ ...this.#progress, compactedBelow: offset })
   }
 
-  /** Records a finished compaction. If `atMs` is null (untrusted clock), its tombstones age from the next compaction. */
+  /** If `atMs` is null (untrusted clock), the tombstones of this compaction age from the next one. */
   async recordFinishedCompaction(
     { below, atMs }: { readonly below: Offset; readonly atMs: number | null },
     deleteRetentionMs: number,

@@ -61,7 +61,7 @@ export class CorruptRanges {
     return updated.filter((range) => !before.includes(range))
   }
 
-  /** Drops the ranges at or beyond the new log end offset. @returns whether any was dropped. */
+  /** Drops the ranges at or beyond the new log end offset. Returns whether any was dropped. */
   truncateTo(endOffset: Offset): boolean {
     return this.#set(this.#ranges.filter((range) => range.offset < endOffset))
   }

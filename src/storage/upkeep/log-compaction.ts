@@ -73,7 +73,7 @@ export class LogCompaction {
   readonly #options: LogCompactionOptions
   readonly #statsCache = new WeakMap<LogSegment, SealedSegment>()
   #isRunning = false
-  /** The change count of the log's corrupt ranges when compaction began. A change aborts it, as a repair can move batches. */
+  /** A change of the corrupt ranges aborts the compaction, because a repair can move batches. */
   #corruptRangeChangesAtStart = 0
 
   constructor(options: LogCompactionOptions) {
@@ -89,7 +89,7 @@ export class LogCompaction {
     return this.#options.writer.settings.cleanupCompacts
   }
 
-  /** Raises `compactedBelow` durably. A follower calls this before it appends batches that the leader has compacted. */
+  /** Durable when it resolves. A follower calls this before it appends batches that the leader has compacted. */
   async raiseCompactedBelow(offset: Offset): Promise<void> {
     if (offset <= this.compactedBelow) return
     await this.#options.writer.runBetweenWrites(() =>
@@ -152,7 +152,7 @@ export class LogCompaction {
     }
   }
 
-  /** Makes LogCorruptionTracker verify the corrupt segment, so that it gets repaired. */
+  /** Verifies the corrupt segment, so that it gets repaired. */
   async #reportCorruption({ corruption }: CorruptLogError): Promise<void> {
     const { localLog, health } = this.#options
     const corrupt = localLog.all.find((segment) => segment.path === corruption.path)
@@ -240,7 +240,7 @@ export class LogCompaction {
     }
   }
 
-  /** Changes files while no write is in flight. @throws CompactionAbortedError if the log is closed. */
+  /** Changes files while no write is in flight. Throws CompactionAbortedError if the log is closed. */
   async #runBetweenWrites<T>(run: CompactionRunOptions, change: () => Promise<T>): Promise<T> {
     return await this.#options.writer.runBetweenWrites(async () => {
       if (run.isStopped() || !this.#options.localLog.active.isActive)

@@ -28,7 +28,6 @@ export interface LoadedCorruption {
 interface LogCorruptionTrackerOptions {
   readonly segments: LogSegments
   readonly epochs: { readonly view: ReadonlyEpochHistory }
-  /** Provides the log start offset, below which corruption is ignored. */
   readonly trim: LogStartTrimmer
   readonly observer: LogObserver
   readonly corruptionAtStartup: LoadedCorruption
@@ -37,7 +36,7 @@ interface LogCorruptionTrackerOptions {
 export class LogCorruptionTracker {
   readonly #options: LogCorruptionTrackerOptions
   readonly #ranges: CorruptRanges
-  /** Verifications in flight; concurrent calls for one segment share one. */
+  /** Concurrent calls for one segment share one verification. */
   readonly #runningVerifications = new Map<LogSegment, Promise<boolean>>()
   #rangeChangeCount = 0
   #mayHaveLostLastRecords: boolean
@@ -74,7 +73,6 @@ export class LogCorruptionTracker {
       : all.filter((range) => this.#isAboveLogStart(range))
   }
 
-  /** Incremented when the corrupt ranges change. */
   get corruptRangeChangeCount(): number {
     return this.#rangeChangeCount
   }
@@ -83,9 +81,7 @@ export class LogCorruptionTracker {
     return this.#ranges.all.some((range) => range.segmentBaseOffset === baseOffset)
   }
 
-  /**
-   * Whether flushed records may be missing from the end of the log. The replica must leave and rejoin the ISR before it may lead.
-   */
+  /** Whether flushed records may be missing from the log's end. The replica must leave and rejoin the ISR before it may lead. */
   get mayHaveLostLastRecords(): boolean {
     return this.#mayHaveLostLastRecords
   }
@@ -112,7 +108,6 @@ export class LogCorruptionTracker {
     await this.#pendingSaves
   }
 
-  /** The first valid batch after the segment's last corrupt range below `offset`, if any. */
   positionAfterCorruption(segment: LogSegment, offset: Offset): BatchScanPosition | null {
     return this.#ranges.positionAfterCorruption(segment.baseOffset, offset)
   }

@@ -90,7 +90,6 @@ export class LogRepair {
   /**
    * Finds the first batch that other replicas still have: the one that contains the log start offset. Corruption before it no
    * longer matters.
-   * @throws VltavaError CORRUPT_MESSAGE
    */
   async #findFirstOffset(range: CorruptRange, source: FetchRepairBatches): Promise<Offset> {
     const { startOffset } = this.#options.health

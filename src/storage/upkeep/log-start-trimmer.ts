@@ -21,7 +21,7 @@ export interface LogStartCheckpoint {
   save(offset: Offset): Promise<void>
 }
 
-/** A no-op checkpoint, for a log whose start offset is always that of its first segment. */
+/** For a log whose start offset is always that of its first segment. */
 export const NOOP_LOG_START_CHECKPOINT: LogStartCheckpoint = { offset: 0, save: () => Promise.resolve() }
 
 interface LogStartTrimmerOptions {
@@ -86,7 +86,7 @@ export class LogStartTrimmer {
     this.#startOffset = offset
   }
 
-  /** Checkpoints the log start offset. Call before the log is emptied and gets a first segment that starts below it. */
+  /** Call before the log is emptied and gets a first segment that starts below the log start offset. */
   async checkpointStart(): Promise<void> {
     const { checkpoint } = this.#options
     if (checkpoint.offset < this.#startOffset) await checkpoint.save(this.#startOffset)

@@ -50,9 +50,7 @@ export class SegmentRetentionStats {
     return listed
   }
 
-  /**
-   * Estimates the bytes from `offset` to the log end from the index: too high by at most `index.interval.bytes` plus one batch.
-   */
+  /** Estimates the bytes from `offset` to the log end: too high by at most `index.interval.bytes` plus one batch. */
   async bytesFrom(offset: Offset): Promise<number> {
     let bytes = 0
     for (const segment of [...this.#segments.all]) {

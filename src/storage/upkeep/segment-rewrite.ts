@@ -65,7 +65,7 @@ export class SegmentRewrite {
     return target
   }
 
-  /** Call last, after success and failure. @param discard whether to delete the `.cleaned` file. */
+  /** Call last, after success and failure. `discard` deletes the `.cleaned` file. */
   async close(discard: boolean): Promise<void> {
     await this.#handle?.close()
     if (discard) await removeIfPresent(this.#options.context.fileSystem, cleanedPath(this.#files))
