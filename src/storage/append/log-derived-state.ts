@@ -213,7 +213,15 @@ export class LogDerivedStateManager {
     this.#hasSnapshotFile = true
     this.#savesInFlight++
     this.#pendingSnapshotWrites = this.#pendingSnapshotWrites
-      .then(() => file.write(encode()).finally(() => this.#savesInFlight--))
+      .then(() => {
+        try {
+          return file.write(encode()).finally(() => this.#savesInFlight--)
+        } catch (error) {
+          // `encode` threw, so there is no write whose end would lower the count.
+          this.#savesInFlight--
+          throw error
+        }
+      })
       .catch((error: unknown) => {
         this.#isSnapshotStale = true
         segments.context.log.warn('producer-state-not-saved', { path: file.path, error })
