@@ -2,7 +2,7 @@
 import type { Offset } from '../model/ids.ts'
 import { COMPACTION_KEY_MAX_BYTES } from '../model/limits.ts'
 import type { RecordCursor } from '../record/record-cursor.ts'
-import type { KeyMap } from './key-map.ts'
+import type { KeyMap, KeySlice } from './key-map.ts'
 
 export interface FinishedCompaction {
   /** The exclusive end of the compacted offsets. */
@@ -65,11 +65,7 @@ export function hasCompactableKey({ keyBytes }: RecordCursor): boolean {
   return keyBytes >= 0 && keyBytes <= COMPACTION_KEY_MAX_BYTES
 }
 
-export function keySlice({ bytes, keyPosition, keyBytes }: RecordCursor): {
-  bytes: Uint8Array
-  position: number
-  length: number
-} {
+export function keySlice({ bytes, keyPosition, keyBytes }: RecordCursor): KeySlice {
   return { bytes, position: keyPosition, length: keyBytes }
 }
 

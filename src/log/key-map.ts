@@ -13,7 +13,7 @@ interface KeyMapOptions {
   readonly seed: readonly [number, number]
 }
 
-interface KeySlice {
+export interface KeySlice {
   readonly bytes: Uint8Array
   readonly position: number
   readonly length: number

@@ -29,8 +29,7 @@ import {
   type TopicPartition,
 } from '../model/ids.ts'
 import type { MemoryUse } from '../model/memory-budgets.ts'
-import type { LogObserver } from './append/log-settings.ts'
-import { LOG_SETTINGS_DEFAULT, type LogSettings } from './append/log-settings.ts'
+import { LOG_SETTINGS_DEFAULT, type LogObserver, type LogSettings } from './append/log-settings.ts'
 import { DirectoryFiles } from './directory/directory-files.ts'
 import { DirectoryLock } from './directory/directory-lock.ts'
 import { checkClusterId, type DirectoryMeta } from './directory/meta-file.ts'
@@ -117,7 +116,8 @@ export class LogDirectory {
   readonly #cleanlyClosedLogSettings = new Map<PartitionKey, LogSettings>()
   /** Serializes meta.json updates and directory creation and removal: the partitions of a topic share a parent. */
   readonly #directoryChangeQueue = new SerialExecutor(QUEUED_DIRECTORY_CHANGES_MAX)
-  readonly #cleanShutdownBrokerEpoch: BrokerEpoch | null
+  /** The broker epoch of the previous run; null if that did not shut down cleanly, or was not a broker. */
+  readonly cleanShutdownBrokerEpoch: BrokerEpoch | null
 
   private constructor(parts: {
     readonly options: LogDirectoryOptions
@@ -137,7 +137,7 @@ export class LogDirectory {
     this.#files = parts.files
     this.#diskSpace = parts.diskSpace
     this.#logs = parts.logs
-    this.#cleanShutdownBrokerEpoch = parts.cleanShutdownBrokerEpoch
+    this.cleanShutdownBrokerEpoch = parts.cleanShutdownBrokerEpoch
     for (const found of parts.found) this.#partitions.set(partitionKey(found.topicId, found.partition), found)
   }
 
@@ -226,11 +226,6 @@ export class LogDirectory {
   /** The id in the lock file; unique each time the directory is opened. */
   get runId(): string {
     return this.#lock.id
-  }
-
-  /** The broker epoch of the previous run; null if that did not shut down cleanly, or was not a broker. */
-  get cleanShutdownBrokerEpoch(): BrokerEpoch | null {
-    return this.#cleanShutdownBrokerEpoch
   }
 
   get lastBrokerEpoch(): BrokerEpoch | null {
@@ -428,7 +423,7 @@ export class LogDirectory {
       const log = await openLog(this.#environment, {
         ...options,
         recoveryPoint: this.#files.recoveryPoint(key),
-        wasClosedCleanly: this.#cleanShutdownBrokerEpoch !== null || this.#cleanlyClosedLogSettings.has(key),
+        wasClosedCleanly: this.cleanShutdownBrokerEpoch !== null || this.#cleanlyClosedLogSettings.has(key),
         lowerRecoveryPoint: (offset) => this.#files.lowerRecoveryPoint(key, offset),
         logStart: this.#files.logStart(key),
       })

@@ -23,16 +23,16 @@ import type { LogEnvironment, PartitionLog } from '../../src/storage/partition-l
 import { FilePool } from '../../src/storage/segment/pooled-files.ts'
 import { SegmentCache } from '../../src/storage/segment/segment-cache.ts'
 import { TailCacheBudget } from '../../src/storage/segment/tail-cache.ts'
-import {
-  type LogStartCheckpoint,
-  NOOP_LOG_START_CHECKPOINT,
-} from '../../src/storage/upkeep/log-start-trimmer.ts'
+import type { LogStartCheckpoint } from '../../src/storage/upkeep/log-start-trimmer.ts'
 import { ManualClock } from '../../src/testing/process/manual-clock.ts'
 
 export const cpu = createWebCpu()
 
 export const TOPIC_ID = 'AAAAAAAAAAAAAAAAAAAAAA'
 export const LOG_PATH = '/data/log'
+
+/** For a log whose start offset is always that of its first segment. */
+export const NOOP_LOG_START_CHECKPOINT: LogStartCheckpoint = { offset: 0, save: () => Promise.resolve() }
 
 export interface BatchSpec {
   /** The first value is this text; further records repeat it. */

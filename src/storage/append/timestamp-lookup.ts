@@ -8,6 +8,7 @@ import { RecordCursor } from '../../record/record-cursor.ts'
 import { readRange } from '../files/file-io.ts'
 import { type ScannedBatch, scanBatches } from '../segment/batch-scan.ts'
 import type { LogSegment, LogSegments, SegmentView } from '../segment/log-segment.ts'
+import type { OffsetPosition } from '../segment/offset-index.ts'
 
 export interface TimestampAndOffset {
   readonly offset: Offset
@@ -71,7 +72,7 @@ async function findInSegment(
 
 async function findBatch(
   open: SegmentView,
-  search: BoundedTimestampSearch & { readonly position: number; readonly offset: Offset },
+  search: BoundedTimestampSearch & OffsetPosition,
 ): Promise<ScannedBatch | 'index-wrong' | null> {
   let found: ScannedBatch | null = null
   const { end, corruption } = await scanBatches({

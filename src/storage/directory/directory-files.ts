@@ -46,19 +46,18 @@ export class DirectoryFiles {
 
   constructor(options: DirectoryFilesOptions) {
     this.#options = options
-    this.#metaFile = this.#file('meta.json', { format: 'data-directory', version: DIRECTORY_FORMAT_VERSION })
-    this.#cleanShutdownFile = this.#file('clean-shutdown', { format: 'clean-shutdown', version: 1 })
-    this.#brokerEpochFile = this.#file('broker-epoch', { format: 'broker-epoch', version: 1 })
-    this.#recoveryPointsFile = new OffsetCheckpoint(
-      this.#file('recovery-points', { format: 'recovery-points', version: CHECKPOINT_VERSION }),
-      () => this.#updatedRecoveryPoints(),
+    this.#metaFile = this.#file('meta.json', DIRECTORY_FORMAT_VERSION, 'data-directory')
+    this.#cleanShutdownFile = this.#file('clean-shutdown', 1)
+    this.#brokerEpochFile = this.#file('broker-epoch', 1)
+    this.#recoveryPointsFile = new OffsetCheckpoint(this.#file('recovery-points', CHECKPOINT_VERSION), () =>
+      this.#updatedRecoveryPoints(),
     )
     this.#highWatermarksFile = new OffsetCheckpoint(
-      this.#file('high-watermarks', { format: 'high-watermarks', version: CHECKPOINT_VERSION }),
+      this.#file('high-watermarks', CHECKPOINT_VERSION),
       () => this.#highWatermarks,
     )
     this.#logStartsFile = new OffsetCheckpoint(
-      this.#file('log-start-offsets', { format: 'log-start-offsets', version: CHECKPOINT_VERSION }),
+      this.#file('log-start-offsets', CHECKPOINT_VERSION),
       () => this.#logStartOffsets,
     )
   }
@@ -226,8 +225,8 @@ export class DirectoryFiles {
     return null
   }
 
-  #file(name: string, content: { readonly format: string; readonly version: number }): AtomicFile {
+  #file(name: string, version: number, format = name): AtomicFile {
     const { fileSystem, cpu, path } = this.#options
-    return new AtomicFile({ fileSystem, cpu, path: joinPath(path, name), ...content })
+    return new AtomicFile({ fileSystem, cpu, path: joinPath(path, name), format, version })
   }
 }

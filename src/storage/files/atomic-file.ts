@@ -5,10 +5,11 @@
 // One JSON document on one line, readable for people. The CRC-32C, eight hex digits, covers every byte after the comma that
 // follows it.
 import type { Cpu } from '../../base/cpu.ts'
+import { VltavaError } from '../../model/errors.ts'
 import { readSmallFile, removeIfPresent, writeFully } from './file-io.ts'
 import { directoryOf, type FileSystem } from './file-system.ts'
 
-type AtomicFileContent =
+export type AtomicFileContent =
   | { readonly status: 'absent' }
   /** `data` passed the checksum; the caller validates its shape. */
   | { readonly status: 'ok'; readonly data: unknown }
@@ -78,6 +79,15 @@ export class AtomicFile {
   async remove(): Promise<void> {
     await removeIfPresent(this.#fileSystem, this.path)
     await this.#fileSystem.syncDirectory(directoryOf(this.path))
+  }
+
+  /** The error for content with the status `newer`. */
+  unsupportedVersionError(version: number): VltavaError {
+    return new VltavaError(
+      'UNSUPPORTED_VERSION',
+      `${this.path} has format version ${version}; this release reads up to ${this.#version}. ` +
+        'Start the release that wrote it or a later one.',
+    )
   }
 
   #serialize(data: unknown, version: number): Uint8Array {

@@ -82,13 +82,9 @@ export function fileErrorCodeOf(thrown: unknown): string | undefined {
   return typeof thrown.code === 'string' ? thrown.code : undefined
 }
 
-/** Out of space or descriptors: the call had no effect and may succeed later. */
-const TRANSIENT_CODES: ReadonlySet<string> = new Set(['ENOSPC', 'EDQUOT', 'EMFILE', 'ENFILE'])
-
-/** Whether a call failed for lack of space or descriptors. Not for fsync, whose failure is always fatal. */
+/** Whether a call had no effect, for lack of space or descriptors, and may succeed later. A failed fsync is always fatal. */
 export function isTransientError(thrown: unknown): boolean {
-  const code = fileErrorCodeOf(thrown)
-  return code !== undefined && TRANSIENT_CODES.has(code)
+  return isOutOfSpace(thrown) || isOutOfDescriptors(thrown)
 }
 
 /** Whether the error is EMFILE or ENFILE, which calls on an open file never return. */

@@ -6,10 +6,12 @@ import { type BatchHeader, type RecordView, readBatchHeader, readRecords } from 
 import { isLockName } from '../directory/directory-lock.ts'
 import { readSmallFile } from '../files/file-io.ts'
 import { directoryOf, type FileHandle, type FileSystem, fileErrorCodeOf } from '../files/file-system.ts'
+import type { OffsetPosition } from '../segment/offset-index.ts'
 import { segmentFiles } from '../segment/segment-files.ts'
+import type { TimeIndexEntry } from '../segment/time-index.ts'
 import { type CrcCheckedBatch, walkBatches } from './batch-walk.ts'
 import { type DirectoryOverview, readOverview } from './directory-overview.ts'
-import { type OffsetIndexEntry, parseOffsetEntries, parseTimeEntries, type TimeEntry } from './index-check.ts'
+import { parseOffsetEntries, parseTimeEntries } from './index-check.ts'
 import { readOnlyFileSystem } from './read-only-file-system.ts'
 import { isStateFile, readStateFile, type StateFile } from './state-files.ts'
 
@@ -33,18 +35,18 @@ export type DumpItem =
   /** Records that could not be decoded. */
   | { readonly type: 'unshown'; readonly count: number; readonly reason: string }
   | { readonly type: 'garbage'; readonly position: number; readonly bytes: number; readonly reason: string }
-  | { readonly type: 'offset-entry'; readonly entry: OffsetIndexEntry }
-  | { readonly type: 'time-entry'; readonly entry: TimeEntry }
+  | { readonly type: 'offset-entry'; readonly entry: OffsetPosition }
+  | { readonly type: 'time-entry'; readonly entry: TimeIndexEntry }
   | { readonly type: 'small-file'; readonly name: string; readonly content: StateFile }
   | { readonly type: 'lock'; readonly text: string }
   | { readonly type: 'directory'; readonly overview: DirectoryOverview }
 
 /** @throws VltavaError INVALID_ARGUMENT if the file name is not recognised; file system errors. */
 export async function* dump(options: DumpOptions): AsyncGenerator<DumpItem> {
-  const dependencies = { fileSystem: readOnlyFileSystem(options.fileSystem), cpu: options.cpu }
-  const { path, fromOffset } = options
-  if (await isDirectory(dependencies.fileSystem, path)) {
-    yield { type: 'directory', overview: await readOverview(dependencies, path) }
+  const { cpu, path, fromOffset } = options
+  const fileSystem = readOnlyFileSystem(options.fileSystem)
+  if (await isDirectory(fileSystem, path)) {
+    yield { type: 'directory', overview: await readOverview({ fileSystem, cpu }, path) }
     return
   }
   const directory = directoryOf(path)
@@ -52,26 +54,23 @@ export async function* dump(options: DumpOptions): AsyncGenerator<DumpItem> {
   const plainName = name.replace(/\.(tmp|corrupt|deleted)$/, '')
   const segment = /^(\d{20})\.(log|index|timeindex)$/.exec(plainName)
   const baseOffset = Number(segment?.[1])
-  if (segment?.[2] === 'log') yield* dumpSegment({ ...options, ...dependencies }, baseOffset)
+  if (segment?.[2] === 'log') yield* dumpSegment({ ...options, fileSystem }, baseOffset)
   else if (segment?.[2] === 'index') {
-    for (const entry of parseOffsetEntries(await readOrEmpty(dependencies.fileSystem, path), baseOffset)) {
+    for (const entry of parseOffsetEntries(await readOrEmpty(fileSystem, path), baseOffset)) {
       if (entry.offset >= fromOffset) yield { type: 'offset-entry', entry }
     }
   } else if (segment?.[2] === 'timeindex') {
-    for (const entry of parseTimeEntries(await readOrEmpty(dependencies.fileSystem, path), baseOffset)) {
+    for (const entry of parseTimeEntries(await readOrEmpty(fileSystem, path), baseOffset)) {
       if (entry.offset >= fromOffset) yield { type: 'time-entry', entry }
     }
   } else if (isStateFile(plainName)) {
     yield {
       type: 'small-file',
       name,
-      content: await readStateFile(dependencies, { directory, name, as: plainName }),
+      content: await readStateFile({ fileSystem, cpu }, { directory, name, as: plainName }),
     }
   } else if (isLockName(name)) {
-    yield {
-      type: 'lock',
-      text: dependencies.cpu.decodeUtf8(await readOrEmpty(dependencies.fileSystem, path)).trim(),
-    }
+    yield { type: 'lock', text: cpu.decodeUtf8(await readOrEmpty(fileSystem, path)).trim() }
   } else throw unknownFileError(path)
 }
 

@@ -3,18 +3,13 @@
 import { viewOf } from '../../base/bytes.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { ScannedBatch } from '../segment/batch-scan.ts'
-import { OFFSET_INDEX_ENTRY_BYTES } from '../segment/offset-index.ts'
-import { isTrailer, TIME_INDEX_ENTRY_BYTES, verifiedEntryBytes } from '../segment/time-index.ts'
-
-export interface OffsetIndexEntry {
-  readonly offset: Offset
-  readonly position: number
-}
-
-export interface TimeEntry {
-  readonly timestampMs: number
-  readonly offset: Offset
-}
+import { OFFSET_INDEX_ENTRY_BYTES, type OffsetPosition } from '../segment/offset-index.ts'
+import {
+  isTrailer,
+  TIME_INDEX_ENTRY_BYTES,
+  type TimeIndexEntry,
+  verifiedEntryBytes,
+} from '../segment/time-index.ts'
 
 export interface InvalidIndexEntry {
   readonly position: number
@@ -22,9 +17,9 @@ export interface InvalidIndexEntry {
 }
 
 /** Does not validate the entries; ignores an incomplete last one. */
-export function parseOffsetEntries(bytes: Uint8Array, baseOffset: Offset): OffsetIndexEntry[] {
+export function parseOffsetEntries(bytes: Uint8Array, baseOffset: Offset): OffsetPosition[] {
   const view = viewOf(bytes)
-  const entries: OffsetIndexEntry[] = []
+  const entries: OffsetPosition[] = []
   for (let at = 0; at + OFFSET_INDEX_ENTRY_BYTES <= bytes.length; at += OFFSET_INDEX_ENTRY_BYTES) {
     entries.push({ offset: baseOffset + view.getUint32(at), position: view.getUint32(at + 4) })
   }
@@ -32,9 +27,9 @@ export function parseOffsetEntries(bytes: Uint8Array, baseOffset: Offset): Offse
 }
 
 /** Does not validate the entries; skips the checksum and an incomplete last one. */
-export function parseTimeEntries(bytes: Uint8Array, baseOffset: Offset): TimeEntry[] {
+export function parseTimeEntries(bytes: Uint8Array, baseOffset: Offset): TimeIndexEntry[] {
   const view = viewOf(bytes)
-  const entries: TimeEntry[] = []
+  const entries: TimeIndexEntry[] = []
   for (let at = 0; at + TIME_INDEX_ENTRY_BYTES <= bytes.length; at += TIME_INDEX_ENTRY_BYTES) {
     const timestampMs = view.getInt32(at) * 2 ** 32 + view.getUint32(at + 4)
     if (isTrailer(timestampMs)) break
@@ -45,7 +40,7 @@ export function parseTimeEntries(bytes: Uint8Array, baseOffset: Offset): TimeEnt
 
 /** Call `addBatch` for each batch of the segment in order, then `finish`. */
 export class OffsetIndexCheck {
-  readonly #entries: readonly OffsetIndexEntry[]
+  readonly #entries: readonly OffsetPosition[]
   readonly #trailingBytes: number
   #nextEntryIndex = 0
   #firstInvalidEntry: InvalidIndexEntry | null = null
@@ -83,7 +78,7 @@ export class OffsetIndexCheck {
 
 /** Call `addBatch` for each batch of the segment in order, then `finish`. */
 export class TimeIndexCheck {
-  readonly #entries: readonly TimeEntry[]
+  readonly #entries: readonly TimeIndexEntry[]
   readonly #trailingBytes: number
   readonly #hasValidChecksum: boolean
   #nextEntryIndex = 0

@@ -1,28 +1,17 @@
 // Verifies the directory of one log: its segments, every batch in them, and the leader epochs.
-import type { Cpu } from '../../base/cpu.ts'
 import { type EpochEntry, EpochHistory } from '../../log/epoch-history.ts'
 import type { Offset } from '../../model/ids.ts'
 import { decodeEpochs } from '../append/leader-epochs-file.ts'
-import { type FileSystem, fileErrorCodeOf, isNotFound, joinPath } from '../files/file-system.ts'
+import { fileErrorCodeOf, isNotFound, joinPath } from '../files/file-system.ts'
 import { baseOffsetOfLogFile, segmentFiles } from '../segment/segment-files.ts'
-import type { CrcCheckedBatch } from './batch-walk.ts'
 import {
   type CheckedSegment,
   type LeaderEpochBatchRange,
   RESTORE_REPLICA_ADVICE,
+  type VerifyContext,
   verifySegment,
 } from './segment-check.ts'
 import { isStateFile, readStateFile } from './state-files.ts'
-import type { VerificationIssueList } from './verification-issues.ts'
-
-export interface VerifyContext {
-  readonly fileSystem: FileSystem
-  readonly cpu: Cpu
-  readonly findings: VerificationIssueList
-  readonly isInUse: boolean
-  readonly signal: AbortSignal
-  readonly onBatch: (batch: CrcCheckedBatch) => void
-}
 
 interface LogToVerify {
   readonly directory: string
@@ -93,18 +82,12 @@ class LogVerifier {
     for (const { name, isDirectory } of entries) {
       const baseOffset = isDirectory ? null : baseOffsetOfLogFile(name)
       if (baseOffset !== null) baseOffsets.push(baseOffset)
-      else if (!isDirectory && isStateFile(name)) continue
-      else this.#reportUnexpectedFile(name, { isDirectory, logs })
+      else if (isDirectory || !isStateFile(name)) {
+        const what = this.#describeFile(name, { isDirectory, logs })
+        if (what !== null) this.#reportInfoNote(name, what)
+      }
     }
     return baseOffsets.sort((a, b) => a - b)
-  }
-
-  #reportUnexpectedFile(
-    name: string,
-    { isDirectory, logs }: { readonly isDirectory: boolean; readonly logs: ReadonlySet<Offset> },
-  ): void {
-    const what = this.#describeFile(name, { isDirectory, logs })
-    if (what !== null) this.#reportInfoNote(name, what)
   }
 
   /** Explains a file that is not a segment's log file; null if the file is expected. */

@@ -7,6 +7,7 @@ import { decompressStoredBatch } from '../../record/batch-validation.ts'
 import { readSmallFile } from '../files/file-io.ts'
 import type { FileHandle, FileSystem } from '../files/file-system.ts'
 import type { BatchScanPosition, ScannedBatch } from '../segment/batch-scan.ts'
+import type { OffsetPosition } from '../segment/offset-index.ts'
 import type { SegmentFiles } from '../segment/segment-files.ts'
 import { findBatchAfterCorruption } from '../segment/torn-tail.ts'
 import { type CrcCheckedBatch, type InvalidBytes, walkBatches } from './batch-walk.ts'
@@ -27,10 +28,16 @@ export interface LeaderEpochBatchRange {
   lastOffset: Offset
 }
 
-interface SegmentCheckOptions {
+export interface VerifyContext {
   readonly fileSystem: FileSystem
   readonly cpu: Cpu
   readonly findings: VerificationIssueList
+  readonly isInUse: boolean
+  readonly signal: AbortSignal
+  readonly onBatch: (batch: CrcCheckedBatch) => void
+}
+
+interface SegmentCheckOptions extends VerifyContext {
   readonly files: SegmentFiles
   readonly baseOffset: Offset
   /** The base offset of the next segment; null for the active one, whose tail may be torn. */
@@ -41,9 +48,6 @@ interface SegmentCheckOptions {
   readonly leaderEpoch: LeaderEpoch
   /** The stored leader epochs; null if the file is missing or corrupt. */
   readonly epochs: ReadonlyEpochHistory | null
-  readonly isInUse: boolean
-  readonly onBatch: (batch: CrcCheckedBatch) => void
-  readonly signal: AbortSignal
 }
 
 export interface CheckedSegment {
@@ -141,17 +145,13 @@ class SegmentCheck {
   }
 
   #checkBatchDecompresses({ bytes, at, sizeBytes, position, baseOffset, nextOffset }: CrcCheckedBatch): void {
-    const { cpu, findings, files } = this.#options
-    const stored = decompressStoredBatch(bytes.subarray(at, at + sizeBytes), cpu)
+    const stored = decompressStoredBatch(bytes.subarray(at, at + sizeBytes), this.#options.cpu)
     if (!(stored instanceof VltavaError)) return
-    findings.add({
-      severity: 'damage',
-      path: files.log,
-      position,
-      offset: baseOffset,
-      what: `the offsets ${baseOffset} to ${nextOffset - 1} cannot be read: ${stored.message}`,
-      advice: `The batch came like this from its producer, so no replica has a better one. Consumers must seek to offset ${nextOffset}.`,
-    })
+    this.#addCorruption(
+      { position, offset: baseOffset },
+      `the offsets ${baseOffset} to ${nextOffset - 1} cannot be read: ${stored.message}`,
+      `The batch came like this from its producer, so no replica has a better one. Consumers must seek to offset ${nextOffset}.`,
+    )
   }
 
   #addBatch(batch: CrcCheckedBatch): void {
@@ -203,36 +203,24 @@ class SegmentCheck {
   }
 
   #reportCorruption(found: CrcCheckedBatch | InvalidBytes, problem: string): void {
-    const { findings, files } = this.#options
     const { position } = found
     const location =
       found.kind === 'batch'
         ? `the batch of the offsets ${found.baseOffset} to ${found.nextOffset - 1}`
         : `${found.endPosition - position} bytes are no batch`
     const offset = Math.min(this.#end.offset, found.kind === 'batch' ? found.baseOffset : this.#end.offset)
-    const what = `${location}: ${problem}`
-    findings.add({
-      severity: 'damage',
-      path: files.log,
-      position,
-      offset,
-      what,
-      advice: RESTORE_REPLICA_ADVICE,
-    })
+    this.#addCorruption({ position, offset }, `${location}: ${problem}`)
+  }
+
+  #addCorruption({ position, offset }: OffsetPosition, what: string, advice = RESTORE_REPLICA_ADVICE): void {
+    const { findings, files } = this.#options
+    findings.add({ severity: 'damage', path: files.log, position, offset, what, advice })
   }
 
   #checkEnd(): void {
-    const { nextBaseOffset, recoveryPoint, findings, files } = this.#options
-    const { position, offset } = this.#end
-    const report = (what: string): void =>
-      findings.add({
-        severity: 'damage',
-        path: files.log,
-        position,
-        offset,
-        what,
-        advice: RESTORE_REPLICA_ADVICE,
-      })
+    const { nextBaseOffset, recoveryPoint } = this.#options
+    const { offset } = this.#end
+    const report = (what: string): void => this.#addCorruption(this.#end, what)
     if (nextBaseOffset === null) {
       if (offset < recoveryPoint) {
         report(`the log ends at offset ${offset}, but all below ${recoveryPoint} had been flushed`)

@@ -5,9 +5,8 @@ import { decodeEpochs } from '../append/leader-epochs-file.ts'
 import { decodeProducers, PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION } from '../append/producer-snapshot.ts'
 import { DIRECTORY_FORMAT_VERSION } from '../directory/meta-file.ts'
 import { CHECKPOINT_VERSION } from '../directory/offset-checkpoint.ts'
-import { AtomicFile, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
-import type { FileSystem } from '../files/file-system.ts'
-import { joinPath } from '../files/file-system.ts'
+import { AtomicFile, type AtomicFileContent, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
+import { type FileSystem, joinPath } from '../files/file-system.ts'
 import { COMPACTION_VERSION, decodeCompaction } from '../upkeep/compaction-state.ts'
 import { decodeCorruptRanges } from '../upkeep/corrupt-ranges.ts'
 
@@ -151,9 +150,7 @@ const STATE_FILES: ReadonlyMap<string, StateFileKind> = new Map<string, StateFil
 ])
 
 export type StateFile =
-  | { readonly status: 'absent' }
-  | { readonly status: 'ok'; readonly data: unknown }
-  | { readonly status: 'newer'; readonly version: number }
+  | Exclude<AtomicFileContent, { status: 'damaged' }>
   | {
       readonly status: 'damaged'
       readonly reason: string
@@ -170,18 +167,12 @@ export async function readStateFile(
   location: { readonly directory: string; readonly name: string; readonly as?: string },
 ): Promise<StateFile> {
   const { directory, name, as = name } = location
-  const kind = STATE_FILES.get(as)!
-  const { format, version, isVital, adviceIfCorrupt } = kind
+  const { format, version, isVital, isValid, adviceIfCorrupt: whenDamaged } = STATE_FILES.get(as)!
   const path = joinPath(directory, name)
   const content = await new AtomicFile({ fileSystem, cpu, path, format, version }).read()
-  if (content.status === 'damaged') return { ...content, isVital, whenDamaged: adviceIfCorrupt }
-  if (content.status === 'ok' && !kind.isValid(content.data)) {
-    return {
-      status: 'damaged',
-      reason: `it does not hold what a ${format} does`,
-      isVital,
-      whenDamaged: adviceIfCorrupt,
-    }
+  if (content.status === 'damaged') return { ...content, isVital, whenDamaged }
+  if (content.status === 'ok' && !isValid(content.data)) {
+    return { status: 'damaged', reason: `it does not hold what a ${format} does`, isVital, whenDamaged }
   }
   return content
 }

@@ -2,7 +2,6 @@
 // and reconciles the state files with the segments.
 import type { Log } from '../../base/log.ts'
 import { type EpochEntry, EpochHistory } from '../../log/epoch-history.ts'
-import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { decodeEpochs, encodeEpochs, LeaderEpochsFile } from '../append/leader-epochs-file.ts'
 import { LogProducers } from '../append/log-producers.ts'
@@ -226,18 +225,13 @@ class LogLoader {
   /** Returns null if the file is absent or corrupt; the epochs can be rebuilt from the batches. */
   async #readEpochs(): Promise<EpochEntry[] | null> {
     const content = await this.#epochsFile.read()
-    const { path } = this.#epochsFile
     switch (content.status) {
       case 'absent':
         return null
       case 'newer':
-        throw new VltavaError(
-          'UNSUPPORTED_VERSION',
-          `${path} has format version ${content.version}; this release reads up to ${EPOCHS_VERSION}. ` +
-            'Start the release that wrote it or a later one.',
-        )
+        throw this.#epochsFile.unsupportedVersionError(content.version)
       case 'damaged':
-        this.#log.warn('leader-epochs-damaged', { path, reason: content.reason })
+        this.#log.warn('leader-epochs-damaged', { path: this.#epochsFile.path, reason: content.reason })
         return null
       case 'ok':
         return decodeEpochs(content.data)

@@ -128,7 +128,6 @@ export class PartitionLog {
     this.producers = producers
     this.compaction = new LogCompaction({
       localLog,
-      epochs,
       derived: producers,
       compactionState,
       tailCache,

@@ -20,11 +20,10 @@ import {
 } from '../../record/batch-format.ts'
 import { readFully } from '../files/file-io.ts'
 import type { ReadableFile } from '../files/file-system.ts'
+import type { OffsetPosition } from './offset-index.ts'
 
 /** The expected position and base offset of the next batch. */
-export interface BatchScanPosition {
-  readonly position: number
-  readonly offset: Offset
+export interface BatchScanPosition extends OffsetPosition {
   /** The leader epoch of the previous batch, which is the minimum for the next one; -1 accepts any. */
   readonly leaderEpoch: LeaderEpoch
 }
@@ -198,10 +197,10 @@ function validateLeaderEpoch(
 /** Possibly acknowledged records are corrupt. The log is left unchanged; the replica must be repaired before it may lead. */
 export class CorruptLogError extends Error {
   override readonly name = 'CorruptLogError'
-  readonly corruption: { readonly path: string; readonly position: number; readonly offset: Offset }
+  readonly corruption: OffsetPosition & { readonly path: string }
 
   /** @param start the file position of the corruption, and the first unreadable offset. */
-  constructor(path: string, start: { readonly position: number; readonly offset: Offset }, reason: string) {
+  constructor(path: string, start: OffsetPosition, reason: string) {
     const { position, offset } = start
     super(
       `The log ${path} is damaged at position ${position}, offset ${offset}: ${reason}. It was left as it is; ` +

@@ -2,16 +2,11 @@
 // the next valid batch, so that one flipped bit costs one batch, not the rest of the segment.
 import type { Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
-import {
-  ATTRIBUTES_POSITION,
-  batchSizeOf,
-  crcOf,
-  HEADER_BYTES,
-  lastOffsetDeltaOf,
-} from '../../record/batch-format.ts'
+import { batchSizeOf, HEADER_BYTES, lastOffsetDeltaOf } from '../../record/batch-format.ts'
 import { readRange } from '../files/file-io.ts'
 import {
   type BatchScanPosition,
+  hasValidCrc,
   type ScannedBatch,
   scanBatches,
   type ValidationContext,
@@ -41,7 +36,7 @@ interface VerifyOptions extends ValidationContext {
   readonly visit?: (batch: ScannedBatch) => void
 }
 
-interface VerifyResult {
+export interface VerifyResult {
   readonly corruptions: readonly Corruption[]
   /** The file position at which the scan reached `endOffset`; null if that lies in corrupt bytes. */
   readonly end: BatchScanPosition | null
@@ -117,8 +112,7 @@ async function endOfLastBatch(
   const header = await readRange(open.handle, { position, endPosition: position + HEADER_BYTES })
   if (header.length < HEADER_BYTES || batchSizeOf(header, 0) !== sizeBytes) return null
   const bytes = await readRange(open.handle, { position, endPosition })
-  if (bytes.length < sizeBytes || cpu.crc32c(bytes.subarray(ATTRIBUTES_POSITION)) !== crcOf(bytes, 0))
-    return null
+  if (bytes.length < sizeBytes || !hasValidCrc({ bytes, at: 0, sizeBytes }, cpu)) return null
   const offset = corruption.offset + lastOffsetDeltaOf(bytes, 0) + 1
   return offset > corruption.offset
     ? { position: corruption.position + sizeBytes, offset, leaderEpoch: corruption.leaderEpoch }

@@ -3,7 +3,7 @@ import { assert } from '../../base/assert.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import type { Offset } from '../../model/ids.ts'
-import { baseOffsetOf, batchSizeOf, maxTimestampOf, nextOffsetOf } from '../../record/batch-format.ts'
+import { baseOffsetOf, batchSizeOf, maxTimestampOf } from '../../record/batch-format.ts'
 import { readSmallFile, writeFully } from '../files/file-io.ts'
 import type { FileSystem } from '../files/file-system.ts'
 import type { SegmentView } from './log-segment.ts'
@@ -23,7 +23,6 @@ interface OpenSegmentOptions {
 
 interface IndexedBatch {
   readonly baseOffset: Offset
-  readonly nextOffset: Offset
   readonly position: number
   readonly sizeBytes: number
   readonly maxTimestampMs: number
@@ -99,7 +98,6 @@ export class OpenSegment implements SegmentView {
       const sizeBytes = batchSizeOf(bytes, at)
       this.indexBatch({
         baseOffset: baseOffsetOf(bytes, at),
-        nextOffset: nextOffsetOf(bytes, at),
         position: this.#sizeBytes,
         sizeBytes,
         maxTimestampMs: maxTimestampOf(bytes, at),

@@ -4,8 +4,6 @@
 // - Above it, valid batches are kept. They are rewritten and fsynced, because the page cache may show bytes that never reached
 //   the disk.
 // - A torn tail after them was never acknowledged, and is truncated.
-import type { Cpu } from '../../base/cpu.ts'
-import type { ReadonlyEpochHistory } from '../../log/epoch-history.ts'
 import type { Offset } from '../../model/ids.ts'
 import { readFully, writeFully } from '../files/file-io.ts'
 import {
@@ -13,20 +11,18 @@ import {
   CorruptLogError,
   type ScanResult,
   scanBatches,
+  type ValidationContext,
   validateStoredBatch,
 } from './batch-scan.ts'
-import { type Corruption, verifyBatches } from './batch-verifier.ts'
+import { type Corruption, type VerifyResult, verifyBatches } from './batch-verifier.ts'
 import { RELATIVE_OFFSET_MAX } from './offset-index.ts'
 import type { OpenSegment } from './open-segment.ts'
 import { findBatchAfterCorruption, wasNeverWritten } from './torn-tail.ts'
 
-export interface RecoveryOptions {
+export interface RecoveryOptions extends ValidationContext {
   readonly open: OpenSegment
   /** All records below this offset were flushed. */
   readonly recoveryPoint: Offset
-  /** The stored leader epochs; null if their file is lost. */
-  readonly epochs: ReadonlyEpochHistory | null
-  readonly cpu: Cpu
   readonly toleratesCorruption: boolean
   /** Called before truncating bytes that may have been acknowledged, so that the caller can record that durably. */
   readonly beforeTruncate: () => Promise<void>
@@ -81,17 +77,8 @@ export async function recoverSegment(options: RecoveryOptions): Promise<Recovere
   }
 }
 
-interface FlushedRangeScanResult {
-  readonly corruptions: readonly Corruption[]
-  /** The first batch boundary at or beyond the recovery point; null if it lies in corrupt bytes. */
-  readonly end: BatchScanPosition | null
-}
-
 /** Scans the headers from the last index entry to the recovery point. Verifies checksums only if the headers are inconsistent. */
-async function scanFlushedRange(
-  options: RecoveryOptions,
-  recoveryPoint: Offset,
-): Promise<FlushedRangeScanResult> {
+async function scanFlushedRange(options: RecoveryOptions, recoveryPoint: Offset): Promise<VerifyResult> {
   const { open } = options
   const start = { ...open.truncateIndexes(recoveryPoint), leaderEpoch: -1 }
   const scanned = await scanToRecoveryPoint(open, start, recoveryPoint)

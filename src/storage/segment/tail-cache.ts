@@ -163,12 +163,9 @@ export class TailCache {
 
   /** Drops the entries that start below `offset`, after compaction has removed records there. */
   dropBelow(offset: Offset): void {
-    for (
-      let entry = this.#entries[this.#firstLiveEntryIndex];
-      entry !== undefined;
-      entry = this.#entries[this.#firstLiveEntryIndex]
-    ) {
-      if (entry.baseOffset >= offset) return
+    for (;;) {
+      const entry = this.#entries[this.#firstLiveEntryIndex]
+      if (entry === undefined || entry.baseOffset >= offset) return
       this.dropFirst(entry)
     }
   }

@@ -7,7 +7,7 @@
 // delete them too early. So the file ends with a checksum, in an entry with an impossible timestamp:
 //
 //   i64 -2 | u32 CRC-32C of all entries before
-import { viewOf } from '../../base/bytes.ts'
+import { equalBytes, viewOf } from '../../base/bytes.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import type { Offset } from '../../model/ids.ts'
 
@@ -16,7 +16,7 @@ export const TIME_INDEX_ENTRY_BYTES = 12
 /** Marks the checksum entry. -1 cannot, because it is the timestamp of an empty batch. */
 const CRC_TRAILER_MARKER_TIMESTAMP = -2
 
-interface TimeIndexEntry {
+export interface TimeIndexEntry {
   readonly timestampMs: number
   readonly offset: Offset
 }
@@ -165,5 +165,5 @@ export function verifiedEntryBytes(file: Uint8Array): Uint8Array | null {
   if (end < 0 || file.length % TIME_INDEX_ENTRY_BYTES !== 0) return null
   const entries = file.subarray(0, end)
   const trailer = timeIndexTrailer(crc32c(entries))
-  return trailer.every((byte, i) => byte === file[end + i]) ? entries : null
+  return equalBytes(trailer, file.subarray(end)) ? entries : null
 }

@@ -10,7 +10,6 @@
 // A log that was never compacted, nor replicated from a compacted one, has no such file.
 import type { Log } from '../../base/log.ts'
 import { addFinishedCompaction, type FinishedCompaction } from '../../log/compaction-record-filter.ts'
-import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { type AtomicFile, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
 
@@ -50,23 +49,10 @@ export class CompactionState {
    */
   static async load(file: AtomicFile, log: Log): Promise<CompactionState> {
     const content = await file.read()
-    switch (content.status) {
-      case 'absent':
-        return CompactionState.neverCompacted(file)
-      case 'newer':
-        throw new VltavaError(
-          'UNSUPPORTED_VERSION',
-          `${file.path} has format version ${content.version}; this release reads up to ${COMPACTION_VERSION}. ` +
-            'Start the release that wrote it or a later one.',
-        )
-      case 'ok': {
-        const progress = decodeCompaction(content.data)
-        if (progress !== null) return new CompactionState(file, { progress, isCorrupt: false })
-        break
-      }
-      case 'damaged':
-        break
-    }
+    if (content.status === 'absent') return CompactionState.neverCompacted(file)
+    if (content.status === 'newer') throw file.unsupportedVersionError(content.version)
+    const progress = content.status === 'ok' ? decodeCompaction(content.data) : null
+    if (progress !== null) return new CompactionState(file, { progress, isCorrupt: false })
     log.warn('compaction-state-damaged', { path: file.path })
     return new CompactionState(file, {
       progress: { ...NEVER_COMPACTED, compactedBelow: Number.MAX_SAFE_INTEGER },

@@ -11,7 +11,6 @@ import {
   planCompaction,
 } from '../../log/compaction-plan.ts'
 import { CompactionRecordFilter, expiredTombstonesEndOffset } from '../../log/compaction-record-filter.ts'
-import type { ReadonlyEpochHistory } from '../../log/epoch-history.ts'
 import { KeyMap } from '../../log/key-map.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { LogDerivedState } from '../append/log-derived-state.ts'
@@ -30,7 +29,6 @@ import { SegmentRewrite } from './segment-rewrite.ts'
 
 interface LogCompactionOptions {
   readonly localLog: LocalLog
-  readonly epochs: { readonly view: ReadonlyEpochHistory }
   readonly compactionState: CompactionState
   readonly tailCache: TailCache
   readonly derived: Pick<LogDerivedState, 'dependsOn'>
@@ -92,9 +90,8 @@ export class LogCompaction {
   /** Durable when it resolves. A follower calls this before it appends batches that the leader has compacted. */
   async raiseCompactedBelow(offset: Offset): Promise<void> {
     if (offset <= this.compactedBelow) return
-    await this.#options.writer.runBetweenWrites(() =>
-      this.#options.compactionState.raiseCompactedBelow(offset),
-    )
+    const { writer, compactionState } = this.#options
+    await writer.runBetweenWrites(() => compactionState.raiseCompactedBelow(offset))
   }
 
   /**
@@ -264,7 +261,7 @@ export class LogCompaction {
 
   #scanOptions(run: CompactionRunOptions): CompactionScanContext {
     return {
-      validation: { cpu: this.#options.localLog.context.cpu, epochs: this.#options.epochs.view },
+      validation: this.#options.health.validation,
       pause: run.pause,
       throwIfAborted: (segment) => this.#abortIfChanged([segment], run),
     }

@@ -45,15 +45,11 @@ export class LogCorruptionTracker {
   #pendingSaves: Promise<void> = Promise.resolve()
 
   constructor(options: LogCorruptionTrackerOptions) {
-    const {
-      ranges,
-      endLost: mayHaveLostLastRecords,
-      tailDropped: wasTruncatedByRecovery,
-    } = options.corruptionAtStartup
+    const { ranges, endLost, tailDropped } = options.corruptionAtStartup
     this.#options = options
     this.#ranges = new CorruptRanges(ranges)
-    this.#mayHaveLostLastRecords = mayHaveLostLastRecords
-    this.#wasTruncatedByRecovery = wasTruncatedByRecovery
+    this.#mayHaveLostLastRecords = endLost
+    this.#wasTruncatedByRecovery = tailDropped
     for (const range of ranges) if (this.#isAboveLogStart(range)) this.#logCorruption(range)
   }
 

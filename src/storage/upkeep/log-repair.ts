@@ -77,14 +77,15 @@ export class LogRepair {
   }
 
   async #repair(range: CorruptRange, source: FetchRepairBatches): Promise<boolean> {
-    const segment = this.#options.localLog.floor(range.offset)
-    if (segment === undefined || !this.#options.health.isCorrupt(range)) return true
+    const { localLog, health } = this.#options
+    const segment = localLog.floor(range.offset)
+    if (segment === undefined || !health.isCorrupt(range)) return true
     const plan = { range, source, beginOffset: await this.#findFirstOffset(range, source) }
     const isRepaired = await this.#repairInPlace(plan)
-    if (!this.#options.health.isCorrupt(range)) return true
+    if (!health.isCorrupt(range)) return true
     if (!isRepaired) await this.#repairByCopy(segment, plan)
-    await this.#options.health.verifySegment(segment)
-    return !this.#options.health.isCorrupt(range)
+    await health.verifySegment(segment)
+    return !health.isCorrupt(range)
   }
 
   /**
@@ -126,17 +127,17 @@ export class LogRepair {
 
   /** @returns false if the replacement batches have another size, or need too much memory. */
   async #repairInPlace(plan: CorruptRangeRepair): Promise<boolean> {
+    const { localLog, writer, health } = this.#options
     const { range } = plan
     const corruptBytes = range.endPosition - range.position
     if (corruptBytes === 0 || corruptBytes > IN_PLACE_REPAIR_MAX_BYTES) return false
-    const handle = await this.#options.localLog.context.fileSystem.open(range.path, 'read-write')
+    const handle = await localLog.context.fileSystem.open(range.path, 'read-write')
     try {
       const replacement = await this.#fetchSameSizeReplacement(plan)
       if (replacement === null) return false
       // Write while no append or truncation runs, and only if no truncation has removed the range.
-      await this.#options.writer.runBetweenWrites(async () => {
-        if (this.#options.health.isCorrupt(range))
-          await writeFully(handle, replacement.parts, replacement.position)
+      await writer.runBetweenWrites(async () => {
+        if (health.isCorrupt(range)) await writeFully(handle, replacement.parts, replacement.position)
       })
       await handle.sync()
       return true
@@ -146,8 +147,9 @@ export class LogRepair {
   }
 
   async #repairByCopy(segment: LogSegment, plan: CorruptRangeRepair): Promise<void> {
+    const { localLog, writer, health } = this.#options
     const { range } = plan
-    const { fileSystem } = this.#options.localLog.context
+    const { fileSystem } = localLog.context
     if (plan.beginOffset > range.offset) {
       throw new VltavaError(
         'CORRUPT_MESSAGE',
@@ -155,8 +157,8 @@ export class LogRepair {
       )
     }
     // Only the file of a sealed segment can be replaced.
-    await this.#options.writer.runBetweenWrites(async () => {
-      if (segment.isActive && this.#options.health.isCorrupt(range)) await this.#options.writer.roll()
+    await writer.runBetweenWrites(async () => {
+      if (segment.isActive && health.isCorrupt(range)) await writer.roll()
     })
     const path = `${segment.path}.repair`
     const handle = await fileSystem.open(path, 'create')
@@ -172,9 +174,9 @@ export class LogRepair {
     } finally {
       await handle.close()
     }
-    await this.#options.writer.runBetweenWrites(async () => {
-      if (!this.#options.health.isCorrupt(range) || segment.isActive) await removeIfPresent(fileSystem, path)
-      else await this.#options.localLog.replaceFile(segment, path)
+    await writer.runBetweenWrites(async () => {
+      if (!health.isCorrupt(range) || segment.isActive) await removeIfPresent(fileSystem, path)
+      else await localLog.replaceFile(segment, path)
     })
   }
 
@@ -217,7 +219,7 @@ export class LogRepair {
     const compactedBelow = Math.min(fetched.compactedBelow, batches.endOffset)
     if (compactedBelow > compactionState.compactedBelow) {
       await writer.runBetweenWrites(async () => {
-        if (this.#options.health.isCorrupt(range)) await compactionState.raiseCompactedBelow(compactedBelow)
+        if (health.isCorrupt(range)) await compactionState.raiseCompactedBelow(compactedBelow)
       })
     }
     return batches

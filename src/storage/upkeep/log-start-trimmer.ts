@@ -21,9 +21,6 @@ export interface LogStartCheckpoint {
   save(offset: Offset): Promise<void>
 }
 
-/** For a log whose start offset is always that of its first segment. */
-export const NOOP_LOG_START_CHECKPOINT: LogStartCheckpoint = { offset: 0, save: () => Promise.resolve() }
-
 interface LogStartTrimmerOptions {
   readonly localLog: LocalLog
   readonly epochs: LeaderEpochsFile

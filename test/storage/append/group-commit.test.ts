@@ -3,11 +3,11 @@ import type { VltavaError } from '../../../src/model/errors.ts'
 import { LOG_SETTINGS_DEFAULT } from '../../../src/storage/append/log-settings.ts'
 import { AtomicFile } from '../../../src/storage/files/atomic-file.ts'
 import { openLog } from '../../../src/storage/partition-log/log-loader.ts'
-import { NOOP_LOG_START_CHECKPOINT } from '../../../src/storage/upkeep/log-start-trimmer.ts'
 import { ManualClock } from '../../../src/testing/process/manual-clock.ts'
 import {
   batchOf,
   LOG_PATH,
+  NOOP_LOG_START_CHECKPOINT,
   openTestLog,
   readAll,
   readFile,
