@@ -70,7 +70,7 @@ export class WallClockValidator {
   }
 }
 
-type VoterClockComparison = 'agrees' | 'differs' | 'untold' | 'unproven'
+type VoterClockComparison = 'agrees' | 'differs' | 'not-reported' | 'inconclusive'
 
 /** The voters may include this node. */
 export function majorityAgreesWithClock(
@@ -88,7 +88,7 @@ function checkAgainstVoters(
   const verdicts = voters.map((voter) => compareWithVoter(now, voter))
   if (verdicts.includes('differs')) return 'controllers show another time'
   // During a rolling upgrade, older controllers do not report their time; that must not block retention.
-  const mayAgree = verdicts.filter((verdict) => verdict === 'agrees' || verdict === 'untold').length
+  const mayAgree = verdicts.filter((verdict) => verdict === 'agrees' || verdict === 'not-reported').length
   return 2 * mayAgree > voters.length ? null : 'too few controllers tell the time'
 }
 
@@ -97,10 +97,10 @@ function compareWithVoter(
   now: Pick<ClockReading, 'wallMs' | 'monotonicMs'>,
   { response }: VoterWallClockReply,
 ): VoterClockComparison {
-  if (response === null) return 'unproven'
-  if (response.wallMs === null) return 'untold'
+  if (response === null) return 'inconclusive'
+  if (response.wallMs === null) return 'not-reported'
   const aheadMaxMs = now.wallMs - (response.wallMs + now.monotonicMs - response.respondedAtMs)
   const aheadMinMs = now.wallMs - (response.wallMs + now.monotonicMs - response.requestedAtMs)
   if (aheadMinMs >= -CLOCK_SKEW_MAX_MS && aheadMaxMs <= CLOCK_SKEW_MAX_MS) return 'agrees'
-  return aheadMinMs > CLOCK_SKEW_MAX_MS || aheadMaxMs < -CLOCK_SKEW_MAX_MS ? 'differs' : 'unproven'
+  return aheadMinMs > CLOCK_SKEW_MAX_MS || aheadMaxMs < -CLOCK_SKEW_MAX_MS ? 'differs' : 'inconclusive'
 }

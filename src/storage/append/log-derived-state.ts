@@ -103,9 +103,9 @@ export class LogDerivedStateManager {
     return confirmedOffset
   }
 
-  apply(batches: Uint8Array, appliedEndOffset: Offset): void {
+  apply(batches: Uint8Array, endOffset: Offset): void {
     this.#state.apply(batches)
-    this.#appliedEndOffset = appliedEndOffset
+    this.#appliedEndOffset = endOffset
     this.#bytesSinceSnapshot += batches.length
     if (this.#bytesSinceSnapshot >= SNAPSHOT_INTERVAL_BYTES) this.#saveSnapshot()
   }
@@ -131,16 +131,16 @@ export class LogDerivedStateManager {
   }
 
   /** Undoes the batches at or beyond `endOffset`. Call `checkpoint` once the segments are truncated too. */
-  truncateTo(appliedEndOffset: Offset): void {
-    this.#state.truncateTo(appliedEndOffset)
-    this.#appliedEndOffset = appliedEndOffset
-    if (this.#snapshotEndOffset > appliedEndOffset) this.markSnapshotStale()
+  truncateTo(endOffset: Offset): void {
+    this.#state.truncateTo(endOffset)
+    this.#appliedEndOffset = endOffset
+    if (this.#snapshotEndOffset > endOffset) this.markSnapshotStale()
   }
 
   /** Await this before the log is emptied: without the old leader epochs, startup could not reject the old snapshot. */
-  async truncateFully(appliedEndOffset: Offset): Promise<void> {
+  async truncateFully(endOffset: Offset): Promise<void> {
     this.#state.clear()
-    this.#appliedEndOffset = appliedEndOffset
+    this.#appliedEndOffset = endOffset
     await this.#removeSnapshotFile()
   }
 

@@ -55,12 +55,12 @@ export class LogWriter {
     return this.#endOffset
   }
 
-  get assignedEndOffset(): Offset {
+  /** The log end offset once all queued appends are written. */
+  get endOffsetWithQueued(): Offset {
     return this.#endOffsetWithQueued
   }
 
-  /** The latest leader epoch, queued appends included. */
-  get assignedEpoch(): LeaderEpoch {
+  get latestEpochWithQueued(): LeaderEpoch {
     return this.#latestEpochWithQueued
   }
 
@@ -94,7 +94,7 @@ export class LogWriter {
   }
 
   /**
-   * Queues an append that starts at `assignedEndOffset`.
+   * Queues an append that starts at `endOffsetWithQueued`.
    * @returns a promise for the write. If it rejects, so do those of all appends queued after it.
    */
   append(append: Append): Promise<void> {

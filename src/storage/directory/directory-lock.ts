@@ -2,7 +2,7 @@
 //
 //   {"id":"...","bootId":"...","pid":4711,"startTime":"8234234","directory":"/var/lib/vltava"}
 //
-// The lock is created atomically with its content, as a hard link to a complete claim file, so only one process gets it. To take
+// The lock is created atomically with its content, as a hard link to a complete temporary file, so only one process gets it. To take
 // over the lock of a dead process, a process creates `lock.after-<id of that lock>`, which only one can, and renames it to
 // `lock`. If it dies before the rename, the next process takes over from that file in the same way. Before the rename a process
 // checks that `lock` is unchanged; if another takeover finished meanwhile, it starts again.
@@ -50,12 +50,12 @@ export class DirectoryLock {
   /** Locks an existing directory. Throws INVALID_REQUEST if a running process holds the lock. */
   static async acquire(options: DirectoryLockOptions): Promise<DirectoryLock> {
     const lock = new DirectoryLock(options)
-    const claim = joinPath(options.directory, lock.#tempLockName)
+    const tempLockPath = joinPath(options.directory, lock.#tempLockName)
     try {
-      await lock.#writeTempLock(claim)
-      while (!(await lock.#tryAcquire(claim)));
+      await lock.#writeTempLock(tempLockPath)
+      while (!(await lock.#tryAcquire(tempLockPath)));
     } finally {
-      await removeIfPresent(options.fileSystem, claim)
+      await removeIfPresent(options.fileSystem, tempLockPath)
     }
     return lock
   }
@@ -86,11 +86,11 @@ export class DirectoryLock {
   }
 
   /** @returns false if the lock changed owner meanwhile; the caller then retries. */
-  async #tryAcquire(claim: string): Promise<boolean> {
+  async #tryAcquire(tempLockPath: string): Promise<boolean> {
     const { fileSystem, process } = this.#options
     const deadOwners: LockOwner[] = []
     let name = this.#path
-    while (!(await this.#tryHardLink(claim, name))) {
+    while (!(await this.#tryHardLink(tempLockPath, name))) {
       const owner = await this.#read(name)
       if (owner === null) return false
       if (process.isRunning(owner)) throw await this.#lockedError(owner)
@@ -108,9 +108,9 @@ export class DirectoryLock {
     return true
   }
 
-  async #tryHardLink(claim: string, name: string): Promise<boolean> {
+  async #tryHardLink(tempLockPath: string, name: string): Promise<boolean> {
     try {
-      await this.#options.fileSystem.link(claim, name)
+      await this.#options.fileSystem.link(tempLockPath, name)
       return true
     } catch (error) {
       if (fileErrorCodeOf(error) === 'EEXIST') return false

@@ -4,7 +4,7 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import { TIMER_DELAY_MAX_MS } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
 
-const RETRY_MS = 60_000
+const RETRY_DELAY_MS = 60_000
 
 interface Removal {
   readonly path: string
@@ -91,7 +91,7 @@ export class DelayedRemovals {
       .catch((error: unknown) => {
         this.#log.warn('removal-failed', { path: removal.path, error })
         // Back off even on a full disk, or the retries would spin.
-        if (!this.#isClosed) this.#startLater(removal, RETRY_MS)
+        if (!this.#isClosed) this.#startLater(removal, RETRY_DELAY_MS)
       })
       .finally(() => this.#runningRemovals.delete(running))
     this.#runningRemovals.add(running)

@@ -12,16 +12,13 @@ export interface FsyncGuardedFileSystem extends FileSystem {
   open(path: string, mode: OpenMode): Promise<FsyncGuardedFileHandle>
 }
 
-export interface FsyncLimiterAndFailureState {
+export interface FsyncGuard {
   /** Marked as failed by the first failed fsync; no fsync runs after that. */
   readonly failure: StorageFailure
   readonly limiter: FlushLimiter
 }
 
-export function guardFileSystemFsyncs(
-  fileSystem: FileSystem,
-  guard: FsyncLimiterAndFailureState,
-): FsyncGuardedFileSystem {
+export function guardFileSystemFsyncs(fileSystem: FileSystem, guard: FsyncGuard): FsyncGuardedFileSystem {
   const guardedSync = (sync: () => Promise<void>): Promise<void> =>
     guard.limiter.run(async () => {
       guard.failure.throwIfFailed()

@@ -192,7 +192,7 @@ export class MemoryFileSystem implements FileSystem {
 
   /** Halts this file system, and returns the disk after power loss. May be called again for another outcome. */
   afterPowerLoss(loss: PowerLoss = {}, options: MemoryFileSystemOptions = {}): MemoryFileSystem {
-    return this.#afterCrash(options, treeAfterPowerLoss(this.#root, { loss, path: '', done: new Map() }))
+    return this.#afterCrash(options, treeAfterPowerLoss(this.#root, { loss, path: '', copies: new Map() }))
   }
 
   #afterCrash(options: MemoryFileSystemOptions, root: MemoryDirectory): MemoryFileSystem {
@@ -205,7 +205,7 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   async open(path: string, mode: OpenMode): Promise<FileHandle> {
-    await this.gate('open', path)
+    await this.beginOperation('open', path)
     this.#requireDescriptor(path)
     const directory = this.#directory(directoryOf(path))
     let node = directory.entriesByName.get(baseName(path))
@@ -229,7 +229,7 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   async list(directory: string): Promise<readonly DirectoryEntry[]> {
-    await this.gate('list', directory)
+    await this.beginOperation('list', directory)
     this.#requireDescriptor(directory)
     const entries = [...this.#directory(directory).entriesByName]
     return entries
@@ -238,12 +238,12 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   async exists(path: string): Promise<boolean> {
-    await this.gate('exists', path)
+    await this.beginOperation('exists', path)
     return this.#find(path) !== undefined
   }
 
   async link(path: string, newPath: string): Promise<void> {
-    await this.gate('link', newPath)
+    await this.beginOperation('link', newPath)
     const file = this.#file(path)
     const directory = this.#directory(directoryOf(newPath))
     if (directory.entriesByName.has(baseName(newPath))) throw posixError('EEXIST', newPath)
@@ -251,7 +251,7 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   async rename(path: string, newPath: string): Promise<void> {
-    await this.gate('rename', path)
+    await this.beginOperation('rename', path)
     if (directoryOf(path) !== directoryOf(newPath)) throw posixError('EXDEV', newPath)
     const directory = this.#directory(directoryOf(path))
     const node = directory.entriesByName.get(baseName(path))
@@ -266,13 +266,13 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   async remove(path: string): Promise<void> {
-    await this.gate('remove', path)
+    await this.beginOperation('remove', path)
     this.#file(path)
     this.#directory(directoryOf(path)).change([[baseName(path), null]])
   }
 
   async makeDirectory(path: string): Promise<void> {
-    await this.gate('makeDirectory', path)
+    await this.beginOperation('makeDirectory', path)
     let directory = this.#root
     for (const name of pathComponents(path)) {
       let next = directory.entriesByName.get(name)
@@ -287,7 +287,7 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   async removeDirectory(path: string): Promise<void> {
-    await this.gate('removeDirectory', path)
+    await this.beginOperation('removeDirectory', path)
     if (this.#directory(path).entriesByName.size > 0) throw posixError('ENOTEMPTY', path)
     this.#directory(directoryOf(path)).change([[baseName(path), null]])
   }
@@ -295,20 +295,20 @@ export class MemoryFileSystem implements FileSystem {
   async syncDirectory(path: string): Promise<void> {
     const directory = this.#find(path)
     const version = directory instanceof MemoryDirectory ? directory.version : 0
-    await this.gate('syncDirectory', path)
+    await this.beginOperation('syncDirectory', path)
     this.#requireDescriptor(path)
     this.#directory(path).completeSync(version)
   }
 
   async space(path: string): Promise<DiskSpace> {
-    await this.gate('space', path)
+    await this.beginOperation('space', path)
     if (this.#find(path) === undefined) throw posixError('ENOENT', path)
     const totalBytes = this.capacityBytes ?? UNLIMITED_BYTES
     return { totalBytes, availableBytes: Math.max(0, totalBytes - this.#usedBytes()) }
   }
 
   /** The number of bytes that can be written to the file at this position before the disk is full. */
-  roomAt(file: MemoryFile, position: number): number {
+  writableBytesAt(file: MemoryFile, position: number): number {
     if (this.capacityBytes === null) return Number.POSITIVE_INFINITY
     const freeBytes = Math.max(0, this.capacityBytes - this.#usedBytes())
     return Math.max(0, roundUpToSectors(file.sizeBytes) + roundDownToSectors(freeBytes) - position)
@@ -334,7 +334,7 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   /** Counts an operation and runs the fault hook. Never returns once this file system is halted. */
-  async gate(kind: FileOperationKind, path: string): Promise<InjectedFault> {
+  async beginOperation(kind: FileOperationKind, path: string): Promise<InjectedFault> {
     if (this.#isHalted) await hangForever()
     const fault = await this.#onOperation?.({ kind, path, sequence: ++this.#operationCount })
     if (this.#isHalted) await hangForever()
@@ -400,7 +400,7 @@ class MemoryFileHandle implements FileHandle {
     if (!this.#writable) throw posixError('EBADF', this.#path)
     const wantedBytes = parts.reduce((bytes, part) => bytes + part.length, 0)
     if (position + wantedBytes > FILE_MAX_BYTES) throw posixError('EFBIG', this.#path)
-    let freeBytes = this.#fileSystem.roomAt(this.#file, position)
+    let freeBytes = this.#fileSystem.writableBytesAt(this.#file, position)
     // As on a real disk, the part that fits is written, and only the next write fails.
     if (freeBytes === 0 && wantedBytes > 0) throw posixError('ENOSPC', this.#path)
     if (fault !== undefined && 'writeBytes' in fault) freeBytes = Math.min(freeBytes, fault.writeBytes)
@@ -416,10 +416,10 @@ class MemoryFileHandle implements FileHandle {
   }
 
   async sync(): Promise<void> {
-    const capture = this.#file.beginSync()
+    const snapshot = this.#file.beginSync()
     const fault = await this.#beginOperation('sync')
-    if (!(fault instanceof Error)) return this.#file.completeSync(capture)
-    this.#file.failSync(capture)
+    if (!(fault instanceof Error)) return this.#file.completeSync(snapshot)
+    this.#file.failSync(snapshot)
     throw fault
   }
 
@@ -427,7 +427,7 @@ class MemoryFileHandle implements FileHandle {
     await this.#beginOperation('truncate')
     if (!this.#writable) throw posixError('EBADF', this.#path)
     if (sizeBytes > FILE_MAX_BYTES) throw posixError('EFBIG', this.#path)
-    if (sizeBytes > this.#file.sizeBytes + this.#fileSystem.roomAt(this.#file, this.#file.sizeBytes))
+    if (sizeBytes > this.#file.sizeBytes + this.#fileSystem.writableBytesAt(this.#file, this.#file.sizeBytes))
       throw posixError('ENOSPC', this.#path)
     this.#file.truncate(sizeBytes)
   }
@@ -446,7 +446,7 @@ class MemoryFileHandle implements FileHandle {
 
   #beginOperation(kind: keyof FileHandle): Promise<InjectedFault> {
     if (this.#closed) return Promise.reject(posixError('EBADF', this.#path))
-    return this.#fileSystem.gate(kind, this.#path)
+    return this.#fileSystem.beginOperation(kind, this.#path)
   }
 }
 
@@ -477,17 +477,17 @@ function baseName(path: string): string {
   return path.slice(path.lastIndexOf('/') + 1)
 }
 
-function copyTree(directory: MemoryDirectory, done: Map<FileTreeNode, FileTreeNode>): MemoryDirectory {
+function copyTree(directory: MemoryDirectory, copies: Map<FileTreeNode, FileTreeNode>): MemoryDirectory {
   const copied = (node: FileTreeNode): FileTreeNode => {
-    const before = done.get(node)
+    const before = copies.get(node)
     if (before !== undefined) return before
-    if (node instanceof MemoryDirectory) return copyTree(node, done)
+    if (node instanceof MemoryDirectory) return copyTree(node, copies)
     const file = node.copy()
-    done.set(node, file)
+    copies.set(node, file)
     return file
   }
   const copy = new MemoryDirectory()
-  done.set(directory, copy)
+  copies.set(directory, copy)
   for (const [name, node] of directory.entriesByName) copy.entriesByName.set(name, copied(node))
   for (const [name, node] of directory.durableEntries) copy.durableEntries.set(name, copied(node))
   copy.version = directory.version
@@ -502,12 +502,12 @@ interface PowerLossContext {
   readonly loss: PowerLoss
   readonly path: string
   /** Maps each processed file to its copy, so that hard links stay one file. */
-  readonly done: Map<MemoryFile, MemoryFile>
+  readonly copies: Map<MemoryFile, MemoryFile>
 }
 
 function treeAfterPowerLoss(
   directory: MemoryDirectory,
-  { loss, path, done }: PowerLossContext,
+  { loss, path, copies }: PowerLossContext,
 ): MemoryDirectory {
   const names = new Map(directory.durableEntries)
   const kept = loss.names?.(path === '' ? '/' : path, directory.unsyncedChanges.length) ?? 0
@@ -517,9 +517,9 @@ function treeAfterPowerLoss(
     const child = `${path}/${name}`
     const survivor =
       node instanceof MemoryDirectory
-        ? treeAfterPowerLoss(node, { loss, path: child, done })
-        : (done.get(node) ?? node.afterPowerLoss(powerLossForFile(loss, child)))
-    if (node instanceof MemoryFile) done.set(node, survivor as MemoryFile)
+        ? treeAfterPowerLoss(node, { loss, path: child, copies })
+        : (copies.get(node) ?? node.afterPowerLoss(powerLossForFile(loss, child)))
+    if (node instanceof MemoryFile) copies.set(node, survivor as MemoryFile)
     left.entriesByName.set(name, survivor)
     left.durableEntries.set(name, survivor)
   }

@@ -117,12 +117,12 @@ export class MemoryFile {
     return { version: this.#version, sizeBytes: this.#sizeBytes, sectors }
   }
 
-  completeSync(capture: SyncSnapshot): void {
-    if (capture.version >= this.#durableVersion) {
-      this.#durableVersion = capture.version
-      this.#durableBytes = resizedCopy(this.#durableBytes, capture.sizeBytes)
+  completeSync(snapshot: SyncSnapshot): void {
+    if (snapshot.version >= this.#durableVersion) {
+      this.#durableVersion = snapshot.version
+      this.#durableBytes = resizedCopy(this.#durableBytes, snapshot.sizeBytes)
     }
-    for (const [sector, { version, bytes }] of capture.sectors) {
+    for (const [sector, { version, bytes }] of snapshot.sectors) {
       if (this.#dirtySectorVersions.get(sector) === version) this.#dirtySectorVersions.delete(sector)
       if ((this.#durableSectorVersions.get(sector) ?? -1) >= version) continue
       this.#durableSectorVersions.set(sector, version)
@@ -133,8 +133,8 @@ export class MemoryFile {
   }
 
   /** Simulates a failed fsync on Linux: the bytes stay readable and are marked clean, but never reach the disk. */
-  failSync(capture: SyncSnapshot): void {
-    for (const [sector, { version }] of capture.sectors) {
+  failSync(snapshot: SyncSnapshot): void {
+    for (const [sector, { version }] of snapshot.sectors) {
       if (this.#dirtySectorVersions.get(sector) === version) this.#dirtySectorVersions.delete(sector)
     }
   }

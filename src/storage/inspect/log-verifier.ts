@@ -44,7 +44,7 @@ class LogVerifier {
   async run(): Promise<VerifiedLog> {
     const baseOffsets = await this.#findSegments()
     const stored = await this.#readEpochs()
-    const runs: LeaderEpochBatchRange[] = []
+    const epochRanges: LeaderEpochBatchRange[] = []
     let endOffset = baseOffsets[0] ?? 0
     let leaderEpoch = -1
     for (const [i, baseOffset] of baseOffsets.entries()) {
@@ -58,12 +58,12 @@ class LogVerifier {
         endOffset = baseOffsets[i + 1] ?? endOffset
         continue
       }
-      runs.push(...checked.leaderEpochRanges)
+      epochRanges.push(...checked.leaderEpochRanges)
       endOffset = checked.endOffset
       leaderEpoch = checked.leaderEpoch
     }
     // Re-read the epochs if a broker is running: it may have started an epoch since, and writes the file before the batches.
-    this.#checkEpochs(this.#context.isInUse ? await this.#readEpochs() : stored, runs, endOffset)
+    this.#checkEpochs(this.#context.isInUse ? await this.#readEpochs() : stored, epochRanges, endOffset)
     this.#checkAgainstCheckpoints(baseOffsets.length, endOffset)
     return {
       segments: baseOffsets.length,
@@ -147,17 +147,21 @@ class LogVerifier {
     return entries === null ? null : new EpochHistory(entries)
   }
 
-  #checkEpochs(stored: EpochHistory | null, runs: readonly LeaderEpochBatchRange[], endOffset: Offset): void {
+  #checkEpochs(
+    stored: EpochHistory | null,
+    epochRanges: readonly LeaderEpochBatchRange[],
+    endOffset: Offset,
+  ): void {
     if (stored === null) return
     const first = stored.entries[0]
-    for (const run of runs) {
-      for (const offset of [run.startOffset, run.lastOffset]) {
+    for (const range of epochRanges) {
+      for (const offset of [range.startOffset, range.lastOffset]) {
         const epoch = stored.epochAt(offset)
-        if (epoch === run.epoch) continue
+        if (epoch === range.epoch) continue
         // The leader-epochs file omits epochs below the log start offset; those are never newer than its first entry.
-        if (epoch === -1 && run.epoch <= (first?.epoch ?? run.epoch)) continue
-        const what = `the batches of the offsets ${run.startOffset} to ${run.lastOffset} have the leader epoch ${run.epoch}, but leader-epochs says ${epoch} at offset ${offset}`
-        this.#addCorruption({ path: run.path, position: run.position, offset, what })
+        if (epoch === -1 && range.epoch <= (first?.epoch ?? range.epoch)) continue
+        const what = `the batches of the offsets ${range.startOffset} to ${range.lastOffset} have the leader epoch ${range.epoch}, but leader-epochs says ${epoch} at offset ${offset}`
+        this.#addCorruption({ path: range.path, position: range.position, offset, what })
         break
       }
     }

@@ -21,8 +21,8 @@ interface LogReaderOptions {
   readonly segments: LogSegments
   readonly tailCache: TailCache
   readonly writer: LogWriter
-  readonly trim: LogStartTrimmer
-  readonly health: LogCorruptionTracker
+  readonly trimmer: LogStartTrimmer
+  readonly corruptionTracker: LogCorruptionTracker
 }
 
 export class LogReader {
@@ -37,17 +37,17 @@ export class LogReader {
   }
 
   offsetForTimestamp(search: TimestampSearch): Promise<TimestampAndOffset | null> {
-    const { segments, trim, health } = this.#options
+    const { segments, trimmer, corruptionTracker } = this.#options
     return this.#retryIfSegmentsChange(search.endOffset, (endOffset) =>
-      findTimestamp(segments, { ...search, endOffset, startOffset: trim.firstReadableOffset }, (segment) =>
-        health.verifySegment(segment),
+      findTimestamp(segments, { ...search, endOffset, startOffset: trimmer.firstReadableOffset }, (segment) =>
+        corruptionTracker.verifySegment(segment),
       ),
     )
   }
 
   checkOffset(offset: Offset): void {
-    const { trim, writer } = this.#options
-    const { firstReadableOffset } = trim
+    const { trimmer, writer } = this.#options
+    const { firstReadableOffset } = trimmer
     if (offset >= firstReadableOffset && offset <= writer.endOffset) return
     const holds = `holds ${firstReadableOffset} to ${writer.endOffset} (exclusive)`
     throw new VltavaError('OFFSET_OUT_OF_RANGE', `Offset ${offset} is outside of the log, which ${holds}.`)
@@ -62,23 +62,23 @@ export class LogReader {
 
   /** Reads up to the end of the segment or the next corrupt range. */
   async #readSegment(range: ReadRange): Promise<Uint8Array[]> {
-    const { segments, health } = this.#options
+    const { segments, corruptionTracker } = this.#options
     for (let attempt = 1; ; attempt++) {
       const segment = segments.floor(range.offset)
       if (segment === undefined) throw new VltavaError('OFFSET_OUT_OF_RANGE')
       const segmentEndOffset = segments.next(segment)?.baseOffset ?? Number.POSITIVE_INFINITY
-      const nextCorruptOffset = health.nextCorruptOffset(range.offset)
+      const nextCorruptOffset = corruptionTracker.nextCorruptOffset(range.offset)
       try {
         return await readFromSegment(segment, {
           range: { ...range, endOffset: Math.min(range.endOffset, segmentEndOffset, nextCorruptOffset) },
           segmentEndOffset,
-          validation: health.validation,
-          resume: health.positionAfterCorruption(segment, range.offset),
+          validation: corruptionTracker.validation,
+          resume: corruptionTracker.positionAfterCorruption(segment, range.offset),
         })
       } catch (error) {
         const isCorruption = error instanceof VltavaError && error.code === 'CORRUPT_MESSAGE'
         if (!isCorruption || attempt === READ_ATTEMPTS_MAX) throw error
-        await health.verifySegment(segment)
+        await corruptionTracker.verifySegment(segment)
       }
     }
   }

@@ -30,8 +30,8 @@ interface LogTruncationOptions {
   readonly derived: LogDerivedStateManager
   readonly writer: LogWriter
   readonly flusher: Flusher
-  readonly trim: LogStartTrimmer
-  readonly health: LogCorruptionTracker
+  readonly trimmer: LogStartTrimmer
+  readonly corruptionTracker: LogCorruptionTracker
   readonly failure: StorageFailure
   readonly lowerRecoveryPoint: (offset: Offset) => Promise<void>
 }
@@ -55,12 +55,12 @@ export class LogTruncation {
    */
   truncateTo(offset: Offset): Promise<void> {
     return this.#run(async () => {
-      const { epochs, compactionState, trim, writer } = this.#options
+      const { epochs, compactionState, trimmer, writer } = this.#options
       if (offset < writer.endOffset) {
         const boundary =
           offset < compactionState.compactedBelow ? null : await this.#findBatchBoundary(offset)
-        if (boundary === null || boundary.offset < trim.startOffset) {
-          await this.#emptyLog(trim.startOffset)
+        if (boundary === null || boundary.offset < trimmer.startOffset) {
+          await this.#emptyLog(trimmer.startOffset)
           return
         }
         await this.#truncateAt(boundary, offset)
@@ -76,8 +76,8 @@ export class LogTruncation {
    */
   truncateFully(offset: Offset, { keepsStart }: { readonly keepsStart: boolean }): Promise<void> {
     return this.#run(async () => {
-      const { trim } = this.#options
-      if (keepsStart) await trim.checkpointStart()
+      const { trimmer } = this.#options
+      if (keepsStart) await trimmer.checkpointStart()
       await this.#emptyLog(offset, keepsStart)
     })
   }
@@ -106,13 +106,13 @@ export class LogTruncation {
 
   /** @param boundary the start of the batch that contains the requested `offset`. */
   async #truncateAt(boundary: OffsetPosition, offset: Offset): Promise<void> {
-    const { localLog, derived, health, flusher } = this.#options
+    const { localLog, derived, corruptionTracker, flusher } = this.#options
     const lastKept = localLog.floor(offset)!
     // Wait for producer snapshot writes: one could take the last file descriptor, and a truncation that fails midway takes the
     // data directory offline.
     await derived.waitForSaves()
     await this.#lowerRecoveryPoint(boundary.offset)
-    health.truncateTo(boundary.offset)
+    corruptionTracker.truncateTo(boundary.offset)
     this.#lowerEndOffset(boundary.offset)
     derived.truncateTo(boundary.offset)
     await localLog.truncateTo(lastKept, boundary)
@@ -121,16 +121,16 @@ export class LogTruncation {
   }
 
   async #emptyLog(endOffset: Offset, keepsStart = false): Promise<void> {
-    const { localLog, epochs, derived, compactionState, tailCache, writer, flusher, trim, health, failure } =
-      this.#options
+    const { localLog, epochs, derived, compactionState, tailCache } = this.#options
+    const { writer, flusher, trimmer, corruptionTracker, failure } = this.#options
     await this.#lowerRecoveryPoint(0)
-    health.truncateTo(0)
+    corruptionTracker.truncateTo(0)
     this.#lowerEndOffset(endOffset)
     tailCache.truncate(0)
     flusher.lowerOffsets(0)
     await localLog.truncateFully(endOffset, async () => {
       await derived.truncateFully(endOffset)
-      if (!keepsStart) await trim.restartAt(endOffset)
+      if (!keepsStart) await trimmer.restartAt(endOffset)
     })
     try {
       await epochs.truncateFromEnd(0)
@@ -167,13 +167,15 @@ export class LogTruncation {
 
   /** Finds the start of the batch that contains the offset. A corrupt range counts as one batch. */
   async #findBatchBoundary(offset: Offset): Promise<OffsetPosition> {
-    const { localLog, health } = this.#options
+    const { localLog, corruptionTracker } = this.#options
     const segment = localLog.floor(offset)
     assert(segment !== undefined, `offset ${offset} is below the start of the log`)
     for (let isChecked = false; ; isChecked = true) {
-      const corrupt = health.corruptRanges.find((range) => range.offset <= offset && offset < range.endOffset)
+      const corrupt = corruptionTracker.corruptRanges.find(
+        (range) => range.offset <= offset && offset < range.endOffset,
+      )
       if (corrupt !== undefined && corrupt.segmentBaseOffset === segment.baseOffset) return corrupt
-      const resume = health.positionAfterCorruption(segment, offset)
+      const resume = corruptionTracker.positionAfterCorruption(segment, offset)
       try {
         const boundary = await segment.use((open) => findBatchStart(open, offset, resume))
         // Leaders truncate at batch boundaries, so a batch that spans the offset probably has a corrupt header: verify once.
@@ -181,7 +183,7 @@ export class LogTruncation {
       } catch (error) {
         if (isChecked || !(error instanceof CorruptLogError)) throw error
       }
-      await health.verifySegment(segment)
+      await corruptionTracker.verifySegment(segment)
     }
   }
 }

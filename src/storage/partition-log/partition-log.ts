@@ -83,6 +83,7 @@ export class PartitionLog {
   readonly producers: LogProducers
   readonly compaction: LogCompaction
   readonly retentionStats: SegmentRetentionStats
+  /** Tracks the corrupt ranges of this log, and whether its last records may be lost. */
   readonly health: LogCorruptionTracker
   readonly repair: LogRepair
   readonly #localLog: LocalLog
@@ -120,45 +121,48 @@ export class PartitionLog {
       onQueueFailed: () => producers.state.discardQueuedAppends(),
     })
     const checkpoint = options.logStart
-    const trim = new LogStartTrimmer({ localLog, epochs, derived, writer, checkpoint, startOffset })
-    const health = new LogCorruptionTracker({ segments, epochs, trim, observer, corruptionAtStartup })
+    const trimmer = new LogStartTrimmer({ localLog, epochs, derived, writer, checkpoint, startOffset })
+    const corruptionTracker = new LogCorruptionTracker({
+      segments,
+      epochs,
+      trimmer,
+      observer,
+      corruptionAtStartup,
+    })
+    const components = {
+      topicId,
+      partition,
+      localLog,
+      segments,
+      epochs,
+      producers,
+      derived,
+      compactionState,
+      tailCache,
+      writer,
+      flusher,
+      trimmer,
+      corruptionTracker,
+      failure,
+      lowerRecoveryPoint: options.lowerRecoveryPoint,
+    }
     this.topicId = topicId
     this.partition = partition
     this.recoveryTruncation = recoveryTruncation
     this.producers = producers
-    this.compaction = new LogCompaction({
-      localLog,
-      derived: producers,
-      compactionState,
-      tailCache,
-      writer,
-      health,
-      failure,
-    })
+    this.compaction = new LogCompaction(components)
     this.retentionStats = new SegmentRetentionStats(localLog, clock)
-    this.health = health
-    this.repair = new LogRepair({ localLog, derived, compactionState, writer, health })
+    this.health = corruptionTracker
+    this.repair = new LogRepair(components)
     this.#localLog = localLog
     this.#epochs = epochs
     this.#failure = failure
     this.#observer = observer
     this.#flusher = flusher
     this.#writer = writer
-    this.#reader = new LogReader({ topicId, partition, segments, tailCache, writer, trim, health })
-    this.#logStartTrimmer = trim
-    this.#truncation = new LogTruncation({
-      localLog,
-      epochs,
-      derived,
-      compactionState,
-      tailCache,
-      writer,
-      flusher,
-      trim,
-      health,
-      failure,
-      lowerRecoveryPoint: options.lowerRecoveryPoint,
-    })
+    this.#reader = new LogReader(components)
+    this.#logStartTrimmer = trimmer
+    this.#truncation = new LogTruncation(components)
     this.#removeFailureListener = failure.onFailure(() => {
       writer.fail()
       flusher.fail()
@@ -220,18 +224,18 @@ export class PartitionLog {
     const original = this.producers.state.check(batches, isPipelined)
     if (original !== null) return this.#duplicateResult(original)
     this.#checkAppend(batches)
-    const { assignedEndOffset, assignedEpoch } = this.#writer
+    const { endOffsetWithQueued, latestEpochWithQueued } = this.#writer
     assert(
-      leaderEpoch >= assignedEpoch && leaderEpoch >= 0,
-      `leader epoch ${leaderEpoch} after ${assignedEpoch}`,
+      leaderEpoch >= latestEpochWithQueued && leaderEpoch >= 0,
+      `leader epoch ${leaderEpoch} after ${latestEpochWithQueued}`,
     )
-    const endOffset = assignOffsetsAndEpoch(batches, { baseOffset: assignedEndOffset, leaderEpoch })
+    const endOffset = assignOffsetsAndEpoch(batches, { baseOffset: endOffsetWithQueued, leaderEpoch })
     const newEpochs =
-      leaderEpoch > assignedEpoch ? [{ epoch: leaderEpoch, startOffset: assignedEndOffset }] : []
+      leaderEpoch > latestEpochWithQueued ? [{ epoch: leaderEpoch, startOffset: endOffsetWithQueued }] : []
     this.producers.onAppendQueued(batches)
     const { baseOffset, written } = this.#append({
       bytes: batches,
-      baseOffset: assignedEndOffset,
+      baseOffset: endOffsetWithQueued,
       endOffset,
       newEpochs,
     })
@@ -246,8 +250,10 @@ export class PartitionLog {
    */
   appendAsFollower(batches: Uint8Array): AppendResult {
     this.#checkAppend(batches)
-    const { assignedEndOffset, assignedEpoch } = this.#writer
-    return this.#append(checkContiguous(batches, { offset: assignedEndOffset, leaderEpoch: assignedEpoch }))
+    const { endOffsetWithQueued, latestEpochWithQueued } = this.#writer
+    return this.#append(
+      checkContiguous(batches, { offset: endOffsetWithQueued, leaderEpoch: latestEpochWithQueued }),
+    )
   }
 
   /**

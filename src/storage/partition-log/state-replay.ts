@@ -8,7 +8,7 @@ import { SNAPSHOT_INTERVAL_BYTES } from '../append/log-derived-state.ts'
 import type { LogSegments, SegmentView } from '../segment/log-segment.ts'
 import type { PartitionLog } from './partition-log.ts'
 
-const READ_BYTES = 1024 * 1024
+const REPLAY_READ_BYTES = 1024 * 1024
 
 /**
  * How far back a log without a snapshot is replayed. Current releases write a snapshot before a log is this long. A log from
@@ -48,7 +48,7 @@ async function readValidBatches(log: PartitionLog, offset: Offset): Promise<read
     return await log.read({
       offset,
       endOffset: log.logEndOffset,
-      maxBytes: READ_BYTES,
+      maxBytes: REPLAY_READ_BYTES,
       atLeastOneBatch: true,
     })
   } catch (error) {

@@ -18,7 +18,7 @@ export interface OffsetPosition {
 /** An offset relative to its segment must fit Kafka's int32. */
 export const RELATIVE_OFFSET_MAX = 2 ** 31 - 1
 
-const FIRST_CAPACITY = 16
+const INITIAL_CAPACITY = 16
 
 export class OffsetIndex {
   readonly #baseOffset: Offset
@@ -26,9 +26,9 @@ export class OffsetIndex {
   #entries: Uint32Array
   #count = 0
 
-  constructor(baseOffset: Offset, capacity: number = FIRST_CAPACITY) {
+  constructor(baseOffset: Offset, capacity: number = INITIAL_CAPACITY) {
     this.#baseOffset = baseOffset
-    this.#entries = new Uint32Array(2 * Math.max(capacity, FIRST_CAPACITY))
+    this.#entries = new Uint32Array(2 * Math.max(capacity, INITIAL_CAPACITY))
   }
 
   /** Parses an index file up to the first entry that does not ascend in both fields or lies beyond the log file. */

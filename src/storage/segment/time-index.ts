@@ -22,7 +22,7 @@ export interface TimeIndexEntry {
 }
 
 /** V8 stores typed arrays of up to 64 bytes inline, which suits the many idle partitions of a broker. */
-const FIRST_CAPACITY = 8
+const INITIAL_CAPACITY = 8
 
 export class TimeIndex {
   readonly #baseOffset: Offset
@@ -31,9 +31,9 @@ export class TimeIndex {
   #relativeOffsets: Uint32Array
   #count = 0
 
-  constructor(baseOffset: Offset, capacity: number = FIRST_CAPACITY) {
+  constructor(baseOffset: Offset, capacity: number = INITIAL_CAPACITY) {
     this.#baseOffset = baseOffset
-    this.#timestampsMs = new Float64Array(Math.max(capacity, FIRST_CAPACITY))
+    this.#timestampsMs = new Float64Array(Math.max(capacity, INITIAL_CAPACITY))
     this.#relativeOffsets = new Uint32Array(this.#timestampsMs.length)
   }
 

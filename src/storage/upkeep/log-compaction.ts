@@ -31,9 +31,9 @@ interface LogCompactionOptions {
   readonly localLog: LocalLog
   readonly compactionState: CompactionState
   readonly tailCache: TailCache
-  readonly derived: Pick<LogDerivedState, 'dependsOn'>
+  readonly producers: Pick<LogDerivedState, 'dependsOn'>
   readonly writer: LogWriter
-  readonly health: LogCorruptionTracker
+  readonly corruptionTracker: LogCorruptionTracker
   readonly failure: StorageFailure
 }
 
@@ -103,11 +103,11 @@ export class LogCompaction {
     readonly highWatermark: Offset
     readonly nowMs: number | null
   }): Promise<CompactionPlan<SealedSegment>> {
-    const { localLog, compactionState, writer, health } = this.#options
+    const { localLog, compactionState, writer, corruptionTracker } = this.#options
     const sealed: SealedSegment[] = []
     for (const segment of localLog.all.slice(0, -1)) {
       if (segment.endOffset > at.highWatermark || !localLog.active.isActive) break
-      if (health.isSegmentCorrupt(segment)) break
+      if (corruptionTracker.isSegmentCorrupt(segment)) break
       const known = this.#statsCache.get(segment) ?? (await this.#loadStats(segment))
       // The segment was just removed from the log; the next plan covers the rest.
       if (known === null) break
@@ -131,7 +131,7 @@ export class LogCompaction {
   async run(run: CompactionRunOptions): Promise<CompactionOutcome | null> {
     if (this.#isRunning) return null
     this.#isRunning = true
-    this.#corruptRangeChangesAtStart = this.#options.health.corruptRangeChangeCount
+    this.#corruptRangeChangesAtStart = this.#options.corruptionTracker.corruptRangeChangeCount
     let plan: CompactionPlan<SealedSegment> | null = null
     try {
       plan = await this.plan({ highWatermark: run.highWatermark, nowMs: run.nowMs() })
@@ -151,9 +151,9 @@ export class LogCompaction {
 
   /** Verifies the corrupt segment, so that it gets repaired. */
   async #reportCorruption({ corruption }: CorruptLogError): Promise<void> {
-    const { localLog, health } = this.#options
+    const { localLog, corruptionTracker } = this.#options
     const corrupt = localLog.all.find((segment) => segment.path === corruption.path)
-    if (corrupt !== undefined) await health.verifySegment(corrupt)
+    if (corrupt !== undefined) await corruptionTracker.verifySegment(corrupt)
   }
 
   async #compact(plan: CompactionPlan<SealedSegment>, run: CompactionRunOptions): Promise<CompactionOutcome> {
@@ -205,11 +205,11 @@ export class LogCompaction {
     filter: CompactionRecordFilter,
     { scan, run }: { readonly scan: CompactionScanContext; readonly run: CompactionRunOptions },
   ): Promise<{ readonly bytesBefore: number; readonly bytesAfter: number }> {
-    const { localLog, derived, failure } = this.#options
+    const { localLog, producers, failure } = this.#options
     const oldSegments = group.map(({ segment }) => segment)
     const bytesBefore = group.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
     const { context } = localLog
-    const rewrite = new SegmentRewrite({ context, derived, oldSegments, filter, scan })
+    const rewrite = new SegmentRewrite({ context, producers, oldSegments, filter, scan })
     let isSwapped = false
     try {
       const { removedCount } = filter
@@ -248,7 +248,8 @@ export class LogCompaction {
   }
 
   #abortIfChanged(oldSegments: readonly LogSegment[], run: CompactionRunOptions): void {
-    const isSame = this.#options.health.corruptRangeChangeCount === this.#corruptRangeChangesAtStart
+    const isSame =
+      this.#options.corruptionTracker.corruptRangeChangeCount === this.#corruptRangeChangesAtStart
     if (run.isStopped() || !isSame || !oldSegments.every((segment) => this.#isSealedInLog(segment))) {
       throw new CompactionAbortedError('its segments are gone')
     }
@@ -261,7 +262,7 @@ export class LogCompaction {
 
   #scanOptions(run: CompactionRunOptions): CompactionScanContext {
     return {
-      validation: this.#options.health.validation,
+      validation: this.#options.corruptionTracker.validation,
       pause: run.pause,
       throwIfAborted: (segment) => this.#abortIfChanged([segment], run),
     }

@@ -28,7 +28,7 @@ export interface LoadedCorruption {
 interface LogCorruptionTrackerOptions {
   readonly segments: LogSegments
   readonly epochs: { readonly view: ReadonlyEpochHistory }
-  readonly trim: LogStartTrimmer
+  readonly trimmer: LogStartTrimmer
   readonly observer: LogObserver
   readonly corruptionAtStartup: LoadedCorruption
 }
@@ -54,7 +54,7 @@ export class LogCorruptionTracker {
   }
 
   get startOffset(): Offset {
-    return this.#options.trim.firstReadableOffset
+    return this.#options.trimmer.firstReadableOffset
   }
 
   get validation(): ValidationContext {

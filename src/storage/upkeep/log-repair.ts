@@ -27,7 +27,7 @@ interface LogRepairOptions {
   readonly compactionState: CompactionState
   readonly derived: LogDerivedStateManager
   readonly writer: LogWriter
-  readonly health: LogCorruptionTracker
+  readonly corruptionTracker: LogCorruptionTracker
 }
 
 export interface RepairBatches {
@@ -71,21 +71,21 @@ export class LogRepair {
       return await this.#repair(range, source)
     } catch (error) {
       // Ignore errors once the corrupt range has been removed from the log.
-      if (error instanceof AssertionError || this.#options.health.isCorrupt(range)) throw error
+      if (error instanceof AssertionError || this.#options.corruptionTracker.isCorrupt(range)) throw error
       return true
     }
   }
 
   async #repair(range: CorruptRange, source: FetchRepairBatches): Promise<boolean> {
-    const { localLog, health } = this.#options
+    const { localLog, corruptionTracker } = this.#options
     const segment = localLog.floor(range.offset)
-    if (segment === undefined || !health.isCorrupt(range)) return true
+    if (segment === undefined || !corruptionTracker.isCorrupt(range)) return true
     const plan = { range, source, beginOffset: await this.#findFirstOffset(range, source) }
     const isRepaired = await this.#repairInPlace(plan)
-    if (!health.isCorrupt(range)) return true
+    if (!corruptionTracker.isCorrupt(range)) return true
     if (!isRepaired) await this.#repairByCopy(segment, plan)
-    await health.verifySegment(segment)
-    return !health.isCorrupt(range)
+    await corruptionTracker.verifySegment(segment)
+    return !corruptionTracker.isCorrupt(range)
   }
 
   /**
@@ -93,7 +93,7 @@ export class LogRepair {
    * longer matters.
    */
   async #findFirstOffset(range: CorruptRange, source: FetchRepairBatches): Promise<Offset> {
-    const { startOffset } = this.#options.health
+    const { startOffset } = this.#options.corruptionTracker
     if (startOffset <= range.offset) return range.offset
     const { bytes } = await source(startOffset)
     const first = bytes.length < HEADER_BYTES ? null : parseBatchHeader({ bytes, at: 0, position: 0 })
@@ -127,7 +127,7 @@ export class LogRepair {
 
   /** @returns false if the replacement batches have another size, or need too much memory. */
   async #repairInPlace(plan: CorruptRangeRepair): Promise<boolean> {
-    const { localLog, writer, health } = this.#options
+    const { localLog, writer, corruptionTracker } = this.#options
     const { range } = plan
     const corruptBytes = range.endPosition - range.position
     if (corruptBytes === 0 || corruptBytes > IN_PLACE_REPAIR_MAX_BYTES) return false
@@ -137,7 +137,8 @@ export class LogRepair {
       if (replacement === null) return false
       // Write while no append or truncation runs, and only if no truncation has removed the range.
       await writer.runBetweenWrites(async () => {
-        if (health.isCorrupt(range)) await writeFully(handle, replacement.parts, replacement.position)
+        if (corruptionTracker.isCorrupt(range))
+          await writeFully(handle, replacement.parts, replacement.position)
       })
       await handle.sync()
       return true
@@ -147,7 +148,7 @@ export class LogRepair {
   }
 
   async #repairByCopy(segment: LogSegment, plan: CorruptRangeRepair): Promise<void> {
-    const { localLog, writer, health } = this.#options
+    const { localLog, writer, corruptionTracker } = this.#options
     const { range } = plan
     const { fileSystem } = localLog.context
     if (plan.beginOffset > range.offset) {
@@ -158,7 +159,7 @@ export class LogRepair {
     }
     // Only the file of a sealed segment can be replaced.
     await writer.runBetweenWrites(async () => {
-      if (segment.isActive && health.isCorrupt(range)) await writer.roll()
+      if (segment.isActive && corruptionTracker.isCorrupt(range)) await writer.roll()
     })
     const path = `${segment.path}.repair`
     const handle = await fileSystem.open(path, 'create')
@@ -175,7 +176,7 @@ export class LogRepair {
       await handle.close()
     }
     await writer.runBetweenWrites(async () => {
-      if (!health.isCorrupt(range) || segment.isActive) await removeIfPresent(fileSystem, path)
+      if (!corruptionTracker.isCorrupt(range) || segment.isActive) await removeIfPresent(fileSystem, path)
       else await localLog.replaceFile(segment, path)
     })
   }
@@ -210,16 +211,18 @@ export class LogRepair {
     { range, source }: CorruptRangeRepair,
     offset: Offset,
   ): Promise<ReplacementBatches> {
-    const { compactionState, derived, writer, health } = this.#options
+    const { compactionState, derived, writer, corruptionTracker } = this.#options
     // Other replicas serve nothing below the log start offset, but return the whole batch that contains it.
-    const fetched = await source(Math.max(offset, Math.min(health.startOffset, range.endOffset - 1)))
+    const fetched = await source(
+      Math.max(offset, Math.min(corruptionTracker.startOffset, range.endOffset - 1)),
+    )
     const batches = this.#validateReplacement(range, { bytes: fetched.bytes, offset })
-    if (health.isCorrupt(range)) await derived.applyRepairedBatches(batches.batchBuffers)
+    if (corruptionTracker.isCorrupt(range)) await derived.applyRepairedBatches(batches.batchBuffers)
     // Persist `compactedBelow` before writing batches from which compaction has removed records.
     const compactedBelow = Math.min(fetched.compactedBelow, batches.endOffset)
     if (compactedBelow > compactionState.compactedBelow) {
       await writer.runBetweenWrites(async () => {
-        if (health.isCorrupt(range)) await compactionState.raiseCompactedBelow(compactedBelow)
+        if (corruptionTracker.isCorrupt(range)) await compactionState.raiseCompactedBelow(compactedBelow)
       })
     }
     return batches
@@ -265,7 +268,7 @@ export class LogRepair {
     if (baseOffset !== offset && !isPartial) return `a batch begins at offset ${baseOffset}`
     if (nextOffset > range.endOffset && !isEmptyBatch(bytes, at))
       return `the batch reaches to offset ${nextOffset}, beyond the damage`
-    return validateStoredBatch(batch, this.#options.health.validation)
+    return validateStoredBatch(batch, this.#options.corruptionTracker.validation)
   }
 }
 

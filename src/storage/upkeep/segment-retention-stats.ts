@@ -43,9 +43,9 @@ export class SegmentRetentionStats {
     const listed: SegmentRetentionInfo[] = []
     let wantsTime = true
     for (const segment of [...this.#segments.all]) {
-      const retained = await this.#loadRetentionInfo(segment, { size: options.sizes, time: wantsTime })
-      listed.push(retained)
-      wantsTime &&= options.needsNext(retained)
+      const info = await this.#loadRetentionInfo(segment, { size: options.sizes, time: wantsTime })
+      listed.push(info)
+      wantsTime &&= options.needsNext(info)
     }
     return listed
   }

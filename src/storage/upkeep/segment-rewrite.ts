@@ -25,7 +25,7 @@ const REWRITTEN_SEGMENT_MAX_BYTES = 2 ** 32 - 1
 
 interface SegmentRewriteOptions {
   readonly context: SegmentContext
-  readonly derived: Pick<LogDerivedState, 'dependsOn'>
+  readonly producers: Pick<LogDerivedState, 'dependsOn'>
   readonly oldSegments: readonly LogSegment[]
   readonly filter: CompactionRecordFilter
   readonly scan: CompactionScanContext
@@ -72,7 +72,7 @@ export class SegmentRewrite {
   }
 
   async #copy(segment: LogSegment, target: OpenSegment, batches: CompactedBatches): Promise<void> {
-    const { scan, filter, context, derived } = this.#options
+    const { scan, filter, context, producers } = this.#options
     const { cpu } = context
     await scanSegment(segment, {
       scan,
@@ -85,7 +85,7 @@ export class SegmentRewrite {
         if (kept !== null && !isEmptyBatch(kept, 0))
           batches.keep(kept === batch ? new Uint8Array(batch) : kept)
         // Keep the header of the emptied batch, so that replicas can still detect a producer's retry of it.
-        else if (derived.dependsOn(batch)) batches.keep(emptyBatch(scanned, cpu, sequenceOf(batch, 0)))
+        else if (producers.dependsOn(batch)) batches.keep(emptyBatch(scanned, cpu, sequenceOf(batch, 0)))
         else batches.drop(scanned)
         return true
       },
