@@ -1,5 +1,5 @@
 // Provides the time by which retention and compaction delete records, and whether the wall clock can be trusted (decided by
-// log/clock-trust.ts). Logs each change of that trust.
+// log/wall-clock-validator.ts). Logs each change of that trust.
 import { AssertionError } from '../../base/assert.ts'
 import { utcText } from '../../base/utc-text.ts'
 import { type RetentionClockReading, wallTimeAt } from '../../log/retention-plan.ts'

@@ -17,7 +17,7 @@ export interface DirectoryMeta {
   readonly nodeId: NodeId
   /** Random, generated with the directory; detects a wiped or swapped disk. */
   readonly directoryId: DirectoryId
-  /** The metadata version that a release must support to start on this directory (model/metadata-forms.ts). */
+  /** The metadata version that a release must support to start on this directory (model/metadata-format-changes.ts). */
   readonly metadataVersion: number
 }
 

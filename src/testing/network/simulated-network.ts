@@ -104,7 +104,7 @@ export class SimulatedNetwork {
   /** Creates the network interface for one process. Faults refer to it by `name`, and the network calls it through `clock`. */
   endpoint({ name, clock }: { readonly name: string; readonly clock: Clock }): Transport & ListenerFactory {
     const machine = this.#machine(name)
-    assert(!machine.isPoweredOff, `${name} has no power; call poweredOn first`)
+    assert(!machine.isPoweredOff, `${name} has no power; call onPoweredOn first`)
     const process: NetworkProcess = { name, clock, machine, isAlive: true }
     this.#processes.add(process)
     return {

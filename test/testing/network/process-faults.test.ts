@@ -151,7 +151,7 @@ describe('simulated network: processes that end', () => {
   it('poweredOn: a dial that hung -> is refused, or accepted once the host listens', async () => {
     const { parties, network, a } = await opened()
     network.onPowerLost('b')
-    expect(() => network.endpoint({ name: 'b', clock: parties.clock })).toThrow('call poweredOn first')
+    expect(() => network.endpoint({ name: 'b', clock: parties.clock })).toThrow('call onPoweredOn first')
     const first = parties.dial(a, 'b', { timeoutMs: 20_000 })
     await parties.advance(10_000)
     expect(first.outcome).toBe(null)
