@@ -38,7 +38,7 @@ export function checkAuthzid(authzid: string, user: string): void {
 }
 
 export interface ClientFirst {
-  /** The GS2 header, which precedes `bare` in SCRAM's client-first message. */
+  /** The GS2 header, with which SCRAM's client-first message begins. */
   readonly header: string
   readonly bare: string
   readonly user: string

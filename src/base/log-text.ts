@@ -9,7 +9,7 @@ const UNQUOTED_VALUE = /^[\w.:/@+-]+$/
 
 /** The event and its fields on one line: `vltava: handler-failed topic=orders offset=7 error="Error: declined"`. */
 export function eventLine(event: string, fields: LogFields): string {
-  // Some events carry both an error and its string form; print it only once.
+  // Some log events have both an error field and a field with its string form; print that text only once.
   const repeated: readonly unknown[] = Object.values(fields).filter(isError).map(truncatedString)
   const pairs = Object.entries(fields)
     .filter(([, value]) => value !== undefined && !repeated.includes(value))

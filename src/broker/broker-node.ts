@@ -487,7 +487,10 @@ export class BrokerNode {
     if (!this.isReady) this.#lifecycle.heartbeatNow()
   }
 
-  /** Waits until clients see the metadata up to the offset and, unless the disk is slow, its new logs exist; or times out. */
+  /**
+   * Waits until the metadata that clients see has reached `offset` and, unless the disk is slow, the logs of its new replicas
+   * exist. Gives up after the timeout.
+   */
   async #whenMetadataApplied(offset: MetadataOffset, timeoutMs: number): Promise<void> {
     const { clock } = this.#options.environment
     const deadlineMs = clock.monotonicMs() + timeoutMs

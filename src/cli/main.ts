@@ -31,7 +31,7 @@ async function buildProgram(
     })
     .exitOverride()
   const run: RunAction = async (action) => setExitCode(await action())
-  // In "vltava help topic", the command to load is the second argument.
+  // In "vltava help topic", the command whose module must be loaded is the second argument.
   const named = args.filter((arg) => !arg.startsWith('-')).slice(0, args[0] === 'help' ? 2 : 1)
   for (const entry of COMMANDS) {
     const command = program.command(entry.usage).description(entry.summary)

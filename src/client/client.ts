@@ -55,7 +55,8 @@ export class Client {
   constructor(init: ClientInit) {
     const { settings } = init
     const givenUrls = parseBootstrap(init.bootstrap)
-    // Programs written for 0.1.0 may bootstrap through a TLS proxy and then use plaintext. Forbid that if credentials are set.
+    // Programs written for release 0.1.0 may bootstrap through a TLS proxy and then connect to brokers in plaintext. By default,
+    // forbid that only if credentials are set.
     const requiresTls =
       init.requiresTls ?? (settings.auth !== null && givenUrls.every((url) => url === toSecureUrl(url)))
     const environment = requiresTls

@@ -14,7 +14,7 @@ const INDEPENDENT_BLOCKS = 0x20
 const BLOCK_CHECKSUMS = 0x10
 const CONTENT_SIZE = 0x08
 const CONTENT_CHECKSUM = 0x04
-/** The smallest of the four block size codes, which step by 0x10. */
+/** The smallest of the four block size codes in a frame header. Each larger code adds 0x10. */
 const BLOCKS_OF_64_KIB = 0x40
 /** This bit of a block's size field marks the block as uncompressed. */
 const UNCOMPRESSED_FLAG = 2 ** 31

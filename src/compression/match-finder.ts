@@ -11,7 +11,7 @@ const LAST_LITERALS_BYTES = 5
 const HASH_BITS = 13
 
 export class MatchFinder {
-  /** Set by `next`: the literal bytes before the match, the match distance, and the match length. */
+  /** Set by `findNextMatch`: the number of literal bytes before the match, the match distance, and the match length. */
   literalBytes = 0
   distance = 0
   matchBytes = 0

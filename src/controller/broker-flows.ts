@@ -76,7 +76,7 @@ export class BrokerHandlers {
     const decide: DecideCommand<HeartbeatResponse> = (context) => {
       const decision = decideHeartbeat(context, { ...body, brokerId, appliedByOthers })
       // A heartbeat may report a full disk or unreachable peers, which requires moving partition leaders. If this heartbeat
-      // already produces metadata records, the next one moves them.
+      // already produces metadata records, the move is left to the next heartbeat.
       return sessions === null || decision.records.length > 0
         ? decision
         : { ...decision, records: sessions.leaderHandover.decide(context).records }

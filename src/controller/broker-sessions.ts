@@ -24,7 +24,7 @@ export interface BrokerSessionsOptions {
   readonly fence: (expired: ExpiredBroker) => Promise<boolean>
 }
 
-/** `connection` is the one of the broker process's last request, and may have closed since. */
+/** The connections and the latest request of one broker process. `lastRequestConnection` may have closed since. */
 interface BrokerConnectionActivity {
   connection: Connection
   lastRequestAtMs: number
@@ -209,7 +209,10 @@ export class BrokerSessions {
     this.#scheduleExpiryCheck()
   }
 
-  /** Starts a new session for a broker that was fenced and unfenced in one commit, which `onImage` cannot detect. */
+  /**
+   * Starts a new session for a broker that was fenced and unfenced again within one metadata commit, which `onImage` cannot
+   * detect.
+   */
   #restartSession({ brokerId }: ExpiredBroker): void {
     const broker = this.#unfencedBrokers.get(brokerId)
     if (this.#stopped || broker === undefined || this.#liveness.isTracked(brokerId)) return

@@ -110,7 +110,7 @@ export class Controller implements StateMachine {
     return this.#activeTermState?.term ?? null
   }
 
-  /** Null on a standby controller. */
+  /** The sessions by which the active controller tracks broker liveness; null on a standby. */
   get sessions(): BrokerSessions | null {
     return this.#activeTermState?.sessions ?? null
   }
@@ -293,7 +293,8 @@ export class Controller implements StateMachine {
       {
         clock: environment.clock,
         settings,
-        // This node has no connection to itself, so its own broker is down if the registered incarnation is not this process.
+        // This node has no connection to itself, so its own broker counts as disconnected if it is registered with an incarnation
+        // id other than this process's.
         isDisconnected: ({ brokerId, incarnationId }) =>
           brokerId === nodeId ? incarnationId !== own : peers.isDown(brokerId, incarnationId),
         fence: (expired) => this.#fenceBroker(expired).catch(this.#fail),

@@ -10,11 +10,11 @@ export type Formation = Infer<typeof clusterBootstrapSchema>
 
 export interface QuorumMembership {
   readonly formation: Formation
-  /** Whether this directory is one of the initial voters and has not lost its Raft state. */
+  /** Whether this data directory belongs to one of the initial voters and has not lost its Raft state. */
   readonly isVoter: boolean
   /**
-   * Whether this directory joins the quorum, as an initial voter or as a learner. False if it may have lost its Raft state, in
-   * which case it must never vote again (RAFT-23).
+   * Whether the node joins the controller quorum with this data directory, as an initial voter or as a learner. False if the
+   * directory may have lost its Raft state, in which case it must never vote again (RAFT-23).
    */
   readonly takesPart: boolean
 }

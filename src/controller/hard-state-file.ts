@@ -20,7 +20,7 @@ export class HardStateFile {
     })
   }
 
-  /** Call before the node joins the quorum. */
+  /** Writes the initial hard state (term 0, no vote) if the file is missing. Call it before the node joins the quorum. */
   async createIfAbsent(): Promise<void> {
     const content = await this.#file.read()
     if (content.status === 'absent') await this.write(INITIAL_HARD_STATE)

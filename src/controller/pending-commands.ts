@@ -48,7 +48,10 @@ export class PendingCommands {
     })
   }
 
-  /** Settles the commands waiting for offsets up to this committed one. Another `term` means that they were overwritten. */
+  /**
+   * Settles the commands that wait for offsets up to this committed one. If `term` is not this leader's term, their entries were
+   * overwritten and they are rejected.
+   */
   settleUpTo(offset: MetadataOffset, term: number): void {
     let count = 0
     for (const pending of this.#pending) {

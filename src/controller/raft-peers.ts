@@ -115,7 +115,7 @@ export class RaftPeers {
     peer.queuedMessages.push(message)
   }
 
-  /** Whether the connection to this incarnation closed or was refused; false if none was attempted. */
+  /** Whether the connection to this incarnation (process run) of the node closed or was refused; false if none was attempted. */
   isDown(nodeId: NodeId, incarnationId: IncarnationId): boolean {
     const peer = this.#peerConnections.get(nodeId)
     if (peer === undefined) return false

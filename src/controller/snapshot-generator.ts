@@ -52,7 +52,9 @@ export class SnapshotGenerator {
     })
   }
 
-  /** Call when a snapshot starts locally or arrives from the leader. */
+  /**
+   * Resets the bytes and time counted toward the next snapshot. Call when a snapshot starts locally or arrives from the leader.
+   */
   restartInterval(): void {
     this.#bytesSinceSnapshot = 0
     this.#lastSnapshotAtMs = this.#options.clock.monotonicMs()

@@ -129,7 +129,8 @@ function toRaftConfig(settings: ControllerSettings): RaftConfig {
     // Fencing a broker with many replicas produces the largest batches, which must fit into one entry.
     entryMaxBytes: ENTRY_ABSOLUTE_MAX_BYTES,
     appendMaxBytes: APPEND_ABSOLUTE_MAX_BYTES,
-    // Retain at most about one snapshot interval of entries, or a small bytesBetweenSnapshots would not shrink the log.
+    // Limit the entries kept after a snapshot to about bytesBetweenSnapshots; otherwise a small value of that setting would not
+    // shrink the log.
     trailingEntries: Math.min(
       RAFT_DEFAULTS.trailingEntries,
       Math.floor(bytesBetweenSnapshots / TYPICAL_ENTRY_BYTES),

@@ -10,7 +10,7 @@ import type { PartitionInfo, TopicCatalog, TopicInfo } from './context.ts'
 export interface Subscriber {
   readonly memberId: string
   readonly rack: string | null
-  /** Must not contain duplicates. */
+  /** The subscribed topics, without duplicates. */
   readonly topics: readonly TopicName[]
 }
 
@@ -19,16 +19,16 @@ export type TargetAssignment = ReadonlyMap<PartitionKey, string>
 
 interface CandidateMember {
   readonly member: Subscriber
-  /** How many more units (sets of co-assigned partitions) the member gets from this pool. */
+  /** How many more sets of co-assigned partitions the member gets from the topics of this pool. */
   unitsToReceive: number
-  /** The member's unit count over all pools that are balanced together. */
+  /** How many sets of co-assigned partitions the member has in total, across all topics that are balanced together. */
   readonly load: { units: number }
 }
 
 /** Partitions that go to the same member. */
 interface CoAssignedPartitions {
   readonly partitions: readonly PartitionInfo[]
-  /** The racks that have a replica of every partition in this unit. */
+  /** The racks that have a replica of every partition in this set. */
   readonly racks: readonly string[]
   readonly previousOwner: CandidateMember | undefined
 }
@@ -110,7 +110,7 @@ function balanceMemberLoads(pools: readonly SameSubscribersPool[]): void {
   for (const { units } of pools)
     for (const { previousOwner } of units)
       if (previousOwner !== undefined) addUnitsToReceive(previousOwner, 1)
-  // Count each unowned unit towards the least loaded member's share, starting with the pools that have the fewest subscribers.
+  // Count each unowned partition set towards the least loaded member, starting with the topics that have the fewest subscribers.
   for (const { units, candidates } of pools.toSorted((a, b) => a.candidates.length - b.candidates.length))
     for (const { previousOwner } of units)
       if (previousOwner === undefined) addUnitsToReceive(leastLoaded(candidates), 1)

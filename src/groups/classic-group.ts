@@ -35,7 +35,7 @@ export type ClassicPhase = 'empty' | 'joining' | 'syncing' | 'stable'
 interface Member {
   readonly info: ClassicMemberInfo
   readonly protocols: readonly Protocol[]
-  /** Stored size with the member's largest protocol metadata, excluding the assignment. */
+  /** The member's size in the stored generation record, with its largest protocol metadata and without its assignment. */
   readonly storedSizeBytes: number
   assignment: Uint8Array
   /** A member cannot heartbeat while this JoinGroup or SyncGroup is pending. */
@@ -276,7 +276,7 @@ export class ClassicGroup {
     return found
   }
 
-  /** Returns the protocol that the group would select with this member. */
+  /** Throws if the member cannot join this group. Returns the protocol that the group would select with this member. */
   #checkCompatible({ protocolType }: JoinRequest, member: Member, previous: Member | undefined): string {
     const others = this.#memberList.filter((other) => other !== previous)
     if (others.length >= MEMBERS_PER_GROUP_MAX) {
@@ -307,7 +307,8 @@ export class ClassicGroup {
         this.#phase === 'stable' &&
         this.#memberTopics(previous)?.join() === this.#memberTopics(member)?.join()
       )
-    // A rejoin by the leader of a stable group always rebalances: that is how it reports new partitions.
+    // A rejoin by the leader of a stable group always triggers a rebalance, because the leader rejoins when it sees new
+    // partitions.
     const isRepeated = this.#phase === 'syncing' || (this.#phase === 'stable' && !this.#isLeader(previous))
     return isRepeated && areSameProtocols(previous.protocols, member.protocols)
   }

@@ -14,7 +14,10 @@ export interface JoinRequest {
   readonly info: ClassicMemberInfo
   /** Whether the coordinator just generated the member id, because the request had none. */
   readonly isIdNew: boolean
-  /** The client supports MEMBER_ID_REQUIRED, so a lost response leaves no ghost member (KIP-394). */
+  /**
+   * Whether the client supports MEMBER_ID_REQUIRED, with which a lost JoinGroup response leaves no unused member in the group
+   * (KIP-394).
+   */
   readonly supportsMemberIdRequired: boolean
   /** The client can be leader without computing an assignment (KIP-814). */
   readonly canSkipAssignment: boolean

@@ -25,7 +25,7 @@ export interface GroupTimeouts {
   readonly sessionTimeoutMs: number
   readonly disconnectGraceMs: number
   readonly failoverGraceMs: number
-  /** Classic groups only, like the session timeout bounds below. */
+  /** Applies only to classic groups, as do `sessionTimeoutMinMs` and `sessionTimeoutMaxMs`. */
   readonly initialRebalanceDelayMs: number
   readonly sessionTimeoutMinMs: number
   readonly sessionTimeoutMaxMs: number
@@ -39,7 +39,10 @@ export interface CoordinatorContext {
   readonly timeouts: GroupTimeouts
   /** Bytes of memory left for new committed offsets. Default: unlimited. */
   readonly freeOffsetBytes?: number
-  /** Records to commit to __consumer_offsets before any response is sent. Every prefix replays to a valid group. */
+  /**
+   * Records to commit to __consumer_offsets before any response is sent. Replaying any prefix of this list yields a valid group
+   * state.
+   */
   readonly records: GroupRecord[]
   /** Ids of the members to ask for an immediate heartbeat. */
   readonly notified: string[]

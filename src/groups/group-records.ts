@@ -8,7 +8,7 @@ export interface CommittedOffset {
   readonly offset: Offset
   readonly leaderEpoch: LeaderEpoch
   readonly committedAtMs: number
-  /** Set only by Kafka clients. */
+  /** The free-form metadata string of the commit; set only by Kafka clients. */
   readonly metadata?: string | undefined
 }
 

@@ -30,13 +30,13 @@ export interface OffsetToCommit extends TopicPartition {
 }
 
 export interface OffsetCommitRequest {
-  /** null for an admin commit. For a classic member, the epoch is the generation. */
+  /** The committing member; null for an admin commit. In a classic group, `memberEpoch` is the generation id. */
   readonly member: {
     readonly memberId: string
     readonly memberEpoch: number
     readonly instanceId?: string | null
   } | null
-  /** Sets the starting offsets of whole topics. Ignored for a topic that already has committed offsets. */
+  /** Whether this commit sets the group's starting offsets. If so, topics that already have committed offsets are skipped. */
   readonly initial: boolean
   readonly positions: readonly OffsetToCommit[]
 }
@@ -67,7 +67,8 @@ export class Group {
     this.groupId = groupId
     this.#members = new Membership(groupId, stored, ctx)
     this.#classicGroup = stored.classic && new ClassicGroup(groupId, stored.classic, ctx)
-    // Records of both protocols can coexist if a tombstone was compacted before this replica fetched it. The newer protocol wins.
+    // The log can hold both classic and consumer-protocol records of a group, if a tombstone was compacted away before this
+    // replica fetched it. The protocol with the later change wins.
     if (stored.classic !== null && stored.changedAtMs > stored.classic.changedAtMs)
       this.#dropClassicGroup(ctx)
     else if (stored.classic !== null) this.#dropMembers(ctx)
@@ -186,7 +187,10 @@ export class Group {
     })
   }
 
-  /** Returns the subscribed topics, whose offsets are kept. Throws NON_EMPTY_GROUP if the subscriptions are unknown. */
+  /**
+   * Deletes committed offsets, except those of subscribed topics, and returns the subscribed topics. Throws NON_EMPTY_GROUP if
+   * the members' subscriptions are unknown.
+   */
   deleteOffsets(
     targets: readonly { readonly topic: TopicName; readonly partition: PartitionIndex }[],
     ctx: CoordinatorContext,

@@ -86,12 +86,13 @@ export class Membership {
   #nextAssignorRunAtMs = Number.NEGATIVE_INFINITY
   #isTargetStale = false
 
-  /** Stored members keep their epochs and partitions, and get time to find this coordinator. */
+  /** Restores a group from its stored state. Members keep their epochs and partitions, and get time to find this coordinator. */
   constructor(groupId: string, stored: StoredGroup, ctx: CoordinatorContext) {
     this.#groupId = groupId
     this.#epoch = stored.epoch ?? 0
     this.#changedAtMs = stored.changedAtMs
-    // Removed members reappear if their tombstones were compacted before this replica fetched them. The higher epoch wins.
+    // Removed members reappear if their tombstones were compacted before this replica fetched them. If two members then claim a
+    // partition, the one with the higher epoch keeps it.
     for (const [memberId, current] of [...stored.assignments].toSorted(([, a], [, b]) => b.epoch - a.epoch)) {
       const metadata = stored.members.get(memberId)
       if (metadata === undefined || ownedKeys(current).some((key) => this.#ownedPartitions.has(key))) continue
@@ -284,7 +285,7 @@ export class Membership {
       )
     const isSame = isSameSubscription(member.metadata, metadata)
     if (!isSame) this.#checkSubscription(metadata, member, ctx)
-    // Do not ask this member for another heartbeat: the response to this one carries all changes.
+    // Set the flag so that no early heartbeat is requested from this member: the response to this heartbeat carries all changes.
     member.isHeartbeatRequested = true
     if (!isSame) this.#updateMetadata(member, metadata, ctx)
     return member

@@ -35,8 +35,8 @@ export function reconcile(
   if (toRevoke.size + current.revoking.size + unowned.length === 0) return current
   const owned = toKeys(reported.owned)
   const pending = filterEpochs(current.revoking, (key) => owned.has(key))
-  // Free the partitions that the member has given up. Revoke no others until it gives up the rest, so each round gets a full
-  // timeout.
+  // Free the partitions that the member has given up. Revoke no further ones until it has given up all that are being revoked, so
+  // that each revocation gets a full timeout.
   if (pending.size > 0)
     return pending.size === current.revoking.size ? current : { ...current, revoking: pending }
   const assigned = filterEpochs(current.assigned, isInTarget)

@@ -52,7 +52,7 @@ export interface CycleEdge {
    * `from` first. `realtime`: `from` completed before `to` began.
    */
   readonly type: 'ww' | 'wr' | 'process' | 'realtime'
-  /** The index of each operation's completion event, or of its invocation if it never completed. */
+  /** `from` and `to` are history indexes: of the operation's completion event, or of its invocation if it never completed. */
   readonly from: number
   readonly to: number
   /** `key` and `value` are set only for `ww` (the later value) and `wr`. */
@@ -60,7 +60,7 @@ export interface CycleEdge {
   readonly value?: HistoryValue
 }
 
-/** `event` fields are indexes into the history. */
+/** The evidence that each kind of anomaly carries. `event` and `sendEvent` fields are indexes into the history. */
 export interface EvidenceByCheck {
   'inconsistent-offsets': {
     readonly offset: number
@@ -114,7 +114,7 @@ type EvidenceFor<Name extends CheckName> = Name extends keyof EvidenceByCheck
   ? EvidenceByCheck[Name]
   : { readonly edges: readonly CycleEdge[] }
 
-/** Further items of a list in an anomaly report are only counted. */
+/** The most items that a list in an anomaly's evidence holds; further items are only counted. */
 export const EVIDENCE_ITEMS_MAX = 20
 
 /** An anomaly as a check reports it. `AnomalyCollector` decides whether it is an error. */

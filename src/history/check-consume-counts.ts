@@ -6,7 +6,7 @@ import { eventIndex, type HistoryIndex, type ObservedLog } from './history-index
 interface ConsumedValue {
   readonly offset: number
   count: number
-  /** Indexes into the history; the first `EVIDENCE_ITEMS_MAX` only. */
+  /** The history indexes of the events that consumed the value; only the first `EVIDENCE_ITEMS_MAX`. */
   readonly events: number[]
 }
 

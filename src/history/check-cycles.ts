@@ -84,7 +84,10 @@ function* findCycles(
   }
 }
 
-/** Breadth-first search that counts only operations: edges from the graph's auxiliary completion nodes have length 0. */
+/**
+ * Breadth-first search in which only operation nodes add to a path's length. Edges from the auxiliary nodes that encode real-time
+ * order have length 0.
+ */
 function shortestPath(
   graph: OperationGraph,
   search: {

@@ -3,10 +3,10 @@ import type { HistoryValue } from './history.ts'
 import { eventIndex, type HistoryIndex, type ObservedLog } from './history-index.ts'
 import type { LogStartOffsets, SupersededRecords } from './superseded.ts'
 
-/** Lost values must not be reported as unread too. */
+/** The values already reported as lost writes, by partition log, so that they are not also reported as unread. */
 export type LostValues = ReadonlyMap<ObservedLog, ReadonlySet<HistoryValue>>
 
-/** Needed to decide whether retention or compaction may have removed a record. */
+/** The log start offsets and superseded records, which tell whether retention or compaction may have removed a record. */
 export interface LogCleanupState {
   readonly logStarts: LogStartOffsets
   readonly superseded: SupersededRecords
@@ -24,8 +24,8 @@ function mayBeDeleted(
 }
 
 /**
- * CHK-4: a committed record was never read, although a later one was. A value counts as earlier only if all its copies are, so
- * that duplicates and conflicting offsets cause no false positives.
+ * CHK-4: reports a committed record that was never read, although a later one was. A value that appears at several offsets counts
+ * as skipped only if all of them precede the last read, so that duplicates and conflicting offsets cause no false positives.
  */
 export function checkLostWrites(
   { logsByPartition }: HistoryIndex,

@@ -13,9 +13,9 @@ import {
 } from './history-index.ts'
 
 interface SentRecord {
-  /** null if the offset is unknown. */
+  /** The record's value and offset in the log; null if the offset is unknown. */
   readonly record: SeenRecord | null
-  /** If so, later sends may legitimately precede this record in the log. */
+  /** Whether this copy of the record may come from a retry. If so, later sends may legitimately precede it in the log. */
   readonly mayBeRetryDuplicate: boolean
   readonly event: number
 }

@@ -93,7 +93,7 @@ function reportAbortedRead(emit: EmitAnomaly, seen: SeenValue & { readonly write
   })
 }
 
-/** CHK-12: a transaction reads its own value before it is committed. */
+/** CHK-12: reports a transaction that reads a value that it wrote itself and has not committed yet. */
 export function checkPrecommittedReads({ operations }: HistoryIndex, emit: EmitAnomaly): void {
   for (const operation of operations) {
     if (operation.writes.length === 0) continue

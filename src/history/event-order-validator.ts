@@ -7,7 +7,7 @@ export class EventOrderValidator {
   #nextIndex = 0
   #lastTimeMs = Number.NEGATIVE_INFINITY
 
-  /** By process id. */
+  /** Operations that were invoked but have not completed, by process id. */
   get pendingInvocations(): ReadonlyMap<number, HistoryEvent> {
     return this.#pendingInvocations
   }

@@ -35,7 +35,7 @@ export interface PartitionWrite {
 export interface IndexedOperation {
   readonly process: number
   readonly invoked: HistoryEvent
-  /** null if the operation never completed. */
+  /** The event that completed the operation; null if it never completed. */
   readonly completed: HistoryEvent | null
   /** The operation with its results from the completion event, or as invoked if it never completed. */
   readonly operation: HistoryOperation
@@ -86,7 +86,7 @@ export function indexHistory(events: readonly HistoryEvent[]): HistoryIndex {
   }
 }
 
-/** The result is in completion order. */
+/** Maps the index of each invocation event to its completion event. The entries are in completion order. */
 function completionsByInvocation(events: readonly HistoryEvent[]): ReadonlyMap<number, HistoryEvent> {
   const validator = new EventOrderValidator()
   const completions = new Map<number, HistoryEvent>()
@@ -131,7 +131,7 @@ class IndexBuilder {
     return indexed
   }
 
-  /** Also determines which operations took effect. */
+  /** Reconstructs each partition's log from the operations, and determines which operations took effect. */
   reconstructLogs(operations: readonly IndexedOperation[]): void {
     for (const operation of operations) {
       if (operation.type === 'info') {

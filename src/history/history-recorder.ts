@@ -2,7 +2,7 @@ import { assert } from '../base/assert.ts'
 import { EventOrderValidator } from './event-order-validator.ts'
 import type { HistoryEvent, HistoryEventType, HistoryOperation } from './history.ts'
 
-/** Pass it to `complete`. */
+/** The event that started an operation; pass it to `complete` when the operation ends. */
 export type Invocation = HistoryEvent & { readonly type: 'invoke' }
 
 export interface HistoryRecorderOptions {

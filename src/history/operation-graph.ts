@@ -109,7 +109,7 @@ function addReadEdges(
       let before = -1
       for (const [, value] of records) {
         const from = nodes.get(log.writers.get(value)!)
-        // Consecutive values often have the same writer; skip the repeated edge.
+        // Consecutive values in a log were often sent by the same operation; skip the repeated edge.
         if (from === undefined || from === to || from === before) continue
         edges.add({ from, to, kind: EDGE_KIND_BITS.wr }, { key: log.key, value })
         before = from

@@ -9,10 +9,12 @@ export type LogStartOffsets = ReadonlyMap<TopicPartitionKey, number>
 
 export class SupersededRecords {
   readonly #recordKeyOf: RecordKeyOf | null
-  /** Per partition and record key: the last position in the observed log that a record with this key may have had. */
+  /**
+   * Per partition and record key: the highest rank (index among the observed offsets) that a record with this key may have had.
+   */
   readonly #lastRankByKey = new Map<ObservedLog, ReadonlyMap<string, number>>()
 
-  /** @param recordKeyOf null without compacted topics */
+  /** @param recordKeyOf returns the record key of a value; null if no topic is compacted */
   constructor(
     { logsByPartition }: HistoryIndex,
     recordKeyOf: RecordKeyOf | null,
@@ -58,8 +60,9 @@ export class SupersededRecords {
 }
 
 /**
- * A deleted record below the log start offset may have superseded earlier ones, even if no client read it. A value that was
- * neither acknowledged nor read has no known rank, so it counts as the last deleted record.
+ * Visits the deleted records below the log start offset, which may have superseded earlier ones even if no client read them. A
+ * value that was neither acknowledged nor read has no known rank (index among the observed offsets), so it counts as the last
+ * deleted record.
  */
 function visitRecordsBelowLogStart(
   { order, writers }: ObservedLog,

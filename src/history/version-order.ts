@@ -76,7 +76,10 @@ export class VersionOrder {
     ]
   }
 
-  /** The value must have been observed at this rank. */
+  /**
+   * The index of the history event that first observed `value` at the offset with this rank. The value must have been observed
+   * there.
+   */
   firstObservingEventIndex(value: HistoryValue, rank: number): number {
     const slot = this.#byOffset.get(this.#offsets[rank]!)!
     return slot.value === value ? slot.event : slot.conflictingValues!.get(value)!
@@ -97,7 +100,7 @@ export class VersionOrder {
     return this.#firstRankByValue.keys()
   }
 
-  /** The values that appear at several offsets, with the indexes of those among all observed offsets. */
+  /** Maps each value that appears at several offsets to the ranks of those offsets (their indexes among all observed offsets). */
   get duplicates(): ReadonlyMap<HistoryValue, readonly number[]> {
     return this.#duplicateRanks
   }

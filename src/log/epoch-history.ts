@@ -74,7 +74,7 @@ export class EpochHistory implements ReadonlyEpochHistory {
   assign(epoch: LeaderEpoch, startOffset: Offset): boolean {
     const latest = this.#entries.at(-1)
     if (latest?.epoch === epoch) {
-      // This runs for every append, so the message is a constant rather than a template.
+      // This assertion runs for every append, so its message is a constant rather than a template string.
       assert(startOffset >= latest.startOffset, 'the latest leader epoch begins beyond this offset')
       return false
     }
@@ -90,7 +90,7 @@ export class EpochHistory implements ReadonlyEpochHistory {
 
   /**
    * Drops the epochs that start at or beyond the new log end offset; 0 clears the history. Call on every truncation, even if no
-   * record is removed, or the follower would send an empty epoch again in its next fetch.
+   * record is removed, or the follower's next fetch would again name an epoch that has no records.
    */
   truncateFromEnd(endOffset: Offset): boolean {
     const kept = this.#countWhile((entry) => entry.startOffset < endOffset)

@@ -12,11 +12,14 @@ const EVICTION_MIN_FRACTION = 1 / 64
 
 export class ProducerBudget {
   readonly limitBytes: number
-  /** Producers evicted before they expired, whether for this budget or for the limit of one partition. */
+  /** The number of producers evicted before they expired, because of this memory budget or the per-partition producer limit. */
   evictedCount = 0
   readonly #bytesByProducerState = new Map<EvictableProducerState, number>()
   #usedBytes = 0
-  /** Raised above the limit while no producer is evictable, so that appends do not keep trying. */
+  /**
+   * The memory usage that triggers eviction. It is raised above `limitBytes` while no producer is evictable, so that not every
+   * append retries the eviction.
+   */
   #evictAboveBytes: number
 
   constructor(limitBytes: number) {
@@ -28,7 +31,7 @@ export class ProducerBudget {
     return this.#usedBytes
   }
 
-  /** Call after a state has changed in size. May evict producers of any state, including this one. */
+  /** Call after a log's producer state has changed in size. May evict producers from any log, including this one. */
   onStateResized(state: EvictableProducerState): void {
     this.#setSize(state, state.sizeBytes)
     if (this.#usedBytes > this.#evictAboveBytes) this.#evict()

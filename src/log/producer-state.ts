@@ -222,7 +222,7 @@ export class ProducerState implements EvictableProducerState {
   }
 }
 
-/** Batches are added in offset order, except repaired ones. */
+/** Returns the producer's entry with the batch added. Batches arrive in offset order, except those restored by a log repair. */
 function entryWithBatchAdded(
   entry: ProducerEntry | undefined,
   batch: BatchMetadata,

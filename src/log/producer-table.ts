@@ -143,7 +143,10 @@ export class ProducerTable implements ProducerEntries {
     this.#size--
   }
 
-  /** Drops the dead rows, and resizes the buffer and the index for the live rows plus one of `extraBytes`. */
+  /**
+   * Drops the deleted rows, and resizes the buffer and the hash index to fit the live rows plus one new row of `extraBytes`
+   * bytes.
+   */
   #rebuild(extraBytes: number): void {
     const old = this.#rows
     const neededBytes = this.#liveRowBytes + extraBytes
@@ -197,7 +200,10 @@ export class ProducerTable implements ProducerEntries {
   }
 }
 
-/** Five batches make 25 values of at most 8 bytes, so the length of a row fits into its byte. */
+/**
+ * The numbers that a row stores as varints. With the maximum of five batches they are 25 values of at most 8 bytes, so the row's
+ * length fits in its one-byte length field.
+ */
 function rowValues(producerId: number, entry: ProducerEntry): readonly number[] {
   const values = [producerId, entry.epoch, entry.nextSequence, entry.seenAtMs, entry.maxTimestampMs]
   for (const batch of entry.batches)

@@ -72,7 +72,7 @@ export class WallClockValidator {
 
 type VoterClockComparison = 'agrees' | 'differs' | 'not-reported' | 'inconclusive'
 
-/** The voters may include this node. */
+/** Whether most voters report about the same wall clock time as this node, which may itself be one of them. */
 export function majorityAgreesWithClock(
   now: Pick<ClockReading, 'wallMs' | 'monotonicMs'>,
   voters: readonly VoterWallClockReply[],
@@ -92,7 +92,10 @@ function checkAgainstVoters(
   return 2 * mayAgree > voters.length ? null : 'too few controllers tell the time'
 }
 
-/** A slow response is inconclusive: the voter may have read its clock at any time during the round trip. */
+/**
+ * Compares the local wall clock with a voter's. A slow response is inconclusive: the voter may have read its clock at any time
+ * during the round trip.
+ */
 function compareWithVoter(
   now: Pick<ClockReading, 'wallMs' | 'monotonicMs'>,
   { response }: VoterWallClockReply,

@@ -27,7 +27,7 @@ export interface TopicAndPartitionImage {
   readonly partition: PartitionImage
 }
 
-/** The broker states as they will be after the whole batch is applied. */
+/** Which brokers may lead or stay in an ISR once the whole batch of metadata records is applied. */
 export interface BrokerEligibility {
   /** Whether the broker may remain in the ISR and remain leader. */
   readonly serves: (brokerId: NodeId) => boolean

@@ -9,7 +9,7 @@ import type { Cause, MetadataRecord } from './metadata-records.ts'
 type RecordType = MetadataRecord['type']
 type RecordWithCause = Extract<MetadataRecord, { readonly cause: Cause }>
 
-/** What one metadata version added: a record type, a field or a cause kind. */
+/** What one metadata version added: a record type, a record field, or a new kind for the `cause` field of records. */
 export type FormatChange =
   | { readonly cause: Cause['kind']; readonly before: Cause['kind'] }
   | { readonly record: RecordType; readonly field: string; readonly without: unknown }
@@ -29,7 +29,7 @@ interface VersionedRecordField {
   readonly without: unknown
 }
 
-/** The metadata version that introduced each cause kind, record type and field. */
+/** The metadata version that introduced each record type, each record field, and each kind of a record's `cause`. */
 export interface FormatVersionIndex {
   readonly causes: ReadonlyMap<Cause['kind'], VersionedCauseKind>
   readonly records: ReadonlyMap<RecordType, number>

@@ -47,7 +47,10 @@ export interface ElrElection {
   readonly mayLead: (brokerId: NodeId) => boolean
 }
 
-/** The elected ELR member. `longest` is set if crash recovery truncated the logs of all ELR members and the longest won. */
+/**
+ * The elected ELR member. `longestTruncatedLog` is set if crash recovery truncated the logs of all ELR members and the longest
+ * won.
+ */
 export interface ElrLeader {
   readonly leader: NodeId
   readonly longest: TruncatedLogEnd | null

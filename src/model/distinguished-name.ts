@@ -68,7 +68,10 @@ const ATTRIBUTE = String.raw`(${TYPE}) *= *(?:"((?:\\.|[^\\"])*)" *|((?:\\.|[^\\
 const CHARACTER_BYTES: Readonly<Record<number, number>> = { 18: 1, 19: 1, 20: 1, 22: 1, 26: 1, 28: 4, 30: 2 }
 const UTF8_STRING_TAG = 0x0c
 
-/** Returns null if the subject is malformed. The attribute `uid` means uniqueIdentifier to OpenSSL, and the user id in LDAP. */
+/**
+ * Returns null if the subject is malformed. The `uid` parameter selects what an attribute named "uid" means: uniqueIdentifier (as
+ * in OpenSSL) or the user id (as in LDAP).
+ */
 export function parseDistinguishedName(text: string, uid: 'openssl' | 'ldap'): DistinguishedName | null {
   const source = text.startsWith('/') ? fromSlashForm(text) : text
   const attribute = new RegExp(ATTRIBUTE, 'isy')
@@ -125,7 +128,7 @@ function parseUnquotedValue(text: string): string | null {
   while (text[end - 1] === ' ') end--
   let backslashes = 0
   while (text[end - 1 - backslashes] === '\\') backslashes++
-  // After an odd number of backslashes, the first of the trailing spaces is escaped and stays.
+  // If an odd number of backslashes precedes the trailing spaces, the first of those spaces is escaped and must be kept.
   const trimmed = text.slice(0, end + (backslashes % 2))
   return /^#(?:[\da-f]{2})+$/i.test(trimmed) ? derString(trimmed.slice(1)) : unescapeAttributeValue(trimmed)
 }

@@ -5,7 +5,7 @@ import type { Offset } from './ids.ts'
 export const LAG_SAMPLE_INTERVAL_MS = 5_000
 /** Samples kept per partition, covering 30 s. */
 const SAMPLES_MAX = 7
-/** Samples for the recent produce rate (10 s), so that an older burst does not count as lag growth. */
+/** The number of latest samples (10 s) used for the recent produce rate, so that an older burst does not count as lag growth. */
 const RECENT_SAMPLES = 3
 /** A longer gap between samples, as after a broker stall or a clock jump, resets the history. */
 const SAMPLE_GAP_MAX_MS = 3 * LAG_SAMPLE_INTERVAL_MS
@@ -19,7 +19,7 @@ export interface LagSample {
   readonly atMs: number
   readonly highWatermark: Offset
   readonly committedOffset: Offset
-  /** null without a committed offset. */
+  /** When the committed offset was committed; null if there is none. */
   readonly committedAtMs: number | null
 }
 

@@ -44,7 +44,10 @@ export const CONNECTIONS_MAX = 10_000
 export const KEEPALIVE_INTERVAL_MS = 5_000
 /** A connection that receives nothing for this long is dead; allows for three pings. */
 export const KEEPALIVE_TIMEOUT_MS = 15_000
-/** Bytes of an incomplete message that must arrive per keepalive interval; only 13 kbit/s, as a slow network may be shared. */
+/**
+ * The minimum bytes of a partly received message that must arrive per keepalive interval. This is only 13 kbit/s, because
+ * connections may share a slow network.
+ */
 export const UNFINISHED_MESSAGE_PROGRESS_BYTES = 8 * 1024
 /** Time that a WebSocket waits for the other end's close frame before it destroys the socket. */
 export const CLOSE_TIMEOUT_MS = 2_000
@@ -89,7 +92,8 @@ export const PARTITIONS_PER_TOPIC_MAX = 10_000
  */
 export const REPLICAS_PER_BROKER_MAX = 10_000
 /**
- * Deleted topics tracked in the metadata, about 1 MB. A broker that is down while more are deleted keeps the files of the oldest.
+ * Deleted topics remembered in the metadata, about 1 MB. If more are deleted while a broker is down, it never learns of the
+ * oldest deletions and keeps those files.
  */
 export const DELETED_TOPICS_MAX = 10_000
 /** Size of a metadata snapshot, which a node buffers before decoding: fits 2 million partitions of 200 bytes. */
@@ -104,13 +108,16 @@ export const QUOTAS_MAX = 20_000
 export const QUOTA_BUDGETS_MAX = 30_000
 /** The longest throttle time that a node sends and a client honors. */
 export const THROTTLE_MAX_MS = 300_000
-/** Throttled request bytes queued per connection and request kind: a producer's default buffer size. */
+/** Bytes of quota-throttled requests queued per connection and request kind. Equals a producer's default buffer size. */
 export const THROTTLE_QUEUE_MAX_BYTES = 32 * 1024 * 1024
-/** Throttled request bytes (a few fetches) that a connection may queue even if the node's memory for them is used up. */
+/**
+ * Bytes of quota-throttled requests (a few fetches) that a connection may always queue, even if the node's memory budget for such
+ * requests is exhausted.
+ */
 export const THROTTLE_QUEUE_MIN_BYTES = 16 * 1024
 /** ACLs that one request adds or deletes, as in Kafka. At 200 bytes each they fit in one Raft entry. */
 export const ACLS_PER_CHANGE_MAX = 10_000
-/** Filter-to-ACL comparisons per delete request, which block the controller's heartbeats. */
+/** Filters times ACLs that one delete request may compare. The comparison blocks the controller, which delays its heartbeats. */
 export const ACL_COMPARISONS_MAX = 1_000_000
 /** Users, ACLs or quotas per native response. With the longest names, 3 KB each, they fit in a frame header. */
 export const SECURITY_ENTRIES_PER_PAGE_MAX = 1_000
@@ -125,13 +132,16 @@ export const IP_ADDRESS_MAX_CHARACTERS = 45
 /** PBKDF2 iterations of a credential: Kafka's bounds, which its clients also check. */
 export const SCRAM_ITERATIONS_MIN = 4_096
 export const SCRAM_ITERATIONS_MAX = 16_384
-/** Twice the size of the longest hash. */
+/** Size of a SCRAM salt: twice that of the longest hash (SHA-512). */
 export const SCRAM_SALT_MAX_BYTES = 128
 /** Replicas per partition. */
 export const REPLICAS_MAX = 64
 /** Voters of the controller quorum. */
 export const VOTERS_MAX = 9
-/** Connections that a node tunnels through one inter-node connection. A broker needs one, plus briefly those it replaced. */
+/**
+ * Connections that a node tunnels through one inter-node connection. A broker needs one tunnel, and briefly more while old ones
+ * are closing.
+ */
 export const RELAYS_PER_CONNECTION_MAX = 16
 /** Controller quorum members in one response: voters, former voters whose disk was replaced, and learners. */
 export const QUORUM_MEMBERS_MAX = 64
@@ -165,14 +175,20 @@ export const PRODUCER_IDS_PER_BLOCK = 2 ** 20
 export const GROUP_NAME_MAX_CHARACTERS = 249
 /** Groups per partition of `__consumer_offsets`, so that their list fits in one response. */
 export const GROUPS_PER_PARTITION_MAX = 5_000
-/** Pairs of consumer group and partition in a broker's lag metrics. Each yields four series; all fit in one request. */
+/**
+ * Pairs of consumer group and partition in a broker's lag metrics. Each pair yields four time series. The limit lets one request
+ * query all their partitions.
+ */
 export const LAG_METRIC_PARTITIONS_MAX = PARTITIONS_PER_REQUEST_MAX
 /** Pairs of consumer group and partition that a broker scans to choose the groups whose lag it reports. */
 export const LAG_SCAN_PARTITIONS_MAX = 100_000
 
 /** Topics or partitions in one statistics response for the console; ten times the cluster size it is designed for. */
 export const STATS_RESPONSE_ROWS_MAX = 100_000
-/** Record timestamps that a leader caches to compute lag in seconds, about 2 MB. The cache holds two such sets. */
+/**
+ * Record timestamps that a leader caches to compute consumer lag in seconds, about 2 MB. The cache holds up to twice this number,
+ * in two sets.
+ */
 export const CACHED_RECORD_TIMESTAMPS_MAX = 20_000
 /** Members per group. Every membership change recomputes the whole assignment. */
 export const MEMBERS_PER_GROUP_MAX = 1_000
@@ -213,7 +229,7 @@ export const PERMISSION_QUERY_RESOURCES_MAX = 1_000
 export const BATCH_ABSOLUTE_MAX_BYTES = 8 * 1024 * 1024
 /** Compressed batches per partition in a request. Each costs the leader a codec initialization; clients send one. */
 export const COMPRESSED_BATCHES_MAX = 256
-/** Count and size of the appends queued for decompression on a broker: a few seconds of ordinary work. */
+/** Appends queued for decompression on a broker. This limit and the byte limit below allow a few seconds of ordinary work. */
 export const DECOMPRESSION_QUEUE_MAX = 10_000
 export const DECOMPRESSION_QUEUE_MAX_BYTES = 64 * 1024 * 1024
 /** Default of max.message.bytes: 1 MiB and the 12 bytes before Kafka's batch length (Kafka's value). */

@@ -30,8 +30,8 @@ export const METADATA_LOG_MEMORY_FACTOR = 4
 
 interface MemoryBudget {
   /**
-   * The base of the budget: the memory limit, or (`spare`) the limit minus RESERVED_BYTES. Budgets that reject clients when
-   * exhausted use `spare`, so that they are small in a small container but generous on a larger node.
+   * What `divisor` divides: the process's memory limit (`limit`), or that limit minus RESERVED_BYTES (`spare`). Budgets that
+   * reject clients when exhausted use `spare`, so that they are small in a small container but generous on a larger node.
    */
   readonly relativeTo: 'limit' | 'spare'
   readonly divisor: number

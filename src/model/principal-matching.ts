@@ -7,7 +7,10 @@ import {
 } from './distinguished-name.ts'
 import { userNameOf } from './login.ts'
 
-/** Canonical subject keys for a configured name: none for `alice`, and two if it has the ambiguous attribute `uid`. */
+/**
+ * Returns the lookup keys of the certificate subject that a configured principal names: none for a plain name such as `alice`,
+ * and two if the subject has the attribute `uid`, which LDAP and OpenSSL interpret differently.
+ */
 function subjectKeys(configured: string): readonly string[] {
   if (!configured.includes('=')) return []
   const name = userNameOf(configured)

@@ -5,7 +5,7 @@ import { IP_ADDRESS_MAX_CHARACTERS, PRINCIPAL_MAX_CHARACTERS } from './limits.ts
 import { nameValidationError } from './plain-name.ts'
 import { principalMatcher } from './principal-matching.ts'
 
-/** The metadata log stores the indexes, so only append to this list. */
+/** The metadata log stores a quota name as its index in this list, so only append to it. */
 export const QUOTA_NAMES = [
   'producer_byte_rate',
   'consumer_byte_rate',
@@ -59,7 +59,7 @@ export const quotaValuesSchema: Schema<readonly QuotaValue[]> = list(
   struct({
     /** Kafka's name of the quota. */
     name: oneOf(QUOTA_NAMES),
-    /** A number above 0. */
+    /** The quota's limit; above 0. */
     value: decimal(),
   }),
   QUOTA_NAMES.length,

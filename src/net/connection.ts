@@ -89,7 +89,7 @@ export class Connection {
   readonly tls: TlsInfo | null
   /** Detects a dead connection; null for in-process channels. */
   readonly liveness: LivenessSignals | null
-  /** null for in-process channels. */
+  /** Tracks the progress of large uploads and downloads; null for in-process channels. */
   readonly transferMonitor: TransferMonitor | null
   readonly inboundRequests: InboundRequestTracker
   clientId = ''
@@ -187,7 +187,7 @@ export class Connection {
     return this.#controlMessages.progressReportCount
   }
 
-  /** Includes late responses. */
+  /** The number of responses received, including those that arrived after their request had failed. */
   get responseCount(): number {
     return this.#responseCount
   }
@@ -243,7 +243,7 @@ export class Connection {
     this.#channel.close(CLOSE_CODES[code].code, detail)
   }
 
-  /** Sends no close frame. */
+  /** Closes the connection at once, without sending a close frame. */
   abort(code: CloseCodeName = 'ABNORMAL', detail: string = CLOSE_CODES[code].meaning): void {
     if (!this.#isOpen) return
     const reason = { code: CLOSE_CODES[code].code, reason: detail }
@@ -313,7 +313,7 @@ export class Connection {
     if (this.#channel.hidesPartialMessages === true) this.#controlMessages.ping()
   }
 
-  /** Does nothing on a closed connection. May throw MESSAGE_TOO_LARGE. */
+  /** Sends the response to a request. Does nothing on a closed connection. May throw MESSAGE_TOO_LARGE. */
   respond<A extends AnyApi>(
     api: A,
     request: Frame,
@@ -334,7 +334,7 @@ export class Connection {
     this.#send(encodeFrame(header, response.payload))
   }
 
-  /** Does nothing on a closed connection. */
+  /** Sends an error response. Does nothing on a closed connection. */
   respondError(request: Frame, error: VltavaError, throttleMs = 0): void {
     const { apiKey, apiVersion, correlationId } = request
     const errorCode = ERRORS[error.code].code

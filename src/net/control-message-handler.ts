@@ -15,7 +15,10 @@ import { CHUNKED_FROM_BYTES, ChunkedMessage, splitIntoChunks } from './link/mess
 import { MIN_PROGRESS_BYTES, TransferMonitor } from './link/transfer-monitor.ts'
 import type { Channel, LivenessSignals } from './transport.ts'
 
-/** Well below the 500 ms after which a sender suspects a stuck connection. */
+/**
+ * How often the receiver of a slowly arriving message reports its progress. Well below the 500 ms after which a sender suspects a
+ * stuck connection.
+ */
 const PROGRESS_REPORT_INTERVAL_MS = 200
 
 export interface ControlMessageHandlerOptions {
@@ -27,7 +30,10 @@ export interface ControlMessageHandlerOptions {
   readonly onUploadProgress: () => void
 }
 
-/** Its pings replace WebSocket pings where those are unavailable, as in browsers. */
+/**
+ * Sends and handles the control messages of one connection. Its pings replace WebSocket pings where those are unavailable, as in
+ * browsers.
+ */
 export class ControlMessageHandler implements LivenessSignals {
   readonly monitor: TransferMonitor
   readonly #options: ControlMessageHandlerOptions
@@ -41,7 +47,7 @@ export class ControlMessageHandler implements LivenessSignals {
   #progressReportCount = 0
   #isSupportedByRemote = false
   #lastSilenceCheck = { atMs: Number.NEGATIVE_INFINITY, sentBytes: 0 }
-  /** null between messages. */
+  /** When the next progress report is due for a partly received message; null between messages. */
   #progressReportDueMs: number | null = null
 
   constructor(options: ControlMessageHandlerOptions) {
@@ -67,7 +73,10 @@ export class ControlMessageHandler implements LivenessSignals {
     return this.#pongCount
   }
 
-  /** True for older brokers, which do not split messages into chunks, so silence may just mean that a large one is in transit. */
+  /**
+   * Whether the progress of a download is invisible. True for older brokers, which do not split messages into chunks, so silence
+   * may just mean that a large one is in transit.
+   */
   get hidesProgress(): boolean {
     return !this.#isSupportedByRemote
   }
@@ -143,7 +152,10 @@ export class ControlMessageHandler implements LivenessSignals {
     this.#progressReportDueMs = nowMs + PROGRESS_REPORT_INTERVAL_MS
   }
 
-  /** A browser cannot see WebSocket pongs, so it gets a progress report instead. */
+  /**
+   * Shows the remote end that this end is alive while reading is paused. A browser cannot see WebSocket pongs, so it gets a
+   * progress report instead.
+   */
   keepAliveWhilePaused(): void {
     if (this.#remoteNeedsProgressReports) this.#sendReceivedBytes(0, 0)
   }
@@ -163,7 +175,10 @@ export class ControlMessageHandler implements LivenessSignals {
     this.#options.sendMessage(controlFrame(FRAME_KIND.response, correlationId, body))
   }
 
-  /** Chunking costs a copy, so fast connections skip it. stuck-connection-replacer.ts replaces one that slows down. */
+  /**
+   * Whether to ask the remote end to split large messages into chunks. Chunking costs a copy, so fast connections skip it;
+   * stuck-connection-replacer.ts replaces such a connection if it slows down.
+   */
   get #wantsChunks(): boolean {
     return this.#options.channel.hidesPartialMessages === true && !this.monitor.isDownloadFast
   }

@@ -49,7 +49,7 @@ export interface FrameListenOptions {
   readonly port: number
   readonly frameMaxBytes: number
   /**
-   * Whether clients must authenticate. Those without a certificate count against the connection limit only afterwards, so
+   * Whether clients must authenticate. Those without a certificate count against the connection limit only once authenticated, so
    * anonymous ones cannot exhaust it (SEC-39).
    */
   readonly needsLogin?: boolean

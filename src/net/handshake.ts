@@ -28,15 +28,18 @@ import {
 import type { Call, Router } from './router.ts'
 import type { Channel } from './transport.ts'
 
-/** Checks each client's hello request. A client that announces a login is served only once it has authenticated. */
+/** Checks each client's hello request. A client whose hello says that it will authenticate is served only once it has done so. */
 export interface ClientAdmission {
   readonly needsLogin: boolean
-  /** @throws VltavaError if authentication is required and the client does not announce it */
+  /**
+   * @throws VltavaError if authentication is required but the client's hello says that it will not authenticate (`logsIn` is
+   * false)
+   */
   checkHello(connection: Connection, logsIn: boolean): void
 }
 
 export interface AcceptorOptions {
-  /** Default: every client is anonymous. */
+  /** Decides which clients must authenticate. Default: every client is anonymous. */
   readonly admission?: ClientAdmission
   readonly router: Router
   readonly clock: Clock
@@ -52,7 +55,10 @@ export interface AcceptorOptions {
   readonly software: string
   /** Returns null before the cluster is formed. */
   readonly clusterId: () => ClusterId | null
-  /** At least CLUSTER_SECRET_MIN_BYTES; null rejects all peers. A standalone node generates one at each startup. */
+  /**
+   * The cluster secret, at least CLUSTER_SECRET_MIN_BYTES long; null rejects all peers. A standalone node generates one at each
+   * startup.
+   */
   readonly secret: Uint8Array | null
 }
 

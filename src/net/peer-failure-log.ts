@@ -18,7 +18,7 @@ export class PeerFailureLog {
     this.#log = log
   }
 
-  /** Ignores transient errors, such as a node being down. */
+  /** Logs a permanent handshake failure once. Ignores transient errors, such as a node being down. */
   failed(peer: NodeId, error: unknown, fields: LogFields): void {
     if (!(error instanceof VltavaError)) return
     const { code, message } = tlsFailureCause(error) ?? error

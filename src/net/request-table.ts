@@ -28,9 +28,12 @@ interface RequestEntry {
   request: PendingRequest | null
   deadlineMs: number
   readonly hardDeadlineMs: number
-  /** Up to and including this request. */
+  /** The total bytes sent on the connection, up to and including this request. */
   readonly sentBytesAtEnd: number
-  /** null until the request is overdue. It then fails once the remote end acknowledges any later byte. */
+  /**
+   * The total bytes sent on the connection when the request became overdue; null until then. The request fails once the remote
+   * end acknowledges any later byte.
+   */
   sentBytesWhenOverdue: number | null
   wasExtendedForPause: boolean
 }
@@ -52,7 +55,10 @@ export class RequestTable {
   #nextId = 1
   #timer: Timer | null = null
   #timerDueMs = Number.POSITIVE_INFINITY
-  /** No overdue request can fail by being overtaken until the remote end has acknowledged more than this many bytes. */
+  /**
+   * The lowest `sentBytesWhenOverdue` of all requests. Overdue requests need no check until the remote end has acknowledged more
+   * bytes than this.
+   */
   #minSentBytesWhenOverdue = Number.POSITIVE_INFINITY
 
   /** Without a `transferMonitor`, deadlines are never extended. */

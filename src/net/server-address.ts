@@ -16,7 +16,7 @@ export function parseServerAddress(text: string): string | null {
   const match = ADDRESS.exec(text)
   if (match === null) return null
   const [, rawScheme, host, rawPort, path = ''] = match
-  // Without a scheme, a missing port is probably a mistake, and so is a path.
+  // Reject an address without a scheme if it lacks a port or has a path; either is probably a mistake.
   if (rawScheme === undefined && (rawPort === undefined || path !== '')) return null
   const scheme = rawScheme?.toLowerCase() ?? 'ws'
   const port = Number(rawPort ?? DEFAULT_PORTS.get(scheme))

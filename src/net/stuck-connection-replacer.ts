@@ -9,7 +9,7 @@ import type { Connection } from './connection.ts'
 import { MIN_PROGRESS_BYTES } from './link/transfer-monitor.ts'
 import type { LivenessSignals } from './transport.ts'
 
-/** Also the interval between attempts to replace a silent connection. */
+/** The interval between liveness checks, and thus between attempts to replace a silent connection. */
 const LIVENESS_CHECK_INTERVAL_MS = 500
 /** The initial wait for a pong before a new connection is tried. */
 const PING_TIMEOUT_MIN_MS = 500
@@ -20,11 +20,17 @@ const PING_TIMEOUT_MIN_MS = 500
 const PING_TIMEOUT_GROWTH = 4
 /** A timer that fires this late means that the process was paused, so measured delays are invalid. */
 const PROCESS_PAUSE_THRESHOLD_MS = 300
-/** How long the old connection may stay silent after a new one responds. A stalled remote process resumes both at once. */
+/**
+ * How long the old connection may stay silent after a new one responds. If the remote process was only stalled, both connections
+ * resume at about the same time.
+ */
 const OLD_CONNECTION_GRACE_MS = 200
 /** A silent connection is rechecked up to this many times: responses from before the outage may still arrive. */
 const RECHECKS_MAX = 5
-/** More than the bytes of the notifications that can arrive while connecting. */
+/**
+ * Received bytes count as download progress from this size on, which exceeds the notifications that can arrive while the
+ * replacement connects.
+ */
 const DOWNLOAD_PROGRESS_MIN_BYTES = 8 * 1024
 /** Several connection attempts may overlap, so that the first one after an outage need not wait for hanging ones. */
 const CONCURRENT_DIALS_MAX = 4
@@ -99,14 +105,14 @@ class ConnectionLivenessChecker {
   readonly #stopController = new AbortController()
   readonly #interruptibleSleep: InterruptibleSleep
   #timer: Timer
-  /** `#activityCount` when the connection was last seen active or idle. */
+  /** The value of `#activityCount` at the last check that found new activity, or no response outstanding. */
   #lastActivityCount = 0
   #sentBytes = 0
   #pongCountAtLastCheck = 0
   #activeAtMs = 0
   #pingedAtMs: number | null = null
   #measuredTimeoutMs = PING_TIMEOUT_MIN_MS
-  /** A raised ping timeout, so that the requests aborted with the previous connection have time to be resent. */
+  /** A raised ping timeout handed over from the replaced connection, so that its aborted requests have time to be resent. */
   #inheritedTimeoutMs: number
   readonly #handshakeResponseCount: number
   #responseCountAtLastCheck: number
@@ -186,7 +192,7 @@ class ConnectionLivenessChecker {
     }
   }
 
-  /** Adapts the ping timeout: the next message may take as long as the one that delayed this ping. */
+  /** Adapts the ping timeout to how long this pong took: a later ping may queue behind a large message for just as long. */
   #onPong(nowMs: number): void {
     // Subtract one check interval, since the pong may have arrived right after the last check.
     const waitedMs = this.#pingedAtMs === null ? 0 : nowMs - this.#pingedAtMs - LIVENESS_CHECK_INTERVAL_MS
@@ -246,7 +252,10 @@ class ConnectionLivenessChecker {
       .finally(() => this.#dialsInFlight--)
   }
 
-  /** Replaces the connection if it stays silent although `successor` works. `before` was read before connecting. */
+  /**
+   * Replaces the old connection if it stays silent although the new one (`successor`) works. `before` holds the old connection's
+   * counters from before the dial.
+   */
   async #replaceIfSilent(successor: Connection, before: ActivityCounters): Promise<void> {
     let { activity } = before
     for (let i = 0; i < RECHECKS_MAX; i++) {

@@ -21,7 +21,8 @@ export interface ChannelHandlers {
   /** Called when `bufferedBytes` falls to 0 from above DRAIN_THRESHOLD_BYTES, and possibly also from smaller amounts. */
   onDrain?(): void
   /**
-   * Called on the accepting side after each socket read and its messages, with the received bytes of an incomplete message, or 0.
+   * Called on the accepting side after each socket read, once its complete messages are delivered. `partialBytes` is how much of
+   * the next, incomplete message has arrived, or 0.
    */
   onRead?(partialBytes: number): void
   /** Called several times a second while reading is paused. */
@@ -39,7 +40,7 @@ export interface LivenessSignals {
   readonly pongs: number
   /** True while `receivedBytes` excludes incomplete messages, so that silence does not imply a dead connection. */
   readonly hidesProgress?: boolean
-  /** Both ping and pong queue behind earlier messages. */
+  /** Sends a ping. The ping and its pong both queue behind earlier messages. */
   ping(): void
 }
 
@@ -67,7 +68,7 @@ export interface Channel {
   readonly liveness?: LivenessSignals
   /** Absent if the channel cannot tell when sent bytes have left the process. */
   readonly sendQueue?: SendQueue
-  /** Absent if request memory is not limited. */
+  /** Tracks the memory of this channel's requests; absent if request memory is not limited. */
   readonly requestBytes?: RequestMemoryTracker | undefined
   /**
    * Tells the listener whether an accepted channel is a client or a peer. Only clients are paused while request memory is full,
@@ -111,7 +112,7 @@ export interface ConnectOptions {
 export interface Transport {
   /**
    * Opens a channel to ws://host:port or wss://host:port.
-   * @throws VltavaError CONNECTION_FAILED within the time, with the cause; INVALID_ARGUMENT for any other URL
+   * @throws VltavaError CONNECTION_FAILED, with the cause, no later than `timeoutMs`; INVALID_ARGUMENT for any other URL
    */
   connect(url: string, options: ConnectOptions): Promise<Channel>
 }

@@ -44,7 +44,7 @@ export const registerBroker = defineApi({
   request: struct({
     incarnationId: incarnationIdSchema,
     directoryId: directoryIdSchema,
-    /** The URL at which clients and other brokers reach it. */
+    /** The URL at which clients and other brokers reach the registering broker. */
     url: text(500),
     /** The broker epoch of the previous incarnation, from the data directory; null for a new directory. */
     previousBrokerEpoch: nullable(brokerEpochSchema),
@@ -134,7 +134,7 @@ export const fetchMetadata = defineApi({
   oneWay: false,
   doc: 'Reads the committed metadata log from an offset on. Parks up to maxWaitMs until a new entry is committed.',
   request: struct({
-    /** The first metadata offset to read; from 1. */
+    /** The first metadata offset to read; metadata offsets start at 1. */
     fromOffset: metadataOffsetSchema,
     maxWaitMs: integer(0, 60_000),
     maxBytes: integer(1, 4 * 1024 * 1024),

@@ -118,7 +118,10 @@ export class FetchSessionReader<S> {
     return false
   }
 
-  /** @param current returns a partition's fetch offset and limits; null postpones the partition to a later request */
+  /**
+   * Builds the next fetch request.
+   * @param current returns a partition's fetch offset and limits; null postpones the partition to a later request
+   */
   nextRequest(current: (key: PartitionKey) => S | null): SessionRequest<S> {
     const isTooLarge = this.#partitions.size > this.#sessionPartitionsMax
     if (isTooLarge && this.#epoch > 0) this.reset()
@@ -137,7 +140,7 @@ export class FetchSessionReader<S> {
       this.#partitionsCachedByBroker.clear()
     }
     const max = this.#requestPartitionsMax - updates.length
-    // A session's first request already lists all partitions.
+    // Skip this for a session's first request, which already lists all partitions.
     if (this.#isOpen)
       updates.push(...this.#collectUpdates(this.#maybeChangedPartitions, { number, current, max }))
     const forgotten = [...this.#partitionsToForget].slice(0, this.#requestPartitionsMax)

@@ -65,7 +65,10 @@ export const hello = defineApi({
   ],
 })
 
-/** The second step of a peer's handshake, which sets the connection's identity. */
+/**
+ * The second step of a peer's handshake: the peer proves that it has the cluster secret, and the connection then counts as that
+ * node's.
+ */
 export const authenticate = defineApi({
   key: 36,
   name: 'authenticate',

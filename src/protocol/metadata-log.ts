@@ -26,7 +26,10 @@ export const readMetadataLog = defineApi({
     endOffset: metadataOffsetSchema,
     /** The offset of the first entry. */
     fromOffset: metadataOffsetSchema,
-    /** Batches of metadata records without gaps; null for an empty leader-change entry. Empty above endOffset. */
+    /**
+     * Batches of metadata records without gaps; null for an empty leader-change entry. The list is empty if the requested offset
+     * is above endOffset.
+     */
     entries: list(nullable(bytes(0, 4 * 1024 * 1024)), 100_000),
   }),
   errors: ['NOT_CONTROLLER', 'REQUEST_TIMED_OUT'],

@@ -32,7 +32,9 @@ export const quorumProbe = defineApi({
   errors: [],
 })
 
-/** Wraps a message of raft/messages.ts. These carry metadata records, so the API version is the metadata version. */
+/**
+ * Wraps a Raft message (raft/messages.ts). Raft messages carry metadata records, so this API's version is the metadata version.
+ */
 export const raftMessage = defineApi({
   key: 60,
   name: 'raft-message',

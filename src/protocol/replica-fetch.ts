@@ -50,7 +50,10 @@ export const replicaFetch = defineApi({
     diskFull: withFallback(boolean(), false),
   }),
   response: struct({
-    /** The results in request order; in a fetch session, the field `about` names their partitions. */
+    /**
+     * The results in request order. In a fetch session, the response's `about` field gives the topic and partition of each
+     * result.
+     */
     partitions: list(
       struct({
         error: errorOrNoneSchema,
@@ -84,7 +87,10 @@ export const replicaFetch = defineApi({
 
 const noResponse = struct({})
 
-/** Lets a follower report an fsync during a long-poll fetch. Without partitions it means: alive, but unable to fetch. */
+/**
+ * Lets a follower report an fsync during a long-poll fetch. An empty partition list means that the follower is alive but unable
+ * to fetch.
+ */
 export const flushedNote = defineApi({
   key: 51,
   name: 'flushed-note',

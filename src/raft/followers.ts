@@ -43,7 +43,8 @@ export function senderProgress(raft: RaftState, { from, directoryId }: ReceivedM
 export function onLearnerJoinRequest(raft: RaftState, message: ReceivedMessage): void {
   const live = raft.leadership.followers.get(message.from)
   if (live !== undefined && live.directoryId !== message.directoryId) {
-    // If the follower still responds under its known directory id, another node is using the same node id. Ignore that one.
+    // If the follower still responds under its known directory id, the sender is another node with the same node id, so ignore
+    // it.
     if (raft.nowMs - live.lastContactMs < raft.config.electionTimeoutMs) return
   }
   const known = senderProgress(raft, message)
@@ -62,7 +63,7 @@ export function addLearner(raft: RaftState, { from, directoryId }: ReceivedMessa
   followers.set(from, newProgress(raft, { directoryId, nextIndex: raft.log.last.index + 1 }))
 }
 
-/** A learner without a leader asks every node that might be the leader. */
+/** Sends a join request to every node that might be the leader. Used by a learner that knows no leader. */
 export function sendJoinRequests(raft: RaftState): void {
   const { id: from, term } = raft
   for (const to of new Set([...raft.voters, ...raft.bootstrapNodeIds])) {
@@ -84,7 +85,10 @@ export function progressOfVoter(raft: RaftState, voter: VoterKey): Progress | nu
   return progress !== undefined && progress.directoryId === voter.directoryId ? progress : null
 }
 
-/** One number per voter: `measure` of its replication progress, `own` for this node, or `untracked`. */
+/**
+ * Returns one number per voter: `own` for this node, `measure(progress)` for a voter whose replication progress the leader
+ * tracks, and `untracked` for any other.
+ */
 export function mapVoterProgress(
   raft: RaftState,
   values: {

@@ -15,7 +15,9 @@ import {
 
 /** Upper bound for the entryMaxBytes setting. */
 export const ENTRY_ABSOLUTE_MAX_BYTES = 2 * 1024 * 1024
-/** Upper bound for the appendMaxBytes setting, so that an append stays below the 4 MiB limit on a frame's header. */
+/**
+ * Upper bound for the appendMaxBytes setting. An append is encoded in the header section of a frame, which is limited to 4 MiB.
+ */
 export const APPEND_ABSOLUTE_MAX_BYTES = 3 * 1024 * 1024
 /** Maximum entries per append. Bounds the decoder's allocations for empty entries. */
 export const APPEND_ENTRIES_MAX = 4_096

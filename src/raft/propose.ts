@@ -49,7 +49,8 @@ function votersAfter(voters: readonly VoterKey[], { kind, voter }: VoterChange):
 
 function checkVoterChange(raft: RaftState, change: VoterChange): VoterChangeRejection | null {
   const { log, leadership, voterSet } = raft
-  // Until an entry of this term is committed, a previous leader's membership change could still overwrite this log.
+  // Reject a voter change until an entry of this term is committed: a previous leader's uncommitted voter change could still
+  // overwrite this log.
   if (log.commitIndex < leadership.termStartIndex) return 'term-not-committed'
   if (voterSet.index > log.commitIndex) return 'change-pending'
   const { id, directoryId } = change.voter

@@ -39,7 +39,7 @@ export class RaftLog {
   #commitIndex: number
   #appliedIndex: number
 
-  /** `durable` has the recovered entries after `snapshot`, which the state machine has already loaded. */
+  /** `durable`: the entries recovered from disk that follow `snapshot`. The state machine has already loaded the snapshot. */
   constructor(durable: readonly Entry[], snapshot: Snapshot | null = null) {
     this.#snapshot = snapshot
     this.#idBeforeFirstEntry = snapshotEntryId(snapshot)

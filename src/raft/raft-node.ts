@@ -94,7 +94,7 @@ export class RaftNode {
     return this.#raft.log.idBeforeFirstEntry.index + 1
   }
 
-  /** 0 without a snapshot. */
+  /** The last log index that the snapshot covers; 0 without a snapshot. */
   get snapshotIndex(): number {
     return this.#raft.log.snapshot?.index ?? 0
   }
@@ -118,7 +118,7 @@ export class RaftNode {
     return roleState.role === 'leader' ? (roleState.leaderTransfer?.to ?? null) : null
   }
 
-  /** Empty on a non-leader. */
+  /** The replication status of each follower; empty on a non-leader. */
   get followers(): readonly types.FollowerStatus[] {
     return this.role === 'leader' ? followerStatuses(this.#raft) : []
   }

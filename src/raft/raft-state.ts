@@ -23,11 +23,11 @@ export interface Leadership {
   readonly reads: ReadQueue
 }
 
-/** A learner is caught up once it reaches `index`, the leader's last index as of one to two election timeouts ago. */
+/** A learner is caught up once its log reaches `targetIndex`, the leader's last index as of one to two election timeouts ago. */
 interface LearnerCatchUpTarget {
   index: number
   nextIndex: number
-  /** When the catch-up target next moves forward, from `index` to `nextIndex`. */
+  /** When `nextTargetIndex` replaces `targetIndex`. */
   dueMs: number
 }
 
@@ -82,7 +82,10 @@ export class RaftState {
   leader: number | null = null
   leaderHeardAtMs = 0
   electionDueMs: number
-  /** Until this time a failed campaign is retried quickly, because a connection event suggests that there is no leader. */
+  /**
+   * Until this time a failed campaign is retried quickly, because a connection event (such as losing the connection to the
+   * leader) suggests that there is no leader.
+   */
   fastElectionRetryUntilMs = Number.NEGATIVE_INFINITY
   incomingSnapshot: IncomingSnapshot | null = null
   durableHardState: HardState
@@ -166,8 +169,9 @@ export class RaftState {
   }
 
   /**
-   * Shortens the election timer just after a connection event suggested that there is no leader. Other voters notice that within
-   * milliseconds, or split the vote by campaigning simultaneously, so a full timeout would be wasted.
+   * Shortens the election timer just after a connection event suggested that there is no leader. A campaign can then fail because
+   * other voters notice the loss milliseconds later or campaign simultaneously, so waiting a full timeout to retry would waste
+   * time.
    */
   scheduleFastElectionRetry(): void {
     if (this.nowMs >= this.fastElectionRetryUntilMs) return

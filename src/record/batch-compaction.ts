@@ -58,7 +58,7 @@ export function filterRecords(
   updateCrc(copy, cpu)
   const compression = compressionOf(batch, 0)
   if (compression === 'none') return copy
-  // If this process cannot compress with zstd, gzip comes closest in size.
+  // Fall back to gzip if this process cannot compress with the batch's codec (zstd); gzip comes closest in size.
   return compressBatch(copy, cpu.codec(compression).compress === null ? 'gzip' : compression, cpu)
 }
 

@@ -59,7 +59,7 @@ export function compressBatch(batch: Uint8Array, compression: CompressionType, c
     : batch
 }
 
-/** Only the zstd compressor can be missing. */
+/** Returns the codec's compressor, or throws if the platform lacks it, which happens only for zstd. */
 export function requireCompressor(name: CodecName, cpu: Cpu): Compress {
   const { compress } = cpu.codec(name)
   if (compress !== null) return compress

@@ -9,7 +9,7 @@ import { baseOffsetOf, compressionOf, lastOffsetDeltaOf, leaderEpochOf } from '.
 import { forEachBatch, readRecords } from './batch-reader.ts'
 import { validateBatch } from './batch-validation.ts'
 
-/** The size of a batch, unless a single value is larger. */
+/** The size limit of a batch, unless a single value is larger. */
 const PACKED_BATCH_BYTES = 256 * 1024
 
 interface PackValuesOptions {

@@ -35,10 +35,10 @@ export class RecordCursor {
   offset: Offset = -1
   timestampMs = -1
   keyPosition = 0
-  /** -1: the key is null. */
+  /** The length of the current record's key; -1 if the key is null. */
   keyBytes = -1
   valuePosition = 0
-  /** -1: the value is null. */
+  /** The length of the current record's value; -1 if the value is null. */
   valueBytes = -1
   headersCount = 0
   /** The position of the record's length prefix. */

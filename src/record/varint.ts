@@ -74,12 +74,15 @@ function writeWideVarlong(target: Uint8Array, start: number, value: number): num
   return position
 }
 
-/** Returned by `peekVarint` if there is no short varint. It decodes as 0 bytes and a value below any valid length or delta. */
+/**
+ * Returned by `peekVarint` if there is no varint of one or two bytes. Unpacked like a normal result, it gives a size of 0 and a
+ * value below any valid length or delta.
+ */
 export const PEEK_VARINT_FAILED = -(2 ** 30)
 
 /**
  * Reads a varint of one or two bytes without a cursor.
- * @returns `value << 2 | bytes`; PEEK_VARINT_FAILED if the varint is longer, or cut off by the end of `bytes`.
+ * @returns `value << 2 | sizeInBytes`; PEEK_VARINT_FAILED if the varint is longer, or cut off by the end of `bytes`.
  */
 export function peekVarint(bytes: Uint8Array, position: number): number {
   // An out-of-bounds read yields undefined, for which both comparisons below are false.

@@ -93,7 +93,8 @@ export function checkReplicaReadPosition(
   if (fetchOffset > log.highWatermark) return 'OFFSET_NOT_AVAILABLE'
   const check = lastFetchedEpoch < 0 ? VALID : checkFetchPosition(position, log)
   if (check.kind !== 'diverging') return null
-  // The consumer's epoch may start at this offset, with a record that this follower does not have yet.
+  // Do not report divergence yet: the consumer's last fetched epoch may start at this offset, with a record that this follower
+  // does not have yet.
   return fetchOffset === log.highWatermark && check.epoch < lastFetchedEpoch ? 'OFFSET_NOT_AVAILABLE' : check
 }
 

@@ -11,11 +11,17 @@ export interface SentOffsets {
 export interface SessionPartition<S> {
   readonly key: PartitionKey
   readonly request: S
-  /** Whether a response has included the partition since a request last listed it. Each listing is confirmed once. */
+  /**
+   * Whether a response has included the partition since a request last listed it. A listed partition must appear in one response,
+   * even if nothing has changed.
+   */
   readonly hasResponse: boolean
-  /** Null until a response was sent under the current partition leader. */
+  /**
+   * The high watermark and log start offset last sent to the fetcher; null until a response was sent under the current partition
+   * leader.
+   */
   readonly lastSent: SentOffsets | null
-  /** False once a response requires the fetcher to send a new fetch offset for this partition. */
+  /** Whether fetches still read this partition. False once a response requires the fetcher to send a new fetch offset for it. */
   readonly isActive: boolean
 }
 
@@ -66,8 +72,8 @@ export class FetchSession<S> {
   }
 
   /**
-   * `source` is the leader or follower role that serves the partition. If it changes, the high watermark and log start are
-   * resent.
+   * Adds a partition to the session, or updates its request. `update.source` is the leader or follower role that serves the
+   * partition; if it changes, the high watermark and log start offset are resent.
    */
   upsert(key: PartitionKey, update: { readonly request: S; readonly source: unknown }): SessionPartition<S> {
     const before = this.#partitions.get(key)
@@ -139,14 +145,17 @@ export class FetchSession<S> {
     for (const entry of newer) this.#dirtyPartitions.add(entry)
   }
 
-  /** For a high watermark sent in a notification rather than in a fetch response. */
+  /** Records a high watermark that was sent to the fetcher in a notification rather than in a fetch response. */
   onHighWatermarkSent(key: PartitionKey, highWatermark: Offset): void {
     const entry = this.#partitions.get(key)
     if (entry !== undefined)
       entry.lastSent = { highWatermark, logStartOffset: entry.lastSent?.logStartOffset ?? -1 }
   }
 
-  /** Records that a response included the partition. With `ends`, the fetcher must send a new fetch offset for it. */
+  /**
+   * Records that a response included the partition. If `sent.ends` is true, the partition is not read again until the fetcher
+   * sends a new fetch offset.
+   */
   onResponse(
     key: PartitionKey,
     sent: { readonly lastSent: SentOffsets | null; readonly ends: boolean },

@@ -79,7 +79,7 @@ export class FollowerProgress {
     return this.#mustFetchToRejoin
   }
 
-  /** True if flush.messages > 1, where records count toward the high watermark before their fsync. */
+  /** Pass true if flush.messages > 1: records then count toward the high watermark before their fsync. */
   setAcksBeforeFsync(acksBeforeFsync: boolean): void {
     this.#acksBeforeFsync = acksBeforeFsync
   }

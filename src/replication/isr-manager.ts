@@ -22,12 +22,12 @@ import { type BrokerStates, ISR_BACKOFF_MS, JoinEligibility } from './join-eligi
  */
 export const ISR_JOIN_WAIT_MAX_MS = 1_000
 
-/** The limit of the reason field in the metadata log. */
+/** The maximum length of an ISR change's `reason` field in the metadata log. */
 const REASON_CHARACTERS_MAX = 300
 
 export interface IsrManagerOptions {
   readonly brokerId: NodeId
-  /** Never changes: a new broker epoch ends the leadership. */
+  /** This broker's epoch. It never changes here, because a new broker epoch ends the leadership. */
   readonly brokerEpoch: BrokerEpoch
   readonly leaderEpoch: LeaderEpoch
   readonly partitionEpoch: PartitionEpoch
@@ -38,7 +38,7 @@ export interface IsrManagerOptions {
   readonly brokers: BrokerStates
   /** replica.lag.time.max.ms: how long an ISR member may lag before the leader proposes its removal. */
   readonly lagTimeMaxMs: number
-  /** A live view of which followers are down or have a full disk. By default none. */
+  /** A live view of which followers are down or have a full disk. By default all count as healthy. */
   readonly health?: FollowerHealth
   readonly nowMs: number
 }
@@ -233,7 +233,7 @@ export class IsrManager {
     return silentMs > this.#health.silenceUntilDownMs ? `and silent for ${Math.round(silentMs)} ms` : null
   }
 
-  /** A follower with a full disk would be removed from the ISR again immediately. */
+  /** Whether the follower may join the ISR. One with a full disk may not, because it would be removed again immediately. */
   #mayJoin(follower: FollowerProgress, leader: LeaderPosition): boolean {
     return this.#eligibility.mayJoin(follower, leader) && !this.#health.isDiskFull(follower.replicaId)
   }

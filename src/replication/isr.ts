@@ -28,7 +28,10 @@ export interface IsrCommit {
   readonly leaderEpoch: LeaderEpoch
   readonly partitionEpoch: PartitionEpoch
   readonly isr: readonly NodeId[]
-  /** Whether all committed records are known to be fsynced on the ISR. False after flush.messages was above 1. Default true. */
+  /**
+   * Whether all committed records are known to be fsynced on every ISR member. False if the topic has run with flush.messages
+   * above 1 since that was last known. Default true.
+   */
   readonly synced?: boolean
 }
 
@@ -69,7 +72,10 @@ export function committedIsr(partitionEpoch: PartitionEpoch, isr: readonly NodeI
   return { kind: 'committed', partitionEpoch, isr, maximalIsr: isr }
 }
 
-/** Requires a committed state: with two changes in flight, the maximal ISR could miss a member. */
+/**
+ * Returns the state with the proposal pending. No other proposal may be pending: with two changes in flight, the maximal ISR
+ * could miss a member.
+ */
 export function propose(state: IsrState, proposal: IsrProposal): PendingIsr {
   assert(state.kind === 'committed', 'only one ISR change may be under way')
   assert(proposal.partitionEpoch === state.partitionEpoch, 'an ISR change must build on the committed state')

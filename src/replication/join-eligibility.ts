@@ -35,7 +35,7 @@ export class JoinEligibility {
     this.#brokers = brokers
   }
 
-  /** -1 for an unknown broker. */
+  /** The broker's epoch in the cluster metadata; -1 for an unknown broker. */
   brokerEpochOf(replicaId: NodeId): BrokerEpoch {
     return this.#brokers.get(replicaId)?.brokerEpoch ?? -1
   }

@@ -89,7 +89,7 @@ export class PartitionLeader {
     return this.#isrManager.state
   }
 
-  /** The time of the latest event, not a clock reading. */
+  /** The time passed in with the latest event; this class never reads a clock. */
   get nowMs(): number {
     return this.#nowMs
   }
@@ -119,7 +119,7 @@ export class PartitionLeader {
     return this.#update(null)
   }
 
-  /** Records an fsync up to the offset. Call `written` first. */
+  /** Records that the leader's log is fsynced up to the offset. Call `onLogAppended` for these records first. */
   flushed(flushedOffset: Offset): LeaderUpdate {
     assert(flushedOffset >= this.#flushedOffset, 'what is fsynced must stay so')
     assert(flushedOffset <= this.#logEndOffset, 'what is fsynced must have been written')
@@ -137,7 +137,10 @@ export class PartitionLeader {
     this.#logStartOffset = logStartOffset
   }
 
-  /** An error or divergence does not advance the follower's progress, but a newer broker epoch resets it. */
+  /**
+   * Handles a follower's fetch. A failed or diverging fetch does not advance the follower's progress; a newer broker epoch resets
+   * that progress.
+   */
   followerFetched(fetch: FollowerFetch): FollowerFetchResult {
     const epochError = checkLeaderEpoch(fetch.currentLeaderEpoch, this.leaderEpoch)
     if (epochError !== null) return { kind: 'error', code: epochError }
@@ -173,7 +176,8 @@ export class PartitionLeader {
    */
   isrCommitted(commit: IsrCommit & { readonly observers?: readonly NodeId[] }): LeaderUpdate {
     const { leaderEpoch, observers } = commit
-    // Update observers first: a promotion can raise the effective min.insync.replicas, which the next commit must respect.
+    // Update the observers (asynchronous replicas) first: promoting one to a regular replica can raise the effective
+    // min.insync.replicas, which the high watermark must respect.
     if (observers !== undefined && leaderEpoch === this.leaderEpoch) this.#setObservers(observers)
     this.#isrManager.onCommitted(commit, this.#nowMs)
     return this.#updateThenExpandIsr()
@@ -326,7 +330,10 @@ export class PartitionLeader {
     return this.#acksBeforeFsync ? this.#logEndOffset : this.#flushedOffset
   }
 
-  /** Builds the result of an event. The high watermark advances last, because it depends on the resulting maximal ISR. */
+  /**
+   * Advances the high watermark if possible and returns it with the ISR proposal. Call it last in an event: the high watermark
+   * depends on the maximal ISR, which includes proposed members.
+   */
   #update(isrProposal: IsrProposal | null): LeaderUpdate {
     const highWatermarkAdvanced =
       !this.isBelowMinIsr && this.#highWatermark.raiseTo(this.#minReplicatedOffset())
@@ -355,7 +362,7 @@ export class PartitionLeader {
     return Math.min(this.#minInsyncReplicas, voters)
   }
 
-  /** The candidate high watermark. */
+  /** The lowest offset reached by the replicas that a commit requires. The high watermark may advance to it. */
   #minReplicatedOffset(): Offset {
     let lowest = this.#replicatedOffset
     for (const follower of this.#followers) {

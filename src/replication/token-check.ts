@@ -9,11 +9,17 @@ import type { ReplicaLogBounds } from './fetch-check.ts'
 export type ConsistencyTokenStatus = 'met' | 'behind' | 'lost' | 'unwritten'
 
 export interface ReplicaLogState extends ReplicaLogBounds {
-  /** null on a follower. */
+  /**
+   * The leader-only state; null on a follower. `areOldEpochsFinal`: no record that this log lacks from an earlier leader epoch
+   * can still be committed.
+   */
   readonly leader: { readonly areOldEpochsFinal: boolean } | null
 }
 
-/** `mark` is the offset after the record, and its leader epoch (-1 if the record was deleted before the token was created). */
+/**
+ * `mark` is the offset after the token's record, and that record's leader epoch (-1 if the record was deleted before the token
+ * was created).
+ */
 export function checkTokenPosition(mark: EpochPosition, replica: ReplicaLogState): ConsistencyTokenStatus {
   const { offset, leaderEpoch } = mark
   const { logStartOffset, logEndOffset, highWatermark, epochs, leader } = replica

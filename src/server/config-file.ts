@@ -128,7 +128,10 @@ class SettingsReader {
     return this.#parsedYaml.yaml.isScalar(key) ? scalarText(key) : String(key)
   }
 
-  /** Detects an unquoted value that parses as a map. It may be a secret, whose words would be reported as unknown keys. */
+  /**
+   * Detects a setting's value that is written in braces without quotes, so that YAML parses it as a map. It may be a secret,
+   * whose words would otherwise be reported as unknown keys.
+   */
   #isValueInBraces(name: string, { items }: YAMLMap): boolean {
     return isNodeSetting(name) && !items.every(({ key }) => isNodeSetting(`${name}.${this.#keyName(key)}`))
   }

@@ -15,7 +15,10 @@ export function decodeMetadataBatch(entry: Uint8Array): readonly MetadataRecord[
   return decodeWire(metadataBatchSchema, entry)
 }
 
-/** The msgpack headers (array of one, array of two) that start a single-record batch, as every SCRAM user change is. */
+/**
+ * The first bytes of a metadata batch with a single record: the msgpack headers for an array of one and an array of two. Every
+ * SCRAM user change is such a batch.
+ */
 const SINGLE_RECORD_PREFIX = [0x91, 0x92] as const
 
 /** Whether a record value from any log is a metadata entry that contains SCRAM credentials. */
@@ -31,7 +34,10 @@ export function containsCredentials(value: Uint8Array | null): boolean {
   }
 }
 
-/** An older client cannot decode newer metadata records. */
+/**
+ * Re-encodes the entries of a metadata log response for the client's API version, since an older client cannot decode newer
+ * metadata records.
+ */
 export function downConvert(
   { apiVersion }: Pick<Call<typeof readMetadataLog>, 'apiVersion'>,
   { body }: { readonly body: ResponseOf<typeof readMetadataLog> },

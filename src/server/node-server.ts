@@ -108,7 +108,8 @@ export class NodeServer {
     const secret = secretOrRandom(options)
     const network = await secureNetwork(environment, config)
     const secured = { ...options, config, environment: network?.environment ?? environment, network }
-    // Dynamic config changes come from the broker role's metadata, since disk limits apply only to its partitions.
+    // These settings set the data directory's disk limits. They follow the broker role's metadata for dynamic config changes,
+    // since the limits apply only to the broker's partitions.
     const current = new CurrentSettings(config)
     const directory = await LogDirectory.open({
       ...environment,

@@ -10,9 +10,9 @@ import { loadCaFile } from './security/tls-files.ts'
 
 export interface SecuredNetwork {
   readonly environment: Environment
-  /** Shown by GET /readyz and `cluster status`. */
+  /** Security warnings, shown by GET /readyz and `cluster status`. */
   readonly warnings: () => readonly string[]
-  /** Must be called before the roles start. */
+  /** Must be called before the node's broker and controller roles start. */
   start(metadata: MetadataCache): void
   stop(): void
 }

@@ -45,7 +45,7 @@ export function unknownSettingMessage(name: string): string {
   return `unknown setting ${JSON.stringify(name)}${meant === null ? '' : ` (did you mean ${meant}?)`}`
 }
 
-/** Allows one edit, such as a plural, in words of more than three letters. */
+/** Whether the setting name contains the word. Words of more than three letters may differ by one edit, such as a plural. */
 function hasWord(name: string, word: string): boolean {
   return name
     .split('.')

@@ -250,7 +250,7 @@ export class LogDirectory {
     checkClusterId(this.#files.meta, clusterId)
   }
 
-  /** Durably stores the id of the cluster that the node has joined. Throws as `expectClusterId` does. */
+  /** Durably stores the id of the cluster that the node has joined. Throws if the directory belongs to another cluster. */
   async adoptClusterId(clusterId: ClusterId): Promise<void> {
     this.expectClusterId(clusterId)
     // The broker and the controller of one node may call this concurrently.
@@ -343,7 +343,7 @@ export class LogDirectory {
   /**
    * Closes and durably deletes the log of a partition. Its files are removed after `file.delete.delay.ms`, or immediately if the
    * disk is full.
-   * @param delayMs that config of the topic; omit it if the topic is gone, to use the last known value.
+   * @param delayMs the topic's `file.delete.delay.ms`; omit it if the topic is gone, to use the last known value.
    */
   async deletePartition(partition: TopicPartition, delayMs?: number): Promise<void> {
     const key = partitionKey(partition.topicId, partition.partition)
@@ -406,7 +406,7 @@ export class LogDirectory {
       for (const outcome of closed) if (outcome.status === 'rejected') throw outcome.reason
       if (failure.hasFailed) return
       await this.#files.saveCheckpoints(options.highWatermarks ?? new Map())
-      // Write the marker last, because it asserts that everything else is on disk.
+      // Write the clean shutdown marker last, because it asserts that everything else is on disk.
       if (options.cleanBrokerEpoch !== null) await this.#files.writeCleanShutdown(options.cleanBrokerEpoch)
     } finally {
       await this.#lock.release()

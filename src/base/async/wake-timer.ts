@@ -12,7 +12,10 @@ export class WakeTimer {
     this.#wake = wake
   }
 
-  /** Schedules the wake-up for monotonic time `dueMs`. An earlier timer is kept, which is cheaper than replacing it. */
+  /**
+   * Schedules the wake-up for monotonic time `dueMs`. If the timer is already due earlier, it is kept, which is cheaper than
+   * replacing it.
+   */
   arm(dueMs: number): void {
     if (dueMs >= this.#dueMs) return
     this.#timer?.cancel()

@@ -85,7 +85,7 @@ export class BrokerLifecycle {
     return this.#isFenced
   }
 
-  /** Registers, however long that takes, then sends heartbeats until the sleeper stops. */
+  /** Registers the broker, retrying indefinitely, then sends heartbeats until `options.sleeper` is stopped. */
   async run(): Promise<void> {
     const { environment, settings, sleeper } = this.#options
     await this.#register()
@@ -132,7 +132,7 @@ export class BrokerLifecycle {
     log.info('controlled-shutdown', { moved: this.#mayShutDown, ...(reason === null ? {} : { reason }) })
   }
 
-  /** Call it when the broker state that heartbeats report has changed. */
+  /** Sends the next heartbeat at once. Call it when anything that heartbeats report has changed. */
   heartbeatNow(): void {
     this.#isHeartbeatDue = true
     this.#options.sleeper.wake()

@@ -44,7 +44,7 @@ export interface ControllerChannelOptions {
 
 export interface ControllerAddress {
   readonly nodeId: NodeId
-  /** null: `connectPeer` uses the configured address. */
+  /** The controller's URL; if null, `connectPeer` uses the configured address. */
   readonly url: string | null
   readonly isVoter: boolean
 }
@@ -175,7 +175,8 @@ export class ControllerChannel {
   /** Rejects with CONNECTION_LOST on `close` or a switch to a relayed connection, so that a long poll does not hang. */
   #rejectOnCloseOrReroute<T>(promise: Promise<T>, route: ControllerRoute): Promise<T> {
     return new Promise((resolve, reject) => {
-      // Not SHUTTING_DOWN, which would mean that nothing was done: the controller may already have the request.
+      // Reject with CONNECTION_LOST, not SHUTTING_DOWN, which would mean that the request had no effect: the controller may
+      // already have it.
       const abort = (reason: string): void =>
         reject(new VltavaError('CONNECTION_LOST', `${reason}; the controller may still carry this out.`))
       this.#routeByAbortCallback.set(abort, route)
@@ -270,7 +271,10 @@ export class ControllerChannel {
       : this.#activateRoute({ controllerId: controller.nodeId, connection, viaNodeId: null })
   }
 
-  /** `direct`: the controller responded, or no voter can relay to it. `undecided`: timed out. */
+  /**
+   * Returns a route through another voter if the controller does not respond. Returns `direct` if the controller responded or no
+   * voter can relay to it, and `undecided` on timeout.
+   */
   async #relayIfControllerSilent(
     controllerId: NodeId,
     responses: DiscoveryResponses,

@@ -9,8 +9,8 @@ const CHECK_INTERVAL_MS = 1_000
 /** Consecutive successful probes before the direct connection is used again, to avoid flapping. */
 const PROBES_BEFORE_DIRECT_ROUTE = 2
 /**
- * An unused relayed connection stays open for this many periodic checks, so that the controller first hears from this broker on
- * the new connection and does not mistake the close for a crash.
+ * A connection to the controller through another voter stays open for this many periodic checks after its last use, so that the
+ * controller first hears from this broker on the new connection and does not mistake the close for a crash.
  */
 const IDLE_CHECKS_BEFORE_CLOSE = 3
 
@@ -52,7 +52,8 @@ export class ControllerRelay {
   }
 
   /**
-   * Tries all candidates at once and takes the first that reaches the controller. Reuses a relay that is open or opening.
+   * Connects to the controller through all candidate voters at once, and keeps the first connection that succeeds. Reuses such a
+   * connection if one is open or opening.
    * @param candidates each resolves to a voter that is in contact with the controller, or to null
    * @returns null if all failed. Never rejects.
    */
@@ -71,7 +72,7 @@ export class ControllerRelay {
     return openedRoute
   }
 
-  /** Stops reusing a relay after a request timeout, which the relaying voter may have caused. */
+  /** Stops reusing a route through another voter after a request timed out on it, since that voter may be the cause. */
   discard(route: ControllerRoute): void {
     this.#timedOutRoutes.add(route)
     if (this.#attempt?.route === route) this.#attempt = null

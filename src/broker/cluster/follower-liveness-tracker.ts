@@ -7,7 +7,7 @@ const SILENCE_PER_TICK_MAX_MS = 1_000
 /** A follower counts as down after this much silence, or a multiple of replica.fetch.wait.max.ms if that is longer. */
 const SILENCE_UNTIL_DOWN_MIN_MS = 2_000
 const SILENT_FETCH_WAITS_UNTIL_DOWN = 3
-/** A follower that is silent for this long plus replica.fetch.wait.max.ms is probed. */
+/** The leader checks whether a follower is reachable once it has sent nothing for this long plus replica.fetch.wait.max.ms. */
 const SILENCE_BEFORE_PROBE_MS = 500
 
 interface FollowerLiveness {
@@ -18,7 +18,7 @@ interface FollowerLiveness {
 export interface FollowerLivenessOptions {
   readonly clock: Clock
   readonly fetchWaitMaxMs: () => number
-  /** Called when commits wait for a silent follower. */
+  /** Called when the high watermark is held back by a follower that has sent nothing for too long. */
   readonly onFollowerSilent: () => void
 }
 

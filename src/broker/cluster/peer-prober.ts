@@ -12,7 +12,7 @@ import { describeReplicas } from '../../protocol/describe-replicas.ts'
 const PROBE_TIMEOUT_MS = 1_000
 const PROBE_PAUSE_MS = 1_000
 
-/** Any other error came from the peer, which is therefore reachable. */
+/** The errors which mean that the peer did not respond. Any other error came from the peer, which is therefore reachable. */
 const NO_RESPONSE_ERRORS: ReadonlySet<ErrorName> = new Set([
   'CONNECTION_FAILED',
   'CONNECTION_LOST',

@@ -13,7 +13,7 @@ export class TopicCounters {
   replicationBytesOut = 0
   /** Records that local followers truncated because the leader does not have them. */
   truncatedRecords = 0
-  /** The request counters count each partition of a request. */
+  /** This and the following request counters count a request once for each of its partitions. */
   produceRequests = 0
   fetchRequests = 0
   failedProduceRequests = 0

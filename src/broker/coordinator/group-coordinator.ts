@@ -29,7 +29,10 @@ import { type MemberConnection, memberKey } from './member-connection-tracker.ts
 
 /** Caps the heartbeat interval, so that a member's session survives two lost heartbeats. */
 const HEARTBEATS_PER_SESSION_MIN = 3
-/** Waking the process costs more than handling a heartbeat, so members' heartbeats are aligned to this many time slots. */
+/**
+ * Members' heartbeats are aligned to this many time slots per heartbeat interval, so that they arrive together. Waking the
+ * process costs more than handling a heartbeat.
+ */
 const WAKEUPS_PER_HEARTBEAT_INTERVAL = 20
 
 export interface GroupCoordinatorOptions extends CoordinatorFinderOptions, LogEndLookupOptions {
@@ -110,7 +113,7 @@ export class GroupCoordinator {
           if (!withMembersOnly || group.activeMembership.size > 0) yield group.view(this.#catalog)
   }
 
-  /** The heartbeat interval for a response that is sent now. */
+  /** The delay until the next heartbeat, for a heartbeat response that is sent now. */
   get nextHeartbeatMs(): number {
     const { environment, settings } = this.#options
     const intervalMs = Math.min(
@@ -190,7 +193,7 @@ export class GroupCoordinator {
     )
   }
 
-  /** Resolves to the subscribed topics, whose offsets are kept. */
+  /** Deletes committed offsets, except those of topics that the group subscribes to. Resolves to the subscribed topics. */
   deleteOffsets(
     groupId: string,
     partitions: Parameters<Group['deleteOffsets']>[0],
@@ -228,20 +231,21 @@ export class GroupCoordinator {
     }))
   }
 
-  /** Whether the group's shard is loading or about to start, or the offsets topic is not known yet. */
+  /** Whether the group's `__consumer_offsets` partition is loading or about to load, or that topic is not in the metadata yet. */
   isLoading(groupId: string): boolean {
     const topic = findOffsetsTopic(this.#options.registry.appliedImage)
     if (topic === null) return !this.#isStopped
     const partition = partitionForGroup(groupId, topic.partitions.length)
     const shard = this.#shards.get(partition)
     if (shard !== undefined || this.#isStopped) return shard?.isLoading ?? false
-    // A led partition whose log is still being created counts as loading; its shard starts right afterwards.
+    // If this broker leads the offsets partition but is still creating its log, report it as loading: loading starts right
+    // afterwards.
     const { registry } = this.#options
     const key = partitionKey(topic.topicId, partition)
     return registry.prioritize(key, 'write') || (registry.find(key)?.leader ?? null) !== null
   }
 
-  /** Throws while a led partition of the offsets topic is loading. */
+  /** The `__consumer_offsets` partitions that this broker leads. Throws while any of them is still loading. */
   loadedPartitions(): readonly PartitionIndex[] {
     return [...this.#shards].flatMap(([partition, { hasEnded }]) =>
       hasEnded ? [] : [this.#shardAt(partition).role.partition],
@@ -253,7 +257,10 @@ export class GroupCoordinator {
     this.#shardFor(groupId)
   }
 
-  /** Do not keep the shard across an await: the leadership may end. */
+  /**
+   * The state of the `__consumer_offsets` partition that stores this group. Do not keep it across an await: this broker may lose
+   * the partition's leadership.
+   */
   #shardFor(groupId: string): GroupShard {
     return this.#shardAt(this.#partitionFor(checkGroupId(groupId)))
   }

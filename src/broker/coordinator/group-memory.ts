@@ -52,7 +52,10 @@ export class GroupMemory {
     )
   }
 
-  /** `isMember` is called only when the memory budget is exhausted. */
+  /**
+   * Throws if the members' memory budget is exhausted, unless the member already belongs to the group. `isMember` is called only
+   * if the budget is exhausted.
+   */
   admitMember(groupId: string, isMember: () => boolean): void {
     if (this.#membersBudget.usedBytes < this.#membersBudget.limitBytes || isMember()) return
     throw this.#exhaustedError(
@@ -61,7 +64,9 @@ export class GroupMemory {
     )
   }
 
-  /** Measures the members only if they changed, because that is too slow for every commit. */
+  /**
+   * Updates the group's memory usage. Its members are measured only if they changed, because that is too slow for every commit.
+   */
   update(group: Group, haveMembersChanged: boolean): void {
     const usage = this.#usage.get(group) ?? { groupBytes: 0, membersBytes: 0, members: 0 }
     if (usage.groupBytes === 0) this.#usage.set(group, usage)

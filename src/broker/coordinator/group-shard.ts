@@ -293,7 +293,7 @@ export class GroupShard {
     }
   }
 
-  /** Do not call it inside `#applyNow`: attaching a closed connection re-enters that. */
+  /** Do not call this method inside `#applyNow`: attaching an already closed connection would re-enter `#applyNow`. */
   #trackClassicConnection(groupId: string, { memberId }: MemberIdentity, connection: MemberConnection): void {
     if (this.find(groupId)?.classic?.has(memberId))
       this.#memberConnections.attach(groupId, memberId, connection)

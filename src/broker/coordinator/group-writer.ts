@@ -131,7 +131,7 @@ export class GroupWriter {
     while (!role.hasEnded && !this.#sleeper.isStopped) {
       try {
         const { written, endOffset } = role.append(batch, -1)
-        // On a full disk the write is rolled back, and the high watermark would never reach `endOffset`.
+        // Wait for the write: on a full disk it is rolled back, and the high watermark would never reach `endOffset`.
         await written
         return endOffset
       } catch (error) {

@@ -8,7 +8,7 @@ import { listOffsets } from '../../protocol/list-offsets.ts'
 import type { BrokerEnvironment, ConnectPeer } from '../common/broker-environment.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 
-/** An offset commit waits for at most two log end lookups: the one in flight, and its own. */
+/** The timeout of one lookup. An offset commit waits for at most two: the one already in flight, and its own. */
 const LOOKUP_TIMEOUT_MS = 400
 
 export interface LogEndLookupOptions {

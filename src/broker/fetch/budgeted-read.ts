@@ -41,7 +41,7 @@ export async function readWithinBudget<Result extends { readonly payload: readon
     )
   try {
     const result = await read()
-    // Count whole buffers, because it is not known here whether the batches came from a file or the cache.
+    // Assume a file read, which retains its whole buffer: it is not known here whether the batches came from a file or the cache.
     reservation.resize(retainedBytes(result.payload, 'file'))
     reservation.releaseWhenSent(response)
     return result

@@ -56,7 +56,9 @@ export class FetchHandler<
   }
 
   /**
-   * @param response the batches count against the budget until it is sent; null releases them when the fetch completes
+   * Serves one fetch request.
+   * @param response the pending response: its batches count against the response memory budget until it is sent. If null, their
+   * memory is released when the fetch completes.
    * @throws VltavaError FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH, INVALID_REQUEST, CONNECTION_LOST
    */
   handle(
@@ -163,7 +165,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
       const read = strategy.read(partition.request, { maxBytes, atLeastOneBatch })
       partitions.push(partition)
       reads.push(read)
-      // The size of a file read is not known yet, so assume its limit.
+      // The size of a file read is not known until it completes, so assume that it returns `maxBytes`.
       bytesLeft -= read instanceof Promise ? maxBytes : read.batchesBytes
       if (read instanceof Promise) fileBytes += Math.max(maxBytes, READ_MIN_BYTES)
       else cacheBytes += retainedBytes(read.batches, 'cache')

@@ -35,7 +35,10 @@ export class FetchSessions<Position> {
   readonly #limitBytes: number
   readonly #servesFollowers: boolean
   readonly #byConnection = new Map<FetchConnection, Map<number, BrokerFetchSession<Position>>>()
-  /** Running totals, because after a failover thousands of sessions start at once and each checks the memory limit. */
+  /**
+   * Sessions and their partitions are counted incrementally, because after a failover thousands of sessions start at once and
+   * each checks the memory limit.
+   */
   #sessionCount = 0
   #partitions = 0
 

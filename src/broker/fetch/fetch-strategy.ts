@@ -22,9 +22,15 @@ export interface ReadPosition {
 export interface FetchStrategy<Request extends FetchRequest, Position, Connection = FetchConnection> {
   /** Called once for each partition that a request names, when the request arrives. */
   resolve(partition: Request['partitions'][number], request: Request, connection: Connection): Position
-  /** Called for each partition of a session that changed since the previous request, and that this request omits. */
+  /**
+   * Called for each partition that an incremental fetch omits although it changed since the session's previous request. The
+   * omission confirms that the fetcher's position is unchanged.
+   */
   confirm?(position: Position): void
-  /** The leader or follower role that serves the partition. If it changes, a session resends the log's offsets. */
+  /**
+   * The partition's leader or follower role object, compared only by identity. If it changes, the fetch session reports the log's
+   * offsets again.
+   */
   servingRole(position: Position): unknown
   /** The wait lists that wake a fetch when the partition changes. */
   waitListsFor(position: Position): readonly ParkedFetches[]
@@ -32,7 +38,7 @@ export interface FetchStrategy<Request extends FetchRequest, Position, Connectio
   hasRecords(position: Position): boolean
   /** Whether readable records remain after these batches. Only needed to prioritize tailing consumers. */
   hasMoreAfter?(data: PartitionData): boolean
-  /** Pushes new high watermarks to the client while its fetch stays parked. */
+  /** Pushes new high watermarks to the client without completing its long-polling fetch. */
   sendHighWatermarks?(updates: readonly HighWatermarkUpdate<Position>[], connection: Connection): void
   /** Called for each partition of a response, just before it is sent. */
   onResponse(position: Position, data: PartitionData): void

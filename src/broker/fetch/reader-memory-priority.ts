@@ -4,8 +4,8 @@ import type { ReadPriority } from './response-memory-budget.ts'
 const LAGGING_RESPONSES_MAX = 4
 
 /**
- * The priority for response memory of a fetch session, or of a connection's sessionless fetches: followers, then caught-up
- * (tailing) consumers, then the rest.
+ * Ranks a reader (a fetch session, or a connection's sessionless fetches) when response memory is scarce: followers first, then
+ * caught-up (tailing) consumers, then the rest.
  */
 export class ReaderMemoryPriority {
   readonly #isFollower: boolean

@@ -36,7 +36,8 @@ async function readRange(
     }
     const read = { offset, isolation: 'logEndOffset', atLeastOneBatch: true } as const
     const inRange = await replica.read({ ...read, endOffset, maxBytes })
-    // Compaction may have replaced several batches with an empty one that extends beyond the corrupt range.
+    // If no batch fits in the requested range, read one batch past its end: compaction may have replaced several batches with one
+    // empty batch that extends beyond the corrupt range.
     const { batches } = inRange.batches.length > 0 ? inRange : await replica.read({ ...read, maxBytes: 1 })
     // Read `compactedBelow` after the batches, because a compaction may have finished meanwhile.
     const { compactedBelow } = log.compaction

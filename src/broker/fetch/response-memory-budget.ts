@@ -27,7 +27,10 @@ export type ReadPriority = 'follower' | 'tailing' | 'backlog'
 export const MEMORY_WAIT_MIN_MS = 500
 /** The smallest response size limit worth granting; less would only add round trips. */
 const RESERVATION_MIN_BYTES = 64 * 1024
-/** The most memory for one connection at one priority. Twice this, plus two batches, must fit in its send queue. */
+/**
+ * The most response memory that one connection may hold at one priority. Twice this, plus two batches, must fit in the
+ * connection's send queue.
+ */
 const PER_CONNECTION_MAX_BYTES = OUTPUT_BUFFER_MAX_BYTES / 2 - BATCH_ABSOLUTE_MAX_BYTES
 const SLOW_READER_CHECK_INTERVAL_MS = 1_000
 /** A client that timed out waiting for memory keeps its queue position if it fetches again within this time. */
@@ -177,13 +180,13 @@ export class ResponseMemoryBudget {
     return Math.floor(Math.max(bytes, pool.reservedBytes) - pool.usedBytes)
   }
 
-  /** 0 if the connection must wait for memory. */
+  /** The size limit for the connection's next response; 0 if the connection must wait for memory. */
   #nextResponseMaxBytes(account: ConnectionMemoryAccount): number {
     const { pool, heldBytes } = account
     const freeBytes = this.#freeBytes(pool)
     if (freeBytes <= 0) return pool.priority === 'follower' && heldBytes === 0 ? RESERVATION_MIN_BYTES : 0
     const others = pool.accountsHoldingMemory.size - Number(heldBytes > 0) + pool.queue.size
-    // The + 2 counts this reader and keeps one share free for a new one.
+    // Divide the memory among the other connections, this one, and one that may arrive later: hence + 2.
     const fairBytes = Math.floor((freeBytes + heldBytes) / (others + 2))
     const shareBytes = Math.min(Math.max(fairBytes, RESERVATION_MIN_BYTES), PER_CONNECTION_MAX_BYTES)
     return heldBytes >= shareBytes
@@ -225,7 +228,7 @@ export class ResponseMemoryBudget {
       const [end] = account.waitingCallbacks
       if (end === undefined) continue
       pool.queue.delete(account)
-      // A connection that has used up its own share is queued again when one of its responses is sent.
+      // A connection that already holds its fair share of the memory is queued again when one of its responses is sent.
       if (this.#nextResponseMaxBytes(account) === 0) continue
       end()
       if (account.waitingCallbacks.size > 0) pool.queue.add(account)

@@ -13,7 +13,7 @@ interface ResponseReservationOptions {
   readonly onResize: (moreBytes: number) => void
 }
 
-/** The part of the response budget that one response holds. It ends with `release` or `releaseWhenSent`. */
+/** The part of the broker's memory budget for fetch responses that one response holds, until `release` or `releaseWhenSent`. */
 export class ResponseMemoryReservation {
   /** The size limit of the response, which its first batch may exceed. 0 means that the reader must wait for memory. */
   readonly maxBytes: number

@@ -32,13 +32,16 @@ export class WaitingFetches {
     return { usedBytes: this.#usedBytes, limitBytes: this.#limitBytes }
   }
 
-  /** Counts a fetch while it is parked. Over the budget, a fetch returns at once with the available records. */
+  /**
+   * Charges a fetch to the memory budget while it is parked. Over the budget, a fetch returns at once with the available records.
+   */
   serve<Request extends WaitingFetch, Response>(
     request: Request,
     connection: FetchConnection,
     respond: (request: Request) => Response | Promise<Response>,
   ): Response | Promise<Response> {
-    // A request for a new session counts too, because it is served without one if the session cache is full.
+    // Fetches in an existing session are exempt. A request for a new session is charged, because it is served without one if the
+    // session cache is full.
     if ((request.session?.epoch ?? 0) > 0) return respond(request)
     const partitions = request.partitions.length
     const isExempt = partitions <= SMALL_FETCH_PARTITIONS && !this.#waitingByConnection.get(connection)

@@ -12,7 +12,10 @@ export interface FailoverMetadataDelayOptions {
   readonly clock: Clock
   /** The leaders that this broker follows but cannot connect to, with the time when each was lost. */
   readonly disconnectedLeaders: () => ReadonlyMap<NodeId, number>
-  /** The image that responses are built from, and the one that the partitions are about to apply. */
+  /**
+   * Returns two metadata images: `applied`, from which responses are built, and `newest`, which the partitions are about to
+   * apply.
+   */
   readonly images: () => Readonly<Record<'applied' | 'newest', ClusterImage>>
   readonly whenNextImage: (timeoutMs: number) => Promise<void>
 }
@@ -32,7 +35,8 @@ export class FailoverMetadataDelay {
       while (leftMs() > 0 && disconnectedLeaders().has(leaderId) && isRelevant(leaderId))
         await whenNextImage(leftMs())
     }
-    // Also wait for leaders that are fenced in metadata that clients do not see yet: `disconnectedLeaders` already omits them.
+    // Also wait for leaders that are fenced in the newest metadata image but not yet in the one that clients see.
+    // `disconnectedLeaders` no longer lists them.
     const endMs = clock.monotonicMs() + DELAY_MAX_MS
     while (clock.monotonicMs() < endMs && this.#newlyFencedBrokers().some(isRelevant))
       await whenNextImage(endMs - clock.monotonicMs())

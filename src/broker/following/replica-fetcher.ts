@@ -20,16 +20,22 @@ import type { PartitionReplica, ReassignmentThrottle } from './reassignment-thro
 /** The timeout of a fetch, on top of its `maxWaitMs`. */
 const RESPONSE_GRACE_MS = 5_000
 const BACKOFF_MS = 50
-/** `maxWaitMs` of a second concurrent sessionless fetch. It is short, so that one fetch soon covers all partitions again. */
+/**
+ * `maxWaitMs` of a sessionless fetch that is sent while another fetch is in flight. It is short, so that a single fetch soon
+ * covers all partitions again.
+ */
 const CONCURRENT_FETCH_WAIT_MAX_MS = 50
 /** How long the next fetch waits for the logs to apply a response. One slow log must not hold up the others. */
 const LOG_WRITE_WAIT_MAX_MS = 50
 const SESSION_ID = 1
-/** The share of the connection's download allowance that a fetch may request, so that heartbeats are not delayed. */
+/**
+ * The fraction of the connection's fetch size limit (`nextFetchMaxBytes`) that a fetch may request, so that a large response does
+ * not delay heartbeats.
+ */
 const DOWNLOAD_ALLOWANCE_FRACTION = 0.5
 /** If the fetcher has sent nothing for this long, on top of `maxWaitMs`, it sends a keepalive notification. */
 const KEEPALIVE_MS = 250
-/** A response is overdue after this long, on top of `maxWaitMs`. */
+/** A fetch response is overdue once the fetch's `maxWaitMs` plus this time have passed. */
 const RESPONSE_OVERDUE_AFTER_MS = 500
 
 interface FetchInFlight {
@@ -48,14 +54,15 @@ export interface ReplicaFetcherOptions {
   readonly brokerEpoch: () => BrokerEpoch | null
   readonly counters: BrokerCounters
   readonly nodeId: NodeId
-  /** Shared by the fetchers of all leaders. */
+  /** Limits the replication traffic of reassignments. Shared by the fetchers of all leaders. */
   readonly throttle: ReassignmentThrottle
   readonly isDiskFull: () => boolean
 }
 
 /**
  * Fetches all partitions that follow one leader, in one fetch session, and passes the responses to their FollowerRoles. Usually
- * one fetch is in flight. If a partition changes while it is parked, a second fetch is sent, which completes the first.
+ * one fetch is in flight. If a partition's fetch state changes while that fetch waits on the leader, a second fetch is sent,
+ * which makes the leader respond to the first.
  */
 export class ReplicaFetcher {
   readonly #options: ReplicaFetcherOptions
@@ -66,7 +73,7 @@ export class ReplicaFetcher {
   /** The connection and broker epoch of the session. If either changes, a new session starts. */
   #session: { readonly connection: Connection; readonly brokerEpoch: BrokerEpoch } | null = null
   #isConnecting = false
-  /** Fetch responses still being written to the logs; the next fetch waits for them. */
+  /** How many fetch responses are still being written to the logs; the next fetch waits for them. */
   #responsesInProgress = 0
   #backoffTimer: Timer | null = null
   #lastResponseAtMs: number
@@ -126,8 +133,8 @@ export class ReplicaFetcher {
   }
 
   /**
-   * Call it several times a second. Sends a keepalive while a slow disk or a large response keeps this broker from fetching. An
-   * unreachable leader gets none, so that it stops waiting for this follower.
+   * Call several times a second. Sends the leader a keepalive while a slow disk or a large response keeps this broker from
+   * fetching. An unreachable leader gets none, so that it stops waiting for this follower.
    * @returns whether a fetch response is overdue
    */
   checkLeader(isReachable: boolean): boolean {
@@ -208,7 +215,7 @@ export class ReplicaFetcher {
     try {
       const connection = await this.#options.connect()
       this.#connectionLostAtMs = null
-      // Build the request only after connecting, because logs may be flushed and roles may end in the meantime.
+      // Build the request only after connecting: meanwhile logs may be flushed, and this broker may stop following a partition.
       const prepared = this.#prepareFetch(connection)
       this.#isConnecting = false
       isConnecting = false
@@ -337,7 +344,7 @@ export class ReplicaFetcher {
     const records = role.truncatedRecords - before
     if (records > 0) this.#options.counters.topic(role.topicId).truncatedRecords += records
     this.#sessionReader.markForSending(key)
-    // While another response is being written, do not fetch: the fetch after it will include this partition.
+    // Do not fetch while a response is still being written to the logs: the fetch that follows it will include this partition.
     if (this.#responsesInProgress === 0) this.#maybeSendFetch()
   }
 
@@ -346,7 +353,7 @@ export class ReplicaFetcher {
   }
 }
 
-/** A follower's fetch position in one partition. The session keeps it until it is replaced, so requests list only changes. */
+/** A follower's fetch position in one partition. The fetch session remembers it, so requests list only the changed ones. */
 export interface FetchState {
   readonly role: FollowerRole
   readonly request: FetchRequest

@@ -62,7 +62,10 @@ export interface PendingDeletion {
 }
 
 export interface IsrLogStarts {
-  /** Below min.insync.replicas, replicas outside the ISR may be elected (KIP-966), and their log start offsets are unknown. */
+  /**
+   * Whether the ISR is below min.insync.replicas. Replicas outside the ISR may then be elected (KIP-966), and their log start
+   * offsets are unknown.
+   */
   readonly isBelowMinIsr: boolean
   logStartOf(replicaId: NodeId): Offset
 }
@@ -76,7 +79,7 @@ export class PendingDeletions {
     this.#leader = leader
   }
 
-  /** Includes the replicas whose log start offset is unknown. */
+  /** The replicas whose log start offset is below `offset` or unknown. */
   replicasStartingBelow(offset: Offset, replicas: readonly NodeId[]): readonly NodeId[] {
     return replicas.filter((id) => this.#leader.logStartOf(id) < offset)
   }

@@ -25,7 +25,7 @@ import { ReadableFollower, type ReadableFollowerOptions } from './readable-repli
  */
 const BACKOFF_MS = 5
 const BACKOFF_MAX_MS = 400
-/** The backoff while the disk is full, when the follower would only discard what it fetches. */
+/** The fetch backoff while the disk is full. It is long because the follower would have to discard whatever it fetches. */
 const DISK_FULL_RETRY_MS = 1_000
 const TRUNCATION_RETRY_MS = 1_000
 
@@ -131,7 +131,10 @@ export class FollowerRole implements TopicPartition {
     return settled
   }
 
-  /** Called when the log has been written up to the offset; completes the append step of the PartitionFollower. */
+  /**
+   * Called when the log is written up to `endOffset`. If that completes the append in flight, reports it to the
+   * PartitionFollower.
+   */
   written(endOffset: Offset): void {
     if (this.#pendingAppendEndOffset === null || endOffset < this.#pendingAppendEndOffset) return
     this.#pendingAppendEndOffset = null
@@ -153,7 +156,7 @@ export class FollowerRole implements TopicPartition {
     this.replica.wakeIfChanged()
   }
 
-  /** False while consumers are parked here: `tick` must then reject them if the leader stops responding. */
+  /** False while consumer fetches are parked on this follower: `tick` must then reject them if the leader stops responding. */
   get isIdle(): boolean {
     return this.#highWatermarkWaiters.isEmpty
   }
@@ -179,7 +182,10 @@ export class FollowerRole implements TopicPartition {
     }
   }
 
-  /** The leader's log start offset, capped at this log's end; null if there is nothing to trim. */
+  /**
+   * The offset that the log start must advance to: the leader's log start offset, capped at this log's end. null if the log
+   * already starts there or later.
+   */
   get #pendingLogStartOffset(): Offset | null {
     const { stateMachine, log } = this
     const offset = Math.min(stateMachine.logStartOffset, log.logEndOffset)
@@ -233,7 +239,7 @@ export class FollowerRole implements TopicPartition {
     // reused.
     const empty = (): Promise<void> => log.truncateFullyAndStartAt(baseOffset, { keepsStart: true })
     if ((await this.#retryUntilDone(empty, fields)) && !this.#hasEnded) {
-      // Emptying the log has reset its `compactedBelow`, so record that again.
+      // Emptying the log has reset its `compactedBelow` offset, so store the leader's value again before appending.
       await (this.#recordLeaderCompaction(batches) ?? this.#appendNow(batches))
     } else stateMachine.appendRejected()
     // The next role inherits this log, whose end must not be below its start.

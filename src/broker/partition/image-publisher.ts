@@ -23,7 +23,7 @@ interface PendingImages {
   readonly timer: Timer | null
 }
 
-/** The role changes, log creations and log deletions caused by the metadata records in (afterOffset, lastOffset]. */
+/** The role changes, log creations and log deletions caused by the metadata records in (previousImageOffset, imageOffset]. */
 interface PartitionChanges {
   readonly afterOffset: MetadataOffset
   readonly lastOffset: MetadataOffset
@@ -74,7 +74,10 @@ export class ImagePublisher {
     if (work.length > 0 && before !== EMPTY_IMAGE) this.#trackPartitionChanges(before, image, done)
   }
 
-  /** Resolves when the partitions have applied a published offset, or on timeout; null if nothing is pending. */
+  /**
+   * Resolves when the local partitions have applied the published metadata at `offset`, or on timeout; null if nothing is
+   * pending.
+   */
   pendingChangesFor(offset: MetadataOffset): Promise<void> | null {
     for (const { afterOffset, lastOffset, done } of this.#unfinishedChanges)
       if (afterOffset < offset && offset <= lastOffset) return done

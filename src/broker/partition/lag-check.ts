@@ -5,7 +5,7 @@ import type { Clock, Timer } from '../../base/clock.ts'
 
 const INTERVAL_MS = 500
 
-/** Every nth check covers all partitions, in case a call to `tickUntilIdle` was missed. */
+/** One in this many checks covers all partitions, even idle ones, in case a call to `tickUntilIdle` was missed. */
 const CHECKS_PER_FULL_CHECK = 20
 
 export interface Tickable {

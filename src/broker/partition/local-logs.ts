@@ -62,15 +62,16 @@ export class LocalLogs {
   }
 
   /**
-   * Call it for each partition of the first image after startup. A missing log is lost if this broker is in the ISR or ELR: if
-   * recreated, it could become an empty leader. So the broker reports it, and first leaves the ISR and ELR.
+   * Call for each partition of the first metadata image after startup. A missing log counts as lost if this broker is in the ISR
+   * or ELR, because the recreated, empty replica could become leader. The broker reports such a log, and recreates it only after
+   * leaving the ISR and ELR.
    */
   markOfflineIfMissing(key: PartitionKey, { topic, image }: Assignment): void {
     const { directory, environment, nodeId } = this.#options
     if (this.#partitionsOnDisk.has(key) || !isInIsrOrElr(image, nodeId)) return
     const target = partitionOfKey(key)
-    // The data directory durably records each new log before its first use. Without that record the log was never created, so
-    // nothing is lost.
+    // The data directory durably lists each new log before its first use. A log that is not listed was never created, so nothing
+    // is lost.
     if (!directory.wasLogCreatedHere(target)) return
     this.#offlinePartitions.set(key, target)
     environment.log.error('log-missing', { topic: topic.name, ...target })

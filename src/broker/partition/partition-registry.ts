@@ -41,7 +41,10 @@ export interface PartitionRegistryOptions extends LocalLogsOptions {
   readonly brokerEpoch: () => BrokerEpoch | null
   /** Called when an image is published. At that point no hosted partition has a role from a newer image. */
   readonly onApplied: (before: ClusterImage, after: ClusterImage) => void
-  /** Called when partitions became leader or follower after their image was published. None has a role from a newer image. */
+  /**
+   * Called when partitions became leader or follower after their metadata image was published. At that point no partition has a
+   * role from an image newer than the published one.
+   */
   readonly onRoleChangeAfterPublish: () => void
 }
 
@@ -61,7 +64,10 @@ export class PartitionRegistry {
   readonly #deletedTopics = new Set<TopicId>()
   /** Partitions to retry: opening, updating or deleting them failed for lack of space, file descriptors or permissions. */
   readonly #failedPartitions = new Set<PartitionKey>()
-  /** Assigned logs that existed at startup and are not open yet. Until they are, the broker cannot tell which logs are lost. */
+  /**
+   * Assigned logs that existed at startup and are not open yet. Until all of them are open, the broker cannot tell which logs are
+   * lost.
+   */
   readonly #unopenedLogs = new Set<PartitionKey>()
   #logsAtStartup = 0
   readonly #retryTimer: WakeTimer
@@ -112,8 +118,9 @@ export class PartitionRegistry {
   }
 
   /**
-   * These logs may lack acknowledged records, so the controller must learn of them before it unfences this broker. Includes those
-   * that the metadata still lists from an earlier run, whose end offset may have changed. Complete once `areStartupLogsOpen`.
+   * The logs that crash recovery truncated. They may lack acknowledged records, so the controller must learn of them before it
+   * unfences this broker. Includes truncated logs that the metadata still lists from an earlier run, since their end offset may
+   * have changed. The list is complete once `areStartupLogsOpen` is true.
    */
   get logsTruncatedByRecovery(): readonly TruncationReport[] {
     const { nodeId } = this.#options
@@ -173,7 +180,10 @@ export class PartitionRegistry {
     return waiters.waitUntilReached(1, timeoutMs)
   }
 
-  /** Lets an admin request wait briefly for the local logs that its published metadata record creates or deletes. */
+  /**
+   * Waits, up to the timeout, until the local logs are created or deleted as the published metadata record at `offset` requires.
+   * Used by admin requests.
+   */
   async whenLogChangesApplied(offset: MetadataOffset, timeoutMs: number): Promise<void> {
     const work = this.#publisher.pendingChangesFor(offset)
     if (work !== null) await settledWithin(this.#options.environment.clock, [work], timeoutMs)
@@ -200,7 +210,8 @@ export class PartitionRegistry {
     const changed = this.#markChanged(before, delta)
     const awaited: Promise<void>[] = []
     for (const key of [...removed, ...changed]) {
-      // Publishing this image does not wait for disk I/O caused by an earlier image. At startup it waits only for existing logs.
+      // Publishing this metadata image does not wait for disk I/O caused by an earlier image. At startup it waits only for logs
+      // that already exist on disk.
       const isAwaited =
         before === EMPTY_IMAGE
           ? this.#unopenedLogs.has(key)
@@ -243,8 +254,8 @@ export class PartitionRegistry {
     for (const { topicId, partitions } of delta.deletedTopics)
       for (const { partition, replicas } of partitions)
         if (replicas.includes(this.#options.nodeId)) removed.add(partitionKey(topicId, partition))
-    // While this broker was down, topics may have been deleted and partitions reassigned, and a snapshot may have replaced those
-    // records.
+    // While this broker was down, topics may have been deleted and partitions reassigned. A metadata snapshot may have replaced
+    // the records of those changes, so check every log on disk.
     if (before === EMPTY_IMAGE) {
       for (const key of this.#logs.partitionsOnDisk) {
         const target = partitionOfKey(key)
@@ -270,7 +281,8 @@ export class PartitionRegistry {
     for (const { topic, after } of [...delta.changed, ...delta.reconfigured])
       if (after.replicas.includes(this.#options.nodeId))
         changed.add(partitionKey(topic.topicId, after.partition))
-    // Broker changes affect which replicas may join the ISR. This includes partitions that are still becoming leader.
+    // Broker changes affect which replicas may join the ISR, so update every partition that this broker leads or is about to
+    // lead.
     if (delta.brokers.length > 0)
       for (const key of this.#hostedPartitions.keys()) if (this.#isAssignedLeader(key)) changed.add(key)
     for (const key of changed) {

@@ -4,7 +4,10 @@
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
 import { type PartitionKey, partitionOfKey, type TopicId } from '../../model/ids.ts'
 
-/** `role`: starts at once. `recover`: opens an existing log. `create`: creates a log. `cleanup`: any other disk work. */
+/**
+ * `role`: changes the leader or follower role, and is never queued. `recover`: opens an existing log. `create`: creates a log.
+ * `cleanup`: any other disk work.
+ */
 export type ReconcileTaskKind = 'role' | 'recover' | 'create' | 'cleanup'
 
 /** How urgently a log must be created. `write`: a produce request waits for it. `read`: another request needed it. */
@@ -14,7 +17,10 @@ type QueuedTaskKind = Exclude<ReconcileTaskKind, 'role'>
 
 const PRIORITIES: readonly Priority[] = ['write', 'read', 'background']
 
-/** Concurrency limits. Deletions are serialized by the directory anyway, and more of them would only delay creations. */
+/**
+ * Concurrency limits by task kind. The data directory serializes log deletions anyway, and more concurrent ones would only delay
+ * log creations.
+ */
 const IN_FLIGHT_MAX: Readonly<Record<QueuedTaskKind, number>> = { recover: 16, create: 8, cleanup: 1 }
 
 export interface ReconcileTask {
@@ -24,7 +30,7 @@ export interface ReconcileTask {
 }
 
 export interface PartitionSchedulerOptions {
-  /** null if the partition has reached its target state. Must have no side effects. */
+  /** Returns the partition's next task, or null if it has reached its target state. Must have no side effects. */
   readonly nextReconcileTask: (key: PartitionKey) => ReconcileTask | null
   /** Called if a task throws. No further tasks start. */
   readonly onFailure: (error: unknown) => void
@@ -35,7 +41,7 @@ interface PartitionReconcileJob {
   readonly key: PartitionKey
   readonly done: Deferred<void>
   priority: Priority
-  /** null while a task of the partition is in flight. */
+  /** The queue that the job waits in; null while a task of the partition is in flight. */
   queue: FairQueue | null
   kind: QueuedTaskKind | null
 }

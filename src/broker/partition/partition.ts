@@ -41,7 +41,10 @@ export interface LeaderFetchers {
   unfollow(partition: Partition): void
   /** Reports an fsync to the leader, even while the fetch is parked. */
   reportFlush(partition: Partition, flushedOffset: Offset): void
-  /** Makes the next fetch report the changed state of the log. */
+  /**
+   * Makes the next fetch report to the leader this replica's current flushed offset, log start offset and whether its log is
+   * corrupt.
+   */
   markChanged(partition: Partition): void
 }
 
@@ -60,9 +63,9 @@ export class Partition implements TopicPartition, Tickable {
   readonly key: PartitionKey
   readonly log: PartitionLog
   readonly #services: PartitionServices
-  /** Consumers that wait for the high watermark. */
+  /** Consumer fetches that wait for the high watermark to advance. */
   readonly highWatermarkWaiters = new ParkedFetches(() => this.#services.lagCheck.tickUntilIdle(this))
-  /** Followers that wait for records. */
+  /** Follower fetches that wait for new records. */
   readonly logEndWaiters = new ParkedFetches()
   #role: LeaderRole | FollowerRole | null = null
   #highWatermark: Offset
@@ -72,7 +75,7 @@ export class Partition implements TopicPartition, Tickable {
   #epochWaiters: ThresholdWaiters | null = null
   #isClosed = false
 
-  /** `highWatermark` is that of the last checkpoint, clamped to the log. */
+  /** `highWatermark` is the last checkpointed value, clamped between the log start and log end offsets. */
   constructor(log: PartitionLog, highWatermark: Offset, services: PartitionServices) {
     this.key = partitionKey(log.topicId, log.partition)
     this.log = log
@@ -114,7 +117,10 @@ export class Partition implements TopicPartition, Tickable {
     return fromReplica && this.#role?.kind === 'follower' ? this.#role.replica : this.leader
   }
 
-  /** `Replica.read` for repairs. It ignores role changes and truncations, because the receiver validates the batches. */
+  /**
+   * Reads batches so that another replica can repair its corrupt copy. Unlike `Replica.read`, it ignores role changes and
+   * truncations, because the receiver validates the batches.
+   */
   read(request: ReadRequest): ReadResult | Promise<ReadResult> {
     const { log, highWatermark } = this
     return readReplica(
@@ -123,7 +129,7 @@ export class Partition implements TopicPartition, Tickable {
     )
   }
 
-  /** Throws a definite NOT_LEADER_OR_FOLLOWER unless this broker leads the partition. */
+  /** Throws NOT_LEADER_OR_FOLLOWER, marked definite (nothing was appended), unless this broker leads the partition. */
   requireLeader(): LeaderRole {
     if (this.#role?.kind === 'leader') return this.#role
     throw new VltavaError(

@@ -67,7 +67,10 @@ export class ReadableFollower implements ReadableReplica {
   #servesConsumers: boolean
   #hasEnded = false
   #truncations = 0
-  /** Whether the log still has records that the leader has deleted. They may differ from the committed ones. */
+  /**
+   * Whether the log still has records below the leader's log start offset. They may differ from the records that were committed
+   * at those offsets.
+   */
   #awaitsLogStartAdvance = false
   #leaderLiveness: LeaderLiveness
   /** Since when replication has been failing although the leader responds; null while it makes progress. */
@@ -173,7 +176,8 @@ export class ReadableFollower implements ReadableReplica {
   wakeIfChanged(): void {
     if (this.#hasEnded) return
     const { highWatermark: previous, isServed: wasServed } = this.#stateAtLastWake
-    // Consumers stay parked during a truncation or trim. If woken, they would get a transient error.
+    // Keep consumer fetches parked while the log is truncated or its start offset is advanced. If woken, they would get a
+    // transient error.
     const highWatermark = this.#isTruncating ? previous : this.highWatermark
     const isServed =
       this.#servesConsumers && this.#options.stateMachine.matchesLeader && !this.#isLeaderSilent()

@@ -7,7 +7,7 @@ import type { LeaderRole } from './leader-role.ts'
 
 export type ReplicaLag = ResponseOf<typeof describeReplicas>['partitions'][number]['replicas'][number]
 
-/** Attempts to compute the lag in bytes, which fails if a segment is deleted meanwhile. */
+/** How many times to try computing the lag in bytes. An attempt fails if a segment is deleted meanwhile. */
 const LAG_BYTES_ATTEMPTS = 3
 
 /** The lag of all replicas, leader first, without `lagBytes`, which needs file access. */

@@ -67,7 +67,7 @@ export class DecompressionScheduler {
 
   #nextSlice(): void {
     this.#spentMs = 0
-    // The loop also visits the partitions that it re-inserts at the end of the map.
+    // A partition with more queued appends moves to the end of the map, where this loop reaches it again (round-robin).
     for (const [partition, queue] of this.#queuedAppends) {
       if (this.#spentMs >= TIME_SLICE_MS) return
       const begin = queue.shift()!

@@ -81,7 +81,7 @@ export class DeleteRecordsHandler {
   }
 }
 
-/** The exclusive end of the records to delete. Throws unless they are known to be committed. */
+/** Returns the offset below which to delete records. Throws unless those records are known to be committed. */
 function deletionOffset(role: LeaderRole, beforeOffset: Offset | null): Offset {
   const { bounds, stateMachine } = role
   const { highWatermark, logEndOffset } = bounds

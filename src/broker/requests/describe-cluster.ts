@@ -37,8 +37,8 @@ function unknownTopic(name: string): TopicMetadata {
 }
 
 /**
- * For a new topic that is not in this broker's published image yet. Clients wait for a topic without leaders, but give up on an
- * unknown one.
+ * Leaderless metadata for a new topic that is not yet in the image that clients see. Clients wait for a topic without leaders,
+ * but give up on an unknown one.
  */
 function pendingTopic(name: string): TopicMetadata {
   const detail = `The topic ${JSON.stringify(name)} was just created; this broker is about to know it.`

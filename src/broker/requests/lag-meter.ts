@@ -8,7 +8,7 @@ import type { BrokerEnvironment, ConnectPeer } from '../common/broker-environmen
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
 import { type LeaderOffset, RecordTimestampCache } from './record-times.ts'
 
-/** No batch read starts later than this after the request arrived. */
+/** Batch reads for record timestamps may start only within this time after the lag request arrived. */
 const READ_BUDGET_MS = 1_000
 /** The time limit of a lag measurement; well below Prometheus's default scrape timeout of 10 s. */
 const TIMEOUT_MS = 3_000
@@ -41,7 +41,7 @@ export class LagMeter {
     this.#timestampCache = new RecordTimestampCache(options.environment.cpu)
   }
 
-  /** The lag at each offset; null where unknown. Never rejects. */
+  /** Returns the consumer lag at each requested offset; null where unknown. Never rejects. */
   async measure({
     positions,
     relay,
@@ -83,7 +83,7 @@ export class LagMeter {
   #measureLocally(position: Position): LagMeasurement | null {
     const key = partitionKey(position.topicId, position.partition)
     const role = this.#options.registry.find(key)?.leader ?? null
-    // The high watermark of a new leader may be too low (REP-32).
+    // Report no lag until a new leader's high watermark reaches the start of its epoch: it may be too low before that (REP-32).
     if (role === null || role.highWatermark < role.stateMachine.leaderEpochStartOffset) return null
     const { logStartOffset, highWatermark } = role.bounds
     const offset = Math.max(position.offset, logStartOffset)

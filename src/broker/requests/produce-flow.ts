@@ -120,7 +120,7 @@ export class ProduceHandler {
           throw new VltavaError('INVALID_TOPIC', 'The topic is internal: only brokers write to it.')
         role.checkEpoch(currentLeaderEpoch)
         if (target.expectsMore === true) role.log.coalesceAppends()
-        // No await since the checks, so the role that was checked is the one that appends.
+        // There has been no await since the checks above, so the leadership that they checked is still current.
         const appended = role.append(batches, acks, target.pipelined)
         if (!appended.isDuplicate) topicCounters.messagesIn += appended.endOffset - appended.baseOffset
         topicCounters.bytesIn += batches.length
@@ -179,7 +179,8 @@ export class ProduceHandler {
 
 function failedResponse(thrown: unknown): PartitionResponse {
   const producerEvicted = thrown instanceof VltavaError && thrown.code === 'UNKNOWN_PRODUCER_ID'
-  // Send INVALID_PRODUCER_EPOCH instead: after UNKNOWN_PRODUCER_ID, 0.2.0 clients keep their id and are rejected forever.
+  // Report UNKNOWN_PRODUCER_ID as INVALID_PRODUCER_EPOCH: after the former, 0.2.0 clients keep their producer id and are rejected
+  // forever.
   const error = producerEvicted
     ? wireError('INVALID_PRODUCER_EPOCH', thrown.message)
     : toPartitionError(thrown)

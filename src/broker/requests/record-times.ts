@@ -1,4 +1,5 @@
-// Reads record timestamps at groups' committed offsets, for the lag in time. Cached, because an idle group points at cold data.
+// Reads the timestamps of the records at groups' committed offsets, to report consumer lag in seconds. The results are cached,
+// because an idle group's offset points at old data that must be read from disk.
 import type { Cpu } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'

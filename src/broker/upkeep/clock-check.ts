@@ -71,13 +71,15 @@ export class ClockCheck {
       try {
         this.#newestRecordMs = Math.max(this.#newestRecordMs, await log.retentionStats.newestTimestampMs())
       } catch (error) {
-        // The log was closed in the meantime, or is corrupt, which the scrubber reports.
+        // Ignore the error: the log was closed in the meantime, or is corrupt, which the scrubber reports.
         if (error instanceof AssertionError) throw error
       }
     }
   }
 
-  /** Logs changes only, because a clock may stay wrong for weeks. */
+  /**
+   * Logs only when the wall clock becomes trusted or untrusted, or the reason changes, because a clock may stay wrong for weeks.
+   */
   #logTrustChange(
     distrustReason: ClockDistrustReason | null,
     wallMs: number,

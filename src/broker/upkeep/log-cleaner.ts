@@ -28,7 +28,7 @@ export class LogCleaner {
   /** The earliest retry time of each log whose compaction failed. */
   readonly #backoffUntilMsByPartition = new Map<PartitionKey, number>()
   #running: Promise<void> | null = null
-  /** How far the cleaner is ahead of the rate that `ioMaxBytesPerSecond` allows. */
+  /** How long the cleaner must sleep to get back to the rate that `ioMaxBytesPerSecond` allows. */
   #throttleDebtMs = 0
   #keyMapBytes = 0
 
@@ -37,7 +37,7 @@ export class LogCleaner {
     this.#sleeper = new InterruptibleSleep(options.environment.clock)
   }
 
-  /** A running compaction counts with its whole dedupe buffer, although it allocates that lazily. */
+  /** The cleaner's memory use. During a compaction the whole dedupe buffer counts as used, although it is allocated lazily. */
   get memory(): MemoryUse {
     return { usedBytes: this.#keyMapBytes, limitBytes: this.#options.settings.dedupeBufferBytes }
   }
@@ -79,7 +79,7 @@ export class LogCleaner {
   async #findDirtiestPartition(time: RetentionClockReading): Promise<CleanedPartition | null> {
     const { clock } = this.#options.environment
     let dirtiest: { readonly partition: CleanedPartition; readonly dirtyRatio: number } | null = null
-    // Remove expired backoffs by time, not by partition, so that those of deleted topics go too.
+    // Remove all expired backoffs here, not only those of hosted partitions, so that entries of deleted topics do not leak.
     for (const [key, notBeforeMs] of this.#backoffUntilMsByPartition)
       if (notBeforeMs <= clock.monotonicMs()) this.#backoffUntilMsByPartition.delete(key)
     for (const partition of this.#compactedPartitions()) {
@@ -108,7 +108,8 @@ export class LogCleaner {
     try {
       const outcome = await partition.log.compaction.run({
         highWatermark: partition.highWatermark,
-        // Extrapolate from the verified start time: a compaction may take hours, in which the wall clock may jump.
+        // Add the elapsed monotonic time to the wall time checked at the start: a compaction may take hours, in which the wall
+        // clock may jump.
         nowMs: () => wallTimeAt(time, clock.monotonicMs()),
         keyMapBytes: this.#keyMapBytes,
         seed: [random.below(2 ** 32) | 0, random.below(2 ** 32) | 0],

@@ -41,7 +41,7 @@ export class RetentionCheck {
     })
   }
 
-  /** A changed retention check interval starts now, or when the check in progress ends. */
+  /** Applies a changed retention check interval: the timer restarts now, or when the check in progress ends. */
   settingsChanged(): void {
     const isSame = this.#options.settings.retentionCheckIntervalMs === this.#intervalMs
     if (this.#timer === null || this.#isStopped || isSame) return

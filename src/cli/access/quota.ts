@@ -91,7 +91,7 @@ function parseQuota(pair: string): readonly [QuotaName, number] {
   const isBytes = name.endsWith('_byte_rate')
   const [, digits, unit = ''] = /^(\d+(?:\.\d+)?) ?([KMG]iB)?$/.exec(given.value) ?? []
   const value = unit === '' ? Number(digits) : Math.round(Number(digits) * 1_024 ** UNITS.indexOf(unit))
-  // Reject fractional bytes without a unit: 1.000 means one thousand in some locales.
+  // Reject a byte count that has decimals but no unit: "1.000" means one thousand in some locales.
   if (value > 0 && (isBytes ? Number.isSafeInteger(value) && !/\.\d+$/.test(given.value) : unit === ''))
     return [name, value]
   throw new UsageError(

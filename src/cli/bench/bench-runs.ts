@@ -32,7 +32,7 @@ export function runProduce(run: WriteRun, stats: BenchStats): Promise<void> {
 }
 
 interface LatencyOptions {
-  /** Must start at the end of the topic; it is closed after the benchmark. */
+  /** The consumer that receives the records. It must start at the end of the topic, and is closed after the benchmark. */
   readonly consumer: Consumer
   readonly stats: BenchStats
   readonly idleTimeoutMs?: number

@@ -88,7 +88,7 @@ function benchWrite(kind: WriteBenchmarkKind, call: BenchCommand<WriteOptions>):
   const plan = parseWriteBenchmarkConfig(kind, topic, options)
   const { sizeBytes, rate } = plan.load
   const codec = options.compression === 'none' ? '' : ` in ${options.compression}`
-  // Each client listens for Ctrl-C, and Node warns above ten listeners.
+  // Raise the listener limit: each client listens for Ctrl-C, and Node warns above ten listeners.
   setMaxListeners(2 * PRODUCERS_MAX, terminal.interrupted)
   return withClients(call, plan.producers + 1, async ([reader, ...writers]) => {
     const producers = writers.map((client) => client.producer(plan.producer))

@@ -73,7 +73,10 @@ export class ChaosNetwork {
     }
   }
 
-  /** With null `afterBytes`, resets all connections now; otherwise breaks one per direction after that many more bytes. */
+  /**
+   * Breaks connections in these directions: all of them now if `afterBytes` is null, otherwise one per direction once it has
+   * carried that many more bytes.
+   */
   reset(directions: readonly TcpConnectDirection[], afterBytes: number | null): void {
     const proxies = directions.map(({ from, to }) => this.#findProxiedRoute(from, to).proxy)
     for (const proxy of proxies) {

@@ -34,7 +34,10 @@ export type Fault =
       readonly kind: 'pause-kill'
       readonly paused: readonly number[]
       readonly killed: number
-      /** Delay from pausing nodes to killing another. It restarts after `downMs`, and `resumeAfterMs` later the rest resume. */
+      /**
+       * The delay from pausing the `paused` nodes to killing the `killed` node. That node restarts after `downMs`, and the paused
+       * nodes resume `resumeAfterMs` later.
+       */
       readonly killAfterMs: number
       readonly downMs: number
       readonly resumeAfterMs: number

@@ -54,7 +54,10 @@ const OID = {
 } as const
 
 const VERSION_3 = 2
-/** Values of the X.509 keyUsage extension, as DER bit strings: the number of unused bits, then the bits. */
+/**
+ * This constant and the next are values of the X.509 keyUsage extension, as DER bit strings: the number of unused bits, then the
+ * bits.
+ */
 const SIGNS_CERTIFICATES = [2, 0x04] as const
 const SIGNS_HANDSHAKES = [7, 0x80] as const
 

@@ -18,7 +18,7 @@ const POLL_MS = 5
 const LONG_TIMEOUTS: TestSettings = {
   'broker.session.timeout.ms': 600_000,
   'replica.lag.time.max.ms': 600_000,
-  // A leader drops a silent follower from the ISR after three times this wait.
+  // A leader drops an unresponsive follower from the ISR after three times `replica.fetch.wait.max.ms`.
   'replica.fetch.wait.max.ms': 30_000,
   'broker.heartbeat.interval.ms': 100,
   'leader.imbalance.check.interval.seconds': 0,
@@ -76,7 +76,10 @@ export class DemoScenarioCluster {
     return new DemoScenarioCluster(cluster, { clock, print, unreachablePairs })
   }
 
-  /** Creates a topic, whose logs are printed with all further narration. Broker 1 leads partition 0, broker 2 partition 1. */
+  /**
+   * Creates a topic; from now on its replicas' logs are printed with each narrated step. Broker 1 leads partition 0, broker 2
+   * partition 1.
+   */
   async createTopic(
     name: string,
     options: { readonly partitions?: number; readonly observer?: NodeId } = {},

@@ -58,7 +58,7 @@ export async function withClient<T>(
     auth: await resolveAuth(options, terminal),
     bootstrapTimeoutMs: BOOTSTRAP_TIMEOUT_MS,
     connectTimeoutMs: CONNECT_TIMEOUT_MS,
-    // Commands print their own error messages.
+    // Disable the client's log, because commands print their own error messages.
     log: null,
   })
   const interrupt = (): void => {

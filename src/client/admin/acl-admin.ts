@@ -30,9 +30,9 @@ const ACL_FIELDS = {
   resource: withoutDefault(choiceOption(ACL_RESOURCES, 'topic')),
   /** The resource name or prefix; `*` matches all. Not needed for the cluster resource. */
   name: optionalText(TOPIC_NAME_MAX_CHARACTERS),
-  /** Default `literal`. */
+  /** How `name` is matched against resource names. Default `literal`. */
   pattern: choiceOption(ACL_PATTERNS, 'literal'),
-  /** Default `allow`. */
+  /** Whether the ACL allows or denies the operation. Default `allow`. */
   permission: choiceOption(ACL_PERMISSIONS, 'allow'),
   /** The client IP address that the ACL applies to. Default: any. */
   host: optionalText(IP_ADDRESS_MAX_CHARACTERS),
@@ -40,7 +40,7 @@ const ACL_FIELDS = {
 
 const FILTER_FIELDS = {
   principal: optionalText(PRINCIPAL_MAX_CHARACTERS),
-  /** `all` matches only ACLs for the operation `all`. */
+  /** The operation to filter by. `all` is not a wildcard: it matches only ACLs whose operation is `all`. */
   operation: choiceOption([...ACL_OPERATIONS, null], null),
   resource: choiceOption([...ACL_RESOURCES, null], null),
   name: optionalText(TOPIC_NAME_MAX_CHARACTERS),

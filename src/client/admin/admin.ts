@@ -76,7 +76,10 @@ export interface ClusterDescription extends MaybeStale {
   /** null while there is no active controller. */
   readonly controllerId: NodeId | null
   readonly brokers: readonly BrokerView[]
-  /** The ids of the unfenced brokers that responded to this client. Set only if stale metadata makes `fenced` unreliable. */
+  /**
+   * The ids of the unfenced brokers that responded to this client. Set only while there is no active controller, when the
+   * brokers' `fenced` flags may be out of date.
+   */
   readonly reachableBrokers?: readonly NodeId[]
 }
 

@@ -58,7 +58,7 @@ export class GroupAdmin {
       }),
     )
     const listed = await Promise.all(responses)
-    // A controller may have been elected while the call waited for a coordinator.
+    // Also check the client's latest metadata: a controller may have been elected while this call waited for a coordinator.
     const staleness = staleFlag({ controllerId: metadata.controllerId ?? calls.view.controllerId })
     return listed
       .flatMap(({ groups }) =>
@@ -150,7 +150,7 @@ export class GroupAdmin {
       deadlineMs,
     )
     const counts = new Map(metadata.topics.map(({ topicId, partitions }) => [topicId, partitions.length]))
-    // The broker that supplied the metadata may lag behind the coordinator.
+    // Count partitions that only the coordinator knows, too: the broker that supplied the metadata may lag behind it.
     for (const { topicId, partition } of response.positions)
       counts.set(topicId, Math.max(counts.get(topicId) ?? 0, partition + 1))
     const offsets = groupOffsets(response, (topicId) => counts.get(topicId) ?? 0)

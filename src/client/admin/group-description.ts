@@ -46,7 +46,10 @@ export interface GroupPartition {
   readonly partition: PartitionIndex
   /** The member that the partition is assigned to; null if it is unassigned. */
   readonly memberId: string | null
-  /** The committed offset, or null. Without one, lag is measured from the log start; in a classic group it is null. */
+  /**
+   * The committed offset; null if there is none. The lag is then measured from the log start offset, or is null in a classic
+   * group.
+   */
   readonly position: Offset | null
   readonly committedAtMs: number | null
   /** The offsets and lags are null if no leader responded. */
@@ -111,7 +114,7 @@ export function buildGroupDescription(input: GroupDescriptionInput): GroupDescri
   const partitions = describePartitions(input)
   const subscribed = partitions.filter(({ isFormerTopic }) => !isFormerTopic)
   const counted = subscribed.filter((one) => isIncludedInLag(kind, one))
-  // A classic group's lag covers only partitions with a committed offset; without any, it is unknown.
+  // A classic group's lag covers only partitions with a committed offset. If no partition has one, the lag is unknown.
   const summed = counted.length > 0 ? counted : subscribed
   const growths = summed.flatMap(({ lagGrowthPerSecond }) => lagGrowthPerSecond ?? [])
   const growth = growths.length === 0 ? null : Number(growths.reduce((sum, one) => sum + one).toPrecision(3))

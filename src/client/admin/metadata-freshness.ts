@@ -18,7 +18,7 @@ export interface MaybeStale {
 }
 
 interface MetadataFreshness {
-  /** null if the metadata is stale. */
+  /** The active controller; null if the metadata is stale. */
   readonly controllerId: NodeId | null
   /** The brokers that responded to a metadata request. The list is complete only if the metadata is stale. */
   readonly reachableBrokers: readonly NodeId[]

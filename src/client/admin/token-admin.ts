@@ -21,7 +21,7 @@ export interface CreateTokenOptions {
 }
 
 export interface CreatedToken {
-  /** For `auth: { token }`, or for OAUTHBEARER in Kafka clients. */
+  /** The token to pass in `auth: { token }`, or to use with OAUTHBEARER in Kafka clients. */
   readonly token: string
   readonly principal: string
   /** Milliseconds since 1970. */

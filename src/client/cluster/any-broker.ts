@@ -97,8 +97,8 @@ export class AnyBrokerSender {
       return isOpen || tryLastUrls.size > 0 ? 0 : 1
     }
     const candidates = [...this.#shuffled(known), ...this.#shuffled(bootstrap)]
-    // The sort is stable: within a rank, known brokers stay before bootstrap servers. An address that is both counts as a
-    // known broker.
+    // The sort is stable: at equal priority, brokers known from metadata stay before bootstrap servers. An address that is both
+    // counts as a known broker.
     const byUrl = new Map(candidates.toReversed().map((address) => [address.url, address]))
     return candidates
       .filter((address) => byUrl.get(address.url) === address)

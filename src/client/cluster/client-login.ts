@@ -38,7 +38,7 @@ export class ClientLogin {
   #pendingToken: Promise<string> | null = null
   #cancelPendingToken: (error: VltavaError) => void = () => {}
 
-  /** @throws VltavaError INVALID_ARGUMENT for a password on a page without `crypto.subtle` */
+  /** @throws VltavaError INVALID_ARGUMENT for password authentication on a web page without `crypto.subtle` */
   constructor(auth: Auth, options: ClientLoginOptions) {
     this.#options = options
     if ('token' in auth) {

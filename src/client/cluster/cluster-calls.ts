@@ -77,7 +77,8 @@ export class ClusterRequests {
   }
 
   /**
-   * Sends a request to any broker and retries until the deadline, or for at most `bootstrapTimeoutMs` if none was ever reached.
+   * Sends a request to any broker and retries until the deadline, or for at most `bootstrapTimeoutMs` if the client has never
+   * reached a broker.
    * @throws VltavaError the first non-retriable error, or the last error
    */
   async sendToAny<T>(

@@ -38,7 +38,7 @@ interface PoolEntry {
   connection: Connection | null
   nodeId: NodeId | null
   dialing: Promise<Connection> | null
-  /** Consecutive failures: failed connection attempts, and connections that closed soon and unused. */
+  /** Consecutive failures: failed connection attempts, and connections that closed early without serving a request. */
   failures: number
   notBeforeMs: number
 }

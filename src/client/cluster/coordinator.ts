@@ -15,7 +15,10 @@ import { retryAction, retryDelayMs } from './retry.ts'
 /** Timeout per attempt before the coordinator is rediscovered. */
 export const COORDINATOR_TIMEOUT_MS = 5_000
 
-/** The backoff stops growing at this attempt (200 ms by default), because the group soon removes a disconnected member. */
+/**
+ * The retry backoff stops growing at this attempt (200 ms by default), because the coordinator soon removes a disconnected member
+ * from its group.
+ */
 const BACKOFF_GROWTH_STEPS_MAX = 3
 
 export type CoordinatorRequest<T> = (connection: Connection, timeoutMs: number) => Promise<T>
@@ -96,7 +99,7 @@ export class Coordinator {
     }
   }
 
-  /** Backs off after this many consecutive failures, until the next attempt is due or a new coordinator is known. */
+  /** Sleeps for the backoff that follows `failures` consecutive failures. Resolves early if a new coordinator becomes known. */
   backOff(failures: number): Promise<void> {
     const { settings, environment } = this.#context
     const attempt = Math.min(failures, BACKOFF_GROWTH_STEPS_MAX)

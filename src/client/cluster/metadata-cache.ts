@@ -43,7 +43,7 @@ export class MetadataCache {
   #refreshTimer: Timer | null = null
   #notBeforeMs = Number.NEGATIVE_INFINITY
   #failures = 0
-  /** Consecutive responses that changed nothing; increases the backoff. */
+  /** Counts consecutive metadata responses that changed nothing; the refresh backoff grows with it. */
   #unchangedResponses = 0
   #lastFailure: VltavaError | null = null
   /** The last failure, if it was an authentication error. `retain` clears it, so that a new caller tries again. */
@@ -137,7 +137,7 @@ export class MetadataCache {
     })
   }
 
-  /** Refreshes if another response showed more partitions of a topic than are cached. */
+  /** Refreshes the metadata if `found`, taken from another request's response, has more partitions than the cached topic. */
   refreshIfPartitionsAdded(found: TopicView): void {
     const known = this.view.topic(found.name)
     if (known !== null && found.partitions.length > known.partitions.length) this.#requestNewerMetadata()
@@ -151,7 +151,10 @@ export class MetadataCache {
     this.#requestNewerMetadata()
   }
 
-  /** Applies a pushed notification. It does not describe added partitions or changed configs, so those trigger a refresh. */
+  /**
+   * Applies a metadata change that a broker pushed. Such a notification does not describe added partitions or changed configs, so
+   * those trigger a refresh.
+   */
   applyMetadataChange(change: MetadataChange): void {
     if (this.#isClosed) return
     if (this.view.needsRefreshAfter(change)) this.#requestNewerMetadata()

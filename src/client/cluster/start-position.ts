@@ -34,7 +34,7 @@ export type StartPositions =
 export type OffsetSpec = Infer<typeof offsetSpecSchema>
 
 export interface LogBounds {
-  /** null: no committed record is at or after the requested time. */
+  /** The offset that the list-offsets request found; null if no committed record is at or after the requested time. */
   readonly offset: Offset | null
   readonly logStartOffset: Offset
   readonly highWatermark: Offset
@@ -87,8 +87,8 @@ export function isStartPositions(value: unknown): boolean {
 }
 
 /**
- * The partitions to consume and the start position of each.
- * @param topic `chosen`: the partitions to consume; null for those in `starts`, or else all
+ * Returns the partitions to consume and the start position of each.
+ * @param topic its `chosen` field lists the partitions to consume; null means those named in `starts`, or all if it names none
  * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION for a nonexistent partition, INVALID_ARGUMENT if `starts` lacks a chosen one
  */
 export function startingPositions(

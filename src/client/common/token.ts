@@ -103,7 +103,10 @@ function parsePositions(text: string): readonly TokenPosition[] | null {
   return positions
 }
 
-/** @param topic the topic of the consumer that returned the record. */
+/**
+ * Builds the consistency token for the position after a consumed record.
+ * @param topic the topic of the consumer that returned the record.
+ */
 export function recordToken(record: ConsumerRecord, topic: TopicIdentity | null): string {
   const { topic: name, partition, offset, leaderEpoch } = requireObject(record, 'tokenOf')
   if (topic !== null && name === topic.name && [partition, offset, leaderEpoch].every(isNatural))
@@ -129,7 +132,7 @@ export function requireSameCluster(positions: readonly TokenPosition[], clusterI
   throw new VltavaError('INVALID_TOKEN', detail)
 }
 
-/** @param text must be ASCII */
+/** The CRC-32C of an ASCII string, as seven base-36 digits. */
 function encodedCrc(text: string): string {
   const bytes = new Uint8Array(text.length)
   for (let i = 0; i < text.length; i++) bytes[i] = text.charCodeAt(i)

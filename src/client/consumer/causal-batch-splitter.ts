@@ -41,7 +41,8 @@ export class CausalBatchSplitter {
   ) {
     const onUnmet = (problem: ConsumerProblem): void => {
       environment.log.warn('dependency-not-met', { ...problem, error: problem.error.message })
-      // Defer the user's callback, so that it cannot throw into the reader. It still runs before the record is delivered.
+      // Defer the user's callback, so that an exception from it cannot interrupt reading. It still runs before the record is
+      // delivered.
       if (onProblem !== null) queueMicrotask(() => onProblem(problem))
     }
     this.#environment = environment
@@ -96,7 +97,7 @@ export class CausalBatchSplitter {
 
   /**
    * Call when no batch is deliverable. Drops batches of blocked partitions (to be refetched) until half of the buffer is free.
-   * @param maxBufferedBytes this topic's share of the buffer.
+   * @param maxBufferedBytes the part of the consumer's fetch buffer that this topic may use.
    */
   evictBlockedBatches(subscription: SubscriptionState, maxBufferedBytes: number): void {
     for (const state of this.#causalOrder.blockedPartitions) {

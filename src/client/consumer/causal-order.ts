@@ -10,7 +10,10 @@ import type { CausalDependencyWait, PartitionState } from './partition-state.ts'
 export interface CausalOrderOptions {
   readonly cpu: Cpu
   readonly causalWaitMs: number
-  /** Finds a dependency's partition. `'expected'`: it will be consumed once it is in the metadata. null: not consumed. */
+  /**
+   * Finds the partition that a dependency refers to. Returns `'expected'` if it will be consumed once it appears in the metadata,
+   * and null if this consumer does not read it.
+   */
   readonly find: (dependency: TokenPosition) => PartitionState | 'expected' | null
   readonly onUnmet: (problem: ConsumerProblem) => void
 }
@@ -31,12 +34,15 @@ export function parseDependencies(
 export class CausalOrder {
   readonly #options: CausalOrderOptions
   readonly #blockedPartitions = new Set<PartitionState>()
-  /** Per partition: the dependencies that its next record has stopped waiting for, and that record's offset. */
+  /** For each partition: the offset of its next record, and the dependencies that this record has given up waiting for. */
   readonly #waivedDependencies = new WeakMap<
     PartitionState,
     { readonly offset: Offset; readonly keys: Set<string> }
   >()
-  /** Per partition: an offset that a dependent record waited for in vain. Later records do not wait while it is unreachable. */
+  /**
+   * For each partition: an offset that a dependent record timed out waiting for. Later records do not wait while the partition
+   * still cannot reach that offset.
+   */
   readonly #timedOutOffsets = new WeakMap<PartitionState, Offset>()
   /** Per topic: the lowest awaited partition that did not appear in the metadata in time. Later records do not wait for it. */
   readonly #missingPartitions = new Map<TopicId, PartitionIndex>()
@@ -101,7 +107,8 @@ export class CausalOrder {
 
   #keepsWaiting(state: PartitionState, nowMs: number): boolean {
     const { blockedOn } = state
-    // Stop waiting after a seek, or if the partition is paused: its dependencies are checked again on resume.
+    // Stop waiting if a seek has cleared `blockedOn`, or if the partition is paused; the dependencies are checked again on
+    // resume.
     if (blockedOn === null || state.isPaused) return this.#unblock(state)
     const status = this.#dependencyStatus(blockedOn.dependency, state, blockedOn)
     if (status === 'met') return this.#unblock(state)

@@ -59,7 +59,7 @@ export class ConsumerBatch {
     this.#cpu = cpu
   }
 
-  /** Internal: the batch's start position and its maximum timestamp. */
+  /** Internal: returns the batch's first offset, its leader epoch and its maximum timestamp. */
   static startOf(batch: ConsumerBatch): Pick<ConsumerRecord, 'offset' | 'leaderEpoch' | 'timestampMs'> {
     const { firstOffset, leaderEpoch, bytes } = batch.#slice
     return { offset: firstOffset, leaderEpoch, timestampMs: maxTimestampOf(bytes, 0) }

@@ -18,11 +18,11 @@ export interface PartitionHealth {
   readonly failingForMs: number
   /** The broker that the partition is (or was last) fetched from; null before the first request. */
   readonly brokerId: NodeId | null
-  /** How many records that broker is behind the leader. Polled from the leader about once a second; null if unknown. */
+  /** How many records the broker `brokerId` is behind the leader. Polled from the leader about once a second; null if unknown. */
   readonly replicaLagRecords: number | null
-  /** Milliseconds since that broker was last caught up; 0 for the leader, null if unknown. */
+  /** Milliseconds since the broker `brokerId` was last caught up; 0 for the leader, null if unknown. */
   readonly replicaLagMs: number | null
-  /** With `causal`: the dependency that the partition's next record is waiting for. */
+  /** With the consumer option `causal`: the record that must be delivered before this partition's next record. */
   readonly waitsFor: { readonly partition: PartitionIndex; readonly offset: Offset } | null
   /** The latest error; null once a later request has succeeded. */
   readonly lastError: VltavaError | null
@@ -43,7 +43,9 @@ export interface ConsumerHealth {
   readonly bufferedBytes: number
   /** The consumer's fatal error, or else the `lastError` of a partition. */
   readonly lastError: VltavaError | null
-  /** With `causal`: how many times the consumer gave up waiting for a dependency. */
+  /**
+   * With the consumer option `causal`: how many times the consumer gave up waiting for a record that another record depends on.
+   */
   readonly unmetDependencies: number
   readonly partitions: readonly PartitionHealth[]
 }

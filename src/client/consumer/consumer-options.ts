@@ -32,7 +32,7 @@ export interface ConsumerProblem {
   readonly error: VltavaError
   /** Milliseconds that the partition has been failing, or that the record has waited. */
   readonly forMs: number
-  /** With DEPENDENCY_NOT_MET: the offset of the record. */
+  /** Set only if the error is DEPENDENCY_NOT_MET: the offset of the record that is delivered without its dependency. */
   readonly offset?: Offset
 }
 

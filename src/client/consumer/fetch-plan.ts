@@ -66,7 +66,8 @@ export function planFetches(
       plan[step].push(state)
       if (phase === 'fetching' && source.lacksPreferredReplica(context)) {
         lacksReplica = true
-        // Reading from the leader for a while also keeps the missing replica from triggering a metadata refresh on every fetch.
+        // The preferred replica is out of sync, so read from the leader for a while. Otherwise every fetch would trigger a
+        // metadata refresh.
         source.fallBackToLeader(nowMs, random)
       }
     }
@@ -108,7 +109,10 @@ export function fetchBytes(buffer: {
   return freeBytes < Math.min(maxPartitionBytes, shareBytes) ? null : Math.min(freeBytes, maxBytes)
 }
 
-/** With causal ordering, all partitions must be buffered at once, so they divide the half of the buffer kept for fetches. */
+/**
+ * With causal ordering, every partition needs buffered records at the same time. So fetches use only half of the buffer, and each
+ * partition is limited to a share of it.
+ */
 export function causalFetchLimits(
   options: Pick<FetchOptions, 'causal' | 'maxBufferedBytes' | 'maxPartitionBytes'>,
   { brokersCount, partitionsCount }: { readonly brokersCount: number; readonly partitionsCount: number },
@@ -125,7 +129,10 @@ export function causalFetchLimits(
 const IDLE_WAIT_MS = 30_000
 const IDLE_BYTES_FRACTION = 1 / 64
 
-/** An idle consumer long-polls longer and reserves little buffer; else 10,000 idle members cause 20,000 responses a second. */
+/**
+ * An idle consumer long-polls for longer and reserves less of its buffer. Otherwise 10,000 idle consumers would cause 20,000
+ * fetch responses per second.
+ */
 export function fetchLimits(
   { maxWaitMs, minBytes, readFrom }: FetchOptions,
   { limitBytes, isIdle }: { readonly limitBytes: number; readonly isIdle: boolean },
@@ -142,13 +149,14 @@ export interface FetchLimits {
   readonly maxPartitionBytes: number
 }
 
-/** The per-partition byte limit may grow to this multiple of the most that a partition got in the last response. */
+/** The per-partition byte limit may grow to this multiple of the largest partition's bytes in the last fetch response. */
 const PARTITION_LIMIT_GROWTH_FACTOR = 4
 
 /**
- * Scales the fetch limits down to `windowBytes`, what the link can transfer in a short time. The per-partition limit shrinks too:
- * a broker reserves all of it for each partition that it reads from disk, so a small fetch would return only one partition.
- * `largestPartitionBytes` (of the last response) lets a partition with a backlog fill the whole fetch.
+ * Scales the fetch limits down to `windowBytes`, the bytes that the network can transfer in a short time. The per-partition limit
+ * shrinks too: a broker reserves that limit for each partition that it reads from disk, so a small fetch would otherwise return
+ * only one partition. `largestPartitionBytes`, the most that one partition returned in the last response, raises that limit again
+ * so that a partition with a backlog can fill the whole fetch.
  */
 export function scaleLimitsToBandwidth(
   limits: FetchLimits,

@@ -33,7 +33,7 @@ export function isRequestStillValid({ state, request }: PendingPartitionRequest)
 interface FetchSessionHandlerOptions {
   readonly brokerId: NodeId
   readonly connection: Connection
-  /** null: sessionless, so that every fetch lists all partitions. */
+  /** The fetch session id; null to fetch without a session, so that every fetch lists all partitions. */
   readonly id: number | null
 }
 
@@ -77,7 +77,7 @@ export class FetchSessionHandler {
     return this.#pending.size > 0
   }
 
-  /** The requests for the topics of which the broker leads none of the requested partitions. */
+  /** The pending partition requests of those topics that this broker serves only as a follower. */
   requestsOfFollowerOnlyTopics(): readonly PendingFetch[] {
     const all = [...this.#pending.values()]
     const led = new Set(all.filter(({ request }) => !request.fromReplica).map(({ body }) => body.topicId))
@@ -166,7 +166,8 @@ export class FetchSessionHandler {
   }
 
   handleFailure(request: SessionRequest<PendingFetch>): readonly PendingFetch[] {
-    // Keep partitions that a newer fetch has requested since; otherwise they would wait for a response forever.
+    // If a sessionless fetch failed, keep the partitions that a newer fetch has requested since; otherwise they would wait for a
+    // response forever.
     const lost =
       request.session === null
         ? request.updates.flatMap(({ key, fetchState }) =>
@@ -187,7 +188,7 @@ export class FetchSessionHandler {
 
   end(): void {
     if (this.#id === null || !this.isOpen || !this.connection.isOpen) return
-    // Epoch 0 replaces the broker's session with an empty one; the response is ignored.
+    // A fetch with session epoch 0 replaces the broker's session with an empty one; the response is ignored.
     this.connection.notify(fetch, {
       maxWaitMs: 0,
       minBytes: 0,

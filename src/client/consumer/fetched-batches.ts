@@ -39,7 +39,10 @@ export interface FetchedBatch {
   readonly frame: RefCountedResponseBuffer
 }
 
-/** Splits the concatenated batches of one partition. If it throws CORRUPT_MESSAGE or INVALID_RECORD, none may be used. */
+/**
+ * Splits the concatenated batches of one partition. If this throws CORRUPT_MESSAGE or INVALID_RECORD, none of the batches may be
+ * used.
+ */
 export function readFetchedBatches(
   bytes: Uint8Array,
   fetched: {
@@ -71,7 +74,8 @@ export function readFetchedBatches(
       )
     }
     const leaderEpoch = leaderEpochOf(bytes, position)
-    // The checksum does not cover the epoch, and a position with too high an epoch would wait forever for that leader.
+    // Reject a batch with a newer epoch than the leader's: the checksum does not cover that field, and the consumer would wait
+    // forever for a leader of that epoch.
     if (leaderEpoch > fetched.leaderEpoch) {
       throw new VltavaError(
         'CORRUPT_MESSAGE',
@@ -92,7 +96,7 @@ export function readFetchedBatches(
   return batches
 }
 
-/** Copies bytes out of a response, keeping a Buffer a Buffer. (`Buffer.slice` would not copy.) */
+/** Copies bytes out of a response; the copy of a Buffer is also a Buffer. (`Buffer.slice` would not copy.) */
 export function copyBytes(bytes: Uint8Array, start?: number, end?: number): Uint8Array {
   return Uint8Array.prototype.slice.call(bytes, start, end)
 }

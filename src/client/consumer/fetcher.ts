@@ -39,7 +39,10 @@ const FETCHES_PER_SESSION_MAX = 2
 export interface FetcherOptions extends TopicFetchOptions {
   /** Whether a rebalance can add partitions at any time; a pending long poll must then not delay their first fetch. */
   readonly hasDynamicAssignment: boolean
-  /** The part of `maxBufferedBytes` that is currently not available for fetched data. */
+  /**
+   * The part of `maxBufferedBytes` that fetches must leave free, because a group consumer has reserved it for records that are
+   * being processed or await a retry.
+   */
   readonly reservedBytes: () => number
 }
 
@@ -220,14 +223,17 @@ export class Fetcher {
           partitionLimits.get(topicId)!,
         )
     }
-    // Exclude topics whose buffer share is full, or they would take the space of the others.
+    // Exclude topics that have used up their part of `maxBufferedBytes`, or they would take the space of other topics.
     const request = session.nextRequest((topicId) =>
       budgets.isFull(this.#topicsById.get(topicId)!.subscription.bufferedBytes),
     )
     this.#send({ session, request, maxBytes, reservedBytes, sentAtMs: this.#nowMs() }, maxWaitMs)
   }
 
-  /** Evicts records of paused partitions in topics above their buffer share, which could starve other topics. */
+  /**
+   * Evicts buffered records of paused partitions from topics that hold more than an equal part of `maxBufferedBytes`, since those
+   * records could starve other topics.
+   */
   #evictPausedOverBudget(budgets: TopicBufferBudgets): void {
     const topics = [...this.#topics]
     if (!topics.some(({ subscription }) => subscription.hasReadablePartition)) return
@@ -257,11 +263,13 @@ export class Fetcher {
       const { bufferedBytes } = subscription
       const limits = { ...options, maxBufferedBytes: budgets.limitBytes(bufferedBytes) }
       const divided = causalFetchLimits(limits, {
-        // Leave half of the buffer share unreserved, so that a newly assigned partition need not wait for a long poll.
+        // Count twice the brokers, so that half of the topic's buffer budget stays unreserved and a newly assigned partition need
+        // not wait for a long poll to end.
         brokersCount: hasDynamicAssignment ? 2 * Math.max(1, brokersCount) : brokersCount,
         partitionsCount: subscription.size,
       })
-      // Cap the space counted per in-flight fetch, or a long poll sent when the topic had a larger share would block others.
+      // Cap the buffer space counted per in-flight fetch. Otherwise a long poll that was sent when the topic's buffer budget was
+      // larger would block other fetches.
       const perFetchBytes = Math.floor(limits.maxBufferedBytes / Math.max(1, divided.brokersCount))
       const reserved = earlier.map((one) => Math.min(one.reservedBytes.get(topic) ?? 0, perFetchBytes))
       const takenBytes = bufferedBytes + sum(reserved)
@@ -310,7 +318,10 @@ export class Fetcher {
       }, throwUncaught)
   }
 
-  /** A fetch waits `requestTimeoutMs` for topics that the broker leads. Its other topics fall back to their leaders sooner. */
+  /**
+   * Times out the topics that a fetch reads only from follower replicas, so that they fall back to their leaders early. Topics
+   * that the broker leads wait the full `requestTimeoutMs`.
+   */
   #setFollowerTimer(session: FetchSessionHandler, timeoutMs: number): Timer | null {
     const { context, options } = this.#options
     if (options.readFrom === 'leader' || this.#topics.size === 1) return null
@@ -348,8 +359,8 @@ export class Fetcher {
       const { topicId } = one.fetchState.body
       bytesByTopic.set(topicId, (bytesByTopic.get(topicId) ?? 0) + batchesBytes)
     }
-    // Copy the batches out of a multi-topic response, or a slow topic would keep the others' bytes in memory. Track memory per
-    // topic, not per partition, because each release replans all partitions.
+    // Copy the batches out of a multi-topic response, or a slowly consumed topic would keep the other topics' bytes in memory.
+    // Track memory per topic, not per partition, because each release of memory replans the fetches of all partitions.
     const topicFrames =
       bytesByTopic.size > 1
         ? new Map([...bytesByTopic].map(([topicId, bytes]) => [topicId, new RefCountedResponseBuffer(bytes)]))
@@ -398,7 +409,10 @@ export class Fetcher {
   }
 }
 
-/** The buffer bytes that a fetch reserves per topic. Without a session, topics whose requests were all invalidated get none. */
+/**
+ * The buffer bytes that a fetch reserves per topic. A fetch without a session reserves none for a topic whose partition requests
+ * have all become obsolete.
+ */
 function reservedBytesByTopic({
   session,
   request,

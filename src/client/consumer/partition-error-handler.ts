@@ -38,7 +38,10 @@ export class PartitionErrorHandler {
     else if (action === 'refresh') this.#context.metadata.requestRefresh()
   }
 
-  /** Falls back to the leader. OFFSET_NOT_AVAILABLE is first retried once, because a follower's high watermark lags. */
+  /**
+   * Handles an error from a follower by falling back to the leader. OFFSET_NOT_AVAILABLE is first retried once, because a
+   * follower's high watermark lags.
+   */
   replicaFailed(state: PartitionState, brokerId: NodeId, error: VltavaError): void {
     const { partition, fetch, source } = state
     if (error.code === 'OFFSET_NOT_AVAILABLE' && fetch.retry.failures === 0) {
@@ -116,7 +119,7 @@ export class PartitionErrorHandler {
     }
     const { topic, autoOffsetReset } = this.#options
     const { fetchOffset, fetchEpoch } = position
-    // If the log does not contain the epoch at all, every record of that epoch is lost.
+    // If the leader's log does not contain `fetchEpoch` at all, every record of that epoch is lost.
     const validEndOffset = end.epoch < fetchEpoch ? position.epochStartOffset : fetchOffset
     const divergence = { offset: Math.min(end.endOffset, validEndOffset), leaderEpoch: end.epoch }
     if (autoOffsetReset === 'none') {

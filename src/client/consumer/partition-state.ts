@@ -106,7 +106,10 @@ export interface CausalDependencyWait {
   readonly offset: Offset
   readonly dependency: TokenPosition
   readonly sinceMs: number
-  /** When the awaited partition last advanced toward the dependency. `seenOffset` is its position at the last check. */
+  /**
+   * When the partition that holds the awaited record last advanced toward it. `lastSeenAwaitedOffset` is that partition's
+   * position at the last check.
+   */
   progressAtMs: number
   seenOffset: Offset
 }
@@ -120,7 +123,10 @@ export class PartitionState {
   readonly batches: FetchedBatch[] = []
   failure: { readonly error: VltavaError; readonly isReported: boolean } | null = null
   isPaused = false
-  /** Whether the partition is paused only because its handlers are behind. Records that depend on it then keep waiting. */
+  /**
+   * Whether the partition is paused only because the application's record handlers are behind. Records with a causal dependency
+   * on this partition then keep waiting.
+   */
   isThrottled = false
   /** The causal dependency that the next record is waiting for; cleared by a seek. */
   blockedOn: CausalDependencyWait | null = null

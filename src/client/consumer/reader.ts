@@ -163,7 +163,7 @@ export class Reader {
     }
   }
 
-  /** Decompresses the batch. `records` is null unless causal ordering has decoded them. */
+  /** Decompresses the batch. The returned `records` is null unless the `causal` option has already required decoding them. */
   #open(current: CurrentBatch): {
     readonly slice: BatchSlice
     readonly records: readonly ConsumerRecord[] | null

@@ -21,7 +21,7 @@ export class SubscriptionState {
   readonly #partitionsWithBatches: PartitionState[] = []
   #bufferedBytes = 0
   #decompressedBytes = 0
-  /** Set by `pause()` without arguments. */
+  /** Whether partitions added later start paused. Set by `pause()` without arguments. */
   pausesNewPartitions = false
 
   add(partition: PartitionIndex, start: StartPosition): PartitionState {

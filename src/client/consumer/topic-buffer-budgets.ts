@@ -42,8 +42,8 @@ export class TopicBufferBudgets {
   }
 
   /**
-   * The byte limit of one fetch; 0 or less if none may be sent.
-   * @param allowedBytes for each topic of the fetch, the bytes that fit into its share.
+   * The byte limit of one fetch; 0 or less if no fetch may be sent.
+   * @param allowedBytes for each topic of the fetch, how many more bytes it may buffer.
    */
   fetchBytes(allowedBytes: readonly number[], inFlightBytes: number): number {
     if (allowedBytes.length === 0) return 0

@@ -1,4 +1,5 @@
-// The partitions that a GroupConsumer owns: keeps the Fetcher in step, delivers their records, and implements seek and pause.
+// The partitions that a GroupConsumer owns. Adds them to and removes them from the Fetcher, delivers their records, and
+// implements seek and pause.
 import type { Timer } from '../../base/clock.ts'
 import type { EpochPosition } from '../../model/errors.ts'
 import type { Offset, PartitionIndex } from '../../model/ids.ts'
@@ -43,7 +44,10 @@ export class Assignment {
   readonly #fetcher: Fetcher
   readonly #reader: Reader
   readonly #topics = new Map<string, OwnedTopic>()
-  /** Topics that are no longer assigned. Kept for `tokenOf`, which a running handler may still call. */
+  /**
+   * The identities of topics that are no longer assigned. Kept because a running handler may still call `consumer.tokenOf()` to
+   * get a consistency token.
+   */
   readonly #unassignedTopicIdentities = new Map<string, TopicIdentity | null>()
   readonly #inFlight = new Set<RecordDelivery>()
   /** Whether the latest `consumer.run()` had `concurrency` above 1. Stays set afterwards: its handlers may still be running. */
@@ -52,7 +56,7 @@ export class Assignment {
   #revision = 0
   #nextDeliverySequence = 0
   #pausesAll = false
-  /** The `topic/partition` names that are paused or resumed individually, against `#pausesAll`. They survive rebalances. */
+  /** The `topic/partition` names whose paused state is the opposite of `#isPausedByDefault`. They survive rebalances. */
   readonly #pauseOverrides = new Set<string>()
   #nextEventLoopYield: { readonly endMs: number; readonly timer: Timer } | null = null
 
@@ -187,7 +191,10 @@ export class Assignment {
     }
   }
 
-  /** Whether another record may be delivered before yielding to the event loop. Waiters are notified after the yield. */
+  /**
+   * Whether another record may be delivered before yielding to the event loop. If not, `context.changes` notifies its waiters
+   * after the yield.
+   */
   mayDeliverBeforeYield(nowMs: number): boolean {
     return this.#nextEventLoopYield === null || nowMs < this.#nextEventLoopYield.endMs
   }
@@ -212,7 +219,7 @@ export class Assignment {
     const batch = this.#reader.pollBatch()
     if (batch === null) return null
     const owned = this.find(batch)!
-    // Discard any seek that was scheduled for when a certain record is reached: batches are not read record by record.
+    // Discard a deferred seek (one that waits until a certain record is read), because batches are not read record by record.
     owned.deferredSeek = null
     return owned.begin(batch, ConsumerBatch.startOf(batch), this.#nextDeliverySequence++)
   }
@@ -250,8 +257,8 @@ export class Assignment {
   }
 
   /**
-   * Moves a partition's position. With concurrent handlers, a seek never skips records before the calling handler's own, because
-   * that handler cannot know whether they are finished.
+   * Moves a partition's position. With concurrent handlers, a seek never skips records that precede the calling handler's record,
+   * because that handler cannot know whether they are finished.
    * @param recordOffset the offset of the record passed to `seek`. If null, any running handler may be the caller.
    */
   seek(owned: OwnedPartition, target: EpochPosition, recordOffset: Offset | null): void {
@@ -268,7 +275,7 @@ export class Assignment {
     if (owned.fetchError !== null || owned.readOffset >= Math.min(callerOffset, target.offset))
       this.#seekTo(owned, target, keepBelow)
     else if (target.offset > callerOffset) owned.deferredSeek = { fromOffset: callerOffset, target }
-    // Otherwise an earlier seek has rewound to before the target, so reading on will reach it.
+    // In the remaining case an earlier seek has rewound the partition to before the target, so normal reading will reach it.
   }
 
   isPaused({ topic, partition }: TopicPartition): boolean {
@@ -304,7 +311,8 @@ export class Assignment {
       name,
       topicId,
       readsAllPartitions: this.#context.options.group === null,
-      // A deleted or re-created topic is only skipped here; the next rebalance releases its partitions.
+      // For a deleted or re-created topic the lookup returns null, so fetches skip it; the next rebalance releases its
+      // partitions.
       lookup: () => {
         const topic = metadata.view.topic(name)
         if (topic?.topicId === topicId) return topic

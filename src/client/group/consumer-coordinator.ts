@@ -18,7 +18,7 @@ export class ConsumerCoordinator {
   readonly #assignment: Assignment
   readonly #topicWatcher: TopicWatcher
   readonly #rebalancer: Rebalancer
-  /** null without a group, like `#committer` and `#startOffsets`. */
+  /** null if the consumer has no group, as are `#committer` and `#startOffsetResolver`. */
   readonly #membership: Membership | null
   readonly #committer: OffsetCommitter | null
   readonly #startOffsets: StartOffsetResolver | null
@@ -81,7 +81,10 @@ export class ConsumerCoordinator {
     this.#notConsumingSinceMs = this.#context.clock.monotonicMs()
   }
 
-  /** True only after the final commit, so that the program can then exit. Throws any error that the application must see. */
+  /**
+   * Whether the consumer has closed. True only after the final commit, so that the program can then exit. Throws any error that
+   * the application must see.
+   */
   hasConsumptionEnded(): boolean {
     if (this.#hasClosed && this.#fatalError !== null) throw this.#fatalError
     if (this.isClosing) return this.#hasClosed
@@ -175,7 +178,7 @@ export class ConsumerCoordinator {
     })
   }
 
-  /** Never rejects. */
+  /** Closes the consumer; never rejects. */
   close(): Promise<void> {
     this.beginClosing()
     return this.#closing!

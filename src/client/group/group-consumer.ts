@@ -172,7 +172,8 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
    * the coordinator's error after `requestTimeoutMs`; INVALID_ARGUMENT without a group or with an argument; CLOSED
    */
   async commit(...given: readonly never[]): Promise<void> {
-    // Kafka's clients take offsets here. Ignoring them would commit other offsets than the caller intended.
+    // Reject arguments: Kafka's clients accept offsets here, and ignoring them would commit other offsets than the caller
+    // intended.
     if (given.length > 0)
       throw invalidArgumentError(
         'commit: takes no offsets; it stores the processed positions. For another position, seek first.',

@@ -27,7 +27,7 @@ export interface GroupConsumerHealth {
   readonly progressing: boolean
   /** Why the consumer is stalled, or null. Transient problems count only after `problemAfterMs`. */
   readonly stalled: Stall | null
-  /** null without a group. */
+  /** The member id in the group; null if the consumer has no group. */
   readonly memberId: string | null
   /** 0 while the consumer is not a group member. */
   readonly memberEpoch: number
@@ -39,7 +39,7 @@ export interface GroupConsumerHealth {
   readonly bufferedBytes: number
   /** The consumer's fatal error, or else an error that still persists. */
   readonly lastError: VltavaError | null
-  /** With `causal`: how many times the consumer gave up waiting for a dependency. */
+  /** With the `causal` option: how many times the consumer gave up waiting for a record's dependency. */
   readonly unmetDependencies: number
   readonly partitions: readonly HeldPartitionHealth[]
 }
@@ -50,7 +50,7 @@ export interface CoordinatorStatus extends Pick<GroupConsumerHealth, 'memberId' 
   readonly missingTopicError: VltavaError | null
   /** The longest-running failure of requests to the coordinator. */
   readonly retryState: RetryState | null
-  /** Since when the application has not been reading records; null while it is. */
+  /** The monotonic time at which the application stopped reading records; null while it is reading. */
   readonly unreadSinceMs: number | null
 }
 

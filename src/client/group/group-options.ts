@@ -29,7 +29,7 @@ export interface Stall {
   readonly reason: 'handler' | 'not-reading' | 'topic' | 'partition' | 'coordinator'
   /** A human-readable description. */
   readonly detail: string
-  /** For `handler`: the unfinished record, or the first record of the batch. */
+  /** If `reason` is `'handler'`: the record that your code has not finished, or the first record of the unfinished batch. */
   readonly record: (TopicPartition & { readonly offset: Offset }) | null
 }
 

@@ -47,7 +47,7 @@ export class HandlerInvoker {
     await this.#deadLetters?.checkTopic()
   }
 
-  /** Never rejects. */
+  /** Calls the user's handler for one record. Never rejects. */
   async invoke(job: HandlerJob, record: ConsumerRecord): Promise<HandlerOutcome> {
     const handler = this.#handler
     try {
@@ -121,7 +121,7 @@ export class HandlerInvoker {
   }
 }
 
-/** @param position null if the consumer no longer owns the partition. */
+/** @param position the offset at which consumption resumes; null if the consumer no longer owns the partition. */
 function describePosition(position: number | null, failedOffset: number): string {
   if (position === null) return 'The next owner of the partition continues at the committed offset.'
   if (position === failedOffset) return 'The position stays there.'

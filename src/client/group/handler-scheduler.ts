@@ -50,7 +50,8 @@ export class HandlerScheduler {
       if (retry.deadLetterTopic !== null)
         await changes.awaitUnlessCancelled(hasEnded, this.#invoker.checkDeadLetterTopic())
       while (!hasEnded() && this.#failure === null) {
-        // Get the change promise first: a handler started below may call `changes.notify()` synchronously.
+        // Subscribe to the next state change before starting handlers, because a handler may call `changes.notify()`
+        // synchronously.
         const changed = changes.next()
         this.#startHandlers()
         await changed

@@ -19,7 +19,10 @@ export class JobQueue {
   readonly #jobsByKey = new Map<number, HandlerJob[]>()
   readonly #readyJobs: HandlerJob[] = []
   readonly #retryTimers = new Map<HandlerJob, Timer>()
-  /** Jobs that wait for causal dependencies to be processed. Each is its partition's newest, and not in `#jobsByKey` yet. */
+  /**
+   * Jobs that wait until the records they causally depend on are processed. Each is the newest job of its partition, and not in
+   * `#jobsByKey` yet.
+   */
   readonly #blockedJobs = new Set<HandlerJob>()
   /** The attempt number of each record that was dropped to save memory and is being refetched. */
   readonly #attemptsOfEvictedRecords = new WeakMap<
@@ -81,7 +84,10 @@ export class JobQueue {
     changes.notify()
   }
 
-  /** Removes the job. If it is not processed, commits do not pass its record, unless a seek has skipped it. */
+  /**
+   * Removes the job. If its record was not processed, the committed offset stays at or before that record, unless a seek has
+   * skipped it.
+   */
   end(job: HandlerJob, isProcessed: boolean): void {
     this.#assignment.endDelivery(job, isProcessed)
     this.#readAhead.remove(job)
@@ -163,8 +169,9 @@ export class JobQueue {
   }
 
   /**
-   * Queues the first job whose causal dependencies have been processed. They usually finish soon, so all reading stops meanwhile,
-   * which is cheaper than pausing a partition. During a retry backoff, only the blocked job's partition is paused.
+   * Queues the first waiting job whose causal dependencies have been processed. Dependencies usually finish soon, so while a job
+   * waits, no partition is read, which is cheaper than pausing one. If any job is in a retry backoff, only the partitions of the
+   * waiting jobs are paused.
    * @returns whether a job was queued.
    */
   #enqueueFirstUnblockedJob(): boolean {
@@ -180,7 +187,10 @@ export class JobQueue {
     return false
   }
 
-  /** The reader delivers dependencies first, but their handlers must also finish. Only older jobs count, so no cycle can form. */
+  /**
+   * Whether the handler has yet to finish a record that this job's record causally depends on. Only records delivered earlier
+   * count, so no cycle can form.
+   */
   #hasUnfinishedDependency({ value, pending }: HandlerJob): boolean {
     const { options, cpu } = this.#context
     if (!options.causal || pending.status !== 'open') return false

@@ -22,7 +22,7 @@ export interface MembershipListener {
   /** The partitions that the consumer reads, is about to read, or has not released yet. */
   owned(): Iterable<AssignedPartition>
   onAssignment(partitions: readonly AssignedPartition[], missingTopics: readonly string[]): void
-  /** The group has removed the member. After this call, `owned` must be empty. */
+  /** Called when the group has removed the member. After this call, `ownedPartitions` must return nothing. */
   onLost(): void
   readonly rebalanceTimeoutMs: number
 }
@@ -41,9 +41,12 @@ export class Membership implements MemberListener {
   #memberEpoch = 0
   #retryState: RetryState | null = null
   #timeoutMs = COORDINATOR_TIMEOUT_MS
-  /** A heartbeat timeout that is not extended on a slow network, so that the next heartbeat is sent in time. */
+  /**
+   * The upper limit of the heartbeat timeout, which a slow network otherwise extends. It ensures that the next heartbeat is sent
+   * in time.
+   */
   #heartbeatTimeoutCapMs = Number.POSITIVE_INFINITY
-  /** Whether another heartbeat must follow the one in flight at once. */
+  /** Whether to send the next heartbeat as soon as the one in flight completes, without waiting for the heartbeat interval. */
   #isHeartbeatDue = false
   #watchedConnection: { readonly connection: Connection; readonly stop: () => void } | null = null
   #heartbeatLoop: Promise<void> = Promise.resolve()
@@ -82,7 +85,7 @@ export class Membership implements MemberListener {
     if (this.coordinator.applyMetadataChange(change)) this.heartbeatNow()
   }
 
-  /** Never rejects. */
+  /** Stops the heartbeats and leaves the group. Never rejects. */
   async leave(): Promise<void> {
     const { client, clock } = this.#context
     this.#heartbeatSleeper.stop()
@@ -149,7 +152,7 @@ export class Membership implements MemberListener {
   #handleResponse(response: ResponseOf<typeof groupHeartbeat>): void {
     this.#retryState = null
     this.#memberEpoch = response.memberEpoch
-    // Time out a frozen coordinator early enough to reach its successor before the session expires.
+    // If the coordinator hangs, time out early enough to reach the next coordinator before the session expires.
     this.#timeoutMs = Math.min(COORDINATOR_TIMEOUT_MS, Math.ceil(response.sessionTimeoutMs / 3))
     this.#heartbeatTimeoutCapMs = Math.ceil(response.sessionTimeoutMs / 2)
     const partitions = response.assignment.flatMap(({ topic, topicId, partitions: indexes }) =>
@@ -158,7 +161,7 @@ export class Membership implements MemberListener {
     this.#listener.onAssignment(partitions, response.missingTopics)
   }
 
-  /** Rethrows an error that rejoining cannot fix. */
+  /** Handles a failed heartbeat. Rethrows the error if neither retrying nor rejoining the group can fix it. */
   async #handleFailure(error: VltavaError): Promise<void> {
     const { clock, log } = this.#context
     this.#retryState = nextRetryState(this.#retryState, error, clock.monotonicMs())

@@ -69,7 +69,7 @@ export class OffsetCommitter {
   async commitFinal(partitions: readonly OwnedPartition[]): Promise<void> {
     const { options, log } = this.#context
     try {
-      // Without `autoCommit`, only wait for a commit that the user did not await.
+      // Without `autoCommit`, start no commit: only wait for one that the application started and did not await.
       if (options.autoCommit) await this.commit(partitions, FINAL_COMMIT_TIMEOUT_MS)
       else await this.#awaitCommit(partitions.filter(isUncommitted), FINAL_COMMIT_TIMEOUT_MS)
     } catch (thrown) {
@@ -161,7 +161,10 @@ export class OffsetCommitter {
     }
   }
 
-  /** @throws VltavaError if a partition got a retriable error. */
+  /**
+   * Records each partition's commit result.
+   * @throws VltavaError if a partition got a retriable error.
+   */
   #applyOutcomes(outcomes: readonly CommitResult[]): void {
     const committed: TopicPosition[] = []
     let retriable: VltavaError | null = null
@@ -194,6 +197,6 @@ export class OffsetCommitter {
 
 export function notOwnedError(owned: OwnedPartition): VltavaError {
   const detail = `This consumer no longer holds ${describePartition(owned)}. Its next owner repeats the records since the last commit.`
-  // An earlier attempt of this commit may have succeeded.
+  // The error is not definite, because an earlier attempt of this commit may have succeeded.
   return new VltavaError('STALE_MEMBER_EPOCH', detail, { definite: false })
 }

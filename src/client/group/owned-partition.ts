@@ -18,7 +18,7 @@ export interface TopicPartition {
 /** The next offset to process in a partition, with a leader epoch as described in StartPosition. */
 export interface TopicPosition extends TopicPartition, EpochPosition {}
 
-/** The topic id distinguishes a re-created topic from its predecessor. */
+/** A partition assigned to the consumer. Its topic id distinguishes a re-created topic from its predecessor. */
 export interface AssignedPartition extends TopicPartition {
   readonly topicId: TopicId
 }
@@ -53,10 +53,12 @@ export class OwnedPartition implements AssignedPartition {
   /** Delivered records in offset order, from the oldest unfinished one. */
   readonly #pendingOffsets: PendingOffset[] = []
   phase: OwnershipPhase = 'assigning'
-  /** The offset to commit. The commit is complete once `committed` is the same object. */
+  /** The offset to commit next. Its commit has succeeded once the `committed` field refers to this same object. */
   commitTarget: EpochPosition | null
   committed: EpochPosition | null
-  /** The highest offset that the coordinator may have stored. To commit a lower one, the request must set its `rewind` flag. */
+  /**
+   * The highest offset that the group coordinator may have stored. To commit a lower one, the request must set its `rewind` flag.
+   */
   #highestSentOffset: Offset
   /** Whether the partition is paused because its record handlers are behind. */
   isThrottled = false
@@ -97,7 +99,10 @@ export class OwnedPartition implements AssignedPartition {
     return this.#pendingOffsets.findLast(({ startedAtMs }) => startedAtMs !== null)?.offset ?? -1
   }
 
-  /** How many records or batches were read from the oldest unfinished one on. A crash repeats them all, even finished ones. */
+  /**
+   * The number of records or batches read since the oldest unfinished one, inclusive. After a crash all are redelivered, even
+   * finished ones.
+   */
   get pendingOffsetCount(): number {
     return this.#pendingOffsets.length
   }
@@ -154,7 +159,9 @@ export class OwnedPartition implements AssignedPartition {
     this.#dropFinishedPrefix()
   }
 
-  /** Lets commits pass this record, whether or not its handler finishes. */
+  /**
+   * Marks the record at this offset as finished, so that the committed offset can move past it even if its handler never returns.
+   */
   skip(offset: Offset): void {
     const pending = this.#pendingOffsets.find((one) => one.offset === offset)
     if (pending === undefined) return
@@ -170,7 +177,9 @@ export class OwnedPartition implements AssignedPartition {
     this.newestTimestampMs = null
   }
 
-  /** Gives up on a record: commits do not pass it, and later queued records are dropped to preserve key order. */
+  /**
+   * Gives up on a record: the committed offset does not move past it, and later queued records are dropped to preserve key order.
+   */
   abandon(pending: PendingOffset): void {
     if (pending.status !== 'open') return
     pending.status = 'dropped'

@@ -6,7 +6,7 @@ import type { RecordDelivery } from './owned-partition.ts'
 
 export interface PollLoopOptions<T> {
   readonly take: () => RecordDelivery<T> | null
-  /** Whether the consumer has finished closing. Throws the error that ends the `for await` loop. */
+  /** Whether the consumer has finished closing. If the consumer failed, throws its error, which ends the `for await` loop. */
   readonly hasEnded: () => boolean
   readonly onEnded: () => void
 }

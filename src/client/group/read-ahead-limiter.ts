@@ -28,14 +28,19 @@ export interface ReadAheadLimiterOptions {
   readonly maxBufferedBytes: number
   readonly maxAheadRecords: number
   readonly isConcurrent: boolean
-  /** Whether records awaiting a retry may be dropped and refetched. Not with causal order: dependents would overtake them. */
+  /**
+   * Whether records that await a retry may be dropped from memory and refetched. False with causal order, because records that
+   * depend on them would be delivered first.
+   */
   readonly mayEvict: boolean
 }
 
 interface RetryDelayedJobs {
   count: number
   bytes: number
-  /** No later record of the partition is read until this job ends or `resumePartitionForJob` is called. */
+  /**
+   * The job, if any, that has paused the partition: no later record is read until it ends or `resumePartitionForJob` is called.
+   */
   jobPausingPartition: HandlerJob | null
 }
 
@@ -57,7 +62,7 @@ export class ReadAheadLimiter {
     return this.#activeJobBytes + this.#retryDelayedBytes
   }
 
-  /** The part of the buffer that fetches must leave free. */
+  /** The bytes of `maxBufferedBytes` that are reserved for unfinished records, so fetches must not use them. */
   get reservedBytes(): number {
     const activeBytes = this.#options.isConcurrent ? Math.floor(this.#limitBytes / 2) : 0
     return Math.min(this.#limitBytes, activeBytes + this.#retryDelayedBytes)

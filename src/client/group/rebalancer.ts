@@ -14,13 +14,16 @@ import type { TopicWatcher } from './topic-watcher.ts'
 export interface RebalancerOptions {
   readonly assignment: Assignment
   readonly topicWatcher: TopicWatcher
-  /** null without a group, like `committer` and `startOffsets`. */
+  /** null if the consumer has no group; so are `committer` and `startOffsetResolver`. */
   readonly membership: Membership | null
   readonly committer: OffsetCommitter | null
   readonly startOffsets: StartOffsetResolver | null
 }
 
-/** The worst-case time to release a partition: a revocation in progress, then its own (handlers, `onRevoked`, commit). */
+/**
+ * The worst-case time to release a partition: first a revocation already in progress must finish, then the partition's own. Each
+ * waits for the handlers, `onRevoked` and a commit.
+ */
 export function rebalanceMaxMs(revokeTimeoutMs: number): number {
   return 2 * (2 * revokeTimeoutMs + FINAL_COMMIT_TIMEOUT_MS) + FINAL_COMMIT_TIMEOUT_MS
 }
@@ -65,7 +68,8 @@ export class Rebalancer {
       return
     this.#targetAssignment = new Map(partitions.map((one) => [partitionKeyOf(one), one]))
     this.#wake()
-    // If a partition was unassigned before the consumer began to read it, report at once that it is free.
+    // If a partition was unassigned before the consumer began to read it, heartbeat at once to tell the coordinator that it is
+    // released.
     const isFree = (one: AssignedPartition): boolean =>
       !this.#targetAssignment!.has(partitionKeyOf(one)) && assignment.find(one) === null
     if ([...(before?.values() ?? [])].some(isFree)) membership?.heartbeatNow()
@@ -143,7 +147,8 @@ export class Rebalancer {
     const { options, log, fail } = this.#context
     const { assignment, topicWatcher, membership } = this.#options
     const target = this.#targetAssignment
-    // If the target changes, another member may have owned a partition since its committed offset was read.
+    // If the target assignment changes during the lookup, another member may have owned a partition since its committed offset
+    // was read.
     const isOutdated = (): boolean => this.#targetAssignment !== target || this.#isClosing
     const committed =
       membership === null

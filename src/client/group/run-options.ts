@@ -40,7 +40,10 @@ export type ResolvedRetryOptions = ResolvedOptions<typeof RETRY_OPTIONS>
 const RUN_OPTIONS = {
   /** Maximum concurrent handlers. Records with the same key run in order; keyless ones may not. 1 to 10,000, default 1. */
   concurrency: integerOption({ min: 1, max: 10_000, fallback: 1 }),
-  /** Records that a partition may run ahead of its oldest unfinished one; a crash repeats them. 1 to 10,000, default 1,000. */
+  /**
+   * How many records of a partition may be read ahead of its oldest unfinished record; after a crash they are processed again. 1
+   * to 10,000, default 1,000.
+   */
   maxAheadRecords: integerOption({ min: 1, max: 10_000, fallback: 1_000 }),
   /** What to do when the handler throws. Default: no retries. */
   retry: customOption<RetryOptions>({

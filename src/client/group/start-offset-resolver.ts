@@ -24,7 +24,7 @@ const STARTS_AT_END_WARNING =
 
 interface PartitionStart extends AssignedPartition {
   readonly offset: Offset
-  /** How many offsets are skipped if the start is the log end; otherwise 0. */
+  /** How many offsets the group skips by starting at the log end; 0 for any other start position. */
   readonly skippedOffsetsCount: number
 }
 
@@ -32,7 +32,10 @@ export class StartOffsetResolver {
   readonly #context: GroupContext
   readonly #membership: Membership
   readonly #topicWatcher: TopicWatcher
-  /** Partitions whose first commit skips records, until a warning is logged. That commit may succeed without a response. */
+  /**
+   * Partitions whose initial commit skips records, kept until the warning is logged. They outlive an attempt, because the commit
+   * may succeed although its response is lost.
+   */
   readonly #startsAtEndToWarnAbout = new Map<PartitionKey, PartitionStart>()
 
   constructor(context: GroupContext, membership: Membership, topicWatcher: TopicWatcher) {
@@ -52,7 +55,10 @@ export class StartOffsetResolver {
     return unstarted.size === 0 ? committed : await this.#fetchCommitted(partitions)
   }
 
-  /** Warns of skipped records: the group may not be new, but have lost its committed offsets to expiry. */
+  /**
+   * Warns that the group skips records by starting at the log end. This matters if the group is not new but its committed offsets
+   * have expired.
+   */
   async #warnOfStartsAtEnd(): Promise<void> {
     const { options, log } = this.#context
     const { group, onStartedAtEnd } = options
@@ -102,7 +108,8 @@ export class StartOffsetResolver {
       throw new VltavaError('UNKNOWN_TOPIC_ID', `Topic "${topic}" was deleted and created again.`)
     const starts = await this.#lookUpStarts(snapshot)
     const atEnd = starts.filter(({ skippedOffsetsCount }) => skippedOffsetsCount > 0)
-    // The group may already have offsets for this topic if this member owns only partitions that were added later.
+    // Check all partitions first: if this member owns only partitions that were added later, the group may already have offsets
+    // for the others.
     if (atEnd.length > 0 && (await this.#fetchCommitted(starts)).size > 0) return
     for (const start of atEnd) this.#startsAtEndToWarnAbout.set(partitionKeyOf(start), start)
     const positions = starts.map(({ offset, partition }) => ({

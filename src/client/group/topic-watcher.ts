@@ -64,7 +64,7 @@ export class TopicWatcher {
 
   #check(): void {
     const { client, options, changes, fail } = this.#context
-    // `waitForTopics` waits for a topic to exist, not for permission to read it.
+    // A topic authorization error is fatal even with `waitForTopics`, which only waits for missing topics to be created.
     const denied = options.topics
       .map((name) => client.metadata.view.unknownTopic(name)?.error)
       .find((error) => error?.code === 'TOPIC_AUTHORIZATION_FAILED')

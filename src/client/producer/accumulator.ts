@@ -26,8 +26,8 @@ export interface AccumulatorOptions {
 }
 
 /**
- * A batch accepts records for at most 1/20 of the delivery timeout. All its records share the first one's deadline, so this
- * bounds how early the last one can time out.
+ * A batch accepts records for at most 1/20 of the delivery timeout. All its records share the first record's deadline, so this
+ * bounds how early its last record can time out.
  */
 const BATCH_OPEN_TIME_DIVISOR = 20
 

@@ -1,4 +1,5 @@
-// Extends delivery deadlines by the time lost to a slow network or a paused process. throttles.ts does so for quotas.
+// Extends delivery deadlines by the time lost to a slow network or a paused process. throttles.ts extends them for quota
+// throttling.
 import { FREEZE_THRESHOLD_MS } from '../../base/async/process-freeze-detector.ts'
 import type { ProduceResultHandlerOptions } from './produce-result-handler.ts'
 import type { PartitionQueue } from './topic-queue.ts'

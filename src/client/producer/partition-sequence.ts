@@ -10,7 +10,7 @@ import type { ProducerBatch } from './producer-batch.ts'
 export interface ProducerIdAndEpoch {
   readonly producerId: number
   readonly producerEpoch: number
-  /** How long after a batch brokers are guaranteed to retain the producer's state. */
+  /** How long brokers are guaranteed to retain the producer's state after it has sent a batch. */
   readonly validForMs: number
 }
 

@@ -44,8 +44,8 @@ export interface StickyChoice {
 }
 
 /**
- * Keeps keyless records on one partition until a batch of it fills, completes or cannot be sent. So awaited sends and bursts
- * spread over the partitions, while a slow stream shares batches.
+ * Sends keyless records to one partition until a batch for that partition fills, completes or cannot be sent. Awaited sends and
+ * bursts therefore spread over the partitions, while a slow stream of records shares batches.
  */
 export class StickyPartitioner {
   #current: PartitionIndex | null = null

@@ -55,7 +55,8 @@ export class ProduceResultHandler {
       const { attempt, topicId } = batches[i]!
       const details = { clusterId: this.#options.metadata.view.clusterId!, topicId, replicas }
       if (error === null) this.attemptEnded(attempt, { offset: baseOffset, leaderEpoch, details })
-      // The leader evicted this producer's state and did not append this attempt; earlier attempts are tracked separately.
+      // The leader evicted this producer's state, so this send was definitely not appended. The batch's history tracks whether an
+      // earlier send may have been.
       else if (producerEvicted)
         this.attemptEnded(attempt, new VltavaError('UNKNOWN_PRODUCER_ID', error.detail, { definite: true }))
       else this.attemptEnded(attempt, fromWireError(error))
@@ -188,7 +189,10 @@ export class ProduceResultHandler {
     this.#options.onBufferFreed()
   }
 
-  /** Removes the first batch. Keyless records then move to another partition, unless a burst of them is filling this one. */
+  /**
+   * Removes the queue's first batch. The sticky partitioner then switches to another partition, unless a burst of keyless records
+   * is filling this one.
+   */
   #removeFirstBatch(queue: PartitionQueue): ProducerBatch {
     if (!this.#options.accumulator.isInKeylessBurst(queue))
       queue.topic.stickyPartitioner.switchFrom(queue.partition)

@@ -42,7 +42,7 @@ export class ProducerBatch {
   /** Bytes counted against the producer's buffer; an upper bound of `sizeBytes`. */
   bufferedBytes = 0
   isSealed = false
-  /** Producer id, epoch and sequence number, and when PartitionSequence assigned them; null if unassigned. */
+  /** The producer id, epoch and base sequence of this batch, and the time when they were assigned; null until then. */
   stamp: (ProducerHeaderFields & { readonly atMs: number }) | null = null
   readonly #cpu: Cpu
   readonly #compression: CompressionType
@@ -127,7 +127,7 @@ export class ProducerBatch {
     parts[0].bufferedBytes = Math.floor((this.bufferedBytes * firstCount) / this.recordsCount)
     parts[1].bufferedBytes = this.bufferedBytes - parts[0].bufferedBytes
     for (const sealed of parts) sealed.isSealed = true
-    // Each record keeps its sequence number, so later batches keep theirs too.
+    // The two halves cover the sequence range of the original batch, so later batches need no new sequence numbers.
     parts[0].stamp = stamp
     parts[1].stamp = stamp && { ...stamp, baseSequence: sequenceAfter(stamp.baseSequence, firstCount) }
     // The second half settles last, so it inherits the completion callbacks.

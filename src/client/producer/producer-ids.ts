@@ -1,5 +1,5 @@
-// Obtains the producer id and allocates its epochs. Each partition sequence gets its own epoch, so no two batches ever have the
-// same numbers, even if the producer drops a topic and later uses it again.
+// Obtains the producer id and allocates its epochs. Each partition's run of sequence numbers gets its own epoch, so no two
+// batches ever have the same id, epoch and sequence number, even if the producer drops a topic and later uses it again.
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { Connection } from '../../net/connection.ts'
 import { initProducerId } from '../../protocol/produce.ts'
@@ -21,7 +21,7 @@ export class ProducerIds {
   readonly #onRequestDone: OnInitProducerIdDone
   /** Connections with an init-producer-id request in flight. Each leader is asked, so a hung broker blocks no other. */
   readonly #requestingConnections = new Set<Connection>()
-  /** Connections to brokers that cannot allocate ids until all nodes are upgraded. */
+  /** Connections to brokers that cannot allocate producer ids until all nodes are upgraded. */
   readonly #unsupportedConnections = new WeakSet<Connection>()
   /** The producer id with its next unused epoch; null until an id is obtained. */
   #nextIdAndEpoch: ProducerIdAndEpoch | null = null
@@ -66,7 +66,7 @@ export class ProducerIds {
     return idAndEpoch
   }
 
-  /** Makes new sequences use a new producer id. */
+  /** Forgets the producer id, so that the next call of `nextEpoch` requests a new one. */
   discard(): void {
     this.#nextIdAndEpoch = null
   }

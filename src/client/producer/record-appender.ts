@@ -41,7 +41,7 @@ export class RecordAppender {
   readonly #topicsAwaitingMetadata = new Set<TopicQueue>()
   readonly #unknownFieldWarner: UnknownFieldWarner
   readonly #metadataWaitMs: number
-  /** Clock readings cached from the last record; NaN forces a new reading. */
+  /** The wall time at which the last record was appended; NaN makes the next record read the monotonic clock again. */
   #wallMs = Number.NaN
   #monotonicMs = 0
   #rejectedBytes = 0
@@ -210,7 +210,8 @@ export class RecordAppender {
       if (partition === null) accumulator.appendSticky(topic, entry)
       else accumulator.append(topic.queue(partition), entry)
     } catch (thrown) {
-      // The topic's size limit may have been raised; refresh it for the next record.
+      // The record may have exceeded a cached topic size limit that has since been raised; refresh the metadata for the next
+      // record.
       if (topic.batchMaxBytes < options.maxRequestBytes) metadata.requestRefresh()
       throw withTopicName(topic.name, thrown)
     }

@@ -112,7 +112,8 @@ export class Sender {
     }
     let earliestMs = Number.POSITIVE_INFINITY
     for (const queue of accumulator.sendableQueues) {
-      // An overdue batch needs no timer: the sender is woken when a connection or capacity becomes available.
+      // A batch that is already due needs no timer: the sender is woken when a connection or in-flight capacity becomes
+      // available.
       const dueMs = accumulator.dueMs(queue)
       if (dueMs > nowMs) earliestMs = Math.min(earliestMs, dueMs)
     }
@@ -303,7 +304,7 @@ export class Sender {
   #onBrokerError(broker: BrokerView, error: VltavaError): void {
     const name = `broker ${broker.brokerId} (${broker.url})`
     const isDenied = isAuthenticationError(error) || error.code === 'TOPIC_AUTHORIZATION_FAILED'
-    // Iterate over a copy: the callback of a failed record may send again.
+    // Iterate over a copy: the application's callback for a failed record may send new records.
     for (const queue of [...this.#options.accumulator.sendableQueues]) {
       const { view, attempts } = queue
       if (attempts.length > 0) continue

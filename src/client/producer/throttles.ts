@@ -47,8 +47,8 @@ export class Throttles {
   }
 
   /**
-   * Restarts a partition's delivery timeout from the end of the last throttle time, unless it has had an unrelated error. A full
-   * buffer takes five minutes at 100 KiB/s, so a quota would otherwise fail most records.
+   * Restarts a partition's delivery timeout from the end of the last throttle time, unless its first batch has had an error
+   * unrelated to throttling. Sending a full buffer takes five minutes at 100 KiB/s, so a quota would otherwise fail most records.
    */
   extendDeadlines({ batches }: PartitionQueue, deliveryTimeoutMs: number): void {
     let deadlineMs = Number.NEGATIVE_INFINITY

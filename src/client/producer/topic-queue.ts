@@ -81,7 +81,7 @@ export class TopicQueue {
     return this.#batchMaxBytes
   }
 
-  /** Records that are waiting for metadata, in order. Their bytes are copies. */
+  /** Records that are waiting for topic metadata, in order. They hold copies of the application's buffers. */
   get recordsAwaitingMetadata(): readonly PendingRecord[] {
     return this.#recordsAwaitingMetadata
   }

@@ -14,9 +14,11 @@ const FIELDS: readonly (keyof ProducerRecord)[] = [
   'dependsOn',
 ]
 
-/** Bounds the warnings: records spread from user data can have any number of different fields. */
+/** The most unknown field names to warn about: records built from user data can have any number of different fields. */
 const WARNINGS_MAX = 16
-/** The maximum edit distance of a misspelling; enough for kafkajs's `timestamp`. */
+/**
+ * The maximum edit distance at which a name counts as a misspelled field; enough to match kafkajs's `timestamp` to `timestampMs`.
+ */
 const MISSPELLING_DISTANCE_MAX = 2
 
 export class UnknownFieldWarner {

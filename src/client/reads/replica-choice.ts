@@ -38,7 +38,7 @@ export function preferredReplicas(partition: PartitionIndex, choice: ReplicaChoi
   return readable.filter(({ brokerId }) => isPreferred(brokerId, partition, choice))
 }
 
-/** Whether `readFrom` prefers a replica, but none of those is known to be in sync. Fresh metadata may show one. */
+/** Whether `readFrom` selects one or more followers, but none of them is known to be in sync. A metadata refresh may find one. */
 export function lacksPreferredReplica(partition: PartitionIndex, choice: ReplicaChoice): boolean {
   const replicas = choice.topic.partitions[partition]?.replicas ?? []
   return (

@@ -43,8 +43,8 @@ export interface ReplicaResponse {
 }
 
 /**
- * Reads from one replica. A consistency token position that can never be reached causes one error and is then removed, so that
- * the session can continue.
+ * Reads from one replica. If the consistency token names a log position that can never be reached, the read fails once and that
+ * position is dropped, so that the session's later reads succeed.
  * @throws VltavaError REPLICA_BEHIND, TOKEN_TRUNCATED, INVALID_TOKEN, LOG_TRUNCATED, or the request's error
  */
 export async function readReplica(context: ClientContext, request: ReplicaRequest): Promise<ReplicaResponse> {
@@ -107,7 +107,7 @@ function missingTokenRecordError(
       )
 }
 
-/** The connection attempt is shared with other callers, so it continues after this timeout. */
+/** Connects to the broker within `timeoutMs`. Other callers share the connection attempt, so a timeout does not cancel it. */
 async function dial(
   { connections, environment }: ClientContext,
   { broker, timeoutMs }: ReplicaRequest,

@@ -45,13 +45,15 @@ export class TokenPositions {
     return [...this.#partitions.values()].flat()
   }
 
-  /** Replaces the token positions that a replica has checked with that replica's high watermark. */
+  /**
+   * After a replica has confirmed that it has the `verified` log positions, replaces them with its high watermark, `committed`.
+   */
   replace(verified: readonly TokenPosition[], committed: TokenPosition): void {
     this.forget(verified)
     this.add(committed)
   }
 
-  /** Removes these positions by object identity, so a newer one that has replaced one of them is kept. */
+  /** Removes these log positions. They are compared by object identity, so a newer position added meanwhile is kept. */
   forget(positions: readonly TokenPosition[]): void {
     for (const position of positions) {
       const key = partitionKey(position.topic.topicId, position.partition)

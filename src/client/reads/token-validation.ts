@@ -12,7 +12,10 @@ import type { TokenPositions } from './token-positions.ts'
 /** How long to wait for metadata to reach a consistency token's leader epoch. By then a deposed controller has resigned. */
 const METADATA_CATCH_UP_MS = 4_000
 
-/** Checks the consistency token's positions in this topic. Positions of another cluster are removed and throw INVALID_TOKEN. */
+/**
+ * Returns the consistency token's positions in this topic that contradict its metadata. If the token has positions of another
+ * cluster, removes them and throws INVALID_TOKEN.
+ */
 export function positionsContradictingMetadata(
   tokenPositions: TokenPositions,
   topic: TopicView,
@@ -31,7 +34,7 @@ export function positionsContradictingMetadata(
 
 /**
  * Returns fresh metadata that matches the `mismatched` token positions, or removes the rejected ones and throws INVALID_TOKEN.
- * Positions added later may be newer than any response, and are not checked.
+ * Positions added to the token during this call are not checked, because they may be newer than the fetched metadata.
  */
 export async function recheckTokenWithFreshMetadata(
   { calls, metadata }: ClientContext,
@@ -50,7 +53,8 @@ export async function recheckTokenWithFreshMetadata(
   if (ahead !== undefined) {
     const waitEndMs = calls.deadlineMs(METADATA_CATCH_UP_MS)
     await calls.pollUntilTrue(Math.min(deadlineMs, waitEndMs), async () => {
-      // Ask a broker other than the leader, which may be deposed. The client then rejects any older metadata.
+      // Request metadata from a broker other than the partition's leader, which may be deposed. The client then rejects any older
+      // metadata.
       metadata.requestRefresh(topic.partitions[ahead.partition]?.leader ?? null)
       topic = (await calls.topic(name, deadlineMs)).topic
       return mismatchReason(ahead, topic) === null

@@ -15,7 +15,10 @@ export interface ReadResult {
   readonly records: readonly ConsumerRecord[]
   /** Pass it as `from` to read the next page. */
   readonly nextOffset: Offset
-  /** Pass it as `after` so that a later read returns nothing older. Includes this read's `after`, as far as it fits. */
+  /**
+   * A consistency token: pass it as `after` so that a later read returns nothing older. It also covers this read's `after` token,
+   * as far as the token size limit allows.
+   */
   readonly token: string
   /** The replica's high watermark. More records are available while `nextOffset` is below it. */
   readonly highWatermark: Offset
@@ -32,7 +35,10 @@ export class OneShotReader {
     this.#routing = new ReadRoutingCache(context)
   }
 
-  /** @param session a session's log positions, which the read waits for and then advances. */
+  /**
+   * @param session the log positions that a client session has seen; the read waits for the replica to reach them, then advances
+   * them.
+   */
   async read(given: ReadOptions, session: TokenPositions | null): Promise<ReadResult> {
     const context = this.#context
     const options = resolveReadOptions(given)

@@ -60,7 +60,8 @@ export class ReadCall {
       const error = toVltavaError(thrown)
       if (isTokenError(error)) throw error
       const response = await this.#fromLeader(this.#deadlineMs)
-      // Avoid the replica only after the leader succeeded; otherwise one bad request would divert all other reads.
+      // Mark the replica as one to avoid only if the same read succeeded on the leader; otherwise one invalid request would
+      // divert all other reads.
       if (error.code !== 'SERVER_BUSY') routing.avoidReplica(replica)
       return response
     }
@@ -190,7 +191,10 @@ export class ReadCall {
     return routing.sleep(Math.min(delayMs, this.#deadlineMs - this.#nowMs()))
   }
 
-  /** Treats the last part of the timeout as expired: a request started then would time out and hide the real error. */
+  /**
+   * Whether it is too late to send another request. The last part of the timeout counts as too late: a request started then would
+   * time out and hide the real error.
+   */
   #isExpired(endMs: number): boolean {
     const { timeoutMs } = this.#call.options
     return this.#nowMs() >= Math.min(endMs, this.#deadlineMs - timeoutMs + brokerTimeoutMs(timeoutMs))

@@ -1,4 +1,4 @@
-// A native API without an authorization policy is denied (SEC-29).
+// The authorization policy of each API of the native (non-Kafka) protocol. An API without a policy is denied (SEC-29).
 
 import { concatBytes } from '../../base/bytes.ts'
 import type { AnyApi } from '../../protocol/api.ts'

@@ -80,7 +80,10 @@ export function splitByTopic<Entry extends { readonly topicId: TopicId }>(
   }
 }
 
-/** Allows or denies each partition separately. A denied partition's response is `blank` plus the error. */
+/**
+ * Allows or denies each partition separately. The response for a denied partition is the fields of the `blank` argument plus the
+ * error.
+ */
 export function authorizePartitions<
   Request extends { readonly partitions: readonly { readonly topicId: TopicId }[] },
   Result,

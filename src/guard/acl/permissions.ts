@@ -72,7 +72,7 @@ export class Permissions {
     return OPERATIONS_BY_RESOURCE[resource].filter((operation) => this.may(operation, resource, name))
   }
 
-  /** The value of Kafka's authorized-operations fields. */
+  /** The allowed operations as a bit mask, for Kafka's authorized-operations response fields. */
   operationBits(resource: AclResource, name?: string): number {
     return this.allowedOperations(resource, name).reduce(
       (bits, operation) => bits | OPERATION_BITS[operation],
@@ -89,7 +89,10 @@ export class Permissions {
     return this.may('describe', 'group', groupId) || this.may('describe', 'cluster')
   }
 
-  /** Native clients locate group coordinators through the leaders of the offsets topic. */
+  /**
+   * Whether the caller may see the topic's partition leaders. For the offsets topic, `describe` on the cluster or on any group is
+   * enough, because native clients locate group coordinators through its leaders.
+   */
   maySeeLeaders(topic: string): boolean {
     if (this.mayDescribe(topic)) return true
     return (

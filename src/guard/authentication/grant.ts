@@ -11,7 +11,10 @@ export interface LoginGrant {
   readonly login: Login
   /** Expiry in Unix milliseconds; null for never. */
   readonly expiresAtMs: number | null
-  /** The credential of the client, or of the user who created its auth token. Changing it ends the session. */
+  /**
+   * The SCRAM credential of the authenticated user, or of the user who created the client's auth token. Changing it ends the
+   * session.
+   */
   readonly password: { readonly user: string; readonly credential: ScramCredential } | null
 }
 

@@ -92,7 +92,10 @@ export class LoginSession {
     }
   }
 
-  /** Awaits a request that alters users. If it revokes the caller's login, permissions end at once but the response is sent. */
+  /**
+   * Awaits a request that alters users. If the change revokes the caller's own login, its permissions end at once, but the
+   * connection stays open until the response is sent.
+   */
   async whileChangingUsers<T>(change: T | Promise<T>): Promise<T> {
     this.#pendingUserChanges++
     try {
@@ -135,7 +138,7 @@ export class LoginSession {
         `This connection belongs to ${connection.login.principal}. Open another one for another user.`,
       )
     }
-    // Skip the expiry timer if the connection has closed, as an acks=0 producer's may before its request is served.
+    // Skip the expiry timer if the connection has closed. An acks=0 producer may disconnect before its request is served.
     const lifetime = connection.isOpen
       ? this.#authenticator.expiryMonitor.watch(grant, (reason) => this.#revoke(grant, reason))
       : null

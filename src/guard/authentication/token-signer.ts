@@ -12,7 +12,10 @@ export interface Claims {
   readonly sub: string
   /** Expiry as Unix time in seconds. */
   readonly exp: number
-  /** Absent, like `scopes`, only in the super user tokens that operators sign with the cluster secret. */
+  /**
+   * The id of the cluster that the token is for. `aud` and `scopes` are absent only in the super user tokens that operators sign
+   * with the cluster secret.
+   */
   readonly aud?: ClusterId
   readonly scopes?: readonly Scope[]
   /** An HMAC of the token creator's credential, if they logged in with a password. */

@@ -61,7 +61,10 @@ interface Environment {
   readonly log: Log
 }
 
-/** Rate-limits the log lines of one audit event type. The `omitted` field counts the lines suppressed in between. */
+/**
+ * Rate-limits the log lines of one audit event type. Each line's `omitted` field counts the lines suppressed since the previous
+ * one.
+ */
 class RateLimitedEventLog {
   count = 0
   readonly #name: string

@@ -13,7 +13,10 @@ export interface DelayedRequest {
   readonly bytes: number
   readonly maxDelayMs: number
   readonly connection: { readonly isOpen: boolean }
-  /** A produce with acks=0 never expires: the producer will not retry it, and may close right after sending it. */
+  /**
+   * Whether the request is a produce with acks=0. It never expires: the producer will not retry it, and may close the connection
+   * right after sending it.
+   */
   readonly isOneWay: boolean
   /** Whether something other than its quota keeps the request waiting. */
   isBlocked?(): boolean

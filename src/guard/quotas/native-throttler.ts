@@ -13,13 +13,16 @@ import { type FetchBounds, type QuotaAccount, type QuotaUsage, quotaUsage } from
 import { DelayQueue } from './delayed-requests.ts'
 import { maxDelayMs, type QuotaManager } from './quota-manager.ts'
 
-/** Estimated heap use besides the payload: a fixed overhead, and a multiple of the encoded body. */
+/** A delayed request's heap use, besides its payload, is estimated as this fixed overhead plus a multiple of its encoded body. */
 const REQUEST_OVERHEAD_BYTES = 1_024
 const DECODED_BODY_MEMORY_FACTOR = 8
 /** Cap on the reported throttle time, so that a client soon notices a raised quota. */
 const REPORTED_THROTTLE_MAX_MS = 10_000
 const PRODUCE_DELAY_MAX_MS = 15_000
-/** Kept short: consumers on a connection share one queue, and a single-partition read times out 2 s after its maximum wait. */
+/**
+ * The longest delay of a fetch. Kept short, because the consumers on a connection share one queue, and `client.read()` times out
+ * 2 s after its maximum wait.
+ */
 const FETCH_DELAY_MAX_MS = 1_000
 const REQUEST_DELAY_MAX_MS = 5_000
 
@@ -96,7 +99,10 @@ export class NativeThrottler {
     })
   }
 
-  /** Delays an acks=0 produce, which cannot be rejected. If memory runs out anyway, the oldest are served early. */
+  /**
+   * Delays an acks=0 produce, which cannot be rejected. If delayed requests exceed twice their memory budget, the oldest in the
+   * queue are served early.
+   */
   #delayOneWay(queue: DelayQueue, throttled: ThrottledCall): void {
     const { delayedRequests, delayedRequestsMaxBytes } = this.#quotas
     this.#delay(queue, throttled)

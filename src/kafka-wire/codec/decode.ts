@@ -1,4 +1,4 @@
-// Every length is checked against the remaining bytes before anything is allocated.
+// Decodes Kafka protocol messages. Every length is checked against the remaining bytes before anything is allocated.
 import { toBase64Url, viewOf } from '../../base/bytes.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { KAFKA_ELEMENTS_MAX } from '../../model/limits.ts'

@@ -155,7 +155,7 @@ export class Encoder {
   }
 
   #int64(value: number): void {
-    // The decoder rounds the largest int64 up to 2^63, which would overflow to a negative number.
+    // A JavaScript number rounds the largest int64 up to 2^63, which would be written as a negative number.
     const isLargest = value >= 2 ** 63
     this.#integer(isLargest ? 0x7fffffff : Math.floor(value / 2 ** 32), 4)
     this.#integer(isLargest ? -1 : value, 4)

@@ -29,7 +29,7 @@ export interface Field<Out = unknown, In = Out> {
   readonly tag: number | null
   readonly default: unknown
   readonly item: Field | null
-  /** The fields of a struct: untagged ones in wire order, tagged ones by ascending tag. */
+  /** The untagged fields of a struct, in wire order. Its tagged fields are in `tagged`, by ascending tag. */
   readonly plain: readonly Field[]
   readonly tagged: readonly Field[]
 }

@@ -79,7 +79,10 @@ export async function handleDeleteAcls(
   return { filterResults }
 }
 
-/** Sends ACL changes in batches, as each costs a Raft commit. An invalid entry fails alone; one translated to null is skipped. */
+/**
+ * Sends ACL changes in batches, as each request costs a Raft commit. An invalid entry does not fail the others. An entry is
+ * skipped if `translate` returns null.
+ */
 async function processInBatches<Entry, Native, Result>(
   entries: readonly Entry[],
   translate: (entry: Entry) => Native | null,

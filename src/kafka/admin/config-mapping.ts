@@ -65,7 +65,7 @@ const FIXED_VALUE_CONFIGS: Readonly<Record<Resource, Readonly<Record<string, Fix
       doc: 'Records keep the timestamps of their producer.',
     },
     'message.timestamp.before.max.ms': NO_TIMESTAMP_LIMIT_CONFIG,
-    // Kafka 4.0 lowered the default to an hour.
+    // Also accept one hour, which is Kafka's default since 4.0.
     'message.timestamp.after.max.ms': { ...NO_TIMESTAMP_LIMIT_CONFIG, alsoAccepts: /^3600000$/ },
     'segment.index.bytes': { type: 'int', value: '10485760', doc: 'An index grows with its segment.' },
     'segment.jitter.ms': { type: 'long', value: '0', doc: 'Segments roll without a random delay.' },

@@ -83,7 +83,7 @@ export interface NamedPartition {
   readonly partitionIndex: number
 }
 
-/** Like `processEach`, for partitions. All run at once, because each may wait for other replicas. */
+/** Like `processEntries`, for partitions. All run at once, because each may wait for other replicas. */
 export async function processPartitions<
   Entry extends { readonly partitionIndex: number },
   Result extends object,
@@ -115,7 +115,7 @@ export function requirePartition(
   image: ClusterImage,
   { topic: name, partitionIndex }: NamedPartition,
 ): PartitionImage & { readonly topicId: TopicId } {
-  // Truncate the name, which each partition's error repeats. One character over the maximum cannot match a topic.
+  // Truncate the topic name, because each partition's error repeats it. One character over the maximum still matches no topic.
   const topic = topicNamed(image, name.slice(0, TOPIC_NAME_MAX_CHARACTERS + 1))
   const partition = topic.partitions[partitionIndex]
   if (partition !== undefined) return { ...partition, topicId: topic.topicId }

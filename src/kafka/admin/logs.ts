@@ -84,7 +84,7 @@ export async function handleDescribeProducers(
         producerEpoch: epoch,
         // Sequences wrap from 2^31 - 1 to 0.
         lastSequence: (nextSequence - 1) & 0x7fffffff,
-        // Vltava keeps the arrival time; Kafka reports the record's timestamp.
+        // Report the batch's arrival time, which is all that Vltava keeps; Kafka reports the record's timestamp here.
         lastTimestamp: Math.round(seenAtMs + wallOffsetMs),
         coordinatorEpoch: -1,
       }))

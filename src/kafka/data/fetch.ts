@@ -105,7 +105,7 @@ function preparePartitionRead(
   }
 }
 
-/** For fetching from the closest replica (KIP-392). */
+/** The ISR members in the client's rack, for fetching from the closest replica (KIP-392). */
 function isrInClientRack({ broker, call }: FetchContext, { isr }: PartitionImage): readonly NodeId[] {
   const { rackId } = call.request
   return rackId === ''

@@ -8,7 +8,10 @@ import type { BatchSequence } from '../../record/batch-sequence.ts'
 export class PendingSequences {
   readonly #earliestUnappendedBatches = new Map<string, BatchSequence>()
 
-  /** Returns whether an earlier batch of the same producer is still pending. */
+  /**
+   * Records a batch that is about to be appended. Returns whether an earlier batch of the same producer is not yet known to be
+   * appended.
+   */
   track(partition: string, batch: BatchSequence): boolean {
     const pending = this.#earliestUnappendedBatches.get(partition)
     const isSameProducer =

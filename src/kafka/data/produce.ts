@@ -44,7 +44,7 @@ export function addProduceHandlers(router: KafkaRouter, broker: BrokerServices):
     return produce({ broker, call, sequences: byConnection.get(call.connection)! })
   })
   router.handle(initProducerIdApi, async ({ request }) => {
-    // Transactions are unsupported. All clients treat this code as fatal, and it points to transactional.id.
+    // Transactions are unsupported. All clients treat the error code below as fatal, and it points users to transactional.id.
     if (request.transactionalId !== null && request.transactionalId !== '')
       return { errorCode: KAFKA_ERRORS.TRANSACTIONAL_ID_AUTHORIZATION_FAILED, producerEpoch: -1 }
     try {

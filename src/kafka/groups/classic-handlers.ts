@@ -1,4 +1,5 @@
-// Member metadata is copied, since a subarray would keep the whole request in memory.
+// Handlers for Kafka's classic group protocol: JoinGroup, SyncGroup, Heartbeat and LeaveGroup. Member metadata is copied, since a
+// subarray would keep the whole request in memory.
 
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { BrokerServices } from '../../broker/broker-flows.ts'

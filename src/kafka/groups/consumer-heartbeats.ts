@@ -107,7 +107,10 @@ export class ConsumerHeartbeats {
   }
 }
 
-/** Whether the heartbeat has only changed fields. After a lost response a client resends all, including the rebalance timeout. */
+/**
+ * Whether the heartbeat is incremental, that is, omits unchanged fields. After a lost response a client resends all fields,
+ * including the rebalance timeout.
+ */
 function hasOnlyChangedFields(request: RequestOf<Api>, result: HeartbeatResult): boolean {
   return request.rebalanceTimeoutMs < 0 && request.memberEpoch === result.memberEpoch
 }

@@ -17,7 +17,7 @@ export function checkName<Name extends string | null>(subject: string, name: Nam
   )
 }
 
-/** Truncates and replaces control characters. A client id is only a label, so an odd one is not rejected. */
+/** Truncates the text and replaces its control characters. A client id is only a label, so an unusual one is not rejected. */
 export function sanitizeClientLabel(text: string): string {
   return text.slice(0, CLIENT_LABEL_MAX_CHARACTERS).replace(/[\p{Cc}\p{Cs}]/gu, '?')
 }

@@ -14,7 +14,10 @@ interface Pattern {
   matches: ReadonlySet<TopicName>
 }
 
-/** An empty regex matches no topic. Any other needs `load` first, and throws INVALID_REGULAR_EXPRESSION if invalid. */
+/**
+ * Matches topic names against subscription regexes. An empty regex matches no topic. For any other, call `loadRegexEngine` first;
+ * an invalid one throws INVALID_REGULAR_EXPRESSION.
+ */
 export class TopicPatterns {
   /** LRU cache, most recently used last. */
   readonly #cache = new Map<string, Pattern>()

@@ -135,7 +135,10 @@ export class KafkaConnection implements KafkaCaller {
     this.#stream.limitFrames?.(MESSAGE_UNAUTHENTICATED_MAX_BYTES)
   }
 
-  /** Throws SERVER_BUSY if no connection slot is free. */
+  /**
+   * Called after authentication: raises the request size limit and takes a client connection slot. Throws SERVER_BUSY if none is
+   * free.
+   */
   liftPreLoginLimits(): void {
     if (!this.#isUnauthenticated) return
     if (this.#stream.admit?.() === false)

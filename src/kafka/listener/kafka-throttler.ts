@@ -85,7 +85,10 @@ export class KafkaThrottler {
     return bytes <= THROTTLE_QUEUE_MIN_BYTES || delayedRequests.bytes < delayedRequestsMaxBytes
   }
 
-  /** The client id can differ per request, and authentication changes the principal. */
+  /**
+   * Returns the connection's quota account and delay queue. The account is replaced when the request's client id or the principal
+   * changes.
+   */
   #clientState({ connection, clientId }: KafkaCall<KafkaApi>): ClientState {
     const { principal } = connection.login
     const known = this.#clients.get(connection)
@@ -116,8 +119,8 @@ async function serveAndCharge(
 
 function serveOverQuota(throttled: ThrottledCall, account: QuotaAccount): Response {
   if (kafkaQuotaClass(throttled.api) !== 'fetch') return serveAndCharge(throttled, account, 0)
-  // Java accepts an empty fetch response only with a throttle time. Report half the real time, so that the client returns before
-  // others that share its quota use it up.
+  // The Java client accepts an empty fetch response only with a throttle time. Report half the real throttle time, so that the
+  // client fetches again before other clients use up their shared quota.
   return {
     responses: [],
     throttleTimeMs: Math.min(1 + Math.floor(account.throttleMs('fetch') / 2), FETCH_THROTTLE_MAX_MS),

@@ -152,7 +152,7 @@ export class SaslAuthenticator {
     return reply
   }
 
-  /** Returns the error message for the final response. */
+  /** Marks the connection to close after the current response, and returns the error message for that response. */
   #closeAfterResponse({ message }: VltavaError): string {
     this.#connection.endAfterResponse({ looksLike: 'a refused login', reason: message })
     return message

@@ -132,7 +132,10 @@ async function authorizeMetadata(
   return { ...served, topics: [...topics, ...denied], clusterAuthorizedOperations }
 }
 
-/** Passes only visible topics to the handler, because its cursor would reveal the next topic's name. */
+/**
+ * Passes only the topics that the client may describe to the handler, because the response's pagination cursor would reveal the
+ * next topic's name.
+ */
 async function authorizeDescribePartitions({
   request,
   check,

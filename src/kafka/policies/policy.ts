@@ -16,7 +16,10 @@ export interface PolicyCall<A extends KafkaApi, Target = TopicRef> {
   readonly check: PermissionCheck<Target>
   readonly permissions: Permissions
   readonly broker: BrokerServices
-  /** Calls the handler with these fields replaced. Call it before the first `await`, to keep produces in order. */
+  /**
+   * Calls the API's handler with the request, in which `changes` replaces fields. Call it before the first `await`, to keep
+   * produce requests in order.
+   */
   readonly serve: (changes?: Partial<RequestOf<A>>) => HandlerResult<A>
 }
 

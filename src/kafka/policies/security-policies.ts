@@ -1,4 +1,5 @@
-// The responses that alter ACLs, SCRAM users and quotas have no top-level error code.
+// Authorization policies for Kafka's ACL, SCRAM user and quota APIs. The responses of their alter requests have no top-level
+// error code, so a denial is reported for each entry.
 import { ACTIONS } from '../../guard/acl/actions.ts'
 import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../kafka-wire/apis/acls.ts'
 import {

@@ -21,7 +21,10 @@ export function kafkaBroker(broker: Broker, connection: Caller, nodeId: NodeId):
   return kafkaAddress === null ? null : { nodeId, ...parseKafkaAddress(kafkaAddress), rack, isFenced }
 }
 
-/** Always includes this broker: it reports itself as the controller, and clients mishandle an empty list. */
+/**
+ * Lists the brokers for Kafka clients. Always includes this broker, because it reports itself as the controller and clients
+ * mishandle an empty list.
+ */
 export function kafkaBrokers(
   broker: Broker,
   connection: Caller,

@@ -16,11 +16,16 @@ export interface KafkaCaller {
   readonly isOpen: boolean
   /** Calls back immediately if already closed. Returns a function that unsubscribes. */
   onClose(callback: () => void): () => void
-  /** The response to the in-flight request. Not valid for produces, which can overlap. */
+  /**
+   * The pending response to the request that is being handled. Not valid for Produce requests, since several can be in flight.
+   */
   readonly currentResponse?: PendingResponse | undefined
   /** Memory held by this connection's requests. */
   readonly heldBytes?: number
-  /** Stops reading and starting requests until the returned function is called. Meanwhile the caller tracks their memory. */
+  /**
+   * Stops reading from the connection and starting its requests until the returned function is called. Meanwhile, the code that
+   * muted it must account for the memory of those requests.
+   */
   mute?(): () => void
 }
 
@@ -33,7 +38,10 @@ export interface KafkaCall<A extends KafkaApi> {
   readonly permissions?: Permissions
 }
 
-/** null sends no response. Kafka has no generic error response, so a handler that throws closes the connection. */
+/**
+ * A handler returns null to send no response. If it throws, the connection is closed, because Kafka has no generic error
+ * response.
+ */
 export type KafkaHandler<A extends KafkaApi> = (
   call: KafkaCall<A>,
 ) => ResponseOf<A> | null | Promise<ResponseOf<A> | null>

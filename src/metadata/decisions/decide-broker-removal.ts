@@ -54,7 +54,7 @@ function registeredBroker({ brokers }: ClusterImage, brokerId: NodeId): BrokerIm
   )
 }
 
-/** A broker process that is still running would exit on being unregistered. */
+/** Returns why the broker may still be running, or null if it has stopped. A running broker would exit on being unregistered. */
 function stillRunningError({ fenced, url }: BrokerImage, liveness: IncarnationLiveness): string | null {
   if (!fenced) return 'is not fenced. Stop it first; the controller notices within broker.session.timeout.ms.'
   if (liveness === 'silent') return null
@@ -64,7 +64,7 @@ function stillRunningError({ fenced, url }: BrokerImage, liveness: IncarnationLi
         'Ask again once broker.session.timeout.ms has passed.'
 }
 
-/** Replicas left on an unregistered broker could never catch up. */
+/** Returns an error message if the broker still hosts replicas, which could never catch up once it is unregistered; else null. */
 function hostsReplicasError(image: ClusterImage, brokerId: NodeId): string | null {
   let replicas = 0
   let first: string | null = null

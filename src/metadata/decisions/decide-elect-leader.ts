@@ -154,8 +154,8 @@ function elect(
 }
 
 /**
- * Every candidate in an unclean election may lack committed records, or it would already be leader. Prefers the longest of the
- * logs that crash recovery truncated.
+ * Elects a leader that may lack committed records; a replica known to have them all would already be leader. Among replicas whose
+ * logs were truncated by crash recovery, prefers the longest log.
  */
 function electUncleanly(
   context: DecisionContext,

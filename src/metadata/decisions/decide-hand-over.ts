@@ -17,8 +17,8 @@ import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 const HANDOVERS_PER_BATCH_MAX = 1_000
 
 /**
- * Skips the scan for leaders that cannot commit while neither metadata nor broker health has changed since it last found none. It
- * would otherwise run on every heartbeat, and a network or disk failure can last for days.
+ * Finds leaders that cannot commit, and hands their partitions over. After a scan that finds none, it does not scan again until
+ * the metadata or broker health changes: it is called on every heartbeat, and a network or disk failure can last for days.
  */
 export class LeaderHandover {
   readonly #health: BrokerHealth
@@ -104,7 +104,8 @@ function leaderHandoverRecord(context: DecisionContext, handover: HandoverContex
     handsOver: true,
     cause: causeOf(context, 'leader-handed-over', detail),
   })
-  // The election may reject a successor whose log crash recovery truncated. Keeping the current leader is then better than none.
+  // The election may reject a successor whose log was truncated by crash recovery. Keeping the current leader is then better than
+  // having none.
   return changed?.leader === successor.brokerId ? changed : null
 }
 
@@ -119,7 +120,8 @@ function bestSuccessor(
   let best: SuccessorCandidate | null = null
   for (const brokerId of known) {
     if (brokerId === leader || !isInIsrOrElr(partition, brokerId)) continue
-    // Skip a candidate if only one of it and the leader reports the other as unreachable: the candidate may have stalled.
+    // Skip a candidate if the unreachability between it and the leader is reported by only one of the two: the candidate may have
+    // stalled.
     if (health.eitherReportsUnreachable(brokerId, leader) && !health.bothReportUnreachable(brokerId, leader))
       continue
     const reachable = known.filter((other) => !health.eitherReportsUnreachable(brokerId, other))

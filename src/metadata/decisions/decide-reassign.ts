@@ -204,7 +204,10 @@ function invalidAssignmentReason(
   return null
 }
 
-/** A broker that already has the replica may be down; the reassignment then completes when it returns. */
+/**
+ * Why the broker cannot be a target of the reassignment; null if it can. A broker that already has the replica is accepted even
+ * if it is down; the reassignment then completes when it returns.
+ */
 function invalidTargetBrokerReason(
   { image, replicasMax }: DecisionContext,
   replica: {

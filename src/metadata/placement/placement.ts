@@ -62,7 +62,8 @@ export function placeReplicas(placement: PlacementRequest, random: Random): read
     distance: placement.start?.distance ?? random.below(size),
   }
   const plan = { ring, replicationFactor, loads: null }
-  // Normalize the leader-to-follower distance to the one actually used, so that `inferRoundRobinStart` can derive it.
+  // Replace the requested distance between leader and first follower by the one that partition 0 really gets, so that
+  // `inferRoundRobinStart` can later derive it from that partition's replicas.
   const { first, distance } = startInRing(ring, brokerIdsAt(ring, replicaPositions(initial, plan)))!
   // With equal-sized racks, striping is already balanced. Otherwise track the load, or some brokers would get more replicas.
   const isEven = ring.rackSizes.every((brokers) => brokers === ring.rackSizes[0])
@@ -160,8 +161,8 @@ interface FollowerPlacementSearch {
 }
 
 /**
- * Picks the first suitable broker as the next follower, or with `loads` the least loaded. Returns the number of brokers between
- * the leader and it.
+ * Picks the next follower: the first eligible broker in round-robin order or, if `loads` (replicas per broker) is given, the
+ * least loaded one. Returns the number of brokers between the leader and that follower.
  */
 function nextFollowerRingDistance(
   first: number,

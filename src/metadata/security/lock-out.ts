@@ -20,7 +20,7 @@ export function checkAdministratorRemains(
   const before = [...image.acls.values()].filter(affectsClusterAlter)
   const gone = new Set(removed.map(aclKey))
   const after = [...before.filter((acl) => !gone.has(aclKey(acl))), ...added]
-  // If there was no administrator before, the caller has the cluster secret and may repair the ACLs in any order.
+  // If there was no administrator before, the caller must be using the cluster secret, and may repair the ACLs in any order.
   if (administrators(before).length === 0 || administrators(after).length > 0) return
   throw new VltavaError(
     'POLICY_VIOLATION',

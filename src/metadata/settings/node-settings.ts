@@ -49,7 +49,7 @@ export interface TextSetting extends SettingBase {
     | 'claims'
   /** Accepted aliases for values. YAML 1.1 tools such as Helm and Ansible turn on/off into true/false. */
   readonly synonyms?: Readonly<Record<string, string>>
-  /** Whether a configuration file may give a list. */
+  /** Whether a configuration file may give the value as a list instead of a string. */
   readonly isList?: true
   /** A regular expression that the normalized value must match, and its description. */
   readonly pattern?: { readonly regex: RegExp; readonly meaning: string }

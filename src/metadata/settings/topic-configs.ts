@@ -181,21 +181,21 @@ export interface TopicConfig {
   readonly maxMessageBytes: number
   readonly cleanupDeletes: boolean
   readonly cleanupCompacts: boolean
-  /** null: no limit. */
+  /** retention.ms; null means no limit. */
   readonly retentionMs: number | null
-  /** null: no limit. */
+  /** retention.bytes; null means no limit. */
   readonly retentionBytes: number | null
   readonly segmentBytes: number
   readonly segmentMs: number
   readonly indexIntervalBytes: number
   readonly fileDeleteDelayMs: number
   readonly flushMessages: number
-  /** null: no limit. */
+  /** flush.ms; null means no limit. */
   readonly flushMs: number | null
   readonly uncleanLeaderElection: boolean
   readonly minCleanableDirtyRatio: number
   readonly minCompactionLagMs: number
-  /** null: no limit. */
+  /** max.compaction.lag.ms; null means no limit. */
   readonly maxCompactionLagMs: number | null
   readonly deleteRetentionMs: number
 }

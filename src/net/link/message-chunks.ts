@@ -3,7 +3,10 @@
 import { VltavaError } from '../../model/errors.ts'
 
 const CHUNK_MIN_BYTES = 16 * 1024
-/** Each chunk costs the receiver an event. Messages are sized to the network's speed, so this many suffice to show progress. */
+/**
+ * The most chunks per message, since each costs the receiver an event. Message sizes adapt to the network's speed, so this many
+ * chunks suffice to show that the connection is alive.
+ */
 const CHUNKS_MAX = 32
 
 export const CHUNKED_FROM_BYTES = 2 * CHUNK_MIN_BYTES

@@ -8,7 +8,10 @@ export const MIN_PROGRESS_BYTES = 1_024
 const FRAME_HEADER_BYTES = 14
 /** On a slow network, a transfer of this size noticeably delays the messages queued after it. */
 export const LARGE_TRANSFER_BYTES = 16 * 1024
-/** A connection counts as fast once this many bytes may be in flight, which corresponds to 32 MiB/s. */
+/**
+ * A connection counts as fast once its download window (the limit on bytes in flight) reaches this size, which corresponds to 32
+ * MiB/s.
+ */
 const FAST_CONNECTION_WINDOW_BYTES = 64 * 1024 * 1024
 /** If two throughput measurements are further apart than this, the connection may have been idle in between. */
 const OBSERVATION_GAP_MAX_MS = 750
@@ -57,7 +60,7 @@ export class TransferMonitor {
     return this.#lastProgressReportAtMs
   }
 
-  /** Whether even the largest response would arrive within 500 ms, so that download progress need not be visible. */
+  /** Whether even the largest response would arrive within 500 ms, so that there is no need to watch a download's progress. */
   get isDownloadFast(): boolean {
     return this.#downloadWindow.bytes >= FAST_CONNECTION_WINDOW_BYTES
   }
@@ -76,7 +79,7 @@ export class TransferMonitor {
     )
   }
 
-  /** Counts a large fetch as in flight until the returned function is called, so that others get less bandwidth. */
+  /** Counts a large fetch as in flight until the returned function is called, which lowers `nextFetchMaxBytes` meanwhile. */
   beginDownload(): () => void {
     this.#largeFetchCount++
     return () => void this.#largeFetchCount--
@@ -118,7 +121,7 @@ export class TransferMonitor {
     if (this.#uploadWaiters.size > 0) this.wakeUploaders()
   }
 
-  /** The pong arrives after all data that either end has sent so far. */
+  /** Sends a ping. Its pong confirms all bytes sent so far, and arrives after all data that the remote end has already sent. */
   ping(): void {
     const id = this.#options.sendPing()
     if (id !== null) this.#sentBytesByPingId.set(id, this.#sentBytes)
@@ -128,7 +131,9 @@ export class TransferMonitor {
     this.confirmDelivered(this.#sentBytesByPingId.get(correlationId) ?? 0)
   }
 
-  /** Takes the remote end's count of received bytes. Returns whether it confirms additional bytes. */
+  /**
+   * Handles the remote end's report of how many bytes it has received in total. Returns whether that confirms additional bytes.
+   */
   progressReported(receivedBytes: number): boolean {
     if (receivedBytes <= Math.max(this.#confirmedBytes, this.#remoteReceivedBytes)) return false
     const nowMs = this.#options.clock.monotonicMs()
@@ -156,7 +161,9 @@ export class TransferMonitor {
     return this.#downloadedAtMs
   }
 
-  /** Shrinks both windows: a timeout may be the only sign that the network has slowed down. */
+  /**
+   * Shrinks the upload and download limits on bytes in flight: a timeout may be the only sign that the network has slowed down.
+   */
   onRequestTimeout(nowMs: number): void {
     this.#downloadWindow.reset(this.#options.receivedBytes(), nowMs)
     this.#uploadWindow.reset(this.#confirmedBytes, nowMs)

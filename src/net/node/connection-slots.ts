@@ -12,7 +12,7 @@ export interface ConnectionSlotsOptions {
  */
 export class ConnectionSlots {
   readonly #options: ConnectionSlotsOptions
-  /** Oldest first; includes plain HTTP sockets. */
+  /** The sockets that have not completed a handshake, oldest first; includes plain HTTP sockets. */
   readonly #pendingHandshakes = new Set<Socket>()
   readonly #sockets = new Set<Socket>()
   #clientCount = 0

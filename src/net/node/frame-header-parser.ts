@@ -18,7 +18,7 @@ export class FrameHeaderParser {
 
   /** The size of the incomplete message according to its frame headers so far; 0 between messages. */
   get unfinishedBytes(): number {
-    // ws rejects a larger message as soon as it reads the frame header.
+    // The `ws` library rejects a larger message as soon as it reads the frame header.
     return Math.min(this.#messageBytes, MESSAGE_MAX_BYTES)
   }
 

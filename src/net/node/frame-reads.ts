@@ -12,7 +12,7 @@ const SCRATCH_BYTES = 16 * 1024
 /** Chooses the buffer for each read and forwards all bytes in order. It never overwrites bytes that it has forwarded. */
 export class FrameReadBuffers {
   readonly #scratch = Buffer.allocUnsafeSlow(SCRATCH_BYTES)
-  /** null until the HTTP upgrade. */
+  /** Parses WebSocket frame headers; null until the HTTP upgrade. */
   #headerParser: FrameHeaderParser | null = null
   /** The partly received frame payload. The buffer is uninitialized, so it is passed on only when full. */
   #payload: Buffer | null = null
@@ -26,7 +26,10 @@ export class FrameReadBuffers {
     this.#headerParser = new FrameHeaderParser()
   }
 
-  /** Called after a read into `target`. Returns the bytes to forward, or null while a payload is incomplete. */
+  /**
+   * Called after a socket read into `nextReadBuffer`. Returns the bytes to forward to ws, or null while a frame's payload is
+   * incomplete.
+   */
   take(readBytes: number): Buffer | null {
     const headers = this.#headerParser
     headers?.read(this.#target, readBytes)
@@ -51,7 +54,10 @@ export class FrameReadBuffers {
     return this.#copy(readBytes - receivedBytes)
   }
 
-  /** Copies bytes without Buffer's shared pool, where a retained message would pin more memory than the consumer accounts for. */
+  /**
+   * Copies the start of the scratch buffer. Avoids Buffer's shared pool, where a retained message would pin more memory than the
+   * consumer accounts for.
+   */
   #copy(bytes: number): Buffer {
     const copy = Buffer.allocUnsafeSlow(bytes)
     this.#scratch.copy(copy, 0, 0, bytes)

@@ -4,7 +4,10 @@ const SIZE_BYTES = 4
 
 type Receiver = Pick<FrameHandlers, 'onFrame' | 'onBadSize'>
 
-/** A frame within one socket read is a view of it; a longer one is copied once. */
+/**
+ * Splits a byte stream into size-prefixed frames. A frame that lies within one socket read is a view of that buffer; a longer one
+ * is copied once.
+ */
 export class FrameSplitter {
   maxBytes: number
   #partialFrameStart: Buffer | null = null
@@ -17,7 +20,7 @@ export class FrameSplitter {
     this.maxBytes = maxBytes
   }
 
-  /** 0 between frames. */
+  /** The full size of the frame that is being received; 0 between frames. */
   get unfinishedBytes(): number {
     if (this.#partialFrameStart === null) return this.#frame?.length ?? 0
     return this.#partialFrameStart.length < SIZE_BYTES ? SIZE_BYTES : this.#partialFrameStart.readInt32BE(0)

@@ -8,7 +8,7 @@ export interface HttpGet {
   readonly headers: Headers
   readonly signal: AbortSignal
   readonly maxBytes: number
-  /** null uses Node's default CAs. */
+  /** The CA certificates to trust; null uses Node's default CAs. */
   readonly trust: TlsCredentials | null
 }
 

@@ -73,7 +73,7 @@ function send(exchange: HttpExchange, result: AnyHttpResponse): void {
   const { request, response, outputBuffers } = exchange
   const { socket } = request
   const body = request.method === 'HEAD' ? '' : result.body
-  // The response to a pipelined request reaches the socket only after those before it.
+  // Track the body's memory only at 'prefinish': a pipelined response reaches the socket only after the earlier ones.
   response.once('prefinish', () => outputBuffers.add(socket, [body]))
   response.writeHead(result.status, {
     'Content-Type': result.contentType,

@@ -75,13 +75,17 @@ export class Keepalive {
       )
       return
     }
-    // The remote end's pings may be queued behind a long download, so it needs our pings to know that this end is alive.
+    // Also ping if nothing was written since the last tick: the remote end's own pings may be stuck behind a large message that
+    // it is sending, so it needs ours to know that this end is alive.
     if (isQuiet || bytesWritten?.() === this.#bytesWrittenAtTick) ping()
     this.#bytesWrittenAtTick = bytesWritten?.() ?? 0
     this.#timer = this.#nextTick()
   }
 
-  /** @param dataBytes bytes received since the last tick, without pings and pongs */
+  /**
+   * Whether the remote end showed a sign of life since the last tick.
+   * @param dataBytes bytes received since the last tick, without pings and pongs
+   */
   #isAlive(dataBytes: number): boolean {
     if (this.#messagesSinceTick > 0) {
       // A message has completed. Bytes of the next one in the same socket read (at most 64 KiB) go uncounted.

@@ -71,7 +71,10 @@ export class OutputBuffers {
     this.#unsentBySocket.delete(socket)
   }
 
-  /** A socket reports only its total unsent bytes, record batches included, so the counted part shrinks in proportion. */
+  /**
+   * Subtracts the bytes that were sent meanwhile. A socket reports only its total unsent bytes, record batches included, so
+   * `bytesAgainstLimit` is reduced in proportion.
+   */
   #subtractSent(): void {
     this.#usedBytes = 0
     for (const [{ writableLength }, unsent] of this.#unsentBySocket) {

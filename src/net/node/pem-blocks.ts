@@ -19,7 +19,7 @@ export function parsePem(text: string): readonly PemBlock[] {
   const cleaned = text
     // Strip artifacts of UTF-16 decoded as UTF-8, byte order marks, and invisible characters copied from web pages.
     .replace(/[\0\uFFFD\p{Cf}]/gu, '')
-    // Unescape the line breaks of environment variables and JSON.
+    // Turn the escaped line breaks of PEM text from environment variables and JSON into real ones.
     .replace(/\\{1,4}[rn]/g, '\n')
     .replace(/^[ \t]*#.*$/gm, '')
   const markers = [...cleaned.matchAll(new RegExp(MARKER, 'g'))].map(

@@ -7,8 +7,8 @@ import type { MemoryUse } from '../../model/memory-budgets.ts'
 import type { RequestMemoryTracker } from '../transport.ts'
 
 /**
- * A client that hears nothing for 500 ms tries another connection (stuck-connection-replacer.ts), and gives up after
- * KEEPALIVE_TIMEOUT_MS.
+ * How often a paused socket sends a keepalive. A client that receives nothing for 500 ms tries another connection
+ * (stuck-connection-replacer.ts), and gives up after KEEPALIVE_TIMEOUT_MS.
  */
 export const PAUSED_KEEPALIVE_MS = 200
 /** How long one slow upload may keep other clients waiting; less than the clients' request timeout. */
@@ -17,9 +17,9 @@ const MESSAGE_RECEIVE_TIMEOUT_MS = KEEPALIVE_TIMEOUT_MS
 export interface PausableSocket {
   pause(): void
   resume(): void
-  /** Needed because a paused socket cannot read pings and respond to them. */
+  /** Tells the client that the connection is alive, because a paused socket cannot read pings and respond to them. */
   sendKeepalive(): void
-  /** Called if the upload is too slow. */
+  /** Drops the connection. Called if its request arrives too slowly while other connections wait for memory. */
   abort(): void
 }
 
@@ -53,7 +53,7 @@ export class RequestMemoryPool {
     return { usedBytes: this.#bytes, limitBytes: this.#maxBytes }
   }
 
-  /** The largest allowed request. One request may overshoot the pool, so this scales with the pool's size. */
+  /** The size of the largest allowed request. It scales with the pool's size, because one request may exceed the pool's limit. */
   get requestMaxBytes(): number {
     return Math.max(MESSAGE_MAX_BYTES, 2 * this.#maxBytes)
   }

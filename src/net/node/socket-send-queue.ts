@@ -21,8 +21,9 @@ export class SocketSendQueue implements SendQueue {
   }
 
   /**
-   * Node reports only the completion of a write. Like Node's own socket timeout, this reads the internal `writeQueueSize` to
-   * distinguish a slow write from a stalled one. Without that field a long write looks stalled until it completes.
+   * A number that changes while a write is progressing; Node itself reports only a write's completion. Like Node's own socket
+   * timeout, this reads the internal `writeQueueSize` to distinguish a slow write from a stalled one. Without that field a long
+   * write looks stalled until it completes.
    */
   get progress(): number {
     const handle = (this.#socket as { readonly _handle?: StreamHandle | null })._handle
@@ -40,7 +41,8 @@ export class SocketSendQueue implements SendQueue {
       if (callbacks.delete(callOnce)) callback()
     }
     callbacks.add(callOnce)
-    // Writes complete in order, so an empty write marks the end of earlier ones. An unwritable socket calls back on close.
+    // Writes complete in order, so the callback of an empty write signals that all earlier ones are done. If the socket is not
+    // writable, the callback runs when it closes.
     if (socket.writable) socket.write(NO_BYTES, callOnce)
   }
 

@@ -97,7 +97,7 @@ export function parseCredentials(
 
 export function certificateInfo(cert: string): CertificateInfo {
   const { serialNumber, validFrom, validTo, keyUsage } = new X509Certificate(cert)
-  // `keyUsage` holds the extended usages. A certificate without them serves every purpose.
+  // Node's `keyUsage` lists the extended key usages. A certificate without any is valid for every purpose.
   const allowsClientAuth = (keyUsage as string[] | undefined)?.includes(CLIENT_AUTH_USAGE) ?? true
   return { serialNumber, validFrom, validTo, allowsClientAuth }
 }

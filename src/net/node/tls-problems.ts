@@ -7,7 +7,10 @@ export function isUntrustedCertificate(code: string): boolean {
   return UNKNOWN_CA.test(code) || code === 'DEPTH_ZERO_SELF_SIGNED_CERT'
 }
 
-/** @param trust the config or option that lists the verifying side's CAs */
+/**
+ * Explains a certificate verification error.
+ * @param trust the name of the config or option that lists the verifying side's CAs
+ */
 function describeCertificateError(code: string, trust: string): string | null {
   if (UNKNOWN_CA.test(code))
     return `comes from an unknown authority; name that in ${trust}, or add the missing intermediates to the certificate.`
@@ -57,7 +60,7 @@ export function describeClientHandshakeError(error: DialError, isPeer: boolean):
     const option = isPeer ? '' : ' name one in tls.servername (--tls-servername),'
     return `its certificate is for ${names}, not for ${error.host}; dial a host that it names,${option} or issue it for this one.`
   }
-  // The code is EPROTO if a write was pending, so only the message distinguishes these errors.
+  // Detect a port without TLS by the error message: the code is a generic EPROTO if a write was pending.
   if (/wrong version number|packet length too long/.test(message)) {
     return isPeer
       ? 'this port has no TLS; set security.inter.broker.protocol=PLAINTEXT until all nodes have a certificate.'

@@ -55,7 +55,8 @@ export class TlsTerminator {
     this.#credentials = credentials()
     this.#server = createServer({
       requestCert: clientAuth !== 'none',
-      // `#onSecureConnection` checks certificates. Let Node reject clients only if the protocol cannot send a reason.
+      // `#onSecureConnection` checks client certificates, so that it can send the reason for a rejection. Let Node reject clients
+      // only if the listener's protocol has no such response.
       rejectUnauthorized: clientAuth === 'required' && options.rejectionResponse === undefined,
     })
     this.#useCredentials()

@@ -39,7 +39,7 @@ export interface WsChannelOptions {
   readonly remoteAddress: string
   readonly dialedUrl?: string | null
   readonly clock: Clock
-  /** Set only on the server side. */
+  /** The limit on request memory, shared by all connections. Set only on the server side. */
   readonly memoryPool?: RequestMemoryPool
   readonly outputBuffers?: OutputBuffers
   /** Reserves a connection slot; returns false if none is free. */
@@ -70,7 +70,7 @@ export class WsChannel implements Channel, LivenessSignals {
   readonly #memoryPool: RequestMemoryPool | undefined
   readonly #outputBuffers: OutputBuffers | undefined
   readonly #frameHeaders = new FrameHeaderParser()
-  /** Set only on the server side of client connections. */
+  /** This connection's use of the request memory pool. Set only on the server side of client connections. */
   #memoryAccount: ConnectionMemoryAccount | null = null
   #handlers: ChannelHandlers | null = null
   #isDelivering = true
@@ -119,7 +119,8 @@ export class WsChannel implements Channel, LivenessSignals {
       this.#error ??= error
     })
     ws.on('close', (code, reason) => this.#onSocketClosed(code, reason))
-    // ws registered its listener first, so it has already emitted every message that this chunk completes.
+    // The `ws` library registered its 'data' listener first, so when this one runs, it has already emitted every message that the
+    // chunk completes.
     if (this.#memoryPool !== undefined) socket.on('data', this.#trackPartialMessage)
     socket.on('drain', () => {
       if (this.#isDelivering) this.#handlers?.onDrain?.()
@@ -127,7 +128,7 @@ export class WsChannel implements Channel, LivenessSignals {
   }
 
   get bufferedBytes(): number {
-    // Without compression ws has no queue of its own.
+    // Without compression the `ws` library has no send queue of its own, so only the socket buffers data.
     return this.#socket.writableLength
   }
 
@@ -198,7 +199,7 @@ export class WsChannel implements Channel, LivenessSignals {
     this.#messageMaxBytes = maxBytes
     this.#bytesSinceMessage = 0
     this.#socket.off('data', this.#enforceSizeLimit)
-    // ws fixes maxPayload when the socket opens, so a lower limit is enforced here.
+    // The `ws` library cannot change maxPayload once the socket is open, so a lower limit is enforced here.
     if (maxBytes < MESSAGE_MAX_BYTES) this.#socket.on('data', this.#enforceSizeLimit)
   }
 
@@ -218,7 +219,7 @@ export class WsChannel implements Channel, LivenessSignals {
     this.setPaused(false)
     this.#isDelivering = false
     this.#ws.close(code, sanitizeCloseReason(reason))
-    // ws has its own close timeout, but on the global timers, which a test runner may have faked.
+    // The `ws` library has its own close timeout, but it uses the global timers, which a test runner may have faked.
     if (this.#ws.readyState === this.#ws.CLOSING)
       this.#closeTimer ??= this.#clock.setTimer(CLOSE_TIMEOUT_MS, () => this.#socket.destroy())
   }

@@ -28,7 +28,7 @@ export const WS_OPTIONS = {
   maxPayload: MESSAGE_MAX_BYTES,
   maxFragments: WEBSOCKET_FRAGMENTS_MAX,
   maxBufferedChunks: BUFFERED_CHUNKS_MAX,
-  // Text messages are rejected, and close reasons are reduced to ASCII.
+  // UTF-8 validation is not needed: text messages are rejected, and close reasons are reduced to ASCII.
   skipUTF8Validation: true,
   closeTimeout: CLOSE_TIMEOUT_MS,
 } as const

@@ -200,7 +200,7 @@ class WsListener implements Listener {
   #accept(ws: WebSocket, request: IncomingMessage): void {
     const { socket } = request
     const { tcp, tls } = this.#tlsSockets.get(socket) ?? { tcp: socket, tls: null }
-    // Nothing is read before the channel is started.
+    // Pause the WebSocket, so that nothing is read before the channel is started.
     ws.pause()
     const channel = new WsChannel({
       ws,

@@ -11,7 +11,7 @@ const RELAY_ENDED: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: 'the
 
 export interface RelayChannelOptions {
   readonly clock: Pick<Clock, 'afterPendingIo'>
-  /** The connection between the caller and the relaying node. */
+  /** The connection that carries the tunnel, between the dialing node and the node that forwards its messages. */
   readonly carrier: Connection
   readonly relayId: number
   readonly remoteAddress: string

@@ -4,11 +4,11 @@
 import { closeSync, constants, openSync, writeSync } from 'node:fs'
 import { isatty } from 'node:tty'
 
-/** A few thousand log lines, enough to show how a problem began. */
+/** The limit for unwritten log lines: a few thousand lines, enough to show how a problem began. */
 const PENDING_MAX_BYTES = 1024 * 1024
-/** For a slow reader, which drains a 64 KiB pipe quickly. */
+/** The retry delay after EAGAIN or EBUSY. It is short, because even a slow reader drains a 64 KiB pipe quickly. */
 const WOULD_BLOCK_RETRY_MS = 50
-/** For a full disk or a closed terminal. */
+/** The retry delay after any other write error, such as a full disk or a closed terminal. */
 const WRITE_ERROR_RETRY_MS = 1_000
 const EXIT_FLUSH_MS = 500
 const EXIT_POLL_MS = 5

@@ -4,7 +4,7 @@ import { syncBuiltinESMExports } from 'node:module'
 type PatchableObject = Record<string, unknown>
 type AnyFunction = (...args: unknown[]) => unknown
 
-/** By built-in module; null means the global object. */
+/** The functions that throw during a simulation, by built-in module; a null module means the global object. */
 const NONDETERMINISTIC_FUNCTIONS: readonly (readonly [module: string | null, names: readonly string[]])[] = [
   [null, ['setTimeout', 'setInterval', 'setImmediate', 'fetch']],
   ['node:timers', ['setTimeout', 'setInterval', 'setImmediate']],
@@ -48,7 +48,10 @@ export class PoisonError extends Error {
   override readonly name = 'PoisonError'
 }
 
-/** Wraps nondeterministic APIs so that they throw during a simulation, from `begin` to `end`. `remove` restores the originals. */
+/**
+ * Wraps nondeterministic APIs so that they throw during a simulation, from `startEnforcing` to `stopEnforcing`. `uninstall`
+ * restores the originals.
+ */
 export class NondeterministicApiGuard {
   readonly #restoreCallbacks: (() => void)[] = []
   readonly #onForbiddenCall: (error: PoisonError) => void

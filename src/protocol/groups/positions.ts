@@ -31,7 +31,10 @@ export const commitPositions = defineApi({
     member: nullable(
       struct({
         memberId: memberIdSchema,
-        /** May be any epoch since the member got the partition, so that a commit can race with a heartbeat. */
+        /**
+         * Any member epoch since the member was assigned the partition is accepted, so a commit does not fail because a
+         * concurrent heartbeat raised the epoch.
+         */
         memberEpoch: memberEpochSchema,
       }),
     ),

@@ -178,7 +178,7 @@ export const describeQuotas = defineApi({
   ...FORWARDED_API_FIELDS,
   doc: 'Lists a page of the stored quotas.',
   request: struct({
-    /** Selects entities with this user, client id or IP address; other parts may differ. */
+    /** Selects the quota entities that have this user, client id or IP address; null fields match anything. */
     filter: quotaEntitySchema,
     /** `next` of the previous page; null for the first page. */
     after: cursor,

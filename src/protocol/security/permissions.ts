@@ -39,7 +39,10 @@ export const describePermissions = defineApi({
     topics: list(operationsSchema, PERMISSION_QUERY_RESOURCES_MAX),
     /** The allowed operations on each group, in the order of the request. */
     groups: list(operationsSchema, PERMISSION_QUERY_RESOURCES_MAX),
-    /** The requested topics that the caller may delete only thanks to a cluster-level ACL, which excludes deleting records. */
+    /**
+     * The requested topics that the caller may delete only through a cluster-level ACL. Such an ACL does not permit deleting
+     * their records.
+     */
     deletableThroughCluster: withFallback(
       list(text(TOPIC_NAME_MAX_CHARACTERS), PERMISSION_QUERY_RESOURCES_MAX),
       [],

@@ -102,7 +102,7 @@ export const surveyTopics = defineApi({
           offline: nonNegativeInteger,
           /** Online partitions with a replica outside the ISR. */
           underReplicated: nonNegativeInteger,
-          /** Online partitions that cannot lose another in-sync replica. */
+          /** The number of online partitions that would fall below min.insync.replicas if they lost another in-sync replica. */
           atMinimum: nonNegativeInteger,
           /** Online partitions that reject acks=all. */
           belowMinimum: nonNegativeInteger,
@@ -142,7 +142,7 @@ export const surveyLogs = defineApi({
         partitions: nonNegativeInteger,
         /** Offsets from the log start to the high watermark. A compacted log has fewer records than that. */
         offsets: nonNegativeInteger,
-        /** Bytes from the log start on. */
+        /** The size of the log in bytes, counted from the log start offset. */
         bytes: nonNegativeInteger,
       }),
       STATS_RESPONSE_ROWS_MAX,

@@ -12,7 +12,7 @@ const PACKR_OPTIONS = {
   useRecords: false,
   encodeUndefinedAsNil: true,
   useToJSON: false,
-  // The types of msgpackr 2.1 lack this documented value.
+  // The cast is needed because the type declarations of msgpackr 2.1 lack the documented value 'auto'.
   int64AsType: 'auto' as 'number',
 } as const
 

@@ -105,7 +105,7 @@ export function decodeFrame(message: Uint8Array, headerMaxBytes: number): Frame 
   return parseHeader(header, message.subarray(LENGTH_BYTES + headerBytes))
 }
 
-/** Reads the leading integers without msgpackr: they decide whether the body is decoded at all. */
+/** Parses the header's leading integers by hand, without msgpackr: they decide whether the body is decoded at all. */
 function parseHeader(header: Uint8Array, payload: Uint8Array): Frame {
   const marker = header[0]!
   if (marker < FIXARRAY_OF_6 || marker > FIXARRAY_OF_15) {

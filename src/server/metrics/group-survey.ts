@@ -11,7 +11,7 @@ export interface GroupLagReport {
   readonly isTruncated: boolean
 }
 
-/** Without `views`, measures all groups with all their topics. */
+/** Measures the lag of the groups in `views`; by default, of all this broker's groups with all their topics. */
 export async function measureGroupLag(
   broker: BrokerNode | null,
   views?: Iterable<GroupView>,

@@ -50,7 +50,7 @@ function memoryBudgetMetric(name: string, help: string, field: keyof MemoryUse):
     *samples(node) {
       for (const [budget, read] of Object.entries(MEMORY_READERS)) {
         const value = read(node)?.[field]
-        // A node in a test process has no memory limit.
+        // Skip infinite values: a node in a test process has no memory limit.
         if (value !== undefined && Number.isFinite(value)) yield { labels: { budget }, value }
       }
     },

@@ -40,7 +40,10 @@ function metadataMetric(
   return { ...leaderMetric(name, help, value), needsCurrentMetadata: true }
 }
 
-/** One sample per follower that has fetched (`value` is not null). `lags` lists the leader first. */
+/**
+ * Defines a metric with one sample per follower, omitting those whose `value` is null because they have not fetched yet. `lags`
+ * must list the leader first, which is skipped.
+ */
 function replicaMetric<Lag extends { readonly brokerId: NodeId }>(
   name: string,
   help: string,

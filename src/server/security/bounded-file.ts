@@ -1,9 +1,9 @@
-// Counts bytes while reading, because stat gives no size for a pipe or a device.
+// Reads files with a size limit. Bytes are counted while reading, because stat gives no size for a pipe or a device.
 import { closeSync, createReadStream, openSync, readSync } from 'node:fs'
 
 const CHUNK_BYTES = 64 * 1024
 
-/** The message of a thrown error can follow "cannot be read: ". */
+/** Callers can append the message of a thrown error to the text "cannot be read: ". */
 export async function readBoundedFile(path: string | URL, maxBytes: number): Promise<Buffer> {
   const chunks: Buffer[] = []
   // `end` is inclusive, so this reads one extra byte, which reveals an oversized file.

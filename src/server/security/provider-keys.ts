@@ -22,7 +22,7 @@ interface Dependencies {
   readonly log: Log
 }
 
-/** Must be shorter than the login timeout. */
+/** The timeout of a JWKS request; must be shorter than the login timeout. */
 const REQUEST_TIMEOUT_MS = 3_000
 /** Logins with an unknown `kid`, or during an outage, trigger at most one JWKS request per cooldown. */
 const JWKS_REFRESH_COOLDOWN_MS = 1_000
@@ -123,7 +123,10 @@ export class ProviderKeys {
     }
   }
 
-  /** Uses the wall clock, as jose does for key age. Returns false if the clock was set back. */
+  /**
+   * Whether a key refresh failed in the last `periodMs`. Uses the wall clock, as jose does for key age; false if the clock was
+   * set back.
+   */
   #refreshFailedWithin(periodMs: number): boolean {
     const elapsedMs =
       this.#refreshFailedAtMs === null ? -1 : this.#deps.clock.wallMs() - this.#refreshFailedAtMs

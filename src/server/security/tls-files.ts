@@ -9,7 +9,7 @@ export interface TlsFiles extends Omit<ParseCredentialsOptions, 'nowMs'> {
   readonly paths: Readonly<Record<PemPart, string | null>>
 }
 
-/** Errors name the setting and the file. */
+/** Reads the PEM files. Errors name the setting and the file. */
 export async function readTlsFiles(files: TlsFiles): Promise<TlsCredentials> {
   return { cert: await read(files, 'cert'), key: await read(files, 'key'), ca: await read(files, 'ca') }
 }

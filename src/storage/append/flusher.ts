@@ -8,7 +8,7 @@ import type { LocalLog } from '../segment/local-log.ts'
 import type { LogObserver } from './log-settings.ts'
 
 interface FlusherOptions {
-  /** Must be fully flushed when the Flusher is created. */
+  /** The log to fsync. It must be fully flushed when the Flusher is created. */
   readonly localLog: LocalLog
   readonly failure: StorageFailure
   readonly clock: Clock
@@ -18,7 +18,7 @@ interface FlusherOptions {
 /** Invariant: flushed offset <= written offset. A truncation must `pause` the flusher before it lowers them. */
 export class Flusher {
   readonly #options: FlusherOptions
-  /** Sorted by ascending offset. */
+  /** The pending `flush()` calls, sorted by ascending offset. */
   readonly #waiters: { readonly offset: Offset; readonly done: Deferred<void> }[] = []
   #writtenOffset: Offset
   #flushedOffset: Offset
@@ -106,7 +106,7 @@ export class Flusher {
     this.#resolveWaiters(Number.POSITIVE_INFINITY)
   }
 
-  /** Call when the data directory has failed. */
+  /** Rejects all pending `flush()` calls. Call when the data directory has failed. */
   fail(): void {
     this.stopTimer()
     for (const { done } of this.#waiters.splice(0)) done.reject(this.#options.failure.unknownOutcomeError())

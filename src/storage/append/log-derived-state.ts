@@ -53,7 +53,7 @@ export interface LogDerivedStateOptions {
 export class LogDerivedStateManager {
   readonly #state: LogDerivedState
   readonly #options: LogDerivedStateOptions
-  /** Exclusive: batches below it have been applied. Equals the log end offset once the log is open. */
+  /** The offset below which all batches have been applied to the state. Equals the log end offset once the log is open. */
   #appliedEndOffset: Offset = 0
   /** The end offset of the snapshot in the file; 0 if there is none. */
   #snapshotEndOffset: Offset = 0
@@ -66,7 +66,7 @@ export class LogDerivedStateManager {
   #hasSnapshotFile: boolean
   #savesInFlight = 0
   #isClosed = false
-  /** Serializes changes of the file. Never rejects. */
+  /** A promise chain that serializes writes and removals of the snapshot file. Never rejects. */
   #pendingSnapshotWrites: Promise<unknown> = Promise.resolve()
 
   constructor(state: LogDerivedState, options: LogDerivedStateOptions) {
@@ -137,14 +137,20 @@ export class LogDerivedStateManager {
     if (this.#snapshotEndOffset > endOffset) this.markSnapshotStale()
   }
 
-  /** Await this before the log is emptied: without the old leader epochs, startup could not reject the old snapshot. */
+  /**
+   * Clears the state and removes its snapshot. Await this before the log is emptied: without the old leader epochs, startup could
+   * not reject the old snapshot.
+   */
   async truncateFully(endOffset: Offset): Promise<void> {
     this.#state.clear()
     this.#appliedEndOffset = endOffset
     await this.#removeSnapshotFile()
   }
 
-  /** Await this before the log start offset advances, because deleted batches cannot be replayed. Works on a full disk. */
+  /**
+   * Saves a snapshot that covers the batches below `startOffset`, which cannot be replayed once deleted. Await this before the
+   * log start offset advances. Works on a full disk.
+   */
   async beforeLogStartAdvance(startOffset: Offset): Promise<void> {
     if (this.#snapshotMissesBatchesBelow(startOffset) || this.#isSnapshotStale) this.#saveSnapshot()
     await this.#pendingSnapshotWrites
@@ -170,7 +176,7 @@ export class LogDerivedStateManager {
     await this.#pendingSnapshotWrites
   }
 
-  /** An empty state without a snapshot file needs no snapshot. */
+  /** Whether the snapshot ends below `offset`. False for an empty state without a snapshot file, which needs no snapshot. */
   #snapshotMissesBatchesBelow(offset: Offset): boolean {
     return this.#snapshotEndOffset < offset && (this.#hasSnapshotFile || !this.#state.isEmpty)
   }
@@ -217,7 +223,7 @@ export class LogDerivedStateManager {
         try {
           return file.write(encode()).finally(() => this.#savesInFlight--)
         } catch (error) {
-          // `encode` threw, so there is no write whose end would lower the count.
+          // `encode` threw before the write started, so decrement here instead of in the write's `finally`.
           this.#savesInFlight--
           throw error
         }

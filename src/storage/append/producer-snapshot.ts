@@ -29,7 +29,8 @@ export function encodeProducers(
     endOffset,
     leaderEpoch,
     producers,
-    // Timestamps and evictions are separate fields, because release 0.2.0 rejects producer rows with extra columns.
+    // Max timestamps and evicted id ranges are separate fields, because release 0.2.0 rejects a producer entry with extra array
+    // elements.
     ...(producers.length > 0 && { maxTimestamps }),
     ...(evicted.length > 0 && { evicted: evicted.map((range) => encodeEvictedRow(range, nowMs)) }),
   }

@@ -17,7 +17,7 @@ export interface TimestampAndOffset {
 
 export interface TimestampSearch {
   readonly timestampMs: number
-  /** Exclusive: a batch that extends beyond it is ignored. */
+  /** The exclusive upper bound of the search; a batch that extends beyond it is ignored. */
   readonly endOffset: Offset
 }
 

@@ -121,7 +121,10 @@ export class DirectoryFiles {
     return this.#recoveryPoints.get(key) ?? 0
   }
 
-  /** False for a deleted log. Also true if a corrupt checkpoint makes it unknown whether the log was created. */
+  /**
+   * Whether this data directory created the log and has not deleted it. Also true if a corrupt checkpoint file makes that
+   * unknown.
+   */
   wasLogCreatedHere(key: PartitionKey): boolean {
     return this.#recoveryPoints.has(key) || this.#recoveryPointsFile.wasCorrupt
   }
@@ -140,7 +143,7 @@ export class DirectoryFiles {
     return this.#highWatermarks.get(key)
   }
 
-  /** The checkpointed log start offset, needed when it lies inside the first segment. */
+  /** Reads and saves a log's checkpointed start offset, which is needed when that offset lies inside the first segment. */
   logStart(key: PartitionKey): LogStartCheckpoint {
     const offset = (): Offset => this.#logStartOffsets.get(key) ?? 0
     return {
@@ -178,7 +181,7 @@ export class DirectoryFiles {
     if (isChanged || this.#unsavedCheckpoints.has(checkpoint)) await this.#save(checkpoint)
   }
 
-  /** On failure, such as a full disk, the old log start offset stays, also in memory. */
+  /** Checkpoints a new log start offset. On failure, such as a full disk, the old offset is kept, also in memory. */
   async #saveLogStart(key: PartitionKey, startOffset: Offset): Promise<void> {
     const before = this.#logStartOffsets.get(key)
     this.#logStartOffsets.set(key, startOffset)

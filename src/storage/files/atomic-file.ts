@@ -68,7 +68,8 @@ export class AtomicFile {
       await handle.truncate(content.length)
       await handle.sync()
       await this.#fileSystem.rename(temporary, this.path)
-      // Sync the directory before closing the file, so that the FilePool has a descriptor to reclaim if they run out.
+      // Sync the directory before closing the file: if file descriptors run out, the FilePool can then reclaim this file's
+      // descriptor.
       await this.#fileSystem.syncDirectory(directoryOf(this.path))
     } finally {
       await handle.close()
@@ -81,7 +82,7 @@ export class AtomicFile {
     await this.#fileSystem.syncDirectory(directoryOf(this.path))
   }
 
-  /** The error for content with the status `newer`. */
+  /** The error to throw when `read` returns the status `newer`: a newer release wrote the file. */
   unsupportedVersionError(version: number): VltavaError {
     return new VltavaError(
       'UNSUPPORTED_VERSION',

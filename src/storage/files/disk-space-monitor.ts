@@ -13,7 +13,7 @@ export interface DiskSpaceSettings {
   readonly maxPercent: number
   /** `log.disk.reserve.bytes`: on a large disk this much free space is enough, whatever the percentage. Default 10 GiB. */
   readonly reserveBytes: number
-  /** 1 or more, default 1,000. */
+  /** How often the free space is measured. 1 or more, default 1,000. */
   readonly checkIntervalMs: number
 }
 
@@ -38,7 +38,10 @@ interface DiskSpaceMonitorOptions {
   readonly path: string
   readonly clock: Clock
   readonly log: Log
-  /** Marked as failed if the directory is removed: writes to its open files would be acknowledged and then lost. */
+  /**
+   * The data directory's failure state. The monitor marks it as failed if the directory is removed: writes to its open files
+   * would be acknowledged and then lost.
+   */
   readonly failure: StorageFailure
   readonly settings: DiskSpaceSettings
   readonly onFull?: () => void

@@ -25,7 +25,7 @@ export async function readFully(handle: ReadableFile, target: Uint8Array, positi
   return filled
 }
 
-/** The result is shorter if the file ends early. */
+/** Reads a byte range of the file. The result is shorter if the file ends early. */
 export async function readRange(
   handle: ReadableFile,
   range: { readonly position: number; readonly endPosition: number },

@@ -8,7 +8,7 @@ export type SectorOutcome = 'lost' | 'kept' | 'garbage'
 
 export interface FilePowerLoss {
   sector(index: number): SectorOutcome
-  /** The resulting file size, between the two arguments (inclusive). */
+  /** Chooses the file size after the power loss, between the two arguments (inclusive). */
   size(durableBytes: number, writtenBytes: number): number
   garbage(target: Uint8Array): void
 }
@@ -21,7 +21,7 @@ interface SyncSnapshot {
 }
 
 export class MemoryFile {
-  /** May be longer than the file; bytes beyond the size are zero. */
+  /** The buffer may be longer than the file; bytes beyond the file size are zero. */
   #bytes = new Uint8Array(0)
   #sizeBytes = 0
   #durableBytes = new Uint8Array(0)

@@ -23,7 +23,7 @@ export interface InvalidBytes {
 interface BatchWalkOptions {
   readonly handle: ReadableFile
   readonly cpu: Cpu
-  /** Must be a batch boundary in the file. */
+  /** The file position to start at; must be a batch boundary. */
   readonly position: number
   /** The file position to stop at; a running broker may be writing the bytes after it. */
   readonly endPosition: number

@@ -11,14 +11,14 @@ import { checkpointOffsets, isStateFile, readStateFile, type StateFile } from '.
 interface SegmentOverview {
   readonly baseOffset: Offset
   readonly sizeBytes: number
-  /** null if the index file is missing. */
+  /** The number of entries in the offset index; null if the index file is missing. */
   readonly offsetEntries: number | null
   readonly timeEntries: number | null
 }
 
 export interface LogOverview {
   readonly directory: string
-  /** null for a log copied out of its data directory. */
+  /** The key of the log's partition; null for a log copied out of its data directory. */
   readonly key: string | null
   readonly segments: readonly SegmentOverview[]
   readonly recoveryPoint: Offset | null

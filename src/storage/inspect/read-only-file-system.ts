@@ -1,4 +1,4 @@
-// Protects the directory of a possibly running broker from the inspection commands.
+// A file system wrapper that rejects writes, so that inspection commands cannot modify the data directory of a running broker.
 import type { FileHandle, FileSystem } from '../files/file-system.ts'
 
 class ReadOnlyError extends Error {

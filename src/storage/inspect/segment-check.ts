@@ -104,7 +104,10 @@ class SegmentCheck {
   #end: BatchScanPosition
   /** Once the segment is corrupt, index errors are not reported, since they probably have the same cause. */
   #hasCorruption = false
-  /** Whether invalid bytes precede this batch, so that the offset gap is already reported. */
+  /**
+   * Whether unparsable bytes precede the current batch. They were already reported, so the resulting offset gap is not reported
+   * again.
+   */
   #followsInvalidBytes = false
 
   constructor(options: SegmentCheckOptions, input: SegmentFileAndIndexChecks) {

@@ -14,7 +14,7 @@ interface StateFileKind {
   readonly format: string
   readonly version: number
   readonly adviceIfCorrupt: string
-  /** Whether the node cannot start if this file is corrupt. */
+  /** Whether corruption of this file prevents the node from starting. */
   readonly isVital: boolean
   readonly isValid: (data: unknown) => boolean
 }

@@ -99,7 +99,8 @@ class LogLoader {
       this.#logRecoveryTruncation(recovered)
       const startOffset = Math.max(localLog.first.baseOffset, this.#options.logStart.offset)
       if (startOffset > recovered.endOffset) {
-        // The log ends below its start offset: the later records were never flushed, and the remaining ones count as deleted.
+        // The log ends below its start offset: the records after its end were never flushed and are lost, and those on disk count
+        // as deleted.
         this.#log.warn('log-lost-above-start', { startOffset, logEndOffset: recovered.endOffset })
         await localLog.restartAt(startOffset)
       }

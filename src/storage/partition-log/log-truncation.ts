@@ -178,7 +178,8 @@ export class LogTruncation {
       const resume = corruptionTracker.positionAfterCorruption(segment, offset)
       try {
         const boundary = await segment.use((open) => findBatchStart(open, offset, resume))
-        // Leaders truncate at batch boundaries, so a batch that spans the offset probably has a corrupt header: verify once.
+        // A leader only requests truncation at a batch boundary, so a batch that spans the offset probably has a corrupt header.
+        // Verify the segment and retry once.
         if (boundary.offset === offset || isChecked) return boundary
       } catch (error) {
         if (isChecked || !(error instanceof CorruptLogError)) throw error

@@ -98,7 +98,10 @@ export class PartitionLog {
   readonly #removeFailureListener: () => void
   #isClosed = false
 
-  /** Use `openLog` instead. The option objects below avoid spreads, which would give each its own V8 hidden class. */
+  /**
+   * Internal; use `openLog`. The constructor builds option objects without spreads, which would give each object its own V8
+   * hidden class.
+   */
   constructor(environment: LogEnvironment, options: PartitionLogOptions, loaded: LoadedLog) {
     const { failure, clock, tailCacheBudget } = environment
     const { topicId, partition, settings, observer = {}, diskSpace = NO_SPACE_LIMIT } = options

@@ -62,7 +62,7 @@ export interface ScanResult {
 }
 
 const FULL_SCAN_CHUNK_BYTES = 1024 * 1024
-/** Reading this much costs little more than reading one header, and covers many small batches. */
+/** The read size of a header-only scan. It costs little more than reading one header, and covers many small batches. */
 const HEADER_SCAN_CHUNK_BYTES = 64 * 1024
 
 export async function scanBatches(options: ScanOptions): Promise<ScanResult> {
@@ -73,7 +73,9 @@ export async function scanBatches(options: ScanOptions): Promise<ScanResult> {
   let filledBytes = 0
   let end = options.start
 
-  /** Ensures that the buffer holds this many bytes from `end` on; false if the file is too short. */
+  /**
+   * Ensures that the buffer holds `wantedBytes` bytes from the scan position (`end`) on. Returns false if the file is too short.
+   */
   const fill = async (wantedBytes: number): Promise<boolean> => {
     const at = end.position - bytesPosition
     if (at >= 0 && at + wantedBytes <= filledBytes) return true

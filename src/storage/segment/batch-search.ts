@@ -62,7 +62,8 @@ export async function findNextBatchByLengthField(search: SearchPastCorruption): 
   const bytes = await readRange(handle, { position: next.position, endPosition })
   const batch = { ...next, bytes, at: 0 }
   if (bytes.length !== next.sizeBytes || validateStoredBatch(batch, validation) !== null) return null
-  // The checksum does not cover the base offset. If the corrupt header does not confirm it, the following batch must.
+  // The checksum does not cover the base offset, so the next batch's base offset must agree with the corrupt batch's header, or
+  // else with the batch after it.
   if (next.baseOffset === corruption.offset + lastOffsetDeltaOf(header, 0) + 1) return batch
   const following = await readHeaderAt(search, endPosition)
   if (following !== null) return following.baseOffset === next.nextOffset ? batch : null

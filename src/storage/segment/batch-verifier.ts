@@ -18,10 +18,12 @@ import type { SegmentView } from './log-segment.ts'
 /** A corrupt byte range of a log file, and the offsets that it should hold. */
 export interface Corruption {
   readonly position: number
-  /** Exclusive; equal to `position` if bytes are missing. */
+  /** The file position after the corrupt range; equal to `position` if bytes are missing from the file. */
   readonly endPosition: number
   readonly offset: Offset
-  /** Exclusive; may exceed the verified range if the next valid batch lies beyond it. */
+  /**
+   * The offset after the last affected record; it may exceed the verified range if the next valid batch lies beyond that range.
+   */
   readonly endOffset: Offset
   readonly reason: string
 }

@@ -51,7 +51,10 @@ export class IndexBudget {
     this.#largeIndexBytesBySegment.delete(segment)
   }
 
-  /** Whether an active segment must be rolled: the large indexes exceed half the budget, and this one exceeds its fair share. */
+  /**
+   * Whether an active segment must be rolled: the indexes above ACTIVE_INDEX_MIN_BYTES together exceed half the budget, and this
+   * segment's exceed an equal share of that half.
+   */
   isFull(segment: OpenSegment): boolean {
     const { indexBytes } = segment
     if (indexBytes <= ACTIVE_INDEX_MIN_BYTES) return false

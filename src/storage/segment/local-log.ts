@@ -16,7 +16,7 @@ import { type RecoveredSegment, type RecoveryOptions, recoverSegment } from './s
 import { commitSwap, finishSwap } from './segment-swap.ts'
 
 interface LocalLogContext extends SegmentContext {
-  /** Marked as failed when an error leaves memory and files inconsistent. */
+  /** Records that the storage has failed, when an error leaves memory and files inconsistent. */
   readonly failure: StorageFailure
   readonly removals: DelayedRemovals
 }
@@ -190,7 +190,7 @@ export class LocalLog implements LogSegments {
    */
   async truncateFully(offset: Offset, beforeDelete: () => Promise<void>): Promise<void> {
     this.#setTruncating(true)
-    // Reads find the new segment at once, and wait for its file.
+    // Install the new segment before its file exists: reads find it at once, and wait until the file is created.
     const segment = this.#emptySegment(offset)
     const ready = deferred<void>()
     segment.blockReadsUntil(ready.promise)

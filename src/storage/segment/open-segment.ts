@@ -144,7 +144,10 @@ export class OpenSegment implements SegmentView {
     return last
   }
 
-  /** Halves the indexes in memory. They still serve reads and lookups, but must not be truncated or written any more. */
+  /**
+   * Drops every second index entry in memory. The indexes still serve reads and lookups, but must not be truncated or written any
+   * more.
+   */
   downsampleIndexes(): void {
     this.#areIndexesDownsampled = true
     this.#offsetIndex = this.#offsetIndex.downsampled()
@@ -196,7 +199,7 @@ export class OpenSegment implements SegmentView {
     this.#writtenTimeIndexCrc = crc
   }
 
-  /** The next write overwrites the later entries of the time index file. */
+  /** Records that only the first `count` entries of the time index file are valid; the next write overwrites the rest. */
   #setValidTimeEntriesOnDisk(count: number): void {
     if (count !== this.#timeEntriesWritten) this.#writtenTimeIndexCrc = count === 0 ? 0 : null
     this.#timeEntriesWritten = count
@@ -206,7 +209,7 @@ export class OpenSegment implements SegmentView {
   async sealIndexes(endOffset: Offset): Promise<void> {
     if (endOffset > this.baseOffset) {
       this.#timeIndex.seal({ timestampMs: this.#maxTimestampMs, offset: endOffset })
-      // Sealing may have changed an entry that the file already holds.
+      // Rewrite the whole time index file, because sealing may have changed an entry that it already holds.
       this.#setValidTimeEntriesOnDisk(0)
     }
     await this.writeIndexes()

@@ -33,7 +33,10 @@ export class PooledFile implements FsyncGuardedFileHandle {
   /** The error of a failed fsync at eviction: written bytes may be lost, so every later call rethrows it. */
   #failure: { readonly error: unknown } | null = null
   #isClosed = false
-  /** The pool's count of `closeUnused` calls when this file became idle. */
+  /**
+   * How many times the pool's `closeUnused` had run when this file became idle. A higher count in the pool means that the file
+   * has been idle since an earlier run.
+   */
   idleSinceClosePass = 0
 
   constructor(pool: DescriptorPool, file: { readonly path: string; readonly owner: FileOwner }) {

@@ -15,8 +15,8 @@ export class SegmentCache {
   readonly #openSegments = new Set<CachedSegment>()
 
   /**
-   * @param openMax segments that stay open without a read; each has its indexes in memory.
-   * @param indexMaxBytes for the indexes of all open segments, the active ones included.
+   * @param openMax how many sealed segments may stay open while no read uses them; each has its indexes in memory.
+   * @param indexMaxBytes the memory limit for the indexes of all open segments, the active ones included.
    */
   constructor(openMax: number, log: Log, indexMaxBytes: number = Number.POSITIVE_INFINITY) {
     this.indexes = new IndexBudget(indexMaxBytes)

@@ -61,7 +61,8 @@ export async function finishSwap(
   }
   const files = segmentFiles(directory, range.baseOffset)
   await removeIndexFiles(fileSystem, files)
-  // The `.swap` name records which segments are replaced, so their renames must be durable before it disappears.
+  // The name of the `.swap` file says which old segments it replaces, so their renames to `.deleted` must be durable before it is
+  // renamed.
   await fileSystem.syncDirectory(directory)
   await fileSystem.rename(swapPath(directory, range), files.log)
   await fileSystem.syncDirectory(directory)

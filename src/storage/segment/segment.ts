@@ -226,13 +226,13 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     await indexBatches(open, { ...start, leaderEpoch: -1 }, () => this.#isRemovedFromLog)
     // Skip the index files of a removed segment: `markRemovedFromLog` is waiting, and another segment may reuse their names.
     if (this.#isRemovedFromLog) throw new SegmentRemovedError(this.path)
-    // A segment too small for an index entry has no offset index file, so that is no reason to warn.
+    // Warn only if the rebuilt index has entries: a segment too small for an entry never had an offset index file.
     const entries = open.offsetIndex.count
     if (entries > 0) this.#context.log.warn('index-rebuilt', { path: this.files.offsetIndex, entries })
     try {
       await open.sealIndexes(this.endOffset)
     } catch (error) {
-      // The indexes work from memory: a full disk must not prevent reads.
+      // Only warn: reads use the in-memory indexes, and a full disk must not prevent reads.
       this.#context.log.warn('index-not-written', { path: this.files.offsetIndex, error })
     }
   }

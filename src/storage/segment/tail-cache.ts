@@ -107,7 +107,8 @@ export class TailCache {
     readonly endOffset: Offset
   }): void {
     const { bytes, baseOffset, endOffset } = appended
-    // A truncation inside an entry drops the whole entry, which would leave a gap here.
+    // Clear the cache if this append does not follow its last entry, as happens after a truncation inside an entry dropped all of
+    // it.
     const last = this.#entries.at(-1)
     if (last !== undefined && last.endOffset !== baseOffset) this.truncate(0)
     const previous = this.#entries.at(-1)

@@ -13,7 +13,7 @@ import type { Offset } from '../../model/ids.ts'
 
 export const TIME_INDEX_ENTRY_BYTES = 12
 
-/** Marks the checksum entry. -1 cannot, because it is the timestamp of an empty batch. */
+/** The timestamp that marks the checksum entry. It cannot be -1, which is the timestamp of an empty batch. */
 const CRC_TRAILER_MARKER_TIMESTAMP = -2
 
 export interface TimeIndexEntry {
@@ -26,7 +26,7 @@ const INITIAL_CAPACITY = 8
 
 export class TimeIndex {
   readonly #baseOffset: Offset
-  /** Both arrays double when full. An object per entry would take five times the memory. */
+  /** This array and `#relativeOffsets` double in size when full. An object per entry would take five times the memory. */
   #timestampsMs: Float64Array
   #relativeOffsets: Uint32Array
   #count = 0

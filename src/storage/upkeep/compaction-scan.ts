@@ -28,7 +28,7 @@ export interface CompactionScanContext {
 interface ScannedRecords {
   /** False for a control batch, which has no keys, and for a batch that cannot be decompressed. */
   readonly isReadable: boolean
-  /** undefined unless the batch is compressed and readable. */
+  /** The batch's decompressed records; undefined unless the batch is compressed and readable. */
   readonly decompressed: Uint8Array | undefined
 }
 

@@ -82,7 +82,10 @@ export class CompactionState {
     if (offset > this.compactedBelow) await this.#write({ ...this.#progress, compactedBelow: offset })
   }
 
-  /** If `atMs` is null (untrusted clock), the tombstones of this compaction age from the next one. */
+  /**
+   * If `atMs` is null (the wall clock is not trusted), the retention time of this compaction's tombstones starts at the next
+   * compaction.
+   */
   async recordFinishedCompaction(
     { below, atMs }: { readonly below: Offset; readonly atMs: number | null },
     deleteRetentionMs: number,

@@ -116,8 +116,8 @@ export class CorruptRangesFile {
   }
 
   /**
-   * If this file is corrupt, the periodic scrub finds the ranges again, and `tailDropped` is assumed: a past truncation by
-   * recovery cannot be detected again.
+   * Reads the stored ranges and flags. If the file itself is corrupt, the periodic scrub finds the ranges again, and
+   * `tailDropped` is set to be safe, because a past truncation by recovery cannot be detected again.
    */
   async read(): Promise<StoredCorruption> {
     const content = await this.#file.read()

@@ -71,7 +71,10 @@ export class LogCompaction {
   readonly #options: LogCompactionOptions
   readonly #statsCache = new WeakMap<LogSegment, SealedSegment>()
   #isRunning = false
-  /** A change of the corrupt ranges aborts the compaction, because a repair can move batches. */
+  /**
+   * The count of changes to the log's corrupt ranges when this compaction started. A further change aborts the compaction,
+   * because a repair can move batches.
+   */
   #corruptRangeChangesAtStart = 0
 
   constructor(options: LogCompactionOptions) {
@@ -87,7 +90,10 @@ export class LogCompaction {
     return this.#options.writer.settings.cleanupCompacts
   }
 
-  /** Durable when it resolves. A follower calls this before it appends batches that the leader has compacted. */
+  /**
+   * Raises `compactedBelow`, durably once this resolves. A follower calls it before appending batches that the leader has
+   * compacted.
+   */
   async raiseCompactedBelow(offset: Offset): Promise<void> {
     if (offset <= this.compactedBelow) return
     const { writer, compactionState } = this.#options
@@ -149,7 +155,7 @@ export class LogCompaction {
     }
   }
 
-  /** Verifies the corrupt segment, so that it gets repaired. */
+  /** Triggers a verification of the corrupt segment, which records its corrupt ranges for repair. */
   async #reportCorruption({ corruption }: CorruptLogError): Promise<void> {
     const { localLog, corruptionTracker } = this.#options
     const corrupt = localLog.all.find((segment) => segment.path === corruption.path)
@@ -162,7 +168,7 @@ export class LogCompaction {
     const { deleteRetentionMs, segmentBytes } = writer.settings
     const keys = new KeyMap({
       maxBytes: run.keyMapBytes,
-      // The offset range bounds the number of keys; the byte size does not, because of compression.
+      // Bound the number of keys by the number of offsets; the byte size is no bound, because of compression.
       keysMax: plan.dirtySegments.reduce((sum, { baseOffset, endOffset }) => sum + endOffset - baseOffset, 0),
       seed: run.seed,
     })
@@ -178,7 +184,7 @@ export class LogCompaction {
     const filter = new CompactionRecordFilter({
       keys,
       keyMapEndOffset,
-      // Only below `cleanedBelow` have earlier compactions removed the records that a tombstone deletes.
+      // Remove tombstones only below `cleanedBelow`: only there have earlier compactions removed the records that they delete.
       expiredTombstonesEndOffset: Math.min(horizon, compactionState.cleanedBelow),
     })
     const mapped = plan.segments.filter(({ baseOffset }) => baseOffset < keyMapEndOffset)
@@ -215,7 +221,8 @@ export class LogCompaction {
       const { removedCount } = filter
       const cleaned = await rewrite.write()
       const sizes = { bytesBefore, bytesAfter: cleaned.sizeBytes }
-      // Skip the swap if the only segment lost no record. Equal size is no proof: fewer records may compress to as many bytes.
+      // Keep the old segment if it is the only one and no record was removed. Equal size alone does not show that: fewer records
+      // may compress to as many bytes.
       if (
         oldSegments.length === 1 &&
         filter.removedCount === removedCount &&
@@ -226,7 +233,7 @@ export class LogCompaction {
         this.#abortIfChanged(oldSegments, run)
         const deleteFiles = await localLog.replace(oldSegments, cleaned)
         isSwapped = true
-        // The tail cache still has the removed records.
+        // Evict the compacted offsets from the cache of recent batches, which still has the removed records.
         this.#options.tailCache.dropBelow(oldSegments.at(-1)!.endOffset)
         return deleteFiles
       })

@@ -82,7 +82,10 @@ export class LogCorruptionTracker {
     return this.#mayHaveLostLastRecords
   }
 
-  /** Call once the replica has left the ISR, so that it refetches the missing records. */
+  /**
+   * Clears `mayHaveLostLastRecords` and saves the change. Call once the replica has left the ISR, so that it refetches the
+   * missing records.
+   */
   async clearLostRecordsFlag(): Promise<void> {
     this.#mayHaveLostLastRecords = false
     this.#save()
@@ -140,7 +143,10 @@ export class LogCorruptionTracker {
     if (this.#ranges.truncateTo(endOffset)) this.#onCorruptRangesChanged()
   }
 
-  /** Drops the ranges of deleted segments. Those in the segment of the log start offset stay, because reads must skip them. */
+  /**
+   * Drops the corrupt ranges of deleted segments. Ranges in the segment that contains the log start offset stay, because reads
+   * must skip them.
+   */
   onLogStartAdvanced(startOffset: Offset): void {
     const before = this.#ranges.all
     this.#ranges.dropBelow(this.#options.segments.floor(startOffset)?.baseOffset ?? startOffset)
@@ -234,7 +240,7 @@ export class LogCorruptionTracker {
           tailDropped: this.#wasTruncatedByRecovery,
         })
       } catch (error) {
-        // Not fatal: after a restart the corruption just has to be found again.
+        // A failed save is not fatal: after a restart the corruption just has to be found again.
         this.#options.segments.context.log.warn('damaged-ranges-not-saved', { error })
       }
     })

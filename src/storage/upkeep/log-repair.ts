@@ -37,7 +37,7 @@ export interface RepairBatches {
   readonly compactedBelow: Offset
 }
 
-/** Fetches from another replica. The first batch contains the offset. */
+/** Fetches batches from another replica, starting with the batch that contains `offset`. */
 export type FetchRepairBatches = (offset: Offset) => Promise<RepairBatches>
 
 interface CorruptRangeRepair {
@@ -120,7 +120,8 @@ export class LogRepair {
       offset = batches.endOffset
       if (sizeBytes > corruptBytes) return null
     }
-    // If the range starts below the log start offset, its first bytes may stay corrupt.
+    // Require an exact size match, unless the corrupt range starts below the log start offset: its first bytes may then stay
+    // corrupt.
     if (beginOffset === range.offset && sizeBytes !== corruptBytes) return null
     return { parts, position: range.endPosition - sizeBytes }
   }
@@ -157,7 +158,7 @@ export class LogRepair {
         `The batches of other replicas from offset ${plan.beginOffset} on do not fit into ${range.path}; they go with the records before them.`,
       )
     }
-    // Only the file of a sealed segment can be replaced.
+    // Roll the segment if it is active: only the file of a sealed segment can be replaced.
     await writer.runBetweenWrites(async () => {
       if (segment.isActive && corruptionTracker.isCorrupt(range)) await writer.roll()
     })
@@ -212,7 +213,8 @@ export class LogRepair {
     offset: Offset,
   ): Promise<ReplacementBatches> {
     const { compactionState, derived, writer, corruptionTracker } = this.#options
-    // Other replicas serve nothing below the log start offset, but return the whole batch that contains it.
+    // Fetch from no lower than the log start offset: replicas serve nothing below it, but return the whole batch that contains
+    // it.
     const fetched = await source(
       Math.max(offset, Math.min(corruptionTracker.startOffset, range.endOffset - 1)),
     )

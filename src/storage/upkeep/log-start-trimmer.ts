@@ -83,7 +83,10 @@ export class LogStartTrimmer {
     this.#startOffset = offset
   }
 
-  /** Call before the log is emptied and gets a first segment that starts below the log start offset. */
+  /**
+   * Writes the log start offset to the checkpoint file. Call before replacing all segments by one whose base offset is below the
+   * log start offset.
+   */
   async checkpointStart(): Promise<void> {
     const { checkpoint } = this.#options
     if (checkpoint.offset < this.#startOffset) await checkpoint.save(this.#startOffset)
@@ -96,7 +99,10 @@ export class LogStartTrimmer {
     })
   }
 
-  /** A failure is only logged: stale epochs are harmless, and recovery drops them. */
+  /**
+   * Drops the leader epochs before the log start offset. A failure is only logged: stale epochs are harmless, and recovery drops
+   * them.
+   */
   async #trimEpochs(): Promise<void> {
     const { epochs, localLog } = this.#options
     try {

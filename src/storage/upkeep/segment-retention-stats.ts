@@ -5,7 +5,7 @@ import type { SegmentRetentionInfo } from '../../log/retention-plan.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { LogSegment, LogSegments } from '../segment/log-segment.ts'
 
-/** Valid while the segment has this end offset. */
+/** The cached size and timestamps of a segment. They are valid only while the segment's end offset equals `endOffset`. */
 interface SegmentStats {
   readonly endOffset: Offset
   sizeBytes: number | null

@@ -65,7 +65,7 @@ export class SegmentRewrite {
     return target
   }
 
-  /** Call last, after success and failure. `discard` deletes the `.cleaned` file. */
+  /** Call last, whether `write` succeeded or failed. `discard` deletes the `.cleaned` file. */
   async close(discard: boolean): Promise<void> {
     await this.#handle?.close()
     if (discard) await removeIfPresent(this.#options.context.fileSystem, cleanedPath(this.#files))
@@ -97,7 +97,7 @@ export class SegmentRewrite {
 async function append(target: OpenSegment, parts: readonly Uint8Array[]): Promise<void> {
   if (parts.length === 0) return
   const position = target.sizeBytes
-  // Recompressed records may be larger than the producer's original.
+  // The new segment can outgrow the old ones, because recompressed records may be larger than the producer's original.
   if (parts.reduce((end, { length }) => end + length, position) > REWRITTEN_SEGMENT_MAX_BYTES) {
     throw new VltavaError(
       'MESSAGE_TOO_LARGE',
@@ -115,7 +115,7 @@ async function append(target: OpenSegment, parts: readonly Uint8Array[]): Promis
 class CompactedBatches {
   readonly #cpu: Cpu
   #finishedBatches: Uint8Array[] = []
-  /** The current run of removed batches; null if the last batch was kept. */
+  /** The offset range of the batches removed since the last kept or empty batch; null if the last batch was kept. */
   #removedOffsetRange: EmptyBatchOffsetRange | null = null
 
   constructor(cpu: Cpu) {

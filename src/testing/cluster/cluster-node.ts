@@ -101,7 +101,7 @@ export class ClusterNode {
     }
   }
 
-  /** Like SIGKILL. */
+  /** Ends the node's process without a shutdown, like SIGKILL. */
   async kill(): Promise<void> {
     await this.#terminate(this.#requireRunning())
   }
@@ -114,7 +114,10 @@ export class ClusterNode {
     this.#lifecycle.machine.reboot()
   }
 
-  /** Like SIGTERM. Throws any shutdown error, and INVALID_ARGUMENT if the node is killed meanwhile. */
+  /**
+   * Shuts the node down gracefully, like SIGTERM. Throws any shutdown error, and INVALID_ARGUMENT if the node is killed
+   * meanwhile.
+   */
   async stop(): Promise<void> {
     const run = this.#requireRunning()
     const { server } = this

@@ -21,7 +21,10 @@ export const PUBLIC_FAULTS = [
   'clock',
 ] as const
 
-/** Includes the internal faults, which clients cannot distinguish from a kill or a network partition. */
+/**
+ * The public faults plus those that only the project's own tests inject. To a client, the latter look like a kill or a network
+ * partition.
+ */
 export const FAULT_NAMES = [
   ...PUBLIC_FAULTS,
   ...(['wipe', 'bit-flip', 'dead-flip', 'stop-power-loss', 'foreign-files', 'blackout'] as const),

@@ -24,7 +24,7 @@ export interface NodeIncarnation {
 
 export class NodeLifecycle<State extends { readonly clock: Clock }> {
   readonly machine = new MemoryMachine()
-  /** null while the node is down. */
+  /** The node's current incarnation; null while the node is down. */
   run: (NodeIncarnation & State) | null = null
   #startCount = 0
 

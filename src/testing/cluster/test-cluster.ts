@@ -48,7 +48,7 @@ export interface TestClusterConfig {
   readonly sockets: boolean
   readonly storage: 'memory' | 'directory'
   readonly settings?: ConfigSource
-  /** null: unseeded. */
+  /** The seed for random numbers; null for unseeded ones. */
   readonly seed?: number | null
   readonly log?: Log
   /** Default: the system clock. */

@@ -8,7 +8,10 @@ const FIRST_EPHEMERAL_PORT = 49_152
 
 export class ListenerTable {
   readonly #listeners = new Map<string, SimulatedListener>()
-  /** The last host to listen at each address, which refuses connections to it after the listener closes. */
+  /**
+   * The name of the host that last listened at each address. That host refuses connections to the address after the listener
+   * closes.
+   */
   readonly #hostNameByAddress = new Map<string, string>()
   #nextPort = FIRST_EPHEMERAL_PORT
 

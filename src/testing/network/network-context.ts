@@ -53,7 +53,7 @@ export function emptyNetworkCounts(): NetworkCounts {
   }
 }
 
-/** Traces network events. Messages are checksummed, so any changed byte shows. */
+/** Records network events in the simulation trace. Messages appear with their checksum, so any changed byte changes the trace. */
 export class NetworkTrace {
   readonly #onEvent: (event: string) => void
   readonly #crc32c: (bytes: Uint8Array) => number

@@ -40,7 +40,7 @@ export class Pipe {
   readonly #link: NetworkLink
   readonly #reverseLink: NetworkLink
   readonly #sendWindow: SendWindow
-  /** Set by `pairDirections`. */
+  /** The opposite direction of the same connection; set by `pairDirections`. */
   #reversePipe!: Pipe
   readonly #queue: Packet[] = []
   #deliveryTimer: Timer | null = null
@@ -49,7 +49,7 @@ export class Pipe {
   /** When the queued bytes are fully transmitted. All times here are on the receiver's clock. */
   #transmitEndMs = NEVER_MS
   #wasLinkBlocked: boolean
-  /** Meaningless if the link was never blocked. */
+  /** When a network partition last blocked the link. Meaningless if the link was never blocked. */
   #blockedAtMs: number
   /** When TCP retransmits the packets that a network partition dropped. */
   #retransmitAtMs = NEVER_MS
@@ -129,7 +129,7 @@ export class Pipe {
     this.#dropPacketsFrom(0)
   }
 
-  /** Some packets in flight still arrive, then a reset. */
+  /** The sender closed its socket: some packets in flight still arrive, followed by a TCP reset. */
   onSourceClosed(): void {
     this.onSourceLostPower()
     this.#enqueueReset({ isLocal: false, delayMs: this.#link.randomLatencyMs(this.#context.random) })
@@ -140,7 +140,7 @@ export class Pipe {
     this.onSourceClosed()
   }
 
-  /** Some packets in flight still arrive, and no reset follows. */
+  /** The sender lost power: some packets in flight still arrive, and no TCP reset follows. */
   onSourceLostPower(): void {
     this.#sendWindow.cancelRetransmitTimeout()
     this.#dropPacketsFrom(this.#context.random.below(this.#queue.length + 1))
@@ -151,7 +151,7 @@ export class Pipe {
     this.#dropPacketsFrom(0)
   }
 
-  /** Some packets in flight still arrive, then a reset. */
+  /** Breaks the connection: some packets in flight still arrive, followed by a TCP reset. */
   break(): void {
     const { random } = this.#context
     this.#dropPacketsFrom(this.#awaitsRetransmit ? 0 : random.below(this.#queue.length + 1))

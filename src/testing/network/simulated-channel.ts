@@ -29,7 +29,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
   readonly #context: NetworkContext
   readonly #onOpened: ((channel: SimulatedChannel) => void) | undefined
   readonly #onClosed: (channel: SimulatedChannel) => void
-  /** Set by `attach`. */
+  /** Both pipes are set by `attach`, after construction. */
   #outgoingPipe!: Pipe
   #incomingPipe!: Pipe
   #handlers: ChannelHandlers | null = null

@@ -179,7 +179,7 @@ export class SimulatedNetwork {
     this.#terminateProcesses(name)
   }
 
-  /** The machine resets connections from before the outage when their peers send. */
+  /** Powers a machine back on. It responds with a TCP reset when a peer sends on a connection from before the outage. */
   onPoweredOn(name: string): void {
     this.#traceEvent(`powered-on ${name}`)
     this.#machine(name).isPoweredOff = false
@@ -215,7 +215,7 @@ export class SimulatedNetwork {
   #connect(process: NetworkProcess, url: string, options: ConnectOptions): Promise<Channel> {
     return new Promise((resolve, reject) => {
       const address = parseServerUrl(url)
-      // The promises of a terminated process never settle.
+      // Leave the promise pending forever, because a terminated process must run no more code.
       if (!process.isAlive) return
       if (options.signal?.aborted === true) {
         reject(new VltavaError('CONNECTION_FAILED', `${url}: the caller gave up.`))

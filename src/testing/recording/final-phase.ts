@@ -69,7 +69,7 @@ export async function drainPartitions(
 }
 
 export interface FinalReadsOptions extends DrainOptions, RecordedProcessOptions {
-  /** At least one. Each reads all partitions. */
+  /** The consumers to drain; at least one. Each reads all partitions. */
   readonly consumers: readonly RecordedConsumer[]
 }
 

@@ -56,7 +56,7 @@ export class RecordedConsumer {
   #assignedPartitions: readonly TopicPartitionKey[] = []
   /** The logical client id (Jepsen's process) under which the last assignment was recorded. */
   #assignedProcessId: number
-  /** Applies to partitions that have not been read yet. */
+  /** Where to start in partitions that have not been read yet. */
   #defaultStartPosition: 'beginning' | 'end' = 'beginning'
   readonly #positions = new Map<TopicPartitionKey, Offset>()
   /** The leader epoch of the last record before each position. */
@@ -246,7 +246,7 @@ export class RecordedConsumer {
       : { offset, leaderEpoch: this.#lastLeaderEpochs.get(key)! }
   }
 
-  /** The next poll reopens them. Returns the first error, or null. */
+  /** Closes the topic consumers that have failed; the next poll reopens them. Returns the first error, or null. */
   async #closeFailedConsumers(): Promise<unknown> {
     let failure: unknown = null
     for (const consumer of [...this.#consumersByTopic.values()]) {

@@ -18,7 +18,7 @@ export interface RecordedProducerOptions extends RecordedProcessOptions {
   /** Producer options. With `acks: 0` every send is recorded with an unknown outcome (`info`). */
   readonly producer?: ProducerOptions
   readonly codec?: ValueCodec
-  /** Default: records have no key. */
+  /** Returns the record key for a value. Default: records have no key. */
   readonly recordKeyOf?: (value: string) => string | null
 }
 

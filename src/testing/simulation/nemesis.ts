@@ -47,14 +47,16 @@ export interface FaultHooks {
    */
   readonly mayInjectAfterWipe?: (id: NodeId) => boolean
   /**
-   * Flips a bit of a committed record on the node's disk; `end` picks one of the last batches.
+   * Flips a bit of a committed record on the node's disk; with `where: 'end'`, in one of the last batches.
    * @returns false if there is no record that another replica could repair
    */
   readonly flipBit?: (node: SimulatedNode, where: 'anywhere' | 'end') => boolean
   readonly addForeignFiles?: (node: SimulatedNode) => boolean
 }
 
-/** The duration of a blackout, which cuts all links for long enough that TCP's retransmission backoff grows large. */
+/**
+ * The minimum duration of a network outage, which cuts all links for long enough that TCP's retransmission backoff grows large.
+ */
 const NETWORK_OUTAGE_MIN_MS = 3_000
 const NETWORK_OUTAGE_MAX_MS = 12_000
 
@@ -74,7 +76,7 @@ export class Nemesis {
     if (this.#options.config.faults.length > 0) this.#scheduleNextFault()
   }
 
-  /** Restarts it after a delay, as a supervisor would. */
+  /** Restarts a crashed node after a delay, as a supervisor would. */
   restartCrashedNode(node: SimulatedNode): void {
     this.#startLater(node)
   }

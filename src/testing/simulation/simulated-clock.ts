@@ -8,7 +8,7 @@ export interface SimulatedClockOptions {
   readonly kernel: SimulationKernel
   /** Clock drift: 1.05 runs 5 % fast. Default 1. */
   readonly rate?: number
-  /** The initial offset of the wall clock. Default 0. */
+  /** How far the wall clock initially runs ahead of simulation time. Default 0. */
   readonly wallAheadMs?: number
   /** Called before each timer callback. The process can change state only inside such a callback. */
   readonly onCall?: () => void

@@ -55,7 +55,10 @@ export class SimulatedCluster {
   readonly clients: SimulatedClient[] = []
   readonly #options: SimulatedClusterOptions
   readonly #changedNodes = new Set<NodeId>()
-  /** Whether the current event was a callback into a node or client, rather than a fault, which may change any node. */
+  /**
+   * Whether the current simulation event ran code of a node or client. If not, it was an injected fault, which may have changed
+   * any node.
+   */
   #wasProcessCallback = false
 
   constructor(options: SimulatedClusterOptions) {

@@ -13,13 +13,16 @@ import { randomChance, randomExponential } from '../process/random-choices.ts'
 export interface DiskFaults {
   /** Multiplies all delays; 1 is healthy. */
   readonly latencyMultiplier: number
-  /** POSIX always allows partial writes. */
+  /** How many of 1,000 writes store only part of their bytes, which POSIX always allows. */
   readonly shortWritesPerMille: number
-  /** A failed fsync may lose its data. */
+  /** How many of 1,000 fsyncs fail. A failed fsync may lose its data. */
   readonly failedSyncsPerMille: number
   /** Whether writes, mkdir and link fail with ENOSPC. */
   readonly full: boolean
-  /** Whether only segment writes fail with ENOSPC. A real node likewise rejects records while checkpoints still fit. */
+  /**
+   * Whether only segment writes fail with ENOSPC, as on a real node, which rejects records while there is still space for
+   * checkpoints.
+   */
   readonly isFullForSegmentWrites: boolean
 }
 

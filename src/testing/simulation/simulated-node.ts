@@ -65,7 +65,7 @@ export class SimulatedNode {
     })
   }
 
-  /** The current process lifetime; null while the node is down. */
+  /** The state of the node's current process, from its start to its exit; null while the node is down. */
   get run(): (NodeIncarnation & IncarnationState) | null {
     return this.#lifecycle.run
   }
@@ -141,7 +141,7 @@ export class SimulatedNode {
     this.run.clock.resume()
   }
 
-  /** Begins a graceful shutdown, like SIGTERM. `run` becomes null once it completes. */
+  /** Begins a graceful shutdown, like SIGTERM. `currentIncarnation` becomes null once it completes. */
   stop(): void {
     const { run } = this
     if (run === null || run.server === null || run.isStopping) return
