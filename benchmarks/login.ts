@@ -75,7 +75,7 @@ async function measureScramUs(cluster: TestCluster, logins: number): Promise<num
       protocol: 'native',
       remoteAddress: '',
       connection,
-      end: () => {},
+      closeConnection: () => {},
     })
     let spentMs = 0
     await client.prove(buildClientFirst(USER.user, String(login)), async (message) => {

@@ -2,7 +2,7 @@
 import { execFile } from 'node:child_process'
 import { fileURLToPath } from 'node:url'
 import { promisify } from 'node:util'
-import { byteSize } from '../../dist/cli/terminal/output.js'
+import { formatByteSize } from '../../dist/cli/terminal/output.js'
 import type { Benchmark } from '../benchmark.js'
 import { againstGoal, fill, withStage } from './common.js'
 import type { Growth, SlowOrder } from './slow-process.js'
@@ -34,7 +34,7 @@ export const benchmarkMemory: Benchmark = ({ small, print }) => {
     const { stdout } = await promisify(execFile)(process.execPath, args, { timeout: TIMEOUT_MS })
     const growth = JSON.parse(stdout) as Growth
     print(
-      `  the highest after ten full collections: ${againstGoal(growth.liveBytes / MIB, 'MiB', { atMost: 64 })}; the buffer held up to ${byteSize(growth.bufferedBytes)}`,
+      `  the highest after ten full collections: ${againstGoal(growth.liveBytes / MIB, 'MiB', { atMost: 64 })}; the buffer held up to ${formatByteSize(growth.bufferedBytes)}`,
     )
     print(
       `  the highest at any batch, with garbage: ${againstGoal(growth.peakBytes / MIB, 'MiB', { atMost: 64 })}`,

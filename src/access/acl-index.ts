@@ -23,8 +23,8 @@ interface OperationMasks {
 type OperationsByHost = Map<string, OperationMasks>
 
 interface PrefixAcls {
-  readonly text: string
-  readonly hosts: OperationsByHost
+  readonly prefix: string
+  readonly operationsByHost: OperationsByHost
   /** The longest other ACL prefix that this prefix starts with, or null. */
   readonly parent: PrefixAcls | null
 }
@@ -34,17 +34,17 @@ const UNMATCHED_SUFFIX = '\n'
 
 /** An immutable snapshot of the ACLs. Each principal's ACLs are indexed on its first request, so an ACL change is cheap. */
 export class AclIndex {
-  readonly #acls = new Map<string, Acl[]>()
-  readonly #byResource = new Map<string, Partial<Record<AclResource, ResourceAcls>>>()
+  readonly #aclsByPrincipal = new Map<string, Acl[]>()
+  readonly #resourceAclsByPrincipal = new Map<string, Partial<Record<AclResource, ResourceAcls>>>()
   /** Matches certificate subjects to ACL principals. Built on first use. */
-  #principals: PrincipalIndex | null = null
+  #principalIndex: PrincipalIndex | null = null
   /** Caches the ACL principals that match each certificate subject. */
   readonly #principalsBySubject = new Map<string, readonly string[]>()
 
   constructor(acls: Iterable<Acl>) {
     for (const acl of acls) {
-      const own = this.#acls.get(acl.principal)
-      if (own === undefined) this.#acls.set(acl.principal, [acl])
+      const own = this.#aclsByPrincipal.get(acl.principal)
+      if (own === undefined) this.#aclsByPrincipal.set(acl.principal, [acl])
       else own.push(acl)
     }
   }
@@ -72,7 +72,7 @@ export class AclIndex {
         acl.pattern === 'prefixed' ? acl.name + UNMATCHED_SUFFIX : acl.name,
       )
     const principals = [...this.#matchingPrincipals(requester.principal), ANY_PRINCIPAL]
-    return principals.some((principal) => this.#acls.get(principal)?.some(grants))
+    return principals.some((principal) => this.#aclsByPrincipal.get(principal)?.some(grants))
   }
 
   /** Whether an ACL denies the operation, as opposed to none allowing it. */
@@ -87,8 +87,8 @@ export class AclIndex {
     if (!principal.includes('=')) return [principal]
     let spellings = this.#principalsBySubject.get(principal)
     if (spellings === undefined) {
-      this.#principals ??= new PrincipalIndex(this.#acls.keys())
-      spellings = this.#principals.namesOfClient(principal)
+      this.#principalIndex ??= new PrincipalIndex(this.#aclsByPrincipal.keys())
+      spellings = this.#principalIndex.namesOfClient(principal)
       if (this.#principalsBySubject.size >= CACHED_CERT_SUBJECTS_MAX) this.#principalsBySubject.clear()
       this.#principalsBySubject.set(principal, spellings)
     }
@@ -96,13 +96,13 @@ export class AclIndex {
   }
 
   #aclsFor(principal: string, resource: AclResource): ResourceAcls | null {
-    const byResource = this.#byResource.get(principal)
+    const byResource = this.#resourceAclsByPrincipal.get(principal)
     const known = byResource?.[resource]
     if (known !== undefined) return known
-    const own = this.#acls.get(principal)
+    const own = this.#aclsByPrincipal.get(principal)
     if (own === undefined) return null
     const created = new ResourceAcls(resource, own)
-    this.#byResource.set(principal, { ...byResource, [resource]: created })
+    this.#resourceAclsByPrincipal.set(principal, { ...byResource, [resource]: created })
     return created
   }
 }
@@ -110,7 +110,7 @@ export class AclIndex {
 /** The ACLs of one principal for one resource type. */
 class ResourceAcls {
   readonly #resource: AclResource
-  readonly #literals = new Map<string, OperationsByHost>()
+  readonly #aclsByLiteralName = new Map<string, OperationsByHost>()
   /** The prefixed ACLs, sorted by prefix for binary search. */
   readonly #prefixes: PrefixAcls[] = []
 
@@ -119,23 +119,27 @@ class ResourceAcls {
     const prefixes = new Map<string, OperationsByHost>()
     for (const acl of acls) {
       if (acl.resource !== resource) continue
-      const names = acl.pattern === 'literal' ? this.#literals : prefixes
+      const names = acl.pattern === 'literal' ? this.#aclsByLiteralName : prefixes
       const hosts: OperationsByHost = names.get(acl.name) ?? new Map()
       const masks = hosts.get(acl.host) ?? { allowed: 0, denied: 0 }
       if (acl.permission === 'allow') masks.allowed |= impliedOperationBits(acl.operation)
       else masks.denied |= OPERATION_BITS[acl.operation]
       names.set(acl.name, hosts.set(acl.host, masks))
     }
-    for (const text of [...prefixes.keys()].sort())
-      this.#prefixes.push({ text, hosts: prefixes.get(text)!, parent: this.#longestPrefixOf(text) })
+    for (const prefix of [...prefixes.keys()].sort())
+      this.#prefixes.push({
+        prefix,
+        operationsByHost: prefixes.get(prefix)!,
+        parent: this.#longestPrefixOf(prefix),
+      })
   }
 
   evaluate(name: string, host: string, masks: OperationMasks): void {
     const grantableBits = patternGrantableOperationBits(this.#resource, name)
-    addAclOperations(masks, this.#literals.get(name), host, OPERATION_BITS.all)
-    addAclOperations(masks, this.#literals.get(ACL_WILDCARD), host, grantableBits)
+    addAclOperations(masks, this.#aclsByLiteralName.get(name), host, OPERATION_BITS.all)
+    addAclOperations(masks, this.#aclsByLiteralName.get(ACL_WILDCARD), host, grantableBits)
     for (let prefix = this.#longestPrefixOf(name); prefix !== null; prefix = prefix.parent)
-      addAclOperations(masks, prefix.hosts, host, grantableBits)
+      addAclOperations(masks, prefix.operationsByHost, host, grantableBits)
   }
 
   /** Finds the longest ACL prefix of `name`: binary search for the last prefix at or before it, then follow `parent`. */
@@ -144,11 +148,11 @@ class ResourceAcls {
     let high = this.#prefixes.length
     while (low < high) {
       const middle = (low + high) >>> 1
-      if (this.#prefixes[middle]!.text <= name) low = middle + 1
+      if (this.#prefixes[middle]!.prefix <= name) low = middle + 1
       else high = middle
     }
     let prefix = low === 0 ? null : this.#prefixes[low - 1]!
-    while (prefix !== null && !name.startsWith(prefix.text)) prefix = prefix.parent
+    while (prefix !== null && !name.startsWith(prefix.prefix)) prefix = prefix.parent
     return prefix
   }
 }

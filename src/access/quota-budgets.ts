@@ -2,7 +2,7 @@ import { ThrottleBudget } from '../base/throttle-budget.ts'
 import { QUOTA_BUDGETS_MAX } from '../model/limits.ts'
 import type { ResolvedQuota } from './quota-shares.ts'
 
-const SWEEP_INTERVAL_MS = 1_000
+const EVICTION_SCAN_INTERVAL_MS = 1_000
 
 /**
  * A node's token buckets for quotas. Clients choose their own ids, so the count is bounded: only full buckets are evicted, and
@@ -10,7 +10,7 @@ const SWEEP_INTERVAL_MS = 1_000
  */
 export class QuotaBudgets {
   readonly #budgets = new Map<string, ThrottleBudget>()
-  #sweptAtMs = Number.NEGATIVE_INFINITY
+  #lastEvictionScanAtMs = Number.NEGATIVE_INFINITY
 
   get size(): number {
     return this.#budgets.size
@@ -24,8 +24,8 @@ export class QuotaBudgets {
   }
 
   #add(quota: ResolvedQuota, nowMs: number): ThrottleBudget {
-    if (nowMs >= this.#sweptAtMs + SWEEP_INTERVAL_MS) {
-      this.#sweptAtMs = nowMs
+    if (nowMs >= this.#lastEvictionScanAtMs + EVICTION_SCAN_INTERVAL_MS) {
+      this.#lastEvictionScanAtMs = nowMs
       for (const [key, budget] of this.#budgets) if (budget.isFull(nowMs)) this.#budgets.delete(key)
     }
     const key = this.#budgets.size < QUOTA_BUDGETS_MAX ? quota.key : quota.fallbackKey

@@ -14,10 +14,10 @@ const BASE64 = '[A-Za-z0-9+/]{1,2048}={0,2}'
 const EXTENSIONS = '(?:,[A-Za-z]+=[^,]*)*'
 /** The GS2 header. A client that requires channel binding (`p=`) does not match. */
 const GS2_HEADER = `[ny],(?:a=(${SASL_NAME}))?,`
-const CLIENT_FIRST = new RegExp(`^(${GS2_HEADER})(n=(${SASL_NAME}),r=(${NONCE})${EXTENSIONS})$`)
-const SERVER_FIRST = new RegExp(`^r=(${NONCE}),s=(${BASE64}),i=(\\d{1,20})${EXTENSIONS}$`)
-const CLIENT_FINAL = new RegExp(`^(c=(${BASE64}),r=([^,]+)${EXTENSIONS}),p=(${BASE64})$`)
-const BEARER_HEADER = new RegExp(`^${GS2_HEADER}$`)
+const CLIENT_FIRST_PATTERN = new RegExp(`^(${GS2_HEADER})(n=(${SASL_NAME}),r=(${NONCE})${EXTENSIONS})$`)
+const SERVER_FIRST_PATTERN = new RegExp(`^r=(${NONCE}),s=(${BASE64}),i=(\\d{1,20})${EXTENSIONS}$`)
+const CLIENT_FINAL_PATTERN = new RegExp(`^(c=(${BASE64}),r=([^,]+)${EXTENSIONS}),p=(${BASE64})$`)
+const BEARER_HEADER_PATTERN = new RegExp(`^${GS2_HEADER}$`)
 
 export function authenticationFailed(detail: string): VltavaError {
   return new VltavaError('SASL_AUTHENTICATION_FAILED', detail)
@@ -37,31 +37,31 @@ export function checkAuthzid(authzid: string, user: string): void {
     throw authenticationFailed('A client cannot act as another user. Leave the authorization id empty.')
 }
 
-export interface ClientFirst {
+export interface ScramClientFirstMessage {
   /** The GS2 header, with which SCRAM's client-first message begins. */
   readonly header: string
-  readonly bare: string
+  readonly withoutHeader: string
   readonly user: string
   readonly nonce: string
 }
 
-export function buildClientFirst(user: string, nonce: string): ClientFirst {
+export function buildClientFirst(user: string, nonce: string): ScramClientFirstMessage {
   return {
     header: 'n,,',
-    bare: `n=${user.replaceAll('=', '=3D').replaceAll(',', '=2C')},r=${nonce}`,
+    withoutHeader: `n=${user.replaceAll('=', '=3D').replaceAll(',', '=2C')},r=${nonce}`,
     user,
     nonce,
   }
 }
 
-export function readClientFirst(message: string): ClientFirst {
+export function readClientFirst(message: string): ScramClientFirstMessage {
   const [, header, authzid = '', bare, user, nonce] = matchMessage(
-    CLIENT_FIRST,
+    CLIENT_FIRST_PATTERN,
     message,
     'first message of SCRAM',
   )
   checkAuthzid(authzid, user!)
-  return { header: header!, bare: bare!, user: unescapeSaslName(user!), nonce: nonce! }
+  return { header: header!, withoutHeader: bare!, user: unescapeSaslName(user!), nonce: nonce! }
 }
 
 export function buildServerFirst(nonce: string, { salt, iterations }: Pbkdf2Params): string {
@@ -73,7 +73,7 @@ export function readServerFirst(
   message: string,
   clientNonce: string,
 ): Pbkdf2Params & { readonly nonce: string } {
-  const [, nonce = '', salt, count] = matchMessage(SERVER_FIRST, message, 'challenge of SCRAM')
+  const [, nonce = '', salt, count] = matchMessage(SERVER_FIRST_PATTERN, message, 'challenge of SCRAM')
   if (!nonce.startsWith(clientNonce) || nonce === clientNonce)
     throw authenticationFailed('The challenge of the broker belongs to another login.')
   const iterations = Number(count)
@@ -85,7 +85,7 @@ export function readServerFirst(
   return { nonce, salt: fromBase64(salt!), iterations }
 }
 
-export interface ClientFinal {
+export interface ScramClientFinalMessage {
   readonly withoutProof: string
   /** The GS2 header, echoed from the client-first message. */
   readonly header: Uint8Array
@@ -93,8 +93,12 @@ export interface ClientFinal {
   readonly proof: Uint8Array
 }
 
-export function readClientFinal(message: string): ClientFinal {
-  const [, withoutProof, header, nonce, proof] = matchMessage(CLIENT_FINAL, message, 'final message of SCRAM')
+export function readClientFinal(message: string): ScramClientFinalMessage {
+  const [, withoutProof, header, nonce, proof] = matchMessage(
+    CLIENT_FINAL_PATTERN,
+    message,
+    'final message of SCRAM',
+  )
   return {
     withoutProof: withoutProof!,
     header: fromBase64(header!),
@@ -118,13 +122,16 @@ export function readPlain(message: string): { readonly user: string; readonly pa
   return { user: user!, password: password! }
 }
 
-export function buildBearer(token: string): string {
+export function buildOAuthBearerMessage(token: string): string {
   return `n,,\x01auth=Bearer ${token}\x01\x01`
 }
 
-export function readBearer(message: string): { readonly token: string; readonly authzid: string } {
+export function readOAuthBearerMessage(message: string): {
+  readonly token: string
+  readonly authzid: string
+} {
   const [header, ...pairs] = message.split('\x01')
-  const [, authzid = ''] = matchMessage(BEARER_HEADER, header!, 'message of OAUTHBEARER')
+  const [, authzid = ''] = matchMessage(BEARER_HEADER_PATTERN, header!, 'message of OAUTHBEARER')
   const auth = pairs.find((pair) => pair.startsWith('auth=')) ?? ''
   const [, token] = matchMessage(/^auth=Bearer +([^ ][^\0]*)$/i, auth, 'message of OAUTHBEARER')
   return { token: token!, authzid: unescapeSaslName(authzid) }

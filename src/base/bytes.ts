@@ -27,7 +27,7 @@ export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength)
 }
 
-const BASE64URL = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
+const BASE64URL_ALPHABET = 'ABCDEFGHIJKLMNOPQRSTUVWXYZabcdefghijklmnopqrstuvwxyz0123456789-_'
 
 /** base64url without padding (RFC 4648 section 5). */
 export function toBase64Url(bytes: Uint8Array): string {
@@ -36,7 +36,7 @@ export function toBase64Url(bytes: Uint8Array): string {
   for (let i = 0; i < bytes.length; i += 3) {
     const word = (bytes[i]! << 16) | ((bytes[i + 1] ?? 0) << 8) | (bytes[i + 2] ?? 0)
     const digits = Math.min(bytes.length - i, 3) + 1
-    for (let d = 0; d < digits; d++) text.push(BASE64URL[(word >>> (18 - 6 * d)) & 63]!)
+    for (let d = 0; d < digits; d++) text.push(BASE64URL_ALPHABET[(word >>> (18 - 6 * d)) & 63]!)
   }
   return text.join('')
 }
@@ -46,7 +46,7 @@ export function fromBase64Url(text: string): Uint8Array {
   const bytes = new Uint8Array((text.length * 6) >> 3)
   let word = 0
   for (let i = 0; i < text.length; i++) {
-    word = (word << 6) | BASE64URL.indexOf(text[i]!)
+    word = (word << 6) | BASE64URL_ALPHABET.indexOf(text[i]!)
     const bits = (i + 1) * 6
     if (i % 4 > 0) bytes[(bits >> 3) - 1] = word >> (bits & 7)
   }

@@ -27,7 +27,7 @@ export function isCodecError(thrown: unknown): thrown is CodecError {
   return thrown instanceof Error && thrown.name === 'CodecError'
 }
 
-export function codecsOnDemand(create: (name: CodecName) => Codec): (name: CodecName) => Codec {
+export function createLazyCodecCache(create: (name: CodecName) => Codec): (name: CodecName) => Codec {
   const codecs: Partial<Record<CodecName, Codec>> = {}
   return (name) => {
     codecs[name] ??= create(name)

@@ -23,7 +23,7 @@ import { fetch, read } from '../protocol/fetch.ts'
 import { measureLag } from '../protocol/groups/measure-lag.ts'
 import { listOffsets } from '../protocol/list-offsets.ts'
 import { initProducerId, produce } from '../protocol/produce.ts'
-import { flushedNote, highWatermarkNote, replicaFetch } from '../protocol/replica-fetch.ts'
+import { flushNotification, highWatermarkNotification, replicaFetch } from '../protocol/replica-fetch.ts'
 import { replicaRead } from '../protocol/replica-read.ts'
 import { describePermissions } from '../protocol/security/permissions.ts'
 import { APIS } from '../protocol/wire/api-table.ts'
@@ -99,7 +99,7 @@ export class BrokerNode {
   readonly groups: GroupCoordinator
   readonly services: BrokerServices
   readonly #options: BrokerNodeOptions
-  readonly #sleeper: InterruptibleSleep
+  readonly #heartbeatSleeper: InterruptibleSleep
   /** The ISR proposer's own sleeper, so that waking the heartbeat loop does not cut its backoff short. */
   readonly #isrProposerSleeper: InterruptibleSleep
   readonly #controllerChannel: ControllerChannel
@@ -136,12 +136,17 @@ export class BrokerNode {
     this.#wasCleanShutdown =
       directory.lastBrokerEpoch !== null && directory.cleanShutdownBrokerEpoch === directory.lastBrokerEpoch
     this.#metadataNotifier = new MetadataNotifier(guard.authorizer)
-    this.#sleeper = new InterruptibleSleep(clock)
+    this.#heartbeatSleeper = new InterruptibleSleep(clock)
     this.#isrProposerSleeper = new InterruptibleSleep(clock)
     this.#metadataOffsetWaiters = new ThresholdWaiters(clock)
     const voters = (): readonly ControllerAddress[] =>
       knownControllers(options.voters, metadataFollower.image)
-    const controllerChannel = new ControllerChannel({ environment, connectPeer, connectVia, voters })
+    const controllerChannel = new ControllerChannel({
+      environment,
+      connectPeer,
+      connectVia,
+      knownControllers: voters,
+    })
     this.#controllerChannel = controllerChannel
 
     const throttle = (bytesPerSecond: () => number | null): ReassignmentThrottle =>
@@ -166,7 +171,7 @@ export class BrokerNode {
         [...this.image.brokers.values()]
           .filter((broker) => isBrokerUnfenced(broker) && broker.brokerId !== nodeId)
           .map(({ brokerId }) => brokerId),
-      onChanged: () => this.#lifecycle.heartbeatNow(),
+      onReachabilityChanged: () => this.#lifecycle.heartbeatNow(),
       onError: (error) => environment.process.fail('asking the other brokers stopped', error),
     })
     const followerLiveness = new FollowerLivenessTracker({
@@ -194,8 +199,8 @@ export class BrokerNode {
       followerNotifier: new FollowerNotifier({ clock, connect }),
       fetchers: this.fetchers,
       lagCheck: this.#lagCheck,
-      onApplied: (before, after) => this.#onImagePublished(before, after),
-      onRoleChangeAfterPublish: () => this.#rolesChanged(),
+      onImagePublished: (before, after) => this.#onImagePublished(before, after),
+      onRoleChangeAfterPublish: () => this.#onPartitionRolesChanged(),
       onCorruption: () => {
         this.#lifecycle.heartbeatNow()
         this.#maintenance.startRepair()
@@ -220,7 +225,7 @@ export class BrokerNode {
       onImage: ({ after, deletedTopics }) => {
         directory.raiseMetadataVersion(after.metadataVersion)
         for (const topicId of deletedTopics) {
-          registry.topicDeleted(topicId)
+          registry.recordTopicDeletion(topicId)
           counters.forget(topicId)
         }
         registry.apply(after)
@@ -240,7 +245,7 @@ export class BrokerNode {
       environment,
       registry,
       lagMeter: this.lagMeter,
-      groups: () => this.groups.views({ withMembersOnly: true }),
+      groups: () => this.groups.groupViews({ withMembersOnly: true }),
     })
     this.#lifecycle = new BrokerLifecycle({
       environment,
@@ -249,7 +254,7 @@ export class BrokerNode {
       controllerChannel,
       directory,
       registry,
-      sleeper: this.#sleeper,
+      sleeper: this.#heartbeatSleeper,
       prober: this.#peerProber,
       previousRun: {
         directoryId: directory.directoryId,
@@ -274,9 +279,9 @@ export class BrokerNode {
       groups: this.groups,
       metadataDelay: new FailoverMetadataDelay({
         clock,
-        disconnectedLeaders: () => this.fetchers.disconnectedLeaders,
+        disconnectedLeaders: () => this.fetchers.connectionLostAtMsByLeader,
         images: () => ({ applied: registry.appliedImage, newest: metadataFollower.image }),
-        whenNextImage: (timeoutMs) =>
+        waitForNextImage: (timeoutMs) =>
           this.#metadataOffsetWaiters.waitUntilReached(this.image.metadataOffset + 1, timeoutMs),
       }),
       produce: new ProduceHandler({ environment, registry, counters }),
@@ -365,7 +370,7 @@ export class BrokerNode {
     this.#lagCheck.start()
     this.lagTrends.start()
     const checkpoint = (): void => {
-      this.#checkpointInFlight = this.#checkpoint()
+      this.#checkpointInFlight = this.#checkpointHighWatermarks()
       this.#checkpointTimer = environment.clock.setTimer(settings.checkpointIntervalMs, checkpoint)
     }
     this.#checkpointTimer = environment.clock.setTimer(settings.checkpointIntervalMs, checkpoint)
@@ -413,15 +418,15 @@ export class BrokerNode {
       this.#followerFetchHandler.handle(call.body, call.connection, call.response),
     )
     router.handle(replicaRead, (call) => handleRepairRead(call, registry, this.responseBudget))
-    router.handle(flushedNote, ({ connection, body }) => {
+    router.handle(flushNotification, ({ connection, body }) => {
       this.#followerFetchHandler.handleFlushNotification(body, connection.identity!.nodeId)
       return null
     })
-    router.handle(highWatermarkNote, ({ connection, body }) => {
+    router.handle(highWatermarkNotification, ({ connection, body }) => {
       for (const { topicId, partition, ...update } of body.partitions) {
         const key = partitionKey(topicId, partition)
         // If this replica's log is not created yet, create it first: a commit is waiting for it.
-        registry.prioritize(key, 'write')
+        registry.prioritizeLogCreation(key, 'write')
         const role = registry.find(key)?.follower ?? null
         if (role !== null && role.leaderId === connection.identity!.nodeId) role.onLeaderHighWatermark(update)
       }
@@ -440,7 +445,7 @@ export class BrokerNode {
     this.#peerProber.stop()
     this.#checkpointTimer?.cancel()
     this.#metadataFollower.stop()
-    this.#sleeper.stop()
+    this.#heartbeatSleeper.stop()
     this.#isrProposerSleeper.stop()
     this.#controllerChannel.close()
     this.#metadataOffsetWaiters.close()
@@ -452,7 +457,7 @@ export class BrokerNode {
     await maintenanceStopped
     await this.#checkpointInFlight
     // Checkpoint before the logs close, so that the clean-shutdown marker never comes with stale high watermarks.
-    await this.#checkpoint()
+    await this.#checkpointHighWatermarks()
     await this.registry.close()
   }
 
@@ -473,15 +478,15 @@ export class BrokerNode {
     this.#applySettings(after)
     this.#options.guard.metadata.update(after)
     this.#metadataNotifier.publish(this.#options.identity.nodeId, { before, after })
-    this.#rolesChanged()
+    this.#onPartitionRolesChanged()
     this.#metadataOffsetWaiters.advanceTo(after.metadataOffset)
     // Heartbeat now: the controller acknowledges a user, ACL or quota change only once the brokers report it as applied.
     if (before.users !== after.users || before.acls !== after.acls || before.quotas !== after.quotas)
       this.#lifecycle.heartbeatNow()
   }
 
-  #rolesChanged(): void {
-    this.groups.imageApplied()
+  #onPartitionRolesChanged(): void {
+    this.groups.onMetadataImageApplied()
     if (this.registry.damagedLogs.length > 0) this.#maintenance.startRepair()
     this.#maintenance.partitionsChanged()
     if (!this.isReady) this.#lifecycle.heartbeatNow()
@@ -525,7 +530,7 @@ export class BrokerNode {
     return broker !== undefined && broker.brokerEpoch === this.#lifecycle.brokerEpoch && !broker.fenced
   }
 
-  async #checkpoint(): Promise<void> {
+  async #checkpointHighWatermarks(): Promise<void> {
     const { directory, environment, settings } = this.#options
     const highWatermarks = new Map(
       [...this.registry.hostedPartitions].map(({ key, highWatermark }) => [key, highWatermark]),

@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { BrokerListing, Drained } from '../client/admin/broker-admin.ts'
 import type { Client } from '../client/client.ts'
-import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
+import { type BootstrapOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { formatColumns, plural } from './terminal/output.ts'
 import { ProgressLine } from './terminal/progress-line.ts'
 import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from './terminal/terminal.ts'
@@ -25,11 +25,11 @@ interface DrainOptions extends BootstrapOptions {
 }
 
 export function addBrokerCommands(broker: Command, terminal: Terminal, run: RunAction): void {
-  withBootstrap(broker.command('list'))
+  withConnectionOptions(broker.command('list'))
     .description('the brokers, and how much each of them does')
     .option('--json', 'print one JSON object')
     .action((options: ListOptions) => run(() => list(options, terminal)))
-  withBootstrap(broker.command('drain <broker>'))
+  withConnectionOptions(broker.command('drain <broker>'))
     .description(
       'move all replicas of a broker to others, so that it can be taken away, and keep new ones from it; waits until none is left',
     )
@@ -37,7 +37,7 @@ export function addBrokerCommands(broker: Command, terminal: Terminal, run: RunA
     .option('--dry-run', 'only show what would move')
     .action((id: string, options: DrainOptions) => run(() => drain(id, options, terminal)))
   const change = (kind: BrokerChange, description: string): void => {
-    withBootstrap(broker.command(`${kind} <broker>`))
+    withConnectionOptions(broker.command(`${kind} <broker>`))
       .description(description)
       .action((id: string, options: BootstrapOptions) =>
         run(() => changeBroker(kind, { id, options }, terminal)),

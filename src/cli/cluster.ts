@@ -9,12 +9,12 @@ import { expandTilde, type NodeConfig } from '../server/config.ts'
 import { printLogs } from './local/cluster-logs.ts'
 import { chooseKafkaPorts, kafkaAddressOf } from './local/kafka-ports.ts'
 import { LocalCluster } from './local/local-cluster.ts'
-import { enableAuth, loginAdvice, requiresAuth, secretFilePath } from './local/local-lock.ts'
-import { localClientTls, trustAdvice } from './local/local-tls.ts'
+import { enableAuth, loginInstructions, requiresAuth, secretFilePath } from './local/local-lock.ts'
+import { howToTrustCaMessage, localClientTls } from './local/local-tls.ts'
 import { deleteClusterFiles, rejectUnrelatedTlsDirectory } from './local/own-files.ts'
 import { expectFreePorts, fetchReadyz } from './local/port-probe.ts'
 import { expectDistinctAddresses, parseUpSettings } from './local/up-settings.ts'
-import { operatorAuth } from './terminal/login-options.ts'
+import { clusterSecretAuth } from './terminal/login-options.ts'
 import { formatColumns, plural } from './terminal/output.ts'
 import { warnOfStaleMetadata } from './terminal/stale-warning.ts'
 import {
@@ -222,8 +222,8 @@ async function up(options: UpOptions, terminal: Terminal): Promise<number> {
   if (kafka.length > 0) printToStderr(terminal, `Kafka's clients connect to ${kafka.join(',')}`)
   if (config.texts['console.enable'] === 'true')
     printToStderr(terminal, `The console is at ${cluster.nodes[0]!.url.replace(/^ws/, 'http')}/`)
-  if (cluster.hasTls) printLinesToStderr(terminal, trustAdvice(cluster.dataDir))
-  if (requiresAuth(cluster.dataDir)) printLinesToStderr(terminal, loginAdvice(cluster))
+  if (cluster.hasTls) printLinesToStderr(terminal, howToTrustCaMessage(cluster.dataDir))
+  if (requiresAuth(cluster.dataDir)) printLinesToStderr(terminal, loginInstructions(cluster))
   for (const warning of await fetchWarnings(cluster)) printToStderr(terminal, `Warning: ${warning}`)
   if (options.detach === true) {
     printToStderr(terminal, `Stop them with: vltava cluster down --data-dir ${options.dataDir}`)
@@ -258,7 +258,7 @@ async function reportExitsUntilInterrupted(cluster: LocalCluster, terminal: Term
 export async function clusterStatus(cluster: LocalCluster): Promise<ClusterStatus> {
   const running = cluster.runningNodes()
   const urls = running.map((node) => node.url)
-  const described = running.length === 0 ? null : await describe(cluster, urls)
+  const described = running.length === 0 ? null : await tryDescribeCluster(cluster, urls)
   const brokers = cluster.nodes.map((node): BrokerStatus => {
     const isRunning = running.includes(node)
     const registered = described?.brokers.find((broker) => broker.brokerId === node.id)
@@ -295,14 +295,14 @@ async function fetchWarnings(cluster: LocalCluster): Promise<readonly string[]> 
 }
 
 /** Describes the cluster; null on failure. Authenticates only if required, because nodes of release 0.1.0 lack authentication. */
-async function describe(
+async function tryDescribeCluster(
   cluster: LocalCluster,
   urls: readonly string[],
   authenticates = requiresAuth(cluster.dataDir),
 ): Promise<ClusterDescription | null> {
   const tls = await localClientTls(cluster.dataDir)
   const auth = authenticates
-    ? await operatorAuth(secretFilePath(cluster.dataDir), 'the cluster secret')
+    ? await clusterSecretAuth(secretFilePath(cluster.dataDir), 'the cluster secret')
     : null
   const client = createClient({
     bootstrap: [...urls],
@@ -317,7 +317,7 @@ async function describe(
     if (!(error instanceof VltavaError)) throw error
     const isDenied =
       error.code === 'SASL_AUTHENTICATION_FAILED' || error.code === 'CLUSTER_AUTHORIZATION_FAILED'
-    return isDenied && !authenticates ? await describe(cluster, urls, true) : null
+    return isDenied && !authenticates ? await tryDescribeCluster(cluster, urls, true) : null
   } finally {
     await client.close()
   }

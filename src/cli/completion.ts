@@ -4,11 +4,11 @@ import { EXIT, type Terminal, UsageError } from './terminal/terminal.ts'
 
 interface Completions {
   /** The subcommands typed so far, such as `topic create`; empty at the top level. */
-  readonly path: string
+  readonly subcommandPath: string
   readonly words: readonly string[]
 }
 
-const SHELLS: Readonly<Record<string, (completions: readonly Completions[]) => string>> = {
+const SCRIPT_GENERATOR_BY_SHELL: Readonly<Record<string, (completions: readonly Completions[]) => string>> = {
   bash: bashScript,
   // zsh reuses the bash script through bashcompinit.
   zsh: (completions) => `autoload -U +X bashcompinit && bashcompinit\n${bashScript(completions)}`,
@@ -22,16 +22,18 @@ export function completionCommand(entries: readonly CommandEntry[]): ConfigureCo
         'after',
         '\nbash: source <(vltava completion bash)\nzsh:  source <(vltava completion zsh)\nfish: vltava completion fish | source\nPut the line into ~/.bashrc, ~/.zshrc or ~/.config/fish/config.fish to keep it.',
       )
-      .action((shell: string) => run(() => complete(shell, entries, terminal)))
+      .action((shell: string) => run(() => printCompletionScript(shell, entries, terminal)))
   }
 }
 
-async function complete(
+async function printCompletionScript(
   shell: string,
   entries: readonly CommandEntry[],
   terminal: Terminal,
 ): Promise<number> {
-  const script = Object.hasOwn(SHELLS, shell) ? SHELLS[shell] : undefined
+  const script = Object.hasOwn(SCRIPT_GENERATOR_BY_SHELL, shell)
+    ? SCRIPT_GENERATOR_BY_SHELL[shell]
+    : undefined
   if (script === undefined)
     throw new UsageError(
       `there is no completion for ${JSON.stringify(shell)}; there is one for bash, zsh and fish`,
@@ -59,14 +61,16 @@ function collectCompletions(command: Command, path: readonly string[]): readonly
     .flatMap(({ long, short, hidden }) => (hidden ? [] : [long, short]))
     .filter((name) => name != null)
   return [
-    { path: path.join(' '), words: [...names, ...choices, ...options, '--help'] },
+    { subcommandPath: path.join(' '), words: [...names, ...choices, ...options, '--help'] },
     ...command.commands.flatMap((sub) => collectCompletions(sub, [...path, sub.name()])),
   ]
 }
 
 /** No quoting is needed, since command and option names contain no shell metacharacters. */
 function bashScript(completions: readonly Completions[]): string {
-  const cases = completions.map(({ path, words }) => `    '${path}') words='${words.join(' ')}' ;;`)
+  const cases = completions.map(
+    ({ subcommandPath, words }) => `    '${subcommandPath}') words='${words.join(' ')}' ;;`,
+  )
   return `_vltava() {
   local current="\${COMP_WORDS[COMP_CWORD]}" path='' words='' word i
   for ((i = 1; i < COMP_CWORD && i < 3; i++)); do
@@ -88,13 +92,13 @@ complete -o default -F _vltava vltava
 }
 
 function fishScript(completions: readonly Completions[]): string {
-  const lines = completions.flatMap(({ path, words }) => {
+  const lines = completions.flatMap(({ subcommandPath, words }) => {
     const names = words.filter((word) => !word.startsWith('-'))
     const options = words.filter((word) => word.startsWith('--')).map((word) => word.slice(2))
     const condition =
-      path === ''
+      subcommandPath === ''
         ? '__fish_use_subcommand'
-        : path
+        : subcommandPath
             .split(' ')
             .map((word) => `__fish_seen_subcommand_from ${word}`)
             .join('; and ')

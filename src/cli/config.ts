@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import type { ConfigDescription } from '../client/admin/config-calls.ts'
-import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
+import { type BootstrapOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { formatColumns } from './terminal/output.ts'
 import {
   EXIT,
@@ -32,7 +32,7 @@ interface AlterOptions extends BootstrapOptions, ResourceOptions {
 
 export function addConfigCommands(config: Command, terminal: Terminal, run: RunAction): void {
   const withResource = (command: Command): Command =>
-    withBootstrap(command)
+    withConnectionOptions(command)
       .option('--topic <topic>', 'of this topic')
       .option('--broker <id>', 'of this broker')
       .option('--all-brokers', 'of all brokers that have no value of their own')

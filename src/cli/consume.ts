@@ -14,7 +14,7 @@ import {
 import { recordToJson } from './records/record-json.ts'
 import { parseTokenOption, whenTokenOffsetsCommitted } from './records/tokens.ts'
 import { readTopics } from './records/topic-reader.ts'
-import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
+import { type BootstrapOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import {
   EXIT,
   isOutputTty,
@@ -53,7 +53,7 @@ interface ConsumeOptions extends BootstrapOptions {
 }
 
 export function addConsumeCommand(command: Command, terminal: Terminal, run: RunAction): void {
-  withBootstrap(command)
+  withConnectionOptions(command)
     .option(
       '-o, --from <position>',
       'beginning, end, an offset, -N (the last N of each partition), or @TIME: @1h (ago), @2026-12-10T09:30 (default beginning)',
@@ -99,7 +99,7 @@ function toClientPosition(start: StartPosition): ClientPosition {
   return typeof start === 'object' && 'offset' in start ? start.offset : start
 }
 
-function parse(options: ConsumeOptions, terminal: Terminal): ParsedOptions {
+function parseConsumeOptions(options: ConsumeOptions, terminal: Terminal): ParsedOptions {
   const { from, fromBeginning, partition, maxRecords, num } = options
   if (from !== undefined && fromBeginning === true)
     throw new UsageError('--from and --from-beginning both say where to start; use one of them')
@@ -125,7 +125,7 @@ async function consume(
   options: ConsumeOptions,
   terminal: Terminal,
 ): Promise<number> {
-  const parsed = parse(options, terminal)
+  const parsed = parseConsumeOptions(options, terminal)
   return withClient(options, terminal, async (client) => {
     const { after, partition } = parsed
     if (after !== undefined && parsed.exitAtEnd)
@@ -179,7 +179,7 @@ function openConsumer(
 }
 
 const NULL_TEXT = Buffer.from('NULL')
-const EMPTY = new Uint8Array(0)
+const NO_BYTES = new Uint8Array(0)
 
 /** Returns a formatter of records for stdout. It escapes control characters on a TTY; pipes and files get raw bytes. */
 export function createRenderer(
@@ -197,7 +197,7 @@ export function createRenderer(
       return Buffer.from(isTty ? printable(lines) : lines)
     }
   }
-  const nullText = options.null === true ? NULL_TEXT : EMPTY
+  const nullText = options.null === true ? NULL_TEXT : NO_BYTES
   const format = options.format === undefined ? plainFormat(options) : parseFormat(options.format)
   return (records) =>
     Buffer.concat(records.map((record) => format(record, nullText, isTty ? printableBytes : undefined)))
@@ -206,9 +206,9 @@ export function createRenderer(
 function plainFormat(options: Pick<ConsumeOptions, 'delimiter' | 'keySeparator'>): RecordFormat {
   const delimiter = parseDelimiter(options.delimiter, '--delimiter')
   if (options.keySeparator === undefined)
-    return ({ value }, nullText = EMPTY, show = noEscaping) =>
+    return ({ value }, nullText = NO_BYTES, show = noEscaping) =>
       Buffer.concat([show(value ?? nullText), delimiter])
   const separator = parseDelimiter(options.keySeparator, '--key-separator')
-  return ({ key, value }, nullText = EMPTY, show = noEscaping) =>
+  return ({ key, value }, nullText = NO_BYTES, show = noEscaping) =>
     Buffer.concat([show(key ?? nullText), separator, show(value ?? nullText), delimiter])
 }

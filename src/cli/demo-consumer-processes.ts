@@ -9,7 +9,7 @@ import { formatCount, formatSeconds } from './terminal/output.ts'
 
 const GROUP = 'demo-workers'
 const CONSUMER_COUNT = 2
-const TIMEOUT_MS = 60_000
+const WAIT_TIMEOUT_MS = 60_000
 const POLL_INTERVAL_MS = 50
 const STDERR_TAIL_CHARACTERS = 500
 
@@ -38,12 +38,12 @@ export class DemoConsumerProcesses {
   readonly #consumerProcesses = new Map<number, ChildProcess>()
   readonly #processExits: Promise<unknown>[] = []
   readonly #printedOffsets = new Set<number>()
-  #printedCount = 0
+  #printedRecordCount = 0
   /** The id of the consumer process that last printed a record; 0 until one has. */
   #activeConsumerId = 0
   #killedConsumer: { readonly id: number; readonly atMs: number } | null = null
   #consumerFailoverMs: number | null = null
-  #failure: string | null = null
+  #failureMessage: string | null = null
   readonly #killAll = (): void => {
     for (const worker of this.#consumerProcesses.values()) worker.kill('SIGKILL')
   }
@@ -92,7 +92,7 @@ export class DemoConsumerProcesses {
     return {
       processed,
       lost,
-      repeated: this.#printedCount - processed,
+      repeated: this.#printedRecordCount - processed,
       killedWorker: this.#killedConsumer!.id,
       takeoverMs: this.#consumerFailoverMs,
     }
@@ -100,7 +100,7 @@ export class DemoConsumerProcesses {
 
   /** Kills the consumer processes and resolves once all their output has been read. */
   async stop(): Promise<void> {
-    this.#failure ??= 'The workers were stopped.'
+    this.#failureMessage ??= 'The workers were stopped.'
     this.#killAll()
     await Promise.all(this.#processExits)
     process.off('exit', this.#killAll)
@@ -120,7 +120,7 @@ export class DemoConsumerProcesses {
     }
     worker.on('error', appendStderr).stderr.on('data', appendStderr)
     worker.on('close', () => {
-      if (!worker.killed) this.#failure ??= `Worker ${id} ended by itself. ${stderrTail}`
+      if (!worker.killed) this.#failureMessage ??= `Worker ${id} ended by itself. ${stderrTail}`
     })
     // An incomplete last line from a killed consumer stays in this buffer and is not counted.
     let rest = ''
@@ -133,7 +133,7 @@ export class DemoConsumerProcesses {
 
   #recordOutput(id: number, lines: readonly string[]): void {
     for (const line of lines) this.#printedOffsets.add(Number(line))
-    this.#printedCount += lines.length
+    this.#printedRecordCount += lines.length
     this.#activeConsumerId = id
     if (this.#killedConsumer === null || this.#killedConsumer.id === id || this.#consumerFailoverMs !== null)
       return
@@ -152,13 +152,13 @@ export class DemoConsumerProcesses {
   }
 
   async #waitUntil(what: string, isDone: () => boolean | Promise<boolean>): Promise<void> {
-    const deadlineMs = performance.now() + TIMEOUT_MS
+    const deadlineMs = performance.now() + WAIT_TIMEOUT_MS
     while (!(await isDone())) {
-      if (this.#failure !== null) throw new VltavaError('CONNECTION_FAILED', this.#failure)
+      if (this.#failureMessage !== null) throw new VltavaError('CONNECTION_FAILED', this.#failureMessage)
       if (performance.now() > deadlineMs)
         throw new VltavaError(
           'REQUEST_TIMED_OUT',
-          `The workers did not ${what} within ${TIMEOUT_MS / 1_000} s.`,
+          `The workers did not ${what} within ${WAIT_TIMEOUT_MS / 1_000} s.`,
         )
       await delay(POLL_INTERVAL_MS, undefined, { signal: this.#options.signal })
     }

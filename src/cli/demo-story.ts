@@ -37,7 +37,7 @@ export interface DemoResult {
 export interface FailoverDemoContext {
   readonly client: Client
   readonly cluster: LocalCluster
-  readonly lines: readonly Uint8Array[]
+  readonly sampleRecordValues: readonly Uint8Array[]
   readonly narrate: (text: string) => void
   readonly signal: AbortSignal
 }
@@ -144,7 +144,7 @@ async function waitForNewLeader(
 }
 
 async function produceNumberedRecords(
-  { client, lines, signal }: FailoverDemoContext,
+  { client, sampleRecordValues, signal }: FailoverDemoContext,
   acks: AcknowledgementTracker,
 ): Promise<void> {
   const producer = client.producer({ acks: 'all' })
@@ -154,7 +154,7 @@ async function produceNumberedRecords(
     signal.throwIfAborted()
     const due = Math.floor((elapsedMs * RECORDS_PER_SECOND) / 1_000)
     while (number < due) {
-      const line = lines[number % lines.length]!
+      const line = sampleRecordValues[number % sampleRecordValues.length]!
       const value = Buffer.concat([Buffer.from(`${number} `), line])
       const sent = number
       const isQueued = producer.enqueue({ topic: TOPIC, value }, (error) => {

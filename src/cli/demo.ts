@@ -13,10 +13,10 @@ import { RecordSplitter } from './records/record-splitter.ts'
 import { DEMO_SCENARIOS, findScenarioByName, formatScenarioList } from './stories/catalog.ts'
 import type { DemoScenario } from './stories/story.ts'
 import { stripBom } from './terminal/bom-text.ts'
-import { byteSize, formatCount, formatSeconds, plural } from './terminal/output.ts'
+import { formatByteSize, formatCount, formatSeconds, plural } from './terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
 
-const BROKERS = 3
+const BROKER_COUNT = 3
 const READY_TIMEOUT_MS = 60_000
 const STOP_TIMEOUT_MS = 10_000
 const RECORD_MAX_BYTES = 1 << 20
@@ -66,8 +66,8 @@ async function runDemoCommand(
 }
 
 /** The input is held in memory and sent repeatedly, so only the start of a large file is read. */
-const LINES_MAX = 500_000
-const TEXT_MAX_BYTES = 64 * 1024 * 1024
+const INPUT_LINES_MAX = 500_000
+const INPUT_MAX_BYTES = 64 * 1024 * 1024
 
 /** Reads the input lines the same way as `produce --file`. */
 export async function readLines(file: string | undefined): Promise<readonly Uint8Array[]> {
@@ -88,7 +88,7 @@ export async function readLines(file: string | undefined): Promise<readonly Uint
     for await (const chunk of text) {
       splitter.push(chunk, take)
       readBytes += chunk.length
-      if (lines.length < LINES_MAX && readBytes < TEXT_MAX_BYTES) continue
+      if (lines.length < INPUT_LINES_MAX && readBytes < INPUT_MAX_BYTES) continue
       // No complete line within the byte limit means that the first line is too long.
       if (lines.length === 0) take(null)
       return lines
@@ -102,9 +102,13 @@ export async function readLines(file: string | undefined): Promise<readonly Uint
 }
 
 async function demo(options: DemoOptions, terminal: Terminal): Promise<number> {
-  const lines = await readLines(options.file)
+  const sampleRecordValues = await readLines(options.file)
   const dataDir = mkdtempSync(join(tmpdir(), 'vltava-demo-'))
-  const cluster = LocalCluster.create({ dataDir, brokers: BROKERS, ports: await freePorts(BROKERS) })
+  const cluster = LocalCluster.create({
+    dataDir,
+    brokers: BROKER_COUNT,
+    ports: await freePorts(BROKER_COUNT),
+  })
   // The brokers are child processes, which would otherwise outlive an abrupt exit.
   const cancelKillAtExit = cluster.killAtExit()
   const startMs = performance.now()
@@ -113,10 +117,16 @@ async function demo(options: DemoOptions, terminal: Terminal): Promise<number> {
   try {
     for (const node of cluster.nodes) cluster.start(node.id)
     await cluster.whenReady(READY_TIMEOUT_MS, terminal.interrupted)
-    narrate(`${plural(BROKERS, 'broker')} up, each a process of its own: ${cluster.bootstrap}`)
+    narrate(`${plural(BROKER_COUNT, 'broker')} up, each a process of its own: ${cluster.bootstrap}`)
     const client = createClient({ bootstrap: cluster.bootstrap, log: null })
     try {
-      const result = await runFailoverDemo({ client, cluster, lines, narrate, signal: terminal.interrupted })
+      const result = await runFailoverDemo({
+        client,
+        cluster,
+        sampleRecordValues,
+        narrate,
+        signal: terminal.interrupted,
+      })
       terminal.stdout.write(`${options.json === true ? JSON.stringify(result) : reportText(result)}\n`)
       const violations = result.lost + result.duplicates + result.reordered + result.group.lost
       return violations === 0 ? EXIT.done : EXIT.failed
@@ -135,7 +145,7 @@ function reportText(result: DemoResult): string {
   const { group } = result
   const lines = [
     '',
-    `acknowledged       ${formatCount(result.acknowledged)} records, ${byteSize(result.bytes)} in ${formatSeconds(result.streamMs)}`,
+    `acknowledged       ${formatCount(result.acknowledged)} records, ${formatByteSize(result.bytes)} in ${formatSeconds(result.streamMs)}`,
     `lost               ${formatCount(result.lost)} acknowledged records that could not be read back${result.lost === 0 ? '' : '  <- a bug'}`,
     `duplicates         ${formatCount(result.duplicates)}`,
     `out of order       ${formatCount(result.reordered)}`,

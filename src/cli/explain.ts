@@ -8,7 +8,7 @@ import { type HistoryEvent, type InitialPartition, PartitionHistory } from '../m
 import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset, TopicId, TopicPartition } from '../model/ids.ts'
 import { decodeMetadataBatch } from '../server/metadata-batch.ts'
-import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
+import { type BootstrapOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
 import {
   EXIT,
@@ -19,7 +19,7 @@ import {
   UsageError,
   wallMs,
 } from './terminal/terminal.ts'
-import { parseTime, TIME_FORMS } from './terminal/time-text.ts'
+import { parseTime, TIME_FORMATS_HELP } from './terminal/time-text.ts'
 
 interface ExplainOptions extends BootstrapOptions {
   readonly since?: string
@@ -27,7 +27,7 @@ interface ExplainOptions extends BootstrapOptions {
 }
 
 export function addExplainCommand(command: Command, terminal: Terminal, run: RunAction): void {
-  withBootstrap(command)
+  withConnectionOptions(command)
     .option(
       '--since <time>',
       'only what was seen since then: a time ago (90s, 15m, 2h, 3d), or a date or time',
@@ -40,7 +40,7 @@ export function addExplainCommand(command: Command, terminal: Terminal, run: Run
 export function parseSince(text: string, nowMs: number): number {
   const timeMs = parseTime(text, nowMs)
   if (timeMs !== null) return timeMs
-  throw new UsageError(`--since: must be ${TIME_FORMS}, got ${JSON.stringify(text)}`)
+  throw new UsageError(`--since: must be ${TIME_FORMATS_HELP}, got ${JSON.stringify(text)}`)
 }
 
 async function explain(name: string, options: ExplainOptions, terminal: Terminal): Promise<number> {
@@ -81,9 +81,9 @@ interface LoadedHistory {
 
 /** Throws UNKNOWN_TOPIC_OR_PARTITION if the partition is in neither the current metadata nor the metadata log. */
 export async function loadHistory(client: Client, topic: string, partition: number): Promise<LoadedHistory> {
-  const { startOffset, batches } = await readAll(client)
+  const { startOffset, batches } = await readWholeMetadataLog(client)
   const current = await findTopic(client, topic)
-  const topicId = current?.id ?? lastTopicId(topic, batches)
+  const topicId = current?.id ?? deletedTopicId(topic, batches)
   const replicas = current?.partitions[partition]?.replicas
   if (topicId === null || (current !== null && replicas === undefined))
     throw new VltavaError(
@@ -100,15 +100,17 @@ export async function loadHistory(client: Client, topic: string, partition: numb
   return { history, startOffset }
 }
 
-interface Batch {
+interface MetadataLogBatch {
   readonly metadataOffset: MetadataOffset
   readonly records: readonly MetadataRecord[]
 }
 
 /** Reads the metadata log up to at least its end offset at the time of the call. */
-async function readAll(client: Client): Promise<{ startOffset: MetadataOffset; batches: readonly Batch[] }> {
+async function readWholeMetadataLog(
+  client: Client,
+): Promise<{ startOffset: MetadataOffset; batches: readonly MetadataLogBatch[] }> {
   const first = await client.admin.readMetadataLog()
-  const batches: Batch[] = []
+  const batches: MetadataLogBatch[] = []
   let part = first
   for (;;) {
     part.entries.forEach((entry, i) => {
@@ -128,7 +130,7 @@ async function findTopic(client: Client, topic: string): Promise<TopicListing | 
 }
 
 /** Finds the id of a deleted topic, provided that the metadata log still contains its creation. */
-function lastTopicId(name: string, batches: readonly Batch[]): TopicId | null {
+function deletedTopicId(name: string, batches: readonly MetadataLogBatch[]): TopicId | null {
   let found: TopicId | null = null
   for (const { records } of batches)
     for (const record of records)

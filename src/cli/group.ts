@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import { printableLine } from '../base/printable.ts'
 import type { GroupDescription } from '../client/admin/group-description.ts'
 import type { ResetTarget } from '../client/admin/group-reset.ts'
-import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
+import { type BootstrapOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { jsonLine, plural, table } from './terminal/output.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
 import {
@@ -41,16 +41,16 @@ Verdicts:
 The lag and verdict of a group with members leave out the topics that none of them reads any more.`
 
 export function addGroupCommands(group: Command, terminal: Terminal, run: RunAction): void {
-  withBootstrap(group.command('list'))
+  withConnectionOptions(group.command('list'))
     .description('list the consumer groups')
     .option('--json', 'print one JSON array')
     .action((options: GroupOptions) => run(() => list(options, terminal)))
-  withBootstrap(group.command('describe <group>'))
+  withConnectionOptions(group.command('describe <group>'))
     .description('show members, positions, lag in records and seconds, and a verdict')
     .option('--json', 'print one JSON object')
     .addHelpText('after', LAG_STATUS_HELP)
     .action((name: string, options: GroupOptions) => run(() => describe(name, options, terminal)))
-  withBootstrap(group.command('reset <group>'))
+  withConnectionOptions(group.command('reset <group>'))
     .description('move the positions of a group that has no members')
     .option(
       '--to <position>',
@@ -65,7 +65,7 @@ export function addGroupCommands(group: Command, terminal: Terminal, run: RunAct
     .option('--dry-run', 'print the new positions and change nothing')
     .option('--json', 'print one JSON object')
     .action((name: string, options: ResetOptions) => run(() => reset(name, options, terminal)))
-  withBootstrap(group.command('delete <group>'))
+  withConnectionOptions(group.command('delete <group>'))
     .description('delete a group that has no members, with its positions')
     .option('--yes', 'needed: the positions cannot be brought back')
     .option('--json', 'print one JSON object')
@@ -84,11 +84,11 @@ async function list(options: GroupOptions, terminal: Terminal): Promise<number> 
 
 async function describe(name: string, options: GroupOptions, terminal: Terminal): Promise<number> {
   const group = await withClient(options, terminal, ({ admin }) => admin.groups.describe(name))
-  terminal.stdout.write(options.json === true ? jsonLine(group) : groupText(group))
+  terminal.stdout.write(options.json === true ? jsonLine(group) : formatGroupDescription(group))
   return EXIT.done
 }
 
-function groupText(group: GroupDescription): string {
+function formatGroupDescription(group: GroupDescription): string {
   const lag = group.lag === null ? 'unknown' : plural(group.lag, 'record')
   const head = `group ${printableLine(group.group)}: ${group.verdict}; lag ${lag}${lagTrendText(group)}, ${plural(group.members.length, group.kind === 'classic' ? 'classic member' : 'member')}, ${group.state}, coordinator ${group.coordinator}\n`
   const partitions = group.partitions.map((one) => [

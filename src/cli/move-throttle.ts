@@ -5,7 +5,7 @@ import { THROTTLE_SETTINGS, throttleConfigs } from '../model/reassignment-thrott
 import { parseInteger } from './terminal/text-options.ts'
 
 /** The minimum throttle in bytes per second; with less, a reassignment would never finish. */
-const RATE_MIN = 1_024
+const BYTES_PER_SECOND_MIN = 1_024
 
 export interface ThrottleAdmin {
   listReassignments(): Promise<readonly OngoingReassignment[]>
@@ -24,7 +24,11 @@ export type ThrottleState = 'none' | 'kept' | 'removed'
 
 /** Parses --throttle into bytes per second. */
 export function parseThrottle(text: string): number {
-  return parseInteger(text, { option: '--throttle', min: RATE_MIN, max: Number.MAX_SAFE_INTEGER - 1 })
+  return parseInteger(text, {
+    option: '--throttle',
+    min: BYTES_PER_SECOND_MIN,
+    max: Number.MAX_SAFE_INTEGER - 1,
+  })
 }
 
 /** Sets the cluster-wide leader and follower replication throttles, which apply to replicas being added. */
@@ -33,7 +37,7 @@ export async function setThrottle({ brokers }: ThrottleAdmin, bytesPerSecond: nu
 }
 
 /** Removes the cluster-wide throttle unless a reassignment is in progress. Per-broker throttles are kept. */
-export async function removeIdleThrottle(
+export async function removeThrottleIfUnused(
   admin: ThrottleAdmin,
 ): Promise<{ readonly throttle: ThrottleState; readonly ongoing: readonly OngoingReassignment[] }> {
   const ongoing = await admin.listReassignments()

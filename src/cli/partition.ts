@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import type { LeaderElection } from '../client/admin/admin.ts'
 import { addReassignCommand } from './reassign.ts'
-import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
+import { type BootstrapOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
 import {
   EXIT,
@@ -32,7 +32,7 @@ interface ElectOptions extends BootstrapOptions {
 }
 
 export function addPartitionCommands(partition: Command, terminal: Terminal, run: RunAction): void {
-  withBootstrap(partition.command('elect <topic>'))
+  withConnectionOptions(partition.command('elect <topic>'))
     .description('elect another leader for the partitions of a topic')
     .option('--partition <number>', 'which partition (default: all)')
     .option('--preferred', 'the first replica of each partition')
@@ -44,13 +44,13 @@ export function addPartitionCommands(partition: Command, terminal: Terminal, run
     .option('--yes', 'needed with --unclean: records may be lost')
     .option('--json', 'print one JSON object')
     .action((name: string, options: ElectOptions) => run(() => elect(name, options, terminal)))
-  withBootstrap(partition.command('promote <topic/partition>'))
+  withConnectionOptions(partition.command('promote <topic/partition>'))
     .description('make an observer a voter: it joins the in-sync replicas once it has caught up')
     .requiredOption('--broker <id>', 'which replica')
     .action((name: string, options: RoleOptions) =>
       run(() => changeRole({ name, role: 'voter' }, options, terminal)),
     )
-  withBootstrap(partition.command('demote <topic/partition>'))
+  withConnectionOptions(partition.command('demote <topic/partition>'))
     .description('make a replica an observer: it gets records asynchronously and is not waited for')
     .requiredOption('--broker <id>', 'which replica')
     .action((name: string, options: RoleOptions) =>

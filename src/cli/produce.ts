@@ -4,12 +4,12 @@ import type { Command } from 'commander'
 import type { ProducerHeader } from '../client/common/records.ts'
 import type { VltavaError } from '../model/errors.ts'
 import type { CompressionType } from '../record/batch-format.ts'
-import { expectsLf, withLineEndWarning } from './records/line-ends.ts'
+import { isLfDelimiter, withLineEndWarning } from './records/line-ends.ts'
 import { ProduceRun } from './records/produce-run.ts'
 import { type RecordReader, recordReader } from './records/record-reader.ts'
 import { ConsistencyTokenBuilder, parseTokenOption } from './records/tokens.ts'
 import { crlfToLf, detectBom, looksLikeUtf16, stripBom } from './terminal/bom-text.ts'
-import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
+import { type BootstrapOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { printToStderr, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
 import {
   COMPRESSION_OPTION,
@@ -41,7 +41,7 @@ interface ProduceOptions extends BootstrapOptions {
 }
 
 export function addProduceCommand(command: Command, terminal: Terminal, run: RunAction): void {
-  withBootstrap(command)
+  withConnectionOptions(command)
     .option('-f, --file <file>', 'read this file instead of standard input')
     .option(
       '--input <form>',
@@ -90,7 +90,7 @@ interface ParsedOptions {
   readonly read: RecordReader
 }
 
-function parse(options: ProduceOptions): ParsedOptions {
+function parseProduceOptions(options: ProduceOptions): ParsedOptions {
   const { input, partition, deliveryTimeout } = options
   if (input !== undefined && !['bytes', 'text', 'json'].includes(input))
     throw new UsageError(`--input: must be bytes, text or json, got ${JSON.stringify(input)}`)
@@ -137,7 +137,7 @@ interface ProduceCommand {
 
 async function produce(command: ProduceCommand): Promise<number> {
   const { topic, records, options, terminal } = command
-  const parsed = parse(options)
+  const parsed = parseProduceOptions(options)
   const { acks, compression, deliveryTimeoutMs, partition } = parsed
   if (options.file !== undefined) await checkReadable(options.file)
   if (records.length > 0 && options.file !== undefined)
@@ -187,7 +187,7 @@ async function* readInput(
   const readLines: StreamReader = (bytes) => {
     if (options.stripCr === true) return read(crlfToLf(bytes))
     // Do not warn about CRLF line endings in JSON, where CR is whitespace, or with --input bytes, which keeps CR on purpose.
-    const warns = expectsLf(delimiter) && options.input !== 'json' && options.input !== 'bytes'
+    const warns = isLfDelimiter(delimiter) && options.input !== 'json' && options.input !== 'bytes'
     return read(warns ? withLineEndWarning(bytes, (text) => printToStderr(terminal, text)) : bytes)
   }
   try {

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import type { QuorumDescription, QuorumMember } from '../client/admin/quorum-admin.ts'
-import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
+import { type BootstrapOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { formatColumns, formatCount, formatSeconds } from './terminal/output.ts'
 import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from './terminal/terminal.ts'
 import { parseId } from './terminal/text-options.ts'
@@ -17,28 +17,28 @@ interface VoterCommandOptions extends QuorumOptions {
 }
 
 export function addQuorumCommands(quorum: Command, terminal: Terminal, run: RunAction): void {
-  withBootstrap(quorum.command('describe'))
+  withConnectionOptions(quorum.command('describe'))
     .description('the voters and learners, and how far each of them is')
     .option('--json', 'print one JSON object')
     .action((options: QuorumOptions) => run(() => describe(options, terminal)))
-  withBootstrap(quorum.command('add-voter <node>'))
+  withConnectionOptions(quorum.command('add-voter <node>'))
     .description('give a vote to a controller that follows the quorum; waits until it has caught up')
     .option('--directory <id>', 'the directory that gets the vote (default: the one the node has)')
     .option('--json', 'print one JSON object')
     .action((node: string, options: VoterCommandOptions) =>
       run(() => changeVoter({ kind: 'add', node, options }, terminal)),
     )
-  withBootstrap(quorum.command('remove-voter <node>'))
+  withConnectionOptions(quorum.command('remove-voter <node>'))
     .description('take the vote of a controller; it goes on to follow while it runs')
     .option('--directory <id>', 'the directory that loses the vote (default: the one that votes)')
     .option('--json', 'print one JSON object')
     .action((node: string, options: VoterCommandOptions) =>
       run(() => changeVoter({ kind: 'remove', node, options }, terminal)),
     )
-  withBootstrap(quorum.command('transfer <node>'))
+  withConnectionOptions(quorum.command('transfer <node>'))
     .description('make another voter the active controller')
     .option('--json', 'print one JSON object')
-    .action((node: string, options: QuorumOptions) => run(() => transfer(node, options, terminal)))
+    .action((node: string, options: QuorumOptions) => run(() => transferLeadership(node, options, terminal)))
 }
 
 export function formatQuorum(description: QuorumDescription): string {
@@ -117,7 +117,7 @@ export function votersText(voters: readonly number[]): string {
   return `Voters: ${shown}; ${tolerance}${advice}.`
 }
 
-async function transfer(node: string, options: QuorumOptions, terminal: Terminal): Promise<number> {
+async function transferLeadership(node: string, options: QuorumOptions, terminal: Terminal): Promise<number> {
   const nodeId = parseId(node, '<node>')
   await withClient(options, terminal, (client) =>
     client.admin.quorum.transferController({ nodeId, timeoutMs: REQUEST_TIMEOUT_MS }),

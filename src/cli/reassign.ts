@@ -10,8 +10,8 @@ import type { Client } from '../client/client.ts'
 import { INT32_MAX } from '../model/id-schemas.ts'
 import { REASSIGNMENT_FILE_MAX_BYTES } from '../model/limits.ts'
 import { readBoundedFile } from '../server/security/bounded-file.ts'
-import { parseThrottle, removeIdleThrottle, setThrottle, type ThrottleState } from './move-throttle.ts'
-import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
+import { parseThrottle, removeThrottleIfUnused, setThrottle, type ThrottleState } from './move-throttle.ts'
+import { type BootstrapOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { table } from './terminal/output.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
 import {
@@ -35,7 +35,7 @@ interface ReassignOptions extends BootstrapOptions {
 }
 
 export function addReassignCommand(partition: Command, terminal: Terminal, run: RunAction): void {
-  withBootstrap(partition.command('reassign [topic/partition]'))
+  withConnectionOptions(partition.command('reassign [topic/partition]'))
     .description('move the replicas of partitions to other brokers, show how far that is, or cancel it')
     .option('--replicas <brokers>', 'the wanted replicas with commas, the preferred leader first')
     .option(
@@ -61,12 +61,12 @@ async function reassign(
   terminal: Terminal,
 ): Promise<number> {
   const rate = parseThrottleOption(options)
-  if (options.verify === true) return verify(options, terminal)
-  if (options.list === true) return list(options, terminal)
-  const text = options.file === undefined ? null : await planText(options.file)
+  if (options.verify === true) return verifyReassignments(options, terminal)
+  if (options.list === true) return listReassignments(options, terminal)
+  const text = options.file === undefined ? null : await readReassignmentFile(options.file)
   const wanted = parseReassignments({ ...options, name }, text)
   const { results, throttle } = await withClient(options, terminal, ({ admin }) =>
-    start(admin, { wanted, throttle: rate, isCancelled: options.cancel === true }),
+    startReassignments(admin, { wanted, throttle: rate, isCancelled: options.cancel === true }),
   )
   if (options.json === true) {
     const partitions = results.map(({ error, ...of }) => ({ ...of, error: error?.message ?? null }))
@@ -82,7 +82,7 @@ async function reassign(
 }
 
 /** Submits the reassignments. The throttle is set first, and removed again if no reassignment is in progress. */
-async function start(
+async function startReassignments(
   admin: Client['admin'],
   request: {
     readonly wanted: readonly WantedReplicas[]
@@ -94,7 +94,7 @@ async function start(
   const results = await admin.reassignPartitions(request.wanted)
   const allFailed = request.throttle !== null && results.every(({ error }) => error !== null)
   if (request.isCancelled || allFailed)
-    return { results, throttle: (await removeIdleThrottle(admin)).throttle }
+    return { results, throttle: (await removeThrottleIfUnused(admin)).throttle }
   return { results, throttle: request.throttle === null ? 'none' : 'kept' }
 }
 
@@ -119,7 +119,7 @@ function printThrottleState(throttle: ThrottleState, terminal: Terminal): void {
     )
 }
 
-async function planText(path: string): Promise<string> {
+async function readReassignmentFile(path: string): Promise<string> {
   try {
     return decodeText(await readBoundedFile(path, REASSIGNMENT_FILE_MAX_BYTES))
   } catch (error) {
@@ -180,8 +180,10 @@ function parseReassignmentFile(text: string): readonly WantedReplicas[] {
   })
 }
 
-async function verify(options: ReassignOptions, terminal: Terminal): Promise<number> {
-  const { ongoing, throttle } = await withClient(options, terminal, ({ admin }) => removeIdleThrottle(admin))
+async function verifyReassignments(options: ReassignOptions, terminal: Terminal): Promise<number> {
+  const { ongoing, throttle } = await withClient(options, terminal, ({ admin }) =>
+    removeThrottleIfUnused(admin),
+  )
   if (options.json === true) printJson(terminal, { ongoing, throttle })
   else {
     printReassignments(ongoing, terminal)
@@ -190,7 +192,7 @@ async function verify(options: ReassignOptions, terminal: Terminal): Promise<num
   return EXIT.done
 }
 
-async function list(options: ReassignOptions, terminal: Terminal): Promise<number> {
+async function listReassignments(options: ReassignOptions, terminal: Terminal): Promise<number> {
   const ongoing = await withClient(options, terminal, (client) => client.admin.listReassignments())
   if (options.json === true) printJson(terminal, ongoing)
   else printReassignments(ongoing, terminal)

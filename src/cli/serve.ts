@@ -69,7 +69,7 @@ function settingsHelp(): string {
     .join('\n')
 }
 
-function flagSettings(options: ServeOptions): ConfigSource {
+function settingsFromFlags(options: ServeOptions): ConfigSource {
   const named = {
     'node.id': options.nodeId,
     'log.dir': options.dataDir,
@@ -89,7 +89,7 @@ function flagSettings(options: ServeOptions): ConfigSource {
 async function serve(options: ServeOptions, terminal: Terminal): Promise<number> {
   const { config: path = '' } = options
   const file = path.trim() === '' ? null : await readConfigFile(expandTilde(path, '--config'))
-  const config = readConfig({ flags: flagSettings(options), environment: terminal.env, file })
+  const config = readConfig({ flags: settingsFromFlags(options), environment: terminal.env, file })
   const log = createLogger(config.texts['log.level'] ?? 'info').child({ nodeId: config.integers['node.id'] })
   terminal.requireGracefulStop((signal) =>
     log.info('signal-ignored', { signal, stopping: terminal.interrupted.aborted }),

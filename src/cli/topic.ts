@@ -1,8 +1,8 @@
 import type { Command } from 'commander'
 import type { Admin, TopicDescription } from '../client/admin/admin.ts'
 import { offlineReason } from '../client/cluster/cluster-view.ts'
-import { type BootstrapOptions, withBootstrap, withClient } from './terminal/client-options.ts'
-import { byteSize, formatSeconds, plural, table } from './terminal/output.ts'
+import { type BootstrapOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { formatByteSize, formatSeconds, plural, table } from './terminal/output.ts'
 import {
   EXIT,
   printJson,
@@ -19,7 +19,7 @@ import {
   parsePairs,
 } from './terminal/text-options.ts'
 
-const INT32 = { min: -(2 ** 31), max: 2 ** 31 - 1 } as const
+const INT32_RANGE = { min: -(2 ** 31), max: 2 ** 31 - 1 } as const
 
 interface DeleteRecordsOptions extends BootstrapOptions {
   readonly partition: string
@@ -42,7 +42,7 @@ interface CreateOptions extends BootstrapOptions {
 }
 
 export function addTopicCommands(topic: Command, terminal: Terminal, run: RunAction): void {
-  withBootstrap(topic.command('create <topic>'))
+  withConnectionOptions(topic.command('create <topic>'))
     .description('create a topic')
     .option('-p, --partitions <count>', 'how many partitions', '1')
     .option(
@@ -54,30 +54,30 @@ export function addTopicCommands(topic: Command, terminal: Terminal, run: RunAct
     .option('--if-not-exists', 'do nothing where there is a topic of this name')
     .option('--json', 'print one JSON object')
     .action((name: string, options: CreateOptions) => run(() => create(name, options, terminal)))
-  withBootstrap(topic.command('alter <topic>'))
+  withConnectionOptions(topic.command('alter <topic>'))
     .description('give a topic more partitions; keys may go to other partitions from then on')
     .requiredOption('--partitions <count>', 'how many in all; never fewer than there are')
     .action((name: string, options: BootstrapOptions & { partitions: string }) =>
       run(() => alter(name, options, terminal)),
     )
-  withBootstrap(topic.command('list'))
+  withConnectionOptions(topic.command('list'))
     .description('list the topics')
     .option('--internal', 'also the topic that stores the consumer groups')
     .option('--json', 'print one JSON array')
     .action((options: ListOptions) => run(() => list(options, terminal)))
-  withBootstrap(topic.command('describe <topic>'))
+  withConnectionOptions(topic.command('describe <topic>'))
     .description('show partitions, leaders, in-sync replicas and offsets')
     .option('--json', 'print one JSON object')
     .action((name: string, options: BootstrapOptions & { json?: boolean }) =>
       run(() => describe(name, options, terminal)),
     )
-  withBootstrap(topic.command('delete <topic>'))
+  withConnectionOptions(topic.command('delete <topic>'))
     .description('delete a topic with all its records')
     .option('--yes', 'needed: the records cannot be brought back')
     .action((name: string, options: BootstrapOptions & { yes?: boolean }) =>
       run(() => remove(name, options, terminal)),
     )
-  withBootstrap(topic.command('delete-records <topic>'))
+  withConnectionOptions(topic.command('delete-records <topic>'))
     .description('delete the records of a partition below an offset')
     .requiredOption('--partition <number>', 'which partition')
     .requiredOption('--before <offset>', 'the first offset to keep, or "end" to delete all that is committed')
@@ -92,19 +92,19 @@ async function alter(
   options: BootstrapOptions & { readonly partitions: string },
   terminal: Terminal,
 ): Promise<number> {
-  const partitions = parseInteger(options.partitions, { option: '--partitions', ...INT32 })
+  const partitions = parseInteger(options.partitions, { option: '--partitions', ...INT32_RANGE })
   await withClient(options, terminal, (client) => client.admin.createPartitions(name, partitions))
   printToStderr(terminal, `Topic ${name} has ${plural(partitions, 'partition')}.`)
   return EXIT.done
 }
 
 async function create(name: string, options: CreateOptions, terminal: Terminal): Promise<number> {
-  const partitions = parseInteger(options.partitions, { option: '--partitions', ...INT32 })
+  const partitions = parseInteger(options.partitions, { option: '--partitions', ...INT32_RANGE })
   const replicationFactor = parseOptionalInteger(options.replicationFactor, {
     option: '--replication-factor',
-    ...INT32,
+    ...INT32_RANGE,
   })
-  const observers = parseInteger(options.observers, { option: '--observers', min: 0, max: INT32.max })
+  const observers = parseInteger(options.observers, { option: '--observers', min: 0, max: INT32_RANGE.max })
   const configs = parsePairs(options.config, '--config')
   const { created, offline } = await withClient(options, terminal, async ({ admin }) => {
     const size = { partitions, observers, ...(replicationFactor === null ? {} : { replicationFactor }) }
@@ -231,7 +231,7 @@ function lagTable({ partitions }: TopicDescription): string {
         isInSync ? 'yes' : 'no',
         logEndOffset,
         lagRecords,
-        lagBytes === null ? null : byteSize(lagBytes),
+        lagBytes === null ? null : formatByteSize(lagBytes),
         lagMs === null ? null : formatSeconds(lagMs),
       ]),
   )

@@ -1,7 +1,7 @@
 // The platform-independent client. node.ts and browser.ts supply the platform.
 
 import { VERSION } from '../base/version.ts'
-import { onlyTls, toSecureUrl } from '../net/tls-transport.ts'
+import { toSecureUrl, withForcedTls } from '../net/tls-transport.ts'
 import { Admin } from './admin/admin.ts'
 import { AnyBrokerSender } from './cluster/any-broker.ts'
 import { parseBootstrap } from './cluster/bootstrap.ts'
@@ -60,7 +60,7 @@ export class Client {
     const requiresTls =
       init.requiresTls ?? (settings.auth !== null && givenUrls.every((url) => url === toSecureUrl(url)))
     const environment = requiresTls
-      ? { ...init.environment, transport: onlyTls(init.environment.transport) }
+      ? { ...init.environment, transport: withForcedTls(init.environment.transport) }
       : init.environment
     const { clock, random, log } = environment
     const bootstrapUrls = requiresTls ? givenUrls.map(toSecureUrl) : givenUrls
@@ -72,9 +72,9 @@ export class Client {
       clusterId: () => view.clusterId,
       onMetadataChange: (change) => {
         this.#context.metadata.applyMetadataChange(change)
-        for (const member of this.#context.members.values()) member.applyMetadataChange(change)
+        for (const member of this.#context.groupMemberListeners.values()) member.applyMetadataChange(change)
       },
-      onGroupChanged: (memberId) => this.#context.members.get(memberId)?.heartbeatNow(),
+      onGroupChanged: (memberId) => this.#context.groupMemberListeners.get(memberId)?.heartbeatNow(),
     })
     const anyBroker = new AnyBrokerSender({ clock, random, connections, view, bootstrapUrls })
     const metadata = new MetadataCache({ clock, random, log, settings, anyBroker, view })
@@ -86,9 +86,9 @@ export class Client {
       anyBroker,
       metadata,
       calls,
-      sessionIds: new FetchSessionIds(),
+      fetchSessionIds: new FetchSessionIds(),
       abortListeners: new SharedAbortListeners(),
-      members: new Map(),
+      groupMemberListeners: new Map(),
     }
     this.#oneShotReader = new OneShotReader(this.#context)
     this.admin = new Admin(this.#context)
@@ -119,7 +119,7 @@ export class Client {
    */
   consumer(options: ConsumerOptions): Consumer
   consumer(options: ConsumerOptions | GroupConsumerOptions): Consumer | GroupConsumer {
-    return this.#consumer(options, null)
+    return this.#createConsumer(options, null)
   }
 
   /**
@@ -143,7 +143,7 @@ export class Client {
       {
         producer: () => (this.#sessionProducer ??= this.producer()),
         read: (input, tokenPositions) => this.#oneShotReader.read(input, tokenPositions),
-        consumer: (input, tokenPositions) => this.#consumer(input, tokenPositions),
+        consumer: (input, tokenPositions) => this.#createConsumer(input, tokenPositions),
       },
       options,
     )
@@ -151,12 +151,12 @@ export class Client {
     return session
   }
 
-  #consumer(
+  #createConsumer(
     options: ConsumerOptions | GroupConsumerOptions,
     session: TokenPositions | null,
   ): Consumer | GroupConsumer {
     this.#checkOpen()
-    if (isForGroupConsumer(options)) return this.#groupConsumer(options, session)
+    if (isForGroupConsumer(options)) return this.#createGroupConsumer(options, session)
     const consumer = new Consumer(this.#context, {
       options: resolveConsumerOptions(options),
       session,
@@ -177,7 +177,7 @@ export class Client {
     await this.#closing
   }
 
-  #groupConsumer(options: GroupConsumerOptions, session: TokenPositions | null): GroupConsumer {
+  #createGroupConsumer(options: GroupConsumerOptions, session: TokenPositions | null): GroupConsumer {
     if (this.#closing !== null) throw closedError('client')
     const consumer = new GroupConsumer(this.#context, {
       options: resolveGroupOptions(options),

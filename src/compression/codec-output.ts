@@ -42,13 +42,13 @@ export class CodecOutput {
     return start
   }
 
-  byte(value: number): void {
+  writeByte(value: number): void {
     const at = this.reserve(1)
     this.bytes[at] = value
   }
 
   /** Appends a little-endian number of up to 4 bytes. */
-  uint(value: number, count: number): void {
+  writeUint(value: number, count: number): void {
     const at = this.reserve(count)
     this.view.setUint32(at, value, true)
   }

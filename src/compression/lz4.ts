@@ -9,17 +9,17 @@ const MAGIC = 0x184d2204
 
 /** Selects the frame flag bits that must have fixed values: the version, a reserved bit and the dictionary flag. */
 const FIXED_FLAGS_MASK = 0xc3
-const VERSION_1 = 0x40
-const INDEPENDENT_BLOCKS = 0x20
-const BLOCK_CHECKSUMS = 0x10
-const CONTENT_SIZE = 0x08
-const CONTENT_CHECKSUM = 0x04
+const VERSION_1_FLAG = 0x40
+const INDEPENDENT_BLOCKS_FLAG = 0x20
+const BLOCK_CHECKSUMS_FLAG = 0x10
+const CONTENT_SIZE_FLAG = 0x08
+const CONTENT_CHECKSUM_FLAG = 0x04
 /** The smallest of the four block size codes in a frame header. Each larger code adds 0x10. */
-const BLOCKS_OF_64_KIB = 0x40
+const BLOCK_SIZE_CODE_64_KIB = 0x40
 /** This bit of a block's size field marks the block as uncompressed. */
 const UNCOMPRESSED_FLAG = 2 ** 31
 /** In an LZ4 sequence's first byte, a 4-bit length of this value means that more length bytes follow. */
-const LENGTH_CONTINUES = 15
+const EXTENDED_LENGTH_MARKER = 15
 
 export function decompressLz4(input: CodecInput, output: CodecOutput): void {
   forEachFrame(input, MAGIC, () => decompressFrame(input, output))
@@ -29,25 +29,26 @@ function decompressFrame(input: CodecInput, output: CodecOutput): void {
   const headerStart = input.position
   const flags = input.byte()
   const sizeCode = input.byte()
-  if ((flags & FIXED_FLAGS_MASK) !== VERSION_1 || (sizeCode & ~0x30) !== BLOCKS_OF_64_KIB) {
+  if ((flags & FIXED_FLAGS_MASK) !== VERSION_1_FLAG || (sizeCode & ~0x30) !== BLOCK_SIZE_CODE_64_KIB) {
     throw malformedDataError('a frame has an unknown version or needs a dictionary')
   }
-  const declaredBytes = flags & CONTENT_SIZE ? input.uint(8) : 0
+  const declaredBytes = flags & CONTENT_SIZE_FLAG ? input.uint(8) : 0
   requireChecksum(headerChecksum(input.view, headerStart, input.position), input.byte())
   const blockMaxBytes = 256 * 4 ** (sizeCode >> 4)
   const start = output.length
   for (let size = input.uint(4); size !== 0; size = input.uint(4)) {
     const block = input.readSlice(size & ~UNCOMPRESSED_FLAG)
-    if (flags & BLOCK_CHECKSUMS)
+    if (flags & BLOCK_CHECKSUMS_FLAG)
       requireChecksum(xxhash32(block.view, block.position, block.end), input.uint(4))
     const blockStart = output.length
-    output.windowStart = flags & INDEPENDENT_BLOCKS ? blockStart : start
+    output.windowStart = flags & INDEPENDENT_BLOCKS_FLAG ? blockStart : start
     if (size >= UNCOMPRESSED_FLAG) output.copyLiterals(block, block.remaining)
     else decompressBlock(block, output)
     if (output.length - blockStart > blockMaxBytes)
       throw malformedDataError('a block is larger than its frame allows')
   }
-  if (flags & CONTENT_CHECKSUM) requireChecksum(xxhash32(output.view, start, output.length), input.uint(4))
+  if (flags & CONTENT_CHECKSUM_FLAG)
+    requireChecksum(xxhash32(output.view, start, output.length), input.uint(4))
   // liblz4 treats a content size of 0 as unknown.
   if (declaredBytes !== 0 && declaredBytes !== output.length - start) {
     throw malformedDataError(`a frame states ${declaredBytes} bytes and holds ${output.length - start}`)
@@ -64,7 +65,7 @@ function decompressBlock(block: CodecInput, output: CodecOutput): void {
 }
 
 function readLength(block: CodecInput, inToken: number): number {
-  if (inToken < LENGTH_CONTINUES) return inToken
+  if (inToken < EXTENDED_LENGTH_MARKER) return inToken
   for (let count = inToken; ; count += 255) {
     const byte = block.byte()
     if (byte < 255) return count + byte
@@ -80,10 +81,10 @@ function requireChecksum(computed: number, stated: number): void {
 }
 
 export function compressLz4(input: CodecInput, output: CodecOutput, finder: MatchFinder): void {
-  output.uint(MAGIC, 4)
-  output.byte(VERSION_1 | INDEPENDENT_BLOCKS)
-  output.byte(BLOCKS_OF_64_KIB)
-  output.byte(headerChecksum(output.view, output.length - 2, output.length))
+  output.writeUint(MAGIC, 4)
+  output.writeByte(VERSION_1_FLAG | INDEPENDENT_BLOCKS_FLAG)
+  output.writeByte(BLOCK_SIZE_CODE_64_KIB)
+  output.writeByte(headerChecksum(output.view, output.length - 2, output.length))
   while (input.remaining > 0) {
     const block = finder.takeBlock(input)
     const { position, remaining: leftBytes } = block
@@ -95,27 +96,30 @@ export function compressLz4(input: CodecInput, output: CodecOutput, finder: Matc
     // Store an incompressible block raw, or it could exceed the frame's block size.
     output.length = sizeAt
     block.position = position
-    output.uint(UNCOMPRESSED_FLAG + leftBytes, 4)
+    output.writeUint(UNCOMPRESSED_FLAG + leftBytes, 4)
     output.copyLiterals(block, leftBytes)
   }
-  output.uint(0, 4)
+  output.writeUint(0, 4)
 }
 
 function compressBlock(block: CodecInput, output: CodecOutput, finder: MatchFinder): void {
   for (;;) {
-    const hasMatch = finder.next(block)
+    const hasMatch = finder.findNextMatch(block)
     const literalBytes = hasMatch ? finder.literalBytes : block.remaining
     const matchCount = hasMatch ? finder.matchBytes - MATCH_MIN_BYTES : 0
-    output.byte((Math.min(literalBytes, LENGTH_CONTINUES) << 4) | Math.min(matchCount, LENGTH_CONTINUES))
+    output.writeByte(
+      (Math.min(literalBytes, EXTENDED_LENGTH_MARKER) << 4) | Math.min(matchCount, EXTENDED_LENGTH_MARKER),
+    )
     writeExtraLength(output, literalBytes)
     output.copyLiterals(block, literalBytes)
     if (!hasMatch) return
-    output.uint(finder.distance, 2)
+    output.writeUint(finder.matchDistance, 2)
     writeExtraLength(output, matchCount)
     block.skip(finder.matchBytes)
   }
 }
 
 function writeExtraLength(output: CodecOutput, count: number): void {
-  for (let left = count - LENGTH_CONTINUES; left >= 0; left -= 255) output.byte(Math.min(left, 255))
+  for (let left = count - EXTENDED_LENGTH_MARKER; left >= 0; left -= 255)
+    output.writeByte(Math.min(left, 255))
 }

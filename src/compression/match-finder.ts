@@ -13,7 +13,7 @@ const HASH_BITS = 13
 export class MatchFinder {
   /** Set by `findNextMatch`: the number of literal bytes before the match, the match distance, and the match length. */
   literalBytes = 0
-  distance = 0
+  matchDistance = 0
   matchBytes = 0
   readonly #positionsByHash = new Uint16Array(1 << HASH_BITS)
   #blockStart = 0
@@ -26,7 +26,7 @@ export class MatchFinder {
   }
 
   /** Looks for the next repeat of earlier bytes, without advancing `block`. Returns whether one was found. */
-  next(block: CodecInput): boolean {
+  findNextMatch(block: CodecInput): boolean {
     const { view, position, end } = block
     const positions = this.#positionsByHash
     const start = this.#blockStart
@@ -40,23 +40,23 @@ export class MatchFinder {
       const candidate = start + positions[hash]!
       positions[hash] = at - start
       if (candidate < at && view.getInt32(candidate, true) === word) {
-        this.#extend(block, at, at - candidate)
+        this.#extendMatch(block, at, at - candidate)
         return true
       }
     }
     return false
   }
 
-  #extend({ bytes, view, position, end }: CodecInput, at: number, distance: number): void {
+  #extendMatch({ bytes, view, position, end }: CodecInput, at: number, matchDistance: number): void {
     const limit = end - LAST_LITERALS_BYTES
     let to = at + MATCH_MIN_BYTES
-    while (to + 4 <= limit && view.getInt32(to, true) === view.getInt32(to - distance, true)) to += 4
-    while (to < limit && bytes[to] === bytes[to - distance]) to++
-    const floor = Math.max(position, this.#blockStart + distance)
+    while (to + 4 <= limit && view.getInt32(to, true) === view.getInt32(to - matchDistance, true)) to += 4
+    while (to < limit && bytes[to] === bytes[to - matchDistance]) to++
+    const floor = Math.max(position, this.#blockStart + matchDistance)
     let from = at
-    while (from > floor && bytes[from - 1] === bytes[from - 1 - distance]) from--
+    while (from > floor && bytes[from - 1] === bytes[from - 1 - matchDistance]) from--
     this.literalBytes = from - position
-    this.distance = distance
+    this.matchDistance = matchDistance
     this.matchBytes = to - from
   }
 }

@@ -11,9 +11,9 @@ const XERIAL_MAGIC = Uint8Array.of(0x82, 0x53, 0x4e, 0x41, 0x50, 0x50, 0x59, 0)
 const XERIAL_HEADER_BYTES = 16
 
 /** Element types, in the two low bits of a tag byte. Type 3 is a match with a 32-bit distance. */
-const LITERALS = 0
-const MATCH_11_BITS = 1
-const MATCH_16_BITS = 2
+const TAG_TYPE_LITERALS = 0
+const TAG_TYPE_MATCH_11_BITS = 1
+const TAG_TYPE_MATCH_16_BITS = 2
 /** Literal lengths up to this fit in the tag byte; larger tag values say how many length bytes follow. */
 const TAG_LITERALS_MAX = 60
 const MATCH_MAX_BYTES = 64
@@ -31,18 +31,18 @@ function isAtXerialHeader({ bytes, position }: CodecInput): boolean {
 }
 
 function decompressBlock(block: CodecInput, output: CodecOutput): void {
-  const declaredBytes = readLength(block)
+  const declaredBytes = readUncompressedLength(block)
   output.windowStart = output.length
   while (block.remaining > 0) {
     const tag = block.byte()
     const kind = tag & 3
     const count = (tag >> 2) + 1
-    if (kind === LITERALS) {
+    if (kind === TAG_TYPE_LITERALS) {
       output.copyLiterals(block, count <= TAG_LITERALS_MAX ? count : block.uint(count - TAG_LITERALS_MAX) + 1)
-    } else if (kind === MATCH_11_BITS) {
+    } else if (kind === TAG_TYPE_MATCH_11_BITS) {
       output.copyMatch(((tag >> 5) << 8) | block.byte(), ((tag >> 2) & 7) + MATCH_MIN_BYTES)
     } else {
-      output.copyMatch(kind === MATCH_16_BITS ? block.uint16() : block.uint(4), count)
+      output.copyMatch(kind === TAG_TYPE_MATCH_16_BITS ? block.uint16() : block.uint(4), count)
     }
   }
   const foundBytes = output.length - output.windowStart
@@ -50,7 +50,7 @@ function decompressBlock(block: CodecInput, output: CodecOutput): void {
     throw malformedDataError(`a block states ${declaredBytes} bytes and holds ${foundBytes}`)
 }
 
-function readLength(block: CodecInput): number {
+function readUncompressedLength(block: CodecInput): number {
   for (let shift = 0, length = 0; shift < 32; shift += 7) {
     const byte = block.byte()
     length += (byte & 0x7f) * 2 ** shift
@@ -61,11 +61,11 @@ function readLength(block: CodecInput): number {
 
 export function compressSnappy(input: CodecInput, output: CodecOutput, finder: MatchFinder): void {
   let length = input.remaining
-  for (; length >= 0x80; length >>>= 7) output.byte(length | 0x80)
-  output.byte(length)
+  for (; length >= 0x80; length >>>= 7) output.writeByte(length | 0x80)
+  output.writeByte(length)
   while (input.remaining > 0) {
     const block = finder.takeBlock(input)
-    while (finder.next(block)) {
+    while (finder.findNextMatch(block)) {
       writeLiterals(block, output, finder.literalBytes)
       writeMatch(output, finder)
       block.skip(finder.matchBytes)
@@ -76,18 +76,23 @@ export function compressSnappy(input: CodecInput, output: CodecOutput, finder: M
 
 function writeLiterals(block: CodecInput, output: CodecOutput, count: number): void {
   if (count === 0) return
-  if (count <= TAG_LITERALS_MAX) output.byte((count - 1) << 2)
-  else output.uint(((TAG_LITERALS_MAX + 1) << 2) | ((count - 1) << 8), 3)
+  if (count <= TAG_LITERALS_MAX) output.writeByte((count - 1) << 2)
+  else output.writeUint(((TAG_LITERALS_MAX + 1) << 2) | ((count - 1) << 8), 3)
   output.copyLiterals(block, count)
 }
 
-function writeMatch(output: CodecOutput, { distance, matchBytes }: MatchFinder): void {
-  if (matchBytes < MATCH_MIN_BYTES + 8 && distance < 2 ** 11) {
-    output.byte(MATCH_11_BITS | ((matchBytes - MATCH_MIN_BYTES) << 2) | ((distance >> 8) << 5))
-    output.byte(distance)
+function writeMatch(output: CodecOutput, { matchDistance, matchBytes }: MatchFinder): void {
+  if (matchBytes < MATCH_MIN_BYTES + 8 && matchDistance < 2 ** 11) {
+    output.writeByte(
+      TAG_TYPE_MATCH_11_BITS | ((matchBytes - MATCH_MIN_BYTES) << 2) | ((matchDistance >> 8) << 5),
+    )
+    output.writeByte(matchDistance)
     return
   }
   for (let left = matchBytes; left > 0; left -= MATCH_MAX_BYTES) {
-    output.uint(MATCH_16_BITS | ((Math.min(left, MATCH_MAX_BYTES) - 1) << 2) | (distance << 8), 3)
+    output.writeUint(
+      TAG_TYPE_MATCH_16_BITS | ((Math.min(left, MATCH_MAX_BYTES) - 1) << 2) | (matchDistance << 8),
+      3,
+    )
   }
 }

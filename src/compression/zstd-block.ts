@@ -59,9 +59,9 @@ function lengthCodes(smallest: number, extraBits: readonly number[]): Int32Array
 }
 
 const LITERAL_EXTRA_BITS = [1, 1, 1, 1, 2, 2, 3, 3, 4, 6, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16] as const
-const LITERAL_CODES = lengthCodes(0, [...repeat(16, 0), ...LITERAL_EXTRA_BITS])
+const LITERAL_LENGTH_CODES = lengthCodes(0, [...repeat(16, 0), ...LITERAL_EXTRA_BITS])
 const MATCH_EXTRA_BITS = [1, 1, 1, 1, 2, 2, 3, 3, 4, 4, 5, 7, 8, 9, 10, 11, 12, 13, 14, 15, 16] as const
-const MATCH_CODES = lengthCodes(3, [...repeat(32, 0), ...MATCH_EXTRA_BITS])
+const MATCH_LENGTH_CODES = lengthCodes(3, [...repeat(32, 0), ...MATCH_EXTRA_BITS])
 
 /** Decodes the compressed blocks of one frame, and keeps the tables and repeat offsets that later blocks reuse. */
 export class ZstdBlockDecoder {
@@ -93,13 +93,13 @@ export class ZstdBlockDecoder {
       const count = format & 1 ? (first >> 4) | (block.uint((format + 1) >> 1) << 4) : first >> 3
       return mode === RAW_OR_PREDEFINED_MODE
         ? block.readSlice(count)
-        : new CodecInput(newLiterals(count).fill(block.byte()))
+        : new CodecInput(allocateLiteralsBuffer(count).fill(block.byte()))
     }
     // The literals header holds the decompressed and the compressed size, of 10, 14 or 18 bits each.
     const moreBytes = Math.max(2, format + 1)
     const sizes = (first >> 4) + 16 * block.uint(moreBytes)
     const range = 1 << (4 * moreBytes + 2)
-    const literals = newLiterals(sizes % range)
+    const literals = allocateLiteralsBuffer(sizes % range)
     const coded = block.readSlice((sizes / range) | 0)
     if (mode === NEW_TABLE_MODE) this.#huffmanTable = readHuffmanTable(coded)
     if (this.#huffmanTable === null) throw malformedDataError('a block repeats a table that is not there')
@@ -148,9 +148,9 @@ export class ZstdBlockDecoder {
       // The distance would be 64 MiB or more, larger than any batch.
       if (offsetBits > READ_BITS_MAX) throw malformedDataError('a match points outside of the data')
       const offsetValue = (1 << offsetBits) + bits.read(offsetBits)
-      const matchCode = MATCH_CODES[match & 0xff]!
+      const matchCode = MATCH_LENGTH_CODES[match & 0xff]!
       const matchBytes = (matchCode >> 8) + bits.read(matchCode & 0xff)
-      const literalCode = LITERAL_CODES[literal & 0xff]!
+      const literalCode = LITERAL_LENGTH_CODES[literal & 0xff]!
       const literalBytes = (literalCode >> 8) + bits.read(literalCode & 0xff)
       if (literalBytes > 0) output.copyLiterals(literals, literalBytes)
       output.copyMatch(this.#resolveOffset(offsetValue, literalBytes), matchBytes)
@@ -175,7 +175,7 @@ export class ZstdBlockDecoder {
   }
 }
 
-function newLiterals(count: number): Uint8Array {
+function allocateLiteralsBuffer(count: number): Uint8Array {
   if (count > BLOCK_MAX_BYTES) throw malformedDataError('a block has too many literals')
   return new Uint8Array(count)
 }

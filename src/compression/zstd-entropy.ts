@@ -10,7 +10,7 @@ export const PADDING_BYTES = 16
 export const READ_BITS_MAX = 25
 
 const HUFFMAN_BITS_MAX = 11
-const WEIGHTS_MAX = 255
+const HUFFMAN_WEIGHTS_MAX = 255
 
 /**
  * An FSE or Huffman decoding table. Entries are `base << 16 | bits << 8 | symbol`; the next FSE state is `base` plus the next
@@ -131,7 +131,7 @@ export function readFseTable(input: CodecInput, { sizeLog2Max, symbolMax }: FseL
 export function readHuffmanTable(input: CodecInput): EntropyDecodingTable {
   const header = input.byte()
   const weights =
-    header < 128 ? readCodedWeights(input.readSlice(header)) : readPlainWeights(input, header - 127)
+    header < 128 ? readFseCompressedWeights(input.readSlice(header)) : readPlainWeights(input, header - 127)
   const taken = weights.reduce((sum, weight) => sum + ((1 << weight) >> 1), 0)
   const sizeLog2 = highestBit(taken) + 1
   const rest = (1 << sizeLog2) - taken
@@ -154,12 +154,12 @@ function readPlainWeights(input: CodecInput, count: number): number[] {
 }
 
 /** Decodes FSE-compressed Huffman weights: two states alternate until one reads past the end of the stream. */
-function readCodedWeights(input: CodecInput): number[] {
+function readFseCompressedWeights(input: CodecInput): number[] {
   const table = readFseTable(input, { sizeLog2Max: 6, symbolMax: HUFFMAN_BITS_MAX })
   const bits = new BackwardBitReader(input)
   const states = [table.entries[bits.read(table.sizeLog2)]!, table.entries[bits.read(table.sizeLog2)]!]
   const weights: number[] = []
-  for (let turn = 0; weights.length < WEIGHTS_MAX; turn ^= 1) {
+  for (let turn = 0; weights.length < HUFFMAN_WEIGHTS_MAX; turn ^= 1) {
     weights.push(states[turn]! & 0xff)
     if (bits.remainingBits < 0) return weights
     states[turn] = bits.nextEntry(table, states[turn]!)

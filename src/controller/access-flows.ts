@@ -1,14 +1,14 @@
 // Handlers for user, ACL and quota requests. The broker that forwarded the request has already authorized it.
 import type { Clock } from '../base/clock.ts'
 import type { AccessImage } from '../metadata/cluster-image.ts'
-import type { Decision, MetadataChanged } from '../metadata/decisions/decision.ts'
+import type { Decision, MetadataChangeResponse } from '../metadata/decisions/decision.ts'
 import type { AccessContext, AuthorizerConfig } from '../metadata/security/access-decision.ts'
 import { decideCreateAcls, decideDeleteAcls } from '../metadata/security/decide-acls.ts'
 import { decideAlterQuotas } from '../metadata/security/decide-quotas.ts'
 import { decideAlterUser } from '../metadata/security/decide-user.ts'
 import { Paginator } from '../metadata/security/paginator.ts'
 import { aclMatcher } from '../model/acl-filter.ts'
-import { listedQuotaValues, quotaMatcher } from '../model/quotas.ts'
+import { quotaMatcher, toQuotaValueList } from '../model/quotas.ts'
 import { toUserListing } from '../model/users.ts'
 import type { Router } from '../net/router.ts'
 import {
@@ -46,7 +46,7 @@ export function addAccessHandlers(router: Pick<Router, 'handle'>, options: Acces
   }))
   router.handle(describeQuotas, async ({ body }) => {
     const page = pages.page((await readImage(options, body)).quotas, body.after, quotaMatcher(body.filter))
-    const entries = page.entries.map(({ entity, values }) => ({ entity, values: listedQuotaValues(values) }))
+    const entries = page.entries.map(({ entity, values }) => ({ entity, values: toQuotaValueList(values) }))
     return { body: { ...page, entries } }
   })
   router.handle(alterUser, ({ body }) =>
@@ -71,7 +71,7 @@ function readImage({ controller }: AccessHandlerOptions, { timeoutMs }: WithTime
  * Commits a change and responds once the unfenced brokers have applied it. Clients treat failed authentication as fatal, so a new
  * user must not connect before the broker knows it. Waiting on the server also covers Kafka's tools.
  */
-async function commitAccessChange<Response extends MetadataChanged>(
+async function commitAccessChange<Response extends MetadataChangeResponse>(
   { controller: current, clock, authorizer }: AccessHandlerOptions,
   { timeoutMs }: WithTimeout,
   decide: (context: AccessContext) => Decision<Response>,

@@ -157,10 +157,10 @@ export class AdminHandlers {
     const { controller } = this.#options
     const { committedLog } = controller
     if (controller.activeTerm === null) throw controller.notControllerError()
-    const { startOffset, endOffset } = committedLog
-    const fromOffset = Math.max(startOffset, Math.min(body.fromOffset, endOffset + 1))
+    const { startOffset, lastOffset } = committedLog
+    const fromOffset = Math.max(startOffset, Math.min(body.fromOffset, lastOffset + 1))
     const entries = committedLog.read({ fromOffset, maxBytes: body.maxBytes }).map(withoutCredentials)
-    return { body: { startOffset, endOffset, fromOffset, entries } }
+    return { body: { startOffset, endOffset: lastOffset, fromOffset, entries } }
   }
 
   async #runNonIdempotent<Response>(

@@ -54,10 +54,10 @@ export class BrokerHandlers {
     }
     const { controller, log } = this.#options
     controller.sessions?.recordBrokerRequest(identity, connection)
-    const isRunning = (incarnation: IncarnationId): boolean =>
+    const isIncarnationRunning = (incarnation: IncarnationId): boolean =>
       controller.sessions?.isAlive(incarnation) ?? false
     const response = await controller.run((context) =>
-      decideRegisterBroker(context, { ...body, brokerId: nodeId, isRunning }),
+      decideRegisterBroker(context, { ...body, brokerId: nodeId, isIncarnationRunning }),
     )
     const { url, rack } = body
     log.info('broker-registered', { brokerId: nodeId, url, ...response, ...(rack === null ? {} : { rack }) })
@@ -108,10 +108,10 @@ export class BrokerHandlers {
     if (activeTerm === null) throw controller.notControllerError()
     controller.sessions?.recordBrokerRequest(peerIdentity(connection), connection)
     this.#checkMetadataVersion(call)
-    if (fromOffset < 1 || fromOffset > committedLog.endOffset + 1) {
+    if (fromOffset < 1 || fromOffset > committedLog.lastOffset + 1) {
       throw new VltavaError(
         'OFFSET_OUT_OF_RANGE',
-        `Metadata offset ${fromOffset} is outside of the log, which has 1 to ${committedLog.endOffset}.`,
+        `Metadata offset ${fromOffset} is outside of the log, which has 1 to ${committedLog.lastOffset}.`,
       )
     }
     await committedLog.waitForEntries(fromOffset, body.maxWaitMs)
@@ -122,7 +122,7 @@ export class BrokerHandlers {
       body: {
         controllerId: nodeId,
         controllerTerm: activeTerm,
-        committedOffset: committedLog.endOffset,
+        committedOffset: committedLog.lastOffset,
         entries: isCompacted ? [] : committedLog.read(body),
         snapshot: isCompacted ? toWireSnapshot(committedLog.snapshot!) : null,
       },

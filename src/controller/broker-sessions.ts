@@ -26,7 +26,7 @@ export interface BrokerSessionsOptions {
 
 /** The connections and the latest request of one broker process. `lastRequestConnection` may have closed since. */
 interface BrokerConnectionActivity {
-  connection: Connection
+  lastRequestConnection: Connection
   lastRequestAtMs: number
   /** The broker process's open connections: several while it switches between a direct one and one relayed by another node. */
   readonly openConnections: Set<Connection>
@@ -90,21 +90,29 @@ export class BrokerSessions {
     this.#scheduleExpiryCheck()
   }
 
-  recordBrokerRequest(peer: PeerIdentity, connection: Connection): void {
+  recordBrokerRequest(peer: PeerIdentity, lastRequestConnection: Connection): void {
     const { nodeId, incarnationId } = peer
     const lastRequestAtMs = this.#options.clock.monotonicMs()
     const known = this.#activityByIncarnation.get(incarnationId)
-    const activity = known ?? { connection, lastRequestAtMs, openConnections: new Set<Connection>() }
+    const activity = known ?? {
+      lastRequestConnection,
+      lastRequestAtMs,
+      openConnections: new Set<Connection>(),
+    }
     activity.lastRequestAtMs = lastRequestAtMs
-    if (known?.connection === connection) return
-    activity.connection = connection
+    if (known?.lastRequestConnection === lastRequestConnection) return
+    activity.lastRequestConnection = lastRequestConnection
     this.#activityByIncarnation.set(incarnationId, activity)
     if (this.#unfencedBrokers.get(nodeId)?.incarnationId === incarnationId) this.#liveness.onReconnect(nodeId)
-    if (activity.openConnections.has(connection)) return
-    activity.openConnections.add(connection)
-    connection.onClose(() => {
-      activity.openConnections.delete(connection)
-      if (this.#stopped || this.#activityByIncarnation.get(incarnationId)?.connection !== connection) return
+    if (activity.openConnections.has(lastRequestConnection)) return
+    activity.openConnections.add(lastRequestConnection)
+    lastRequestConnection.onClose(() => {
+      activity.openConnections.delete(lastRequestConnection)
+      if (
+        this.#stopped ||
+        this.#activityByIncarnation.get(incarnationId)?.lastRequestConnection !== lastRequestConnection
+      )
+        return
       if (this.#registeredBrokers.get(nodeId)?.incarnationId !== incarnationId)
         this.#activityByIncarnation.delete(incarnationId)
       if (this.#unfencedBrokers.get(nodeId)?.incarnationId !== incarnationId) return
@@ -117,7 +125,7 @@ export class BrokerSessions {
   /** Whether the incarnation, fenced or not, sent a request within the session timeout on a connection that is still open. */
   isAlive(incarnationId: IncarnationId): boolean {
     const activity = this.#activityByIncarnation.get(incarnationId)
-    if (activity === undefined || !activity.connection.isOpen) return false
+    if (activity === undefined || !activity.lastRequestConnection.isOpen) return false
     const { clock, settings } = this.#options
     return clock.monotonicMs() - activity.lastRequestAtMs < settings.sessionTimeoutMs
   }
@@ -174,7 +182,8 @@ export class BrokerSessions {
     this.#liveness.track(broker, nowMs)
     this.health.forget(broker.brokerId)
     // The connection may have closed before the broker was tracked.
-    const isClosed = this.#activityByIncarnation.get(broker.incarnationId)?.connection.isOpen === false
+    const isClosed =
+      this.#activityByIncarnation.get(broker.incarnationId)?.lastRequestConnection.isOpen === false
     if (isClosed) this.#liveness.onDisconnect(broker.brokerId, nowMs)
   }
 
@@ -182,7 +191,7 @@ export class BrokerSessions {
   #forgetOldIncarnations(image: ClusterImage): void {
     for (const { brokerId, incarnationId } of this.#registeredBrokers.values()) {
       if (image.brokers.get(brokerId)?.incarnationId === incarnationId) continue
-      if (this.#activityByIncarnation.get(incarnationId)?.connection.isOpen === false)
+      if (this.#activityByIncarnation.get(incarnationId)?.lastRequestConnection.isOpen === false)
         this.#activityByIncarnation.delete(incarnationId)
     }
   }
@@ -190,7 +199,7 @@ export class BrokerSessions {
   #scheduleExpiryCheck(): void {
     this.#expiryCheckTimer?.cancel()
     this.#expiryCheckTimer = null
-    const dueAtMs = this.#liveness.nextDueAtMs()
+    const dueAtMs = this.#liveness.nextExpiryAtMs()
     if (dueAtMs === null || this.#stopped) return
     const { clock } = this.#options
     this.#expiryCheckTimer = setTimerAfterIo(clock, dueAtMs - clock.monotonicMs(), () =>
@@ -200,7 +209,7 @@ export class BrokerSessions {
 
   #fenceExpiredBrokers(): void {
     this.#expiryCheckTimer = null
-    for (const expired of this.#liveness.expired(this.#options.clock.monotonicMs())) {
+    for (const expired of this.#liveness.expiredBrokers(this.#options.clock.monotonicMs())) {
       // Stop tracking the broker, so that it is not fenced twice concurrently.
       this.#liveness.forget(expired.brokerId)
       const retry = (): void => this.#retryFencing(expired)

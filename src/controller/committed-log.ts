@@ -34,7 +34,7 @@ export class CommittedLog {
   }
 
   /** The last committed offset; 0 before the first. */
-  get endOffset(): MetadataOffset {
+  get lastOffset(): MetadataOffset {
     return this.#startOffset - 1 + this.#entries.length
   }
 
@@ -55,8 +55,8 @@ export class CommittedLog {
 
   restore(snapshot: Snapshot): void {
     assert(
-      snapshot.index >= this.endOffset,
-      `a snapshot up to ${snapshot.index} goes back from ${this.endOffset}`,
+      snapshot.index >= this.lastOffset,
+      `a snapshot up to ${snapshot.index} goes back from ${this.lastOffset}`,
     )
     this.#entries = []
     this.#startOffset = snapshot.index + 1
@@ -66,8 +66,8 @@ export class CommittedLog {
   /** Records a local snapshot and drops the log entries up to and including `lastDropped`. */
   compact(snapshot: Snapshot, lastDropped: MetadataOffset): void {
     assert(
-      lastDropped <= snapshot.index && snapshot.index <= this.endOffset,
-      `a snapshot up to ${snapshot.index} for ${this.#startOffset} to ${lastDropped} of ${this.endOffset}`,
+      lastDropped <= snapshot.index && snapshot.index <= this.lastOffset,
+      `a snapshot up to ${snapshot.index} for ${this.#startOffset} to ${lastDropped} of ${this.lastOffset}`,
     )
     this.#snapshot = snapshot
     if (lastDropped < this.#startOffset) return
@@ -76,7 +76,7 @@ export class CommittedLog {
   }
 
   append(entry: Entry): void {
-    assert(entry.index === this.endOffset + 1, `entry ${entry.index} does not follow ${this.endOffset}`)
+    assert(entry.index === this.lastOffset + 1, `entry ${entry.index} does not follow ${this.lastOffset}`)
     this.#entries.push(entry.data)
   }
 
@@ -98,8 +98,8 @@ export class CommittedLog {
 
   /** Resolves when the log reaches the offset, on timeout, or on `wakeWaitingFetches`. */
   waitForEntries(fromOffset: MetadataOffset, maxWaitMs: number): Promise<void> {
-    if (this.endOffset >= fromOffset || maxWaitMs === 0) return Promise.resolve()
-    if (this.#waitingFetches.size >= WAITING_FETCHES_MAX) {
+    if (this.lastOffset >= fromOffset || maxWaitMs === 0) return Promise.resolve()
+    if (this.#waitingFetches.pendingSleepCount >= WAITING_FETCHES_MAX) {
       throw new VltavaError(
         'SERVER_BUSY',
         `${WAITING_FETCHES_MAX} requests wait for the metadata log already.`,

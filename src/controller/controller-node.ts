@@ -60,7 +60,7 @@ export interface ControllerNodeOptions extends ControllerEnvironment {
 export class ControllerNode {
   readonly #options: ControllerNodeOptions
   readonly #formation: ClusterFormation
-  readonly #hardState: HardStateFile
+  readonly #hardStateFile: HardStateFile
   readonly #clusterFormed = deferred<ClusterId>()
   readonly #imageListeners = new Set<(image: ClusterImage) => void>()
   #voter: Voter | null = null
@@ -74,7 +74,7 @@ export class ControllerNode {
     assert(voters.includes(nodeId), `controller ${nodeId} is not among the voters ${voters.join(', ')}`)
     this.#options = options
     const metadataPath = metadataPathOf(directory)
-    this.#hardState = new HardStateFile(options, metadataPath)
+    this.#hardStateFile = new HardStateFile(options, metadataPath)
     this.#formation = new ClusterFormation({
       environment: options,
       nodeId,
@@ -82,7 +82,7 @@ export class ControllerNode {
       directory,
       metadataPath,
       connectPeer: options.connectPeer,
-      createHardState: () => this.#hardState.createIfAbsent(),
+      createHardState: () => this.#hardStateFile.createIfAbsent(),
     })
   }
 
@@ -152,8 +152,8 @@ export class ControllerNode {
   }
 
   addHandlers(router: Pick<Router, 'handle'>): void {
-    const brokers = (): Voter['brokers'] => this.#requireVoter().brokers
-    const admin = (): Voter['admin'] => this.#requireVoter().admin
+    const brokers = (): Voter['brokerHandlers'] => this.#requireVoter().brokerHandlers
+    const admin = (): Voter['adminHandlers'] => this.#requireVoter().adminHandlers
     this.#addQuorumHandlers(router)
     addAccessHandlers(router, { ...this.#options, controller: () => this.#requireVoter().controller })
     router.handle(registerBroker, (call) => brokers().registerBroker(call))
@@ -178,12 +178,12 @@ export class ControllerNode {
   }
 
   #addQuorumHandlers(router: Pick<Router, 'handle'>): void {
-    const quorum = (): Voter['quorum'] => this.#requireVoter().quorum
+    const quorum = (): Voter['quorumHandlers'] => this.#requireVoter().quorumHandlers
     router.handle(describeQuorum, (call) => quorum().describe(call))
     router.handle(addVoter, (call) => quorum().addVoter(call))
     router.handle(removeVoter, (call) => quorum().removeVoter(call))
     router.handle(transferController, (call) => quorum().transferLeadership(call))
-    router.handle(raftMessage, (call) => this.#voter?.quorum.raftMessage(call) ?? null)
+    router.handle(raftMessage, (call) => this.#voter?.quorumHandlers.raftMessage(call) ?? null)
     router.handle(findController, () => ({
       body: {
         controllerId: this.controllerId,
@@ -223,7 +223,7 @@ export class ControllerNode {
       const store = new RaftLogStore({
         environment: this.#options,
         directory,
-        hardState: this.#hardState,
+        hardState: this.#hardStateFile,
         snapshots: snapshotFiles,
         segmentBytes: segmentBytesFor(settings.bytesBetweenSnapshots),
       })

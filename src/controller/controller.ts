@@ -5,7 +5,7 @@ import type { ExpiredBroker } from '../metadata/broker-liveness.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../metadata/cluster-image.ts'
 import { decidePreferredLeaders } from '../metadata/decisions/decide-elect-leader.ts'
 import { decideFenceBroker } from '../metadata/decisions/decide-fence-broker.ts'
-import { decideFormCluster, type Formation } from '../metadata/decisions/decide-form-cluster.ts'
+import { decideFormCluster, type InitialClusterConfig } from '../metadata/decisions/decide-form-cluster.ts'
 import type { Decision, DecisionContext } from '../metadata/decisions/decision.ts'
 import { applyBatch } from '../metadata/image-apply.ts'
 import { metadataBatchSchema } from '../metadata/metadata-records.ts'
@@ -40,10 +40,10 @@ export interface ControllerOptions {
   readonly settings: ControllerSettings
   readonly nodeId: NodeId
   readonly incarnationId: IncarnationId
-  readonly formation: Formation
+  readonly formation: InitialClusterConfig
   readonly entryMaxBytes: number
   readonly peers: Pick<RaftPeers, 'isDown' | 'metadataVersionOf'>
-  readonly loaded: LoadedSnapshot | null
+  readonly loadedSnapshot: LoadedSnapshot | null
   readonly snapshotFiles: SnapshotFiles
 }
 
@@ -71,9 +71,9 @@ export class Controller implements StateMachine {
     this.#options = options
     this.#driver = driver
     this.committedLog = new CommittedLog(options.environment.clock)
-    if (options.loaded !== null) {
-      this.#image = options.loaded.image
-      this.committedLog.restore(options.loaded.snapshot)
+    if (options.loadedSnapshot !== null) {
+      this.#image = options.loadedSnapshot.image
+      this.committedLog.restore(options.loadedSnapshot.snapshot)
       this.#checkClusterId()
     }
     this.#snapshotGenerator = new SnapshotGenerator({
@@ -93,11 +93,11 @@ export class Controller implements StateMachine {
 
   /** The metadata version that a node must support to read the log, including uncommitted records. */
   get metadataVersion(): number {
-    return this.#latestImage.metadataVersion
+    return this.#imageWithUncommitted.metadataVersion
   }
 
   nodesBelowMetadataVersion(version: number): readonly NodeId[] {
-    return nodesBelowMetadataVersion(this.#latestImage, version, this.#otherQuorumMembers())
+    return nodesBelowMetadataVersion(this.#imageWithUncommitted, version, this.#otherQuorumMembers())
   }
 
   urlOf(nodeId: NodeId): string | null {
@@ -126,7 +126,7 @@ export class Controller implements StateMachine {
     this.#image = decodeSnapshot(snapshot, environment.cpu)
     if (snapshot.voters !== undefined) assertSameVoters(this.#image, snapshot.voters)
     this.committedLog.restore(snapshot)
-    this.#snapshotGenerator.restartInterval()
+    this.#snapshotGenerator.resetSnapshotTriggers()
     environment.log.info('metadata-snapshot-installed', { index: snapshot.index, term: snapshot.term })
     this.#publishImage()
   }
@@ -168,17 +168,19 @@ export class Controller implements StateMachine {
     try {
       const context = this.#decisionContext(speculativeImage)
       const decision = decide(context)
-      outcome = { ...decision, records: downgradeRecords(decision.records, context.nodesBelow) }
+      outcome = { ...decision, records: downgradeRecords(decision.records, context.nodesBelowVersion) }
     } catch (thrown) {
       if (!(thrown instanceof VltavaError)) throw thrown
       outcome = thrown
     }
-    const proposed = !(outcome instanceof VltavaError) && outcome.records.length > 0
-    if (proposed) this.#propose(active, outcome as Decision<Response>)
+    const hasProposedRecords = !(outcome instanceof VltavaError) && outcome.records.length > 0
+    if (hasProposedRecords) this.#propose(active, outcome as Decision<Response>)
     const offset = speculativeImage.image.metadataOffset
     const committed =
-      offset <= this.#image.metadataOffset ? null : pendingCommands.wait({ offset, proposed, timeoutMs })
-    if (proposed) this.#driver().flush()
+      offset <= this.#image.metadataOffset
+        ? null
+        : pendingCommands.waitForCommit({ offset, hasProposedRecords, timeoutMs })
+    if (hasProposedRecords) this.#driver().flush()
     if (committed !== null) await committed
     if (outcome instanceof VltavaError) throw outcome
     return outcome.response
@@ -217,7 +219,7 @@ export class Controller implements StateMachine {
     await this.#snapshotGenerator.stop()
   }
 
-  get #latestImage(): ClusterImage {
+  get #imageWithUncommitted(): ClusterImage {
     return this.#activeTermState?.speculativeImage.image ?? this.#image
   }
 
@@ -251,7 +253,7 @@ export class Controller implements StateMachine {
       nextOffset,
       observerId: this.#options.nodeId,
       wallMs: this.#options.environment.clock.wallMs(),
-      nodesBelow: (version) => this.nodesBelowMetadataVersion(version),
+      nodesBelowVersion: (version) => this.nodesBelowMetadataVersion(version),
       replicasMax: this.sessions?.health.replicasMax,
     }
   }
@@ -297,7 +299,7 @@ export class Controller implements StateMachine {
         // id other than this process's.
         isDisconnected: ({ brokerId, incarnationId }) =>
           brokerId === nodeId ? incarnationId !== own : peers.isDown(brokerId, incarnationId),
-        fence: (expired) => this.#fenceBroker(expired).catch(this.#fail),
+        fence: (expired) => this.#fenceBroker(expired).catch(this.#failProcess),
       },
       this.#image,
     )
@@ -311,7 +313,7 @@ export class Controller implements StateMachine {
     environment.log.info('controller-active', { term, metadataOffset: lastIndex })
     if (this.#image.clusterId === null) {
       this.#runInternalCommand('form-cluster', (context) => decideFormCluster(context, formation)).catch(
-        this.#fail,
+        this.#failProcess,
       )
     }
   }
@@ -320,7 +322,7 @@ export class Controller implements StateMachine {
     const { environment, settings } = this.#options
     const decide: DecideCommand<null> = (context) => decidePreferredLeaders(context, health)
     const balance = (): void => {
-      this.#runInternalCommand('balance-leaders', decide).catch(this.#fail)
+      this.#runInternalCommand('balance-leaders', decide).catch(this.#failProcess)
     }
     return new LeaderBalancer({ clock: environment.clock, settings, balance }, this.#image)
   }
@@ -354,7 +356,7 @@ export class Controller implements StateMachine {
     }
   }
 
-  readonly #fail = (error: unknown): false => {
+  readonly #failProcess = (error: unknown): false => {
     this.#options.environment.process.fail('the controller contradicts itself', error)
     return false
   }

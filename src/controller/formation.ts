@@ -164,8 +164,8 @@ export class ClusterFormation {
     if (disagreeing !== undefined) {
       this.#warn(
         'voter-lists-differ',
-        `No cluster is formed: this node was told the voters ${formatIds(voters)}, node ${disagreeing.nodeId} was told ` +
-          `${formatIds(disagreeing.voters)}. Give all nodes the same list.`,
+        `No cluster is formed: this node was told the voters ${formatNodeIds(voters)}, node ${disagreeing.nodeId} was told ` +
+          `${formatNodeIds(disagreeing.voters)}. Give all nodes the same list.`,
       )
       return null
     }
@@ -236,6 +236,6 @@ export class ClusterFormation {
   }
 }
 
-function formatIds(voters: readonly NodeId[]): string {
+function formatNodeIds(voters: readonly NodeId[]): string {
   return `[${voters.toSorted((a, b) => a - b).join(', ')}]`
 }

@@ -8,7 +8,7 @@ import type { ControllerSettings } from './controller-environment.ts'
 /** Debounce delay after a broker state change, so that leaders move only once when several nodes start in sequence. */
 const DEBOUNCE_MS = 5_000
 /** The debounce delay while some broker is down, as during a rolling restart. */
-const DEBOUNCE_DEGRADED_MS = 30_000
+const DEBOUNCE_BROKER_DOWN_MS = 30_000
 /** Maximum debounce delay. The delay doubles after each rebalance, in case a broker is flapping. */
 const DEBOUNCE_MAX_MS = 60_000
 
@@ -23,7 +23,7 @@ export interface LeaderBalancerOptions {
 export class LeaderBalancer {
   readonly #options: LeaderBalancerOptions
   #image: ClusterImage
-  #timer: Timer | null = null
+  #periodicBalanceTimer: Timer | null = null
   #intervalMs = 0
   #debounceTimer: Timer | null = null
   #debounceMs = DEBOUNCE_MS
@@ -46,16 +46,16 @@ export class LeaderBalancer {
   }
 
   stop(): void {
-    this.#timer?.cancel()
+    this.#periodicBalanceTimer?.cancel()
     this.#debounceTimer?.cancel()
   }
 
   #schedulePeriodicBalance(): void {
     const { clock, settings, balance } = this.#options
-    this.#timer?.cancel()
+    this.#periodicBalanceTimer?.cancel()
     this.#intervalMs = settings.balanceIntervalMs
     if (this.#intervalMs === 0) return
-    this.#timer = clock.setTimer(this.#intervalMs, () => {
+    this.#periodicBalanceTimer = clock.setTimer(this.#intervalMs, () => {
       this.#debounceMs = DEBOUNCE_MS
       this.#schedulePeriodicBalance()
       balance()
@@ -66,7 +66,7 @@ export class LeaderBalancer {
     this.#debounceTimer?.cancel()
     if (this.#intervalMs === 0) return
     const allActive = [...this.#image.brokers.values()].every(isBrokerActive)
-    const pauseMs = Math.max(this.#debounceMs, allActive ? DEBOUNCE_MS : DEBOUNCE_DEGRADED_MS)
+    const pauseMs = Math.max(this.#debounceMs, allActive ? DEBOUNCE_MS : DEBOUNCE_BROKER_DOWN_MS)
     this.#debounceTimer = this.#options.clock.setTimer(pauseMs, () => {
       if (!hasLeaderImbalance(this.#image)) return
       this.#debounceMs = Math.min(this.#debounceMs * 2, DEBOUNCE_MAX_MS)

@@ -8,16 +8,16 @@ interface PendingCommand {
   /** The metadata offset that must be committed before the command's result is returned. */
   readonly offset: MetadataOffset
   /** Whether the command proposed records of its own. If so, losing leadership leaves its outcome unknown. */
-  readonly proposed: boolean
-  readonly timer: Timer
-  settled: boolean
+  readonly hasProposedRecords: boolean
+  readonly timeoutTimer: Timer
+  isSettled: boolean
   resolve(): void
   reject(error: VltavaError): void
 }
 
 export interface CommitWaitOptions {
   readonly offset: MetadataOffset
-  readonly proposed: boolean
+  readonly hasProposedRecords: boolean
   readonly timeoutMs: number
 }
 
@@ -33,17 +33,24 @@ export class PendingCommands {
   }
 
   /** Resolves when this term's entry at the offset is committed. Rejects on timeout or loss of leadership. */
-  wait({ offset, proposed, timeoutMs }: CommitWaitOptions): Promise<void> {
+  waitForCommit({ offset, hasProposedRecords, timeoutMs }: CommitWaitOptions): Promise<void> {
     assert(offset >= (this.#pending.at(-1)?.offset ?? 0), 'commands wait in the order of the log')
     return new Promise((resolve, reject) => {
-      const timer = this.#clock.setTimer(timeoutMs, () => {
-        const what = proposed ? 'The change was not committed' : 'The answer was not confirmed'
+      const timeoutTimer = this.#clock.setTimer(timeoutMs, () => {
+        const what = hasProposedRecords ? 'The change was not committed' : 'The answer was not confirmed'
         const detail = `${what} within ${timeoutMs} ms; a majority of the voters must be reachable.`
         settleOnce(pending, () =>
-          reject(new VltavaError('REQUEST_TIMED_OUT', detail, { definite: !proposed })),
+          reject(new VltavaError('REQUEST_TIMED_OUT', detail, { definite: !hasProposedRecords })),
         )
       })
-      const pending: PendingCommand = { offset, proposed, timer, settled: false, resolve, reject }
+      const pending: PendingCommand = {
+        offset,
+        hasProposedRecords,
+        timeoutTimer,
+        isSettled: false,
+        resolve,
+        reject,
+      }
       this.#pending.push(pending)
     })
   }
@@ -58,7 +65,7 @@ export class PendingCommands {
       if (pending.offset > offset) break
       count++
       if (term === this.#term) settleOnce(pending, () => pending.resolve())
-      else settleOnce(pending, () => pending.reject(leadershipLostError(pending.proposed)))
+      else settleOnce(pending, () => pending.reject(leadershipLostError(pending.hasProposedRecords)))
     }
     this.#pending.splice(0, count)
   }
@@ -67,15 +74,15 @@ export class PendingCommands {
     const pendings = this.#pending
     this.#pending = []
     for (const pending of pendings) {
-      settleOnce(pending, () => pending.reject(leadershipLostError(pending.proposed)))
+      settleOnce(pending, () => pending.reject(leadershipLostError(pending.hasProposedRecords)))
     }
   }
 }
 
 function settleOnce(pending: PendingCommand, outcome: () => void): void {
-  if (pending.settled) return
-  pending.settled = true
-  pending.timer.cancel()
+  if (pending.isSettled) return
+  pending.isSettled = true
+  pending.timeoutTimer.cancel()
   outcome()
 }
 

@@ -77,16 +77,16 @@ export class RaftDriver {
   #mustCompact = false
   /** Null while there is no Raft state to write. */
   #writeLoop: Promise<void> | null = null
-  #writingSinceMs = 0
+  #writeStartedAtMs = 0
   #isWriteFailing = false
   readonly #writeRetrySleeper: InterruptibleSleep
   readonly #pendingReads: PendingReads
-  #flushing = false
+  #isProcessingReadys = false
   #stopped = false
   #lastVoterSet: VoterSet | null = null
   readonly #wakeTimer: WakeTimer
   /** The Raft timer tick that is deferred until pending socket input has been read; null if none. */
-  #nextTick: Timer | null = null
+  #deferredTickTimer: Timer | null = null
 
   constructor(options: RaftDriverOptions) {
     this.#options = options
@@ -95,7 +95,7 @@ export class RaftDriver {
     this.#pendingReads = new PendingReads(options.clock)
     // After a local stall, the leader's heartbeats are queued in the socket. Process them before checking the election timeout.
     this.#wakeTimer = new WakeTimer(options.clock, () => {
-      this.#nextTick = options.clock.afterPendingIo(() => this.#tick())
+      this.#deferredTickTimer = options.clock.afterPendingIo(() => this.#tick())
     })
   }
 
@@ -197,19 +197,19 @@ export class RaftDriver {
 
   /** Processes all pending Ready batches. A reentrant call returns immediately and leaves the work to the outer call. */
   flush(): void {
-    if (this.#flushing || this.#stopped) return
-    this.#flushing = true
+    if (this.#isProcessingReadys || this.#stopped) return
+    this.#isProcessingReadys = true
     try {
       for (let ready = this.#node.ready(); ready !== null; ready = this.#node.ready())
         this.#processReady(ready)
     } catch (error) {
       this.#fail('the metadata log contradicts itself', error)
     } finally {
-      this.#flushing = false
+      this.#isProcessingReadys = false
     }
     if (!this.isLeader) this.#pendingReads.failAll()
     if (this.#stopped) return
-    if (this.#nextTick === null) this.#wakeTimer.arm(this.#node.nextTickDueMs)
+    if (this.#deferredTickTimer === null) this.#wakeTimer.arm(this.#node.nextTickDueMs)
     this.#options.stateMachine.updateRole()
     this.#updatePeers()
   }
@@ -244,9 +244,9 @@ export class RaftDriver {
   }
 
   #tick(): void {
-    this.#nextTick = null
+    this.#deferredTickTimer = null
     this.#runAndFlush(() => {
-      if (this.#writeLoop !== null && this.#nowMs() - this.#writingSinceMs >= this.#options.diskStallMs) {
+      if (this.#writeLoop !== null && this.#nowMs() - this.#writeStartedAtMs >= this.#options.diskStallMs) {
         this.#resignOnDiskStall()
       }
       this.#node.tick(this.#nowMs())
@@ -255,13 +255,13 @@ export class RaftDriver {
 
   #cancelTick(): void {
     this.#wakeTimer.cancel()
-    this.#nextTick?.cancel()
+    this.#deferredTickTimer?.cancel()
   }
 
   /** Resigns on a stalled disk. Heartbeats need no disk, so followers would not notice that nothing commits (RAFT-36). */
   #resignOnDiskStall(): void {
     if (!this.isLeader) return
-    const stalledMs = Math.round(this.#nowMs() - this.#writingSinceMs)
+    const stalledMs = Math.round(this.#nowMs() - this.#writeStartedAtMs)
     this.#options.log.warn('metadata-disk-stalled', { stalledMs, term: this.#node.term })
     this.#node.resign(this.#nowMs())
   }
@@ -287,7 +287,7 @@ export class RaftDriver {
       const mustCompact = this.#mustCompact
       this.#unwrittenReadys = []
       this.#mustCompact = false
-      this.#writingSinceMs = this.#nowMs()
+      this.#writeStartedAtMs = this.#nowMs()
       try {
         const state = mergedStateToPersist(readys)
         if (state !== null) await this.#options.store.persist(state)

@@ -32,15 +32,15 @@ const METADATA_LOG_SETTINGS: LogSettings = {
   fileDeleteDelayMs: 0,
 }
 const SEGMENT_BYTES_MIN = 1024
-const READ_BYTES = 1024 * 1024
-const BATCH_HEADER_BYTES = 128
-const VOTER_BYTES = 32
+const LOG_READ_MAX_BYTES = 1024 * 1024
+const ESTIMATED_BATCH_HEADER_BYTES = 128
+const ESTIMATED_BYTES_PER_VOTER = 32
 
 const voterKeysSchema = list(voterKeySchema, VOTERS_ABSOLUTE_MAX)
 
 export interface StoredLog {
   readonly hardState: HardState
-  readonly loaded: LoadedSnapshot | null
+  readonly loadedSnapshot: LoadedSnapshot | null
   /** The log entries after the loaded snapshot. */
   readonly entries: readonly Entry[]
 }
@@ -68,15 +68,15 @@ export class RaftLogStore implements RaftStore {
   async open(): Promise<StoredLog> {
     const { directory, segmentBytes = SEGMENT_BYTES_DEFAULT } = this.#options
     const hardState = await this.#options.hardState.read()
-    const loaded = await this.#options.snapshots.loadNewest()
+    const loadedSnapshot = await this.#options.snapshots.loadNewest()
     const log = await directory.openMetadataLog({ settings: { ...METADATA_LOG_SETTINGS, segmentBytes } })
     this.#log = log
-    const baseIndex = loaded?.snapshot.index ?? 0
+    const baseIndex = loadedSnapshot?.snapshot.index ?? 0
     if (log.logStartOffset > baseIndex) throw this.#gapAfterSnapshotError(log.logStartOffset, baseIndex)
     // The node crashed after storing the leader's snapshot but before deleting the old log.
-    if (loaded !== null && !logContinuesFromSnapshot(log, loaded.snapshot))
+    if (loadedSnapshot !== null && !logContinuesFromSnapshot(log, loadedSnapshot.snapshot))
       await log.truncateFullyAndStartAt(baseIndex)
-    return { hardState, loaded, entries: await this.#readEntries(log, baseIndex) }
+    return { hardState, loadedSnapshot, entries: await this.#readEntries(log, baseIndex) }
   }
 
   /**
@@ -128,7 +128,10 @@ export class RaftLogStore implements RaftStore {
     const builder = new BatchBuilder({
       cpu,
       maxBytes: BATCH_ABSOLUTE_MAX_BYTES,
-      expectedBytes: (data?.length ?? 0) + (voters?.length ?? 0) * VOTER_BYTES + BATCH_HEADER_BYTES,
+      expectedBytes:
+        (data?.length ?? 0) +
+        (voters?.length ?? 0) * ESTIMATED_BYTES_PER_VOTER +
+        ESTIMATED_BATCH_HEADER_BYTES,
     })
     const key = voters === undefined ? null : encodeWire(voterKeysSchema, voters)
     builder.tryAppend({ key, value: data, timestampMs: Math.max(0, clock.wallMs()) })
@@ -139,7 +142,7 @@ export class RaftLogStore implements RaftStore {
     const entries: Entry[] = []
     while (baseIndex + entries.length < log.logEndOffset) {
       const offset = baseIndex + entries.length
-      const range = { offset, endOffset: log.logEndOffset, maxBytes: READ_BYTES }
+      const range = { offset, endOffset: log.logEndOffset, maxBytes: LOG_READ_MAX_BYTES }
       const parts = await log.read({ ...range, atLeastOneBatch: true })
       for (const bytes of parts) {
         forEachBatch(bytes, (position) => entries.push(this.#decodeEntry(bytes, position)))

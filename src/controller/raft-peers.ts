@@ -12,7 +12,7 @@ import type { ConnectPeer, ControllerEnvironment } from './controller-environmen
 /** Maximum messages queued per disconnected peer; enough for the first election at startup. */
 const QUEUED_MESSAGES_MAX = 32
 /** Messages are dropped while a connection's send buffer exceeds this. The leader detects the gap and resends. */
-const BUFFERED_MAX_BYTES = 16 * 1024 * 1024
+const SEND_BUFFER_MAX_BYTES = 16 * 1024 * 1024
 /** Maximum number of peer connections and of advertised URLs; far above any real quorum size. */
 const PEERS_MAX = 64
 /** These messages carry the sender's URL, because the receiver may not know it yet. */
@@ -185,7 +185,7 @@ export class RaftPeers {
   }
 
   #transmit(peer: PeerConnection, connection: Connection, message: Message): void {
-    if (connection.bufferedBytes > BUFFERED_MAX_BYTES) return
+    if (connection.bufferedBytes > SEND_BUFFER_MAX_BYTES) return
     // Unknown metadata records would crash the peer, so withhold the log until it is upgraded.
     const neededVersion = this.#options.metadataVersion()
     const readVersion = peer.metadataVersion ?? neededVersion

@@ -46,7 +46,7 @@ export class SnapshotGenerator {
       this.#bytesSinceSnapshot >= bytesBetweenSnapshots ||
       (snapshotIntervalMs > 0 && nowMs - this.#lastSnapshotAtMs >= snapshotIntervalMs)
     if (!isDue || this.#pendingWrite !== null || this.#stopped) return
-    this.restartInterval()
+    this.resetSnapshotTriggers()
     this.#pendingWrite = this.#writeSnapshot(state).finally(() => {
       this.#pendingWrite = null
     })
@@ -55,7 +55,7 @@ export class SnapshotGenerator {
   /**
    * Resets the bytes and time counted toward the next snapshot. Call when a snapshot starts locally or arrives from the leader.
    */
-  restartInterval(): void {
+  resetSnapshotTriggers(): void {
     this.#bytesSinceSnapshot = 0
     this.#lastSnapshotAtMs = this.#options.clock.monotonicMs()
   }

@@ -39,9 +39,9 @@ export interface VoterOptions {
 
 export class Voter {
   readonly controller: Controller
-  readonly admin: AdminHandlers
-  readonly brokers: BrokerHandlers
-  readonly quorum: QuorumHandlers
+  readonly adminHandlers: AdminHandlers
+  readonly brokerHandlers: BrokerHandlers
+  readonly quorumHandlers: QuorumHandlers
   readonly driver: RaftDriver
   readonly #peers: RaftPeers
 
@@ -64,7 +64,7 @@ export class Voter {
     })
     this.#peers = peers
     this.controller = new Controller(
-      { ...options, entryMaxBytes: config.entryMaxBytes, peers, loaded: storedLog.loaded },
+      { ...options, entryMaxBytes: config.entryMaxBytes, peers, loadedSnapshot: storedLog.loadedSnapshot },
       () => this.driver,
     )
     this.driver = new RaftDriver({
@@ -77,15 +77,15 @@ export class Voter {
     })
     const parts = { nodeId, controller: this.controller, driver: this.driver, peers, log }
     const startedAtMs = clock.monotonicMs()
-    const isNewCluster = storedLog.loaded === null && storedLog.entries.length === 0
-    this.admin = new AdminHandlers({
+    const isNewCluster = storedLog.loadedSnapshot === null && storedLog.entries.length === 0
+    this.adminHandlers = new AdminHandlers({
       ...parts,
       random,
       brokersExpectedToRegister: (image) =>
         brokersExpectedToRegister(image, { uptimeMs: clock.monotonicMs() - startedAtMs, isNewCluster }),
     })
-    this.brokers = new BrokerHandlers(parts)
-    this.quorum = new QuorumHandlers({ ...parts, directoryId, url, clock })
+    this.brokerHandlers = new BrokerHandlers(parts)
+    this.quorumHandlers = new QuorumHandlers({ ...parts, directoryId, url, clock })
   }
 
   start(): void {
@@ -95,7 +95,7 @@ export class Voter {
 
   /** Resigns leadership. Resolves when no write is in flight. */
   async stop(): Promise<void> {
-    this.quorum.stop()
+    this.quorumHandlers.stop()
     const stopped = this.driver.stop()
     const written = this.controller.stop()
     this.#peers.stop()
@@ -112,7 +112,7 @@ function createRaftNode(options: VoterOptions, config: RaftConfig): RaftNode {
     bootstrapNodeIds: configuredVoters,
     voters: formation.voters.map((voter) => ({ id: voter.nodeId, directoryId: voter.directoryId })),
     hardState: storedLog.hardState,
-    snapshot: storedLog.loaded?.snapshot ?? null,
+    snapshot: storedLog.loadedSnapshot?.snapshot ?? null,
     entries: storedLog.entries,
     config,
     random: environment.random,

@@ -20,7 +20,7 @@ export type TargetAssignment = ReadonlyMap<PartitionKey, string>
 interface CandidateMember {
   readonly member: Subscriber
   /** How many more sets of co-assigned partitions the member gets from the topics of this pool. */
-  unitsToReceive: number
+  partitionSetsToReceive: number
   /** How many sets of co-assigned partitions the member has in total, across all topics that are balanced together. */
   readonly load: { units: number }
 }
@@ -34,7 +34,7 @@ interface CoAssignedPartitions {
 }
 
 /** Partitions of the topics that have the same subscribers. */
-interface SameSubscribersPool {
+interface SameSubscribersTopicPool {
   readonly candidates: readonly CandidateMember[]
   readonly units: readonly CoAssignedPartitions[]
 }
@@ -46,17 +46,17 @@ export interface AssignorInput {
 }
 
 export function assign(assignor: AssignorName, input: AssignorInput): Map<PartitionKey, string> {
-  const pools = buildPools(assignor, input)
+  const pools = poolTopicsBySubscribers(assignor, input)
   balanceMemberLoads(pools)
   const target = new Map<PartitionKey, string>()
-  for (const pool of pools) assignPool(pool, target)
+  for (const pool of pools) assignPoolPartitions(pool, target)
   return target
 }
 
-function buildPools(
+function poolTopicsBySubscribers(
   assignor: AssignorName,
   { members, catalog, previous }: AssignorInput,
-): readonly SameSubscribersPool[] {
+): readonly SameSubscribersTopicPool[] {
   const subscribers = new Map<TopicName, number[]>()
   for (const [i, { topics }] of members.entries())
     for (const name of topics) getOrAdd(subscribers, name).push(i)
@@ -72,7 +72,7 @@ function buildPools(
     const candidates = subscribers.get(topics[0]!.name)!.map(
       (i): CandidateMember => ({
         member: members[i]!,
-        unitsToReceive: 0,
+        partitionSetsToReceive: 0,
         load: assignor === 'range' ? { units: 0 } : loads[i]!,
       }),
     )
@@ -106,29 +106,29 @@ function groupCoAssignedPartitions(
   return units
 }
 
-function balanceMemberLoads(pools: readonly SameSubscribersPool[]): void {
+function balanceMemberLoads(pools: readonly SameSubscribersTopicPool[]): void {
   for (const { units } of pools)
     for (const { previousOwner } of units)
-      if (previousOwner !== undefined) addUnitsToReceive(previousOwner, 1)
+      if (previousOwner !== undefined) addPartitionSetsToReceive(previousOwner, 1)
   // Count each unowned partition set towards the least loaded member, starting with the topics that have the fewest subscribers.
   for (const { units, candidates } of pools.toSorted((a, b) => a.candidates.length - b.candidates.length))
     for (const { previousOwner } of units)
-      if (previousOwner === undefined) addUnitsToReceive(leastLoaded(candidates), 1)
+      if (previousOwner === undefined) addPartitionSetsToReceive(leastLoaded(candidates), 1)
   // Even out the members' shares of partitions. Terminates because each move lowers the sum of the squared loads.
   for (let hasMoved = true; hasMoved; ) {
     hasMoved = false
-    for (const { candidates } of pools) while (moveUnitToLeastLoaded(candidates)) hasMoved = true
+    for (const { candidates } of pools) while (shiftLoadToLeastLoaded(candidates)) hasMoved = true
   }
 }
 
-function moveUnitToLeastLoaded(candidates: readonly CandidateMember[]): boolean {
+function shiftLoadToLeastLoaded(candidates: readonly CandidateMember[]): boolean {
   const to = leastLoaded(candidates)
   let from = to
   for (const candidate of candidates)
-    if (candidate.unitsToReceive > 0 && candidate.load.units > from.load.units) from = candidate
+    if (candidate.partitionSetsToReceive > 0 && candidate.load.units > from.load.units) from = candidate
   if (from.load.units - to.load.units < 2) return false
-  addUnitsToReceive(from, -1)
-  addUnitsToReceive(to, 1)
+  addPartitionSetsToReceive(from, -1)
+  addPartitionSetsToReceive(to, 1)
   return true
 }
 
@@ -136,12 +136,15 @@ function leastLoaded(candidates: readonly CandidateMember[]): CandidateMember {
   return candidates.reduce((best, candidate) => (candidate.load.units < best.load.units ? candidate : best))
 }
 
-function addUnitsToReceive(candidate: CandidateMember, units: number): void {
-  candidate.unitsToReceive += units
+function addPartitionSetsToReceive(candidate: CandidateMember, units: number): void {
+  candidate.partitionSetsToReceive += units
   candidate.load.units += units
 }
 
-function assignPool({ candidates, units }: SameSubscribersPool, target: Map<PartitionKey, string>): void {
+function assignPoolPartitions(
+  { candidates, units }: SameSubscribersTopicPool,
+  target: Map<PartitionKey, string>,
+): void {
   const inRack = new Map<string | null, CandidateMember[]>()
   for (const { racks } of units) for (const rack of racks) getOrAdd(inRack, rack)
   const all = candidates.toReversed()
@@ -153,16 +156,18 @@ function assignPool({ candidates, units }: SameSubscribersPool, target: Map<Part
     ({ previousOwner, racks }) =>
       previousOwner !== undefined && isRackLocal(previousOwner, racks) ? previousOwner : undefined,
     ({ racks }) =>
-      racks.map((rack) => nextUnfilledMember(inRack.get(rack)!)).find((candidate) => candidate !== undefined),
+      racks
+        .map((rack) => nextMemberWithCapacity(inRack.get(rack)!))
+        .find((candidate) => candidate !== undefined),
     ({ previousOwner }) => previousOwner,
-    () => nextUnfilledMember(all),
+    () => nextMemberWithCapacity(all),
   ]
   let left = units
   for (const choose of choices) {
     left = left.filter((unit) => {
       const candidate = choose(unit)
-      if (candidate === undefined || candidate.unitsToReceive === 0) return true
-      candidate.unitsToReceive--
+      if (candidate === undefined || candidate.partitionSetsToReceive === 0) return true
+      candidate.partitionSetsToReceive--
       for (const { key } of unit.partitions) target.set(key, candidate.member.memberId)
       return false
     })
@@ -170,8 +175,8 @@ function assignPool({ candidates, units }: SameSubscribersPool, target: Map<Part
 }
 
 /** Pops members that have their full share of partitions, and returns the first that does not. */
-function nextUnfilledMember(stack: CandidateMember[]): CandidateMember | undefined {
-  while (stack.at(-1)?.unitsToReceive === 0) stack.pop()
+function nextMemberWithCapacity(stack: CandidateMember[]): CandidateMember | undefined {
+  while (stack.at(-1)?.partitionSetsToReceive === 0) stack.pop()
   return stack.at(-1)
 }
 

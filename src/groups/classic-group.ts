@@ -12,7 +12,7 @@ import {
   parseAssignment,
   parseSubscription,
   selectProtocol,
-  storedBytes,
+  storedMemberBytes,
 } from './classic-members.ts'
 import type {
   JoinOrSyncReply,
@@ -26,7 +26,7 @@ import type {
   SyncResult,
 } from './classic-requests.ts'
 import type { CoordinatorContext, TopicCatalog } from './context.ts'
-import type { ClassicMemberInfo, Generation, GenerationMember } from './group-records.ts'
+import type { ClassicGeneration, ClassicMemberInfo, GenerationMember } from './group-records.ts'
 import type { MemberView } from './group-view.ts'
 import { BUFFER_OVERHEAD_BYTES, HEAP_BYTES_PER_MEMBER } from './memory-sizes.ts'
 
@@ -43,7 +43,7 @@ interface Member {
   /** Whether the member has not been in any generation yet, and so owns no partitions. */
   isNew: boolean
   isConnected: boolean
-  sessionEndMs: number
+  sessionDeadlineMs: number
   syncDeadlineMs: number
 }
 
@@ -53,8 +53,8 @@ export class ClassicGroup {
   readonly #groupId: string
   readonly #members = new Map<string, Member>()
   /** Expiry time of each member id issued with MEMBER_ID_REQUIRED and not used yet. */
-  readonly #pendingMemberIds = new Map<string, number>()
-  #storedGeneration: Generation | null
+  readonly #pendingMemberIdExpiryMs = new Map<string, number>()
+  #storedGeneration: ClassicGeneration | null
   #phase: ClassicPhase
   #generation: number
   #protocolType: string
@@ -64,7 +64,7 @@ export class ClassicGroup {
   #initialDelayEndMs: number | null = null
 
   /** `storedGeneration` is null for a new group. Stored members get a full session timeout to find this coordinator. */
-  constructor(groupId: string, storedGeneration: Generation | null, ctx: CoordinatorContext) {
+  constructor(groupId: string, storedGeneration: ClassicGeneration | null, ctx: CoordinatorContext) {
     this.#groupId = groupId
     this.#storedGeneration = storedGeneration
     this.#generation = storedGeneration?.generation ?? 0
@@ -138,29 +138,31 @@ export class ClassicGroup {
     return Math.min(
       this.#joinDeadlineMs,
       this.#initialDelayEndMs ?? NEVER,
-      ...this.#memberList.map(deadlineMs),
+      ...this.#memberList.map(memberExpiryMs),
     )
   }
 
   join(request: JoinRequest, pendingRequestId: RequestId, ctx: CoordinatorContext): void {
-    const { info, protocols, isIdNew } = request
+    const { info, protocols, isMemberIdGenerated } = request
     checkSessionTimeout(info, ctx)
-    const previous = this.#replacedMember(request, ctx)
+    const previous = this.#findMemberToReplace(request, ctx)
     const member: Member = { ...newMember(info, protocols, ctx), pendingRequestId }
-    const protocol = this.#checkCompatible(request, member, previous)
-    const isTakeover = isIdNew && info.instanceId !== null
+    const protocol = this.#checkJoinAndPickProtocol(request, member, previous)
+    const isTakeover = isMemberIdGenerated && info.instanceId !== null
     const skipsRebalance =
-      previous !== undefined && protocol === this.#protocol && this.#keepsGeneration(previous, member)
+      previous !== undefined &&
+      protocol === this.#protocol &&
+      this.#canRejoinWithoutRebalance(previous, member)
     if (isTakeover) this.#storeStaticRejoin(member, skipsRebalance, ctx)
     this.#protocolType = request.protocolType
     if (this.#storedGeneration === null) this.#storeGeneration([], ctx)
-    if (isIdNew && !isTakeover && request.supportsMemberIdRequired) {
+    if (isMemberIdGenerated && !isTakeover && request.supportsMemberIdRequired) {
       this.#addPendingMemberId(member, ctx)
       return
     }
     const leaderId = this.#leaderId
-    if (previous !== undefined) this.#replace(previous, member, ctx)
-    this.#pendingMemberIds.delete(info.memberId)
+    if (previous !== undefined) this.#replaceMember(previous, member, ctx)
+    this.#pendingMemberIdExpiryMs.delete(info.memberId)
     if (!skipsRebalance) this.#prepareRebalance(ctx)
     this.#members.set(info.memberId, member)
     if (!skipsRebalance) this.#onJoin(member, ctx)
@@ -205,7 +207,7 @@ export class ClassicGroup {
   leave(identities: readonly MemberIdentity[], ctx: CoordinatorContext): readonly (VltavaError | null)[] {
     const { size } = this
     const outcomes = identities.map((identity) => {
-      if (this.#pendingMemberIds.delete(identity.memberId)) return null
+      if (this.#pendingMemberIdExpiryMs.delete(identity.memberId)) return null
       const found =
         (identity.memberId === '' ? this.#findStaticMember(identity) : undefined) ?? this.#find(identity)
       if (found instanceof VltavaError) return found
@@ -231,7 +233,7 @@ export class ClassicGroup {
     const { nowMs } = ctx
     for (const member of this.#memberList) {
       if (member.pendingRequestId !== null) continue
-      if (member.sessionEndMs <= nowMs) this.#remove(member, 'it sent no heartbeat', ctx)
+      if (member.sessionDeadlineMs <= nowMs) this.#remove(member, 'it sent no heartbeat', ctx)
       else if (member.syncDeadlineMs <= nowMs)
         this.#remove(member, 'it did not fetch its assignment in time', ctx)
       else if (this.#joinDeadlineMs <= nowMs && member.info.instanceId === null)
@@ -266,9 +268,12 @@ export class ClassicGroup {
   }
 
   /** The existing member that a JoinGroup replaces: the same member id, or a static member's previous process. */
-  #replacedMember({ info, isIdNew }: JoinRequest, { nowMs }: CoordinatorContext): Member | undefined {
-    if (isIdNew) return this.#findStaticMember(info)
-    if (info.instanceId === null && nowMs < (this.#pendingMemberIds.get(info.memberId) ?? nowMs))
+  #findMemberToReplace(
+    { info, isMemberIdGenerated }: JoinRequest,
+    { nowMs }: CoordinatorContext,
+  ): Member | undefined {
+    if (isMemberIdGenerated) return this.#findStaticMember(info)
+    if (info.instanceId === null && nowMs < (this.#pendingMemberIdExpiryMs.get(info.memberId) ?? nowMs))
       return undefined
     const found = this.#find(info)
     if (found instanceof VltavaError) throw found
@@ -277,7 +282,11 @@ export class ClassicGroup {
   }
 
   /** Throws if the member cannot join this group. Returns the protocol that the group would select with this member. */
-  #checkCompatible({ protocolType }: JoinRequest, member: Member, previous: Member | undefined): string {
+  #checkJoinAndPickProtocol(
+    { protocolType }: JoinRequest,
+    member: Member,
+    previous: Member | undefined,
+  ): string {
     const others = this.#memberList.filter((other) => other !== previous)
     if (others.length >= MEMBERS_PER_GROUP_MAX) {
       const detail = `Group ${this.#groupId} has ${MEMBERS_PER_GROUP_MAX} members, the most allowed. Divide its topics among several groups.`
@@ -300,7 +309,7 @@ export class ClassicGroup {
     )
   }
 
-  #keepsGeneration(previous: Member, member: Member): boolean {
+  #canRejoinWithoutRebalance(previous: Member, member: Member): boolean {
     // A restarted static member reports no owned partitions, so compare only its subscribed topics, not all its metadata.
     if (previous.info.memberId !== member.info.memberId)
       return (
@@ -328,14 +337,14 @@ export class ClassicGroup {
 
   /** Responds with MEMBER_ID_REQUIRED. Unlike in Kafka, rebalances do not wait for the client to rejoin with the id. */
   #addPendingMemberId(member: Member, ctx: CoordinatorContext): void {
-    for (const [memberId, endMs] of this.#pendingMemberIds)
-      if (endMs <= ctx.nowMs || this.#pendingMemberIds.size >= MEMBERS_PER_GROUP_MAX)
-        this.#pendingMemberIds.delete(memberId)
-    this.#pendingMemberIds.set(member.info.memberId, member.sessionEndMs)
+    for (const [memberId, endMs] of this.#pendingMemberIdExpiryMs)
+      if (endMs <= ctx.nowMs || this.#pendingMemberIdExpiryMs.size >= MEMBERS_PER_GROUP_MAX)
+        this.#pendingMemberIdExpiryMs.delete(memberId)
+    this.#pendingMemberIdExpiryMs.set(member.info.memberId, member.sessionDeadlineMs)
     respond(member, new VltavaError('MEMBER_ID_REQUIRED'), ctx)
   }
 
-  #replace(previous: Member, member: Member, ctx: CoordinatorContext): void {
+  #replaceMember(previous: Member, member: Member, ctx: CoordinatorContext): void {
     const { memberId } = member.info
     const isSame = previous.info.memberId === memberId
     member.assignment = previous.assignment
@@ -373,7 +382,7 @@ export class ClassicGroup {
 
   #rebalance(ctx: CoordinatorContext): void {
     this.#prepareRebalance(ctx)
-    if (this.#joinDeadlineMs === NEVER) this.#joinDeadlineMs = this.#rebalanceEndMs(ctx)
+    if (this.#joinDeadlineMs === NEVER) this.#joinDeadlineMs = this.#rebalanceDeadlineMs(ctx)
     const isDelayed = this.size > 0 && ctx.nowMs < (this.#initialDelayEndMs ?? ctx.nowMs)
     if (!isDelayed && this.#memberList.every(({ pendingRequestId }) => pendingRequestId !== null))
       this.#completeJoin(ctx)
@@ -383,7 +392,7 @@ export class ClassicGroup {
   #completeJoin(ctx: CoordinatorContext): void {
     const all = this.#memberList
     const joined = all.filter(({ pendingRequestId }) => pendingRequestId !== null)
-    const endMs = this.#rebalanceEndMs(ctx)
+    const endMs = this.#rebalanceDeadlineMs(ctx)
     if (joined.length === 0 && all.length > 0) {
       this.#joinDeadlineMs = endMs
       return
@@ -402,7 +411,7 @@ export class ClassicGroup {
     }
   }
 
-  #rebalanceEndMs({ nowMs }: CoordinatorContext): number {
+  #rebalanceDeadlineMs({ nowMs }: CoordinatorContext): number {
     return nowMs + Math.max(1, ...this.#memberList.map(({ info }) => info.rebalanceTimeoutMs))
   }
 
@@ -427,8 +436,8 @@ export class ClassicGroup {
     this.#writeGenerationRecord(value, ctx)
   }
 
-  #writeGenerationRecord(value: Generation, { records }: CoordinatorContext): void {
-    checkGroupBytes(this.#groupId, value.members.map(storedBytes))
+  #writeGenerationRecord(value: ClassicGeneration, { records }: CoordinatorContext): void {
+    checkGroupBytes(this.#groupId, value.members.map(storedMemberBytes))
     this.#storedGeneration = value
     records.push({ type: 'classic', groupId: this.#groupId, value })
   }
@@ -529,17 +538,17 @@ function newMember(
     pendingRequestId: null,
     isNew: true,
     isConnected: true,
-    sessionEndMs: nowMs + info.sessionTimeoutMs,
+    sessionDeadlineMs: nowMs + info.sessionTimeoutMs,
     syncDeadlineMs: NEVER,
   }
 }
 
-function deadlineMs({ pendingRequestId, sessionEndMs, syncDeadlineMs }: Member): number {
-  return pendingRequestId === null ? Math.min(sessionEndMs, syncDeadlineMs) : NEVER
+function memberExpiryMs({ pendingRequestId, sessionDeadlineMs, syncDeadlineMs }: Member): number {
+  return pendingRequestId === null ? Math.min(sessionDeadlineMs, syncDeadlineMs) : NEVER
 }
 
 function renewSession(member: Member, { nowMs }: CoordinatorContext): void {
-  member.sessionEndMs = nowMs + member.info.sessionTimeoutMs
+  member.sessionDeadlineMs = nowMs + member.info.sessionTimeoutMs
 }
 
 function respond(member: Member, outcome: JoinOrSyncReply['outcome'], ctx: CoordinatorContext): void {

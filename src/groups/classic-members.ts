@@ -43,7 +43,7 @@ export function memberInfoBytes({ memberId, instanceId, clientId, host }: Classi
   return MEMBER_FIXED_BYTES + text.length * (/^\p{ASCII}*$/u.test(text) ? 1 : 3)
 }
 
-export function storedBytes(member: GenerationMember): number {
+export function storedMemberBytes(member: GenerationMember): number {
   return memberInfoBytes(member) + member.subscription.length + member.assignment.length
 }
 

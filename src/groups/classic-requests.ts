@@ -13,7 +13,7 @@ export interface Protocol {
 export interface JoinRequest {
   readonly info: ClassicMemberInfo
   /** Whether the coordinator just generated the member id, because the request had none. */
-  readonly isIdNew: boolean
+  readonly isMemberIdGenerated: boolean
   /**
    * Whether the client supports MEMBER_ID_REQUIRED, with which a lost JoinGroup response leaves no unused member in the group
    * (KIP-394).

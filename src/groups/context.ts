@@ -50,7 +50,7 @@ export interface CoordinatorContext {
   readonly replies: JoinOrSyncReply[]
 }
 
-export function newContext(
+export function newCoordinatorContext(
   inputs: Omit<CoordinatorContext, 'records' | 'notified' | 'removed' | 'replies'>,
 ): CoordinatorContext {
   return { records: [], notified: [], removed: [], replies: [], ...inputs }

@@ -25,7 +25,7 @@ export interface MemberMetadata {
 }
 
 /** The member epoch in which each partition was assigned (KIP-1251). */
-export type PartitionEpochs = ReadonlyMap<PartitionKey, number>
+export type MemberEpochByPartition = ReadonlyMap<PartitionKey, number>
 
 /** The member epoch of a static member that left temporarily. */
 export const STATIC_LEAVE_EPOCH = -2
@@ -35,9 +35,9 @@ export interface CurrentAssignment {
   readonly epoch: number
   /** The oldest epoch that the member may still report if responses were lost. */
   readonly previousEpoch: number
-  readonly assigned: PartitionEpochs
+  readonly assigned: MemberEpochByPartition
   /** Partitions whose revocation the member has not acknowledged yet. */
-  readonly revoking: PartitionEpochs
+  readonly revoking: MemberEpochByPartition
 }
 
 export interface ClassicMemberInfo {
@@ -55,7 +55,7 @@ export interface GenerationMember extends ClassicMemberInfo {
 }
 
 /** A classic group after a rebalance. An empty group has no protocol and no leader. */
-export interface Generation {
+export interface ClassicGeneration {
   readonly protocolType: string
   readonly generation: number
   readonly protocol: string | null
@@ -72,7 +72,7 @@ export type GroupRecord = { readonly groupId: string } & (
       readonly partition: PartitionIndex
       readonly value: CommittedOffset | null
     }
-  | { readonly type: 'classic'; readonly value: Generation | null }
+  | { readonly type: 'classic'; readonly value: ClassicGeneration | null }
   | { readonly type: 'epoch'; readonly value: number | null }
   | { readonly type: 'member'; readonly memberId: string; readonly value: MemberMetadata | null }
   | { readonly type: 'assignment'; readonly memberId: string; readonly value: CurrentAssignment | null }
@@ -81,33 +81,33 @@ export type GroupRecord = { readonly groupId: string } & (
 export class StoredGroup {
   epoch: number | null = null
   /** When the group epoch last changed. */
-  changedAtMs = 0
-  classic: Generation | null = null
+  epochChangedAtMs = 0
+  classicGeneration: ClassicGeneration | null = null
   readonly members = new Map<string, MemberMetadata>()
   readonly assignments = new Map<string, CurrentAssignment>()
   readonly offsets = new Map<TopicName, Map<PartitionIndex, CommittedOffset>>()
 
   get isDeleted(): boolean {
     const entries = this.members.size + this.assignments.size + this.offsets.size
-    return this.epoch === null && this.classic === null && entries === 0
+    return this.epoch === null && this.classicGeneration === null && entries === 0
   }
 
   replay(record: GroupRecord, timestampMs: number): void {
     if (record.type === 'offset') {
       const ofTopic = this.offsets.get(record.topic) ?? new Map<PartitionIndex, CommittedOffset>()
-      put(ofTopic, record.partition, record.value)
-      put(this.offsets, record.topic, ofTopic.size === 0 ? null : ofTopic)
-    } else if (record.type === 'member') put(this.members, record.memberId, record.value)
-    else if (record.type === 'assignment') put(this.assignments, record.memberId, record.value)
-    else if (record.type === 'classic') this.classic = record.value
+      setOrDelete(ofTopic, record.partition, record.value)
+      setOrDelete(this.offsets, record.topic, ofTopic.size === 0 ? null : ofTopic)
+    } else if (record.type === 'member') setOrDelete(this.members, record.memberId, record.value)
+    else if (record.type === 'assignment') setOrDelete(this.assignments, record.memberId, record.value)
+    else if (record.type === 'classic') this.classicGeneration = record.value
     else {
       this.epoch = record.value
-      this.changedAtMs = timestampMs
+      this.epochChangedAtMs = timestampMs
     }
   }
 }
 
-function put<K, V>(map: Map<K, V>, key: K, value: V | null): void {
+function setOrDelete<K, V>(map: Map<K, V>, key: K, value: V | null): void {
   if (value === null) map.delete(key)
   else map.set(key, value)
 }

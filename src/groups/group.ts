@@ -59,25 +59,25 @@ type MayCommitPredicate = (topic: TopicInfo, key: PartitionKey) => boolean
 export class Group {
   readonly groupId: string
   readonly offsets: CommittedOffsets
-  #members: Membership
+  #consumerMembership: Membership
   #classicGroup: ClassicGroup | null
 
   /** The group takes ownership of `stored`, the replayed state, and mutates it. */
   constructor(groupId: string, stored: StoredGroup, ctx: CoordinatorContext) {
     this.groupId = groupId
-    this.#members = new Membership(groupId, stored, ctx)
-    this.#classicGroup = stored.classic && new ClassicGroup(groupId, stored.classic, ctx)
+    this.#consumerMembership = new Membership(groupId, stored, ctx)
+    this.#classicGroup = stored.classicGeneration && new ClassicGroup(groupId, stored.classicGeneration, ctx)
     // The log can hold both classic and consumer-protocol records of a group, if a tombstone was compacted away before this
     // replica fetched it. The protocol with the later change wins.
-    if (stored.classic !== null && stored.changedAtMs > stored.classic.changedAtMs)
+    if (stored.classicGeneration !== null && stored.epochChangedAtMs > stored.classicGeneration.changedAtMs)
       this.#dropClassicGroup(ctx)
-    else if (stored.classic !== null) this.#dropMembers(ctx)
+    else if (stored.classicGeneration !== null) this.#dropConsumerMembers(ctx)
     this.offsets = new CommittedOffsets(groupId, stored)
     this.offsets.markDeletedTopics(ctx)
   }
 
   get members(): Membership {
-    return this.#members
+    return this.#consumerMembership
   }
 
   get classic(): ClassicGroup | null {
@@ -85,7 +85,7 @@ export class Group {
   }
 
   get activeMembership(): Membership | ClassicGroup {
-    return this.#classicGroup ?? this.#members
+    return this.#classicGroup ?? this.#consumerMembership
   }
 
   get kind(): GroupKind {
@@ -103,24 +103,24 @@ export class Group {
   heartbeat(request: Heartbeat, ctx: CoordinatorContext): HeartbeatResult {
     if (this.#classicGroup !== null && this.#classicGroup.size > 0)
       throw this.#protocolConflictError(`Kafka's classic protocol (type ${this.#classicGroup.protocolType})`)
-    const result = this.#members.heartbeat(request, ctx)
+    const result = this.#consumerMembership.heartbeat(request, ctx)
     this.#dropClassicGroup(ctx)
     return result
   }
 
   join(request: JoinRequest, requestId: RequestId, ctx: CoordinatorContext): void {
-    if (this.#members.size > 0)
+    if (this.#consumerMembership.size > 0)
       throw this.#protocolConflictError("Vltava's protocol or group.protocol=consumer")
     const classicGroup = this.#classicGroup ?? new ClassicGroup(this.groupId, null, ctx)
     classicGroup.join(request, requestId, ctx)
     this.#classicGroup = classicGroup
-    this.#dropMembers(ctx)
+    this.#dropConsumerMembers(ctx)
   }
 
   /** LeaveGroup. Kafka admin clients also use it to remove members of consumer-protocol groups. */
   removeMembers(names: readonly MemberIdentity[], ctx: CoordinatorContext): readonly (VltavaError | null)[] {
     if (this.#classicGroup !== null) return this.#classicGroup.leave(names, ctx)
-    const members = this.#members.memberViews(ctx.catalog)
+    const members = this.#consumerMembership.memberViews(ctx.catalog)
     return names.map((name) => {
       const found = members.find(({ memberId, instanceId }) =>
         name.memberId === ''
@@ -128,7 +128,7 @@ export class Group {
           : memberId === name.memberId,
       )
       if (found === undefined) return unknownMemberError(this.groupId)
-      this.#members.leave({ memberId: found.memberId, willReturn: false }, ctx)
+      this.#consumerMembership.leave({ memberId: found.memberId, willReturn: false }, ctx)
       return null
     })
   }
@@ -222,7 +222,7 @@ export class Group {
   delete(ctx: CoordinatorContext): void {
     this.#requireEmpty('delete it')
     this.offsets.dropTopics(() => true, ctx)
-    this.#dropMembers(ctx)
+    this.#dropConsumerMembers(ctx)
     this.#dropClassicGroup(ctx)
   }
 
@@ -245,12 +245,12 @@ export class Group {
     this.#classicGroup = null
   }
 
-  #dropMembers(ctx: CoordinatorContext): void {
-    if (this.#members.epoch === 0) return
-    for (const { memberId } of this.#members.memberViews(ctx.catalog))
-      this.#members.leave({ memberId, willReturn: false }, ctx)
+  #dropConsumerMembers(ctx: CoordinatorContext): void {
+    if (this.#consumerMembership.epoch === 0) return
+    for (const { memberId } of this.#consumerMembership.memberViews(ctx.catalog))
+      this.#consumerMembership.leave({ memberId, willReturn: false }, ctx)
     ctx.records.push({ type: 'epoch', groupId: this.groupId, value: null })
-    this.#members = new Membership(this.groupId, new StoredGroup(), ctx)
+    this.#consumerMembership = new Membership(this.groupId, new StoredGroup(), ctx)
   }
 
   #protocolConflictError(protocol: string): VltavaError {

@@ -15,13 +15,13 @@ import {
   type StoredGroup,
 } from './group-records.ts'
 import type { AssignedTopic, MemberView } from './group-view.ts'
-import { ASSIGNED_PARTITION_BYTES, HEAP_BYTES_PER_MEMBER, subscriptionBytes } from './memory-sizes.ts'
+import { HEAP_BYTES_PER_MEMBER, HEAP_BYTES_PER_PARTITION, subscriptionBytes } from './memory-sizes.ts'
 import { toAssignedTopics } from './partition-sets.ts'
 import {
-  filterEpochs,
+  filterPartitionEpochs,
   isAcceptableEpoch,
   type MemberReportedState,
-  ownedKeys,
+  ownedPartitionKeys,
   reconcile,
 } from './reconcile.ts'
 import {
@@ -57,7 +57,7 @@ interface Member {
   target: PartitionKey[]
   isConnected: boolean
   /** Whether the coordinator has already asked the member to send its next heartbeat early. */
-  isHeartbeatRequested: boolean
+  isEarlyHeartbeatRequested: boolean
   sessionEndMs: number
   revokeDeadlineMs: number
   assignedAtMs: number
@@ -78,11 +78,11 @@ export class Membership {
   readonly #members = new Map<string, Member>()
   readonly #ownedPartitions = new Set<PartitionKey>()
   #targetAssignment = new Map<PartitionKey, string>()
-  #topics = new Set<TopicName>()
+  #subscribedTopics = new Set<TopicName>()
   /** The fingerprint of the subscribed topics when the target assignment was last computed. */
   #topicsFingerprint = ''
   #epoch: number
-  #changedAtMs: number
+  #epochChangedAtMs: number
   #nextAssignorRunAtMs = Number.NEGATIVE_INFINITY
   #isTargetStale = false
 
@@ -90,12 +90,13 @@ export class Membership {
   constructor(groupId: string, stored: StoredGroup, ctx: CoordinatorContext) {
     this.#groupId = groupId
     this.#epoch = stored.epoch ?? 0
-    this.#changedAtMs = stored.changedAtMs
+    this.#epochChangedAtMs = stored.epochChangedAtMs
     // Removed members reappear if their tombstones were compacted before this replica fetched them. If two members then claim a
     // partition, the one with the higher epoch keeps it.
     for (const [memberId, current] of [...stored.assignments].toSorted(([, a], [, b]) => b.epoch - a.epoch)) {
       const metadata = stored.members.get(memberId)
-      if (metadata === undefined || ownedKeys(current).some((key) => this.#ownedPartitions.has(key))) continue
+      if (metadata === undefined || ownedPartitionKeys(current).some((key) => this.#ownedPartitions.has(key)))
+        continue
       this.#epoch = Math.max(this.#epoch, current.epoch)
       this.#setAssignment(this.#add(memberId, metadata, ctx), current, ctx)
     }
@@ -115,7 +116,7 @@ export class Membership {
   }
 
   get memoryBytes(): number {
-    let bytes = this.#targetAssignment.size * ASSIGNED_PARTITION_BYTES
+    let bytes = this.#targetAssignment.size * HEAP_BYTES_PER_PARTITION
     for (const member of this.#members.values()) bytes += HEAP_BYTES_PER_MEMBER + member.subscriptionBytes
     return bytes
   }
@@ -126,11 +127,11 @@ export class Membership {
 
   /** When the group epoch last changed (wall clock). */
   get changedAtMs(): number {
-    return this.#changedAtMs
+    return this.#epochChangedAtMs
   }
 
   get topics(): ReadonlySet<TopicName> {
-    return this.#topics
+    return this.#subscribedTopics
   }
 
   get assignor(): AssignorName {
@@ -149,9 +150,9 @@ export class Membership {
 
   /** When this member expires; without an id, the earliest of all members. */
   nextExpiryMs(memberId?: string): number {
-    if (memberId === undefined) return Math.min(...this.#memberList.map(deadlineMs))
+    if (memberId === undefined) return Math.min(...this.#memberList.map(memberExpiryMs))
     const member = this.#members.get(memberId)
-    return member === undefined ? NEVER : deadlineMs(member)
+    return member === undefined ? NEVER : memberExpiryMs(member)
   }
 
   heartbeat(request: Heartbeat, ctx: CoordinatorContext): HeartbeatResult {
@@ -161,11 +162,11 @@ export class Membership {
     const current = reconcile(member.current, isJoin ? { memberEpoch: this.#epoch, owned: [] } : request, {
       groupEpoch: this.#epoch,
       isInTarget: (key) => this.#targetAssignment.get(key) === member.memberId,
-      unowned: member.target.filter((key) => !this.#ownedPartitions.has(key)),
+      unownedTargetPartitions: member.target.filter((key) => !this.#ownedPartitions.has(key)),
     })
     if (isJoin || current !== member.current) this.#storeAssignment(member, current, ctx)
     member.isConnected = true
-    member.isHeartbeatRequested = false
+    member.isEarlyHeartbeatRequested = false
     member.sessionEndMs = ctx.nowMs + ctx.timeouts.sessionTimeoutMs
     return {
       memberEpoch: current.epoch,
@@ -196,7 +197,7 @@ export class Membership {
   }
 
   expire(ctx: CoordinatorContext): void {
-    const due = this.#memberList.filter((member) => deadlineMs(member) <= ctx.nowMs)
+    const due = this.#memberList.filter((member) => memberExpiryMs(member) <= ctx.nowMs)
     for (const member of due) {
       const reason = member.isConnected ? 'it sent no heartbeat' : 'it did not connect again'
       this.#remove(
@@ -209,7 +210,7 @@ export class Membership {
   }
 
   topicsChanged(ctx: CoordinatorContext): void {
-    if (topicsFingerprint(this.#topics, ctx.catalog) === this.#topicsFingerprint) return
+    if (topicsFingerprint(this.#subscribedTopics, ctx.catalog) === this.#topicsFingerprint) return
     this.#rebalance(ctx)
     // Notify all members: heartbeat responses also list the subscribed topics that do not exist.
     for (const member of this.#members.values()) requestEarlyHeartbeat(member, ctx)
@@ -227,7 +228,7 @@ export class Membership {
 
   /** Whether a join with this identity would replace a member instead of adding one. */
   includes({ memberId, instanceId }: MemberIdentity): boolean {
-    return this.#members.has(memberId) || this.#findSameInstance(memberId, instanceId) !== undefined
+    return this.#members.has(memberId) || this.#findOtherWithInstanceId(memberId, instanceId) !== undefined
   }
 
   isReconciled(memberId: string): boolean {
@@ -238,7 +239,7 @@ export class Membership {
   memberViews(catalog: TopicCatalog): readonly MemberView[] {
     return this.#memberList.map(({ memberId, metadata, current, isConnected, assignedAtMs }) => {
       const { instanceId, clientId, host, rack, topics } = metadata
-      const assignment = toAssignedTopics(ownedKeys(current), catalog)
+      const assignment = toAssignedTopics(ownedPartitionKeys(current), catalog)
       const state = { memberEpoch: Math.max(0, current.epoch), isConnected, assignedAtMs, assignment }
       return { memberId, instanceId, clientId, host, rack, topics, ...state }
     })
@@ -251,7 +252,7 @@ export class Membership {
   #join({ memberId, owned }: Heartbeat, metadata: MemberMetadata, ctx: CoordinatorContext): Member {
     if (owned.some(({ partitions }) => partitions.length > 0))
       throw new VltavaError('INVALID_REQUEST', 'A member that joins owns no partitions; drop them first.')
-    const duplicate = this.#findSameInstance(memberId, metadata.instanceId)
+    const duplicate = this.#findOtherWithInstanceId(memberId, metadata.instanceId)
     if (duplicate?.isConnected) throw this.#instanceInUseError('UNRELEASED_INSTANCE_ID', duplicate)
     const existing = this.#members.get(memberId)
     if (existing === undefined && duplicate === undefined && this.size >= MEMBERS_PER_GROUP_MAX) {
@@ -274,7 +275,7 @@ export class Membership {
   #resumeMember(request: Heartbeat, metadata: MemberMetadata, ctx: CoordinatorContext): Member {
     const duplicate = this.#members.has(request.memberId)
       ? undefined
-      : this.#findSameInstance(request.memberId, metadata.instanceId)
+      : this.#findOtherWithInstanceId(request.memberId, metadata.instanceId)
     if (duplicate !== undefined) throw this.#instanceInUseError('FENCED_INSTANCE_ID', duplicate)
     const member = this.#requireMember(request.memberId)
     if (!isAcceptableEpoch(member.current, request)) throw this.#fencedError(member, request.memberEpoch)
@@ -286,7 +287,7 @@ export class Membership {
     const isSame = isSameSubscription(member.metadata, metadata)
     if (!isSame) this.#checkSubscription(metadata, member, ctx)
     // Set the flag so that no early heartbeat is requested from this member: the response to this heartbeat carries all changes.
-    member.isHeartbeatRequested = true
+    member.isEarlyHeartbeatRequested = true
     if (!isSame) this.#updateMetadata(member, metadata, ctx)
     return member
   }
@@ -296,12 +297,12 @@ export class Membership {
     replaced: Member | undefined,
     { catalog }: CoordinatorContext,
   ): void {
-    if (topics.every((name) => this.#topics.has(name))) return
+    if (topics.every((name) => this.#subscribedTopics.has(name))) return
     const others = subscribedTopics(this.#memberList.filter((member) => member !== replaced))
     checkSubscription(this.#groupId, new Set([...others, ...topics]), catalog)
   }
 
-  #findSameInstance(memberId: string, instanceId: string | null): Member | undefined {
+  #findOtherWithInstanceId(memberId: string, instanceId: string | null): Member | undefined {
     if (instanceId === null) return undefined
     return this.#memberList.find(
       (other) => other.metadata.instanceId === instanceId && other.memberId !== memberId,
@@ -316,7 +317,7 @@ export class Membership {
       current: emptyAssignment(0),
       target: [],
       isConnected: false,
-      isHeartbeatRequested: false,
+      isEarlyHeartbeatRequested: false,
       sessionEndMs:
         nowMs + (survivesDisconnect(metadata) ? timeouts.sessionTimeoutMs : timeouts.failoverGraceMs),
       revokeDeadlineMs: NEVER,
@@ -329,14 +330,14 @@ export class Membership {
   #updateMetadata(member: Member, metadata: MemberMetadata, ctx: CoordinatorContext): void {
     member.metadata = metadata
     member.subscriptionBytes = subscriptionBytes(metadata)
-    for (const name of metadata.topics) this.#topics.add(name)
+    for (const name of metadata.topics) this.#subscribedTopics.add(name)
     ctx.records.push({ type: 'member', groupId: this.#groupId, memberId: member.memberId, value: metadata })
     this.#rebalance(ctx)
   }
 
   #remove(member: Member, reason: string, ctx: CoordinatorContext): void {
     const { memberId } = member
-    for (const key of ownedKeys(member.current)) this.#ownedPartitions.delete(key)
+    for (const key of ownedPartitionKeys(member.current)) this.#ownedPartitions.delete(key)
     this.#members.delete(memberId)
     this.#writeTombstones(memberId, ctx)
     ctx.removed.push({ memberId, reason })
@@ -350,8 +351,8 @@ export class Membership {
   #setAssignment(member: Member, current: CurrentAssignment, ctx: CoordinatorContext): void {
     const before = member.current
     member.current = current
-    for (const key of ownedKeys(before)) this.#ownedPartitions.delete(key)
-    for (const key of ownedKeys(current)) {
+    for (const key of ownedPartitionKeys(before)) this.#ownedPartitions.delete(key)
+    for (const key of ownedPartitionKeys(current)) {
       assert(!this.#ownedPartitions.has(key), 'two members hold one partition')
       this.#ownedPartitions.add(key)
     }
@@ -360,7 +361,7 @@ export class Membership {
     if (current.revoking.size === 0) member.revokeDeadlineMs = NEVER
     else if ([...current.revoking.keys()].some((key) => !before.revoking.has(key)))
       member.revokeDeadlineMs = ctx.nowMs + member.metadata.rebalanceTimeoutMs
-    for (const key of ownedKeys(before)) {
+    for (const key of ownedPartitionKeys(before)) {
       const nextOwner = this.#ownedPartitions.has(key)
         ? undefined
         : this.#members.get(this.#targetAssignment.get(key) ?? '')
@@ -377,14 +378,17 @@ export class Membership {
   /** A static member that has left consumes nothing, so its partitions are revoked without acknowledgement. */
   #storeStaticLeave(member: Member, ctx: CoordinatorContext): void {
     const { current, memberId } = member
-    const assigned = filterEpochs(current.assigned, (key) => this.#targetAssignment.get(key) === memberId)
+    const assigned = filterPartitionEpochs(
+      current.assigned,
+      (key) => this.#targetAssignment.get(key) === memberId,
+    )
     if (current.epoch !== STATIC_LEAVE_EPOCH || assigned.size < current.assigned.size)
       this.#storeAssignment(member, { ...emptyAssignment(STATIC_LEAVE_EPOCH), assigned }, ctx)
   }
 
   #rebalance(ctx: CoordinatorContext): void {
     this.#epoch++
-    this.#changedAtMs = ctx.wallMs
+    this.#epochChangedAtMs = ctx.wallMs
     ctx.records.push({ type: 'epoch', groupId: this.#groupId, value: this.#epoch })
     this.#isTargetStale = ctx.nowMs < this.#nextAssignorRunAtMs && this.size > 0
     if (this.#isTargetStale) return
@@ -397,7 +401,8 @@ export class Membership {
       ctx.nowMs + (items > UNTHROTTLED_ASSIGNOR_ITEMS_MAX ? items * ASSIGNOR_PAUSE_PER_ITEM_MS : 0)
     for (const member of this.#members.values()) {
       if (member.current.epoch === STATIC_LEAVE_EPOCH) this.#storeStaticLeave(member, ctx)
-      else if (!member.isHeartbeatRequested && this.#canReconcile(member)) requestEarlyHeartbeat(member, ctx)
+      else if (!member.isEarlyHeartbeatRequested && this.#canReconcile(member))
+        requestEarlyHeartbeat(member, ctx)
     }
   }
 
@@ -411,8 +416,8 @@ export class Membership {
   #computeTarget(catalog: TopicCatalog): void {
     const all = this.#memberList
     const members = all.map(({ memberId, metadata: { rack, topics } }) => ({ memberId, rack, topics }))
-    this.#topics = subscribedTopics(all)
-    this.#topicsFingerprint = topicsFingerprint(this.#topics, catalog)
+    this.#subscribedTopics = subscribedTopics(all)
+    this.#topicsFingerprint = topicsFingerprint(this.#subscribedTopics, catalog)
     this.#targetAssignment = assign(this.assignor, { members, catalog, previous: this.#targetAssignment })
     for (const member of all) member.target = []
     for (const [key, memberId] of this.#targetAssignment) this.#members.get(memberId)!.target.push(key)
@@ -456,7 +461,7 @@ function emptyAssignment(epoch: number): CurrentAssignment {
   return { epoch, previousEpoch: epoch, assigned: new Map(), revoking: new Map() }
 }
 
-function deadlineMs({ sessionEndMs, revokeDeadlineMs }: Member): number {
+function memberExpiryMs({ sessionEndMs, revokeDeadlineMs }: Member): number {
   return Math.min(sessionEndMs, revokeDeadlineMs)
 }
 
@@ -465,7 +470,7 @@ function hasTargetAssignment({ target, current: { assigned, revoking } }: Member
 }
 
 function requestEarlyHeartbeat(member: Member, ctx: CoordinatorContext): void {
-  if (member.isHeartbeatRequested || !member.isConnected) return
-  member.isHeartbeatRequested = true
+  if (member.isEarlyHeartbeatRequested || !member.isConnected) return
+  member.isEarlyHeartbeatRequested = true
   ctx.notified.push(member.memberId)
 }

@@ -7,7 +7,7 @@ export const HEAP_BYTES_PER_OFFSETS_TOPIC = 256
 /** Includes the member's ids and connection state. */
 export const HEAP_BYTES_PER_MEMBER = 2_048
 /** Heap bytes per assigned partition, covering its entries in both the target and the current assignment. */
-export const ASSIGNED_PARTITION_BYTES = 160
+export const HEAP_BYTES_PER_PARTITION = 160
 /** Overhead of a Uint8Array, excluding its contents. */
 export const BUFFER_OVERHEAD_BYTES = 256
 

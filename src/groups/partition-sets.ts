@@ -20,7 +20,7 @@ export function toKeys(set: PartitionSet): ReadonlySet<PartitionKey> {
   return keys
 }
 
-export function byTopic(keys: Iterable<PartitionKey>): PartitionSet {
+export function toPartitionSet(keys: Iterable<PartitionKey>): PartitionSet {
   const topics = new Map<TopicId, PartitionIndex[]>()
   for (const key of keys) {
     const { topicId, partition } = partitionOfKey(key)
@@ -37,7 +37,7 @@ export function toAssignedTopics(
   keys: Iterable<PartitionKey>,
   catalog: TopicCatalog,
 ): readonly AssignedTopic[] {
-  return byTopic(keys).flatMap(({ topicId, partitions }) => {
+  return toPartitionSet(keys).flatMap(({ topicId, partitions }) => {
     const topic = catalog.byId(topicId)
     return topic === null ? [] : [{ topic: topic.name, topicId, partitions }]
   })

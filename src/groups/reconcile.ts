@@ -1,7 +1,7 @@
 // Moves one member towards its target assignment on each heartbeat (KIP-848). The member first revokes partitions in its old
 // epoch, then advances to the group epoch and receives the partitions that no other member owns.
 import type { PartitionKey } from '../model/ids.ts'
-import type { CurrentAssignment, PartitionEpochs } from './group-records.ts'
+import type { CurrentAssignment, MemberEpochByPartition } from './group-records.ts'
 import { type PartitionSet, toKeys } from './partition-sets.ts'
 
 export interface MemberReportedState {
@@ -12,7 +12,7 @@ export interface MemberReportedState {
 export interface ReconcileTarget {
   readonly groupEpoch: number
   readonly isInTarget: (key: PartitionKey) => boolean
-  readonly unowned: readonly PartitionKey[]
+  readonly unownedTargetPartitions: readonly PartitionKey[]
 }
 
 /** Accepts an older member epoch only if the member may just have missed heartbeat responses. */
@@ -29,26 +29,26 @@ export function isAcceptableEpoch(
 export function reconcile(
   current: CurrentAssignment,
   reported: MemberReportedState,
-  { groupEpoch, isInTarget, unowned }: ReconcileTarget,
+  { groupEpoch, isInTarget, unownedTargetPartitions }: ReconcileTarget,
 ): CurrentAssignment {
-  const toRevoke = filterEpochs(current.assigned, (key) => !isInTarget(key))
-  if (toRevoke.size + current.revoking.size + unowned.length === 0) return current
+  const toRevoke = filterPartitionEpochs(current.assigned, (key) => !isInTarget(key))
+  if (toRevoke.size + current.revoking.size + unownedTargetPartitions.length === 0) return current
   const owned = toKeys(reported.owned)
-  const pending = filterEpochs(current.revoking, (key) => owned.has(key))
+  const pending = filterPartitionEpochs(current.revoking, (key) => owned.has(key))
   // Free the partitions that the member has given up. Revoke no further ones until it has given up all that are being revoked, so
   // that each revocation gets a full timeout.
   if (pending.size > 0)
     return pending.size === current.revoking.size ? current : { ...current, revoking: pending }
-  const assigned = filterEpochs(current.assigned, isInTarget)
-  const revoking = filterEpochs(toRevoke, (key) => owned.has(key))
+  const assigned = filterPartitionEpochs(current.assigned, isInTarget)
+  const revoking = filterPartitionEpochs(toRevoke, (key) => owned.has(key))
   if (revoking.size > 0) return { ...current, assigned, revoking }
   const returning = [...current.revoking.keys()].filter(isInTarget)
-  for (const key of [...returning, ...unowned]) assigned.set(key, groupEpoch)
+  for (const key of [...returning, ...unownedTargetPartitions]) assigned.set(key, groupEpoch)
   return { epoch: groupEpoch, previousEpoch: reported.memberEpoch, assigned, revoking: new Map() }
 }
 
-export function filterEpochs(
-  epochs: PartitionEpochs,
+export function filterPartitionEpochs(
+  epochs: MemberEpochByPartition,
   test: (key: PartitionKey) => boolean,
 ): Map<PartitionKey, number> {
   const kept = new Map<PartitionKey, number>()
@@ -56,6 +56,6 @@ export function filterEpochs(
   return kept
 }
 
-export function ownedKeys({ assigned, revoking }: CurrentAssignment): readonly PartitionKey[] {
+export function ownedPartitionKeys({ assigned, revoking }: CurrentAssignment): readonly PartitionKey[] {
   return [...assigned.keys(), ...revoking.keys()]
 }

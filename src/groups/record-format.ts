@@ -22,14 +22,14 @@ import { VltavaError } from '../model/errors.ts'
 import { ASSIGNORS } from '../model/group-names.ts'
 import { type PartitionIndex, partitionKey } from '../model/ids.ts'
 import type {
+  ClassicGeneration,
   CommittedOffset,
   CurrentAssignment,
-  Generation,
   GroupRecord,
+  MemberEpochByPartition,
   MemberMetadata,
-  PartitionEpochs,
 } from './group-records.ts'
-import { byTopic } from './partition-sets.ts'
+import { toPartitionSet } from './partition-sets.ts'
 
 /**
  * Kafka's OffsetCommit, GroupMetadata, ConsumerGroupMetadata, ConsumerGroupMemberMetadata and
@@ -134,8 +134,8 @@ function encodeValue({ type, value }: GroupRecord): Encoder | null {
   }
 }
 
-function toTopicLists(epochs: PartitionEpochs): Encodable<typeof TOPIC_PARTITIONS> {
-  return byTopic(epochs.keys()).map(({ topicId, partitions }) => ({
+function toTopicLists(epochs: MemberEpochByPartition): Encodable<typeof TOPIC_PARTITIONS> {
+  return toPartitionSet(epochs.keys()).map(({ topicId, partitions }) => ({
     topicId,
     partitions,
     epochs: partitions.map((partition) => epochs.get(partitionKey(topicId, partition))!),
@@ -155,10 +155,10 @@ export function decodeRecord({ key, value }: RecordBytes): GroupRecord | null {
         groupId: name(),
         topic: name(),
         partition: read(INT32),
-        value: value && decodeValue(value, VALUE_VERSIONS.offset, readOffset),
+        value: value && decodeValue(value, VALUE_VERSIONS.offset, readCommittedOffset),
       }
     case KEY_TYPES.classic:
-      return { type: 'classic', groupId: name(), value: value && decodeClassic(value) }
+      return { type: 'classic', groupId: name(), value: value && decodeClassicGroup(value) }
     case KEY_TYPES.epoch:
       return {
         type: 'epoch',
@@ -202,7 +202,7 @@ function readOrThrowInvalidRecord<T>({ length }: Uint8Array, read: () => T): T {
   }
 }
 
-function readOffset(body: Decoder): CommittedOffset {
+function readCommittedOffset(body: Decoder): CommittedOffset {
   const { offset, leaderEpoch, metadata, committedAtMs, topicId } = body.read(OFFSET_VALUE)
   return { offset, leaderEpoch, metadata: metadata || undefined, committedAtMs, topicId }
 }
@@ -222,7 +222,7 @@ function readMember(body: Decoder): MemberMetadata {
 /** Ignores the stored member state, which can be derived from the partitions. */
 function readAssignment(body: Decoder): CurrentAssignment {
   const { epoch, previousEpoch, assigned, revoking } = body.readUntagged(ASSIGNMENT_VALUE)
-  const toMap = (topics: typeof assigned): PartitionEpochs =>
+  const toMap = (topics: typeof assigned): MemberEpochByPartition =>
     new Map(
       topics?.flatMap(({ topicId, partitions, epochs }) =>
         (partitions ?? []).map((index, i) => [partitionKey(topicId, index), epochs?.[i] ?? epoch] as const),
@@ -231,7 +231,7 @@ function readAssignment(body: Decoder): CurrentAssignment {
   return { epoch, previousEpoch, assigned: toMap(assigned), revoking: toMap(revoking) }
 }
 
-function decodeClassic(value: Uint8Array): Generation {
+function decodeClassicGroup(value: Uint8Array): ClassicGeneration {
   const subject = 'The record of a classic group'
   const version = new Decoder(value, 0, subject, 0, false).read(INT16)
   // Members keep subarrays of the value. Copy it, so that they do not pin the whole buffer read from the log.

@@ -7,7 +7,7 @@ interface ConsumedValue {
   readonly offset: number
   count: number
   /** The history indexes of the events that consumed the value; only the first `EVIDENCE_ITEMS_MAX`. */
-  readonly events: number[]
+  readonly eventIndexes: number[]
 }
 
 type ConsumeCounts = Map<ObservedLog, Map<HistoryValue, ConsumedValue>>
@@ -26,24 +26,24 @@ export function checkConsumeCounts({ operations }: HistoryIndex, emit: EmitAnoma
       const byValue = byPartition.get(log) ?? new Map<HistoryValue, ConsumedValue>()
       byPartition.set(log, byValue)
       for (const [offset, value] of records) {
-        const consumed = byValue.get(value) ?? { offset, count: 0, events: [] }
+        const consumed = byValue.get(value) ?? { offset, count: 0, eventIndexes: [] }
         byValue.set(value, consumed)
         consumed.count++
-        if (consumed.events.length < EVIDENCE_ITEMS_MAX) consumed.events.push(eventIndex(indexed))
+        if (consumed.eventIndexes.length < EVIDENCE_ITEMS_MAX) consumed.eventIndexes.push(eventIndex(indexed))
       }
     }
   }
   for (const [process, byPartition] of counts) {
     for (const [{ key }, byValue] of byPartition) {
-      for (const [value, { offset, count, events }] of byValue) {
+      for (const [value, { offset, count, eventIndexes }] of byValue) {
         if (count === 1) continue
         emit({
           name: 'consume-count',
           key,
           process,
-          events,
+          events: eventIndexes,
           evidence: { value, offset, count },
-          message: `${key}: committed transactions of process ${process} consumed ${formatHistoryValue(value)} at offset ${offset} ${count} times (events ${formatTruncatedList(events, count)}); exactly once is right.`,
+          message: `${key}: committed transactions of process ${process} consumed ${formatHistoryValue(value)} at offset ${offset} ${count} times (events ${formatTruncatedList(eventIndexes, count)}); exactly once is right.`,
         })
       }
     }

@@ -10,22 +10,22 @@ interface CycleSearch {
   readonly name: 'G0' | 'G1c'
   readonly edgeKindMask: number
   /** The edge kind that a cycle must contain to count as this anomaly. */
-  readonly requiredEdgeKind: number
+  readonly requiredEdgeKindBit: number
   readonly exemption?: AnomalyExemption
 }
 
 const G0_WRITE_CYCLE_SEARCH: CycleSearch = {
   name: 'G0',
   edgeKindMask: EDGE_KIND_BITS.ww,
-  requiredEdgeKind: EDGE_KIND_BITS.ww,
+  requiredEdgeKindBit: EDGE_KIND_BITS.ww,
 }
 /** G1c is searched first without write-write edges, then with them: cycles that need them are tolerated by default. */
 const G1C_READ_CYCLE_SEARCHES: readonly CycleSearch[] = [
-  { name: 'G1c', edgeKindMask: EDGE_KIND_BITS.wr, requiredEdgeKind: EDGE_KIND_BITS.wr },
+  { name: 'G1c', edgeKindMask: EDGE_KIND_BITS.wr, requiredEdgeKindBit: EDGE_KIND_BITS.wr },
   {
     name: 'G1c',
     edgeKindMask: EDGE_KIND_BITS.ww | EDGE_KIND_BITS.wr,
-    requiredEdgeKind: EDGE_KIND_BITS.wr,
+    requiredEdgeKindBit: EDGE_KIND_BITS.wr,
     exemption: 'write-order',
   },
 ]
@@ -65,7 +65,7 @@ interface NodeAndOutgoingEdge {
 /** Yields one cycle with an edge of the required kind per strongly connected component, skipping those already reported. */
 function* findCycles(
   graph: OperationGraph,
-  { edgeKindMask: mask, requiredEdgeKind }: CycleSearch,
+  { edgeKindMask: mask, requiredEdgeKindBit }: CycleSearch,
   reportedNodes: ReadonlySet<number>,
 ): Generator<readonly NodeAndOutgoingEdge[]> {
   const { nodesCount, firstEdgeIndexByNode, targets, kinds } = graph
@@ -75,7 +75,7 @@ function* findCycles(
     const component = components[node]!
     if (component === -1 || done.has(component)) continue
     for (let edge = firstEdgeIndexByNode[node]!; edge < firstEdgeIndexByNode[node + 1]!; edge++) {
-      if ((kinds[edge]! & requiredEdgeKind) === 0 || components[targets[edge]!] !== component) continue
+      if ((kinds[edge]! & requiredEdgeKindBit) === 0 || components[targets[edge]!] !== component) continue
       const back = shortestPath(graph, { from: targets[edge]!, to: node, mask, components })
       done.add(component)
       yield [{ node, edge }, ...back]

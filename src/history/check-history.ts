@@ -104,9 +104,9 @@ function countOperations({
 }: HistoryIndex): Omit<HistoryStatistics, 'unread' | 'worstLagMs'> {
   const values = { ok: 0, fail: 0, info: 0 }
   let open = 0
-  for (const { type, writes, completed } of operations) {
+  for (const { type, writes, completionEvent } of operations) {
     values[type] += writes.length
-    if (completed === null) open++
+    if (completionEvent === null) open++
   }
   let read = 0
   for (const { successfullyReadValues } of logsByPartition.values()) read += successfullyReadValues.size

@@ -20,7 +20,7 @@ interface ReadPosition {
 
 interface ConsumerState {
   readPositions: Map<ObservedLog, ReadPosition>
-  assignedMs: ReadonlyMap<TopicPartitionKey, number>
+  assignedAtMsByPartition: ReadonlyMap<TopicPartitionKey, number>
   lastPoll: IndexedOperation | null
 }
 
@@ -36,11 +36,15 @@ export function checkLag(history: HistoryIndex, maxMs: number | null, emit: Emit
   const measureLag = ({ log, position, assignedAtMs }: ReadPosition, poll: IndexedOperation | null): void => {
     if (poll === null) return
     const availableMs = Math.max(assignedAtMs, firstSeenMs(firstSeen.get(log), position + 1))
-    worstMs = Math.max(worstMs, poll.invoked.timeMs - availableMs)
+    worstMs = Math.max(worstMs, poll.invocationEvent.timeMs - availableMs)
     const { finalReadsStartEvent } = history
-    if (maxMs === null || finalReadsStartEvent === null || poll.invoked.index < finalReadsStartEvent.index)
+    if (
+      maxMs === null ||
+      finalReadsStartEvent === null ||
+      poll.invocationEvent.index < finalReadsStartEvent.index
+    )
       return
-    const lagMs = poll.invoked.timeMs - Math.max(availableMs, finalReadsStartEvent.timeMs)
+    const lagMs = poll.invocationEvent.timeMs - Math.max(availableMs, finalReadsStartEvent.timeMs)
     if (lagMs > maxMs) reportExcessiveLag(emit, { log, poll, position, lagMs, maxMs })
   }
   for (const operation of history.completedOperations) {
@@ -48,7 +52,7 @@ export function checkLag(history: HistoryIndex, maxMs: number | null, emit: Emit
     if (operation.type === 'fail') continue
     let consumer = consumers.get(operation.process)
     if (consumer === undefined) {
-      consumer = { readPositions: new Map(), assignedMs: new Map(), lastPoll: null }
+      consumer = { readPositions: new Map(), assignedAtMsByPartition: new Map(), lastPoll: null }
       consumers.set(operation.process, consumer)
     }
     if (f === 'assign' || f === 'subscribe' || f === 'crash') {
@@ -75,10 +79,11 @@ function firstSeenTimes({
     offsets.push(offset)
     timesMs.push(timeMs)
   }
-  for (const { completed, reads, writes, isCommitted } of completedOperations) {
-    for (const { log, records } of reads) for (const [offset] of records) see(log, offset, completed!.timeMs)
+  for (const { completionEvent, reads, writes, isCommitted } of completedOperations) {
+    for (const { log, records } of reads)
+      for (const [offset] of records) see(log, offset, completionEvent!.timeMs)
     if (!isCommitted) continue
-    for (const { log, offset } of writes) if (offset !== null) see(log, offset, completed!.timeMs)
+    for (const { log, offset } of writes) if (offset !== null) see(log, offset, completionEvent!.timeMs)
   }
   return firstSeen
 }
@@ -101,14 +106,14 @@ function firstSeenMs(firstSeen: OffsetFirstSeenTimes | undefined, offset: number
  */
 function applyAssignment(
   consumer: ConsumerState,
-  { operation, completed }: IndexedOperation,
+  { operation, completionEvent }: IndexedOperation,
   { logsByPartition }: HistoryIndex,
 ): void {
   const assignedKeys = operation.f === 'assign' ? operation.keys : []
   const seeksToBeginning = operation.f === 'assign' && operation.seekToBeginning === true
-  const { timeMs } = completed!
-  const before = seeksToBeginning ? new Map<TopicPartitionKey, number>() : consumer.assignedMs
-  consumer.assignedMs = new Map(assignedKeys.map((key) => [key, before.get(key) ?? timeMs]))
+  const { timeMs } = completionEvent!
+  const before = seeksToBeginning ? new Map<TopicPartitionKey, number>() : consumer.assignedAtMsByPartition
+  consumer.assignedAtMsByPartition = new Map(assignedKeys.map((key) => [key, before.get(key) ?? timeMs]))
   const readPositions = new Map<ObservedLog, ReadPosition>()
   for (const key of assignedKeys) {
     const log = logsByPartition.get(key)
@@ -127,7 +132,7 @@ function applyPoll(
   measureLag: (readPosition: ReadPosition, poll: IndexedOperation | null) => void,
 ): void {
   for (const { log, records } of poll.reads) {
-    const assignedAtMs = consumer.assignedMs.get(log.key)
+    const assignedAtMs = consumer.assignedAtMsByPartition.get(log.key)
     if (assignedAtMs === undefined) continue
     const before = consumer.readPositions.get(log)
     if (before !== undefined) measureLag(before, consumer.lastPoll)

@@ -13,7 +13,7 @@ export interface LogCleanupState {
 }
 
 /** Whether retention or compaction may have removed all copies of a value. */
-function mayBeDeleted(
+function mayHaveBeenCleanedUp(
   log: ObservedLog,
   value: HistoryValue,
   { logStarts, superseded }: LogCleanupState,
@@ -34,7 +34,7 @@ export function checkLostWrites(
 ): LostValues {
   const lost = new Map<ObservedLog, Set<HistoryValue>>()
   for (const log of logsByPartition.values()) {
-    const { key, order, successfullyReadValues, writers } = log
+    const { key, order, successfullyReadValues, writerByValue } = log
     let lastReadRank = -1
     let lastReadValue: HistoryValue = ''
     for (const value of successfullyReadValues) {
@@ -44,14 +44,14 @@ export function checkLostWrites(
       lastReadValue = value
     }
     for (const value of order.values()) {
-      const writer = writers.get(value)
+      const writer = writerByValue.get(value)
       if (
         order.lastRankOf(value)! > lastReadRank ||
         successfullyReadValues.has(value) ||
         writer?.isCommitted !== true
       )
         continue
-      if (mayBeDeleted(log, value, cleanup)) continue
+      if (mayHaveBeenCleanedUp(log, value, cleanup)) continue
       const values = lost.get(log) ?? new Set()
       lost.set(log, values.add(value))
       const [offset, sendEvent] = [order.offsetAt(order.firstRankOf(value)!), eventIndex(writer)]
@@ -85,7 +85,7 @@ export function checkUnreadValues(
   for (const log of history.logsByPartition.values()) {
     const finalReads = reread.get(log)
     const unseen: { readonly value: HistoryValue; readonly event: number }[] = []
-    for (const [value, writer] of log.writers) {
+    for (const [value, writer] of log.writerByValue) {
       if (!writer.isCommitted) continue
       if (log.successfullyReadValues.has(value)) {
         if (finalReads === undefined || finalReads.has(value)) continue
@@ -94,7 +94,7 @@ export function checkUnreadValues(
         unseenCount++
         if (cleanup.lost.get(log)?.has(value) === true) continue
       }
-      if (mayBeDeleted(log, value, cleanup)) continue
+      if (mayHaveBeenCleanedUp(log, value, cleanup)) continue
       unseen.push({ value, event: eventIndex(writer) })
     }
     if (history.finalReadsStartEvent === null || unseen.length === 0) continue
@@ -120,8 +120,8 @@ function finalPhaseReads({
   const keys = new Set<string>()
   const reread = new Map<ObservedLog, Set<HistoryValue>>()
   if (finalReadsStartEvent === null) return reread
-  for (const { invoked, operation, type, reads } of operations) {
-    if (invoked.index < finalReadsStartEvent.index || type !== 'ok') continue
+  for (const { invocationEvent, operation, type, reads } of operations) {
+    if (invocationEvent.index < finalReadsStartEvent.index || type !== 'ok') continue
     if ('keys' in operation && operation.seekToBeginning === true)
       for (const key of operation.keys) keys.add(key)
     for (const { log, records } of reads) {

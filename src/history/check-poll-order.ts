@@ -19,7 +19,7 @@ export function checkOrderWithinPolls(
 ): void {
   for (const operation of operations) {
     if (operation.reads.length === 0) continue
-    const rebalanced = rebalancedKeys(operation)
+    const rebalanced = rebalancedPartitions(operation)
     for (const { log, records } of operation.reads) {
       if (rebalanced.includes(log.key)) continue
       for (let i = 1; i < records.length; i++) {
@@ -116,10 +116,10 @@ function checkPollContinuity(
   }
 }
 
-const NO_KEYS: readonly TopicPartitionKey[] = []
+const NO_PARTITIONS: readonly TopicPartitionKey[] = []
 
-function rebalancedKeys({ operation }: IndexedOperation): readonly TopicPartitionKey[] {
-  return 'rebalanced' in operation ? (operation.rebalanced ?? NO_KEYS) : NO_KEYS
+function rebalancedPartitions({ operation }: IndexedOperation): readonly TopicPartitionKey[] {
+  return 'rebalanced' in operation ? (operation.rebalanced ?? NO_PARTITIONS) : NO_PARTITIONS
 }
 
 function isGapDueToCompaction(

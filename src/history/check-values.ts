@@ -47,7 +47,7 @@ export function checkReadsWereSent({ operations }: HistoryIndex, emit: EmitAnoma
   for (const operation of operations) {
     for (const { log, records } of operation.reads) {
       for (const record of records) {
-        const writer = log.writers.get(record[1])
+        const writer = log.writerByValue.get(record[1])
         if (writer !== undefined && (writer.type !== 'fail' || operation.type !== 'ok')) continue
         const values = reported.get(log) ?? new Set()
         reported.set(log, values)
@@ -99,7 +99,7 @@ export function checkPrecommittedReads({ operations }: HistoryIndex, emit: EmitA
     if (operation.writes.length === 0) continue
     for (const { log, records } of operation.reads) {
       for (const [offset, value] of records) {
-        if (log.writers.get(value) !== operation) continue
+        if (log.writerByValue.get(value) !== operation) continue
         const event = eventIndex(operation)
         emit({
           name: 'precommitted-read',

@@ -16,7 +16,7 @@ import { VersionOrder } from './version-order.ts'
 export interface ObservedLog {
   readonly key: TopicPartitionKey
   /** The operation that sent each value, with any outcome. */
-  readonly writers: Map<HistoryValue, IndexedOperation>
+  readonly writerByValue: Map<HistoryValue, IndexedOperation>
   readonly successfullyReadValues: Set<HistoryValue>
   readonly order: VersionOrder
 }
@@ -34,9 +34,9 @@ export interface PartitionWrite {
 
 export interface IndexedOperation {
   readonly process: number
-  readonly invoked: HistoryEvent
+  readonly invocationEvent: HistoryEvent
   /** The event that completed the operation; null if it never completed. */
-  readonly completed: HistoryEvent | null
+  readonly completionEvent: HistoryEvent | null
   /** The operation with its results from the completion event, or as invoked if it never completed. */
   readonly operation: HistoryOperation
   readonly type: 'ok' | 'info' | 'fail'
@@ -59,7 +59,7 @@ export interface HistoryIndex {
 
 /** The index of an operation's completion event, or of its invocation if it never completed. */
 export function eventIndex(operation: IndexedOperation): number {
-  return (operation.completed ?? operation.invoked).index
+  return (operation.completionEvent ?? operation.invocationEvent).index
 }
 
 /** @throws VltavaError INVALID_ARGUMENT if the history is malformed, or a value was sent twice to one partition */
@@ -102,8 +102,8 @@ function completionsByInvocation(events: readonly HistoryEvent[]): ReadonlyMap<n
 class IndexBuilder {
   readonly logsByPartition = new Map<TopicPartitionKey, ObservedLog>()
 
-  add(invoked: HistoryEvent, completed: HistoryEvent | null): IndexedOperation {
-    const { operation, type } = completed ?? invoked
+  add(invocationEvent: HistoryEvent, completionEvent: HistoryEvent | null): IndexedOperation {
+    const { operation, type } = completionEvent ?? invocationEvent
     const reads: PartitionReads[] = []
     const writes: PartitionWrite[] = []
     for (const step of 'steps' in operation ? operation.steps : []) {
@@ -114,9 +114,9 @@ class IndexBuilder {
           addReads(reads, this.#partitionLog(key), records)
     }
     const indexed: IndexedOperation = {
-      process: invoked.process,
-      invoked,
-      completed,
+      process: invocationEvent.process,
+      invocationEvent,
+      completionEvent,
       operation,
       type: type === 'invoke' ? 'info' : type,
       reads,
@@ -153,7 +153,7 @@ class IndexBuilder {
   #partitionLog(key: TopicPartitionKey): ObservedLog {
     let log = this.logsByPartition.get(key)
     if (log === undefined) {
-      log = { key, writers: new Map(), successfullyReadValues: new Set(), order: new VersionOrder() }
+      log = { key, writerByValue: new Map(), successfullyReadValues: new Set(), order: new VersionOrder() }
       this.logsByPartition.set(key, log)
     }
     return log
@@ -169,13 +169,13 @@ function addReads(reads: PartitionReads[], log: ObservedLog, records: readonly S
 }
 
 function addWriter(log: ObservedLog, value: HistoryValue, operation: IndexedOperation): void {
-  const other = log.writers.get(value)
+  const other = log.writerByValue.get(value)
   if (other !== undefined) {
     throw new VltavaError(
       'INVALID_ARGUMENT',
-      `Event ${operation.invoked.index} sends ${formatHistoryValue(value)} to ${log.key}, as event ${other.invoked.index} did: ` +
+      `Event ${operation.invocationEvent.index} sends ${formatHistoryValue(value)} to ${log.key}, as event ${other.invocationEvent.index} did: ` +
         'nothing can be said about records that look the same; every value that is sent to a key must be different.',
     )
   }
-  log.writers.set(value, operation)
+  log.writerByValue.set(value, operation)
 }

@@ -3,7 +3,7 @@ import type { HistoryEvent, TopicPartitionKey } from './history.ts'
 /** Tracks the largest acknowledged or read offset of each partition, which a consumer must reach to have seen everything. */
 export class LargestOffsets {
   readonly #largestByPartition = new Map<TopicPartitionKey, number>()
-  #eventsProcessed = 0
+  #processedEventCount = 0
 
   /** The largest offset by partition; -1 for a partition that was used but has no known offset. */
   get byPartition(): ReadonlyMap<TopicPartitionKey, number> {
@@ -11,8 +11,8 @@ export class LargestOffsets {
   }
 
   update(events: readonly HistoryEvent[]): void {
-    for (; this.#eventsProcessed < events.length; this.#eventsProcessed++)
-      this.#processEvent(events[this.#eventsProcessed]!)
+    for (; this.#processedEventCount < events.length; this.#processedEventCount++)
+      this.#processEvent(events[this.#processedEventCount]!)
   }
 
   #processEvent({ operation }: HistoryEvent): void {

@@ -41,27 +41,27 @@ export function operationGraph(history: HistoryIndex, wwEdges: boolean): Operati
 }
 
 class EdgeCollector {
-  readonly #from: number[] = []
-  readonly #to: number[] = []
-  readonly #kinds: number[] = []
+  readonly #sourceNodes: number[] = []
+  readonly #targetNodes: number[] = []
+  readonly #edgeKindBits: number[] = []
   readonly #reasons: (DependencyEvidence | null)[] = []
 
   add(
     edge: { readonly from: number; readonly to: number; readonly kind: number },
     reason?: DependencyEvidence,
   ): void {
-    this.#from.push(edge.from)
-    this.#to.push(edge.to)
-    this.#kinds.push(edge.kind)
+    this.#sourceNodes.push(edge.from)
+    this.#targetNodes.push(edge.to)
+    this.#edgeKindBits.push(edge.kind)
     this.#reasons.push(reason ?? null)
   }
 
   toSparseRowGraph(
     nodesCount: number,
   ): CompressedSparseRowGraph & { readonly reasons: readonly (DependencyEvidence | null)[] } {
-    const count = this.#from.length
+    const count = this.#sourceNodes.length
     const firstEdgeIndexByNode = new Int32Array(nodesCount + 1)
-    for (const from of this.#from) firstEdgeIndexByNode[from + 1]!++
+    for (const from of this.#sourceNodes) firstEdgeIndexByNode[from + 1]!++
     for (let node = 0; node < nodesCount; node++)
       firstEdgeIndexByNode[node + 1]! += firstEdgeIndexByNode[node]!
     const free = firstEdgeIndexByNode.slice(0, nodesCount)
@@ -69,9 +69,9 @@ class EdgeCollector {
     const kinds = new Uint8Array(count)
     const reasons = new Array<DependencyEvidence | null>(count).fill(null)
     for (let i = 0; i < count; i++) {
-      const at = free[this.#from[i]!]!++
-      targets[at] = this.#to[i]!
-      kinds[at] = this.#kinds[i]!
+      const at = free[this.#sourceNodes[i]!]!++
+      targets[at] = this.#targetNodes[i]!
+      kinds[at] = this.#edgeKindBits[i]!
       reasons[at] = this.#reasons[i]!
     }
     return { nodesCount, firstEdgeIndexByNode, targets, kinds, reasons }
@@ -85,11 +85,11 @@ function addWriteEdges(
   nodes: GraphNodeByOperation,
   edges: EdgeCollector,
 ): void {
-  for (const { key, order, writers } of logsByPartition.values()) {
+  for (const { key, order, writerByValue } of logsByPartition.values()) {
     let before: number | null = null
     // Only the first copy of a value counts: a duplicate does not show when the value was written.
     for (const value of order.values()) {
-      const node = nodes.get(writers.get(value)!)
+      const node = nodes.get(writerByValue.get(value)!)
       if (node === undefined) continue
       if (before !== null && before !== node)
         edges.add({ from: before, to: node, kind: EDGE_KIND_BITS.ww }, { key, value })
@@ -108,7 +108,7 @@ function addReadEdges(
     for (const { log, records } of operation.reads) {
       let before = -1
       for (const [, value] of records) {
-        const from = nodes.get(log.writers.get(value)!)
+        const from = nodes.get(log.writerByValue.get(value)!)
         // Consecutive values in a log were often sent by the same operation; skip the repeated edge.
         if (from === undefined || from === to || from === before) continue
         edges.add({ from, to, kind: EDGE_KIND_BITS.wr }, { key: log.key, value })
@@ -144,8 +144,9 @@ function addRealtimeEdges(
     if (i > 0) edges.add({ from: endNode(i - 1), to: endNode(i), kind })
   }
   let endsBefore = 0
-  for (const [node, { invoked }] of operations.entries()) {
-    while (endsBefore < ended.length && ended[endsBefore]!.completed!.index < invoked.index) endsBefore++
+  for (const [node, { invocationEvent }] of operations.entries()) {
+    while (endsBefore < ended.length && ended[endsBefore]!.completionEvent!.index < invocationEvent.index)
+      endsBefore++
     if (endsBefore > 0) edges.add({ from: endNode(endsBefore - 1), to: node, kind })
   }
 }

@@ -12,7 +12,7 @@ export class SupersededRecords {
   /**
    * Per partition and record key: the highest rank (index among the observed offsets) that a record with this key may have had.
    */
-  readonly #lastRankByKey = new Map<ObservedLog, ReadonlyMap<string, number>>()
+  readonly #lastOffsetRankByKey = new Map<ObservedLog, ReadonlyMap<string, number>>()
 
   /** @param recordKeyOf returns the record key of a value; null if no topic is compacted */
   constructor(
@@ -30,7 +30,7 @@ export class SupersededRecords {
       }
       for (const value of log.successfullyReadValues) track(value, log.order.lastRankOf(value)!)
       visitRecordsBelowLogStart(log, logStarts.get(log.key) ?? 0, track)
-      this.#lastRankByKey.set(log, last)
+      this.#lastOffsetRankByKey.set(log, last)
     }
   }
 
@@ -55,7 +55,7 @@ export class SupersededRecords {
   /** Whether a later record has the same key. The last copy of a value supersedes its earlier copies. */
   #isSupersededAt(log: ObservedLog, value: HistoryValue, rank: number): boolean {
     const recordKey = this.#recordKeyOf?.(value) ?? null
-    return recordKey !== null && (this.#lastRankByKey.get(log)!.get(recordKey) ?? -1) > rank
+    return recordKey !== null && (this.#lastOffsetRankByKey.get(log)!.get(recordKey) ?? -1) > rank
   }
 }
 
@@ -65,14 +65,14 @@ export class SupersededRecords {
  * deleted record.
  */
 function visitRecordsBelowLogStart(
-  { order, writers }: ObservedLog,
+  { order, writerByValue }: ObservedLog,
   logStart: number,
   track: (value: HistoryValue, rank: number) => void,
 ): void {
   let deleted = 0
   while (deleted < order.length && order.offsetAt(deleted) < logStart) deleted++
   if (deleted === 0) return
-  for (const [value, { type }] of writers) {
+  for (const [value, { type }] of writerByValue) {
     if (type === 'fail') continue
     const rank = order.lastRankOf(value) ?? deleted - 0.5
     if (rank < deleted) track(value, rank)

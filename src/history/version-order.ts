@@ -17,16 +17,16 @@ interface OffsetObservations extends ObservedValue {
  * so checks compare ranks: the rank of an offset is its index among all observed offsets.
  */
 export class VersionOrder {
-  readonly #byOffset = new Map<number, OffsetObservations>()
+  readonly #observationsByOffset = new Map<number, OffsetObservations>()
   #offsets: readonly number[] = []
   readonly #rankByOffset = new Map<number, number>()
   readonly #firstRankByValue = new Map<HistoryValue, number>()
-  readonly #duplicateRanks = new Map<HistoryValue, number[]>()
+  readonly #ranksByDuplicateValue = new Map<HistoryValue, number[]>()
 
   observe(offset: number, observation: ObservedValue): void {
-    const slot = this.#byOffset.get(offset)
+    const slot = this.#observationsByOffset.get(offset)
     if (slot === undefined) {
-      this.#byOffset.set(offset, { ...observation, conflictingValues: null })
+      this.#observationsByOffset.set(offset, { ...observation, conflictingValues: null })
       return
     }
     const { value, event } = observation
@@ -38,20 +38,20 @@ export class VersionOrder {
   /** Call it once, after the last `observe` and before any other method. */
   sortAndRankOffsets(): void {
     assert(this.#offsets.length === 0, 'an order is sealed once')
-    this.#offsets = [...this.#byOffset.keys()].sort((a, b) => a - b)
+    this.#offsets = [...this.#observationsByOffset.keys()].sort((a, b) => a - b)
     for (const [rank, offset] of this.#offsets.entries()) {
-      const { value, conflictingValues } = this.#byOffset.get(offset)!
+      const { value, conflictingValues } = this.#observationsByOffset.get(offset)!
       this.#rankByOffset.set(offset, rank)
-      this.#addRank(value, rank)
-      for (const other of conflictingValues?.keys() ?? []) this.#addRank(other, rank)
+      this.#recordValueAtRank(value, rank)
+      for (const other of conflictingValues?.keys() ?? []) this.#recordValueAtRank(other, rank)
     }
   }
 
-  #addRank(value: HistoryValue, rank: number): void {
+  #recordValueAtRank(value: HistoryValue, rank: number): void {
     const first = this.#firstRankByValue.get(value)
-    const all = this.#duplicateRanks.get(value)
+    const all = this.#ranksByDuplicateValue.get(value)
     if (first === undefined) this.#firstRankByValue.set(value, rank)
-    else if (all === undefined) this.#duplicateRanks.set(value, [first, rank])
+    else if (all === undefined) this.#ranksByDuplicateValue.set(value, [first, rank])
     else all.push(rank)
   }
 
@@ -69,7 +69,7 @@ export class VersionOrder {
 
   /** All values observed at the offset with this rank (its index among the observed offsets). More than one is an anomaly. */
   valuesAt(rank: number): readonly ObservedValue[] {
-    const { value, event, conflictingValues } = this.#byOffset.get(this.#offsets[rank]!)!
+    const { value, event, conflictingValues } = this.#observationsByOffset.get(this.#offsets[rank]!)!
     return [
       { value, event },
       ...[...(conflictingValues ?? [])].map(([other, seenBy]) => ({ value: other, event: seenBy })),
@@ -81,17 +81,17 @@ export class VersionOrder {
    * there.
    */
   firstObservingEventIndex(value: HistoryValue, rank: number): number {
-    const slot = this.#byOffset.get(this.#offsets[rank]!)!
+    const slot = this.#observationsByOffset.get(this.#offsets[rank]!)!
     return slot.value === value ? slot.event : slot.conflictingValues!.get(value)!
   }
 
   valueAt(rank: number): HistoryValue {
-    return this.#byOffset.get(this.#offsets[rank]!)!.value
+    return this.#observationsByOffset.get(this.#offsets[rank]!)!.value
   }
 
   *ranksWithConflictingValues(): Generator<number> {
     for (const [rank, offset] of this.#offsets.entries()) {
-      if (this.#byOffset.get(offset)!.conflictingValues !== null) yield rank
+      if (this.#observationsByOffset.get(offset)!.conflictingValues !== null) yield rank
     }
   }
 
@@ -102,7 +102,7 @@ export class VersionOrder {
 
   /** Maps each value that appears at several offsets to the ranks of those offsets (their indexes among all observed offsets). */
   get duplicates(): ReadonlyMap<HistoryValue, readonly number[]> {
-    return this.#duplicateRanks
+    return this.#ranksByDuplicateValue
   }
 
   firstRankOf(value: HistoryValue): number | undefined {
@@ -110,6 +110,6 @@ export class VersionOrder {
   }
 
   lastRankOf(value: HistoryValue): number | undefined {
-    return this.#duplicateRanks.get(value)?.at(-1) ?? this.#firstRankByValue.get(value)
+    return this.#ranksByDuplicateValue.get(value)?.at(-1) ?? this.#firstRankByValue.get(value)
   }
 }

@@ -48,7 +48,7 @@ export class EvictedProducers {
   }
 
   /** Whether a batch with this producer id and timestamp could be the retry of an evicted producer. */
-  mayContain(producerId: number, timestampMs: number): boolean {
+  mayBeRetry(producerId: number, timestampMs: number): boolean {
     const covers = (range: EvictedIdRange): boolean =>
       range.firstProducerId <= producerId &&
       producerId <= range.lastProducerId &&

@@ -13,7 +13,7 @@ const EVICTION_MIN_FRACTION = 1 / 64
 export class ProducerBudget {
   readonly limitBytes: number
   /** The number of producers evicted before they expired, because of this memory budget or the per-partition producer limit. */
-  evictedCount = 0
+  evictedProducerCount = 0
   readonly #bytesByProducerState = new Map<EvictableProducerState, number>()
   #usedBytes = 0
   /**
@@ -33,16 +33,16 @@ export class ProducerBudget {
 
   /** Call after a log's producer state has changed in size. May evict producers from any log, including this one. */
   onStateResized(state: EvictableProducerState): void {
-    this.#setSize(state, state.sizeBytes)
+    this.#recordStateSize(state, state.sizeBytes)
     if (this.#usedBytes > this.#evictAboveBytes) this.#evict()
     else if (this.#usedBytes <= this.limitBytes) this.#evictAboveBytes = this.limitBytes
   }
 
   release(state: EvictableProducerState): void {
-    this.#setSize(state, 0)
+    this.#recordStateSize(state, 0)
   }
 
-  #setSize(state: EvictableProducerState, bytes: number): void {
+  #recordStateSize(state: EvictableProducerState, bytes: number): void {
     const before = this.#bytesByProducerState.get(state) ?? 0
     if (bytes === before) return
     this.#usedBytes += bytes - before
@@ -58,7 +58,7 @@ export class ProducerBudget {
       candidates = candidates.filter((state) => {
         if (this.#usedBytes <= targetBytes || state.sizeBytes < meanBytes) return true
         const hasEvicted = state.evict()
-        this.#setSize(state, state.sizeBytes)
+        this.#recordStateSize(state, state.sizeBytes)
         return hasEvicted
       })
     }

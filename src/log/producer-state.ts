@@ -28,17 +28,17 @@ export interface ProducerStateSnapshot {
 export const NO_PRODUCERS: ProducerStateSnapshot = { entries: new Map(), evicted: [] }
 
 /** The fraction of producers evicted at once; evicting singly would rebuild the table each time. */
-const PRODUCERS_PER_EVICTION_FRACTION = 1 / 8
+const EVICTED_PRODUCERS_FRACTION = 1 / 8
 
 export class ProducerState implements EvictableProducerState {
   #producersAsOfLastWrite = new ProducerTable()
   #evictedProducers = new EvictedProducers()
   /** By producer id, the state including appends that are queued for the disk and may still fail. */
   readonly #producersWithQueuedAppends = new Map<number, ProducerEntry>()
-  #budget: ProducerBudget | null
+  #memoryBudget: ProducerBudget | null
 
-  constructor(budget: ProducerBudget | null = null) {
-    this.#budget = budget
+  constructor(memoryBudget: ProducerBudget | null = null) {
+    this.#memoryBudget = memoryBudget
   }
 
   /** The producers as of the last written batch, without queued appends. */
@@ -61,13 +61,13 @@ export class ProducerState implements EvictableProducerState {
   restore({ entries, evicted }: ProducerStateSnapshot): void {
     this.#producersAsOfLastWrite = new ProducerTable(entries)
     this.#evictedProducers = new EvictedProducers(evicted)
-    this.#budget?.onStateResized(this)
+    this.#memoryBudget?.onStateResized(this)
   }
 
   /** Returns the memory to the budget. Call when the log is closed. */
   release(): void {
-    this.#budget?.release(this)
-    this.#budget = null
+    this.#memoryBudget?.release(this)
+    this.#memoryBudget = null
   }
 
   /**
@@ -137,20 +137,20 @@ export class ProducerState implements EvictableProducerState {
         this.#producersWithQueuedAppends.delete(producerId)
       if (this.#producersAsOfLastWrite.size > PRODUCERS_PER_PARTITION_MAX) this.evict()
     })
-    if (this.sizeBytes !== bytesBefore) this.#budget?.onStateResized(this)
+    if (this.sizeBytes !== bytesBefore) this.#memoryBudget?.onStateResized(this)
   }
 
   evict(): boolean {
     const { size } = this.#producersAsOfLastWrite
     if (size <= 1) return false
-    const count = Math.ceil(size * PRODUCERS_PER_EVICTION_FRACTION)
+    const count = Math.ceil(size * EVICTED_PRODUCERS_FRACTION)
     let left = count
     this.#producersAsOfLastWrite.removeOldest((producerId, entry) => {
       if (left-- === 0) return false
       this.#evictedProducers.add(producerId, entry)
       return true
     })
-    if (this.#budget !== null) this.#budget.evictedCount += count
+    if (this.#memoryBudget !== null) this.#memoryBudget.evictedProducerCount += count
     return true
   }
 
@@ -193,7 +193,7 @@ export class ProducerState implements EvictableProducerState {
   expire(beforeMs: number): void {
     this.#producersAsOfLastWrite.removeOldest((_producerId, { seenAtMs }) => seenAtMs < beforeMs)
     this.#evictedProducers.expire(beforeMs)
-    this.#budget?.onStateResized(this)
+    this.#memoryBudget?.onStateResized(this)
   }
 
   /** Transforms each producer's entry in order; null removes it. Returns whether any entry changed. */
@@ -207,14 +207,14 @@ export class ProducerState implements EvictableProducerState {
     }
     if (!hasChanged) return false
     this.#producersAsOfLastWrite = rewritten
-    this.#budget?.onStateResized(this)
+    this.#memoryBudget?.onStateResized(this)
     return true
   }
 
   #rejectIfEvicted(batch: Uint8Array, producerId: number): void {
     // Compaction may have lowered the stored batch's max timestamp, so also compare the retry's first timestamp.
     const timestampMs = Math.min(baseTimestampOf(batch, 0), maxTimestampOf(batch, 0))
-    if (this.#evictedProducers.mayContain(producerId, timestampMs)) throw evictedProducerError(producerId)
+    if (this.#evictedProducers.mayBeRetry(producerId, timestampMs)) throw evictedProducerError(producerId)
   }
 
   #latestEntry(producerId: number): ProducerEntry | undefined {

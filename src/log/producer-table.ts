@@ -48,9 +48,9 @@ export class ProducerTable implements ProducerEntries {
   #rows: Uint8Array = NO_ROWS
   /** A hash index with linear probing. A slot holds the position of a live row plus one, or 0 while it is free. */
   #hashSlots: Uint32Array = NO_HASH_SLOTS
-  #endPosition = 0
+  #rowsEndPosition = 0
   #liveRowBytes = 0
-  #size = 0
+  #producerCount = 0
   /** Caches the decoded last row. An entry is read three times per batch, and decoding it would double the cost. */
   #lastRowCache: { readonly producerId: number; readonly entry: ProducerEntry } | null = null
   readonly #cursor: VarintCursor = { position: 0, value: 0 }
@@ -60,7 +60,7 @@ export class ProducerTable implements ProducerEntries {
   }
 
   get size(): number {
-    return this.#size
+    return this.#producerCount
   }
 
   get sizeBytes(): number {
@@ -68,7 +68,7 @@ export class ProducerTable implements ProducerEntries {
   }
 
   get(producerId: number): ProducerEntry | undefined {
-    if (this.#size === 0) return undefined
+    if (this.#producerCount === 0) return undefined
     if (this.#lastRowCache?.producerId === producerId) return this.#lastRowCache.entry
     const slot = this.#hashSlots[this.#findHashSlot(producerId)]!
     return slot === 0 ? undefined : this.#readEntry(slot - 1)
@@ -76,49 +76,58 @@ export class ProducerTable implements ProducerEntries {
 
   /** The producer becomes the most recently seen one. */
   set(producerId: number, entry: ProducerEntry): void {
-    const values = rowValues(producerId, entry)
+    const values = valuesToEncodeInRow(producerId, entry)
     let rowBytes = ROW_PRODUCER_ID_POSITION
     for (const value of values) rowBytes += varlongBytes(value)
-    const isFull = this.#endPosition + rowBytes > this.#rows.length
-    if (isFull || this.#size + 1 > this.#hashSlots.length * HASH_LOAD_FACTOR_MAX) this.#rebuild(rowBytes)
+    const isFull = this.#rowsEndPosition + rowBytes > this.#rows.length
+    if (isFull || this.#producerCount + 1 > this.#hashSlots.length * HASH_LOAD_FACTOR_MAX)
+      this.#rebuild(rowBytes)
     const index = this.#findHashSlot(producerId)
     if (this.#hashSlots[index] !== 0) this.#markRowDeleted(this.#hashSlots[index]! - 1)
     const rows = this.#rows
-    const start = this.#endPosition
+    const start = this.#rowsEndPosition
     rows[start] = rowBytes
     rows[start + ROW_LIVE_FLAG_POSITION] = 1
     let position = start + ROW_PRODUCER_ID_POSITION
     for (const value of values) position = writeVarlong(rows, position, value)
     this.#hashSlots[index] = start + 1
-    this.#endPosition = position
+    this.#rowsEndPosition = position
     this.#liveRowBytes += rowBytes
-    this.#size++
+    this.#producerCount++
     this.#lastRowCache = { producerId, entry }
   }
 
   /** Removes the least recently seen entries while the predicate returns true, and frees their memory. */
   removeOldest(removes: (producerId: number, entry: ProducerEntry) => boolean): void {
-    const sizeBefore = this.#size
-    for (let at = this.#nextLiveRow(0); at < this.#endPosition; at = this.#nextLiveRow(at)) {
-      if (!removes(this.#readId(at), this.#readEntry(at))) break
+    const sizeBefore = this.#producerCount
+    for (
+      let at = this.#nextLiveRowPosition(0);
+      at < this.#rowsEndPosition;
+      at = this.#nextLiveRowPosition(at)
+    ) {
+      if (!removes(this.#readProducerId(at), this.#readEntry(at))) break
       this.#markRowDeleted(at)
     }
-    if (this.#size < sizeBefore) this.#rebuild(0)
+    if (this.#producerCount < sizeBefore) this.#rebuild(0)
   }
 
   /** The table must not be modified during iteration. */
   *[Symbol.iterator](): Iterator<readonly [number, ProducerEntry]> {
-    for (let at = this.#nextLiveRow(0); at < this.#endPosition; at = this.#nextLiveRow(at + this.#rows[at]!))
-      yield [this.#readId(at), this.#readEntry(at)]
+    for (
+      let at = this.#nextLiveRowPosition(0);
+      at < this.#rowsEndPosition;
+      at = this.#nextLiveRowPosition(at + this.#rows[at]!)
+    )
+      yield [this.#readProducerId(at), this.#readEntry(at)]
   }
 
   copy(): ProducerTable {
     const copy = new ProducerTable()
-    copy.#rows = this.#rows.slice(0, this.#endPosition)
+    copy.#rows = this.#rows.slice(0, this.#rowsEndPosition)
     copy.#hashSlots = this.#hashSlots.slice()
-    copy.#endPosition = this.#endPosition
+    copy.#rowsEndPosition = this.#rowsEndPosition
     copy.#liveRowBytes = this.#liveRowBytes
-    copy.#size = this.#size
+    copy.#producerCount = this.#producerCount
     return copy
   }
 
@@ -126,21 +135,21 @@ export class ProducerTable implements ProducerEntries {
   #findHashSlot(producerId: number): number {
     const slots = this.#hashSlots
     let index = hashProducerId(producerId) % slots.length
-    while (slots[index] !== 0 && this.#readId(slots[index]! - 1) !== producerId)
+    while (slots[index] !== 0 && this.#readProducerId(slots[index]! - 1) !== producerId)
       index = index + 1 === slots.length ? 0 : index + 1
     return index
   }
 
-  #nextLiveRow(start: number): number {
+  #nextLiveRowPosition(start: number): number {
     let at = start
-    while (at < this.#endPosition && this.#rows[at + ROW_LIVE_FLAG_POSITION] === 0) at += this.#rows[at]!
+    while (at < this.#rowsEndPosition && this.#rows[at + ROW_LIVE_FLAG_POSITION] === 0) at += this.#rows[at]!
     return at
   }
 
   #markRowDeleted(at: number): void {
     this.#rows[at + ROW_LIVE_FLAG_POSITION] = 0
     this.#liveRowBytes -= this.#rows[at]!
-    this.#size--
+    this.#producerCount--
   }
 
   /**
@@ -152,15 +161,16 @@ export class ProducerTable implements ProducerEntries {
     const neededBytes = this.#liveRowBytes + extraBytes
     const bufferBytes =
       neededBytes === 0 ? 0 : Math.max(BUFFER_MIN_BYTES, Math.ceil(neededBytes * BUFFER_GROWTH_FACTOR))
-    const slotsCount = neededBytes === 0 ? 0 : Math.max(HASH_SLOTS_MIN, (this.#size + 1) * HASH_SLOTS_PER_ROW)
+    const slotsCount =
+      neededBytes === 0 ? 0 : Math.max(HASH_SLOTS_MIN, (this.#producerCount + 1) * HASH_SLOTS_PER_ROW)
     let end = 0
-    for (let at = this.#nextLiveRow(0); at < this.#endPosition; ) {
+    for (let at = this.#nextLiveRowPosition(0); at < this.#rowsEndPosition; ) {
       const rowBytes = old[at]!
       if (at !== end) old.copyWithin(end, at, at + rowBytes)
       end += rowBytes
-      at = this.#nextLiveRow(at + rowBytes)
+      at = this.#nextLiveRowPosition(at + rowBytes)
     }
-    this.#endPosition = end
+    this.#rowsEndPosition = end
     if (bufferBytes !== old.length) {
       this.#rows = new Uint8Array(bufferBytes)
       this.#rows.set(old.subarray(0, end))
@@ -168,16 +178,16 @@ export class ProducerTable implements ProducerEntries {
     this.#hashSlots =
       slotsCount === this.#hashSlots.length ? this.#hashSlots.fill(0) : new Uint32Array(slotsCount)
     for (let at = 0; at < end; at += this.#rows[at]!)
-      this.#hashSlots[this.#findHashSlot(this.#readId(at))] = at + 1
+      this.#hashSlots[this.#findHashSlot(this.#readProducerId(at))] = at + 1
   }
 
-  #readId(at: number): number {
+  #readProducerId(at: number): number {
     this.#cursor.position = at + ROW_PRODUCER_ID_POSITION
     return this.#readNextVarlong()
   }
 
   #readEntry(at: number): ProducerEntry {
-    this.#readId(at)
+    this.#readProducerId(at)
     const epoch = this.#readNextVarlong()
     const nextSequence = this.#readNextVarlong()
     const seenAtMs = this.#readNextVarlong()
@@ -195,7 +205,7 @@ export class ProducerTable implements ProducerEntries {
   }
 
   #readNextVarlong(): number {
-    readVarlong(this.#rows, this.#cursor, this.#endPosition)
+    readVarlong(this.#rows, this.#cursor, this.#rowsEndPosition)
     return this.#cursor.value
   }
 }
@@ -204,7 +214,7 @@ export class ProducerTable implements ProducerEntries {
  * The numbers that a row stores as varints. With the maximum of five batches they are 25 values of at most 8 bytes, so the row's
  * length fits in its one-byte length field.
  */
-function rowValues(producerId: number, entry: ProducerEntry): readonly number[] {
+function valuesToEncodeInRow(producerId: number, entry: ProducerEntry): readonly number[] {
   const values = [producerId, entry.epoch, entry.nextSequence, entry.seenAtMs, entry.maxTimestampMs]
   for (const batch of entry.batches)
     values.push(batch.baseSequence, batch.count, batch.baseOffset, batch.leaderEpoch)

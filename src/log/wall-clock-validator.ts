@@ -53,7 +53,7 @@ export class WallClockValidator {
     const isCorrected = this.#differsFromControllerClocks && majorityAgreesWithClock(now, voters)
     if (this.#detectJump(now)) this.#hasJumped = true
     if (isCorrected || Math.abs(aheadMs) <= RECORD_CLOCK_MATCH_TOLERANCE_MS) this.#hasJumped = false
-    const problem = checkAgainstVoters(now, voters)
+    const problem = checkAgainstVoterClocks(now, voters)
     this.#differsFromControllerClocks =
       !isCorrected && (this.#differsFromControllerClocks || problem === 'controllers show another time')
     if (problem !== null) return problem
@@ -77,15 +77,15 @@ export function majorityAgreesWithClock(
   now: Pick<ClockReading, 'wallMs' | 'monotonicMs'>,
   voters: readonly VoterWallClockReply[],
 ): boolean {
-  return 2 * voters.filter((voter) => compareWithVoter(now, voter) === 'agrees').length > voters.length
+  return 2 * voters.filter((voter) => compareWithVoterClock(now, voter) === 'agrees').length > voters.length
 }
 
-function checkAgainstVoters(
+function checkAgainstVoterClocks(
   now: ClockReading,
   voters: readonly VoterWallClockReply[],
 ): ClockDistrustReason | null {
   if (voters.length === 0 || majorityAgreesWithClock(now, voters)) return null
-  const verdicts = voters.map((voter) => compareWithVoter(now, voter))
+  const verdicts = voters.map((voter) => compareWithVoterClock(now, voter))
   if (verdicts.includes('differs')) return 'controllers show another time'
   // During a rolling upgrade, older controllers do not report their time; that must not block retention.
   const mayAgree = verdicts.filter((verdict) => verdict === 'agrees' || verdict === 'not-reported').length
@@ -96,7 +96,7 @@ function checkAgainstVoters(
  * Compares the local wall clock with a voter's. A slow response is inconclusive: the voter may have read its clock at any time
  * during the round trip.
  */
-function compareWithVoter(
+function compareWithVoterClock(
   now: Pick<ClockReading, 'wallMs' | 'monotonicMs'>,
   { response }: VoterWallClockReply,
 ): VoterClockComparison {

@@ -2,7 +2,7 @@
 import { unreachable } from '../base/assert.ts'
 import { copyMapWithChanges } from '../base/sharded-immutable-map.ts'
 import { type Acl, aclKey } from '../model/acls.ts'
-import { listedQuotaValues, type Quota, quotaKey, toQuotaValues } from '../model/quotas.ts'
+import { type Quota, quotaKey, toQuotaValueList, toQuotaValues } from '../model/quotas.ts'
 import type { ScramCredential, User } from '../model/users.ts'
 import type { AccessImage } from './cluster-image.ts'
 import type { MetadataRecordOf } from './metadata-records.ts'
@@ -52,7 +52,7 @@ export function* accessRecordsOf({ users, acls, quotas }: AccessImage): Generato
   for (const user of users.values()) yield { type: 'user-changed', ...user }
   for (const acl of acls.values()) yield { type: 'acl-added', acl }
   for (const { entity, values } of quotas.values())
-    yield { type: 'quota-changed', entity, values: listedQuotaValues(values) }
+    yield { type: 'quota-changed', entity, values: toQuotaValueList(values) }
 }
 
 /** Decoded bytes are views, which would pin a whole message or snapshot in memory. */

@@ -14,33 +14,33 @@ export class BrokerHealth {
   readonly #reports = new Map<NodeId, HealthReport>()
   readonly #unhealthyBrokers = new Set<NodeId>()
   /** Each broker's replica limit. Kept for fenced brokers too, since they can still be assigned replicas. */
-  readonly #replicasMax = new Map<NodeId, number>()
-  #revision = 0
+  readonly #replicaLimitByBroker = new Map<NodeId, number>()
+  #reportChangeCount = 0
 
   get allHealthy(): boolean {
     return this.#unhealthyBrokers.size === 0
   }
 
-  get revision(): number {
-    return this.#revision
+  get reportChangeCount(): number {
+    return this.#reportChangeCount
   }
 
   get replicasMax(): ReadonlyMap<NodeId, number> {
-    return this.#replicasMax
+    return this.#replicaLimitByBroker
   }
 
   report(brokerId: NodeId, { unreachable, diskFull, replicasMax }: HealthReport): void {
-    if (replicasMax !== undefined) this.#replicasMax.set(brokerId, replicasMax)
+    if (replicasMax !== undefined) this.#replicaLimitByBroker.set(brokerId, replicasMax)
     const before = this.#reports.get(brokerId)
     if (before?.diskFull === diskFull && sameOrder(before.unreachable, unreachable)) return
-    this.#revision++
+    this.#reportChangeCount++
     this.#reports.set(brokerId, { unreachable, diskFull })
     if (unreachable.length > 0 || diskFull) this.#unhealthyBrokers.add(brokerId)
     else this.#unhealthyBrokers.delete(brokerId)
   }
 
   forget(brokerId: NodeId): void {
-    if (this.#reports.delete(brokerId)) this.#revision++
+    if (this.#reports.delete(brokerId)) this.#reportChangeCount++
     this.#unhealthyBrokers.delete(brokerId)
   }
 

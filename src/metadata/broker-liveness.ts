@@ -16,7 +16,7 @@ export interface ExpiredBroker {
   readonly detail: string
 }
 
-interface Session {
+interface BrokerSession {
   readonly brokerEpoch: BrokerEpoch
   lastHeartbeatMs: number
   disconnectedAtMs: number | null
@@ -25,7 +25,7 @@ interface Session {
 
 export class BrokerLiveness {
   readonly #settings: LivenessSettings
-  readonly #sessions = new Map<NodeId, Session>()
+  readonly #sessions = new Map<NodeId, BrokerSession>()
 
   constructor(settings: LivenessSettings) {
     assert(settings.sessionTimeoutMs >= 1, 'broker.session.timeout.ms must be at least 1')
@@ -79,10 +79,10 @@ export class BrokerLiveness {
   }
 
   /** The brokers whose session or disconnect grace period has expired. Each is returned until it heartbeats or is untracked. */
-  expired(nowMs: number): readonly ExpiredBroker[] {
+  expiredBrokers(nowMs: number): readonly ExpiredBroker[] {
     const expired: ExpiredBroker[] = []
     for (const [brokerId, session] of this.#sessions) {
-      if (nowMs < this.#dueAtMs(session)) continue
+      if (nowMs < this.#sessionExpiryMs(session)) continue
       const { brokerEpoch, lastHeartbeatMs, disconnectedAtMs } = session
       const silent = nowMs - lastHeartbeatMs >= this.#settings.sessionTimeoutMs
       expired.push({
@@ -98,16 +98,16 @@ export class BrokerLiveness {
   }
 
   /** When the next broker session or grace period expires; null if no broker is tracked. */
-  nextDueAtMs(): number | null {
+  nextExpiryAtMs(): number | null {
     let next: number | null = null
     for (const session of this.#sessions.values()) {
-      const dueAtMs = this.#dueAtMs(session)
+      const dueAtMs = this.#sessionExpiryMs(session)
       if (next === null || dueAtMs < next) next = dueAtMs
     }
     return next
   }
 
-  #dueAtMs({ lastHeartbeatMs, disconnectedAtMs }: Session): number {
+  #sessionExpiryMs({ lastHeartbeatMs, disconnectedAtMs }: BrokerSession): number {
     const sessionEndMs = lastHeartbeatMs + this.#settings.sessionTimeoutMs
     if (disconnectedAtMs === null) return sessionEndMs
     return Math.min(sessionEndMs, disconnectedAtMs + this.#settings.disconnectGraceMs)

@@ -21,39 +21,41 @@ export interface ImageDelta {
   /** Changed partitions that this broker follows. */
   readonly follow: readonly PartitionDelta[]
   /** Partitions that were reassigned away from this broker; excludes deleted topics. */
-  readonly stop: readonly RemovedPartition[]
+  readonly partitionsToStop: readonly RemovedPartition[]
   readonly deletedTopics: readonly TopicImage[]
   /** All new or changed partitions in the cluster. */
-  readonly changed: readonly PartitionDelta[]
+  readonly newOrChangedPartitions: readonly PartitionDelta[]
   /** Otherwise unchanged partitions on this broker whose topic configs changed. */
-  readonly reconfigured: readonly PartitionDelta[]
+  readonly reconfiguredLocalPartitions: readonly PartitionDelta[]
   readonly reconfiguredTopics: readonly TopicImage[]
   /** Brokers whose registration, URL or fencing changed. */
-  readonly brokers: readonly NodeId[]
+  readonly changedBrokerIds: readonly NodeId[]
 }
 
 export function imageDeltaForBroker(brokerId: NodeId, before: ClusterImage, after: ClusterImage): ImageDelta {
   const lead: PartitionDelta[] = []
   const follow: PartitionDelta[] = []
-  const stop: RemovedPartition[] = []
-  const changed = changedPartitions(before, after)
-  const reconfiguredTopics = changedConfigs(before, after)
-  for (const delta of changed) {
+  const partitionsToStop: RemovedPartition[] = []
+  const newOrChangedPartitions = changedPartitions(before, after)
+  const reconfiguredTopics = topicsWithChangedConfigs(before, after)
+  for (const delta of newOrChangedPartitions) {
     if (delta.after.leader === brokerId) lead.push(delta)
     else if (delta.after.replicas.includes(brokerId)) follow.push(delta)
     else if (delta.before?.replicas.includes(brokerId) === true) {
-      stop.push({ topic: delta.topic, before: delta.before })
+      partitionsToStop.push({ topic: delta.topic, before: delta.before })
     }
   }
   return {
     lead,
     follow,
-    stop,
+    partitionsToStop,
     deletedTopics: deletedTopics(before, after),
-    changed,
-    reconfigured: reconfiguredTopics.flatMap((topic) => reconfiguredPartitions(brokerId, before, topic)),
+    newOrChangedPartitions,
+    reconfiguredLocalPartitions: reconfiguredTopics.flatMap((topic) =>
+      reconfiguredPartitions(brokerId, before, topic),
+    ),
     reconfiguredTopics,
-    brokers: changedBrokers(before, after),
+    changedBrokerIds: changedBrokers(before, after),
   }
 }
 
@@ -71,7 +73,7 @@ function changedPartitions(before: ClusterImage, after: ClusterImage): readonly 
   return changed
 }
 
-function changedConfigs(before: ClusterImage, after: ClusterImage): readonly TopicImage[] {
+function topicsWithChangedConfigs(before: ClusterImage, after: ClusterImage): readonly TopicImage[] {
   if (before.topics === after.topics) return []
   return [...after.topics.values()].filter((topic) => {
     const previous = before.topics.get(topic.topicId)

@@ -60,7 +60,7 @@ export class ImageDraft {
   setConfigs(topicId: TopicId, configs: TopicImage['configs']): void {
     const topic = this.topic(topicId)
     assert(topic !== undefined, `settings of unknown topic ${topicId}`)
-    const partitions = this.#partitionsToChange(topic)
+    const partitions = this.#writablePartitions(topic)
     this.#writableTopics().set(topicId, { ...topic, configs, partitions })
     for (const { partition } of partitions) this.#changedPartitions.get(topicId)!.add(partition)
   }
@@ -91,7 +91,7 @@ export class ImageDraft {
   setPartition(topicId: TopicId, partition: PartitionImage): void {
     const topic = this.topic(topicId)
     assert(topic !== undefined, `partition of unknown topic ${topicId}`)
-    const partitions = this.#partitionsToChange(topic)
+    const partitions = this.#writablePartitions(topic)
     assert(partition.partition <= partitions.length, `partition ${partition.partition} leaves a gap`)
     partitions[partition.partition] = partition
     this.#changedPartitions.get(topicId)!.add(partition.partition)
@@ -124,7 +124,7 @@ export class ImageDraft {
     }
   }
 
-  #partitionsToChange(topic: TopicImage): PartitionImage[] {
+  #writablePartitions(topic: TopicImage): PartitionImage[] {
     const { topicId } = topic
     let partitions = this.#copiedPartitions.get(topicId)
     if (partitions === undefined) {

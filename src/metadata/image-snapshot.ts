@@ -17,14 +17,14 @@ import type { SnapshotRecord } from './snapshot-records.ts'
 /** The metadata image must not be EMPTY_IMAGE. */
 export function* recordsOfImage(image: ClusterImage): Generator<SnapshotRecord> {
   let recordsCount = 0
-  for (const record of stateRecords(image)) {
+  for (const record of headerAndStateRecords(image)) {
     recordsCount++
     yield record
   }
   yield { type: 'end', recordsCount }
 }
 
-function* stateRecords(image: ClusterImage): Generator<SnapshotRecord> {
+function* headerAndStateRecords(image: ClusterImage): Generator<SnapshotRecord> {
   const { metadataOffset, clusterId, voters, metadataVersion } = image
   yield { type: 'snapshot', metadataOffset, clusterId, voters, metadataVersion }
   for (const broker of image.brokers.values()) yield { type: 'broker', ...broker }
@@ -52,18 +52,21 @@ class ImageBuilder {
   #header: Extract<SnapshotRecord, { readonly type: 'snapshot' }> | null = null
   readonly #brokers = new Map<NodeId, BrokerImage>()
   readonly #topics = new Map<TopicId, TopicImage>()
-  readonly #topicIds = new Map<TopicName, TopicId>()
-  readonly #deletedTopics = new Map<TopicId, MetadataOffset>()
+  readonly #topicIdsByName = new Map<TopicName, TopicId>()
+  readonly #deletionOffsetByTopicId = new Map<TopicId, MetadataOffset>()
   readonly #brokerConfigs = new Map<NodeId | null, ReadonlyMap<string, string>>()
-  readonly #access = new AccessDraft()
+  readonly #accessDraft = new AccessDraft()
   /** The partitions of the topic being read. */
   #partitions: PartitionImage[] = []
   #recordsCount = 0
-  #hasEnded = false
+  #hasSeenEndRecord = false
 
   add(record: SnapshotRecord): void {
-    check(!this.#hasEnded, 'has records behind its end')
-    check((this.#header === null) === (record.type === 'snapshot'), 'does not begin with one header')
+    requireValidSnapshot(!this.#hasSeenEndRecord, 'has records behind its end')
+    requireValidSnapshot(
+      (this.#header === null) === (record.type === 'snapshot'),
+      'does not begin with one header',
+    )
     switch (record.type) {
       case 'snapshot':
         this.#header = record
@@ -75,16 +78,19 @@ class ImageBuilder {
       }
       case 'topic': {
         const { topicId, name } = record
-        check(!this.#topics.has(topicId) && !this.#topicIds.has(name), `has topic ${name} twice`)
+        requireValidSnapshot(
+          !this.#topics.has(topicId) && !this.#topicIdsByName.has(name),
+          `has topic ${name} twice`,
+        )
         this.#partitions = []
         const configs = toConfigMap(record.configs)
         this.#topics.set(topicId, { topicId, name, configs, partitions: this.#partitions })
-        this.#topicIds.set(name, topicId)
+        this.#topicIdsByName.set(name, topicId)
         break
       }
       case 'partition': {
         const { type: _, ...partition } = record
-        check(
+        requireValidSnapshot(
           this.#topics.size > 0 && partition.partition === this.#partitions.length,
           `has partition ${partition.partition} in the wrong place`,
         )
@@ -92,7 +98,7 @@ class ImageBuilder {
         break
       }
       case 'deleted-topic':
-        this.#deletedTopics.set(record.topicId, record.metadataOffset)
+        this.#deletionOffsetByTopicId.set(record.topicId, record.metadataOffset)
         break
       case 'broker-configs':
         this.#brokerConfigs.set(record.brokerId, toConfigMap(record.configs))
@@ -100,11 +106,14 @@ class ImageBuilder {
       case 'user-changed':
       case 'acl-added':
       case 'quota-changed':
-        this.#access.apply(record)
+        this.#accessDraft.apply(record)
         break
       case 'end':
-        check(record.recordsCount === this.#recordsCount, `lacks records: there are ${this.#recordsCount}`)
-        this.#hasEnded = true
+        requireValidSnapshot(
+          record.recordsCount === this.#recordsCount,
+          `lacks records: there are ${this.#recordsCount}`,
+        )
+        this.#hasSeenEndRecord = true
         break
       default:
         unreachable(record)
@@ -114,7 +123,7 @@ class ImageBuilder {
 
   finish(): ClusterImage {
     const header = this.#header
-    check(header !== null && this.#hasEnded, 'has no end')
+    requireValidSnapshot(header !== null && this.#hasSeenEndRecord, 'has no end')
     const { metadataOffset, clusterId, voters, metadataVersion } = header
     return {
       metadataOffset,
@@ -122,15 +131,15 @@ class ImageBuilder {
       voters,
       brokers: this.#brokers,
       topics: this.#topics,
-      topicIds: this.#topicIds,
-      deletedTopics: this.#deletedTopics,
+      topicIds: this.#topicIdsByName,
+      deletedTopics: this.#deletionOffsetByTopicId,
       brokerConfigs: this.#brokerConfigs,
-      ...this.#access.finish(EMPTY_IMAGE),
+      ...this.#accessDraft.finish(EMPTY_IMAGE),
       metadataVersion,
     }
   }
 }
 
-function check(isValid: boolean, problem: string): asserts isValid {
+function requireValidSnapshot(isValid: boolean, problem: string): asserts isValid {
   if (!isValid) throw new VltavaError('CORRUPT_MESSAGE', `The metadata snapshot ${problem}.`)
 }

@@ -96,7 +96,9 @@ export function changePartition(change: PartitionChange): PartitionChanged | nul
   const inElr = electFromElr(election)
   if (inElr !== null) {
     const cause =
-      inElr.longest === null ? change.cause : longestLogElectionCause(change.cause, inElr.longest, elr)
+      inElr.longestTruncatedLog === null
+        ? change.cause
+        : longestLogElectionCause(change.cause, inElr.longestTruncatedLog, elr)
     return electAsOnlyIsrMember({ ...change, cause }, inElr.leader)
   }
   const uncleanLeader = allowsUncleanElection(change)

@@ -29,7 +29,7 @@ export interface InitialPartition {
 }
 
 export class PartitionHistory {
-  readonly #target: TopicPartition
+  readonly #topicPartition: TopicPartition
   readonly #events: HistoryEvent[] = []
   #topicName: string
   #replicas: readonly NodeId[]
@@ -37,9 +37,9 @@ export class PartitionHistory {
   #state: PartitionState | null = null
 
   /** `before` is null if the partition does not exist yet. */
-  constructor(target: TopicPartition, before: InitialPartition | null) {
-    this.#target = target
-    this.#topicName = before?.topicName ?? target.topicId
+  constructor(topicPartition: TopicPartition, before: InitialPartition | null) {
+    this.#topicPartition = topicPartition
+    this.#topicName = before?.topicName ?? topicPartition.topicId
     this.#replicas = before?.replicas ?? []
   }
 
@@ -68,18 +68,20 @@ export class PartitionHistory {
   #describeRecord(record: MetadataRecord): readonly string[] {
     switch (record.type) {
       case 'topic-created':
-        if (record.topicId === this.#target.topicId) this.#topicName = record.name
+        if (record.topicId === this.#topicPartition.topicId) this.#topicName = record.name
         return []
       case 'topic-deleted':
-        return record.topicId === this.#target.topicId ? [`Topic ${this.#topicName} was deleted.`] : []
+        return record.topicId === this.#topicPartition.topicId
+          ? [`Topic ${this.#topicName} was deleted.`]
+          : []
       case 'topic-configs-changed':
-        return record.topicId === this.#target.topicId
+        return record.topicId === this.#topicPartition.topicId
           ? [`The settings of topic ${this.#topicName} changed.`]
           : []
       case 'partition-created':
-        return this.#isTarget(record) ? this.#describeCreation(record) : []
+        return this.#isThisPartition(record) ? this.#describeCreation(record) : []
       case 'partition-changed':
-        return this.#isTarget(record) ? this.#describeChange(record) : []
+        return this.#isThisPartition(record) ? this.#describeChange(record) : []
       case 'broker-registered':
         return this.#isReplica(record.brokerId)
           ? [`Broker ${record.brokerId} registered a new run, at ${record.url}.`]
@@ -91,8 +93,8 @@ export class PartitionHistory {
     }
   }
 
-  #isTarget({ topicId, partition }: TopicPartition): boolean {
-    return topicId === this.#target.topicId && partition === this.#target.partition
+  #isThisPartition({ topicId, partition }: TopicPartition): boolean {
+    return topicId === this.#topicPartition.topicId && partition === this.#topicPartition.partition
   }
 
   #isReplica(brokerId: NodeId): boolean {

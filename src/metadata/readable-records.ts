@@ -20,7 +20,7 @@ export type NodesBelowVersion = (version: number) => readonly NodeId[]
 
 interface VersionedCauseKind {
   readonly version: number
-  readonly before: Cause['kind']
+  readonly fallbackKind: Cause['kind']
 }
 
 interface VersionedRecordField {
@@ -31,22 +31,26 @@ interface VersionedRecordField {
 
 /** The metadata version that introduced each record type, each record field, and each kind of a record's `cause`. */
 export interface FormatVersionIndex {
-  readonly causes: ReadonlyMap<Cause['kind'], VersionedCauseKind>
-  readonly records: ReadonlyMap<RecordType, number>
-  readonly fields: ReadonlyMap<RecordType, readonly VersionedRecordField[]>
+  readonly addedCauseKinds: ReadonlyMap<Cause['kind'], VersionedCauseKind>
+  readonly versionByRecordType: ReadonlyMap<RecordType, number>
+  readonly addedFieldsByRecordType: ReadonlyMap<RecordType, readonly VersionedRecordField[]>
 }
 
 export function buildFormatVersionIndex(table: readonly FormatChange[]): FormatVersionIndex {
-  const causes = new Map<Cause['kind'], VersionedCauseKind>()
-  const records = new Map<RecordType, number>()
-  const fields = new Map<RecordType, readonly VersionedRecordField[]>()
+  const addedCauseKinds = new Map<Cause['kind'], VersionedCauseKind>()
+  const versionByRecordType = new Map<RecordType, number>()
+  const addedFieldsByRecordType = new Map<RecordType, readonly VersionedRecordField[]>()
   for (const [i, change] of table.entries()) {
     const version = i + 1
-    if ('cause' in change) causes.set(change.cause, { version, before: change.before })
-    else if (!('field' in change)) records.set(change.record, version)
-    else fields.set(change.record, [...(fields.get(change.record) ?? []), { ...change, version }])
+    if ('cause' in change) addedCauseKinds.set(change.cause, { version, fallbackKind: change.before })
+    else if (!('field' in change)) versionByRecordType.set(change.record, version)
+    else
+      addedFieldsByRecordType.set(change.record, [
+        ...(addedFieldsByRecordType.get(change.record) ?? []),
+        { ...change, version },
+      ])
   }
-  return { causes, records, fields }
+  return { addedCauseKinds, versionByRecordType, addedFieldsByRecordType }
 }
 
 const FORMAT_VERSION_INDEX: FormatVersionIndex = buildFormatVersionIndex(
@@ -54,13 +58,16 @@ const FORMAT_VERSION_INDEX: FormatVersionIndex = buildFormatVersionIndex(
 )
 
 export function metadataVersionNeeded(record: MetadataRecord, formats = FORMAT_VERSION_INDEX): number {
-  const causeVersion = 'cause' in record ? (formats.causes.get(record.cause.kind)?.version ?? 0) : 0
+  const causeVersion = 'cause' in record ? (formats.addedCauseKinds.get(record.cause.kind)?.version ?? 0) : 0
   return Math.max(causeVersion, versionForTypeAndFields(record, formats))
 }
 
-function versionForTypeAndFields(record: MetadataRecord, { records, fields }: FormatVersionIndex): number {
-  let version = records.get(record.type) ?? 0
-  for (const { field, without, version: since } of fields.get(record.type) ?? []) {
+function versionForTypeAndFields(
+  record: MetadataRecord,
+  { versionByRecordType, addedFieldsByRecordType }: FormatVersionIndex,
+): number {
+  let version = versionByRecordType.get(record.type) ?? 0
+  for (const { field, without, version: since } of addedFieldsByRecordType.get(record.type) ?? []) {
     if ((record as unknown as Record<string, unknown>)[field] !== without) version = Math.max(version, since)
   }
   return version
@@ -89,19 +96,19 @@ export function recordsForVersion(
 ): readonly MetadataRecord[] {
   const below: NodesBelowVersion = (wanted) => (wanted > version ? [0] : [])
   return records
-    .filter(({ type }) => (formats.records.get(type) ?? 0) <= version)
+    .filter(({ type }) => (formats.versionByRecordType.get(type) ?? 0) <= version)
     .map((record) => ('cause' in record ? downgradeCause(record, below, formats) : record))
 }
 
 function downgradeCause(
   record: RecordWithCause,
   below: NodesBelowVersion,
-  { causes }: FormatVersionIndex,
+  { addedCauseKinds }: FormatVersionIndex,
 ): MetadataRecord {
   let { kind } = record.cause
-  for (let change = causes.get(kind); change !== undefined; change = causes.get(kind)) {
+  for (let change = addedCauseKinds.get(kind); change !== undefined; change = addedCauseKinds.get(kind)) {
     if (below(change.version).length === 0) break
-    kind = change.before
+    kind = change.fallbackKind
   }
   if (kind === record.cause.kind) return record
   return { ...record, cause: { ...record.cause, kind } }

@@ -53,7 +53,7 @@ export interface ElrElection {
  */
 export interface ElrLeader {
   readonly leader: NodeId
-  readonly longest: TruncatedLogEnd | null
+  readonly longestTruncatedLog: TruncatedLogEnd | null
 }
 
 /**
@@ -67,11 +67,11 @@ export function electFromElr(election: ElrElection): ElrLeader | null {
   const isIntact = (brokerId: NodeId): boolean => !tails.some((tail) => tail.brokerId === brokerId)
   const intact = elr.filter(isIntact)
   const leader = replicas.find((brokerId) => intact.includes(brokerId) && mayLead(brokerId))
-  if (leader !== undefined) return { leader, longest: null }
+  if (leader !== undefined) return { leader, longestTruncatedLog: null }
   if (intact.length > 0) return null
   const longest = longestLogs(truncationsOfElrMembers(tails, elr)).filter(({ brokerId }) => mayLead(brokerId))
   const found = firstInReplicaOrder(longest, replicas)
-  return found === undefined ? null : { leader: found.brokerId, longest: found }
+  return found === undefined ? null : { leader: found.brokerId, longestTruncatedLog: found }
 }
 
 /** The ELR members that a leaderless partition is waiting for: those with intact logs, otherwise those with the longest log. */

@@ -60,12 +60,20 @@ const TYPES_BY_SPELLING: ReadonlyMap<string, string> = new Map(
   ATTRIBUTE_TYPES.toReversed().flatMap((row) => row.map((text) => [text.toLowerCase(), row[1]] as const)),
 )
 
-const TYPE = String.raw`(?:[a-z][\w-]*|(?:oid\.)?\d+(?:\.\d+)+)`
+const ATTRIBUTE_TYPE_PATTERN = String.raw`(?:[a-z][\w-]*|(?:oid\.)?\d+(?:\.\d+)+)`
 /** Matches one attribute and its separator. A comma without an attribute after it is part of the value: `O=Shop, Inc.`. */
-const ATTRIBUTE = String.raw`(${TYPE}) *= *(?:"((?:\\.|[^\\"])*)" *|((?:\\.|[^\\])*?))(?:$|([,;+]) *(?=${TYPE} *=))`
+const ATTRIBUTE_PATTERN = String.raw`(${ATTRIBUTE_TYPE_PATTERN}) *= *(?:"((?:\\.|[^\\"])*)" *|((?:\\.|[^\\])*?))(?:$|([,;+]) *(?=${ATTRIBUTE_TYPE_PATTERN} *=))`
 
 /** Bytes per character of each ASN.1 string type, by tag. UTF8String (0x0c) has no fixed width. */
-const CHARACTER_BYTES: Readonly<Record<number, number>> = { 18: 1, 19: 1, 20: 1, 22: 1, 26: 1, 28: 4, 30: 2 }
+const CHARACTER_BYTES_BY_TAG: Readonly<Record<number, number>> = {
+  18: 1,
+  19: 1,
+  20: 1,
+  22: 1,
+  26: 1,
+  28: 4,
+  30: 2,
+}
 const UTF8_STRING_TAG = 0x0c
 
 /**
@@ -74,14 +82,16 @@ const UTF8_STRING_TAG = 0x0c
  */
 export function parseDistinguishedName(text: string, uid: 'openssl' | 'ldap'): DistinguishedName | null {
   const source = text.startsWith('/') ? fromSlashForm(text) : text
-  const attribute = new RegExp(ATTRIBUTE, 'isy')
+  const attribute = new RegExp(ATTRIBUTE_PATTERN, 'isy')
   const rdns: Attribute[][] = [[]]
   do {
     const [, name, quoted, bare, separator] = attribute.exec(source) ?? []
     if (name === undefined) return null
     const value = quoted === undefined ? parseUnquotedValue(bare!) : unescapeAttributeValue(quoted)
     if (value === null) return null
-    rdns.at(-1)!.push({ type: name === 'uid' && uid === 'openssl' ? name : attributeType(name), value })
+    rdns
+      .at(-1)!
+      .push({ type: name === 'uid' && uid === 'openssl' ? name : canonicalAttributeType(name), value })
     if (separator === ',' || separator === ';') rdns.push([])
   } while (attribute.lastIndex < source.length)
   return rdns
@@ -110,7 +120,7 @@ function hexEscape(control: string): string {
 
 /** Converts OpenSSL's `/O=Shop/CN=billing` form, which has the reverse order and unescaped commas, to RFC 4514. */
 function fromSlashForm(text: string): string {
-  const rdns = text.slice(1).split(new RegExp(String.raw`(?<!\\)/(?=${TYPE}=)`, 'i'))
+  const rdns = text.slice(1).split(new RegExp(String.raw`(?<!\\)/(?=${ATTRIBUTE_TYPE_PATTERN}=)`, 'i'))
   const escapeSeparator = (found: string): string => (found.length === 1 ? `\\${found}` : found)
   return rdns
     .map((rdn) => rdn.replace(/\\x([\da-f]{2})/gi, '\\$1').replace(/\\.|[,;"]/g, escapeSeparator))
@@ -118,7 +128,7 @@ function fromSlashForm(text: string): string {
     .join(',')
 }
 
-function attributeType(name: string): string {
+function canonicalAttributeType(name: string): string {
   const bare = name.replace(/^oid\./i, '')
   return TYPES_BY_SPELLING.get(bare.toLowerCase()) ?? bare
 }
@@ -130,7 +140,9 @@ function parseUnquotedValue(text: string): string | null {
   while (text[end - 1 - backslashes] === '\\') backslashes++
   // If an odd number of backslashes precedes the trailing spaces, the first of those spaces is escaped and must be kept.
   const trimmed = text.slice(0, end + (backslashes % 2))
-  return /^#(?:[\da-f]{2})+$/i.test(trimmed) ? derString(trimmed.slice(1)) : unescapeAttributeValue(trimmed)
+  return /^#(?:[\da-f]{2})+$/i.test(trimmed)
+    ? decodeHexDerString(trimmed.slice(1))
+    : unescapeAttributeValue(trimmed)
 }
 
 /** Decodes escapes: `\,` is a comma, and `\C5\99` is a UTF-8 byte sequence. */
@@ -145,22 +157,25 @@ function unescapeAttributeValue(text: string): string | null {
 }
 
 /** Decodes a hex-encoded DER string, which is how Java (and so Kafka) prints most attribute types. */
-function derString(hex: string): string | null {
+function decodeHexDerString(hex: string): string | null {
   const [tag, size = 0, ...rest] = hex.match(/../g)!.map((pair) => Number.parseInt(pair, 16))
   const sizeBytes = size < 0x80 ? 0 : size - 0x80
   const content = rest.slice(sizeBytes)
-  if (hex.length < 4 || content.length !== (sizeBytes === 0 ? size : bigEndian(rest.slice(0, sizeBytes))))
+  if (
+    hex.length < 4 ||
+    content.length !== (sizeBytes === 0 ? size : readBigEndianUint(rest.slice(0, sizeBytes)))
+  )
     return null
   if (tag === UTF8_STRING_TAG)
     return unescapeAttributeValue(hex.slice(4 + 2 * sizeBytes).replace(/../g, '\\$&'))
-  const width = CHARACTER_BYTES[tag!]
+  const width = CHARACTER_BYTES_BY_TAG[tag!]
   if (width === undefined || content.length % width !== 0) return null
   const codePoints = Array.from({ length: content.length / width }, (_, i) =>
-    bigEndian(content.slice(i * width, (i + 1) * width)),
+    readBigEndianUint(content.slice(i * width, (i + 1) * width)),
   )
   return codePoints.some((code) => code > 0x10ffff) ? null : String.fromCodePoint(...codePoints)
 }
 
-function bigEndian(bytes: readonly number[]): number {
+function readBigEndianUint(bytes: readonly number[]): number {
   return bytes.reduce((sum, byte) => sum * 256 + byte, 0)
 }

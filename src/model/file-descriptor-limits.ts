@@ -4,9 +4,9 @@ import { CONNECTIONS_MAX, NODES_MAX } from './limits.ts'
 /** Reserved for Node itself, logging, outgoing peer connections and files outside the data directory; about 30 are used. */
 const RESERVED_DESCRIPTORS = 64
 /** Upper bound on open log files; no broker writes to more at once. */
-const FILES_MAX = 8_192
+const OPEN_LOG_FILES_MAX = 8_192
 /** Minimum descriptors for files and for connections, even if that exceeds the process limit. */
-const DESCRIPTORS_PER_USE_MIN = 8
+const FILES_OR_CONNECTIONS_MIN = 8
 /** One in eight connections is reserved for other nodes, which need one each (two while reconnecting). */
 const PEER_CONNECTIONS_DIVISOR = 8
 
@@ -24,7 +24,7 @@ export function splitFileDescriptorLimit(
   clientsMax: number = CONNECTIONS_MAX,
 ): FileDescriptorLimits {
   const shared = descriptorsMax - RESERVED_DESCRIPTORS
-  const files = clamp(Math.floor(shared / 4), FILES_MAX)
+  const files = clamp(Math.floor(shared / 4), OPEN_LOG_FILES_MAX)
   const peersMax = Math.min(Math.floor(clientsMax / (PEER_CONNECTIONS_DIVISOR - 1)), NODES_MAX)
   const connections = clamp(shared - files, clientsMax + peersMax)
   return {
@@ -35,5 +35,5 @@ export function splitFileDescriptorLimit(
 }
 
 function clamp(share: number, max: number): number {
-  return Math.max(DESCRIPTORS_PER_USE_MIN, Math.min(share, max))
+  return Math.max(FILES_OR_CONNECTIONS_MIN, Math.min(share, max))
 }

@@ -23,21 +23,24 @@ export interface LagTrend {
   readonly growthPerSecond: number
 }
 
-interface GroupTopics {
+interface GroupOffsetsAndMembers {
   readonly positions: readonly GroupOffset[]
   readonly members: readonly {
     readonly assignment: readonly { readonly topic: TopicName; readonly topicId: TopicId }[]
   }[]
 }
 
-export function topicsOfGroup({ positions, members }: GroupTopics): ReadonlyMap<TopicId, TopicName> {
+export function topicsOfGroup({
+  positions,
+  members,
+}: GroupOffsetsAndMembers): ReadonlyMap<TopicId, TopicName> {
   const all = [...positions, ...members.flatMap(({ assignment }) => assignment)]
   return new Map(all.map(({ topicId, topic }) => [topicId, topic]))
 }
 
 /** The committed offsets of the group's topics, sorted. Includes partitions without a commit, which have lag too. */
 export function groupOffsets(
-  group: GroupTopics,
+  group: GroupOffsetsAndMembers,
   partitionsCount: (topicId: TopicId) => number,
 ): readonly GroupOffset[] {
   const committed = new Map(

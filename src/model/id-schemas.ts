@@ -16,7 +16,10 @@ import type {
 
 /** Ids and epochs are signed 32-bit integers on the wire and on disk. */
 export const INT32_MAX = 2 ** 31 - 1
-const id128 = { regex: /^[A-Za-z0-9_-]{22}$/, meaning: '22 characters of base64url (128 bits)' } as const
+const ID_128_BIT_FORMAT = {
+  regex: /^[A-Za-z0-9_-]{22}$/,
+  meaning: '22 characters of base64url (128 bits)',
+} as const
 
 export const offsetSchema = integer<Offset>(0, Number.MAX_SAFE_INTEGER)
 export const leaderEpochSchema = integer<LeaderEpoch>(0, INT32_MAX)
@@ -27,7 +30,7 @@ export const brokerEpochSchema = integer<BrokerEpoch>(0, Number.MAX_SAFE_INTEGER
 export const nodeIdSchema = integer<NodeId>(0, INT32_MAX)
 export const partitionIndexSchema = integer<PartitionIndex>(0, INT32_MAX)
 export const metadataOffsetSchema = integer<MetadataOffset>(0, Number.MAX_SAFE_INTEGER)
-export const topicIdSchema = text<TopicId>(22, id128)
-export const clusterIdSchema = text<ClusterId>(22, id128)
-export const directoryIdSchema = text<DirectoryId>(22, id128)
-export const incarnationIdSchema = text<IncarnationId>(22, id128)
+export const topicIdSchema = text<TopicId>(22, ID_128_BIT_FORMAT)
+export const clusterIdSchema = text<ClusterId>(22, ID_128_BIT_FORMAT)
+export const directoryIdSchema = text<DirectoryId>(22, ID_128_BIT_FORMAT)
+export const incarnationIdSchema = text<IncarnationId>(22, ID_128_BIT_FORMAT)

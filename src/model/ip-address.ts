@@ -1,7 +1,7 @@
 // Normalizes IP addresses. ACLs and quotas compare addresses as strings, so an alternative notation would bypass them.
 
-const OCTET = /^(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)$/
-const IPV6_GROUP = /^[\da-f]{1,4}$/i
+const OCTET_PATTERN = /^(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)$/
+const IPV6_GROUP_PATTERN = /^[\da-f]{1,4}$/i
 
 /** Returns the RFC 5952 form without a zone id, or IPv4 for an IPv4-mapped address; null if the input is not an IP address. */
 export function canonicalIp(address: string): string | null {
@@ -23,7 +23,7 @@ export function canonicalIp(address: string): string | null {
 
 function parseIpv4(address: string): readonly number[] | null {
   const octets = address.split('.')
-  return octets.length === 4 && octets.every((octet) => OCTET.test(octet)) ? octets.map(Number) : null
+  return octets.length === 4 && octets.every((octet) => OCTET_PATTERN.test(octet)) ? octets.map(Number) : null
 }
 
 function parseIpv6(address: string): readonly number[] | null {
@@ -36,7 +36,7 @@ function parseIpv6(address: string): readonly number[] | null {
   const missing = 8 - head.length - tail.length
   if (halves.length > 2 || (halves.length === 2 ? missing < 1 : missing !== 0)) return null
   const groups = [...head, ...Array.from({ length: missing }, () => '0'), ...tail]
-  return groups.every((group) => IPV6_GROUP.test(group))
+  return groups.every((group) => IPV6_GROUP_PATTERN.test(group))
     ? groups.map((group) => Number.parseInt(group, 16))
     : null
 }

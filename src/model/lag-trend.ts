@@ -6,7 +6,7 @@ export const LAG_SAMPLE_INTERVAL_MS = 5_000
 /** Samples kept per partition, covering 30 s. */
 const SAMPLES_MAX = 7
 /** The number of latest samples (10 s) used for the recent produce rate, so that an older burst does not count as lag growth. */
-const RECENT_SAMPLES = 3
+const RECENT_SAMPLE_COUNT = 3
 /** A longer gap between samples, as after a broker stall or a clock jump, resets the history. */
 const SAMPLE_GAP_MAX_MS = 3 * LAG_SAMPLE_INTERVAL_MS
 /** Older commit timestamps are ignored: they say nothing about the current consume rate. */
@@ -39,7 +39,7 @@ export function withSample(history: readonly LagSample[], sample: LagSample): re
 /** Offsets per second by which the lag grows; negative while it shrinks. null with fewer than two samples. */
 export function lagGrowthPerSecond(history: readonly LagSample[]): number | null {
   if (history.length < 2) return null
-  const produced = Math.min(produceRate(history), produceRate(history.slice(-RECENT_SAMPLES)))
+  const produced = Math.min(produceRate(history), produceRate(history.slice(-RECENT_SAMPLE_COUNT)))
   const growth = produced - consumeRate(history)
   return Math.abs(growth) <= RATE_TOLERANCE * produced ? 0 : Number(growth.toPrecision(3))
 }

@@ -229,8 +229,9 @@ export const PERMISSION_QUERY_RESOURCES_MAX = 1_000
 export const BATCH_ABSOLUTE_MAX_BYTES = 8 * 1024 * 1024
 /** Compressed batches per partition in a request. Each costs the leader a codec initialization; clients send one. */
 export const COMPRESSED_BATCHES_MAX = 256
-/** Appends queued for decompression on a broker. This limit and the byte limit below allow a few seconds of ordinary work. */
+/** Appends queued for decompression on a broker: a few seconds of ordinary work. */
 export const DECOMPRESSION_QUEUE_MAX = 10_000
+/** The total size of the appends queued for decompression on a broker. */
 export const DECOMPRESSION_QUEUE_MAX_BYTES = 64 * 1024 * 1024
 /** Default of max.message.bytes: 1 MiB and the 12 bytes before Kafka's batch length (Kafka's value). */
 export const MAX_MESSAGE_BYTES_DEFAULT = 1_048_588

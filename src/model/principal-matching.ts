@@ -40,33 +40,33 @@ export function principalMatcher(wanted: string, index?: PrincipalIndex): (confi
 
 /** Indexes principals by certificate subject. */
 export class PrincipalIndex {
-  readonly #bySubject = new Map<string, string[]>()
+  readonly #namesBySubjectKey = new Map<string, string[]>()
 
   constructor(configured: Iterable<string>) {
     for (const name of new Set(configured)) {
       for (const key of subjectKeys(name)) {
-        const names = this.#bySubject.get(key)
-        if (names === undefined) this.#bySubject.set(key, [name])
+        const names = this.#namesBySubjectKey.get(key)
+        if (names === undefined) this.#namesBySubjectKey.set(key, [name])
         else names.push(name)
       }
     }
     // Sort, so that every node prefers the same spelling regardless of load order.
-    for (const names of this.#bySubject.values()) names.sort()
+    for (const names of this.#namesBySubjectKey.values()) names.sort()
   }
 
   /** The authenticated client's name, followed by the configured names that are equivalent to it. */
   namesOfClient(client: string): readonly string[] {
-    const key = this.#bySubject.size === 0 ? null : certificateKey(client)
-    return this.#withSpellings(client, key === null ? [] : [key])
+    const key = this.#namesBySubjectKey.size === 0 ? null : certificateSubjectKey(client)
+    return this.#withEquivalentNames(client, key === null ? [] : [key])
   }
 
   /** The configured name itself, followed by the other spellings of the same certificate subject. */
   spellingsOf(configured: string): readonly string[] {
-    return this.#withSpellings(configured, subjectKeys(configured))
+    return this.#withEquivalentNames(configured, subjectKeys(configured))
   }
 
-  #withSpellings(name: string, keys: readonly string[]): readonly string[] {
-    return [...new Set([name, ...keys.flatMap((key) => this.#bySubject.get(key) ?? [])])]
+  #withEquivalentNames(name: string, keys: readonly string[]): readonly string[] {
+    return [...new Set([name, ...keys.flatMap((key) => this.#namesBySubjectKey.get(key) ?? [])])]
   }
 }
 
@@ -74,7 +74,7 @@ export class PrincipalIndex {
  * Returns the subject key only if the client name is exactly in canonical certificate form, so that a SCRAM or JWT user named
  * `cn=admin` does not gain the permissions of the certificate `CN=admin`.
  */
-function certificateKey(client: string): string | null {
+function certificateSubjectKey(client: string): string | null {
   const name = userNameOf(client)
   const parsed = name.includes('=') ? parseDistinguishedName(name, 'openssl') : null
   return parsed !== null && formatDistinguishedName(parsed) === name

@@ -74,7 +74,7 @@ export function toQuotaValues(values: readonly QuotaValue[]): QuotaValues {
   return Object.fromEntries(values.map(({ name, value }) => [name, value]))
 }
 
-export function listedQuotaValues(values: QuotaValues): readonly QuotaValue[] {
+export function toQuotaValueList(values: QuotaValues): readonly QuotaValue[] {
   return QUOTA_NAMES.flatMap((name) => (values[name] === undefined ? [] : [{ name, value: values[name] }]))
 }
 

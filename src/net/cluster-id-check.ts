@@ -3,7 +3,7 @@ import type { ClusterId } from '../model/ids.ts'
 
 export interface ClusterIdClaim {
   /** Names the client or node in the mismatch error, which both ends of the connection see. */
-  readonly name: string
+  readonly claimantName: string
   /** null if the cluster id is not known yet. */
   readonly clusterId: ClusterId | null
 }
@@ -11,7 +11,7 @@ export interface ClusterIdClaim {
 export function checkClusterId(one: ClusterIdClaim, other: ClusterIdClaim): void {
   if (one.clusterId === null || other.clusterId === null || one.clusterId === other.clusterId) return
   const detail =
-    `${one.name} belongs to cluster ${one.clusterId}, ${other.name} to cluster ${other.clusterId}. Check the addresses; ` +
+    `${one.claimantName} belongs to cluster ${one.clusterId}, ${other.claimantName} to cluster ${other.clusterId}. Check the addresses; ` +
     'if both are right, one of the two has the data directory of another cluster.'
   throw new VltavaError('INCONSISTENT_CLUSTER_ID', detail)
 }

@@ -19,7 +19,7 @@ import {
 import { ANONYMOUS, type Login } from '../model/login.ts'
 import type { AnyApi, RequestOf, ResponseOf } from '../protocol/api.ts'
 import { DETAIL_MAX_CHARACTERS } from '../protocol/error-schema.ts'
-import { decodeDetail, decodeResponseBody, encodeBody } from '../protocol/wire/codec.ts'
+import { decodeErrorMessage, decodeResponseBody, encodeBody } from '../protocol/wire/codec.ts'
 import { CONTROL_MESSAGE_API_KEY } from '../protocol/wire/control-messages.ts'
 import { decodeFrame, encodeFrame, FRAME_KIND, type Frame } from '../protocol/wire/frame.ts'
 import { CLOSE_CODES, type CloseCodeName, describeClose, type SentCloseCodeName } from './close-codes.ts'
@@ -109,9 +109,9 @@ export class Connection {
   readonly #throttleCallbacks = new Set<(apiKey: number, throttleMs: number) => void>()
   #isOpen = true
   #handshakeStage: HandshakeStage
-  #identity: PeerIdentity | null = null
+  #peerIdentity: PeerIdentity | null = null
   #headerMaxBytes: number
-  #remoteVersions: ReadonlyMap<number, number> | null = null
+  #remoteApiVersions: ReadonlyMap<number, number> | null = null
   #closeReason: CloseReason | null = null
   #isChannelClosed = false
   #responseCount = 0
@@ -142,7 +142,7 @@ export class Connection {
     if (side === 'accepted') channel.limitMessages(MESSAGE_UNAUTHENTICATED_MAX_BYTES)
     channel.start({
       onMessage: (message) => this.#receive(message),
-      onClose: (reason) => this.#channelClosed(reason),
+      onClose: (reason) => this.#onChannelClosed(reason),
       onDrain: () => {
         for (const callback of this.#drainCallbacks) callback()
       },
@@ -167,7 +167,7 @@ export class Connection {
   }
 
   get identity(): PeerIdentity | null {
-    return this.#identity
+    return this.#peerIdentity
   }
 
   /** Bytes queued for sending. Bulk senders should pause while this is high; see `onDrain`. */
@@ -180,7 +180,7 @@ export class Connection {
   }
 
   get mayCarryLargeMessage(): boolean {
-    return this.#controlMessages.monitor.isUploading || this.#requests.awaitsPayload
+    return this.#controlMessages.monitor.hasLargeUploadInFlight || this.#requests.awaitsResponsePayload
   }
 
   get progressReportCount(): number {
@@ -213,7 +213,8 @@ export class Connection {
       }
       const correlationId = this.#requests.nextId()
       const frame = { kind: FRAME_KIND.request, api, correlationId, body, payload: options.payload }
-      if (!this.#sendCall(frame)) throw notSentError(api, this.remoteAddress, this.#closeReason)
+      if (!this.#sendRequestOrNotification(frame))
+        throw notSentError(api, this.remoteAddress, this.#closeReason)
       this.#requests.add(correlationId, {
         api,
         timeoutMs: options.timeoutMs,
@@ -222,7 +223,7 @@ export class Connection {
         onResponse: (response) => this.#resolveWithResponse(api, response, { resolve, reject }),
         onFailure: reject,
       })
-      if (options.payload !== undefined) this.transferMonitor?.payloadSent()
+      if (options.payload !== undefined) this.transferMonitor?.onBatchesSent()
     })
   }
 
@@ -231,8 +232,14 @@ export class Connection {
    * delivered. May throw MESSAGE_TOO_LARGE or UNSUPPORTED_VERSION.
    */
   notify<A extends AnyApi>(api: A, body: RequestOf<A>, payload?: readonly Uint8Array[]): boolean {
-    const isSent = this.#sendCall({ kind: FRAME_KIND.oneWay, api, correlationId: 0, body, payload })
-    if (payload !== undefined) this.transferMonitor?.payloadSent()
+    const isSent = this.#sendRequestOrNotification({
+      kind: FRAME_KIND.oneWay,
+      api,
+      correlationId: 0,
+      body,
+      payload,
+    })
+    if (payload !== undefined) this.transferMonitor?.onBatchesSent()
     return isSent
   }
 
@@ -287,13 +294,13 @@ export class Connection {
   }
 
   /** Handshake step: the remote end has proved the cluster secret and is served as a peer from now on. */
-  admitPeer(identity: PeerIdentity): void {
+  admitPeer(peerIdentity: PeerIdentity): void {
     assert(
       this.#handshakeStage === 'greeted' || this.#handshakeStage === 'client',
       'an identity is proved once, after the hello',
     )
-    assert(this.#identity === null, 'an identity never changes')
-    this.#identity = identity
+    assert(this.#peerIdentity === null, 'an identity never changes')
+    this.#peerIdentity = peerIdentity
     this.#handshakeStage = 'peer'
     this.#channel.admit?.('peer')
     this.#allowLargeMessages()
@@ -305,7 +312,7 @@ export class Connection {
   }
 
   setRemoteVersions(versions: ReadonlyMap<number, number>): void {
-    this.#remoteVersions = versions
+    this.#remoteApiVersions = versions
   }
 
   handshakeCompleted(): void {
@@ -358,7 +365,7 @@ export class Connection {
     this.#send(encodeFrame({ ...header, body: null, throttleMs: Math.max(1, throttleMs) }))
   }
 
-  #sendCall<A extends AnyApi>(call: {
+  #sendRequestOrNotification<A extends AnyApi>(call: {
     readonly kind: 0 | 2
     readonly api: A
     readonly correlationId: number
@@ -375,15 +382,15 @@ export class Connection {
 
   /** The highest version that both ends support. Throws UNSUPPORTED_VERSION if the remote end lacks the API. */
   versionFor(api: AnyApi): number {
-    if (this.#remoteVersions === null) return api.version
-    const remote = this.#remoteVersions.get(api.key)
+    if (this.#remoteApiVersions === null) return api.version
+    const remote = this.#remoteApiVersions.get(api.key)
     if (remote !== undefined) return Math.min(api.version, remote)
     const detail = `${this.remoteAddress} does not know the API ${api.name}; it may run an older version.`
     throw new VltavaError('UNSUPPORTED_VERSION', detail)
   }
 
   supports(api: AnyApi): boolean {
-    return this.#remoteVersions?.has(api.key) ?? true
+    return this.#remoteApiVersions?.has(api.key) ?? true
   }
 
   #send(parts: readonly Uint8Array[]): boolean {
@@ -405,7 +412,7 @@ export class Connection {
     try {
       frame = this.#decode(bytes)
     } catch (error) {
-      this.#closeForViolation(error)
+      this.#closeForProtocolViolation(error)
       return
     }
     if (frame === null) return
@@ -451,7 +458,7 @@ export class Connection {
         promise.resolve({ body: decodeResponseBody(api, response.body), payload: response.payload })
         return
       }
-      const detail = decodeDetail(response.body)
+      const detail = decodeErrorMessage(response.body)
       promise.reject(
         new VltavaError(errorNameForCode(response.errorCode), detail === '' ? undefined : detail),
       )
@@ -459,11 +466,11 @@ export class Connection {
       // The outcome is unknown: the remote end may have processed the request.
       const detail = isError(error) ? error.message : undefined
       promise.reject(new VltavaError('PROTOCOL_VIOLATION', detail, { cause: error, definite: false }))
-      this.#closeForViolation(error)
+      this.#closeForProtocolViolation(error)
     }
   }
 
-  #closeForViolation(error: unknown): void {
+  #closeForProtocolViolation(error: unknown): void {
     if (!(error instanceof VltavaError)) throw error
     this.#log.warn('protocol-violation', {
       remoteAddress: this.remoteAddress,
@@ -479,7 +486,7 @@ export class Connection {
     this.transferMonitor?.wakeUploaders()
   }
 
-  #channelClosed(channelReason: CloseReason): void {
+  #onChannelClosed(channelReason: CloseReason): void {
     if (this.#isOpen) this.#markClosed(channelReason)
     this.#isChannelClosed = true
     const reason = this.#closeReason ?? channelReason

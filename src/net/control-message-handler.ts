@@ -11,7 +11,7 @@ import {
 } from '../protocol/wire/control-messages.ts'
 import { encodeFrame, FRAME_KIND, type Frame } from '../protocol/wire/frame.ts'
 import type { Wire } from '../schema/schema.ts'
-import { CHUNKED_FROM_BYTES, ChunkedMessage, splitIntoChunks } from './link/message-chunks.ts'
+import { CHUNKING_THRESHOLD_BYTES, ChunkedMessage, splitIntoChunks } from './link/message-chunks.ts'
 import { MIN_PROGRESS_BYTES, TransferMonitor } from './link/transfer-monitor.ts'
 import type { Channel, LivenessSignals } from './transport.ts'
 
@@ -42,11 +42,11 @@ export class ControlMessageHandler implements LivenessSignals {
   #sendsChunks = false
   /** True if the remote end is a browser (it has requested chunks), which cannot see WebSocket pongs. */
   #remoteNeedsProgressReports = false
-  #requestedChunks = false
+  #hasRequestedChunks = false
   #pongCount = 0
   #progressReportCount = 0
-  #isSupportedByRemote = false
-  #lastSilenceCheck = { atMs: Number.NEGATIVE_INFINITY, sentBytes: 0 }
+  #remoteSupportsPings = false
+  #lastSendIdleCheck = { atMs: Number.NEGATIVE_INFINITY, sentBytes: 0 }
   /** When the next progress report is due for a partly received message; null between messages. */
   #progressReportDueMs: number | null = null
 
@@ -78,7 +78,7 @@ export class ControlMessageHandler implements LivenessSignals {
    * may just mean that a large one is in transit.
    */
   get hidesProgress(): boolean {
-    return !this.#isSupportedByRemote
+    return !this.#remoteSupportsPings
   }
 
   get progressReportCount(): number {
@@ -93,7 +93,7 @@ export class ControlMessageHandler implements LivenessSignals {
     const { channel } = this.#options
     let messageBytes = 0
     for (const part of parts) messageBytes += part.length
-    if (this.#sendsChunks && messageBytes >= CHUNKED_FROM_BYTES) {
+    if (this.#sendsChunks && messageBytes >= CHUNKING_THRESHOLD_BYTES) {
       this.send(controlFrame(FRAME_KIND.oneWay, 0, encodeBody(chunksFollowSchema, { messageBytes })))
       for (const chunk of splitIntoChunks(parts, messageBytes)) channel.send(chunk)
     } else {
@@ -105,12 +105,12 @@ export class ControlMessageHandler implements LivenessSignals {
   /** Returns the complete message, or null while chunks are missing. Throws PROTOCOL_VIOLATION for excess bytes. */
   reassembleChunks(bytes: Uint8Array): Uint8Array | null {
     if (this.#options.channel.hidesPartialMessages === true && bytes.length >= MIN_PROGRESS_BYTES)
-      this.#pingIfSilent()
+      this.#pingIfNothingSent()
     const message = this.#incomingChunks === null ? bytes : this.#incomingChunks.add(bytes)
     if (message === null) return null
     this.#incomingChunks = null
     this.#completedMessageBytes += message.length
-    if (this.#isSupportedByRemote && this.#wantsChunks !== this.#requestedChunks) this.ping()
+    if (this.#remoteSupportsPings && this.#wantsChunks !== this.#hasRequestedChunks) this.ping()
     return message
   }
 
@@ -129,9 +129,9 @@ export class ControlMessageHandler implements LivenessSignals {
       this.#incomingChunks = new ChunkedMessage(decodeWire(chunksFollowSchema, body).messageBytes)
     } else if (correlationId !== 0) {
       this.#pongCount++
-      this.#isSupportedByRemote = errorCode === 0
+      this.#remoteSupportsPings = errorCode === 0
       this.monitor.pongReceived(correlationId)
-    } else if (this.monitor.progressReported(decodeWire(progressReportSchema, body).receivedBytes)) {
+    } else if (this.monitor.onUploadProgressReport(decodeWire(progressReportSchema, body).receivedBytes)) {
       this.#progressReportCount++
       this.#options.onUploadProgress()
     } else {
@@ -161,11 +161,11 @@ export class ControlMessageHandler implements LivenessSignals {
   }
 
   /** The broker's keepalive pings queue behind a long download, so the client must send something or be considered dead. */
-  #pingIfSilent(): void {
+  #pingIfNothingSent(): void {
     const nowMs = this.#options.clock.monotonicMs()
-    if (nowMs - this.#lastSilenceCheck.atMs < KEEPALIVE_INTERVAL_MS / 2) return
-    if (this.sentBytes === this.#lastSilenceCheck.sentBytes) this.ping()
-    this.#lastSilenceCheck = { atMs: nowMs, sentBytes: this.sentBytes }
+    if (nowMs - this.#lastSendIdleCheck.atMs < KEEPALIVE_INTERVAL_MS / 2) return
+    if (this.sentBytes === this.#lastSendIdleCheck.sentBytes) this.ping()
+    this.#lastSendIdleCheck = { atMs: nowMs, sentBytes: this.sentBytes }
   }
 
   #sendReceivedBytes(correlationId: number, partialBytes: number): void {
@@ -186,8 +186,8 @@ export class ControlMessageHandler implements LivenessSignals {
   #sendPing(): number | null {
     const { sendMessage, nextCorrelationId } = this.#options
     const correlationId = nextCorrelationId()
-    this.#requestedChunks = this.#wantsChunks
-    const body = encodeBody(pingSchema, { wantsChunks: this.#requestedChunks })
+    this.#hasRequestedChunks = this.#wantsChunks
+    const body = encodeBody(pingSchema, { wantsChunks: this.#hasRequestedChunks })
     return sendMessage(controlFrame(FRAME_KIND.request, correlationId, body)) ? correlationId : null
   }
 }

@@ -75,7 +75,7 @@ export function registerHandshake(options: AcceptorOptions): Acceptor {
   const claims = new WeakMap<Connection, ProofTranscript>()
   const failureLog = new PeerFailureLog(log)
   const logFailure = ({ remoteAddress }: Connection, claimedNodeId: NodeId, error: unknown): void =>
-    failureLog.failed(claimedNodeId, error, { remoteAddress, claimedNodeId })
+    failureLog.onHandshakeFailed(claimedNodeId, error, { remoteAddress, claimedNodeId })
   const onHello = (call: Call<typeof hello>): HelloResponse => {
     try {
       return handleHello({ options, claims, call })
@@ -88,7 +88,7 @@ export function registerHandshake(options: AcceptorOptions): Acceptor {
     const claim = claims.get(call.connection)
     try {
       const response = verifyClusterSecretProof({ options, claims, call })
-      if (claim !== undefined) failureLog.succeeded(claim.dialer.nodeId)
+      if (claim !== undefined) failureLog.onHandshakeSucceeded(claim.dialer.nodeId)
       return response
     } catch (error) {
       if (claim !== undefined) logFailure(call.connection, claim.dialer.nodeId, error)
@@ -129,8 +129,8 @@ function handleHello(context: HandshakeCallContext<typeof hello>): HelloResponse
   connection.clientId = request.clientId
   const caller = `${peer === null ? 'the client' : `node ${peer.nodeId}`} at ${connection.remoteAddress}`
   checkClusterId(
-    { name: `Node ${options.nodeId}`, clusterId },
-    { name: caller, clusterId: request.clusterId },
+    { claimantName: `Node ${options.nodeId}`, clusterId },
+    { claimantName: caller, clusterId: request.clusterId },
   )
   const proof = peer === null ? null : handlePeerIdentityClaim(context, peer, clusterId)
   if (proof === null) options.admission?.checkHello(connection, request.logsIn)

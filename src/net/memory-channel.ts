@@ -67,12 +67,12 @@ export class MemoryChannel implements Channel {
 
   abort(reason: CloseReason = ABNORMAL_CLOSE): void {
     if (this.#state === 'closed') return
-    this.#otherEnd.#drop(ABNORMAL_CLOSE)
-    this.#drop(reason)
+    this.#otherEnd.#abortThisEnd(ABNORMAL_CLOSE)
+    this.#abortThisEnd(reason)
   }
 
   /** Closes this end asynchronously and discards undelivered messages. */
-  #drop(reason: CloseReason): void {
+  #abortThisEnd(reason: CloseReason): void {
     if (this.#state === 'closed' || this.#abortReason !== null) return
     this.#state = 'closing'
     this.#abortReason = reason
@@ -95,7 +95,7 @@ export class MemoryChannel implements Channel {
   #deliver(): void {
     this.#isDeliveryScheduled = false
     if (this.#abortReason !== null) {
-      this.#finish(this.#abortReason)
+      this.#finishClose(this.#abortReason)
       return
     }
     const packets = this.#inbox
@@ -103,7 +103,7 @@ export class MemoryChannel implements Channel {
     for (const packet of packets) {
       if ('close' in packet) {
         if (this.#state === 'open') this.#otherEnd.#enqueue(packet)
-        this.#finish(packet.close)
+        this.#finishClose(packet.close)
         return
       }
       this.#receive(packet.bytes)
@@ -125,7 +125,7 @@ export class MemoryChannel implements Channel {
     if (this.#bufferedBytes === 0 && this.#state === 'open') this.#handlers?.onDrain?.()
   }
 
-  #finish(reason: CloseReason): void {
+  #finishClose(reason: CloseReason): void {
     this.#state = 'closed'
     this.#bufferedBytes = 0
     this.#inbox = []

@@ -94,7 +94,7 @@ export class MemoryNetwork implements Transport, ListenerFactory {
   }
 
   #listen(name: string, options: ListenOptions): Promise<Listener> {
-    const port = options.port === 0 ? this.#freePort(options.host) : options.port
+    const port = options.port === 0 ? this.#findFreePort(options.host) : options.port
     const key = formatHostPort({ host: options.host, port })
     if (this.#listeners.has(key)) {
       const detail = `port ${port} on ${options.host} is in use; choose another one, or stop what listens there.`
@@ -105,7 +105,7 @@ export class MemoryNetwork implements Transport, ListenerFactory {
     return Promise.resolve(listener)
   }
 
-  #freePort(host: string): number {
+  #findFreePort(host: string): number {
     while (this.#listeners.has(formatHostPort({ host, port: this.#nextPort }))) this.#nextPort++
     return this.#nextPort++
   }

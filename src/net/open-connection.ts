@@ -60,7 +60,7 @@ export interface OpenOptions {
 
 export interface OpenedConnection {
   readonly connection: Connection
-  readonly server: HelloResponse
+  readonly helloResponse: HelloResponse
 }
 
 /**
@@ -82,9 +82,9 @@ export async function openConnection(options: OpenOptions): Promise<OpenedConnec
   signal?.addEventListener('abort', onAbort)
   try {
     if (signal?.aborted === true) onAbort()
-    const server = await performHandshake(options, connection, deadlineMs)
+    const helloResponse = await performHandshake(options, connection, deadlineMs)
     connection.handshakeCompleted()
-    return { connection, server }
+    return { connection, helloResponse }
   } catch (error) {
     const isWrongProof = error instanceof VltavaError && error.code === 'AUTHENTICATION_FAILED'
     connection.close('REFUSED', isWrongProof ? WRONG_SECRET_CLOSE_REASON : 'the handshake failed')
@@ -106,7 +106,7 @@ async function performHandshake(
   const { body: server } = await connection.request(hello, request, { timeoutMs: remainingMs() })
   const caller = asPeer === null ? 'This client' : `Node ${asPeer.nodeId}`
   const remote = `node ${server.nodeId} at ${url}`
-  checkClusterId({ name: caller, clusterId }, { name: remote, clusterId: server.clusterId })
+  checkClusterId({ claimantName: caller, clusterId }, { claimantName: remote, clusterId: server.clusterId })
   connection.setRemoteVersions(new Map(server.apiVersions.map(({ key, version }) => [key, version])))
   // Skip authentication on a controller-only node: the client rejects such a node with its own error.
   if (options.logIn !== undefined && server.isBroker) {
@@ -115,7 +115,7 @@ async function performHandshake(
     await options.logIn(connection, remainingMs)
   }
   if (asPeer === null || claim === null) return server
-  const transcript = verifiedTranscript({ options, asPeer, claim, server })
+  const transcript = verifyServerProof({ options, asPeer, claim, server })
   // Accept peer requests now: the first ones may arrive in the same read as the authenticate response.
   const { nodeId, incarnationId } = transcript.acceptor
   connection.admitPeer({ nodeId, incarnationId })
@@ -130,7 +130,7 @@ function createPeerIdentityClaim(asPeer: PeerCredentials): PeerIdentityClaim {
   return { nodeId, incarnationId, expectedNodeId, nonce: freshNonce(random) }
 }
 
-function verifiedTranscript(input: {
+function verifyServerProof(input: {
   readonly options: OpenOptions
   readonly asPeer: PeerCredentials
   readonly claim: PeerIdentityClaim

@@ -19,7 +19,7 @@ export class PeerFailureLog {
   }
 
   /** Logs a permanent handshake failure once. Ignores transient errors, such as a node being down. */
-  failed(peer: NodeId, error: unknown, fields: LogFields): void {
+  onHandshakeFailed(peer: NodeId, error: unknown, fields: LogFields): void {
     if (!(error instanceof VltavaError)) return
     const { code, message } = tlsFailureCause(error) ?? error
     if (!PERMANENT_ERRORS.has(code) || this.#loggedErrorCodes.get(peer) === code) return
@@ -31,7 +31,7 @@ export class PeerFailureLog {
     this.#log.warn(event, { ...fields, code, reason: message })
   }
 
-  succeeded(peer: NodeId): void {
+  onHandshakeSucceeded(peer: NodeId): void {
     this.#loggedErrorCodes.delete(peer)
   }
 }

@@ -19,7 +19,7 @@ export interface ResponseOutput {
 
 export class PendingResponse {
   readonly output: ResponseOutput
-  #callbacks: (() => void)[] | null = null
+  #whenSentCallbacks: (() => void)[] | null = null
   #isFinished = false
 
   constructor(output: ResponseOutput) {
@@ -29,8 +29,8 @@ export class PendingResponse {
   /** Calls back once, when the response (or error response) has left the process or can no longer be sent. */
   whenSent(callback: () => void): void {
     if (!this.#isFinished) {
-      this.#callbacks ??= []
-      this.#callbacks.push(callback)
+      this.#whenSentCallbacks ??= []
+      this.#whenSentCallbacks.push(callback)
     } else if (this.output.sendQueue === null) callback()
     else this.output.sendQueue.whenSent(callback)
   }
@@ -38,8 +38,8 @@ export class PendingResponse {
   /** Called when the request has completed and its response, if any, has been written to the socket. */
   finish(): void {
     this.#isFinished = true
-    const callbacks = this.#callbacks
-    this.#callbacks = null
+    const callbacks = this.#whenSentCallbacks
+    this.#whenSentCallbacks = null
     if (callbacks !== null) for (const callback of callbacks) this.whenSent(callback)
   }
 }

@@ -29,7 +29,7 @@ interface RequestEntry {
   deadlineMs: number
   readonly hardDeadlineMs: number
   /** The total bytes sent on the connection, up to and including this request. */
-  readonly sentBytesAtEnd: number
+  readonly sentBytesThroughRequest: number
   /**
    * The total bytes sent on the connection when the request became overdue; null until then. The request fails once the remote
    * end acknowledges any later byte.
@@ -40,7 +40,7 @@ interface RequestEntry {
 
 const CORRELATION_ID_COUNT = 2 ** 32
 
-const POLLS_PER_TIMEOUT = 4
+const PROGRESS_POLLS_PER_TIMEOUT = 4
 const POLL_INTERVAL_MIN_MS = 25
 const POLL_INTERVAL_MAX_MS = 500
 
@@ -67,7 +67,7 @@ export class RequestTable {
     this.#transferMonitor = transferMonitor
   }
 
-  get awaitsPayload(): boolean {
+  get awaitsResponsePayload(): boolean {
     for (const { request } of this.#entries.values())
       if (request!.api.payload?.response !== undefined) return true
     return false
@@ -80,8 +80,8 @@ export class RequestTable {
   /** An unused correlation id, from 1 to 2^32-1. */
   nextId(): number {
     let id = this.#nextId
-    while (this.#entries.has(id)) id = followingId(id)
-    this.#nextId = followingId(id)
+    while (this.#entries.has(id)) id = nextCorrelationId(id)
+    this.#nextId = nextCorrelationId(id)
     return id
   }
 
@@ -94,20 +94,20 @@ export class RequestTable {
       request,
       deadlineMs,
       hardDeadlineMs: nowMs + limitMs,
-      sentBytesAtEnd: this.#transferMonitor?.sentBytes ?? 0,
+      sentBytesThroughRequest: this.#transferMonitor?.sentBytes ?? 0,
       sentBytesWhenOverdue: null,
       wasExtendedForPause: false,
     })
-    const dueMs = Math.min(deadlineMs, this.#nextPollMs(nowMs, timeoutMs))
+    const dueMs = Math.min(deadlineMs, this.#nextProgressPollAtMs(nowMs, timeoutMs))
     if (dueMs < this.#timerDueMs) this.#setTimer(dueMs)
   }
 
   /** Called when the remote end reports more received bytes. Restarts the timeout of requests that it has not fully received. */
   uploadProgressed(): void {
     const nowMs = this.#clock.monotonicMs()
-    const confirmedBytes = this.#transferMonitor?.confirmedBytes ?? 0
+    const confirmedBytes = this.#transferMonitor?.confirmedSentBytes ?? 0
     for (const entry of this.#entries.values()) {
-      if (entry.sentBytesAtEnd <= confirmedBytes) continue
+      if (entry.sentBytesThroughRequest <= confirmedBytes) continue
       entry.deadlineMs = nowMs + entry.request!.timeoutMs
       entry.sentBytesWhenOverdue = null
       entry.request!.onUploadProgress?.()
@@ -118,16 +118,16 @@ export class RequestTable {
   failOverdueRequests(): void {
     if (
       this.#transferMonitor !== null &&
-      this.#transferMonitor.confirmedBytes > this.#minSentBytesWhenOverdue
+      this.#transferMonitor.confirmedSentBytes > this.#minSentBytesWhenOverdue
     )
-      this.#expire()
+      this.#failTimedOutRequests()
   }
 
   /** Removes and returns the request for a response; undefined for a late, duplicate or unknown response. */
   take(correlationId: number): PendingRequest | undefined {
     const entry = this.#entries.get(correlationId)
     if (entry === undefined) return undefined
-    this.#transferMonitor?.confirmDelivered(entry.sentBytesAtEnd)
+    this.#transferMonitor?.confirmDelivered(entry.sentBytesThroughRequest)
     return this.#remove(correlationId, entry)
   }
 
@@ -152,7 +152,9 @@ export class RequestTable {
   #setTimer(dueMs: number): void {
     this.#timer?.cancel()
     this.#timerDueMs = dueMs
-    this.#timer = setTimerAfterIo(this.#clock, dueMs - this.#clock.monotonicMs(), () => this.#expire())
+    this.#timer = setTimerAfterIo(this.#clock, dueMs - this.#clock.monotonicMs(), () =>
+      this.#failTimedOutRequests(),
+    )
   }
 
   #cancelTimer(): void {
@@ -161,7 +163,7 @@ export class RequestTable {
     this.#timerDueMs = Number.POSITIVE_INFINITY
   }
 
-  #expire(): void {
+  #failTimedOutRequests(): void {
     const nowMs = this.#clock.monotonicMs()
     const lateMs = nowMs - this.#timerDueMs
     this.#cancelTimer()
@@ -187,7 +189,12 @@ export class RequestTable {
         this.#minSentBytesWhenOverdue,
         entry.sentBytesWhenOverdue ?? Number.POSITIVE_INFINITY,
       )
-      earliestMs = Math.min(earliestMs, endMs, entry.hardDeadlineMs, this.#nextPollMs(nowMs, timeoutMs))
+      earliestMs = Math.min(
+        earliestMs,
+        endMs,
+        entry.hardDeadlineMs,
+        this.#nextProgressPollAtMs(nowMs, timeoutMs),
+      )
     }
     if (earliestMs < this.#timerDueMs) this.#setTimer(earliestMs)
     if (needsPing) this.#transferMonitor!.ping()
@@ -199,15 +206,16 @@ export class RequestTable {
   #timeoutAtMs(entry: RequestEntry, nowMs: number, downloadedAtMs: number): number {
     const { deadlineMs, sentBytesWhenOverdue, request } = entry
     const isOvertaken =
-      sentBytesWhenOverdue !== null && this.#transferMonitor!.confirmedBytes > sentBytesWhenOverdue
+      sentBytesWhenOverdue !== null && this.#transferMonitor!.confirmedSentBytes > sentBytesWhenOverdue
     if (deadlineMs > nowMs || isOvertaken) return deadlineMs
     return downloadedAtMs + request!.timeoutMs
   }
 
-  #nextPollMs(nowMs: number, timeoutMs: number): number {
+  #nextProgressPollAtMs(nowMs: number, timeoutMs: number): number {
     if (this.#transferMonitor === null) return Number.POSITIVE_INFINITY
     return (
-      nowMs + Math.min(POLL_INTERVAL_MAX_MS, Math.max(POLL_INTERVAL_MIN_MS, timeoutMs / POLLS_PER_TIMEOUT))
+      nowMs +
+      Math.min(POLL_INTERVAL_MAX_MS, Math.max(POLL_INTERVAL_MIN_MS, timeoutMs / PROGRESS_POLLS_PER_TIMEOUT))
     )
   }
 }
@@ -236,6 +244,6 @@ export function isSlowNetworkTimeout(error: VltavaError): boolean {
   return error.cause === SLOW_NETWORK_CAUSE
 }
 
-function followingId(id: number): number {
+function nextCorrelationId(id: number): number {
   return id + 1 === CORRELATION_ID_COUNT ? 1 : id + 1
 }

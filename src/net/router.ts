@@ -39,7 +39,7 @@ export interface HandlerOptions {
 export interface RouteAuthorizer {
   wrap(api: AnyApi, handler: Handler<AnyApi>): Handler<AnyApi>
   /** Called when a client attempts a peer-only API. */
-  denied(connection: Connection, api: AnyApi): void
+  onPeerApiDenied(connection: Connection, api: AnyApi): void
 }
 
 interface RoutedCall extends MeteredCall {
@@ -95,27 +95,27 @@ export class Router implements Dispatcher {
     // Authorize before looking up the handler, so that unauthenticated callers cannot probe which APIs this node serves.
     const api = API_BY_KEY.get(frame.apiKey)
     if (!mayCall(connection, api)) {
-      if (api?.caller === 'peer') this.#authorizer?.denied(connection, api)
-      this.#reject(connection, frame)
+      if (api?.caller === 'peer') this.#authorizer?.onPeerApiDenied(connection, api)
+      this.#rejectForbiddenFrame(connection, frame)
       return
     }
     const route = this.#routes.get(frame.apiKey)
     try {
       checkCall(frame, route)
-      this.#serve(connection, frame, route)
+      this.#decodeAndApplyQuota(connection, frame, route)
     } catch (error) {
       this.#fail({ connection, frame, route, error })
     }
   }
 
-  #serve(connection: Connection, frame: Frame, route: Route): void {
+  #decodeAndApplyQuota(connection: Connection, frame: Frame, route: Route): void {
     const { api } = route
     const call = { connection, frame, route, api, body: decodeRequestBody(api, frame.body) }
-    if (this.#quotas === null || connection.identity !== null) this.#run(call, call.body)
-    else this.#quotas.admit(call, (body) => this.#run(call, body))
+    if (this.#quotas === null || connection.identity !== null) this.#runHandler(call, call.body)
+    else this.#quotas.admit(call, (body) => this.#runHandler(call, body))
   }
 
-  #run(call: RoutedCall, body: unknown): void {
+  #runHandler(call: RoutedCall, body: unknown): void {
     const { connection, frame, route } = call
     if (!connection.inboundRequests.begin()) {
       const detail = `${REQUESTS_IN_FLIGHT_MAX} requests of this connection are being served already.`
@@ -177,7 +177,7 @@ export class Router implements Dispatcher {
     if (frame.kind === FRAME_KIND.request) connection.respond(api, frame, result, throttleMs)
   }
 
-  #reject(connection: Connection, frame: Frame): void {
+  #rejectForbiddenFrame(connection: Connection, frame: Frame): void {
     this.#rejectedCalls++
     const isNew = !connection.isAdmitted
     if (frame.kind === FRAME_KIND.request) {

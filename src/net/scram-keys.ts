@@ -4,7 +4,7 @@ import type { Hashing, HashName, Pbkdf2Params } from '../base/hashing.ts'
 export const SCRAM_HASHES = { 'SCRAM-SHA-256': 'SHA-256', 'SCRAM-SHA-512': 'SHA-512' } as const
 
 /** PBKDF2 parameters for new credentials (Kafka's default), and for the fake ones of unknown users. */
-export const NEW_CREDENTIAL = { iterations: 4_096, saltBytes: 24 } as const
+export const NEW_CREDENTIAL_PARAMS = { iterations: 4_096, saltBytes: 24 } as const
 
 export interface ScramKeys {
   /** Sufficient to authenticate, so the server never stores it. */

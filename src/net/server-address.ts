@@ -1,7 +1,7 @@
 import { VltavaError } from '../model/errors.ts'
 
 /** `host:port` or `scheme://host[:port][/path]`, where host is a name, an IPv4 address or an IPv6 address in brackets. */
-const ADDRESS = /^(?:(wss?):\/\/)?(\[[0-9a-f:.]+\]|[^\s,/?#@:[\]]+)(?::(\d{1,5}))?(\/[^\s?#]*)?$/i
+const ADDRESS_PATTERN = /^(?:(wss?):\/\/)?(\[[0-9a-f:.]+\]|[^\s,/?#@:[\]]+)(?::(\d{1,5}))?(\/[^\s?#]*)?$/i
 
 const DEFAULT_PORTS: ReadonlyMap<string, number> = new Map([
   ['ws', 80],
@@ -13,7 +13,7 @@ const DEFAULT_PORTS: ReadonlyMap<string, number> = new Map([
  * @returns the URL with lower-case scheme and host, an explicit port and no bare `/` path; null if the address is invalid
  */
 export function parseServerAddress(text: string): string | null {
-  const match = ADDRESS.exec(text)
+  const match = ADDRESS_PATTERN.exec(text)
   if (match === null) return null
   const [, rawScheme, host, rawPort, path = ''] = match
   // Reject an address without a scheme if it lacks a port or has a path; either is probably a mistake.
@@ -41,7 +41,7 @@ export function withoutBrackets(host: string): string {
 /** Whether the host is a wildcard such as 0.0.0.0, which is valid for listening but not for connecting from elsewhere. */
 export function isWildcardUrl(url: string): boolean {
   // The URL parser normalizes addresses: 0 and 0x0 become 0.0.0.0.
-  return WILDCARDS.has(parseHostname(url) ?? '')
+  return WILDCARD_HOSTS.has(parseHostname(url) ?? '')
 }
 
 /** @param host without brackets, as in a `ServerUrl`. */
@@ -49,7 +49,7 @@ export function isLoopbackHost(host: string): boolean {
   return host === 'localhost' || host === '::1' || /^127(\.\d+){1,3}$/.test(host)
 }
 
-const WILDCARDS: ReadonlySet<string> = new Set(['0.0.0.0', '[::]', '[::ffff:0:0]'])
+const WILDCARD_HOSTS: ReadonlySet<string> = new Set(['0.0.0.0', '[::]', '[::ffff:0:0]'])
 
 /** null for an invalid URL. Avoids URL.canParse, which older browsers lack. */
 function parseHostname(url: string): string | null {

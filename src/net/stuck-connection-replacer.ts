@@ -17,7 +17,7 @@ const PING_TIMEOUT_MIN_MS = 500
  * The factor by which a replacement connection's ping timeout grows until it is idle. On a slow network a ping queues behind a
  * large message, whose progress an older node or a proxy may hide; that message would otherwise be aborted again and again.
  */
-const PING_TIMEOUT_GROWTH = 4
+const PING_TIMEOUT_GROWTH_FACTOR = 4
 /** A timer that fires this late means that the process was paused, so measured delays are invalid. */
 const PROCESS_PAUSE_THRESHOLD_MS = 300
 /**
@@ -26,7 +26,7 @@ const PROCESS_PAUSE_THRESHOLD_MS = 300
  */
 const OLD_CONNECTION_GRACE_MS = 200
 /** A silent connection is rechecked up to this many times: responses from before the outage may still arrive. */
-const RECHECKS_MAX = 5
+const SILENCE_RECHECKS_MAX = 5
 /**
  * Received bytes count as download progress from this size on, which exceeds the notifications that can arrive while the
  * replacement connects.
@@ -46,7 +46,7 @@ export class StuckConnectionReplacer {
   readonly #clock: Clock
   readonly #log: Log
   readonly #livenessCheckers = new Set<ConnectionLivenessChecker>()
-  readonly #inheritedTimeoutMs = new WeakMap<Connection, number>()
+  readonly #inheritedPingTimeoutMs = new WeakMap<Connection, number>()
 
   constructor(options: { readonly clock: Clock; readonly log: Log }) {
     this.#clock = options.clock
@@ -62,9 +62,9 @@ export class StuckConnectionReplacer {
       liveness,
       clock: this.#clock,
       log: this.#log,
-      inheritedTimeoutMs: this.#inheritedTimeoutMs.get(connection) ?? 0,
+      inheritedPingTimeoutMs: this.#inheritedPingTimeoutMs.get(connection) ?? 0,
       onReplaced: (successor, pingTimeoutMs) => {
-        this.#inheritedTimeoutMs.set(successor, pingTimeoutMs)
+        this.#inheritedPingTimeoutMs.set(successor, pingTimeoutMs)
         replaceable.onReplaced(successor)
       },
     })
@@ -84,15 +84,15 @@ interface LivenessCheckerOptions extends Omit<ReplaceableConnection, 'onReplaced
   readonly liveness: LivenessSignals
   readonly clock: Clock
   readonly log: Log
-  readonly inheritedTimeoutMs: number
+  readonly inheritedPingTimeoutMs: number
   readonly onReplaced: (successor: Connection, pingTimeoutMs: number) => void
 }
 
 interface ActivityCounters {
-  readonly activity: number
+  readonly activityCount: number
   readonly pongs: number
   readonly responses: number
-  readonly progressReports: number
+  readonly uploadProgressReports: number
   readonly receivedBytes: number
 }
 
@@ -104,37 +104,37 @@ class ConnectionLivenessChecker {
   readonly #options: LivenessCheckerOptions
   readonly #stopController = new AbortController()
   readonly #interruptibleSleep: InterruptibleSleep
-  #timer: Timer
+  #checkTimer: Timer
   /** The value of `#activityCount` at the last check that found new activity, or no response outstanding. */
   #lastActivityCount = 0
-  #sentBytes = 0
+  #sentBytesWhenLastActive = 0
   #pongCountAtLastCheck = 0
-  #activeAtMs = 0
+  #lastActiveAtMs = 0
   #pingedAtMs: number | null = null
-  #measuredTimeoutMs = PING_TIMEOUT_MIN_MS
+  #measuredPingTimeoutMs = PING_TIMEOUT_MIN_MS
   /** A raised ping timeout handed over from the replaced connection, so that its aborted requests have time to be resent. */
-  #inheritedTimeoutMs: number
-  readonly #handshakeResponseCount: number
+  #inheritedPingTimeoutMs: number
+  readonly #responseCountAtHandshake: number
   #responseCountAtLastCheck: number
   #checkDueMs = 0
   #dialsInFlight = 0
 
   constructor(options: LivenessCheckerOptions) {
     this.#options = options
-    this.#inheritedTimeoutMs = options.inheritedTimeoutMs
-    this.#handshakeResponseCount = this.#responseCountAtLastCheck = options.connection.responseCount
+    this.#inheritedPingTimeoutMs = options.inheritedPingTimeoutMs
+    this.#responseCountAtHandshake = this.#responseCountAtLastCheck = options.connection.responseCount
     this.#interruptibleSleep = new InterruptibleSleep(options.clock)
-    this.#timer = this.#scheduleCheck()
+    this.#checkTimer = this.#scheduleCheck()
   }
 
   stop(): void {
-    this.#timer.cancel()
+    this.#checkTimer.cancel()
     this.#interruptibleSleep.stop()
     this.#stopController.abort()
   }
 
   get #pingTimeoutMs(): number {
-    return Math.max(this.#measuredTimeoutMs, this.#inheritedTimeoutMs)
+    return Math.max(this.#measuredPingTimeoutMs, this.#inheritedPingTimeoutMs)
   }
 
   /**
@@ -149,16 +149,16 @@ class ConnectionLivenessChecker {
 
   #scheduleCheck(): Timer {
     this.#checkDueMs = this.#options.clock.monotonicMs() + LIVENESS_CHECK_INTERVAL_MS
-    return setTimerAfterIo(this.#options.clock, LIVENESS_CHECK_INTERVAL_MS, () => this.#check())
+    return setTimerAfterIo(this.#options.clock, LIVENESS_CHECK_INTERVAL_MS, () => this.#checkLiveness())
   }
 
-  #check(): void {
+  #checkLiveness(): void {
     const { connection, clock, liveness } = this.#options
     const nowMs = clock.monotonicMs()
     const lateMs = nowMs - this.#checkDueMs
-    this.#timer = this.#scheduleCheck()
+    this.#checkTimer = this.#scheduleCheck()
     if (liveness.hidesProgress === true) return
-    const { sentBytes, pongs } = liveness
+    const { sentBytes: sentBytesWhenLastActive, pongs } = liveness
     const activityCount = this.#activityCount
     if (lateMs >= PROCESS_PAUSE_THRESHOLD_MS) this.#excludeProcessPause(lateMs)
     if (pongs !== this.#pongCountAtLastCheck) this.#onPong(nowMs)
@@ -166,18 +166,19 @@ class ConnectionLivenessChecker {
       activityCount !== this.#lastActivityCount &&
       connection.responseCount === this.#responseCountAtLastCheck
     )
-      this.#onProgress(nowMs)
+      this.#onTransferProgress(nowMs)
     this.#pongCountAtLastCheck = pongs
     this.#responseCountAtLastCheck = connection.responseCount
     const hasCaughtUp =
-      connection.requestsInFlight === 0 && connection.responseCount > this.#handshakeResponseCount
-    if (hasCaughtUp && !connection.mayCarryLargeMessage) this.#inheritedTimeoutMs = 0
-    const expectsResponse = sentBytes > this.#sentBytes || connection.requestsInFlight > 0
+      connection.requestsInFlight === 0 && connection.responseCount > this.#responseCountAtHandshake
+    if (hasCaughtUp && !connection.mayCarryLargeMessage) this.#inheritedPingTimeoutMs = 0
+    const expectsResponse =
+      sentBytesWhenLastActive > this.#sentBytesWhenLastActive || connection.requestsInFlight > 0
     const isActive = activityCount !== this.#lastActivityCount || !expectsResponse
     if (isActive) {
       this.#lastActivityCount = activityCount
-      this.#sentBytes = sentBytes
-      this.#activeAtMs = nowMs
+      this.#sentBytesWhenLastActive = sentBytesWhenLastActive
+      this.#lastActiveAtMs = nowMs
     }
     if (this.#pingedAtMs === null) {
       // While the ping timeout is raised, ping even an active connection, so that the timeout can shrink again.
@@ -186,7 +187,7 @@ class ConnectionLivenessChecker {
       liveness.ping()
       this.#pingedAtMs = nowMs
     } else if (!isActive) {
-      const silentMs = nowMs - Math.max(this.#pingedAtMs, this.#activeAtMs)
+      const silentMs = nowMs - Math.max(this.#pingedAtMs, this.#lastActiveAtMs)
       if (silentMs >= this.#pingTimeoutMs && this.#dialsInFlight < CONCURRENT_DIALS_MAX)
         this.#dialReplacement()
     }
@@ -196,35 +197,35 @@ class ConnectionLivenessChecker {
   #onPong(nowMs: number): void {
     // Subtract one check interval, since the pong may have arrived right after the last check.
     const waitedMs = this.#pingedAtMs === null ? 0 : nowMs - this.#pingedAtMs - LIVENESS_CHECK_INTERVAL_MS
-    this.#measuredTimeoutMs = Math.max(PING_TIMEOUT_MIN_MS, this.#measuredTimeoutMs / 2, 2 * waitedMs)
-    if (this.#pingedAtMs !== null) this.#inheritedTimeoutMs /= 2
+    this.#measuredPingTimeoutMs = Math.max(PING_TIMEOUT_MIN_MS, this.#measuredPingTimeoutMs / 2, 2 * waitedMs)
+    if (this.#pingedAtMs !== null) this.#inheritedPingTimeoutMs /= 2
     this.#pingedAtMs = null
   }
 
   /** A transfer resumed after a gap. The network delivers in bursts, so the ping timeout must cover another such gap. */
-  #onProgress(nowMs: number): void {
+  #onTransferProgress(nowMs: number): void {
     if (this.#pingedAtMs === null) return
-    const silentMs = nowMs - this.#activeAtMs - LIVENESS_CHECK_INTERVAL_MS
-    this.#measuredTimeoutMs = Math.max(this.#measuredTimeoutMs, 2 * silentMs)
+    const silentMs = nowMs - this.#lastActiveAtMs - LIVENESS_CHECK_INTERVAL_MS
+    this.#measuredPingTimeoutMs = Math.max(this.#measuredPingTimeoutMs, 2 * silentMs)
   }
 
   /** Discounts the time that this process was paused, which is neither remote silence nor network delay. */
   #excludeProcessPause(pausedMs: number): void {
-    this.#activeAtMs += pausedMs
+    this.#lastActiveAtMs += pausedMs
     if (this.#pingedAtMs !== null) this.#pingedAtMs += pausedMs
     // A busy process also runs timers late, so keep a raised ping timeout until this connection's first response.
-    if (this.#options.connection.responseCount === this.#handshakeResponseCount) return
-    this.#measuredTimeoutMs = PING_TIMEOUT_MIN_MS
-    this.#inheritedTimeoutMs = 0
+    if (this.#options.connection.responseCount === this.#responseCountAtHandshake) return
+    this.#measuredPingTimeoutMs = PING_TIMEOUT_MIN_MS
+    this.#inheritedPingTimeoutMs = 0
   }
 
   #readCounters(): ActivityCounters {
     const { connection, liveness } = this.#options
     return {
-      activity: this.#activityCount,
+      activityCount: this.#activityCount,
       pongs: liveness.pongs,
       responses: connection.responseCount,
-      progressReports: connection.progressReportCount,
+      uploadProgressReports: connection.progressReportCount,
       receivedBytes: liveness.receivedBytes,
     }
   }
@@ -232,7 +233,7 @@ class ConnectionLivenessChecker {
   /** Whether the connection has received a pong or part of a large message, or has uploaded more, since `before`. */
   #hasProgressedSince(before: ActivityCounters): boolean {
     const now = this.#readCounters()
-    if (now.pongs > before.pongs || now.progressReports > before.progressReports) return true
+    if (now.pongs > before.pongs || now.uploadProgressReports > before.uploadProgressReports) return true
     return (
       now.responses === before.responses &&
       now.receivedBytes - before.receivedBytes >= DOWNLOAD_PROGRESS_MIN_BYTES
@@ -246,7 +247,7 @@ class ConnectionLivenessChecker {
       .dial(this.#stopController.signal)
       // If connecting fails, the next periodic check tries again.
       .then(
-        (successor) => this.#replaceIfSilent(successor, before),
+        (successor) => this.#replaceIfOldStaysSilent(successor, before),
         () => {},
       )
       .finally(() => this.#dialsInFlight--)
@@ -256,17 +257,17 @@ class ConnectionLivenessChecker {
    * Replaces the old connection if it stays silent although the new one (`successor`) works. `before` holds the old connection's
    * counters from before the dial.
    */
-  async #replaceIfSilent(successor: Connection, before: ActivityCounters): Promise<void> {
-    let { activity } = before
-    for (let i = 0; i < RECHECKS_MAX; i++) {
+  async #replaceIfOldStaysSilent(successor: Connection, before: ActivityCounters): Promise<void> {
+    let { activityCount } = before
+    for (let i = 0; i < SILENCE_RECHECKS_MAX; i++) {
       await this.#interruptibleSleep.sleep(OLD_CONNECTION_GRACE_MS)
       if (this.#interruptibleSleep.isStopped || !successor.isOpen || this.#hasProgressedSince(before)) break
       const latest = this.#activityCount
-      if (latest === activity) {
+      if (latest === activityCount) {
         this.#replace(successor)
         return
       }
-      activity = latest
+      activityCount = latest
     }
     successor.close()
   }
@@ -278,8 +279,8 @@ class ConnectionLivenessChecker {
     // Give the replacement a longer ping timeout if the network may just be slow: a large message was in transit, or no response
     // ever came.
     const mayBeSlow =
-      connection.mayCarryLargeMessage || connection.responseCount === this.#handshakeResponseCount
-    onReplaced(successor, mayBeSlow ? PING_TIMEOUT_GROWTH * this.#pingTimeoutMs : 0)
+      connection.mayCarryLargeMessage || connection.responseCount === this.#responseCountAtHandshake
+    onReplaced(successor, mayBeSlow ? PING_TIMEOUT_GROWTH_FACTOR * this.#pingTimeoutMs : 0)
     connection.abort('KEEPALIVE_TIMEOUT', 'no answer to a ping, while a new connection was answered')
   }
 }

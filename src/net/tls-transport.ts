@@ -6,7 +6,7 @@ export function toSecureUrl(url: string): string {
 }
 
 /** Forces TLS for every address. Metadata and voter lists may still contain ws:// URLs, which must not cause a downgrade. */
-export function onlyTls(transport: Transport): Transport {
+export function withForcedTls(transport: Transport): Transport {
   return { connect: (url, options) => transport.connect(toSecureUrl(url), options) }
 }
 

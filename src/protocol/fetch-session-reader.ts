@@ -9,7 +9,7 @@ import { FETCH_SESSION_PARTITIONS_MAX, PARTITIONS_PER_REQUEST_MAX } from '../mod
 export interface FetchSessionReaderOptions<S> {
   /** Identifies the session within its connection, from 1. */
   readonly id: number
-  readonly isSame: (a: S, b: S) => boolean
+  readonly isSameFetchState: (a: S, b: S) => boolean
   readonly sessionPartitionsMax?: number
   readonly requestPartitionsMax?: number
 }
@@ -21,7 +21,7 @@ interface PartitionFetchState<S> {
 
 /** A fetch request, which must be sent before the next one is built. */
 export interface SessionRequest<S> {
-  readonly number: number
+  readonly requestNumber: number
   readonly session: { readonly id: number; readonly epoch: number } | null
   readonly updates: readonly PartitionFetchState<S>[]
   readonly forgotten: readonly TopicPartition[]
@@ -37,8 +37,8 @@ export interface SessionResponse {
 export type RespondedFetchState<S> = PartitionFetchState<S> | null
 
 export class FetchSessionReader<S> {
-  readonly #id: number
-  readonly #isSame: (a: S, b: S) => boolean
+  readonly #sessionId: number
+  readonly #isSameFetchState: (a: S, b: S) => boolean
   readonly #sessionPartitionsMax: number
   readonly #requestPartitionsMax: number
   readonly #partitions = new Set<PartitionKey>()
@@ -50,15 +50,15 @@ export class FetchSessionReader<S> {
   readonly #partitionsToForget = new Set<PartitionKey>()
   /** Partitions in the broker's session cache, even if it needs a new fetch offset for them. */
   readonly #partitionsCachedByBroker = new Set<PartitionKey>()
-  #requestNumber = 0
+  #lastRequestNumber = 0
   /** The number of the session's first request; responses to earlier requests belong to a previous session. */
   #firstRequestNumber = 0
-  #epoch = 0
+  #sessionEpoch = 0
   #isOpen = false
 
   constructor(options: FetchSessionReaderOptions<S>) {
-    this.#id = options.id
-    this.#isSame = options.isSame
+    this.#sessionId = options.id
+    this.#isSameFetchState = options.isSameFetchState
     this.#sessionPartitionsMax = options.sessionPartitionsMax ?? FETCH_SESSION_PARTITIONS_MAX
     this.#requestPartitionsMax = options.requestPartitionsMax ?? PARTITIONS_PER_REQUEST_MAX
   }
@@ -77,7 +77,7 @@ export class FetchSessionReader<S> {
   }
 
   /** Whether the partition's fetch offset was sent and no response has invalidated it. */
-  isSent(key: PartitionKey): boolean {
+  isFetchOffsetSent(key: PartitionKey): boolean {
     return this.#sentFetchStates.has(key)
   }
 
@@ -124,33 +124,35 @@ export class FetchSessionReader<S> {
    */
   nextRequest(current: (key: PartitionKey) => S | null): SessionRequest<S> {
     const isTooLarge = this.#partitions.size > this.#sessionPartitionsMax
-    if (isTooLarge && this.#epoch > 0) this.reset()
-    const number = ++this.#requestNumber
+    if (isTooLarge && this.#sessionEpoch > 0) this.reset()
+    const requestNumber = ++this.#lastRequestNumber
     const updates = this.#collectUpdates(this.#partitionsToSend, {
-      number,
+      number: requestNumber,
       current,
       max: this.#requestPartitionsMax,
     })
     // While the session's first request is in flight, further requests are sessionless.
-    if (isTooLarge || (this.#epoch > 0 && !this.#isOpen))
-      return { number, session: null, updates, forgotten: [] }
-    if (this.#epoch === 0) {
-      this.#firstRequestNumber = number
+    if (isTooLarge || (this.#sessionEpoch > 0 && !this.#isOpen))
+      return { requestNumber, session: null, updates, forgotten: [] }
+    if (this.#sessionEpoch === 0) {
+      this.#firstRequestNumber = requestNumber
       this.#partitionsToForget.clear()
       this.#partitionsCachedByBroker.clear()
     }
     const max = this.#requestPartitionsMax - updates.length
     // Skip this for a session's first request, which already lists all partitions.
     if (this.#isOpen)
-      updates.push(...this.#collectUpdates(this.#maybeChangedPartitions, { number, current, max }))
+      updates.push(
+        ...this.#collectUpdates(this.#maybeChangedPartitions, { number: requestNumber, current, max }),
+      )
     const forgotten = [...this.#partitionsToForget].slice(0, this.#requestPartitionsMax)
     for (const key of forgotten) {
       this.#partitionsToForget.delete(key)
       this.#partitionsCachedByBroker.delete(key)
     }
     for (const { key } of updates) this.#partitionsCachedByBroker.add(key)
-    const session = { id: this.#id, epoch: this.#epoch++ }
-    return { number, session, updates, forgotten: forgotten.map(partitionOfKey) }
+    const session = { id: this.#sessionId, epoch: this.#sessionEpoch++ }
+    return { requestNumber, session, updates, forgotten: forgotten.map(partitionOfKey) }
   }
 
   /**
@@ -168,13 +170,14 @@ export class FetchSessionReader<S> {
       this.requestFailed(request)
       return null
     }
-    if (request.number < this.#firstRequestNumber || this.#epoch === 0) return response.about.map(() => null)
+    if (request.requestNumber < this.#firstRequestNumber || this.#sessionEpoch === 0)
+      return response.about.map(() => null)
     this.#isOpen = true
     return response.about.map(({ topicId, partition }, i) => {
       const key = partitionKey(topicId, partition)
       const found = this.#sentFetchStates.get(key)
       // The broker built this response before it received the partition's latest fetch offset.
-      if (found === undefined || found.number > request.number) return null
+      if (found === undefined || found.number > request.requestNumber) return null
       if (response.needsNewOffset[i]) {
         this.#sentFetchStates.delete(key)
         this.#partitionsToSend.add(key)
@@ -185,9 +188,13 @@ export class FetchSessionReader<S> {
 
   /** The broker may or may not have processed a failed request, so the session is reset. */
   requestFailed(request: SessionRequest<S>): void {
-    if (request.session !== null && request.number >= this.#firstRequestNumber && this.#epoch > 0)
+    if (
+      request.session !== null &&
+      request.requestNumber >= this.#firstRequestNumber &&
+      this.#sessionEpoch > 0
+    )
       this.reset()
-    else for (const { key } of request.updates) this.#requeue(key, request.number)
+    else for (const { key } of request.updates) this.#requeue(key, request.requestNumber)
   }
 
   /** Ends the session, for example when its connection closes. The next session sends every partition again. */
@@ -197,8 +204,8 @@ export class FetchSessionReader<S> {
     this.#maybeChangedPartitions.clear()
     this.#partitionsToForget.clear()
     this.#partitionsCachedByBroker.clear()
-    this.#epoch = 0
-    this.#firstRequestNumber = this.#requestNumber + 1
+    this.#sessionEpoch = 0
+    this.#firstRequestNumber = this.#lastRequestNumber + 1
     this.#isOpen = false
   }
 
@@ -226,7 +233,7 @@ export class FetchSessionReader<S> {
 
   #isKnownToBroker(key: PartitionKey, fetchState: S): boolean {
     const found = this.#sentFetchStates.get(key)
-    return found !== undefined && this.#isSame(found.fetchState, fetchState)
+    return found !== undefined && this.#isSameFetchState(found.fetchState, fetchState)
   }
 
   /** Handles a sessionless response: its partitions are in request order, and the broker remembers none of them. */
@@ -239,18 +246,18 @@ export class FetchSessionReader<S> {
       this.requestFailed(request)
       return null
     }
-    if (request.session !== null && request.number >= this.#firstRequestNumber) {
-      this.#epoch = 0
+    if (request.session !== null && request.requestNumber >= this.#firstRequestNumber) {
+      this.#sessionEpoch = 0
       this.#isOpen = false
     }
     const matched = request.updates.map(({ key, fetchState }) =>
-      this.#sentFetchStates.get(key)?.number === request.number ? { key, fetchState } : null,
+      this.#sentFetchStates.get(key)?.number === request.requestNumber ? { key, fetchState } : null,
     )
     // Requeue empty partitions first, so that those with records cannot starve them.
     request.updates.forEach(({ key }, i) => {
-      if (response.needsNewOffset[i] === false) this.#requeue(key, request.number)
+      if (response.needsNewOffset[i] === false) this.#requeue(key, request.requestNumber)
     })
-    for (const { key } of request.updates) this.#requeue(key, request.number)
+    for (const { key } of request.updates) this.#requeue(key, request.requestNumber)
     return matched
   }
 

@@ -57,7 +57,7 @@ const voterChangeFields = {
   timeoutMs,
 } as const
 
-const changeResponse = struct({
+const voterChangeResponse = struct({
   metadataOffset: metadataOffsetSchema,
   /** The voters after the change. */
   voters: list(struct({ nodeId: nodeIdSchema, directoryId: directoryIdSchema, url }), VOTERS_MAX),
@@ -73,7 +73,7 @@ export const addVoter = defineApi({
   oneWay: false,
   doc: 'Makes a learner of the controller quorum a voter. The voters change one at a time.',
   request: struct(voterChangeFields),
-  response: changeResponse,
+  response: voterChangeResponse,
   errors: [
     'DUPLICATE_VOTER',
     'VOTER_NOT_READY',
@@ -94,7 +94,7 @@ export const removeVoter = defineApi({
   oneWay: false,
   doc: 'Makes a voter of the controller quorum a learner, which it stays for as long as it runs.',
   request: struct(voterChangeFields),
-  response: changeResponse,
+  response: voterChangeResponse,
   errors: [
     'VOTER_NOT_FOUND',
     'QUORUM_AT_RISK',

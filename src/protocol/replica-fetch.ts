@@ -91,7 +91,7 @@ const noResponse = struct({})
  * Lets a follower report an fsync during a long-poll fetch. An empty partition list means that the follower is alive but unable
  * to fetch.
  */
-export const flushedNote = defineApi({
+export const flushNotification = defineApi({
   key: 51,
   name: 'flushed-note',
   version: 0,
@@ -113,7 +113,7 @@ export const flushedNote = defineApi({
 })
 
 /** Pushes a new high watermark to followers whose long-poll fetch is pending, on the same connection. */
-export const highWatermarkNote = defineApi({
+export const highWatermarkNotification = defineApi({
   key: 52,
   name: 'high-watermark-note',
   version: 0,

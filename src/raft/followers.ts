@@ -110,7 +110,7 @@ export function isCaughtUp(raft: RaftState, progress: Progress): boolean {
   return (
     progress.state === 'replicate' &&
     nowMs - progress.lastContactMs < config.electionTimeoutMs &&
-    progress.matchIndex >= leadership.learnerCatchUpTarget.index
+    progress.matchIndex >= leadership.learnerCatchUpTarget.targetIndex
   )
 }
 

@@ -13,8 +13,8 @@ export type ProgressState = 'probe' | 'replicate' | 'snapshot'
 interface SnapshotTransfer {
   readonly snapshot: Snapshot
   /** Bytes acknowledged by the follower. */
-  position: number
-  sentAtMs: number
+  ackedBytes: number
+  lastChunkSentAtMs: number
 }
 
 export class Progress {
@@ -30,7 +30,7 @@ export class Progress {
   #inflightAppendLastIndexes: number[] = []
   /** The highest commit index conveyed by the messages sent so far. */
   #commitIndexSent = 0
-  readonly #inflightMax: number
+  readonly #inflightAppendsMax: number
   lastContactMs: number
   /** The latest heartbeat sequence number that the follower acknowledged, which confirms linearizable reads. */
   ackedHeartbeatSequence = 0
@@ -43,7 +43,7 @@ export class Progress {
   }) {
     this.directoryId = options.directoryId
     this.#nextIndex = options.nextIndex
-    this.#inflightMax = options.inflightAppendsMax
+    this.#inflightAppendsMax = options.inflightAppendsMax
     this.lastContactMs = options.nowMs
   }
 
@@ -63,7 +63,7 @@ export class Progress {
   /** Whether the leader must wait for a response before sending more entries. */
   get paused(): boolean {
     return this.#state === 'replicate'
-      ? this.#inflightAppendLastIndexes.length >= this.#inflightMax
+      ? this.#inflightAppendLastIndexes.length >= this.#inflightAppendsMax
       : this.#probeSent
   }
 
@@ -80,21 +80,21 @@ export class Progress {
   startSnapshot(snapshot: Snapshot): void {
     this.#restartProbe()
     this.#state = 'snapshot'
-    this.#snapshotTransfer = { snapshot, position: 0, sentAtMs: 0 }
+    this.#snapshotTransfer = { snapshot, ackedBytes: 0, lastChunkSentAtMs: 0 }
   }
 
   onChunkSent(nowMs: number): void {
     this.#probeSent = true
-    this.#snapshotTransfer!.sentAtMs = nowMs
+    this.#snapshotTransfer!.lastChunkSentAtMs = nowMs
   }
 
   /** Ignores duplicate acknowledgements and those of another snapshot. */
-  onChunkAcked(snapshotIndex: number, position: number): void {
+  onChunkAcked(snapshotIndex: number, ackedBytes: number): void {
     const transfer = this.#snapshotTransfer
-    if (transfer === null || transfer.snapshot.index !== snapshotIndex || transfer.position === position)
+    if (transfer === null || transfer.snapshot.index !== snapshotIndex || transfer.ackedBytes === ackedBytes)
       return
-    if (position > transfer.snapshot.data.length) return
-    transfer.position = position
+    if (ackedBytes > transfer.snapshot.data.length) return
+    transfer.ackedBytes = ackedBytes
     this.#probeSent = false
   }
 
@@ -145,7 +145,7 @@ export class Progress {
    * after `chunkLostBeforeMs` may just be slow, and is not resent yet.
    */
   resumeProbe(chunkLostBeforeMs: number): void {
-    if (this.#snapshotTransfer === null || this.#snapshotTransfer.sentAtMs <= chunkLostBeforeMs)
+    if (this.#snapshotTransfer === null || this.#snapshotTransfer.lastChunkSentAtMs <= chunkLostBeforeMs)
       this.#probeSent = false
   }
 

@@ -130,7 +130,7 @@ export class RaftNode {
    * so the node must not be used afterwards.
    */
   step(message: ReceivedMessage, nowMs: number): void {
-    const raft = this.#advanceTo(nowMs)
+    const raft = this.#advanceTimeTo(nowMs)
     if (message.to !== raft.id || message.from === raft.id) return
     stepMessage(raft, message)
   }
@@ -147,7 +147,7 @@ export class RaftNode {
    * loop stall, handle queued messages first.
    */
   tick(nowMs: number): void {
-    const raft = this.#advanceTo(nowMs)
+    const raft = this.#advanceTimeTo(nowMs)
     if (this.role === 'leader') {
       tickLeader(raft)
     } else if (raft.nowMs >= raft.electionDueMs && raft.hardStateIsDurable) {
@@ -168,7 +168,7 @@ export class RaftNode {
    * @param data at most config.entryMaxBytes (asserted); must not be modified afterwards
    */
   propose(data: Uint8Array, nowMs: number): ProposeResult {
-    return propose(this.#advanceTo(nowMs), { data })
+    return propose(this.#advanceTimeTo(nowMs), { data })
   }
 
   /**
@@ -176,7 +176,7 @@ export class RaftNode {
    * propose). A leader that removes itself stays leader until then.
    */
   changeVoters(proposal: VoterProposal, nowMs: number): types.VoterChangeResult {
-    return changeVoters(this.#advanceTo(nowMs), proposal)
+    return changeVoters(this.#advanceTimeTo(nowMs), proposal)
   }
 
   /**
@@ -184,12 +184,12 @@ export class RaftNode {
    * election timeout.
    */
   transferLeadership(to: number, nowMs: number): types.LeaderTransferResult {
-    return startLeaderTransfer(this.#advanceTo(nowMs), to)
+    return startLeaderTransfer(this.#advanceTimeTo(nowMs), to)
   }
 
   /** Requests a linearizable read. Serve it once `Ready.reads` contains the returned id. */
   readIndex(nowMs: number): types.ReadIndexResult {
-    const raft = this.#advanceTo(nowMs)
+    const raft = this.#advanceTimeTo(nowMs)
     if (raft.roleState.role !== 'leader') return { kind: 'not-leader', leader: raft.leader }
     const { reads } = raft.roleState
     if (reads.isFull) return { kind: 'overloaded' }
@@ -200,7 +200,7 @@ export class RaftNode {
 
   /** A follower that lost its leader campaigns immediately; a leader probes the disconnected follower again. */
   onPeerDisconnected(peer: number, nowMs: number): void {
-    const raft = this.#advanceTo(nowMs)
+    const raft = this.#advanceTimeTo(nowMs)
     if (raft.roleState.role === 'leader') {
       raft.roleState.followers.get(peer)?.onPeerDisconnected()
     } else if (raft.leader === peer) {
@@ -217,7 +217,7 @@ export class RaftNode {
    * reject it if a leader is alive.
    */
   onPeerConnected(peer: number, nowMs: number): void {
-    const raft = this.#advanceTo(nowMs)
+    const raft = this.#advanceTimeTo(nowMs)
     const { role } = raft.roleState
     if (raft.leader !== null) return
     // The peer may be the leader, so a learner sends its join requests now.
@@ -233,7 +233,7 @@ export class RaftNode {
    * full election timeout before campaigning. No-op in other roles.
    */
   resign(nowMs: number): void {
-    this.#advanceTo(nowMs)
+    this.#advanceTimeTo(nowMs)
     this.#ifLeader(resignLeadership)
   }
 
@@ -277,7 +277,7 @@ export class RaftNode {
    * overwritten and then appended again by a write that is still in flight (the ABA problem).
    */
   onPersisted(token: PersistToken, nowMs: number): void {
-    const raft = this.#advanceTo(nowMs)
+    const raft = this.#advanceTimeTo(nowMs)
     assert(token.term <= raft.term, `raft: term ${token.term} cannot be durable before it began`)
     if (token.term < raft.term) return
     raft.durableHardState = { term: token.term, votedFor: token.votedFor }
@@ -301,7 +301,7 @@ export class RaftNode {
     return log.idBeforeFirstEntry.index
   }
 
-  #advanceTo(nowMs: number): RaftState {
+  #advanceTimeTo(nowMs: number): RaftState {
     this.#raft.nowMs = Math.max(this.#raft.nowMs, nowMs)
     return this.#raft
   }

@@ -25,15 +25,15 @@ export interface Leadership {
 
 /** A learner is caught up once its log reaches `targetIndex`, the leader's last index as of one to two election timeouts ago. */
 interface LearnerCatchUpTarget {
-  index: number
-  nextIndex: number
+  targetIndex: number
+  nextTargetIndex: number
   /** When `nextTargetIndex` replaces `targetIndex`. */
-  dueMs: number
+  advanceAtMs: number
 }
 
 interface LeaderTransfer {
   readonly to: number
-  readonly dueMs: number
+  readonly deadlineMs: number
   timeoutNowSent: boolean
 }
 
@@ -48,7 +48,7 @@ export interface IncomingSnapshot {
   readonly index: number
   readonly sizeBytes: number
   readonly chunks: Uint8Array[]
-  position: number
+  receivedBytes: number
 }
 
 export interface RaftStateOptions {

@@ -2,22 +2,22 @@
 // a majority acknowledges a heartbeat round that started after the read arrived. Reads that arrive during a round share the next
 // one.
 
-export const READS_MAX = 10_000
+export const PENDING_READS_MAX = 10_000
 
 interface ReadIndexBatch {
   readonly heartbeatSequence: number
   /** The commit index when the heartbeat round started; its reads are served once that index is applied. */
-  readonly index: number
-  readonly reads: readonly number[]
+  readonly readIndex: number
+  readonly readIds: readonly number[]
 }
 
 export class ReadQueue {
-  #readsForNextHeartbeat: number[] = []
+  #readIdsForNextHeartbeat: number[] = []
   #unconfirmedBatches: ReadIndexBatch[] = []
   /** Reads whose heartbeat round a majority acknowledged, waiting for their read index to be applied. */
   #confirmedBatches: ReadIndexBatch[] = []
   #heartbeatSequence = 0
-  #readCount = 0
+  #pendingReadCount = 0
 
   /** The sequence number of the latest leadership check, sent in every heartbeat. */
   get heartbeatSequence(): number {
@@ -25,28 +25,28 @@ export class ReadQueue {
   }
 
   get isFull(): boolean {
-    return this.#readCount >= READS_MAX
+    return this.#pendingReadCount >= PENDING_READS_MAX
   }
 
   get needsLeadershipCheck(): boolean {
-    return this.#readsForNextHeartbeat.length > 0 && this.#unconfirmedBatches.length === 0
+    return this.#readIdsForNextHeartbeat.length > 0 && this.#unconfirmedBatches.length === 0
   }
 
   add(read: number): void {
-    this.#readsForNextHeartbeat.push(read)
-    this.#readCount += 1
+    this.#readIdsForNextHeartbeat.push(read)
+    this.#pendingReadCount += 1
   }
 
   /** Starts a leadership check for the waiting reads, if any. The caller must then send heartbeats. */
   beginLeadershipCheck(commitIndex: number): void {
-    if (this.#readsForNextHeartbeat.length === 0) return
+    if (this.#readIdsForNextHeartbeat.length === 0) return
     this.#heartbeatSequence += 1
     this.#unconfirmedBatches.push({
       heartbeatSequence: this.#heartbeatSequence,
-      index: commitIndex,
-      reads: this.#readsForNextHeartbeat,
+      readIndex: commitIndex,
+      readIds: this.#readIdsForNextHeartbeat,
     })
-    this.#readsForNextHeartbeat = []
+    this.#readIdsForNextHeartbeat = []
   }
 
   /** Records that a majority, including this node, acknowledged this heartbeat round or a later one. */
@@ -58,10 +58,10 @@ export class ReadQueue {
 
   takeServableReads(appliedIndex: number): readonly number[] {
     const reads: number[] = []
-    while (this.#confirmedBatches.length > 0 && this.#confirmedBatches[0]!.index <= appliedIndex) {
-      reads.push(...this.#confirmedBatches.shift()!.reads)
+    while (this.#confirmedBatches.length > 0 && this.#confirmedBatches[0]!.readIndex <= appliedIndex) {
+      reads.push(...this.#confirmedBatches.shift()!.readIds)
     }
-    this.#readCount -= reads.length
+    this.#pendingReadCount -= reads.length
     return reads
   }
 }

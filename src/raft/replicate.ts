@@ -58,11 +58,19 @@ function needsSnapshot({ log }: RaftState, progress: Progress): boolean {
 function sendSnapshotChunk(raft: RaftState, to: number): void {
   const { id: from, term, config, nowMs } = raft
   const progress = raft.leadership.followers.get(to)!
-  const { snapshot, position } = progress.snapshotTransfer
+  const { snapshot, ackedBytes } = progress.snapshotTransfer
   const { index: snapshotIndex, term: snapshotTerm, data, voters = null } = snapshot
-  const part = data.subarray(position, position + config.snapshotChunkBytes)
+  const part = data.subarray(ackedBytes, ackedBytes + config.snapshotChunkBytes)
   const envelope = { type: 'snapshot', from, to, term } as const
-  raft.send({ ...envelope, snapshotIndex, snapshotTerm, sizeBytes: data.length, position, part, voters })
+  raft.send({
+    ...envelope,
+    snapshotIndex,
+    snapshotTerm,
+    sizeBytes: data.length,
+    position: ackedBytes,
+    part,
+    voters,
+  })
   progress.onChunkSent(nowMs)
 }
 

@@ -94,11 +94,11 @@ export function tickLeader(raft: RaftState): void {
     return
   }
   abortExpiredLeaderTransfer(raft)
-  if (nowMs >= leadership.learnerCatchUpTarget.dueMs) {
-    const { nextIndex } = leadership.learnerCatchUpTarget
+  if (nowMs >= leadership.learnerCatchUpTarget.advanceAtMs) {
+    const { nextTargetIndex } = leadership.learnerCatchUpTarget
     const dueMs = nowMs + config.electionTimeoutMs
     Object.assign(leadership.learnerCatchUpTarget, {
-      index: nextIndex,
+      index: nextTargetIndex,
       nextIndex: raft.log.last.index,
       dueMs,
     })

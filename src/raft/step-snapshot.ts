@@ -12,7 +12,7 @@ export function stepSnapshot(raft: RaftState, message: MessageOf<'snapshot'>): v
   if (id.index <= log.commitIndex) {
     // The log already contains the snapshot's entries. Keep later entries, since they may have been acknowledged.
     raft.incomingSnapshot = null
-    acknowledge(raft, { leader: message.from, index: log.commitIndex })
+    acknowledgeSnapshot(raft, { leader: message.from, index: log.commitIndex })
     return
   }
   const incoming = addChunk(raft, message)
@@ -23,17 +23,17 @@ export function stepSnapshot(raft: RaftState, message: MessageOf<'snapshot'>): v
     to: message.from,
     term,
     snapshotIndex: id.index,
-    position: incoming.position,
+    position: incoming.receivedBytes,
   })
-  if (incoming.position < incoming.sizeBytes) return
+  if (incoming.receivedBytes < incoming.sizeBytes) return
   raft.incomingSnapshot = null
   const { voters } = message
   log.restore({ ...id, data: concatBytes(incoming.chunks), ...(voters === null ? {} : { voters }) })
-  acknowledge(raft, { leader: message.from, index: id.index })
+  acknowledgeSnapshot(raft, { leader: message.from, index: id.index })
 }
 
 /** RaftState.send holds the acknowledgement back until the entries are durable. */
-function acknowledge(raft: RaftState, { leader, index }: { leader: number; index: number }): void {
+function acknowledgeSnapshot(raft: RaftState, { leader, index }: { leader: number; index: number }): void {
   const { id: from, term } = raft
   raft.send({ type: 'append-response', from, to: leader, term, index, conflict: null })
 }
@@ -48,12 +48,12 @@ function addChunk(raft: RaftState, message: MessageOf<'snapshot'>): IncomingSnap
     incoming.index === index &&
     incoming.sizeBytes === sizeBytes
   if (incoming === null || !isSameSnapshot) {
-    incoming = { leaderTerm: raft.term, index, sizeBytes, chunks: [], position: 0 }
+    incoming = { leaderTerm: raft.term, index, sizeBytes, chunks: [], receivedBytes: 0 }
     raft.incomingSnapshot = incoming
   }
-  if (position === incoming.position && part.length > 0) {
+  if (position === incoming.receivedBytes && part.length > 0) {
     incoming.chunks.push(part)
-    incoming.position += part.length
+    incoming.receivedBytes += part.length
   }
   return incoming
 }

@@ -17,7 +17,7 @@ export function startLeaderTransfer(raft: RaftState, to: number): LeaderTransfer
   if (!raft.peers.includes(to)) return { kind: 'refused', reason: 'unknown-voter' }
   if (roleState.leaderTransfer !== null) return { kind: 'refused', reason: 'transferring' }
   if (!isCaughtUpVoter(raft, to)) return { kind: 'refused', reason: 'not-caught-up' }
-  roleState.leaderTransfer = { to, dueMs: nowMs + config.electionTimeoutMs, timeoutNowSent: false }
+  roleState.leaderTransfer = { to, deadlineMs: nowMs + config.electionTimeoutMs, timeoutNowSent: false }
   return { kind: 'started' }
 }
 
@@ -35,7 +35,7 @@ export function advanceLeaderTransfer(raft: RaftState): void {
 
 export function abortExpiredLeaderTransfer(raft: RaftState): void {
   const { leadership, nowMs } = raft
-  if (leadership.leaderTransfer !== null && nowMs >= leadership.leaderTransfer.dueMs)
+  if (leadership.leaderTransfer !== null && nowMs >= leadership.leaderTransfer.deadlineMs)
     leadership.leaderTransfer = null
 }
 

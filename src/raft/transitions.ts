@@ -84,9 +84,9 @@ function becomeLeader(raft: RaftState): void {
     heartbeatDueMs: nowMs + config.heartbeatIntervalMs,
     uncommittedBytes: log.bytesBetween(log.commitIndex, termStartIndex),
     learnerCatchUpTarget: {
-      index: termStartIndex,
-      nextIndex: termStartIndex,
-      dueMs: nowMs + config.electionTimeoutMs,
+      targetIndex: termStartIndex,
+      nextTargetIndex: termStartIndex,
+      advanceAtMs: nowMs + config.electionTimeoutMs,
     },
     leaderTransfer: null,
     reads: new ReadQueue(),

@@ -56,7 +56,7 @@ export interface AssignedBatchHeaderFields {
 const EXPECTED_BYTES_DEFAULT = 1024
 
 /** The zig-zag varint encoding of -1, the length of a null field. */
-const NULL_LENGTH = 1
+const NULL_LENGTH_VARINT = 1
 
 const NO_BYTES = new Uint8Array(0)
 
@@ -66,7 +66,7 @@ export class BatchBuilder {
   readonly #maxBytes: number
   readonly #singleRecordMaxBytes: number
   readonly #expectedBytes: number
-  readonly #headerKeys: Uint8Array[] = []
+  readonly #encodedHeaderKeys: Uint8Array[] = []
   #bytes: Uint8Array
   #position = HEADER_BYTES
   #recordsCount = 0
@@ -103,7 +103,7 @@ export class BatchBuilder {
   tryAppend(record: RecordInput): boolean {
     assert(!this.#isBuilt, 'a batch builder that has built its batch takes no more records')
     const { key, value, headers, timestampMs } = record
-    if (!(timestampMs >= 0 && Number.isSafeInteger(timestampMs))) throw badTimestamp(timestampMs)
+    if (!(timestampMs >= 0 && Number.isSafeInteger(timestampMs))) throw invalidTimestampError(timestampMs)
     const offsetDelta = this.#recordsCount
     const timestampDelta = offsetDelta === 0 ? 0 : timestampMs - this.#baseTimestampMs
     const hasHeaders = headers !== undefined && headers.length > 0
@@ -111,8 +111,8 @@ export class BatchBuilder {
       1 +
       varlongBytes(timestampDelta) +
       varintBytes(offsetDelta) +
-      fieldBytes(key) +
-      fieldBytes(value) +
+      encodedFieldSizeBytes(key) +
+      encodedFieldSizeBytes(value) +
       (hasHeaders ? this.#encodeHeaderKeys(headers) : 1)
     const end = this.#position + varintBytes(bodyBytes) + bodyBytes
     if (end > this.#maxBytes && !this.#allowsOversizeRecord(end)) return false
@@ -182,12 +182,12 @@ export class BatchBuilder {
 
   /** @returns the encoded size of all record headers, including their count. */
   #encodeHeaderKeys(headers: readonly RecordHeader[]): number {
-    this.#headerKeys.length = 0
+    this.#encodedHeaderKeys.length = 0
     let bytes = varintBytes(headers.length)
     for (const { key, value } of headers) {
       const encoded = this.#cpu.encodeUtf8(key)
-      this.#headerKeys.push(encoded)
-      bytes += fieldBytes(encoded) + fieldBytes(value)
+      this.#encodedHeaderKeys.push(encoded)
+      bytes += encodedFieldSizeBytes(encoded) + encodedFieldSizeBytes(value)
     }
     return bytes
   }
@@ -195,7 +195,7 @@ export class BatchBuilder {
   #writeHeaders(start: number, headers: readonly RecordHeader[]): number {
     let position = writeVarint(this.#bytes, start, headers.length)
     for (let i = 0; i < headers.length; i++) {
-      position = writeField(this.#bytes, position, this.#headerKeys[i]!)
+      position = writeField(this.#bytes, position, this.#encodedHeaderKeys[i]!)
       position = writeField(this.#bytes, position, headers[i]!.value)
     }
     return position
@@ -209,23 +209,28 @@ export class BatchBuilder {
 export function recordSizeBytes(record: RecordInput): number {
   const { key, value, headers } = record
   let bytes =
-    VARINT_MAX_BYTES + 1 + VARLONG_MAX_BYTES + VARINT_MAX_BYTES + fieldBytes(key) + fieldBytes(value)
+    VARINT_MAX_BYTES +
+    1 +
+    VARLONG_MAX_BYTES +
+    VARINT_MAX_BYTES +
+    encodedFieldSizeBytes(key) +
+    encodedFieldSizeBytes(value)
   bytes += varintBytes(headers?.length ?? 0)
   // UTF-8 takes at most three bytes for each UTF-16 unit.
   for (const header of headers ?? []) {
     const keyMaxBytes = 3 * header.key.length
-    bytes += varintBytes(keyMaxBytes) + keyMaxBytes + fieldBytes(header.value)
+    bytes += varintBytes(keyMaxBytes) + keyMaxBytes + encodedFieldSizeBytes(header.value)
   }
   return bytes
 }
 
-function fieldBytes(field: Uint8Array | null): number {
+function encodedFieldSizeBytes(field: Uint8Array | null): number {
   return field === null ? 1 : varintBytes(field.length) + field.length
 }
 
 function writeField(target: Uint8Array, start: number, field: Uint8Array | null): number {
   if (field === null) {
-    target[start] = NULL_LENGTH
+    target[start] = NULL_LENGTH_VARINT
     return start + 1
   }
   const position = writeVarint(target, start, field.length)
@@ -233,7 +238,7 @@ function writeField(target: Uint8Array, start: number, field: Uint8Array | null)
   return position + field.length
 }
 
-function badTimestamp(timestampMs: number): VltavaError {
+function invalidTimestampError(timestampMs: number): VltavaError {
   return new VltavaError(
     'INVALID_ARGUMENT',
     `The timestamp of a record must be an integer of milliseconds from 0 to 2^53-1, got ${timestampMs}.`,

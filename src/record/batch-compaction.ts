@@ -19,7 +19,7 @@ import { RecordCursor } from './record-cursor.ts'
 interface KeptRecords {
   /** The byte ranges of the kept records, as flattened pairs of start and end. */
   readonly ranges: number[]
-  readonly bytes: number
+  readonly sizeBytes: number
   readonly recordsCount: number
   readonly maxTimestampMs: number
 }
@@ -43,7 +43,7 @@ export function filterRecords(
   if (kept.recordsCount === cursor.recordsCount) return batch
   if (kept.recordsCount === 0) return null
   const { ranges } = kept
-  const copy = new Uint8Array(HEADER_BYTES + kept.bytes)
+  const copy = new Uint8Array(HEADER_BYTES + kept.sizeBytes)
   copy.set(batch.subarray(0, HEADER_BYTES))
   let at = HEADER_BYTES
   for (let i = 0; i < ranges.length; i += 2) {
@@ -64,7 +64,7 @@ export function filterRecords(
 
 function selectRecords(cursor: RecordCursor, keeps: (record: RecordCursor) => boolean): KeptRecords {
   const ranges: number[] = []
-  let bytes = 0
+  let sizeBytes = 0
   let recordsCount = 0
   let maxTimestampMs = -1
   while (cursor.next()) {
@@ -72,9 +72,9 @@ function selectRecords(cursor: RecordCursor, keeps: (record: RecordCursor) => bo
     const { recordPosition, recordEnd } = cursor
     if (ranges.at(-1) === recordPosition) ranges[ranges.length - 1] = recordEnd
     else ranges.push(recordPosition, recordEnd)
-    bytes += recordEnd - recordPosition
+    sizeBytes += recordEnd - recordPosition
     recordsCount++
     maxTimestampMs = Math.max(maxTimestampMs, cursor.timestampMs)
   }
-  return { ranges, bytes, recordsCount, maxTimestampMs }
+  return { ranges, sizeBytes, recordsCount, maxTimestampMs }
 }

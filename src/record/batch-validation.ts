@@ -74,9 +74,9 @@ export function validateBatch(bytes: Uint8Array, position: number, options: Batc
     )
   }
   checkAttributes(bytes, position)
-  checkCounts(bytes, position, origin)
+  checkRecordCounts(bytes, position, origin)
   checkTimestamps(bytes, position, origin)
-  checkProducer(bytes, position)
+  checkProducerFields(bytes, position)
   if (origin === 'producer') checkLeaderFieldsUnset(bytes, position)
   else checkLeaderFields(bytes, position)
   return sizeBytes
@@ -176,7 +176,7 @@ function checkAttributes(bytes: Uint8Array, position: number): void {
   compressionOf(bytes, position)
 }
 
-function checkCounts(bytes: Uint8Array, position: number, origin: BatchOrigin): void {
+function checkRecordCounts(bytes: Uint8Array, position: number, origin: BatchOrigin): void {
   const recordsCount = recordsCountOf(bytes, position)
   const lastOffsetDelta = lastOffsetDeltaOf(bytes, position)
   // Compaction leaves empty batches in a log.
@@ -211,7 +211,7 @@ function checkTimestamps(bytes: Uint8Array, position: number, origin: BatchOrigi
   }
 }
 
-function checkProducer(bytes: Uint8Array, position: number): void {
+function checkProducerFields(bytes: Uint8Array, position: number): void {
   const producerId = producerIdOf(bytes, position)
   // Without a producer id the epoch and sequence are ignored: kafkajs sends 0, the Java client -1.
   if (producerId === -1) return

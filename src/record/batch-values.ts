@@ -10,7 +10,7 @@ import { forEachBatch, readRecords } from './batch-reader.ts'
 import { validateBatch } from './batch-validation.ts'
 
 /** The size limit of a batch, unless a single value is larger. */
-const PACKED_BATCH_BYTES = 256 * 1024
+const PACKED_BATCH_MAX_BYTES = 256 * 1024
 
 interface PackValuesOptions {
   readonly cpu: Cpu
@@ -24,7 +24,7 @@ export function* packValues(values: Iterable<Uint8Array>, options: PackValuesOpt
   const newBuilder = (): BatchBuilder =>
     new BatchBuilder({
       cpu,
-      maxBytes: PACKED_BATCH_BYTES,
+      maxBytes: PACKED_BATCH_MAX_BYTES,
       singleRecordMaxBytes: BATCH_ABSOLUTE_MAX_BYTES,
     })
   let builder = newBuilder()

@@ -48,11 +48,11 @@ export class RecordCursor {
   #recordIndex = -1
   #offsetDelta = -1
   readonly #lastOffsetDelta: number
-  readonly #end: number
+  readonly #recordsEndPosition: number
   readonly #baseOffset: Offset
   readonly #baseTimestampMs: number
   /** The timestamp of every record if the batch uses log append time, else -1. */
-  readonly #appendTimeMs: number
+  readonly #logAppendTimeMs: number
   readonly #varintCursor: VarintCursor
   /** The constructor for views of `bytes`, so that views of a Buffer are Buffers. */
   readonly #ByteViewConstructor: ByteViewConstructor
@@ -78,7 +78,7 @@ export class RecordCursor {
     }
     this.bytes = compression === 'none' ? batch : decompressed!
     this.#varintCursor = { position: compression === 'none' ? HEADER_BYTES : 0, value: 0 }
-    this.#end = this.bytes.length
+    this.#recordsEndPosition = this.bytes.length
     this.#ByteViewConstructor = Reflect.get(this.bytes.constructor, Symbol.species) as ByteViewConstructor
     this.#buffer = this.bytes.buffer
     this.#byteOffset = this.bytes.byteOffset
@@ -86,12 +86,12 @@ export class RecordCursor {
     this.#lastOffsetDelta = lastOffsetDeltaOf(batch, 0)
     this.#baseOffset = baseOffsetOf(batch, 0)
     this.#baseTimestampMs = baseTimestampOf(batch, 0)
-    this.#appendTimeMs = isLogAppendTime(batch, 0) ? maxTimestampOf(batch, 0) : -1
+    this.#logAppendTimeMs = isLogAppendTime(batch, 0) ? maxTimestampOf(batch, 0) : -1
     if (this.#baseOffset < 0 || !Number.isSafeInteger(this.#baseOffset + this.#lastOffsetDelta + 1)) {
       throw new VltavaError('CORRUPT_MESSAGE', `A record batch has the base offset ${this.#baseOffset}.`)
     }
     // Validate the record count before any caller allocates memory based on it.
-    const recordsBytes = this.#end - this.#varintCursor.position
+    const recordsBytes = this.#recordsEndPosition - this.#varintCursor.position
     if (this.recordsCount < 0 || this.recordsCount * RECORD_MIN_BYTES > recordsBytes) {
       throw new VltavaError(
         'INVALID_RECORD',
@@ -105,7 +105,7 @@ export class RecordCursor {
   next(): boolean {
     const recordIndex = this.#recordIndex + 1
     if (recordIndex >= this.recordsCount) {
-      const trailingBytes = this.#end - this.#varintCursor.position
+      const trailingBytes = this.#recordsEndPosition - this.#varintCursor.position
       if (trailingBytes !== 0) throw this.#malformedError(`${trailingBytes} bytes follow the last record`)
       return false
     }
@@ -135,9 +135,10 @@ export class RecordCursor {
     const value = peekVarint(bytes, position)
     const valuePosition = position + (value & 3)
     position = valuePosition + Math.max(0, value >> 2)
-    if (position >= end || end > this.#end || key >> 2 < -1 || value >> 2 < -1) return false
+    if (position >= end || end > this.#recordsEndPosition || key >> 2 < -1 || value >> 2 < -1) return false
     if (time === PEEK_VARINT_FAILED || delta >> 2 !== index || index <= this.#offsetDelta) return false
-    const timestampMs = this.#appendTimeMs >= 0 ? this.#appendTimeMs : this.#baseTimestampMs + (time >> 2)
+    const timestampMs =
+      this.#logAppendTimeMs >= 0 ? this.#logAppendTimeMs : this.#baseTimestampMs + (time >> 2)
     if (!(timestampMs >= 0 && timestampMs <= Number.MAX_SAFE_INTEGER)) return false
     this.recordPosition = start
     this.recordEnd = end
@@ -161,16 +162,18 @@ export class RecordCursor {
   #readRecordSlowPath(index: number): void {
     const read = this.#varintCursor
     this.recordPosition = read.position
-    const bodyBytes = this.#readVarint(this.#end, 'length')
+    const bodyBytes = this.#readVarint(this.#recordsEndPosition, 'length')
     const end = read.position + bodyBytes
     this.recordEnd = end
-    if (bodyBytes < RECORD_MIN_BYTES - 1 || end > this.#end) {
-      throw this.#malformedError(`its length is ${bodyBytes}, with ${this.#end - read.position} bytes left`)
+    if (bodyBytes < RECORD_MIN_BYTES - 1 || end > this.#recordsEndPosition) {
+      throw this.#malformedError(
+        `its length is ${bodyBytes}, with ${this.#recordsEndPosition - read.position} bytes left`,
+      )
     }
     // Skip the record attributes, which are unused, as in Kafka.
     read.position++
     if (!readVarlong(this.bytes, read, end)) throw this.#malformedError('its timestamp delta is malformed')
-    this.timestampMs = this.#appendTimeMs >= 0 ? this.#appendTimeMs : this.#baseTimestampMs + read.value
+    this.timestampMs = this.#logAppendTimeMs >= 0 ? this.#logAppendTimeMs : this.#baseTimestampMs + read.value
     if (!(this.timestampMs >= 0 && Number.isSafeInteger(this.timestampMs))) {
       throw this.#malformedError(`its timestamp is ${this.timestampMs}; 0 to 2^53-1 is allowed`)
     }
@@ -223,7 +226,7 @@ export class RecordCursor {
 
   /** Reads a header key or value of the current record, which `next` has already validated. */
   #fieldAt(read: VarintCursor): Uint8Array | null {
-    readVarint(this.bytes, read, this.#end)
+    readVarint(this.bytes, read, this.#recordsEndPosition)
     if (read.value < 0) return null
     read.position += read.value
     return this.#view(read.position - read.value, read.value)

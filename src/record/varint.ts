@@ -20,10 +20,10 @@ export function varintBytes(value: number): number {
 }
 
 export function varlongBytes(value: number): number {
-  return value === (value | 0) ? varintBytes(value) : wideVarlongBytes(value)
+  return value === (value | 0) ? varintBytes(value) : over32BitVarlongSize(value)
 }
 
-function wideVarlongBytes(value: number): number {
+function over32BitVarlongSize(value: number): number {
   // The first byte holds the sign and six bits; each further byte holds seven.
   let rest = Math.floor((value < 0 ? -value - 1 : value) / 64)
   let bytes = 1
@@ -57,10 +57,10 @@ function writeMultiByteVarint(target: Uint8Array, start: number, zigZag: number)
 export function writeVarlong(target: Uint8Array, position: number, value: number): number {
   return value === (value | 0)
     ? writeVarint(target, position, value)
-    : writeWideVarlong(target, position, value)
+    : writeOver32BitVarlong(target, position, value)
 }
 
-function writeWideVarlong(target: Uint8Array, start: number, value: number): number {
+function writeOver32BitVarlong(target: Uint8Array, start: number, value: number): number {
   let position = start
   const magnitude = value < 0 ? -value - 1 : value
   let rest = Math.floor(magnitude / 64)

@@ -29,13 +29,13 @@ export interface DivergingEpoch {
   readonly endOffset: Offset
 }
 
-export type FetchCheck =
+export type FetchCheckResult =
   | { readonly kind: 'valid' }
   | DivergingEpoch
   | { readonly kind: 'error'; readonly code: 'OFFSET_OUT_OF_RANGE' }
 
-const VALID: FetchCheck = { kind: 'valid' }
-const OUT_OF_RANGE: FetchCheck = { kind: 'error', code: 'OFFSET_OUT_OF_RANGE' }
+const VALID: FetchCheckResult = { kind: 'valid' }
+const OUT_OF_RANGE: FetchCheckResult = { kind: 'error', code: 'OFFSET_OUT_OF_RANGE' }
 
 /** `current` is the request's leader epoch. If it is older, the sender's metadata is stale; if newer, this broker's is. */
 export function checkLeaderEpoch(current: LeaderEpoch, local: LeaderEpoch): LeaderEpochError | null {
@@ -48,7 +48,7 @@ export function checkLeaderEpoch(current: LeaderEpoch, local: LeaderEpoch): Lead
  * Checks the fetch position for divergence. The range check comes first: epochs below the log start offset are deleted, so the
  * epoch lookup would return a wrong truncation offset.
  */
-export function checkFetchPosition(position: FetchPosition, log: LogBounds): FetchCheck {
+export function checkFetchPosition(position: FetchPosition, log: LogBounds): FetchCheckResult {
   const { fetchOffset, lastFetchedEpoch } = position
   if (fetchOffset < log.logStartOffset) return OUT_OF_RANGE
   // An empty log cannot diverge.
@@ -83,7 +83,7 @@ export function checkReadPosition(
  * Validates a consumer's fetch position on a follower; null means valid. A follower's log is only known to match up to its high
  * watermark, so beyond that it reports neither divergence nor OFFSET_OUT_OF_RANGE (REP-34).
  */
-export function checkReplicaReadPosition(
+export function checkFollowerReadPosition(
   position: FetchPosition,
   log: ReplicaLogBounds,
 ): ReadError | DivergingEpoch | null {

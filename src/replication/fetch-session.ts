@@ -59,13 +59,13 @@ export class FetchSession<S> {
   }
 
   /** Advances the fetch session's epoch; returns false if `epoch` is not the expected one. */
-  advance(epoch: number): boolean {
+  advanceEpoch(epoch: number): boolean {
     if (epoch !== this.#nextEpoch) return false
     this.#nextEpoch++
     return true
   }
 
-  countNew(keys: readonly PartitionKey[]): number {
+  countNewPartitions(keys: readonly PartitionKey[]): number {
     let count = 0
     for (const key of keys) if (!this.#partitions.has(key)) count++
     return count
@@ -118,7 +118,7 @@ export class FetchSession<S> {
   }
 
   /** Call on each fetch request. Returns the partitions that changed since the last request and are not listed in this one. */
-  takeChanged(): readonly SessionPartition<S>[] {
+  takeChangedPartitions(): readonly SessionPartition<S>[] {
     const changed = [...this.#changedSinceRequest].filter((entry) => entry.isActive)
     this.#changedSinceRequest.clear()
     return changed

@@ -94,17 +94,17 @@ export class FollowerProgress {
   }
 
   /** A follower that joins the ISR gets the full replica.lag.time.max.ms to reach the log end. */
-  joinedIsr(nowMs: number): void {
+  onJoinedIsr(nowMs: number): void {
     this.#caughtUpAtMs = nowMs
     this.#mustFetchToRejoin = false
   }
 
-  leftIsr(): void {
+  onLeftIsr(): void {
     this.#mustFetchToRejoin = true
   }
 
   /** Records the offsets of a non-diverging fetch in the current broker epoch. */
-  fetched(
+  recordFetch(
     fetch: {
       readonly fetchOffset: Offset
       readonly flushedOffset: Offset
@@ -120,7 +120,7 @@ export class FollowerProgress {
   }
 
   /** Records an fsync reported between fetches. Ignored before the first non-diverging fetch. */
-  flushed(flushedOffset: Offset, leader: LeaderLogEnd): void {
+  recordFlush(flushedOffset: Offset, leader: LeaderLogEnd): void {
     if (this.#fetchOffset === UNKNOWN) return
     this.#mustFetchToRejoin = false
     this.#flushedOffset = Math.max(this.#flushedOffset, flushedOffset)
@@ -158,7 +158,7 @@ export interface FollowerHealth {
   isDiskFull(replicaId: NodeId): boolean
 }
 
-export const ALL_HEALTHY: FollowerHealth = {
+export const ALL_FOLLOWERS_HEALTHY: FollowerHealth = {
   silenceUntilDownMs: Number.POSITIVE_INFINITY,
   silentMs: () => 0,
   isDiskFull: () => false,

@@ -1,7 +1,12 @@
 // Leader-side ISR management: which followers a commit waits for, and which ISR changes to propose (states in isr.ts).
 import { assert } from '../base/assert.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch } from '../model/ids.ts'
-import { ALL_HEALTHY, type FollowerHealth, type FollowerProgress, UNKNOWN } from './follower-progress.ts'
+import {
+  ALL_FOLLOWERS_HEALTHY,
+  type FollowerHealth,
+  type FollowerProgress,
+  UNKNOWN,
+} from './follower-progress.ts'
 import {
   applyCommitted,
   applyResponse,
@@ -43,7 +48,7 @@ export interface IsrManagerOptions {
   readonly nowMs: number
 }
 
-export interface LeaderPosition {
+export interface LeaderLogSnapshot {
   readonly highWatermark: Offset
   readonly leaderEpochStartOffset: Offset
   readonly logStartOffset: Offset
@@ -55,8 +60,8 @@ export interface LeaderPosition {
 export class IsrManager {
   readonly #options: IsrManagerOptions
   readonly #followers: readonly FollowerProgress[]
-  readonly #eligibility: JoinEligibility
-  readonly #health: FollowerHealth
+  readonly #joinEligibility: JoinEligibility
+  readonly #followerHealth: FollowerHealth
   #state: IsrState
   #areCommittedRecordsFsynced: boolean
   #lagTimeMaxMs: number
@@ -67,12 +72,12 @@ export class IsrManager {
   constructor(options: IsrManagerOptions, followers: readonly FollowerProgress[]) {
     this.#options = options
     this.#followers = followers
-    this.#eligibility = new JoinEligibility(options.brokers)
-    this.#health = options.health ?? ALL_HEALTHY
+    this.#joinEligibility = new JoinEligibility(options.brokers)
+    this.#followerHealth = options.health ?? ALL_FOLLOWERS_HEALTHY
     this.#state = committedIsr(options.partitionEpoch, options.isr)
     this.#areCommittedRecordsFsynced = options.synced ?? true
     this.#lagTimeMaxMs = options.lagTimeMaxMs
-    this.#checkMembers()
+    this.#assertValidIsr()
     this.#updateBrokerEpochs()
   }
 
@@ -85,19 +90,19 @@ export class IsrManager {
   }
 
   brokersChanged(brokers: BrokerStates): void {
-    this.#eligibility.brokersChanged(brokers)
+    this.#joinEligibility.brokersChanged(brokers)
     this.#updateBrokerEpochs()
   }
 
   /** Applies a committed ISR from the metadata. Ignored if it is not newer or belongs to another leader epoch. */
-  onCommitted(commit: IsrCommit, nowMs: number): void {
+  onIsrCommitted(commit: IsrCommit, nowMs: number): void {
     if (commit.leaderEpoch !== this.#options.leaderEpoch) return
     const state = applyCommitted(this.#state, commit)
     if (state !== this.#state) this.#areCommittedRecordsFsynced = commit.synced ?? true
     this.#setState(state, nowMs)
   }
 
-  onResponse(
+  onProposalResponse(
     response: { readonly proposal: IsrProposal; readonly result: IsrResponse },
     nowMs: number,
   ): ResponseOutcome {
@@ -109,7 +114,7 @@ export class IsrManager {
     return outcome
   }
 
-  isRequiredForCommit(follower: FollowerProgress, leader: LeaderPosition): boolean {
+  isRequiredForCommit(follower: FollowerProgress, leader: LeaderLogSnapshot): boolean {
     if (this.#state.maximalIsr.includes(follower.replicaId)) return true
     return (
       follower.replicatedOffset !== UNKNOWN &&
@@ -120,7 +125,10 @@ export class IsrManager {
   }
 
   /** Whether periodic checks can pause: no follower can start lagging or join the ISR, and no proposal is due or in flight. */
-  isIdle({ logEndOffset }: LeaderPosition, { mayBeUnsynced }: { readonly mayBeUnsynced: boolean }): boolean {
+  isIdle(
+    { logEndOffset }: LeaderLogSnapshot,
+    { mayBeUnsynced }: { readonly mayBeUnsynced: boolean },
+  ): boolean {
     if (this.#state.kind !== 'committed' || !(this.#areCommittedRecordsFsynced || mayBeUnsynced)) return false
     const { isr } = this.#state
     return this.#followers.every(
@@ -129,7 +137,7 @@ export class IsrManager {
     )
   }
 
-  proposeAnyExpand(leader: LeaderPosition): IsrProposal | null {
+  proposeExpandForAnyFollower(leader: LeaderLogSnapshot): IsrProposal | null {
     for (const follower of this.#followers) {
       const proposal = this.proposeExpand(follower, leader)
       if (proposal !== null) return proposal
@@ -142,7 +150,7 @@ export class IsrManager {
    * leader's high watermark lags, so on its own it would admit a replica that lacks committed records (REP-15). A replica that
    * left the ISR must fetch again before it can rejoin (REP-39).
    */
-  proposeExpand(follower: FollowerProgress, leader: LeaderPosition): IsrProposal | null {
+  proposeExpand(follower: FollowerProgress, leader: LeaderLogSnapshot): IsrProposal | null {
     if (this.#state.kind !== 'committed' || this.#state.isr.includes(follower.replicaId)) return null
     if (follower.mustFetchToRejoin) return null
     if (follower.replicatedOffset < Math.max(leader.highWatermark, leader.leaderEpochStartOffset)) return null
@@ -156,7 +164,7 @@ export class IsrManager {
   }
 
   /** The ISR members behind the log end, which hold back the high watermark. */
-  membersBehind({ logEndOffset }: Pick<LeaderPosition, 'logEndOffset'>): readonly FollowerProgress[] {
+  membersBehind({ logEndOffset }: Pick<LeaderLogSnapshot, 'logEndOffset'>): readonly FollowerProgress[] {
     const { isr } = this.#state
     return this.#followers.filter(
       ({ replicaId, replicatedOffset }) => replicatedOffset < logEndOffset && isr.includes(replicaId),
@@ -168,7 +176,7 @@ export class IsrManager {
     const { isr } = this.#state
     return this.#followers.filter(
       ({ replicaId, isObserver }) =>
-        !isObserver && !isr.includes(replicaId) && this.#eligibility.isActive(replicaId),
+        !isObserver && !isr.includes(replicaId) && this.#joinEligibility.isActive(replicaId),
     )
   }
 
@@ -176,7 +184,7 @@ export class IsrManager {
    * Proposes removing members that have lagged for longer than replica.lag.time.max.ms. A lagging member that is down or has a
    * full disk is removed immediately if at least `minIsr` members remain. A fully caught-up member is never removed.
    */
-  proposeShrink(leader: LeaderPosition, minIsr: number): IsrProposal | null {
+  proposeShrink(leader: LeaderLogSnapshot, minIsr: number): IsrProposal | null {
     if (this.#state.kind !== 'committed' || leader.nowMs < this.#shrinkBackoffUntilMs) return null
     const { isr } = this.#state
     const behind = this.membersBehind(leader)
@@ -205,7 +213,7 @@ export class IsrManager {
    * records. Call only while flush.messages is 1, so that this remains true.
    * @param flushedOffset the leader's own fsynced offset.
    */
-  proposeMarkIsrFsynced(leader: LeaderPosition, flushedOffset: Offset): IsrProposal | null {
+  proposeMarkIsrFsynced(leader: LeaderLogSnapshot, flushedOffset: Offset): IsrProposal | null {
     if (this.#areCommittedRecordsFsynced || this.#state.kind !== 'committed') return null
     if (leader.nowMs < this.#fsyncProposalBackoffUntilMs) return null
     const { isr } = this.#state
@@ -221,21 +229,25 @@ export class IsrManager {
     })
   }
 
-  #isLagging(follower: FollowerProgress, leader: LeaderPosition): boolean {
+  #isLagging(follower: FollowerProgress, leader: LeaderLogSnapshot): boolean {
     return !follower.hasBeenCaughtUp(leader, this.#lagTimeMaxMs)
   }
 
   /** Why the follower cannot replicate at all (full disk or down); null if it is merely slow. */
-  #outageReason({ replicaId }: FollowerProgress, { nowMs }: LeaderPosition): string | null {
-    if (this.#health.isDiskFull(replicaId)) return 'and its disk takes no records'
+  #outageReason({ replicaId }: FollowerProgress, { nowMs }: LeaderLogSnapshot): string | null {
+    if (this.#followerHealth.isDiskFull(replicaId)) return 'and its disk takes no records'
     // Count silence only since this leadership began: before that, the follower had no reason to fetch from this broker.
-    const silentMs = Math.min(this.#health.silentMs(replicaId), nowMs - this.#options.nowMs)
-    return silentMs > this.#health.silenceUntilDownMs ? `and silent for ${Math.round(silentMs)} ms` : null
+    const silentMs = Math.min(this.#followerHealth.silentMs(replicaId), nowMs - this.#options.nowMs)
+    return silentMs > this.#followerHealth.silenceUntilDownMs
+      ? `and silent for ${Math.round(silentMs)} ms`
+      : null
   }
 
   /** Whether the follower may join the ISR. One with a full disk may not, because it would be removed again immediately. */
-  #mayJoin(follower: FollowerProgress, leader: LeaderPosition): boolean {
-    return this.#eligibility.mayJoin(follower, leader) && !this.#health.isDiskFull(follower.replicaId)
+  #mayJoin(follower: FollowerProgress, leader: LeaderLogSnapshot): boolean {
+    return (
+      this.#joinEligibility.mayJoin(follower, leader) && !this.#followerHealth.isDiskFull(follower.replicaId)
+    )
   }
 
   /** Proposes an ISR change; null while the metadata has not yet delivered the broker epoch of every member. */
@@ -260,12 +272,12 @@ export class IsrManager {
     const before = this.#state
     if (state === before) return
     this.#state = state
-    this.#checkMembers()
+    this.#assertValidIsr()
     if (state.partitionEpoch !== before.partitionEpoch) this.#shrinkBackoffUntilMs = Number.NEGATIVE_INFINITY
     for (const follower of this.#followers) {
       const id = follower.replicaId
-      if (state.isr.includes(id) && !before.isr.includes(id)) follower.joinedIsr(nowMs)
-      if (before.isr.includes(id) && !state.isr.includes(id)) follower.leftIsr()
+      if (state.isr.includes(id) && !before.isr.includes(id)) follower.onJoinedIsr(nowMs)
+      if (before.isr.includes(id) && !state.isr.includes(id)) follower.onLeftIsr()
     }
   }
 
@@ -280,7 +292,7 @@ export class IsrManager {
       return
     }
     for (const { replicaId } of proposal.isr) {
-      if (!this.#state.isr.includes(replicaId)) this.#eligibility.onRejected(replicaId, nowMs)
+      if (!this.#state.isr.includes(replicaId)) this.#joinEligibility.onIsrJoinRejected(replicaId, nowMs)
     }
   }
 
@@ -291,11 +303,11 @@ export class IsrManager {
 
   #updateBrokerEpochs(): void {
     for (const follower of this.#followers) {
-      follower.updateBrokerEpoch(this.#eligibility.brokerEpochOf(follower.replicaId))
+      follower.updateBrokerEpoch(this.#joinEligibility.brokerEpochOf(follower.replicaId))
     }
   }
 
-  #checkMembers(): void {
+  #assertValidIsr(): void {
     const { isr } = this.#state
     assert(isr.includes(this.#options.brokerId), 'the leader must be in the ISR')
     const replicas = new Set([

@@ -45,7 +45,7 @@ export class JoinEligibility {
     return broker !== undefined && !broker.fenced && !broker.shuttingDown
   }
 
-  onRejected(replicaId: NodeId, nowMs: number): void {
+  onIsrJoinRejected(replicaId: NodeId, nowMs: number): void {
     this.#backoffUntilMs.set(replicaId, nowMs + ISR_BACKOFF_MS)
   }
 

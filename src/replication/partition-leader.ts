@@ -111,12 +111,12 @@ export class PartitionLeader {
     return this.isr.maximalIsr.every((id) => this.#followerOf(id)?.logEndOffset !== UNKNOWN)
   }
 
-  written(logEndOffset: Offset, nowMs: number): LeaderUpdate {
+  onLogAppended(logEndOffset: Offset, nowMs: number): LeaderUpdate {
     assert(logEndOffset >= this.#logEndOffset, 'the log of a leader must not shrink')
     this.#advanceTime(nowMs)
     for (const follower of this.#followers) follower.beforeLeaderAppend(this)
     this.#logEndOffset = logEndOffset
-    return this.#update(null)
+    return this.#advanceHighWatermark(null)
   }
 
   /** Records that the leader's log is fsynced up to the offset. Call `onLogAppended` for these records first. */
@@ -124,7 +124,7 @@ export class PartitionLeader {
     assert(flushedOffset >= this.#flushedOffset, 'what is fsynced must stay so')
     assert(flushedOffset <= this.#logEndOffset, 'what is fsynced must have been written')
     this.#flushedOffset = flushedOffset
-    return this.#update(null)
+    return this.#advanceHighWatermark(null)
   }
 
   /** Called after retention or DeleteRecords has deleted the records below the offset. */
@@ -153,8 +153,8 @@ export class PartitionLeader {
     const check = checkFetchPosition(fetch, this)
     if (check.kind !== 'valid') return check
     this.#advanceTime(fetch.nowMs)
-    follower.fetched(fetch, this)
-    return { kind: 'accepted', ...this.#update(this.#isrManager.proposeExpand(follower, this)) }
+    follower.recordFetch(fetch, this)
+    return { kind: 'accepted', ...this.#advanceHighWatermark(this.#isrManager.proposeExpand(follower, this)) }
   }
 
   followerFlushed(flush: FollowerFlush): LeaderUpdate {
@@ -163,10 +163,10 @@ export class PartitionLeader {
       follower !== null &&
       flush.leaderEpoch === this.leaderEpoch &&
       flush.brokerEpoch === follower.brokerEpoch
-    if (!isCurrent) return this.#update(null)
+    if (!isCurrent) return this.#advanceHighWatermark(null)
     this.#advanceTime(flush.nowMs)
-    follower.flushed(flush.flushedOffset, this)
-    return this.#update(this.#isrManager.proposeExpand(follower, this))
+    follower.recordFlush(flush.flushedOffset, this)
+    return this.#advanceHighWatermark(this.#isrManager.proposeExpand(follower, this))
   }
 
   /**
@@ -179,8 +179,8 @@ export class PartitionLeader {
     // Update the observers (asynchronous replicas) first: promoting one to a regular replica can raise the effective
     // min.insync.replicas, which the high watermark must respect.
     if (observers !== undefined && leaderEpoch === this.leaderEpoch) this.#setObservers(observers)
-    this.#isrManager.onCommitted(commit, this.#nowMs)
-    return this.#updateThenExpandIsr()
+    this.#isrManager.onIsrCommitted(commit, this.#nowMs)
+    return this.#advanceThenProposeExpand()
   }
 
   onIsrResponse(response: {
@@ -189,16 +189,16 @@ export class PartitionLeader {
     readonly nowMs: number
   }): LeaderUpdate {
     this.#advanceTime(response.nowMs)
-    const outcome = this.#isrManager.onResponse(response, this.#nowMs)
+    const outcome = this.#isrManager.onProposalResponse(response, this.#nowMs)
     switch (outcome) {
       case 'committed':
       case 'rolled-back':
-        return this.#updateThenExpandIsr()
+        return this.#advanceThenProposeExpand()
       case 'send-again':
-        return this.#update(response.proposal)
+        return this.#advanceHighWatermark(response.proposal)
       case 'ignored':
       case 'awaiting-metadata':
-        return this.#update(null)
+        return this.#advanceHighWatermark(null)
       default:
         return unreachable(outcome)
     }
@@ -206,13 +206,13 @@ export class PartitionLeader {
 
   brokersChanged(brokers: BrokerStates): LeaderUpdate {
     this.#isrManager.brokersChanged(brokers)
-    return this.#update(this.#isrManager.proposeAnyExpand(this))
+    return this.#advanceHighWatermark(this.#isrManager.proposeExpandForAnyFollower(this))
   }
 
   minInsyncReplicasChanged(minInsyncReplicas: number): LeaderUpdate {
     assert(minInsyncReplicas >= 1, 'min.insync.replicas must be 1 or more')
     this.#minInsyncReplicas = minInsyncReplicas
-    return this.#update(null)
+    return this.#advanceHighWatermark(null)
   }
 
   /** The new replica.lag.time.max.ms applies from the next tick. */
@@ -224,7 +224,7 @@ export class PartitionLeader {
     assert(flushMessages >= 1, 'flush.messages must be 1 or more')
     this.#flushMessages = flushMessages
     for (const follower of this.#followers) follower.setAcksBeforeFsync(this.#acksBeforeFsync)
-    return this.#update(null)
+    return this.#advanceHighWatermark(null)
   }
 
   /**
@@ -233,9 +233,9 @@ export class PartitionLeader {
    */
   tick(nowMs: number): LeaderUpdate {
     this.#advanceTime(nowMs)
-    return this.#update(
+    return this.#advanceHighWatermark(
       this.#isrManager.proposeShrink(this, this.#minIsr) ??
-        this.#isrManager.proposeAnyExpand(this) ??
+        this.#isrManager.proposeExpandForAnyFollower(this) ??
         this.#proposeMarkIsrFsynced(),
     )
   }
@@ -265,12 +265,12 @@ export class PartitionLeader {
   }
 
   /** The follower's log start offset; UNKNOWN until it has fetched in this leader epoch and broker epoch. */
-  logStartOf(replicaId: NodeId): Offset {
+  followerLogStartOffset(replicaId: NodeId): Offset {
     return this.#followerOf(replicaId)?.logStartOffset ?? UNKNOWN
   }
 
   /** The replicas known to have all records below `endOffset`, starting with the leader. */
-  replicasAtOffset(endOffset: Offset): readonly { readonly id: NodeId; readonly flushed: boolean }[] {
+  replicasCaughtUpTo(endOffset: Offset): readonly { readonly id: NodeId; readonly flushed: boolean }[] {
     const replicas = [{ id: this.brokerId, flushed: this.#flushedOffset >= endOffset }]
     for (const { replicaId, logEndOffset, flushedOffset } of this.#followers) {
       if (logEndOffset >= endOffset) replicas.push({ id: replicaId, flushed: flushedOffset >= endOffset })
@@ -278,12 +278,12 @@ export class PartitionLeader {
     return replicas
   }
 
-  describe(): readonly ReplicaDescription[] {
+  describeReplicas(): readonly ReplicaDescription[] {
     const own: ReplicaDescription = {
       replicaId: this.brokerId,
       logEndOffset: this.#logEndOffset,
       flushedOffset: this.#flushedOffset,
-      replicatedOffset: this.#replicatedOffset,
+      replicatedOffset: this.#leaderReplicatedOffset,
       caughtUpAtMs: this.#nowMs,
       isObserver: false,
       inIsr: true,
@@ -326,7 +326,7 @@ export class PartitionLeader {
     return this.#flushMessages > 1
   }
 
-  get #replicatedOffset(): Offset {
+  get #leaderReplicatedOffset(): Offset {
     return this.#acksBeforeFsync ? this.#logEndOffset : this.#flushedOffset
   }
 
@@ -334,7 +334,7 @@ export class PartitionLeader {
    * Advances the high watermark if possible and returns it with the ISR proposal. Call it last in an event: the high watermark
    * depends on the maximal ISR, which includes proposed members.
    */
-  #update(isrProposal: IsrProposal | null): LeaderUpdate {
+  #advanceHighWatermark(isrProposal: IsrProposal | null): LeaderUpdate {
     const highWatermarkAdvanced =
       !this.isBelowMinIsr && this.#highWatermark.raiseTo(this.#minReplicatedOffset())
     return { highWatermark: this.#highWatermark.offset, highWatermarkAdvanced, isrProposal }
@@ -344,9 +344,9 @@ export class PartitionLeader {
    * After a possible ISR shrink, advances the high watermark before considering expansion. Otherwise a replica removed for lag
    * would rejoin immediately at the old high watermark and block it forever.
    */
-  #updateThenExpandIsr(): LeaderUpdate {
-    const { highWatermarkAdvanced } = this.#update(null)
-    const update = this.#update(this.#isrManager.proposeAnyExpand(this))
+  #advanceThenProposeExpand(): LeaderUpdate {
+    const { highWatermarkAdvanced } = this.#advanceHighWatermark(null)
+    const update = this.#advanceHighWatermark(this.#isrManager.proposeExpandForAnyFollower(this))
     return highWatermarkAdvanced ? { ...update, highWatermarkAdvanced } : update
   }
 
@@ -364,7 +364,7 @@ export class PartitionLeader {
 
   /** The lowest offset reached by the replicas that a commit requires. The high watermark may advance to it. */
   #minReplicatedOffset(): Offset {
-    let lowest = this.#replicatedOffset
+    let lowest = this.#leaderReplicatedOffset
     for (const follower of this.#followers) {
       if (follower.replicatedOffset < lowest && this.#isrManager.isRequiredForCommit(follower, this))
         lowest = follower.replicatedOffset

@@ -5,7 +5,7 @@ import type { Log } from '../base/log.ts'
 import { detectEncoding } from '../base/text-encoding.ts'
 import { CLUSTER_SECRET_MIN_BYTES, SECRET_FILE_MAX_BYTES } from '../model/limits.ts'
 import type { NodeConfig } from './config.ts'
-import { invalidSetting } from './config-sources.ts'
+import { invalidSettingError } from './config-sources.ts'
 import { readBoundedFileSync } from './security/bounded-file.ts'
 
 /**
@@ -25,7 +25,7 @@ export function readClusterSecret({ texts, secretSource = '' }: NodeConfig, log:
   const advice = 'Give all nodes the same file with one line of plain text, such as 32 random bytes in base64'
   const directory = texts['log.dir']
   const isNew = directory !== null && !existsSync(join(directory, 'meta.json'))
-  if (isNew && path !== null) throw invalidSetting(origin, `${problem}. ${advice}`)
+  if (isNew && path !== null) throw invalidSettingError(origin, `${problem}. ${advice}`)
   log.warn('cluster-secret-doubtful', {
     source: origin,
     reason: `It ${problem}. ${advice}, when all nodes can stop.`,
@@ -41,7 +41,7 @@ export function loadSecretFile(path: string, source: string): Uint8Array {
 function checkedSecret(raw: Buffer, origin: string): Uint8Array {
   const secret = normalizeSecret(raw)
   if (secret.length >= CLUSTER_SECRET_MIN_BYTES) return secret
-  throw invalidSetting(
+  throw invalidSettingError(
     origin,
     `has ${secret.length} bytes; at least ${CLUSTER_SECRET_MIN_BYTES} random bytes are needed`,
   )
@@ -51,7 +51,7 @@ function readSecretFile(path: string, source: string): Buffer {
   try {
     return readBoundedFileSync(path, SECRET_FILE_MAX_BYTES)
   } catch (cause) {
-    throw invalidSetting(source, `${path} cannot be read: ${(cause as Error).message}`, cause)
+    throw invalidSettingError(source, `${path} cannot be read: ${(cause as Error).message}`, cause)
   }
 }
 

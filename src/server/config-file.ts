@@ -2,11 +2,11 @@ import type { Document, ErrorCode, LineCounter, ParsedNode, Scalar, YAMLMap } fr
 import { decodeText } from '../base/text-encoding.ts'
 import { isNodeSetting, NODE_SETTINGS, type NodeSetting } from '../metadata/settings/node-settings.ts'
 import { CONFIG_FILE_ENTRIES_MAX, CONFIG_FILE_MAX_BYTES } from '../model/limits.ts'
-import { type ConfigSources, invalidSetting } from './config-sources.ts'
+import { type ConfigSources, invalidSettingError } from './config-sources.ts'
 import { readBoundedFile } from './security/bounded-file.ts'
 
 type ConfigFile = NonNullable<ConfigSources['file']>
-type Value = string | number
+type SettingValue = string | number
 
 const NO_BREAK_SPACE = '\u00a0'
 
@@ -33,21 +33,21 @@ export async function readConfigFile(path: string): Promise<ConfigFile> {
   try {
     bytes = await readBoundedFile(path, CONFIG_FILE_MAX_BYTES)
   } catch (cause) {
-    throw invalidSetting(path, `cannot be read: ${(cause as Error).message}`, cause)
+    throw invalidSettingError(path, `cannot be read: ${(cause as Error).message}`, cause)
   }
   // Loaded lazily: most nodes have no config file, and the parser adds 38 ms to startup.
   const yaml = await import('yaml')
-  const lines = new yaml.LineCounter()
+  const lineCounter = new yaml.LineCounter()
   // The YAML parser does not treat a lone carriage return as a line break.
   const text = decodeText(bytes).replaceAll(/\r\n?/g, '\n')
   if (countEntries(text) > CONFIG_FILE_ENTRIES_MAX)
-    throw invalidSetting(
+    throw invalidSettingError(
       path,
       `has more than ${CONFIG_FILE_ENTRIES_MAX} entries; check that this is the right file`,
     )
   // Disable pretty errors: they quote the line, which may contain the secret.
-  const document = yaml.parseDocument(text, { lineCounter: lines, prettyErrors: false })
-  return new SettingsReader({ path, text, yaml, document, lines }).read()
+  const document = yaml.parseDocument(text, { lineCounter, prettyErrors: false })
+  return new SettingsReader({ path, text, yaml, document, lineCounter }).read()
 }
 
 /** Estimates the number of YAML keys and list items without parsing. */
@@ -60,12 +60,12 @@ interface ParsedYaml {
   readonly text: string
   readonly yaml: typeof import('yaml')
   readonly document: Document.Parsed
-  readonly lines: LineCounter
+  readonly lineCounter: LineCounter
 }
 
 class SettingsReader {
   readonly #parsedYaml: ParsedYaml
-  readonly #values = new Map<string, Value>()
+  readonly #values = new Map<string, SettingValue>()
   readonly #lineNumberBySetting = new Map<string, number>()
 
   constructor(parsedYaml: ParsedYaml) {
@@ -77,13 +77,13 @@ class SettingsReader {
     // The parser only warns about an unknown tag, and then drops that part of the value.
     const error = document.errors[0] ?? document.warnings.find(({ code }) => code === 'TAG_RESOLVE_FAILED')
     if (error !== undefined) {
-      const { line, col } = this.#parsedYaml.lines.linePos(error.pos[0])
+      const { line, col } = this.#parsedYaml.lineCounter.linePos(error.pos[0])
       const problem = this.#describeError(error.code, line, col)
       // Do not attach the parser's error as the cause: it would be logged, and may quote the secret.
-      throw invalidSetting(`${path}, line ${line}, column ${col}`, `is not valid YAML: ${problem}`)
+      throw invalidSettingError(`${path}, line ${line}, column ${col}`, `is not valid YAML: ${problem}`)
     }
     if (!yaml.isMap(document.contents)) {
-      throw invalidSetting(path, 'must hold names and values, such as "node.id: 1"')
+      throw invalidSettingError(path, 'must hold names and values, such as "node.id: 1"')
     }
     this.#readMap(document.contents, '')
     return {
@@ -116,10 +116,13 @@ class SettingsReader {
       }
       const before = this.#lineNumberBySetting.get(name)
       if (before !== undefined) {
-        throw invalidSetting(this.#location(at), `${name} is set in line ${before} already; set it once`)
+        throw invalidSettingError(
+          this.#describeLocation(at),
+          `${name} is set in line ${before} already; set it once`,
+        )
       }
       const value = yaml.isAlias(given) ? given.resolve(document) : given
-      this.#lineNumberBySetting.set(name, this.#lineAt(at))
+      this.#lineNumberBySetting.set(name, this.#lineNumberAt(at))
       this.#values.set(name, this.#readValue(name, value, at))
     }
   }
@@ -136,12 +139,12 @@ class SettingsReader {
     return isNodeSetting(name) && !items.every(({ key }) => isNodeSetting(`${name}.${this.#keyName(key)}`))
   }
 
-  #readValue(name: string, value: unknown, at: number): Value {
+  #readValue(name: string, value: unknown, at: number): SettingValue {
     const { yaml } = this.#parsedYaml
     const setting: NodeSetting | undefined = isNodeSetting(name) ? NODE_SETTINGS[name] : undefined
     if (yaml.isScalar(value) && value.value === null && value.anchor !== undefined)
-      throw invalidSetting(this.#location(at), `${name} begins with &, so it needs quotes`)
-    let text: Value = ''
+      throw invalidSettingError(this.#describeLocation(at), `${name} begins with &, so it needs quotes`)
+    let text: SettingValue = ''
     if (yaml.isScalar(value)) text = setting?.type === 'integer' ? scalarNumber(value) : scalarText(value)
     else if (
       setting?.type === 'text' &&
@@ -153,23 +156,26 @@ class SettingsReader {
         .map((item) => scalarText(item as Scalar))
         .join(setting.form === 'principals' ? ';' : ',')
     } else if (value !== null) {
-      throw invalidSetting(this.#location(at), `${name} must be one value; only lists may have several`)
+      throw invalidSettingError(
+        this.#describeLocation(at),
+        `${name} must be one value; only lists may have several`,
+      )
     }
     if (typeof text === 'string' && text.includes(REPLACEMENT_CHARACTER)) {
-      throw invalidSetting(
-        this.#location(at),
+      throw invalidSettingError(
+        this.#describeLocation(at),
         `${name} has characters that are no UTF-8; save the file as UTF-8`,
       )
     }
     return text
   }
 
-  #location(offset: number): string {
-    return `${this.#parsedYaml.path}, line ${this.#lineAt(offset)}`
+  #describeLocation(offset: number): string {
+    return `${this.#parsedYaml.path}, line ${this.#lineNumberAt(offset)}`
   }
 
-  #lineAt(offset: number): number {
-    return this.#parsedYaml.lines.linePos(offset).line
+  #lineNumberAt(offset: number): number {
+    return this.#parsedYaml.lineCounter.linePos(offset).line
   }
 }
 
@@ -179,6 +185,6 @@ function scalarText(scalar: Scalar): string {
 }
 
 /** Accepts any YAML number, such as 1e3 or 0x10; otherwise returns the source text for the error message. */
-function scalarNumber(scalar: Scalar): Value {
+function scalarNumber(scalar: Scalar): SettingValue {
   return typeof scalar.value === 'number' ? scalar.value : scalarText(scalar)
 }

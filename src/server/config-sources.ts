@@ -23,7 +23,7 @@ export interface SourcedValue {
   readonly source: string
 }
 
-export function invalidSetting(source: string, problem: string, cause?: unknown): VltavaError {
+export function invalidSettingError(source: string, problem: string, cause?: unknown): VltavaError {
   return new VltavaError('INVALID_CONFIG', `${source}: ${problem}`, { cause })
 }
 
@@ -80,7 +80,7 @@ function isEmpty({ value }: SourcedValue): boolean {
 }
 
 function emptyValueError({ source }: SourcedValue): VltavaError {
-  return invalidSetting(
+  return invalidSettingError(
     source,
     'is empty; give it a value, or remove it where this node is a cluster of its own',
   )

@@ -17,7 +17,7 @@ import {
   type ConfigSources,
   checkSources,
   fileLocation,
-  invalidSetting,
+  invalidSettingError,
   isSecretName,
   resolveSecret,
   resolveValue,
@@ -26,9 +26,9 @@ import {
 import { TLS_FILE_SETTINGS } from './security/tls-config.ts'
 import {
   type UnknownSettingName,
+  unknownEnvVariables,
   unknownFlags,
   unknownSettingMessage,
-  unknownVariables,
 } from './setting-names.ts'
 import { type PeerAddress, parseVoters, readSetting } from './setting-readers.ts'
 
@@ -48,7 +48,7 @@ function checkInteger(setting: IntegerSetting, { value, source }: SourcedValue):
   const text = String(value).trim()
   const parsed = typeof value === 'number' ? value : /^-?\d+$/.test(text) ? Number(text) : Number.NaN
   if (Number.isSafeInteger(parsed) && parsed >= setting.min && parsed <= setting.max) return parsed
-  throw invalidSetting(
+  throw invalidSettingError(
     source,
     `must be an integer from ${setting.min} to ${setting.max}, got ${JSON.stringify(value)}`,
   )
@@ -60,12 +60,12 @@ function checkText(setting: TextSetting, { value, source }: SourcedValue): strin
   const read = readSetting(setting.form, given)
   const allowed = setting.pattern === undefined ? '' : `must be ${setting.pattern.meaning}`
   if ('problem' in read) {
-    throw invalidSetting(source, allowed === '' ? read.problem : `${read.problem}; it ${allowed}`)
+    throw invalidSettingError(source, allowed === '' ? read.problem : `${read.problem}; it ${allowed}`)
   }
   if (setting.synonyms !== undefined && Object.hasOwn(setting.synonyms, read.text))
     return setting.synonyms[read.text]!
   if (setting.pattern !== undefined && !setting.pattern.regex.test(read.text)) {
-    throw invalidSetting(source, `${allowed}, got ${JSON.stringify(given)}`)
+    throw invalidSettingError(source, `${allowed}, got ${JSON.stringify(given)}`)
   }
   return read.text
 }
@@ -77,7 +77,7 @@ function checkSettingNamesInFile(file: ConfigSources['file']): void {
     const isEmptySection = value === '' && NODE_SETTING_NAMES.some((known) => known.startsWith(`${name}.`))
     if (isNodeSetting(name) || isEmptySection) continue
     const known = Object.keys(NODE_SETTINGS).join(', ')
-    throw invalidSetting(
+    throw invalidSettingError(
       fileLocation(file, name),
       `${unknownSettingMessage(name)}; the settings are ${known}`,
     )
@@ -103,7 +103,7 @@ export function readConfig(sources: ConfigSources): NodeConfig {
       integers[name] = given === null ? setting.fallback : checkInteger(setting, given)
     else texts[name] = given === null ? setting.fallback : checkText(setting, given)
   }
-  const unknownNames = [...unknownFlags(sources.flags), ...unknownVariables(sources.environment)]
+  const unknownNames = [...unknownFlags(sources.flags), ...unknownEnvVariables(sources.environment)]
   const config = checkSettingConflicts({
     integers: integers as NodeConfig['integers'],
     texts: texts as NodeConfig['texts'],
@@ -126,24 +126,24 @@ function checkSettingConflicts(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers
   const host = texts['listener.host'] ?? ''
   if (hostInUrl(host) === null && texts['advertised.url'] === null) {
     const problem = `${JSON.stringify(host)} is no name or address that a URL can carry, so nothing could reach this node; an address with a zone needs advertised.url beside it`
-    throw invalidSetting('listener.host', problem)
+    throw invalidSettingError('listener.host', problem)
   }
   const nodeId = integers['node.id']
   const isVoter = config.peers === null || config.peers.some((peer) => peer.nodeId === nodeId)
   if (config.roles.controller && !isVoter) {
-    throw invalidSetting(
+    throw invalidSettingError(
       'controller.quorum.voters',
       `does not name this node (${nodeId}), which has the role controller`,
     )
   }
   if (!config.roles.controller && config.peers === null) {
-    throw invalidSetting(
+    throw invalidSettingError(
       'process.roles',
       'a node without the role controller needs controller.quorum.voters (--peers)',
     )
   }
   if (!config.roles.controller && isVoter) {
-    throw invalidSetting(
+    throw invalidSettingError(
       'controller.quorum.voters',
       `names this node (${nodeId}), which has not the role controller`,
     )
@@ -155,7 +155,7 @@ function checkSettingConflicts(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers
     'controller.quorum.election.timeout.ms',
   )
   if (integers['log.disk.usage.warn.percent'] > integers['log.disk.usage.max.percent']) {
-    throw invalidSetting(
+    throw invalidSettingError(
       'log.disk.usage.warn.percent',
       `must not be above log.disk.usage.max.percent (${integers['log.disk.usage.max.percent']}), got ${integers['log.disk.usage.warn.percent']}`,
     )
@@ -169,7 +169,7 @@ function checkHeartbeatTimeout(
   timeout: IntegerSettingName,
 ): void {
   if (integers[interval] * 2 > integers[timeout]) {
-    throw invalidSetting(
+    throw invalidSettingError(
       timeout,
       `must be at least twice ${interval} (${integers[interval]}), got ${integers[timeout]}`,
     )
@@ -189,5 +189,5 @@ function withTildesExpanded(config: NodeConfig): NodeConfig {
 export function expandTilde(path: string, source: string): string {
   if (!path.startsWith('~') || existsSync(path)) return path
   if (path === '~' || /^~[/\\]/.test(path)) return homedir() + path.slice(1)
-  throw invalidSetting(source, `write the whole path instead of ${JSON.stringify(path)}`)
+  throw invalidSettingError(source, `write the whole path instead of ${JSON.stringify(path)}`)
 }

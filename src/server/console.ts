@@ -31,7 +31,7 @@ const CONTENT_SECURITY_POLICY = [
 
 interface ConsoleStaticFile {
   readonly contentType: string
-  readonly plain: Uint8Array
+  readonly uncompressed: Uint8Array
   /** Compressed bodies by content encoding, smallest first. Browsers accept Brotli only over TLS and loopback. */
   readonly compressed: ReadonlyMap<string, Uint8Array>
 }
@@ -70,12 +70,12 @@ async function readConsoleFiles(): Promise<ReadonlyMap<string, ConsoleStaticFile
   const files = new Map<string, ConsoleStaticFile>()
   for (const path of ['/', ...assets.filter((asset) => !asset.endsWith('.br'))]) {
     const name = path === '/' ? 'index.html' : path
-    const plain = await readFile(join(directory, name))
+    const uncompressed = await readFile(join(directory, name))
     const contentType = CONTENT_TYPES[extname(name)] ?? 'application/octet-stream'
     const compressed = new Map<string, Uint8Array>()
     if (assets.includes(`${path}.br`)) compressed.set('br', await readFile(join(directory, `${name}.br`)))
-    compressed.set('gzip', await promisify(gzip)(plain))
-    files.set(path, { contentType, plain, compressed })
+    compressed.set('gzip', await promisify(gzip)(uncompressed))
+    files.set(path, { contentType, uncompressed, compressed })
   }
   return files
 }
@@ -83,7 +83,7 @@ async function readConsoleFiles(): Promise<ReadonlyMap<string, ConsoleStaticFile
 function fileResponse({ path, encodings = [] }: HttpRequest, file: ConsoleStaticFile): AnyHttpResponse {
   const [encoding, body] = [...file.compressed].find(([name]) => encodings.includes(name)) ?? [
     null,
-    file.plain,
+    file.uncompressed,
   ]
   return {
     status: 200,

@@ -5,9 +5,9 @@ import type { Log, LogFields } from '../base/log.ts'
 import { LogSink, openStderr } from '../platform/node/log-sink.ts'
 import { readableLine } from './readable-log.ts'
 
-const STDERR = 2
+const STDERR_FD = 2
 
-const PINO_FIELDS: ReadonlySet<string> = new Set(['level', 'time', 'event'])
+const RESERVED_FIELD_NAMES: ReadonlySet<string> = new Set(['level', 'time', 'event'])
 
 /**
  * Errors become stack traces with causes, as pino would print {}. A field whose name the log line already uses gets the prefix
@@ -58,7 +58,7 @@ export function createLogger(level: string): Log {
       formatters: { level: (label) => ({ level: label }) },
       messageKey: 'event',
     },
-    isatty(STDERR) ? { write: (line: string) => sink.write(readableLine(line)) } : sink,
+    isatty(STDERR_FD) ? { write: (line: string) => sink.write(readableLine(line)) } : sink,
   )
-  return wrapPino(logger, PINO_FIELDS)
+  return wrapPino(logger, RESERVED_FIELD_NAMES)
 }

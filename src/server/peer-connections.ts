@@ -95,10 +95,10 @@ export class PeerConnections {
       throw new VltavaError('CONNECTION_FAILED', `The address of node ${nodeId} is not known yet.`)
     const transport = isSelf ? loopback.transport : environment.transport
     const connection = await this.#handshake(nodeId, transport, url, signal).catch((error: unknown) => {
-      this.#dialFailureLog.failed(nodeId, error, { peerId: nodeId, url })
+      this.#dialFailureLog.onHandshakeFailed(nodeId, error, { peerId: nodeId, url })
       throw error
     })
-    this.#dialFailureLog.succeeded(nodeId)
+    this.#dialFailureLog.onHandshakeSucceeded(nodeId)
     if (!isSelf) this.#urlByConnection.set(connection, url)
     return connection
   }

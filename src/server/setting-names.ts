@@ -34,7 +34,7 @@ export function nearestSetting(name: string): NodeSettingName | null {
   if (other !== undefined) return other
   const words = given.split('.')
   const withAllWords = NODE_SETTING_NAMES.filter((known) => words.every((word) => hasWord(known, word)))
-  if (withAllWords.length > 0) return shortest(withAllWords)
+  if (withAllWords.length > 0) return shortestName(withAllWords)
   const distances = NODE_SETTING_NAMES.map((known) => ({ known, distance: editDistance(given, known) }))
   const nearest = distances.reduce((best, next) => (next.distance < best.distance ? next : best))
   return nearest.distance * 10 <= nearest.known.length * MAX_EDITS_PER_TEN_CHARACTERS ? nearest.known : null
@@ -52,12 +52,12 @@ function hasWord(name: string, word: string): boolean {
     .some((known) => known === word || (word.length > 3 && editDistance(word, known) === 1))
 }
 
-function shortest(names: readonly NodeSettingName[]): NodeSettingName {
+function shortestName(names: readonly NodeSettingName[]): NodeSettingName {
   return names.reduce((best, next) => (next.length < best.length ? next : best))
 }
 
 /** Environment variables of the client commands, which `vltava serve` does not warn about. */
-const CLIENT_VARIABLES: ReadonlySet<string> = new Set([
+const CLIENT_ENV_VARIABLES: ReadonlySet<string> = new Set([
   'VLTAVA_BOOTSTRAP',
   'VLTAVA_CA',
   'VLTAVA_TLS_CERT',
@@ -91,10 +91,10 @@ export function unknownFlags(flags: object): readonly UnknownSettingName[] {
     .map((name) => ({ name, meant: nearestSetting(name) }))
 }
 
-export function unknownVariables(
+export function unknownEnvVariables(
   environment: Readonly<Record<string, string | number | boolean | null | undefined>>,
 ): readonly UnknownSettingName[] {
-  const known = new Set([...NODE_SETTING_NAMES.map(environmentVariable), ...CLIENT_VARIABLES])
+  const known = new Set([...NODE_SETTING_NAMES.map(environmentVariable), ...CLIENT_ENV_VARIABLES])
   return Object.entries(environment)
     .filter(
       ([name, value]) =>

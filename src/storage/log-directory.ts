@@ -103,12 +103,12 @@ const METADATA_LOG: TopicPartition = { topicId: 'metadata', partition: 0 }
 export class LogDirectory {
   readonly #options: LogDirectoryOptions
   readonly #environment: LogEnvironment
-  readonly #topics: TopicDirectories
+  readonly #topicDirectories: TopicDirectories
   readonly #lock: DirectoryLock
   readonly #files: DirectoryFiles
   readonly #diskSpace: DiskSpaceMonitor
-  readonly #partitions = new Map<PartitionKey, TopicPartition>()
-  readonly #logs: Map<PartitionKey, PartitionLog>
+  readonly #partitionsOnDisk = new Map<PartitionKey, TopicPartition>()
+  readonly #openLogs: Map<PartitionKey, PartitionLog>
   readonly #openingPartitions = new Set<PartitionKey>()
   /** Newly created logs whose entry in the recovery point checkpoint may not be on disk yet. */
   readonly #logsMissingFromCheckpoint = new Set<PartitionKey>()
@@ -132,13 +132,14 @@ export class LogDirectory {
   }) {
     this.#options = parts.options
     this.#environment = parts.environment
-    this.#topics = parts.topics
+    this.#topicDirectories = parts.topics
     this.#lock = parts.lock
     this.#files = parts.files
     this.#diskSpace = parts.diskSpace
-    this.#logs = parts.logs
+    this.#openLogs = parts.logs
     this.cleanShutdownBrokerEpoch = parts.cleanShutdownBrokerEpoch
-    for (const found of parts.found) this.#partitions.set(partitionKey(found.topicId, found.partition), found)
+    for (const found of parts.found)
+      this.#partitionsOnDisk.set(partitionKey(found.topicId, found.partition), found)
   }
 
   /**
@@ -212,7 +213,7 @@ export class LogDirectory {
     readonly producers: ProducerBudget
   } {
     const { tailCacheBudget, cache, producerBudget } = this.#environment
-    return { tailCache: tailCacheBudget, indexes: cache.indexes, producers: producerBudget }
+    return { tailCache: tailCacheBudget, indexes: cache.indexBudget, producers: producerBudget }
   }
 
   get clusterId(): ClusterId | null {
@@ -285,7 +286,7 @@ export class LogDirectory {
 
   /** The partitions with a log in this directory, open or not. */
   partitions(): TopicPartition[] {
-    return [...this.#partitions.values()]
+    return [...this.#partitionsOnDisk.values()]
   }
 
   /** The checkpointed high watermark, if any. It may exceed the log end offset. */
@@ -300,20 +301,20 @@ export class LogDirectory {
    */
   async openPartition(partition: TopicPartition, options: OpenPartitionOptions): Promise<PartitionLog> {
     const key = partitionKey(partition.topicId, partition.partition)
-    const isNew = !this.#partitions.has(key)
+    const isNew = !this.#partitionsOnDisk.has(key)
     if (isNew) {
       if (!options.create) throw this.#unknownPartitionError(key, partition)
       await this.#directoryChangeQueue.run(async () => {
         await this.#files.removeFromCheckpoints(key)
-        await this.#topics.create(partition)
+        await this.#topicDirectories.create(partition)
       })
-      this.#partitions.set(key, partition)
+      this.#partitionsOnDisk.set(key, partition)
     }
     if (!this.#files.hasRecoveryPoint(key)) this.#logsMissingFromCheckpoint.add(key)
     const log = await this.#openLog({
       ...partition,
       ...options,
-      path: this.#topics.pathOf(partition),
+      path: this.#topicDirectories.pathOf(partition),
       diskSpace: this.#diskSpace,
       toleratesCorruption: true,
     })
@@ -347,22 +348,22 @@ export class LogDirectory {
    */
   async deletePartition(partition: TopicPartition, delayMs?: number): Promise<void> {
     const key = partitionKey(partition.topicId, partition.partition)
-    const log = this.#logs.get(key)
+    const log = this.#openLogs.get(key)
     await log?.close({ flush: false })
-    this.#logs.delete(key)
+    this.#openLogs.delete(key)
     // If the topic was deleted while this node was down, its config is unknown, so use the default delay.
     const { fileDeleteDelayMs: lastKnownMs } =
       log?.settings ?? this.#cleanlyClosedLogSettings.get(key) ?? LOG_SETTINGS_DEFAULT
     const fileDeleteDelayMs = delayMs ?? lastKnownMs
     await this.#directoryChangeQueue.run(async () => {
       const dueMs = Math.min(this.#options.clock.wallMs() + fileDeleteDelayMs, Number.MAX_SAFE_INTEGER)
-      const deleted = await this.#topics.markDeleted(partition, dueMs)
-      this.#partitions.delete(key)
+      const deleted = await this.#topicDirectories.markDeleted(partition, dueMs)
+      this.#partitionsOnDisk.delete(key)
       this.#cleanlyClosedLogSettings.delete(key)
       this.#logsMissingFromCheckpoint.delete(key)
       // Delete the partition's files before updating the checkpoint files, which on a full disk need that space.
-      const isDue = deleted !== null && this.#environment.removals.isDue(fileDeleteDelayMs)
-      if (isDue) await this.#topics.removeDeleted(deleted)
+      const isDue = deleted !== null && this.#environment.removals.shouldRemoveNow(fileDeleteDelayMs)
+      if (isDue) await this.#topicDirectories.removeDeleted(deleted)
       else if (deleted !== null) this.#removeLater(deleted)
       await this.#removeFromCheckpoints(key)
     })
@@ -371,17 +372,17 @@ export class LogDirectory {
   /** The log stays on disk and can be opened again. */
   async closePartition(partition: TopicPartition): Promise<void> {
     const key = partitionKey(partition.topicId, partition.partition)
-    const log = this.#logs.get(key)
+    const log = this.#openLogs.get(key)
     if (log === undefined) return
     await log.close()
-    this.#logs.delete(key)
+    this.#openLogs.delete(key)
     this.#files.onLogClosed(key, log.flushedOffset)
     this.#cleanlyClosedLogSettings.set(key, log.settings)
   }
 
   /** Saves the recovery points and the high watermarks. Partitions that are not in the map keep their previous high watermark. */
   async checkpoint(highWatermarks: ReadonlyMap<PartitionKey, Offset>): Promise<void> {
-    for (const log of this.#logs.values()) await this.#writeIndexes(log)
+    for (const log of this.#openLogs.values()) await this.#writeIndexes(log)
     await this.#files.saveCheckpoints(highWatermarks)
     await this.#environment.fileSystem.closeUnused()
   }
@@ -402,7 +403,7 @@ export class LogDirectory {
       await removals.close()
       await this.#directoryChangeQueue.close()
       const flush = !failure.hasFailed
-      const closed = await Promise.allSettled([...this.#logs.values()].map((log) => log.close({ flush })))
+      const closed = await Promise.allSettled([...this.#openLogs.values()].map((log) => log.close({ flush })))
       for (const outcome of closed) if (outcome.status === 'rejected') throw outcome.reason
       if (failure.hasFailed) return
       await this.#files.saveCheckpoints(options.highWatermarks ?? new Map())
@@ -417,7 +418,7 @@ export class LogDirectory {
     options: Omit<OpenLogOptions, 'recoveryPoint' | 'lowerRecoveryPoint' | 'logStart' | 'wasClosedCleanly'>,
   ): Promise<PartitionLog> {
     const key = partitionKey(options.topicId, options.partition)
-    assert(!this.#logs.has(key) && !this.#openingPartitions.has(key), `the log of ${key} is open already`)
+    assert(!this.#openLogs.has(key) && !this.#openingPartitions.has(key), `the log of ${key} is open already`)
     this.#openingPartitions.add(key)
     try {
       const log = await openLog(this.#environment, {
@@ -425,9 +426,9 @@ export class LogDirectory {
         recoveryPoint: this.#files.recoveryPoint(key),
         wasClosedCleanly: this.cleanShutdownBrokerEpoch !== null || this.#cleanlyClosedLogSettings.has(key),
         lowerRecoveryPoint: (offset) => this.#files.lowerRecoveryPoint(key, offset),
-        logStart: this.#files.logStart(key),
+        logStart: this.#files.logStartCheckpoint(key),
       })
-      this.#logs.set(key, log)
+      this.#openLogs.set(key, log)
       return log
     } finally {
       this.#openingPartitions.delete(key)
@@ -435,7 +436,8 @@ export class LogDirectory {
   }
 
   #removeLater(deleted: DeletedPartition): void {
-    const run = (): Promise<void> => this.#directoryChangeQueue.run(() => this.#topics.removeDeleted(deleted))
+    const run = (): Promise<void> =>
+      this.#directoryChangeQueue.run(() => this.#topicDirectories.removeDeleted(deleted))
     const delayMs = deleted.dueMs - this.#options.clock.wallMs()
     this.#environment.removals.add({ path: deleted.path, run }, delayMs)
   }
@@ -447,7 +449,7 @@ export class LogDirectory {
       await this.#files.persistLogCreation(key)
       this.#logsMissingFromCheckpoint.delete(key)
     } catch (error) {
-      this.#logs.delete(key)
+      this.#openLogs.delete(key)
       await log.close({ flush: false })
       throw error
     }

@@ -103,7 +103,7 @@ const stateOf = ({ partition: { log, highWatermark, leader } }: HostedPartition)
   flushedOffset: log.flushedOffset,
   epochs: log.epochs.entries,
   highWatermark,
-  replicas: leader?.stateMachine.describe(),
+  replicas: leader?.stateMachine.describeReplicas(),
   isr: leader?.stateMachine.isr,
 })
 

@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import {
   parseThrottle,
-  removeIdleThrottle,
+  removeThrottleIfUnused,
   setThrottle,
   type ThrottleAdmin,
 } from '../../src/cli/move-throttle.ts'
@@ -116,14 +116,14 @@ describe('the throttle of moves', () => {
 
   it('it is set for all brokers, stays while something moves, and goes alone when nothing does', async () => {
     const { admin, all, ongoing } = adminWith(1)
-    expect(await removeIdleThrottle(admin)).toMatchObject({ throttle: 'none' })
+    expect(await removeThrottleIfUnused(admin)).toMatchObject({ throttle: 'none' })
     await setThrottle(admin, 50_000)
     expect(all.get('leader.replication.throttled.rate')).toBe('50000')
     expect(all.get('follower.replication.throttled.rate')).toBe('50000')
-    expect(await removeIdleThrottle(admin)).toEqual({ throttle: 'kept', ongoing })
+    expect(await removeThrottleIfUnused(admin)).toEqual({ throttle: 'kept', ongoing })
     expect(all.size).toBe(3)
     ongoing.length = 0
-    expect(await removeIdleThrottle(admin)).toEqual({ throttle: 'removed', ongoing: [] })
+    expect(await removeThrottleIfUnused(admin)).toEqual({ throttle: 'removed', ongoing: [] })
     expect([...all.keys()]).toEqual(['log.cleaner.backoff.ms'])
   })
 })

@@ -31,7 +31,7 @@ import {
   writeBaseOffsetAndEpoch,
 } from '../../src/record/batch-format.ts'
 import { forEachBatch, readRecords } from '../../src/record/batch-reader.ts'
-import { checkReadPosition, checkReplicaReadPosition } from '../../src/replication/fetch-check.ts'
+import { checkFollowerReadPosition, checkReadPosition } from '../../src/replication/fetch-check.ts'
 
 const CLUSTER_ID = 'AAAAAAAAAAAAAAAAAAAAAA'
 
@@ -492,7 +492,7 @@ export class FakeCluster {
           : follower
       const bounds = { highWatermark, logStartOffset, batchesBytes: 0, diverging: null }
       if (error !== null) return { ...bounds, error: wireError(error) }
-      const check = partition.leader === brokerId ? checkReadPosition : checkReplicaReadPosition
+      const check = partition.leader === brokerId ? checkReadPosition : checkFollowerReadPosition
       const refused = check(asked, {
         highWatermark,
         logStartOffset,

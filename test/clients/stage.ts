@@ -7,7 +7,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import { lastLines } from '../../src/cli/local/last-lines.ts'
 import { LocalCluster } from '../../src/cli/local/local-cluster.ts'
 import { enableAuth, secretFilePath } from '../../src/cli/local/local-lock.ts'
-import { operatorAuth } from '../../src/cli/terminal/login-options.ts'
+import { clusterSecretAuth } from '../../src/cli/terminal/login-options.ts'
 import { localCaFileOf } from '../../src/cli/terminal/tls-options.ts'
 import type { Client } from '../../src/client/client.ts'
 import { type Auth, createClient, VltavaError } from '../../src/client/node.ts'
@@ -92,7 +92,7 @@ export class Stage {
     enableAuth(dataDir)
     return new Stage(cluster, kafkaPorts, {
       ...options,
-      auth: await operatorAuth(secretFilePath(dataDir), 'the stage'),
+      auth: await clusterSecretAuth(secretFilePath(dataDir), 'the stage'),
     })
   }
 

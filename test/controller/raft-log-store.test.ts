@@ -28,7 +28,7 @@ function entry(index: number, term: number, text: string | null = `${term}.${ind
   return { index, term, data: text === null ? null : new Uint8Array(new TextEncoder().encode(text)) }
 }
 
-function shown({ hardState, loaded, entries }: StoredLog): string {
+function shown({ hardState, loadedSnapshot: loaded, entries }: StoredLog): string {
   const list = entries.map(({ index, term, data }) => {
     return `${index}/${term}:${data === null ? 'null' : new TextDecoder().decode(data)}`
   })
@@ -290,8 +290,8 @@ describe('snapshots in the durable Raft log', () => {
     expect(logs[0]).toBeGreaterThan(0)
     expect(logs[0]).toBeLessThanOrEqual(4)
     const { stored } = await opened(disk.afterPowerLoss(), 1_024)
-    expect(stored.loaded?.snapshot).toMatchObject({ index: 8, term: 1 })
-    expect(stored.loaded?.image.metadataOffset).toBe(8)
+    expect(stored.loadedSnapshot?.snapshot).toMatchObject({ index: 8, term: 1 })
+    expect(stored.loadedSnapshot?.image.metadataOffset).toBe(8)
     expect(stored.entries.map(({ index }) => index)).toEqual([9, 10])
   })
 
@@ -309,7 +309,7 @@ describe('snapshots in the durable Raft log', () => {
     const next = disk.afterKill()
     await damage(next, nameOf(8, 1))
     const { stored, log } = await opened(next, 1_024)
-    expect(stored.loaded?.snapshot.index).toBe(4)
+    expect(stored.loadedSnapshot?.snapshot.index).toBe(4)
     expect(stored.entries.map(({ index }) => index)).toEqual([5, 6, 7, 8, 9, 10])
     expect(log.named('metadata-snapshot-damaged')).toHaveLength(1)
     expect(await filesIn(next)).toContain(`${nameOf(8, 1)}.damaged`)
@@ -377,7 +377,7 @@ describe('snapshots in the durable Raft log', () => {
         entries: [entry(index + 1, 3)],
       })
       const { stored } = await opened(disk.afterPowerLoss(), 1_024)
-      expect(stored.loaded?.snapshot).toMatchObject({ index, term })
+      expect(stored.loadedSnapshot?.snapshot).toMatchObject({ index, term })
       expect(stored.entries.map((one) => one.index)).toEqual(expected)
     },
   )
@@ -446,7 +446,7 @@ describe('RAFT-28, RAFT-38, RAFT-40: power loss at every operation on snapshots'
         await snapshots.write({ index: 5, term: 1 }, [snapshotOf(5, 1).data])
         await store.compact()
       },
-      ({ loaded, entries }, isDone) => {
+      ({ loadedSnapshot: loaded, entries }, isDone) => {
         const { index } = loaded!.snapshot
         expect([2, 5]).toContain(index)
         if (isDone) expect(index).toBe(5)
@@ -466,7 +466,7 @@ describe('RAFT-28, RAFT-38, RAFT-40: power loss at every operation on snapshots'
           entries: [entry(10, 3)],
         })
       },
-      ({ hardState, loaded, entries }, isDone) => {
+      ({ hardState, loadedSnapshot: loaded, entries }, isDone) => {
         const { index } = loaded!.snapshot
         expect([2, 9]).toContain(index)
         if (index === 2) expect(entries).toEqual(firstEntries.slice(2))

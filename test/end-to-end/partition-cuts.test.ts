@@ -57,7 +57,7 @@ describe('three real brokers and their network', () => {
   it('JEP-17: each pair cut, and each direction by itself, under load -> nothing acknowledged is lost, one leader per epoch', async () => {
     const cluster = await ChaosCluster.create({
       dataDir: join(scratch, 'data'),
-      brokers: 3,
+      brokerCount: 3,
       settings: SETTINGS,
     })
     const never = new AbortController().signal
@@ -83,7 +83,7 @@ describe('three real brokers and their network', () => {
       for (const [number, cut] of CUTS.entries()) {
         const heal = cluster.network.applyFault({ cut })
         // The cut-off broker has to be replaced or left out while the cut lasts: clients reach all three.
-        for (const key of workload.keys) {
+        for (const key of workload.partitionKeys) {
           const { type, error } = await probe.send(key, `probe-${number}`)
           expect({ cut, key, type, error }).toMatchObject({ type: 'ok' })
         }

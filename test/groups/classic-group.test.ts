@@ -68,7 +68,7 @@ class Classic {
         clientId: 'c',
         host: 'h',
       },
-      isIdNew: !this.test.group.classic?.has(memberId),
+      isMemberIdGenerated: !this.test.group.classic?.has(memberId),
       supportsMemberIdRequired: false,
       canSkipAssignment: true,
       protocolType: 'consumer',
@@ -145,17 +145,17 @@ describe('joining', () => {
     for (const id of ['c', 'd'])
       expect(classic.join(id, { supportsMemberIdRequired: true })()).toBe('MEMBER_ID_REQUIRED')
     expect(classic.beat('a')).toBe('ok')
-    classic.join('c', { isIdNew: false })
+    classic.join('c', { isMemberIdGenerated: false })
     expect(classic.beat('a')).toBe('join')
     classic.test.pass(10_000)
-    expect(classic.join('d', { isIdNew: false })()).toBe('UNKNOWN_MEMBER_ID')
+    expect(classic.join('d', { isMemberIdGenerated: false })()).toBe('UNKNOWN_MEMBER_ID')
   })
 
   it.each<[string, string, Wish]>([
     ['a short session', 'INVALID_SESSION_TIMEOUT', { sessionTimeoutMs: 5_999 }],
     ['a long session', 'INVALID_SESSION_TIMEOUT', { sessionTimeoutMs: 1_800_001 }],
-    ['an invented id', 'UNKNOWN_MEMBER_ID', { isIdNew: false }],
-    ["another's instance id", 'FENCED_INSTANCE_ID', { isIdNew: false, instanceId: 'B' }],
+    ['an invented id', 'UNKNOWN_MEMBER_ID', { isMemberIdGenerated: false }],
+    ["another's instance id", 'FENCED_INSTANCE_ID', { isMemberIdGenerated: false, instanceId: 'B' }],
     ['another type', 'INCONSISTENT_GROUP_PROTOCOL', { protocolType: 'connect' }],
     ['no shared protocol', 'INCONSISTENT_GROUP_PROTOCOL', offering(['sticky'])],
     ['no protocol', 'INCONSISTENT_GROUP_PROTOCOL', offering([])],
@@ -304,13 +304,16 @@ describe('kinds and positions', () => {
     classic.commit('a')
     expect(() => test.beat('n')).toThrow("Kafka's classic protocol")
     expect(codeOr(() => test.commit(null, { 0: 1 }))).toBe('NON_EMPTY_GROUP')
-    const stale = test.stored.classic
+    const stale = test.stored.classicGeneration
     for (const id of ['a', 'b']) classic.leave(id)
     test.pass(1)
     expect(test.beat('n')).toHaveLength(4)
-    expect([classic.join('c')(), test.stored.classic]).toEqual(['INCONSISTENT_GROUP_PROTOCOL', null])
+    expect([classic.join('c')(), test.stored.classicGeneration]).toEqual([
+      'INCONSISTENT_GROUP_PROTOCOL',
+      null,
+    ])
     // A replica missed the tombstone.
-    test.failOver(Object.assign(test.stored, { classic: stale }))
+    test.failOver(Object.assign(test.stored, { classicGeneration: stale }))
     expect(test.beat('n')).toHaveLength(4)
     test.leave('n')
     expect([classic.join('c', { sessionTimeoutMs: 1 })(), test.group.kind]).toEqual([
@@ -398,7 +401,7 @@ class Client {
       if (isIdNew) this.memberId = `m${unique}`
       this.waiting = classic.join(this.memberId, {
         instanceId,
-        isIdNew,
+        isMemberIdGenerated: isIdNew,
         supportsMemberIdRequired: unique % 2 === 0,
       })
     }
@@ -473,7 +476,7 @@ it('any steps, restarts, lost answers and failovers -> a generation has one plan
       for (const client of clients) step(client)
       pass(1_000)
     }
-    const { generation, members } = test.stored.classic!
+    const { generation, members } = test.stored.classicGeneration!
     expect([classic.group.phase, members.length]).toEqual(['stable', 4])
     for (const { plan } of clients)
       expect(plan).toEqual({ generation, number: members[0]!.assignment.length })

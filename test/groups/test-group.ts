@@ -3,7 +3,7 @@ import { toBase64Url } from '../../src/base/bytes.ts'
 import type { JoinOrSyncReply } from '../../src/groups/classic-requests.ts'
 import {
   type CoordinatorContext,
-  newContext,
+  newCoordinatorContext,
   type TopicCatalog,
   type TopicInfo,
 } from '../../src/groups/context.ts'
@@ -69,7 +69,7 @@ export class TestGroup {
 
   run<T>(step: (ctx: CoordinatorContext) => T): T {
     const { nowMs, catalog } = this
-    const ctx = newContext({ nowMs, wallMs: nowMs, catalog, timeouts: TIMEOUTS })
+    const ctx = newCoordinatorContext({ nowMs, wallMs: nowMs, catalog, timeouts: TIMEOUTS })
     const outcome = step(ctx)
     for (const record of ctx.records) this.log.push({ record, atMs: nowMs })
     for (const memberId of ctx.notified) this.told.add(memberId)

@@ -262,16 +262,16 @@ function naiveEdges({ operations, logsByPartition: keys }: HistoryIndex, wwEdges
   for (const a of nodes) {
     for (const b of nodes) {
       const isReadBy = b.reads.some(({ log, records }) =>
-        records.some(([, value]) => log.writers.get(value) === a),
+        records.some(([, value]) => log.writerByValue.get(value) === a),
       )
       if (b.type === 'ok' && isReadBy) add('wr', a, b)
-      if (a.type !== 'ok' || a.completed!.index > b.invoked.index) continue
+      if (a.type !== 'ok' || a.completionEvent!.index > b.invocationEvent.index) continue
       add('realtime', a, b)
       if (a.process === b.process) add('process', a, b)
     }
   }
   if (!wwEdges) return edges
-  for (const { order, writers } of keys.values()) {
+  for (const { order, writerByValue: writers } of keys.values()) {
     const committed = [...order.values()]
       .map((value) => writers.get(value))
       .filter((writer) => writer?.isCommitted)

@@ -55,7 +55,7 @@ describe('producer budget', () => {
       }
       const verdicts = stored.map(([log, bytes]) => verdict(log, bytes))
       expect(new Set(verdicts)).toEqual(new Set([EVICTED, 'duplicate']))
-      expect(verdicts.filter((one) => one === EVICTED)).toHaveLength(budget.evictedCount)
+      expect(verdicts.filter((one) => one === EVICTED)).toHaveLength(budget.evictedProducerCount)
       expect(budget.usedBytes).toBe(logs.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0))
     },
   )

@@ -10,10 +10,10 @@ function tracked(): BrokerLiveness {
 }
 
 function dueAt(liveness: BrokerLiveness): number | null {
-  const dueAtMs = liveness.nextDueAtMs()
+  const dueAtMs = liveness.nextExpiryAtMs()
   if (dueAtMs !== null) {
-    expect(liveness.expired(dueAtMs - 1)).toEqual([])
-    expect(liveness.expired(dueAtMs)).toMatchObject([RUN])
+    expect(liveness.expiredBrokers(dueAtMs - 1)).toEqual([])
+    expect(liveness.expiredBrokers(dueAtMs)).toMatchObject([RUN])
   }
   return dueAtMs
 }
@@ -24,7 +24,7 @@ describe('the liveness of a broker', () => {
     expect(dueAt(liveness)).toBe(4_000)
     liveness.heartbeat(RUN, 2_500)
     expect(dueAt(liveness)).toBe(5_500)
-    expect(liveness.expired(6_000)).toEqual([
+    expect(liveness.expiredBrokers(6_000)).toEqual([
       { ...RUN, evidence: 'heartbeat-missed', detail: 'no heartbeat of broker 1 for 3500 ms' },
     ])
   })
@@ -34,7 +34,7 @@ describe('the liveness of a broker', () => {
     liveness.onDisconnect(1, 1_100)
     liveness.onDisconnect(1, 1_300)
     expect(dueAt(liveness)).toBe(1_350)
-    expect(liveness.expired(1_400)).toEqual([
+    expect(liveness.expiredBrokers(1_400)).toEqual([
       {
         ...RUN,
         evidence: 'link-closed',
@@ -52,7 +52,7 @@ describe('the liveness of a broker', () => {
     const liveness = tracked()
     liveness.onDisconnect(1, 1_100)
     event(liveness)
-    expect(liveness.nextDueAtMs()).toBe(dueAtMs)
+    expect(liveness.nextExpiryAtMs()).toBe(dueAtMs)
   })
 
   it('a heartbeat of another run proves nothing', () => {
@@ -67,7 +67,7 @@ describe('the liveness of a broker', () => {
     const liveness = tracked()
     liveness.onDisconnect(1, 3_900)
     expect(dueAt(liveness)).toBe(4_000)
-    expect(liveness.expired(4_200)).toMatchObject([{ evidence: 'heartbeat-missed' }])
+    expect(liveness.expiredBrokers(4_200)).toMatchObject([{ evidence: 'heartbeat-missed' }])
   })
 
   it('events of brokers that are not tracked are ignored', () => {
@@ -91,10 +91,10 @@ describe('the liveness of a broker', () => {
   it('the earliest of several brokers is due next', () => {
     const liveness = tracked()
     liveness.track({ brokerId: 2, brokerEpoch: 11 }, 500)
-    expect(liveness.nextDueAtMs()).toBe(3_500)
+    expect(liveness.nextExpiryAtMs()).toBe(3_500)
     liveness.onDisconnect(1, 1_100)
-    expect(liveness.nextDueAtMs()).toBe(1_350)
-    expect(liveness.expired(9_000).map(({ brokerId }) => brokerId)).toEqual([1, 2])
+    expect(liveness.nextExpiryAtMs()).toBe(1_350)
+    expect(liveness.expiredBrokers(9_000).map(({ brokerId }) => brokerId)).toEqual([1, 2])
   })
 
   it.each([

@@ -37,7 +37,7 @@ export function contextOf(image: ClusterImage): DecisionContext {
     nextOffset: image.metadataOffset + 1,
     observerId: CONTROLLER,
     wallMs: 1_700_000_000_000,
-    nodesBelow: () => [],
+    nodesBelowVersion: () => [],
   }
 }
 

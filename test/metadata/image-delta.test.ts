@@ -33,14 +33,14 @@ function changeLeader(image: ClusterImage): ClusterImage {
 
 function summary(brokerId: number, after: ClusterImage) {
   const delta = imageDeltaForBroker(brokerId, before, after)
-  const partitions = (list: typeof delta.changed) =>
+  const partitions = (list: typeof delta.newOrChangedPartitions) =>
     list.map(({ topic, after: state }) => `${topic.topicId.slice(0, 5)}/${state.partition}`)
   return {
     lead: partitions(delta.lead),
     follow: partitions(delta.follow),
-    changed: partitions(delta.changed),
+    changed: partitions(delta.newOrChangedPartitions),
     deleted: delta.deletedTopics.map(({ topicId }) => topicId.slice(0, 5)),
-    brokers: delta.brokers,
+    brokers: delta.changedBrokerIds,
   }
 }
 
@@ -77,7 +77,7 @@ describe('the delta for a broker', () => {
       ...before,
       topics: new Map(before.topics).set(TOPIC, { ...topic, partitions: [moved, second!] }),
     }
-    expect(imageDeltaForBroker(1, before, after).stop).toMatchObject([{ before: first }])
-    expect(imageDeltaForBroker(3, before, after)).toMatchObject({ follow: [{ after: moved }], stop: [] })
+    expect(imageDeltaForBroker(1, before, after).partitionsToStop).toMatchObject([{ before: first }])
+    expect(imageDeltaForBroker(3, before, after)).toMatchObject({ follow: [{ after: moved }], partitionsToStop: [] })
   })
 })

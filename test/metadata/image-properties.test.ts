@@ -75,7 +75,8 @@ describe('any sequence of commands', () => {
             const past = before.get(what) ?? now
             expect(now.every((epoch, j) => epoch >= past[j]!)).toBe(true)
           }
-          for (const { before: old, after } of imageDeltaForBroker(0, images[i - 1]!, image).changed) {
+          for (const { before: old, after } of imageDeltaForBroker(0, images[i - 1]!, image)
+            .newOrChangedPartitions) {
             if (old === null) continue
             expect(after.partitionEpoch).toBe(old.partitionEpoch + 1)
             const moves = after.replicas !== old.replicas
@@ -93,7 +94,8 @@ describe('any sequence of commands', () => {
         const images = walk(list)
         for (const [i, command] of list.entries()) {
           if (command.type === 'alter') continue
-          for (const { topic, before, after } of imageDeltaForBroker(0, images[i]!, images[i + 1]!).changed) {
+          for (const { topic, before, after } of imageDeltaForBroker(0, images[i]!, images[i + 1]!)
+            .newOrChangedPartitions) {
             if (before === null || topicConfigOf(topic.configs).uncleanLeaderElection) continue
             const eligible = [...after.isr, ...after.elr]
             expect(eligible.every((brokerId) => isInIsrOrElr(before, brokerId))).toBe(true)
@@ -112,7 +114,8 @@ describe('any sequence of commands', () => {
       fc.property(commands, (list) => {
         const images = walk(list)
         for (let i = 1; i < images.length; i++) {
-          for (const { topic, before, after } of imageDeltaForBroker(0, images[i - 1]!, images[i]!).changed) {
+          for (const { topic, before, after } of imageDeltaForBroker(0, images[i - 1]!, images[i]!)
+            .newOrChangedPartitions) {
             if (before === null || before.replicas === after.replicas) continue
             const gone = before.replicas.filter((id) => !after.replicas.includes(id))
             if (gone.length === 0) continue
@@ -202,10 +205,10 @@ class ReplicaModel {
         this.replicas.set(partitionKey(topic.topicId, state.partition), shown)
       }
     }
-    for (const { topic, before: state } of delta.stop) {
+    for (const { topic, before: state } of delta.partitionsToStop) {
       this.replicas.delete(partitionKey(topic.topicId, state.partition))
     }
-    for (const { topic, after: state } of delta.changed) {
+    for (const { topic, after: state } of delta.newOrChangedPartitions) {
       this.hints.set(partitionKey(topic.topicId, state.partition), `${state.leader} ${state.leaderEpoch}`)
     }
   }
@@ -238,11 +241,11 @@ describe('the delta for a broker', () => {
       reconfiguredTopics: [],
       lead: [],
       follow: [],
-      stop: [],
+      partitionsToStop: [],
       deletedTopics: [],
-      changed: [],
-      reconfigured: [],
-      brokers: [],
+      newOrChangedPartitions: [],
+      reconfiguredLocalPartitions: [],
+      changedBrokerIds: [],
     })
   })
 
@@ -250,7 +253,12 @@ describe('the delta for a broker', () => {
     fc.assert(
       fc.property(commands, fc.constantFrom(1, 2, 3, 4), (list, brokerId) => {
         const images = walk(list)
-        const { lead, follow, stop, changed } = imageDeltaForBroker(brokerId, images[0]!, images.at(-1)!)
+        const {
+          lead,
+          follow,
+          partitionsToStop: stop,
+          newOrChangedPartitions: changed,
+        } = imageDeltaForBroker(brokerId, images[0]!, images.at(-1)!)
         const mine = [...lead, ...follow].map(({ topic, after }) =>
           partitionKey(topic.topicId, after.partition),
         )

@@ -141,7 +141,7 @@ function decide(image: ClusterImage, command: Command): Decision<unknown> {
         // A machine may stand elsewhere when it starts again, and may not say where.
         rack: [null, 'a', 'b'][command.run % 3]!,
         metadataVersion: METADATA_VERSION,
-        isRunning: () => false,
+        isIncarnationRunning: () => false,
       })
     }
     case 'cordon':

@@ -91,7 +91,7 @@ describe('the election from logs that were cut off', () => {
           })
         const elected = electFromElr({ replicas: elr, elr, tails, mayLead: () => true })
         expect(elected).not.toBeNull()
-        expect(elected!.longest === null).toBe(tails.length < elr.length)
+        expect(elected!.longestTruncatedLog === null).toBe(tails.length < elr.length)
       }),
       { numRuns: 1_000, seed },
     )
@@ -103,7 +103,7 @@ describe('the election from logs that were cut off', () => {
       { brokerId: 2, leaderEpoch: 3, endOffset: 5 },
     ]
     const of = { replicas: [1, 2], elr: [2], tails, mayLead: () => true }
-    expect(electFromElr(of)).toMatchObject({ leader: 2, longest: { endOffset: 5 } })
+    expect(electFromElr(of)).toMatchObject({ leader: 2, longestTruncatedLog: { endOffset: 5 } })
     expect(electableReplicaWithLongestLog(of)).toBe(2)
     expect(electFromElr({ ...of, elr: [] })).toBeNull()
     expect(electableReplicaWithLongestLog({ ...of, elr: [] })).toBeUndefined()

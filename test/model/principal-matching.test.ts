@@ -81,7 +81,7 @@ describe('a configured subject', () => {
     const hex = (text: string): string =>
       `#${Buffer.of(12, Buffer.byteLength(text), ...Buffer.from(text)).toString('hex')}`
     const subjects = [...new Set([...pieces, ...Array.from({ length: 80 }, draw)])].map((name) => {
-      const { cert } = testCertificate({ name, organization: name }, null)
+      const { cert } = testCertificate({ commonName: name, organization: name }, null)
       const client = certificateName(new X509Certificate(cert))!
       return {
         client,

@@ -18,7 +18,7 @@ import type { RequestOf } from '../../src/protocol/api.ts'
 import { metadataChanged } from '../../src/protocol/cluster-metadata.ts'
 import { authenticate, hello } from '../../src/protocol/hello.ts'
 import { findController } from '../../src/protocol/quorum.ts'
-import { highWatermarkNote } from '../../src/protocol/replica-fetch.ts'
+import { highWatermarkNotification } from '../../src/protocol/replica-fetch.ts'
 import { APIS } from '../../src/protocol/wire/api-table.ts'
 import { decodeRequestBody, decodeResponseBody, encodeBody, pack } from '../../src/protocol/wire/codec.ts'
 import { decodeFrame, encodeFrame } from '../../src/protocol/wire/frame.ts'
@@ -83,7 +83,7 @@ describe('handshake', () => {
 
   it('a client -> is admitted as a client, and learns who answered', async () => {
     const node = await startNode()
-    const { connection, server } = await open()
+    const { connection, helloResponse: server } = await open()
     expect(server).toMatchObject({
       software: 'vltava test',
       clusterId: CLUSTER,
@@ -124,7 +124,7 @@ describe('handshake', () => {
           const [accepted] = node.connections
           if (sent === 1)
             accepted!.notify(metadataChanged, { metadataOffset: 5, partitions: [], configuredTopics: [] })
-          if (sent === 3) accepted!.notify(highWatermarkNote, { partitions: [] })
+          if (sent === 3) accepted!.notify(highWatermarkNotification, { partitions: [] })
         },
       })
       node.onChannel(pushing)
@@ -135,7 +135,7 @@ describe('handshake', () => {
       seen.push(body.metadataOffset, connection.handshakeStage)
       return null
     })
-    router.handle(highWatermarkNote, ({ connection }) => {
+    router.handle(highWatermarkNotification, ({ connection }) => {
       seen.push(connection.identity?.nodeId, connection.handshakeStage)
       return null
     })
@@ -161,12 +161,12 @@ describe('handshake', () => {
   it('a side that does not know its cluster yet -> is let in', async () => {
     await startNode({ clusterId: null })
     for (const clusterId of [null, CLUSTER]) {
-      const { connection, server } = await open({ clusterId, asPeer: peerCredentials() })
+      const { connection, helloResponse: server } = await open({ clusterId, asPeer: peerCredentials() })
       expect([connection.isOpen, server.clusterId]).toEqual([true, null])
     }
     network = new MemoryNetwork(clock)
     await startNode()
-    expect((await open({ clusterId: null, asPeer: peerCredentials() })).server.clusterId).toBe(CLUSTER)
+    expect((await open({ clusterId: null, asPeer: peerCredentials() })).helloResponse.clusterId).toBe(CLUSTER)
   })
 
   it('another node than expected -> INVALID_REQUEST naming both', async () => {

@@ -4,7 +4,7 @@ import { seededRandom } from '../../src/base/random.ts'
 import { MemoryNetwork } from '../../src/net/memory-transport.ts'
 import { WsListenerFactory } from '../../src/net/node/ws-listener.ts'
 import { WsTransport } from '../../src/net/node/ws-transport.ts'
-import { onlyTls, withCredentials } from '../../src/net/tls-transport.ts'
+import { withCredentials, withForcedTls } from '../../src/net/tls-transport.ts'
 import { type BrowserWebSocketConstructor, WebTransport } from '../../src/net/web/web-transport.ts'
 import { createNodeClock } from '../../src/platform/node/node-clock.ts'
 import { SimulatedNetwork } from '../../src/testing/network/simulated-network.ts'
@@ -52,7 +52,7 @@ describeTransportContract({
     const listeners = new WsListenerFactory({ clock, log: silentLog })
     const tls = { credentials: () => credentials, clientAuth: 'required', allowsPlain: false } as const
     return {
-      transport: onlyTls(withCredentials(new WsTransport(clock), () => credentials)),
+      transport: withForcedTls(withCredentials(new WsTransport(clock), () => credentials)),
       listeners: { listen: (options) => listeners.listen({ ...options, tls }) },
     }
   },

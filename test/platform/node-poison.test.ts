@@ -79,21 +79,21 @@ function install(onUse: (error: PoisonError) => void = () => {}): Nondeterminist
 }
 
 afterEach(() => {
-  installed?.end()
-  installed?.remove()
+  installed?.stopEnforcing()
+  installed?.uninstall()
   installed = null
 })
 
 /** The error of a call while the poison is on; null without one. */
 function thrownWhileOn(poison: NondeterministicApiGuard, use: () => unknown): unknown {
-  poison.begin()
+  poison.startEnforcing()
   try {
     use()
     return null
   } catch (thrown) {
     return thrown
   } finally {
-    poison.end()
+    poison.stopEnforcing()
   }
 }
 
@@ -140,7 +140,7 @@ describe('NondeterministicApiGuard', () => {
       expect((thrown as PoisonError).stack).toContain('node-poison.test.ts')
       expect(used).toEqual([thrown])
       expect(await outcomeOf(() => call(entry))).toBe(expected)
-      poison.remove()
+      poison.uninstall()
       expect(holder[name]).toBe(real)
       expect(Object.getOwnPropertyDescriptor(holder, name)).toEqual(before)
     })
@@ -155,7 +155,7 @@ describe('NondeterministicApiGuard', () => {
       const thrown = thrownWhileOn(poison, construct)
       expect(thrown).toBeInstanceOf(PoisonError)
       expect((thrown as PoisonError).message).toMatch(new RegExp(`^${name} was used inside`))
-      poison.remove()
+      poison.uninstall()
       expect(holder[name]).toBe(real)
       expect(Object.getOwnPropertyDescriptor(holder, name)).toEqual(before)
     })
@@ -191,13 +191,13 @@ describe('NondeterministicApiGuard', () => {
     }
     for (const [name, use] of Object.entries(reading))
       expect([name, thrownWhileOn(poison, use)]).toEqual([name, expect.any(PoisonError)])
-    poison.begin()
+    poison.startEnforcing()
     const made = new Date(1_700_000_000_000)
     const texts = [made.toISOString(), new Date('2026-01-01').getTime(), Date.UTC(2026, 0, 1)]
     const parsed = Date.parse('2026-01-01T00:00:00Z')
     const isDate = made instanceof Date
     const later = new Later(7).getTime()
-    poison.end()
+    poison.stopEnforcing()
     expect(texts).toEqual(['2023-11-14T22:13:20.000Z', Date.UTC(2026, 0, 1), Date.UTC(2026, 0, 1)])
     expect([parsed, isDate, later]).toEqual([Date.UTC(2026, 0, 1), true, 7])
   })
@@ -237,7 +237,7 @@ describe('NondeterministicApiGuard', () => {
     const poison = install()
     for (const [name, use] of Object.entries(module.uses))
       expect([name, thrownWhileOn(poison, use)]).toEqual([name, expect.any(PoisonError)])
-    poison.remove()
+    poison.uninstall()
     const after = module.bound()
     expect(after.map((real, i) => real === before[i])).toEqual([true, true, true, true])
   })
@@ -256,7 +256,7 @@ describe('NondeterministicApiGuard', () => {
     expect(thrownWhileOn(poison, () => promisify(exec)('true'))).toBeInstanceOf(PoisonError)
     expect(thrownWhileOn(poison, () => promisify(setTimeout)(1))).toBeInstanceOf(PoisonError)
     await promisify(setTimeout)(1)
-    poison.remove()
+    poison.uninstall()
     expect(bigint()).toBe(real)
   })
 
@@ -273,9 +273,9 @@ describe('NondeterministicApiGuard', () => {
         .then(() => Math.random())
         .catch(() => {})
     }
-    poison.begin()
+    poison.startEnforcing()
     await work()
-    poison.end()
+    poison.stopEnforcing()
     expect(used).toEqual(['setTimeout of node:timers/promises', 'Math.random'])
   })
 
@@ -291,12 +291,12 @@ describe('NondeterministicApiGuard', () => {
     const fence = globalThis.setImmediate
     const poison = install()
     const order: string[] = []
-    poison.begin()
+    poison.startEnforcing()
     queueMicrotask(() => order.push('microtask'))
     process.nextTick(() => order.push('tick'))
     await Promise.resolve()
     const done = new Promise<void>((resolve) => fence(resolve))
-    poison.end()
+    poison.stopEnforcing()
     await done
     expect(order.sort()).toEqual(['microtask', 'tick'])
   })
@@ -305,12 +305,12 @@ describe('NondeterministicApiGuard', () => {
     expect(NondeterministicApiGuard.isInstalled).toBe(false)
     const poison = install()
     expect(NondeterministicApiGuard.isInstalled).toBe(true)
-    poison.begin()
+    poison.startEnforcing()
     expect(NondeterministicApiGuard.isInstalled).toBe(true)
-    poison.end()
-    poison.remove()
+    poison.stopEnforcing()
+    poison.uninstall()
     expect(NondeterministicApiGuard.isInstalled).toBe(false)
-    poison.remove()
+    poison.uninstall()
   })
 
   it('SIM-2: everything of the platform, installed and removed -> every property is as before', () => {
@@ -338,7 +338,7 @@ describe('NondeterministicApiGuard', () => {
         .filter(([key, [value]]) => !Object.is(before[i]!.get(key)?.[0], value))
         .map(([key]) => String(key)),
     )
-    poison.remove()
+    poison.uninstall()
     const after = snapshot()
     for (const [i, each] of after.entries()) {
       expect(each.size).toBe(before[i]!.size)
@@ -362,11 +362,11 @@ describe('a program that has called promisify(execFile)', () => {
     const gates = new NondeterministicApiGuard(() => {})
     try {
       const run = promisify(children.execFile)
-      gates.begin()
+      gates.startEnforcing()
       expect(() => run(process.execPath, ['--version'])).toThrow(PoisonError)
     } finally {
-      gates.end()
-      gates.remove()
+      gates.stopEnforcing()
+      gates.uninstall()
     }
   })
 })

@@ -17,7 +17,7 @@ function reading(
   keys: readonly string[],
   limits: { sessionPartitionsMax?: number; requestPartitionsMax?: number } = {},
 ): Reading {
-  const reader = new FetchSessionReader<number>({ id: 1, isSame: (a, b) => a === b, ...limits })
+  const reader = new FetchSessionReader<number>({ id: 1, isSameFetchState: (a, b) => a === b, ...limits })
   const positions = new Map<string, number | null>(keys.map((key) => [key, 0]))
   for (const key of keys) reader.add(key)
   return { reader, positions, next: () => reader.nextRequest((key) => positions.get(key) ?? null) }

@@ -124,7 +124,7 @@ describe('Progress', () => {
       expect(progress).toMatchObject({ state: 'snapshot', paused: true })
       progress.onChunkAcked(20, 40)
       expect(progress.paused).toBe(false)
-      expect(progress.snapshotTransfer.position).toBe(40)
+      expect(progress.snapshotTransfer.ackedBytes).toBe(40)
     })
 
     it('an answer of another snapshot, without news, or beyond its end -> ignored', () => {

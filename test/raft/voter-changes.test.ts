@@ -3,7 +3,7 @@ import { RAFT_DEFAULTS } from '../../src/raft/config.ts'
 import { LEARNERS_MAX } from '../../src/raft/followers.ts'
 import { VOTERS_ABSOLUTE_MAX } from '../../src/raft/messages.ts'
 import { RaftLog } from '../../src/raft/raft-log.ts'
-import { READS_MAX } from '../../src/raft/read-queue.ts'
+import { PENDING_READS_MAX } from '../../src/raft/read-queue.ts'
 import type { Entry } from '../../src/raft/types.ts'
 import { VoterHistory } from '../../src/raft/voter-history.ts'
 import { LoneNode, voterKeysOf } from './lone-node.ts'
@@ -313,7 +313,7 @@ describe('readIndex', () => {
 
   it('RAFT-35: more than may wait -> refused until some are answered', () => {
     const node = leading()
-    for (let i = 0; i < READS_MAX; i++) expect(node.readIndex().kind).toBe('accepted')
+    for (let i = 0; i < PENDING_READS_MAX; i++) expect(node.readIndex().kind).toBe('accepted')
     expect(node.readIndex()).toEqual({ kind: 'overloaded' })
     node.step({ type: 'heartbeat-response', from: 2, to: 1, term: 1, round: 1 })
     expect(node.readIndex().kind).toBe('accepted')

@@ -2,10 +2,10 @@ import { describe, expect, it } from 'vitest'
 import { EpochHistory } from '../../src/log/epoch-history.ts'
 import {
   checkFetchPosition,
+  checkFollowerReadPosition,
   checkLeaderEpoch,
   checkReadOffset,
   checkReadPosition,
-  checkReplicaReadPosition,
   type LogBounds,
 } from '../../src/replication/fetch-check.ts'
 
@@ -148,7 +148,7 @@ describe('checkReplicaReadPosition', () => {
   ])(
     'REP-34: a follower with offsets 5 to 14 committed, asked for $offset after epoch $epoch -> $expected',
     ({ epoch, offset, expected }) => {
-      expect(checkReplicaReadPosition({ fetchOffset: offset, lastFetchedEpoch: epoch }, log)).toEqual(
+      expect(checkFollowerReadPosition({ fetchOffset: offset, lastFetchedEpoch: epoch }, log)).toEqual(
         expected,
       )
     },

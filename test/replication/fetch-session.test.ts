@@ -22,9 +22,9 @@ const look = (session: FetchSession<string>): readonly string[] =>
 describe('FetchSession', () => {
   it('advance: the epochs in their order -> taken; a repeated or skipped one -> refused', () => {
     const session = sessionOf([])
-    expect([0, 1, 2].map((epoch) => session.advance(epoch))).toEqual([true, true, true])
-    expect([2, 4, 0].map((epoch) => session.advance(epoch))).toEqual([false, false, false])
-    expect(session.advance(3)).toBe(true)
+    expect([0, 1, 2].map((epoch) => session.advanceEpoch(epoch))).toEqual([true, true, true])
+    expect([2, 4, 0].map((epoch) => session.advanceEpoch(epoch))).toEqual([false, false, false])
+    expect(session.advanceEpoch(3)).toBe(true)
   })
 
   it('look: what was stated -> looked at once, and no more before it moves', () => {
@@ -62,7 +62,7 @@ describe('FetchSession', () => {
     look(session)
     session.onResponse('a', { lastSent: null, ends: true })
     session.markDirty('a')
-    expect([look(session), session.takeChanged()]).toEqual([[], []])
+    expect([look(session), session.takeChangedPartitions()]).toEqual([[], []])
     session.upsert('a', { request: 'again', source })
     expect(look(session)).toEqual(['a'])
   })
@@ -101,8 +101,8 @@ describe('FetchSession', () => {
     // Stated anew and forgotten: there is nothing to hear of what was said before.
     session.upsert('b', { request: 'b', source })
     session.forget('c')
-    expect(session.takeChanged().map(({ key }) => key)).toEqual(['a'])
-    expect(session.takeChanged()).toEqual([])
+    expect(session.takeChangedPartitions().map(({ key }) => key)).toEqual(['a'])
+    expect(session.takeChangedPartitions()).toEqual([])
   })
 
   it('forget: it is not in the session any more, and no move of it is noticed', () => {
@@ -114,7 +114,7 @@ describe('FetchSession', () => {
   })
 
   it('countNew: only partitions that are not there', () => {
-    expect(sessionOf(['a', 'b']).countNew(['a', 'c', 'd'])).toBe(2)
+    expect(sessionOf(['a', 'b']).countNewPartitions(['a', 'c', 'd'])).toBe(2)
   })
 })
 

@@ -10,7 +10,7 @@ const idsOf = (proposal: IsrProposal | undefined) => proposal?.isr.map((member) 
 const offsetsOf = (model: ModelPartition, leaderId: number, replicaId: number) =>
   model
     .replica(leaderId)
-    .leader.describe()
+    .leader.describeReplicas()
     .find((replica) => replica.replicaId === replicaId)
 
 /** ISR {1, 2}, both with 10 records; 1 knows high watermark 10, 2 only 5. Replica 3 is empty. Then 1 is gone. */
@@ -294,9 +294,9 @@ describe('fencing of replicas', () => {
     model.apply(1)
     model.apply(2)
     model.catchUp(2, 1)
-    const before = one.leader.describe()
+    const before = one.leader.describeReplicas()
     expect(one.answerFetch(fetch, { nowMs: 5 })).toMatchObject({ kind: 'error', code: 'FENCED_LEADER_EPOCH' })
-    expect(one.leader.describe()).toEqual(before)
+    expect(one.leader.describeReplicas()).toEqual(before)
     expect(one.highWatermark).toBe(0)
   })
 
@@ -307,7 +307,7 @@ describe('fencing of replicas', () => {
     one.flush()
     model.catchUp(2, 1)
     const fetch = { ...model.replica(2).nextFetch()!, fetchOffset: 4 }
-    const before = one.leader.describe()
+    const before = one.leader.describeReplicas()
     const wrong = [
       { change: { currentLeaderEpoch: 0 }, expected: { code: 'FENCED_LEADER_EPOCH' } },
       { change: { currentLeaderEpoch: 2 }, expected: { code: 'UNKNOWN_LEADER_EPOCH' } },
@@ -321,7 +321,7 @@ describe('fencing of replicas', () => {
     ]
     for (const { change, expected } of wrong) {
       expect(one.answerFetch({ ...fetch, ...change }, { nowMs: 9 })).toMatchObject(expected)
-      expect(one.leader.describe()).toEqual(before)
+      expect(one.leader.describeReplicas()).toEqual(before)
       expect(one.highWatermark).toBe(4)
     }
   })
@@ -449,10 +449,10 @@ describe('fencing of replicas', () => {
       model.apply(2)
       if (first === 'metadata') model.apply(1)
       else one.answerFetch({ ...two.nextFetch()!, currentLeaderEpoch: 1 }, { nowMs: 1 })
-      const before = one.leader.describe()
+      const before = one.leader.describeReplicas()
       expect(one.answerFetch(oldFetch, { nowMs: 7 })).toMatchObject({ code: 'STALE_BROKER_EPOCH' })
       one.noteFlush(oldNote, 7)
-      expect(one.leader.describe()).toEqual(before)
+      expect(one.leader.describeReplicas()).toEqual(before)
       model.catchUp(3, 1)
       expect(one.highWatermark).toBe(first === 'metadata' ? 6 : 0)
     },

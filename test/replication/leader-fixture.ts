@@ -57,6 +57,6 @@ export function fetch(
 }
 
 export function append(leader: PartitionLeader, logEndOffset: number, nowMs: number = leader.nowMs): void {
-  leader.written(logEndOffset, nowMs)
+  leader.onLogAppended(logEndOffset, nowMs)
   leader.flushed(logEndOffset)
 }

@@ -96,7 +96,7 @@ export class ModelReplica {
     const leader = this.leader
     if (leader.checkProduce(options.acks ?? -1) !== null) return false
     this.log.append(values.map((value) => ({ epoch: leader.leaderEpoch, value })))
-    this.#take(leader.written(this.log.logEndOffset, options.nowMs))
+    this.#take(leader.onLogAppended(this.log.logEndOffset, options.nowMs))
     return true
   }
 

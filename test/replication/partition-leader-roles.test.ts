@@ -9,7 +9,7 @@ describe('records that counted when they were written are fsynced at last', () =
   /** Records 0 to 9 were committed when two of three had written them; flush.messages is 1 again. */
   function lowered(options: Partial<PartitionLeaderOptions> = {}): PartitionLeader {
     const leader = leaderWith({ synced: false, flushMessages: 100, minInsyncReplicas: 2, ...options })
-    leader.written(10, 0)
+    leader.onLogAppended(10, 0)
     for (const replicaId of [2, 3]) fetch(leader, replicaId, { offset: 10, flushed: 0 })
     expect(leader.highWatermark).toBe(10)
     leader.flushMessagesChanged(1)
@@ -31,7 +31,7 @@ describe('records that counted when they were written are fsynced at last', () =
 
   it('every member has, up to the high watermark -> proposed, with the members as they are', () => {
     const leader = lowered()
-    leader.written(20, 1)
+    leader.onLogAppended(20, 1)
     leader.flushed(10)
     for (const replicaId of [2, 3]) fetch(leader, replicaId, { offset: 15, flushed: 10 })
     const { isrProposal } = leader.tick(500)
@@ -154,7 +154,7 @@ describe('observers', () => {
     expect(leader.highWatermark).toBe(0)
     const update = leader.isrCommitted({ leaderEpoch: 4, partitionEpoch: 8, isr: [1, 2], observers: [3] })
     expect(update).toMatchObject({ highWatermark: 10, highWatermarkAdvanced: true, isrProposal: null })
-    expect(leader.describe().map(({ isObserver }) => isObserver)).toEqual([false, false, true])
+    expect(leader.describeReplicas().map(({ isObserver }) => isObserver)).toEqual([false, false, true])
   })
 
   it('demoted while its addition is proposed -> the proposal is dropped', () => {

@@ -19,7 +19,7 @@ describe('high watermark', () => {
     expect(leader.isHighWatermarkCurrent).toBe(false)
     expect(leader.flushed(8)).toEqual({ highWatermark: 8, highWatermarkAdvanced: true, isrProposal: null })
     expect(leader.isHighWatermarkCurrent).toBe(true)
-    expect(leader.written(10, 1)).toMatchObject({ highWatermark: 8, highWatermarkAdvanced: false })
+    expect(leader.onLogAppended(10, 1)).toMatchObject({ highWatermark: 8, highWatermarkAdvanced: false })
     expect(leader.flushed(9)).toMatchObject({ highWatermark: 9, highWatermarkAdvanced: true })
   })
 
@@ -34,7 +34,7 @@ describe('high watermark', () => {
 
   it('followers flushed, the leader only wrote -> waits for the fsync of the leader', () => {
     const leader = leaderWith()
-    leader.written(5, 1)
+    leader.onLogAppended(5, 1)
     fetch(leader, 2, { offset: 5 })
     expect(fetch(leader, 3, { offset: 5 })).toMatchObject({ highWatermark: 0, highWatermarkAdvanced: false })
     expect(leader.flushed(3)).toMatchObject({ highWatermark: 3, highWatermarkAdvanced: true })
@@ -66,10 +66,10 @@ describe('high watermark', () => {
     append(leader, 5)
     fetch(leader, 3, { offset: 5 })
     fetch(leader, 2, { offset: 5, flushed: 2 })
-    const before = leader.describe()
+    const before = leader.describeReplicas()
     const note = { replicaId: 2, brokerEpoch: 12, leaderEpoch: 4, flushedOffset: 5, nowMs: 0 }
     expect(leader.followerFlushed({ ...note, ...change })).toMatchObject({ highWatermark: 2 })
-    expect(leader.describe()).toEqual(before)
+    expect(leader.describeReplicas()).toEqual(before)
   })
 
   it('an older fetch arrives late -> the high watermark stays', () => {
@@ -177,7 +177,7 @@ describe('a follower that has deleted less than its leader', () => {
       append(leader, 5)
       leader.logStartMoved(3)
       expect(leader.followerFetched({ ...at, logStartOffset })).toMatchObject({ isrProposal: null })
-      expect(leader.logStartOf(2)).toBe(logStartOffset)
+      expect(leader.followerLogStartOffset(2)).toBe(logStartOffset)
       // It is not waited for meanwhile.
       append(leader, 6)
       expect(leader.highWatermark).toBe(6)
@@ -190,9 +190,13 @@ describe('a follower that has deleted less than its leader', () => {
     const leader = leaderWith({ isr: [1, 2] })
     append(leader, 5)
     leader.followerFetched({ ...at, logStartOffset: 3 })
-    expect([leader.logStartOf(2), leader.logStartOf(3), leader.logStartOf(9)]).toEqual([3, -1, -1])
+    expect([
+      leader.followerLogStartOffset(2),
+      leader.followerLogStartOffset(3),
+      leader.followerLogStartOffset(9),
+    ]).toEqual([3, -1, -1])
     leader.brokersChanged(brokers({ 2: up(22) }))
-    expect(leader.logStartOf(2)).toBe(-1)
+    expect(leader.followerLogStartOffset(2)).toBe(-1)
   })
 })
 
@@ -454,7 +458,7 @@ describe('flush.messages above 1: what is written counts', () => {
   it('the high watermark follows what the members of the ISR have written, the leader included', () => {
     const leader = leaderWith({ isr: [1, 2], flushMessages: 100 })
     fetch(leader, 2, { offset: 0 })
-    leader.written(5, 1)
+    leader.onLogAppended(5, 1)
     expect(leader.highWatermark).toBe(0)
     expect(fetch(leader, 2, { offset: 5, flushed: 0 })).toMatchObject({ highWatermark: 5 })
     leader.flushed(3)
@@ -464,12 +468,12 @@ describe('flush.messages above 1: what is written counts', () => {
 
   it('a partition of one replica commits with the write', () => {
     const leader = leaderWith({ replicas: [1], isr: [1], flushMessages: 2 })
-    expect(leader.written(7, 1)).toMatchObject({ highWatermark: 7, highWatermarkAdvanced: true })
+    expect(leader.onLogAppended(7, 1)).toMatchObject({ highWatermark: 7, highWatermarkAdvanced: true })
   })
 
   it('a follower joins with what it has written', () => {
     const leader = leaderWith({ isr: [1], flushMessages: 2 })
-    leader.written(5, 1)
+    leader.onLogAppended(5, 1)
     expect(fetch(leader, 2, { offset: 5, flushed: 0 })).toMatchObject({
       isrProposal: { change: 'expand', isr: [{ replicaId: 1 }, { replicaId: 2 }] },
     })
@@ -478,17 +482,17 @@ describe('flush.messages above 1: what is written counts', () => {
   it('lowered to 1 -> the high watermark stays and moves on when the fsyncs have passed it', () => {
     const leader = leaderWith({ isr: [1, 2], flushMessages: 100 })
     fetch(leader, 2, { offset: 0 })
-    leader.written(5, 1)
+    leader.onLogAppended(5, 1)
     fetch(leader, 2, { offset: 5, flushed: 2 })
     expect(leader.flushMessagesChanged(1)).toMatchObject({ highWatermark: 5, highWatermarkAdvanced: false })
-    leader.written(8, 2)
+    leader.onLogAppended(8, 2)
     expect(fetch(leader, 2, { offset: 8, flushed: 6 })).toMatchObject({ highWatermark: 5 })
     expect(leader.flushed(7)).toMatchObject({ highWatermark: 6 })
   })
 
   it('raised -> what is written counts at once', () => {
     const leader = leaderWith({ isr: [1], replicas: [1] })
-    leader.written(5, 1)
+    leader.onLogAppended(5, 1)
     expect(leader.highWatermark).toBe(0)
     expect(leader.flushMessagesChanged(10)).toMatchObject({ highWatermark: 5, highWatermarkAdvanced: true })
     expect(() => leader.flushMessagesChanged(0)).toThrow(AssertionError)
@@ -508,7 +512,7 @@ describe('contract with the shell', () => {
 
   it('steps that contradict the log -> assertion', () => {
     const leader = leaderWith({ replicas: [1], isr: [1], logEndOffset: 5 })
-    expect(() => leader.written(4, 0)).toThrow(AssertionError)
+    expect(() => leader.onLogAppended(4, 0)).toThrow(AssertionError)
     expect(() => leader.flushed(4)).toThrow(AssertionError)
     expect(() => leader.flushed(6)).toThrow(AssertionError)
     expect(() => leader.logStartMoved(6)).toThrow(AssertionError)
@@ -531,7 +535,7 @@ describe('contract with the shell', () => {
       isObserver: false,
       inIsr: true,
     }
-    expect(leader.describe()).toEqual([
+    expect(leader.describeReplicas()).toEqual([
       {
         replicaId: 1,
         logEndOffset: 5,

@@ -96,7 +96,7 @@ describe('retention in a cluster', () => {
     const one = await started(1, { 'retention.ms': '60000', 'min.insync.replicas': '1' })
     await fill(one, 10)
     await one.virtual.kernel.run({ untilMs: one.virtual.kernel.nowMs + 2 * INTERVAL_MS })
-    one.virtual.cluster.nodes[0]!.run!.clock.jumpWall(74 * 365 * 86_400_000)
+    one.virtual.cluster.nodes[0]!.currentIncarnation!.clock.jumpWall(74 * 365 * 86_400_000)
     await one.virtual.kernel.run({ untilMs: one.virtual.kernel.nowMs + 50_000 })
     expect(starts(one)).toEqual([0])
     await one.virtual.kernel.run({ untilMs: one.virtual.kernel.nowMs + 20_000 })
@@ -142,7 +142,7 @@ describe('STO-25: retention on a broker whose clock is wrong', () => {
     ])
     expect(three.ofClocks[0]).toContain('brokerTime="2026-01-01T01:')
     expect(three.ofClocks[0]).toContain('"2026-01-01T00:')
-    node.run!.clock.jumpWall(-60 * MINUTE_MS)
+    node.currentIncarnation!.clock.jumpWall(-60 * MINUTE_MS)
     await virtual.pass(14 * MINUTE_MS)
     expect(starts(three)).toEqual([0, 0, 0])
     // The first 40 are 30 minutes old by now, of the others none is.

@@ -42,7 +42,7 @@ describe('on virtual time', () => {
       virtual.network.breakChannels(leaving!.name, slow!.name)
       await virtual.kernel.run({ untilMs: virtual.kernel.nowMs + afterMs })
       leaving!.stop()
-      await virtual.until(() => leaving!.run === null)
+      await virtual.until(() => leaving!.currentIncarnation === null)
       expect(virtual.failures, `stopped after ${afterMs} ms`).toEqual([])
     }
   })

@@ -199,9 +199,9 @@ describe('the memory of groups', () => {
 
   it('the coordinator stops leading -> its groups count no more', async () => {
     const { groups } = (await (await LimitedNode.start(2)).withGroups(1)).server.broker!
-    expect(groups.memory.groups.usedBytes).toBeGreaterThan(0)
+    expect(groups.memory.groupsMemoryUse.usedBytes).toBeGreaterThan(0)
     groups.stop()
-    expect(groups.memory.groups.usedBytes).toBe(0)
+    expect(groups.memory.groupsMemoryUse.usedBytes).toBe(0)
   })
 })
 

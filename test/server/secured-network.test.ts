@@ -47,7 +47,7 @@ describe('nodes with TLS', () => {
     const first = await nodes.start(strict)
     const second = await nodes.start({ ...strict, ...joining(first) })
     expect(second.url).toBe(`wss://127.0.0.1:${second.port}`)
-    const tls = { ca: Buffer.from(ca), ...issue({ name: 'billing' }) }
+    const tls = { ca: Buffer.from(ca), ...issue({ commonName: 'billing' }) }
     const client = clientOf(`127.0.0.1:${second.port}`, tls)
     await client.admin.createTopic({ name: 't', partitions: 1, replicationFactor: 2 })
     await client.producer().send({ topic: 't', value: 'x'.repeat(200_000) })

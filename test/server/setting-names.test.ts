@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest'
 import { NODE_SETTINGS } from '../../src/metadata/settings/node-settings.ts'
-import { nearestSetting, unknownVariables } from '../../src/server/setting-names.ts'
+import { nearestSetting, unknownEnvVariables } from '../../src/server/setting-names.ts'
 
 describe('a name that is no setting', () => {
   it.each([
@@ -42,7 +42,7 @@ describe('variables of the environment', () => {
       VLTAVA_SERVICE_PORT_CLIENTS: '7101',
       VLTAVA_HEADLESS_SERVICE_HOST: '10.0.0.1',
     }
-    expect(unknownVariables(environment)).toEqual([])
+    expect(unknownEnvVariables(environment)).toEqual([])
   })
 
   it('others -> each with the variable that was meant', () => {
@@ -52,7 +52,7 @@ describe('variables of the environment', () => {
       vltava_node_id: '2',
       VLTAVA_COLOUR: 'red',
     }
-    expect(unknownVariables(environment)).toEqual([
+    expect(unknownEnvVariables(environment)).toEqual([
       { name: 'VLTAVA_PEERS', meant: 'VLTAVA_CONTROLLER_QUORUM_VOTERS' },
       { name: 'VLTAVA_PORT', meant: 'VLTAVA_LISTENER_PORT' },
       { name: 'vltava_node_id', meant: 'VLTAVA_NODE_ID' },

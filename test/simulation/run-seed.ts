@@ -20,7 +20,7 @@ export async function runSeed(options: Omit<SimulationOptions, 'onTurn'>): Promi
   try {
     const result = await runSimulation({
       ...options,
-      onTurn: { begin: () => poison.begin(), end: () => poison.end() },
+      onTurn: { begin: () => poison.startEnforcing(), end: () => poison.stopEnforcing() },
     })
     const cpu = process.cpuUsage(startUs)
     if (process.getActiveResourcesInfo().length > resourcesBefore)
@@ -45,6 +45,6 @@ export async function runSeed(options: Omit<SimulationOptions, 'onTurn'>): Promi
     }
   } finally {
     process.off('unhandledRejection', onRejection)
-    poison.remove()
+    poison.uninstall()
   }
 }

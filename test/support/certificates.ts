@@ -23,13 +23,13 @@ export function testCertificate(
   const life = { fromMs: Date.now() - 2 * DAY_MS, untilMs: Date.now() + 30 * DAY_MS }
   const hosts = ['localhost', '127.0.0.1']
   return issueCertificate(
-    { name: 'node', hosts, use: ['serverAuth', 'clientAuth'], ...life, ...wish },
+    { commonName: 'node', hosts, use: ['serverAuth', 'clientAuth'], ...life, ...wish },
     issuer,
   )
 }
 
 export function testAuthority(name: string = 'Test authority'): TestAuthority {
-  const authority = testCertificate({ name, use: 'authority' }, null)
+  const authority = testCertificate({ commonName: name, use: 'authority' }, null)
   return {
     ca: authority.cert,
     issue: (wish = {}) => {

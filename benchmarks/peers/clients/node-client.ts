@@ -49,7 +49,7 @@ async function latency(order: Order, values: BenchValues): Promise<Answer> {
   const latencies = new Latencies()
   let read = 0
   const stop = await driver.read!(order.topic, (value) => {
-    const dueMs = values.dueMsOf(value)
+    const dueMs = values.scheduledSendTimeMsOf(value)
     if (dueMs !== null) latencies.add(performance.now() - dueMs)
     read++
   })

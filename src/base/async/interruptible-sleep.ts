@@ -14,7 +14,7 @@ export class InterruptibleSleep {
     return this.#stopped
   }
 
-  get size(): number {
+  get pendingSleepCount(): number {
     return this.#pendingSleeps.size
   }
 

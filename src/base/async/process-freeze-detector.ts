@@ -9,7 +9,7 @@ const TICK_MS = 1_000
 export class ProcessFreezeDetector {
   readonly #clock: Clock
   #timer: Timer | null = null
-  #dueMs = 0
+  #tickDueAtMs = 0
   #frozenMs = 0
 
   constructor(clock: Clock) {
@@ -20,16 +20,16 @@ export class ProcessFreezeDetector {
   get frozenMs(): number {
     if (this.#timer === null) return this.#frozenMs
     const nowMs = this.#clock.monotonicMs()
-    if (nowMs - this.#dueMs >= FREEZE_THRESHOLD_MS) {
-      this.#frozenMs += nowMs - this.#dueMs
-      this.#dueMs = nowMs
+    if (nowMs - this.#tickDueAtMs >= FREEZE_THRESHOLD_MS) {
+      this.#frozenMs += nowMs - this.#tickDueAtMs
+      this.#tickDueAtMs = nowMs
     }
     return this.#frozenMs
   }
 
   start(): this {
     if (this.#timer !== null) return this
-    this.#dueMs = this.#clock.monotonicMs() + TICK_MS
+    this.#tickDueAtMs = this.#clock.monotonicMs() + TICK_MS
     this.#timer = this.#clock.setTimer(TICK_MS, () => {
       this.stop()
       this.start()

@@ -10,23 +10,23 @@ export class ExecutorClosedError extends Error {
 
 /** Runs asynchronous tasks one at a time, in order. A failed task rejects its own promise; later tasks still run. */
 export class SerialExecutor {
-  readonly #waitingMax: number
+  readonly #queuedTasksMax: number
   readonly #queuedTasks: (() => Promise<void>)[] = []
   #running = false
   #closed = false
   #idle = deferred<void>()
 
   /** @param waitingMax maximum number of queued tasks, excluding the running one; at least 1 */
-  constructor(waitingMax = 1024) {
-    this.#waitingMax = waitingMax
+  constructor(queuedTasksMax = 1024) {
+    this.#queuedTasksMax = queuedTasksMax
     this.#idle.resolve()
   }
 
   /** Rejects with ExecutorFullError or ExecutorClosedError without starting the task. */
   run<T>(task: () => Promise<T>): Promise<T> {
     if (this.#closed) return Promise.reject(new ExecutorClosedError('the executor is closed'))
-    if (this.#queuedTasks.length >= this.#waitingMax) {
-      return Promise.reject(new ExecutorFullError(`${this.#waitingMax} tasks are waiting already`))
+    if (this.#queuedTasks.length >= this.#queuedTasksMax) {
+      return Promise.reject(new ExecutorFullError(`${this.#queuedTasksMax} tasks are waiting already`))
     }
     const result = deferred<T>()
     this.#queuedTasks.push(async () => {

@@ -3,13 +3,13 @@ import type { Clock, Timer } from '../clock.ts'
 /** A single timer that wakes a loop at its earliest deadline. */
 export class WakeTimer {
   readonly #clock: Clock
-  readonly #wake: () => void
+  readonly #onWake: () => void
   #timer: Timer | null = null
   #dueMs = Number.POSITIVE_INFINITY
 
-  constructor(clock: Clock, wake: () => void) {
+  constructor(clock: Clock, onWake: () => void) {
     this.#clock = clock
-    this.#wake = wake
+    this.#onWake = onWake
   }
 
   /**
@@ -23,7 +23,7 @@ export class WakeTimer {
     this.#timer = this.#clock.setTimer(dueMs - this.#clock.monotonicMs(), () => {
       this.#timer = null
       this.#dueMs = Number.POSITIVE_INFINITY
-      this.#wake()
+      this.#onWake()
     })
   }
 

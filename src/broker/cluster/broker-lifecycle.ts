@@ -13,7 +13,7 @@ import type { BrokerEnvironment, BrokerIdentity, BrokerSettings } from '../commo
 import type { ControllerChannel } from './controller-channel.ts'
 import type { PeerProber } from './peer-prober.ts'
 
-const REGISTRATION_PAUSE_MS = 200
+const REGISTER_RETRY_BACKOFF_MS = 200
 const SHUTDOWN_POLL_MS = 20
 /**
  * How long a stopping broker waits for a controller majority, without which no leadership can move. Long enough for an election
@@ -125,7 +125,7 @@ export class BrokerLifecycle {
       } else if (nowMs - majorityAtMs >= QUORUM_WAIT_MAX_MS) {
         reason = `no majority of the controllers has answered for ${QUORUM_WAIT_MAX_MS} ms, and nothing else can move the leaderships`
       } else {
-        await controllerChannel.pause(SHUTDOWN_POLL_MS)
+        await controllerChannel.sleepUnlessClosed(SHUTDOWN_POLL_MS)
         this.heartbeatNow()
       }
     }
@@ -166,7 +166,7 @@ export class BrokerLifecycle {
         if (sleeper.isStopped) return
         const { code, message } = toVltavaError(thrown)
         environment.log.warn('registration-failed', { code, reason: message })
-        await sleeper.sleep(REGISTRATION_PAUSE_MS)
+        await sleeper.sleep(REGISTER_RETRY_BACKOFF_MS)
       }
     }
   }

@@ -39,7 +39,7 @@ export interface ControllerChannelOptions {
   readonly connectPeer: ConnectPeer
   readonly connectVia: ConnectViaRelay
   /** All known controllers. This node comes first if it is one, because its own response needs no network. */
-  readonly voters: () => readonly ControllerAddress[]
+  readonly knownControllers: () => readonly ControllerAddress[]
 }
 
 export interface ControllerAddress {
@@ -71,11 +71,11 @@ export function knownControllers(
 export class ControllerChannel {
   readonly #environment: BrokerEnvironment
   readonly #connectPeer: ConnectPeer
-  readonly #voters: ControllerChannelOptions['voters']
+  readonly #knownControllers: ControllerChannelOptions['knownControllers']
   readonly #relay: ControllerRelay
   #activeRoute: ControllerRoute | null = null
   #lastRelayNodeId: NodeId | null = null
-  #discovery: Promise<ControllerRoute | null> | null = null
+  #discoveryInProgress: Promise<ControllerRoute | null> | null = null
   #removeCloseListener: () => void = () => {}
   #majorityRespondedAtMs = Number.NEGATIVE_INFINITY
   readonly #sleeper: InterruptibleSleep
@@ -85,7 +85,7 @@ export class ControllerChannel {
   constructor(options: ControllerChannelOptions) {
     this.#environment = options.environment
     this.#connectPeer = options.connectPeer
-    this.#voters = options.voters
+    this.#knownControllers = options.knownControllers
     this.#sleeper = new InterruptibleSleep(options.environment.clock)
     this.#relay = new ControllerRelay({
       environment: options.environment,
@@ -147,7 +147,7 @@ export class ControllerChannel {
       }
     }
     if (this.#sleeper.isStopped) throw new VltavaError('SHUTTING_DOWN', 'The broker is stopping.')
-    const voters = this.#voters()
+    const voters = this.#knownControllers()
       .filter(({ isVoter }) => isVoter)
       .map(({ nodeId }) => nodeId)
       .join(', ')
@@ -161,7 +161,7 @@ export class ControllerChannel {
   }
 
   /** Resolves after the delay, or at once on `close`. */
-  pause(delayMs: number): Promise<void> {
+  sleepUnlessClosed(delayMs: number): Promise<void> {
     return this.#sleeper.sleep(delayMs)
   }
 
@@ -208,10 +208,10 @@ export class ControllerChannel {
   }
 
   #discover(): Promise<ControllerRoute | null> {
-    this.#discovery ??= this.#findRoute().finally(() => {
-      this.#discovery = null
+    this.#discoveryInProgress ??= this.#findRoute().finally(() => {
+      this.#discoveryInProgress = null
     })
-    return this.#discovery
+    return this.#discoveryInProgress
   }
 
   /**
@@ -251,16 +251,16 @@ export class ControllerChannel {
   }
 
   async #probeDirectConnection(controllerId: NodeId): Promise<Connection | null> {
-    const controller = this.#voters().find(({ nodeId }) => nodeId === controllerId)
+    const controller = this.#knownControllers().find(({ nodeId }) => nodeId === controllerId)
     if (controller === undefined || (await this.#queryVoter(controller)) === null) return null
     return this.#connectDirectly(controller)
   }
 
   /** Queries all voters at once, takes the controller with the highest term, and chooses a route to it. */
   async #findRoute(): Promise<ControllerRoute | null> {
-    const responses = new Map(this.#voters().map((voter) => [voter, this.#queryVoter(voter)]))
+    const responses = new Map(this.#knownControllers().map((voter) => [voter, this.#queryVoter(voter)]))
     const newest = await this.#newestController(responses)
-    const controller = this.#voters().find(({ nodeId }) => nodeId === newest?.controllerId)
+    const controller = this.#knownControllers().find(({ nodeId }) => nodeId === newest?.controllerId)
     if (controller === undefined) return null
     const route = await this.#relayIfControllerSilent(controller.nodeId, responses)
     if (route === 'undecided') return null

@@ -5,7 +5,7 @@ import type { NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 
-const CHECK_INTERVAL_MS = 1_000
+const ROUTE_CHECK_INTERVAL_MS = 1_000
 /** Consecutive successful probes before the direct connection is used again, to avoid flapping. */
 const PROBES_BEFORE_DIRECT_ROUTE = 2
 /**
@@ -35,14 +35,14 @@ export interface ControllerRelayOptions {
 
 interface RelayAttempt {
   readonly controllerId: NodeId
-  readonly openedRoute: Promise<ControllerRoute | null>
+  readonly routePromise: Promise<ControllerRoute | null>
   route: ControllerRoute | null
 }
 
 export class ControllerRelay {
   readonly #options: ControllerRelayOptions
   readonly #sleeper: InterruptibleSleep
-  #attempt: RelayAttempt | null = null
+  #currentRelayAttempt: RelayAttempt | null = null
   /** Relayed connections on which a request timed out. They are closed without waiting for their other requests. */
   readonly #timedOutRoutes = new WeakSet<ControllerRoute>()
 
@@ -58,31 +58,31 @@ export class ControllerRelay {
    * @returns null if all failed. Never rejects.
    */
   open(controllerId: NodeId, candidates: readonly Promise<NodeId | null>[]): Promise<ControllerRoute | null> {
-    const current = this.#attempt
+    const current = this.#currentRelayAttempt
     if (current?.controllerId === controllerId && current.route?.connection.isOpen !== false)
-      return current.openedRoute
-    const openedRoute = this.#firstToConnect(controllerId, candidates).then((route) => {
-      attempt.route = route
-      if (route !== null) this.#monitorRelayedRoute(route).catch(this.#fail)
-      else if (this.#attempt === attempt) this.#attempt = null
+      return current.routePromise
+    const routePromise = this.#connectViaFastestVoter(controllerId, candidates).then((route) => {
+      currentRelayAttempt.route = route
+      if (route !== null) this.#monitorRelayedRoute(route).catch(this.#failProcess)
+      else if (this.#currentRelayAttempt === currentRelayAttempt) this.#currentRelayAttempt = null
       return route
     })
-    const attempt: RelayAttempt = { controllerId, openedRoute, route: null }
-    this.#attempt = attempt
-    return openedRoute
+    const currentRelayAttempt: RelayAttempt = { controllerId, routePromise, route: null }
+    this.#currentRelayAttempt = currentRelayAttempt
+    return routePromise
   }
 
   /** Stops reusing a route through another voter after a request timed out on it, since that voter may be the cause. */
   discard(route: ControllerRoute): void {
     this.#timedOutRoutes.add(route)
-    if (this.#attempt?.route === route) this.#attempt = null
+    if (this.#currentRelayAttempt?.route === route) this.#currentRelayAttempt = null
   }
 
   stop(): void {
     this.#sleeper.stop()
   }
 
-  #firstToConnect(
+  #connectViaFastestVoter(
     controllerId: NodeId,
     candidates: readonly Promise<NodeId | null>[],
   ): Promise<ControllerRoute | null> {
@@ -102,7 +102,7 @@ export class ControllerRelay {
           environment.log.debug('controller-relay-failed', { controllerId, viaNodeId, reason })
         }
       })
-      Promise.all(attempts).then(() => resolve(null), this.#fail)
+      Promise.all(attempts).then(() => resolve(null), this.#failProcess)
     })
   }
 
@@ -116,7 +116,7 @@ export class ControllerRelay {
       unusedChecks < IDLE_CHECKS_BEFORE_CLOSE ||
       (connection.requestsInFlight > 0 && !this.#timedOutRoutes.has(route))
     while (connection.isOpen && isNeeded()) {
-      await this.#sleeper.sleep(CHECK_INTERVAL_MS)
+      await this.#sleeper.sleep(ROUTE_CHECK_INTERVAL_MS)
       if (this.#sleeper.isStopped) break
       const direct = activeRoute() === route ? await probeDirectConnection(controllerId) : null
       directProbes = direct === null ? 0 : directProbes + 1
@@ -127,7 +127,7 @@ export class ControllerRelay {
     connection.close()
   }
 
-  readonly #fail = (error: unknown): void => {
+  readonly #failProcess = (error: unknown): void => {
     this.#options.environment.process.fail('the relay to the controller stopped', error)
   }
 }

@@ -6,12 +6,12 @@ import type { FollowerHealth } from '../../replication/follower-progress.ts'
 const SILENCE_PER_TICK_MAX_MS = 1_000
 /** A follower counts as down after this much silence, or a multiple of replica.fetch.wait.max.ms if that is longer. */
 const SILENCE_UNTIL_DOWN_MIN_MS = 2_000
-const SILENT_FETCH_WAITS_UNTIL_DOWN = 3
+const FETCH_WAIT_TIMEOUT_FACTOR = 3
 /** The leader checks whether a follower is reachable once it has sent nothing for this long plus replica.fetch.wait.max.ms. */
 const SILENCE_BEFORE_PROBE_MS = 500
 
 interface FollowerLiveness {
-  readonly heardAtMs: number
+  readonly lastHeardAtMs: number
   readonly isDiskFull: boolean
 }
 
@@ -30,30 +30,32 @@ export class FollowerLivenessTracker implements FollowerHealth {
   readonly #options: FollowerLivenessOptions
   readonly #livenessByFollower = new Map<NodeId, FollowerLiveness>()
   #elapsedExcludingPausesMs = 0
-  #tickedAtMs: number
+  #lastTickAtMs: number
 
   constructor(options: FollowerLivenessOptions) {
     this.#options = options
-    this.#tickedAtMs = options.clock.monotonicMs()
+    this.#lastTickAtMs = options.clock.monotonicMs()
   }
 
   get silenceUntilDownMs(): number {
-    return Math.max(SILENCE_UNTIL_DOWN_MIN_MS, SILENT_FETCH_WAITS_UNTIL_DOWN * this.#options.fetchWaitMaxMs())
+    return Math.max(SILENCE_UNTIL_DOWN_MIN_MS, FETCH_WAIT_TIMEOUT_FACTOR * this.#options.fetchWaitMaxMs())
   }
 
   recordHeardFrom(replicaId: NodeId, isDiskFull: boolean): void {
-    this.#livenessByFollower.set(replicaId, { heardAtMs: this.#nowMs, isDiskFull })
+    this.#livenessByFollower.set(replicaId, { lastHeardAtMs: this.#nowExcludingPausesMs, isDiskFull })
   }
 
   /** Call it several times a second, after pending socket input has been read. */
   tick(): void {
-    this.#elapsedExcludingPausesMs = this.#nowMs
-    this.#tickedAtMs = this.#options.clock.monotonicMs()
+    this.#elapsedExcludingPausesMs = this.#nowExcludingPausesMs
+    this.#lastTickAtMs = this.#options.clock.monotonicMs()
   }
 
   silentMs(replicaId: NodeId): number {
     const liveness = this.#livenessByFollower.get(replicaId)
-    return liveness === undefined ? Number.POSITIVE_INFINITY : this.#nowMs - liveness.heardAtMs
+    return liveness === undefined
+      ? Number.POSITIVE_INFINITY
+      : this.#nowExcludingPausesMs - liveness.lastHeardAtMs
   }
 
   isDiskFull(replicaId: NodeId): boolean {
@@ -67,8 +69,8 @@ export class FollowerLivenessTracker implements FollowerHealth {
       this.#options.onFollowerSilent()
   }
 
-  get #nowMs(): number {
-    const passedMs = this.#options.clock.monotonicMs() - this.#tickedAtMs
+  get #nowExcludingPausesMs(): number {
+    const passedMs = this.#options.clock.monotonicMs() - this.#lastTickAtMs
     return this.#elapsedExcludingPausesMs + Math.min(passedMs, SILENCE_PER_TICK_MAX_MS)
   }
 }

@@ -6,7 +6,7 @@ import type { LeaderEpoch, NodeId, PartitionKey, TopicPartition } from '../../mo
 import { partitionKey } from '../../model/ids.ts'
 import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { Connection } from '../../net/connection.ts'
-import { highWatermarkNote } from '../../protocol/replica-fetch.ts'
+import { highWatermarkNotification } from '../../protocol/replica-fetch.ts'
 
 export interface PartitionAwaitingFollower extends TopicPartition {
   readonly leaderEpoch: LeaderEpoch
@@ -42,7 +42,7 @@ export class FollowerNotifier {
         .finally(() => this.#pendingByFollower.delete(followerId))
         .then((connection) => {
           const partitions = [...unsent.values()].map((awaited) => ({ ...awaited, highWatermark: 0 }))
-          connection.notify(highWatermarkNote, { partitions })
+          connection.notify(highWatermarkNotification, { partitions })
         })
         .catch(() => {})
     })

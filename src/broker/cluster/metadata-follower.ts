@@ -60,7 +60,7 @@ export class MetadataFollower {
     const { controllerChannel } = this.#options
     while (!this.#stopped) {
       const fetched = await this.#fetch(this.#image.metadataOffset + 1)
-      if (fetched === null) await controllerChannel.pause(RETRY_PAUSE_MS)
+      if (fetched === null) await controllerChannel.sleepUnlessClosed(RETRY_PAUSE_MS)
       else if (this.#stopped) return
       else if (fetched.kind === 'snapshot') this.#restore(fetched.image)
       else if (fetched.entries.length > 0) this.#apply(fetched.entries)

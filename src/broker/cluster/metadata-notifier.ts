@@ -10,7 +10,7 @@ import { metadataChanged } from '../../protocol/cluster-metadata.ts'
 type Notification = RequestOf<typeof metadataChanged>
 
 /** The most partitions in one notification. After a larger change, clients refresh their metadata anyway. */
-const PARTITIONS_MAX = 1_000
+const NOTIFICATION_PARTITIONS_MAX = 1_000
 
 /** Notifies clients of changed leaders and topic configs. A client is subscribed once it has requested metadata. */
 export class MetadataNotifier {
@@ -29,12 +29,16 @@ export class MetadataNotifier {
 
   publish(nodeId: number, images: { readonly before: ClusterImage; readonly after: ClusterImage }): void {
     if (this.#connections.size === 0) return
-    const { changed, reconfiguredTopics } = imageDeltaForBroker(nodeId, images.before, images.after)
-    const partitions = changed
+    const { newOrChangedPartitions, reconfiguredTopics } = imageDeltaForBroker(
+      nodeId,
+      images.before,
+      images.after,
+    )
+    const partitions = newOrChangedPartitions
       .filter(
         ({ before, after }) => before?.leader !== after.leader || before.leaderEpoch !== after.leaderEpoch,
       )
-      .slice(0, PARTITIONS_MAX)
+      .slice(0, NOTIFICATION_PARTITIONS_MAX)
       .map(({ topic, after }) => ({
         topicId: topic.topicId,
         partition: after.partition,

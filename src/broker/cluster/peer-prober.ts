@@ -25,7 +25,7 @@ export interface PeerProberOptions {
   readonly connect: (nodeId: NodeId) => Promise<Connection>
   /** The other unfenced brokers. */
   readonly peers: () => readonly NodeId[]
-  readonly onChanged: () => void
+  readonly onReachabilityChanged: () => void
   readonly onError: (error: unknown) => void
 }
 
@@ -74,12 +74,12 @@ export class PeerProber {
   #forgetFormerPeers(peers: readonly NodeId[]): void {
     const gone = [...this.#unreachablePeers].filter((nodeId) => !peers.includes(nodeId))
     for (const nodeId of gone) this.#unreachablePeers.delete(nodeId)
-    if (gone.length > 0) this.#options.onChanged()
+    if (gone.length > 0) this.#options.onReachabilityChanged()
   }
 
   #recordReachability(nodeId: NodeId, isReachable: boolean): void {
     if (isReachable === !this.#unreachablePeers.has(nodeId) || this.#sleeper.isStopped) return
-    const { log, onChanged } = this.#options
+    const { log, onReachabilityChanged } = this.#options
     if (isReachable) {
       this.#unreachablePeers.delete(nodeId)
       log.info('broker-reachable', { brokerId: nodeId })
@@ -87,7 +87,7 @@ export class PeerProber {
       this.#unreachablePeers.add(nodeId)
       log.warn('broker-unreachable', { brokerId: nodeId, waitedMs: PROBE_TIMEOUT_MS })
     }
-    onChanged()
+    onReachabilityChanged()
   }
 
   async #probe(nodeId: NodeId): Promise<boolean> {

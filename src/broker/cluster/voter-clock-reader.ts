@@ -6,7 +6,7 @@ import { findController } from '../../protocol/quorum.ts'
 import type { ConnectPeer } from '../common/broker-environment.ts'
 import type { ControllerAddress } from './controller-channel.ts'
 
-const TIMEOUT_MS = 5_000
+const CLOCK_QUERY_TIMEOUT_MS = 5_000
 
 export interface VoterClockReaderOptions {
   readonly clock: Clock
@@ -43,7 +43,7 @@ export class VoterClockReader {
         this.#abortCallbacks.delete(end)
         resolve(times())
       }
-      const timer = clock.setTimer(TIMEOUT_MS, end)
+      const timer = clock.setTimer(CLOCK_QUERY_TIMEOUT_MS, end)
       this.#abortCallbacks.add(end)
       for (const voter of voters) {
         this.#queryVoter(voter).then((response) => {
@@ -64,7 +64,7 @@ export class VoterClockReader {
     try {
       const connection = await connectPeer(nodeId, url)
       const requestedAtMs = clock.monotonicMs()
-      const { body } = await connection.request(findController, {}, { timeoutMs: TIMEOUT_MS })
+      const { body } = await connection.request(findController, {}, { timeoutMs: CLOCK_QUERY_TIMEOUT_MS })
       return { wallMs: body.wallMs, requestedAtMs, respondedAtMs: clock.monotonicMs() }
     } catch {
       return null

@@ -46,10 +46,10 @@ export class GroupCoordinator {
   readonly finder: CoordinatorFinder
   readonly memory: GroupMemory
   readonly #options: GroupCoordinatorOptions
-  readonly #shards = new Map<PartitionIndex, GroupShard>()
+  readonly #shardByOffsetsPartition = new Map<PartitionIndex, GroupShard>()
   readonly #logEndLookup: LogEndLookup
   /** Each member's last commit that is waiting for a log end lookup. Later commits queue behind it. */
-  readonly #waitingCommits = new Map<string, Promise<unknown>>()
+  readonly #lastWaitingCommitByMember = new Map<string, Promise<unknown>>()
   readonly #offsetRetentionTimer: WakeTimer
   #catalog: ImageCatalog
   #isStopped = false
@@ -67,7 +67,7 @@ export class GroupCoordinator {
   }
 
   /** Call after the local partitions have taken their roles from a new metadata image. */
-  imageApplied(): void {
+  onMetadataImageApplied(): void {
     const { registry, environment, settings } = this.#options
     const topic = findOffsetsTopic(registry.appliedImage)
     if (topic === null || this.#isStopped) return
@@ -76,13 +76,13 @@ export class GroupCoordinator {
     const haveTopicsChanged = this.#catalog.differsFrom(before)
     for (const { partition } of topic.partitions) {
       const role = registry.find(partitionKey(topic.topicId, partition))?.leader ?? null
-      const existing = this.#shards.get(partition)
+      const existing = this.#shardByOffsetsPartition.get(partition)
       if (existing?.role === role) {
         if (haveTopicsChanged) existing.forEachGroup((group, ctx) => group.topicsChanged(ctx))
         continue
       }
       existing?.stop()
-      this.#shards.delete(partition)
+      this.#shardByOffsetsPartition.delete(partition)
       if (role === null) continue
       const shard = new GroupShard({
         environment,
@@ -92,7 +92,7 @@ export class GroupCoordinator {
         memory: this.memory,
         catalog: () => this.#catalog,
       })
-      this.#shards.set(partition, shard)
+      this.#shardByOffsetsPartition.set(partition, shard)
       shard.load().catch((error: unknown) => environment.process.fail('loading groups stopped', error))
     }
     this.#scheduleOffsetExpiry()
@@ -101,20 +101,20 @@ export class GroupCoordinator {
   stop(): void {
     this.#isStopped = true
     this.#offsetRetentionTimer.cancel()
-    for (const shard of this.#shards.values()) shard.stop()
-    this.#shards.clear()
+    for (const shard of this.#shardByOffsetsPartition.values()) shard.stop()
+    this.#shardByOffsetsPartition.clear()
   }
 
   /** The loaded groups, for metrics, including changes that are not replicated yet. */
-  *views({ withMembersOnly = false } = {}): Iterable<GroupView> {
-    for (const { groups, hasEnded } of this.#shards.values())
+  *groupViews({ withMembersOnly = false } = {}): Iterable<GroupView> {
+    for (const { groups, hasEnded } of this.#shardByOffsetsPartition.values())
       if (!hasEnded)
         for (const group of groups)
           if (!withMembersOnly || group.activeMembership.size > 0) yield group.view(this.#catalog)
   }
 
   /** The delay until the next heartbeat, for a heartbeat response that is sent now. */
-  get nextHeartbeatMs(): number {
+  get nextHeartbeatDelayMs(): number {
     const { environment, settings } = this.#options
     const intervalMs = Math.min(
       settings.heartbeatIntervalMs,
@@ -137,9 +137,12 @@ export class GroupCoordinator {
     return this.#shardFor(groupId).find(groupId)?.members.find(memberId)
   }
 
-  isReconciled(groupId: string, memberId: string): boolean {
+  isMemberReconciled(groupId: string, memberId: string): boolean {
     return (
-      this.#shards.get(this.#partitionFor(groupId))?.find(groupId)?.members.isReconciled(memberId) ?? false
+      this.#shardByOffsetsPartition
+        .get(this.#offsetsPartitionFor(groupId))
+        ?.find(groupId)
+        ?.members.isReconciled(memberId) ?? false
     )
   }
 
@@ -168,20 +171,23 @@ export class GroupCoordinator {
   }
 
   /** Like `commit`, but accepts offsets beyond the log end. */
-  commitUnchecked(groupId: string, request: OffsetCommitRequest): Promise<readonly (CommitError | null)[]> {
+  commitWithoutLogEndCheck(
+    groupId: string,
+    request: OffsetCommitRequest,
+  ): Promise<readonly (CommitError | null)[]> {
     return this.#shardFor(groupId).commit(groupId, request, new Map())
   }
 
   commit(groupId: string, request: OffsetCommitRequest): Promise<readonly (CommitError | null)[]> {
     const shard = this.#shardFor(groupId)
     const key = memberKey(groupId, request.member?.memberId ?? '')
-    const earlier = this.#waitingCommits.get(key)
+    const earlier = this.#lastWaitingCommitByMember.get(key)
     const ends = this.#logEndLookup.find(request.positions)
     if (earlier === undefined && !(ends instanceof Promise)) return shard.commit(groupId, request, ends)
     const waiting = Promise.resolve(earlier).then(() => ends)
-    this.#waitingCommits.set(key, waiting)
+    this.#lastWaitingCommitByMember.set(key, waiting)
     return waiting.then((found) => {
-      if (this.#waitingCommits.get(key) === waiting) this.#waitingCommits.delete(key)
+      if (this.#lastWaitingCommitByMember.get(key) === waiting) this.#lastWaitingCommitByMember.delete(key)
       // Check leadership and membership again after awaiting the log end offsets (JEP-25).
       return this.#shardFor(groupId).commit(groupId, request, found)
     })
@@ -198,16 +204,18 @@ export class GroupCoordinator {
     groupId: string,
     partitions: Parameters<Group['deleteOffsets']>[0],
   ): Promise<ReadonlySet<TopicName>> {
-    return this.#shardFor(groupId).alter(groupId, (group, ctx) => group.deleteOffsets(partitions, ctx))
+    return this.#shardFor(groupId).applyToExistingGroup(groupId, (group, ctx) =>
+      group.deleteOffsets(partitions, ctx),
+    )
   }
 
   /** Calls `read` now, even if the group does not exist; resolves once the group's state is replicated. */
-  inspect<T>(groupId: string, read: (group: Group, catalog: TopicCatalog) => T): Promise<T> {
+  readGroup<T>(groupId: string, read: (group: Group, catalog: TopicCatalog) => T): Promise<T> {
     return this.#shardFor(groupId).apply(groupId, (group, { catalog }) => read(group, catalog))
   }
 
-  async inspectAll<T>(read: (group: Group) => T): Promise<T[]> {
-    const shards = this.loadedPartitions().map((partition) => this.#shardAt(partition))
+  async readAllGroups<T>(read: (group: Group) => T): Promise<T[]> {
+    const shards = this.loadedPartitions().map((partition) => this.#requireLoadedShard(partition))
     return (await Promise.all(shards.map((shard) => shard.list(read)))).flat()
   }
 
@@ -219,11 +227,11 @@ export class GroupCoordinator {
   }
 
   delete(groupId: string): Promise<void> {
-    return this.#shardFor(groupId).alter(groupId, (group, ctx) => group.delete(ctx))
+    return this.#shardFor(groupId).applyToExistingGroup(groupId, (group, ctx) => group.delete(ctx))
   }
 
   list(partition: PartitionIndex): Promise<readonly ListedGroup[]> {
-    return this.#shardAt(partition).list(({ groupId, kind, activeMembership }) => ({
+    return this.#requireLoadedShard(partition).list(({ groupId, kind, activeMembership }) => ({
       groupId,
       kind,
       state: activeMembership.state,
@@ -236,19 +244,19 @@ export class GroupCoordinator {
     const topic = findOffsetsTopic(this.#options.registry.appliedImage)
     if (topic === null) return !this.#isStopped
     const partition = partitionForGroup(groupId, topic.partitions.length)
-    const shard = this.#shards.get(partition)
+    const shard = this.#shardByOffsetsPartition.get(partition)
     if (shard !== undefined || this.#isStopped) return shard?.isLoading ?? false
     // If this broker leads the offsets partition but is still creating its log, report it as loading: loading starts right
     // afterwards.
     const { registry } = this.#options
     const key = partitionKey(topic.topicId, partition)
-    return registry.prioritize(key, 'write') || (registry.find(key)?.leader ?? null) !== null
+    return registry.prioritizeLogCreation(key, 'write') || (registry.find(key)?.leader ?? null) !== null
   }
 
   /** The `__consumer_offsets` partitions that this broker leads. Throws while any of them is still loading. */
   loadedPartitions(): readonly PartitionIndex[] {
-    return [...this.#shards].flatMap(([partition, { hasEnded }]) =>
-      hasEnded ? [] : [this.#shardAt(partition).role.partition],
+    return [...this.#shardByOffsetsPartition].flatMap(([partition, { hasEnded }]) =>
+      hasEnded ? [] : [this.#requireLoadedShard(partition).role.partition],
     )
   }
 
@@ -262,18 +270,18 @@ export class GroupCoordinator {
    * the partition's leadership.
    */
   #shardFor(groupId: string): GroupShard {
-    return this.#shardAt(this.#partitionFor(checkGroupId(groupId)))
+    return this.#requireLoadedShard(this.#offsetsPartitionFor(checkGroupId(groupId)))
   }
 
-  #partitionFor(groupId: string): PartitionIndex {
+  #offsetsPartitionFor(groupId: string): PartitionIndex {
     return partitionForGroup(
       groupId,
       findOffsetsTopic(this.#options.registry.appliedImage)?.partitions.length ?? 1,
     )
   }
 
-  #shardAt(partition: PartitionIndex): GroupShard {
-    const shard = this.#shards.get(partition)
+  #requireLoadedShard(partition: PartitionIndex): GroupShard {
+    const shard = this.#shardByOffsetsPartition.get(partition)
     if (shard === undefined || shard.hasEnded)
       throw new VltavaError(
         'NOT_COORDINATOR',
@@ -285,7 +293,7 @@ export class GroupCoordinator {
 
   #scheduleOffsetExpiry(): void {
     const { environment, settings } = this.#options
-    if (this.#shards.size > 0)
+    if (this.#shardByOffsetsPartition.size > 0)
       this.#offsetRetentionTimer.arm(environment.clock.monotonicMs() + settings.retentionCheckIntervalMs)
   }
 
@@ -295,7 +303,7 @@ export class GroupCoordinator {
     const { wallMs, isTrusted } = await clockCheck.now()
     this.#scheduleOffsetExpiry()
     if (!isTrusted) return
-    for (const shard of this.#shards.values())
+    for (const shard of this.#shardByOffsetsPartition.values())
       shard.forEachGroup((group, ctx) => group.expireOffsets(wallMs - settings.retentionMs, ctx))
   }
 }

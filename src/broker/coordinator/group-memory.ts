@@ -16,7 +16,7 @@ const EXISTING_GROUPS_BUDGET_FACTOR = 2
 interface GroupMemoryUsage {
   groupBytes: number
   membersBytes: number
-  members: number
+  memberCount: number
 }
 
 export class GroupMemory {
@@ -32,15 +32,15 @@ export class GroupMemory {
     this.#warnings = new RateLimitedLog(environment)
   }
 
-  get groups(): MemoryUse {
+  get groupsMemoryUse(): MemoryUse {
     return this.#groupsBudget
   }
 
-  get members(): MemoryUse {
+  get membersMemoryUse(): MemoryUse {
     return this.#membersBudget
   }
 
-  get freeOffsetBytes(): number {
+  get freeBytesForOffsets(): number {
     return EXISTING_GROUPS_BUDGET_FACTOR * this.#groupsBudget.limitBytes - this.#groupsBudget.usedBytes
   }
 
@@ -68,16 +68,16 @@ export class GroupMemory {
    * Updates the group's memory usage. Its members are measured only if they changed, because that is too slow for every commit.
    */
   update(group: Group, haveMembersChanged: boolean): void {
-    const usage = this.#usage.get(group) ?? { groupBytes: 0, membersBytes: 0, members: 0 }
+    const usage = this.#usage.get(group) ?? { groupBytes: 0, membersBytes: 0, memberCount: 0 }
     if (usage.groupBytes === 0) this.#usage.set(group, usage)
     const { memoryBytes, activeMembership } = group
     this.#groupsBudget.usedBytes += memoryBytes - usage.groupBytes
     usage.groupBytes = memoryBytes
-    if (!haveMembersChanged && activeMembership.size === usage.members) return
+    if (!haveMembersChanged && activeMembership.size === usage.memberCount) return
     const membersBytes = activeMembership.memoryBytes
     this.#membersBudget.usedBytes += membersBytes - usage.membersBytes
     usage.membersBytes = membersBytes
-    usage.members = activeMembership.size
+    usage.memberCount = activeMembership.size
   }
 
   release(group: Group): void {

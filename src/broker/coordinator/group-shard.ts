@@ -11,7 +11,7 @@ import type {
   SyncRequest,
   SyncResult,
 } from '../../groups/classic-requests.ts'
-import { type CoordinatorContext, newContext, type TopicCatalog } from '../../groups/context.ts'
+import { type CoordinatorContext, newCoordinatorContext, type TopicCatalog } from '../../groups/context.ts'
 import {
   type CommitError,
   Group,
@@ -65,7 +65,7 @@ export class GroupShard {
     this.#onMemberDisconnected(groupId, memberId),
   )
   readonly #waitingRequests = new WaitingRequests()
-  readonly #sleeper: InterruptibleSleep
+  readonly #loadRetrySleeper: InterruptibleSleep
   readonly #expiryTimer: WakeTimer
   #isLoaded = false
   #loadError: VltavaError | null = null
@@ -75,7 +75,7 @@ export class GroupShard {
     this.role = options.role
     this.#options = options
     this.#writer = new GroupWriter(options)
-    this.#sleeper = new InterruptibleSleep(clock)
+    this.#loadRetrySleeper = new InterruptibleSleep(clock)
     // Process pending I/O first: after an event loop stall, heartbeats are still unread.
     this.#expiryTimer = new WakeTimer(clock, () => clock.afterPendingIo(() => this.#expireMembers()))
   }
@@ -85,7 +85,7 @@ export class GroupShard {
   }
 
   get hasEnded(): boolean {
-    return this.role.hasEnded || this.#sleeper.isStopped
+    return this.role.hasEnded || this.#loadRetrySleeper.isStopped
   }
 
   /** The groups of this shard, including changes that are not replicated yet. */
@@ -101,7 +101,7 @@ export class GroupShard {
     const { environment } = this.#options
     const { partition, leaderEpoch } = this.role
     const startMs = environment.clock.monotonicMs()
-    const groups = await this.#read()
+    const groups = await this.#loadGroupsWithRetry()
     if (groups === null || this.hasEnded) return
     for (const [groupId, stored] of groups) {
       const ctx = this.#newContext()
@@ -195,7 +195,7 @@ export class GroupShard {
     return this.apply(groupId, (group, ctx) => group.commit(request, ends, ctx))
   }
 
-  alter<T>(groupId: string, operation: Operation<T>): Promise<T> {
+  applyToExistingGroup<T>(groupId: string, operation: Operation<T>): Promise<T> {
     this.#writer.requireWritable()
     return this.apply(groupId, (group, ctx) => operation(group.requireExists(), ctx))
   }
@@ -220,7 +220,7 @@ export class GroupShard {
   }
 
   stop(): void {
-    this.#sleeper.stop()
+    this.#loadRetrySleeper.stop()
     this.#expiryTimer.cancel()
     this.#writer.stop()
     this.#memberConnections.detachAll()
@@ -228,7 +228,7 @@ export class GroupShard {
     for (const group of this.#groups.values()) this.#options.memory.release(group)
   }
 
-  async #read(): Promise<ReadonlyMap<string, StoredGroup> | null> {
+  async #loadGroupsWithRetry(): Promise<ReadonlyMap<string, StoredGroup> | null> {
     const { environment, role } = this.#options
     while (!this.hasEnded) {
       try {
@@ -238,7 +238,7 @@ export class GroupShard {
         if (this.#loadError === null && !this.hasEnded)
           environment.log.warn('groups-not-loaded', { partition: role.partition, error })
         this.#loadError = error
-        await this.#sleeper.sleep(LOAD_RETRY_MS)
+        await this.#loadRetrySleeper.sleep(LOAD_RETRY_MS)
       }
     }
     return null
@@ -267,12 +267,12 @@ export class GroupShard {
     const { environment, catalog, settings: timeouts, memory } = this.#options
     const nowMs = environment.clock.monotonicMs()
     const wallMs = Math.max(0, Math.floor(environment.clock.wallMs()))
-    return newContext({
+    return newCoordinatorContext({
       nowMs,
       wallMs,
       catalog: catalog(),
       timeouts,
-      freeOffsetBytes: memory.freeOffsetBytes,
+      freeOffsetBytes: memory.freeBytesForOffsets,
     })
   }
 
@@ -316,7 +316,7 @@ export class GroupShard {
     else if (this.#groups.delete(groupId)) environment.log.info('group-deleted', { groupId })
     const haveMembersChanged = records.some(({ type }) => type !== 'offset')
     // `stop` has already released the memory of a stopped shard.
-    if (group.exists && !this.#sleeper.isStopped) memory.update(group, haveMembersChanged)
+    if (group.exists && !this.#loadRetrySleeper.isStopped) memory.update(group, haveMembersChanged)
     else memory.release(group)
     this.#writer.write(groupId, records)
     this.#scheduleMemberExpiry(group.members.assignorRunDueMs)

@@ -32,7 +32,7 @@ export interface GroupWriterOptions {
 
 export class GroupWriter {
   readonly #options: GroupWriterOptions
-  readonly #sleeper: InterruptibleSleep
+  readonly #retrySleeper: InterruptibleSleep
   readonly #writeTimeoutTimer: WakeTimer
   /** For each group with uncommitted records, the last write that includes some. */
   readonly #lastWriteByGroup = new Map<string, BufferedGroupWrite>()
@@ -42,7 +42,7 @@ export class GroupWriter {
 
   constructor(options: GroupWriterOptions) {
     this.#options = options
-    this.#sleeper = new InterruptibleSleep(options.environment.clock)
+    this.#retrySleeper = new InterruptibleSleep(options.environment.clock)
     this.#writeTimeoutTimer = new WakeTimer(options.environment.clock, () => this.#failOverdueWrites())
   }
 
@@ -79,7 +79,7 @@ export class GroupWriter {
   }
 
   stop(): void {
-    this.#sleeper.stop()
+    this.#retrySleeper.stop()
     this.#writeTimeoutTimer.cancel()
     const error = new VltavaError(
       'NOT_COORDINATOR',
@@ -96,19 +96,19 @@ export class GroupWriter {
     write.stored.promise.catch(() => {})
     this.#pendingWrite = write
     this.#writeTimeoutTimer.arm(deadlineMs)
-    if (this.#inFlightWrite === null) this.#sendSoon()
+    if (this.#inFlightWrite === null) this.#scheduleAppend()
     return write
   }
 
   /** Appends the buffered records after pending I/O, so that requests already received share the append. */
-  #sendSoon(): void {
+  #scheduleAppend(): void {
     const { clock, process } = this.#options.environment
     clock.afterPendingIo(() => {
-      this.#send().catch((error: unknown) => process.fail('storing groups stopped', error))
+      this.#commitPendingWrite().catch((error: unknown) => process.fail('storing groups stopped', error))
     })
   }
 
-  async #send(): Promise<void> {
+  async #commitPendingWrite(): Promise<void> {
     const { environment, role } = this.#options
     const write = this.#pendingWrite!
     this.#inFlightWrite = write
@@ -122,13 +122,13 @@ export class GroupWriter {
     for (const [groupId, last] of this.#lastWriteByGroup)
       if (last === write) this.#lastWriteByGroup.delete(groupId)
     write.stored.resolve()
-    if (this.#pendingWrite !== null) this.#sendSoon()
+    if (this.#pendingWrite !== null) this.#scheduleAppend()
   }
 
   /** Resolves to the batch's end offset, or to null once the leadership has ended. */
   async #append(batch: Uint8Array): Promise<Offset | null> {
     const { role } = this.#options
-    while (!role.hasEnded && !this.#sleeper.isStopped) {
+    while (!role.hasEnded && !this.#retrySleeper.isStopped) {
       try {
         const { written, endOffset } = role.append(batch, -1)
         // Wait for the write: on a full disk it is rolled back, and the high watermark would never reach `endOffset`.
@@ -139,7 +139,7 @@ export class GroupWriter {
         this.#writesBlockedReason = error.message
         // Reset the offset and epoch that the failed append may have assigned.
         writeBaseOffsetAndEpoch(batch, 0, { baseOffset: 0, leaderEpoch: -1 })
-        await this.#sleeper.sleep(APPEND_RETRY_MS)
+        await this.#retrySleeper.sleep(APPEND_RETRY_MS)
       }
     }
     return null

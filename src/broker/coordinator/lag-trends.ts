@@ -40,7 +40,7 @@ interface SampledGroup {
 export class LagTrends {
   readonly #options: LagTrendsOptions
   /** Lag samples by group id, for lagging partitions only. Rebuilt at each sample to bound its size. */
-  #histories = new Map<string, ReadonlyMap<PartitionKey, LagHistory>>()
+  #lagHistoriesByGroup = new Map<string, ReadonlyMap<PartitionKey, LagHistory>>()
   #timer: Timer | null = null
 
   constructor(options: LagTrendsOptions) {
@@ -62,11 +62,13 @@ export class LagTrends {
 
   /** The lag trends of the group's partitions that have lagged for at least two samples. */
   forGroup(groupId: string): readonly LagTrend[] {
-    return [...(this.#histories.get(groupId)?.values() ?? [])].flatMap(({ groupOffset, samples }) => {
-      const { topic, topicId, partition } = groupOffset
-      const growthPerSecond = lagGrowthPerSecond(samples)
-      return growthPerSecond === null ? [] : [{ topic, topicId, partition, growthPerSecond }]
-    })
+    return [...(this.#lagHistoriesByGroup.get(groupId)?.values() ?? [])].flatMap(
+      ({ groupOffset, samples }) => {
+        const { topic, topicId, partition } = groupOffset
+        const growthPerSecond = lagGrowthPerSecond(samples)
+        return growthPerSecond === null ? [] : [{ topic, topicId, partition, growthPerSecond }]
+      },
+    )
   }
 
   async #sample(): Promise<void> {
@@ -82,7 +84,7 @@ export class LagTrends {
       const histories = new Map<PartitionKey, LagHistory>()
       for (const groupOffset of offsets) {
         const key = partitionKey(groupOffset.topicId, groupOffset.partition)
-        const before = this.#histories.get(groupId)?.get(key)?.samples ?? []
+        const before = this.#lagHistoriesByGroup.get(groupId)?.get(key)?.samples ?? []
         const { offset: committedOffset, committedAtMs } = groupOffset
         const highWatermark = lags.next().value?.highWatermark
         // Keep the history while the high watermark is unknown, as during a leader change.
@@ -94,7 +96,7 @@ export class LagTrends {
       }
       if (histories.size > 0) next.set(groupId, histories)
     }
-    this.#histories = next
+    this.#lagHistoriesByGroup = next
   }
 
   /** Selects as many whole groups as fit into one lag request. */

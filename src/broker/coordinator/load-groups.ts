@@ -12,7 +12,7 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 import { whenCommitted } from './group-writer.ts'
 
 /** Replaying this much takes a few milliseconds; the event loop runs between reads. */
-const READ_BYTES = 512 * 1024
+const LOG_READ_MAX_BYTES = 512 * 1024
 
 /**
  * Replays one offsets topic partition, then waits until the replayed records are committed, since a later leader might otherwise
@@ -29,7 +29,7 @@ export async function loadGroups(
   const endOffset = log.logEndOffset
   let offset = log.logStartOffset
   while (offset < endOffset && !role.hasEnded) {
-    const range = { offset, endOffset, maxBytes: READ_BYTES, atLeastOneBatch: true }
+    const range = { offset, endOffset, maxBytes: LOG_READ_MAX_BYTES, atLeastOneBatch: true }
     const { batches: parts } = await role.read({ ...range, isolation: 'logEndOffset' })
     if (parts.length === 0)
       throw new VltavaError('STORAGE_ERROR', `The log has no batch at offset ${offset}.`)
@@ -46,7 +46,7 @@ export async function loadGroups(
   return (await whenCommitted(role, endOffset)) ? replay.groups : null
 }
 
-interface TimedRecord extends RecordBytes {
+interface TimestampedRecord extends RecordBytes {
   readonly timestampMs: number
 }
 
@@ -56,7 +56,7 @@ interface TimedRecord extends RecordBytes {
  */
 class GroupReplay {
   readonly groups = new Map<string, StoredGroup>()
-  readonly #latestByKeyHash = new Map<number, TimedRecord>()
+  readonly #latestByKeyHash = new Map<number, TimestampedRecord>()
 
   add(cursor: RecordCursor): void {
     const key = cursor.key()!
@@ -72,7 +72,7 @@ class GroupReplay {
     this.#latestByKeyHash.clear()
   }
 
-  #apply(bytes: TimedRecord): void {
+  #apply(bytes: TimestampedRecord): void {
     const record = decodeRecord(bytes)
     if (record === null) return
     const group = this.groups.get(record.groupId) ?? new StoredGroup()

@@ -26,7 +26,7 @@ interface BatchedLogEndRequest {
 export class LogEndLookup {
   readonly #options: LogEndLookupOptions
   readonly #unsentLookups = new Map<NodeId, BatchedLogEndRequest>()
-  readonly #inFlight = new Map<NodeId, Promise<LogEndsByPartition>>()
+  readonly #latestLookupByLeader = new Map<NodeId, Promise<LogEndsByPartition>>()
 
   constructor(options: LogEndLookupOptions) {
     this.#options = options
@@ -55,22 +55,22 @@ export class LogEndLookup {
 
   #newLookup(leaderId: NodeId): BatchedLogEndRequest {
     const keys = new Set<PartitionKey>()
-    const logEnds = Promise.resolve(this.#inFlight.get(leaderId)).then(async () => {
+    const logEnds = Promise.resolve(this.#latestLookupByLeader.get(leaderId)).then(async () => {
       this.#unsentLookups.delete(leaderId)
       const ends = new Map<PartitionKey, LogEnd>()
       await settledWithin(
         this.#options.environment.clock,
-        [this.#request(leaderId, [...keys], ends)],
+        [this.#fetchLogEndsFromLeader(leaderId, [...keys], ends)],
         LOOKUP_TIMEOUT_MS,
       )
       return ends
     })
-    this.#inFlight.set(leaderId, logEnds)
+    this.#latestLookupByLeader.set(leaderId, logEnds)
     this.#unsentLookups.set(leaderId, { keys, logEnds })
     return { keys, logEnds }
   }
 
-  async #request(
+  async #fetchLogEndsFromLeader(
     leaderId: NodeId,
     keys: readonly PartitionKey[],
     ends: Map<PartitionKey, LogEnd>,

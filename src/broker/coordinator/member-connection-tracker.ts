@@ -21,10 +21,10 @@ export function memberKey(groupId: string, memberId: string): string {
 /** Tracks the connection of each member's latest heartbeat, and reports only the close of that one. */
 export class MemberConnectionTracker {
   readonly #trackedMembers = new Map<string, TrackedMember>()
-  readonly #onClosed: (groupId: string, memberId: string) => void
+  readonly #onConnectionClosed: (groupId: string, memberId: string) => void
 
-  constructor(onClosed: (groupId: string, memberId: string) => void) {
-    this.#onClosed = onClosed
+  constructor(onConnectionClosed: (groupId: string, memberId: string) => void) {
+    this.#onConnectionClosed = onConnectionClosed
   }
 
   attach(groupId: string, memberId: string, connection: MemberConnection): void {
@@ -32,7 +32,7 @@ export class MemberConnectionTracker {
     const before = this.#trackedMembers.get(key)
     if (before?.connection === connection) return
     before?.unsubscribe()
-    const unsubscribe = connection.onClose(() => this.#onClosed(groupId, memberId))
+    const unsubscribe = connection.onClose(() => this.#onConnectionClosed(groupId, memberId))
     this.#trackedMembers.set(key, { groupId, memberId, connection, unsubscribe })
   }
 

@@ -31,7 +31,7 @@ export function addGroupHandlers(
       { memberId, memberEpoch, owned, metadata },
       memberConnections.get(connection)!,
     )
-    return { body: { heartbeatIntervalMs: groups.nextHeartbeatMs, sessionTimeoutMs, ...result } }
+    return { body: { heartbeatIntervalMs: groups.nextHeartbeatDelayMs, sessionTimeoutMs, ...result } }
   })
   router.handle(leaveGroup, async ({ body }) => {
     await groups.leave(body.groupId, body)

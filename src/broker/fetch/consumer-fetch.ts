@@ -16,7 +16,13 @@ import { describeBounds, type ReadLimit } from '../partition/replica-read.ts'
 import { FetchHandler, type FetchResult } from './fetch-handler.ts'
 import type { FetchSessions } from './fetch-sessions.ts'
 import type { FetchStrategy } from './fetch-strategy.ts'
-import { countRecords, dataResult, errorResult, NO_BOUNDS, type PartitionData } from './partition-data.ts'
+import {
+  countRecords,
+  dataResult,
+  errorResult,
+  type PartitionData,
+  ZERO_REPLICA_BOUNDS,
+} from './partition-data.ts'
 import type { FetchConnection, ResponseMemoryBudget } from './response-memory-budget.ts'
 import { WaitingFetches } from './waiting-fetches.ts'
 
@@ -73,7 +79,7 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
     this.#counters = counters
   }
 
-  resolve(partition: ConsumerPosition): ConsumerPosition {
+  createReadPosition(partition: ConsumerPosition): ConsumerPosition {
     return partition
   }
 
@@ -88,7 +94,7 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
 
   read(position: ConsumerPosition, limit: ReadLimit): PartitionData | Promise<PartitionData> {
     const { fetchOffset: offset } = position
-    let bounds = NO_BOUNDS
+    let bounds = ZERO_REPLICA_BOUNDS
     const failed = (thrown: unknown): PartitionData =>
       errorResult({ error: toPartitionError(thrown) }, bounds)
     try {
@@ -113,7 +119,7 @@ class ConsumerStrategy implements FetchStrategy<Request, ConsumerPosition> {
     }
   }
 
-  hasRecords(position: ConsumerPosition): boolean {
+  hasRecordsToRead(position: ConsumerPosition): boolean {
     return position.fetchOffset < (this.servingRole(position)?.highWatermark ?? 0)
   }
 

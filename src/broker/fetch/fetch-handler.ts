@@ -74,21 +74,21 @@ export class FetchHandler<
       this.#memoryPriorityByConnection.set(connection, priority)
       const context = new SessionlessFetchContext<Position>(priority)
       for (const partition of request.partitions) {
-        const position = strategy.resolve(partition, request, connection)
+        const position = strategy.createReadPosition(partition, request, connection)
         const key = partitionKey(partition.topicId, partition.partition)
         context.add(key, position, strategy.waitListsFor(position))
       }
-      return new Fetch(this.#options, { request, connection, response, context }).run()
+      return new FetchOperation(this.#options, { request, connection, response, context }).run()
     }
     return session.enqueue(() => {
       session.beginRequest(request)
       for (const partition of request.partitions) {
-        const position = strategy.resolve(partition, request, connection)
+        const position = strategy.createReadPosition(partition, request, connection)
         const key = partitionKey(partition.topicId, partition.partition)
         session.update(key, position, strategy.servingRole(position), strategy.waitListsFor(position))
       }
       for (const { request: position } of session.takeChangedNotInRequest()) strategy.confirm?.(position)
-      return new Fetch(this.#options, { request, connection, response, context: session }).run()
+      return new FetchOperation(this.#options, { request, connection, response, context: session }).run()
     })
   }
 }
@@ -113,7 +113,11 @@ interface ReadAttempt<Position> {
   readonly lacksMemory: boolean
 }
 
-class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connection extends FetchConnection> {
+class FetchOperation<
+  Request extends FetchRequest,
+  Position extends ReadPosition,
+  Connection extends FetchConnection,
+> {
   readonly #options: FetchHandlerOptions<Request, Position, Connection>
   readonly #call: FetchCall<Position, Connection>
   readonly #deadlineMs: number
@@ -217,7 +221,7 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
       const needsNewPosition = needsNewFetchOffset(result)
       const mustReport = needsNewPosition || mustRespond
       const canPush = strategy.sendHighWatermarks !== undefined
-      if (result.isUrgent && mustReport) isSatisfied = true
+      if (result.mustCompleteNow && mustReport) isSatisfied = true
       if (mustReport || isHighWatermarkNew) {
         partitions.push(partition)
         data.push(result)
@@ -225,9 +229,9 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
       }
       if (canPush && isHighWatermarkNew && !needsNewPosition)
         updates.push({ partition, position, highWatermark: result.bounds.highWatermark })
-      if (mustReport || (isHighWatermarkNew && !canPush) || strategy.hasRecords(position))
+      if (mustReport || (isHighWatermarkNew && !canPush) || strategy.hasRecordsToRead(position))
         requeued.push(partition.key)
-      hasUnreadRecords ||= this.#hasMore(position, result)
+      hasUnreadRecords ||= this.#hasUnreadRecords(position, result)
     }
     context.requeue(requeued)
     if (!hasUnreadRecords) context.memoryPriority.markCaughtUp()
@@ -242,10 +246,12 @@ class Fetch<Request extends FetchRequest, Position extends ReadPosition, Connect
     return { partitions, data, reservation, isSatisfied, hasUnreadRecords, lacksMemory }
   }
 
-  #hasMore(position: Position, data: PartitionData): boolean {
+  #hasUnreadRecords(position: Position, data: PartitionData): boolean {
     const { strategy } = this.#options
     if (position.maxBytes === 0 || data.error !== null || data.diverging !== null) return false
-    return data.batches.length === 0 ? strategy.hasRecords(position) : strategy.hasMoreAfter?.(data) === true
+    return data.batches.length === 0
+      ? strategy.hasRecordsToRead(position)
+      : strategy.hasMoreAfter?.(data) === true
   }
 
   /** If no memory is freed in time, the fetch completes without records. */

@@ -32,9 +32,9 @@ export interface FetchContext<Position> {
 
 /** The session cache. A session lives as long as its connection and is never evicted. */
 export class FetchSessions<Position> {
-  readonly #limitBytes: number
+  readonly #memoryLimitBytes: number
   readonly #servesFollowers: boolean
-  readonly #byConnection = new Map<FetchConnection, Map<number, BrokerFetchSession<Position>>>()
+  readonly #sessionsByConnection = new Map<FetchConnection, Map<number, BrokerFetchSession<Position>>>()
   /**
    * Sessions and their partitions are counted incrementally, because after a failover thousands of sessions start at once and
    * each checks the memory limit.
@@ -42,8 +42,8 @@ export class FetchSessions<Position> {
   #sessionCount = 0
   #partitions = 0
 
-  constructor(limitBytes: number, servesFollowers: boolean) {
-    this.#limitBytes = limitBytes
+  constructor(memoryLimitBytes: number, servesFollowers: boolean) {
+    this.#memoryLimitBytes = memoryLimitBytes
     this.#servesFollowers = servesFollowers
   }
 
@@ -59,13 +59,13 @@ export class FetchSessions<Position> {
     const usedBytes =
       this.#sessionCount * MEMORY_BYTES_PER_ITEM.session +
       this.#partitions * MEMORY_BYTES_PER_ITEM.sessionPartition
-    return { usedBytes, limitBytes: this.#limitBytes }
+    return { usedBytes, limitBytes: this.#memoryLimitBytes }
   }
 
   get parked(): number {
     let parked = 0
-    for (const sessions of this.#byConnection.values())
-      for (const session of sessions.values()) parked += session.parked
+    for (const sessions of this.#sessionsByConnection.values())
+      for (const session of sessions.values()) parked += session.parkedFetchCount
     return parked
   }
 
@@ -79,7 +79,7 @@ export class FetchSessions<Position> {
   ): BrokerFetchSession<Position> | null {
     if (session === null) return null
     const { id, epoch } = session
-    const sessions = this.#byConnection.get(connection)
+    const sessions = this.#sessionsByConnection.get(connection)
     const found = sessions?.get(id)
     if (epoch > 0) {
       if (found !== undefined) return found
@@ -104,19 +104,19 @@ export class FetchSessions<Position> {
   #hasRoomFor(moreSessions: number, morePartitions: number): boolean {
     const moreBytes =
       moreSessions * MEMORY_BYTES_PER_ITEM.session + morePartitions * MEMORY_BYTES_PER_ITEM.sessionPartition
-    return this.memory.usedBytes + moreBytes <= this.#limitBytes
+    return this.memory.usedBytes + moreBytes <= this.#memoryLimitBytes
   }
 
   #addConnection(connection: FetchConnection): Map<number, BrokerFetchSession<Position>> {
     const sessions = new Map<number, BrokerFetchSession<Position>>()
-    this.#byConnection.set(connection, sessions)
+    this.#sessionsByConnection.set(connection, sessions)
     connection.onClose(() => {
       for (const session of sessions.values()) {
         session.end()
         this.#sessionCount--
       }
       sessions.clear()
-      this.#byConnection.delete(connection)
+      this.#sessionsByConnection.delete(connection)
     })
     return sessions
   }
@@ -155,7 +155,7 @@ export class SessionlessFetchContext<Position> implements FetchContext<Position>
 }
 
 /** Counts a session's partitions against the memory limit of the session cache. */
-interface SessionQuota {
+interface SessionCacheQuota {
   canGrowBy(partitions: number): boolean
   onResized(addedPartitions: number): void
 }
@@ -169,18 +169,18 @@ interface PartitionSubscription {
 export class BrokerFetchSession<Position> implements FetchContext<Position> {
   readonly id: number
   readonly memoryPriority: ReaderMemoryPriority
-  readonly #quota: SessionQuota
+  readonly #quota: SessionCacheQuota
   readonly #state = new FetchSession<Position>({ partitionsMax: FETCH_SESSION_PARTITIONS_MAX })
   readonly #subscriptions = new Map<PartitionKey, PartitionSubscription>()
   readonly #parkedFetches = new ParkedFetches()
   readonly waitLists = [this.#parkedFetches]
   /** Resolves when the latest request has completed; null while none is in flight. */
-  #lastRequest: Promise<void> | null = null
+  #lastRequestDone: Promise<void> | null = null
   #queuedRequestCount = 0
   #isEnded = false
-  #reportedSize = 0
+  #partitionsCountedInQuota = 0
 
-  constructor(id: number, memoryPriority: ReaderMemoryPriority, quota: SessionQuota) {
+  constructor(id: number, memoryPriority: ReaderMemoryPriority, quota: SessionCacheQuota) {
     this.id = id
     this.memoryPriority = memoryPriority
     this.#quota = quota
@@ -190,7 +190,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     return this.#isEnded ? 0 : this.#state.size
   }
 
-  get parked(): number {
+  get parkedFetchCount(): number {
     return this.#parkedFetches.size
   }
 
@@ -200,21 +200,21 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
 
   /** Serves requests one at a time, so that both ends agree on their order. A new request completes a parked one at once. */
   enqueue<Result>(serve: () => Result | Promise<Result>): Result | Promise<Result> {
-    const result = this.#lastRequest === null ? serve() : this.#serveAfter(this.#lastRequest, serve)
+    const result = this.#lastRequestDone === null ? serve() : this.#serveAfter(this.#lastRequestDone, serve)
     if (!(result instanceof Promise)) return result
     const onSettled = (): void => {
-      if (this.#lastRequest === settled) this.#lastRequest = null
+      if (this.#lastRequestDone === settled) this.#lastRequestDone = null
     }
     const settled: Promise<void> = result.then(onSettled, onSettled)
-    this.#lastRequest = settled
+    this.#lastRequestDone = settled
     return result
   }
 
   /** Validates the epoch and the size of a request, and removes its forgotten partitions. An error ends the session. */
   beginRequest({ session, partitions, forgotten }: FetchRequest): void {
     if (this.#isEnded) throw new VltavaError('FETCH_SESSION_ID_NOT_FOUND')
-    if (!this.#state.advance(session!.epoch)) this.#abort(new VltavaError('INVALID_FETCH_SESSION_EPOCH'))
-    const added = this.#state.countNew(
+    if (!this.#state.advanceEpoch(session!.epoch)) this.#abort(new VltavaError('INVALID_FETCH_SESSION_EPOCH'))
+    const added = this.#state.countNewPartitions(
       partitions.map(({ topicId, partition }) => partitionKey(topicId, partition)),
     )
     if (this.#state.size + added > FETCH_SESSION_PARTITIONS_MAX) {
@@ -229,7 +229,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
       const key = partitionKey(topicId, partition)
       if (this.#state.forget(key) !== null) this.#unwatch(key)
     }
-    this.#reportSize()
+    this.#updateQuotaUsage()
   }
 
   update(key: PartitionKey, position: Position, role: unknown, waitLists: readonly ParkedFetches[]): void {
@@ -243,11 +243,11 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     }
     for (const waitList of waitLists) waitList.watch(watcher)
     this.#subscriptions.set(key, { watcher, waitLists })
-    this.#reportSize()
+    this.#updateQuotaUsage()
   }
 
   takeChangedNotInRequest(): readonly SessionPartition<Position>[] {
-    return this.#state.takeChanged()
+    return this.#state.takeChangedPartitions()
   }
 
   takePartitions(): Iterable<SessionPartition<Position>> {
@@ -276,7 +276,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
   end(): void {
     if (this.#isEnded) return
     this.#isEnded = true
-    this.#reportSize()
+    this.#updateQuotaUsage()
     for (const key of [...this.#subscriptions.keys()]) this.#unwatch(key)
     this.#parkedFetches.wakeAll()
   }
@@ -300,9 +300,9 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     throw error
   }
 
-  #reportSize(): void {
-    this.#quota.onResized(this.size - this.#reportedSize)
-    this.#reportedSize = this.size
+  #updateQuotaUsage(): void {
+    this.#quota.onResized(this.size - this.#partitionsCountedInQuota)
+    this.#partitionsCountedInQuota = this.size
   }
 
   #unwatch(key: PartitionKey): void {

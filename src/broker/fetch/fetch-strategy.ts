@@ -21,7 +21,11 @@ export interface ReadPosition {
 /** The per-partition steps in which the fetches of consumers and followers differ. */
 export interface FetchStrategy<Request extends FetchRequest, Position, Connection = FetchConnection> {
   /** Called once for each partition that a request names, when the request arrives. */
-  resolve(partition: Request['partitions'][number], request: Request, connection: Connection): Position
+  createReadPosition(
+    partition: Request['partitions'][number],
+    request: Request,
+    connection: Connection,
+  ): Position
   /**
    * Called for each partition that an incremental fetch omits although it changed since the session's previous request. The
    * omission confirms that the fetcher's position is unchanged.
@@ -35,7 +39,7 @@ export interface FetchStrategy<Request extends FetchRequest, Position, Connectio
   /** The wait lists that wake a fetch when the partition changes. */
   waitListsFor(position: Position): readonly ParkedFetches[]
   read(position: Position, limit: ReadLimit): PartitionData | Promise<PartitionData>
-  hasRecords(position: Position): boolean
+  hasRecordsToRead(position: Position): boolean
   /** Whether readable records remain after these batches. Only needed to prioritize tailing consumers. */
   hasMoreAfter?(data: PartitionData): boolean
   /** Pushes new high watermarks to the client without completing its long-polling fetch. */

@@ -3,7 +3,11 @@ import { type NodeId, partitionKey, type TopicPartition } from '../../model/ids.
 import type { Connection } from '../../net/connection.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { RequestOf } from '../../protocol/api.ts'
-import { type flushedNote, highWatermarkNote, type replicaFetch } from '../../protocol/replica-fetch.ts'
+import {
+  type flushNotification,
+  highWatermarkNotification,
+  type replicaFetch,
+} from '../../protocol/replica-fetch.ts'
 import { UNKNOWN } from '../../replication/follower-progress.ts'
 import type { FollowerLivenessTracker } from '../cluster/follower-liveness-tracker.ts'
 import { toPartitionError } from '../common/partition-error.ts'
@@ -65,7 +69,7 @@ export class FollowerFetch {
     return this.#handler.handle({ ...request, minBytes: 1 }, connection, response)
   }
 
-  handleFlushNotification(message: RequestOf<typeof flushedNote>, replicaId: NodeId): void {
+  handleFlushNotification(message: RequestOf<typeof flushNotification>, replicaId: NodeId): void {
     const { followerLiveness, registry } = this.#options
     followerLiveness.recordHeardFrom(replicaId, message.diskFull)
     for (const { topicId, partition, leaderEpoch, flushedOffset } of message.partitions) {
@@ -83,7 +87,11 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
   }
 
   /** Passes the follower's offsets to the leader role, once per request, however long the fetch then waits. */
-  resolve(request: PartitionRequest, { brokerEpoch }: Request, connection: Connection): FollowerPosition {
+  createReadPosition(
+    request: PartitionRequest,
+    { brokerEpoch }: Request,
+    connection: Connection,
+  ): FollowerPosition {
     const { topicId, partition, maxBytes } = request
     const replicaId = connection.identity!.nodeId
     let role: LeaderRole | null = null
@@ -93,7 +101,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
       const hosted = this.#options.registry.require(partitionKey(topicId, partition), 'background')
       const leader = hosted.requireLeader()
       const { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch, logStartOffset } = request
-      isFirstFetchInEpoch = leader.stateMachine.logStartOf(replicaId) === UNKNOWN
+      isFirstFetchInEpoch = leader.stateMachine.followerLogStartOffset(replicaId) === UNKNOWN
       const result = leader.followerFetched({
         replicaId,
         brokerEpoch,
@@ -157,7 +165,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
       )
     }
     const failed = (thrown: unknown): PartitionData => readErrorResult(role, thrown)
-    const maxBytes = this.#throttledBytes(position, role, limit.maxBytes)
+    const maxBytes = this.#maxBytesUnderThrottle(position, role, limit.maxBytes)
     const { atLeastOneBatch } = limit
     const offset = request.fetchOffset
     try {
@@ -168,7 +176,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     }
   }
 
-  hasRecords({ role, request }: FollowerPosition): boolean {
+  hasRecordsToRead({ role, request }: FollowerPosition): boolean {
     return role !== null && request.fetchOffset < role.log.logEndOffset
   }
 
@@ -183,7 +191,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
       leaderEpoch: request.currentLeaderEpoch,
       highWatermark,
     }))
-    connection.notify(highWatermarkNote, { partitions })
+    connection.notify(highWatermarkNotification, { partitions })
   }
 
   onResponse(position: FollowerPosition, { batchesBytes }: PartitionData): void {
@@ -196,7 +204,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
   }
 
   /** Caps `maxBytes` for a replica that a reassignment adds. If the result is 0, the throttle wakes the fetch later. */
-  #throttledBytes(position: FollowerPosition, role: LeaderRole, maxBytes: number): number {
+  #maxBytesUnderThrottle(position: FollowerPosition, role: LeaderRole, maxBytes: number): number {
     const { throttle, registry } = this.#options
     // Do not throttle a replica that is joining the ISR: produce requests already wait for it.
     if (!throttle.isOn || role.stateMachine.isr.maximalIsr.includes(position.replicaId)) return maxBytes

@@ -7,16 +7,16 @@ import type { ReadResult, ReplicaBounds } from '../partition/replica-read.ts'
 /** One partition of a native fetch response. The schema for consumers omits `compactedBelow`. */
 export type PartitionResponse = ResponseOf<typeof replicaFetch>['partitions'][number]
 
-type Rejection = Pick<PartitionResponse, 'error' | 'diverging'>
+type ErrorOrDivergence = Pick<PartitionResponse, 'error' | 'diverging'>
 
-export interface PartitionData extends ReadResult, Rejection {
+export interface PartitionData extends ReadResult, ErrorOrDivergence {
   readonly batchesBytes: number
   readonly compactedBelow: Offset
   /** Whether the fetch must complete now, even with fewer than `minBytes`. */
-  readonly isUrgent: boolean
+  readonly mustCompleteNow: boolean
 }
 
-export const NO_BOUNDS: ReplicaBounds = {
+export const ZERO_REPLICA_BOUNDS: ReplicaBounds = {
   logStartOffset: 0,
   localLogStartOffset: 0,
   lastStableOffset: 0,
@@ -27,18 +27,26 @@ export const NO_BOUNDS: ReplicaBounds = {
 export function dataResult(
   { batches, bounds }: ReadResult,
   compactedBelow = 0,
-  isUrgent = false,
+  mustCompleteNow = false,
 ): PartitionData {
   const batchesBytes = totalBytes(batches)
-  return { error: null, diverging: null, bounds, batches, batchesBytes, compactedBelow, isUrgent }
+  return {
+    error: null,
+    diverging: null,
+    bounds,
+    batches,
+    batchesBytes,
+    compactedBelow,
+    mustCompleteNow,
+  }
 }
 
 export function errorResult(
-  { error = null, diverging = null }: Partial<Rejection>,
-  bounds = NO_BOUNDS,
+  { error = null, diverging = null }: Partial<ErrorOrDivergence>,
+  bounds = ZERO_REPLICA_BOUNDS,
   compactedBelow = 0,
 ): PartitionData {
-  return { error, diverging, bounds, batches: [], batchesBytes: 0, compactedBelow, isUrgent: true }
+  return { error, diverging, bounds, batches: [], batchesBytes: 0, compactedBelow, mustCompleteNow: true }
 }
 
 export function toPartitionResponse(data: PartitionData): PartitionResponse {

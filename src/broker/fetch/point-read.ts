@@ -20,7 +20,7 @@ import type { ReadPriority } from './response-memory-budget.ts'
 
 type Request = RequestOf<typeof read>
 
-interface Result {
+interface PointReadResponse {
   readonly body: ResponseOf<typeof read>
   readonly payload: readonly Uint8Array[]
 }
@@ -46,15 +46,19 @@ export class PointRead {
     this.#options = options
   }
 
-  async handle(request: Request, connection: Connection, response: PendingResponse): Promise<Result> {
+  async handle(
+    request: Request,
+    connection: Connection,
+    response: PendingResponse,
+  ): Promise<PointReadResponse> {
     const { registry, counters, budget } = this.#options
     const partition = registry.require(partitionKey(request.topicId, request.partition))
     const topicCounters = counters.topic(request.topicId)
     topicCounters.fetchRequests++
     try {
       await this.#whenReady(partition, request, connection)
-      const read = (): Promise<Result> => readNow(partition, request)
-      const priority = readPriority(request)
+      const read = (): Promise<PointReadResponse> => readNow(partition, request)
+      const priority = pointReadPriority(request)
       const options = { budget, connection, response, priority, maxBytes: request.maxBytes }
       const result = await this.#enqueue(
         connection,
@@ -85,7 +89,7 @@ export class PointRead {
     }).result
   }
 
-  #enqueue(connection: Connection, task: () => Promise<Result>): Promise<Result> {
+  #enqueue(connection: Connection, task: () => Promise<PointReadResponse>): Promise<PointReadResponse> {
     const result = (this.#lastReadByConnection.get(connection) ?? Promise.resolve()).then(() => {
       if (connection.isOpen && connection.bufferedBytes <= UNSENT_MAX_BYTES) return task()
       throw new VltavaError('SERVER_BUSY', 'Earlier answers still wait to be sent; read less at a time.')
@@ -97,7 +101,7 @@ export class PointRead {
 }
 
 /** Reads of the latest records or of the client's own writes get priority, because a user is probably waiting. */
-function readPriority({ from, after }: Request): ReadPriority {
+function pointReadPriority({ from, after }: Request): ReadPriority {
   return from.type === 'last' || after.length > 0 ? 'tailing' : 'backlog'
 }
 
@@ -141,7 +145,7 @@ function checkReplicaReady(
 }
 
 /** Checks readiness again, because the role may have changed while the request was queued. */
-async function readNow(partition: Partition, request: Request): Promise<Result> {
+async function readNow(partition: Partition, request: Request): Promise<PointReadResponse> {
   const ready = checkReplicaReady(partition, request)
   if (typeof ready === 'string') throw replicaBehindError(partition, request, ready)
   const { replica, tokenCheckResults, divergence } = ready

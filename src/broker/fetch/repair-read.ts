@@ -9,7 +9,7 @@ import { readWithinBudget } from './budgeted-read.ts'
 import { totalBytes } from './partition-data.ts'
 import type { ResponseMemoryBudget } from './response-memory-budget.ts'
 
-interface Result {
+interface RepairReadResponse {
   readonly body: ResponseOf<typeof replicaRead>
   readonly payload: readonly Uint8Array[]
 }
@@ -18,7 +18,7 @@ export function handleRepairRead(
   { body, connection, response }: Call<typeof replicaRead>,
   registry: PartitionRegistry,
   budget: ResponseMemoryBudget,
-): Promise<Result> {
+): Promise<RepairReadResponse> {
   const options = { budget, connection, response, maxBytes: body.maxBytes, priority: 'follower' } as const
   return readWithinBudget(options, () => readRange(registry, body))
 }
@@ -26,7 +26,7 @@ export function handleRepairRead(
 async function readRange(
   registry: PartitionRegistry,
   request: RequestOf<typeof replicaRead>,
-): Promise<Result> {
+): Promise<RepairReadResponse> {
   const { topicId, partition, offset, endOffset, maxBytes } = request
   try {
     const replica = registry.require(partitionKey(topicId, partition))

@@ -43,11 +43,11 @@ interface PriorityMemoryPool {
   readonly accounts: Map<FetchConnection, ConnectionMemoryAccount>
   readonly accountsHoldingMemory: Set<ConnectionMemoryAccount>
   /** The accounts that wait for others to free memory, oldest first. */
-  readonly queue: Set<ConnectionMemoryAccount>
+  readonly waitingAccounts: Set<ConnectionMemoryAccount>
 }
 
 interface ConnectionMemoryAccount {
-  readonly reader: FetchConnection
+  readonly connection: FetchConnection
   readonly pool: PriorityMemoryPool
   heldBytes: number
   readonly unsentResponses: UnsentResponses
@@ -68,12 +68,12 @@ export class ResponseMemoryBudget {
   readonly #warnings: RateLimitedLog
   readonly #pools: readonly PriorityMemoryPool[]
   #waitingRequestCount = 0
-  #waitCount = 0
+  #totalWaitCount = 0
   #disconnectCount = 0
   #isResumingWaiters = false
   /** The connections that got less memory than they requested since the last check for slow consumers. */
   readonly #readersShortOfMemory = new Set<FetchConnection>()
-  #checkTimer: Timer | null = null
+  #contentionCheckTimer: Timer | null = null
 
   constructor({ clock, log, maxBytes }: ResponseMemoryBudgetOptions) {
     this.limitBytes = maxBytes
@@ -95,7 +95,7 @@ export class ResponseMemoryBudget {
   }
 
   get waitCount(): number {
-    return this.#waitCount
+    return this.#totalWaitCount
   }
 
   get disconnectCount(): number {
@@ -104,7 +104,7 @@ export class ResponseMemoryBudget {
 
   /** Grants memory for one response. The caller must start its reads and resize the reservation synchronously. */
   reserve(reader: FetchConnection, priority: ReadPriority, wantedBytes: number): ResponseMemoryReservation {
-    const account = this.#account(reader, priority)
+    const account = this.#getOrCreateAccount(reader, priority)
     const { pool } = account
     const maxBytes = this.#nextResponseMaxBytes(account)
     const isContended =
@@ -115,7 +115,7 @@ export class ResponseMemoryBudget {
       unsentResponses: account.unsentResponses,
       onResize: (moreBytes) => {
         if (isContended && moreBytes > 0) this.#recordContention(reader)
-        this.#resize(account, moreBytes)
+        this.#adjustHeldBytes(account, moreBytes)
       },
     })
   }
@@ -130,7 +130,7 @@ export class ResponseMemoryBudget {
     { priority, timeoutMs }: { readonly priority: ReadPriority; readonly timeoutMs: number },
     callback: () => void,
   ): () => void {
-    const account = this.#account(reader, priority)
+    const account = this.#getOrCreateAccount(reader, priority)
     const end = (): void => {
       if (!account.waitingCallbacks.delete(end)) return
       timer.cancel()
@@ -140,35 +140,35 @@ export class ResponseMemoryBudget {
     }
     const timer = this.#clock.setTimer(reader.isOpen ? Math.max(timeoutMs, MEMORY_WAIT_MIN_MS) : 0, end)
     this.#waitingRequestCount++
-    this.#waitCount++
+    this.#totalWaitCount++
     account.waitingCallbacks.add(end)
-    if (reader.isOpen && this.#freeBytes(account.pool) <= 0) this.#enqueue(account)
+    if (reader.isOpen && this.#freeBytes(account.pool) <= 0) this.#enqueueForMemory(account)
     return end
   }
 
-  #account(reader: FetchConnection, priority: ReadPriority): ConnectionMemoryAccount {
+  #getOrCreateAccount(connection: FetchConnection, priority: ReadPriority): ConnectionMemoryAccount {
     const pool = this.#pools.find((pool) => pool.priority === priority)!
-    const existing = pool.accounts.get(reader)
+    const existing = pool.accounts.get(connection)
     if (existing !== undefined) return existing
     const unsentResponses = new UnsentResponses(this.#clock)
     const account: ConnectionMemoryAccount = {
-      reader,
+      connection,
       pool,
       heldBytes: 0,
       unsentResponses,
       waitingCallbacks: new Set(),
       lastWaitEndMs: 0,
     }
-    pool.accounts.set(reader, account)
+    pool.accounts.set(connection, account)
     // The connection's memory stays counted after the close, until its reads finish and the socket drops its unsent bytes.
-    reader.onClose(() => {
-      this.#readersShortOfMemory.delete(reader)
-      pool.accounts.delete(reader)
-      pool.queue.delete(account)
+    connection.onClose(() => {
+      this.#readersShortOfMemory.delete(connection)
+      pool.accounts.delete(connection)
+      pool.waitingAccounts.delete(account)
       for (const end of account.waitingCallbacks) end()
       if (this.#pools.some(({ accounts }) => accounts.size > 0)) return
-      this.#checkTimer?.cancel()
-      this.#checkTimer = null
+      this.#contentionCheckTimer?.cancel()
+      this.#contentionCheckTimer = null
     })
     return account
   }
@@ -185,7 +185,7 @@ export class ResponseMemoryBudget {
     const { pool, heldBytes } = account
     const freeBytes = this.#freeBytes(pool)
     if (freeBytes <= 0) return pool.priority === 'follower' && heldBytes === 0 ? RESERVATION_MIN_BYTES : 0
-    const others = pool.accountsHoldingMemory.size - Number(heldBytes > 0) + pool.queue.size
+    const others = pool.accountsHoldingMemory.size - Number(heldBytes > 0) + pool.waitingAccounts.size
     // Divide the memory among the other connections, this one, and one that may arrive later: hence + 2.
     const fairBytes = Math.floor((freeBytes + heldBytes) / (others + 2))
     const shareBytes = Math.min(Math.max(fairBytes, RESERVATION_MIN_BYTES), PER_CONNECTION_MAX_BYTES)
@@ -194,21 +194,21 @@ export class ResponseMemoryBudget {
       : Math.min(Math.max(shareBytes - heldBytes, RESERVATION_MIN_BYTES), freeBytes)
   }
 
-  #resize(account: ConnectionMemoryAccount, moreBytes: number): void {
+  #adjustHeldBytes(account: ConnectionMemoryAccount, moreBytes: number): void {
     const { pool } = account
     account.heldBytes += moreBytes
     pool.usedBytes += moreBytes
     if (account.heldBytes > 0) pool.accountsHoldingMemory.add(account)
     else pool.accountsHoldingMemory.delete(account)
     if (account.waitingCallbacks.size === 0) {
-      if (moreBytes > 0) pool.queue.delete(account)
-    } else if (moreBytes < 0) this.#enqueue(account)
+      if (moreBytes > 0) pool.waitingAccounts.delete(account)
+    } else if (moreBytes < 0) this.#enqueueForMemory(account)
     if (moreBytes < 0 && this.#waitingRequestCount > 0) this.#resumeWaiters()
   }
 
-  #enqueue(account: ConnectionMemoryAccount): void {
-    account.pool.queue.add(account)
-    this.#recordContention(account.reader)
+  #enqueueForMemory(account: ConnectionMemoryAccount): void {
+    account.pool.waitingAccounts.add(account)
+    this.#recordContention(account.connection)
   }
 
   /** Resumes waiting requests one by one, so that each sees the memory that the previous ones took. */
@@ -223,15 +223,15 @@ export class ResponseMemoryBudget {
   }
 
   #resumeWaitersIn(pool: PriorityMemoryPool): void {
-    for (const account of pool.queue) {
+    for (const account of pool.waitingAccounts) {
       if (pool.priority !== 'follower' && this.#freeBytes(pool) <= 0) return
       const [end] = account.waitingCallbacks
       if (end === undefined) continue
-      pool.queue.delete(account)
+      pool.waitingAccounts.delete(account)
       // A connection that already holds its fair share of the memory is queued again when one of its responses is sent.
       if (this.#nextResponseMaxBytes(account) === 0) continue
       end()
-      if (account.waitingCallbacks.size > 0) pool.queue.add(account)
+      if (account.waitingCallbacks.size > 0) pool.waitingAccounts.add(account)
     }
   }
 
@@ -239,22 +239,23 @@ export class ResponseMemoryBudget {
     if (!reader.isOpen) return
     this.#readersShortOfMemory.add(reader)
     // After an event loop stall, let socket I/O run first. Otherwise every reader would look stalled.
-    this.#checkTimer ??= setTimerAfterIo(this.#clock, SLOW_READER_CHECK_INTERVAL_MS, () =>
+    this.#contentionCheckTimer ??= setTimerAfterIo(this.#clock, SLOW_READER_CHECK_INTERVAL_MS, () =>
       this.#checkContention(),
     )
   }
 
   #checkContention(): void {
-    this.#checkTimer = null
+    this.#contentionCheckTimer = null
     const nowMs = this.#clock.monotonicMs()
     for (const pool of this.#pools) {
-      for (const account of pool.queue)
+      for (const account of pool.waitingAccounts)
         if (account.waitingCallbacks.size === 0 && nowMs - account.lastWaitEndMs >= QUEUE_POSITION_TTL_MS)
-          pool.queue.delete(account)
+          pool.waitingAccounts.delete(account)
       if (pool.priority !== 'follower') this.#disconnectSlowReaders(pool)
     }
     this.#readersShortOfMemory.clear()
-    for (const { queue } of this.#pools) for (const { reader } of queue) this.#recordContention(reader)
+    for (const { waitingAccounts } of this.#pools)
+      for (const { connection } of waitingAccounts) this.#recordContention(connection)
   }
 
   #disconnectSlowReaders(pool: PriorityMemoryPool): void {
@@ -262,8 +263,8 @@ export class ResponseMemoryBudget {
     for (const { unsentResponses } of pool.accountsHoldingMemory) unsentBytes += unsentResponses.bytes
     // Disconnecting slow readers helps only if unsent responses hold at least half of the memory.
     if (unsentBytes < (this.#freeBytes(pool) + pool.usedBytes) / 2) return
-    for (const { reader, unsentResponses } of [...pool.accountsHoldingMemory]) {
-      if (this.#readersShortOfMemory.size === Number(this.#readersShortOfMemory.has(reader))) continue
+    for (const { connection, unsentResponses } of [...pool.accountsHoldingMemory]) {
+      if (this.#readersShortOfMemory.size === Number(this.#readersShortOfMemory.has(connection))) continue
       const slowReader = unsentResponses.disconnectIfSlow()
       if (slowReader === null) continue
       this.#disconnectCount++
@@ -279,6 +280,6 @@ function newPool(priority: ReadPriority, reservedBytes: number): PriorityMemoryP
     usedBytes: 0,
     accounts: new Map(),
     accountsHoldingMemory: new Set(),
-    queue: new Set(),
+    waitingAccounts: new Set(),
   }
 }

@@ -31,14 +31,14 @@ export class UnsentResponses {
   add(bytes: number, output: ResponseOutput): void {
     if (this.#bytes === 0) {
       this.#output = output
-      this.#resetSendClock()
+      this.#resetSendTimeouts()
     }
     this.#bytes += bytes
   }
 
   remove(bytes: number): void {
     this.#bytes -= bytes
-    if (this.#bytes > 0) this.#resetSendClock()
+    if (this.#bytes > 0) this.#resetSendTimeouts()
   }
 
   /** Returns the fields to log if it disconnected the reader, else null. */
@@ -60,7 +60,7 @@ export class UnsentResponses {
     return fields
   }
 
-  #resetSendClock(): void {
+  #resetSendTimeouts(): void {
     this.#sendStartedAtMs = this.#clock.monotonicMs()
     this.#lastProgress = null
   }

@@ -7,7 +7,7 @@ import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { FetchConnection } from './response-memory-budget.ts'
 
 /** Each connection may always park one fetch with up to this many partitions, which needs less memory than the connection. */
-const SMALL_FETCH_PARTITIONS = 16
+const SMALL_FETCH_PARTITIONS_MAX = 16
 const MEMORY_EXHAUSTED_REASON =
   'Fetches return without waiting for records, which costs processor time. Add brokers, or give them more memory.'
 
@@ -19,13 +19,13 @@ interface WaitingFetch {
 
 export class WaitingFetches {
   readonly #limitBytes: number
-  readonly #warnings: RateLimitedLog
-  readonly #waitingByConnection = new WeakMap<FetchConnection, number>()
+  readonly #warningLog: RateLimitedLog
+  readonly #waitingCountByConnection = new WeakMap<FetchConnection, number>()
   #usedBytes = 0
 
   constructor(environment: BrokerEnvironment) {
     this.#limitBytes = budgetBytes('waiting_fetches', environment.process.memoryMaxBytes)
-    this.#warnings = new RateLimitedLog(environment)
+    this.#warningLog = new RateLimitedLog(environment)
   }
 
   get memory(): MemoryUse {
@@ -44,10 +44,11 @@ export class WaitingFetches {
     // session cache is full.
     if ((request.session?.epoch ?? 0) > 0) return respond(request)
     const partitions = request.partitions.length
-    const isExempt = partitions <= SMALL_FETCH_PARTITIONS && !this.#waitingByConnection.get(connection)
+    const isExempt =
+      partitions <= SMALL_FETCH_PARTITIONS_MAX && !this.#waitingCountByConnection.get(connection)
     const mayWait = isExempt || this.#usedBytes < this.#limitBytes
     if (!mayWait)
-      this.#warnings.warn('memory-budget-exhausted', {
+      this.#warningLog.warn('memory-budget-exhausted', {
         budget: 'waiting_fetches',
         reason: MEMORY_EXHAUSTED_REASON,
       })
@@ -56,7 +57,10 @@ export class WaitingFetches {
     const count = (change: 1 | -1): void => {
       this.#usedBytes +=
         change * (MEMORY_BYTES_PER_ITEM.waitingFetch + partitions * MEMORY_BYTES_PER_ITEM.waitingPartition)
-      this.#waitingByConnection.set(connection, (this.#waitingByConnection.get(connection) ?? 0) + change)
+      this.#waitingCountByConnection.set(
+        connection,
+        (this.#waitingCountByConnection.get(connection) ?? 0) + change,
+      )
     }
     const release = (): void => count(-1)
     count(1)

@@ -17,7 +17,7 @@ export interface FailoverMetadataDelayOptions {
    * apply.
    */
   readonly images: () => Readonly<Record<'applied' | 'newest', ClusterImage>>
-  readonly whenNextImage: (timeoutMs: number) => Promise<void>
+  readonly waitForNextImage: (timeoutMs: number) => Promise<void>
 }
 
 export class FailoverMetadataDelay {
@@ -29,17 +29,17 @@ export class FailoverMetadataDelay {
 
   /** Resolves once none of the leaders that the caller cares about is in the middle of a failover. */
   async whenFailoversComplete(isRelevant: (leaderId: NodeId) => boolean): Promise<void> {
-    const { clock, disconnectedLeaders, whenNextImage } = this.#options
+    const { clock, disconnectedLeaders, waitForNextImage } = this.#options
     for (const [leaderId, sinceMs] of disconnectedLeaders()) {
       const leftMs = (): number => sinceMs + DELAY_MAX_MS - clock.monotonicMs()
       while (leftMs() > 0 && disconnectedLeaders().has(leaderId) && isRelevant(leaderId))
-        await whenNextImage(leftMs())
+        await waitForNextImage(leftMs())
     }
     // Also wait for leaders that are fenced in the newest metadata image but not yet in the one that clients see.
     // `disconnectedLeaders` no longer lists them.
     const endMs = clock.monotonicMs() + DELAY_MAX_MS
     while (clock.monotonicMs() < endMs && this.#newlyFencedBrokers().some(isRelevant))
-      await whenNextImage(endMs - clock.monotonicMs())
+      await waitForNextImage(endMs - clock.monotonicMs())
   }
 
   #newlyFencedBrokers(): readonly NodeId[] {

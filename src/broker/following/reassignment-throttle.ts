@@ -16,14 +16,14 @@ export interface PartitionReplica extends TopicPartition {
   readonly replicaId: NodeId
 }
 
-export interface WaitList {
+export interface WakeableFetches {
   wakeAll(): void
 }
 
 export class ReassignmentThrottle {
   readonly #options: ReassignmentThrottleOptions
   readonly #budget = new ThrottleBudget()
-  readonly #throttledWaitLists = new Set<WaitList>()
+  readonly #throttledFetches = new Set<WakeableFetches>()
   #timer: Timer | null = null
   #isStopped = false
 
@@ -50,9 +50,9 @@ export class ReassignmentThrottle {
   }
 
   /** Wakes the fetches once the throttle has budget again. */
-  wakeLater(waiting: WaitList): void {
+  wakeLater(waiting: WakeableFetches): void {
     if (this.#isStopped) return
-    this.#throttledWaitLists.add(waiting)
+    this.#throttledFetches.add(waiting)
     if (this.#timer !== null) return
     const waitMs = Math.max(1, this.#budget.waitMs(this.#nowMs))
     this.#timer = this.#options.clock.setTimer(waitMs, () => this.wake())
@@ -62,14 +62,14 @@ export class ReassignmentThrottle {
   wake(): void {
     this.#timer?.cancel()
     this.#timer = null
-    const waiting = [...this.#throttledWaitLists]
-    this.#throttledWaitLists.clear()
+    const waiting = [...this.#throttledFetches]
+    this.#throttledFetches.clear()
     for (const fetches of waiting) fetches.wakeAll()
   }
 
   stop(): void {
     this.#isStopped = true
-    this.#throttledWaitLists.clear()
+    this.#throttledFetches.clear()
     this.#timer?.cancel()
   }
 

@@ -9,7 +9,7 @@ import type { Connection } from '../../net/connection.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { needsNewFetchOffset } from '../../protocol/fetch-session.ts'
 import { FetchSessionReader, type SessionRequest } from '../../protocol/fetch-session-reader.ts'
-import { flushedNote, replicaFetch } from '../../protocol/replica-fetch.ts'
+import { flushNotification, replicaFetch } from '../../protocol/replica-fetch.ts'
 import type { FetchRequest, FetchResponse } from '../../replication/partition-follower.ts'
 import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
@@ -18,8 +18,8 @@ import type { Partition } from '../partition/partition.ts'
 import type { PartitionReplica, ReassignmentThrottle } from './reassignment-throttle.ts'
 
 /** The timeout of a fetch, on top of its `maxWaitMs`. */
-const RESPONSE_GRACE_MS = 5_000
-const BACKOFF_MS = 50
+const FETCH_TIMEOUT_MARGIN_MS = 5_000
+const FETCH_RETRY_BACKOFF_MS = 50
 /**
  * `maxWaitMs` of a sessionless fetch that is sent while another fetch is in flight. It is short, so that a single fetch soon
  * covers all partitions again.
@@ -27,14 +27,14 @@ const BACKOFF_MS = 50
 const CONCURRENT_FETCH_WAIT_MAX_MS = 50
 /** How long the next fetch waits for the logs to apply a response. One slow log must not hold up the others. */
 const LOG_WRITE_WAIT_MAX_MS = 50
-const SESSION_ID = 1
+const FETCH_SESSION_ID = 1
 /**
  * The fraction of the connection's fetch size limit (`nextFetchMaxBytes`) that a fetch may request, so that a large response does
  * not delay heartbeats.
  */
-const DOWNLOAD_ALLOWANCE_FRACTION = 0.5
+const FETCH_SIZE_LIMIT_FRACTION = 0.5
 /** If the fetcher has sent nothing for this long, on top of `maxWaitMs`, it sends a keepalive notification. */
-const KEEPALIVE_MS = 250
+const KEEPALIVE_MARGIN_MS = 250
 /** A fetch response is overdue once the fetch's `maxWaitMs` plus this time have passed. */
 const RESPONSE_OVERDUE_AFTER_MS = 500
 
@@ -66,15 +66,15 @@ export interface ReplicaFetcherOptions {
  */
 export class ReplicaFetcher {
   readonly #options: ReplicaFetcherOptions
-  readonly #sessionReader = new FetchSessionReader<FetchState>({ id: SESSION_ID, isSame: isSameFetchState })
+  readonly #sessionReader = new FetchSessionReader<FetchState>({ id: FETCH_SESSION_ID, isSameFetchState })
   readonly #followerRoles = new Map<PartitionKey, FollowerRole>()
-  readonly #inFlight = new Set<FetchInFlight>()
+  readonly #fetchesInFlight = new Set<FetchInFlight>()
   readonly #sleeper: InterruptibleSleep
   /** The connection and broker epoch of the session. If either changes, a new session starts. */
   #session: { readonly connection: Connection; readonly brokerEpoch: BrokerEpoch } | null = null
   #isConnecting = false
   /** How many fetch responses are still being written to the logs; the next fetch waits for them. */
-  #responsesInProgress = 0
+  #responsesBeingApplied = 0
   #backoffTimer: Timer | null = null
   #lastResponseAtMs: number
   #lastSentAtMs: number
@@ -142,10 +142,14 @@ export class ReplicaFetcher {
     const nowMs = environment.clock.monotonicMs()
     const waitMaxMs = settings.replicaFetchWaitMaxMs
     const session = this.#session
-    if (isReachable && session?.connection.isOpen && nowMs - this.#lastSentAtMs > waitMaxMs + KEEPALIVE_MS) {
+    if (
+      isReachable &&
+      session?.connection.isOpen &&
+      nowMs - this.#lastSentAtMs > waitMaxMs + KEEPALIVE_MARGIN_MS
+    ) {
       this.#lastSentAtMs = nowMs
       const { connection, brokerEpoch } = session
-      connection.notify(flushedNote, { brokerEpoch, partitions: [], diskFull: isDiskFull() })
+      connection.notify(flushNotification, { brokerEpoch, partitions: [], diskFull: isDiskFull() })
     }
     const sinceMs = this.#awaitingResponseSinceMs
     return sinceMs !== null && nowMs - sinceMs > waitMaxMs + RESPONSE_OVERDUE_AFTER_MS
@@ -156,40 +160,41 @@ export class ReplicaFetcher {
     this.markChanged(partition)
     const role = this.#followerRoles.get(partition.key)
     const session = this.#session
-    if (role === undefined || session === null || !this.#sessionReader.isSent(partition.key)) return
+    if (role === undefined || session === null || !this.#sessionReader.isFetchOffsetSent(partition.key))
+      return
     const { connection, brokerEpoch } = session
     if (!connection.isOpen || brokerEpoch !== this.#options.brokerEpoch()) return
     const { topicId, partition: index } = partition
     const flush = { topicId, partition: index, leaderEpoch: role.leaderEpoch, flushedOffset }
     const diskFull = this.#options.isDiskFull()
-    connection.notify(flushedNote, { brokerEpoch, partitions: [flush], diskFull })
+    connection.notify(flushNotification, { brokerEpoch, partitions: [flush], diskFull })
   }
 
   /** Sends a fetch, unless two are in flight or there is nothing new to send. Safe to call at any time. */
   #maybeSendFetch(): void {
-    if (this.#sleeper.isStopped || this.#isConnecting || this.#inFlight.size >= 2) return
-    const continuesSession = this.#inFlight.size === 0 && this.#sessionReader.hasActivePartitions
-    if (!continuesSession && !this.#sessionReader.pruneUnchangedPartitions(this.#fetchState)) {
+    if (this.#sleeper.isStopped || this.#isConnecting || this.#fetchesInFlight.size >= 2) return
+    const continuesSession = this.#fetchesInFlight.size === 0 && this.#sessionReader.hasActivePartitions
+    if (!continuesSession && !this.#sessionReader.pruneUnchangedPartitions(this.#currentFetchState)) {
       this.#fetchAfterBackoff()
       // Check again for fetchable partitions: no timer was set for a backoff that expired just now.
-      if (!this.#sessionReader.pruneUnchangedPartitions(this.#fetchState)) return
+      if (!this.#sessionReader.pruneUnchangedPartitions(this.#currentFetchState)) return
     }
     this.#isConnecting = true
-    this.#fetch().catch((error: unknown) => this.#fail(error))
+    this.#connectAndFetch().catch((error: unknown) => this.#failProcess(error))
   }
 
-  readonly #fetchState = (key: PartitionKey): FetchState | null => {
+  readonly #currentFetchState = (key: PartitionKey): FetchState | null => {
     const { settings, throttle } = this.#options
     const { replicaFetchMaxBytes, replicaFetchResponseMaxBytes } = settings
     const role = this.#followerRoles.get(key)!
-    const replica = this.#replica(role)
+    const replica = this.#toPartitionReplica(role)
     // Leave out a throttled partition, so that it does not delay the others.
     if (throttle.waitMs(replica) > 0) return null
     const maxBytes = Math.min(replicaFetchMaxBytes, replicaFetchResponseMaxBytes)
     return buildFetchState(role, throttle.limitBytes(replica, maxBytes))
   }
 
-  #replica({ topicId, partition }: FollowerRole): PartitionReplica {
+  #toPartitionReplica({ topicId, partition }: FollowerRole): PartitionReplica {
     return { topicId, partition, replicaId: this.#options.nodeId }
   }
 
@@ -198,7 +203,10 @@ export class ReplicaFetcher {
     let shortestMs = Number.POSITIVE_INFINITY
     for (const key of this.#sessionReader.partitionsToSend) {
       const role = this.#followerRoles.get(key)!
-      const delayMs = Math.max(role.backoffMs, this.#options.throttle.waitMs(this.#replica(role)))
+      const delayMs = Math.max(
+        role.remainingBackoffMs,
+        this.#options.throttle.waitMs(this.#toPartitionReplica(role)),
+      )
       if (delayMs > 0) shortestMs = Math.min(shortestMs, delayMs)
     }
     if (!Number.isFinite(shortestMs)) return
@@ -208,7 +216,7 @@ export class ReplicaFetcher {
     )
   }
 
-  async #fetch(): Promise<void> {
+  async #connectAndFetch(): Promise<void> {
     const { environment, leaderId } = this.#options
     let isConnecting = true
     this.#awaitingResponseSinceMs ??= environment.clock.monotonicMs()
@@ -220,7 +228,7 @@ export class ReplicaFetcher {
       this.#isConnecting = false
       isConnecting = false
       if (prepared === null) {
-        if (this.#inFlight.size === 0) this.#awaitingResponseSinceMs = null
+        if (this.#fetchesInFlight.size === 0) this.#awaitingResponseSinceMs = null
         return
       }
       this.#maybeSendFetch()
@@ -231,7 +239,7 @@ export class ReplicaFetcher {
       if (code === 'CONNECTION_LOST' || code === 'CONNECTION_FAILED')
         this.#connectionLostAtMs ??= environment.clock.monotonicMs()
       environment.log.debug('replica-fetch-failed', { leaderId, code, reason: message })
-      await this.#sleeper.sleep(BACKOFF_MS)
+      await this.#sleeper.sleep(FETCH_RETRY_BACKOFF_MS)
     } finally {
       if (isConnecting) this.#isConnecting = false
     }
@@ -246,28 +254,27 @@ export class ReplicaFetcher {
       this.#sessionReader.reset()
       this.#session = { connection, brokerEpoch }
     }
-    const request = this.#sessionReader.nextRequest(this.#fetchState)
+    const request = this.#sessionReader.nextRequest(this.#currentFetchState)
     // An empty fetch outside a session would return at once and cause a busy loop.
     if (request.updates.length === 0 && (request.session === null || request.session.epoch === 0)) {
       this.#sessionReader.requestFailed(request)
       return null
     }
     const { replicaFetchWaitMaxMs } = this.#options.settings
-    const isConcurrent = request.session === null && this.#inFlight.size > 0
+    const isConcurrent = request.session === null && this.#fetchesInFlight.size > 0
     const maxWaitMs = isConcurrent
       ? Math.min(replicaFetchWaitMaxMs, CONCURRENT_FETCH_WAIT_MAX_MS)
       : replicaFetchWaitMaxMs
     const sentAtMs = this.#options.environment.clock.monotonicMs()
     const prepared: FetchInFlight = { connection, request, brokerEpoch, maxWaitMs, sentAtMs }
-    this.#inFlight.add(prepared)
+    this.#fetchesInFlight.add(prepared)
     return prepared
   }
 
   async #sendFetch(prepared: FetchInFlight): Promise<void> {
     const { connection, request, brokerEpoch, maxWaitMs } = prepared
     const windowBytes = Math.ceil(
-      DOWNLOAD_ALLOWANCE_FRACTION *
-        (connection.transferMonitor?.nextFetchMaxBytes ?? Number.POSITIVE_INFINITY),
+      FETCH_SIZE_LIMIT_FRACTION * (connection.transferMonitor?.nextFetchMaxBytes ?? Number.POSITIVE_INFINITY),
     )
     const maxBytes = Math.min(this.#options.settings.replicaFetchResponseMaxBytes, windowBytes)
     const { session, forgotten } = request
@@ -280,7 +287,7 @@ export class ReplicaFetcher {
       const { body, payload } = await connection.request(
         replicaFetch,
         { brokerEpoch, maxWaitMs, maxBytes, partitions, session, forgotten, diskFull },
-        { timeoutMs: maxWaitMs + RESPONSE_GRACE_MS },
+        { timeoutMs: maxWaitMs + FETCH_TIMEOUT_MARGIN_MS },
       )
       this.#lastResponseAtMs = clock.monotonicMs()
       this.#awaitingResponseSinceMs = this.#otherFetchSentAtMs(prepared)
@@ -289,16 +296,16 @@ export class ReplicaFetcher {
       this.#sessionReader.requestFailed(request)
       throw error
     } finally {
-      this.#inFlight.delete(prepared)
+      this.#fetchesInFlight.delete(prepared)
     }
     if (operations.length === 0) return
-    this.#responsesInProgress++
+    this.#responsesBeingApplied++
     await settledWithin(clock, operations, LOG_WRITE_WAIT_MAX_MS)
-    this.#responsesInProgress--
+    this.#responsesBeingApplied--
   }
 
   #otherFetchSentAtMs(completed: FetchInFlight): number | null {
-    for (const prepared of this.#inFlight) if (prepared !== completed) return prepared.sentAtMs
+    for (const prepared of this.#fetchesInFlight) if (prepared !== completed) return prepared.sentAtMs
     return null
   }
 
@@ -325,30 +332,34 @@ export class ReplicaFetcher {
       const { role } = fetchState
       if (batches.length > 0) {
         this.#options.counters.topic(role.topicId).replicationBytesIn += batches.length
-        this.#options.throttle.charge(this.#replica(role), batches.length)
+        this.#options.throttle.charge(this.#toPartitionReplica(role), batches.length)
       }
       const operation = role.handleResponse(fetchState.request, toFetchResponse(response, batches))
-      if (operation !== null) operations.push(this.#finishLogOperation(key, role, operation))
+      if (operation !== null) operations.push(this.#fetchAfterLogOperation(key, role, operation))
     })
     return operations
   }
 
-  async #finishLogOperation(key: PartitionKey, role: FollowerRole, operation: Promise<void>): Promise<void> {
+  async #fetchAfterLogOperation(
+    key: PartitionKey,
+    role: FollowerRole,
+    operation: Promise<void>,
+  ): Promise<void> {
     const before = role.truncatedRecords
     try {
       await operation
     } catch (error) {
-      this.#fail(error)
+      this.#failProcess(error)
       return
     }
     const records = role.truncatedRecords - before
     if (records > 0) this.#options.counters.topic(role.topicId).truncatedRecords += records
     this.#sessionReader.markForSending(key)
     // Do not fetch while a response is still being written to the logs: the fetch that follows it will include this partition.
-    if (this.#responsesInProgress === 0) this.#maybeSendFetch()
+    if (this.#responsesBeingApplied === 0) this.#maybeSendFetch()
   }
 
-  #fail(error: unknown): void {
+  #failProcess(error: unknown): void {
     this.#options.environment.process.fail('a replica fetch could not be carried out', error)
   }
 }

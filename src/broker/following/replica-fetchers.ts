@@ -65,7 +65,7 @@ export class ReplicaFetchers implements LeaderFetchers {
     return isOverdue
   }
 
-  get disconnectedLeaders(): ReadonlyMap<NodeId, number> {
+  get connectionLostAtMsByLeader(): ReadonlyMap<NodeId, number> {
     const lost = new Map<NodeId, number>()
     for (const [leaderId, { connectionLostAtMs }] of this.#fetchers)
       if (connectionLostAtMs !== null) lost.set(leaderId, connectionLostAtMs)

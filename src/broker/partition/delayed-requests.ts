@@ -14,42 +14,42 @@ export interface PendingAck {
 export class PendingAcks {
   #pending: PendingAck[] = []
   /** The index of the first produce request in `#pending` that has not completed. */
-  #head = 0
+  #firstPendingIndex = 0
 
   get size(): number {
-    return this.#pending.length - this.#head
+    return this.#pending.length - this.#firstPendingIndex
   }
 
   add(ack: PendingAck): void {
     let at = this.#pending.length
     // Keep the requests sorted by offset. Only the retry of an already appended batch arrives out of order.
-    while (at > this.#head && this.#pending[at - 1]!.endOffset > ack.endOffset) at--
+    while (at > this.#firstPendingIndex && this.#pending[at - 1]!.endOffset > ack.endOffset) at--
     this.#pending.splice(at, 0, ack)
   }
 
   release(highWatermark: Offset): void {
-    while (this.#head < this.#pending.length) {
-      const next = this.#pending[this.#head]!
+    while (this.#firstPendingIndex < this.#pending.length) {
+      const next = this.#pending[this.#firstPendingIndex]!
       if (next.endOffset > highWatermark) break
-      this.#head++
+      this.#firstPendingIndex++
       next.settle(null)
     }
     // Removing requests one by one would be quadratic, so copy the array once half of them have completed.
-    if (this.#head > 64 && this.#head * 2 > this.#pending.length) {
-      this.#pending = this.#pending.slice(this.#head)
-      this.#head = 0
+    if (this.#firstPendingIndex > 64 && this.#firstPendingIndex * 2 > this.#pending.length) {
+      this.#pending = this.#pending.slice(this.#firstPendingIndex)
+      this.#firstPendingIndex = 0
     }
   }
 
   remove(ack: PendingAck): void {
-    const at = this.#pending.indexOf(ack, this.#head)
+    const at = this.#pending.indexOf(ack, this.#firstPendingIndex)
     if (at >= 0) this.#pending.splice(at, 1)
   }
 
   failAll(error: VltavaError): void {
-    const failed = this.#pending.slice(this.#head)
+    const failed = this.#pending.slice(this.#firstPendingIndex)
     this.#pending = []
-    this.#head = 0
+    this.#firstPendingIndex = 0
     for (const ack of failed) ack.settle(error)
   }
 }
@@ -61,27 +61,27 @@ export interface PendingDeletion {
   settle(error: VltavaError | null): void
 }
 
-export interface IsrLogStarts {
+export interface IsrLogStartOffsets {
   /**
    * Whether the ISR is below min.insync.replicas. Replicas outside the ISR may then be elected (KIP-966), and their log start
    * offsets are unknown.
    */
   readonly isBelowMinIsr: boolean
-  logStartOf(replicaId: NodeId): Offset
+  followerLogStartOffset(replicaId: NodeId): Offset
 }
 
 /** The pending deletions of one leader epoch. Each completes once no electable replica has the records. */
 export class PendingDeletions {
-  readonly #leader: IsrLogStarts
+  readonly #isrLogStarts: IsrLogStartOffsets
   readonly #pending = new Set<PendingDeletion>()
 
-  constructor(leader: IsrLogStarts) {
-    this.#leader = leader
+  constructor(isrLogStarts: IsrLogStartOffsets) {
+    this.#isrLogStarts = isrLogStarts
   }
 
   /** The replicas whose log start offset is below `offset` or unknown. */
   replicasStartingBelow(offset: Offset, replicas: readonly NodeId[]): readonly NodeId[] {
-    return replicas.filter((id) => this.#leader.logStartOf(id) < offset)
+    return replicas.filter((id) => this.#isrLogStarts.followerLogStartOffset(id) < offset)
   }
 
   add(deletion: PendingDeletion): void {
@@ -94,7 +94,7 @@ export class PendingDeletions {
 
   /** Completes the deletions that all ISR followers have applied. */
   release(followers: () => readonly NodeId[]): void {
-    if (this.#pending.size === 0 || this.#leader.isBelowMinIsr) return
+    if (this.#pending.size === 0 || this.#isrLogStarts.isBelowMinIsr) return
     const replicas = followers()
     for (const deletion of [...this.#pending]) {
       if (this.replicasStartingBelow(deletion.offset, replicas).length > 0) continue
@@ -125,10 +125,10 @@ export interface PartitionWatcher {
 export class ParkedFetches {
   readonly #parked = new Set<ParkedFetch>()
   readonly #watchers = new Set<PartitionWatcher>()
-  readonly #onAdded: () => void
+  readonly #onFetchOrWatcherAdded: () => void
 
-  constructor(onAdded: () => void = () => {}) {
-    this.#onAdded = onAdded
+  constructor(onFetchOrWatcherAdded: () => void = () => {}) {
+    this.#onFetchOrWatcherAdded = onFetchOrWatcherAdded
   }
 
   get size(): number {
@@ -141,7 +141,7 @@ export class ParkedFetches {
 
   add(fetch: ParkedFetch): void {
     this.#parked.add(fetch)
-    this.#onAdded()
+    this.#onFetchOrWatcherAdded()
   }
 
   remove(fetch: ParkedFetch): void {
@@ -150,7 +150,7 @@ export class ParkedFetches {
 
   watch(watcher: PartitionWatcher): void {
     this.#watchers.add(watcher)
-    this.#onAdded()
+    this.#onFetchOrWatcherAdded()
   }
 
   unwatch(watcher: PartitionWatcher): void {

@@ -23,7 +23,7 @@ import { ReadableFollower, type ReadableFollowerOptions } from './readable-repli
  * The backoff after a failed fetch or append. The usual cause is metadata that arrives a few milliseconds later. It doubles with
  * each consecutive failure, because a leader that is creating thousands of logs rejects fetches for seconds.
  */
-const BACKOFF_MS = 5
+const INITIAL_BACKOFF_MS = 5
 const BACKOFF_MAX_MS = 400
 /** The fetch backoff while the disk is full. It is long because the follower would have to discard whatever it fetches. */
 const DISK_FULL_RETRY_MS = 1_000
@@ -54,7 +54,7 @@ export class FollowerRole implements TopicPartition {
   #failureCount = 0
   /** The high watermark to report until the records below the leader's log start offset are deleted locally; otherwise null. */
   #frozenHighWatermark: Offset | null = null
-  #truncatedRecords = 0
+  #truncatedRecordCount = 0
 
   constructor(options: FollowerRoleOptions) {
     this.stateMachine = options.stateMachine
@@ -89,10 +89,10 @@ export class FollowerRole implements TopicPartition {
   }
 
   get truncatedRecords(): number {
-    return this.#truncatedRecords
+    return this.#truncatedRecordCount
   }
 
-  get backoffMs(): number {
+  get remainingBackoffMs(): number {
     return Math.max(0, this.#backoffUntilMs - this.#environment.clock.monotonicMs())
   }
 
@@ -104,7 +104,7 @@ export class FollowerRole implements TopicPartition {
   }
 
   nextFetch(): FetchRequest | null {
-    return this.#hasEnded || this.backoffMs > 0 ? null : this.stateMachine.nextFetch()
+    return this.#hasEnded || this.remainingBackoffMs > 0 ? null : this.stateMachine.nextFetch()
   }
 
   /** Applies a fetch response to the log. A returned promise resolves when the partition can fetch again. */
@@ -121,11 +121,11 @@ export class FollowerRole implements TopicPartition {
       this.log.producers.forgetUncommitted(this.highWatermark, this.#pendingLogStartOffset)
     }
     const done = this.#advanceLogStartAfter(this.#applyFollowerAction(action))
-    this.replica.wakeIfChanged()
+    this.replica.wakeConsumersIfChanged()
     if (done === null) return null
     const settled = done.finally(() => {
       if (this.#logOperation === settled) this.#logOperation = null
-      this.replica.wakeIfChanged()
+      this.replica.wakeConsumersIfChanged()
     })
     this.#logOperation = settled
     return settled
@@ -142,7 +142,7 @@ export class FollowerRole implements TopicPartition {
     this.stateMachine.appended(endOffset)
     this.flushed(this.log.flushedOffset)
     this.replica.markReplicationProgress()
-    this.replica.wakeIfChanged()
+    this.replica.wakeConsumersIfChanged()
   }
 
   /** Called after an fsync. Returns the offset to report to the leader, or null if it must not be reported yet. */
@@ -153,7 +153,7 @@ export class FollowerRole implements TopicPartition {
   onLeaderHighWatermark(update: { readonly leaderEpoch: LeaderEpoch; readonly highWatermark: Offset }): void {
     if (this.#hasEnded) return
     this.stateMachine.onHighWatermark(update)
-    this.replica.wakeIfChanged()
+    this.replica.wakeConsumersIfChanged()
   }
 
   /** False while consumer fetches are parked on this follower: `tick` must then reject them if the leader stops responding. */
@@ -162,7 +162,7 @@ export class FollowerRole implements TopicPartition {
   }
 
   tick(): void {
-    this.replica.wakeIfChanged()
+    this.replica.wakeConsumersIfChanged()
   }
 
   #applyFollowerAction(action: FollowerAction<LeaderBatches>): Promise<void> | null {
@@ -172,7 +172,7 @@ export class FollowerRole implements TopicPartition {
       case 'truncate':
         return this.#truncate(action)
       case 'restart-at':
-        return this.#restartAt(action.offset)
+        return this.#truncateFullyAndStartAt(action.offset)
       case 'retry-later':
         this.#backOff(action.code, action.reason)
         return null
@@ -222,29 +222,29 @@ export class FollowerRole implements TopicPartition {
 
   #append(received: readonly LeaderBatches[]): Promise<void> | null {
     const batches = this.#alignToLogEnd(received)
-    const baseOffset = this.#baseOffsetBelowStart(batches)
+    const baseOffset = this.#baseOffsetBelowLogStart(batches)
     if (baseOffset === null) return this.#recordLeaderCompaction(batches) ?? this.#appendNow(batches)
     // The batch starts below the log start offset. Freeze the high watermark until it is appended and the log is trimmed.
     this.#freezeHighWatermark(Math.max(this.stateMachine.highWatermark, this.log.logStartOffset))
     this.replica.invalidateReads()
-    return this.#appendFromBase(batches, baseOffset)
+    return this.#resetLogAndAppend(batches, baseOffset)
   }
 
   /** Moves the end of the empty log back to the base offset of the first batch, and appends there. */
-  async #appendFromBase(batches: readonly LeaderBatches[], baseOffset: Offset): Promise<void> {
+  async #resetLogAndAppend(batches: readonly LeaderBatches[], baseOffset: Offset): Promise<void> {
     const { log, stateMachine, topicId, partition } = this
     const startOffset = log.logStartOffset
     const fields = { topicId, partition, offset: baseOffset, logEndOffset: startOffset }
     // Keep the log start offset. If it moved back and this replica became leader, deleted records would reappear and offsets be
     // reused.
     const empty = (): Promise<void> => log.truncateFullyAndStartAt(baseOffset, { keepsStart: true })
-    if ((await this.#retryUntilDone(empty, fields)) && !this.#hasEnded) {
+    if ((await this.#retryTruncation(empty, fields)) && !this.#hasEnded) {
       // Emptying the log has reset its `compactedBelow` offset, so store the leader's value again before appending.
       await (this.#recordLeaderCompaction(batches) ?? this.#appendNow(batches))
     } else stateMachine.appendRejected()
     // The next role inherits this log, whose end must not be below its start.
     if (log.logEndOffset < startOffset)
-      await this.#retryUntilDone(() => log.truncateFullyAndStartAt(startOffset), fields)
+      await this.#retryTruncation(() => log.truncateFullyAndStartAt(startOffset), fields)
   }
 
   /** Clips a leading empty batch (left by the leader's compaction) that starts before this log's end offset. */
@@ -267,7 +267,7 @@ export class FollowerRole implements TopicPartition {
         if (this.#hasEnded) this.stateMachine.appendRejected()
         else await this.#appendNow(batches)
       },
-      (error: unknown) => this.#appendFailed(error),
+      (error: unknown) => this.#handleAppendFailure(error),
     )
   }
 
@@ -275,7 +275,7 @@ export class FollowerRole implements TopicPartition {
    * The leader's log may start inside a batch. A follower that starts there receives the whole batch, whose base offset is below
    * its log start offset. Returns that base offset, or null in any other case.
    */
-  #baseOffsetBelowStart(batches: readonly LeaderBatches[]): Offset | null {
+  #baseOffsetBelowLogStart(batches: readonly LeaderBatches[]): Offset | null {
     const { log } = this
     const first = batches[0]?.bytes
     if (first === undefined || first.length < HEADER_BYTES || log.logStartOffset !== log.logEndOffset)
@@ -302,14 +302,14 @@ export class FollowerRole implements TopicPartition {
         this.#pendingAppendEndOffset = appended.endOffset
         last = appended.written
       }
-      return last === null ? null : last.catch((error: unknown) => this.#appendFailed(error))
+      return last === null ? null : last.catch((error: unknown) => this.#handleAppendFailure(error))
     } catch (thrown) {
-      this.#appendFailed(thrown)
+      this.#handleAppendFailure(thrown)
       return null
     }
   }
 
-  #appendFailed(thrown: unknown): void {
+  #handleAppendFailure(thrown: unknown): void {
     if (thrown instanceof AssertionError) throw thrown
     const { code, message } = toVltavaError(thrown)
     this.#pendingAppendEndOffset = null
@@ -323,19 +323,19 @@ export class FollowerRole implements TopicPartition {
     this.replica.invalidateReads()
     if (action.belowHighWatermark) this.#environment.log.error('log-truncated-below-high-watermark', fields)
     else this.#environment.log.info('log-truncated', fields)
-    if (!(await this.#retryUntilDone(() => log.truncateTo(action.offset), fields))) return
-    this.#truncatedRecords += fields.logEndOffset - log.logEndOffset
+    if (!(await this.#retryTruncation(() => log.truncateTo(action.offset), fields))) return
+    this.#truncatedRecordCount += fields.logEndOffset - log.logEndOffset
     stateMachine.truncated(log.logEndOffset)
   }
 
-  async #restartAt(offset: Offset): Promise<void> {
+  async #truncateFullyAndStartAt(offset: Offset): Promise<void> {
     const { stateMachine, log, topicId, partition } = this
     const fields = { topicId, partition, offset, logEndOffset: log.logEndOffset }
     this.replica.invalidateReads()
     this.#environment.log.warn('log-restarted', fields)
-    if (!(await this.#retryUntilDone(() => log.truncateFullyAndStartAt(offset), fields))) return
+    if (!(await this.#retryTruncation(() => log.truncateFullyAndStartAt(offset), fields))) return
     // Records that the leader has deleted do not count as truncated.
-    this.#truncatedRecords += Math.max(0, fields.logEndOffset - offset)
+    this.#truncatedRecordCount += Math.max(0, fields.logEndOffset - offset)
     stateMachine.restarted()
   }
 
@@ -343,7 +343,7 @@ export class FollowerRole implements TopicPartition {
    * Retries a truncation until it succeeds: a full disk or a read error is transient, and giving up would stop the replica.
    * @returns false if the role ended first
    */
-  async #retryUntilDone(truncate: () => Promise<void>, fields: LogFields): Promise<boolean> {
+  async #retryTruncation(truncate: () => Promise<void>, fields: LogFields): Promise<boolean> {
     for (;;) {
       try {
         await truncate()
@@ -361,7 +361,7 @@ export class FollowerRole implements TopicPartition {
   #backOff(code: string, reason: string): void {
     this.replica.markReplicationFailing()
     const { topicId, partition } = this
-    const retryMs = Math.min(BACKOFF_MAX_MS, BACKOFF_MS * 2 ** this.#failureCount++)
+    const retryMs = Math.min(BACKOFF_MAX_MS, INITIAL_BACKOFF_MS * 2 ** this.#failureCount++)
     const backoffMs = code === 'DISK_FULL' ? DISK_FULL_RETRY_MS : retryMs
     this.#backoffUntilMs = this.#environment.clock.monotonicMs() + backoffMs
     this.#environment.log.debug('replica-fetch-refused', { topicId, partition, code, reason })

@@ -25,8 +25,8 @@ interface PendingImages {
 
 /** The role changes, log creations and log deletions caused by the metadata records in (previousImageOffset, imageOffset]. */
 interface PartitionChanges {
-  readonly afterOffset: MetadataOffset
-  readonly lastOffset: MetadataOffset
+  readonly previousImageOffset: MetadataOffset
+  readonly imageOffset: MetadataOffset
   readonly done: Promise<void>
 }
 
@@ -79,8 +79,8 @@ export class ImagePublisher {
    * pending.
    */
   pendingChangesFor(offset: MetadataOffset): Promise<void> | null {
-    for (const { afterOffset, lastOffset, done } of this.#unfinishedChanges)
-      if (afterOffset < offset && offset <= lastOffset) return done
+    for (const { previousImageOffset, imageOffset, done } of this.#unfinishedChanges)
+      if (previousImageOffset < offset && offset <= imageOffset) return done
     return null
   }
 
@@ -91,8 +91,8 @@ export class ImagePublisher {
 
   #trackPartitionChanges(before: ClusterImage, after: ClusterImage, work: Promise<unknown>): void {
     const changes: PartitionChanges = {
-      afterOffset: before.metadataOffset,
-      lastOffset: after.metadataOffset,
+      previousImageOffset: before.metadataOffset,
+      imageOffset: after.metadataOffset,
       done: settledWithin(this.#options.clock, [work], ADMIN_REQUEST_WAIT_MAX_MS).then(() => {
         this.#unfinishedChanges.delete(changes)
       }),

@@ -11,7 +11,7 @@ import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 
 /** The backoff before an ISR proposal with an unknown outcome is retried. */
-const BACKOFF_MS = 100
+const RETRY_BACKOFF_MS = 100
 const REQUEST_TIMEOUT_MS = 2_000
 
 export interface ProposingLeader extends TopicPartition {
@@ -41,7 +41,7 @@ export class IsrProposer {
   readonly #options: IsrProposerOptions
   #queuedProposals: QueuedProposal[] = []
   #isSending = false
-  #sequence = 0
+  #requestSequence = 0
 
   constructor(options: IsrProposerOptions) {
     this.#options = options
@@ -53,13 +53,13 @@ export class IsrProposer {
     this.#isSending = true
     // Defer the send, so that the caller finishes first and other partitions can join the request.
     this.#options.environment.clock.afterPendingIo(() => {
-      this.#drain().catch((error: unknown) =>
+      this.#sendQueuedProposals().catch((error: unknown) =>
         this.#options.environment.process.fail('isr proposals stopped', error),
       )
     })
   }
 
-  async #drain(): Promise<void> {
+  async #sendQueuedProposals(): Promise<void> {
     const { sleeper } = this.#options
     while (this.#queuedProposals.length > 0 && !sleeper.isStopped) {
       const sent = this.#queuedProposals
@@ -67,11 +67,11 @@ export class IsrProposer {
         .filter(({ leader }) => !leader.hasEnded)
       const results = await this.#send(sent)
       for (const [i, { proposal }] of sent.entries()) this.#countResult(proposal, results[i]!)
-      const uncertain = results.map(isRetried)
+      const uncertain = results.map(willBeRetried)
       sent.forEach(({ leader, proposal }, i) => {
         if (!uncertain[i]) leader.onIsrResult(proposal, results[i]!)
       })
-      if (uncertain.includes(true)) await sleeper.sleep(BACKOFF_MS)
+      if (uncertain.includes(true)) await sleeper.sleep(RETRY_BACKOFF_MS)
       sent.forEach(({ leader, proposal }, i) => {
         if (uncertain[i]) leader.onIsrResult(proposal, results[i]!)
       })
@@ -104,7 +104,7 @@ export class IsrProposer {
       }))
       const response = await controllerChannel.request(
         alterPartition,
-        { brokerEpoch: epoch, partitions, sequence: ++this.#sequence },
+        { brokerEpoch: epoch, partitions, sequence: ++this.#requestSequence },
         { timeoutMs: REQUEST_TIMEOUT_MS },
       )
       return sent.map((_, i): IsrResponse => {
@@ -123,6 +123,6 @@ export class IsrProposer {
 }
 
 /** Whether the leader will retry the proposal at once. Delaying such a result prevents a busy loop. */
-function isRetried(result: IsrResponse): boolean {
+function willBeRetried(result: IsrResponse): boolean {
   return result.kind === 'error' && result.code !== 'INELIGIBLE_REPLICA'
 }

@@ -17,15 +17,15 @@ export interface Tickable {
 export class LagCheck {
   readonly #clock: Clock
   readonly #allPartitions: () => Iterable<Tickable>
-  readonly #beforeCheck: () => void
+  readonly #onBeforeCheck: () => void
   readonly #nonIdlePartitions = new Set<Tickable>()
   #checkCount = 0
   #timer: Timer | null = null
 
-  constructor(clock: Clock, allPartitions: () => Iterable<Tickable>, beforeCheck: () => void = () => {}) {
+  constructor(clock: Clock, allPartitions: () => Iterable<Tickable>, onBeforeCheck: () => void = () => {}) {
     this.#clock = clock
     this.#allPartitions = allPartitions
-    this.#beforeCheck = beforeCheck
+    this.#onBeforeCheck = onBeforeCheck
   }
 
   tickUntilIdle(partition: Tickable): void {
@@ -43,7 +43,7 @@ export class LagCheck {
   #check(): void {
     const isFull = this.#checkCount % CHECKS_PER_FULL_CHECK === 0
     this.#checkCount++
-    this.#beforeCheck()
+    this.#onBeforeCheck()
     for (const partition of isFull ? this.#allPartitions() : this.#nonIdlePartitions) {
       partition.tick()
       if (partition.isIdle) this.#nonIdlePartitions.delete(partition)

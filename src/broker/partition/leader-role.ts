@@ -141,7 +141,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   }
 
   written(endOffset: Offset): void {
-    this.apply(this.stateMachine.written(endOffset, this.#nowMs()))
+    this.apply(this.stateMachine.onLogAppended(endOffset, this.#nowMs()))
   }
 
   flushed(endOffset: Offset): void {
@@ -207,7 +207,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   describeAwaitedReplicas(endOffset: Offset): string {
     const nowMs = this.#nowMs()
     const missing = this.stateMachine
-      .describe()
+      .describeReplicas()
       .filter((replica) => replica.inIsr && replica.replicatedOffset < endOffset)
       .map(({ replicaId, caughtUpAtMs }) => {
         const since =

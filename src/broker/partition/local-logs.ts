@@ -10,7 +10,7 @@ import { CorruptLogError } from '../../storage/segment/batch-scan.ts'
 import { Partition, type PartitionServices } from './partition.ts'
 
 /** A partition that the metadata assigns to this broker. */
-export interface Assignment {
+export interface LocalPartitionAssignment {
   readonly topic: TopicImage
   readonly image: PartitionImage
 }
@@ -66,7 +66,7 @@ export class LocalLogs {
    * or ELR, because the recreated, empty replica could become leader. The broker reports such a log, and recreates it only after
    * leaving the ISR and ELR.
    */
-  markOfflineIfMissing(key: PartitionKey, { topic, image }: Assignment): void {
+  markOfflineIfMissing(key: PartitionKey, { topic, image }: LocalPartitionAssignment): void {
     const { directory, environment, nodeId } = this.#options
     if (this.#partitionsOnDisk.has(key) || !isInIsrOrElr(image, nodeId)) return
     const target = partitionOfKey(key)
@@ -78,13 +78,13 @@ export class LocalLogs {
   }
 
   /** Once this broker has left the ISR and ELR, it may recreate a missing log. A corrupt log stays offline for the operator. */
-  allowRecreateIfMissing(key: PartitionKey, { image }: Assignment): void {
+  allowRecreateIfMissing(key: PartitionKey, { image }: LocalPartitionAssignment): void {
     if (!this.#partitionsOnDisk.has(key) && !isInIsrOrElr(image, this.#options.nodeId))
       this.#offlinePartitions.delete(key)
   }
 
   /** Opens or creates a log. Resolves to a partition without a role, or to null if the log is corrupt and now offline. */
-  async open(key: PartitionKey, { topic }: Assignment): Promise<Partition | null> {
+  async open(key: PartitionKey, { topic }: LocalPartitionAssignment): Promise<Partition | null> {
     const { directory, environment, onCorruption } = this.#options
     const target = partitionOfKey(key)
     let partition: Partition | null = null
@@ -128,7 +128,7 @@ export class LocalLogs {
   }
 
   /** Ends the role of a partition permanently. Its log stays open until it is deleted or reopened. */
-  end(partition: Partition): Promise<void> {
+  endRole(partition: Partition): Promise<void> {
     this.#unhealthyPartitions.delete(partition)
     return partition.end()
   }

@@ -21,17 +21,22 @@ import {
 } from '../../model/ids.ts'
 import { isOperatorFixable } from '../../storage/files/storage-failure.ts'
 import { ImagePublisher } from './image-publisher.ts'
-import { type Assignment, LocalLogs, type LocalLogsOptions, toLogSettings } from './local-logs.ts'
+import {
+  LocalLogs,
+  type LocalLogsOptions,
+  type LocalPartitionAssignment,
+  toLogSettings,
+} from './local-logs.ts'
 import type { Partition } from './partition.ts'
 import {
+  type LogCreationPriority,
   PartitionScheduler,
-  type Priority,
   type ReconcileTask,
   type ReconcileTaskKind,
 } from './partition-scheduler.ts'
 
 /** The backoff after a failure for lack of disk space, file descriptors or permissions. */
-const RETRY_MS = 1_000
+const RECONCILE_RETRY_MS = 1_000
 /** Startup logs its progress after this many logs. Opening one takes from 0.1 ms to seconds. */
 const LOGS_PER_PROGRESS_MESSAGE = 1_000
 /** Debounces the notification that partitions became leader or follower after their metadata was published. */
@@ -40,7 +45,7 @@ const LATE_ROLE_CHANGE_DEBOUNCE_MS = 50
 export interface PartitionRegistryOptions extends LocalLogsOptions {
   readonly brokerEpoch: () => BrokerEpoch | null
   /** Called when an image is published. At that point no hosted partition has a role from a newer image. */
-  readonly onApplied: (before: ClusterImage, after: ClusterImage) => void
+  readonly onImagePublished: (before: ClusterImage, after: ClusterImage) => void
   /**
    * Called when partitions became leader or follower after their metadata image was published. At that point no partition has a
    * role from an image newer than the published one.
@@ -52,7 +57,7 @@ export class PartitionRegistry {
   readonly #options: PartitionRegistryOptions
   readonly #logs: LocalLogs
   readonly #scheduler: PartitionScheduler
-  readonly #publisher: ImagePublisher
+  readonly #imagePublisher: ImagePublisher
   readonly #hostedPartitions = new Map<PartitionKey, Partition>()
   /** Assigned partitions that are not yet open as leader or follower, with the produce requests that wait for them. */
   readonly #pendingPartitions = new Map<PartitionKey, ThresholdWaiters | null>()
@@ -68,8 +73,8 @@ export class PartitionRegistry {
    * Assigned logs that existed at startup and are not open yet. Until all of them are open, the broker cannot tell which logs are
    * lost.
    */
-  readonly #unopenedLogs = new Set<PartitionKey>()
-  #logsAtStartup = 0
+  readonly #unopenedStartupLogs = new Set<PartitionKey>()
+  #logCountAtStartup = 0
   readonly #retryTimer: WakeTimer
   readonly #lateRoleChangeTimer: WakeTimer
   #targetImage: ClusterImage = EMPTY_IMAGE
@@ -79,25 +84,25 @@ export class PartitionRegistry {
 
   constructor(options: PartitionRegistryOptions) {
     const { clock } = options.environment
-    const onFailure = this.#fail
+    const onFailure = this.#failProcess
     this.#options = options
     this.#logs = new LocalLogs(options)
     this.#scheduler = new PartitionScheduler({
       nextReconcileTask: (key) => this.#nextReconcileTask(key),
       onFailure,
     })
-    this.#publisher = new ImagePublisher({ clock, onPublished: options.onApplied, onFailure })
+    this.#imagePublisher = new ImagePublisher({ clock, onPublished: options.onImagePublished, onFailure })
     this.#retryTimer = new WakeTimer(clock, () => {
-      for (const key of [...this.#failedPartitions]) this.#schedule(key).catch(this.#fail)
+      for (const key of [...this.#failedPartitions]) this.#scheduleReconcile(key).catch(this.#failProcess)
     })
     this.#lateRoleChangeTimer = new WakeTimer(clock, () => {
-      if (this.#publisher.isNewestPublished) options.onRoleChangeAfterPublish()
+      if (this.#imagePublisher.isNewestPublished) options.onRoleChangeAfterPublish()
     })
   }
 
   /** The image that clients see. Partitions with disk I/O in progress may not have their roles from it yet. */
   get appliedImage(): ClusterImage {
-    return this.#publisher.publishedImage
+    return this.#imagePublisher.publishedImage
   }
 
   get appliedOffset(): MetadataOffset {
@@ -106,7 +111,7 @@ export class PartitionRegistry {
 
   /** Whether the broker has its metadata and has opened the logs that existed at startup, except corrupt ones. */
   get areStartupLogsOpen(): boolean {
-    return this.appliedImage !== EMPTY_IMAGE && this.#unopenedLogs.size === 0
+    return this.appliedImage !== EMPTY_IMAGE && this.#unopenedStartupLogs.size === 0
   }
 
   get offlineLogs(): readonly TopicPartition[] | null {
@@ -152,15 +157,15 @@ export class PartitionRegistry {
    * @param priority the priority for creating the log, if it does not exist yet
    * @throws VltavaError BROKER_FENCED, UNKNOWN_TOPIC_ID, NOT_LEADER_OR_FOLLOWER or STORAGE_ERROR, all definite.
    */
-  require(key: PartitionKey, priority: Priority = 'read'): Partition {
+  require(key: PartitionKey, priority: LogCreationPriority = 'read'): Partition {
     const partition = this.#hostedPartitions.get(key)
     if (partition !== undefined) return partition
-    this.prioritize(key, priority)
+    this.prioritizeLogCreation(key, priority)
     throw this.#notHostedError(key)
   }
 
   /** Raises the priority for creating a partition's log. Returns whether the log is still pending. */
-  prioritize(key: PartitionKey, priority: Priority): boolean {
+  prioritizeLogCreation(key: PartitionKey, priority: LogCreationPriority): boolean {
     if (!this.#pendingPartitions.has(key)) return false
     this.#scheduler.prioritize(key, priority)
     return true
@@ -185,12 +190,12 @@ export class PartitionRegistry {
    * Used by admin requests.
    */
   async whenLogChangesApplied(offset: MetadataOffset, timeoutMs: number): Promise<void> {
-    const work = this.#publisher.pendingChangesFor(offset)
+    const work = this.#imagePublisher.pendingChangesFor(offset)
     if (work !== null) await settledWithin(this.#options.environment.clock, [work], timeoutMs)
   }
 
   /** Records a committed topic deletion, which permits deleting the topic's files. Call it before `apply`. */
-  topicDeleted(topicId: TopicId): void {
+  recordTopicDeletion(topicId: TopicId): void {
     this.#deletedTopics.add(topicId)
   }
 
@@ -206,23 +211,23 @@ export class PartitionRegistry {
     const before = this.#targetImage
     this.#targetImage = image
     const delta = imageDeltaForBroker(this.#options.nodeId, before, image)
-    const removed = this.#markRemoved(before, delta)
-    const changed = this.#markChanged(before, delta)
+    const removed = this.#markRemovedPartitions(before, delta)
+    const changed = this.#markChangedPartitions(before, delta)
     const awaited: Promise<void>[] = []
     for (const key of [...removed, ...changed]) {
       // Publishing this metadata image does not wait for disk I/O caused by an earlier image. At startup it waits only for logs
       // that already exist on disk.
       const isAwaited =
         before === EMPTY_IMAGE
-          ? this.#unopenedLogs.has(key)
+          ? this.#unopenedStartupLogs.has(key)
           : this.#hostedPartitions.has(key) || !this.#scheduler.has(key)
-      const done = this.#schedule(key)
+      const done = this.#scheduleReconcile(key)
       if (isAwaited) awaited.push(done)
     }
     if (this.#areTruncationsReported)
       for (const { key, log } of [...this.#hostedPartitions.values()])
-        if (log.health.wasTruncatedByRecovery) this.#schedule(key).catch(this.#fail)
-    this.#publisher.add(image, awaited)
+        if (log.health.wasTruncatedByRecovery) this.#scheduleReconcile(key).catch(this.#failProcess)
+    this.#imagePublisher.add(image, awaited)
   }
 
   applyDeferredImage(): void {
@@ -232,7 +237,7 @@ export class PartitionRegistry {
   /** Stops updating partitions and waits for operations in flight. The next startup creates and deletes the remaining logs. */
   stop(): Promise<void> {
     this.#stopping ??= this.#scheduler.stop()
-    this.#publisher.stop()
+    this.#imagePublisher.stop()
     this.#retryTimer.cancel()
     this.#lateRoleChangeTimer.cancel()
     for (const waiters of this.#pendingPartitions.values()) waiters?.close()
@@ -242,14 +247,14 @@ export class PartitionRegistry {
   /** Ends all roles; the logs stay open until the directory closes them. */
   async close(): Promise<void> {
     await this.stop()
-    await Promise.all([...this.#hostedPartitions.values()].map((partition) => this.#logs.end(partition)))
+    await Promise.all([...this.#hostedPartitions.values()].map((partition) => this.#logs.endRole(partition)))
     this.#hostedPartitions.clear()
   }
 
   /** Returns the partitions that the target image removes from this broker. */
-  #markRemoved(before: ClusterImage, delta: ImageDelta): ReadonlySet<PartitionKey> {
+  #markRemovedPartitions(before: ClusterImage, delta: ImageDelta): ReadonlySet<PartitionKey> {
     const removed = new Set(
-      delta.stop.map(({ topic, before }) => partitionKey(topic.topicId, before.partition)),
+      delta.partitionsToStop.map(({ topic, before }) => partitionKey(topic.topicId, before.partition)),
     )
     for (const { topicId, partitions } of delta.deletedTopics)
       for (const { partition, replicas } of partitions)
@@ -268,22 +273,22 @@ export class PartitionRegistry {
     for (const key of removed) {
       if (this.#logs.has(key)) this.#partitionsToDelete.add(key)
       this.#outdatedPartitions.delete(key)
-      this.#unopenedLogs.delete(key)
+      this.#unopenedStartupLogs.delete(key)
       this.#clearPendingPartition(key)
     }
     return removed
   }
 
   /** Returns the assigned partitions that changed in the target image. */
-  #markChanged(before: ClusterImage, delta: ImageDelta): ReadonlySet<PartitionKey> {
+  #markChangedPartitions(before: ClusterImage, delta: ImageDelta): ReadonlySet<PartitionKey> {
     const changed = new Set<PartitionKey>()
     // Use partition order rather than leaders first, so that all brokers create a partition's replicas at about the same time.
-    for (const { topic, after } of [...delta.changed, ...delta.reconfigured])
+    for (const { topic, after } of [...delta.newOrChangedPartitions, ...delta.reconfiguredLocalPartitions])
       if (after.replicas.includes(this.#options.nodeId))
         changed.add(partitionKey(topic.topicId, after.partition))
     // Broker changes affect which replicas may join the ISR, so update every partition that this broker leads or is about to
     // lead.
-    if (delta.brokers.length > 0)
+    if (delta.changedBrokerIds.length > 0)
       for (const key of this.#hostedPartitions.keys()) if (this.#isAssignedLeader(key)) changed.add(key)
     for (const key of changed) {
       const assignment = this.#assignment(key)!
@@ -291,15 +296,15 @@ export class PartitionRegistry {
       this.#outdatedPartitions.add(key)
       if (before === EMPTY_IMAGE) this.#logs.markOfflineIfMissing(key, assignment)
       else this.#logs.allowRecreateIfMissing(key, assignment)
-      if (before === EMPTY_IMAGE && this.#logs.partitionsOnDisk.has(key)) this.#unopenedLogs.add(key)
+      if (before === EMPTY_IMAGE && this.#logs.partitionsOnDisk.has(key)) this.#unopenedStartupLogs.add(key)
       if (!this.#hostedPartitions.has(key) && !this.#pendingPartitions.has(key) && !this.#logs.isOffline(key))
         this.#pendingPartitions.set(key, null)
     }
-    if (before === EMPTY_IMAGE) this.#logsAtStartup = this.#unopenedLogs.size
+    if (before === EMPTY_IMAGE) this.#logCountAtStartup = this.#unopenedStartupLogs.size
     return changed
   }
 
-  #schedule(key: PartitionKey): Promise<void> {
+  #scheduleReconcile(key: PartitionKey): Promise<void> {
     const done = this.#scheduler.schedule(key)
     if (!this.#scheduler.has(key)) this.#failedPartitions.delete(key)
     if (!this.#isAboutToLead(key)) this.#pendingPartitions.get(key)?.close()
@@ -309,19 +314,22 @@ export class PartitionRegistry {
   #nextReconcileTask(key: PartitionKey): ReconcileTask | null {
     const task = (kind: ReconcileTaskKind, work: () => Promise<void>): ReconcileTask => ({
       kind,
-      run: () => this.#attempt(key, work),
+      run: () => this.#runOrScheduleRetry(key, work),
     })
     const assignment = this.#assignment(key)
     const hosted = this.#hostedPartitions.get(key)
     if (assignment === null) {
-      if (hosted !== undefined) return task('role', () => this.#end(hosted))
+      if (hosted !== undefined) return task('role', () => this.#stopHosting(hosted))
       return this.#partitionsToDelete.has(key) ? task('cleanup', () => this.#delete(key)) : null
     }
     if (hosted === undefined) {
       if (this.#logs.isOffline(key)) return null
-      return task(this.#unopenedLogs.has(key) ? 'recover' : 'create', () => this.#open(key, assignment))
+      return task(this.#unopenedStartupLogs.has(key) ? 'recover' : 'create', () =>
+        this.#open(key, assignment),
+      )
     }
-    if (this.#outdatedPartitions.has(key)) return task('role', () => this.#update(hosted, assignment))
+    if (this.#outdatedPartitions.has(key))
+      return task('role', () => this.#applyAssignment(hosted, assignment))
     const { health } = hosted.log
     return health.wasTruncatedByRecovery && this.#areTruncationsReported
       ? task('cleanup', () => health.clearRecoveryTruncationFlag())
@@ -329,7 +337,7 @@ export class PartitionRegistry {
   }
 
   /** If the work fails for lack of space or file descriptors, only its partition waits and retries. A restart would not help. */
-  async #attempt(key: PartitionKey, work: () => Promise<void>): Promise<boolean> {
+  async #runOrScheduleRetry(key: PartitionKey, work: () => Promise<void>): Promise<boolean> {
     const { clock, log } = this.#options.environment
     try {
       await work()
@@ -345,26 +353,26 @@ export class PartitionRegistry {
       }
       this.#failedPartitions.add(key)
       this.#pendingPartitions.get(key)?.close()
-      if (this.#stopping === null) this.#retryTimer.arm(clock.monotonicMs() + RETRY_MS)
+      if (this.#stopping === null) this.#retryTimer.arm(clock.monotonicMs() + RECONCILE_RETRY_MS)
       return false
     }
   }
 
-  async #open(key: PartitionKey, assignment: Assignment): Promise<void> {
+  async #open(key: PartitionKey, assignment: LocalPartitionAssignment): Promise<void> {
     const partition = await this.#logs.open(key, assignment)
     if (partition === null) this.#clearPendingPartition(key)
     else {
       this.#hostedPartitions.set(key, partition)
       if (partition.log.health.corruptRanges.length > 0) this.#options.onCorruption()
     }
-    if (!this.#unopenedLogs.delete(key)) return
-    const total = this.#logsAtStartup
-    const opened = total - this.#unopenedLogs.size
+    if (!this.#unopenedStartupLogs.delete(key)) return
+    const total = this.#logCountAtStartup
+    const opened = total - this.#unopenedStartupLogs.size
     if (opened % LOGS_PER_PROGRESS_MESSAGE === 0 || opened === total)
       this.#options.environment.log.info('logs-opened', { opened, total })
   }
 
-  async #update(partition: Partition, { topic, image }: Assignment): Promise<void> {
+  async #applyAssignment(partition: Partition, { topic, image }: LocalPartitionAssignment): Promise<void> {
     const { nodeId, environment } = this.#options
     const { key, log } = partition
     const { brokers } = this.#targetImage
@@ -386,13 +394,13 @@ export class PartitionRegistry {
       throw error
     }
     this.#clearPendingPartition(key)
-    if (this.#publisher.isNewestPublished && this.#stopping === null)
+    if (this.#imagePublisher.isNewestPublished && this.#stopping === null)
       this.#lateRoleChangeTimer.arm(environment.clock.monotonicMs() + LATE_ROLE_CHANGE_DEBOUNCE_MS)
   }
 
-  #end(partition: Partition): Promise<void> {
+  #stopHosting(partition: Partition): Promise<void> {
     this.#hostedPartitions.delete(partition.key)
-    return this.#logs.end(partition)
+    return this.#logs.endRole(partition)
   }
 
   async #delete(key: PartitionKey): Promise<void> {
@@ -400,7 +408,7 @@ export class PartitionRegistry {
     this.#partitionsToDelete.delete(key)
   }
 
-  readonly #fail = (error: unknown): void => {
+  readonly #failProcess = (error: unknown): void => {
     this.#options.environment.process.fail('metadata could not be applied to the hosted partitions', error)
   }
 
@@ -410,7 +418,7 @@ export class PartitionRegistry {
   }
 
   /** null if the target image assigns no replica of the partition to this broker. */
-  #assignment(key: PartitionKey): Assignment | null {
+  #assignment(key: PartitionKey): LocalPartitionAssignment | null {
     const { topicId, partition } = partitionOfKey(key)
     const topic = this.#targetImage.topics.get(topicId)
     const image = topic?.partitions[partition]

@@ -11,17 +11,17 @@ import { type PartitionKey, partitionOfKey, type TopicId } from '../../model/ids
 export type ReconcileTaskKind = 'role' | 'recover' | 'create' | 'cleanup'
 
 /** How urgently a log must be created. `write`: a produce request waits for it. `read`: another request needed it. */
-export type Priority = 'write' | 'read' | 'background'
+export type LogCreationPriority = 'write' | 'read' | 'background'
 
 type QueuedTaskKind = Exclude<ReconcileTaskKind, 'role'>
 
-const PRIORITIES: readonly Priority[] = ['write', 'read', 'background']
+const PRIORITIES: readonly LogCreationPriority[] = ['write', 'read', 'background']
 
 /**
  * Concurrency limits by task kind. The data directory serializes log deletions anyway, and more concurrent ones would only delay
  * log creations.
  */
-const IN_FLIGHT_MAX: Readonly<Record<QueuedTaskKind, number>> = { recover: 16, create: 8, cleanup: 1 }
+const TASKS_IN_FLIGHT_MAX: Readonly<Record<QueuedTaskKind, number>> = { recover: 16, create: 8, cleanup: 1 }
 
 export interface ReconcileTask {
   readonly kind: ReconcileTaskKind
@@ -40,15 +40,15 @@ export interface PartitionSchedulerOptions {
 interface PartitionReconcileJob {
   readonly key: PartitionKey
   readonly done: Deferred<void>
-  priority: Priority
+  priority: LogCreationPriority
   /** The queue that the job waits in; null while a task of the partition is in flight. */
   queue: FairQueue | null
-  kind: QueuedTaskKind | null
+  queuedTaskKind: QueuedTaskKind | null
 }
 
 interface ReconcileTaskQueues {
-  readonly queues: Readonly<Record<Priority, FairQueue>>
-  inFlight: number
+  readonly queues: Readonly<Record<LogCreationPriority, FairQueue>>
+  inFlightTaskCount: number
 }
 
 export class PartitionScheduler {
@@ -79,18 +79,24 @@ export class PartitionScheduler {
    */
   schedule(key: PartitionKey): Promise<void> {
     const existing = this.#jobs.get(key)
-    const job = existing ?? { key, done: deferred<void>(), priority: 'background', queue: null, kind: null }
+    const job = existing ?? {
+      key,
+      done: deferred<void>(),
+      priority: 'background',
+      queue: null,
+      queuedTaskKind: null,
+    }
     this.#jobs.set(key, job)
     // If a task is in flight, the next one is chosen when it finishes.
-    if (existing === undefined || existing.queue !== null) this.#advance(job)
+    if (existing === undefined || existing.queue !== null) this.#startOrQueueNextTask(job)
     return job.done.promise
   }
 
-  prioritize(key: PartitionKey, priority: Priority): void {
+  prioritize(key: PartitionKey, priority: LogCreationPriority): void {
     const job = this.#jobs.get(key)
     if (job === undefined || PRIORITIES.indexOf(priority) >= PRIORITIES.indexOf(job.priority)) return
     job.priority = priority
-    if (job.kind !== null) this.#enqueue(job, job.kind)
+    if (job.queuedTaskKind !== null) this.#enqueue(job, job.queuedTaskKind)
   }
 
   /** Drops the queued tasks, and resolves when those in flight have ended. */
@@ -100,53 +106,53 @@ export class PartitionScheduler {
     await Promise.all([...this.#jobs.values()].map(({ done }) => done.promise))
   }
 
-  #advance(job: PartitionReconcileJob): void {
+  #startOrQueueNextTask(job: PartitionReconcileJob): void {
     const task = this.#isStopped ? null : this.#options.nextReconcileTask(job.key)
     if (task === null) this.#finish(job)
     else if (task.kind === 'role') this.#run(job, task, null)
     else {
       this.#enqueue(job, task.kind)
-      this.#drain(task.kind)
+      this.#startQueuedTasks(task.kind)
     }
   }
 
-  #enqueue(job: PartitionReconcileJob, kind: QueuedTaskKind): void {
-    const queue = this.#queues[kind].queues[job.priority]
+  #enqueue(job: PartitionReconcileJob, queuedTaskKind: QueuedTaskKind): void {
+    const queue = this.#queues[queuedTaskKind].queues[job.priority]
     if (job.queue === queue) return
     job.queue?.delete(job)
     queue.add(job)
     job.queue = queue
-    job.kind = kind
+    job.queuedTaskKind = queuedTaskKind
   }
 
   #dequeue(job: PartitionReconcileJob): void {
     job.queue?.delete(job)
     job.queue = null
-    job.kind = null
+    job.queuedTaskKind = null
   }
 
-  #drain(kind: QueuedTaskKind): void {
+  #startQueuedTasks(kind: QueuedTaskKind): void {
     const taskQueues = this.#queues[kind]
-    while (taskQueues.inFlight < IN_FLIGHT_MAX[kind] && !this.#isStopped) {
+    while (taskQueues.inFlightTaskCount < TASKS_IN_FLIGHT_MAX[kind] && !this.#isStopped) {
       const { write, read, background } = taskQueues.queues
       const job = write.next() ?? read.next() ?? background.next()
       if (job === null) return
       const task = this.#options.nextReconcileTask(job.key)
       if (task?.kind === kind) this.#run(job, task, kind)
-      else this.#advance(job)
+      else this.#startOrQueueNextTask(job)
     }
   }
 
   #run(job: PartitionReconcileJob, task: ReconcileTask, kind: QueuedTaskKind | null): void {
     this.#dequeue(job)
-    if (kind !== null) this.#queues[kind].inFlight++
+    if (kind !== null) this.#queues[kind].inFlightTaskCount++
     task
       .run()
       .then((hasSucceeded) => {
-        if (kind !== null) this.#queues[kind].inFlight--
-        if (hasSucceeded) this.#advance(job)
+        if (kind !== null) this.#queues[kind].inFlightTaskCount--
+        if (hasSucceeded) this.#startOrQueueNextTask(job)
         else this.#finish(job)
-        if (kind !== null) this.#drain(kind)
+        if (kind !== null) this.#startQueuedTasks(kind)
       })
       .catch((error: unknown) => {
         this.#isStopped = true
@@ -165,7 +171,7 @@ export class PartitionScheduler {
 function newTaskQueues(): ReconcileTaskQueues {
   return {
     queues: { write: new FairQueue(), read: new FairQueue(), background: new FairQueue() },
-    inFlight: 0,
+    inFlightTaskCount: 0,
   }
 }
 

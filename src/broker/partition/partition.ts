@@ -179,7 +179,7 @@ export class Partition implements TopicPartition, Tickable {
   async update(target: PartitionTargetState): Promise<void> {
     if (this.#isClosed) return
     const { image } = target
-    if (this.#keepsRole(image)) {
+    if (this.#isRoleUnchanged(image)) {
       this.#updateCurrentRole(target)
       return
     }
@@ -216,11 +216,11 @@ export class Partition implements TopicPartition, Tickable {
     const { topicId, partition } = this
     const { stateMachine, leaderEpoch } = role
     for (const followerId of stateMachine.replicasBlockingCommit)
-      if (stateMachine.logStartOf(followerId) === UNKNOWN)
+      if (stateMachine.followerLogStartOffset(followerId) === UNKNOWN)
         this.#services.followerNotifier.notify(followerId, { topicId, partition, leaderEpoch })
   }
 
-  #keepsRole(image: PartitionImage): boolean {
+  #isRoleUnchanged(image: PartitionImage): boolean {
     const role = this.#role
     if (role === null || role.leaderEpoch !== image.leaderEpoch) return false
     return role.kind === 'leader' ? image.leader === this.#services.nodeId : image.leader === role.leaderId

@@ -3,8 +3,8 @@ import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import {
+  checkFollowerReadPosition,
   checkLeaderEpoch,
-  checkReplicaReadPosition,
   type DivergingEpoch,
   type FetchPosition,
   type ReadError,
@@ -65,8 +65,8 @@ export interface ReadableFollowerOptions {
 export class ReadableFollower implements ReadableReplica {
   readonly #options: ReadableFollowerOptions
   #servesConsumers: boolean
-  #hasEnded = false
-  #truncations = 0
+  #hasRoleEnded = false
+  #truncationCount = 0
   /**
    * Whether the log still has records below the leader's log start offset. They may differ from the records that were committed
    * at those offsets.
@@ -102,11 +102,11 @@ export class ReadableFollower implements ReadableReplica {
   }
 
   get hasEnded(): boolean {
-    return this.#hasEnded
+    return this.#hasRoleEnded
   }
 
   get truncations(): number {
-    return this.#truncations
+    return this.#truncationCount
   }
 
   checkEpoch(currentLeaderEpoch: LeaderEpoch): void {
@@ -116,7 +116,7 @@ export class ReadableFollower implements ReadableReplica {
   /** The reason why this follower cannot serve a read from the offset right now; null if it can. */
   unavailableError(offset: Offset): VltavaError | null {
     const { stateMachine } = this.#options
-    if (this.#hasEnded || !this.#servesConsumers) {
+    if (this.#hasRoleEnded || !this.#servesConsumers) {
       const detail = 'This replica is neither in sync nor an observer; read from the leader.'
       return new VltavaError('NOT_LEADER_OR_FOLLOWER', detail, { definite: true })
     }
@@ -138,7 +138,7 @@ export class ReadableFollower implements ReadableReplica {
     const { logStartOffset, logEndOffset, epochs } = this.log
     const { highWatermark, leaderEpoch } = this
     const bounds = { logStartOffset, logEndOffset, epochs, highWatermark, leaderEpoch }
-    return checkReplicaReadPosition(position, bounds)
+    return checkFollowerReadPosition(position, bounds)
   }
 
   read(request: ReadRequest): ReadResult | Promise<ReadResult> {
@@ -151,12 +151,12 @@ export class ReadableFollower implements ReadableReplica {
 
   setServesConsumers(servesConsumers: boolean): void {
     this.#servesConsumers = servesConsumers
-    this.wakeIfChanged()
+    this.wakeConsumersIfChanged()
   }
 
   /** Call before a truncation, to invalidate the reads in flight. */
   invalidateReads(): void {
-    this.#truncations++
+    this.#truncationCount++
   }
 
   setAwaitsLogStartAdvance(awaitsLogStartAdvance: boolean): void {
@@ -173,8 +173,8 @@ export class ReadableFollower implements ReadableReplica {
   }
 
   /** Wakes waiting consumers if the high watermark moved, or this replica started or stopped serving reads. */
-  wakeIfChanged(): void {
-    if (this.#hasEnded) return
+  wakeConsumersIfChanged(): void {
+    if (this.#hasRoleEnded) return
     const { highWatermark: previous, isServed: wasServed } = this.#stateAtLastWake
     // Keep consumer fetches parked while the log is truncated or its start offset is advanced. If woken, they would get a
     // transient error.
@@ -187,7 +187,7 @@ export class ReadableFollower implements ReadableReplica {
   }
 
   end(): void {
-    this.#hasEnded = true
+    this.#hasRoleEnded = true
   }
 
   get #isTruncating(): boolean {

@@ -8,17 +8,17 @@ import type { LeaderRole } from './leader-role.ts'
 export type ReplicaLag = ResponseOf<typeof describeReplicas>['partitions'][number]['replicas'][number]
 
 /** How many times to try computing the lag in bytes. An attempt fails if a segment is deleted meanwhile. */
-const LAG_BYTES_ATTEMPTS = 3
+const LAG_BYTES_ATTEMPTS_MAX = 3
 
 /** The lag of all replicas, leader first, without `lagBytes`, which needs file access. */
-export function replicaOffsets(role: LeaderRole): readonly Omit<ReplicaLag, 'lagBytes'>[] {
-  return role.stateMachine.describe().map((replica) => offsetLag(role, replica))
+export function replicaLagsWithoutBytes(role: LeaderRole): readonly Omit<ReplicaLag, 'lagBytes'>[] {
+  return role.stateMachine.describeReplicas().map((replica) => offsetLag(role, replica))
 }
 
 /** The lag of all replicas, leader first. Can reject with STORAGE_ERROR. */
 export async function replicaLags(role: LeaderRole): Promise<readonly ReplicaLag[]> {
   return Promise.all(
-    replicaOffsets(role).map(async (lag) => ({ ...lag, lagBytes: await lagBytes(role, lag) })),
+    replicaLagsWithoutBytes(role).map(async (lag) => ({ ...lag, lagBytes: await lagBytes(role, lag) })),
   )
 }
 
@@ -45,15 +45,15 @@ async function lagBytes(
   { logEndOffset, lagRecords }: Omit<ReplicaLag, 'lagBytes'>,
 ): Promise<number | null> {
   if (logEndOffset === null) return null
-  return lagRecords === 0 ? 0 : bytesFrom(role, logEndOffset)
+  return lagRecords === 0 ? 0 : logBytesFromOffset(role, logEndOffset)
 }
 
-async function bytesFrom(role: LeaderRole, offset: Offset): Promise<number> {
+async function logBytesFromOffset(role: LeaderRole, offset: Offset): Promise<number> {
   for (let attempt = 1; ; attempt++) {
     try {
       return await role.log.retentionStats.bytesFrom(offset)
     } catch (error) {
-      if (!(error instanceof SegmentRemovedError) || attempt === LAG_BYTES_ATTEMPTS) throw error
+      if (!(error instanceof SegmentRemovedError) || attempt === LAG_BYTES_ATTEMPTS_MAX) throw error
     }
   }
 }

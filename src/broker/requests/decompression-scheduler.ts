@@ -15,9 +15,9 @@ export class DecompressionScheduler {
   readonly #clock: SchedulerClock
   /** Appends deferred to a later event loop iteration, by partition. While any are queued, that iteration is scheduled. */
   readonly #queuedAppends = new Map<string, (() => void)[]>()
-  #waitingCount = 0
-  #waitingBytes = 0
-  #spentMs = 0
+  #queuedAppendCount = 0
+  #queuedAppendBytes = 0
+  #timeSliceSpentMs = 0
 
   constructor(clock: SchedulerClock) {
     this.#clock = clock
@@ -31,24 +31,24 @@ export class DecompressionScheduler {
     const queue = this.#queuedAppends.get(partition)
     if (queue === undefined) {
       if (!hasCompressedBatch(batches)) return append()
-      if (this.#spentMs < TIME_SLICE_MS) return this.#timed(append)
+      if (this.#timeSliceSpentMs < TIME_SLICE_MS) return this.#runAndChargeTime(append)
     }
     if (
-      this.#waitingCount >= DECOMPRESSION_QUEUE_MAX ||
-      this.#waitingBytes >= DECOMPRESSION_QUEUE_MAX_BYTES
+      this.#queuedAppendCount >= DECOMPRESSION_QUEUE_MAX ||
+      this.#queuedAppendBytes >= DECOMPRESSION_QUEUE_MAX_BYTES
     ) {
       throw new VltavaError(
         'SERVER_BUSY',
         'Compressed batches arrive faster than this broker expands them. Send them again later.',
       )
     }
-    this.#waitingCount++
-    this.#waitingBytes += batches.length
+    this.#queuedAppendCount++
+    this.#queuedAppendBytes += batches.length
     return new Promise((resolve) => {
       const begin = (): void => {
-        this.#waitingCount--
-        this.#waitingBytes -= batches.length
-        resolve(this.#timed(append))
+        this.#queuedAppendCount--
+        this.#queuedAppendBytes -= batches.length
+        resolve(this.#runAndChargeTime(append))
       }
       if (queue === undefined) this.#queuedAppends.set(partition, [begin])
       else queue.push(begin)
@@ -56,20 +56,20 @@ export class DecompressionScheduler {
   }
 
   /** Charges the synchronous part of `append` to the time budget. */
-  #timed<T>(append: () => Promise<T>): Promise<T> {
+  #runAndChargeTime<T>(append: () => Promise<T>): Promise<T> {
     const startMs = this.#clock.monotonicMs()
     const result = append()
     const tookMs = this.#clock.monotonicMs() - startMs
-    if (this.#spentMs === 0 && tookMs > 0) this.#clock.afterPendingIo(() => this.#nextSlice())
-    this.#spentMs += tookMs
+    if (this.#timeSliceSpentMs === 0 && tookMs > 0) this.#clock.afterPendingIo(() => this.#runNextTimeSlice())
+    this.#timeSliceSpentMs += tookMs
     return result
   }
 
-  #nextSlice(): void {
-    this.#spentMs = 0
+  #runNextTimeSlice(): void {
+    this.#timeSliceSpentMs = 0
     // A partition with more queued appends moves to the end of the map, where this loop reaches it again (round-robin).
     for (const [partition, queue] of this.#queuedAppends) {
-      if (this.#spentMs >= TIME_SLICE_MS) return
+      if (this.#timeSliceSpentMs >= TIME_SLICE_MS) return
       const begin = queue.shift()!
       this.#queuedAppends.delete(partition)
       if (queue.length > 0) this.#queuedAppends.set(partition, queue)

@@ -40,19 +40,19 @@ function unknownTopic(name: string): TopicMetadata {
  * Leaderless metadata for a new topic that is not yet in the image that clients see. Clients wait for a topic without leaders,
  * but give up on an unknown one.
  */
-function pendingTopic(name: string): TopicMetadata {
+function pendingTopicMetadata(name: string): TopicMetadata {
   const detail = `The topic ${JSON.stringify(name)} was just created; this broker is about to know it.`
   return { ...unknownTopic(name), error: wireError('LEADER_NOT_AVAILABLE', detail) }
 }
 
-export interface BrokerImages {
+export interface MetadataImages {
   /** The image that clients see. */
   readonly applied: ClusterImage
   readonly newest: ClusterImage
 }
 
 export function describeCluster(
-  { applied: image, newest }: BrokerImages,
+  { applied: image, newest }: MetadataImages,
   request: Request,
   controllerId: NodeId | null,
 ): Response {
@@ -65,7 +65,7 @@ export function describeCluster(
           const topicId = newest.topicIds.get(name)
           if (topicId === undefined) return unknownTopic(name)
           const topic = image.topics.get(topicId)
-          return topic === undefined ? pendingTopic(name) : topicMetadata(topic)
+          return topic === undefined ? pendingTopicMetadata(name) : topicMetadata(topic)
         })
   return {
     clusterId: image.clusterId,

@@ -22,17 +22,17 @@ import type { describeConfigs } from '../../protocol/configs.ts'
 type Request = RequestOf<typeof describeConfigs>
 type Response = ResponseOf<typeof describeConfigs>
 
-export interface DescribedNode {
+export interface NodeConfigSources {
   readonly nodeId: NodeId
   readonly image: ClusterImage
   readonly currentSettings: CurrentSettings
 }
 
 /** Rejects a request about another broker, whose static settings are not known here. */
-export function describeResourceConfigs(node: DescribedNode, { resource, name }: Request): Response {
+export function describeResourceConfigs(node: NodeConfigSources, { resource, name }: Request): Response {
   if (resource === 'topic') return describeTopicConfigs(node.image, name)
-  if (name === '') return describeForAllBrokers(node.image)
-  if (name === String(node.nodeId)) return describeNode(node)
+  if (name === '') return describeClusterWideConfigs(node.image)
+  if (name === String(node.nodeId)) return describeNodeConfigs(node)
   throw new VltavaError(
     'INVALID_REQUEST',
     `This is broker ${node.nodeId}; ask broker ${name.slice(0, 60)} itself for its settings.`,
@@ -87,7 +87,7 @@ function nodeConfigEntry(
   }
 }
 
-function describeForAllBrokers(image: ClusterImage): Response {
+function describeClusterWideConfigs(image: ClusterImage): Response {
   const configs = image.brokerConfigs.get(null)
   return {
     metadataOffset: image.metadataOffset,
@@ -102,7 +102,7 @@ function describeForAllBrokers(image: ClusterImage): Response {
   }
 }
 
-function describeNode({ image, currentSettings }: DescribedNode): Response {
+function describeNodeConfigs({ image, currentSettings }: NodeConfigSources): Response {
   return {
     metadataOffset: image.metadataOffset,
     configs: NODE_SETTING_NAMES.toSorted().map((name) => nodeConfigEntry(name, currentSettings.get(name))),

@@ -6,18 +6,18 @@ import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { measureLag } from '../../protocol/groups/measure-lag.ts'
 import type { BrokerEnvironment, ConnectPeer } from '../common/broker-environment.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
-import { type LeaderOffset, RecordTimestampCache } from './record-times.ts'
+import { RecordTimestampCache, type TimestampLookup } from './record-times.ts'
 
 /** Batch reads for record timestamps may start only within this time after the lag request arrived. */
-const READ_BUDGET_MS = 1_000
+const TIMESTAMP_READ_BUDGET_MS = 1_000
 /** The time limit of a lag measurement; well below Prometheus's default scrape timeout of 10 s. */
-const TIMEOUT_MS = 3_000
+const MEASUREMENT_TIMEOUT_MS = 3_000
 /** Cached reads never block, so the measuring loop yields to the event loop after this time. */
 const TIME_SLICE_MS = 5
 /** A record timestamp more than this far in the future gives an unknown lag: 0 would hide a stalled consumer. */
-const CLOCK_SKEW_MS = 10_000
+const CLOCK_SKEW_MAX_MS = 10_000
 
-type Position = RequestOf<typeof measureLag>['positions'][number]
+type ConsumerPosition = RequestOf<typeof measureLag>['positions'][number]
 export type Lag = NonNullable<ResponseOf<typeof measureLag>['lags'][number]>
 
 export interface LagMeterOptions {
@@ -26,7 +26,7 @@ export interface LagMeterOptions {
   readonly connectPeer: ConnectPeer
 }
 
-interface LagMeasurement extends LeaderOffset {
+interface LagMeasurement extends TimestampLookup {
   readonly result: Omit<Lag, 'lagMs'> & { lagMs: number | null }
 }
 
@@ -64,23 +64,23 @@ export class LagMeter {
     })
     await settledWithin(
       environment.clock,
-      skipsAges ? relays : [...relays, this.#queueTimeLags(local)],
-      TIMEOUT_MS,
+      skipsAges ? relays : [...relays, this.#queueTimeLagMeasurement(local)],
+      MEASUREMENT_TIMEOUT_MS,
     )
     return lags
   }
 
-  #queueTimeLags(local: readonly (LagMeasurement | null)[]): Promise<unknown> {
+  #queueTimeLagMeasurement(local: readonly (LagMeasurement | null)[]): Promise<unknown> {
     const { clock, log } = this.#options.environment
-    const deadlineMs = clock.monotonicMs() + READ_BUDGET_MS
+    const deadlineMs = clock.monotonicMs() + TIMESTAMP_READ_BUDGET_MS
     const waiting = local.filter((entry): entry is LagMeasurement => entry !== null && entry.result.lag > 0)
     this.#timestampReadQueue = this.#timestampReadQueue
-      .then(() => this.#addTimeLags(waiting, deadlineMs))
+      .then(() => this.#measureTimeLags(waiting, deadlineMs))
       .catch((error: unknown) => log.error('lag-not-measured', { error }))
     return this.#timestampReadQueue
   }
 
-  #measureLocally(position: Position): LagMeasurement | null {
+  #measureLocally(position: ConsumerPosition): LagMeasurement | null {
     const key = partitionKey(position.topicId, position.partition)
     const role = this.#options.registry.find(key)?.leader ?? null
     // Report no lag until a new leader's high watermark reaches the start of its epoch: it may be too low before that (REP-32).
@@ -92,15 +92,15 @@ export class LagMeter {
   }
 
   /** Fills in `lagMs`, the largest lags first in case the time runs out. */
-  async #addTimeLags(waiting: readonly LagMeasurement[], deadlineMs: number): Promise<void> {
+  async #measureTimeLags(waiting: readonly LagMeasurement[], deadlineMs: number): Promise<void> {
     const { clock } = this.#options.environment
     let sliceEndMs = clock.monotonicMs() + TIME_SLICE_MS
     for (const entry of waiting.toSorted((a, b) => b.result.lag - a.result.lag)) {
       const timestampMs =
-        this.#timestampCache.cached(entry) ??
+        this.#timestampCache.getCached(entry) ??
         (clock.monotonicMs() < deadlineMs ? await this.#timestampCache.read(entry) : null)
       const nowMs = clock.wallMs()
-      if (timestampMs !== null && timestampMs >= 0 && timestampMs <= nowMs + CLOCK_SKEW_MS)
+      if (timestampMs !== null && timestampMs >= 0 && timestampMs <= nowMs + CLOCK_SKEW_MAX_MS)
         entry.result.lagMs = Math.max(0, Math.round(nowMs - timestampMs))
       if (clock.monotonicMs() < sliceEndMs) continue
       await new Promise<void>((resolve) => clock.afterPendingIo(resolve))
@@ -114,7 +114,7 @@ export class LagMeter {
   ): Promise<readonly (Lag | null)[]> {
     const { connectPeer, registry } = this.#options
     const connection = await connectPeer(leaderId, registry.appliedImage.brokers.get(leaderId)?.url ?? null)
-    const { body } = await connection.request(measureLag, request, { timeoutMs: TIMEOUT_MS })
+    const { body } = await connection.request(measureLag, request, { timeoutMs: MEASUREMENT_TIMEOUT_MS })
     return body.lags
   }
 }

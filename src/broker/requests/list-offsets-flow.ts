@@ -25,11 +25,13 @@ export class ListOffsetsHandler {
   }
 
   async handle(request: Request): Promise<Response> {
-    return { partitions: await Promise.all(request.partitions.map((partition) => this.#find(partition))) }
+    return {
+      partitions: await Promise.all(request.partitions.map((partition) => this.#handlePartition(partition))),
+    }
   }
 
   /** Returns an offset with its leader epoch. The timestamp is -1 unless the lookup is by time. */
-  async locate(
+  async findOffset(
     target: TargetPartition,
     spec: OffsetSpec,
   ): Promise<(TimestampAndOffset & { readonly leaderEpoch: LeaderEpoch }) | null> {
@@ -51,7 +53,7 @@ export class ListOffsetsHandler {
     return role
   }
 
-  async #find(request: PartitionRequest): Promise<PartitionResponse> {
+  async #handlePartition(request: PartitionRequest): Promise<PartitionResponse> {
     try {
       const role = this.#requireLeader(request)
       const offset = (await lookUpOffset(role, request.spec))?.offset ?? null

@@ -23,9 +23,9 @@ type PartitionResponse = Response['partitions'][number]
  * How long a batch may wait for this broker to learn its leader epoch. The broker's metadata is usually only milliseconds behind
  * the client's. A broker that has lost the controller must not keep the batch from the next leader.
  */
-const EPOCH_WAIT_MAX_MS = 500
+const LEADER_EPOCH_WAIT_MAX_MS = 500
 
-const RECORD_ERRORS: ReadonlySet<ErrorName> = new Set([
+const REJECTED_RECORD_ERRORS: ReadonlySet<ErrorName> = new Set([
   'CORRUPT_MESSAGE',
   'INVALID_RECORD',
   'MESSAGE_TOO_LARGE',
@@ -47,11 +47,11 @@ export interface ProduceHandlerOptions {
 /** Appends record batches, and responds once they are as durable as `acks` requires. */
 export class ProduceHandler {
   readonly #options: ProduceHandlerOptions
-  readonly #scheduler: DecompressionScheduler
+  readonly #decompressionScheduler: DecompressionScheduler
 
   constructor(options: ProduceHandlerOptions) {
     this.#options = options
-    this.#scheduler = new DecompressionScheduler(options.environment.clock)
+    this.#decompressionScheduler = new DecompressionScheduler(options.environment.clock)
   }
 
   handle(request: Request, payload: Uint8Array): Promise<Response> {
@@ -110,11 +110,11 @@ export class ProduceHandler {
       const { currentLeaderEpoch } = target
       const epochKnown = partition.whenEpochKnown(
         currentLeaderEpoch,
-        Math.min(deadline.timeoutMs, EPOCH_WAIT_MAX_MS),
+        Math.min(deadline.timeoutMs, LEADER_EPOCH_WAIT_MAX_MS),
       )
       if (epochKnown !== null) await epochKnown
       const topicCounters = counters
-      return await this.#scheduler.run(key, batches, async () => {
+      return await this.#decompressionScheduler.run(key, batches, async () => {
         const role = partition.requireLeader()
         if (role.isInternal)
           throw new VltavaError('INVALID_TOPIC', 'The topic is internal: only brokers write to it.')
@@ -131,7 +131,7 @@ export class ProduceHandler {
           baseOffset: appended.baseOffset,
           leaderEpoch: appended.leaderEpoch,
           logStartOffset: role.log.logStartOffset,
-          replicas: role.stateMachine.replicasAtOffset(appended.endOffset),
+          replicas: role.stateMachine.replicasCaughtUpTo(appended.endOffset),
           producerEvicted: false,
         }
       })
@@ -190,7 +190,7 @@ function failedResponse(thrown: unknown): PartitionResponse {
 function countFailure(counters: TopicCounters, thrown: unknown, bytes: number): void {
   counters.failedProduceRequests++
   const { code } = toVltavaError(thrown)
-  if (RECORD_ERRORS.has(code)) counters.bytesRejected += bytes
+  if (REJECTED_RECORD_ERRORS.has(code)) counters.bytesRejected += bytes
 }
 
 /** The deadline of a produce request. Its timer starts only when a partition waits. */
@@ -198,7 +198,7 @@ class ProduceDeadline {
   readonly timeoutMs: number
   readonly #environment: BrokerEnvironment
   readonly #startedAtMs: number
-  readonly #callbacks: (() => void)[] = []
+  readonly #expiryCallbacks: (() => void)[] = []
   #timer: Timer | null = null
 
   constructor(environment: BrokerEnvironment, timeoutMs: number) {
@@ -210,10 +210,10 @@ class ProduceDeadline {
   /** The timeout runs from the arrival of the request, so it includes the wait for the leader epoch. */
   onExpired(callback: () => void): void {
     const { clock } = this.#environment
-    this.#callbacks.push(callback)
+    this.#expiryCallbacks.push(callback)
     const leftMs = Math.max(0, this.timeoutMs - (clock.monotonicMs() - this.#startedAtMs))
     this.#timer ??= clock.setTimer(leftMs, () => {
-      for (const due of this.#callbacks) due()
+      for (const due of this.#expiryCallbacks) due()
     })
   }
 

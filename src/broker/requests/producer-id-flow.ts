@@ -16,8 +16,8 @@ export interface ProducerIdAllocatorOptions {
 
 export class ProducerIdAllocator {
   readonly #options: ProducerIdAllocatorOptions
-  #block: number | null = null
-  #usedIds = 0
+  #currentBlockNumber: number | null = null
+  #usedIdCountInBlock = 0
   /** The request in flight for the next block of producer ids; concurrent callers share it. */
   #blockAllocation: Promise<void> | null = null
 
@@ -27,26 +27,26 @@ export class ProducerIdAllocator {
 
   async handle(): Promise<ResponseOf<typeof initProducerId>> {
     const { lifecycle, settings } = this.#options
-    this.#block ??= lifecycle.brokerEpoch
-    if (this.#block === null) throw new VltavaError('BROKER_FENCED')
-    while (this.#usedIds === PRODUCER_IDS_PER_BLOCK) {
-      this.#blockAllocation ??= this.#allocate().finally(() => {
+    this.#currentBlockNumber ??= lifecycle.brokerEpoch
+    if (this.#currentBlockNumber === null) throw new VltavaError('BROKER_FENCED')
+    while (this.#usedIdCountInBlock === PRODUCER_IDS_PER_BLOCK) {
+      this.#blockAllocation ??= this.#requestNextBlock().finally(() => {
         this.#blockAllocation = null
       })
       await this.#blockAllocation
     }
-    const producerId = this.#block * PRODUCER_IDS_PER_BLOCK + this.#usedIds++
+    const producerId = this.#currentBlockNumber * PRODUCER_IDS_PER_BLOCK + this.#usedIdCountInBlock++
     return { producerId, expirationMs: settings.producerIdExpirationMs }
   }
 
-  async #allocate(): Promise<void> {
+  async #requestNextBlock(): Promise<void> {
     const { controllerChannel, settings } = this.#options
-    const { block } = await controllerChannel.request(
+    const { block: currentBlockNumber } = await controllerChannel.request(
       allocateProducerIds,
       {},
       { timeoutMs: settings.controllerRequestTimeoutMs },
     )
-    this.#block = block
-    this.#usedIds = 0
+    this.#currentBlockNumber = currentBlockNumber
+    this.#usedIdCountInBlock = 0
   }
 }

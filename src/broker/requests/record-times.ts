@@ -12,14 +12,14 @@ import type { LeaderRole } from '../partition/leader-role.ts'
 /** The search for a record gives up after this many empty batches, which compaction leaves. */
 const EMPTY_BATCHES_MAX = 8
 
-export interface LeaderOffset {
+export interface TimestampLookup {
   readonly key: PartitionKey
   readonly role: LeaderRole
   readonly offset: Offset
 }
 
 /** Includes the leader epoch, because an unclean election may put a different record at an offset. */
-const cacheKey = ({ key, role, offset }: LeaderOffset): string => `${key} ${role.leaderEpoch} ${offset}`
+const cacheKey = ({ key, role, offset }: TimestampLookup): string => `${key} ${role.leaderEpoch} ${offset}`
 
 export class RecordTimestampCache {
   readonly #cpu: Cpu
@@ -31,14 +31,14 @@ export class RecordTimestampCache {
     this.#cpu = cpu
   }
 
-  cached(target: LeaderOffset): number | null {
+  getCached(target: TimestampLookup): number | null {
     const entryKey = cacheKey(target)
     const timestampMs = this.#newGeneration.get(entryKey) ?? this.#oldGeneration.get(entryKey)
     return timestampMs === undefined ? null : this.#store(entryKey, timestampMs)
   }
 
   /** The timestamp of the first committed record at or after the offset; null if it cannot be read. */
-  async read(target: LeaderOffset): Promise<number | null> {
+  async read(target: TimestampLookup): Promise<number | null> {
     const { role } = target
     let { offset } = target
     try {

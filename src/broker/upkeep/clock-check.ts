@@ -24,9 +24,9 @@ export interface ClockCheckOptions {
 
 export class ClockCheck {
   readonly #options: ClockCheckOptions
-  readonly #trust = new WallClockValidator()
+  readonly #wallClockValidator = new WallClockValidator()
   /** The largest record timestamp seen since startup, including deleted segments; -1 before the first. */
-  #newestRecordMs = -1
+  #newestRecordTimestampMs = -1
   /** The last verified wall clock reading; null if the last check failed. */
   #lastTrustedTime: RetentionClockReading | null = null
   #distrustReason: ClockDistrustReason | null = null
@@ -48,13 +48,16 @@ export class ClockCheck {
   }
 
   async #check(): Promise<RetentionClockReading> {
-    await this.#findNewestRecord()
+    await this.#updateNewestTimestamp()
     const { voterClockReader } = this.#options
     const voters = await voterClockReader.query((times) => majorityAgreesWithClock(this.#readClocks(), times))
     const now = this.#readClocks()
-    const distrustReason = this.#trust.check({ ...now, newestRecordMs: this.#newestRecordMs }, voters)
+    const distrustReason = this.#wallClockValidator.check(
+      { ...now, newestRecordMs: this.#newestRecordTimestampMs },
+      voters,
+    )
     // Log nothing if there are no records to delete, or if the voters did not respond only because the broker is stopping.
-    if (this.#newestRecordMs >= 0 && !voterClockReader.isStopped)
+    if (this.#newestRecordTimestampMs >= 0 && !voterClockReader.isStopped)
       this.#logTrustChange(distrustReason, now.wallMs, voters)
     const time = { ...now, isTrusted: distrustReason === null }
     this.#lastTrustedTime = time.isTrusted ? time : null
@@ -66,10 +69,13 @@ export class ClockCheck {
     return { wallMs: clock.wallMs(), monotonicMs: clock.monotonicMs() }
   }
 
-  async #findNewestRecord(): Promise<void> {
+  async #updateNewestTimestamp(): Promise<void> {
     for (const { log } of [...this.#options.registry.hostedPartitions]) {
       try {
-        this.#newestRecordMs = Math.max(this.#newestRecordMs, await log.retentionStats.newestTimestampMs())
+        this.#newestRecordTimestampMs = Math.max(
+          this.#newestRecordTimestampMs,
+          await log.retentionStats.newestTimestampMs(),
+        )
       } catch (error) {
         // Ignore the error: the log was closed in the meantime, or is corrupt, which the scrubber reports.
         if (error instanceof AssertionError) throw error
@@ -93,7 +99,7 @@ export class ClockCheck {
       controllerTimes: Object.fromEntries(
         voters.map(({ nodeId, response }) => [nodeId, formatVoterWallClock(response)]),
       ),
-      newestRecord: utcText(this.#newestRecordMs),
+      newestRecord: utcText(this.#newestRecordTimestampMs),
     }
     if (distrustReason === null) {
       log.info('retention-clock-believed', times)

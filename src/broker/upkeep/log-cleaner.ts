@@ -11,14 +11,14 @@ import type { Partition } from '../partition/partition.ts'
 import type { ClockCheck } from './clock-check.ts'
 
 /** The backoff for a log whose compaction failed, because of corruption or a full disk. */
-const BACKOFF_MS = 10 * 60_000
+const FAILED_COMPACTION_BACKOFF_MS = 10 * 60_000
 
-type CleanedPartition = Pick<Partition, 'key' | 'log' | 'highWatermark'>
+type CompactablePartition = Pick<Partition, 'key' | 'log' | 'highWatermark'>
 
 export interface LogCleanerOptions {
   readonly environment: Omit<BrokerEnvironment, 'hashing'>
   readonly settings: CleanerSettings
-  readonly registry: { readonly hostedPartitions: Iterable<CleanedPartition> }
+  readonly registry: { readonly hostedPartitions: Iterable<CompactablePartition> }
   readonly clockCheck: Pick<ClockCheck, 'now'>
 }
 
@@ -27,7 +27,7 @@ export class LogCleaner {
   readonly #sleeper: InterruptibleSleep
   /** The earliest retry time of each log whose compaction failed. */
   readonly #backoffUntilMsByPartition = new Map<PartitionKey, number>()
-  #running: Promise<void> | null = null
+  #cleanerLoopPromise: Promise<void> | null = null
   /** How long the cleaner must sleep to get back to the rate that `ioMaxBytesPerSecond` allows. */
   #throttleDebtMs = 0
   #keyMapBytes = 0
@@ -44,12 +44,12 @@ export class LogCleaner {
 
   /** Starts the cleaner loop if any hosted topic has compaction enabled. */
   partitionsChanged(): void {
-    if (this.#running !== null || this.#sleeper.isStopped) return
+    if (this.#cleanerLoopPromise !== null || this.#sleeper.isStopped) return
     if (this.#compactedPartitions().length === 0) return
-    this.#running = this.#run()
+    this.#cleanerLoopPromise = this.#run()
       .catch((error: unknown) => this.#options.environment.process.fail('the log cleaner stopped', error))
       .finally(() => {
-        this.#running = null
+        this.#cleanerLoopPromise = null
       })
   }
 
@@ -59,10 +59,10 @@ export class LogCleaner {
 
   async stop(): Promise<void> {
     this.#sleeper.stop()
-    await this.#running
+    await this.#cleanerLoopPromise
   }
 
-  #compactedPartitions(): CleanedPartition[] {
+  #compactedPartitions(): CompactablePartition[] {
     return [...this.#options.registry.hostedPartitions].filter(({ log }) => log.compaction.isEnabled)
   }
 
@@ -76,9 +76,9 @@ export class LogCleaner {
     }
   }
 
-  async #findDirtiestPartition(time: RetentionClockReading): Promise<CleanedPartition | null> {
+  async #findDirtiestPartition(time: RetentionClockReading): Promise<CompactablePartition | null> {
     const { clock } = this.#options.environment
-    let dirtiest: { readonly partition: CleanedPartition; readonly dirtyRatio: number } | null = null
+    let dirtiest: { readonly partition: CompactablePartition; readonly dirtyRatio: number } | null = null
     // Remove all expired backoffs here, not only those of hosted partitions, so that entries of deleted topics do not leak.
     for (const [key, notBeforeMs] of this.#backoffUntilMsByPartition)
       if (notBeforeMs <= clock.monotonicMs()) this.#backoffUntilMsByPartition.delete(key)
@@ -99,7 +99,7 @@ export class LogCleaner {
     return dirtiest?.partition ?? null
   }
 
-  async #compact(partition: CleanedPartition, time: RetentionClockReading): Promise<void> {
+  async #compact(partition: CompactablePartition, time: RetentionClockReading): Promise<void> {
     const { environment, settings } = this.#options
     const { clock, log, random } = environment
     const { topicId, partition: index } = partition.log
@@ -113,7 +113,7 @@ export class LogCleaner {
         nowMs: () => wallTimeAt(time, clock.monotonicMs()),
         keyMapBytes: this.#keyMapBytes,
         seed: [random.below(2 ** 32) | 0, random.below(2 ** 32) | 0],
-        pause: (bytes) => this.#pause(bytes),
+        pause: (bytes) => this.#yieldAndThrottle(bytes),
         isStopped: () => this.#sleeper.isStopped,
       })
       this.#keyMapBytes = 0
@@ -130,17 +130,17 @@ export class LogCleaner {
     }
   }
 
-  #onCompactionFailed({ key, log: { topicId, partition } }: CleanedPartition, error: unknown): void {
+  #onCompactionFailed({ key, log: { topicId, partition } }: CompactablePartition, error: unknown): void {
     if (error instanceof AssertionError) throw error
     const { log, clock } = this.#options.environment
-    this.#backoffUntilMsByPartition.set(key, clock.monotonicMs() + BACKOFF_MS)
-    const fields = { topicId, partition, error, triedAgainAfterMs: BACKOFF_MS }
+    this.#backoffUntilMsByPartition.set(key, clock.monotonicMs() + FAILED_COMPACTION_BACKOFF_MS)
+    const fields = { topicId, partition, error, triedAgainAfterMs: FAILED_COMPACTION_BACKOFF_MS }
     if (error instanceof VltavaError) log.warn('compaction-failed', fields)
     else log.error('compaction-failed', fields)
   }
 
   /** Yields to pending I/O, and enforces `ioMaxBytesPerSecond`. */
-  async #pause(bytes: number): Promise<void> {
+  async #yieldAndThrottle(bytes: number): Promise<void> {
     const { environment, settings } = this.#options
     const { ioMaxBytesPerSecond } = settings
     if (ioMaxBytesPerSecond !== null) this.#throttleDebtMs += (bytes / ioMaxBytesPerSecond) * 1_000

@@ -29,8 +29,8 @@ export interface ReplicaRepairerOptions {
 export class ReplicaRepairer {
   readonly #options: ReplicaRepairerOptions
   readonly #sleeper: InterruptibleSleep
-  #isWoken = false
-  #failures = 0
+  #isRescanRequested = false
+  #consecutiveFailures = 0
 
   constructor(options: ReplicaRepairerOptions) {
     this.#options = options
@@ -38,8 +38,8 @@ export class ReplicaRepairer {
   }
 
   wake(): void {
-    this.#isWoken = true
-    this.#failures = 0
+    this.#isRescanRequested = true
+    this.#consecutiveFailures = 0
     this.#sleeper.wake()
   }
 
@@ -49,12 +49,12 @@ export class ReplicaRepairer {
 
   async run(): Promise<void> {
     while (!this.#sleeper.isStopped) {
-      this.#isWoken = false
+      this.#isRescanRequested = false
       const isIntact = await this.#repairAll()
-      if (isIntact) this.#failures = 0
-      else this.#failures++
-      if (this.#isWoken) continue
-      const backoffMs = Math.min(BACKOFF_MAX_MS, BACKOFF_MS * 2 ** Math.min(this.#failures, 16))
+      if (isIntact) this.#consecutiveFailures = 0
+      else this.#consecutiveFailures++
+      if (this.#isRescanRequested) continue
+      const backoffMs = Math.min(BACKOFF_MAX_MS, BACKOFF_MS * 2 ** Math.min(this.#consecutiveFailures, 16))
       await this.#sleeper.sleep(isIntact ? BACKOFF_MAX_MS : backoffMs)
     }
   }
@@ -80,7 +80,7 @@ export class ReplicaRepairer {
       const fields = { topicId, partition: index, offset, endOffset, from: brokerId }
       try {
         const isRepaired = await partition.log.repair.repair(range, (offset) =>
-          this.#read(brokerId, url, { ...request, offset }),
+          this.#readFromReplica(brokerId, url, { ...request, offset }),
         )
         if (!isRepaired) continue
         environment.log.warn('damage-repaired', fields)
@@ -107,7 +107,11 @@ export class ReplicaRepairer {
     })
   }
 
-  async #read(brokerId: NodeId, url: string, request: RequestOf<typeof replicaRead>): Promise<RepairBatches> {
+  async #readFromReplica(
+    brokerId: NodeId,
+    url: string,
+    request: RequestOf<typeof replicaRead>,
+  ): Promise<RepairBatches> {
     if (this.#sleeper.isStopped) throw new VltavaError('CLOSED', 'The broker stops.')
     const connection = await this.#options.connectPeer(brokerId, url)
     const { body, payload } = await connection.request(replicaRead, request, {

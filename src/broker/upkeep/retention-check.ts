@@ -60,7 +60,7 @@ export class RetentionCheck {
     const time = await this.#options.clockCheck.now()
     for (const partition of partitions) {
       if (this.#isStopped) return
-      await this.#attempt(partition, async () => {
+      await this.#runAndLogFailure(partition, async () => {
         await partition.log.rollIfOld()
         await this.#applyRetention(partition, time)
       })
@@ -87,7 +87,7 @@ export class RetentionCheck {
   }
 
   /** A failure in one log, such as a corrupt file, must not stop retention for the others. */
-  async #attempt(partition: Partition, work: () => Promise<void>): Promise<void> {
+  async #runAndLogFailure(partition: Partition, work: () => Promise<void>): Promise<void> {
     try {
       await work()
     } catch (error) {

@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import type { AclFilter, Client } from '../../client/node.ts'
 import { ACL_OPERATIONS, type Acl, aclKey } from '../../model/acls.ts'
 import { formatDistinguishedName, parseDistinguishedName } from '../../model/distinguished-name.ts'
-import { type BootstrapOptions, withBootstrap, withClient } from '../terminal/client-options.ts'
+import { type BootstrapOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import { jsonLine, plural, table } from '../terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { collectRepeatedOption } from '../terminal/text-options.ts'
@@ -21,7 +21,7 @@ Principals, hosts, resources and operations may be repeated. Examples:
   vltava acl remove --principal shop --yes`
 
 function withAclOptions(command: Command): Command {
-  return withBootstrap(command)
+  return withConnectionOptions(command)
     .option(
       '--allow-principal <name>',
       "alice, User:alice, User:CN=billing, or '*' for everybody",

@@ -3,13 +3,13 @@
 import type { Command } from 'commander'
 import { userNameOf } from '../../model/login.ts'
 import {
-  listedQuotaValues,
   QUOTA_DEFAULT,
   QUOTA_NAMES,
   type QuotaEntity,
   type QuotaName,
+  toQuotaValueList,
 } from '../../model/quotas.ts'
-import { type BootstrapOptions, withBootstrap, withClient } from '../terminal/client-options.ts'
+import { type BootstrapOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import { jsonLine, table } from '../terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { collectRepeatedOption, parseChoice, parsePair } from '../terminal/text-options.ts'
@@ -35,7 +35,7 @@ Example:
 
 export function addQuotaCommands(quota: Command, terminal: Terminal, run: RunAction): void {
   const withEntity = (command: Command): Command =>
-    withBootstrap(command)
+    withConnectionOptions(command)
       .option(
         '--name <type=name>',
         'user=alice, client-id=shop (or both), or ip=10.0.0.7',
@@ -51,11 +51,13 @@ export function addQuotaCommands(quota: Command, terminal: Terminal, run: RunAct
     .option('--delete <quota>', 'a quota to delete; may be repeated', collectRepeatedOption)
     .option('--json', 'print one JSON object')
     .addHelpText('after', HELP)
-    .action((pairs: readonly string[], options: QuotaOptions) => run(() => set(pairs, options, terminal)))
+    .action((pairs: readonly string[], options: QuotaOptions) =>
+      run(() => setQuotas(pairs, options, terminal)),
+    )
   withEntity(quota.command('describe').alias('list'))
     .description('show all quotas, or those of an entity')
     .option('--json', 'print one JSON array')
-    .action((options: QuotaOptions) => run(() => describe(options, terminal)))
+    .action((options: QuotaOptions) => run(() => describeQuotas(options, terminal)))
 }
 
 function toUniqueRecord<Value>(
@@ -99,7 +101,11 @@ function parseQuota(pair: string): readonly [QuotaName, number] {
   )
 }
 
-async function set(pairs: readonly string[], options: QuotaOptions, terminal: Terminal): Promise<number> {
+async function setQuotas(
+  pairs: readonly string[],
+  options: QuotaOptions,
+  terminal: Terminal,
+): Promise<number> {
   const entity = parseEntity(options)
   if (Object.keys(entity).length === 0)
     throw new UsageError(
@@ -117,11 +123,11 @@ async function set(pairs: readonly string[], options: QuotaOptions, terminal: Te
   return EXIT.done
 }
 
-async function describe(options: QuotaOptions, terminal: Terminal): Promise<number> {
+async function describeQuotas(options: QuotaOptions, terminal: Terminal): Promise<number> {
   const filter = parseEntity(options)
   const quotas = await withClient(options, terminal, ({ admin }) => admin.quotas.describe(filter))
   const rows = quotas.flatMap(({ entity: { user, clientId, ip }, values }) =>
-    listedQuotaValues(values).map(({ name, value }) => [user, clientId, ip, name, value]),
+    toQuotaValueList(values).map(({ name, value }) => [user, clientId, ip, name, value]),
   )
   if (options.json === true) terminal.stdout.write(jsonLine(quotas))
   else if (rows.length === 0) printToStderr(terminal, 'No quota matches.')

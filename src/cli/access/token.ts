@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import { TOKEN_LIFETIME_MAX_MS } from '../../model/limits.ts'
 import type { Scope } from '../../model/login.ts'
-import { type BootstrapOptions, withBootstrap, withClient } from '../terminal/client-options.ts'
+import { type BootstrapOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import { jsonLine } from '../terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { collectRepeatedOption, parseDuration } from '../terminal/text-options.ts'
@@ -16,7 +16,7 @@ interface TokenOptions extends BootstrapOptions {
 }
 
 export function addTokenCommands(token: Command, terminal: Terminal, run: RunAction): void {
-  withBootstrap(token.command('create'))
+  withConnectionOptions(token.command('create'))
     .description('print a token that has a part of your rights for a short time')
     .option('--read <topic>', "a topic or 'prefix*' to read; may be repeated", collectRepeatedOption)
     .option('--write <topic>', 'the same for writing', collectRepeatedOption)

@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import { SCRAM_MECHANISMS, type ScramMechanism } from '../../model/users.ts'
-import { type BootstrapOptions, withBootstrap, withClient } from '../terminal/client-options.ts'
+import { type BootstrapOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import { jsonLine, plural, table } from '../terminal/output.ts'
 import { expandHome, randomPassword, readPassword } from '../terminal/secret-file.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
@@ -18,7 +18,7 @@ export function addUserCommands(user: Command, terminal: Terminal, run: RunActio
     ['create', 'create a user'],
     ['update', "change a password, which ends the user's connections and tokens"],
   ] as const) {
-    withBootstrap(user.command(`${verb} <name>`))
+    withConnectionOptions(user.command(`${verb} <name>`))
       .description(description)
       .option(
         '--new-password-file <file>',
@@ -30,11 +30,11 @@ export function addUserCommands(user: Command, terminal: Terminal, run: RunActio
         run(() => createOrUpdate({ verb, name }, options, terminal)),
       )
   }
-  withBootstrap(user.command('list'))
+  withConnectionOptions(user.command('list'))
     .description('list the users')
     .option('--json', 'print one JSON array')
     .action((options: UserOptions) => run(() => list(options, terminal)))
-  withBootstrap(user.command('delete <name>'))
+  withConnectionOptions(user.command('delete <name>'))
     .description('delete a user, which ends its connections and tokens')
     .option('--yes', 'needed: the clients of this user stop')
     .option('--json', 'print one JSON object')

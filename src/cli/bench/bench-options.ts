@@ -37,16 +37,16 @@ export interface WriteOptions extends BenchOptions {
 }
 
 export type WriteBenchmarkKind = 'produce' | 'latency'
-export type Limits = Pick<LoadSpec, 'records' | 'durationMs'>
+export type BenchLimits = Pick<LoadSpec, 'records' | 'durationMs'>
 
 export interface WriteBenchmarkConfig {
   readonly load: LoadSpec
-  readonly producers: number
-  readonly producer: ProducerOptions
+  readonly producerCount: number
+  readonly producerOptions: ProducerOptions
   readonly topic: TopicSpec
 }
 
-export function parseLimits({ records, duration }: BenchOptions): Limits {
+export function parseLimits({ records, duration }: BenchOptions): BenchLimits {
   return {
     records: parseCount(records, '--records', Number.MAX_SAFE_INTEGER) ?? Number.POSITIVE_INFINITY,
     durationMs:
@@ -69,8 +69,8 @@ export function parseWriteBenchmarkConfig(
       sizeBytes: parseInteger(options.size, { option: '--size', min, max: BATCH_ABSOLUTE_MAX_BYTES }),
       rate: parseCount(options.rate, '--rate', 100_000_000),
     },
-    producers: parseInteger(options.producers, { option: '--producers', min: 1, max: PRODUCERS_MAX }),
-    producer: {
+    producerCount: parseInteger(options.producers, { option: '--producers', min: 1, max: PRODUCERS_MAX }),
+    producerOptions: {
       acks: parseAcks(options.acks),
       compression: parseCompression(options.compression),
       lingerMs: parseInteger(options.linger, { option: '--linger', min: 0, max: 60_000 }),

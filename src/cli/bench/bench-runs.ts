@@ -6,7 +6,7 @@ import type { Producer } from '../../client/producer/producer.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { readTopics } from '../records/topic-reader.ts'
 import { plural } from '../terminal/output.ts'
-import type { Limits } from './bench-options.ts'
+import type { BenchLimits } from './bench-options.ts'
 import type { BenchStats } from './bench-stats.ts'
 import type { BenchValues } from './bench-values.ts'
 import { type LoadSpec, scheduleSends } from './load.ts'
@@ -14,7 +14,7 @@ import { type LoadSpec, scheduleSends } from './load.ts'
 /** The latency benchmark gives up after this long without a record: records sent with acks 0 or 1 may be lost. */
 const IDLE_TIMEOUT_MS = 30_000
 
-export interface WriteRun {
+export interface WriteBenchmarkRun {
   readonly topic: string
   readonly load: LoadSpec
   readonly values: BenchValues
@@ -22,7 +22,7 @@ export interface WriteRun {
 }
 
 /** Rejects with the error of the first failed record. */
-export function runProduce(run: WriteRun, stats: BenchStats): Promise<void> {
+export function runProduce(run: WriteBenchmarkRun, stats: BenchStats): Promise<void> {
   return sendLoad(run, {
     stats,
     valueAt: () => run.values.next(),
@@ -39,7 +39,7 @@ interface LatencyOptions {
 }
 
 export async function runLatency(
-  run: WriteRun,
+  run: WriteBenchmarkRun,
   { consumer, stats, idleTimeoutMs = IDLE_TIMEOUT_MS }: LatencyOptions,
 ): Promise<void> {
   const { values, load } = run
@@ -48,7 +48,7 @@ export async function runLatency(
   const receive = async (): Promise<void> => {
     for await (const batch of consumer.batches()) {
       for (const { value } of batch.records) {
-        const dueMs = values.dueMsOf(value)
+        const dueMs = values.scheduledSendTimeMsOf(value)
         if (dueMs === null) continue
         stats.record(load.sizeBytes, dueMs)
         activeMs = performance.now()
@@ -81,7 +81,7 @@ export async function runLatency(
 }
 
 /** Benchmarks reading up to the topic's current end, decoding each record as an application would. */
-export async function runConsume(consumer: Consumer, limits: Limits, stats: BenchStats): Promise<void> {
+export async function runConsume(consumer: Consumer, limits: BenchLimits, stats: BenchStats): Promise<void> {
   const reading = readTopics([consumer], {
     from: 'beginning',
     exitAtEnd: true,
@@ -106,7 +106,7 @@ interface SendHooks {
 }
 
 /** Sends round-robin across the producers. Ctrl-C closes them, which fails the next record and ends the loop. */
-async function sendLoad({ topic, load, producers }: WriteRun, hooks: SendHooks): Promise<void> {
+async function sendLoad({ topic, load, producers }: WriteBenchmarkRun, hooks: SendHooks): Promise<void> {
   let firstError: VltavaError | null = null
   let nextProducer = 0
   const onSettledFor =

@@ -1,7 +1,7 @@
-import { byteSize, formatCount, formatSeconds, plural } from '../terminal/output.ts'
+import { formatByteSize, formatCount, formatSeconds, plural } from '../terminal/output.ts'
 import { Latencies, type LatencySummary } from './latencies.ts'
 
-const BAR_WIDTH = 40
+const HISTOGRAM_BAR_COLUMNS = 40
 
 export interface BenchResult {
   readonly records: number
@@ -22,7 +22,7 @@ export class BenchStats {
   failed = 0
   readonly latencies = new Latencies()
   readonly #startMs = performance.now()
-  readonly #startUsage = process.cpuUsage()
+  readonly #startCpuUsage = process.cpuUsage()
 
   /** Counts a completed record, measuring its latency from its scheduled send time. */
   record(bytes: number, dueMs: number): void {
@@ -34,7 +34,7 @@ export class BenchStats {
   result(): BenchResult {
     const { records, bytes, failed } = this
     const durationMs = Math.max(1, Math.round(performance.now() - this.#startMs))
-    const { user, system } = process.cpuUsage(this.#startUsage)
+    const { user, system } = process.cpuUsage(this.#startCpuUsage)
     return {
       records,
       bytes,
@@ -49,7 +49,7 @@ export class BenchStats {
 }
 
 function rateText({ records, durationMs, recordsPerSecond, bytesPerSecond }: BenchResult): string {
-  return `${plural(records, 'record')} in ${formatSeconds(durationMs)}: ${formatCount(recordsPerSecond)}/s, ${byteSize(bytesPerSecond)}/s`
+  return `${plural(records, 'record')} in ${formatSeconds(durationMs)}: ${formatCount(recordsPerSecond)}/s, ${formatByteSize(bytesPerSecond)}/s`
 }
 
 export function progressText(result: BenchResult): string {
@@ -70,7 +70,7 @@ export function reportText(result: BenchResult, completionLabel: string): string
     const most = Math.max(...histogram.map(({ records }) => records))
     for (const { belowMs, records } of histogram) {
       // Round the histogram bar up, so that even a single slow record is visible.
-      const bar = '#'.repeat(Math.ceil((records / most) * BAR_WIDTH))
+      const bar = '#'.repeat(Math.ceil((records / most) * HISTOGRAM_BAR_COLUMNS))
       lines.push(
         `${`< ${belowMs} ms`.padStart(11)}  ${formatCount(records).padStart(formatCount(most).length)}  ${bar}`.trimEnd(),
       )

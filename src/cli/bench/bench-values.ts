@@ -2,8 +2,8 @@
 import { seededRandom } from '../../base/random.ts'
 
 /** The total size of the pregenerated record values: larger than several batches, so that no batch repeats a value. */
-const TEXT_BYTES = 1024 * 1024
-const VALUES_MAX = 65_536
+const VALUE_POOL_BYTES = 1024 * 1024
+const POOL_VALUES_MAX = 65_536
 const VOCABULARY_SIZE = 500
 
 /** In the latency benchmark, each value starts with two doubles: the run id and the scheduled send time. */
@@ -16,7 +16,7 @@ export class BenchValues {
   #nextIndex = 0
 
   constructor(sizeBytes: number) {
-    const length = Math.min(VALUES_MAX, Math.ceil(TEXT_BYTES / sizeBytes))
+    const length = Math.min(POOL_VALUES_MAX, Math.ceil(VALUE_POOL_BYTES / sizeBytes))
     const text = randomText(length * sizeBytes)
     this.#values = Array.from({ length }, (_, i) => text.subarray(i * sizeBytes, (i + 1) * sizeBytes))
   }
@@ -33,7 +33,7 @@ export class BenchValues {
   }
 
   /** Returns the value's scheduled send time; null if it is not from this benchmark run. */
-  dueMsOf(value: Uint8Array | null): number | null {
+  scheduledSendTimeMsOf(value: Uint8Array | null): number | null {
     if (value === null || value.length < LATENCY_HEADER_BYTES) return null
     const view = new DataView(value.buffer, value.byteOffset, LATENCY_HEADER_BYTES)
     return view.getFloat64(0) === this.#runId ? view.getFloat64(8) : null

@@ -5,8 +5,8 @@ import type { Client } from '../../client/client.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'
 import type { Producer } from '../../client/producer/producer.ts'
 import { BlockedProducerReporter } from '../terminal/blocked-producer-reporter.ts'
-import { withBootstrap, withClient } from '../terminal/client-options.ts'
-import { byteSize, formatCount, plural } from '../terminal/output.ts'
+import { withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import { formatByteSize, formatCount, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
 import {
   EXIT,
@@ -44,7 +44,7 @@ export function addBenchCommands(bench: Command, terminal: Terminal, run: RunAct
     .action((topic: string, options: WriteOptions) =>
       run(() => benchWrite('produce', { topic, options, terminal })),
     )
-  withLimits(bench.command('consume <topic>'), 'default: at the present end of the topic')
+  withRunLimitOptions(bench.command('consume <topic>'), 'default: at the present end of the topic')
     .description('read a topic from its beginning, and measure the rate')
     .action((topic: string, options: BenchOptions) => run(() => benchConsume({ topic, options, terminal })))
   withWriteOptions(bench.command('latency <topic>'))
@@ -55,15 +55,15 @@ export function addBenchCommands(bench: Command, terminal: Terminal, run: RunAct
     )
 }
 
-function withLimits(command: Command, defaultEnd: string): Command {
-  return withBootstrap(command)
+function withRunLimitOptions(command: Command, defaultEnd: string): Command {
+  return withConnectionOptions(command)
     .option('-n, --records <count>', 'stop after this many records')
     .option('-d, --duration <time>', `stop after this time, such as 30s or 2m (${defaultEnd})`)
     .option('--json', 'print one JSON object')
 }
 
 function withWriteOptions(command: Command): Command {
-  return withLimits(command, `default without --records: ${DEFAULT_DURATION}`)
+  return withRunLimitOptions(command, `default without --records: ${DEFAULT_DURATION}`)
     .option('-p, --partitions <count>', `partitions of a new topic (default: ${DEFAULT_PARTITIONS})`)
     .option(
       '-r, --replication-factor <count>',
@@ -90,8 +90,8 @@ function benchWrite(kind: WriteBenchmarkKind, call: BenchCommand<WriteOptions>):
   const codec = options.compression === 'none' ? '' : ` in ${options.compression}`
   // Raise the listener limit: each client listens for Ctrl-C, and Node warns above ten listeners.
   setMaxListeners(2 * PRODUCERS_MAX, terminal.interrupted)
-  return withClients(call, plan.producers + 1, async ([reader, ...writers]) => {
-    const producers = writers.map((client) => client.producer(plan.producer))
+  return withClients(call, plan.producerCount + 1, async ([reader, ...writers]) => {
+    const producers = writers.map((client) => client.producer(plan.producerOptions))
     const shape = await prepareTopic(reader!.admin, plan.topic)
     // Connect to the leaders before timing starts.
     await Promise.all(writers.map(({ admin }) => admin.describeTopic(topic)))
@@ -99,20 +99,20 @@ function benchWrite(kind: WriteBenchmarkKind, call: BenchCommand<WriteOptions>):
     const writeRun = { topic, producers, load: plan.load, values: new BenchValues(sizeBytes) }
     printToStderr(
       terminal,
-      `${topic}: ${plural(shape.partitions, 'partition')}, ${plural(shape.replicationFactor, 'replica')}, ${plural(plan.producers, 'producer')}, ` +
-        `acks ${plan.producer.acks}, values of ${byteSize(sizeBytes)}${codec}, ${rate === null ? 'full speed' : `${formatCount(rate)}/s`}`,
+      `${topic}: ${plural(shape.partitions, 'partition')}, ${plural(shape.replicationFactor, 'replica')}, ${plural(plan.producerCount, 'producer')}, ` +
+        `acks ${plan.producerOptions.acks}, values of ${formatByteSize(sizeBytes)}${codec}, ${rate === null ? 'full speed' : `${formatCount(rate)}/s`}`,
     )
-    return measure(call, {
+    return runBenchmark(call, {
       settings: {
         benchmark: kind,
         topic,
         ...shape,
         sizeBytes,
         rate,
-        producers: plan.producers,
-        ...plan.producer,
+        producers: plan.producerCount,
+        ...plan.producerOptions,
       },
-      completionLabel: consumer !== null ? 'read' : plan.producer.acks === 0 ? 'sent' : 'acknowledged',
+      completionLabel: consumer !== null ? 'read' : plan.producerOptions.acks === 0 ? 'sent' : 'acknowledged',
       producers,
       run: (stats) =>
         consumer === null ? runProduce(writeRun, stats) : runLatency(writeRun, { consumer, stats }),
@@ -131,7 +131,7 @@ function benchConsume(call: BenchCommand<BenchOptions>): Promise<number> {
       )
     )
       throw new UsageError(`topic ${topic} holds no records; fill it with "vltava bench produce ${topic}"`)
-    return measure(call, {
+    return runBenchmark(call, {
       settings: { benchmark: 'consume', topic, partitions: partitions.length },
       completionLabel: 'read',
       producers: [],
@@ -176,7 +176,7 @@ interface BenchmarkSpec {
 }
 
 /** Runs a benchmark with a progress line, and prints the results even if it fails or is interrupted. */
-async function measure(
+async function runBenchmark(
   { options, terminal }: BenchCommand<BenchOptions>,
   { settings, completionLabel, producers, run }: BenchmarkSpec,
 ): Promise<number> {

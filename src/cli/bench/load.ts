@@ -27,14 +27,14 @@ export interface LoadClock {
   pause(ms: number): Promise<void>
 }
 
-const REAL_TIME: LoadClock = {
+const REAL_CLOCK: LoadClock = {
   nowMs: () => performance.now(),
   pause: (ms) => (ms > 0 ? delay(Math.ceil(ms)) : nextTurn()),
 }
 
 export async function* scheduleSends(
   load: LoadSpec,
-  time: LoadClock = REAL_TIME,
+  time: LoadClock = REAL_CLOCK,
 ): AsyncGenerator<ScheduledSends> {
   const recordIntervalMs = load.rate === null ? 0 : 1_000 / load.rate
   const stepRecords = Math.min(RECORDS_PER_LOOP_TURN_MAX, Math.ceil(BYTES_PER_LOOP_TURN_MAX / load.sizeBytes))

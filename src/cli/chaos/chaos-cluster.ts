@@ -13,7 +13,7 @@ const CRASH_LOG_LINES = 5
 
 export interface ChaosClusterOptions {
   readonly dataDir: string
-  readonly brokers: number
+  readonly brokerCount: number
   readonly settings: Readonly<Record<string, string>>
 }
 
@@ -49,8 +49,12 @@ export class ChaosCluster {
   }
 
   /** Creates the data directories and fault-injecting proxies, without starting the nodes. */
-  static async create({ dataDir, brokers, settings }: ChaosClusterOptions): Promise<ChaosCluster> {
-    const cluster = LocalCluster.create({ dataDir, brokers, ports: await freePorts(brokers) })
+  static async create({ dataDir, brokerCount, settings }: ChaosClusterOptions): Promise<ChaosCluster> {
+    const cluster = LocalCluster.create({
+      dataDir,
+      brokers: brokerCount,
+      ports: await freePorts(brokerCount),
+    })
     return new ChaosCluster(cluster, await ChaosNetwork.open(cluster.nodes), settings)
   }
 

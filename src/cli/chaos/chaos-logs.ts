@@ -2,7 +2,7 @@
 import { existsSync, readFileSync } from 'node:fs'
 import type { LocalNode } from '../local/local-cluster.ts'
 
-const SHOWN_LENGTH_MAX = 240
+const SHOWN_LINE_LENGTH_MAX = 240
 
 export interface UnexpectedLogError {
   readonly node: number
@@ -54,5 +54,5 @@ function isStackFrame(trimmed: string): boolean {
 }
 
 function truncateLine(line: string): string {
-  return line.length > SHOWN_LENGTH_MAX ? `${line.slice(0, SHOWN_LENGTH_MAX)}...` : line
+  return line.length > SHOWN_LINE_LENGTH_MAX ? `${line.slice(0, SHOWN_LINE_LENGTH_MAX)}...` : line
 }

@@ -33,7 +33,7 @@ export class ChaosPipe {
   #isAwaitingDrain = false
   #isReceiverClosed = false
   /** Under a bandwidth limit, the time at which the previous chunk counts as fully transmitted. */
-  #busyUntilMs = 0
+  #transmittingUntilMs = 0
   #timer: NodeJS.Timeout | null = null
 
   constructor(options: PipeOptions) {
@@ -45,16 +45,16 @@ export class ChaosPipe {
     from.on('error', () => this.#add({ kind: 'reset', arrivedMs: performance.now() }))
     to.on('drain', () => {
       this.#isAwaitingDrain = false
-      this.#pump()
+      this.#forwardDueEvents()
     })
-    to.on('close', () => this.#drop())
+    to.on('close', () => this.#onReceiverClosed())
     this.#updateBackpressure()
   }
 
   setConditions(conditions: PipeConditions): void {
     this.#conditions = conditions
     this.#updateBackpressure()
-    this.#pump()
+    this.#forwardDueEvents()
   }
 
   #add(item: QueuedEvent): void {
@@ -62,7 +62,7 @@ export class ChaosPipe {
     this.#queue.push(item)
     if (item.kind === 'bytes') this.#queuedBytes += item.bytes.length
     this.#updateBackpressure()
-    this.#pump()
+    this.#forwardDueEvents()
   }
 
   /** Pausing the socket fills the kernel's buffers and hides its close, just like a real network partition. */
@@ -71,15 +71,15 @@ export class ChaosPipe {
     else this.#options.from.resume()
   }
 
-  #pump(): void {
+  #forwardDueEvents(): void {
     if (this.#timer !== null) clearTimeout(this.#timer)
     this.#timer = null
     for (let item = this.#queue[0]; item !== undefined; item = this.#queue[0]) {
       if (this.#conditions.isPartitioned || this.#isAwaitingDrain) return
-      const dueMs = Math.max(item.arrivedMs + this.#conditions.delayMs, this.#busyUntilMs)
+      const dueMs = Math.max(item.arrivedMs + this.#conditions.delayMs, this.#transmittingUntilMs)
       const waitMs = dueMs - performance.now()
       if (waitMs > 0) {
-        this.#timer = setTimeout(() => this.#pump(), Math.ceil(waitMs))
+        this.#timer = setTimeout(() => this.#forwardDueEvents(), Math.ceil(waitMs))
         return
       }
       this.#queue.shift()
@@ -103,7 +103,7 @@ export class ChaosPipe {
         0,
         Math.max(1, Math.floor((bytesPerSecond * THROTTLED_CHUNK_DURATION_MS) / 1_000)),
       )
-      this.#busyUntilMs = performance.now() + (piece.length / bytesPerSecond) * 1_000
+      this.#transmittingUntilMs = performance.now() + (piece.length / bytesPerSecond) * 1_000
       if (piece.length < bytes.length) {
         this.#queue.unshift({ kind: 'bytes', bytes: bytes.subarray(piece.length), arrivedMs })
       }
@@ -120,7 +120,7 @@ export class ChaosPipe {
   }
 
   /** Discards the queued data once the receiver has closed. The ChaosPipe of the opposite direction notifies the sender. */
-  #drop(): void {
+  #onReceiverClosed(): void {
     if (this.#timer !== null) clearTimeout(this.#timer)
     this.#timer = null
     this.#isReceiverClosed = true

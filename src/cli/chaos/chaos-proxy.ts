@@ -29,8 +29,8 @@ interface SocketPair {
 }
 
 interface ProxiedConnection extends SocketPair {
-  readonly forward: ChaosPipe
-  readonly backward: ChaosPipe
+  readonly clientToServer: ChaosPipe
+  readonly serverToClient: ChaosPipe
 }
 
 export class ChaosProxy {
@@ -68,7 +68,7 @@ export class ChaosProxy {
     return this.#conditions
   }
 
-  get establishedCount(): number {
+  get establishedConnectionCount(): number {
     return this.#establishedConnections.size
   }
 
@@ -78,9 +78,9 @@ export class ChaosProxy {
 
   setConditions(conditions: NetworkConditions): void {
     this.#conditions = conditions
-    for (const { forward, backward } of this.#establishedConnections) {
-      forward.setConditions(this.#pipeConditions(conditions.blocksClientToServer))
-      backward.setConditions(this.#pipeConditions(conditions.blocksServerToClient))
+    for (const { clientToServer, serverToClient } of this.#establishedConnections) {
+      clientToServer.setConditions(this.#pipeConditions(conditions.blocksClientToServer))
+      serverToClient.setConditions(this.#pipeConditions(conditions.blocksServerToClient))
     }
     if (this.#isPartitioned()) return
     for (const socket of this.#queuedSockets) this.#dial(socket)
@@ -161,13 +161,13 @@ export class ChaosProxy {
     const connection: ProxiedConnection = {
       inbound,
       outbound,
-      forward: new ChaosPipe({
+      clientToServer: new ChaosPipe({
         from: inbound,
         to: outbound,
         conditions: this.#pipeConditions(blocksClientToServer),
         forwardableBytes,
       }),
-      backward: new ChaosPipe({
+      serverToClient: new ChaosPipe({
         from: outbound,
         to: inbound,
         conditions: this.#pipeConditions(blocksServerToClient),

@@ -53,12 +53,12 @@ function replicaDifferences(topic: TopicDescription, nodes: readonly LocalNode[]
     const replicaNodes = nodes.filter(({ id }) => replicas.includes(id))
     const [first, ...others] = replicaNodes.map((node) => ({
       id: node.id,
-      bytes: logBytes(node.dataDir, { topicId: topic.id, partition }),
+      bytes: readReplicaLog(node.dataDir, { topicId: topic.id, partition }),
     }))
     return others
       .filter(({ bytes }) => !bytes.equals(first!.bytes))
       .map(({ id, bytes }) => {
-        const at = firstDifference(bytes, first!.bytes)
+        const at = firstDifferingIndex(bytes, first!.bytes)
         return `partition ${partition}: the logs of nodes ${first!.id} and ${id} differ from byte ${at} on (${first!.bytes.length} and ${bytes.length} bytes)`
       })
   })
@@ -82,7 +82,7 @@ async function pollUntilTopicCheckPasses(
 }
 
 /** Reads and concatenates the segment files of one replica. */
-export function logBytes(dataDir: string, { topicId, partition }: TopicPartition): Buffer {
+export function readReplicaLog(dataDir: string, { topicId, partition }: TopicPartition): Buffer {
   const directory = join(dataDir, 'topics', topicId, String(partition))
   const segments = readdirSync(directory)
     .filter((file) => file.endsWith('.log'))
@@ -90,7 +90,7 @@ export function logBytes(dataDir: string, { topicId, partition }: TopicPartition
   return Buffer.concat(segments.map((file) => readFileSync(join(directory, file))))
 }
 
-function firstDifference(a: Uint8Array, b: Uint8Array): number {
+function firstDifferingIndex(a: Uint8Array, b: Uint8Array): number {
   const end = Math.min(a.length, b.length)
   let at = 0
   while (at < end && a[at] === b[at]) at++

@@ -26,7 +26,7 @@ const READY_TIMEOUT_MS = 60_000
 /** The time allowed for recovery after the last fault. It usually takes seconds. */
 const RECOVERY_TIMEOUT_MS = 60_000
 const READ_ALL_TIMEOUT_MS = 120_000
-const PROGRESS_POLL_MS = 50
+const ACK_POLL_INTERVAL_MS = 50
 
 export interface ChaosRunOptions {
   readonly options: ChaosOptions
@@ -41,11 +41,11 @@ export interface ChaosRunOptions {
 
 export async function runChaos(run: ChaosRunOptions): Promise<ChaosReport> {
   const { options, dataDir, historyFile } = run
-  const { brokers, settings } = options
+  const { brokers: brokerCount, settings } = options
   const historyFd = openSync(historyFile, 'w')
   try {
     writeSync(historyFd, HISTORY_HEADER)
-    const cluster = await ChaosCluster.create({ dataDir, brokers, settings })
+    const cluster = await ChaosCluster.create({ dataDir, brokerCount, settings })
     try {
       return await new ChaosRun(run, cluster, historyFd).execute()
     } finally {
@@ -57,33 +57,33 @@ export async function runChaos(run: ChaosRunOptions): Promise<ChaosReport> {
 }
 
 class ChaosRun {
-  readonly #run: ChaosRunOptions
+  readonly #options: ChaosRunOptions
   readonly #cluster: ChaosCluster
   readonly #recorder: HistoryRecorder
   readonly #startMs = performance.now()
   readonly #failureMessages: string[] = []
   #injectedFaultCounts: ReadonlyMap<ChaosFaultName, number> = new Map()
 
-  constructor(run: ChaosRunOptions, cluster: ChaosCluster, historyFd: number) {
-    this.#run = run
+  constructor(options: ChaosRunOptions, cluster: ChaosCluster, historyFd: number) {
+    this.#options = options
     this.#cluster = cluster
     this.#recorder = new HistoryRecorder({
       onEvent: (event: HistoryEvent) => {
         // Write synchronously, so that the recorded operations survive a crash of this process.
         writeSync(historyFd, historyLine(event))
-        run.statistics.add(event)
+        options.statistics.add(event)
       },
     })
   }
 
   async execute(): Promise<ChaosReport> {
-    const { signal, announce } = this.#run
+    const { signal, announce } = this.#options
     this.#cluster.startAll()
     await this.#cluster.whenReady(READY_TIMEOUT_MS, signal)
     announce(`${this.#cluster.nodes.length} nodes are up; clients reach them at ${this.#cluster.bootstrap}`)
     const client = createClient({ bootstrap: this.#cluster.bootstrap, log: null })
     try {
-      const { brokers, partitions } = this.#run.options
+      const { brokers, partitions } = this.#options.options
       const replicationFactor = Math.min(REPLICATION_FACTOR_MAX, brokers)
       await client.admin.createTopic({ name: TOPIC, partitions, replicationFactor })
       await this.#runWorkload(client)
@@ -96,7 +96,7 @@ class ChaosRun {
   }
 
   async #runWorkload(client: Client): Promise<void> {
-    const { options, seed, statistics, signal } = this.#run
+    const { options, seed, statistics, signal } = this.#options
     const workload = new ChaosWorkload({
       bootstrap: this.#cluster.bootstrap,
       topic: TOPIC,
@@ -123,7 +123,7 @@ class ChaosRun {
   }
 
   async #injectFaults(): Promise<void> {
-    const { options, seed, signal, announce } = this.#run
+    const { options, seed, signal, announce } = this.#options
     const nodes = this.#cluster.nodes.map(({ id }) => id)
     const over = new AbortController()
     const timer = setTimeout(() => over.abort(), options.durationMs)
@@ -140,14 +140,14 @@ class ChaosRun {
 
   /** Ends all faults, and waits until the cluster has recovered and every partition accepts records. */
   async #recover(client: Client, workload: ChaosWorkload): Promise<void> {
-    const { signal, announce } = this.#run
+    const { signal, announce } = this.#options
     const healedMs = this.#nowMs()
     this.#cluster.network.heal()
     this.#cluster.startAll()
     announce('the faults are over: everything is healed and started')
     await this.#runAndRecordError(() => this.#cluster.whenReady(RECOVERY_TIMEOUT_MS, signal))
     const missing = await whenIsrsComplete({ client, topic: TOPIC, timeoutMs: RECOVERY_TIMEOUT_MS, signal })
-    const silent = await this.#whenAllPartitionsAcknowledge(workload.keys)
+    const silent = await this.#whenAllPartitionsAcknowledge(workload.partitionKeys)
     if (signal.aborted) return
     this.#failureMessages.push(...missing, ...silent)
     if (missing.length === 0 && silent.length === 0) {
@@ -159,10 +159,10 @@ class ChaosRun {
 
   /** Returns an error message for each partition that acknowledges no new record in time. */
   async #whenAllPartitionsAcknowledge(keys: readonly TopicPartitionKey[]): Promise<readonly string[]> {
-    const { statistics, signal } = this.#run
+    const { statistics, signal } = this.#options
     const sinceMs = this.#nowMs()
     for (;;) {
-      const silent = keys.filter((key) => (statistics.lastAcknowledgedMs(key) ?? 0) < sinceMs)
+      const silent = keys.filter((key) => (statistics.lastAcknowledgedAtMs(key) ?? 0) < sinceMs)
       if (silent.length === 0 || signal.aborted) return []
       if (this.#nowMs() > sinceMs + RECOVERY_TIMEOUT_MS) {
         return silent.map(
@@ -170,13 +170,13 @@ class ChaosRun {
             `${key}: no send was acknowledged within ${formatSeconds(RECOVERY_TIMEOUT_MS)} after the faults`,
         )
       }
-      await sleep(PROGRESS_POLL_MS, signal)
+      await sleep(ACK_POLL_INTERVAL_MS, signal)
     }
   }
 
   /** Waits until all replicas are byte-identical, then rereads the whole topic. The producers must have stopped. */
   async #verifyReplicas(client: Client, workload: ChaosWorkload): Promise<void> {
-    const { signal, announce } = this.#run
+    const { signal, announce } = this.#options
     const { nodes } = this.#cluster
     const unequal = await whenReplicasIdentical({
       client,
@@ -199,7 +199,7 @@ class ChaosRun {
   }
 
   #report(): ChaosReport {
-    const { options, seed, dataDir, historyFile, signal, statistics } = this.#run
+    const { options, seed, dataDir, historyFile, signal, statistics } = this.#options
     for (const { node, lastLines } of this.#cluster.unexpectedExits) {
       this.#failureMessages.push(`node ${node} ended by itself; the end of its log:\n${lastLines.join('\n')}`)
     }
@@ -231,7 +231,7 @@ class ChaosRun {
     try {
       await step()
     } catch (thrown) {
-      if (!this.#run.signal.aborted) this.#failureMessages.push(toVltavaError(thrown).message)
+      if (!this.#options.signal.aborted) this.#failureMessages.push(toVltavaError(thrown).message)
     }
   }
 }

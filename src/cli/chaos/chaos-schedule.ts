@@ -76,7 +76,7 @@ export interface ScheduleOptions {
 /** Fault durations range from too short to be noticed to well above the broker session timeout (3 s). */
 const FAULT_DURATION_MIN_MS = 50
 const FAULT_DURATION_MAX_MS = 6_000
-const MAJORITY_LOSS_ONE_IN = 4
+const ALLOW_MAJORITY_LOSS_ONE_IN = 4
 
 /** Faults may overlap, but each node has at most one kill, restart or pause at a time, and the network at most one partition. */
 export function generateSchedule(options: ScheduleOptions): readonly ScheduledFault[] {
@@ -154,7 +154,7 @@ class FaultGenerator {
     if (free.length === 0) return false
     const faultedCount = this.#nodes.length - free.length
     const keepsMajority = faultedCount + 1 <= Math.floor((this.#nodes.length - 1) / 2)
-    return faultedCount === 0 || keepsMajority || this.#chance(MAJORITY_LOSS_ONE_IN)
+    return faultedCount === 0 || keepsMajority || this.#chance(ALLOW_MAJORITY_LOSS_ONE_IN)
   }
 
   #processFault(

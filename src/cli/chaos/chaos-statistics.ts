@@ -11,7 +11,7 @@ export class ChaosStatistics {
   read = 0
   /** The longest time during which no send was acknowledged. */
   worstGapMs = 0
-  readonly #lastAcknowledgedMs = new Map<TopicPartitionKey, number>()
+  readonly #lastAckAtMsByPartition = new Map<TopicPartitionKey, number>()
   #ackGapStartMs: number | null = null
 
   add({ type, operation, timeMs }: HistoryEvent): void {
@@ -23,7 +23,7 @@ export class ChaosStatistics {
         for (const seen of Object.values(key ?? {})) this.read += seen.length
       } else if (type === 'ok') {
         this.acknowledged++
-        this.#lastAcknowledgedMs.set(key, timeMs)
+        this.#lastAckAtMsByPartition.set(key, timeMs)
         this.#recordAckGap(timeMs)
       } else if (type === 'info') {
         this.indefinite++
@@ -33,8 +33,8 @@ export class ChaosStatistics {
     }
   }
 
-  lastAcknowledgedMs(key: TopicPartitionKey): number | null {
-    return this.#lastAcknowledgedMs.get(key) ?? null
+  lastAcknowledgedAtMs(key: TopicPartitionKey): number | null {
+    return this.#lastAckAtMsByPartition.get(key) ?? null
   }
 
   startAckGapTimer(nowMs: number): void {

@@ -18,7 +18,7 @@ import { paddedCodec } from './chaos-values.ts'
 /** The mean time until a client is closed abruptly to simulate a crash. */
 const CRASH_INTERVAL_MS = 30_000
 const VALUES_PER_SEND_MAX = 4
-const PADDING_MAX = 2_000
+const VALUE_PADDING_MAX_BYTES = 2_000
 /** Shorter than many faults, so that some sends time out with an unknown outcome. */
 const DELIVERY_TIMEOUT_MS = 8_000
 const REQUEST_TIMEOUT_MS = 3_000
@@ -42,37 +42,39 @@ export interface WorkloadOptions {
 }
 
 export class ChaosWorkload {
-  readonly keys: readonly TopicPartitionKey[]
+  readonly partitionKeys: readonly TopicPartitionKey[]
   /** Unexpected client errors, such as failed assertions. Errors from the cluster are recorded as operation results instead. */
   readonly failures: string[] = []
   readonly #options: WorkloadOptions
   readonly #recorderOptions: Pick<WorkloadOptions, 'recorder' | 'nowMs'>
   readonly #producersAbort = new AbortController()
   readonly #consumersAbort = new AbortController()
-  readonly #producers: readonly Promise<void>[]
-  readonly #consumers: readonly Promise<void>[]
+  readonly #producerLoops: readonly Promise<void>[]
+  readonly #consumerLoops: readonly Promise<void>[]
 
   constructor(options: WorkloadOptions) {
     const { recorder, nowMs, topic, partitions, seed } = options
     this.#options = options
     this.#recorderOptions = { recorder, nowMs }
-    this.keys = Array.from({ length: partitions }, (_, partition) => topicPartitionKey(topic, partition))
-    this.#producers = Array.from({ length: options.producers }, (_, i) =>
+    this.partitionKeys = Array.from({ length: partitions }, (_, partition) =>
+      topicPartitionKey(topic, partition),
+    )
+    this.#producerLoops = Array.from({ length: options.producers }, (_, i) =>
       this.#produce(`p${i + 1}`, seededRandom(seed + 1_000 + i)),
     )
-    this.#consumers = Array.from({ length: options.consumers }, (_, i) =>
+    this.#consumerLoops = Array.from({ length: options.consumers }, (_, i) =>
       this.#consume(seededRandom(seed + 2_000 + i)),
     )
   }
 
   async stopProducing(): Promise<void> {
     this.#producersAbort.abort()
-    await Promise.all(this.#producers)
+    await Promise.all(this.#producerLoops)
   }
 
   async stopConsuming(): Promise<void> {
     this.#consumersAbort.abort()
-    await Promise.all(this.#consumers)
+    await Promise.all(this.#consumerLoops)
   }
 
   /** Rereads the whole topic with new clients, as the final check for lost records (JEP-2). */
@@ -83,13 +85,13 @@ export class ChaosWorkload {
       ...clock,
       monotonicMs: () => (signal.aborted ? Infinity : clock.monotonicMs()),
     }
-    const clients = Array.from({ length: Math.max(1, consumers) }, () => this.#client())
-    const readers = clients.map((client) => this.#consumer(client, seededRandom(seed)))
+    const clients = Array.from({ length: Math.max(1, consumers) }, () => this.#createClient())
+    const readers = clients.map((client) => this.#createConsumer(client, seededRandom(seed)))
     try {
       return await runFinalReads({
         ...this.#recorderOptions,
         clock: abortableClock,
-        keys: this.keys,
+        keys: this.partitionKeys,
         timeoutMs,
         consumers: readers,
       })
@@ -98,7 +100,7 @@ export class ChaosWorkload {
     }
   }
 
-  #client(): Client {
+  #createClient(): Client {
     return createClient({
       bootstrap: this.#options.bootstrap,
       connectTimeoutMs: CONNECT_TIMEOUT_MS,
@@ -107,12 +109,12 @@ export class ChaosWorkload {
     })
   }
 
-  #consumer(client: Client, random: Random): RecordedConsumer {
+  #createConsumer(client: Client, random: Random): RecordedConsumer {
     return new RecordedConsumer({
       ...this.#recorderOptions,
       client,
       clock: this.#options.clock,
-      codec: paddedCodec(random, PADDING_MAX),
+      codec: paddedCodec(random, VALUE_PADDING_MAX_BYTES),
       consumer: { requestTimeoutMs: REQUEST_TIMEOUT_MS },
     })
   }
@@ -124,14 +126,14 @@ export class ChaosWorkload {
       const producer = new RecordedProducer({
         ...this.#recorderOptions,
         client,
-        codec: paddedCodec(random, PADDING_MAX),
+        codec: paddedCodec(random, VALUE_PADDING_MAX_BYTES),
         producer: {
           deliveryTimeoutMs: DELIVERY_TIMEOUT_MS,
           requestTimeoutMs: REQUEST_TIMEOUT_MS,
           maxBlockMs: DELIVERY_TIMEOUT_MS,
         },
       })
-      const loop = { random, keys: this.keys, isRunning, valuesMax: VALUES_PER_SEND_MAX, nextValue }
+      const loop = { random, keys: this.partitionKeys, isRunning, valuesMax: VALUES_PER_SEND_MAX, nextValue }
       await produceLoop(producer, loop, (key, values) => backOffOnFailure(producer.send(key, values)))
       return producer
     })
@@ -139,9 +141,9 @@ export class ChaosWorkload {
 
   #consume(random: Random): Promise<void> {
     return this.#withCrashingClients(this.#consumersAbort.signal, random, async (client, isRunning) => {
-      const consumer = this.#consumer(client, random)
+      const consumer = this.#createConsumer(client, random)
       const poll = (): Promise<void> => backOffOnFailure(consumer.poll({ timeoutMs: POLL_TIMEOUT_MS }))
-      await consumeLoop(consumer, { random, keys: this.keys, isRunning, from: ['last'] }, poll)
+      await consumeLoop(consumer, { random, keys: this.partitionKeys, isRunning, from: ['last'] }, poll)
       return consumer
     })
   }
@@ -155,7 +157,7 @@ export class ChaosWorkload {
     const { signal } = this.#options
     try {
       while (!stop.aborted && !signal.aborted) {
-        const client = this.#client()
+        const client = this.#createClient()
         let hasCrashed = false
         const crash = (): void => {
           hasCrashed = true

@@ -18,7 +18,7 @@ import { ChaosStatistics } from './chaos-statistics.ts'
 import { chaosExitCode, hasChaosRunPassed, reportAsJson, reportAsText } from './chaos-verdict.ts'
 
 /** Messages are padded to this width to overwrite the progress line. */
-const PROGRESS_WIDTH = 100
+const PROGRESS_LINE_COLUMNS = 100
 
 export function addChaosCommands(group: Command, terminal: Terminal, run: RunAction): void {
   group
@@ -98,7 +98,7 @@ async function runWithProgress(
   const elapsed = (): string => `${((performance.now() - startMs) / 1_000).toFixed(2).padStart(6)} s`
   const announce = (text: string): void => {
     const line = `${elapsed()}  ${text}`
-    printToStderr(terminal, terminal.isErrorTty ? `\r${line.padEnd(PROGRESS_WIDTH)}` : line)
+    printToStderr(terminal, terminal.isErrorTty ? `\r${line.padEnd(PROGRESS_LINE_COLUMNS)}` : line)
   }
   announce(`seed ${seed}: ${options.faults.join(', ')}, ${plural(options.brokers, 'node')}`)
   const progress = new ProgressLine(terminal, () => {

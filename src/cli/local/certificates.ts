@@ -4,7 +4,7 @@ import { createHash, createPublicKey, generateKeyPairSync, randomBytes, sign } f
 import { isIPv4 } from 'node:net'
 
 export interface CertificateRequest {
-  readonly name: string
+  readonly commonName: string
   readonly organization?: string
   /** The subject alternative names: DNS names and IPv4 addresses. */
   readonly hosts?: readonly string[]
@@ -20,7 +20,7 @@ export interface IssuedCertificate {
   readonly subject: Buffer
 }
 
-const TAG = {
+const DER_TAG = {
   boolean: 0x01,
   integer: 0x02,
   bits: 0x03,
@@ -53,13 +53,13 @@ const OID = {
   ecdsaWithSha256: '2a8648ce3d040302',
 } as const
 
-const VERSION_3 = 2
+const X509_V3_VERSION_FIELD = 2
 /**
  * This constant and the next are values of the X.509 keyUsage extension, as DER bit strings: the number of unused bits, then the
  * bits.
  */
-const SIGNS_CERTIFICATES = [2, 0x04] as const
-const SIGNS_HANDSHAKES = [7, 0x80] as const
+const KEY_USAGE_CERT_SIGN = [2, 0x04] as const
+const KEY_USAGE_DIGITAL_SIGNATURE = [7, 0x80] as const
 
 /** With a null `issuer`, the certificate is self-signed. */
 export function issueCertificate(
@@ -73,57 +73,61 @@ export function issueCertificate(
   })
   const subject = distinguishedName(request)
   const signer = issuer ?? { subject, key }
-  const algorithm = sequence(oid('ecdsaWithSha256'))
-  const extensions = sequence(
+  const algorithm = derSequence(encodeOid('ecdsaWithSha256'))
+  const extensions = derSequence(
     // Strict verifiers, such as Python 3.13 and later, require both the subject and the authority key identifier.
-    extension('subjectKeyId', der(TAG.bytes, keyIdentifier(key))),
-    extension('authorityKeyId', sequence(der(TAG.keyId, keyIdentifier(signer.key)))),
+    encodeExtension('subjectKeyId', encodeDer(DER_TAG.bytes, keyIdentifier(key))),
+    encodeExtension('authorityKeyId', derSequence(encodeDer(DER_TAG.keyId, keyIdentifier(signer.key)))),
     ...usageExtensions(request),
   )
-  const body = sequence(
-    der(TAG.version, der(TAG.integer, Buffer.of(VERSION_3))),
+  const body = derSequence(
+    encodeDer(DER_TAG.version, encodeDer(DER_TAG.integer, Buffer.of(X509_V3_VERSION_FIELD))),
     // The leading byte 1 keeps the random serial number positive and minimally encoded, as DER requires.
-    der(TAG.integer, Buffer.of(1), randomBytes(15)),
+    encodeDer(DER_TAG.integer, Buffer.of(1), randomBytes(15)),
     algorithm,
     signer.subject,
-    sequence(time(request.fromMs), time(request.untilMs)),
+    derSequence(encodeValidityTime(request.fromMs), encodeValidityTime(request.untilMs)),
     subject,
     publicKey,
-    der(TAG.extensions, extensions),
+    encodeDer(DER_TAG.extensions, extensions),
   )
-  const whole = sequence(body, algorithm, der(TAG.bits, Buffer.of(0), sign('sha256', body, signer.key)))
+  const whole = derSequence(
+    body,
+    algorithm,
+    encodeDer(DER_TAG.bits, Buffer.of(0), sign('sha256', body, signer.key)),
+  )
   const lines = whole.toString('base64').replace(/.{1,64}/g, '$&\n')
   return { cert: `-----BEGIN CERTIFICATE-----\n${lines}-----END CERTIFICATE-----\n`, key, subject }
 }
 
-function distinguishedName({ name, organization }: CertificateRequest): Buffer {
+function distinguishedName({ commonName, organization }: CertificateRequest): Buffer {
   const part = (kind: keyof typeof OID, text: string): Buffer =>
-    der(TAG.set, sequence(oid(kind), der(TAG.utf8, Buffer.from(text))))
-  return sequence(
+    encodeDer(DER_TAG.set, derSequence(encodeOid(kind), encodeDer(DER_TAG.utf8, Buffer.from(text))))
+  return derSequence(
     ...(organization === undefined ? [] : [part('organization', organization)]),
-    part('commonName', name),
+    part('commonName', commonName),
   )
 }
 
 function usageExtensions({ use, hosts = [] }: CertificateRequest): readonly Buffer[] {
-  const yes = der(TAG.boolean, Buffer.of(0xff))
+  const yes = encodeDer(DER_TAG.boolean, Buffer.of(0xff))
   const critical = (kind: keyof typeof OID, value: Buffer): Buffer =>
-    sequence(oid(kind), yes, der(TAG.bytes, value))
+    derSequence(encodeOid(kind), yes, encodeDer(DER_TAG.bytes, value))
   if (use === 'authority')
     return [
-      critical('basicConstraints', sequence(yes)),
-      critical('keyUsage', der(TAG.bits, Buffer.from(SIGNS_CERTIFICATES))),
+      critical('basicConstraints', derSequence(yes)),
+      critical('keyUsage', encodeDer(DER_TAG.bits, Buffer.from(KEY_USAGE_CERT_SIGN))),
     ]
   const names = hosts.map((host) =>
     isIPv4(host)
-      ? der(TAG.ipAddress, Buffer.from(host.split('.').map(Number)))
-      : der(TAG.dnsName, Buffer.from(host)),
+      ? encodeDer(DER_TAG.ipAddress, Buffer.from(host.split('.').map(Number)))
+      : encodeDer(DER_TAG.dnsName, Buffer.from(host)),
   )
   return [
-    critical('basicConstraints', sequence()),
-    critical('keyUsage', der(TAG.bits, Buffer.from(SIGNS_HANDSHAKES))),
-    extension('extendedUsage', sequence(...use.map(oid))),
-    ...(names.length === 0 ? [] : [extension('altNames', sequence(...names))]),
+    critical('basicConstraints', derSequence()),
+    critical('keyUsage', encodeDer(DER_TAG.bits, Buffer.from(KEY_USAGE_DIGITAL_SIGNATURE))),
+    encodeExtension('extendedUsage', derSequence(...use.map(encodeOid))),
+    ...(names.length === 0 ? [] : [encodeExtension('altNames', derSequence(...names))]),
   ]
 }
 
@@ -133,25 +137,27 @@ function keyIdentifier(key: string): Buffer {
 }
 
 /** Encodes a validity date. RFC 5280 requires UTCTime (two-digit year) before 2050, and GeneralizedTime after. */
-function time(ms: number): Buffer {
+function encodeValidityTime(ms: number): Buffer {
   const text = new Date(ms).toISOString().replace(/[-:T]|\.\d+/g, '')
-  return text < '2050' ? der(TAG.utcTime, Buffer.from(text.slice(2))) : der(TAG.longTime, Buffer.from(text))
+  return text < '2050'
+    ? encodeDer(DER_TAG.utcTime, Buffer.from(text.slice(2)))
+    : encodeDer(DER_TAG.longTime, Buffer.from(text))
 }
 
-function extension(kind: keyof typeof OID, value: Buffer): Buffer {
-  return sequence(oid(kind), der(TAG.bytes, value))
+function encodeExtension(kind: keyof typeof OID, value: Buffer): Buffer {
+  return derSequence(encodeOid(kind), encodeDer(DER_TAG.bytes, value))
 }
 
-function oid(kind: keyof typeof OID): Buffer {
-  return der(TAG.oid, Buffer.from(OID[kind], 'hex'))
+function encodeOid(kind: keyof typeof OID): Buffer {
+  return encodeDer(DER_TAG.oid, Buffer.from(OID[kind], 'hex'))
 }
 
-function sequence(...parts: readonly Buffer[]): Buffer {
-  return der(TAG.sequence, ...parts)
+function derSequence(...parts: readonly Buffer[]): Buffer {
+  return encodeDer(DER_TAG.sequence, ...parts)
 }
 
 /** Encodes one DER tag-length-value. The content must be shorter than 64 KiB. */
-function der(tag: number, ...parts: readonly Buffer[]): Buffer {
+function encodeDer(tag: number, ...parts: readonly Buffer[]): Buffer {
   const content = Buffer.concat(parts)
   const { length } = content
   const size = length < 0x80 ? [length] : length < 0x100 ? [0x81, length] : [0x82, length >> 8, length & 0xff]

@@ -29,7 +29,7 @@ interface ClusterFile {
   readonly nodes: readonly LocalNode[]
 }
 
-export interface ClusterContent {
+export interface ParsedClusterFile {
   readonly nodes: readonly LocalNode[]
   /** If this directory was copied from another cluster, that cluster's node processes; otherwise null. */
   readonly copiedClusterProcesses: readonly LocalNode['process'][] | null
@@ -56,7 +56,7 @@ export function localNode(
   }
 }
 
-export function readClusterFile(dataDir: string): ClusterContent {
+export function readClusterFile(dataDir: string): ParsedClusterFile {
   const content = JSON.parse(readFileSync(clusterFilePath(dataDir), 'utf8')) as ClusterFile
   if (content.formatVersion !== 1)
     throw new Error(`format version ${String(content.formatVersion)} is not known`)

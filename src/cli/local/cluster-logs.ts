@@ -19,7 +19,7 @@ export interface LogsOptions {
 
 export class LogFileFollower {
   readonly #path: string
-  #position = 0
+  #readPosition = 0
   #incompleteLine = Buffer.alloc(0)
   #startsMidLine = false
 
@@ -27,22 +27,22 @@ export class LogFileFollower {
     this.#path = path
     if (!existsSync(path)) return
     const file = openSync(path, 'r')
-    this.#position = Math.max(0, fstatSync(file).size - TAIL_MAX_BYTES)
+    this.#readPosition = Math.max(0, fstatSync(file).size - TAIL_MAX_BYTES)
     closeSync(file)
-    this.#startsMidLine = this.#position > 0
+    this.#startsMidLine = this.#readPosition > 0
   }
 
   /** Returns the complete lines since the last call. */
-  next(): string[] {
+  readNewLines(): string[] {
     if (!existsSync(this.#path)) return []
     const file = openSync(this.#path, 'r')
     try {
       const { size } = fstatSync(file)
       // The file was truncated: restart from its beginning.
-      if (size < this.#position) this.#position = 0
-      const bytes = Buffer.alloc(Math.min(size - this.#position, TAIL_MAX_BYTES))
-      const count = readSync(file, bytes, 0, bytes.length, this.#position)
-      this.#position += count
+      if (size < this.#readPosition) this.#readPosition = 0
+      const bytes = Buffer.alloc(Math.min(size - this.#readPosition, TAIL_MAX_BYTES))
+      const count = readSync(file, bytes, 0, bytes.length, this.#readPosition)
+      this.#readPosition += count
       const text = Buffer.concat([this.#incompleteLine, bytes.subarray(0, count)])
       const end = text.lastIndexOf(10) + 1
       this.#incompleteLine = text.subarray(end)
@@ -84,7 +84,7 @@ export async function printLogs(
 function mergeByTime(tails: readonly LogFileFollower[]): readonly string[] {
   const timed = tails.flatMap((tail) => {
     let time = ''
-    return tail.next().map((line) => {
+    return tail.readNewLines().map((line) => {
       time = /"time":"([^"]+)"/.exec(line)?.[1] ?? time
       return { time, line }
     })

@@ -20,10 +20,10 @@ import { packageFile } from '../../server/package-files.ts'
 import { parseLockOwner } from '../../storage/directory/directory-lock.ts'
 import { wallMs } from '../terminal/terminal.ts'
 import {
-  type ClusterContent,
   clusterFilePath,
   type LocalNode,
   localNode,
+  type ParsedClusterFile,
   readClusterFile,
   writeClusterFile,
 } from './cluster-file.ts'
@@ -34,7 +34,7 @@ import { fetchReadyz } from './port-probe.ts'
 
 export type { LocalNode } from './cluster-file.ts'
 
-const LAUNCHER = packageFile('bin/vltava.cjs')
+const CLI_SCRIPT_PATH = packageFile('bin/vltava.cjs')
 const READY_POLL_MS = 25
 const STOP_POLL_MS = 25
 const CRASH_LOG_LINES = 5
@@ -49,11 +49,11 @@ export class LocalCluster {
   readonly dataDir: string
   #nodes: readonly LocalNode[]
   /** If this directory was copied from another cluster, that cluster's node processes. Null once this copy has been started. */
-  #copiedClusterProcesses: ClusterContent['copiedClusterProcesses']
+  #copiedClusterProcesses: ParsedClusterFile['copiedClusterProcesses']
   /** Nodes spawned by this object. Unlike a node of release 0.1.0, they must identify their process (`runId`) in /readyz. */
   readonly #spawnedNodes = new Set<LocalNode>()
 
-  private constructor(dataDir: string, { nodes, copiedClusterProcesses }: ClusterContent) {
+  private constructor(dataDir: string, { nodes, copiedClusterProcesses }: ParsedClusterFile) {
     this.dataDir = dataDir
     this.#nodes = nodes
     this.#copiedClusterProcesses = copiedClusterProcesses
@@ -87,7 +87,7 @@ export class LocalCluster {
       localNode(dataDir, { id: i + 1, port: options.ports[i]!, process: null }),
     )
     const cluster = new LocalCluster(dataDir, { nodes, copiedClusterProcesses: null })
-    cluster.#save()
+    cluster.#saveClusterFile()
     return cluster
   }
 
@@ -152,7 +152,7 @@ export class LocalCluster {
     for (const [name, value] of Object.entries(all)) args.push('--set', `${name}=${value}`)
     const output = openSync(node.logFile, 'a')
     // Detached, so that Ctrl-C reaches only this process, which then shuts the nodes down gracefully.
-    const child = spawn(process.execPath, [LAUNCHER, ...args], {
+    const child = spawn(process.execPath, [CLI_SCRIPT_PATH, ...args], {
       stdio: ['ignore', output, output],
       detached: true,
     })
@@ -162,7 +162,7 @@ export class LocalCluster {
     child.unref()
     node.process = processIdentity(child.pid)
     this.#spawnedNodes.add(node)
-    this.#save()
+    this.#saveClusterFile()
   }
 
   /**
@@ -272,7 +272,7 @@ export class LocalCluster {
     return `Node ${node.id} ended by itself. The end of ${node.logFile}:\n${lines.join('\n')}`
   }
 
-  #save(): void {
+  #saveClusterFile(): void {
     writeClusterFile(this.dataDir, this.nodes)
   }
 }

@@ -26,7 +26,7 @@ export function authSettings(dataDir: string): Readonly<Record<string, string>> 
   return requiresAuth(dataDir) ? { login: 'required', authorizer: 'on', 'super.users': 'User:admin' } : {}
 }
 
-export function loginAdvice({
+export function loginInstructions({
   dataDir,
   bootstrap,
 }: {

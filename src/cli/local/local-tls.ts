@@ -23,20 +23,20 @@ export function ensureLocalTls(dataDir: string, nowMs: number): void {
   const validity = { fromMs: nowMs - DAY_MS, untilMs: nowMs + VALIDITY_MS }
   // The CA's private key is never stored, so it can sign nothing but the server and client certificates issued here.
   const ca = issueCertificate(
-    { ...validity, name: `Vltava local ${randomBytes(4).toString('hex')}`, use: 'authority' },
+    { ...validity, commonName: `Vltava local ${randomBytes(4).toString('hex')}`, use: 'authority' },
     null,
   )
   mkdirSync(dirname(caFile), { recursive: true })
   for (const request of [
-    { name: 'node', hosts: ['localhost', '127.0.0.1'], use: ['serverAuth', 'clientAuth'] },
-    { name: 'client', use: ['clientAuth'] },
+    { commonName: 'node', hosts: ['localhost', '127.0.0.1'], use: ['serverAuth', 'clientAuth'] },
+    { commonName: 'client', use: ['clientAuth'] },
   ] as const) {
     const { cert, key } = issueCertificate({ ...validity, ...request }, ca)
-    const keyFile = tlsFilePath(dataDir, `${request.name}.key`)
+    const keyFile = tlsFilePath(dataDir, `${request.commonName}.key`)
     // Delete any old key first, because `mode` applies only to newly created files.
     rmSync(keyFile, { force: true })
     writeFileSync(keyFile, key, { mode: 0o600 })
-    writeFileSync(tlsFilePath(dataDir, `${request.name}.pem`), cert)
+    writeFileSync(tlsFilePath(dataDir, `${request.commonName}.pem`), cert)
   }
   // Write the CA certificate last: if this function is interrupted earlier, the next call issues everything again.
   writeFileSync(caFile, ca.cert)
@@ -61,7 +61,7 @@ export async function localClientTls(dataDir: string): Promise<ClientTls | undef
   })
 }
 
-export function trustAdvice(dataDir: string): string {
+export function howToTrustCaMessage(dataDir: string): string {
   const ca = localCaFileOf(dataDir)
   return [
     'The brokers speak TLS. Clients trust them this way:',

@@ -5,7 +5,7 @@ import { parseSetOptions } from '../terminal/set-option.ts'
 import { type Terminal, UsageError } from '../terminal/terminal.ts'
 
 /** Settings that the local cluster assigns to each broker, and that --set may not override. */
-const FIXED_SETTINGS = [
+const RESERVED_SETTINGS = [
   'node.id',
   'log.dir',
   'listener.port',
@@ -26,9 +26,9 @@ export interface ClusterUpSettings {
 }
 
 export function parseUpSettings(pairs: readonly string[], env: Terminal['env']): ClusterUpSettings {
-  const named = Object.entries(parseSetOptions(pairs, FIXED_SETTINGS))
+  const named = Object.entries(parseSetOptions(pairs, RESERVED_SETTINGS))
   const fromSetFlags = Object.fromEntries(named.filter(([, value]) => value.trim() !== ''))
-  const fixed = Object.fromEntries(FIXED_SETTINGS.map((name) => [environmentVariable(name), undefined]))
+  const fixed = Object.fromEntries(RESERVED_SETTINGS.map((name) => [environmentVariable(name), undefined]))
   const config = readConfig({ flags: fromSetFlags, environment: { ...env, ...fixed }, file: null })
   const host = config.texts['listener.host'] ?? ''
   if (!LOCAL_HOSTS.test(host)) {

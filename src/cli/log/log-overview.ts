@@ -1,6 +1,6 @@
 import type { DirectoryOverview, LogOverview } from '../../storage/inspect/directory-overview.ts'
 import type { StateFile } from '../../storage/inspect/state-files.ts'
-import { byteSize, formatColumns, plural } from '../terminal/output.ts'
+import { formatByteSize, formatColumns, plural } from '../terminal/output.ts'
 
 export function overviewAsText(overview: DirectoryOverview): string {
   const { path, isDataDirectory, smallFiles, logs, foreign } = overview
@@ -24,7 +24,7 @@ function logsAsText(logs: readonly LogOverview[]): string {
     String(segments[0]?.baseOffset ?? '-'),
     String(recoveryPoint ?? '-'),
     String(highWatermark ?? '-'),
-    byteSize(totalBytes(segments)),
+    formatByteSize(totalBytes(segments)),
   ])
   return formatColumns([header, ...rows])
 }
@@ -33,14 +33,14 @@ function logAsText({ segments, recoveryPoint, highWatermark, smallFiles }: LogOv
   const header = ['BASE OFFSET', 'SIZE', 'OFFSET ENTRIES', 'TIME ENTRIES']
   const rows = segments.map(({ baseOffset, sizeBytes, offsetEntries, timeEntries }) => [
     String(baseOffset),
-    byteSize(sizeBytes),
+    formatByteSize(sizeBytes),
     offsetEntries === null ? '-' : String(offsetEntries),
     timeEntries === null ? '-' : String(timeEntries),
   ])
   const offsets = `flushed below ${recoveryPoint ?? 'unknown'}, high watermark ${highWatermark ?? 'unknown'}`
   const files = smallFiles.map(({ name, content }) => smallFileAsText(name, content))
   return [
-    `${plural(segments.length, 'segment')}, ${byteSize(totalBytes(segments))}; ${offsets}`,
+    `${plural(segments.length, 'segment')}, ${formatByteSize(totalBytes(segments))}; ${offsets}`,
     ...files,
     formatColumns([header, ...rows]),
   ].join('\n')

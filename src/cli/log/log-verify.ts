@@ -8,7 +8,7 @@ import {
   verifyDirectory,
 } from '../../storage/inspect/directory-verifier.ts'
 import type { Severity, VerificationIssue } from '../../storage/inspect/verification-issues.ts'
-import { byteSize, plural } from '../terminal/output.ts'
+import { formatByteSize, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
 import { EXIT, jsonForOutput, type Terminal, write } from '../terminal/terminal.ts'
 import { withFileErrors } from './log-access.ts'
@@ -32,7 +32,7 @@ export async function verifyLogs(
   const progress: VerifyProgress = { logs: 0, segments: 0, batches: 0, records: 0, bytes: 0 }
   const line = new ProgressLine(
     terminal,
-    () => `${plural(progress.logs, 'log')} and ${byteSize(progress.bytes)} checked`,
+    () => `${plural(progress.logs, 'log')} and ${formatByteSize(progress.bytes)} checked`,
   )
   const { fileSystem, cpu, process } = createNodeEnvironment(silentLog)
   let report: VerifyReport
@@ -60,7 +60,7 @@ export async function verifyLogs(
 function asText({ path, inUseBy, checked, counts, findings }: VerifyReport): string {
   const { logs, segments, batches, records, bytes } = checked
   const parts = [
-    `${path}: ${plural(logs, 'log')}, ${plural(segments, 'segment')}, ${batches === 1 ? '1 batch' : `${plural(batches, 'batche')}`}, ${plural(records, 'offset')}, ${byteSize(bytes)}`,
+    `${path}: ${plural(logs, 'log')}, ${plural(segments, 'segment')}, ${batches === 1 ? '1 batch' : `${plural(batches, 'batche')}`}, ${plural(records, 'offset')}, ${formatByteSize(bytes)}`,
   ]
   if (inUseBy !== null) {
     parts.push(`The process ${inUseBy} uses the directory: the ends of its logs may be in flight.`)

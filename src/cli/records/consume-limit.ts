@@ -1,7 +1,7 @@
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import type { ConsumerBatch } from '../../client/consumer/consumer.ts'
 
-type Offsets = ReadonlyMap<number, number>
+type OffsetsByPartition = ReadonlyMap<number, number>
 
 /** How many more records --max-records allows. All topics share one instance. */
 export interface RemainingRecordCount {
@@ -10,15 +10,15 @@ export interface RemainingRecordCount {
 
 /** Applies --max-records and --exit-at-end to the batches of one topic. */
 export class ConsumeLimit {
-  readonly #endOffsets: Offsets | null
+  readonly #endOffsets: OffsetsByPartition | null
   readonly #unfinishedPartitions: Set<number>
   readonly #remainingRecords: RemainingRecordCount
 
   constructor(limit: {
     /** The offset at which to stop in each partition; null to read indefinitely. */
-    readonly endOffsets: Offsets | null
+    readonly endOffsets: OffsetsByPartition | null
     /** The start offset of each partition; a missing partition starts at 0. */
-    readonly startOffsets: Offsets
+    readonly startOffsets: OffsetsByPartition
     readonly remainingRecords: RemainingRecordCount
   }) {
     const { endOffsets, startOffsets, remainingRecords } = limit

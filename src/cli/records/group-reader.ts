@@ -27,7 +27,7 @@ export interface GroupReaderOptions {
   readonly render: (records: readonly ConsumerRecord[]) => Uint8Array
 }
 
-type Offsets = ReadonlyMap<string, Offset>
+type OffsetByPartitionName = ReadonlyMap<string, Offset>
 
 const partitionName = ({ topic, partition }: TopicPartition): string => `${topic}/${partition}`
 
@@ -78,7 +78,9 @@ export class GroupReader {
     try {
       const ends = this.#options.exitAtEnd ? await this.#fetchEndOffsets() : null
       const printing = this.#print(ends)
-      await (ends === null ? printing : Promise.race([printing, this.#stopAt(ends).then(() => printing)]))
+      await (ends === null
+        ? printing
+        : Promise.race([printing, this.#stopAtEndOffsets(ends).then(() => printing)]))
     } catch (error) {
       throw withResetAdvice(error)
     } finally {
@@ -93,12 +95,12 @@ export class GroupReader {
     return false
   }
 
-  async #fetchEndOffsets(): Promise<Offsets> {
+  async #fetchEndOffsets(): Promise<OffsetByPartitionName> {
     await this.#consumer.ready()
     return new Map((await this.#consumer.endOffsets()).map((end) => [partitionName(end), end.offset]))
   }
 
-  async #print(ends: Offsets | null): Promise<void> {
+  async #print(ends: OffsetByPartitionName | null): Promise<void> {
     let left = this.#options.maxRecords
     for await (const batch of this.#consumer.batches()) {
       const end = ends === null ? Number.POSITIVE_INFINITY : (ends.get(partitionName(batch)) ?? 0)
@@ -121,14 +123,14 @@ export class GroupReader {
     this.#consumer.seek(assigned, { offset, leaderEpoch: batch.leaderEpoch })
   }
 
-  async #stopAt(ends: Offsets): Promise<void> {
+  async #stopAtEndOffsets(ends: OffsetByPartitionName): Promise<void> {
     while (!(this.#consumer.isClosed || (await this.#hasReachedEndOffsets(ends))))
       await delay(POLL_INTERVAL_MS)
     this.#stopAtEndAbort.abort()
   }
 
   /** Whether every partition is consumed to its end offset or owned by another connected member of a stable group. */
-  async #hasReachedEndOffsets(ends: Offsets): Promise<boolean> {
+  async #hasReachedEndOffsets(ends: OffsetByPartitionName): Promise<boolean> {
     const open = new Set(ends.keys())
     for (const position of await this.#consumer.positions()) {
       if (position.offset < (ends.get(partitionName(position)) ?? 0)) return false

@@ -36,7 +36,7 @@ class JsonInput {
   #lineSplitter: RecordSplitter | null
   #multilineSplitter: JsonSplitter | null = null
   #lineNumber = 0
-  #hasRecord = false
+  #hasSeenRecord = false
 
   constructor(valueMaxBytes: number) {
     this.#valueMaxBytes = valueMaxBytes
@@ -44,11 +44,11 @@ class JsonInput {
   }
 
   get isBroken(): boolean {
-    return this.#multilineSplitter?.isBroken === true
+    return this.#multilineSplitter?.hasSyntaxError === true
   }
 
   push(chunk: Uint8Array): JsonValue[] {
-    if (this.#bufferedInputStart === null) return this.#split(chunk)
+    if (this.#bufferedInputStart === null) return this.#splitIntoValues(chunk)
     const start = Buffer.concat([this.#bufferedInputStart, chunk])
     const text = start.toString('latin1', 0, ARRAY_DETECTION_MAX_BYTES)
     const isUndecided = /^\s*(?:\[\s*)?$/.test(text) && start.length < ARRAY_DETECTION_MAX_BYTES
@@ -58,16 +58,16 @@ class JsonInput {
       this.#lineSplitter = null
       this.#multilineSplitter = new JsonSplitter({ firstLine: 1, valueMaxBytes: this.#valueMaxBytes })
     }
-    return this.#split(start)
+    return this.#splitIntoValues(start)
   }
 
   end(): JsonValue[] {
-    const values = this.#bufferedInputStart === null ? [] : this.#split(this.#bufferedInputStart)
+    const values = this.#bufferedInputStart === null ? [] : this.#splitIntoValues(this.#bufferedInputStart)
     const last = this.#lineSplitter?.end()
     return values.concat(last === undefined ? [] : this.#readLine(last), this.#multilineSplitter?.end() ?? [])
   }
 
-  #split(chunk: Uint8Array): JsonValue[] {
+  #splitIntoValues(chunk: Uint8Array): JsonValue[] {
     if (this.#lineSplitter === null) return this.#multilineSplitter!.push(chunk)
     const values: JsonValue[] = []
     this.#lineSplitter.push(chunk, (line) => {
@@ -80,9 +80,9 @@ class JsonInput {
     const line = ++this.#lineNumber
     if (this.#multilineSplitter === null && bytes !== null) {
       if (bytes.every(isJsonSpace)) return []
-      if (this.#startsDocument(bytes))
+      if (this.#startsMultilineJson(bytes))
         this.#multilineSplitter = new JsonSplitter({ firstLine: line, valueMaxBytes: this.#valueMaxBytes })
-      this.#hasRecord = true
+      this.#hasSeenRecord = true
     }
     if (bytes === null)
       return [{ line, element: undefined, bytes }, ...(this.#multilineSplitter?.push(LINE_END) ?? [])]
@@ -90,13 +90,15 @@ class JsonInput {
     return this.#multilineSplitter.push(bytes).concat(this.#multilineSplitter.push(LINE_END))
   }
 
-  #startsDocument(line: Uint8Array): boolean {
+  #startsMultilineJson(line: Uint8Array): boolean {
     // Fast path: avoid decoding ordinary JSON lines.
     const first = line.find((byte) => !isJsonSpace(byte))
     if (first !== OPEN_BRACKET && line.findLast((byte) => !isJsonSpace(byte)) === CLOSE_BRACE) return false
     const text = Buffer.from(line).toString('latin1')
     return (
-      ARRAY_START.test(text) || LONE_BRACE.test(text) || (!this.#hasRecord && FIRST_LINE_OF_OBJECT.test(text))
+      ARRAY_START.test(text) ||
+      LONE_BRACE.test(text) ||
+      (!this.#hasSeenRecord && FIRST_LINE_OF_OBJECT.test(text))
     )
   }
 }

@@ -33,98 +33,104 @@ export interface JsonValue {
  */
 export class JsonSplitter {
   readonly #valueMaxBytes: number
-  #line: number
-  #elementCount: number | null = null
+  #lineNumber: number
+  #topLevelArrayElementCount: number | null = null
   /** The line on which the current value started; null between values. */
-  #valueLine: number | null = null
+  #valueStartLine: number | null = null
   #valueChunks: Uint8Array[] = []
-  #valueBytes = 0
-  #depth = 0
+  #valueSizeBytes = 0
+  #nestingDepth = 0
   #isInString = false
-  #isEscaped = false
-  #isBroken = false
+  #isAfterBackslash = false
+  #hasSyntaxError = false
 
   constructor(options: { readonly firstLine: number; readonly valueMaxBytes: number }) {
-    this.#line = options.firstLine
+    this.#lineNumber = options.firstLine
     this.#valueMaxBytes = options.valueMaxBytes
   }
 
   /** Set after an unbalanced string or bracket. Further input is ignored: nested objects could be mistaken for records. */
-  get isBroken(): boolean {
-    return this.#isBroken
+  get hasSyntaxError(): boolean {
+    return this.#hasSyntaxError
   }
 
   push(chunk: Uint8Array): JsonValue[] {
     const values: JsonValue[] = []
     let start = 0
-    for (let at = 0; at < chunk.length && !this.#isBroken; at++) {
+    for (let at = 0; at < chunk.length && !this.#hasSyntaxError; at++) {
       const byte = chunk[at]!
       if (this.#isInString) {
         if (byte === LF) values.push(this.#failParsing('a string is not closed'))
-        this.#isInString = this.#isEscaped || byte !== QUOTE
-        this.#isEscaped = !this.#isEscaped && byte === BACKSLASH
+        this.#isInString = this.#isAfterBackslash || byte !== QUOTE
+        this.#isAfterBackslash = !this.#isAfterBackslash && byte === BACKSLASH
         continue
       }
       const isSeparator = byte === COMMA || byte === LF || byte === CLOSE_BRACKET
-      if (this.#valueLine !== null && this.#depth === 0 && isSeparator)
+      if (this.#valueStartLine !== null && this.#nestingDepth === 0 && isSeparator)
         values.push(this.#finishValue(chunk.subarray(start, at)))
-      if (byte === LF) this.#line++
-      if (this.#valueLine === null) {
+      if (byte === LF) this.#lineNumber++
+      if (this.#valueStartLine === null) {
         if (this.#skipSeparator(byte)) continue
-        this.#valueLine = this.#line
-        if (this.#elementCount !== null) this.#elementCount++
+        this.#valueStartLine = this.#lineNumber
+        if (this.#topLevelArrayElementCount !== null) this.#topLevelArrayElementCount++
         start = at
       }
       if (byte === QUOTE) this.#isInString = true
-      else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) this.#depth++
+      else if (byte === OPEN_BRACE || byte === OPEN_BRACKET) this.#nestingDepth++
       else if (byte === CLOSE_BRACE || byte === CLOSE_BRACKET) {
-        this.#depth--
-        if (this.#depth < 0) values.push(this.#failParsing(`a ${String.fromCharCode(byte)} closes nothing`))
-        else if (this.#depth === 0) values.push(this.#finishValue(chunk.subarray(start, at + 1)))
+        this.#nestingDepth--
+        if (this.#nestingDepth < 0)
+          values.push(this.#failParsing(`a ${String.fromCharCode(byte)} closes nothing`))
+        else if (this.#nestingDepth === 0) values.push(this.#finishValue(chunk.subarray(start, at + 1)))
       }
     }
-    if (this.#valueLine !== null && !this.#isBroken) this.#bufferValueChunk(chunk.subarray(start))
+    if (this.#valueStartLine !== null && !this.#hasSyntaxError) this.#bufferValueChunk(chunk.subarray(start))
     return values
   }
 
   /** Ends the input. Returns any unfinished JSON value, with `problem` set if the input is truncated. */
   end(): JsonValue[] {
-    if (this.#isBroken) return []
-    if (this.#depth > 0 || this.#isInString)
+    if (this.#hasSyntaxError) return []
+    if (this.#nestingDepth > 0 || this.#isInString)
       return [this.#failParsing('the input ends before this record is closed')]
-    const values = this.#valueLine === null ? [] : [this.#finishValue(new Uint8Array(0))]
-    if (this.#elementCount === null) return values
+    const values = this.#valueStartLine === null ? [] : [this.#finishValue(new Uint8Array(0))]
+    if (this.#topLevelArrayElementCount === null) return values
     const problem = 'the input ends before the ] of its array, so records may be missing'
-    return [...values, { line: this.#line, element: undefined, bytes: null, problem }]
+    return [...values, { line: this.#lineNumber, element: undefined, bytes: null, problem }]
   }
 
   /** Tracks the top-level array's brackets and separators. Returns false if the byte starts a JSON value instead. */
   #skipSeparator(byte: number): boolean {
-    if (byte === OPEN_BRACKET && this.#elementCount === null) this.#elementCount = 0
-    else if (byte === CLOSE_BRACKET && this.#elementCount !== null) this.#elementCount = null
+    if (byte === OPEN_BRACKET && this.#topLevelArrayElementCount === null) this.#topLevelArrayElementCount = 0
+    else if (byte === CLOSE_BRACKET && this.#topLevelArrayElementCount !== null)
+      this.#topLevelArrayElementCount = null
     else return byte === COMMA || isJsonSpace(byte)
     return true
   }
 
   #bufferValueChunk(part: Uint8Array): void {
-    this.#valueBytes += part.length
-    if (this.#valueBytes <= this.#valueMaxBytes) this.#valueChunks.push(part)
+    this.#valueSizeBytes += part.length
+    if (this.#valueSizeBytes <= this.#valueMaxBytes) this.#valueChunks.push(part)
     else this.#valueChunks = []
   }
 
   #finishValue(lastPart: Uint8Array): JsonValue {
     this.#bufferValueChunk(lastPart)
-    const bytes = this.#valueBytes > this.#valueMaxBytes ? null : concatBytes(this.#valueChunks)
-    const value = { line: this.#valueLine!, element: this.#elementCount ?? undefined, bytes }
-    this.#valueLine = null
+    const bytes = this.#valueSizeBytes > this.#valueMaxBytes ? null : concatBytes(this.#valueChunks)
+    const value = {
+      line: this.#valueStartLine!,
+      element: this.#topLevelArrayElementCount ?? undefined,
+      bytes,
+    }
+    this.#valueStartLine = null
     this.#valueChunks = []
-    this.#valueBytes = 0
+    this.#valueSizeBytes = 0
     return value
   }
 
   #failParsing(problem: string): JsonValue {
-    this.#isBroken = true
-    const location = { line: this.#valueLine!, element: this.#elementCount ?? undefined }
+    this.#hasSyntaxError = true
+    const location = { line: this.#valueStartLine!, element: this.#topLevelArrayElementCount ?? undefined }
     return { ...location, bytes: null, problem: `it is not JSON: ${problem}; ${REST_NOT_SENT_MESSAGE}` }
   }
 }

@@ -8,7 +8,7 @@ const CRLF_WARNING =
 const CR_WARNING =
   "The lines of the input end with a carriage return (CR) alone, which does not separate records. Use --delimiter '\\r'."
 
-export function expectsLf(delimiter: Uint8Array): boolean {
+export function isLfDelimiter(delimiter: Uint8Array): boolean {
   return delimiter.includes(LF) && !delimiter.includes(CR)
 }
 
@@ -21,7 +21,7 @@ export async function* withLineEndWarning(
   let lastByte: number | undefined
   for await (const chunk of input) {
     if (!hasWarned && chunk.length > 0) {
-      const warning = warningFor(Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length), lastByte)
+      const warning = lineEndWarningFor(Buffer.from(chunk.buffer, chunk.byteOffset, chunk.length), lastByte)
       if (warning !== null) warn(warning)
       hasWarned = warning !== null
       lastByte = chunk.at(-1)
@@ -31,7 +31,7 @@ export async function* withLineEndWarning(
 }
 
 /** `lastByte` is the last byte of the previous chunk; undefined for the first chunk. */
-function warningFor(chunk: Buffer, lastByte: number | undefined): string | null {
+function lineEndWarningFor(chunk: Buffer, lastByte: number | undefined): string | null {
   if (chunk.includes('\r\n') || (lastByte === CR && chunk[0] === LF)) return CRLF_WARNING
   const hasOnlyCr = lastByte === undefined && !chunk.includes(LF) && chunk.subarray(0, -1).includes(CR)
   return hasOnlyCr ? CR_WARNING : null

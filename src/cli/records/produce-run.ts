@@ -3,7 +3,7 @@ import type { Producer } from '../../client/producer/producer.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import { BlockedProducerReporter } from '../terminal/blocked-producer-reporter.ts'
 import { withFlagNames } from '../terminal/flag-names.ts'
-import { byteSize, formatCount, formatSeconds, plural } from '../terminal/output.ts'
+import { formatByteSize, formatCount, formatSeconds, plural } from '../terminal/output.ts'
 import { ProgressLine } from '../terminal/progress-line.ts'
 import { EXIT, printToStderr, type Terminal } from '../terminal/terminal.ts'
 import type { InputRecord } from './record-reader.ts'
@@ -30,11 +30,11 @@ type InputLocation = Pick<InputRecord, 'line' | 'element'>
 export class ProduceRun {
   readonly #options: ProduceRunOptions
   readonly #startMs = performance.now()
-  readonly #failures: string[] = []
+  readonly #failureMessages: string[] = []
   #acknowledgedCount = 0
   #acknowledgedBytes = 0
   #failedCount = 0
-  #unknownOutcomes = 0
+  #unknownOutcomeCount = 0
 
   constructor(options: ProduceRunOptions) {
     this.#options = options
@@ -58,7 +58,7 @@ export class ProduceRun {
     await producer.flush()
     notice.end()
     progress.end()
-    this.#report()
+    this.#printSummary()
     if (interrupted.aborted) return EXIT.interrupted
     if (inputError !== null) throw inputError
     return this.#failedCount > 0 ? EXIT.failed : EXIT.done
@@ -66,7 +66,7 @@ export class ProduceRun {
 
   async #send({ line, element, bytes, record, problem }: InputRecord): Promise<void> {
     if (record === null) {
-      this.#fail({ line, element }, { message: problem ?? '', definite: true })
+      this.#recordFailure({ line, element }, { message: problem ?? '', definite: true })
       return
     }
     const { topic, partition, producer, terminal, dependsOn, tokenBuilder } = this.#options
@@ -91,18 +91,18 @@ export class ProduceRun {
       this.#acknowledgedBytes += read.bytes
       return
     }
-    this.#fail(read, error)
+    this.#recordFailure(read, error)
   }
 
-  #fail(
+  #recordFailure(
     { line, element }: InputLocation,
     { message, definite }: Pick<VltavaError, 'message' | 'definite'>,
   ): void {
     this.#failedCount++
-    if (!definite) this.#unknownOutcomes++
-    if (this.#failures.length === LISTED_FAILURES_MAX) return
+    if (!definite) this.#unknownOutcomeCount++
+    if (this.#failureMessages.length === LISTED_FAILURES_MAX) return
     const location = element === undefined ? `line ${line}` : `line ${line}, array element ${element}`
-    this.#failures.push(`${location}: ${withFlagNames(message)}`)
+    this.#failureMessages.push(`${location}: ${withFlagNames(message)}`)
   }
 
   #progressText(): string {
@@ -110,23 +110,23 @@ export class ProduceRun {
     return `${formatCount(this.#acknowledgedCount)} acknowledged, ${formatCount((this.#acknowledgedCount * 1_000) / elapsedMs)} records/s`
   }
 
-  #report(): void {
+  #printSummary(): void {
     const { terminal, verb, isJson, tokenBuilder } = this.#options
     const elapsedMs = Math.max(1, performance.now() - this.#startMs)
-    for (const failure of this.#failures) printToStderr(terminal, failure)
-    if (this.#failedCount > this.#failures.length)
+    for (const failure of this.#failureMessages) printToStderr(terminal, failure)
+    if (this.#failedCount > this.#failureMessages.length)
       printToStderr(
         terminal,
-        `... and ${plural(this.#failedCount - this.#failures.length, 'more failed record')}`,
+        `... and ${plural(this.#failedCount - this.#failureMessages.length, 'more failed record')}`,
       )
     const rate = (this.#acknowledgedCount * 1_000) / elapsedMs
     const failed =
       this.#failedCount === 0
         ? ''
-        : `; ${formatCount(this.#failedCount)} failed, of which ${formatCount(this.#unknownOutcomes)} may still appear`
+        : `; ${formatCount(this.#failedCount)} failed, of which ${formatCount(this.#unknownOutcomeCount)} may still appear`
     printToStderr(
       terminal,
-      `${plural(this.#acknowledgedCount, 'record')} ${verb}, ${byteSize(this.#acknowledgedBytes)} in ${formatSeconds(elapsedMs)} (${formatCount(rate)} records/s)${failed}`,
+      `${plural(this.#acknowledgedCount, 'record')} ${verb}, ${formatByteSize(this.#acknowledgedBytes)} in ${formatSeconds(elapsedMs)} (${formatCount(rate)} records/s)${failed}`,
     )
     const token = tokenBuilder?.text()
     if (isJson) {
@@ -137,7 +137,7 @@ export class ProduceRun {
         recordsPerSecond: rate,
       }
       terminal.stdout.write(
-        `${JSON.stringify({ ...summary, failed: this.#failedCount, failedUnknown: this.#unknownOutcomes, token })}\n`,
+        `${JSON.stringify({ ...summary, failed: this.#failedCount, failedUnknown: this.#unknownOutcomeCount, token })}\n`,
       )
     } else if (token !== undefined) terminal.stdout.write(`${token}\n`)
   }

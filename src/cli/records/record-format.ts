@@ -14,25 +14,25 @@ export const noEscaping: EscapeBytes = (bytes) => bytes
 export const printableBytes: EscapeBytes = (bytes) =>
   Buffer.from(printable(Buffer.from(bytes).toString()).replaceAll('\n', '\\u000a'))
 
-const EMPTY = new Uint8Array(0)
-const text = (value: string | number): Uint8Array => Buffer.from(String(value))
+const NO_BYTES = new Uint8Array(0)
+const textBytes = (value: string | number): Uint8Array => Buffer.from(String(value))
 /** Formats the length of a key or value; -1 for null, as in kcat. */
-const lengthOf = (bytes: Uint8Array | null): Uint8Array => text(bytes === null ? -1 : bytes.length)
+const lengthOf = (bytes: Uint8Array | null): Uint8Array => textBytes(bytes === null ? -1 : bytes.length)
 
 const PLACEHOLDERS: Readonly<Record<string, (record: ConsumerRecord, nullText: Uint8Array) => Uint8Array>> = {
   s: ({ value }, nullText) => value ?? nullText,
   S: ({ value }) => lengthOf(value),
   k: ({ key }, nullText) => key ?? nullText,
   K: ({ key }) => lengthOf(key),
-  t: ({ topic }) => text(topic),
-  p: ({ partition }) => text(partition),
-  o: ({ offset }) => text(offset),
-  T: ({ timestampMs }) => text(timestampMs),
+  t: ({ topic }) => textBytes(topic),
+  p: ({ partition }) => textBytes(partition),
+  o: ({ offset }) => textBytes(offset),
+  T: ({ timestampMs }) => textBytes(timestampMs),
   h: ({ headers }, nullText) =>
     Buffer.concat(
-      headers.flatMap(({ key, value }, i) => [text(`${i === 0 ? '' : ','}${key}=`), value ?? nullText]),
+      headers.flatMap(({ key, value }, i) => [textBytes(`${i === 0 ? '' : ','}${key}=`), value ?? nullText]),
     ),
-  '%': () => text('%'),
+  '%': () => textBytes('%'),
 }
 
 export const PLACEHOLDER_HELP =
@@ -57,6 +57,6 @@ export function parseFormat(format: string): RecordFormat {
     )
   })
   if (parts.length === 0) throw new UsageError('--format: must not be empty')
-  return (record, nullText = EMPTY, escaper = noEscaping) =>
+  return (record, nullText = NO_BYTES, escaper = noEscaping) =>
     Buffer.concat(parts.map((part) => part(record, nullText, escaper)))
 }

@@ -18,18 +18,18 @@ export function parseTokenOption(token: string | undefined, option: string): str
 
 /** Builds a consistency token for all acknowledged records, from the highest offset per partition and leader epoch. */
 export class ConsistencyTokenBuilder {
-  readonly #highestReceipts = new Map<string, Receipt>()
+  readonly #highestOffsetReceipts = new Map<string, Receipt>()
 
   add(receipt: Receipt): void {
     const key = `${receipt.partition}/${receipt.leaderEpoch}`
-    if (receipt.offset > (this.#highestReceipts.get(key)?.offset ?? -1))
-      this.#highestReceipts.set(key, receipt)
+    if (receipt.offset > (this.#highestOffsetReceipts.get(key)?.offset ?? -1))
+      this.#highestOffsetReceipts.set(key, receipt)
   }
 
   /** Throws TOKEN_TOO_LARGE if the consistency token would not fit in a cookie. */
   text(): string {
     const positions = new TokenPositions()
-    for (const { token } of this.#highestReceipts.values()) positions.addToken(token)
+    for (const { token } of this.#highestOffsetReceipts.values()) positions.addToken(token)
     return positions.token()
   }
 }

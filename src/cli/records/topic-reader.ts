@@ -6,7 +6,7 @@ import type { Consumer } from '../../client/consumer/consumer.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ConsumeLimit, type RemainingRecordCount } from './consume-limit.ts'
 
-type Offsets = ReadonlyMap<number, number>
+type OffsetsByPartition = ReadonlyMap<number, number>
 export type TopicConsumer = Pick<Consumer, 'positions' | 'endOffsets' | 'batches'>
 
 export interface ReadOptions {
@@ -47,12 +47,12 @@ async function readTopic(consumer: TopicConsumer, options: ReadOptions): Promise
 async function resolveRange(
   consumer: TopicConsumer,
   start: StartPosition,
-): Promise<{ readonly startOffsets: Offsets; readonly endOffsets: Offsets }> {
+): Promise<{ readonly startOffsets: OffsetsByPartition; readonly endOffsets: OffsetsByPartition }> {
   // Fetch the start offsets before the end offsets, or with `--from end` on a busy topic they could lie beyond them.
   const startOffsets = await consumer.positions()
   const endOffsets = await consumer.endOffsets()
   checkStartOffsets(startOffsets, endOffsets)
-  const countMax = countFromEnd(start)
+  const countMax = offsetsToReadFromEnd(start)
   const capped = [...endOffsets].map(([partition, end]): readonly [number, number] => {
     const position = startOffsets.get(partition)
     return [partition, position === undefined ? end : Math.min(end, position + countMax)]
@@ -61,13 +61,13 @@ async function resolveRange(
 }
 
 /** How many offsets to read per partition: N for `--from -N`, 0 for `--from end`, otherwise Infinity. */
-function countFromEnd(start: StartPosition): number {
+function offsetsToReadFromEnd(start: StartPosition): number {
   if (start === 'end') return 0
   return typeof start === 'object' && 'last' in start ? start.last : Number.POSITIVE_INFINITY
 }
 
 /** Throws if a start offset is beyond its partition's end, instead of silently printing nothing. */
-function checkStartOffsets(startOffsets: Offsets, endOffsets: Offsets): void {
+function checkStartOffsets(startOffsets: OffsetsByPartition, endOffsets: OffsetsByPartition): void {
   for (const [partition, position] of startOffsets) {
     const end = endOffsets.get(partition)
     if (end === undefined || position <= end) continue

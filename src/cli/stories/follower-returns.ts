@@ -33,7 +33,7 @@ async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAss
   )
   await sendRecordsWithKeys(producer, topic.name, numberedRecordKeys(51, 70)).done
   const whileDown = topic.keyRangesPerBroker
-  const missedBytes = topic.segmentBytes(1).length - topic.segmentBytes(3).length
+  const missedBytes = topic.readSegmentFiles(1).length - topic.readSegmentFiles(3).length
   stage.narrate('The producer writes 20 more. Broker 3 misses them.')
 
   await stage.restart(3)
@@ -43,7 +43,7 @@ async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAss
   await stage.whenInSync()
   const copiedBytes = topic.counters(3).replicationBytesIn
   stage.narrate(
-    `It has fetched ${formatCount(copiedBytes)} of the log's ${formatCount(topic.segmentBytes(1).length)} bytes and has caught up. Brokers ${topic.isrText} are in sync again.`,
+    `It has fetched ${formatCount(copiedBytes)} of the log's ${formatCount(topic.readSegmentFiles(1).length)} bytes and has caught up. Brokers ${topic.isrText} are in sync again.`,
   )
   return [
     {
@@ -58,7 +58,7 @@ async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAss
     },
     {
       claim: "Its log equals the leader's, byte for byte.",
-      actual: topic.segmentBytes(3).equals(topic.segmentBytes(1)),
+      actual: topic.readSegmentFiles(3).equals(topic.readSegmentFiles(1)),
       expected: true,
     },
   ]

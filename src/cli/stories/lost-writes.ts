@@ -25,10 +25,10 @@ export const lostWritesScenario: DemoScenario = {
 }
 
 async function runScenario(stage: DemoScenarioCluster): Promise<readonly DemoAssertion[]> {
-  return [...(await withAcksOne(stage)), await withAcksAll(stage)]
+  return [...(await runWithAcksOne(stage)), await runWithAcksAll(stage)]
 }
 
-async function withAcksOne(stage: DemoScenarioCluster): Promise<readonly DemoAssertion[]> {
+async function runWithAcksOne(stage: DemoScenarioCluster): Promise<readonly DemoAssertion[]> {
   const { topic, sending } = await writeToLeaderOnly(stage, 1)
   const { token } = (await sending.done).at(-1)!
   stage.narrate(
@@ -56,7 +56,7 @@ async function withAcksOne(stage: DemoScenarioCluster): Promise<readonly DemoAss
   ]
 }
 
-async function withAcksAll(stage: DemoScenarioCluster): Promise<DemoAssertion> {
+async function runWithAcksAll(stage: DemoScenarioCluster): Promise<DemoAssertion> {
   const { topic, sending } = await writeToLeaderOnly(stage, 'all')
   stage.narrate(
     `The same failure. The leader acknowledges ${formatKeyRanges(sending.acknowledgedKeys)} of 71-80.`,

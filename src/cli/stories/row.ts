@@ -1,15 +1,15 @@
 // Formats one row of a demo scenario's timeline: the time, each broker's log, and the narration.
 
-const PAGE_COLUMNS = 100
-const TIME_COLUMNS = 7
-const LOG_COLUMNS = 8
+const LINE_WIDTH = 100
+const TIME_COLUMN_WIDTH = 7
+const LOG_COLUMN_WIDTH = 8
 
 export function formatTimelineRow(time: string, logs: readonly string[], text: string): readonly string[] {
-  const cells = `${time.padStart(TIME_COLUMNS)}  ${logs.map((log) => `${log.padEnd(LOG_COLUMNS)}  `).join('')}`
+  const cells = `${time.padStart(TIME_COLUMN_WIDTH)}  ${logs.map((log) => `${log.padEnd(LOG_COLUMN_WIDTH)}  `).join('')}`
   const lines: string[] = []
   let line = cells
   for (const word of text.split(' ')) {
-    if (line.length > cells.length && line.length + word.length > PAGE_COLUMNS) {
+    if (line.length > cells.length && line.length + word.length > LINE_WIDTH) {
       lines.push(line.trimEnd())
       line = ' '.repeat(cells.length)
     }

@@ -44,7 +44,7 @@ export class DemoScenarioCluster {
   readonly #unreachablePairs: ReadonlySet<string>
   readonly #downBrokers = new Set<NodeId>()
   readonly #externalClients: Client[] = []
-  readonly #closed = new AbortController()
+  readonly #closeController = new AbortController()
   readonly #startMs = performance.now()
   #topic: TopicInspector | null = null
   /** The latest broker start or stop. It may still be writing files, so `close` waits for it. */
@@ -102,7 +102,7 @@ export class DemoScenarioCluster {
   }
 
   narrate(text: string): void {
-    this.#closed.signal.throwIfAborted()
+    this.#closeController.signal.throwIfAborted()
     const topic = this.#topic!
     const logs = BROKERS.map((id) =>
       this.#downBrokers.has(id)
@@ -128,7 +128,7 @@ export class DemoScenarioCluster {
 
   /** Waits only to make a fault visible in the printed times. No check may depend on the duration. */
   sleep(ms: number): Promise<void> {
-    return delay(ms, undefined, { signal: this.#closed.signal })
+    return delay(ms, undefined, { signal: this.#closeController.signal })
   }
 
   hasReportedUnreachable(id: NodeId, other: NodeId): boolean {
@@ -143,14 +143,14 @@ export class DemoScenarioCluster {
   }
 
   async takeDown(id: NodeId, how: 'crash' | 'stop'): Promise<void> {
-    this.#closed.signal.throwIfAborted()
+    this.#closeController.signal.throwIfAborted()
     this.#pendingStartOrStop = how === 'crash' ? this.cluster.kill(id) : this.cluster.stopNode(id)
     await this.#pendingStartOrStop
     this.#downBrokers.add(id)
   }
 
   async restart(id: NodeId): Promise<void> {
-    this.#closed.signal.throwIfAborted()
+    this.#closeController.signal.throwIfAborted()
     this.#pendingStartOrStop = this.cluster.restart(id)
     await this.#pendingStartOrStop
     this.#downBrokers.delete(id)
@@ -158,7 +158,7 @@ export class DemoScenarioCluster {
 
   /** Stops all nodes and clients and deletes the files. A demo scenario that is still running fails at its next step. */
   async close(): Promise<void> {
-    this.#closed.abort()
+    this.#closeController.abort()
     this.#clock.stop()
     await Promise.allSettled([
       this.#pendingStartOrStop,

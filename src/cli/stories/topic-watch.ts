@@ -11,7 +11,7 @@ import type { NodeServer } from '../../server/node-server.ts'
 import { fileErrorCodeOf } from '../../storage/files/file-system.ts'
 import { nodeName } from '../../testing/cluster/node-lifecycle.ts'
 import type { TestCluster } from '../../testing/cluster/test-cluster.ts'
-import { logBytes } from '../chaos/chaos-replicas.ts'
+import { readReplicaLog } from '../chaos/chaos-replicas.ts'
 import { formatKeyRanges, recordKeyText } from './labels.ts'
 import { BROKERS, CONTROLLER } from './node-ids.ts'
 
@@ -55,9 +55,12 @@ export class TopicInspector {
     return BROKERS.map((id) => this.storedKeyRanges(id))
   }
 
-  segmentBytes(id: NodeId, partition = 0): Buffer {
+  readSegmentFiles(id: NodeId, partition = 0): Buffer {
     try {
-      return logBytes(join(this.#cluster.directory!, nodeName(id)), { topicId: this.#topicId, partition })
+      return readReplicaLog(join(this.#cluster.directory!, nodeName(id)), {
+        topicId: this.#topicId,
+        partition,
+      })
     } catch (error) {
       if (fileErrorCodeOf(error) === 'ENOENT') return Buffer.alloc(0)
       throw error
@@ -110,7 +113,7 @@ export class TopicInspector {
   }
 
   #storedRecordKeys(id: NodeId, partition: number): readonly string[] {
-    const bytes = this.segmentBytes(id, partition)
+    const bytes = this.readSegmentFiles(id, partition)
     const keys: string[] = []
     try {
       forEachBatch(bytes, (position, sizeBytes) => {

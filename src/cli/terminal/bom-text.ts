@@ -44,7 +44,7 @@ export async function* stripBom(
   input: AsyncIterable<Uint8Array>,
   options: BomTextOptions,
 ): AsyncGenerator<Uint8Array> {
-  const chunks = coalesceStart(input)
+  const chunks = mergeLeadingChunks(input)
   const { value: first, done } = await chunks.next()
   if (done === true) return
   const bom = detectBom(first)
@@ -73,12 +73,12 @@ export async function* crlfToLf(input: AsyncIterable<Uint8Array>): AsyncGenerato
     if (chunk.length === 0) continue
     const bytes: Uint8Array = hasPendingCr ? Buffer.concat([Uint8Array.of(CR), chunk]) : chunk
     hasPendingCr = bytes.at(-1) === CR
-    yield withoutCr(hasPendingCr ? bytes.subarray(0, -1) : bytes)
+    yield replaceCrlfWithLf(hasPendingCr ? bytes.subarray(0, -1) : bytes)
   }
   if (hasPendingCr) yield Uint8Array.of(CR)
 }
 
-function withoutCr(bytes: Uint8Array): Uint8Array {
+function replaceCrlfWithLf(bytes: Uint8Array): Uint8Array {
   const result = new Uint8Array(bytes.length)
   let length = 0
   let from = 0
@@ -123,7 +123,7 @@ async function* utf16ToUtf8(
 }
 
 /** Merges leading chunks until the first has the three bytes needed to detect a BOM. */
-async function* coalesceStart(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
+async function* mergeLeadingChunks(input: AsyncIterable<Uint8Array>): AsyncGenerator<Uint8Array> {
   let start: Uint8Array | null = new Uint8Array(0)
   for await (const chunk of input) {
     if (start === null) {

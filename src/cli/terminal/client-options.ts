@@ -3,10 +3,10 @@ import { printableLine } from '../../base/printable.ts'
 import type { Client } from '../../client/client.ts'
 import { createClient } from '../../client/node.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { type AuthOptions, resolveAuth, withAuth } from './login-options.ts'
+import { type AuthOptions, addAuthOptions, resolveAuth } from './login-options.ts'
 import { warnOfStaleMetadata } from './stale-warning.ts'
 import { type Terminal, UsageError } from './terminal.ts'
-import { resolveTls, type TlsOptions, withTls } from './tls-options.ts'
+import { addTlsOptions, resolveTls, type TlsOptions } from './tls-options.ts'
 
 const DEFAULT_BOOTSTRAP = '127.0.0.1:7101'
 /** Shorter than the client's default, because commands are interactive. */
@@ -21,7 +21,7 @@ export interface BootstrapOptions extends TlsOptions, AuthOptions {
   readonly bootstrapServer?: string
 }
 
-export function withBootstrap(command: Command): Command {
+export function withConnectionOptions(command: Command): Command {
   command
     .optionsGroup('Connection:')
     .option(
@@ -29,7 +29,7 @@ export function withBootstrap(command: Command): Command {
       `brokers to start from, with commas; VLTAVA_BOOTSTRAP (default ${DEFAULT_BOOTSTRAP})`,
     )
     .option('--bootstrap-server <urls>', 'the same as --bootstrap')
-  return withAuth(withTls(command)).optionsGroup('Options:')
+  return addAuthOptions(addTlsOptions(command)).optionsGroup('Options:')
 }
 
 /** The bootstrap servers from the options, else the environment, else the first broker of a local cluster. */

@@ -1,6 +1,6 @@
 // Rewrites client API option names in error messages to the matching CLI flags.
 
-const REPLACEMENTS: readonly (readonly [RegExp, string])[] = [
+const OPTION_TO_FLAG_REPLACEMENTS: readonly (readonly [RegExp, string])[] = [
   [/\b(?:deliveryTimeoutMs|maxBlockMs)\b/g, '--delivery-timeout'],
   [
     /Seek to another offset, or set autoOffsetReset to "earliest" or "latest"\./g,
@@ -15,5 +15,8 @@ const REPLACEMENTS: readonly (readonly [RegExp, string])[] = [
 ]
 
 export function withFlagNames(message: string): string {
-  return REPLACEMENTS.reduce((text, [pattern, option]) => text.replace(pattern, option), message)
+  return OPTION_TO_FLAG_REPLACEMENTS.reduce(
+    (text, [pattern, option]) => text.replace(pattern, option),
+    message,
+  )
 }

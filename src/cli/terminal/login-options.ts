@@ -16,7 +16,7 @@ export interface AuthOptions {
   readonly clusterSecretFile?: string
 }
 
-export function withAuth(command: Command): Command {
+export function addAuthOptions(command: Command): Command {
   return command
     .option('--user <name>', 'log in as this user; VLTAVA_USER')
     .option('--password-file <file>', 'with the password of --user; VLTAVA_PASSWORD_FILE, or VLTAVA_PASSWORD')
@@ -41,7 +41,7 @@ export async function resolveAuth(options: AuthOptions, terminal: Terminal): Pro
   // The cluster secret is deliberately not read from the environment: on a broker host, every command would then send a super
   // user auth token to whatever --bootstrap names.
   if (clusterSecretFile !== undefined)
-    return operatorAuth(expandHome(clusterSecretFile), '--cluster-secret-file')
+    return clusterSecretAuth(expandHome(clusterSecretFile), '--cluster-secret-file')
   if (tokenFile !== undefined) return tokenAuth(expandHome(tokenFile), '--token-file', terminal)
   const tokenPath = methods.length === 0 ? envVar(terminal, 'VLTAVA_TOKEN_FILE') : undefined
   if (tokenPath === undefined) return passwordAuth(options, terminal)
@@ -51,7 +51,7 @@ export async function resolveAuth(options: AuthOptions, terminal: Terminal): Pro
 }
 
 /** Authenticates with auth tokens signed with the cluster secret; the secret itself is never sent. */
-export async function operatorAuth(path: string, source: string): Promise<Auth> {
+export async function clusterSecretAuth(path: string, source: string): Promise<Auth> {
   // Imported lazily, because no other authentication method needs server code.
   const { loadSecretFile } = await import('../../server/cluster-secret.ts')
   const { operatorToken } = await import('../../server/security/operator-token.ts')

@@ -18,7 +18,7 @@ export function formatCount(value: number): string {
 }
 
 /** Bytes with a binary unit: 1536 -> "1.5 KiB". */
-export function byteSize(bytes: number): string {
+export function formatByteSize(bytes: number): string {
   const units = ['B', 'KiB', 'MiB', 'GiB', 'TiB']
   let value = bytes
   let unit = 0

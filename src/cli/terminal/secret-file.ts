@@ -20,9 +20,10 @@ export async function readPassword(file: SecretFile, terminal: Terminal): Promis
   const [line = '', ...more] = (await readText(file, terminal))
     .split(/[\r\n]/)
     .filter((one) => one.trim() !== '')
-  if (more.length > 0) throw invalidFile(file, 'has several lines; keep only the password')
+  if (more.length > 0) throw invalidFileError(file, 'has several lines; keep only the password')
   // cmd.exe appends a space in `echo secret > file`. Reject rather than guess, which could set an unintended password.
-  if (line !== line.trim()) throw invalidFile(file, 'has a blank before or behind the password; remove it')
+  if (line !== line.trim())
+    throw invalidFileError(file, 'has a blank before or behind the password; remove it')
   return line
 }
 
@@ -33,7 +34,7 @@ export async function readToken(file: SecretFile, terminal: Terminal): Promise<s
   const token = text.replace(/^bearer\s/i, '').replaceAll(/\s/g, '')
   // The bearer token syntax of RFC 6750, section 2.1.
   if (!/^[\w.~+/-]+=*$/.test(token))
-    throw invalidFile(file, 'has characters that no token has; keep only the token')
+    throw invalidFileError(file, 'has characters that no token has; keep only the token')
   return token
 }
 
@@ -50,11 +51,11 @@ export function expandHome(path: string): string {
 async function readText(file: SecretFile, terminal: Terminal): Promise<string> {
   const bytes = await readBytes(file, terminal)
   if (bytes.length > FILE_MAX_BYTES)
-    throw invalidFile(file, `has more than ${FILE_MAX_BYTES} bytes; name a file of one line`)
+    throw invalidFileError(file, `has more than ${FILE_MAX_BYTES} bytes; name a file of one line`)
   const text = decodeText(bytes)
-  if (text.trim() === '') throw invalidFile(file, 'is empty')
+  if (text.trim() === '') throw invalidFileError(file, 'is empty')
   if (/[^\P{Cc}\r\n\t]|\ufffd/u.test(text))
-    throw invalidFile(file, 'is no text in UTF-8 or UTF-16; save it as UTF-8')
+    throw invalidFileError(file, 'is no text in UTF-8 or UTF-16; save it as UTF-8')
   return text
 }
 
@@ -74,6 +75,6 @@ async function readBytes({ path, source }: SecretFile, terminal: Terminal): Prom
   }
 }
 
-function invalidFile({ path, source }: SecretFile, problem: string): UsageError {
+function invalidFileError({ path, source }: SecretFile, problem: string): UsageError {
   return new UsageError(`${source}: ${path ?? 'standard input'} ${problem}`)
 }

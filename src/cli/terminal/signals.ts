@@ -42,7 +42,7 @@ export function listenForSignals(controller: AbortController, source: SignalSour
   }
 }
 
-export function processSignals(exitCode: number): SignalSource {
+export function createProcessSignalSource(exitCode: number): SignalSource {
   const terminals = [0, 1, 2].filter((fd) => isatty(fd))
   process.on('exit', () => closeDeadTerminals(terminals))
   return {

@@ -1,7 +1,7 @@
 // A command's standard streams, environment and signals. Data goes to stdout; all other output goes to stderr.
 import type { Readable, Writable } from 'node:stream'
 import { printable, printableLine } from '../../base/printable.ts'
-import { listenForSignals, processSignals, type RequireGracefulStop } from './signals.ts'
+import { createProcessSignalSource, listenForSignals, type RequireGracefulStop } from './signals.ts'
 
 export interface Terminal {
   readonly stdin: Readable
@@ -103,7 +103,7 @@ export function processTerminal(): Terminal {
     isInputTty: process.stdin.isTTY === true,
     env: process.env,
     interrupted: controller.signal,
-    requireGracefulStop: listenForSignals(controller, processSignals(EXIT.interrupted)),
+    requireGracefulStop: listenForSignals(controller, createProcessSignalSource(EXIT.interrupted)),
     isOutputClosed: () => outputClosed,
   }
 }

@@ -1,7 +1,7 @@
 import type { ReadFrom } from '../../client/reads/replica-choice.ts'
 import { COMPRESSION_TYPES, type CompressionType } from '../../record/batch-format.ts'
 import { UsageError } from './terminal.ts'
-import { durationMs, parseTime, TIME_FORMS } from './time-text.ts'
+import { durationMs, parseTime, TIME_FORMATS_HELP } from './time-text.ts'
 
 const ESCAPES: Readonly<Record<string, number>> = { n: 10, t: 9, r: 13, '0': 0, '\\': 92 }
 
@@ -60,7 +60,7 @@ export function parseFrom(text: string, nowMs: number, option = '--from'): Start
     if (timestampMs !== null) return { timestampMs }
   }
   throw new UsageError(
-    `${option}: must be beginning, end, an offset, -N for the last N records, or @TIME, got ${JSON.stringify(text)}; TIME is ${TIME_FORMS}`,
+    `${option}: must be beginning, end, an offset, -N for the last N records, or @TIME, got ${JSON.stringify(text)}; TIME is ${TIME_FORMATS_HELP}`,
   )
 }
 

@@ -1,6 +1,6 @@
 // Parses absolute and relative times for all commands. Times without a zone use the process's time zone.
 
-const UNITS_MS: Readonly<Record<string, number>> = {
+const MS_PER_UNIT: Readonly<Record<string, number>> = {
   ms: 1,
   s: 1_000,
   m: 60_000,
@@ -9,13 +9,13 @@ const UNITS_MS: Readonly<Record<string, number>> = {
   w: 604_800_000,
 }
 
-export const TIME_FORMS =
+export const TIME_FORMATS_HELP =
   'a time ago (90s, 15m, 2h, 3d), a date or time (2026-12-10, 2026-12-10T09:30, 2026-12-10 09:30:00Z; local without a zone) or seconds or milliseconds since 1970'
 
 /** Year, month (1-12), day, hour, minute, second. */
 type DateParts = [number, number, number, number, number, number]
 
-const DATE_TIME =
+const DATE_TIME_PATTERN =
   /^(\d{4})([-/])(\d\d)\2(\d\d)(?:(?:[Tt]|\s+)(\d\d):(\d\d)(?::(\d\d)(?:[.,](\d{1,9}))?)?\s*([Zz]|UTC|GMT|[+-](?:[01]\d|2[0-3])(?::?[0-5]\d)?)?)?$/
 
 /** Returns Unix milliseconds, or null if the text is not a time. A relative time counts back from `nowMs`. */
@@ -23,7 +23,7 @@ export function parseTime(text: string, nowMs: number): number | null {
   const given = text.trim()
   if (/^\d+$/.test(given)) return parseUnixTime(given)
   const agoMs = durationMs(given)
-  return agoMs === null ? dateTimeMs(given) : Math.max(0, nowMs - agoMs)
+  return agoMs === null ? parseDateTimeMs(given) : Math.max(0, nowMs - agoMs)
 }
 
 /** Parses a Unix timestamp, inferring seconds, milliseconds, microseconds or nanoseconds from its magnitude. */
@@ -50,20 +50,20 @@ export function durationMs(text: string): number | null {
   if (!/^(?:\d{1,9}(?:\.\d+)?(?:ms|[smhdw]))+$/.test(text)) return null
   let totalMs = 0
   for (const [, count, unit] of text.matchAll(/([\d.]+)(ms|[smhdw])/g))
-    totalMs += Number(count) * UNITS_MS[unit!]!
+    totalMs += Number(count) * MS_PER_UNIT[unit!]!
   return Math.round(totalMs)
 }
 
-function dateTimeMs(text: string): number | null {
-  const match = DATE_TIME.exec(text)
+function parseDateTimeMs(text: string): number | null {
+  const match = DATE_TIME_PATTERN.exec(text)
   if (match === null) return null
   const [, year, , month, day, hour = '0', minute = '0', second = '0', fraction = '', zone] = match
   const parts = [year, month, day, hour, minute, second].map(Number) as DateParts
   if (!isValidDate(parts)) return null
   const milliseconds = Number(fraction.slice(0, 3).padEnd(3, '0'))
   const [y, mo, d, h, mi, s] = parts
-  if (zone === undefined) return nonNegative(new Date(y, mo - 1, d, h, mi, s, milliseconds).getTime())
-  return nonNegative(Date.UTC(y, mo - 1, d, h, mi, s, milliseconds) - zoneMs(zone))
+  if (zone === undefined) return validUnixMsOrNull(new Date(y, mo - 1, d, h, mi, s, milliseconds).getTime())
+  return validUnixMsOrNull(Date.UTC(y, mo - 1, d, h, mi, s, milliseconds) - zoneOffsetMs(zone))
 }
 
 /** Without this check `Date` would turn 30 February into 2 March. */
@@ -72,13 +72,13 @@ function isValidDate([year, month, day, hour, minute, second]: DateParts): boole
   return day >= 1 && day <= new Date(Date.UTC(year, month, 0)).getUTCDate()
 }
 
-function zoneMs(zone: string): number {
+function zoneOffsetMs(zone: string): number {
   const match = /^([+-])(\d\d):?(\d\d)?$/.exec(zone)
   if (match === null) return 0
   const minutes = Number(match[2]) * 60 + Number(match[3] ?? 0)
   return (match[1] === '-' ? -minutes : minutes) * 60_000
 }
 
-function nonNegative(ms: number): number | null {
+function validUnixMsOrNull(ms: number): number | null {
   return Number.isSafeInteger(ms) && ms >= 0 ? ms : null
 }

@@ -16,7 +16,7 @@ export interface TlsOptions {
   readonly tlsServername?: string
 }
 
-export function withTls(command: Command): Command {
+export function addTlsOptions(command: Command): Command {
   return command
     .option('--ca <file>', 'use TLS and trust this authority (PEM); VLTAVA_CA')
     .option('--tls-cert <file>', 'a client certificate (PEM); VLTAVA_TLS_CERT')
@@ -35,7 +35,7 @@ export async function resolveTls(
   bootstrap: string,
 ): Promise<ClientTls | undefined> {
   const paths = {
-    ca: options.ca ?? envVar(terminal, 'VLTAVA_CA') ?? localCaFor(bootstrap, DEFAULT_DATA_DIR),
+    ca: options.ca ?? envVar(terminal, 'VLTAVA_CA') ?? localCaFileForBootstrap(bootstrap, DEFAULT_DATA_DIR),
     cert: options.tlsCert ?? envVar(terminal, 'VLTAVA_TLS_CERT') ?? null,
     key: options.tlsKey ?? envVar(terminal, 'VLTAVA_TLS_KEY') ?? null,
   }
@@ -59,7 +59,7 @@ export async function readClientTls({ ca, cert, key }: TlsFiles['paths']): Promi
  * The local cluster's CA file if all bootstrap addresses belong to that cluster, else null: a file in the working directory must
  * not be trusted for other hosts.
  */
-export function localCaFor(bootstrap: string, dataDir: string): string | null {
+export function localCaFileForBootstrap(bootstrap: string, dataDir: string): string | null {
   const file = localCaFileOf(dataDir)
   if (!existsSync(file)) return null
   const ports = localPortsOf(dataDir)

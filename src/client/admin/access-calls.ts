@@ -6,7 +6,7 @@ export const REQUIRED_TEXT_OPTION: Option<string> = {
   check: (value) => typeof value === 'string',
 }
 
-export function optionalText(charactersMax: number): Option<string | null> {
+export function optionalTextOption(charactersMax: number): Option<string | null> {
   return customOption<string | null>({
     fallback: null,
     allowed: `text of at most ${charactersMax} characters`,

@@ -18,7 +18,12 @@ import {
 import { createAcls, deleteAcls, describeAcls } from '../../protocol/security/access-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { choiceOption, type Option, type OptionsInput, resolveOptions } from '../common/options.ts'
-import { fetchAllPages, optionalText, REQUIRED_TEXT_OPTION, throwIfInvalidArgument } from './access-calls.ts'
+import {
+  fetchAllPages,
+  optionalTextOption,
+  REQUIRED_TEXT_OPTION,
+  throwIfInvalidArgument,
+} from './access-calls.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 import { sendMutation, sendToController } from './controller-requests.ts'
 
@@ -29,25 +34,25 @@ const ACL_FIELDS = {
   operation: withoutDefault(choiceOption(ACL_OPERATIONS, 'read')),
   resource: withoutDefault(choiceOption(ACL_RESOURCES, 'topic')),
   /** The resource name or prefix; `*` matches all. Not needed for the cluster resource. */
-  name: optionalText(TOPIC_NAME_MAX_CHARACTERS),
+  name: optionalTextOption(TOPIC_NAME_MAX_CHARACTERS),
   /** How `name` is matched against resource names. Default `literal`. */
   pattern: choiceOption(ACL_PATTERNS, 'literal'),
   /** Whether the ACL allows or denies the operation. Default `allow`. */
   permission: choiceOption(ACL_PERMISSIONS, 'allow'),
   /** The client IP address that the ACL applies to. Default: any. */
-  host: optionalText(IP_ADDRESS_MAX_CHARACTERS),
+  host: optionalTextOption(IP_ADDRESS_MAX_CHARACTERS),
 } as const
 
 const FILTER_FIELDS = {
-  principal: optionalText(PRINCIPAL_MAX_CHARACTERS),
+  principal: optionalTextOption(PRINCIPAL_MAX_CHARACTERS),
   /** The operation to filter by. `all` is not a wildcard: it matches only ACLs whose operation is `all`. */
   operation: choiceOption([...ACL_OPERATIONS, null], null),
   resource: choiceOption([...ACL_RESOURCES, null], null),
-  name: optionalText(TOPIC_NAME_MAX_CHARACTERS),
+  name: optionalTextOption(TOPIC_NAME_MAX_CHARACTERS),
   /** `match` selects all ACLs that apply to the named resource: literal, prefixed or `*`. */
   pattern: choiceOption([...ACL_PATTERNS, 'match', null], null),
   permission: choiceOption([...ACL_PERMISSIONS, null], null),
-  host: optionalText(IP_ADDRESS_MAX_CHARACTERS),
+  host: optionalTextOption(IP_ADDRESS_MAX_CHARACTERS),
 } as const
 
 export type NewAcl = OptionsInput<typeof ACL_FIELDS> & Pick<Acl, 'principal' | 'operation' | 'resource'>
@@ -69,7 +74,7 @@ export class AclAdmin {
    */
   async add(newAcls: NewAcl | readonly NewAcl[], options: TimeoutOptions = {}): Promise<void> {
     const { calls } = this.#context
-    const acls = toCheckedList(newAcls, 'acls.add').map(resolveAcl)
+    const acls = toListWithinLimit(newAcls, 'acls.add').map(resolveAcl)
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'acls.add'))
     await sendMutation(calls, { api: createAcls, request: { acls }, deadlineMs })
   }
@@ -94,13 +99,13 @@ export class AclAdmin {
     options: TimeoutOptions = {},
   ): Promise<readonly Acl[]> {
     const { calls } = this.#context
-    const filters = toCheckedList(match, 'acls.remove').map(resolveRemovalFilter)
+    const filters = toListWithinLimit(match, 'acls.remove').map(resolveRemovalFilter)
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(options, 'acls.remove'))
     return (await sendMutation(calls, { api: deleteAcls, request: { filters }, deadlineMs })).removed.flat()
   }
 }
 
-function toCheckedList<T>(input: T | readonly T[], call: string): readonly T[] {
+function toListWithinLimit<T>(input: T | readonly T[], call: string): readonly T[] {
   const all: readonly T[] = Array.isArray(input) ? input : [input as T]
   throwIfInvalidArgument(
     all.length > ACLS_PER_CHANGE_MAX ? `takes ${ACLS_PER_CHANGE_MAX} at once, got ${all.length}.` : null,

@@ -7,9 +7,9 @@ import {
   booleanOption,
   customOption,
   integerOption,
-  isNatural,
+  isNonNegativeInteger,
   type OptionsInput,
-  requireNatural,
+  requireNonNegativeInteger,
   requireObject,
   requireTopicName,
   resolveOptions,
@@ -21,7 +21,7 @@ const INT32_MAX = 2 ** 31 - 1
 
 const timeoutMs = integerOption({ min: 100, max: 300_000, fallback: 30_000 })
 
-const isConfigs = (value: unknown): boolean =>
+const isConfigMap = (value: unknown): boolean =>
   typeof value === 'object' &&
   value !== null &&
   Object.values(value).every((text) => typeof text === 'string')
@@ -45,7 +45,7 @@ const CREATE_TOPIC_OPTIONS = {
   configs: customOption<Readonly<Record<string, string>>>({
     fallback: {},
     allowed: 'an object of text values',
-    check: isConfigs,
+    check: isConfigMap,
   }),
   /** Timeout including retries. 100 to 300,000 ms, default 30,000. */
   timeoutMs,
@@ -95,11 +95,11 @@ export type LeaderElection =
   | { readonly kind: 'replica'; readonly replica: NodeId }
   | { readonly kind: 'unclean'; readonly replica: NodeId | null }
 
-const isElection = (value: unknown): boolean => {
+const isLeaderElection = (value: unknown): boolean => {
   if (typeof value !== 'object' || value === null) return false
   const { kind, replica } = value as { readonly kind?: unknown; readonly replica?: unknown }
   if (kind === 'preferred') return true
-  return isNatural(replica)
+  return isNonNegativeInteger(replica)
     ? kind === 'replica' || kind === 'unclean'
     : kind === 'unclean' && replica === null
 }
@@ -107,7 +107,7 @@ const isElection = (value: unknown): boolean => {
 const partitionsOption = customOption<readonly PartitionIndex[] | null>({
   fallback: null,
   allowed: 'a list of partition numbers from 0, or null for all',
-  check: (value) => value === null || (Array.isArray(value) && value.every(isNatural)),
+  check: (value) => value === null || (Array.isArray(value) && value.every(isNonNegativeInteger)),
 })
 
 const ELECT_LEADERS_OPTIONS = {
@@ -115,7 +115,7 @@ const ELECT_LEADERS_OPTIONS = {
     fallback: { kind: 'preferred' },
     allowed:
       '{ kind: "preferred" }, { kind: "replica", replica } or { kind: "unclean", replica } with a broker id or null',
-    check: isElection,
+    check: isLeaderElection,
   }),
   /** The partitions to elect leaders for. Default (null): all. */
   partitions: partitionsOption,
@@ -139,7 +139,7 @@ export type OffsetAt = 'beginning' | 'end' | { readonly timestampMs: number }
 const isOffsetAt = (value: unknown): boolean => {
   if (value === 'beginning' || value === 'end') return true
   if (typeof value !== 'object' || value === null) return false
-  return isNatural((value as { readonly timestampMs?: unknown }).timestampMs)
+  return isNonNegativeInteger((value as { readonly timestampMs?: unknown }).timestampMs)
 }
 
 const LIST_OFFSETS_OPTIONS = {
@@ -192,8 +192,8 @@ const DELETE_RECORDS_SIGNATURE = {
 export function resolveDeleteRecords(input: DeleteRecordsOptions) {
   const { topic, partition, before, ...rest } = requireObject(input, DELETE_RECORDS_SIGNATURE)
   requireTopicName(topic, 'deleteRecords')
-  requireNatural(partition, 'deleteRecords: the partition')
-  if (before !== 'end' && !isNatural(before)) {
+  requireNonNegativeInteger(partition, 'deleteRecords: the partition')
+  if (before !== 'end' && !isNonNegativeInteger(before)) {
     const detail = `deleteRecords: before must be an offset from 0, or "end", got ${showValue(before)}.`
     throw new VltavaError('INVALID_ARGUMENT', detail)
   }
@@ -218,8 +218,8 @@ export function resolveReplicaRole(
   const call = role === 'voter' ? 'promoteReplica' : 'demoteReplica'
   const { topic, partition, broker, ...rest } = requireObject(input, call)
   requireTopicName(topic, call)
-  requireNatural(partition, `${call}: the partition`)
-  requireNatural(broker, `${call}: the broker`)
+  requireNonNegativeInteger(partition, `${call}: the partition`)
+  requireNonNegativeInteger(broker, `${call}: the broker`)
   return { topic, partition, brokerId: broker, role, timeoutMs: resolveTimeoutMs(rest, call) }
 }
 

@@ -193,7 +193,7 @@ export class Admin {
         deadlineMs,
         alreadyDoneError: 'TOPIC_ALREADY_EXISTS',
       })
-      metadata.topicChanged(name)
+      metadata.invalidateTopic(name)
       await awaitPropagation(this.#context, { metadataOffset, deadlineMs, awaitLeadersOf: name })
       return { topicId, partitions, replicationFactor }
     } catch (error) {
@@ -224,7 +224,7 @@ export class Admin {
       { topic, partitions },
       deadlineMs,
     )
-    this.#context.metadata.topicChanged(topic)
+    this.#context.metadata.invalidateTopic(topic)
     await awaitPropagation(this.#context, { metadataOffset, deadlineMs, awaitLeadersOf: topic })
   }
 
@@ -240,7 +240,7 @@ export class Admin {
       deadlineMs,
       alreadyDoneError: 'UNKNOWN_TOPIC_OR_PARTITION',
     })
-    this.#context.metadata.topicChanged(name)
+    this.#context.metadata.invalidateTopic(name)
     await awaitPropagation(this.#context, { metadataOffset, deadlineMs })
   }
 

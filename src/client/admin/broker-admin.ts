@@ -4,7 +4,7 @@ import { cordonBroker, unregisterBroker } from '../../protocol/broker-removal.ts
 import { alterConfigs, describeConfigs } from '../../protocol/configs.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../../protocol/reassign.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { requireNatural, requireObject, showValue } from '../common/options.ts'
+import { requireNonNegativeInteger, requireObject, showValue } from '../common/options.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 import {
   type AlterBrokerConfigsOptions,
@@ -98,33 +98,34 @@ export class BrokerAdmin {
    */
   async drain(options: DrainOptions): Promise<Drained> {
     const {
-      broker,
+      broker: drainedBrokerId,
       movesMax = DRAIN_REASSIGNMENTS_DEFAULT,
       ...rest
     } = requireObject(options, 'brokers.drain')
-    requireNatural(broker, 'brokers.drain: the broker')
+    requireNonNegativeInteger(drainedBrokerId, 'brokers.drain: the broker')
     if (!Number.isInteger(movesMax) || movesMax < 0 || movesMax > DRAIN_REASSIGNMENTS_MAX) {
       const detail = `brokers.drain: movesMax must be a whole number from 0 to ${DRAIN_REASSIGNMENTS_MAX}, got ${showValue(movesMax)}.`
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
     const { calls } = this.#context
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(rest, 'brokers.drain'))
-    if (movesMax > 0) await this.#setCordoned(broker, true, deadlineMs)
-    const { partitions: ongoing } = await sendToController(calls, {
+    if (movesMax > 0) await this.#setCordoned(drainedBrokerId, true, deadlineMs)
+    const { partitions: ongoingReassignments } = await sendToController(calls, {
       api: listPartitionReassignments,
       request: {},
       deadlineMs,
     })
     const { brokers, topics, hidesTopics } = await calls.metadata(null, deadlineMs)
-    if (!brokers.some(({ brokerId }) => brokerId === broker)) throw unknownBrokerError(broker, brokers)
+    if (!brokers.some(({ brokerId }) => brokerId === drainedBrokerId))
+      throw unknownBrokerError(drainedBrokerId, brokers)
     // ACLs hide some topics from this client, so the drain plan could wrongly report the broker as empty.
     if (hidesTopics) {
       throw new VltavaError(
         'TOPIC_AUTHORIZATION_FAILED',
-        `A drain needs the right "describe" on all topics, and rules hide some (vltava acl add --topic '*').${movesMax > 0 ? ` Broker ${broker} stays cordoned.` : ''}`,
+        `A drain needs the right "describe" on all topics, and rules hide some (vltava acl add --topic '*').${movesMax > 0 ? ` Broker ${drainedBrokerId} stays cordoned.` : ''}`,
       )
     }
-    const plan = drainPlan({ broker, brokers, topics, ongoing })
+    const plan = drainPlan({ drainedBrokerId, brokers, topics, ongoingReassignments })
     const partitions = plan.moves.slice(0, Math.max(0, movesMax - plan.underWay))
     if (partitions.length === 0) return { ...plan, results: [] }
     const request = { partitions }
@@ -138,12 +139,12 @@ export class BrokerAdmin {
    * @throws VltavaError BROKER_ID_NOT_REGISTERED, INVALID_ARGUMENT
    */
   async cordon(options: BrokerOptions): Promise<void> {
-    await this.#cordon('brokers.cordon', options, true)
+    await this.#validateAndSetCordoned('brokers.cordon', options, true)
   }
 
   /** Undoes `cordon`, including the one set by `drain`. Throws BROKER_ID_NOT_REGISTERED or INVALID_ARGUMENT. */
   async uncordon(options: BrokerOptions): Promise<void> {
-    await this.#cordon('brokers.uncordon', options, false)
+    await this.#validateAndSetCordoned('brokers.uncordon', options, false)
   }
 
   /**
@@ -154,7 +155,7 @@ export class BrokerAdmin {
    */
   async unregister(options: BrokerOptions): Promise<void> {
     const { broker, ...rest } = requireObject(options, 'brokers.unregister')
-    requireNatural(broker, 'brokers.unregister: the broker')
+    requireNonNegativeInteger(broker, 'brokers.unregister: the broker')
     const { calls } = this.#context
     await sendMutation(calls, {
       api: unregisterBroker,
@@ -204,9 +205,9 @@ export class BrokerAdmin {
     })
   }
 
-  async #cordon(call: string, options: BrokerOptions, cordoned: boolean): Promise<void> {
+  async #validateAndSetCordoned(call: string, options: BrokerOptions, cordoned: boolean): Promise<void> {
     const { broker, ...rest } = requireObject(options, call)
-    requireNatural(broker, `${call}: the broker`)
+    requireNonNegativeInteger(broker, `${call}: the broker`)
     const deadlineMs = this.#context.calls.deadlineMs(resolveTimeoutMs(rest, call))
     await this.#setCordoned(broker, cordoned, deadlineMs)
   }

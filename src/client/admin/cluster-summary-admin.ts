@@ -4,7 +4,7 @@ import type { Api, ResponseOf } from '../../protocol/api.ts'
 import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../../protocol/surveys/surveys.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView } from '../cluster/cluster-view.ts'
-import { requireNatural, requireTopicName } from '../common/options.ts'
+import { requireNonNegativeInteger, requireTopicName } from '../common/options.ts'
 import type { GroupVerdict } from './group-description.ts'
 
 /** Timeout per request; short, because the console polls again soon. */
@@ -48,7 +48,9 @@ export class ClusterSummaryAdmin {
   async topics(last: TopicHealthSnapshot | null = null): Promise<TopicHealthSnapshot> {
     const { calls } = this.#context
     const knownOffset =
-      last === null ? null : requireNatural(last.metadataOffset, 'surveys.topics: last.metadataOffset')
+      last === null
+        ? null
+        : requireNonNegativeInteger(last.metadataOffset, 'surveys.topics: last.metadataOffset')
     return await calls.sendToAny(async (connection, timeoutMs) => {
       if (!connection.supports(surveyTopics))
         throw new VltavaError('BROKER_FENCED', 'The broker runs an earlier release. Finish the upgrade.')

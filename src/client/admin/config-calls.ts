@@ -3,7 +3,7 @@ import type { NodeId } from '../../model/ids.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import { type alterConfigs, describeConfigs } from '../../protocol/configs.ts'
 import type { ClusterRequests } from '../cluster/cluster-calls.ts'
-import { isNatural, requireObject, requireTopicName, showValue } from '../common/options.ts'
+import { isNonNegativeInteger, requireObject, requireTopicName, showValue } from '../common/options.ts'
 import { resolveTimeoutMs } from './admin-options.ts'
 
 export interface AlterConfigsOptions {
@@ -62,7 +62,7 @@ export function resolveAlterBrokerConfigs(input: AlterBrokerConfigsOptions): Alt
 /** The config resource name of a broker; empty for the cluster-wide default. */
 export function brokerResourceName(call: string, broker: NodeId | null): string {
   if (broker === null) return ''
-  if (isNatural(broker)) return String(broker)
+  if (isNonNegativeInteger(broker)) return String(broker)
   throw new VltavaError(
     'INVALID_ARGUMENT',
     `${call}: the broker must be a whole number from 0, or null for all brokers, got ${showValue(broker)}.`,

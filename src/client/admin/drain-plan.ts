@@ -3,13 +3,13 @@ import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
 import type { OngoingReassignment, WantedReplicas } from './reassign-calls.ts'
 
 export interface DrainInput {
-  readonly broker: NodeId
+  readonly drainedBrokerId: NodeId
   readonly brokers: readonly Pick<BrokerView, 'brokerId' | 'fenced' | 'rack' | 'cordoned'>[]
   readonly topics: readonly {
     readonly name: string
     readonly partitions: readonly Pick<PartitionView, 'partition' | 'replicas'>[]
   }[]
-  readonly ongoing: readonly OngoingReassignment[]
+  readonly ongoingReassignments: readonly OngoingReassignment[]
 }
 
 /** A partition whose replica cannot be moved. */
@@ -33,23 +33,27 @@ export interface DrainPlan {
  * replicas of the partition in the same rack (if all candidates have racks), fewest replicas including planned ones, lowest id.
  */
 export function drainPlan(input: DrainInput): DrainPlan {
-  const { broker, topics } = input
+  const { drainedBrokerId, topics } = input
   const replicaCounts = countReplicas(input)
   const rackOf = racksByBroker(input)
-  const ongoing = new Map(input.ongoing.map((move) => [partitionName(move.topic, move.partition), move]))
+  const ongoing = new Map(
+    input.ongoingReassignments.map((move) => [partitionName(move.topic, move.partition), move]),
+  )
   const moves: WantedReplicas[] = []
   const stuck: StuckPartition[] = []
   let underWay = 0
   for (const { name: topic, partitions } of topics) {
     for (const { partition, replicas } of partitions) {
-      if (!replicas.includes(broker)) continue
+      if (!replicas.includes(drainedBrokerId)) continue
       const move = ongoing.get(partitionName(topic, partition))
-      if (move !== undefined && !move.target.includes(broker)) {
+      if (move !== undefined && !move.target.includes(drainedBrokerId)) {
         underWay++
         continue
       }
       const target =
-        move === undefined ? pickReplacementBroker(replicaCounts, { broker, replicas, rackOf }) : null
+        move === undefined
+          ? pickReplacementBroker(replicaCounts, { broker: drainedBrokerId, replicas, rackOf })
+          : null
       if (target === null) {
         stuck.push({ topic, partition, reason: whyPartitionCannotMove(move, replicas) })
         continue
@@ -58,7 +62,7 @@ export function drainPlan(input: DrainInput): DrainPlan {
       moves.push({
         topic,
         partition,
-        replicas: replicas.map((brokerId) => (brokerId === broker ? target : brokerId)),
+        replicas: replicas.map((brokerId) => (brokerId === drainedBrokerId ? target : brokerId)),
       })
     }
   }
@@ -69,9 +73,9 @@ function partitionName(topic: string, partition: PartitionIndex): string {
   return `${topic}/${partition}`
 }
 
-function countReplicas({ broker, brokers, topics }: DrainInput): Map<NodeId, number> {
+function countReplicas({ drainedBrokerId, brokers, topics }: DrainInput): Map<NodeId, number> {
   const eligible = brokers.filter(
-    ({ brokerId, fenced, cordoned }) => !fenced && !cordoned && brokerId !== broker,
+    ({ brokerId, fenced, cordoned }) => !fenced && !cordoned && brokerId !== drainedBrokerId,
   )
   const replicaCounts = new Map(eligible.map(({ brokerId }) => [brokerId, 0]))
   for (const replica of topics.flatMap(({ partitions }) => partitions.flatMap(({ replicas }) => replicas))) {
@@ -82,9 +86,10 @@ function countReplicas({ broker, brokers, topics }: DrainInput): Map<NodeId, num
 }
 
 /** The rack of each broker; empty if a broker that may receive replicas has no rack. */
-function racksByBroker({ broker, brokers }: DrainInput): ReadonlyMap<NodeId, string | null> {
+function racksByBroker({ drainedBrokerId, brokers }: DrainInput): ReadonlyMap<NodeId, string | null> {
   const allHaveRacks = brokers.every(
-    ({ brokerId, fenced, cordoned, rack }) => fenced || cordoned || brokerId === broker || rack !== null,
+    ({ brokerId, fenced, cordoned, rack }) =>
+      fenced || cordoned || brokerId === drainedBrokerId || rack !== null,
   )
   return new Map(allHaveRacks ? brokers.map(({ brokerId, rack }) => [brokerId, rack]) : [])
 }

@@ -54,7 +54,10 @@ export class GroupAdmin {
         partition,
         deadlineMs,
         request: (connection, { timeoutMs }) =>
-          requestSender(listGroups, { partition })(connection, Math.min(timeoutMs, COORDINATOR_TIMEOUT_MS)),
+          coordinatorRequest(listGroups, { partition })(
+            connection,
+            Math.min(timeoutMs, COORDINATOR_TIMEOUT_MS),
+          ),
       }),
     )
     const listed = await Promise.all(responses)
@@ -77,12 +80,12 @@ export class GroupAdmin {
   async describe(group: string, options: TimeoutOptions = {}): Promise<GroupDescription> {
     const coordinator = this.#coordinator(group, 'groups.describe')
     const deadlineMs = this.#context.calls.deadlineMs(resolveTimeoutMs(options, 'groups.describe'))
-    const response = await coordinator.send(requestSender(describeGroup, { groupId: group }), deadlineMs)
-    const { groupOffsets, ...staleness } = await this.#groupPartitions(response, deadlineMs)
+    const response = await coordinator.send(coordinatorRequest(describeGroup, { groupId: group }), deadlineMs)
+    const { groupOffsets, ...staleness } = await this.#resolveGroupOffsets(response, deadlineMs)
     const lags: PartitionLags[] = []
     for (let start = 0; start < groupOffsets.length; start += PARTITIONS_PER_REQUEST_MAX) {
       const positions = groupOffsets.slice(start, start + PARTITIONS_PER_REQUEST_MAX)
-      const request = requestSender(measureLag, { relay: true, positions, skipsAges: false })
+      const request = coordinatorRequest(measureLag, { relay: true, positions, skipsAges: false })
       lags.push((await coordinator.send(request, deadlineMs)).lags)
     }
     const input = { group, coordinator: coordinator.brokerId!, response, groupOffsets, lags: lags.flat() }
@@ -100,7 +103,7 @@ export class GroupAdmin {
     const { calls } = this.#context
     const deadlineMs = calls.deadlineMs(timeoutMs)
     const { members, positions: committedOffsets } = await this.#coordinator(group, 'groups.reset')
-      .send(requestSender(describeGroup, { groupId: group }), deadlineMs)
+      .send(coordinatorRequest(describeGroup, { groupId: group }), deadlineMs)
       .catch((error: unknown) => {
         if (topics === null || toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error
         return { members: [], positions: [] }
@@ -125,9 +128,9 @@ export class GroupAdmin {
     const coordinator = this.#coordinator(group, 'groups.delete')
     const deadlineMs = this.#context.calls.deadlineMs(resolveTimeoutMs(options, 'groups.delete'))
     // Check that the group exists first, so that GROUP_ID_NOT_FOUND below means that an earlier attempt deleted it.
-    await coordinator.send(requestSender(describeGroup, { groupId: group }), deadlineMs)
+    await coordinator.send(coordinatorRequest(describeGroup, { groupId: group }), deadlineMs)
     await coordinator
-      .send(requestSender(deleteGroup, { groupId: group }), deadlineMs)
+      .send(coordinatorRequest(deleteGroup, { groupId: group }), deadlineMs)
       .catch((error: unknown) => {
         if (toVltavaError(error).code !== 'GROUP_ID_NOT_FOUND') throw error
       })
@@ -139,7 +142,7 @@ export class GroupAdmin {
     throw new VltavaError('INVALID_ARGUMENT', `${call}: the group must be text, got ${showValue(group)}.`)
   }
 
-  async #groupPartitions(
+  async #resolveGroupOffsets(
     response: DescribeGroupResponse,
     deadlineMs: number,
   ): Promise<MaybeStale & { readonly groupOffsets: readonly GroupOffset[] }> {
@@ -170,7 +173,7 @@ export class GroupAdmin {
       leaderEpoch: -1,
       rewind: true,
     }))
-    const commit = requestSender(commitPositions, { groupId, member: null, initial: false, positions })
+    const commit = coordinatorRequest(commitPositions, { groupId, member: null, initial: false, positions })
     await new Coordinator(this.#context, groupId, { create: true }).send(async (connection, timeoutMs) => {
       const errors = (await commit(connection, timeoutMs)).positions.flatMap(({ error }) => error ?? [])
       if (errors[0] === undefined) return
@@ -181,7 +184,7 @@ export class GroupAdmin {
   }
 }
 
-function requestSender<Request, Response>(
+function coordinatorRequest<Request, Response>(
   api: Api<Request, Response>,
   body: NoInfer<Request>,
 ): CoordinatorRequest<Response> {

@@ -13,7 +13,7 @@ import {
 import {
   booleanOption,
   customOption,
-  isNatural,
+  isNonNegativeInteger,
   type OptionsInput,
   requireObject,
   resolveOptions,
@@ -45,7 +45,7 @@ export interface PositionReset {
 export type PlannedOffsetReset = PositionReset & { readonly topicId: TopicId }
 
 const isTopicOrPartition = (value: TopicOrPartition | null | undefined): boolean =>
-  typeof value === 'string' || (typeof value?.topic === 'string' && isNatural(value.partition))
+  typeof value === 'string' || (typeof value?.topic === 'string' && isNonNegativeInteger(value.partition))
 
 const isShiftByTarget = (to: unknown): to is { readonly by: number } =>
   typeof to === 'object' &&

@@ -2,7 +2,7 @@ import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { DirectoryId, MetadataOffset, NodeId } from '../../model/ids.ts'
 import { addVoter, describeQuorum, removeVoter, transferController } from '../../protocol/quorum-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { requireNatural, requireObject, showValue } from '../common/options.ts'
+import { requireNonNegativeInteger, requireObject, showValue } from '../common/options.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 import { sendMutation, sendToController } from './controller-requests.ts'
 
@@ -102,7 +102,7 @@ export class QuorumAdmin {
   async transferController(options: TransferOptions): Promise<void> {
     const call = 'quorum.transferController'
     const { nodeId, ...rest } = requireObject(options, call)
-    requireNatural(nodeId, `${call}: the node`)
+    requireNonNegativeInteger(nodeId, `${call}: the node`)
     const { calls } = this.#context
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(rest, call))
     let failures = 0
@@ -128,7 +128,7 @@ export class QuorumAdmin {
   ): Promise<readonly NodeId[]> {
     const { api, call, alreadyDoneError } = change
     const { nodeId, directoryId = null, ...rest } = requireObject(options, call)
-    requireNatural(nodeId, `${call}: the node`)
+    requireNonNegativeInteger(nodeId, `${call}: the node`)
     checkDirectoryId(directoryId, call)
     const { calls } = this.#context
     const deadlineMs = calls.deadlineMs(resolveTimeoutMs(rest, call))

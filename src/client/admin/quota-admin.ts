@@ -9,24 +9,24 @@ import {
 import { alterQuotas, describeQuotas } from '../../protocol/security/access-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { customOption, type OptionsInput, resolveOptions } from '../common/options.ts'
-import { fetchAllPages, optionalText, throwIfInvalidArgument } from './access-calls.ts'
+import { fetchAllPages, optionalTextOption, throwIfInvalidArgument } from './access-calls.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 import { sendMutation, sendToController } from './controller-requests.ts'
 
 const ENTITY_FIELDS = {
   /** The user name, without `User:`. */
-  user: optionalText(PRINCIPAL_MAX_CHARACTERS),
-  clientId: optionalText(PRINCIPAL_MAX_CHARACTERS),
-  ip: optionalText(IP_ADDRESS_MAX_CHARACTERS),
+  user: optionalTextOption(PRINCIPAL_MAX_CHARACTERS),
+  clientId: optionalTextOption(PRINCIPAL_MAX_CHARACTERS),
+  ip: optionalTextOption(IP_ADDRESS_MAX_CHARACTERS),
 } as const
 
-const QUOTA_VALUE = customOption<number | null | undefined>({
+const QUOTA_VALUE_OPTION = customOption<number | null | undefined>({
   fallback: undefined,
   allowed: 'a number, or null to remove the quota',
   check: (value) => value === null || typeof value === 'number',
 })
-const VALUE_FIELDS: Readonly<Record<string, typeof QUOTA_VALUE>> = Object.fromEntries(
-  QUOTA_NAMES.map((name) => [name, QUOTA_VALUE]),
+const QUOTA_VALUE_FIELDS: Readonly<Record<string, typeof QUOTA_VALUE_OPTION>> = Object.fromEntries(
+  QUOTA_NAMES.map((name) => [name, QUOTA_VALUE_OPTION]),
 )
 
 /** The quota entity: a user, a client id, both, or only an IP address. `<default>` applies to those without their own quota. */
@@ -47,7 +47,7 @@ export class QuotaAdmin {
   async set(target: QuotaTarget, changes: QuotaChanges, options: TimeoutOptions = {}): Promise<void> {
     const call = 'quotas.set'
     const entity = resolveOptions(ENTITY_FIELDS, target, call)
-    const input = resolveOptions(VALUE_FIELDS, changes, call)
+    const input = resolveOptions(QUOTA_VALUE_FIELDS, changes, call)
     const values = QUOTA_NAMES.flatMap((name) =>
       typeof input[name] === 'number' ? [{ name, value: input[name] }] : [],
     )

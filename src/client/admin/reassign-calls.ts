@@ -3,7 +3,7 @@ import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import type { alterPartitionReassignments } from '../../protocol/reassign.ts'
-import { isNatural } from '../common/options.ts'
+import { isNonNegativeInteger } from '../common/options.ts'
 
 export interface WantedReplicas {
   readonly topic: string
@@ -49,11 +49,12 @@ export function checkReassignments(partitions: readonly WantedReplicas[]): void 
   if (partitions.some((entry: unknown) => typeof entry !== 'object' || entry === null))
     throw invalid('every partition must be an object such as { topic, partition, replicas }')
   if (partitions.some(({ topic }) => typeof topic !== 'string')) throw invalid('every topic must be text')
-  if (partitions.some(({ partition }) => !isNatural(partition)))
+  if (partitions.some(({ partition }) => !isNonNegativeInteger(partition)))
     throw invalid('every partition must be a number from 0')
   if (
     partitions.some(
-      ({ replicas }) => replicas !== null && !(Array.isArray(replicas) && replicas.every(isNatural)),
+      ({ replicas }) =>
+        replicas !== null && !(Array.isArray(replicas) && replicas.every(isNonNegativeInteger)),
     )
   )
     throw invalid('the replicas must be a list of broker ids, or null to cancel')

@@ -4,7 +4,7 @@ import type { TopicSnapshot } from '../cluster/cluster-calls.ts'
 import { type BrokerView, leaderOf } from '../cluster/cluster-view.ts'
 import type { Connections } from '../cluster/connections.ts'
 
-const TIMEOUT_MS = 5_000
+const REQUEST_TIMEOUT_MS = 5_000
 
 /** A replica's progress as known to its leader. Fields are null before its first fetch in this leader epoch. */
 export interface ReplicaState {
@@ -50,7 +50,7 @@ export async function fetchReplicaStates(
         const { body } = await connection.request(
           describeReplicas,
           { partitions: queries },
-          { timeoutMs: TIMEOUT_MS },
+          { timeoutMs: REQUEST_TIMEOUT_MS },
         )
         for (const [i, { error, replicas }] of body.partitions.entries())
           if (error === null && partitions[i] !== undefined) states.set(partitions[i], replicas)

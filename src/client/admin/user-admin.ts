@@ -5,7 +5,7 @@ import {
   type UserListing,
   userNameValidationError,
 } from '../../model/users.ts'
-import { NEW_CREDENTIAL } from '../../net/scram-keys.ts'
+import { NEW_CREDENTIAL_PARAMS } from '../../net/scram-keys.ts'
 import { alterUser, describeUsers } from '../../protocol/security/access-admin.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { makeScramCredential } from '../common/auth.ts'
@@ -42,7 +42,7 @@ const USER_OPTIONS = {
   iterations: integerOption({
     min: SCRAM_ITERATIONS_MIN,
     max: SCRAM_ITERATIONS_MAX,
-    fallback: NEW_CREDENTIAL.iterations,
+    fallback: NEW_CREDENTIAL_PARAMS.iterations,
   }),
   ...TIMEOUT_OPTIONS,
 } as const

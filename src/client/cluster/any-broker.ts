@@ -51,7 +51,7 @@ export class AnyBrokerSender {
     const failures = new Map<string, string>()
     const tlsFailures: VltavaError[] = []
     let brokerError: VltavaError | null = null
-    for (const address of this.#candidates(args.tryLast ?? new Set())) {
+    for (const address of this.#brokersInTryOrder(args.tryLast ?? new Set())) {
       const remainingMs = args.deadlineMs - clock.monotonicMs()
       if (remainingMs <= 0) break
       let connection: Connection | null = null
@@ -85,7 +85,7 @@ export class AnyBrokerSender {
   }
 
   /** The brokers to try, in order; those of equal priority are shuffled to spread the load. */
-  #candidates(tryLast: ReadonlySet<NodeId>): readonly BrokerAddress[] {
+  #brokersInTryOrder(tryLast: ReadonlySet<NodeId>): readonly BrokerAddress[] {
     const { connections, view, bootstrapUrls } = this.#options
     const known: readonly BrokerAddress[] = view.brokers().filter(({ fenced }) => !fenced)
     const bootstrap: readonly BrokerAddress[] = bootstrapUrls.map((url) => ({ url, brokerId: null }))

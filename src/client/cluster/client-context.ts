@@ -15,9 +15,9 @@ export interface ClientContext {
   readonly anyBroker: AnyBrokerSender
   readonly metadata: MetadataCache
   readonly calls: ClusterRequests
-  readonly sessionIds: FetchSessionIds
+  readonly fetchSessionIds: FetchSessionIds
   readonly abortListeners: SharedAbortListeners
-  readonly members: Map<string, MemberListener>
+  readonly groupMemberListeners: Map<string, MemberListener>
 }
 
 /** Receives the notifications that brokers push to a group member. */

@@ -1,8 +1,8 @@
 // Authenticates a client's connections, and re-authenticates before tokens expire.
 import {
   authenticationFailed,
-  buildBearer,
   buildClientFirst,
+  buildOAuthBearerMessage,
   SCRAM_NONCE_BYTES,
 } from '../../access/sasl-messages.ts'
 import { deferred } from '../../base/async/deferred.ts'
@@ -42,10 +42,10 @@ export class ClientLogin {
   constructor(auth: Auth, options: ClientLoginOptions) {
     this.#options = options
     if ('token' in auth) {
-      this.prepare = () => this.#withToken(auth.token)
+      this.prepare = () => this.#prepareTokenLogin(auth.token)
     } else {
       const scram = new ScramClient(requireHashing(options.environment.hashing), auth)
-      this.prepare = () => Promise.resolve(this.#withPassword(auth.user, scram))
+      this.prepare = () => Promise.resolve(this.#preparePasswordLogin(auth.user, scram))
     }
   }
 
@@ -53,7 +53,7 @@ export class ClientLogin {
     this.#cancelPendingToken(closedError('client'))
   }
 
-  #withPassword(user: string, scram: ScramClient): LogIn {
+  #preparePasswordLogin(user: string, scram: ScramClient): LogIn {
     return (connection, remainingMs) => {
       const nonce = new Uint8Array(SCRAM_NONCE_BYTES)
       this.#options.environment.random.fill(nonce)
@@ -68,7 +68,7 @@ export class ClientLogin {
     }
   }
 
-  async #withToken(provider: TokenAuth['token']): Promise<LogIn> {
+  async #prepareTokenLogin(provider: TokenAuth['token']): Promise<LogIn> {
     const token = typeof provider === 'string' ? checkedToken(provider) : await this.#getToken(provider)
     return async (connection, remainingMs) => {
       const expiresAtMs = await this.#sendToken(token, connection, remainingMs())
@@ -80,7 +80,7 @@ export class ClientLogin {
   async #sendToken(token: string, connection: Connection, timeoutMs: number): Promise<number> {
     const { body } = await connection.request(
       logIn,
-      { mechanism: 'OAUTHBEARER', message: buildBearer(token) },
+      { mechanism: 'OAUTHBEARER', message: buildOAuthBearerMessage(token) },
       { timeoutMs },
     )
     return this.#options.environment.clock.monotonicMs() + (body.lifetimeMs ?? Number.POSITIVE_INFINITY)
@@ -113,13 +113,13 @@ export class ClientLogin {
   }
 
   #getToken(provider: () => unknown): Promise<string> {
-    this.#pendingToken ??= this.#callProvider(provider).finally(() => {
+    this.#pendingToken ??= this.#callTokenProvider(provider).finally(() => {
       this.#pendingToken = null
     })
     return this.#pendingToken
   }
 
-  async #callProvider(provider: () => unknown): Promise<string> {
+  async #callTokenProvider(provider: () => unknown): Promise<string> {
     const { environment, timeoutMs } = this.#options
     const { promise, resolve, reject } = deferred<unknown>()
     const fail = (how: string, cause?: unknown): void =>

@@ -168,7 +168,7 @@ export class ClusterRequests {
     }
     await Promise.all(
       [...byLeader].map(async ([leader, partitions]) => {
-        const responses = await this.#offsetsFrom(leader, { snapshot, queries, partitions })
+        const responses = await this.#queryOffsetsFromBroker(leader, { snapshot, queries, partitions })
         for (const [i, partition] of partitions.entries()) {
           const response = responses[i]!
           const epoch = response instanceof VltavaError ? undefined : response.leaderEpoch
@@ -281,7 +281,7 @@ export class ClusterRequests {
     return !this.#backoffSleeper.isStopped
   }
 
-  async #offsetsFrom(
+  async #queryOffsetsFromBroker(
     leader: BrokerView,
     args: {
       readonly snapshot: TopicSnapshot

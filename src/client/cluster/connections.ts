@@ -37,10 +37,10 @@ interface PoolEntry {
   readonly url: string
   connection: Connection | null
   nodeId: NodeId | null
-  dialing: Promise<Connection> | null
+  dialInProgress: Promise<Connection> | null
   /** Consecutive failures: failed connection attempts, and connections that closed early without serving a request. */
   failures: number
-  notBeforeMs: number
+  backoffUntilMs: number
 }
 
 export class Connections {
@@ -84,7 +84,7 @@ export class Connections {
   }
 
   isBackingOff(address: BrokerAddress): boolean {
-    const notBeforeMs = this.#entries.get(address.url)?.notBeforeMs ?? Number.NEGATIVE_INFINITY
+    const notBeforeMs = this.#entries.get(address.url)?.backoffUntilMs ?? Number.NEGATIVE_INFINITY
     return notBeforeMs > this.#options.environment.clock.monotonicMs()
   }
 
@@ -100,10 +100,10 @@ export class Connections {
     const { url, brokerId } = address
     const entry = this.#entryFor(url)
     if (!isOpen(entry)) {
-      entry.dialing ??= this.#dial(entry).finally(() => {
-        entry.dialing = null
+      entry.dialInProgress ??= this.#dial(entry).finally(() => {
+        entry.dialInProgress = null
       })
-      await entry.dialing
+      await entry.dialInProgress
     }
     const { connection, nodeId } = entry
     if (connection !== null && (brokerId === null || nodeId === brokerId)) return connection
@@ -118,8 +118,8 @@ export class Connections {
     this.#stuckConnectionReplacer.stop()
     this.#login?.close()
     const closing: Promise<unknown>[] = []
-    for (const { connection, dialing } of this.#entries.values()) {
-      if (dialing !== null) closing.push(dialing)
+    for (const { connection, dialInProgress } of this.#entries.values()) {
+      if (dialInProgress !== null) closing.push(dialInProgress)
       if (connection === null) continue
       connection.close()
       closing.push(connection.closed)
@@ -130,7 +130,7 @@ export class Connections {
   #entryFor(url: string): PoolEntry {
     let entry = this.#entries.get(url)
     if (entry === undefined) {
-      entry = { url, connection: null, nodeId: null, dialing: null, failures: 0, notBeforeMs: 0 }
+      entry = { url, connection: null, nodeId: null, dialInProgress: null, failures: 0, backoffUntilMs: 0 }
       this.#entries.set(url, entry)
     }
     return entry
@@ -138,12 +138,12 @@ export class Connections {
 
   async #dial(entry: PoolEntry): Promise<Connection> {
     const { clock, log } = this.#options.environment
-    const waitMs = entry.notBeforeMs - clock.monotonicMs()
+    const waitMs = entry.backoffUntilMs - clock.monotonicMs()
     if (waitMs > 0) await this.#backoffSleeper.sleep(waitMs)
     if (this.#backoffSleeper.isStopped) throw closedError('client')
     try {
-      const { connection, server } = await this.#open(entry, this.#abort.signal)
-      this.#onConnectionOpened(entry, connection, server.nodeId)
+      const { connection, helloResponse } = await this.#open(entry, this.#abort.signal)
+      this.#onConnectionOpened(entry, connection, helloResponse.nodeId)
       return connection
     } catch (thrown) {
       const error = toVltavaError(thrown)
@@ -177,17 +177,17 @@ export class Connections {
       timeoutMs: settings.connectTimeoutMs,
       signal,
     })
-    const error = this.#unusableBrokerError(entry, opened.server)
+    const error = this.#unusableBrokerError(entry, opened.helloResponse)
     if (error === null) return opened
     opened.connection.close()
     throw error
   }
 
-  async #openReplacement(entry: PoolEntry, signal: AbortSignal): Promise<Connection> {
-    const { connection, server } = await this.#open(entry, signal)
-    if (server.nodeId === entry.nodeId) return connection
+  async #openReplacementConnection(entry: PoolEntry, signal: AbortSignal): Promise<Connection> {
+    const { connection, helloResponse } = await this.#open(entry, signal)
+    if (helloResponse.nodeId === entry.nodeId) return connection
     connection.close()
-    throw new VltavaError('CONNECTION_FAILED', `${entry.url} leads to node ${server.nodeId} by now.`)
+    throw new VltavaError('CONNECTION_FAILED', `${entry.url} leads to node ${helloResponse.nodeId} by now.`)
   }
 
   #onConnectionOpened(entry: PoolEntry, connection: Connection, nodeId: NodeId): void {
@@ -199,7 +199,7 @@ export class Connections {
     log.debug('connected', { url: entry.url, nodeId })
     this.#stuckConnectionReplacer.add({
       connection,
-      dial: (signal) => this.#openReplacement(entry, signal),
+      dial: (signal) => this.#openReplacementConnection(entry, signal),
       onReplaced: (successor) => this.#onConnectionOpened(entry, successor, nodeId),
     })
     connection.onClose(({ code, reason }) => {
@@ -226,7 +226,7 @@ export class Connections {
     const { environment, settings } = this.#options
     entry.failures++
     const pauseMs = retryDelayMs(entry.failures, settings, environment.random)
-    entry.notBeforeMs = environment.clock.monotonicMs() + pauseMs
+    entry.backoffUntilMs = environment.clock.monotonicMs() + pauseMs
   }
 }
 

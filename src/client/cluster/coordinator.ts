@@ -51,11 +51,11 @@ export class Coordinator {
   /** Sends a request to the coordinator, with retries. Throws the first non-retriable error, or the last error. */
   send<T>(request: CoordinatorRequest<T>, deadlineMs: number): Promise<T> {
     return withFreezeAwareDeadline(this.#context.environment.clock, deadlineMs, (endMs) =>
-      this.#retry(request, endMs),
+      this.#sendWithRetries(request, endMs),
     )
   }
 
-  async #retry<T>(request: CoordinatorRequest<T>, endMs: () => number): Promise<T> {
+  async #sendWithRetries<T>(request: CoordinatorRequest<T>, endMs: () => number): Promise<T> {
     const { environment, calls } = this.#context
     const remainingMs = (): number => Math.ceil(endMs() - environment.clock.monotonicMs())
     if (calls.view.clusterId === null) await calls.metadata([], endMs())
@@ -74,7 +74,7 @@ export class Coordinator {
   async sendOnce<T>(request: CoordinatorRequest<T>, timeoutMs: number = COORDINATOR_TIMEOUT_MS): Promise<T> {
     const found =
       this.#currentCoordinator === null || this.#needsLookup
-        ? await this.#find(timeoutMs)
+        ? await this.#findCoordinator(timeoutMs)
         : this.#currentCoordinator
     try {
       return await new Promise<T>((resolve, reject) => {
@@ -115,7 +115,7 @@ export class Coordinator {
     )
     if (update === undefined || update.leader === null || update.leaderEpoch <= found.leaderEpoch)
       return false
-    this.#update({ ...found, brokerId: update.leader, leaderEpoch: update.leaderEpoch })
+    this.#adoptIfNewer({ ...found, brokerId: update.leader, leaderEpoch: update.leaderEpoch })
     return true
   }
 
@@ -123,7 +123,7 @@ export class Coordinator {
     this.#backoffSleeper.stop()
   }
 
-  async #find(timeoutMs: number): Promise<CoordinatorInfo> {
+  async #findCoordinator(timeoutMs: number): Promise<CoordinatorInfo> {
     const { anyBroker, calls } = this.#context
     const body = { groupId: this.#groupId, create: this.#mayCreateOffsetsTopic }
     const { body: response } = await anyBroker.send({
@@ -133,11 +133,11 @@ export class Coordinator {
       deadlineMs: calls.deadlineMs(timeoutMs),
       tryLast: this.#failedBrokers,
     })
-    return this.#update(response)
+    return this.#adoptIfNewer(response)
   }
 
   /** Keeps the coordinator with the highest epoch, and fails the attempts in flight to the old one, which may be unresponsive. */
-  #update(found: CoordinatorInfo): CoordinatorInfo {
+  #adoptIfNewer(found: CoordinatorInfo): CoordinatorInfo {
     const known = this.#currentCoordinator
     this.#needsLookup = false
     if (known?.topicId === found.topicId && known.leaderEpoch >= found.leaderEpoch) return known

@@ -34,17 +34,17 @@ export class MetadataCache {
   readonly view: ClusterView
   readonly #options: MetadataCacheOptions
   /** How many producers and consumers use each topic. */
-  readonly #refCounts = new Map<string, number>()
+  readonly #topicRefCounts = new Map<string, number>()
   readonly #listeners = new Set<() => void>()
   readonly #brokersToTryLast = new Set<NodeId>()
   #isRefreshInFlight = false
   /** Set if the metadata request in flight omits a newly used topic or predates a known change. */
   #needsAnotherRefresh = false
   #refreshTimer: Timer | null = null
-  #notBeforeMs = Number.NEGATIVE_INFINITY
-  #failures = 0
+  #nextRefreshAllowedAtMs = Number.NEGATIVE_INFINITY
+  #consecutiveFailures = 0
   /** Counts consecutive metadata responses that changed nothing; the refresh backoff grows with it. */
-  #unchangedResponses = 0
+  #unchangedResponseCount = 0
   #lastFailure: VltavaError | null = null
   /** The last failure, if it was an authentication error. `retain` clears it, so that a new caller tries again. */
   #authError: VltavaError | null = null
@@ -63,7 +63,7 @@ export class MetadataCache {
     return this.#freezeDetector.frozenMs
   }
 
-  get #bootstrapStartMs(): number | null {
+  get #effectiveBootstrapStartMs(): number | null {
     return this.#bootstrapStartExcludingPausesMs === null
       ? null
       : this.#bootstrapStartExcludingPausesMs + this.frozenMs
@@ -76,10 +76,10 @@ export class MetadataCache {
   /** The last error once bootstrapping has failed for `bootstrapTimeoutMs`, or any authentication error; else null. */
   get bootstrapFailure(): VltavaError | null {
     if (this.#authError !== null) return this.#authError
-    if (this.view.clusterId !== null || this.#bootstrapStartMs === null) return null
+    if (this.view.clusterId !== null || this.#effectiveBootstrapStartMs === null) return null
     // TLS failed with every bootstrap server, which retrying cannot fix.
     if (tlsFailureCause(this.#lastFailure) !== null) return this.#lastFailure
-    const triedMs = this.#options.clock.monotonicMs() - this.#bootstrapStartMs
+    const triedMs = this.#options.clock.monotonicMs() - this.#effectiveBootstrapStartMs
     return triedMs >= this.#options.settings.bootstrapTimeoutMs ? this.#lastFailure : null
   }
 
@@ -93,22 +93,22 @@ export class MetadataCache {
   retain(topic: string): void {
     this.#authError = null
     this.#clearStaleFailures()
-    this.#refCounts.set(topic, (this.#refCounts.get(topic) ?? 0) + 1)
+    this.#topicRefCounts.set(topic, (this.#topicRefCounts.get(topic) ?? 0) + 1)
     if (this.view.topic(topic) !== null) return
     // Drop a cached authorization error: an ACL may have been added since.
     if (this.view.unknownTopic(topic)?.error.code === 'TOPIC_AUTHORIZATION_FAILED')
       this.view.invalidate(topic)
     if (this.#isRefreshInFlight) this.#needsAnotherRefresh = true
-    else if (this.#failures === 0) this.#startRefresh()
+    else if (this.#consecutiveFailures === 0) this.#startRefresh()
     else this.requestRefresh()
   }
 
   release(topic: string): void {
-    const refCount = this.#refCounts.get(topic) ?? 0
+    const refCount = this.#topicRefCounts.get(topic) ?? 0
     if (refCount > 1) {
-      this.#refCounts.set(topic, refCount - 1)
+      this.#topicRefCounts.set(topic, refCount - 1)
     } else {
-      this.#refCounts.delete(topic)
+      this.#topicRefCounts.delete(topic)
       this.view.invalidate(topic)
     }
   }
@@ -125,7 +125,7 @@ export class MetadataCache {
   requestRefresh(tryLast: NodeId | null = null): void {
     if (tryLast !== null) this.#brokersToTryLast.add(tryLast)
     if (this.#isClosed || this.#isRefreshInFlight || this.#refreshTimer !== null) return
-    const waitMs = this.#notBeforeMs - this.#options.clock.monotonicMs()
+    const waitMs = this.#nextRefreshAllowedAtMs - this.#options.clock.monotonicMs()
     if (waitMs <= 0) {
       this.#startRefresh()
       return
@@ -144,10 +144,10 @@ export class MetadataCache {
   }
 
   /** Invalidates a topic that this client changed with an admin call, so that producers wait for newer metadata. */
-  topicChanged(name: string): void {
+  invalidateTopic(name: string): void {
     this.view.invalidate(name)
-    if (this.#isClosed || !this.#refCounts.has(name)) return
-    this.#notify()
+    if (this.#isClosed || !this.#topicRefCounts.has(name)) return
+    this.#notifyListeners()
     this.#requestNewerMetadata()
   }
 
@@ -160,9 +160,9 @@ export class MetadataCache {
     if (this.view.needsRefreshAfter(change)) this.#requestNewerMetadata()
     const changed = this.view.applyMetadataChange(change)
     if (changed.size === 0) return
-    this.#unchangedResponses = 0
+    this.#unchangedResponseCount = 0
     this.#options.log.debug('metadata-hint', { metadataOffset: change.metadataOffset, topics: [...changed] })
-    this.#notify()
+    this.#notifyListeners()
   }
 
   close(): void {
@@ -176,9 +176,9 @@ export class MetadataCache {
   /** Forgets old failures (say, of an earlier serverless invocation), so that a new caller gets a fresh attempt. */
   #clearStaleFailures(): void {
     const { clock, settings } = this.#options
-    if (this.#failures === 0 || this.#isRefreshInFlight || this.#refreshTimer !== null) return
-    if (clock.monotonicMs() < this.#notBeforeMs + settings.retryBackoffMaxMs) return
-    this.#failures = 0
+    if (this.#consecutiveFailures === 0 || this.#isRefreshInFlight || this.#refreshTimer !== null) return
+    if (clock.monotonicMs() < this.#nextRefreshAllowedAtMs + settings.retryBackoffMaxMs) return
+    this.#consecutiveFailures = 0
     this.#lastFailure = null
     this.#bootstrapStartExcludingPausesMs = null
   }
@@ -206,7 +206,7 @@ export class MetadataCache {
     const { clock, settings, anyBroker } = this.#options
     const startedMs = clock.monotonicMs()
     this.#bootstrapStartExcludingPausesMs ??= startedMs - this.frozenMs
-    const topics = [...this.#refCounts.keys()]
+    const topics = [...this.#topicRefCounts.keys()]
     const tryLast = new Set(this.#brokersToTryLast)
     this.#brokersToTryLast.clear()
     const response = await anyBroker.send({
@@ -217,9 +217,9 @@ export class MetadataCache {
     })
     if (this.#isClosed) return
     const hasChanged = this.view.applyResponse(response, clock.monotonicMs(), (name) =>
-      this.#refCounts.has(name),
+      this.#topicRefCounts.has(name),
     )
-    this.#unchangedResponses = hasChanged ? 0 : this.#unchangedResponses + 1
+    this.#unchangedResponseCount = hasChanged ? 0 : this.#unchangedResponseCount + 1
   }
 
   /** While bootstrapping, limits a request to roughly the rest of `bootstrapTimeoutMs`. */
@@ -227,7 +227,7 @@ export class MetadataCache {
     const { requestTimeoutMs, bootstrapTimeoutMs, connectTimeoutMs } = this.#options.settings
     const deadlineMs = startedMs + requestTimeoutMs
     if (this.view.clusterId !== null) return deadlineMs
-    const bootstrapDeadlineMs = (this.#bootstrapStartMs ?? startedMs) + bootstrapTimeoutMs
+    const bootstrapDeadlineMs = (this.#effectiveBootstrapStartMs ?? startedMs) + bootstrapTimeoutMs
     return Math.min(deadlineMs, Math.max(bootstrapDeadlineMs, startedMs + connectTimeoutMs))
   }
 
@@ -236,26 +236,26 @@ export class MetadataCache {
     this.#isRefreshInFlight = false
     this.#freezeDetector.stop()
     if (this.#isClosed) return
-    this.#failures = failure === null ? 0 : this.#failures + 1
+    this.#consecutiveFailures = failure === null ? 0 : this.#consecutiveFailures + 1
     this.#lastFailure = failure
     this.#authError = isAuthenticationError(failure) ? failure : null
     if (failure !== null)
       log.warn('metadata-refresh-failed', { code: failure.code, detail: messageWithCauses(failure) })
     // Back off even after a success, since all clients may be polling for a change that the brokers do not have yet. A missing
     // topic may just have been created, so its backoff is capped.
-    const isTopicMissing = [...this.#refCounts.keys()].some((name) => this.view.topic(name) === null)
+    const isTopicMissing = [...this.#topicRefCounts.keys()].some((name) => this.view.topic(name) === null)
     const unchanged = isTopicMissing
-      ? Math.min(this.#unchangedResponses, MISSING_TOPIC_BACKOFF_STEPS_MAX)
-      : this.#unchangedResponses
-    const pauseMs = retryDelayMs(Math.max(1, this.#failures, unchanged), settings, random)
-    this.#notBeforeMs = clock.monotonicMs() + pauseMs
+      ? Math.min(this.#unchangedResponseCount, MISSING_TOPIC_BACKOFF_STEPS_MAX)
+      : this.#unchangedResponseCount
+    const pauseMs = retryDelayMs(Math.max(1, this.#consecutiveFailures, unchanged), settings, random)
+    this.#nextRefreshAllowedAtMs = clock.monotonicMs() + pauseMs
     const needsAnother = this.#needsAnotherRefresh
-    this.#notify()
+    this.#notifyListeners()
     if (needsAnother && failure === null) this.#startRefresh()
     else if (needsAnother) this.requestRefresh()
   }
 
-  #notify(): void {
+  #notifyListeners(): void {
     for (const listener of [...this.#listeners]) listener()
   }
 }

@@ -47,7 +47,7 @@ export function retryDelayMs(failures: number, settings: BackoffSettings, random
 /** The retry and backoff state for one partition's leader. Treat the fields as read-only. */
 export class LeaderRetryState {
   /** The leader epoch of the latest attempt, including one that could not be sent; -1 before the first. */
-  triedEpoch: LeaderEpoch = -1
+  lastAttemptEpoch: LeaderEpoch = -1
   failures = 0
   /** The earliest monotonic time of the next attempt; 0 while none has failed. */
   notBeforeMs = 0
@@ -62,11 +62,11 @@ export class LeaderRetryState {
 
   /** Records an attempt in this leader epoch, including one that could not be sent. */
   recordAttempt(leaderEpoch: LeaderEpoch): void {
-    if (leaderEpoch > this.triedEpoch) this.#failuresInEpoch = 0
-    this.triedEpoch = leaderEpoch
+    if (leaderEpoch > this.lastAttemptEpoch) this.#failuresInEpoch = 0
+    this.lastAttemptEpoch = leaderEpoch
   }
 
-  waitUntil(notBeforeMs: number): void {
+  backOffUntil(notBeforeMs: number): void {
     this.notBeforeMs = notBeforeMs
   }
 
@@ -75,10 +75,10 @@ export class LeaderRetryState {
   }
 
   endBackoffIfNewLeader(leaderEpoch: LeaderEpoch, nowMs: number): void {
-    if (leaderEpoch > this.triedEpoch) this.endBackoff(nowMs)
+    if (leaderEpoch > this.lastAttemptEpoch) this.endBackoff(nowMs)
   }
 
-  succeeded(): void {
+  recordSuccess(): void {
     this.failures = 0
     this.#failuresInEpoch = 0
     this.notBeforeMs = 0

@@ -4,7 +4,7 @@ import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import type { offsetSpecSchema } from '../../protocol/list-offsets.ts'
 import type { Infer } from '../../schema/schema.ts'
-import { isNatural, showValue } from '../common/options.ts'
+import { isNonNegativeInteger, showValue } from '../common/options.ts'
 
 /**
  * Where to start consuming a partition:
@@ -44,13 +44,15 @@ export const START_POSITION_HINT =
   '"beginning", "end", an offset, { offset: n, leaderEpoch: e }, { last: n }, { timestampMs: t }, or an object or Map with one of these for each partition'
 
 export function isStartPosition(value: unknown): value is StartPosition {
-  if (value === 'beginning' || value === 'end' || isNatural(value)) return true
+  if (value === 'beginning' || value === 'end' || isNonNegativeInteger(value)) return true
   if (typeof value !== 'object' || value === null) return false
   const keys = Object.keys(value)
   if (keys.includes('offset')) return keys.every(isPositionKey) && isEpochPosition(value)
   if (keys.length !== 1) return false
   const { last, timestampMs } = value as { readonly last?: unknown; readonly timestampMs?: unknown }
-  return keys[0] === 'last' ? isNatural(last) : keys[0] === 'timestampMs' && isNatural(timestampMs)
+  return keys[0] === 'last'
+    ? isNonNegativeInteger(last)
+    : keys[0] === 'timestampMs' && isNonNegativeInteger(timestampMs)
 }
 
 const isPositionKey = (key: string): boolean => key === 'offset' || key === 'leaderEpoch'
@@ -60,7 +62,7 @@ function isEpochPosition(value: {
   readonly leaderEpoch?: unknown
 }): value is { readonly offset: Offset; readonly leaderEpoch?: LeaderEpoch } {
   const { offset, leaderEpoch = -1 } = value
-  return isNatural(offset) && (leaderEpoch === -1 || isNatural(leaderEpoch))
+  return isNonNegativeInteger(offset) && (leaderEpoch === -1 || isNonNegativeInteger(leaderEpoch))
 }
 
 /** Converts a start position to offset and leader epoch; null if it needs a list-offsets request. */
@@ -82,7 +84,7 @@ export function isStartPositions(value: unknown): boolean {
   if (byPartition === null) return isStartPosition(value)
   return (
     byPartition.size > 0 &&
-    [...byPartition].every(([key, position]) => isNatural(key) && isStartPosition(position))
+    [...byPartition].every(([key, position]) => isNonNegativeInteger(key) && isStartPosition(position))
   )
 }
 

@@ -28,8 +28,8 @@ export interface WorkLoopOptions {
 export class WorkLoop {
   readonly #options: WorkLoopOptions
   readonly #timer: WakeTimer
-  readonly #dialing = new Set<NodeId>()
-  readonly #stopListening: () => void
+  readonly #dialingBrokerIds = new Set<NodeId>()
+  readonly #unsubscribeFromMetadata: () => void
   #isScheduled = false
   #metadataUpdated = false
   #isClosed = false
@@ -37,7 +37,7 @@ export class WorkLoop {
   constructor(options: WorkLoopOptions) {
     this.#options = options
     this.#timer = new WakeTimer(options.clock, () => this.wake())
-    this.#stopListening = options.metadata.onUpdate(() => {
+    this.#unsubscribeFromMetadata = options.metadata.onUpdate(() => {
       this.#metadataUpdated = true
       this.wake()
     })
@@ -63,15 +63,15 @@ export class WorkLoop {
   /** Connects to the broker, then wakes the loop. Does nothing while already connecting to it. */
   dial(broker: BrokerView): void {
     const { brokerId } = broker
-    if (this.#dialing.has(brokerId)) return
-    this.#dialing.add(brokerId)
+    if (this.#dialingBrokerIds.has(brokerId)) return
+    this.#dialingBrokerIds.add(brokerId)
     this.#options.connections.dial(broker).then(
       () => {
-        this.#dialing.delete(brokerId)
+        this.#dialingBrokerIds.delete(brokerId)
         this.wake()
       },
       (error: unknown) => {
-        this.#dialing.delete(brokerId)
+        this.#dialingBrokerIds.delete(brokerId)
         if (this.#isClosed) return
         this.#options.onDialFailed(broker, toVltavaError(error))
         this.wake()
@@ -82,7 +82,7 @@ export class WorkLoop {
   close(): void {
     this.#isClosed = true
     this.#timer.cancel()
-    this.#stopListening()
+    this.#unsubscribeFromMetadata()
   }
 
   #run(): void {

@@ -3,7 +3,7 @@ import type { Hashing } from '../../base/hashing.ts'
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { ScramCredential, ScramMechanism } from '../../model/users.ts'
-import { keysFromPassword, NEW_CREDENTIAL, SCRAM_HASHES } from '../../net/scram-keys.ts'
+import { keysFromPassword, NEW_CREDENTIAL_PARAMS, SCRAM_HASHES } from '../../net/scram-keys.ts'
 import type { Option } from './options.ts'
 
 export interface PasswordAuth {
@@ -55,9 +55,9 @@ export async function makeScramCredential(
   environment: { readonly hashing: Hashing | null; readonly random: Random },
   params: { readonly mechanism: ScramMechanism; readonly password: string; readonly iterations?: number },
 ): Promise<ScramCredential> {
-  const { mechanism, password, iterations = NEW_CREDENTIAL.iterations } = params
+  const { mechanism, password, iterations = NEW_CREDENTIAL_PARAMS.iterations } = params
   const hashing = requireHashing(environment.hashing)
-  const salt = new Uint8Array(NEW_CREDENTIAL.saltBytes)
+  const salt = new Uint8Array(NEW_CREDENTIAL_PARAMS.saltBytes)
   environment.random.fill(salt)
   const { storedKey, serverKey } = await keysFromPassword(hashing, SCRAM_HASHES[mechanism], {
     password,

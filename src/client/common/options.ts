@@ -81,7 +81,7 @@ export function requireObject<T extends object>(input: T, name: MethodSignature)
   throw new VltavaError('INVALID_ARGUMENT', `${call}: needs an object${example}, got ${showValue(value)}.`)
 }
 
-export const isNatural = (value: unknown): value is number =>
+export const isNonNegativeInteger = (value: unknown): value is number =>
   Number.isSafeInteger(value) && (value as number) >= 0
 
 /** Only checks for a string; the broker validates the name. */
@@ -91,8 +91,8 @@ export function requireTopicName(topic: string, call: string): string {
 }
 
 /** @param what the call and argument name for the error message. */
-export function requireNatural(value: number, what: string): number {
-  if (isNatural(value)) return value
+export function requireNonNegativeInteger(value: number, what: string): number {
+  if (isNonNegativeInteger(value)) return value
   throw new VltavaError('INVALID_ARGUMENT', `${what} must be a whole number from 0, got ${showValue(value)}.`)
 }
 

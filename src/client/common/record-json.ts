@@ -77,15 +77,18 @@ export interface RecordFromJson {
 }
 
 /** All fields that `consume --json` prints. `topic` and `offset` are accepted but ignored on input. */
-const FIELDS = 'topic, partition, offset, timestamp, key, value, headers, keyEncoding and valueEncoding'
-const KNOWN_FIELDS: ReadonlySet<string> = new Set(FIELDS.split(/, | and /))
+const FIELD_NAMES_TEXT =
+  'topic, partition, offset, timestamp, key, value, headers, keyEncoding and valueEncoding'
+const KNOWN_FIELDS: ReadonlySet<string> = new Set(FIELD_NAMES_TEXT.split(/, | and /))
 
 /** Parses a line as `consume --json` prints it. Only `value` is required. */
 export function recordFromJson(line: Uint8Array, codecs: JsonCodecs): RecordFromJson {
   const fields = parseObject(line)
   const unknown = Object.keys(fields).find((name) => !KNOWN_FIELDS.has(name))
   if (unknown !== undefined)
-    throw invalidRecordJsonError(`there is no field ${JSON.stringify(unknown)}; there are ${FIELDS}`)
+    throw invalidRecordJsonError(
+      `there is no field ${JSON.stringify(unknown)}; there are ${FIELD_NAMES_TEXT}`,
+    )
   if (fields['value'] === undefined)
     throw invalidRecordJsonError('the field "value" is missing; null makes a tombstone')
   return {

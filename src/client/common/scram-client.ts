@@ -1,7 +1,7 @@
 import {
   authenticationFailed,
-  type ClientFirst,
   readServerFirst,
+  type ScramClientFirstMessage,
   xorBytes,
 } from '../../access/sasl-messages.ts'
 import { toBase64 } from '../../base/bytes.ts'
@@ -25,14 +25,14 @@ export class ScramClient {
   }
 
   /** @throws VltavaError errors of `send`; SASL_AUTHENTICATION_FAILED if the server's signature is wrong */
-  async prove(first: ClientFirst, send: (message: string) => Promise<string>): Promise<void> {
+  async prove(first: ScramClientFirstMessage, send: (message: string) => Promise<string>): Promise<void> {
     const hash = SCRAM_HASHES[this.mechanism]
-    const challenge = await send(first.header + first.bare)
+    const challenge = await send(first.header + first.withoutHeader)
     const { nonce, ...pbkdf2 } = readServerFirst(challenge, first.nonce)
-    const { clientKey, storedKey, serverKey } = await this.#keys(pbkdf2)
+    const { clientKey, storedKey, serverKey } = await this.#getOrDeriveKeys(pbkdf2)
     // `biws` is the Base64 of SCRAM's GS2 header `n,,` (no channel binding).
     const withoutProof = `c=biws,r=${nonce}`
-    const signed = `${first.bare},${challenge},${withoutProof}`
+    const signed = `${first.withoutHeader},${challenge},${withoutProof}`
     const proof = xorBytes(clientKey, await this.#hashing.hmac(hash, storedKey, signed))
     const expected = `v=${toBase64(await this.#hashing.hmac(hash, serverKey, signed))}`
     // The expected signature differs for each login, so the comparison need not be constant-time.
@@ -43,7 +43,7 @@ export class ScramClient {
     }
   }
 
-  #keys(pbkdf2: Pbkdf2Params): Promise<ScramKeys> {
+  #getOrDeriveKeys(pbkdf2: Pbkdf2Params): Promise<ScramKeys> {
     const id = `${pbkdf2.iterations} ${toBase64(pbkdf2.salt)}`
     if (this.#cachedDerivedKeys?.id !== id) {
       const params = { ...pbkdf2, password: this.#password }

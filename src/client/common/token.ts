@@ -4,7 +4,7 @@ import { crc32c } from '../../base/crc32c.ts'
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { ClusterId, PartitionIndex, TopicId } from '../../model/ids.ts'
 import { CONSISTENCY_TOKEN_MAX_CHARACTERS } from '../../model/limits.ts'
-import { customOption, isNatural, type Option, requireObject, showValue } from './options.ts'
+import { customOption, isNonNegativeInteger, type Option, requireObject, showValue } from './options.ts'
 import type { ConsumerRecord } from './records.ts'
 
 export const DEPENDS_ON_HEADER = 'vltava-depends-on'
@@ -12,8 +12,8 @@ export const DEPENDS_ON_HEADER = 'vltava-depends-on'
 export interface TopicIdentity {
   readonly topicId: TopicId
   /** A hash of the topic name, to distinguish a recreated topic from an unrelated one. */
-  readonly nameTag: string
-  readonly clusterTag: string
+  readonly nameHash: string
+  readonly clusterIdHash: string
   /** The topic name, for error messages only. It is not encoded, because browsers can see consistency tokens. */
   readonly name: string | null
 }
@@ -24,7 +24,7 @@ export interface TokenPosition extends EpochPosition {
   readonly partition: PartitionIndex
 }
 
-const VERSION = 1
+const TOKEN_FORMAT_VERSION = 1
 const RADIX = 36
 const INT32_MAX = 2 ** 31 - 1
 const TOKEN_PATTERN = /^(v1\.((?:[\w-]{33})*)\.([0-9a-z_-]*))\.([0-9a-z]{7})$/
@@ -38,18 +38,18 @@ export function topicIdentity(
   topic: { readonly topicId: TopicId; readonly name: string },
 ): TopicIdentity {
   const { topicId, name } = topic
-  return { topicId, name, nameTag: encodedCrc(name), clusterTag: hashClusterId(clusterId) }
+  return { topicId, name, nameHash: encodedCrc(name), clusterIdHash: hashClusterId(clusterId) }
 }
 
 /** Encodes log positions as a consistency token, in order. The result may exceed CONSISTENCY_TOKEN_MAX_CHARACTERS. */
 export function formatToken(positions: readonly TokenPosition[]): string {
   const topics = new Map<string, number>()
   const entries = positions.map(({ topic, partition, leaderEpoch, offset }) => {
-    const text = topic.topicId + topic.nameTag + topic.clusterTag
+    const text = topic.topicId + topic.nameHash + topic.clusterIdHash
     if (!topics.has(text)) topics.set(text, topics.size)
     return [topics.get(text)!, partition, leaderEpoch + 1, offset].map((n) => n.toString(RADIX)).join('-')
   })
-  const body = `v${VERSION}.${[...topics.keys()].join('')}.${entries.join('_')}`
+  const body = `v${TOKEN_FORMAT_VERSION}.${[...topics.keys()].join('')}.${entries.join('_')}`
   return `${body}.${encodedCrc(body)}`
 }
 
@@ -67,8 +67,10 @@ export function parseToken(input: string): readonly TokenPosition[] {
   const version = /^v(\d{1,4})\./.exec(text)?.[1]
   if (version === undefined)
     throw invalid('is no token. Tokens come from receipts, reads and sessions, and begin with "v1.".')
-  if (Number(version) > VERSION)
-    throw invalid(`is a token of version ${version}; this client knows version ${VERSION}. Upgrade it.`)
+  if (Number(version) > TOKEN_FORMAT_VERSION)
+    throw invalid(
+      `is a token of version ${version}; this client knows version ${TOKEN_FORMAT_VERSION}. Upgrade it.`,
+    )
   if (text.length > CONSISTENCY_TOKEN_MAX_CHARACTERS)
     throw invalid(`has ${text.length} characters; a token has ${CONSISTENCY_TOKEN_MAX_CHARACTERS} at most.`)
   const positions = parsePositions(text)
@@ -81,10 +83,10 @@ function parsePositions(text: string): readonly TokenPosition[] | null {
   const [, body = '', topicsText = '', entries = '', checksum] = TOKEN_PATTERN.exec(text) ?? []
   if (checksum !== encodedCrc(body)) return null
   const topics = [...topicsText.matchAll(TOPIC_PATTERN)].map(
-    ([, topicId = '', nameTag = '', clusterTag = '']): TopicIdentity => ({
+    ([, topicId = '', nameHash = '', clusterIdHash = '']): TopicIdentity => ({
       topicId,
-      nameTag,
-      clusterTag,
+      nameHash,
+      clusterIdHash,
       name: null,
     }),
   )
@@ -109,7 +111,7 @@ function parsePositions(text: string): readonly TokenPosition[] | null {
  */
 export function recordToken(record: ConsumerRecord, topic: TopicIdentity | null): string {
   const { topic: name, partition, offset, leaderEpoch } = requireObject(record, 'tokenOf')
-  if (topic !== null && name === topic.name && [partition, offset, leaderEpoch].every(isNatural))
+  if (topic !== null && name === topic.name && [partition, offset, leaderEpoch].every(isNonNegativeInteger))
     return formatToken([{ topic, partition, leaderEpoch, offset: offset + 1 }])
   throw new VltavaError(
     'INVALID_ARGUMENT',
@@ -127,7 +129,7 @@ export function tokenOption(): Option<string | null> {
 
 export function requireSameCluster(positions: readonly TokenPosition[], clusterId: ClusterId): void {
   const own = hashClusterId(clusterId)
-  if (positions.every(({ topic }) => topic.clusterTag === own)) return
+  if (positions.every(({ topic }) => topic.clusterIdHash === own)) return
   const detail = `The token comes from another cluster than ${clusterId}. Check the bootstrap addresses, or go on without it.`
   throw new VltavaError('INVALID_TOKEN', detail)
 }

@@ -29,26 +29,31 @@ export class CausalBatchSplitter {
   readonly #environment: ClientEnvironment
   readonly #causalOrder: CausalOrder
   readonly #maxBufferedBytes: number
-  readonly #timer: WakeTimer
+  readonly #recheckTimer: WakeTimer
   /** Without saved cursors, two interdependent partitions would decompress and rescan a batch for every record. */
   readonly #savedCursors = new Map<PartitionState, SavedBatchCursor>()
-  #decompressedBytes = 0
+  #savedDecompressedBytes = 0
 
   constructor(
     environment: ClientEnvironment,
     { causalWaitMs, maxBufferedBytes, onProblem }: FetchOptions,
-    { find, onDue }: Pick<CausalOrderOptions, 'find'> & { readonly onDue: () => void },
+    { findPartition, onDue }: Pick<CausalOrderOptions, 'findPartition'> & { readonly onDue: () => void },
   ) {
-    const onUnmet = (problem: ConsumerProblem): void => {
+    const onUnmetDependency = (problem: ConsumerProblem): void => {
       environment.log.warn('dependency-not-met', { ...problem, error: problem.error.message })
       // Defer the user's callback, so that an exception from it cannot interrupt reading. It still runs before the record is
       // delivered.
       if (onProblem !== null) queueMicrotask(() => onProblem(problem))
     }
     this.#environment = environment
-    this.#causalOrder = new CausalOrder({ cpu: environment.cpu, causalWaitMs, find, onUnmet })
+    this.#causalOrder = new CausalOrder({
+      cpu: environment.cpu,
+      causalWaitMs,
+      findPartition,
+      onUnmetDependency,
+    })
     this.#maxBufferedBytes = maxBufferedBytes
-    this.#timer = new WakeTimer(environment.clock, onDue)
+    this.#recheckTimer = new WakeTimer(environment.clock, onDue)
   }
 
   get unmetDependencyCount(): number {
@@ -80,9 +85,9 @@ export class CausalBatchSplitter {
     }
     const nextOffset = record?.offset ?? batch.nextOffset
     const bytes = slice.decompressed?.length ?? 0
-    if (record !== null && this.#decompressedBytes + bytes <= this.#maxBufferedBytes / 2) {
+    if (record !== null && this.#savedDecompressedBytes + bytes <= this.#maxBufferedBytes / 2) {
       this.#savedCursors.set(state, { slice, cursor, record, offset: nextOffset })
-      this.#decompressedBytes += bytes
+      this.#savedDecompressedBytes += bytes
     }
     return { slice: { ...slice, firstOffset, nextOffset }, records }
   }
@@ -91,7 +96,8 @@ export class CausalBatchSplitter {
   recheckBlockedPartitions(): boolean {
     const order = this.#causalOrder
     const { size } = order.blockedPartitions
-    if (size > 0) this.#timer.arm(order.recheckBlockedPartitions(this.#environment.clock.monotonicMs()))
+    if (size > 0)
+      this.#recheckTimer.arm(order.recheckBlockedPartitions(this.#environment.clock.monotonicMs()))
     return order.blockedPartitions.size < size
   }
 
@@ -113,7 +119,7 @@ export class CausalBatchSplitter {
   }
 
   close(): void {
-    this.#timer.cancel()
+    this.#recheckTimer.cancel()
   }
 
   #openCursor(slice: BatchSlice): SavedBatchCursor {
@@ -124,7 +130,7 @@ export class CausalBatchSplitter {
   #takeSavedCursor(state: PartitionState): SavedBatchCursor | undefined {
     const saved = this.#savedCursors.get(state)
     this.#savedCursors.delete(state)
-    this.#decompressedBytes -= saved?.slice.decompressed?.length ?? 0
+    this.#savedDecompressedBytes -= saved?.slice.decompressed?.length ?? 0
     return saved
   }
 }

@@ -14,8 +14,8 @@ export interface CausalOrderOptions {
    * Finds the partition that a dependency refers to. Returns `'expected'` if it will be consumed once it appears in the metadata,
    * and null if this consumer does not read it.
    */
-  readonly find: (dependency: TokenPosition) => PartitionState | 'expected' | null
-  readonly onUnmet: (problem: ConsumerProblem) => void
+  readonly findPartition: (dependency: TokenPosition) => PartitionState | 'expected' | null
+  readonly onUnmetDependency: (problem: ConsumerProblem) => void
 }
 
 export function parseDependencies(
@@ -43,7 +43,7 @@ export class CausalOrder {
    * For each partition: an offset that a dependent record timed out waiting for. Later records do not wait while the partition
    * still cannot reach that offset.
    */
-  readonly #timedOutOffsets = new WeakMap<PartitionState, Offset>()
+  readonly #timedOutDependencyOffsets = new WeakMap<PartitionState, Offset>()
   /** Per topic: the lowest awaited partition that did not appear in the metadata in time. Later records do not wait for it. */
   readonly #missingPartitions = new Map<TopicId, PartitionIndex>()
   #unmetDependencyCount = 0
@@ -85,11 +85,18 @@ export class CausalOrder {
     for (const dependency of dependencies) {
       if (this.#dependencyStatus(dependency, state, record) === 'met') continue
       if (waived?.offset === offset && waived.keys.has(dependencyKey(dependency))) continue
-      state.blockedOn = { topic, offset, dependency, sinceMs: nowMs, progressAtMs: nowMs, seenOffset: -1 }
+      state.blockedOn = {
+        topic,
+        offset,
+        dependency,
+        sinceMs: nowMs,
+        lastProgressAtMs: nowMs,
+        lastSeenAwaitedOffset: -1,
+      }
       this.#blockedPartitions.add(state)
       if (this.#isInDependencyCycle(state))
         this.#giveUpOnDependency(state, nowMs, 'and that waits for this record: dependsOn has a cycle')
-      else if (this.#keepsWaiting(state, nowMs)) return false
+      else if (this.#recheckIsStillBlocked(state, nowMs)) return false
     }
     this.#waivedDependencies.delete(state)
     return true
@@ -99,13 +106,13 @@ export class CausalOrder {
   recheckBlockedPartitions(nowMs: number): number {
     let dueMs = Number.POSITIVE_INFINITY
     for (const state of this.#blockedPartitions) {
-      if (this.#keepsWaiting(state, nowMs))
-        dueMs = Math.min(dueMs, state.blockedOn!.progressAtMs + this.#options.causalWaitMs)
+      if (this.#recheckIsStillBlocked(state, nowMs))
+        dueMs = Math.min(dueMs, state.blockedOn!.lastProgressAtMs + this.#options.causalWaitMs)
     }
     return dueMs
   }
 
-  #keepsWaiting(state: PartitionState, nowMs: number): boolean {
+  #recheckIsStillBlocked(state: PartitionState, nowMs: number): boolean {
     const { blockedOn } = state
     // Stop waiting if a seek has cleared `blockedOn`, or if the partition is paused; the dependencies are checked again on
     // resume.
@@ -116,10 +123,10 @@ export class CausalOrder {
       return this.#giveUpOnDependency(state, nowMs, 'which was lost in a change of leader')
     const { causalWaitMs } = this.#options
     const target = this.#awaitedPartition(blockedOn)
-    if (target !== null && isMakingProgress(target, blockedOn)) blockedOn.progressAtMs = nowMs
+    if (target !== null && isMakingProgress(target, blockedOn)) blockedOn.lastProgressAtMs = nowMs
     else if (
       this.#hasDependencyTimedOut(target, blockedOn.dependency) ||
-      nowMs >= blockedOn.progressAtMs + causalWaitMs
+      nowMs >= blockedOn.lastProgressAtMs + causalWaitMs
     ) {
       if (!this.#hasDependencyTimedOut(target, blockedOn.dependency))
         this.#markDependencyTimedOut(target, blockedOn.dependency)
@@ -129,13 +136,13 @@ export class CausalOrder {
         `which did not come within ${causalWaitMs} ms (causalWaitMs)`,
       )
     }
-    blockedOn.seenOffset = target?.position.offset ?? -1
+    blockedOn.lastSeenAwaitedOffset = target?.position.offset ?? -1
     return true
   }
 
   #markDependencyTimedOut(target: PartitionState | null, { topic, partition, offset }: TokenPosition): void {
     if (target === null) this.#missingPartitions.set(topic.topicId, partition)
-    else this.#timedOutOffsets.set(target, offset)
+    else this.#timedOutDependencyOffsets.set(target, offset)
   }
 
   #hasDependencyTimedOut(target: PartitionState | null, dependency: TokenPosition): boolean {
@@ -144,7 +151,7 @@ export class CausalOrder {
         dependency.partition >=
         (this.#missingPartitions.get(dependency.topic.topicId) ?? Number.POSITIVE_INFINITY)
       )
-    const overdue = this.#timedOutOffsets.get(target)
+    const overdue = this.#timedOutDependencyOffsets.get(target)
     if (overdue === undefined || target.position.offset >= overdue) return false
     // A paused or failing partition delivers nothing, so waiting for it again is pointless.
     if (target.isPaused || target.lastError !== null) return true
@@ -157,7 +164,7 @@ export class CausalOrder {
     state: PartitionState,
     dependent: { readonly offset: Offset },
   ): 'met' | 'open' | 'lost' {
-    const target = this.#options.find(mark)
+    const target = this.#options.findPartition(mark)
     if (target === null || (target === state && mark.offset <= dependent.offset)) return 'met'
     if (target === 'expected') return 'open'
     const { offset, leaderEpoch, epochStartOffset } = target.position
@@ -182,7 +189,7 @@ export class CausalOrder {
   }
 
   #awaitedPartition({ dependency }: CausalDependencyWait): PartitionState | null {
-    const target = this.#options.find(dependency)
+    const target = this.#options.findPartition(dependency)
     return target === 'expected' ? null : target
   }
 
@@ -206,7 +213,11 @@ export class CausalOrder {
   ): void {
     this.#unmetDependencyCount++
     const detail = `Topic "${record.topic}" partition ${partition}: the record at offset ${record.offset} ${reason} It is delivered all the same.`
-    this.#options.onUnmet({ ...record, partition, error: new VltavaError('DEPENDENCY_NOT_MET', detail) })
+    this.#options.onUnmetDependency({
+      ...record,
+      partition,
+      error: new VltavaError('DEPENDENCY_NOT_MET', detail),
+    })
   }
 
   #unblock(state: PartitionState): false {
@@ -217,13 +228,16 @@ export class CausalOrder {
 }
 
 /** Whether the awaited partition is advancing toward the dependency. A backlog or slow handler must not cause a timeout. */
-function isMakingProgress(target: PartitionState, { dependency, seenOffset }: CausalDependencyWait): boolean {
+function isMakingProgress(
+  target: PartitionState,
+  { dependency, lastSeenAwaitedOffset }: CausalDependencyWait,
+): boolean {
   if (target.isThrottled) return true
   if (target.isPaused || dependency.offset > (target.fetch.highWatermark ?? 0)) return false
   return (
     target.batches.length > 0 ||
     target.blockedOn !== null ||
-    (seenOffset >= 0 && target.position.offset > seenOffset)
+    (lastSeenAwaitedOffset >= 0 && target.position.offset > lastSeenAwaitedOffset)
   )
 }
 

@@ -4,21 +4,21 @@ import type { Clock } from '../../base/clock.ts'
 /** A condition variable: `notify` wakes all waiters, and each rechecks its own condition. */
 export class ChangeNotifier {
   readonly #clock: Clock
-  #next: Deferred<void> | null = null
+  #nextNotification: Deferred<void> | null = null
 
   constructor(clock: Clock) {
     this.#clock = clock
   }
 
   notify(): void {
-    const next = this.#next
-    this.#next = null
+    const next = this.#nextNotification
+    this.#nextNotification = null
     next?.resolve()
   }
 
   next(): Promise<void> {
-    this.#next ??= deferred<void>()
-    return this.#next.promise
+    this.#nextNotification ??= deferred<void>()
+    return this.#nextNotification.promise
   }
 
   async awaitUnlessCancelled<T>(isCancelled: () => boolean, work: Promise<T>): Promise<T | null> {

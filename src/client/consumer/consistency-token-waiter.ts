@@ -2,7 +2,7 @@
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import type { BrokerView, TopicView } from '../cluster/cluster-view.ts'
-import { isTokenError, NO_RECORDS, REPLICA_WAIT_MAX_MS, readReplica } from '../reads/replica-read.ts'
+import { EMPTY_READ_RANGE, isTokenError, REPLICA_WAIT_MAX_MS, readReplica } from '../reads/replica-read.ts'
 import type { TokenPositions } from '../reads/token-positions.ts'
 import { positionsContradictingMetadata, recheckTokenWithFreshMetadata } from '../reads/token-validation.ts'
 import { isRequestStillValid, type PendingPartitionRequest } from './fetch-session-handler.ts'
@@ -25,7 +25,7 @@ export interface ConsistencyTokenWaiterOptions {
 export class ConsistencyTokenWaiter {
   readonly #options: ConsistencyTokenWaiterOptions
   readonly #confirmedPartitions = new WeakSet<PartitionState>()
-  #validation: 'unknown' | 'pending' | 'valid' = 'unknown'
+  #tokenValidationState: 'unknown' | 'pending' | 'valid' = 'unknown'
 
   constructor(options: ConsistencyTokenWaiterOptions) {
     this.#options = options
@@ -33,10 +33,10 @@ export class ConsistencyTokenWaiter {
 
   /** Whether the consistency token matches the topic's metadata. If not, a metadata update or `onRejected` follows. */
   isValidFor(topic: TopicView): boolean {
-    if (this.#validation === 'unknown') {
+    if (this.#tokenValidationState === 'unknown') {
       this.#validate(topic).catch((thrown: unknown) => this.#options.onRejected(null, toVltavaError(thrown)))
     }
-    return this.#validation === 'valid'
+    return this.#tokenValidationState === 'valid'
   }
 
   mayFetchPartition(state: PartitionState, { topicId }: TopicView): boolean {
@@ -53,7 +53,14 @@ export class ConsistencyTokenWaiter {
       maxWaitMs: REPLICA_WAIT_MAX_MS,
       timeoutMs: REPLICA_WAIT_MAX_MS + RESPONSE_TIMEOUT_MARGIN_MS,
     }
-    readReplica(context, { broker, topic, partition, tokenPositions, range: NO_RECORDS, ...times }).then(
+    readReplica(context, {
+      broker,
+      topic,
+      partition,
+      tokenPositions,
+      range: EMPTY_READ_RANGE,
+      ...times,
+    }).then(
       () => this.#handleResponse(pending, null),
       (thrown: unknown) => this.#handleResponse(pending, toVltavaError(thrown)),
     )
@@ -65,7 +72,7 @@ export class ConsistencyTokenWaiter {
     // A rejected consistency token is reported only once, so handle the error even if a seek has invalidated the request.
     const isRejected = error !== null && isTokenError(error)
     if (!isRejected && !isRequestStillValid(pending)) return
-    state.fetch.end()
+    state.fetch.endRequest()
     if (error === null) this.#confirmedPartitions.add(state)
     else if (isRejected) onRejected(state, error)
     else onFailed(pending, error)
@@ -76,14 +83,14 @@ export class ConsistencyTokenWaiter {
     const { context, tokenPositions } = this.#options
     const { metadata, calls } = context
     const mismatched = positionsContradictingMetadata(tokenPositions, cached, metadata.view.clusterId!)
-    this.#validation = mismatched.length === 0 ? 'valid' : 'pending'
-    if (this.#validation === 'valid') return
+    this.#tokenValidationState = mismatched.length === 0 ? 'valid' : 'pending'
+    if (this.#tokenValidationState === 'valid') return
     await recheckTokenWithFreshMetadata(context, {
       tokenPositions,
       mismatched,
       name: cached.name,
       deadlineMs: calls.deadlineMs(),
     })
-    this.#validation = 'unknown'
+    this.#tokenValidationState = 'unknown'
   }
 }

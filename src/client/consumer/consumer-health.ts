@@ -76,7 +76,7 @@ export function consumerHealth(consumer: {
 }
 
 export function partitionHealth(state: PartitionState, nowMs: number): PartitionHealth {
-  const { partition, isPaused, fetch, source, blockedOn, lastError } = state
+  const { partition, isPaused, fetch, replicaSelector, blockedOn, lastError } = state
   const { highWatermark, errorStreak } = fetch
   const position = state.position.offset < 0 ? null : state.position.offset
   return {
@@ -87,9 +87,9 @@ export function partitionHealth(state: PartitionState, nowMs: number): Partition
     isPaused,
     hasFailed: state.phase === 'failed',
     failingForMs: errorStreak === null ? 0 : nowMs - errorStreak.sinceMs,
-    brokerId: source.brokerId,
-    replicaLagRecords: source.lag.lagRecords,
-    replicaLagMs: source.lag.lagMs,
+    brokerId: replicaSelector.brokerId,
+    replicaLagRecords: replicaSelector.lag.lagRecords,
+    replicaLagMs: replicaSelector.lag.lagMs,
     waitsFor: blockedOn && {
       partition: blockedOn.dependency.partition,
       offset: blockedOn.dependency.offset - 1,

@@ -8,7 +8,7 @@ import {
   choiceOption,
   customOption,
   integerOption,
-  isNatural,
+  isNonNegativeInteger,
   type Option,
   type OptionsInput,
   type ResolvedOptions,
@@ -38,7 +38,10 @@ export interface ConsumerProblem {
 
 const isPartitions = (value: unknown): boolean =>
   value === null ||
-  (Array.isArray(value) && value.length > 0 && new Set(value).size === value.length && value.every(isNatural))
+  (Array.isArray(value) &&
+    value.length > 0 &&
+    new Set(value).size === value.length &&
+    value.every(isNonNegativeInteger))
 
 export function callbackOption<Callback>(): Option<Callback | null> {
   const check = (value: unknown): boolean => value === null || typeof value === 'function'

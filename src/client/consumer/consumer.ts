@@ -59,7 +59,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       readonly session: TokenPositions | null
     },
   ) {
-    const { options, onClosed, session } = consumer
+    const { options, onClosed, session: sessionPositions } = consumer
     this.#context = context
     this.#options = options
     this.#onClosed = onClosed
@@ -68,7 +68,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     this.#fetcher = new Fetcher({
       context,
       options,
-      tokenPositions: (session ?? new TokenPositions()).addToken(options.after),
+      tokenPositions: (sessionPositions ?? new TokenPositions()).addToken(options.after),
       hasDynamicAssignment: false,
       reservedBytes: () => 0,
       onProgress,
@@ -77,7 +77,12 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
         onProgress()
       },
     })
-    this.#reader = new Reader(this.#fetcher, { context, options, session, onDue: onProgress })
+    this.#reader = new Reader(this.#fetcher, {
+      context,
+      options,
+      sessionPositions,
+      onDue: onProgress,
+    })
     const { signal } = options
     if (signal?.aborted === true) this.#isClosed = true
     else if (signal !== null)
@@ -100,8 +105,8 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
    * partition fails, a new loop reads the others; `seek` restarts the failed one.
    */
   [Symbol.asyncIterator](): AsyncIterableIterator<ConsumerRecord> {
-    return this.#read(
-      () => this.#reader.readyRecord(),
+    return this.#createIterator(
+      () => this.#reader.nextRecordInBatch(),
       () => this.#reader.pollRecord(),
     )
   }
@@ -112,7 +117,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
    * @throws VltavaError as the record loop does.
    */
   batches(): AsyncIterableIterator<ConsumerBatch> {
-    return this.#read(
+    return this.#createIterator(
       () => null,
       () => this.#reader.pollBatch(),
     )
@@ -134,7 +139,9 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   async positions(): Promise<ReadonlyMap<PartitionIndex, Offset>> {
     const states = await this.#awaitStartOffsets()
     return new Map(
-      states.map(({ partition, position }) => [partition, position.offset] as const).toSorted(byPartition),
+      states
+        .map(({ partition, position }) => [partition, position.offset] as const)
+        .toSorted(compareByPartition),
     )
   }
 
@@ -149,7 +156,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     const positions = states.map(({ partition, position: { offset, leaderEpoch } }) => {
       return [partition, { offset, leaderEpoch }] as const
     })
-    return new Map(positions.toSorted(byPartition))
+    return new Map(positions.toSorted(compareByPartition))
   }
 
   /**
@@ -172,7 +179,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       },
     })
     const ends = [...offsets].map(([partition, { highWatermark }]) => [partition, highWatermark] as const)
-    return new Map(ends.toSorted(byPartition))
+    return new Map(ends.toSorted(compareByPartition))
   }
 
   /**
@@ -228,7 +235,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
       isOpen: !this.#isClosed,
       fatal: this.#fatalError,
       subscription: this.#subscription,
-      unmetDependencies: this.#reader.unmetDependencies,
+      unmetDependencies: this.#reader.unmetDependencyCount,
       problemAfterMs: this.#options.problemAfterMs,
       nowMs: this.#context.environment.clock.monotonicMs(),
     })
@@ -268,15 +275,15 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     this.#onClosed(this)
   }
 
-  #read<T>(ready: () => T | null, poll: () => T | null): AsyncIterableIterator<T> {
+  #createIterator<T>(nextIfReady: () => T | null, poll: () => T | null): AsyncIterableIterator<T> {
     if (this.#isReading) {
       const detail = 'The consumer is being read already; leave that loop first, or make another consumer.'
       throw new VltavaError('INVALID_ARGUMENT', detail)
     }
     this.#isReading = true
     return new ConsumerIterator({
-      ready,
-      next: () => this.#next(poll),
+      nextIfReady,
+      next: () => this.#pollUntilAvailable(poll),
       onEnd: () => {
         this.#reader.returnBatchToBuffer()
         this.#isReading = false
@@ -284,7 +291,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
     })
   }
 
-  async #next<T>(poll: () => T | null): Promise<T | null> {
+  async #pollUntilAvailable<T>(poll: () => T | null): Promise<T | null> {
     while (!this.#isClosed) {
       this.#start()
       const value = poll()
@@ -347,6 +354,9 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   }
 }
 
-function byPartition(a: readonly [PartitionIndex, unknown], b: readonly [PartitionIndex, unknown]): number {
+function compareByPartition(
+  a: readonly [PartitionIndex, unknown],
+  b: readonly [PartitionIndex, unknown],
+): number {
   return a[0] - b[0]
 }

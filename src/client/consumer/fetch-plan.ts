@@ -16,13 +16,13 @@ export interface BrokerFetchPlan {
 
 export interface FetchPlan {
   readonly byBroker: ReadonlyMap<NodeId, BrokerFetchPlan>
-  readonly leaderless: readonly PartitionState[]
+  readonly leaderlessPartitions: readonly PartitionState[]
   /** Partitions whose leader epoch in the metadata is older than that of their last fetched record. */
-  readonly outdated: readonly PartitionState[]
+  readonly withStaleLeaderEpoch: readonly PartitionState[]
   /** When the earliest retry backoff ends; Infinity if no partition is backing off. */
-  readonly dueMs: number
+  readonly earliestRetryAtMs: number
   /** Whether a preferred replica is out of sync, so that the metadata should be refreshed. */
-  readonly lacksReplica: boolean
+  readonly lacksPreferredReplica: boolean
   readonly brokersCount: number
 }
 
@@ -36,54 +36,61 @@ export function planFetches(
   const { view, topic, nowMs, random } = context
   const byBroker = new Map<NodeId, BrokerFetchPlan>()
   const brokers = new Set<NodeId>()
-  const leaderless: PartitionState[] = []
-  const outdated: PartitionState[] = []
-  let lacksReplica = false
-  let dueMs = Number.POSITIVE_INFINITY
+  const leaderlessPartitions: PartitionState[] = []
+  const withStaleLeaderEpoch: PartitionState[] = []
+  let lacksPreferredReplica = false
+  let earliestRetryAtMs = Number.POSITIVE_INFINITY
   for (const state of partitions) {
-    const { partition, phase, position, fetch, source } = state
+    const { partition, phase, position, fetch, replicaSelector } = state
     if (phase === 'failed' || (phase === 'fetching' && state.isPaused)) continue
     const leaderEpoch = topic.partitions[partition]?.leaderEpoch ?? -1
     fetch.retry.endBackoffIfNewLeader(leaderEpoch, nowMs)
-    if (isInFlightFetchObsolete(state, leaderEpoch, context)) fetch.end()
-    if (fetch.inFlight !== null) {
-      brokers.add(fetch.inFlight.brokerId)
+    if (isInFlightFetchObsolete(state, leaderEpoch, context)) fetch.endRequest()
+    if (fetch.inFlightRequest !== null) {
+      brokers.add(fetch.inFlightRequest.brokerId)
       continue
     }
     const step = awaitsToken(state) ? 'confirm' : REQUEST_KIND_BY_PHASE[phase]
-    const broker = step === 'locate' ? leaderOf(view, topic, partition) : source.choose(context)
+    const broker = step === 'locate' ? leaderOf(view, topic, partition) : replicaSelector.choose(context)
     if (broker !== null) brokers.add(broker.brokerId)
     if (fetch.retry.notBeforeMs > nowMs) {
-      dueMs = Math.min(dueMs, fetch.retry.notBeforeMs)
+      earliestRetryAtMs = Math.min(earliestRetryAtMs, fetch.retry.notBeforeMs)
     } else if (broker === null) {
-      leaderless.push(state)
-    } else if (phase === 'fetching' && leaderEpoch < position.fetchEpoch) {
-      outdated.push(state)
+      leaderlessPartitions.push(state)
+    } else if (phase === 'fetching' && leaderEpoch < position.lastFetchedEpoch) {
+      withStaleLeaderEpoch.push(state)
     } else {
       const plan = byBroker.get(broker.brokerId) ?? { broker, locate: [], confirm: [], fetch: [] }
       byBroker.set(broker.brokerId, plan)
-      source.setPlannedBroker(broker.brokerId, broker.brokerId === topic.partitions[partition]?.leader)
+      replicaSelector.setFetchBroker(broker.brokerId, broker.brokerId === topic.partitions[partition]?.leader)
       plan[step].push(state)
-      if (phase === 'fetching' && source.lacksPreferredReplica(context)) {
-        lacksReplica = true
+      if (phase === 'fetching' && replicaSelector.lacksPreferredReplica(context)) {
+        lacksPreferredReplica = true
         // The preferred replica is out of sync, so read from the leader for a while. Otherwise every fetch would trigger a
         // metadata refresh.
-        source.fallBackToLeader(nowMs, random)
+        replicaSelector.fallBackToLeader(nowMs, random)
       }
     }
   }
-  return { byBroker, leaderless, outdated, dueMs, lacksReplica, brokersCount: brokers.size }
+  return {
+    byBroker,
+    leaderlessPartitions,
+    withStaleLeaderEpoch,
+    earliestRetryAtMs,
+    lacksPreferredReplica,
+    brokersCount: brokers.size,
+  }
 }
 
 /** Whether the in-flight request may never get a response: the leader changed, or the replica is no longer readable. */
 function isInFlightFetchObsolete(
-  { partition, fetch: { inFlight } }: PartitionState,
+  { partition, fetch: { inFlightRequest } }: PartitionState,
   leaderEpoch: LeaderEpoch,
   { view, topic }: ReplicaSelectionContext,
 ): boolean {
-  if (inFlight === null) return false
-  if (leaderEpoch > inFlight.leaderEpoch) return true
-  const { brokerId, fromReplica } = inFlight
+  if (inFlightRequest === null) return false
+  if (leaderEpoch > inFlightRequest.leaderEpoch) return true
+  const { brokerId, fromReplica } = inFlightRequest
   return (
     fromReplica && !readableReplicas(view, topic, partition).some((broker) => broker.brokerId === brokerId)
   )
@@ -94,7 +101,7 @@ function isInFlightFetchObsolete(
  * fetches from the others.
  * @returns null if too little of the buffer is free.
  */
-export function fetchBytes(buffer: {
+export function nextFetchByteLimit(buffer: {
   readonly maxBufferedBytes: number
   /** Bytes that are buffered or reserved by in-flight fetches. */
   readonly takenBytes: number
@@ -126,21 +133,21 @@ export function causalFetchLimits(
   }
 }
 
-const IDLE_WAIT_MS = 30_000
-const IDLE_BYTES_FRACTION = 1 / 64
+const IDLE_FETCH_WAIT_MS = 30_000
+const IDLE_FETCH_SIZE_FRACTION = 1 / 64
 
 /**
  * An idle consumer long-polls for longer and reserves less of its buffer. Otherwise 10,000 idle consumers would cause 20,000
  * fetch responses per second.
  */
-export function fetchLimits(
+export function fetchLimitsIfIdle(
   { maxWaitMs, minBytes, readFrom }: FetchOptions,
   { limitBytes, isIdle }: { readonly limitBytes: number; readonly isIdle: boolean },
 ): { readonly maxBytes: number; readonly maxWaitMs: number } {
   if (!isIdle || minBytes !== 1 || readFrom !== 'leader') return { maxBytes: limitBytes, maxWaitMs }
   return {
-    maxBytes: Math.ceil(limitBytes * IDLE_BYTES_FRACTION),
-    maxWaitMs: Math.max(maxWaitMs, IDLE_WAIT_MS),
+    maxBytes: Math.ceil(limitBytes * IDLE_FETCH_SIZE_FRACTION),
+    maxWaitMs: Math.max(maxWaitMs, IDLE_FETCH_WAIT_MS),
   }
 }
 

@@ -27,65 +27,65 @@ export interface PendingFetch extends PendingPartitionRequest {
 
 /** Whether the response still applies: a seek or a leader change invalidates the request. */
 export function isRequestStillValid({ state, request }: PendingPartitionRequest): boolean {
-  return state.fetch.inFlight === request
+  return state.fetch.inFlightRequest === request
 }
 
 interface FetchSessionHandlerOptions {
   readonly brokerId: NodeId
   readonly connection: Connection
   /** The fetch session id; null to fetch without a session, so that every fetch lists all partitions. */
-  readonly id: number | null
+  readonly sessionId: number | null
 }
 
 export class FetchSessionHandler {
   readonly brokerId: NodeId
   readonly connection: Connection
-  readonly #reader: FetchSessionReader<PendingFetch>
-  readonly #pending = new Map<PartitionKey, PendingFetch>()
+  readonly #sessionReader: FetchSessionReader<PendingFetch>
+  readonly #pendingFetches = new Map<PartitionKey, PendingFetch>()
   readonly #pendingCountByTopic = new Map<TopicId, number>()
-  readonly #id: number | null
+  readonly #sessionId: number | null
   /** The earliest monotonic time for the next fetch, unless it adds partitions to the fetch session. */
-  notBeforeMs = 0
+  nextFetchNotBeforeMs = 0
   /** Whether the last fetch of the open session waited its full `maxWaitMs` and returned nothing. */
   isIdle = false
   /** Whether the next response is likely to be large: at the start, and after a large one. */
   expectsLargeResponse = true
-  #largestPartitionBytes = 0
+  #lastLargestPartitionBytes = 0
 
-  constructor({ brokerId, connection, id }: FetchSessionHandlerOptions) {
+  constructor({ brokerId, connection, sessionId }: FetchSessionHandlerOptions) {
     this.brokerId = brokerId
     this.connection = connection
-    this.#id = id
-    this.#reader = new FetchSessionReader({
-      id: id ?? 0,
-      isSame: (a, b) => a.request === b.request && a.body.maxBytes === b.body.maxBytes,
-      ...(id === null && { sessionPartitionsMax: 0 }),
+    this.#sessionId = sessionId
+    this.#sessionReader = new FetchSessionReader({
+      id: sessionId ?? 0,
+      isSameFetchState: (a, b) => a.request === b.request && a.body.maxBytes === b.body.maxBytes,
+      ...(sessionId === null && { sessionPartitionsMax: 0 }),
     })
   }
 
   get isOpen(): boolean {
-    return this.#reader.isOpen
+    return this.#sessionReader.isOpen
   }
 
   /** Whether the fetch session contains partitions, so that a fetch that lists none can still return records. */
   get hasPartitions(): boolean {
-    return this.#reader.isOpen && this.#reader.hasActivePartitions
+    return this.#sessionReader.isOpen && this.#sessionReader.hasActivePartitions
   }
 
   get hasOnlyFollowerReads(): boolean {
-    for (const { request } of this.#pending.values()) if (!request.fromReplica) return false
-    return this.#pending.size > 0
+    for (const { request } of this.#pendingFetches.values()) if (!request.fromReplica) return false
+    return this.#pendingFetches.size > 0
   }
 
   /** The pending partition requests of those topics that this broker serves only as a follower. */
   requestsOfFollowerOnlyTopics(): readonly PendingFetch[] {
-    const all = [...this.#pending.values()]
+    const all = [...this.#pendingFetches.values()]
     const led = new Set(all.filter(({ request }) => !request.fromReplica).map(({ body }) => body.topicId))
     return all.filter(({ body }) => !led.has(body.topicId))
   }
 
-  get pending(): Iterable<PendingPartitionRequest> {
-    return this.#pending.values()
+  get pendingRequests(): Iterable<PendingPartitionRequest> {
+    return this.#pendingFetches.values()
   }
 
   topicIds(): readonly TopicId[] {
@@ -98,7 +98,7 @@ export class FetchSessionHandler {
     // Keep the limits above `minBytes`, or every fetch would wait for `maxWaitMs`.
     return scaleLimitsToBandwidth(limits, {
       windowBytes: Math.max(transferMonitor.nextFetchMaxBytes, 2 * minBytes),
-      largestPartitionBytes: Math.max(this.#largestPartitionBytes, minBytes),
+      largestPartitionBytes: Math.max(this.#lastLargestPartitionBytes, minBytes),
     })
   }
 
@@ -111,13 +111,13 @@ export class FetchSessionHandler {
       currentLeaderEpoch: request.leaderEpoch,
       fetchOffset: position.fetchOffset,
       maxBytes: maxPartitionBytes,
-      lastFetchedEpoch: position.fetchEpoch,
+      lastFetchedEpoch: position.lastFetchedEpoch,
       fromReplica: request.fromReplica,
     }
     this.#forget(key)
-    this.#pending.set(key, { state, request, body })
+    this.#pendingFetches.set(key, { state, request, body })
     this.#pendingCountByTopic.set(topicId, (this.#pendingCountByTopic.get(topicId) ?? 0) + 1)
-    this.#reader.add(key)
+    this.#sessionReader.add(key)
   }
 
   /**
@@ -126,23 +126,26 @@ export class FetchSessionHandler {
    */
   raisePartitionByteLimits(partitionLimits: ReadonlyMap<TopicId, number>): void {
     if (this.connection.transferMonitor === null) return
-    for (const [key, fetchState] of this.#pending) {
+    for (const [key, fetchState] of this.#pendingFetches) {
       const maxPartitionBytes = partitionLimits.get(fetchState.body.topicId) ?? 0
       if (2 * fetchState.body.maxBytes > maxPartitionBytes) continue
-      this.#pending.set(key, { ...fetchState, body: { ...fetchState.body, maxBytes: maxPartitionBytes } })
-      this.#reader.markForSending(key)
+      this.#pendingFetches.set(key, {
+        ...fetchState,
+        body: { ...fetchState.body, maxBytes: maxPartitionBytes },
+      })
+      this.#sessionReader.markForSending(key)
     }
   }
 
   /** Builds the next fetch. Invalidated requests, paused partitions and excluded topics leave the session. */
   nextRequest(isExcluded: (topicId: TopicId) => boolean = () => false): SessionRequest<PendingFetch> {
-    for (const [key, fetchState] of this.#pending) {
+    for (const [key, fetchState] of this.#pendingFetches) {
       const { state } = fetchState
       if (isRequestStillValid(fetchState) && !state.isPaused && !isExcluded(fetchState.body.topicId)) continue
-      if (isRequestStillValid(fetchState)) state.fetch.end()
+      if (isRequestStillValid(fetchState)) state.fetch.endRequest()
       this.#forget(key)
     }
-    return this.#reader.nextRequest((key) => this.#pending.get(key) ?? null)
+    return this.#sessionReader.nextRequest((key) => this.#pendingFetches.get(key) ?? null)
   }
 
   /** Returns the matching request for each partition of the response; null if the response does not fit the session. */
@@ -150,7 +153,7 @@ export class FetchSessionHandler {
     request: SessionRequest<PendingFetch>,
     response: SessionResponse,
   ): readonly RespondedFetchState<PendingFetch>[] | null {
-    const matched = this.#reader.handleResponse(request, response)
+    const matched = this.#sessionReader.handleResponse(request, response)
     const hasNoSession = response.sessionId === null
     matched?.forEach((one, i) => {
       // The partition rejoins the fetch session once its next fetch offset is known.
@@ -162,7 +165,10 @@ export class FetchSessionHandler {
   trackResponseSizes(partitions: readonly { readonly batchesBytes: number }[], payloadBytes: number): void {
     this.expectsLargeResponse = payloadBytes >= LARGE_TRANSFER_BYTES / 2
     if (payloadBytes === 0) return
-    this.#largestPartitionBytes = partitions.reduce((max, { batchesBytes }) => Math.max(max, batchesBytes), 0)
+    this.#lastLargestPartitionBytes = partitions.reduce(
+      (max, { batchesBytes }) => Math.max(max, batchesBytes),
+      0,
+    )
   }
 
   handleFailure(request: SessionRequest<PendingFetch>): readonly PendingFetch[] {
@@ -171,39 +177,39 @@ export class FetchSessionHandler {
     const lost =
       request.session === null
         ? request.updates.flatMap(({ key, fetchState }) =>
-            this.#pending.get(key) === fetchState ? [fetchState] : [],
+            this.#pendingFetches.get(key) === fetchState ? [fetchState] : [],
           )
-        : [...this.#pending.values()]
-    this.#reader.requestFailed(request)
+        : [...this.#pendingFetches.values()]
+    this.#sessionReader.requestFailed(request)
     for (const { body } of lost) this.#forget(partitionKey(body.topicId, body.partition))
     return lost
   }
 
   /** Call when the connection has closed. Returns the partition requests that got no response. */
-  abandon(): readonly PendingPartitionRequest[] {
-    const lost = [...this.#pending.values()]
-    for (const key of [...this.#pending.keys()]) this.#forget(key)
+  abandonPendingRequests(): readonly PendingPartitionRequest[] {
+    const lost = [...this.#pendingFetches.values()]
+    for (const key of [...this.#pendingFetches.keys()]) this.#forget(key)
     return lost
   }
 
-  end(): void {
-    if (this.#id === null || !this.isOpen || !this.connection.isOpen) return
+  closeSession(): void {
+    if (this.#sessionId === null || !this.isOpen || !this.connection.isOpen) return
     // A fetch with session epoch 0 replaces the broker's session with an empty one; the response is ignored.
     this.connection.notify(fetch, {
       maxWaitMs: 0,
       minBytes: 0,
       maxBytes: 1,
       partitions: [],
-      session: { id: this.#id, epoch: 0 },
+      session: { id: this.#sessionId, epoch: 0 },
       forgotten: [],
     })
   }
 
   #forget(key: PartitionKey): void {
-    this.#reader.remove(key)
-    const topicId = this.#pending.get(key)?.body.topicId
+    this.#sessionReader.remove(key)
+    const topicId = this.#pendingFetches.get(key)?.body.topicId
     if (topicId === undefined) return
-    this.#pending.delete(key)
+    this.#pendingFetches.delete(key)
     const count = this.#pendingCountByTopic.get(topicId)! - 1
     if (count === 0) this.#pendingCountByTopic.delete(topicId)
     else this.#pendingCountByTopic.set(topicId, count)

@@ -10,11 +10,11 @@ import { isEmptyBatch } from '../../record/empty-batch.ts'
 
 /** Reference-counts the memory of a fetch response, which is held until its last batch is released. */
 export class RefCountedResponseBuffer {
-  readonly bytes: number
+  readonly sizeBytes: number
   #references = 0
 
-  constructor(bytes: number) {
-    this.bytes = bytes
+  constructor(sizeBytes: number) {
+    this.sizeBytes = sizeBytes
   }
 
   retain(): boolean {
@@ -35,8 +35,8 @@ export interface FetchedBatch {
   readonly nextOffset: Offset
   readonly leaderEpoch: LeaderEpoch
   /** Control batches and empty batches are not delivered; they only advance the position. */
-  readonly isSkipped: boolean
-  readonly frame: RefCountedResponseBuffer
+  readonly isControlOrEmpty: boolean
+  readonly responseBuffer: RefCountedResponseBuffer
 }
 
 /**
@@ -52,7 +52,7 @@ export function readFetchedBatches(
     readonly cpu: Cpu
   },
 ): readonly FetchedBatch[] {
-  const { fetchOffset, frame, cpu } = fetched
+  const { fetchOffset, frame: responseBuffer, cpu } = fetched
   const batches: FetchedBatch[] = []
   let expectedOffset = fetchOffset
   for (let position = 0; position < bytes.length; ) {
@@ -87,8 +87,8 @@ export function readFetchedBatches(
       firstOffset: expectedOffset,
       nextOffset,
       leaderEpoch,
-      isSkipped: isControl(bytes, position) || isEmptyBatch(bytes, position),
-      frame,
+      isControlOrEmpty: isControl(bytes, position) || isEmptyBatch(bytes, position),
+      responseBuffer,
     })
     expectedOffset = nextOffset
     position += sizeBytes

@@ -13,8 +13,8 @@ import {
   type BrokerFetchPlan,
   causalFetchLimits,
   type FetchLimits,
-  fetchBytes,
-  fetchLimits,
+  fetchLimitsIfIdle,
+  nextFetchByteLimit,
 } from './fetch-plan.ts'
 import {
   FetchSessionHandler,
@@ -31,7 +31,7 @@ import { TopicFetch, type TopicFetchOptions, type TopicResolver, throwUncaught }
 const EMPTY_RESPONSE_BACKOFF_MS = 5
 
 /** Timeout of a fetch from a follower, on top of `maxWaitMs`. Short, because the consumer can fall back to the leader. */
-const FOLLOWER_TIMEOUT_MS = 5_000
+const FOLLOWER_FETCH_TIMEOUT_MS = 5_000
 
 /** Maximum in-flight fetches per session. A second fetch adds partitions, and makes the broker complete the first at once. */
 const FETCHES_PER_SESSION_MAX = 2
@@ -61,7 +61,7 @@ export class Fetcher {
   readonly #options: FetcherOptions
   readonly #topics = new Set<TopicFetch>()
   readonly #topicsById = new Map<TopicId, TopicFetch>()
-  readonly #fetches = new Set<FetchInFlight>()
+  readonly #fetchesInFlight = new Set<FetchInFlight>()
   readonly #sessions = new Map<NodeId, FetchSessionHandler>()
   #loop: WorkLoop | null = null
   #sessionId: number | null = null
@@ -75,7 +75,7 @@ export class Fetcher {
   }
 
   addTopic(resolver: TopicResolver): TopicFetch {
-    this.#loop ??= this.#start()
+    this.#loop ??= this.#startLoop()
     const topic = new TopicFetch(resolver, { ...this.#options, onProgress: () => this.#notifyProgress() })
     this.#topics.add(topic)
     this.wake()
@@ -87,14 +87,14 @@ export class Fetcher {
     this.#topicsById.delete(topic.topicId!)
     for (const session of this.#sessions.values()) {
       if (session.topicIds().some((topicId) => this.#topicsById.has(topicId))) continue
-      session.end()
+      session.closeSession()
       this.#sessions.delete(session.brokerId)
     }
     topic.close()
     if (this.#topics.size > 0) return
     this.#loop!.close()
     this.#loop = null
-    this.#options.context.sessionIds.release(this.#sessionId)
+    this.#options.context.fetchSessionIds.release(this.#sessionId)
   }
 
   moveTopicToBackOfQueue(topic: TopicFetch): void {
@@ -115,9 +115,9 @@ export class Fetcher {
     this.#loop?.wakeAt(dueMs)
   }
 
-  #start(): WorkLoop {
-    const { environment, connections, metadata, sessionIds } = this.#options.context
-    this.#sessionId = sessionIds.acquire()
+  #startLoop(): WorkLoop {
+    const { environment, connections, metadata, fetchSessionIds } = this.#options.context
+    this.#sessionId = fetchSessionIds.acquire()
     return new WorkLoop({
       clock: environment.clock,
       connections,
@@ -137,7 +137,7 @@ export class Fetcher {
       const plan = topic.plan(nowMs)
       if (plan === null) continue
       this.#topicsById.set(topic.topicId!, topic)
-      dueMs = Math.min(dueMs, plan.dueMs)
+      dueMs = Math.min(dueMs, plan.earliestRetryAtMs)
       for (const [brokerId, brokerPlan] of plan.byBroker)
         byBroker.set(brokerId, (byBroker.get(brokerId) ?? new Map()).set(topic, brokerPlan))
     }
@@ -147,8 +147,8 @@ export class Fetcher {
     for (const session of this.#sessions.values()) {
       if (!session.connection.isOpen) this.#dropSession(session)
       if (!session.connection.isOpen || !session.hasPartitions) continue
-      if (nowMs >= session.notBeforeMs) this.#fetch(session, new Map())
-      else dueMs = Math.min(dueMs, session.notBeforeMs)
+      if (nowMs >= session.nextFetchNotBeforeMs) this.#fetch(session, new Map())
+      else dueMs = Math.min(dueMs, session.nextFetchNotBeforeMs)
     }
     this.wakeAt(dueMs)
   }
@@ -172,7 +172,7 @@ export class Fetcher {
     const found = this.#sessions.get(brokerId)
     if (found?.connection === connection) return found
     if (found !== undefined) this.#dropSession(found)
-    const session = new FetchSessionHandler({ brokerId, connection, id: this.#sessionId })
+    const session = new FetchSessionHandler({ brokerId, connection, sessionId: this.#sessionId })
     this.#sessions.set(brokerId, session)
     return session
   }
@@ -180,32 +180,40 @@ export class Fetcher {
   #dropSession(session: FetchSessionHandler): void {
     if (this.#hasFetchInFlight(session)) return
     if (this.#sessions.get(session.brokerId) === session) this.#sessions.delete(session.brokerId)
-    for (const pending of session.abandon()) if (isRequestStillValid(pending)) pending.state.fetch.end()
+    for (const pending of session.abandonPendingRequests())
+      if (isRequestStillValid(pending)) pending.state.fetch.endRequest()
     this.wake()
   }
 
   #hasFetchInFlight(session: FetchSessionHandler): boolean {
-    return [...this.#fetches].some((one) => one.session === session)
+    return [...this.#fetchesInFlight].some((one) => one.session === session)
   }
 
   #fetch(session: FetchSessionHandler, additions: AddedPartitions): void {
     const { options, hasDynamicAssignment } = this.#options
-    const inSession = [...this.#fetches].filter((one) => one.session === session && one.request.session)
+    const inSession = [...this.#fetchesInFlight].filter(
+      (one) => one.session === session && one.request.session,
+    )
     if (session.isOpen && inSession.length >= FETCHES_PER_SESSION_MAX) return
     if (additions.size === 0 && inSession.some(isResponseStillNeeded)) return
     const budgets = this.topicBufferBudgets()
     if (budgets.starvesEmptyTopics) this.#evictPausedOverBudget(budgets)
-    const allowances = this.#topicLimits(session, additions, budgets)
+    const allowances = this.#fetchLimitsByTopic(session, additions, budgets)
     if (additions.size > 0 && ![...additions.keys()].some((topic) => allowances.has(topic))) return
     const allowedBytes = [...allowances.values()].map(({ maxBytes }) => maxBytes)
-    const inFlightBytes = sum([...this.#fetches].filter(isResponseStillNeeded).map((one) => one.maxBytes))
-    const limitBytes = Math.min(options.maxBytes, budgets.fetchBytes(allowedBytes, inFlightBytes))
+    const inFlightBytes = sum(
+      [...this.#fetchesInFlight].filter(isResponseStillNeeded).map((one) => one.maxBytes),
+    )
+    const limitBytes = Math.min(options.maxBytes, budgets.fetchLimitBytes(allowedBytes, inFlightBytes))
     if (limitBytes <= 0) return
 
     const fitted = (maxPartitionBytes: number): FetchLimits =>
       session.limitToBandwidth({ maxBytes: limitBytes, maxPartitionBytes }, options.minBytes)
     const isIdle = hasDynamicAssignment && session.isIdle && additions.size === 0
-    const { maxBytes, maxWaitMs } = fetchLimits(options, { limitBytes: fitted(limitBytes).maxBytes, isIdle })
+    const { maxBytes, maxWaitMs } = fetchLimitsIfIdle(options, {
+      limitBytes: fitted(limitBytes).maxBytes,
+      isIdle,
+    })
     const totalBytes = sum(allowedBytes)
     const reservedBytes = new Map<TopicFetch, number>()
     const partitionLimits = new Map<TopicId, number>()
@@ -225,7 +233,7 @@ export class Fetcher {
     }
     // Exclude topics that have used up their part of `maxBufferedBytes`, or they would take the space of other topics.
     const request = session.nextRequest((topicId) =>
-      budgets.isFull(this.#topicsById.get(topicId)!.subscription.bufferedBytes),
+      budgets.isTopicFull(this.#topicsById.get(topicId)!.subscription.bufferedBytes),
     )
     this.#send({ session, request, maxBytes, reservedBytes, sentAtMs: this.#nowMs() }, maxWaitMs)
   }
@@ -242,12 +250,12 @@ export class Fetcher {
         this.wakeAt(topic.evictPausedRecords(this.#nowMs()))
   }
 
-  #topicLimits(
+  #fetchLimitsByTopic(
     session: FetchSessionHandler,
     additions: AddedPartitions,
     budgets: TopicBufferBudgets,
   ): ReadonlyMap<TopicFetch, FetchLimits> {
-    const earlier = [...this.#fetches]
+    const earlier = [...this.#fetchesInFlight]
       .filter(isResponseStillNeeded)
       .map((one) => ({ session: one.session, reservedBytes: reservedBytesByTopic(one) }))
     const { options, hasDynamicAssignment } = this.#options
@@ -261,7 +269,7 @@ export class Fetcher {
       if (!topic?.isFetchable || blocking.some(({ reservedBytes }) => reservedBytes.has(topic))) continue
       const { subscription, brokersCount } = topic
       const { bufferedBytes } = subscription
-      const limits = { ...options, maxBufferedBytes: budgets.limitBytes(bufferedBytes) }
+      const limits = { ...options, maxBufferedBytes: budgets.topicLimitBytes(bufferedBytes) }
       const divided = causalFetchLimits(limits, {
         // Count twice the brokers, so that half of the topic's buffer budget stays unreserved and a newly assigned partition need
         // not wait for a long poll to end.
@@ -273,7 +281,9 @@ export class Fetcher {
       const perFetchBytes = Math.floor(limits.maxBufferedBytes / Math.max(1, divided.brokersCount))
       const reserved = earlier.map((one) => Math.min(one.reservedBytes.get(topic) ?? 0, perFetchBytes))
       const takenBytes = bufferedBytes + sum(reserved)
-      const bytes = budgets.isFull(bufferedBytes) ? null : fetchBytes({ ...limits, ...divided, takenBytes })
+      const bytes = budgets.isTopicFull(bufferedBytes)
+        ? null
+        : nextFetchByteLimit({ ...limits, ...divided, takenBytes })
       if (bytes !== null)
         allowances.set(topic, { maxBytes: bytes, maxPartitionBytes: divided.maxPartitionBytes })
       else if (subscription.hasReadablePartition) this.wakeAt(topic.evictPausedRecords(this.#nowMs()))
@@ -284,10 +294,10 @@ export class Fetcher {
   #send(inFlight: FetchInFlight, maxWaitMs: number): void {
     const { session, request, maxBytes } = inFlight
     const { minBytes, requestTimeoutMs } = this.#options.options
-    this.#fetches.add(inFlight)
+    this.#fetchesInFlight.add(inFlight)
     const body = {
       // Do not long-poll in a session's first fetch: partitions can be added only after its response.
-      maxWaitMs: this.#options.hasDynamicAssignment && request.number === 1 ? 0 : maxWaitMs,
+      maxWaitMs: this.#options.hasDynamicAssignment && request.requestNumber === 1 ? 0 : maxWaitMs,
       minBytes: Math.min(minBytes, maxBytes),
       maxBytes,
       partitions: request.updates.map(({ fetchState }) => fetchState.body),
@@ -295,12 +305,14 @@ export class Fetcher {
       forgotten: request.forgotten,
     }
     const graceMs = session.hasOnlyFollowerReads
-      ? Math.min(requestTimeoutMs, FOLLOWER_TIMEOUT_MS)
+      ? Math.min(requestTimeoutMs, FOLLOWER_FETCH_TIMEOUT_MS)
       : requestTimeoutMs
     const followerTimer =
-      graceMs > FOLLOWER_TIMEOUT_MS ? this.#setFollowerTimer(session, maxWaitMs + FOLLOWER_TIMEOUT_MS) : null
+      graceMs > FOLLOWER_FETCH_TIMEOUT_MS
+        ? this.#setFollowerTimeoutTimer(session, maxWaitMs + FOLLOWER_FETCH_TIMEOUT_MS)
+        : null
     const endDownload = session.expectsLargeResponse
-      ? session.connection.transferMonitor?.beginDownload()
+      ? session.connection.transferMonitor?.beginLargeFetch()
       : undefined
     session.connection
       .request(fetch, body, { timeoutMs: maxWaitMs + graceMs })
@@ -309,7 +321,7 @@ export class Fetcher {
         (error: unknown) => this.#handleFailure(inFlight, toVltavaError(error)),
       )
       .then(() => {
-        this.#fetches.delete(inFlight)
+        this.#fetchesInFlight.delete(inFlight)
         followerTimer?.cancel()
         endDownload?.()
         // If a new connection has replaced this fetch session, free its partitions so that they are requested again.
@@ -322,7 +334,7 @@ export class Fetcher {
    * Times out the topics that a fetch reads only from follower replicas, so that they fall back to their leaders early. Topics
    * that the broker leads wait the full `requestTimeoutMs`.
    */
-  #setFollowerTimer(session: FetchSessionHandler, timeoutMs: number): Timer | null {
+  #setFollowerTimeoutTimer(session: FetchSessionHandler, timeoutMs: number): Timer | null {
     const { context, options } = this.#options
     if (options.readFrom === 'leader' || this.#topics.size === 1) return null
     const requests = session.requestsOfFollowerOnlyTopics()
@@ -351,7 +363,7 @@ export class Fetcher {
     const nowMs = this.#nowMs()
     const cameEarly = payload.length === 0 && nowMs - sentAtMs < this.#options.options.maxWaitMs
     session.isIdle = session.isOpen && payload.length === 0 && !cameEarly
-    if (cameEarly) session.notBeforeMs = nowMs + EMPTY_RESPONSE_BACKOFF_MS
+    if (cameEarly) session.nextFetchNotBeforeMs = nowMs + EMPTY_RESPONSE_BACKOFF_MS
     const bytesByTopic = new Map<TopicId, number>()
     for (const [i, one] of matched.entries()) {
       const { batchesBytes } = partitions[i]!
@@ -376,13 +388,14 @@ export class Fetcher {
       const { state } = one.fetchState
       // In a fetch session, the broker keeps polling a partition until it returns records or an error for it.
       const hasEnded = sessionId === null || ends[i] === true
-      if (hasEnded) state.fetch.end()
+      if (hasEnded) state.fetch.endRequest()
       const succeeded = topic.handleResponse(one.fetchState, result, {
         batches:
           topicFrames === null ? payload.subarray(start, position) : copyBytes(payload, start, position),
         frame: topicFrames?.get(topic.topicId!) ?? wholeFrame,
       })
-      if (succeeded && cameEarly && hasEnded) state.fetch.retry.waitUntil(nowMs + EMPTY_RESPONSE_BACKOFF_MS)
+      if (succeeded && cameEarly && hasEnded)
+        state.fetch.retry.backOffUntil(nowMs + EMPTY_RESPONSE_BACKOFF_MS)
     }
   }
 
@@ -393,7 +406,7 @@ export class Fetcher {
   #failRequests(requests: readonly PendingFetch[], error: VltavaError): void {
     for (const pending of requests) {
       if (!isRequestStillValid(pending)) continue
-      pending.state.fetch.end()
+      pending.state.fetch.endRequest()
       this.#topicsById.get(pending.body.topicId)?.requestFailed(pending, error)
     }
   }
@@ -429,6 +442,6 @@ function reservedBytesByTopic({
 function isResponseStillNeeded({ session, request }: FetchInFlight): boolean {
   if (request.session === null || !session.isOpen)
     return request.updates.some(({ fetchState }) => isRequestStillValid(fetchState))
-  for (const pending of session.pending) if (isRequestStillValid(pending)) return true
+  for (const pending of session.pendingRequests) if (isRequestStillValid(pending)) return true
   return false
 }

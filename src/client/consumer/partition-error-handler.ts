@@ -25,7 +25,7 @@ export class PartitionErrorHandler {
     this.#subscription = subscription
   }
 
-  leaderFailed(state: PartitionState, error: VltavaError): void {
+  handleLeaderError(state: PartitionState, error: VltavaError): void {
     const action = retryAction(error)
     if (action === 'fail' || this.#isPersistentCorruption(state, error)) {
       this.#subscription.fail(state, withPartitionContext(this.#options.topic, state, error))
@@ -42,15 +42,15 @@ export class PartitionErrorHandler {
    * Handles an error from a follower by falling back to the leader. OFFSET_NOT_AVAILABLE is first retried once, because a
    * follower's high watermark lags.
    */
-  replicaFailed(state: PartitionState, brokerId: NodeId, error: VltavaError): void {
-    const { partition, fetch, source } = state
+  handleFollowerError(state: PartitionState, brokerId: NodeId, error: VltavaError): void {
+    const { partition, fetch, replicaSelector } = state
     if (error.code === 'OFFSET_NOT_AVAILABLE' && fetch.retry.failures === 0) {
       this.#scheduleRetry(state, error)
       return
     }
     const { clock, random, log } = this.#context.environment
     const nowMs = clock.monotonicMs()
-    source.replicaFailed(brokerId, nowMs, random)
+    replicaSelector.recordReplicaFailure(brokerId, nowMs, random)
     fetch.retry.endBackoff(nowMs)
     log.debug('consume-from-leader', { topic: this.#options.topic, partition, brokerId, code: error.code })
     if (error.code !== 'OFFSET_NOT_AVAILABLE') this.#context.metadata.requestRefresh()
@@ -60,7 +60,7 @@ export class PartitionErrorHandler {
   handleStaleLeaderEpoch(state: PartitionState, leaderEpoch: LeaderEpoch): void {
     const detail =
       `Partition ${state.partition} of topic "${this.#options.topic}" was read up to leader epoch ` +
-      `${state.position.fetchEpoch}, but no leader after epoch ${leaderEpoch} is known. When this lasts, the position ` +
+      `${state.position.lastFetchedEpoch}, but no leader after epoch ${leaderEpoch} is known. When this lasts, the position ` +
       'belongs to another topic of this name.'
     state.fetch.retry.recordAttempt(leaderEpoch)
     this.#scheduleRetry(state, new VltavaError('UNKNOWN_LEADER_EPOCH', detail))
@@ -81,7 +81,7 @@ export class PartitionErrorHandler {
     const { partition, position, fetch } = state
     const { fetchOffset } = position
     const { error, logStartOffset } = response
-    if (position.fetchEpoch < 0 && fetchOffset >= logStartOffset) {
+    if (position.lastFetchedEpoch < 0 && fetchOffset >= logStartOffset) {
       const nowMs = clock.monotonicMs()
       fetch.outOfRangeSinceMs ??= nowMs
       if (this.#isOutOfRangeUnconfirmed(fetch.outOfRangeSinceMs, nowMs)) {
@@ -95,7 +95,7 @@ export class PartitionErrorHandler {
         `Topic "${topic}" partition ${partition}: offset ${fetchOffset} is outside of the log: ${error.message} ` +
         'Seek to another offset, or set autoOffsetReset to "earliest" or "latest".'
       this.#subscription.fail(state, new VltavaError('OFFSET_OUT_OF_RANGE', detail, { cause: error }))
-    } else if (position.hasBuffered) {
+    } else if (position.hasBufferedRecords) {
       this.#retryAfterBufferDrains(state)
     } else {
       log.warn('offset-reset', { topic, partition, fetchOffset, autoOffsetReset })
@@ -106,39 +106,46 @@ export class PartitionErrorHandler {
   /**
    * Handles log divergence: an unclean election or a restored disk has lost records that were already consumed (REP-13).
    * Continuing would miss the records written in their place.
-   * @param end the leader's highest epoch up to `fetchEpoch`, and its end offset.
+   * @param end the leader's highest epoch up to `lastFetchedEpoch`, and its end offset.
    */
   handleLogDivergence(
     state: PartitionState,
     end: { readonly epoch: LeaderEpoch; readonly endOffset: Offset },
   ): void {
     const { partition, position } = state
-    if (position.hasBuffered) {
+    if (position.hasBufferedRecords) {
       this.#retryAfterBufferDrains(state)
       return
     }
     const { topic, autoOffsetReset } = this.#options
-    const { fetchOffset, fetchEpoch } = position
-    // If the leader's log does not contain `fetchEpoch` at all, every record of that epoch is lost.
-    const validEndOffset = end.epoch < fetchEpoch ? position.epochStartOffset : fetchOffset
+    const { fetchOffset, lastFetchedEpoch } = position
+    // If the leader's log does not contain `lastFetchedEpoch` at all, every record of that epoch is lost.
+    const validEndOffset = end.epoch < lastFetchedEpoch ? position.epochStartOffset : fetchOffset
     const divergence = { offset: Math.min(end.endOffset, validEndOffset), leaderEpoch: end.epoch }
     if (autoOffsetReset === 'none') {
       const detail =
-        `Topic "${topic}" partition ${partition}: what was read before offset ${fetchOffset} (leader epoch ${fetchEpoch}) is not in ` +
+        `Topic "${topic}" partition ${partition}: what was read before offset ${fetchOffset} (leader epoch ${lastFetchedEpoch}) is not in ` +
         `the log any more, which holds leader epoch ${end.epoch} up to offset ${end.endOffset}. Records were lost; others may stand ` +
         `in their place. Seek to the divergence of this error (offset ${divergence.offset}) to read those.`
       this.#subscription.fail(state, new VltavaError('LOG_TRUNCATED', detail, { divergence }))
       return
     }
     const { offset: divergenceOffset, leaderEpoch } = divergence
-    const where = { topic, partition, fetchOffset, fetchEpoch, divergenceOffset, leaderEpoch }
+    const where = {
+      topic,
+      partition,
+      fetchOffset,
+      fetchEpoch: lastFetchedEpoch,
+      divergenceOffset,
+      leaderEpoch,
+    }
     this.#context.environment.log.warn('log-truncated', where)
     this.#subscription.seek(state, divergence)
   }
 
   /** An offset reset may move backwards, so postpone it until the buffered records are delivered. */
   #retryAfterBufferDrains({ fetch }: PartitionState): void {
-    fetch.retry.waitUntil(this.#context.environment.clock.monotonicMs() + this.#options.retryBackoffMs)
+    fetch.retry.backOffUntil(this.#context.environment.clock.monotonicMs() + this.#options.retryBackoffMs)
   }
 
   /** OFFSET_OUT_OF_RANGE is trusted only after `verifyOutOfRangeMs` and a metadata refresh (awaited up to `requestTimeoutMs`). */
@@ -155,9 +162,9 @@ export class PartitionErrorHandler {
     const { clock, random, log } = this.#context.environment
     const { topic, problemAfterMs, onProblem } = this.#options
     const nowMs = clock.monotonicMs()
-    fetch.retry.waitUntil(nowMs + fetch.retry.nextBackoffMs(this.#options, random))
+    fetch.retry.backOffUntil(nowMs + fetch.retry.nextBackoffMs(this.#options, random))
     log.debug('consume-retry', { topic, partition, failures: fetch.retry.failures, code: error.code })
-    const errorStreak = fetch.failed(error, nowMs)
+    const errorStreak = fetch.recordFailure(error, nowMs)
     if (nowMs - errorStreak.reportedAtMs < problemAfterMs) return
     fetch.errorStreak = { ...errorStreak, reportedAtMs: nowMs }
     const problem = { topic, partition, error, forMs: nowMs - errorStreak.sinceMs }

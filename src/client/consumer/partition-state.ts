@@ -6,7 +6,11 @@ import { type BrokerView, leaderOf } from '../cluster/cluster-view.ts'
 import { LeaderRetryState } from '../cluster/retry.ts'
 import { type StartPosition, toEpochPosition } from '../cluster/start-position.ts'
 import type { TokenPosition } from '../common/token.ts'
-import { lacksPreferredReplica, preferredReplicas, type ReplicaChoice } from '../reads/replica-choice.ts'
+import {
+  lacksPreferredReplica,
+  preferredReplicas,
+  type ReplicaSelectionInput,
+} from '../reads/replica-choice.ts'
 import type { FetchedBatch } from './fetched-batches.ts'
 
 /** `locating`: the start offset is being looked up. `failed`: nothing is fetched until `seek`. */
@@ -15,7 +19,7 @@ export type PartitionPhase = 'locating' | 'fetching' | 'failed'
 /** The consumed and fetched offsets of a partition; equal while nothing is buffered. Only SubscriptionState changes them. */
 class PartitionPosition {
   /** The start position to look up; null once the offset is known. */
-  start: StartPosition | null
+  pendingStartPosition: StartPosition | null
   /** The next offset to deliver; -1 until the first lookup completes. */
   offset: Offset
   /** The leader epoch of the record before `offset`, or the one that the user passed; -1 if unknown. */
@@ -24,31 +28,31 @@ class PartitionPosition {
   epochStartOffset: Offset
   fetchOffset: Offset
   /** The leader epoch of the record before `fetchOffset`; -1 while unknown. */
-  fetchEpoch: LeaderEpoch
+  lastFetchedEpoch: LeaderEpoch
   /** Incremented by seeks and offset resets, so that batches read before them are recognized as stale. */
   revision = 0
 
   constructor(start: StartPosition) {
     const position = toEpochPosition(start)
-    this.start = position === null ? start : null
+    this.pendingStartPosition = position === null ? start : null
     this.offset = position?.offset ?? -1
     this.leaderEpoch = position?.leaderEpoch ?? -1
     this.epochStartOffset = this.offset
     this.fetchOffset = this.offset
-    this.fetchEpoch = this.leaderEpoch
+    this.lastFetchedEpoch = this.leaderEpoch
   }
 
-  get hasBuffered(): boolean {
+  get hasBufferedRecords(): boolean {
     return this.offset !== this.fetchOffset
   }
 
   moveTo({ offset, leaderEpoch }: EpochPosition): void {
-    this.start = null
+    this.pendingStartPosition = null
     this.offset = offset
     this.leaderEpoch = leaderEpoch
     this.epochStartOffset = offset
     this.fetchOffset = offset
-    this.fetchEpoch = leaderEpoch
+    this.lastFetchedEpoch = leaderEpoch
   }
 }
 
@@ -68,34 +72,34 @@ interface ConsecutiveFetchErrors {
 
 class PartitionFetchStatus {
   /** Only the response to this request is accepted; null if none is in flight. */
-  inFlight: PartitionRequest | null = null
+  inFlightRequest: PartitionRequest | null = null
   readonly retry = new LeaderRetryState()
   errorStreak: ConsecutiveFetchErrors | null = null
   /** When the leader first returned OFFSET_OUT_OF_RANGE; null after a success or a seek. */
   outOfRangeSinceMs: number | null = null
   highWatermark: Offset | null = null
 
-  begin(request: PartitionRequest): void {
-    this.inFlight = request
+  beginRequest(request: PartitionRequest): void {
+    this.inFlightRequest = request
     this.retry.recordAttempt(request.leaderEpoch)
   }
 
-  end(): void {
-    this.inFlight = null
+  endRequest(): void {
+    this.inFlightRequest = null
   }
 
   clearErrors(): void {
-    this.retry.succeeded()
+    this.retry.recordSuccess()
     this.errorStreak = null
     this.outOfRangeSinceMs = null
   }
 
-  succeeded(highWatermark: Offset): void {
+  recordSuccess(highWatermark: Offset): void {
     this.clearErrors()
     this.highWatermark = highWatermark
   }
 
-  failed(lastError: VltavaError, nowMs: number): ConsecutiveFetchErrors {
+  recordFailure(lastError: VltavaError, nowMs: number): ConsecutiveFetchErrors {
     this.errorStreak = { sinceMs: nowMs, reportedAtMs: nowMs, ...this.errorStreak, lastError }
     return this.errorStreak
   }
@@ -110,15 +114,15 @@ export interface CausalDependencyWait {
    * When the partition that holds the awaited record last advanced toward it. `lastSeenAwaitedOffset` is that partition's
    * position at the last check.
    */
-  progressAtMs: number
-  seenOffset: Offset
+  lastProgressAtMs: number
+  lastSeenAwaitedOffset: Offset
 }
 
 export class PartitionState {
   readonly partition: PartitionIndex
   readonly position: PartitionPosition
   readonly fetch = new PartitionFetchStatus()
-  readonly source: FetchReplicaSelector
+  readonly replicaSelector: FetchReplicaSelector
   /** Buffered batches in offset order. Only SubscriptionState changes `batches` and `failure`. */
   readonly batches: FetchedBatch[] = []
   failure: { readonly error: VltavaError; readonly isReported: boolean } | null = null
@@ -134,12 +138,12 @@ export class PartitionState {
   constructor(partition: PartitionIndex, start: StartPosition) {
     this.partition = partition
     this.position = new PartitionPosition(start)
-    this.source = new FetchReplicaSelector(partition)
+    this.replicaSelector = new FetchReplicaSelector(partition)
   }
 
   get phase(): PartitionPhase {
     if (this.failure !== null) return 'failed'
-    return this.position.start === null ? 'fetching' : 'locating'
+    return this.position.pendingStartPosition === null ? 'fetching' : 'locating'
   }
 
   get lastError(): VltavaError | null {
@@ -151,7 +155,7 @@ export class PartitionState {
 const LEADER_FALLBACK_MIN_MS = 4_000
 const LEADER_FALLBACK_JITTER_MS = 2_000
 
-export interface ReplicaSelectionContext extends ReplicaChoice {
+export interface ReplicaSelectionContext extends ReplicaSelectionInput {
   readonly nowMs: number
   readonly random: Random
 }
@@ -209,7 +213,7 @@ class FetchReplicaSelector {
     this.#useLeaderUntilMs = nowMs + LEADER_FALLBACK_MIN_MS + random.below(LEADER_FALLBACK_JITTER_MS)
   }
 
-  setPlannedBroker(brokerId: NodeId, isLeader: boolean): void {
+  setFetchBroker(brokerId: NodeId, isLeader: boolean): void {
     if (isLeader) this.lag = NO_LAG
     else if (brokerId !== this.#brokerId) this.lag = UNKNOWN_LAG
     this.#brokerId = brokerId
@@ -231,7 +235,7 @@ class FetchReplicaSelector {
   }
 
   /** Falls back to the leader for a while; afterwards a different follower is preferred. */
-  replicaFailed(brokerId: NodeId, nowMs: number, random: Random): void {
+  recordReplicaFailure(brokerId: NodeId, nowMs: number, random: Random): void {
     this.fallBackToLeader(nowMs, random)
     this.#chosenReplicaId = null
     this.#lastServingFollowerId = null

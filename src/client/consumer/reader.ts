@@ -19,16 +19,16 @@ export interface ReaderOptions {
   readonly context: ClientContext
   readonly options: FetchOptions
   /** The read-your-writes state of the session that created the consumer; advanced by each delivery. */
-  readonly session: TokenPositions | null
+  readonly sessionPositions: TokenPositions | null
   /** Called when a wait for a causal dependency may have timed out. */
   readonly onDue: () => void
 }
 
 interface CurrentBatch {
   readonly topic: TopicFetch
-  readonly taken: DequeuedBatch
+  readonly dequeued: DequeuedBatch
   /** Iterates over the batch's records; null before decoding starts, and if the batch is delivered whole. */
-  records: Pick<BatchRecordCursor, 'next'> | null
+  recordCursor: Pick<BatchRecordCursor, 'next'> | null
   nextOffset: Offset
 }
 
@@ -43,13 +43,13 @@ export class Reader {
     const { context, options, onDue } = readerOptions
     this.#fetcher = fetcher
     this.#options = readerOptions
-    const find = this.#findDependencyPartition.bind(this)
+    const findPartition = this.#findDependencyPartition.bind(this)
     this.#causalSplitter = options.causal
-      ? new CausalBatchSplitter(context.environment, options, { find, onDue })
+      ? new CausalBatchSplitter(context.environment, options, { findPartition, onDue })
       : null
   }
 
-  get unmetDependencies(): number {
+  get unmetDependencyCount(): number {
     return this.#causalSplitter?.unmetDependencyCount ?? 0
   }
 
@@ -57,16 +57,16 @@ export class Reader {
     return [...this.#fetcher.topics].some(({ subscription }) => subscription.hasDeliverableBatch)
   }
 
-  readyRecord(): ConsumerRecord | null {
+  nextRecordInBatch(): ConsumerRecord | null {
     const current = this.#currentBatch
-    if (current === null || current.records === null) return null
-    const { state, revision } = current.taken
-    if (state.position.revision !== revision || state.isPaused) return null
+    if (current === null || current.recordCursor === null) return null
+    const { state, positionRevision } = current.dequeued
+    if (state.position.revision !== positionRevision || state.isPaused) return null
     try {
-      const record = current.records.next()
+      const record = current.recordCursor.next()
       // Compaction may have removed the batch's last records; the position still moves past them.
-      if (record !== null) this.#advance(current, record.offset + 1)
-      else if (state.position.offset < current.nextOffset) this.#advance(current, current.nextOffset)
+      if (record !== null) this.#advancePosition(current, record.offset + 1)
+      else if (state.position.offset < current.nextOffset) this.#advancePosition(current, current.nextOffset)
       return record
     } catch (thrown) {
       this.#failPartition(current, thrown)
@@ -77,14 +77,14 @@ export class Reader {
   /** Returns null if no record is available. Throws the error of a failed partition. */
   pollRecord(): ConsumerRecord | null {
     for (;;) {
-      const ready = this.readyRecord()
+      const ready = this.nextRecordInBatch()
       if (ready !== null) return ready
       const current = this.#nextBatch()
       if (current === null) return null
       try {
-        const { slice, records } = this.#open(current)
+        const { slice, records } = this.#decodeBatch(current)
         const { cpu } = this.#options.context.environment
-        current.records = records === null ? new BatchRecordCursor(slice, cpu) : cursorOver(records)
+        current.recordCursor = records === null ? new BatchRecordCursor(slice, cpu) : cursorOver(records)
         current.nextOffset = slice.nextOffset
       } catch (thrown) {
         this.#failPartition(current, thrown)
@@ -97,8 +97,8 @@ export class Reader {
       const current = this.#nextBatch()
       if (current === null) return null
       try {
-        const { slice, records } = this.#open(current)
-        if (slice.nextOffset > slice.firstOffset) this.#advance(current, slice.nextOffset)
+        const { slice, records } = this.#decodeBatch(current)
+        if (slice.nextOffset > slice.firstOffset) this.#advancePosition(current, slice.nextOffset)
         if (records?.length !== 0)
           return new ConsumerBatch(slice, this.#options.context.environment.cpu, records)
       } catch (thrown) {
@@ -109,13 +109,13 @@ export class Reader {
 
   returnBatchToBuffer(): void {
     if (this.#currentBatch === null) return
-    const { topic, taken } = this.#currentBatch
+    const { topic, dequeued } = this.#currentBatch
     this.#currentBatch = null
-    const isDrained = this.#causalSplitter !== null && !taken.state.position.hasBuffered
-    if (topic.subscription.returnBatchToBuffer(taken) || isDrained) this.#fetcher.wake()
+    const isDrained = this.#causalSplitter !== null && !dequeued.state.position.hasBufferedRecords
+    if (topic.subscription.returnBatchToBuffer(dequeued) || isDrained) this.#fetcher.wake()
   }
 
-  forget(state: PartitionState): void {
+  forgetCausalState(state: PartitionState): void {
     this.#causalSplitter?.forget(state)
   }
 
@@ -129,10 +129,15 @@ export class Reader {
     const { topics } = this.#fetcher
     do {
       for (const topic of topics) {
-        const taken = this.#take(topic)
-        if (taken !== null) {
+        const dequeued = this.#dequeueBatch(topic)
+        if (dequeued !== null) {
           this.#fetcher.moveTopicToBackOfQueue(topic)
-          this.#currentBatch = { topic, taken, records: null, nextOffset: taken.batch.nextOffset }
+          this.#currentBatch = {
+            topic,
+            dequeued,
+            recordCursor: null,
+            nextOffset: dequeued.batch.nextOffset,
+          }
           return this.#currentBatch
         }
         const failure = topic.subscription.takeFailure(() =>
@@ -145,7 +150,7 @@ export class Reader {
     return null
   }
 
-  #take({ subscription }: TopicFetch): DequeuedBatch | null {
+  #dequeueBatch({ subscription }: TopicFetch): DequeuedBatch | null {
     const causal = this.#causalSplitter
     for (;;) {
       const hasUnblocked = causal?.recheckBlockedPartitions()
@@ -153,27 +158,27 @@ export class Reader {
       if (causal !== null && taken === null)
         causal.evictBlockedBatches(
           subscription,
-          this.#fetcher.topicBufferBudgets().limitBytes(subscription.bufferedBytes),
+          this.#fetcher.topicBufferBudgets().topicLimitBytes(subscription.bufferedBytes),
         )
       // Wake the fetcher: with causal ordering it skips partitions that wait for a dependency or still have buffered batches.
       if (causal !== null && (taken === null || hasUnblocked)) this.#fetcher.wake()
-      if (taken === null || !taken.batch.isSkipped) return taken
+      if (taken === null || !taken.batch.isControlOrEmpty) return taken
       subscription.advance(taken, taken.batch.nextOffset)
       if (subscription.returnBatchToBuffer(taken)) this.#fetcher.wake()
     }
   }
 
   /** Decompresses the batch. The returned `records` is null unless the `causal` option has already required decoding them. */
-  #open(current: CurrentBatch): {
+  #decodeBatch(current: CurrentBatch): {
     readonly slice: BatchSlice
     readonly records: readonly ConsumerRecord[] | null
   } {
     if (this.#causalSplitter === null) return { slice: this.#decompress(current), records: null }
-    return this.#causalSplitter.next(current.taken, () => this.#decompress(current))
+    return this.#causalSplitter.next(current.dequeued, () => this.#decompress(current))
   }
 
   /** Batches are buffered compressed and decompressed only here, one at a time (SEC-14). */
-  #decompress({ topic, taken: { state, batch } }: CurrentBatch): BatchSlice {
+  #decompress({ topic, dequeued: { state, batch } }: CurrentBatch): BatchSlice {
     const { bytes, firstOffset, nextOffset, leaderEpoch } = batch
     const { partition } = state
     const highWatermark = state.fetch.highWatermark ?? nextOffset
@@ -191,10 +196,10 @@ export class Reader {
     }
   }
 
-  #advance({ topic, taken }: CurrentBatch, offset: Offset): void {
-    topic.subscription.advance(taken, offset)
-    const { partition, position } = taken.state
-    this.#options.session?.add({
+  #advancePosition({ topic, dequeued }: CurrentBatch, offset: Offset): void {
+    topic.subscription.advance(dequeued, offset)
+    const { partition, position } = dequeued.state
+    this.#options.sessionPositions?.add({
       topic: topic.identity!,
       partition,
       offset,
@@ -203,11 +208,11 @@ export class Reader {
   }
 
   /** Fails the partition at its position, because skipping an undecodable record would leave a gap. */
-  #failPartition({ topic: { name, subscription }, taken }: CurrentBatch, thrown: unknown): void {
+  #failPartition({ topic: { name, subscription }, dequeued }: CurrentBatch, thrown: unknown): void {
     if (!(thrown instanceof VltavaError)) throw thrown
-    const { state } = taken
+    const { state } = dequeued
     this.#currentBatch = null
-    subscription.returnBatchToBuffer(taken)
+    subscription.returnBatchToBuffer(dequeued)
     subscription.seek(state, state.position)
     subscription.fail(state, withPartitionContext(name, state, thrown))
     this.#fetcher.wake()
@@ -228,14 +233,14 @@ export class Reader {
   }
 }
 
-function cursorOver(records: readonly ConsumerRecord[]): CurrentBatch['records'] {
+function cursorOver(records: readonly ConsumerRecord[]): CurrentBatch['recordCursor'] {
   let index = 0
   return { next: () => records[index++] ?? null }
 }
 
 export interface IteratorSource<T> {
   /** The next value if it is available without waiting; null otherwise. */
-  readonly ready: () => T | null
+  readonly nextIfReady: () => T | null
   readonly next: () => Promise<T | null>
   /** Called once, when the loop exits for any reason. */
   readonly onEnd: () => void
@@ -257,7 +262,7 @@ export class ConsumerIterator<T> implements AsyncIterableIterator<T> {
 
   next(): Promise<IteratorResult<T>> {
     if (this.#pendingNext === null && !this.#hasEnded) {
-      const value = this.#source.ready()
+      const value = this.#source.nextIfReady()
       if (value !== null) return Promise.resolve({ value, done: false })
     }
     const before = this.#pendingNext ?? Promise.resolve()

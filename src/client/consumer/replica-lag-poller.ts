@@ -8,7 +8,7 @@ import { type BrokerView, leaderOf, type TopicView } from '../cluster/cluster-vi
 import type { PartitionState } from './partition-state.ts'
 import type { SubscriptionState } from './subscription-state.ts'
 
-const INTERVAL_MS = 1_000
+const POLL_INTERVAL_MIN_MS = 1_000
 /** A consumer of many partitions polls less often, to bound the load on the leaders. */
 const INTERVAL_PER_PARTITION_MS = 5
 const REQUEST_TIMEOUT_MS = 5_000
@@ -24,7 +24,7 @@ export class ReplicaLagPoller {
     this.#context = context
     this.#topic = topic
     this.#subscription = subscription
-    this.#timer = context.environment.clock.setTimer(INTERVAL_MS, () => this.#poll())
+    this.#timer = context.environment.clock.setTimer(POLL_INTERVAL_MIN_MS, () => this.#poll())
   }
 
   close(): void {
@@ -34,15 +34,18 @@ export class ReplicaLagPoller {
   #poll(): void {
     const { metadata, environment } = this.#context
     const states = [...this.#subscription.partitions()]
-    const delayMs = Math.max(INTERVAL_MS, states.length * INTERVAL_PER_PARTITION_MS)
+    const delayMs = Math.max(POLL_INTERVAL_MIN_MS, states.length * INTERVAL_PER_PARTITION_MS)
     this.#timer = environment.clock.setTimer(delayMs, () => this.#poll())
     const topic = metadata.view.topic(this.#topic)
     if (topic === null) return
     const byLeader = new Map<BrokerView, PartitionState[]>()
     for (const state of states) {
       const leader = leaderOf(metadata.view, topic, state.partition)
-      if (leader === null) state.source.clearLag()
-      else if (leader.brokerId !== state.source.brokerId && !this.#leadersBeingQueried.has(leader.brokerId)) {
+      if (leader === null) state.replicaSelector.clearLag()
+      else if (
+        leader.brokerId !== state.replicaSelector.brokerId &&
+        !this.#leadersBeingQueried.has(leader.brokerId)
+      ) {
         if (!byLeader.has(leader)) byLeader.set(leader, [])
         byLeader.get(leader)!.push(state)
       }
@@ -50,7 +53,7 @@ export class ReplicaLagPoller {
     for (const [leader, followed] of byLeader) {
       this.#requestLag(leader, topic, followed).catch((thrown: unknown) => {
         if (!(thrown instanceof VltavaError)) throw thrown
-        for (const { source } of followed) source.clearLag()
+        for (const { replicaSelector } of followed) replicaSelector.clearLag()
       })
     }
   }
@@ -70,7 +73,8 @@ export class ReplicaLagPoller {
         { partitions },
         { timeoutMs: REQUEST_TIMEOUT_MS },
       )
-      for (const [i, { source }] of states.entries()) source.updateLag(body.partitions[i]?.replicas ?? [])
+      for (const [i, { replicaSelector }] of states.entries())
+        replicaSelector.updateLag(body.partitions[i]?.replicas ?? [])
     } finally {
       this.#leadersBeingQueried.delete(leader.brokerId)
     }

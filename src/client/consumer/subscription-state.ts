@@ -9,7 +9,7 @@ import { PartitionState } from './partition-state.ts'
 export interface DequeuedBatch {
   readonly state: PartitionState
   readonly batch: FetchedBatch
-  readonly revision: number
+  readonly positionRevision: number
 }
 
 const isDeliverable = ({ isPaused, blockedOn }: PartitionState): boolean => !isPaused && blockedOn === null
@@ -75,10 +75,10 @@ export class SubscriptionState {
   }
 
   /** Makes the partition look up its start offset again. It must have no buffered records. */
-  requestOffsetReset({ position }: PartitionState, start: StartPosition): void {
-    assert(!position.hasBuffered, 'fetched records are handed out before a reset')
+  requestOffsetReset({ position }: PartitionState, pendingStartPosition: StartPosition): void {
+    assert(!position.hasBufferedRecords, 'fetched records are handed out before a reset')
     position.revision++
-    position.start = start
+    position.pendingStartPosition = pendingStartPosition
   }
 
   addFetchedBatches(state: PartitionState, batches: readonly FetchedBatch[]): void {
@@ -87,12 +87,12 @@ export class SubscriptionState {
     assert(batches[0]!.firstOffset === position.fetchOffset, 'fetched batches continue the position')
     if (state.batches.length === 0) this.#partitionsWithBatches.push(state)
     for (const batch of batches) {
-      if (batch.frame.retain()) this.#bufferedBytes += batch.frame.bytes
+      if (batch.responseBuffer.retain()) this.#bufferedBytes += batch.responseBuffer.sizeBytes
       state.batches.push(batch)
     }
     const last = batches[batches.length - 1]!
     position.fetchOffset = last.nextOffset
-    position.fetchEpoch = last.leaderEpoch
+    position.lastFetchedEpoch = last.leaderEpoch
     this.#partitions.delete(state.partition)
     this.#partitions.set(state.partition, state)
   }
@@ -104,7 +104,7 @@ export class SubscriptionState {
     const state = this.#partitionsWithBatches.splice(index, 1)[0]!
     const batch = state.batches.shift()!
     if (state.batches.length > 0) this.#partitionsWithBatches.push(state)
-    return { state, batch, revision: state.position.revision }
+    return { state, batch, positionRevision: state.position.revision }
   }
 
   /** Counts the decompressed size of the batch being delivered in `bufferedBytes`, until `returnBatchToBuffer`. */
@@ -114,9 +114,9 @@ export class SubscriptionState {
 
   /** Moves the partition's position after the batch's records below `nextOffset` have been delivered. */
   advance(taken: DequeuedBatch, nextOffset: Offset): void {
-    const { batch, revision } = taken
+    const { batch, positionRevision } = taken
     const { position } = taken.state
-    assert(position.revision === revision, 'a batch that a seek made void is not handed out')
+    assert(position.revision === positionRevision, 'a batch that a seek made void is not handed out')
     assert(nextOffset > position.offset, 'an offset is handed out once, and never after a later one')
     position.offset = nextOffset
     if (position.leaderEpoch === batch.leaderEpoch) return
@@ -125,20 +125,20 @@ export class SubscriptionState {
   }
 
   /** Ends the delivery of a batch; its undelivered records go to the front of the queue. Returns whether memory was freed. */
-  returnBatchToBuffer({ state, batch, revision }: DequeuedBatch): boolean {
+  returnBatchToBuffer({ state, batch, positionRevision }: DequeuedBatch): boolean {
     const { position } = state
     const wasDecompressed = this.#decompressedBytes > 0
     this.#decompressedBytes = 0
-    if (position.revision !== revision || position.offset >= batch.nextOffset)
-      return this.#release(batch) || wasDecompressed
+    if (position.revision !== positionRevision || position.offset >= batch.nextOffset)
+      return this.#releaseBatchMemory(batch) || wasDecompressed
     if (state.batches.length === 0) this.#partitionsWithBatches.unshift(state)
     state.batches.unshift({ ...batch, firstOffset: Math.max(batch.firstOffset, position.offset) })
     return wasDecompressed
   }
 
-  #release(batch: FetchedBatch): boolean {
-    if (!batch.frame.release()) return false
-    this.#bufferedBytes -= batch.frame.bytes
+  #releaseBatchMemory(batch: FetchedBatch): boolean {
+    if (!batch.responseBuffer.release()) return false
+    this.#bufferedBytes -= batch.responseBuffer.sizeBytes
     assert(this.#bufferedBytes >= 0, 'a frame is released once')
     return true
   }
@@ -154,7 +154,7 @@ export class SubscriptionState {
 
   /** Moves the position, discarding fetched batches, the in-flight request and any failure. */
   seek(state: PartitionState, position: EpochPosition): void {
-    for (const batch of state.batches) this.#release(batch)
+    for (const batch of state.batches) this.#releaseBatchMemory(batch)
     state.batches.length = 0
     const index = this.#partitionsWithBatches.indexOf(state)
     if (index !== -1) this.#partitionsWithBatches.splice(index, 1)
@@ -162,7 +162,7 @@ export class SubscriptionState {
     state.position.moveTo(position)
     state.failure = null
     state.blockedOn = null
-    state.fetch.end()
+    state.fetch.endRequest()
     state.fetch.clearErrors()
   }
 

@@ -25,27 +25,27 @@ export class TopicBufferBudgets {
 
   /** Whether some topics fill so much of the buffer that a topic with nothing buffered gets under half of its equal share. */
   get starvesEmptyTopics(): boolean {
-    return this.limitBytes(0) < this.#equalBytesPerTopic / 2
+    return this.topicLimitBytes(0) < this.#equalBytesPerTopic / 2
   }
 
   exceedsEqualBudget(ownBytes: number): boolean {
     return ownBytes > this.#equalBytesPerTopic
   }
 
-  limitBytes(ownBytes: number): number {
+  topicLimitBytes(ownBytes: number): number {
     const limitBytes = Math.min(this.#equalBytesPerTopic, this.#freeBytes + ownBytes)
     return this.exceedsEqualBudget(ownBytes) ? limitBytes : Math.min(limitBytes, this.#leftoverBytesPerTopic)
   }
 
-  isFull(ownBytes: number): boolean {
-    return ownBytes >= this.limitBytes(ownBytes)
+  isTopicFull(ownBytes: number): boolean {
+    return ownBytes >= this.topicLimitBytes(ownBytes)
   }
 
   /**
    * The byte limit of one fetch; 0 or less if no fetch may be sent.
    * @param allowedBytes for each topic of the fetch, how many more bytes it may buffer.
    */
-  fetchBytes(allowedBytes: readonly number[], inFlightBytes: number): number {
+  fetchLimitBytes(allowedBytes: readonly number[], inFlightBytes: number): number {
     if (allowedBytes.length === 0) return 0
     const pooledBytes = Math.min(sum(allowedBytes), this.#busyTopicsHeadroomBytes - inFlightBytes)
     return Math.min(Math.max(Math.min(...allowedBytes), pooledBytes), this.#freeBytes - inFlightBytes)

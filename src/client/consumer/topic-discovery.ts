@@ -47,12 +47,12 @@ export class TopicDiscovery implements TopicResolver {
       if (error !== null) throw error
     } else if (isStarting && metadata.bootstrapFailure !== null) {
       throw metadata.bootstrapFailure
-    } else if (isStarting && nowMs >= this.#deadlineMs) {
+    } else if (isStarting && nowMs >= this.#firstMetadataDeadlineMs) {
       const detail = `The metadata of topic "${this.name}" did not arrive within ${options.requestTimeoutMs} ms.`
       throw metadata.lastFailure ?? new VltavaError('REQUEST_TIMED_OUT', detail, { definite: true })
     }
     metadata.requestRefresh()
-    const dueMs = unknown === null ? this.#deadlineMs : unknown.sinceMs + UNKNOWN_TOPIC_WAIT_MS
+    const dueMs = unknown === null ? this.#firstMetadataDeadlineMs : unknown.sinceMs + UNKNOWN_TOPIC_WAIT_MS
     // A wake-up time in the past would spin the loop, so wait for a metadata update instead.
     if (isStarting && dueMs > nowMs) wakeAt(dueMs)
     return null
@@ -77,7 +77,7 @@ export class TopicDiscovery implements TopicResolver {
       subscription.add(this.#partitionsCount++, 'beginning')
   }
 
-  get #deadlineMs(): number {
+  get #firstMetadataDeadlineMs(): number {
     return this.#deadlineExcludingPausesMs + this.#options.context.metadata.frozenMs
   }
 }

@@ -22,7 +22,7 @@ import { SubscriptionState } from './subscription-state.ts'
 /**
  * How long a paused partition keeps its buffered records. Evicted records must be fetched again, so a short pause evicts nothing.
  */
-const EVICTION_DELAY_MS = 1_000
+const PAUSED_EVICTION_DELAY_MS = 1_000
 
 /** How a consumer binds a topic name to a topic and its partitions. An error that a method throws is fatal. */
 export interface TopicResolver {
@@ -54,14 +54,14 @@ export class TopicFetch {
   readonly #options: TopicFetchOptions
   readonly #resolver: TopicResolver
   readonly #errorHandler: PartitionErrorHandler
-  readonly #tokenWaiter: ConsistencyTokenWaiter
+  readonly #consistencyTokenWaiter: ConsistencyTokenWaiter
   /** Each paused partition's position, and since when it has held buffer space at that position. */
   readonly #pausedPositions = new WeakMap<
     PartitionState,
     { readonly offset: Offset; readonly sinceMs: number }
   >()
   #replicaLagPoller: ReplicaLagPoller | null = null
-  #view: TopicView | null = null
+  #topicView: TopicView | null = null
   #hasFailed = false
 
   constructor(resolver: TopicResolver, topicOptions: TopicFetchOptions) {
@@ -75,12 +75,12 @@ export class TopicFetch {
       { ...options, topic: this.name },
       this.subscription,
     )
-    this.#tokenWaiter = new ConsistencyTokenWaiter({
+    this.#consistencyTokenWaiter = new ConsistencyTokenWaiter({
       context,
       tokenPositions,
       onFailed: (pending, error) => this.requestFailed(pending, error),
       onRejected: (state, error) =>
-        state === null ? this.#fail(error) : this.#errorHandler.leaderFailed(state, error),
+        state === null ? this.#fail(error) : this.#errorHandler.handleLeaderError(state, error),
       onProgress,
     })
     context.metadata.retain(this.name)
@@ -91,12 +91,12 @@ export class TopicFetch {
   }
 
   get isFetchable(): boolean {
-    return this.#view !== null
+    return this.#topicView !== null
   }
 
-  plan(nowMs: number): Pick<FetchPlan, 'byBroker' | 'dueMs'> | null {
-    this.#view = this.#resolve(nowMs)
-    const topic = this.#view
+  plan(nowMs: number): Pick<FetchPlan, 'byBroker' | 'earliestRetryAtMs'> | null {
+    this.#topicView = this.#resolveTopic(nowMs)
+    const topic = this.#topicView
     if (topic === null) return null
     const { context, options } = this.#options
     const { metadata, environment, settings } = context
@@ -106,42 +106,42 @@ export class TopicFetch {
     const plan = planFetches(
       this.subscription.partitions(),
       { view: metadata.view, topic, nowMs, readFrom, rack: settings.rack, random: environment.random },
-      (state) => !this.#tokenWaiter.mayFetchPartition(state, topic),
+      (state) => !this.#consistencyTokenWaiter.mayFetchPartition(state, topic),
     )
     this.brokersCount = plan.brokersCount
-    if (plan.lacksReplica) metadata.requestRefresh()
-    let { dueMs } = plan
-    for (const state of plan.leaderless) {
+    if (plan.lacksPreferredReplica) metadata.requestRefresh()
+    let { earliestRetryAtMs } = plan
+    for (const state of plan.leaderlessPartitions) {
       const { retry } = state.fetch
       const detail = `Partition ${state.partition} of topic "${this.name}" has no leader at the moment.`
-      retry.recordAttempt(topic.partitions[state.partition]?.leaderEpoch ?? retry.triedEpoch)
-      this.#errorHandler.leaderFailed(state, new VltavaError('LEADER_NOT_AVAILABLE', detail))
-      dueMs = Math.min(dueMs, retry.notBeforeMs)
+      retry.recordAttempt(topic.partitions[state.partition]?.leaderEpoch ?? retry.lastAttemptEpoch)
+      this.#errorHandler.handleLeaderError(state, new VltavaError('LEADER_NOT_AVAILABLE', detail))
+      earliestRetryAtMs = Math.min(earliestRetryAtMs, retry.notBeforeMs)
     }
-    for (const state of plan.outdated) {
+    for (const state of plan.withStaleLeaderEpoch) {
       this.#errorHandler.handleStaleLeaderEpoch(state, topic.partitions[state.partition]!.leaderEpoch)
-      dueMs = Math.min(dueMs, state.fetch.retry.notBeforeMs)
+      earliestRetryAtMs = Math.min(earliestRetryAtMs, state.fetch.retry.notBeforeMs)
     }
-    return { byBroker: plan.byBroker, dueMs }
+    return { byBroker: plan.byBroker, earliestRetryAtMs }
   }
 
   /** Sends the offset lookups and consistency token checks planned for a broker. Returns the partitions to fetch from it. */
   sendPreFetchRequests({ broker, locate, confirm, fetch: due }: BrokerFetchPlan): readonly PartitionState[] {
     if (locate.length > 0) this.#lookUpOffsets(broker.brokerId, locate)
     for (const state of confirm)
-      this.#tokenWaiter.awaitReplicaCatchUp(
+      this.#consistencyTokenWaiter.awaitReplicaCatchUp(
         this.beginPartitionRequest(state, broker.brokerId),
         broker,
-        this.#view!,
+        this.#topicView!,
       )
     if (!this.#options.options.causal) return due
-    return due.filter(({ position, blockedOn }) => blockedOn === null && !position.hasBuffered)
+    return due.filter(({ position, blockedOn }) => blockedOn === null && !position.hasBufferedRecords)
   }
 
   beginPartitionRequest(state: PartitionState, brokerId: NodeId): PendingPartitionRequest {
-    const { leader, leaderEpoch } = this.#view!.partitions[state.partition]!
+    const { leader, leaderEpoch } = this.#topicView!.partitions[state.partition]!
     const request = { brokerId, leaderEpoch, fromReplica: brokerId !== leader }
-    state.fetch.begin(request)
+    state.fetch.beginRequest(request)
     return { state, request }
   }
 
@@ -179,15 +179,15 @@ export class TopicFetch {
       this.requestFailed(pending, thrown)
       return false
     }
-    if (fromReplica && batches.length > 0 && state.source.recordServingFollower(brokerId))
+    if (fromReplica && batches.length > 0 && state.replicaSelector.recordServingFollower(brokerId))
       log.debug('consume-from-replica', { topic: this.name, partition: state.partition, brokerId })
-    state.fetch.succeeded(response.highWatermark)
+    state.fetch.recordSuccess(response.highWatermark)
     return true
   }
 
   requestFailed({ state, request }: PendingPartitionRequest, error: VltavaError): void {
-    if (request.fromReplica) this.#errorHandler.replicaFailed(state, request.brokerId, error)
-    else this.#errorHandler.leaderFailed(state, error)
+    if (request.fromReplica) this.#errorHandler.handleFollowerError(state, request.brokerId, error)
+    else this.#errorHandler.handleLeaderError(state, error)
   }
 
   /** Counts a failed connection attempt as an error of the partitions that were waiting for it. */
@@ -195,11 +195,11 @@ export class TopicFetch {
     const topic = this.#options.context.metadata.view.topic(this.name)
     for (const state of this.subscription.partitions()) {
       const view = topic?.partitions[state.partition]
-      const isWaiting = state.phase !== 'failed' && state.fetch.inFlight === null
-      if (view === undefined || state.source.brokerId !== brokerId || !isWaiting) continue
+      const isWaiting = state.phase !== 'failed' && state.fetch.inFlightRequest === null
+      if (view === undefined || state.replicaSelector.brokerId !== brokerId || !isWaiting) continue
       state.fetch.retry.recordAttempt(view.leaderEpoch)
-      if (view.leader === brokerId) this.#errorHandler.leaderFailed(state, error)
-      else this.#errorHandler.replicaFailed(state, brokerId, error)
+      if (view.leader === brokerId) this.#errorHandler.handleLeaderError(state, error)
+      else this.#errorHandler.handleFollowerError(state, brokerId, error)
     }
   }
 
@@ -211,12 +211,12 @@ export class TopicFetch {
     let dueMs = Number.POSITIVE_INFINITY
     for (const state of this.subscription.partitions()) {
       const { isPaused, position, failure } = state
-      if (!isPaused || !position.hasBuffered || failure !== null) continue
+      if (!isPaused || !position.hasBufferedRecords || failure !== null) continue
       const before = this.#pausedPositions.get(state)
       const sinceMs = before?.offset === position.offset ? before.sinceMs : nowMs
       this.#pausedPositions.set(state, { offset: position.offset, sinceMs })
-      if (nowMs >= sinceMs + EVICTION_DELAY_MS) this.subscription.dropFetchedBatches(state)
-      dueMs = Math.min(dueMs, Math.max(nowMs, sinceMs + EVICTION_DELAY_MS))
+      if (nowMs >= sinceMs + PAUSED_EVICTION_DELAY_MS) this.subscription.dropFetchedBatches(state)
+      dueMs = Math.min(dueMs, Math.max(nowMs, sinceMs + PAUSED_EVICTION_DELAY_MS))
     }
     return dueMs
   }
@@ -226,14 +226,14 @@ export class TopicFetch {
     this.#options.context.metadata.release(this.name)
   }
 
-  #resolve(nowMs: number): TopicView | null {
+  #resolveTopic(nowMs: number): TopicView | null {
     if (this.#hasFailed) return null
     const { metadata } = this.#options.context
     try {
       const topic = this.#resolver.lookup(nowMs)
       if (topic === null) return null
       metadata.refreshIfOld(topic, nowMs)
-      if (!this.#tokenWaiter.isValidFor(topic)) return null
+      if (!this.#consistencyTokenWaiter.isValidFor(topic)) return null
       this.identity ??= topicIdentity(metadata.view.clusterId!, topic)
       this.#resolver.addPartitions?.(topic, this.subscription)
       return topic
@@ -247,17 +247,24 @@ export class TopicFetch {
     const { context, onProgress } = this.#options
     const requests = states.map((state) => this.beginPartitionRequest(state, brokerId))
     const queries = new Map(
-      states.map(({ partition, position }) => [partition, toOffsetSpec(position.start!)!]),
+      states.map(({ partition, position }) => [partition, toOffsetSpec(position.pendingStartPosition!)!]),
     )
-    context.calls.offsets({ view: context.metadata.view, topic: this.#view! }, queries).then((results) => {
-      for (const { state } of requests.filter(isRequestStillValid)) {
-        state.fetch.end()
-        const result = results.get(state.partition)!
-        if (result instanceof VltavaError) this.#errorHandler.leaderFailed(state, retriableIfCorrupt(result))
-        else this.subscription.setStartOffset(state, resolveStartOffset(state.position.start!, result))
-      }
-      onProgress()
-    }, throwUncaught)
+    context.calls
+      .offsets({ view: context.metadata.view, topic: this.#topicView! }, queries)
+      .then((results) => {
+        for (const { state } of requests.filter(isRequestStillValid)) {
+          state.fetch.endRequest()
+          const result = results.get(state.partition)!
+          if (result instanceof VltavaError)
+            this.#errorHandler.handleLeaderError(state, retriableIfCorrupt(result))
+          else
+            this.subscription.setStartOffset(
+              state,
+              resolveStartOffset(state.position.pendingStartPosition!, result),
+            )
+        }
+        onProgress()
+      }, throwUncaught)
   }
 
   #fail(error: VltavaError): void {

@@ -49,13 +49,13 @@ export class Assignment {
    * get a consistency token.
    */
   readonly #unassignedTopicIdentities = new Map<string, TopicIdentity | null>()
-  readonly #inFlight = new Set<RecordDelivery>()
+  readonly #inFlightDeliveries = new Set<RecordDelivery>()
   /** Whether the latest `consumer.run()` had `concurrency` above 1. Stays set afterwards: its handlers may still be running. */
   #isConcurrent = false
-  #readAhead: ReadAheadMemory | null = null
+  #readAheadMemory: ReadAheadMemory | null = null
   #revision = 0
   #nextDeliverySequence = 0
-  #pausesAll = false
+  #isPausedByDefault = false
   /** The `topic/partition` names whose paused state is the opposite of `#isPausedByDefault`. They survive rebalances. */
   readonly #pauseOverrides = new Set<string>()
   #nextEventLoopYield: { readonly endMs: number; readonly timer: Timer } | null = null
@@ -64,33 +64,33 @@ export class Assignment {
    * @param session the read-your-writes state of the session that created the consumer.
    * @param onProgress called when the offset to commit may have moved.
    */
-  constructor(context: GroupContext, session: TokenPositions | null, onProgress: () => void) {
-    const { client, options, changes, fail } = context
+  constructor(context: GroupContext, sessionPositions: TokenPositions | null, onProgress: () => void) {
+    const { client, options, changeNotifier, fail } = context
     this.#context = context
     this.#onProgress = () => {
       onProgress()
-      changes.notify()
+      changeNotifier.notify()
     }
     this.#fetcher = new Fetcher({
       context: client,
       options,
-      tokenPositions: (session ?? new TokenPositions()).addToken(options.after),
+      tokenPositions: (sessionPositions ?? new TokenPositions()).addToken(options.after),
       hasDynamicAssignment: true,
-      reservedBytes: () => this.#readAhead?.reservedBytes ?? 0,
+      reservedBytes: () => this.#readAheadMemory?.reservedBytes ?? 0,
       onProgress: this.#onProgress,
       onFatal: fail,
     })
     this.#reader = new Reader(this.#fetcher, {
       context: client,
       options,
-      session,
-      onDue: () => changes.notify(),
+      sessionPositions,
+      onDue: () => changeNotifier.notify(),
     })
   }
 
   /** The records or batches being processed, oldest first. Their partitions may have been revoked since. */
-  get inFlight(): ReadonlySet<RecordDelivery> {
-    return this.#inFlight
+  get inFlightDeliveries(): ReadonlySet<RecordDelivery> {
+    return this.#inFlightDeliveries
   }
 
   /** Incremented whenever a seek or a rebalance discards pending records. */
@@ -99,15 +99,15 @@ export class Assignment {
   }
 
   get bufferedBytes(): number {
-    return this.#fetcher.topicBufferBudgets().usedBytes + (this.#readAhead?.bytes ?? 0)
+    return this.#fetcher.topicBufferBudgets().usedBytes + (this.#readAheadMemory?.bytes ?? 0)
   }
 
-  get hasRecords(): boolean {
+  get hasBufferedRecords(): boolean {
     return this.#reader.hasRecords
   }
 
-  get unmetDependencies(): number {
-    return this.#reader.unmetDependencies
+  get unmetDependencyCount(): number {
+    return this.#reader.unmetDependencyCount
   }
 
   partitions(): readonly OwnedPartition[] {
@@ -163,7 +163,7 @@ export class Assignment {
     const { fetch, partitions } = this.#topics.get(topic)!
     fetch.subscription.remove(state)
     partitions.delete(partition)
-    this.#reader.forget(state)
+    this.#reader.forgetCausalState(state)
     if (partitions.size === 0) {
       this.#fetcher.removeTopic(fetch)
       this.#unassignedTopicIdentities.set(topic, this.topicIdentity(topic))
@@ -172,22 +172,23 @@ export class Assignment {
     this.#fetcher.wake()
     owned.release()
     this.#revision++
-    for (const delivery of this.#inFlight) if (delivery.owned === owned) delivery.pending.abort?.abort()
-    this.#context.changes.notify()
+    for (const delivery of this.#inFlightDeliveries)
+      if (delivery.owned === owned) delivery.pending.abortController?.abort()
+    this.#context.changeNotifier.notify()
   }
 
-  beginReading(isConcurrent: boolean, readAhead: ReadAheadMemory | null): void {
+  beginReading(isConcurrent: boolean, readAheadMemory: ReadAheadMemory | null): void {
     this.#isConcurrent = isConcurrent
-    this.#readAhead = readAhead
+    this.#readAheadMemory = readAheadMemory
   }
 
   /** Rewinds each partition to its oldest unfinished record, so that the next reading loop starts there. */
   endReading(): void {
-    this.#readAhead = null
+    this.#readAheadMemory = null
     this.#reader.returnBatchToBuffer()
     for (const owned of this.partitions()) {
-      if (owned.oldestUnfinished !== null) this.#seekTo(owned, owned.processed!, 0)
-      if (owned.isThrottled) this.throttle(owned, false)
+      if (owned.oldestUnfinished !== null) this.#seekTo(owned, owned.processedPosition!, 0)
+      if (owned.isThrottled) this.setThrottled(owned, false)
     }
   }
 
@@ -210,7 +211,7 @@ export class Assignment {
           continue
         }
       }
-      return owned.begin(record, record, this.#nextDeliverySequence++)
+      return owned.beginDelivery(record, record, this.#nextDeliverySequence++)
     }
     return null
   }
@@ -221,33 +222,33 @@ export class Assignment {
     const owned = this.find(batch)!
     // Discard a deferred seek (one that waits until a certain record is read), because batches are not read record by record.
     owned.deferredSeek = null
-    return owned.begin(batch, ConsumerBatch.startOf(batch), this.#nextDeliverySequence++)
+    return owned.beginDelivery(batch, ConsumerBatch.startOf(batch), this.#nextDeliverySequence++)
   }
 
   startDelivery(delivery: RecordDelivery, nowMs: number): void {
-    const { clock, changes } = this.#context
+    const { clock, changeNotifier } = this.#context
     const { owned, pending } = delivery
     pending.startedAtMs = nowMs
     owned.highestStartedOffset = Math.max(owned.highestStartedOffset, pending.offset)
-    this.#inFlight.add(delivery)
+    this.#inFlightDeliveries.add(delivery)
     if (this.#nextEventLoopYield !== null) return
     const timer = clock.afterPendingIo(() => {
       this.#nextEventLoopYield = null
-      changes.notify()
+      changeNotifier.notify()
     })
     this.#nextEventLoopYield = { endMs: nowMs + YIELD_TO_EVENT_LOOP_AFTER_MS, timer }
   }
 
   endDelivery(delivery: RecordDelivery, isProcessed: boolean): void {
     const { owned, pending } = delivery
-    this.#inFlight.delete(delivery)
-    if (isProcessed) owned.finish(pending)
+    this.#inFlightDeliveries.delete(delivery)
+    if (isProcessed) owned.finishDelivery(pending)
     else owned.abandon(pending)
     this.#onProgress()
   }
 
   hasUnfinishedDeliveries(partitions: ReadonlySet<OwnedPartition>): boolean {
-    for (const { owned } of this.#inFlight) if (partitions.has(owned)) return true
+    for (const { owned } of this.#inFlightDeliveries) if (partitions.has(owned)) return true
     return [...partitions].some((owned) => owned.hasUnfinishedDeliveries)
   }
 
@@ -279,23 +280,23 @@ export class Assignment {
   }
 
   isPaused({ topic, partition }: TopicPartition): boolean {
-    return this.#pausesAll !== this.#pauseOverrides.has(`${topic}/${partition}`)
+    return this.#isPausedByDefault !== this.#pauseOverrides.has(`${topic}/${partition}`)
   }
 
   /** @param partitions null: all partitions, including those assigned later. */
   setPaused(partitions: readonly TopicPartition[] | null, isPaused: boolean): void {
     if (partitions === null) {
-      this.#pausesAll = isPaused
+      this.#isPausedByDefault = isPaused
       this.#pauseOverrides.clear()
     }
     for (const { topic, partition } of partitions ?? []) {
-      if (isPaused === this.#pausesAll) this.#pauseOverrides.delete(`${topic}/${partition}`)
+      if (isPaused === this.#isPausedByDefault) this.#pauseOverrides.delete(`${topic}/${partition}`)
       else this.#pauseOverrides.add(`${topic}/${partition}`)
     }
     for (const owned of this.partitions()) this.#updatePause(owned)
   }
 
-  throttle(owned: OwnedPartition, isThrottled: boolean): void {
+  setThrottled(owned: OwnedPartition, isThrottled: boolean): void {
     owned.isThrottled = isThrottled
     this.#updatePause(owned)
   }
@@ -341,7 +342,7 @@ export class Assignment {
   #highestInFlightOffset(partition: OwnedPartition): Offset {
     const key = partitionKeyOf(partition)
     let highest = partition.handlerFailureOffset
-    for (const { owned, pending } of this.#inFlight)
+    for (const { owned, pending } of this.#inFlightDeliveries)
       if (partitionKeyOf(owned) === key) highest = Math.max(highest, pending.offset)
     return highest
   }
@@ -355,9 +356,9 @@ export class Assignment {
     state.isPaused = isStopped || owned.isThrottled
     this.#fetcher.wake()
     // Drop a stopped partition's buffered records to make space for the others, unless all are paused.
-    const areAllPaused = this.#pausesAll && this.#pauseOverrides.size === 0
-    if (isStopped && !areAllPaused && state.position.hasBuffered && state.failure === null)
+    const areAllPaused = this.#isPausedByDefault && this.#pauseOverrides.size === 0
+    if (isStopped && !areAllPaused && state.position.hasBufferedRecords && state.failure === null)
       this.#subscription(owned).dropFetchedBatches(state)
-    this.#context.changes.notify()
+    this.#context.changeNotifier.notify()
   }
 }

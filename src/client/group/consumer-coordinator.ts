@@ -21,15 +21,15 @@ export class ConsumerCoordinator {
   /** null if the consumer has no group, as are `#committer` and `#startOffsetResolver`. */
   readonly #membership: Membership | null
   readonly #committer: OffsetCommitter | null
-  readonly #startOffsets: StartOffsetResolver | null
+  readonly #startOffsetResolver: StartOffsetResolver | null
   readonly #onClosed: () => void
   #isStarted = false
   #hasJoined = false
   #isReading = false
   #notConsumingSinceMs = 0
-  #progressCheckTimer: Timer | null = null
+  #stallCheckTimer: Timer | null = null
   #fatalError: VltavaError | null = null
-  #closing: Promise<void> | null = null
+  #closePromise: Promise<void> | null = null
   #hasClosed = false
 
   constructor(context: GroupContext, assignment: Assignment, onClosed: () => void) {
@@ -43,22 +43,22 @@ export class ConsumerCoordinator {
     })
     const membership = group === null ? null : this.#createMembership(group)
     const committer = membership && new OffsetCommitter(context, membership, assignment)
-    const startOffsets = membership && new StartOffsetResolver(context, membership, topicWatcher)
+    const startOffsetResolver = membership && new StartOffsetResolver(context, membership, topicWatcher)
     this.#topicWatcher = topicWatcher
     this.#membership = membership
     this.#committer = committer
-    this.#startOffsets = startOffsets
+    this.#startOffsetResolver = startOffsetResolver
     this.#rebalancer = new Rebalancer(context, {
       assignment,
       topicWatcher,
       membership,
       committer,
-      startOffsets,
+      startOffsetResolver,
     })
   }
 
   get isClosing(): boolean {
-    return this.#closing !== null
+    return this.#closePromise !== null
   }
 
   /** Throws once the consumer has closed. Handlers and callbacks may still use it while it is closing. */
@@ -93,24 +93,27 @@ export class ConsumerCoordinator {
     if (missingTopicError !== null && !options.waitForTopics) throw missingTopicError
     // Retry forever after the first join; before it, lasting errors suggest a misconfiguration.
     const retry = this.#hasJoined ? null : (this.#membership?.retryState ?? null)
-    if (retry !== null && clock.monotonicMs() - retry.sinceMs >= options.requestTimeoutMs) throw retry.error
+    if (retry !== null && clock.monotonicMs() - retry.firstFailureAtMs >= options.requestTimeoutMs)
+      throw retry.error
     return false
   }
 
   /** Waits for the assignment, and until the position of each owned partition is known. */
   async awaitPositions(): Promise<void> {
-    const { client, options, changes } = this.#context
+    const { client, options, changeNotifier } = this.#context
     this.#start()
     const areKnown = (): boolean => {
       if (this.hasConsumptionEnded()) throw closedError('consumer')
-      const unknown = this.#assignment.partitions().find(({ processed }) => processed === null)
+      const unknown = this.#assignment
+        .partitions()
+        .find(({ processedPosition }) => processedPosition === null)
       if (unknown?.fetchError) throw unknown.fetchError
       // Do not wait for a rebalance that may itself be waiting for the calling handler or callback.
       const { hasReachedTarget, isInCallback } = this.#rebalancer
-      const isAssigned = hasReachedTarget || isInCallback || this.#assignment.inFlight.size > 0
+      const isAssigned = hasReachedTarget || isInCallback || this.#assignment.inFlightDeliveries.size > 0
       return isAssigned && this.#topicWatcher.hasMetadataForAllTopics && unknown === undefined
     }
-    if (await changes.until(areKnown, options.requestTimeoutMs)) return
+    if (await changeNotifier.until(areKnown, options.requestTimeoutMs)) return
     const detail = `The partitions and their positions were not found within ${options.requestTimeoutMs} ms.`
     throw (
       this.health().lastError ??
@@ -126,9 +129,9 @@ export class ConsumerCoordinator {
     for (let failures = 1; ; failures++) {
       await this.awaitPositions()
       if (this.isClosing) throw this.#fatalError ?? closedError('consumer')
-      if (this.#startOffsets === null || options.from === 'beginning') return
+      if (this.#startOffsetResolver === null || options.from === 'beginning') return
       try {
-        await this.#startOffsets.resolve(this.#topicWatcher.partitions())
+        await this.#startOffsetResolver.resolve(this.#topicWatcher.partitions())
         return
       } catch (thrown) {
         const error = toVltavaError(thrown)
@@ -151,7 +154,7 @@ export class ConsumerCoordinator {
     if (current !== null && !this.#rebalancer.isInCallback) {
       const { owned, pending } = current
       if (owned.isRevoked || owned.phase === 'released') throw notOwnedError(owned)
-      owned.finish(pending)
+      owned.finishDelivery(pending)
     }
     return this.#committer!.commit(this.#assignment.partitions(), this.#context.options.requestTimeoutMs)
   }
@@ -166,26 +169,26 @@ export class ConsumerCoordinator {
   health(): GroupConsumerHealth {
     const [retryState = null] = [this.#membership, this.#committer, this.#rebalancer]
       .flatMap((component) => component?.retryState ?? [])
-      .toSorted((a, b) => a.sinceMs - b.sinceMs)
+      .toSorted((a, b) => a.firstFailureAtMs - b.firstFailureAtMs)
     return groupHealth(this.#context, this.#assignment, {
       isOpen: !this.isClosing,
-      fatal: this.#fatalError,
+      fatalError: this.#fatalError,
       missingTopicError: this.#topicWatcher.missingTopicError,
       memberId: this.#membership?.memberId ?? null,
       memberEpoch: this.#membership?.memberEpoch ?? 0,
       retryState,
-      unreadSinceMs: this.#isReading ? null : this.#notConsumingSinceMs,
+      notReadingSinceMs: this.#isReading ? null : this.#notConsumingSinceMs,
     })
   }
 
   /** Closes the consumer; never rejects. */
   close(): Promise<void> {
     this.beginClosing()
-    return this.#closing!
+    return this.#closePromise!
   }
 
   beginClosing(): void {
-    this.#closing ??= this.#close()
+    this.#closePromise ??= this.#close()
   }
 
   fail(thrown: unknown): void {
@@ -196,13 +199,13 @@ export class ConsumerCoordinator {
   #createMembership(groupId: string): Membership {
     return new Membership(this.#context, groupId, {
       rebalanceTimeoutMs: rebalanceMaxMs(this.#context.options.revokeTimeoutMs),
-      owned: () => this.#rebalancer.owned(),
+      ownedPartitions: () => this.#rebalancer.ownedOrTargetPartitions(),
       onAssignment: (partitions, missingTopics) => {
         this.#hasJoined = true
-        this.#topicWatcher.recheck(missingTopics)
+        this.#topicWatcher.onTopicsReportedMissing(missingTopics)
         this.#rebalancer.assign(partitions)
       },
-      onLost: () => this.#rebalancer.loseAllPartitions(),
+      onMembershipLost: () => this.#rebalancer.loseAllPartitions(),
     })
   }
 
@@ -210,15 +213,15 @@ export class ConsumerCoordinator {
     if (this.#isStarted || this.isClosing) return
     this.#isStarted = true
     this.#notConsumingSinceMs = this.#context.clock.monotonicMs()
-    this.#scheduleProgressCheck()
+    this.#scheduleStallCheck()
     this.#membership?.start()
     this.#topicWatcher.start()
   }
 
-  #scheduleProgressCheck(): void {
+  #scheduleStallCheck(): void {
     const { options, clock, log } = this.#context
-    this.#progressCheckTimer = clock.setTimer(options.problemAfterMs, () => {
-      this.#scheduleProgressCheck()
+    this.#stallCheckTimer = clock.setTimer(options.problemAfterMs, () => {
+      this.#scheduleStallCheck()
       const { stalled } = this.health()
       if (stalled === null) return
       const { reason, detail, record } = stalled
@@ -228,14 +231,14 @@ export class ConsumerCoordinator {
   }
 
   async #close(): Promise<void> {
-    this.#progressCheckTimer?.cancel()
+    this.#stallCheckTimer?.cancel()
     await this.#rebalancer.close()
     this.#assignment.close()
     this.#topicWatcher.close()
     this.#committer?.close()
     await this.#membership?.leave()
     this.#hasClosed = true
-    this.#context.changes.notify()
+    this.#context.changeNotifier.notify()
     this.#onClosed()
   }
 }

@@ -9,7 +9,7 @@ import type { GroupContext } from './group-context.ts'
 const HEADER_PREFIX = 'vltava-dead-letter-'
 
 /** Codecs to try until a dead letter fits, most portable first. gzip's window is only 32 KiB, and zstd may be unavailable. */
-const COMPRESSIONS: readonly CompressionType[] = ['none', 'gzip', 'zstd', 'lz4', 'snappy']
+const COMPRESSIONS_TO_TRY: readonly CompressionType[] = ['none', 'gzip', 'zstd', 'lz4', 'snappy']
 
 export class DeadLetterProducer {
   readonly topic: string
@@ -52,10 +52,10 @@ export class DeadLetterProducer {
       headers: this.#buildHeaders(record, failure),
     }
     let tooLarge: VltavaError | null = null
-    for (const compression of COMPRESSIONS) {
+    for (const compression of COMPRESSIONS_TO_TRY) {
       if (compression !== 'none' && cpu.codec(compression).compress === null) continue
       try {
-        await this.#producer(compression).send(letter)
+        await this.#producerFor(compression).send(letter)
         const source = {
           group: options.group,
           topic: record.topic,
@@ -79,7 +79,7 @@ export class DeadLetterProducer {
     await Promise.all([...this.#producers.values()].map((producer) => producer.close({ timeoutMs: 0 })))
   }
 
-  #producer(compression: CompressionType): Producer {
+  #producerFor(compression: CompressionType): Producer {
     const producer =
       this.#producers.get(compression) ??
       new Producer(this.#context.client, {

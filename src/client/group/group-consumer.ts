@@ -7,7 +7,7 @@ import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../model/limits.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
 import { parseSeekTarget } from '../cluster/start-position.ts'
-import { isNatural, requireObject, showValue } from '../common/options.ts'
+import { isNonNegativeInteger, requireObject, showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'
@@ -56,7 +56,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     const { options, session } = consumer
     const { clock, log, cpu } = client.environment
     const fail = (error: unknown): void => this.#coordinator.fail(error)
-    this.#context = { client, options, clock, log, cpu, changes: new ChangeNotifier(clock), fail }
+    this.#context = { client, options, clock, log, cpu, changeNotifier: new ChangeNotifier(clock), fail }
     this.#assignment = new Assignment(this.#context, session, () => this.#coordinator.scheduleAutoCommit())
     this.#coordinator = new ConsumerCoordinator(this.#context, this.#assignment, () => {
       this.#removeAbortListener?.()
@@ -89,12 +89,12 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
    * `requestTimeoutMs`.
    */
   [Symbol.asyncIterator](): AsyncIterableIterator<ConsumerRecord> {
-    return this.#read(() => this.#assignment.takeRecord())
+    return this.#startPollLoop(() => this.#assignment.takeRecord())
   }
 
   /** Reads batch by batch; a batch counts as processed when the loop requests the next. Throws as the record loop does. */
   batches(): AsyncIterableIterator<ConsumerBatch> {
-    return this.#read(() => this.#assignment.takeBatch())
+    return this.#startPollLoop(() => this.#assignment.takeBatch())
   }
 
   /**
@@ -132,7 +132,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
 
   /** The partitions that the consumer currently owns. */
   assignment(): readonly TopicPartition[] {
-    return this.#assignment.partitions().map((one) => one.name)
+    return this.#assignment.partitions().map((one) => one.topicPartition)
   }
 
   /** The oldest unprocessed offset of each owned partition. Throws as `ready` does. */
@@ -140,7 +140,9 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     await this.#coordinator.awaitPositions()
     return this.#assignment
       .partitions()
-      .flatMap((owned) => (owned.processed === null ? [] : [{ ...owned.name, ...owned.processed }]))
+      .flatMap((owned) =>
+        owned.processedPosition === null ? [] : [{ ...owned.topicPartition, ...owned.processedPosition }],
+      )
   }
 
   /**
@@ -201,7 +203,8 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
       const detail = `seek: the consumer does not hold ${describePartition(partition)}. Seek in onAssigned, or look at assignment().`
       throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', detail)
     }
-    const recordOffset = 'offset' in partition && isNatural(partition.offset) ? partition.offset : null
+    const recordOffset =
+      'offset' in partition && isNonNegativeInteger(partition.offset) ? partition.offset : null
     this.#assignment.seek(owned, target, recordOffset)
   }
 
@@ -248,7 +251,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     return this.#coordinator.close()
   }
 
-  #read<T>(take: () => RecordDelivery<T> | null): AsyncIterableIterator<T> {
+  #startPollLoop<T>(take: () => RecordDelivery<T> | null): AsyncIterableIterator<T> {
     this.#coordinator.beginReading()
     const loop = new PollLoop(this.#context, this.#assignment, {
       take,
@@ -267,7 +270,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
     if (!Array.isArray(given))
       throw invalidArgumentError(`${call}: needs a list of { topic, partition }, got ${showValue(given)}.`)
     for (const one of given as readonly (Partial<TopicPartition> | null | undefined)[]) {
-      const isPartition = isNatural(one?.partition) && one.partition < PARTITIONS_PER_TOPIC_MAX
+      const isPartition = isNonNegativeInteger(one?.partition) && one.partition < PARTITIONS_PER_TOPIC_MAX
       if (isPartition && this.topics.includes(one.topic ?? '')) continue
       const detail = `${call}: needs { topic, partition } with one of the topics ${showValue(this.topics)}, got ${showValue(one)}.`
       throw invalidArgumentError(detail)

@@ -7,7 +7,7 @@ import type { ResolvedGroupOptions } from './group-options.ts'
 export interface GroupContext extends Pick<ClientEnvironment, 'clock' | 'log' | 'cpu'> {
   readonly client: ClientContext
   readonly options: ResolvedGroupOptions
-  readonly changes: ChangeNotifier
+  readonly changeNotifier: ChangeNotifier
   /** Closes the consumer with a fatal error, which is thrown to the application. */
   readonly fail: (error: unknown) => void
 }
@@ -15,10 +15,10 @@ export interface GroupContext extends Pick<ClientEnvironment, 'clock' | 'log' | 
 /** Consecutive failures of a request to the coordinator. */
 export interface RetryState {
   readonly error: VltavaError
-  readonly sinceMs: number
+  readonly firstFailureAtMs: number
   readonly failures: number
 }
 
 export function nextRetryState(before: RetryState | null, error: VltavaError, nowMs: number): RetryState {
-  return { error, sinceMs: before?.sinceMs ?? nowMs, failures: (before?.failures ?? 0) + 1 }
+  return { error, firstFailureAtMs: before?.firstFailureAtMs ?? nowMs, failures: (before?.failures ?? 0) + 1 }
 }

@@ -44,26 +44,26 @@ export interface GroupConsumerHealth {
   readonly partitions: readonly HeldPartitionHealth[]
 }
 
-export interface CoordinatorStatus extends Pick<GroupConsumerHealth, 'memberId' | 'memberEpoch'> {
+export interface GroupConsumerState extends Pick<GroupConsumerHealth, 'memberId' | 'memberEpoch'> {
   readonly isOpen: boolean
-  readonly fatal: VltavaError | null
+  readonly fatalError: VltavaError | null
   readonly missingTopicError: VltavaError | null
   /** The longest-running failure of requests to the coordinator. */
   readonly retryState: RetryState | null
   /** The monotonic time at which the application stopped reading records; null while it is reading. */
-  readonly unreadSinceMs: number | null
+  readonly notReadingSinceMs: number | null
 }
 
 export function groupHealth(
   context: GroupContext,
   assignment: Assignment,
-  status: CoordinatorStatus,
+  status: GroupConsumerState,
 ): GroupConsumerHealth {
-  const { isOpen, fatal, retryState, missingTopicError } = status
+  const { isOpen, fatalError, retryState, missingTopicError } = status
   const partitions = partitionsHealth(context, assignment)
   const stalled = isOpen
-    ? (applicationStall(context, assignment, status) ??
-      clusterStall(context, assignment, { ...status, partitions }))
+    ? (findApplicationStall(context, assignment, status) ??
+      findClusterStall(context, assignment, { ...status, partitions }))
     : null
   const partitionError = partitions.find(({ lastError }) => lastError !== null)?.lastError ?? null
   return {
@@ -76,8 +76,8 @@ export function groupHealth(
     lagRecords: partitions.reduce((sum, { lagRecords }) => sum + (lagRecords ?? 0), 0),
     lagSeconds: partitions.reduce((max, { lagSeconds }) => Math.max(max, lagSeconds ?? 0), 0),
     bufferedBytes: assignment.bufferedBytes,
-    lastError: fatal ?? missingTopicError ?? retryState?.error ?? partitionError,
-    unmetDependencies: assignment.unmetDependencies,
+    lastError: fatalError ?? missingTopicError ?? retryState?.error ?? partitionError,
+    unmetDependencies: assignment.unmetDependencyCount,
     partitions,
   }
 }
@@ -86,7 +86,7 @@ function partitionsHealth({ clock }: GroupContext, assignment: Assignment): read
   return assignment.partitions().map((owned) => {
     const fetching = partitionHealth(owned.state, clock.monotonicMs())
     const { highWatermark, lastError } = fetching
-    const position = owned.processed?.offset ?? null
+    const position = owned.processedPosition?.offset ?? null
     const lagRecords =
       position === null || highWatermark === null ? null : Math.max(0, highWatermark - position)
     return {
@@ -95,7 +95,10 @@ function partitionsHealth({ clock }: GroupContext, assignment: Assignment): read
       position,
       committed: owned.committed?.offset ?? null,
       lagRecords,
-      lagSeconds: lagRecords === null || lagRecords === 0 ? lagRecords : ageSeconds(owned, clock.wallMs()),
+      lagSeconds:
+        lagRecords === null || lagRecords === 0
+          ? lagRecords
+          : unprocessedRecordAgeSeconds(owned, clock.wallMs()),
       isPaused: assignment.isPaused(owned),
       lastError: lastError ?? owned.commitError,
     }
@@ -103,40 +106,40 @@ function partitionsHealth({ clock }: GroupContext, assignment: Assignment): read
 }
 
 /** The age of the oldest unprocessed record, or of the previous record if that one is not fetched yet. */
-function ageSeconds(
+function unprocessedRecordAgeSeconds(
   { oldestUnfinished, state, newestTimestampMs }: OwnedPartition,
   wallMs: number,
 ): number | null {
-  const next = state.batches.find(({ isSkipped }) => !isSkipped)
+  const next = state.batches.find(({ isControlOrEmpty }) => !isControlOrEmpty)
   const timestampMs =
     oldestUnfinished?.timestampMs ?? (next === undefined ? newestTimestampMs : maxTimestampOf(next.bytes, 0))
   return timestampMs === null ? null : Math.max(0, wallMs - timestampMs) / 1_000
 }
 
-function applicationStall(
+function findApplicationStall(
   { clock, options }: GroupContext,
   assignment: Assignment,
-  { unreadSinceMs }: CoordinatorStatus,
+  { notReadingSinceMs }: GroupConsumerState,
 ): Stall | null {
   const nowMs = clock.monotonicMs()
-  const [oldest] = assignment.inFlight
+  const [oldest] = assignment.inFlightDeliveries
   const forMs = Math.floor(nowMs - (oldest?.pending.startedAtMs ?? nowMs))
   if (oldest !== undefined && forMs >= options.problemAfterMs) {
-    const record = { ...oldest.owned.name, offset: oldest.pending.offset }
+    const record = { ...oldest.owned.topicPartition, offset: oldest.pending.offset }
     const detail = `The record at offset ${record.offset} of ${describePartition(record)} is not finished after ${forMs} ms.`
     return { reason: 'handler', detail, record }
   }
-  if (unreadSinceMs === null || nowMs - unreadSinceMs < options.problemAfterMs) return null
-  if (!assignment.hasRecords) return null
+  if (notReadingSinceMs === null || nowMs - notReadingSinceMs < options.problemAfterMs) return null
+  if (!assignment.hasBufferedRecords) return null
   const detail =
     'Records wait, but no loop and no run takes them. Read on, or close the consumer so that others can.'
   return { reason: 'not-reading', detail, record: null }
 }
 
-function clusterStall(
+function findClusterStall(
   { clock, options }: GroupContext,
   assignment: Assignment,
-  status: CoordinatorStatus & Pick<GroupConsumerHealth, 'partitions'>,
+  status: GroupConsumerState & Pick<GroupConsumerHealth, 'partitions'>,
 ): Stall | null {
   const { retryState, missingTopicError, partitions } = status
   const { problemAfterMs } = options
@@ -148,7 +151,7 @@ function clusterStall(
     const detail = `The consumer cannot read ${describePartition(stuck)}: ${stuck.lastError?.message}`
     return { reason: 'partition', detail, record: null }
   }
-  const isLasting = retryState !== null && clock.monotonicMs() - retryState.sinceMs >= problemAfterMs
+  const isLasting = retryState !== null && clock.monotonicMs() - retryState.firstFailureAtMs >= problemAfterMs
   const error = isLasting
     ? retryState.error
     : (assignment.partitions().find(({ commitError }) => commitError !== null)?.commitError ?? null)

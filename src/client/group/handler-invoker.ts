@@ -15,12 +15,12 @@ import type { HandlerJob } from './read-ahead-limiter.ts'
 import type { RecordHandler, ResolvedRetryOptions } from './run-options.ts'
 
 /** Limits the error message in a dead letter's header, to keep the record small. */
-const REASON_MAX_CHARACTERS = 1_000
+const ERROR_TEXT_MAX_CHARACTERS = 1_000
 
 /** A record that failed its last attempt and was not dead-lettered. */
 export interface HandlerFailure {
-  readonly owned: OwnedPartition
-  readonly pending: PendingOffset
+  readonly ownedPartition: OwnedPartition
+  readonly pendingOffset: PendingOffset
   readonly cause: unknown
   readonly deadLetterError: VltavaError | null
 }
@@ -31,20 +31,22 @@ export type HandlerOutcome = 'processed' | 'unfinished' | 'retry' | HandlerFailu
 export class HandlerInvoker {
   readonly #context: GroupContext
   readonly #handler: RecordHandler
-  readonly #retry: ResolvedRetryOptions
-  readonly #deadLetters: DeadLetterProducer | null
+  readonly #retryOptions: ResolvedRetryOptions
+  readonly #deadLetterProducer: DeadLetterProducer | null
   #isStopped = false
 
-  constructor(context: GroupContext, handler: RecordHandler, retry: ResolvedRetryOptions) {
+  constructor(context: GroupContext, handler: RecordHandler, retryOptions: ResolvedRetryOptions) {
     this.#context = context
     this.#handler = handler
-    this.#retry = retry
-    this.#deadLetters =
-      retry.deadLetterTopic === null ? null : new DeadLetterProducer(context, retry.deadLetterTopic)
+    this.#retryOptions = retryOptions
+    this.#deadLetterProducer =
+      retryOptions.deadLetterTopic === null
+        ? null
+        : new DeadLetterProducer(context, retryOptions.deadLetterTopic)
   }
 
   async checkDeadLetterTopic(): Promise<void> {
-    await this.#deadLetters?.checkTopic()
+    await this.#deadLetterProducer?.checkTopic()
   }
 
   /** Calls the user's handler for one record. Never rejects. */
@@ -64,17 +66,22 @@ export class HandlerInvoker {
   }
 
   backoffMs(attempt: number): number {
-    const { backoffMs, backoffMaxMs } = this.#retry
+    const { backoffMs, backoffMaxMs } = this.#retryOptions
     const baseMs = Math.max(backoffMs, Math.min(backoffMaxMs, backoffMs * 2 ** Math.min(attempt - 1, 30)))
     return baseMs + this.#context.client.environment.random.below(1 + Math.floor(baseMs / 5))
   }
 
   /** The error that `consumer.run()` rejects with. It names the offset to resume at, so call this once that offset is final. */
-  toRunError({ owned, pending: { offset }, cause, deadLetterError }: HandlerFailure): VltavaError {
-    const position = owned.phase === 'released' ? null : owned.processed!.offset
+  toRunError({
+    ownedPartition,
+    pendingOffset: { offset },
+    cause,
+    deadLetterError,
+  }: HandlerFailure): VltavaError {
+    const position = ownedPartition.phase === 'released' ? null : ownedPartition.processedPosition!.offset
     const failed =
-      `The handler failed at offset ${offset} of ${describePartition(owned)}, in attempt ${this.#retry.attempts}: ` +
-      `${stripPeriod(describeThrown(cause))}. ${describePosition(position, offset)}`
+      `The handler failed at offset ${offset} of ${describePartition(ownedPartition)}, in attempt ${this.#retryOptions.attempts}: ` +
+      `${stripPeriod(describeThrown(cause))}. ${describeResumeOffset(position, offset)}`
     if (deadLetterError === null) {
       const skip = position === offset ? `, seek to offset ${offset + 1} to skip the record,` : ''
       return new VltavaError(
@@ -84,7 +91,7 @@ export class HandlerInvoker {
       )
     }
     const { code, message, definite, retriable } = deadLetterError
-    const detail = `${failed} The dead letter to "${this.#retry.deadLetterTopic}" failed too: ${message}`
+    const detail = `${failed} The dead letter to "${this.#retryOptions.deadLetterTopic}" failed too: ${message}`
     return new VltavaError(code, detail, { cause, definite, retriable })
   }
 
@@ -93,36 +100,42 @@ export class HandlerInvoker {
   }
 
   async close(): Promise<void> {
-    await this.#deadLetters?.close()
+    await this.#deadLetterProducer?.close()
   }
 
   async #handleFailure(
-    { owned, pending, attempt }: HandlerJob,
+    { owned: ownedPartition, pending: pendingOffset, attempt }: HandlerJob,
     record: ConsumerRecord,
     cause: unknown,
   ): Promise<HandlerOutcome> {
     const { options, log } = this.#context
     const error = describeThrown(cause)
-    const fields = { group: options.group, ...owned.name, offset: pending.offset, attempt }
+    const fields = {
+      group: options.group,
+      ...ownedPartition.topicPartition,
+      offset: pendingOffset.offset,
+      attempt,
+    }
     log.warn('handler-failed', { ...fields, reason: error, error: isError(cause) ? cause : error })
-    if (pending.status !== 'open') return 'unfinished'
-    if (attempt < this.#retry.attempts) return 'retry'
-    if (this.#deadLetters === null) return { owned, pending, cause, deadLetterError: null }
+    if (pendingOffset.status !== 'open') return 'unfinished'
+    if (attempt < this.#retryOptions.attempts) return 'retry'
+    if (this.#deadLetterProducer === null)
+      return { ownedPartition, pendingOffset, cause, deadLetterError: null }
     if (this.#isStopped) return 'unfinished'
     try {
-      await this.#deadLetters.send(record, { attempt, error })
+      await this.#deadLetterProducer.send(record, { attempt, error })
       return 'processed'
     } catch (thrown) {
       const deadLetterError = toVltavaError(thrown)
-      const deadLetterTopic = this.#deadLetters.topic
+      const deadLetterTopic = this.#deadLetterProducer.topic
       log.warn('dead-letter-failed', { ...fields, deadLetterTopic, error: deadLetterError.message })
-      return { owned, pending, cause, deadLetterError }
+      return { ownedPartition, pendingOffset, cause, deadLetterError }
     }
   }
 }
 
 /** @param position the offset at which consumption resumes; null if the consumer no longer owns the partition. */
-function describePosition(position: number | null, failedOffset: number): string {
+function describeResumeOffset(position: number | null, failedOffset: number): string {
   if (position === null) return 'The next owner of the partition continues at the committed offset.'
   if (position === failedOffset) return 'The position stays there.'
   if (position > failedOffset) return `A seek has moved the position to offset ${position}.`
@@ -131,5 +144,5 @@ function describePosition(position: number | null, failedOffset: number): string
 
 function describeThrown(thrown: unknown): string {
   const text = isError(thrown) ? `${thrown.name}: ${thrown.message}` : showValue(thrown)
-  return text.slice(0, REASON_MAX_CHARACTERS)
+  return text.slice(0, ERROR_TEXT_MAX_CHARACTERS)
 }

@@ -15,11 +15,11 @@ export interface HandlerSchedulerOptions extends ResolvedRunOptions {
 export class HandlerScheduler {
   readonly #context: GroupContext
   readonly #assignment: Assignment
-  readonly #readAhead: ReadAheadLimiter
+  readonly #readAheadLimiter: ReadAheadLimiter
   readonly #options: HandlerSchedulerOptions
   readonly #invoker: HandlerInvoker
   readonly #queue: JobQueue
-  #runningCount = 0
+  #runningHandlerCount = 0
   /** The lowest-offset failure in the partition that failed first. */
   #failure: HandlerFailure | null = null
   #hasFinished = false
@@ -32,27 +32,27 @@ export class HandlerScheduler {
     this.#assignment = assignment
     this.#options = options
     this.#invoker = new HandlerInvoker(context, handler, retry)
-    this.#readAhead = new ReadAheadLimiter(assignment, {
+    this.#readAheadLimiter = new ReadAheadLimiter(assignment, {
       maxBufferedBytes,
       maxAheadRecords,
       isConcurrent,
-      mayEvict: !causal,
+      mayEvictRecords: !causal,
     })
-    this.#queue = new JobQueue(context, assignment, { readAhead: this.#readAhead, isConcurrent })
+    this.#queue = new JobQueue(context, assignment, { readAhead: this.#readAheadLimiter, isConcurrent })
   }
 
   /** Resolves when the consumer has closed. After an error it waits for the running handlers, then rejects. */
   async run(): Promise<void> {
-    const { changes } = this.#context
+    const { changeNotifier } = this.#context
     const { concurrency, retry, hasEnded } = this.#options
-    this.#assignment.beginReading(concurrency > 1, this.#readAhead)
+    this.#assignment.beginReading(concurrency > 1, this.#readAheadLimiter)
     try {
       if (retry.deadLetterTopic !== null)
-        await changes.awaitUnlessCancelled(hasEnded, this.#invoker.checkDeadLetterTopic())
+        await changeNotifier.awaitUnlessCancelled(hasEnded, this.#invoker.checkDeadLetterTopic())
       while (!hasEnded() && this.#failure === null) {
         // Subscribe to the next state change before starting handlers, because a handler may call `changes.notify()`
         // synchronously.
-        const changed = changes.next()
+        const changed = changeNotifier.next()
         this.#startHandlers()
         await changed
       }
@@ -60,7 +60,7 @@ export class HandlerScheduler {
       await this.#finish()
     }
     if (this.#failure === null) return
-    this.#failure.owned.handlerFailureOffset = this.#failure.pending.offset
+    this.#failure.ownedPartition.handlerFailureOffset = this.#failure.pendingOffset.offset
     throw this.#invoker.toRunError(this.#failure)
   }
 
@@ -69,19 +69,19 @@ export class HandlerScheduler {
    * the failed record. They may start only in the first half of `revokeTimeoutMs`, to have time to finish.
    */
   async #finish(): Promise<void> {
-    const { options, clock, changes } = this.#context
+    const { options, clock, changeNotifier } = this.#context
     const lastStartMs = clock.monotonicMs() + options.revokeTimeoutMs / 2
     this.#invoker.stop()
     this.#queue.drain()
-    await changes.until(() => {
+    await changeNotifier.until(() => {
       const mayStart =
         this.#failure !== null &&
-        this.#failure.owned.phase !== 'released' &&
+        this.#failure.ownedPartition.phase !== 'released' &&
         clock.monotonicMs() < lastStartMs
       if (mayStart) this.#startHandlers()
       return (
         !(mayStart && this.#queue.hasReadyJobs) &&
-        [...this.#assignment.inFlight].every(({ owned }) => owned.phase === 'released')
+        [...this.#assignment.inFlightDeliveries].every(({ owned }) => owned.phase === 'released')
       )
     }, options.revokeTimeoutMs)
     this.#hasFinished = true
@@ -94,7 +94,7 @@ export class HandlerScheduler {
     for (;;) {
       // Check on every iteration, because the handler that just started may have called `seek`.
       this.#queue.removeObsoleteJobs()
-      if (this.#runningCount >= this.#options.concurrency) return
+      if (this.#runningHandlerCount >= this.#options.concurrency) return
       const nowMs = clock.monotonicMs()
       const job = this.#assignment.mayDeliverBeforeYield(nowMs) ? this.#queue.next() : null
       if (job === null) return
@@ -105,13 +105,13 @@ export class HandlerScheduler {
 
   #start(job: HandlerJob, nowMs: number): void {
     const { fail } = this.#context
-    this.#runningCount++
+    this.#runningHandlerCount++
     if (job.pending.startedAtMs === null) this.#assignment.startDelivery(job, nowMs)
     this.#invoker.invoke(job, job.value!).then((outcome) => this.#handleOutcome(job, outcome), fail)
   }
 
   #handleOutcome(job: HandlerJob, outcome: HandlerOutcome): void {
-    this.#runningCount--
+    this.#runningHandlerCount--
     if (this.#hasFinished) {
       // The handler outlived its `run` call. Bypass that call's job queue, which could pause partitions of a later call.
       this.#assignment.endDelivery(job, false)
@@ -127,5 +127,5 @@ export class HandlerScheduler {
 }
 
 function precedesFailedRecord({ owned, pending }: HandlerJob, failure: HandlerFailure): boolean {
-  return owned === failure.owned && pending.offset < failure.pending.offset
+  return owned === failure.ownedPartition && pending.offset < failure.pendingOffset.offset
 }

@@ -23,9 +23,9 @@ export class JobQueue {
    * Jobs that wait until the records they causally depend on are processed. Each is the newest job of its partition, and not in
    * `#jobsByKey` yet.
    */
-  readonly #blockedJobs = new Set<HandlerJob>()
+  readonly #jobsAwaitingDependencies = new Set<HandlerJob>()
   /** The attempt number of each record that was dropped to save memory and is being refetched. */
-  readonly #attemptsOfEvictedRecords = new WeakMap<
+  readonly #evictedRecordAttemptNumber = new WeakMap<
     OwnedPartition,
     { readonly offset: Offset; readonly attempt: number }
   >()
@@ -59,7 +59,7 @@ export class JobQueue {
       } else if (job.value !== null) {
         return job
       } else {
-        this.#attemptsOfEvictedRecords.set(job.owned, { offset: job.pending.offset, attempt: job.attempt })
+        this.#evictedRecordAttemptNumber.set(job.owned, { offset: job.pending.offset, attempt: job.attempt })
         this.end(job, false)
       }
     }
@@ -67,7 +67,7 @@ export class JobQueue {
 
   /** Requeues the job after the backoff. Later records with the same key wait too. */
   retry(job: HandlerJob, backoffMs: number): void {
-    const { clock, changes } = this.#context
+    const { clock, changeNotifier } = this.#context
     job.attempt++
     if (this.#isDraining || this.#isObsolete(job)) {
       this.end(job, false)
@@ -76,12 +76,12 @@ export class JobQueue {
     const timer = clock.setTimer(backoffMs, () => {
       this.#retryTimers.delete(job)
       this.#readyJobs.push(job)
-      changes.notify()
+      changeNotifier.notify()
     })
     this.#retryTimers.set(job, timer)
     for (const delayed of job.keyHash === null ? [job] : this.#jobsByKey.get(job.keyHash)!)
       this.#readAhead.markDelayedByRetry(delayed)
-    changes.notify()
+    changeNotifier.notify()
   }
 
   /**
@@ -108,7 +108,7 @@ export class JobQueue {
         else sameKey.push(job)
       }
     }
-    for (const job of [...this.#retryTimers.keys(), ...this.#blockedJobs])
+    for (const job of [...this.#retryTimers.keys(), ...this.#jobsAwaitingDependencies])
       if (this.#isObsolete(job)) this.#cancel(job)
     for (const owned of this.#assignment.partitions())
       if (owned.isThrottled) this.#readAhead.updateThrottle(owned)
@@ -116,13 +116,13 @@ export class JobQueue {
 
   drain(): void {
     this.#isDraining = true
-    for (const job of [...this.#retryTimers.keys(), ...this.#blockedJobs]) this.#cancel(job)
+    for (const job of [...this.#retryTimers.keys(), ...this.#jobsAwaitingDependencies]) this.#cancel(job)
   }
 
   #cancel(job: HandlerJob): void {
     this.#retryTimers.get(job)?.cancel()
     this.#retryTimers.delete(job)
-    this.#blockedJobs.delete(job)
+    this.#jobsAwaitingDependencies.delete(job)
     this.end(job, false)
   }
 
@@ -135,25 +135,36 @@ export class JobQueue {
 
   /** @returns false if no record is available, or reading must wait for memory or a causal dependency. */
   #queueNextRecord(): boolean {
-    if (this.#blockedJobs.size > 0 && this.#enqueueFirstUnblockedJob()) return true
-    if (!this.#readAhead.hasSpace || (this.#blockedJobs.size > 0 && this.#retryTimers.size === 0))
+    if (this.#jobsAwaitingDependencies.size > 0 && this.#enqueueFirstUnblockedJob()) return true
+    if (
+      !this.#readAhead.hasSpace ||
+      (this.#jobsAwaitingDependencies.size > 0 && this.#retryTimers.size === 0)
+    )
       return false
     const delivery = this.#assignment.takeRecord()
     if (delivery === null) return false
     const { value, owned, pending } = delivery
     const keyHash = this.#isConcurrent && value.key !== null ? murmur2(value.key) : null
     const attempt = this.#initialAttemptNumber(owned, pending.offset)
-    const job: HandlerJob = { value, owned, pending, keyHash, attempt, bytes: 0, isDelayed: false }
+    const job: HandlerJob = {
+      value,
+      owned,
+      pending,
+      keyHash,
+      attempt,
+      recordCopyBytes: 0,
+      isDelayedByRetry: false,
+    }
     this.#readAhead.add(job)
-    if (this.#hasUnfinishedDependency(job)) this.#blockedJobs.add(job)
+    if (this.#hasUnfinishedDependency(job)) this.#jobsAwaitingDependencies.add(job)
     else this.#enqueue(job)
     return true
   }
 
   #initialAttemptNumber(owned: OwnedPartition, offset: Offset): number {
-    const evicted = this.#attemptsOfEvictedRecords.get(owned)
+    const evicted = this.#evictedRecordAttemptNumber.get(owned)
     if (evicted === undefined) return 1
-    this.#attemptsOfEvictedRecords.delete(owned)
+    this.#evictedRecordAttemptNumber.delete(owned)
     return evicted.offset === offset ? evicted.attempt : 1
   }
 
@@ -175,9 +186,9 @@ export class JobQueue {
    * @returns whether a job was queued.
    */
   #enqueueFirstUnblockedJob(): boolean {
-    for (const job of this.#blockedJobs) {
+    for (const job of this.#jobsAwaitingDependencies) {
       if (!this.#hasUnfinishedDependency(job)) {
-        this.#blockedJobs.delete(job)
+        this.#jobsAwaitingDependencies.delete(job)
         this.#readAhead.resumePartitionForJob(job)
         this.#enqueue(job)
         return true
@@ -198,7 +209,7 @@ export class JobQueue {
     if (dependencies instanceof VltavaError) return false
     return dependencies.some((dependency) => {
       const oldest = this.#assignment.findByTokenPosition(dependency)?.oldestUnfinished ?? null
-      return oldest !== null && oldest.sequence < pending.sequence && oldest.offset < dependency.offset
+      return oldest !== null && oldest.readOrder < pending.readOrder && oldest.offset < dependency.offset
     })
   }
 }

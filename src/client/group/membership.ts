@@ -20,10 +20,10 @@ const LEAVE_TIMEOUT_MS = 2_000
 
 export interface MembershipListener {
   /** The partitions that the consumer reads, is about to read, or has not released yet. */
-  owned(): Iterable<AssignedPartition>
+  ownedPartitions(): Iterable<AssignedPartition>
   onAssignment(partitions: readonly AssignedPartition[], missingTopics: readonly string[]): void
   /** Called when the group has removed the member. After this call, `ownedPartitions` must return nothing. */
-  onLost(): void
+  onMembershipLost(): void
   readonly rebalanceTimeoutMs: number
 }
 
@@ -48,7 +48,7 @@ export class Membership implements MemberListener {
   #heartbeatTimeoutCapMs = Number.POSITIVE_INFINITY
   /** Whether to send the next heartbeat as soon as the one in flight completes, without waiting for the heartbeat interval. */
   #isHeartbeatDue = false
-  #watchedConnection: { readonly connection: Connection; readonly stop: () => void } | null = null
+  #heartbeatConnection: { readonly connection: Connection; readonly stop: () => void } | null = null
   #heartbeatLoop: Promise<void> = Promise.resolve()
 
   constructor(context: GroupContext, groupId: string, listener: MembershipListener) {
@@ -72,8 +72,8 @@ export class Membership implements MemberListener {
   }
 
   start(): void {
-    this.#context.client.members.set(this.memberId, this)
-    this.#heartbeatLoop = this.#run().catch(this.#context.fail)
+    this.#context.client.groupMemberListeners.set(this.memberId, this)
+    this.#heartbeatLoop = this.#runHeartbeatLoop().catch(this.#context.fail)
   }
 
   heartbeatNow(): void {
@@ -89,11 +89,11 @@ export class Membership implements MemberListener {
   async leave(): Promise<void> {
     const { client, clock } = this.#context
     this.#heartbeatSleeper.stop()
-    if (this.#watchedConnection !== null) await settledWithin(clock, [this.#sendLeave()], LEAVE_TIMEOUT_MS)
-    this.#watchedConnection?.stop()
+    if (this.#heartbeatConnection !== null) await settledWithin(clock, [this.#sendLeave()], LEAVE_TIMEOUT_MS)
+    this.#heartbeatConnection?.stop()
     this.#memberEpoch = 0
     this.coordinator.close()
-    client.members.delete(this.memberId)
+    client.groupMemberListeners.delete(this.memberId)
   }
 
   async #sendLeave(): Promise<void> {
@@ -108,7 +108,7 @@ export class Membership implements MemberListener {
     )
   }
 
-  async #run(): Promise<void> {
+  async #runHeartbeatLoop(): Promise<void> {
     while (!this.#heartbeatSleeper.isStopped) {
       this.#isHeartbeatDue = false
       try {
@@ -127,9 +127,9 @@ export class Membership implements MemberListener {
 
   async #heartbeat(connection: Connection): Promise<ResponseOf<typeof groupHeartbeat> | null> {
     if (this.#heartbeatSleeper.isStopped) return null
-    if (this.#watchedConnection?.connection !== connection) {
-      this.#watchedConnection?.stop()
-      this.#watchedConnection = { connection, stop: connection.onClose(() => this.heartbeatNow()) }
+    if (this.#heartbeatConnection?.connection !== connection) {
+      this.#heartbeatConnection?.stop()
+      this.#heartbeatConnection = { connection, stop: connection.onClose(() => this.heartbeatNow()) }
     }
     const { client, options } = this.#context
     const { topics, instanceId, assignor } = options
@@ -143,7 +143,7 @@ export class Membership implements MemberListener {
       topics,
       assignor,
       rebalanceTimeoutMs: this.#listener.rebalanceTimeoutMs,
-      owned: groupByTopic(this.#listener.owned()),
+      owned: groupByTopic(this.#listener.ownedPartitions()),
     }
     const times = { timeoutMs: this.#timeoutMs, limitMs: this.#heartbeatTimeoutCapMs }
     return (await connection.request(groupHeartbeat, request, times)).body
@@ -170,10 +170,10 @@ export class Membership implements MemberListener {
     if (!error.retriable) {
       log.warn('membership-lost', { group: this.groupId, code: error.code, detail: messageWithCauses(error) })
       this.#memberEpoch = 0
-      this.#listener.onLost()
+      this.#listener.onMembershipLost()
       if (!isFenced(error)) throw error
     }
-    this.#context.changes.notify()
+    this.#context.changeNotifier.notify()
     if (failures > 1) await this.coordinator.backOff(failures - 1)
   }
 }

@@ -24,13 +24,13 @@ interface CommitResult {
   readonly error: VltavaError | null
 }
 
-const isUncommitted = ({ hasUncommitted }: OwnedPartition): boolean => hasUncommitted
+const isUncommitted = ({ hasUncommittedOffset }: OwnedPartition): boolean => hasUncommittedOffset
 
 export class OffsetCommitter {
   readonly #context: GroupContext
   readonly #membership: Membership
   readonly #assignment: Assignment
-  #timer: Timer | null = null
+  #autoCommitTimer: Timer | null = null
   /** Sequence numbers of the latest requested commit and of the latest one that got a response. */
   #lastRequestedCommitNumber = 0
   #lastCompletedCommitNumber = 0
@@ -49,11 +49,11 @@ export class OffsetCommitter {
 
   scheduleAutoCommit(): void {
     const { options, clock } = this.#context
-    if (this.#timer !== null || !options.autoCommit || this.#isClosed) return
-    this.#timer = clock.setTimer(options.autoCommitIntervalMs, () => {
-      this.#timer = null
+    if (this.#autoCommitTimer !== null || !options.autoCommit || this.#isClosed) return
+    this.#autoCommitTimer = clock.setTimer(options.autoCommitIntervalMs, () => {
+      this.#autoCommitTimer = null
       // Skip partitions being assigned or revoked: `onAssigned` may still seek, and `onRevoked` may still fail.
-      this.#request(this.#assignment.partitions().filter(({ phase }) => phase === 'reading'))
+      this.#requestCommit(this.#assignment.partitions().filter(({ phase }) => phase === 'reading'))
     })
   }
 
@@ -62,7 +62,7 @@ export class OffsetCommitter {
    * @throws VltavaError the coordinator's rejection; on timeout the latest error, while retries continue in the background.
    */
   async commit(partitions: readonly OwnedPartition[], timeoutMs: number): Promise<void> {
-    await this.#awaitCommit(this.#request(partitions), timeoutMs)
+    await this.#awaitCommit(this.#requestCommit(partitions), timeoutMs)
   }
 
   /** Commits when partitions are revoked or `consumer.run()` ends. Never rejects: a failed commit only causes redelivery. */
@@ -82,16 +82,16 @@ export class OffsetCommitter {
 
   close(): void {
     this.#isClosed = true
-    this.#timer?.cancel()
+    this.#autoCommitTimer?.cancel()
   }
 
-  #request(partitions: readonly OwnedPartition[]): readonly OwnedPartition[] {
+  #requestCommit(partitions: readonly OwnedPartition[]): readonly OwnedPartition[] {
     for (const owned of partitions) owned.updateCommitTarget()
     const uncommitted = partitions.filter(isUncommitted)
     if (uncommitted.length === 0) return uncommitted
     const isIdle = this.#lastCompletedCommitNumber === this.#lastRequestedCommitNumber
     this.#lastRequestedCommitNumber++
-    if (isIdle) this.#run().catch(this.#context.fail)
+    if (isIdle) this.#runCommitLoop().catch(this.#context.fail)
     return uncommitted
   }
 
@@ -100,27 +100,29 @@ export class OffsetCommitter {
     const sequence = this.#lastRequestedCommitNumber
     const isDone = (): boolean =>
       this.#lastCompletedCommitNumber >= sequence || uncommitted.every(({ phase }) => phase === 'released')
-    if (!(await this.#context.changes.until(isDone, timeoutMs))) {
+    if (!(await this.#context.changeNotifier.until(isDone, timeoutMs))) {
       const detail = `The coordinator of group "${this.#membership.groupId}" did not answer the commit within ${timeoutMs} ms.`
       const cause = this.#retryState?.error ?? new VltavaError('REQUEST_TIMED_OUT')
       throw new VltavaError(cause.code, `${detail} ${cause.message}`, { cause, definite: false })
     }
     for (const owned of uncommitted) {
       if (owned.commitError !== null) throw owned.commitError
-      if (owned.phase === 'released' && owned.hasUncommitted) throw notOwnedError(owned)
+      if (owned.phase === 'released' && owned.hasUncommittedOffset) throw notOwnedError(owned)
     }
   }
 
-  async #run(): Promise<void> {
-    const { clock, log, changes } = this.#context
+  async #runCommitLoop(): Promise<void> {
+    const { clock, log, changeNotifier } = this.#context
     const membership = this.#membership
     while (this.#lastCompletedCommitNumber < this.#lastRequestedCommitNumber && !this.#isClosed) {
       const sequence = this.#lastRequestedCommitNumber
       try {
-        this.#applyOutcomes(await membership.coordinator.sendOnce((connection) => this.#send(connection)))
+        this.#applyCommitResults(
+          await membership.coordinator.sendOnce((connection) => this.#send(connection)),
+        )
         this.#retryState = null
         this.#lastCompletedCommitNumber = sequence
-        changes.notify()
+        changeNotifier.notify()
       } catch (thrown) {
         const error = toVltavaError(thrown)
         this.#retryState = nextRetryState(this.#retryState, error, clock.monotonicMs())
@@ -141,7 +143,7 @@ export class OffsetCommitter {
     if (due.length === 0) return []
     const positions = due.map(({ owned, position: { offset, leaderEpoch } }) => {
       const { topicId, partition } = owned
-      return { topicId, partition, offset, leaderEpoch, rewind: owned.commitSent(offset) }
+      return { topicId, partition, offset, leaderEpoch, rewind: owned.recordCommitSent(offset) }
     })
     try {
       const request = { groupId, member: { memberId, memberEpoch }, initial: false, positions }
@@ -165,13 +167,13 @@ export class OffsetCommitter {
    * Records each partition's commit result.
    * @throws VltavaError if a partition got a retriable error.
    */
-  #applyOutcomes(outcomes: readonly CommitResult[]): void {
+  #applyCommitResults(outcomes: readonly CommitResult[]): void {
     const committed: TopicPosition[] = []
     let retriable: VltavaError | null = null
     for (const { owned, position, error } of outcomes) {
       if (error === null) {
         owned.commitSucceeded(position)
-        committed.push({ ...owned.name, ...position })
+        committed.push({ ...owned.topicPartition, ...position })
       } else if (error.retriable && error.code !== 'UNKNOWN_TOPIC_ID') {
         retriable = error
       } else {
@@ -189,7 +191,7 @@ export class OffsetCommitter {
     const { groupId: group } = this.#membership
     const isReassigned = isFenced(error) || error.code === 'STALE_MEMBER_EPOCH'
     if (owned.commitError === null)
-      log.warn('commit-refused', { group, ...owned.name, code: error.code, detail: error.message })
+      log.warn('commit-refused', { group, ...owned.topicPartition, code: error.code, detail: error.message })
     owned.commitError = isReassigned ? notOwnedError(owned) : error
     if (isReassigned) this.#membership.heartbeatNow()
   }

@@ -34,12 +34,12 @@ export interface RecordDelivery<T = unknown> {
 export interface PendingOffset extends EpochPosition {
   readonly timestampMs: number
   /** The order in which records or batches were read, across all partitions. */
-  readonly sequence: number
+  readonly readOrder: number
   /** `dropped`: finishing the record no longer advances the offset to commit. It is read again unless a seek skipped it. */
   status: 'open' | 'finished' | 'dropped'
   /** When the application received it, in monotonic milliseconds; null while it is queued. */
   startedAtMs: number | null
-  abort: AbortController | null
+  abortController: AbortController | null
 }
 
 /** Only `reading` delivers records. `assigning`: `onAssigned` is running. `revoking`: in-flight records are finishing. */
@@ -59,7 +59,7 @@ export class OwnedPartition implements AssignedPartition {
   /**
    * The highest offset that the group coordinator may have stored. To commit a lower one, the request must set its `rewind` flag.
    */
-  #highestSentOffset: Offset
+  #highestSentCommitOffset: Offset
   /** Whether the partition is paused because its record handlers are behind. */
   isThrottled = false
   /** The highest offset that the application has received, regardless of later seeks. */
@@ -80,10 +80,10 @@ export class OwnedPartition implements AssignedPartition {
     this.state = state
     this.commitTarget = committed
     this.committed = committed
-    this.#highestSentOffset = committed?.offset ?? -1
+    this.#highestSentCommitOffset = committed?.offset ?? -1
   }
 
-  get name(): TopicPartition {
+  get topicPartition(): TopicPartition {
     return { topic: this.topic, partition: this.partition }
   }
 
@@ -108,7 +108,7 @@ export class OwnedPartition implements AssignedPartition {
   }
 
   /** Every record before this position is processed; null until the start offset is known. */
-  get processed(): EpochPosition | null {
+  get processedPosition(): EpochPosition | null {
     const { offset, leaderEpoch } = this.#pendingOffsets[0] ?? this.state.position
     return offset < 0 ? null : { offset, leaderEpoch }
   }
@@ -121,7 +121,7 @@ export class OwnedPartition implements AssignedPartition {
     return this.state.failure?.error ?? null
   }
 
-  get hasUncommitted(): boolean {
+  get hasUncommittedOffset(): boolean {
     return this.commitTarget !== this.committed
   }
 
@@ -130,10 +130,10 @@ export class OwnedPartition implements AssignedPartition {
   }
 
   /** Tracks a record or batch as unfinished. Call it synchronously after reading, or a commit could skip the record. */
-  begin<T>(
+  beginDelivery<T>(
     value: T,
     first: EpochPosition & { readonly timestampMs: number },
-    sequence: number,
+    readOrder: number,
   ): RecordDelivery<T> {
     const { offset, leaderEpoch, timestampMs } = first
     // A log truncation may have rewound the position. Forget pending records from here on, or a commit could skip the new ones.
@@ -143,17 +143,17 @@ export class OwnedPartition implements AssignedPartition {
       offset,
       leaderEpoch,
       timestampMs,
-      sequence,
+      readOrder,
       status: 'open',
       startedAtMs: null,
-      abort: null,
+      abortController: null,
     }
     this.#pendingOffsets.push(pending)
     this.newestTimestampMs = timestampMs
     return { value, owned: this, pending }
   }
 
-  finish(pending: PendingOffset): void {
+  finishDelivery(pending: PendingOffset): void {
     if (pending.status !== 'open') return
     pending.status = 'finished'
     this.#dropFinishedPrefix()
@@ -197,19 +197,20 @@ export class OwnedPartition implements AssignedPartition {
   updateCommitTarget(): void {
     // A released partition has forgotten its unfinished records, so committing now would skip them.
     if (this.phase === 'released') return
-    const { processed } = this
-    if (processed !== null && processed.offset !== this.commitTarget?.offset) this.commitTarget = processed
+    const { processedPosition } = this
+    if (processedPosition !== null && processedPosition.offset !== this.commitTarget?.offset)
+      this.commitTarget = processedPosition
   }
 
   /** Call when a commit of this offset is sent. Returns whether it may move the committed offset backwards. */
-  commitSent(offset: Offset): boolean {
-    this.#highestSentOffset = Math.max(this.#highestSentOffset, offset)
-    return offset < this.#highestSentOffset
+  recordCommitSent(offset: Offset): boolean {
+    this.#highestSentCommitOffset = Math.max(this.#highestSentCommitOffset, offset)
+    return offset < this.#highestSentCommitOffset
   }
 
   commitSucceeded(position: EpochPosition): void {
     this.committed = position
-    this.#highestSentOffset = position.offset
+    this.#highestSentCommitOffset = position.offset
     this.commitError = null
   }
 
@@ -236,9 +237,9 @@ export class OwnedPartition implements AssignedPartition {
 
 /** Each delivery has its own signal, because handlers' listeners would accumulate on a shared one. */
 export function deliverySignal({ owned, pending }: RecordDelivery): AbortSignal {
-  pending.abort ??= new AbortController()
-  if (owned.phase === 'released') pending.abort.abort()
-  return pending.abort.signal
+  pending.abortController ??= new AbortController()
+  if (owned.phase === 'released') pending.abortController.abort()
+  return pending.abortController.signal
 }
 
 export function describePartition({ topic, partition }: TopicPartition): string {

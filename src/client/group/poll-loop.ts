@@ -15,7 +15,7 @@ export class PollLoop<T> implements IteratorSource<T> {
   readonly #context: GroupContext
   readonly #assignment: Assignment
   readonly #options: PollLoopOptions<T>
-  #current: RecordDelivery<T> | null = null
+  #currentDelivery: RecordDelivery<T> | null = null
   /** An error caught in `ready`, which must not throw; `next` rethrows it. */
   #failure: { readonly error: unknown } | null = null
 
@@ -28,10 +28,10 @@ export class PollLoop<T> implements IteratorSource<T> {
 
   /** The record or batch that the loop body is processing; null while the loop waits. */
   get current(): RecordDelivery<T> | null {
-    return this.#current
+    return this.#currentDelivery
   }
 
-  ready(): T | null {
+  nextIfReady(): T | null {
     const { clock } = this.#context
     this.#endCurrentDelivery(true)
     const nowMs = clock.monotonicMs()
@@ -42,21 +42,21 @@ export class PollLoop<T> implements IteratorSource<T> {
         !this.#assignment.mayDeliverBeforeYield(nowMs)
       )
         return null
-      this.#current = this.#options.take()
+      this.#currentDelivery = this.#options.take()
     } catch (error) {
       this.#failure = { error }
     }
-    if (this.#current === null) return null
-    this.#assignment.startDelivery(this.#current, nowMs)
-    return this.#current.value
+    if (this.#currentDelivery === null) return null
+    this.#assignment.startDelivery(this.#currentDelivery, nowMs)
+    return this.#currentDelivery.value
   }
 
   async next(): Promise<T | null> {
     for (;;) {
-      const value = this.ready()
+      const value = this.nextIfReady()
       if (this.#failure !== null) throw this.#failure.error
       if (value !== null || this.#options.hasEnded()) return value
-      await this.#context.changes.next()
+      await this.#context.changeNotifier.next()
     }
   }
 
@@ -67,7 +67,7 @@ export class PollLoop<T> implements IteratorSource<T> {
   }
 
   #endCurrentDelivery(isProcessed: boolean): void {
-    if (this.#current !== null) this.#assignment.endDelivery(this.#current, isProcessed)
-    this.#current = null
+    if (this.#currentDelivery !== null) this.#assignment.endDelivery(this.#currentDelivery, isProcessed)
+    this.#currentDelivery = null
   }
 }

@@ -19,9 +19,9 @@ export interface HandlerJob extends RecordDelivery<ConsumerRecord | null> {
   /** The number of the current or next attempt, from 1. */
   attempt: number
   /** The size of the job's own copy of the record; 0 if it has none. */
-  bytes: number
+  recordCopyBytes: number
   /** Whether a retry (its own or an earlier record's) has delayed the job. Stays set until the job ends. */
-  isDelayed: boolean
+  isDelayedByRetry: boolean
 }
 
 export interface ReadAheadLimiterOptions {
@@ -32,7 +32,7 @@ export interface ReadAheadLimiterOptions {
    * Whether records that await a retry may be dropped from memory and refetched. False with causal order, because records that
    * depend on them would be delivered first.
    */
-  readonly mayEvict: boolean
+  readonly mayEvictRecords: boolean
 }
 
 interface RetryDelayedJobs {
@@ -69,14 +69,14 @@ export class ReadAheadLimiter {
   }
 
   get hasSpace(): boolean {
-    if (this.#activeJobBytes === 0 && this.#options.mayEvict) return true
+    if (this.#activeJobBytes === 0 && this.#options.mayEvictRecords) return true
     return this.#activeJobBytes <= (this.#limitBytes - this.#retryDelayedBytes) / 2
   }
 
   /** Copies a new job's record and counts its memory. Without concurrency, that is put off until the job needs a retry. */
   add(job: HandlerJob): void {
     if (!this.#options.isConcurrent) return
-    this.#copy(job)
+    this.#copyAndCountRecord(job)
     this.updateThrottle(job.owned)
   }
 
@@ -88,12 +88,12 @@ export class ReadAheadLimiter {
     const isOverLimit = this.#retryDelayedBytes > this.#limitBytes || this.#exceedsDelayedBytesLimit(delayed)
     // Only the newest record can be evicted: refetching an older one would repeat the finished records after it.
     const isNewest = owned.newestPendingOffset === pending && delayed.jobPausingPartition === null
-    if (isOverLimit && isNewest && this.#options.mayEvict && owned.phase === 'reading') {
+    if (isOverLimit && isNewest && this.#options.mayEvictRecords && owned.phase === 'reading') {
       this.#assignment.rewindToRefetch(job)
-      this.#retryDelayedBytes -= job.bytes
-      delayed.bytes -= job.bytes
+      this.#retryDelayedBytes -= job.recordCopyBytes
+      delayed.bytes -= job.recordCopyBytes
       delayed.jobPausingPartition = job
-      job.bytes = 0
+      job.recordCopyBytes = 0
       job.value = null
     }
     this.updateThrottle(owned)
@@ -112,15 +112,15 @@ export class ReadAheadLimiter {
   }
 
   remove(job: HandlerJob): void {
-    const { owned, bytes, isDelayed } = job
-    if (isDelayed) {
+    const { owned, recordCopyBytes, isDelayedByRetry } = job
+    if (isDelayedByRetry) {
       const delayed = this.#retryDelayedByPartition.get(owned)!
-      this.#retryDelayedBytes -= bytes
-      delayed.bytes -= bytes
+      this.#retryDelayedBytes -= recordCopyBytes
+      delayed.bytes -= recordCopyBytes
       if (--delayed.count === 0) this.#retryDelayedByPartition.delete(owned)
       this.resumePartitionForJob(job)
     } else {
-      this.#activeJobBytes -= bytes
+      this.#activeJobBytes -= recordCopyBytes
       if (owned.isThrottled) this.updateThrottle(owned)
     }
   }
@@ -136,7 +136,7 @@ export class ReadAheadLimiter {
       ? owned.pendingOffsetCount > maxAheadRecords / 2
       : owned.pendingOffsetCount >= maxAheadRecords
     const isThrottled = isDelayed || (isConcurrent && isTooFar)
-    if (isThrottled !== owned.isThrottled) this.#assignment.throttle(owned, isThrottled)
+    if (isThrottled !== owned.isThrottled) this.#assignment.setThrottled(owned, isThrottled)
   }
 
   #exceedsDelayedBytesLimit({ bytes }: RetryDelayedJobs): boolean {
@@ -150,21 +150,21 @@ export class ReadAheadLimiter {
       bytes: 0,
       jobPausingPartition: null,
     }
-    if (job.isDelayed) return delayed
-    if (job.bytes === 0) this.#copy(job)
-    job.isDelayed = true
-    this.#activeJobBytes -= job.bytes
-    this.#retryDelayedBytes += job.bytes
-    delayed.bytes += job.bytes
+    if (job.isDelayedByRetry) return delayed
+    if (job.recordCopyBytes === 0) this.#copyAndCountRecord(job)
+    job.isDelayedByRetry = true
+    this.#activeJobBytes -= job.recordCopyBytes
+    this.#retryDelayedBytes += job.recordCopyBytes
+    delayed.bytes += job.recordCopyBytes
     delayed.count++
     this.#retryDelayedByPartition.set(job.owned, delayed)
     return delayed
   }
 
-  #copy(job: HandlerJob): void {
+  #copyAndCountRecord(job: HandlerJob): void {
     job.value = copyRecord(job.value!)
-    job.bytes = recordBytes(job.value)
-    this.#activeJobBytes += job.bytes
+    job.recordCopyBytes = recordMemoryBytes(job.value)
+    this.#activeJobBytes += job.recordCopyBytes
   }
 }
 
@@ -176,7 +176,7 @@ function copyRecord(record: ConsumerRecord): ConsumerRecord {
 
 const copyNullable = (bytes: Uint8Array | null): Uint8Array | null => bytes && copyBytes(bytes)
 
-function recordBytes({ key, value, headers }: ConsumerRecord): number {
+function recordMemoryBytes({ key, value, headers }: ConsumerRecord): number {
   const headersBytes = headers.reduce(
     (sum, header) => sum + header.key.length + (header.value?.length ?? 0),
     0,

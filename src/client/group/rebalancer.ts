@@ -17,7 +17,7 @@ export interface RebalancerOptions {
   /** null if the consumer has no group; so are `committer` and `startOffsetResolver`. */
   readonly membership: Membership | null
   readonly committer: OffsetCommitter | null
-  readonly startOffsets: StartOffsetResolver | null
+  readonly startOffsetResolver: StartOffsetResolver | null
 }
 
 /**
@@ -37,7 +37,7 @@ export class Rebalancer {
   #runningRebalance: Promise<void> | null = null
   #retryState: RetryState | null = null
   /** How many `onAssigned` and `onRevoked` calls are running, including timed-out ones. */
-  #runningCallbacks = 0
+  #runningCallbackCount = 0
   #isClosing = false
 
   constructor(context: GroupContext, options: RebalancerOptions) {
@@ -50,14 +50,14 @@ export class Rebalancer {
   }
 
   get isInCallback(): boolean {
-    return this.#runningCallbacks > 0
+    return this.#runningCallbackCount > 0
   }
 
   get retryState(): RetryState | null {
     return this.#retryState
   }
 
-  owned(): readonly AssignedPartition[] {
+  ownedOrTargetPartitions(): readonly AssignedPartition[] {
     return [...(this.#targetAssignment?.values() ?? []), ...this.#options.assignment.partitions()]
   }
 
@@ -67,7 +67,7 @@ export class Rebalancer {
     if (before?.size === partitions.length && partitions.every((one) => before.has(partitionKeyOf(one))))
       return
     this.#targetAssignment = new Map(partitions.map((one) => [partitionKeyOf(one), one]))
-    this.#wake()
+    this.#scheduleRebalance()
     // If a partition was unassigned before the consumer began to read it, heartbeat at once to tell the coordinator that it is
     // released.
     const isFree = (one: AssignedPartition): boolean =>
@@ -83,18 +83,18 @@ export class Rebalancer {
       if (!owned.isRevoked) this.#lostPartitions.add(owned)
       assignment.release(owned)
     }
-    this.#wake()
+    this.#scheduleRebalance()
   }
 
   /** Releases all partitions. Never rejects. */
   async close(): Promise<void> {
     this.#isClosing = true
-    this.#wake()
+    this.#scheduleRebalance()
     await this.#runningRebalance
   }
 
-  #wake(): void {
-    const { changes, fail } = this.#context
+  #scheduleRebalance(): void {
+    const { changeNotifier, fail } = this.#context
     const { assignment } = this.#options
     for (const owned of assignment.partitions()) {
       if (this.#isClosing || this.#targetAssignment?.has(partitionKeyOf(owned)) !== true)
@@ -103,7 +103,7 @@ export class Rebalancer {
     this.#runningRebalance ??= Promise.resolve()
       .then(() => this.#run())
       .catch(fail)
-    changes.notify()
+    changeNotifier.notify()
   }
 
   async #run(): Promise<void> {
@@ -111,7 +111,7 @@ export class Rebalancer {
       await step
     this.#runningRebalance = null
     this.#retryState = null
-    this.#context.changes.notify()
+    this.#context.changeNotifier.notify()
   }
 
   #startNextRevokeOrAssign(): Promise<unknown> | null {
@@ -122,18 +122,18 @@ export class Rebalancer {
       return this.#notifyRevoked(lost, true)
     }
     const revoking = assignment.partitions().filter(({ phase }) => phase === 'revoking')
-    if (revoking.length > 0) return this.#release(revoking)
+    if (revoking.length > 0) return this.#releasePartitions(revoking)
     const added = [...(this.#targetAssignment?.values() ?? [])].filter((one) => assignment.find(one) === null)
-    return added.length === 0 || this.#isClosing ? null : this.#acquire(added)
+    return added.length === 0 || this.#isClosing ? null : this.#acquirePartitions(added)
   }
 
-  async #release(partitions: readonly OwnedPartition[]): Promise<void> {
-    const { options, log, changes } = this.#context
+  async #releasePartitions(partitions: readonly OwnedPartition[]): Promise<void> {
+    const { options, log, changeNotifier } = this.#context
     const { assignment, membership, committer } = this.#options
     const revoking = new Set(partitions)
     const isLost = (): boolean => partitions[0]!.phase === 'released'
     const isDrained = (): boolean => isLost() || !assignment.hasUnfinishedDeliveries(revoking)
-    if (!(await changes.until(isDrained, options.revokeTimeoutMs)))
+    if (!(await changeNotifier.until(isDrained, options.revokeTimeoutMs)))
       log.warn('work-abandoned', { group: options.group, revokeTimeoutMs: options.revokeTimeoutMs })
     if (isLost()) return
     // Records that finish after `onRevoked` has started must not be committed.
@@ -143,7 +143,7 @@ export class Rebalancer {
     if (!this.#isClosing) membership?.heartbeatNow()
   }
 
-  async #acquire(partitions: readonly AssignedPartition[]): Promise<void> {
+  async #acquirePartitions(partitions: readonly AssignedPartition[]): Promise<void> {
     const { options, log, fail } = this.#context
     const { assignment, topicWatcher, membership } = this.#options
     const target = this.#targetAssignment
@@ -153,14 +153,14 @@ export class Rebalancer {
     const committed =
       membership === null
         ? new Map<PartitionKey, EpochPosition>()
-        : await this.#resolveOffsets(partitions, isOutdated)
+        : await this.#resolveStartOffsets(partitions, isOutdated)
     if (committed === null || isOutdated()) return
     const added = partitions.map((one) => {
       const offset = committed.get(partitionKeyOf(one)) ?? null
-      const start = membership !== null || topicWatcher.isNew(one) ? 'beginning' : options.from
+      const start = membership !== null || topicWatcher.isNewPartition(one) ? 'beginning' : options.from
       return assignment.add(one, offset ?? start, offset)
     })
-    const names = added.map((one) => one.name)
+    const names = added.map((one) => one.topicPartition)
     log.info('partitions-assigned', { group: options.group, count: added.length })
     if (!(await this.#runCallback('onAssigned', () => options.onAssigned?.(names)))) {
       const detail = `onAssigned did not return within ${options.revokeTimeoutMs} ms. Shorten it, or raise revokeTimeoutMs.`
@@ -170,13 +170,13 @@ export class Rebalancer {
   }
 
   /** Looks up the start offsets once, and backs off on failure. Returns null if it failed or the assignment changed. */
-  async #resolveOffsets(
+  async #resolveStartOffsets(
     partitions: readonly AssignedPartition[],
     isOutdated: () => boolean,
   ): Promise<ReadonlyMap<PartitionKey, EpochPosition> | null> {
-    const { clock, changes, fail } = this.#context
-    const { membership, startOffsets } = this.#options
-    const attempt = startOffsets!.resolve(partitions).catch(async (thrown: unknown) => {
+    const { clock, changeNotifier, fail } = this.#context
+    const { membership, startOffsetResolver } = this.#options
+    const attempt = startOffsetResolver!.resolve(partitions).catch(async (thrown: unknown) => {
       if (isOutdated()) return null
       const error = toVltavaError(thrown)
       this.#retryState = nextRetryState(this.#retryState, error, clock.monotonicMs())
@@ -185,12 +185,12 @@ export class Rebalancer {
       await membership!.coordinator.backOff(this.#retryState.failures)
       return null
     })
-    return await changes.awaitUnlessCancelled(isOutdated, attempt)
+    return await changeNotifier.awaitUnlessCancelled(isOutdated, attempt)
   }
 
   #notifyRevoked(partitions: readonly OwnedPartition[], isLost: boolean): Promise<boolean> {
     const { options, log } = this.#context
-    const names = partitions.map((one) => one.name)
+    const names = partitions.map((one) => one.topicPartition)
     log.info('partitions-revoked', { group: options.group, count: partitions.length, isLost })
     return this.#runCallback('onRevoked', () => options.onRevoked?.(names, { isLost }))
   }
@@ -205,10 +205,10 @@ export class Rebalancer {
     }
     const failed = (cause: unknown): void =>
       fail(new VltavaError('HANDLER_FAILED', `${name} threw: ${toVltavaError(cause).message}`, { cause }))
-    this.#runningCallbacks++
+    this.#runningCallbackCount++
     const calling = call()
       .catch(failed)
-      .finally(() => this.#runningCallbacks--)
+      .finally(() => this.#runningCallbackCount--)
     await settledWithin(clock, [calling], options.revokeTimeoutMs)
     if (!hasReturned) log.warn('callback-failed', { group: options.group, callback: name })
     return hasReturned

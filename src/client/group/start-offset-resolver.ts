@@ -36,7 +36,7 @@ export class StartOffsetResolver {
    * Partitions whose initial commit skips records, kept until the warning is logged. They outlive an attempt, because the commit
    * may succeed although its response is lost.
    */
-  readonly #startsAtEndToWarnAbout = new Map<PartitionKey, PartitionStart>()
+  readonly #pendingSkipWarnings = new Map<PartitionKey, PartitionStart>()
 
   constructor(context: GroupContext, membership: Membership, topicWatcher: TopicWatcher) {
     this.#context = context
@@ -46,30 +46,30 @@ export class StartOffsetResolver {
 
   /** Makes one attempt to find the start offsets. A partition that is missing from the result starts at its beginning. */
   async resolve(partitions: readonly AssignedPartition[]): Promise<ReadonlyMap<PartitionKey, EpochPosition>> {
-    const committed = await this.#fetchCommitted(partitions)
+    const committed = await this.#fetchCommittedOffsets(partitions)
     if (this.#context.options.from === 'beginning') return committed
     const unstarted = new Map(partitions.map(({ topicId, topic }) => [topicId, topic]))
     for (const one of partitions) if (committed.has(partitionKeyOf(one))) unstarted.delete(one.topicId)
-    await Promise.all([...unstarted].map(([topicId, topic]) => this.#commitInitial(topic, topicId)))
-    if (this.#startsAtEndToWarnAbout.size > 0) await this.#warnOfStartsAtEnd()
-    return unstarted.size === 0 ? committed : await this.#fetchCommitted(partitions)
+    await Promise.all([...unstarted].map(([topicId, topic]) => this.#commitInitialOffsets(topic, topicId)))
+    if (this.#pendingSkipWarnings.size > 0) await this.#warnOfSkippedRecords()
+    return unstarted.size === 0 ? committed : await this.#fetchCommittedOffsets(partitions)
   }
 
   /**
    * Warns that the group skips records by starting at the log end. This matters if the group is not new but its committed offsets
    * have expired.
    */
-  async #warnOfStartsAtEnd(): Promise<void> {
+  async #warnOfSkippedRecords(): Promise<void> {
     const { options, log } = this.#context
     const { group, onStartedAtEnd } = options
-    const sent = [...this.#startsAtEndToWarnAbout.values()]
-    const committed = await this.#fetchCommitted(sent)
+    const sent = [...this.#pendingSkipWarnings.values()]
+    const committed = await this.#fetchCommittedOffsets(sent)
     const positions: TopicPosition[] = []
     for (const start of sent) {
       const { topic, partition, offset, skippedOffsetsCount: skipped } = start
       // The coordinator ignores the initial commit for a re-created topic that the group consumed before.
       const isCommitted = (committed.get(partitionKeyOf(start))?.offset ?? 0) > 0
-      if (!this.#startsAtEndToWarnAbout.delete(partitionKeyOf(start)) || !isCommitted) continue
+      if (!this.#pendingSkipWarnings.delete(partitionKeyOf(start)) || !isCommitted) continue
       log.warn('group-starts-at-end', {
         group,
         topic,
@@ -84,7 +84,7 @@ export class StartOffsetResolver {
     if (onStartedAtEnd !== null && positions.length > 0) queueMicrotask(() => onStartedAtEnd(positions))
   }
 
-  async #fetchCommitted(
+  async #fetchCommittedOffsets(
     partitions: readonly AssignedPartition[],
   ): Promise<ReadonlyMap<PartitionKey, EpochPosition>> {
     const { groupId } = this.#membership
@@ -101,17 +101,17 @@ export class StartOffsetResolver {
   }
 
   /** The coordinator accepts the first member's initial commit, for all partitions at once, and ignores later ones. */
-  async #commitInitial(topic: string, topicId: TopicId): Promise<void> {
+  async #commitInitialOffsets(topic: string, topicId: TopicId): Promise<void> {
     const { calls } = this.#context.client
     const snapshot = await calls.topic(topic, calls.deadlineMs(COORDINATOR_TIMEOUT_MS))
     if (snapshot.topic.topicId !== topicId)
       throw new VltavaError('UNKNOWN_TOPIC_ID', `Topic "${topic}" was deleted and created again.`)
-    const starts = await this.#lookUpStarts(snapshot)
+    const starts = await this.#lookUpStartOffsets(snapshot)
     const atEnd = starts.filter(({ skippedOffsetsCount }) => skippedOffsetsCount > 0)
     // Check all partitions first: if this member owns only partitions that were added later, the group may already have offsets
     // for the others.
-    if (atEnd.length > 0 && (await this.#fetchCommitted(starts)).size > 0) return
-    for (const start of atEnd) this.#startsAtEndToWarnAbout.set(partitionKeyOf(start), start)
+    if (atEnd.length > 0 && (await this.#fetchCommittedOffsets(starts)).size > 0) return
+    for (const start of atEnd) this.#pendingSkipWarnings.set(partitionKeyOf(start), start)
     const positions = starts.map(({ offset, partition }) => ({
       topicId,
       partition,
@@ -127,12 +127,12 @@ export class StartOffsetResolver {
     for (const { error } of body.positions) if (error !== null) throw fromWireError(error)
   }
 
-  async #lookUpStarts(snapshot: TopicSnapshot): Promise<readonly PartitionStart[]> {
+  async #lookUpStartOffsets(snapshot: TopicSnapshot): Promise<readonly PartitionStart[]> {
     const { client, options } = this.#context
     const { name: topic, topicId, partitions } = snapshot.topic
     const starts = partitions.map(
       ({ partition }): StartPosition =>
-        this.#topicWatcher.isNew({ topic, topicId, partition }) ? 'beginning' : options.from,
+        this.#topicWatcher.isNewPartition({ topic, topicId, partition }) ? 'beginning' : options.from,
     )
     const queries = new Map(
       starts.map((start, partition) => [partition, toOffsetSpec(start) ?? { type: 'latest' as const }]),

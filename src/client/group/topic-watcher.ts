@@ -11,7 +11,7 @@ export class TopicWatcher {
   readonly #context: GroupContext
   readonly #onChanged: () => void
   readonly #existingTopics = new Map<string, TopicView>()
-  readonly #missingTopics = new Map<string, VltavaError>()
+  readonly #errorByMissingTopic = new Map<string, VltavaError>()
   /** Each topic as the consumer first saw it; null if it was missing. */
   readonly #initialStateByTopic = new Map<string, InitialTopicState>()
   #stopListening: (() => void) | null = null
@@ -23,11 +23,11 @@ export class TopicWatcher {
   }
 
   get hasMetadataForAllTopics(): boolean {
-    return this.#existingTopics.size + this.#missingTopics.size === this.#context.options.topics.length
+    return this.#existingTopics.size + this.#errorByMissingTopic.size === this.#context.options.topics.length
   }
 
   get missingTopicError(): VltavaError | null {
-    return this.#missingTopics.size === 0 ? null : [...this.#missingTopics.values()][0]!
+    return this.#errorByMissingTopic.size === 0 ? null : [...this.#errorByMissingTopic.values()][0]!
   }
 
   partitions(): readonly AssignedPartition[] {
@@ -37,13 +37,13 @@ export class TopicWatcher {
   }
 
   /** Whether the partition was created after the consumer started. It is then read from its beginning, regardless of `from`. */
-  isNew({ topic, topicId, partition }: AssignedPartition): boolean {
+  isNewPartition({ topic, topicId, partition }: AssignedPartition): boolean {
     const first = this.#initialStateByTopic.get(topic)
     return first !== undefined && (first?.topicId !== topicId || partition >= first.partitionsCount)
   }
 
   /** Refreshes metadata if the coordinator reports a known topic as missing, since brokers do not push topic deletions. */
-  recheck(topics: readonly string[]): void {
+  onTopicsReportedMissing(topics: readonly string[]): void {
     if (topics.some((topic) => this.#existingTopics.has(topic)))
       this.#context.client.metadata.requestRefresh()
   }
@@ -51,8 +51,8 @@ export class TopicWatcher {
   start(): void {
     const { client, options } = this.#context
     for (const topic of options.topics) client.metadata.retain(topic)
-    this.#stopListening = client.metadata.onUpdate(() => this.#check())
-    this.#check()
+    this.#stopListening = client.metadata.onUpdate(() => this.#checkForTopicChanges())
+    this.#checkForTopicChanges()
   }
 
   close(): void {
@@ -62,8 +62,8 @@ export class TopicWatcher {
     for (const topic of options.topics) client.metadata.release(topic)
   }
 
-  #check(): void {
-    const { client, options, changes, fail } = this.#context
+  #checkForTopicChanges(): void {
+    const { client, options, changeNotifier, fail } = this.#context
     // A topic authorization error is fatal even with `waitForTopics`, which only waits for missing topics to be created.
     const denied = options.topics
       .map((name) => client.metadata.view.unknownTopic(name)?.error)
@@ -73,12 +73,12 @@ export class TopicWatcher {
       fail(failure)
       return
     }
-    if (options.topics.filter((name) => this.#update(name)).length === 0) return
+    if (options.topics.filter((name) => this.#updateTopicState(name)).length === 0) return
     this.#onChanged()
-    changes.notify()
+    changeNotifier.notify()
   }
 
-  #update(name: string): boolean {
+  #updateTopicState(name: string): boolean {
     const { client, clock } = this.#context
     const { metadata } = client
     const topic = metadata.view.topic(name)
@@ -88,18 +88,18 @@ export class TopicWatcher {
       if (!this.#initialStateByTopic.has(name))
         this.#initialStateByTopic.set(name, { topicId, partitionsCount: partitions.length })
       this.#existingTopics.set(name, topic)
-      this.#missingTopics.delete(name)
+      this.#errorByMissingTopic.delete(name)
       return before?.topicId !== topicId || before.partitions.length !== partitions.length
     }
     metadata.requestRefresh()
     const unknown = metadata.view.unknownTopic(name)
-    if (unknown === null || this.#missingTopics.has(name)) return false
+    if (unknown === null || this.#errorByMissingTopic.has(name)) return false
     if (!this.#initialStateByTopic.has(name)) this.#initialStateByTopic.set(name, null)
     const nowMs = clock.monotonicMs()
     const error = unknownTopicError(name, { unknown, nowMs, waitMs: UNKNOWN_TOPIC_WAIT_MS })
     if (error === null) return false
     this.#existingTopics.delete(name)
-    this.#missingTopics.set(name, error)
+    this.#errorByMissingTopic.set(name, error)
     return true
   }
 }

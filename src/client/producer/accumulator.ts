@@ -49,12 +49,12 @@ export class Accumulator {
   readonly #bufferPool: BufferPool
   /** The latest batch that keyless records moved on to because the sticky partition's batch was full. */
   #keylessSpilloverBatch: ProducerBatch | null = null
-  #appendedAtMs = 0
+  #lastAppendAtMs = 0
   #bufferedBytes = 0
   #bufferedRecords = 0
   #inFlightRecords = 0
   /** No batch reaches its delivery deadline before this time. */
-  #nextDeadlineMs = Number.POSITIVE_INFINITY
+  #nextDeliveryDeadlineMs = Number.POSITIVE_INFINITY
 
   constructor(options: AccumulatorOptions) {
     this.#options = options
@@ -126,16 +126,20 @@ export class Accumulator {
   }
 
   /** When the partition may send its next batch, in monotonic milliseconds; a past time means now. */
-  dueMs({ batches, attempts, retry }: PartitionQueue): number {
+  nextSendAtMs({ batches, attempts, retryState }: PartitionQueue): number {
     const next = batches[attempts.length]!
     // Full batches and retries do not linger.
-    if (next !== batches.at(-1) || next.isSealed || retry.notBeforeMs !== 0) return retry.notBeforeMs
+    if (next !== batches.at(-1) || next.isSealed || retryState.notBeforeMs !== 0)
+      return retryState.notBeforeMs
     const lingerEndMs = next.createdAtMs + this.#options.lingerMs
     const pipelinedLingerEndMs = next.createdAtMs + PIPELINED_LINGER_MS
     if (attempts.length > 0) return Math.max(lingerEndMs, pipelinedLingerEndMs)
     // While keyless records are filling batch after batch, linger briefly: this one will be full soon too.
     if (next !== this.#keylessSpilloverBatch || this.#inFlightRecords === 0) return lingerEndMs
-    return Math.max(lingerEndMs, Math.min(pipelinedLingerEndMs, this.#appendedAtMs + RECORD_BURST_MAX_GAP_MS))
+    return Math.max(
+      lingerEndMs,
+      Math.min(pipelinedLingerEndMs, this.#lastAppendAtMs + RECORD_BURST_MAX_GAP_MS),
+    )
   }
 
   startAttempt(queue: PartitionQueue, leaderEpoch: LeaderEpoch): SendAttempt {
@@ -144,7 +148,7 @@ export class Accumulator {
     const batch = batches[attempts.length]!
     const attempt = { queue, batch, isPipelined: attempts.length > 0, outcome: null }
     attempts.push(attempt)
-    queue.retry.recordAttempt(leaderEpoch)
+    queue.retryState.recordAttempt(leaderEpoch)
     queue.lastBatchBytes = batch.sizeBytes
     batch.isSealed = true
     batch.history.attemptStarted()
@@ -177,22 +181,22 @@ export class Accumulator {
       'batches are put back after their attempts',
     )
     queue.attempts.length = 0
-    queue.retry.waitUntil(notBeforeMs)
+    queue.retryState.backOffUntil(notBeforeMs)
     this.#updateSendable(queue)
   }
 
   /** Replaces a rejected first batch with its two halves, and retries immediately. */
-  split(queue: PartitionQueue): void {
+  splitFirstBatch(queue: PartitionQueue): void {
     queue.batches.splice(0, 1, ...queue.batches[0]!.split())
     this.reenqueue(queue, 0)
   }
 
   /** Removes the queue's first batch. The caller must complete or fail it. */
-  remove(queue: PartitionQueue): ProducerBatch {
+  removeFirstBatch(queue: PartitionQueue): ProducerBatch {
     const batch = queue.batches.shift()
     assert(batch !== undefined, 'the queue holds the batch that is removed')
     if (queue.attempts.shift()?.outcome === null) this.#inFlightRecords -= batch.recordsCount
-    queue.retry.succeeded()
+    queue.retryState.recordSuccess()
     queue.bufferedBytes -= batch.bufferedBytes
     this.#bufferedBytes -= batch.bufferedBytes
     this.#bufferedRecords -= batch.recordsCount
@@ -205,23 +209,23 @@ export class Accumulator {
   }
 
   /** Pools an acknowledged batch's buffer, unless it was retried: an earlier attempt may still be queued in a socket. */
-  recycle({ buffer, history }: ProducerBatch): void {
+  recycleBuffer({ buffer, history }: ProducerBatch): void {
     if (buffer !== undefined && history.attempts === 1) this.#bufferPool.release(buffer)
   }
 
-  get nextDeadlineMs(): number {
-    return this.#nextDeadlineMs
+  get nextDeliveryDeadlineMs(): number {
+    return this.#nextDeliveryDeadlineMs
   }
 
   queuesWithExpiredBatches(nowMs: number): readonly PartitionQueue[] {
-    if (nowMs < this.#nextDeadlineMs) return []
+    if (nowMs < this.#nextDeliveryDeadlineMs) return []
     const expired: PartitionQueue[] = []
-    this.#nextDeadlineMs = Number.POSITIVE_INFINITY
+    this.#nextDeliveryDeadlineMs = Number.POSITIVE_INFINITY
     for (const queue of this.#nonEmptyQueues) {
       const { deadlineMs } = queue.batches[0]!
       if (deadlineMs <= nowMs) expired.push(queue)
       // Only the first batch matters: later ones have later deadlines and are checked once it is removed.
-      this.#nextDeadlineMs = Math.min(this.#nextDeadlineMs, deadlineMs)
+      this.#nextDeliveryDeadlineMs = Math.min(this.#nextDeliveryDeadlineMs, deadlineMs)
     }
     return expired
   }
@@ -233,7 +237,7 @@ export class Accumulator {
     const last = batches[batches.length - 1]!
     if (last.isSealed || entry.enqueuedAtMs - last.createdAtMs > this.#batchOpenMaxMs) return 'closed'
     if (!last.tryAppend(entry.record, entry.onSettled)) return 'full'
-    this.#countRecord(queue, last, entry)
+    this.#accountForAppendedRecord(queue, last, entry)
     return 'appended'
   }
 
@@ -243,14 +247,14 @@ export class Accumulator {
     assert(fits, 'an empty batch takes any record that is not too large')
     if (batch.sizeBytes > queue.topic.batchMaxBytes) requireCompressedFit(batch, queue.topic.batchMaxBytes)
     queue.batches.push(batch)
-    this.#nextDeadlineMs = Math.min(this.#nextDeadlineMs, batch.deadlineMs)
+    this.#nextDeliveryDeadlineMs = Math.min(this.#nextDeliveryDeadlineMs, batch.deadlineMs)
     this.#nonEmptyQueues.add(queue)
     this.#updateSendable(queue)
-    this.#countRecord(queue, batch, entry)
+    this.#accountForAppendedRecord(queue, batch, entry)
     return batch
   }
 
-  #countRecord(
+  #accountForAppendedRecord(
     queue: PartitionQueue,
     batch: ProducerBatch,
     { recordBytes, enqueuedAtMs }: PendingRecord,
@@ -259,7 +263,7 @@ export class Accumulator {
     queue.bufferedBytes += recordBytes
     this.#bufferedBytes += recordBytes
     this.#bufferedRecords++
-    this.#appendedAtMs = enqueuedAtMs
+    this.#lastAppendAtMs = enqueuedAtMs
   }
 
   #newBatch(queue: PartitionQueue, createdAtMs: number, previousBatchBytes: number): ProducerBatch {
@@ -289,7 +293,7 @@ export class Accumulator {
 
 /** Brokers limit the compressed size, so an oversized record may still fit after compression. Seals the batch. */
 function requireCompressedFit(batch: ProducerBatch, maxBytes: number): void {
-  const compressedBytes = batch.bytes().length
+  const compressedBytes = batch.sealAndEncode().length
   if (compressedBytes <= maxBytes) return
   throw new VltavaError(
     'RECORD_TOO_LARGE',
@@ -303,9 +307,9 @@ function lastBatchSize({ batches, lastBatchBytes }: PartitionQueue): number {
 }
 
 /** After a failure only the first batch is sent, because the leader would reject the following ones along with it. */
-function maySend({ batches, attempts, sequence, retry }: PartitionQueue): boolean {
+function maySend({ batches, attempts, sequence, retryState }: PartitionQueue): boolean {
   if (attempts.length >= Math.min(batches.length, BATCHES_IN_FLIGHT_MAX)) return false
   if (attempts.length === 0) return true
-  const hasFailed = retry.failures > 0 || attempts.some(({ outcome }) => outcome instanceof VltavaError)
-  return !hasFailed && sequence.isContiguous && batches[0]!.stamp !== null
+  const hasFailed = retryState.failures > 0 || attempts.some(({ outcome }) => outcome instanceof VltavaError)
+  return !hasFailed && sequence.isContiguous && batches[0]!.assignedSequence !== null
 }

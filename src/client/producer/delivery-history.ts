@@ -55,7 +55,7 @@ export class DeliveryHistory {
     this.#maybeAppended = true
   }
 
-  couldNotSend(error: VltavaError, unreachableBroker?: string): void {
+  recordFailureBeforeSend(error: VltavaError, unreachableBroker?: string): void {
     this.#lastError = error
     if (unreachableBroker !== undefined) this.#unreachableBrokers.add(unreachableBroker)
   }

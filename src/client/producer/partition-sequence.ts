@@ -20,8 +20,8 @@ export class PartitionSequence {
   /** The reason for a possible sequence gap before the queue's first batch; null if there is none. */
   #sequenceGapReason: string | null = null
   /** The leader epoch in which a batch was last acknowledged. */
-  #lastAckEpoch: LeaderEpoch = -1
-  #lastAssignedAtMs = 0
+  #lastAckLeaderEpoch: LeaderEpoch = -1
+  #lastSequenceAssignedAtMs = 0
 
   get isContiguous(): boolean {
     return this.#sequenceGapReason === null
@@ -33,7 +33,7 @@ export class PartitionSequence {
     if (mustKeepSequence(first)) return false
     return (
       this.#sequenceGapReason !== null ||
-      nowMs - (first.stamp?.atMs ?? this.#lastAssignedAtMs) >= this.#idAndEpoch.validForMs
+      nowMs - (first.assignedSequence?.atMs ?? this.#lastSequenceAssignedAtMs) >= this.#idAndEpoch.validForMs
     )
   }
 
@@ -42,23 +42,23 @@ export class PartitionSequence {
     this.#idAndEpoch = idAndEpoch
     this.#nextSequence = 0
     this.#sequenceGapReason = null
-    for (const batch of batches) batch.stamp = null
+    for (const batch of batches) batch.assignedSequence = null
   }
 
   /** Assigns the next sequence number to a batch that has none. No records may be added to it afterwards. */
   assignSequence(batch: ProducerBatch, nowMs: number): void {
-    if (batch.stamp !== null) return
+    if (batch.assignedSequence !== null) return
     assert(this.#idAndEpoch !== null, 'a sequence has an epoch before its first batch')
     const { producerId, producerEpoch } = this.#idAndEpoch
-    batch.stamp = { producerId, producerEpoch, baseSequence: this.#nextSequence, atMs: nowMs }
+    batch.assignedSequence = { producerId, producerEpoch, baseSequence: this.#nextSequence, atMs: nowMs }
     this.#nextSequence = sequenceAfter(this.#nextSequence, batch.recordsCount)
-    this.#lastAssignedAtMs = nowMs
+    this.#lastSequenceAssignedAtMs = nowMs
   }
 
   /** An error if retrying is unsafe, because the leader may have appended the batch and expired the producer's state (TXN-05). */
   expiryError(first: ProducerBatch, nowMs: number): VltavaError | null {
     if (!mustKeepSequence(first)) return null
-    const { producerId, atMs } = first.stamp!
+    const { producerId, atMs } = first.assignedSequence!
     if (nowMs - atMs < this.#idAndEpoch!.validForMs) return null
     return new VltavaError(
       'UNKNOWN_PRODUCER_ID',
@@ -67,25 +67,25 @@ export class PartitionSequence {
     )
   }
 
-  acknowledged(batch: ProducerBatch, leaderEpoch: LeaderEpoch): void {
-    if (batch.stamp === null) return
+  onBatchAcknowledged(batch: ProducerBatch, leaderEpoch: LeaderEpoch): void {
+    if (batch.assignedSequence === null) return
     this.#sequenceGapReason = null
-    this.#lastAckEpoch = leaderEpoch
+    this.#lastAckLeaderEpoch = leaderEpoch
   }
 
-  failed(batch: ProducerBatch): void {
-    if (batch.stamp !== null)
+  onBatchFailed(batch: ProducerBatch): void {
+    if (batch.assignedSequence !== null)
       this.#sequenceGapReason ??= 'An earlier batch has failed, and its records were told so.'
   }
 
   /** Records a sequence error of the queue's first batch, and returns it with an explanation of its cause. */
-  rejected(rejection: VltavaError, leaderEpoch: LeaderEpoch): VltavaError {
+  onSequenceRejected(rejection: VltavaError, leaderEpoch: LeaderEpoch): VltavaError {
     if (rejection.code === 'UNKNOWN_PRODUCER_ID') {
       this.#sequenceGapReason = 'The partition had evicted this producer.'
       return rejection
     }
     this.#sequenceGapReason ??=
-      rejection.code === 'OUT_OF_ORDER_SEQUENCE_NUMBER' && leaderEpoch !== this.#lastAckEpoch
+      rejection.code === 'OUT_OF_ORDER_SEQUENCE_NUMBER' && leaderEpoch !== this.#lastAckLeaderEpoch
         ? 'The new leader has lost a batch of this producer, by an unclean election or a deletion; "vltava explain" shows elections.'
         : 'No batch was lost: another client uses this producer id, or this is a bug.'
     return new VltavaError(rejection.code, `${rejection.message} ${this.#sequenceGapReason}`, {
@@ -95,5 +95,5 @@ export class PartitionSequence {
 }
 
 function mustKeepSequence(batch: ProducerBatch): boolean {
-  return batch.stamp !== null && !batch.history.isDefinitelyNotAppended
+  return batch.assignedSequence !== null && !batch.history.isDefinitelyNotAppended
 }

@@ -4,9 +4,9 @@ import { assert } from '../../base/assert.ts'
 import type { Random } from '../../base/random.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 
-const SEED = 0x9747b28c
-const MULTIPLIER = 0x5bd1e995
-const ROTATION_BITS = 24
+const MURMUR2_SEED = 0x9747b28c
+const MURMUR2_MULTIPLIER = 0x5bd1e995
+const MURMUR2_SHIFT_BITS = 24
 
 /** Kafka's `toPositive(murmur2(key)) % partitionsCount`. Adding partitions to a topic changes the result. */
 export function partitionForKey(key: Uint8Array, partitionsCount: number): PartitionIndex {
@@ -18,24 +18,24 @@ export function partitionForKey(key: Uint8Array, partitionsCount: number): Parti
 export function murmur2(bytes: Uint8Array): number {
   const length = bytes.length
   const wordsEnd = length - (length % 4)
-  let hash = SEED ^ length
+  let hash = MURMUR2_SEED ^ length
   for (let i = 0; i < wordsEnd; i += 4) {
     let word = bytes[i]! | (bytes[i + 1]! << 8) | (bytes[i + 2]! << 16) | (bytes[i + 3]! << 24)
-    word = Math.imul(word, MULTIPLIER)
-    word ^= word >>> ROTATION_BITS
-    word = Math.imul(word, MULTIPLIER)
-    hash = Math.imul(hash, MULTIPLIER) ^ word
+    word = Math.imul(word, MURMUR2_MULTIPLIER)
+    word ^= word >>> MURMUR2_SHIFT_BITS
+    word = Math.imul(word, MURMUR2_MULTIPLIER)
+    hash = Math.imul(hash, MURMUR2_MULTIPLIER) ^ word
   }
   if (wordsEnd < length) {
     for (let i = length - 1; i >= wordsEnd; i--) hash ^= bytes[i]! << (8 * (i - wordsEnd))
-    hash = Math.imul(hash, MULTIPLIER)
+    hash = Math.imul(hash, MURMUR2_MULTIPLIER)
   }
   hash ^= hash >>> 13
-  hash = Math.imul(hash, MULTIPLIER)
+  hash = Math.imul(hash, MURMUR2_MULTIPLIER)
   return hash ^ (hash >>> 15)
 }
 
-export interface StickyChoice {
+export interface StickyPartitionerInput {
   readonly partitionsCount: number
   /** The partitions with a leader. If empty, all are candidates, because one may get a leader before the deadline. */
   readonly available: readonly PartitionIndex[]
@@ -48,21 +48,22 @@ export interface StickyChoice {
  * bursts therefore spread over the partitions, while a slow stream of records shares batches.
  */
 export class StickyPartitioner {
-  #current: PartitionIndex | null = null
+  #currentPartition: PartitionIndex | null = null
 
-  partition(choice: StickyChoice): PartitionIndex {
-    if (this.#current === null || this.#current >= choice.partitionsCount) this.#current = pick(choice)
-    return this.#current
+  partition(choice: StickyPartitionerInput): PartitionIndex {
+    if (this.#currentPartition === null || this.#currentPartition >= choice.partitionsCount)
+      this.#currentPartition = pickLessLoadedPartition(choice)
+    return this.#currentPartition
   }
 
   /** Makes the next record pick a new partition. Does nothing unless `partition` is the current one. */
   switchFrom(partition: PartitionIndex): void {
-    if (this.#current === partition) this.#current = null
+    if (this.#currentPartition === partition) this.#currentPartition = null
   }
 }
 
 /** Picks the less loaded of two random partitions: nearly as even as comparing all, and it avoids slow partitions. */
-function pick(choice: StickyChoice): PartitionIndex {
+function pickLessLoadedPartition(choice: StickyPartitionerInput): PartitionIndex {
   const { partitionsCount, available, loadBytes, random } = choice
   assert(partitionsCount > 0, 'a topic has at least one partition')
   const randomPartition = (): PartitionIndex =>

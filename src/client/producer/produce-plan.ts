@@ -45,7 +45,7 @@ export function groupBatchesIntoRequests(
 }
 
 /** @param timeoutMs the client's timeout for the response */
-export function produceBody(
+export function buildProduceRequest(
   batches: readonly SentBatch[],
   acks: 'all' | 1 | 0,
   timeoutMs: number,
@@ -73,7 +73,7 @@ const IN_FLIGHT_MAX_REQUESTS = 128
 
 interface BrokerInFlightTotals {
   bytes: number
-  requests: number
+  requestCount: number
 }
 
 export class InFlightRequests {
@@ -87,27 +87,27 @@ export class InFlightRequests {
     const maxBytes = Math.min(quotaBytes, IN_FLIGHT_MAX_BYTES)
     const totals = this.#totalsByBroker.get(brokerId)
     if (totals === undefined) return plannedBytes < maxBytes
-    return totals.bytes + plannedBytes < maxBytes && totals.requests < IN_FLIGHT_MAX_REQUESTS
+    return totals.bytes + plannedBytes < maxBytes && totals.requestCount < IN_FLIGHT_MAX_REQUESTS
   }
 
   isIdle(brokerId: NodeId): boolean {
     return !this.#totalsByBroker.has(brokerId)
   }
 
-  sent(brokerId: NodeId, bytes: number): void {
+  onRequestSent(brokerId: NodeId, bytes: number): void {
     const totals = this.#totalsByBroker.get(brokerId)
     if (totals === undefined) {
-      this.#totalsByBroker.set(brokerId, { bytes, requests: 1 })
+      this.#totalsByBroker.set(brokerId, { bytes, requestCount: 1 })
     } else {
       totals.bytes += bytes
-      totals.requests++
+      totals.requestCount++
     }
   }
 
-  ended(brokerId: NodeId, bytes: number): void {
+  onRequestEnded(brokerId: NodeId, bytes: number): void {
     const totals = this.#totalsByBroker.get(brokerId)!
     totals.bytes -= bytes
-    totals.requests--
-    if (totals.requests === 0) this.#totalsByBroker.delete(brokerId)
+    totals.requestCount--
+    if (totals.requestCount === 0) this.#totalsByBroker.delete(brokerId)
   }
 }

@@ -82,9 +82,9 @@ export class ProduceResultHandler {
   }
 
   #handleAck(queue: PartitionQueue, ack: BatchAck): void {
-    queue.sequence.acknowledged(queue.batches[0]!, queue.retry.triedEpoch)
+    queue.sequence.onBatchAcknowledged(queue.batches[0]!, queue.retryState.lastAttemptEpoch)
     const { accumulator, options } = this.#options
-    if (options.acks !== 0) accumulator.recycle(queue.batches[0]!)
+    if (options.acks !== 0) accumulator.recycleBuffer(queue.batches[0]!)
     this.#removeFirstBatch(queue).succeed(ack)
     this.#options.onBufferFreed()
   }
@@ -94,7 +94,7 @@ export class ProduceResultHandler {
     if (SPLITTABLE_ERRORS.has(error.code) && batch.recordsCount > 1) {
       // The topic's configs may have changed since the metadata was fetched.
       metadata.requestRefresh()
-      accumulator.split(queue)
+      accumulator.splitFirstBatch(queue)
     } else if (SEQUENCE_ERRORS.has(error.code)) {
       // A pipelined batch may simply have arrived before its predecessor.
       if (isPipelined) accumulator.reenqueue(queue, 0)
@@ -108,8 +108,8 @@ export class ProduceResultHandler {
 
   /** Retries with a new sequence only if the batch was definitely not appended; otherwise that could duplicate it. */
   #handleSequenceError(queue: PartitionQueue, rejection: VltavaError): void {
-    const { sequence, topic, partition, retry, batches } = queue
-    const error = sequence.rejected(rejection, retry.triedEpoch)
+    const { sequence, topic, partition, retryState, batches } = queue
+    const error = sequence.onSequenceRejected(rejection, retryState.lastAttemptEpoch)
     const { isDefinitelyNotAppended } = batches[0]!.history
     // Log at debug level if the leader merely evicted the producer's state and the batch can be resent.
     const level = error.code === 'UNKNOWN_PRODUCER_ID' && isDefinitelyNotAppended ? 'debug' : 'warn'
@@ -126,8 +126,8 @@ export class ProduceResultHandler {
   #retry(queue: PartitionQueue, error: VltavaError, action: 'retry' | 'refresh'): void {
     const { environment, accumulator, metadata, options } = this.#options
     const { log, clock, random } = environment
-    const { topic, partition, retry, view } = queue
-    const { failures } = retry
+    const { topic, partition, retryState, view } = queue
+    const { failures } = retryState
     log.debug('produce-retry', {
       topic: topic.name,
       partition,
@@ -136,9 +136,9 @@ export class ProduceResultHandler {
       detail: error.message,
     })
     // If a newer leader is already known, skip the backoff and the refresh.
-    const knowsNewLeader = action === 'refresh' && (view?.leaderEpoch ?? -1) > retry.triedEpoch
+    const knowsNewLeader = action === 'refresh' && (view?.leaderEpoch ?? -1) > retryState.lastAttemptEpoch
     const nowMs = clock.monotonicMs()
-    accumulator.reenqueue(queue, knowsNewLeader ? nowMs : nowMs + retry.nextBackoffMs(options, random))
+    accumulator.reenqueue(queue, knowsNewLeader ? nowMs : nowMs + retryState.nextBackoffMs(options, random))
     topic.stickyPartitioner.switchFrom(partition)
     if (action !== 'refresh' || knowsNewLeader) return
     // A leader that timed out may have been deposed without knowing it, so request metadata from it last.
@@ -149,8 +149,8 @@ export class ProduceResultHandler {
   couldNotSend(queue: PartitionQueue, error: VltavaError, unreachableBroker?: string): void {
     const { environment, accumulator, metadata, options } = this.#options
     const { clock, random } = environment
-    queue.batches[0]!.history.couldNotSend(error, unreachableBroker)
-    accumulator.reenqueue(queue, clock.monotonicMs() + queue.retry.nextBackoffMs(options, random))
+    queue.batches[0]!.history.recordFailureBeforeSend(error, unreachableBroker)
+    accumulator.reenqueue(queue, clock.monotonicMs() + queue.retryState.nextBackoffMs(options, random))
     queue.topic.stickyPartitioner.switchFrom(queue.partition)
     metadata.requestRefresh()
   }
@@ -160,12 +160,12 @@ export class ProduceResultHandler {
     queue.batches[0]?.history.addUnreachableBroker(broker)
   }
 
-  expire(nowMs: number): void {
+  failExpiredBatches(nowMs: number): void {
     const { accumulator, options } = this.#options
     for (const queue of accumulator.queuesWithExpiredBatches(nowMs)) {
       while (queue.batches.length > 0 && queue.batches[0]!.deadlineMs <= nowMs) {
         const batch = queue.batches[0]!
-        this.#fail(queue, batch.history.timeoutError(batch, options.deliveryTimeoutMs))
+        this.#removeAndFailFirstBatch(queue, batch.history.timeoutError(batch, options.deliveryTimeoutMs))
         this.#handleResultsInOrder(queue)
       }
     }
@@ -180,11 +180,11 @@ export class ProduceResultHandler {
 
   failFirstBatch(queue: PartitionQueue, error: VltavaError): void {
     const batch = queue.batches[0]!
-    this.#fail(queue, batch.history.finalError(batch, error))
+    this.#removeAndFailFirstBatch(queue, batch.history.finalError(batch, error))
   }
 
-  #fail(queue: PartitionQueue, error: VltavaError): void {
-    queue.sequence.failed(queue.batches[0]!)
+  #removeAndFailFirstBatch(queue: PartitionQueue, error: VltavaError): void {
+    queue.sequence.onBatchFailed(queue.batches[0]!)
     this.#removeFirstBatch(queue).fail(error)
     this.#options.onBufferFreed()
   }
@@ -196,6 +196,6 @@ export class ProduceResultHandler {
   #removeFirstBatch(queue: PartitionQueue): ProducerBatch {
     if (!this.#options.accumulator.isInKeylessBurst(queue))
       queue.topic.stickyPartitioner.switchFrom(queue.partition)
-    return this.#options.accumulator.remove(queue)
+    return this.#options.accumulator.removeFirstBatch(queue)
   }
 }

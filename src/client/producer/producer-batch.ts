@@ -22,7 +22,7 @@ export interface ProducerBatchOptions extends BatchBuilderOptions {
   readonly history?: DeliveryHistory
 }
 
-const NO_PRODUCER: ProducerHeaderFields = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
+const NON_IDEMPOTENT_FIELDS: ProducerHeaderFields = { producerId: -1, producerEpoch: -1, baseSequence: -1 }
 
 /** Consecutive records with the same callback and timestamp, stored run-length encoded to save an object per record. */
 interface SameCallbackRecordRange {
@@ -43,15 +43,15 @@ export class ProducerBatch {
   bufferedBytes = 0
   isSealed = false
   /** The producer id, epoch and base sequence of this batch, and the time when they were assigned; null until then. */
-  stamp: (ProducerHeaderFields & { readonly atMs: number }) | null = null
+  assignedSequence: (ProducerHeaderFields & { readonly atMs: number }) | null = null
   readonly #cpu: Cpu
   readonly #compression: CompressionType
   readonly #builder: BatchBuilder
   readonly #callbackRanges: SameCallbackRecordRange[] = []
   #lastCallbackRange: SameCallbackRecordRange | null = null
   readonly #completionCallbacks: (() => void)[] = []
-  #bytes: Uint8Array | null = null
-  #encodedSequence: ProducerHeaderFields | null = null
+  #encodedBatch: Uint8Array | null = null
+  #encodedProducerFields: ProducerHeaderFields | null = null
   #isSettled = false
 
   constructor(options: ProducerBatchOptions) {
@@ -92,23 +92,23 @@ export class ProducerBatch {
   }
 
   /** Seals and encodes the batch. Retries reuse the bytes, unless the producer id, epoch or sequence has changed. */
-  bytes(): Uint8Array {
+  sealAndEncode(): Uint8Array {
     this.isSealed = true
-    const stamp = this.stamp ?? NO_PRODUCER
-    if (this.#bytes === null)
-      this.#bytes = compressBatch(this.#builder.build(stamp), this.#compression, this.#cpu)
-    else if (stamp !== this.#encodedSequence)
-      this.#bytes = withProducer(this.#bytes, { ...stamp, cpu: this.#cpu })
-    this.#encodedSequence = stamp
-    return this.#bytes
+    const stamp = this.assignedSequence ?? NON_IDEMPOTENT_FIELDS
+    if (this.#encodedBatch === null)
+      this.#encodedBatch = compressBatch(this.#builder.build(stamp), this.#compression, this.#cpu)
+    else if (stamp !== this.#encodedProducerFields)
+      this.#encodedBatch = withProducer(this.#encodedBatch, { ...stamp, cpu: this.#cpu })
+    this.#encodedProducerFields = stamp
+    return this.#encodedBatch
   }
 
   /** Splits the records into two batches that replace this one, which must no longer be used. */
   split(): readonly [ProducerBatch, ProducerBatch] {
     assert(!this.#isSettled && this.recordsCount > 1, 'a batch is split while its records wait')
-    const { topic, partition, createdAtMs, deadlineMs, history, stamp } = this
+    const { topic, partition, createdAtMs, deadlineMs, history, assignedSequence } = this
     const cpu = this.#cpu
-    const bytes = this.bytes()
+    const bytes = this.sealAndEncode()
     const part = (): ProducerBatch =>
       new ProducerBatch({
         ...{ cpu, topic, partition, createdAtMs, deadlineMs, history: history.copy() },
@@ -128,8 +128,11 @@ export class ProducerBatch {
     parts[1].bufferedBytes = this.bufferedBytes - parts[0].bufferedBytes
     for (const sealed of parts) sealed.isSealed = true
     // The two halves cover the sequence range of the original batch, so later batches need no new sequence numbers.
-    parts[0].stamp = stamp
-    parts[1].stamp = stamp && { ...stamp, baseSequence: sequenceAfter(stamp.baseSequence, firstCount) }
+    parts[0].assignedSequence = assignedSequence
+    parts[1].assignedSequence = assignedSequence && {
+      ...assignedSequence,
+      baseSequence: sequenceAfter(assignedSequence.baseSequence, firstCount),
+    }
     // The second half settles last, so it inherits the completion callbacks.
     parts[1].#completionCallbacks.push(...this.#completionCallbacks)
     return parts

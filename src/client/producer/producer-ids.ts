@@ -20,13 +20,13 @@ export class ProducerIds {
   readonly #options: ResolvedProducerOptions
   readonly #onRequestDone: OnInitProducerIdDone
   /** Connections with an init-producer-id request in flight. Each leader is asked, so a hung broker blocks no other. */
-  readonly #requestingConnections = new Set<Connection>()
+  readonly #connectionsAwaitingId = new Set<Connection>()
   /** Connections to brokers that cannot allocate producer ids until all nodes are upgraded. */
-  readonly #unsupportedConnections = new WeakSet<Connection>()
+  readonly #connectionsWithoutIdSupport = new WeakSet<Connection>()
   /** The producer id with its next unused epoch; null until an id is obtained. */
   #nextIdAndEpoch: ProducerIdAndEpoch | null = null
-  #receivedAtMs = 0
-  #hasWarned = false
+  #idReceivedAtMs = 0
+  #hasWarnedNoIdempotence = false
 
   constructor(
     environment: ClientEnvironment,
@@ -41,15 +41,15 @@ export class ProducerIds {
   /** Whether batches on this connection are idempotent. Warns once if the broker is too old for idempotence. */
   isIdempotentOn(connection: Connection): boolean {
     if (!this.#options.idempotence) return false
-    if (connection.supports(initProducerId) && !this.#unsupportedConnections.has(connection)) return true
-    if (!this.#hasWarned) {
+    if (connection.supports(initProducerId) && !this.#connectionsWithoutIdSupport.has(connection)) return true
+    if (!this.#hasWarnedNoIdempotence) {
       this.#environment.log.warn('idempotence-unavailable', {
         broker: connection.remoteAddress,
         detail:
           'The cluster has nodes of release 0.1.0. Until they are upgraded, a retry can store records twice.',
       })
     }
-    this.#hasWarned = true
+    this.#hasWarnedNoIdempotence = true
     return false
   }
 
@@ -57,7 +57,7 @@ export class ProducerIds {
   nextEpoch(broker: BrokerView, connection: Connection): ProducerIdAndEpoch | null {
     const idAndEpoch = this.#unexpiredIdAndEpoch
     if (idAndEpoch === null) {
-      this.#requestId(broker, connection)
+      this.#requestProducerId(broker, connection)
       return null
     }
     const { producerEpoch } = idAndEpoch
@@ -72,19 +72,19 @@ export class ProducerIds {
   }
 
   get #unexpiredIdAndEpoch(): ProducerIdAndEpoch | null {
-    const ageMs = this.#environment.clock.monotonicMs() - this.#receivedAtMs
+    const ageMs = this.#environment.clock.monotonicMs() - this.#idReceivedAtMs
     return this.#nextIdAndEpoch !== null && ageMs < this.#nextIdAndEpoch.validForMs
       ? this.#nextIdAndEpoch
       : null
   }
 
-  #requestId(broker: BrokerView, connection: Connection): void {
-    if (this.#requestingConnections.has(connection)) return
-    this.#requestingConnections.add(connection)
+  #requestProducerId(broker: BrokerView, connection: Connection): void {
+    if (this.#connectionsAwaitingId.has(connection)) return
+    this.#connectionsAwaitingId.add(connection)
     const { requestTimeoutMs, deliveryTimeoutMs } = this.#options
     connection.request(initProducerId, {}, { timeoutMs: Math.min(requestTimeoutMs, deliveryTimeoutMs) }).then(
       ({ body: { producerId, expirationMs } }) => {
-        this.#requestingConnections.delete(connection)
+        this.#connectionsAwaitingId.delete(connection)
         // Do not replace a valid producer id: only a newer epoch of the same id fences a failed batch.
         if (this.#unexpiredIdAndEpoch === null) {
           this.#nextIdAndEpoch = {
@@ -92,15 +92,15 @@ export class ProducerIds {
             producerEpoch: 0,
             validForMs: expirationMs * USABLE_ID_LIFETIME_FRACTION,
           }
-          this.#receivedAtMs = this.#environment.clock.monotonicMs()
+          this.#idReceivedAtMs = this.#environment.clock.monotonicMs()
         }
         this.#onRequestDone(broker, null)
       },
       (thrown: unknown) => {
-        this.#requestingConnections.delete(connection)
+        this.#connectionsAwaitingId.delete(connection)
         const error = toVltavaError(thrown)
         const isTooOld = error.code === 'UNSUPPORTED_VERSION'
-        if (isTooOld) this.#unsupportedConnections.add(connection)
+        if (isTooOld) this.#connectionsWithoutIdSupport.add(connection)
         this.#onRequestDone(broker, isTooOld ? null : error)
       },
     )

@@ -145,7 +145,7 @@ export class Producer {
     if (this.#closing !== null) return Promise.reject(closedError('producer'))
     const { batchBytes, bufferBytes } = this.#options
     const neededBytes = Math.max(
-      this.#appender.rejectedBytes,
+      this.#appender.lastRejectedRecordBytes,
       Math.min(batchBytes, Math.floor(bufferBytes / 4)),
     )
     if (this.#bufferWaiters.isEmpty && this.#accumulator.hasCapacity(neededBytes)) return Promise.resolve()

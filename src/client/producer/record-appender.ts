@@ -10,7 +10,7 @@ import { type RecordHeader, type RecordInput, recordSizeBytes } from '../../reco
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../cluster/cluster-view.ts'
 import type { MetadataCache } from '../cluster/metadata-cache.ts'
 import { noSuchPartitionError } from '../cluster/start-position.ts'
-import { isNatural, requireObject, showValue } from '../common/options.ts'
+import { isNonNegativeInteger, requireObject, showValue } from '../common/options.ts'
 import type { OnSettled, ProducerHeader, ProducerRecord } from '../common/records.ts'
 import {
   DEPENDS_ON_HEADER,
@@ -40,16 +40,16 @@ export class RecordAppender {
   readonly #topics = new Map<string, TopicQueue>()
   readonly #topicsAwaitingMetadata = new Set<TopicQueue>()
   readonly #unknownFieldWarner: UnknownFieldWarner
-  readonly #metadataWaitMs: number
+  readonly #metadataWaitMaxMs: number
   /** The wall time at which the last record was appended; NaN makes the next record read the monotonic clock again. */
-  #wallMs = Number.NaN
-  #monotonicMs = 0
-  #rejectedBytes = 0
+  #cachedWallMs = Number.NaN
+  #cachedMonotonicMs = 0
+  #lastRejectedRecordBytes = 0
 
   constructor(options: RecordAppenderOptions) {
     this.#options = options
     this.#unknownFieldWarner = new UnknownFieldWarner(options.log)
-    this.#metadataWaitMs = Math.min(options.options.maxBlockMs, options.options.deliveryTimeoutMs)
+    this.#metadataWaitMaxMs = Math.min(options.options.maxBlockMs, options.options.deliveryTimeoutMs)
   }
 
   /**
@@ -70,17 +70,17 @@ export class RecordAppender {
     if (!accumulator.hasCapacity(recordBytes)) {
       const { bufferBytes } = options
       if (recordBytes > bufferBytes) throw exceedsBufferError(input.topic, recordBytes, bufferBytes)
-      this.#rejectedBytes = recordBytes
+      this.#lastRejectedRecordBytes = recordBytes
       return false
     }
-    this.#rejectedBytes = 0
-    const topic = this.#topics.get(input.topic) ?? this.#newTopic(input.topic)
+    this.#lastRejectedRecordBytes = 0
+    const topic = this.#topics.get(input.topic) ?? this.#createTopicQueue(input.topic)
     const entry = {
       record,
       recordBytes,
       partition: input.partition ?? null,
       dependsOn: positions,
-      enqueuedAtMs: this.#monotonicMs,
+      enqueuedAtMs: this.#cachedMonotonicMs,
       onSettled,
     }
     if (topic.view !== null && topic.recordsAwaitingMetadata.length === 0) {
@@ -96,13 +96,13 @@ export class RecordAppender {
   }
 
   /** The size of the last record if it did not fit into the buffer; otherwise 0. */
-  get rejectedBytes(): number {
-    return this.#rejectedBytes
+  get lastRejectedRecordBytes(): number {
+    return this.#lastRejectedRecordBytes
   }
 
   /** Makes the next record read the monotonic clock again, even if a test has frozen the wall clock. */
   resetClockCache(): void {
-    this.#wallMs = Number.NaN
+    this.#cachedWallMs = Number.NaN
   }
 
   /** Applies the latest metadata, and appends or fails the records that were waiting for it. */
@@ -130,7 +130,7 @@ export class RecordAppender {
   get nextDeadlineMs(): number {
     let earliestMs = Number.POSITIVE_INFINITY
     for (const { recordsAwaitingMetadata } of this.#topicsAwaitingMetadata) {
-      earliestMs = Math.min(earliestMs, recordsAwaitingMetadata[0]!.enqueuedAtMs + this.#metadataWaitMs)
+      earliestMs = Math.min(earliestMs, recordsAwaitingMetadata[0]!.enqueuedAtMs + this.#metadataWaitMaxMs)
     }
     return earliestMs
   }
@@ -169,13 +169,13 @@ export class RecordAppender {
   /** Reading a clock costs as much as encoding a record, so the records of one millisecond share their monotonic time. */
   #readClocks(): void {
     const { clock } = this.#options
-    const wallMs = clock.wallMs()
-    if (wallMs === this.#wallMs) return
-    this.#wallMs = wallMs
-    this.#monotonicMs = clock.monotonicMs()
+    const cachedWallMs = clock.wallMs()
+    if (cachedWallMs === this.#cachedWallMs) return
+    this.#cachedWallMs = cachedWallMs
+    this.#cachedMonotonicMs = clock.monotonicMs()
   }
 
-  #newTopic(name: string): TopicQueue {
+  #createTopicQueue(name: string): TopicQueue {
     if (typeof name !== 'string') {
       throw new VltavaError('INVALID_ARGUMENT', `The topic of a record must be text, got ${showValue(name)}.`)
     }
@@ -228,7 +228,7 @@ export class RecordAppender {
 
   #expire(topic: TopicQueue, nowMs: number): void {
     const { metadata, options } = this.#options
-    if (topic.recordsAwaitingMetadata[0]!.enqueuedAtMs + this.#metadataWaitMs > nowMs) return
+    if (topic.recordsAwaitingMetadata[0]!.enqueuedAtMs + this.#metadataWaitMaxMs > nowMs) return
     const last = metadata.lastFailure
     const why = last === null ? 'no broker answered' : `the last error was ${last.code}: ${last.message}`
     const setting = options.maxBlockMs <= options.deliveryTimeoutMs ? 'maxBlockMs' : 'deliveryTimeoutMs'
@@ -236,7 +236,7 @@ export class RecordAppender {
       topic,
       new VltavaError(
         'DELIVERY_TIMEOUT',
-        `Topic "${topic.name}": no metadata of the topic within ${this.#metadataWaitMs} ms (${setting}); ${why}; ` +
+        `Topic "${topic.name}": no metadata of the topic within ${this.#metadataWaitMaxMs} ms (${setting}); ${why}; ` +
           'the outcome is definite: never sent.',
         { definite: true, cause: last ?? undefined },
       ),
@@ -245,8 +245,8 @@ export class RecordAppender {
 
   #encode(input: ProducerRecord): RecordInput {
     const { cpu } = this.#options
-    const { key = null, value, headers, partition, timestampMs = this.#wallMs } = input
-    if (partition !== undefined && !isNatural(partition)) {
+    const { key = null, value, headers, partition, timestampMs = this.#cachedWallMs } = input
+    if (partition !== undefined && !isNonNegativeInteger(partition)) {
       throw invalidFieldError('partition', 'an integer from 0', partition)
     }
     return {

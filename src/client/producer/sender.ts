@@ -8,7 +8,12 @@ import { isAuthenticationError } from '../cluster/retry.ts'
 import { noSuchPartitionError } from '../cluster/start-position.ts'
 import { WorkLoop } from '../cluster/work-loop.ts'
 import { DeliveryDeadlines } from './delivery-deadlines.ts'
-import { groupBatchesIntoRequests, InFlightRequests, produceBody, type SentBatch } from './produce-plan.ts'
+import {
+  buildProduceRequest,
+  groupBatchesIntoRequests,
+  InFlightRequests,
+  type SentBatch,
+} from './produce-plan.ts'
 import { ProduceResultHandler, type ProduceResultHandlerOptions } from './produce-result-handler.ts'
 import { ProducerIds } from './producer-ids.ts'
 import { Throttles } from './throttles.ts'
@@ -35,7 +40,7 @@ interface BrokerBatches {
   readonly batches: SentBatch[]
   /** How many more bytes the network can take now. More would queue in buffers and delay heartbeats and fetches. */
   readonly uploadCapacityBytes: number
-  bytes: number
+  sizeBytes: number
 }
 
 export class Sender {
@@ -50,7 +55,7 @@ export class Sender {
   readonly #inFlight = new InFlightRequests()
   readonly #congestedConnections = new Set<Connection>()
   /** Attempts in flight to deposed leaders, and when each times out. */
-  readonly #oldLeaderAttempts = new Map<SendAttempt, number>()
+  readonly #oldLeaderAttemptDeadlines = new Map<SendAttempt, number>()
 
   constructor(options: SenderOptions) {
     const { environment, connections, metadata } = options
@@ -84,16 +89,16 @@ export class Sender {
     this.#deadlines.extendForProcessPause(nowMs)
     if (metadataUpdated || nowMs >= appender.nextDeadlineMs) {
       appender.applyMetadata(nowMs)
-      this.#followNewLeaders(nowMs)
+      this.#handleLeaderChanges(nowMs)
     }
     this.#expireOldLeaderAttempts(nowMs)
     for (const queue of accumulator.queuesWithExpiredBatches(nowMs))
       this.#throttles.extendDeadlines(queue, options.deliveryTimeoutMs)
-    this.#resultHandler.expire(nowMs)
-    let dueMs = Math.min(this.#sendAll(nowMs), this.#throttles.nextEndMs(nowMs))
-    for (const untilMs of this.#oldLeaderAttempts.values()) dueMs = Math.min(dueMs, untilMs)
+    this.#resultHandler.failExpiredBatches(nowMs)
+    let dueMs = Math.min(this.#sendAll(nowMs), this.#throttles.nextThrottleEndMs(nowMs))
+    for (const untilMs of this.#oldLeaderAttemptDeadlines.values()) dueMs = Math.min(dueMs, untilMs)
     dueMs = Math.min(dueMs, this.#deadlines.scheduleNextSenderLoop(nowMs))
-    this.loop.wakeAt(Math.min(dueMs, accumulator.nextDeadlineMs, appender.nextDeadlineMs))
+    this.loop.wakeAt(Math.min(dueMs, accumulator.nextDeliveryDeadlineMs, appender.nextDeadlineMs))
   }
 
   /** Sends all ready batches. Returns when the next lingering or backed-off batch is due; Infinity if there is none. */
@@ -103,7 +108,7 @@ export class Sender {
     for (let queues = [...accumulator.sendableQueues]; queues.length > 0; ) {
       const byBroker = new Map<NodeId, BrokerBatches>()
       const isDue = (queue: PartitionQueue): boolean =>
-        accumulator.sendableQueues.has(queue) && accumulator.dueMs(queue) <= nowMs
+        accumulator.sendableQueues.has(queue) && accumulator.nextSendAtMs(queue) <= nowMs
       const sending: PartitionQueue[] = []
       for (const queue of queues)
         if (isDue(queue) && this.#addToLeaderBatches(queue, byBroker, nowMs)) sending.push(queue)
@@ -114,7 +119,7 @@ export class Sender {
     for (const queue of accumulator.sendableQueues) {
       // A batch that is already due needs no timer: the sender is woken when a connection or in-flight capacity becomes
       // available.
-      const dueMs = accumulator.dueMs(queue)
+      const dueMs = accumulator.nextSendAtMs(queue)
       if (dueMs > nowMs) earliestMs = Math.min(earliestMs, dueMs)
     }
     return earliestMs
@@ -134,11 +139,11 @@ export class Sender {
         return false
       }
       const uploadCapacityBytes = connection.transferMonitor?.uploadCapacityBytes ?? Number.POSITIVE_INFINITY
-      brokerBatches = { broker, connection, batches: [], uploadCapacityBytes, bytes: 0 }
+      brokerBatches = { broker, connection, batches: [], uploadCapacityBytes, sizeBytes: 0 }
       byBroker.set(broker.brokerId, brokerBatches)
     }
     this.#throttles.extendDeadlines(queue, options.deliveryTimeoutMs)
-    const quotaBytes = this.#throttles.allowedBytes(brokerBatches.connection, nowMs)
+    const quotaBytes = this.#throttles.allowedInFlightBytes(brokerBatches.connection, nowMs)
     if (quotaBytes === 0) return false
     if (!this.#hasUploadCapacity(brokerBatches)) {
       const monitor = brokerBatches.connection.transferMonitor!
@@ -146,16 +151,16 @@ export class Sender {
       monitor.onUploadCapacity(this.#wake)
       return false
     }
-    if (!this.#hasCapacity(brokerBatches, quotaBytes)) {
+    if (!this.#hasInFlightCapacity(brokerBatches, quotaBytes)) {
       if (options.acks === 0) this.#wakeOnceDrained(brokerBatches.connection)
       return false
     }
     if (!this.#assignSequence(queue, brokerBatches, nowMs)) return false
     const { leaderEpoch } = queue.view!
     const attempt = accumulator.startAttempt(queue, leaderEpoch)
-    const bytes = attempt.batch.bytes()
+    const bytes = attempt.batch.sealAndEncode()
     brokerBatches.batches.push({ attempt, bytes, topicId: queue.topic.view!.topicId, leaderEpoch })
-    brokerBatches.bytes += bytes.length
+    brokerBatches.sizeBytes += bytes.length
     return true
   }
 
@@ -177,16 +182,19 @@ export class Sender {
     const broker = leaderOf(metadata.view, view, partition)
     if (broker !== null) return broker
     const detail = `Partition ${partition} of topic "${name}" has no leader at the moment.`
-    queue.retry.recordAttempt(queue.view.leaderEpoch)
+    queue.retryState.recordAttempt(queue.view.leaderEpoch)
     this.#resultHandler.couldNotSend(queue, new VltavaError('LEADER_NOT_AVAILABLE', detail))
     this.#dialOtherReplicas(queue.view)
     return null
   }
 
   /** The leader that the in-flight batches were sent to; null if the leader has changed since. */
-  #leaderIfUnchanged({ topic, partition, view, retry }: PartitionQueue, nowMs: number): BrokerView | null {
+  #leaderIfUnchanged(
+    { topic, partition, view, retryState }: PartitionQueue,
+    nowMs: number,
+  ): BrokerView | null {
     const { metadata } = this.#options
-    if (topic.view === null || view?.leaderEpoch !== retry.triedEpoch) return null
+    if (topic.view === null || view?.leaderEpoch !== retryState.lastAttemptEpoch) return null
     metadata.refreshIfOld(topic.view, nowMs)
     return leaderOf(metadata.view, topic.view, partition)
   }
@@ -213,15 +221,15 @@ export class Sender {
   }
 
   /** Whether the network can take more bytes. One request is always allowed, so that another producer cannot starve this one. */
-  #hasUploadCapacity({ broker, bytes, uploadCapacityBytes }: BrokerBatches): boolean {
-    if (bytes < uploadCapacityBytes) return true
-    return bytes === 0 && this.#options.options.acks !== 0 && this.#inFlight.isIdle(broker.brokerId)
+  #hasUploadCapacity({ broker, sizeBytes, uploadCapacityBytes }: BrokerBatches): boolean {
+    if (sizeBytes < uploadCapacityBytes) return true
+    return sizeBytes === 0 && this.#options.options.acks !== 0 && this.#inFlight.isIdle(broker.brokerId)
   }
 
-  #hasCapacity({ broker, connection, bytes }: BrokerBatches, quotaBytes: number): boolean {
+  #hasInFlightCapacity({ broker, connection, sizeBytes }: BrokerBatches, quotaBytes: number): boolean {
     if (this.#options.options.acks !== 0)
-      return this.#inFlight.hasCapacity(broker.brokerId, bytes, quotaBytes)
-    return connection.bufferedBytes + bytes < ACKS_0_SOCKET_BUFFER_MAX_BYTES
+      return this.#inFlight.hasCapacity(broker.brokerId, sizeBytes, quotaBytes)
+    return connection.bufferedBytes + sizeBytes < ACKS_0_SOCKET_BUFFER_MAX_BYTES
   }
 
   #wakeOnceDrained(connection: Connection): void {
@@ -247,15 +255,15 @@ export class Sender {
         remainingMs = Math.max(remainingMs, sent.attempt.batch.deadlineMs - nowMs)
       }
       const timeoutMs = Math.max(1, Math.ceil(Math.min(requestTimeoutMs, remainingMs)))
-      const body = produceBody(batches, acks, timeoutMs)
+      const body = buildProduceRequest(batches, acks, timeoutMs)
       const payload = batches.map((batch) => batch.bytes)
       if (acks === 0) {
         this.#sendWithoutAck(batches, () => connection.notify(produce, body, payload))
         continue
       }
-      this.#inFlight.sent(broker.brokerId, bytes)
+      this.#inFlight.onRequestSent(broker.brokerId, bytes)
       const ended = (): void => {
-        this.#inFlight.ended(broker.brokerId, bytes)
+        this.#inFlight.onRequestEnded(broker.brokerId, bytes)
         this.loop.wake()
       }
       const onUploadProgress = (): void => {
@@ -311,7 +319,7 @@ export class Sender {
       if (view?.leader === broker.brokerId && isDenied) {
         this.#resultHandler.failAll(queue, error)
       } else if (view?.leader === broker.brokerId) {
-        queue.retry.recordAttempt(view.leaderEpoch)
+        queue.retryState.recordAttempt(view.leaderEpoch)
         this.#resultHandler.couldNotSend(queue, error, name)
         this.#dialOtherReplicas(view)
       } else if (view?.replicas.includes(broker.brokerId) === true) {
@@ -331,25 +339,25 @@ export class Sender {
   }
 
   /** For partitions with a new leader: cancels the backoff, and limits the wait for the old leader's responses. */
-  #followNewLeaders(nowMs: number): void {
+  #handleLeaderChanges(nowMs: number): void {
     for (const queue of this.#options.accumulator.nonEmptyQueues) {
-      const { attempts, retry, view } = queue
+      const { attempts, retryState, view } = queue
       const leaderEpoch = view?.leaderEpoch ?? -1
-      if (attempts.length === 0) retry.endBackoffIfNewLeader(leaderEpoch, nowMs)
-      if (leaderEpoch <= retry.triedEpoch) continue
+      if (attempts.length === 0) retryState.endBackoffIfNewLeader(leaderEpoch, nowMs)
+      if (leaderEpoch <= retryState.lastAttemptEpoch) continue
       for (const attempt of attempts) {
-        if (!this.#oldLeaderAttempts.has(attempt))
-          this.#oldLeaderAttempts.set(attempt, nowMs + REPLACED_LEADER_GRACE_MS)
+        if (!this.#oldLeaderAttemptDeadlines.has(attempt))
+          this.#oldLeaderAttemptDeadlines.set(attempt, nowMs + REPLACED_LEADER_GRACE_MS)
       }
     }
   }
 
   #expireOldLeaderAttempts(nowMs: number): void {
-    for (const [attempt, untilMs] of this.#oldLeaderAttempts) {
+    for (const [attempt, untilMs] of this.#oldLeaderAttemptDeadlines) {
       if (attempt.outcome === null && untilMs > nowMs) continue
-      this.#oldLeaderAttempts.delete(attempt)
+      this.#oldLeaderAttemptDeadlines.delete(attempt)
       if (attempt.outcome !== null) continue
-      const detail = `The leader of epoch ${attempt.queue.retry.triedEpoch} was replaced while the request was in flight, and did not answer.`
+      const detail = `The leader of epoch ${attempt.queue.retryState.lastAttemptEpoch} was replaced while the request was in flight, and did not answer.`
       this.#resultHandler.attemptEnded(attempt, new VltavaError('NOT_LEADER_OR_FOLLOWER', detail))
     }
   }

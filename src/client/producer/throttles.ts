@@ -16,8 +16,8 @@ const THROTTLE_ERRORS: ReadonlySet<ErrorName> = new Set<ErrorName>([
 ])
 
 interface ThrottleState {
-  untilMs: number
-  readonly stop: () => void
+  throttledUntilMs: number
+  readonly removeListeners: () => void
 }
 
 export class Throttles {
@@ -31,18 +31,19 @@ export class Throttles {
   }
 
   /** The maximum bytes in flight on this connection; 0 while it is throttled. */
-  allowedBytes(connection: Connection, nowMs: number): number {
-    const { untilMs } = this.#stateByConnection.get(connection) ?? this.#listenForThrottles(connection)
-    if (nowMs < untilMs) return 0
-    return nowMs < untilMs + POST_THROTTLE_COOLDOWN_MS
+  allowedInFlightBytes(connection: Connection, nowMs: number): number {
+    const { throttledUntilMs } =
+      this.#stateByConnection.get(connection) ?? this.#listenForThrottles(connection)
+    if (nowMs < throttledUntilMs) return 0
+    return nowMs < throttledUntilMs + POST_THROTTLE_COOLDOWN_MS
       ? COOLDOWN_IN_FLIGHT_MAX_BYTES
       : Number.POSITIVE_INFINITY
   }
 
-  nextEndMs(nowMs: number): number {
+  nextThrottleEndMs(nowMs: number): number {
     let endMs = Number.POSITIVE_INFINITY
-    for (const { untilMs } of this.#stateByConnection.values())
-      if (untilMs > nowMs) endMs = Math.min(endMs, untilMs)
+    for (const { throttledUntilMs } of this.#stateByConnection.values())
+      if (throttledUntilMs > nowMs) endMs = Math.min(endMs, throttledUntilMs)
     return endMs
   }
 
@@ -52,8 +53,8 @@ export class Throttles {
    */
   extendDeadlines({ batches }: PartitionQueue, deliveryTimeoutMs: number): void {
     let deadlineMs = Number.NEGATIVE_INFINITY
-    for (const { untilMs } of this.#stateByConnection.values())
-      deadlineMs = Math.max(deadlineMs, untilMs + deliveryTimeoutMs)
+    for (const { throttledUntilMs } of this.#stateByConnection.values())
+      deadlineMs = Math.max(deadlineMs, throttledUntilMs + deliveryTimeoutMs)
     const first = batches[0]!
     const { lastError } = first.history
     if (deadlineMs <= first.deadlineMs || (lastError !== null && !THROTTLE_ERRORS.has(lastError.code))) return
@@ -61,7 +62,7 @@ export class Throttles {
   }
 
   close(): void {
-    for (const { stop } of this.#stateByConnection.values()) stop()
+    for (const { removeListeners } of this.#stateByConnection.values()) removeListeners()
   }
 
   #listenForThrottles(connection: Connection): ThrottleState {
@@ -69,20 +70,20 @@ export class Throttles {
     const stopListening = connection.onThrottle((apiKey, throttleMs) => {
       if (apiKey !== produce.key) return
       const nowMs = clock.monotonicMs()
-      if (nowMs >= state.untilMs + POST_THROTTLE_COOLDOWN_MS)
+      if (nowMs >= state.throttledUntilMs + POST_THROTTLE_COOLDOWN_MS)
         log.info('producer-throttled', { remoteAddress: connection.remoteAddress, throttleMs })
-      state.untilMs = nowMs + throttleMs
+      state.throttledUntilMs = nowMs + throttleMs
       this.#onChange()
     })
     const stopWaiting = connection.onClose(() => {
-      if (this.allowedBytes(connection, clock.monotonicMs()) === 0) this.#onChange()
+      if (this.allowedInFlightBytes(connection, clock.monotonicMs()) === 0) this.#onChange()
       this.#stateByConnection.delete(connection)
     })
-    const stop = (): void => {
+    const removeListeners = (): void => {
       stopListening()
       stopWaiting()
     }
-    const state: ThrottleState = { untilMs: Number.NEGATIVE_INFINITY, stop }
+    const state: ThrottleState = { throttledUntilMs: Number.NEGATIVE_INFINITY, removeListeners }
     this.#stateByConnection.set(connection, state)
     return state
   }

@@ -36,7 +36,7 @@ export class PartitionQueue {
   readonly topic: TopicQueue
   readonly partition: PartitionIndex
   readonly batches: ProducerBatch[] = []
-  readonly retry = new LeaderRetryState()
+  readonly retryState = new LeaderRetryState()
   readonly sequence = new PartitionSequence()
   /**
    * The send attempts of the oldest batches, in order, all in leader epoch `retry.triedEpoch`. An attempt is removed when its
@@ -128,7 +128,7 @@ export class TopicQueue {
   /** The queue for the next keyless record. Requires topic metadata. */
   stickyQueue(random: Random): PartitionQueue {
     const { partitions, available } = this.#view!
-    const choice = { partitionsCount: partitions.length, available, loadBytes: this.#loadBytes, random }
+    const choice = { partitionsCount: partitions.length, available, loadBytes: this.#bufferedBytesOf, random }
     return this.queue(this.stickyPartitioner.partition(choice))
   }
 
@@ -140,5 +140,6 @@ export class TopicQueue {
   }
 
   /** Bytes that a partition has buffered, including those in flight. */
-  readonly #loadBytes = (partition: PartitionIndex): number => this.#queues[partition]?.bufferedBytes ?? 0
+  readonly #bufferedBytesOf = (partition: PartitionIndex): number =>
+    this.#queues[partition]?.bufferedBytes ?? 0
 }

@@ -4,7 +4,7 @@ import type { Log } from '../../base/log.ts'
 import { showValue } from '../common/options.ts'
 import type { ProducerRecord } from '../common/records.ts'
 
-const FIELDS: readonly (keyof ProducerRecord)[] = [
+const KNOWN_RECORD_FIELDS: readonly (keyof ProducerRecord)[] = [
   'topic',
   'key',
   'value',
@@ -37,8 +37,9 @@ export class UnknownFieldWarner {
   #report(name: string, record: ProducerRecord): void {
     if (this.#reportedNames.size === WARNINGS_MAX || this.#reportedNames.has(name)) return
     this.#reportedNames.add(name)
-    const meant = FIELDS.find((field) => isMisspelling(name, field))
-    const remedy = meant === undefined ? `A record has ${FIELDS.join(', ')}.` : `Did you mean "${meant}"?`
+    const meant = KNOWN_RECORD_FIELDS.find((field) => isMisspelling(name, field))
+    const remedy =
+      meant === undefined ? `A record has ${KNOWN_RECORD_FIELDS.join(', ')}.` : `Did you mean "${meant}"?`
     this.#log.warn('unknown-record-field', {
       topic: record.topic,
       detail: `The field ${showValue(name)} of a record is ignored. ${remedy}`,

@@ -1,7 +1,7 @@
 // Selects the replicas that a consumer or `client.read()` may use.
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import { type BrokerView, type ClusterView, leaderOf, type TopicView } from '../cluster/cluster-view.ts'
-import { customOption, isNatural, type Option } from '../common/options.ts'
+import { customOption, isNonNegativeInteger, type Option } from '../common/options.ts'
 
 /**
  * The replica to read from. `'leader'`: the leader. `'any'`: a random in-sync follower or observer. `'nearest'`: a replica in the
@@ -13,18 +13,19 @@ export function readFromOption(): Option<ReadFrom> {
   return customOption<ReadFrom>({
     fallback: 'leader',
     allowed: '"leader", "any", "nearest" or a broker id from 0',
-    check: (value) => value === 'leader' || value === 'any' || value === 'nearest' || isNatural(value),
+    check: (value) =>
+      value === 'leader' || value === 'any' || value === 'nearest' || isNonNegativeInteger(value),
   })
 }
 
-export interface ReplicaChoice {
+export interface ReplicaSelectionInput {
   readonly view: ClusterView
   readonly topic: TopicView
   readonly readFrom: ReadFrom
   readonly rack: string | null
 }
 
-function isPreferred(brokerId: NodeId, partition: PartitionIndex, choice: ReplicaChoice): boolean {
+function isPreferred(brokerId: NodeId, partition: PartitionIndex, choice: ReplicaSelectionInput): boolean {
   const { view, topic, readFrom, rack } = choice
   if (brokerId === topic.partitions[partition]?.leader) return false
   if (readFrom !== 'nearest') return readFrom === 'any' || readFrom === brokerId
@@ -33,13 +34,16 @@ function isPreferred(brokerId: NodeId, partition: PartitionIndex, choice: Replic
   )
 }
 
-export function preferredReplicas(partition: PartitionIndex, choice: ReplicaChoice): readonly BrokerView[] {
+export function preferredReplicas(
+  partition: PartitionIndex,
+  choice: ReplicaSelectionInput,
+): readonly BrokerView[] {
   const readable = readableReplicas(choice.view, choice.topic, partition)
   return readable.filter(({ brokerId }) => isPreferred(brokerId, partition, choice))
 }
 
 /** Whether `readFrom` selects one or more followers, but none of them is known to be in sync. A metadata refresh may find one. */
-export function lacksPreferredReplica(partition: PartitionIndex, choice: ReplicaChoice): boolean {
+export function lacksPreferredReplica(partition: PartitionIndex, choice: ReplicaSelectionInput): boolean {
   const replicas = choice.topic.partitions[partition]?.replicas ?? []
   return (
     replicas.some((id) => isPreferred(id, partition, choice)) &&

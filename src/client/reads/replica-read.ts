@@ -20,9 +20,9 @@ const READS_IN_FLIGHT_MAX = REQUESTS_IN_FLIGHT_MAX / 2
 export type ReadRange = Pick<RequestOf<typeof read>, 'from' | 'limit' | 'maxBytes'>
 
 /** An empty range, for a read that only waits until the replica has caught up with a consistency token. */
-export const NO_RECORDS: ReadRange = { from: { type: 'beginning' }, limit: 0, maxBytes: 1 }
+export const EMPTY_READ_RANGE: ReadRange = { from: { type: 'beginning' }, limit: 0, maxBytes: 1 }
 
-export interface ReplicaRequest {
+export interface ReplicaReadRequest {
   readonly broker: BrokerView
   readonly topic: TopicView
   readonly partition: PartitionIndex
@@ -33,7 +33,7 @@ export interface ReplicaRequest {
   readonly timeoutMs: number
 }
 
-export interface ReplicaResponse {
+export interface ReplicaReadResponse {
   /** The consistency token's positions that the replica has reached. */
   readonly reachedTokenPositions: readonly TokenPosition[]
   readonly committed: TokenPosition
@@ -47,7 +47,10 @@ export interface ReplicaResponse {
  * position is dropped, so that the session's later reads succeed.
  * @throws VltavaError REPLICA_BEHIND, TOKEN_TRUNCATED, INVALID_TOKEN, LOG_TRUNCATED, or the request's error
  */
-export async function readReplica(context: ClientContext, request: ReplicaRequest): Promise<ReplicaResponse> {
+export async function readReplica(
+  context: ClientContext,
+  request: ReplicaReadRequest,
+): Promise<ReplicaReadResponse> {
   const { clock } = context.environment
   const { broker, topic, partition, tokenPositions, range, maxWaitMs } = request
   const deadlineMs = clock.monotonicMs() + request.timeoutMs
@@ -73,7 +76,7 @@ export async function readReplica(context: ClientContext, request: ReplicaReques
   }
   const unmet = after.filter((_, i) => verdicts[i] === 'lost' || verdicts[i] === 'unwritten')
   if (unmet.length > 0) {
-    tokenPositions.replace(unmet, committed)
+    tokenPositions.replaceVerifiedPositions(unmet, committed)
     throw missingTokenRecordError(unmet[0]!, {
       committed,
       isLost: verdicts[after.indexOf(unmet[0]!)] === 'lost',
@@ -110,7 +113,7 @@ function missingTokenRecordError(
 /** Connects to the broker within `timeoutMs`. Other callers share the connection attempt, so a timeout does not cancel it. */
 async function dial(
   { connections, environment }: ClientContext,
-  { broker, timeoutMs }: ReplicaRequest,
+  { broker, timeoutMs }: ReplicaReadRequest,
 ): Promise<Connection> {
   let failure = new VltavaError('CONNECTION_FAILED', `${broker.url} did not answer within ${timeoutMs} ms.`)
   const dialing = connections.dial(broker).catch((thrown: unknown) => {

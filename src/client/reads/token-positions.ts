@@ -12,7 +12,7 @@ const ERROR_MESSAGE_PARTITIONS_MAX = 10
  */
 export class TokenPositions {
   /** Positions by partition, least recently used first. Each list is sorted by leader epoch. */
-  readonly #partitions = new Map<PartitionKey, readonly TokenPosition[]>()
+  readonly #positionsByPartition = new Map<PartitionKey, readonly TokenPosition[]>()
 
   /** Treats an empty string (a cleared cookie) as no token. An invalid token throws and adds nothing. */
   addToken(token: string | null): this {
@@ -24,31 +24,31 @@ export class TokenPositions {
     const { topic, partition, leaderEpoch, offset } = position
     if (offset === 0) return
     const key = partitionKey(topic.topicId, partition)
-    const before = this.#partitions.get(key) ?? []
+    const before = this.#positionsByPartition.get(key) ?? []
     const same = before.find((other) => other.leaderEpoch === leaderEpoch)
     const positions = [
       ...before.filter((other) => other !== same),
       same !== undefined && same.offset >= offset ? same : position,
     ]
-    this.#partitions.delete(key)
-    this.#partitions.set(
+    this.#positionsByPartition.delete(key)
+    this.#positionsByPartition.set(
       key,
       positions.sort((a, b) => a.leaderEpoch - b.leaderEpoch).slice(-CONSISTENCY_TOKEN_EPOCHS_MAX),
     )
   }
 
   forPartition(topicId: TopicId, partition: PartitionIndex): readonly TokenPosition[] {
-    return this.#partitions.get(partitionKey(topicId, partition)) ?? []
+    return this.#positionsByPartition.get(partitionKey(topicId, partition)) ?? []
   }
 
   all(): readonly TokenPosition[] {
-    return [...this.#partitions.values()].flat()
+    return [...this.#positionsByPartition.values()].flat()
   }
 
   /**
    * After a replica has confirmed that it has the `verified` log positions, replaces them with its high watermark, `committed`.
    */
-  replace(verified: readonly TokenPosition[], committed: TokenPosition): void {
+  replaceVerifiedPositions(verified: readonly TokenPosition[], committed: TokenPosition): void {
     this.forget(verified)
     this.add(committed)
   }
@@ -57,15 +57,15 @@ export class TokenPositions {
   forget(positions: readonly TokenPosition[]): void {
     for (const position of positions) {
       const key = partitionKey(position.topic.topicId, position.partition)
-      const rest = this.#partitions.get(key)?.filter((other) => other !== position) ?? []
-      if (rest.length === 0) this.#partitions.delete(key)
-      else this.#partitions.set(key, rest)
+      const rest = this.#positionsByPartition.get(key)?.filter((other) => other !== position) ?? []
+      if (rest.length === 0) this.#positionsByPartition.delete(key)
+      else this.#positionsByPartition.set(key, rest)
     }
   }
 
   /** Encodes the consistency token. Throws TOKEN_TOO_LARGE, unless `dropOldest` is set. */
   token(dropOldest = false): string {
-    const partitions = [...this.#partitions.values()]
+    const partitions = [...this.#positionsByPartition.values()]
     const without = (oldest: number): string => formatToken(partitions.slice(oldest).flat())
     const whole = without(0)
     if (whole.length <= CONSISTENCY_TOKEN_MAX_CHARACTERS) return whole

@@ -24,11 +24,11 @@ export function positionsContradictingMetadata(
   const all = tokenPositions.all()
   if (all.length === 0) return all
   const own = topicIdentity(clusterId, topic)
-  const foreign = all.filter((position) => position.topic.clusterTag !== own.clusterTag)
+  const foreign = all.filter((position) => position.topic.clusterIdHash !== own.clusterIdHash)
   tokenPositions.forget(foreign)
   requireSameCluster(foreign, clusterId)
   return all.filter(
-    (position) => position.topic.nameTag === own.nameTag && mismatchReason(position, topic) !== null,
+    (position) => position.topic.nameHash === own.nameHash && mismatchReason(position, topic) !== null,
   )
 }
 

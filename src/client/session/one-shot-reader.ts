@@ -49,8 +49,8 @@ export class OneShotReader {
       const response = await new ReadCall({ context, routing: this.#routing, options, tokenPositions }).run()
       const { reachedTokenPositions, committed, brokerId } = response
       const page = decodePage(response, options, context.environment.cpu)
-      session?.replace(reachedTokenPositions, committed)
-      own.replace(own.forPartition(committed.topic.topicId, committed.partition), committed)
+      session?.replaceVerifiedPositions(reachedTokenPositions, committed)
+      own.replaceVerifiedPositions(own.forPartition(committed.topic.topicId, committed.partition), committed)
       return { ...page, token: own.token(true), highWatermark: committed.offset, brokerId }
     } finally {
       context.metadata.release(options.topic)
@@ -74,7 +74,7 @@ function decodePage(
   let nextOffset = firstOffset
   let bytes = 0
   for (const batch of readFetchedBatches(batches, { fetchOffset: firstOffset, leaderEpoch, frame, cpu })) {
-    if (!batch.isSkipped) {
+    if (!batch.isControlOrEmpty) {
       const decompressed = decompressRecords(batch.bytes, cpu)
       bytes += (decompressed ?? batch.bytes).length
       if (bytes > maxBytes && records.length > 0) break

@@ -9,7 +9,7 @@ import { partitionForKey } from '../producer/partitioner.ts'
 import {
   isTokenError,
   REPLICA_WAIT_MAX_MS,
-  type ReplicaResponse,
+  type ReplicaReadResponse,
   readReplica,
 } from '../reads/replica-read.ts'
 import type { TokenPositions } from '../reads/token-positions.ts'
@@ -32,13 +32,13 @@ interface ReadTarget {
   readonly partition: PartitionIndex
 }
 
-export type ReadResponse = ReplicaResponse & { readonly brokerId: NodeId }
+export type ReadResponse = ReplicaReadResponse & { readonly brokerId: NodeId }
 
 export class ReadCall {
   readonly #call: ReadCallOptions
   readonly #deadlineMs: number
   #timeoutMarginMs = INITIAL_TIMEOUT_MARGIN_MS
-  #failures = 0
+  #failedAttemptCount = 0
 
   constructor(call: ReadCallOptions) {
     this.#call = call
@@ -50,16 +50,16 @@ export class ReadCall {
     const { readFrom } = options
     const target = await this.#resolveTopicPartition()
     const waitEndMs = Math.min(this.#nowMs() + options.maxWaitMs, this.#deadlineMs)
-    if (readFrom === 'leader') return this.#fromLeader(waitEndMs)
-    if (typeof readFrom === 'number') return this.#fromReplica(readFrom, waitEndMs)
+    if (readFrom === 'leader') return this.#readFromLeader(waitEndMs)
+    if (typeof readFrom === 'number') return this.#readFromReplica(readFrom, waitEndMs)
     const replica = routing.chooseReplica(target.topic, target.partition, readFrom)
-    if (replica === null) return this.#fromLeader(this.#deadlineMs)
+    if (replica === null) return this.#readFromLeader(this.#deadlineMs)
     try {
-      return await this.#fromReplica(replica.brokerId, waitEndMs)
+      return await this.#readFromReplica(replica.brokerId, waitEndMs)
     } catch (thrown) {
       const error = toVltavaError(thrown)
       if (isTokenError(error)) throw error
-      const response = await this.#fromLeader(this.#deadlineMs)
+      const response = await this.#readFromLeader(this.#deadlineMs)
       // Mark the replica as one to avoid only if the same read succeeded on the leader; otherwise one invalid request would
       // divert all other reads.
       if (error.code !== 'SERVER_BUSY') routing.avoidReplica(replica)
@@ -67,7 +67,7 @@ export class ReadCall {
     }
   }
 
-  async #fromReplica(brokerId: NodeId, waitEndMs: number): Promise<ReadResponse> {
+  async #readFromReplica(brokerId: NodeId, waitEndMs: number): Promise<ReadResponse> {
     const { context, options } = this.#call
     const isNamed = options.readFrom === brokerId
     for (;;) {
@@ -92,7 +92,7 @@ export class ReadCall {
     if (isTokenError(result) || result.code === 'OFFSET_OUT_OF_RANGE') throw result
   }
 
-  async #fromLeader(waitEndMs: number): Promise<ReadResponse> {
+  async #readFromLeader(waitEndMs: number): Promise<ReadResponse> {
     for (;;) {
       const target = await this.#resolveTopicPartition()
       const leader = leaderOf(this.#call.context.metadata.view, target.topic, target.partition)
@@ -187,7 +187,7 @@ export class ReadCall {
 
   #backOff(): Promise<void> {
     const { context, routing } = this.#call
-    const delayMs = retryDelayMs(++this.#failures, context.settings, context.environment.random)
+    const delayMs = retryDelayMs(++this.#failedAttemptCount, context.settings, context.environment.random)
     return routing.sleep(Math.min(delayMs, this.#deadlineMs - this.#nowMs()))
   }
 

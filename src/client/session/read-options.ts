@@ -8,7 +8,7 @@ import { isStartPosition, type StartPosition, toEpochPosition } from '../cluster
 import {
   customOption,
   integerOption,
-  isNatural,
+  isNonNegativeInteger,
   type OptionsInput,
   type ResolvedOptions,
   requireObject,
@@ -24,7 +24,7 @@ const READ_OPTIONS = {
   partition: customOption<PartitionIndex | null>({
     fallback: null,
     allowed: 'an integer from 0',
-    check: (value) => value === null || isNatural(value),
+    check: (value) => value === null || isNonNegativeInteger(value),
   }),
   /** Selects the partition by key, as `send` does. This is not a filter: records with other keys are returned too. */
   key: customOption<string | Bytes | null>({
@@ -54,7 +54,7 @@ const READ_OPTIONS = {
   maxWaitMs: customOption<number | null>({
     fallback: null,
     allowed: 'an integer from 0 to 300000',
-    check: (value) => value === null || (isNatural(value) && value <= 300_000),
+    check: (value) => value === null || (isNonNegativeInteger(value) && value <= 300_000),
   }),
   /**
    * Milliseconds for the whole call, including retries; extended while a slow link is still transferring the response. 100 to

@@ -43,7 +43,7 @@ export class ReadRoutingCache {
         this.#cacheTopic(name)
         return topic
       }
-      this.#forget(name)
+      this.#evictTopic(name)
       metadata.requestRefresh()
       const isLate = nowMs >= deadlineMs
       if (!isLate) await this.sleep(deadlineMs - nowMs)
@@ -104,10 +104,11 @@ export class ReadRoutingCache {
   #cacheTopic(name: string): void {
     if (!this.#cachedTopics.delete(name)) this.#context.metadata.retain(name)
     this.#cachedTopics.add(name)
-    if (this.#cachedTopics.size > CACHED_TOPICS_MAX) this.#forget(this.#cachedTopics.values().next().value!)
+    if (this.#cachedTopics.size > CACHED_TOPICS_MAX)
+      this.#evictTopic(this.#cachedTopics.values().next().value!)
   }
 
-  #forget(name: string): void {
+  #evictTopic(name: string): void {
     if (this.#cachedTopics.delete(name)) this.#context.metadata.release(name)
   }
 }

@@ -29,7 +29,7 @@ const TOKEN_OPTIONS = {
 
 export type SessionOptions = OptionsInput<typeof SESSION_OPTIONS>
 
-export interface SessionCalls {
+export interface SessionClientMethods {
   producer(): Producer
   read(options: ReadOptions, tokenPositions: TokenPositions): Promise<ReadResult>
   consumer(
@@ -43,13 +43,13 @@ export interface SessionCalls {
  * one with `client.session()`. It is cheap and needs no closing, so use one per web request.
  */
 export class Session {
-  readonly #calls: SessionCalls
+  readonly #clientMethods: SessionClientMethods
   readonly #producer: Producer | null
   readonly #tokenPositions = new TokenPositions()
 
   /** Internal; use `client.session()`. */
-  constructor(calls: SessionCalls, options: SessionOptions) {
-    this.#calls = calls
+  constructor(clientMethods: SessionClientMethods, options: SessionOptions) {
+    this.#clientMethods = clientMethods
     this.#producer = resolveOptions(SESSION_OPTIONS, options, 'session').producer
     if (this.#producer?.acks === 0)
       throw new VltavaError(
@@ -60,7 +60,7 @@ export class Session {
 
   /** Like `producer.send`. Reads that start after it resolves see the record. */
   async send(record: ProducerRecord): Promise<Receipt> {
-    const receipt = await (this.#producer ?? this.#calls.producer()).send(record)
+    const receipt = await (this.#producer ?? this.#clientMethods.producer()).send(record)
     this.#tokenPositions.add(BatchReceipt.tokenPositionOf(receipt))
     return receipt
   }
@@ -70,14 +70,14 @@ export class Session {
    * @throws VltavaError as `client.read` does. A lost record or a deleted topic is reported once; the next read continues.
    */
   read(options: ReadOptions): Promise<ReadResult> {
-    return this.#calls.read(options, this.#tokenPositions)
+    return this.#clientMethods.read(options, this.#tokenPositions)
   }
 
   /** Like `client.consumer`, but waits for everything that the session has written or read. Delivered records count as read. */
   consumer(options: GroupConsumerOptions): GroupConsumer
   consumer(options: ConsumerOptions): Consumer
   consumer(options: ConsumerOptions | GroupConsumerOptions): Consumer | GroupConsumer {
-    return this.#calls.consumer(options, this.#tokenPositions)
+    return this.#clientMethods.consumer(options, this.#tokenPositions)
   }
 
   /**

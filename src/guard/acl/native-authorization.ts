@@ -29,7 +29,8 @@ export function nativeAuthorization(authorizer: Authorizer): RouteAuthorizer {
         })
       }
     },
-    denied: (connection, api) => void authorizer.permissionsFor(connection, 'native', api.name).denyApi(),
+    onPeerApiDenied: (connection, api) =>
+      void authorizer.permissionsFor(connection, 'native', api.name).denyApi(),
   }
 }
 

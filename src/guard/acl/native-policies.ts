@@ -36,12 +36,12 @@ import { surveyBroker, surveyLags, surveyLogs, surveyTopics } from '../../protoc
 import { createPartitions, createTopic, deleteTopic } from '../../protocol/topics.ts'
 import { ACTIONS, type QuotaClass } from './actions.ts'
 import {
-  authorizeAll,
+  authorizeEntriesByTopic,
   authorizePartitions,
   authorizeRequest,
   type Policy,
+  policiesWithoutTarget,
   policy,
-  splitByTopic,
   throwIfDenied,
 } from './native-policy.ts'
 
@@ -60,7 +60,7 @@ const PUBLIC_CONFIGS: readonly string[] = ['max.message.bytes', 'cleanup.policy'
 
 const RECORD_POLICIES: readonly Policy[] = [
   policy(produce, ACTIONS.produce, async ({ body, payload, check, serve }) => {
-    const { denials, allowed, merge } = splitByTopic(check, body.partitions)
+    const { denials, allowed, merge } = authorizeEntriesByTopic(check, body.partitions)
     if (allowed.length === denials.length) return await serve()
     let end = 0
     const batches = body.partitions.flatMap(({ batchesBytes }, i) => {
@@ -71,7 +71,7 @@ const RECORD_POLICIES: readonly Policy[] = [
     const blank = { baseOffset: 0, leaderEpoch: 0, logStartOffset: 0, replicas: [], producerEvicted: false }
     return { body: { partitions: merge(served.body.partitions, (error) => ({ ...blank, error })) } }
   }),
-  ...authorizeAll(ACTIONS.initProducerId, [initProducerId]),
+  ...policiesWithoutTarget(ACTIONS.initProducerId, [initProducerId]),
   policy(fetch, ACTIONS.fetch, ({ body, permissions, serve }) => {
     const partitions = body.partitions.map((entry): typeof entry & AuthorizedPartition => ({
       ...entry,
@@ -97,7 +97,7 @@ const RECORD_POLICIES: readonly Policy[] = [
   authorizePartitions(describeReplicas, ACTIONS.describeTopic, { leaderEpoch: 0, replicas: [] }),
   authorizePartitions(deleteRecords, ACTIONS.deleteRecords, { logStartOffset: 0 }),
   policy(measureLag, ACTIONS.describeTopic, async ({ body, check, serve }) => {
-    const { allowed, merge } = splitByTopic(check, body.positions)
+    const { allowed, merge } = authorizeEntriesByTopic(check, body.positions)
     const served = await serve({ ...body, positions: allowed })
     return { body: { lags: merge(served.body.lags, () => null) } }
   }),
@@ -140,7 +140,7 @@ const GROUP_POLICIES: readonly Policy[] = [
   authorizeRequest(deleteGroup, ACTIONS.deleteGroup, ({ groupId }) => groupId),
   policy(commitPositions, ACTIONS.consumeInGroup, async ({ body, check, permissions, serve }) => {
     throwIfDenied(check(body.groupId))
-    const { allowed, merge } = splitByTopic(
+    const { allowed, merge } = authorizeEntriesByTopic(
       (topic) => ACTIONS.readTopic.check(permissions, topic),
       body.positions,
     )
@@ -174,16 +174,30 @@ const GROUP_POLICIES: readonly Policy[] = [
 ]
 
 const CLUSTER_POLICIES: readonly Policy[] = [
-  ...authorizeAll(ACTIONS.authenticate, [hello, authenticate, logIn]),
-  ...authorizeAll(ACTIONS.anyone, [createToken, describePermissions]),
-  ...authorizeAll(ACTIONS.describeCluster, [describeQuorum, listPartitionReassignments, surveyBroker]),
-  ...authorizeAll(ACTIONS.describeCluster, [describeUsers, describeAcls]),
-  ...authorizeAll(ACTIONS.alterCluster, [electLeaders, changeReplicaRole, alterPartitionReassignments]),
-  ...authorizeAll(ACTIONS.alterCluster, [addVoter, removeVoter, transferController]),
-  ...authorizeAll(ACTIONS.alterCluster, [cordonBroker, unregisterBroker, alterUser, createAcls, deleteAcls]),
-  ...authorizeAll(ACTIONS.describeQuotas, [describeQuotas]),
-  ...authorizeAll(ACTIONS.alterQuotas, [alterQuotas]),
-  ...authorizeAll(ACTIONS.readMetadataLog, [readMetadataLog]),
+  ...policiesWithoutTarget(ACTIONS.authenticate, [hello, authenticate, logIn]),
+  ...policiesWithoutTarget(ACTIONS.anyone, [createToken, describePermissions]),
+  ...policiesWithoutTarget(ACTIONS.describeCluster, [
+    describeQuorum,
+    listPartitionReassignments,
+    surveyBroker,
+  ]),
+  ...policiesWithoutTarget(ACTIONS.describeCluster, [describeUsers, describeAcls]),
+  ...policiesWithoutTarget(ACTIONS.alterCluster, [
+    electLeaders,
+    changeReplicaRole,
+    alterPartitionReassignments,
+  ]),
+  ...policiesWithoutTarget(ACTIONS.alterCluster, [addVoter, removeVoter, transferController]),
+  ...policiesWithoutTarget(ACTIONS.alterCluster, [
+    cordonBroker,
+    unregisterBroker,
+    alterUser,
+    createAcls,
+    deleteAcls,
+  ]),
+  ...policiesWithoutTarget(ACTIONS.describeQuotas, [describeQuotas]),
+  ...policiesWithoutTarget(ACTIONS.alterQuotas, [alterQuotas]),
+  ...policiesWithoutTarget(ACTIONS.readMetadataLog, [readMetadataLog]),
 ]
 
 const STATS_POLICIES: readonly Policy[] = [

@@ -49,7 +49,7 @@ export function authorizeRequest<A extends AnyApi, Target>(
   })
 }
 
-export function authorizeAll(action: Action, apis: readonly AnyApi[]): readonly Policy[] {
+export function policiesWithoutTarget(action: Action, apis: readonly AnyApi[]): readonly Policy[] {
   return apis.map((api) => authorizeRequest(api, action, () => undefined))
 }
 
@@ -61,7 +61,7 @@ interface AuthorizedEntries<Entry> {
 }
 
 /** Checks (and audits) each topic once, however many partitions it has. */
-export function splitByTopic<Entry extends { readonly topicId: TopicId }>(
+export function authorizeEntriesByTopic<Entry extends { readonly topicId: TopicId }>(
   check: PermissionCheck,
   entries: readonly Entry[],
 ): AuthorizedEntries<Entry> {
@@ -93,7 +93,7 @@ export function authorizePartitions<
   blank: Omit<NoInfer<Result>, 'error'>,
 ): Policy {
   return policy(api as AnyApi, action, async ({ body, check, serve }) => {
-    const { allowed, merge } = splitByTopic(check, body.partitions)
+    const { allowed, merge } = authorizeEntriesByTopic(check, body.partitions)
     const served = await serve({ ...body, partitions: allowed })
     return { body: { partitions: merge(served.body.partitions, (error) => ({ ...blank, error })) } }
   })

@@ -27,7 +27,7 @@ export interface AclSource {
   aclsFor(principal: string): AclIndex | null
 }
 
-interface Request {
+interface RequestToAuthorize {
   readonly caller: { readonly login: Login }
   readonly host: string
   readonly protocol: 'native' | 'kafka' | 'http'
@@ -40,9 +40,9 @@ interface Request {
  */
 export class Permissions {
   readonly #source: AclSource
-  readonly #request: Request
+  readonly #request: RequestToAuthorize
 
-  constructor(source: AclSource, request: Request) {
+  constructor(source: AclSource, request: RequestToAuthorize) {
     this.#source = source
     this.#request = request
   }
@@ -73,7 +73,7 @@ export class Permissions {
   }
 
   /** The allowed operations as a bit mask, for Kafka's authorized-operations response fields. */
-  operationBits(resource: AclResource, name?: string): number {
+  authorizedOperationBits(resource: AclResource, name?: string): number {
     return this.allowedOperations(resource, name).reduce(
       (bits, operation) => bits | OPERATION_BITS[operation],
       0,

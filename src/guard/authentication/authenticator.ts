@@ -1,8 +1,8 @@
 import {
   authenticationFailed,
   checkAuthzid,
-  readBearer,
   readClientFirst,
+  readOAuthBearerMessage,
   readPlain,
   SCRAM_NONCE_BYTES,
 } from '../../access/sasl-messages.ts'
@@ -52,17 +52,17 @@ export class Authenticator {
   readonly tokens: Tokens
   readonly expiryMonitor: LoginExpiryMonitor
   readonly #options: AuthenticatorOptions
-  readonly #passwords: PasswordVerifier
-  readonly #catchUp: MetadataCatchUp
+  readonly #passwordVerifier: PasswordVerifier
+  readonly #metadataCatchUp: MetadataCatchUp
 
   constructor(options: AuthenticatorOptions) {
     const { environment, metadata, fetchCommitOffset } = options
     this.mode = options.mode
     this.clock = environment.clock
     this.#options = options
-    this.#catchUp = new MetadataCatchUp(environment.clock, metadata, fetchCommitOffset)
-    const shared = { ...options, catchUp: () => this.#catchUp.run() }
-    this.#passwords = new PasswordVerifier(shared)
+    this.#metadataCatchUp = new MetadataCatchUp(environment.clock, metadata, fetchCommitOffset)
+    const shared = { ...options, catchUp: () => this.#metadataCatchUp.run() }
+    this.#passwordVerifier = new PasswordVerifier(shared)
     this.tokens = new Tokens(shared)
     this.expiryMonitor = new LoginExpiryMonitor(environment.clock, metadata)
   }
@@ -89,7 +89,7 @@ export class Authenticator {
   /** Handles the first SASL message. Throws SASL_AUTHENTICATION_FAILED or a retriable error. */
   async beginSaslExchange(attempt: LoginAttempt, message: string): Promise<SaslStepResult> {
     const { mechanism, tls } = attempt
-    const bearer = mechanism === 'OAUTHBEARER' ? readBearer(message) : null
+    const bearer = mechanism === 'OAUTHBEARER' ? readOAuthBearerMessage(message) : null
     const problem = this.mechanismRejectionReason(mechanism, tls)
     if (problem !== null && !(bearer !== null && this.tokens.isOperatorToken(bearer.token)))
       throw authenticationFailed(problem)
@@ -104,13 +104,13 @@ export class Authenticator {
     if (mechanism === 'PLAIN') {
       const { user, password } = readPlain(message)
       attempt.user = user
-      return { reply: '', grant: await this.#passwords.check(user, password) }
+      return { reply: '', grant: await this.#passwordVerifier.check(user, password) }
     }
     const first = readClientFirst(message)
     attempt.user = first.user
     const nonce = new Uint8Array(SCRAM_NONCE_BYTES)
     this.#options.environment.random.fill(nonce)
-    return this.#passwords.startScramExchange(mechanism as ScramMechanism, first, toBase64Url(nonce))
+    return this.#passwordVerifier.startScramExchange(mechanism as ScramMechanism, first, toBase64Url(nonce))
   }
 
   /** Writes a failed login to the audit log, even a retriable one, which may be a password guess. */
@@ -120,6 +120,6 @@ export class Authenticator {
   }
 
   stop(): void {
-    this.#catchUp.stop()
+    this.#metadataCatchUp.stop()
   }
 }

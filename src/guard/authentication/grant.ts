@@ -15,7 +15,7 @@ export interface LoginGrant {
    * The SCRAM credential of the authenticated user, or of the user who created the client's auth token. Changing it ends the
    * session.
    */
-  readonly password: { readonly user: string; readonly credential: ScramCredential } | null
+  readonly userCredential: { readonly user: string; readonly credential: ScramCredential } | null
 }
 
 /** The server's reply to a SASL message, with the authentication result or a handler for the next message. */
@@ -33,7 +33,7 @@ export function certificateGrant(tls: TlsInfo | null, nowMs: number): LoginGrant
   return {
     login: { principal: `User:${tls.subject}`, scopes: null },
     expiresAtMs: tls.expiresAtMs,
-    password: null,
+    userCredential: null,
   }
 }
 
@@ -45,11 +45,11 @@ export function certificateRejectionReason(tls: TlsInfo | null): string | null {
     : 'The certificate of the client has no subject, and no URI, DNS name, email or IP address as an alternative name. Issue it with one of these.'
 }
 
-export function isRevoked({ password }: LoginGrant, image: ClusterImage | null): boolean {
-  if (password === null) return false
-  const stored = image?.users.get(password.user)?.credentials ?? []
+export function isRevoked({ userCredential }: LoginGrant, image: ClusterImage | null): boolean {
+  if (userCredential === null) return false
+  const stored = image?.users.get(userCredential.user)?.credentials ?? []
   // No constant-time comparison needed: both keys come from the metadata.
-  return !stored.some(({ storedKey }) => equalBytes(storedKey, password.credential.storedKey))
+  return !stored.some(({ storedKey }) => equalBytes(storedKey, userCredential.credential.storedKey))
 }
 
 export function requireImage({ image }: MetadataCache): ClusterImage {

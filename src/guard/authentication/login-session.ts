@@ -21,7 +21,7 @@ export interface LoginSessionOptions {
     onClose(callback: () => void): unknown
   }
   /** Closes the connection without responding to pending requests. */
-  readonly end: (reason: string) => void
+  readonly closeConnection: (reason: string) => void
 }
 
 export interface SaslReply {
@@ -44,8 +44,8 @@ export class LoginSession {
   #lifetime: LoginLifetime | null = null
   #saslExchangeInProgress: { readonly attempt: LoginAttempt; readonly next: SaslMessageHandler } | null = null
   #rejectsSaslMessages = false
-  #pendingUserChanges = 0
-  #endReason: string | null = null
+  #pendingUserChangeCount = 0
+  #revocationReason: string | null = null
 
   constructor(authenticator: Authenticator, options: LoginSessionOptions) {
     this.#authenticator = authenticator
@@ -97,13 +97,14 @@ export class LoginSession {
    * connection stays open until the response is sent.
    */
   async whileChangingUsers<T>(change: T | Promise<T>): Promise<T> {
-    this.#pendingUserChanges++
+    this.#pendingUserChangeCount++
     try {
       return await change
     } finally {
-      this.#pendingUserChanges--
-      const reason = this.#endReason
-      if (reason !== null) this.#authenticator.clock.afterPendingIo(() => this.#options.end(reason))
+      this.#pendingUserChangeCount--
+      const reason = this.#revocationReason
+      if (reason !== null)
+        this.#authenticator.clock.afterPendingIo(() => this.#options.closeConnection(reason))
     }
   }
 
@@ -118,11 +119,11 @@ export class LoginSession {
   }
 
   #revoke(grant: LoginGrant, reason: string): void {
-    const { connection, end } = this.#options
+    const { connection, closeConnection } = this.#options
     connection.login = { principal: grant.login.principal, scopes: [] }
     this.#grant = { ...grant, login: connection.login }
-    this.#endReason = reason
-    if (this.#pendingUserChanges === 0) end(reason)
+    this.#revocationReason = reason
+    if (this.#pendingUserChangeCount === 0) closeConnection(reason)
   }
 
   #newAttempt(mechanism: string): LoginAttempt {

@@ -49,7 +49,7 @@ export class NativeAuthentication implements ClientAdmission {
       protocol: 'native',
       remoteAddress: remoteIp(connection),
       connection,
-      end: (reason) => connection.close('LOGIN_ENDED', reason),
+      closeConnection: (reason) => connection.close('LOGIN_ENDED', reason),
     })
     this.#sessions.set(connection, session)
     if (!logsIn) session.authenticateWithoutSasl()

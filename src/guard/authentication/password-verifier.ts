@@ -2,8 +2,8 @@
 import {
   authenticationFailed,
   buildServerFirst,
-  type ClientFirst,
   readClientFinal,
+  type ScramClientFirstMessage,
   xorBytes,
 } from '../../access/sasl-messages.ts'
 import { ExecutorFullError, SerialExecutor } from '../../base/async/serial-executor.ts'
@@ -18,7 +18,7 @@ import {
   type ScramCredential,
   type ScramMechanism,
 } from '../../model/users.ts'
-import { keysFromPassword, NEW_CREDENTIAL, SCRAM_HASHES } from '../../net/scram-keys.ts'
+import { keysFromPassword, NEW_CREDENTIAL_PARAMS, SCRAM_HASHES } from '../../net/scram-keys.ts'
 import type { MetadataCache } from '../common/metadata-cache.ts'
 import { type LoginGrant, requireImage, type SaslStepResult, usersChangedError } from './grant.ts'
 
@@ -39,7 +39,11 @@ export class PasswordVerifier {
     this.#options = options
   }
 
-  startScramExchange(mechanism: ScramMechanism, first: ClientFirst, ownNonce: string): SaslStepResult {
+  startScramExchange(
+    mechanism: ScramMechanism,
+    first: ScramClientFirstMessage,
+    ownNonce: string,
+  ): SaslStepResult {
     const { cpu, mac, hashing } = this.#options.environment
     const hash = SCRAM_HASHES[mechanism]
     const credential = this.#findCredential(first.user, [mechanism])
@@ -51,7 +55,7 @@ export class PasswordVerifier {
       const isOwnNonce = final.nonce === nonce || final.nonce === first.nonce + nonce
       if (!isOwnNonce || cpu.decodeUtf8(final.header) !== first.header)
         throw authenticationFailed('The proof belongs to another login.')
-      const signed = `${first.bare},${reply},${final.withoutProof}`
+      const signed = `${first.withoutHeader},${reply},${final.withoutProof}`
       const clientKey = xorBytes(final.proof, await hashing.hmac(hash, credential.storedKey, signed))
       if (!mac.equal(await hashing.digest(hash, clientKey), credential.storedKey))
         throw await this.#loginFailureError(first.user, [mechanism], credential)
@@ -83,11 +87,19 @@ export class PasswordVerifier {
     const { environment, metadata, secret } = this.#options
     const mechanism = mechanisms[0]!
     const label = environment.cpu.encodeUtf8(`vltava.v1 decoy ${mechanism} ${user}`)
-    const salt = environment.mac.hmacSha256(secret, label).subarray(0, NEW_CREDENTIAL.saltBytes)
+    const salt = environment.mac.hmacSha256(secret, label).subarray(0, NEW_CREDENTIAL_PARAMS.saltBytes)
     const key = new Uint8Array(SCRAM_KEY_BYTES[mechanism])
     const stored = requireImage(metadata).users.get(user)?.credentials ?? []
     const [found] = mechanisms.flatMap((wanted) => stored.filter((one) => one.mechanism === wanted))
-    return found ?? { mechanism, iterations: NEW_CREDENTIAL.iterations, salt, storedKey: key, serverKey: key }
+    return (
+      found ?? {
+        mechanism,
+        iterations: NEW_CREDENTIAL_PARAMS.iterations,
+        salt,
+        storedKey: key,
+        serverKey: key,
+      }
+    )
   }
 
   async #loginFailureError(
@@ -108,6 +120,6 @@ function passwordGrant(user: string, credential: ScramCredential): LoginGrant {
   return {
     login: { principal: `User:${user}`, scopes: null },
     expiresAtMs: null,
-    password: { user, credential },
+    userCredential: { user, credential },
   }
 }

@@ -44,9 +44,9 @@ export class Tokens {
     const requestedExp = Math.ceil((environment.clock.wallMs() + lifetimeMs) / 1_000)
     const exp = Math.min(requestedExp, Math.floor((creator.expiresAtMs ?? Number.POSITIVE_INFINITY) / 1_000))
     const stamp =
-      creator.password === null
+      creator.userCredential === null
         ? {}
-        : { stamp: this.#signer.passwordFingerprint(creator.password.credential.storedKey) }
+        : { stamp: this.#signer.passwordFingerprint(creator.userCredential.credential.storedKey) }
     const token = this.#signer.sign({
       sub: principal,
       exp,
@@ -90,14 +90,14 @@ export class Tokens {
       login: { principal: claims.sub, scopes: claims.scopes ?? null },
       expiresAtMs: claims.exp * 1_000,
     }
-    if (claims.stamp === undefined) return { ...grant, password: null }
+    if (claims.stamp === undefined) return { ...grant, userCredential: null }
     const user = userNameOf(claims.sub)
     const findCredential = (): ScramCredential | undefined =>
       requireImage(metadata)
         .users.get(user)
         ?.credentials.find((one) => this.#signer.passwordFingerprint(one.storedKey) === claims.stamp)
     const credential = findCredential() ?? (await catchUp().then(findCredential))
-    if (credential !== undefined) return { ...grant, password: { user, credential } }
+    if (credential !== undefined) return { ...grant, userCredential: { user, credential } }
     throw authenticationFailed('The maker of the token was deleted or has a new password. Get a new token.')
   }
 
@@ -111,6 +111,6 @@ export class Tokens {
     const { user, expiresAtMs } = await checkJwt(token)
     const problem = userNameValidationError(user)
     if (problem !== null) throw authenticationFailed(`The subject of the token cannot be a user. ${problem}`)
-    return { login: { principal: `User:${user}`, scopes: null }, expiresAtMs, password: null }
+    return { login: { principal: `User:${user}`, scopes: null }, expiresAtMs, userCredential: null }
   }
 }

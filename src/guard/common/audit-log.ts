@@ -39,11 +39,11 @@ export class AuditLog {
     this.#deniedOperationLog = new RateLimitedEventLog('operation-refused', environment)
   }
 
-  get failedLogins(): number {
+  get failedLoginCount(): number {
     return this.#failedLoginLog.count
   }
 
-  get deniedOperations(): number {
+  get deniedOperationCount(): number {
     return this.#deniedOperationLog.count
   }
 
@@ -67,14 +67,14 @@ interface Environment {
  */
 class RateLimitedEventLog {
   count = 0
-  readonly #name: string
+  readonly #eventName: string
   readonly #environment: Environment
   #loggedAddresses: string[] = []
   #intervalEndMs = Number.NEGATIVE_INFINITY
-  #omittedLines = 0
+  #omittedLineCount = 0
 
-  constructor(name: string, environment: Environment) {
-    this.#name = name
+  constructor(eventName: string, environment: Environment) {
+    this.#eventName = eventName
     this.#environment = environment
   }
 
@@ -90,12 +90,15 @@ class RateLimitedEventLog {
       this.#loggedAddresses.length >= LINES_PER_INTERVAL_MAX ||
       sameAddress.length >= LINES_PER_ADDRESS_MAX
     ) {
-      this.#omittedLines++
+      this.#omittedLineCount++
       return
     }
     this.#loggedAddresses.push(event.remoteAddress)
-    this.#environment.log.warn(this.#name, { ...truncateStrings(event), omitted: this.#omittedLines })
-    this.#omittedLines = 0
+    this.#environment.log.warn(this.#eventName, {
+      ...truncateStrings(event),
+      omitted: this.#omittedLineCount,
+    })
+    this.#omittedLineCount = 0
   }
 }
 

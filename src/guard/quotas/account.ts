@@ -16,7 +16,7 @@ export function quotaUsage(quotaClass: QuotaClass): QuotaUsage {
   return quotaClass === 'fetch' || quotaClass === 'read' ? 'fetch' : 'request'
 }
 
-export interface FetchBounds {
+export interface FetchRequestLimits {
   readonly maxBytes: number
   readonly minBytes: number
   readonly maxWaitMs: number
@@ -43,7 +43,7 @@ export class QuotaAccount {
   readonly principal: string
   readonly clientId: string
   readonly #options: QuotaAccountOptions
-  #quotas: ReadonlyMap<string, Quota> | null = null
+  #quotaConfigsOfCache: ReadonlyMap<string, Quota> | null = null
   #cachedQuotas: ResolvedQuotas = { produce: null, fetch: null, request: null }
 
   constructor(options: QuotaAccountOptions, principal: string, clientId: string) {
@@ -88,12 +88,13 @@ export class QuotaAccount {
     handler: (request: unknown) => T,
   ): T {
     if (quotaClass === 'produce') this.charge('produce', sizeBytes)
-    const limited = quotaClass === 'fetch' ? this.#limitFetch(request as FetchBounds, waitedMs) : request
+    const limited =
+      quotaClass === 'fetch' ? this.#limitFetch(request as FetchRequestLimits, waitedMs) : request
     return this.runAndChargeTime(() => handler(limited))
   }
 
   /** Limits a fetch response to one second's byte quota (or one batch); a larger one would cause a long throttle. */
-  #limitFetch(request: FetchBounds, waitedMs: number): FetchBounds {
+  #limitFetch(request: FetchRequestLimits, waitedMs: number): FetchRequestLimits {
     const maxBytes = Math.min(request.maxBytes, this.bytesPerSecond('fetch'))
     if (maxBytes === request.maxBytes && waitedMs === 0) return request
     const maxWaitMs = Math.max(0, Math.ceil(request.maxWaitMs - waitedMs))
@@ -116,17 +117,18 @@ export class QuotaAccount {
   }
 
   get #currentQuotas(): ResolvedQuotas {
-    const quotas = this.#options.metadata.image?.quotas ?? null
-    if (quotas === null || quotas === this.#quotas) return this.#cachedQuotas
+    const quotaConfigsOfCache = this.#options.metadata.image?.quotas ?? null
+    if (quotaConfigsOfCache === null || quotaConfigsOfCache === this.#quotaConfigsOfCache)
+      return this.#cachedQuotas
     // Kafka allows 32 KiB client ids. Truncate to one character over the longest quota name, so that it cannot match by accident.
     const clientId = this.clientId.slice(0, PRINCIPAL_MAX_CHARACTERS + 1)
     const client = { user: userNameOf(this.principal), clientId, ip: null }
-    const names = this.#options.users.userNameSpellings(client.user, quotas)
-    const time = resolveQuota(quotas, 'request_percentage', client, names)
-    this.#quotas = quotas
+    const names = this.#options.users.userNameSpellings(client.user, quotaConfigsOfCache)
+    const time = resolveQuota(quotaConfigsOfCache, 'request_percentage', client, names)
+    this.#quotaConfigsOfCache = quotaConfigsOfCache
     this.#cachedQuotas = {
-      produce: resolveQuota(quotas, 'producer_byte_rate', client, names),
-      fetch: resolveQuota(quotas, 'consumer_byte_rate', client, names),
+      produce: resolveQuota(quotaConfigsOfCache, 'producer_byte_rate', client, names),
+      fetch: resolveQuota(quotaConfigsOfCache, 'consumer_byte_rate', client, names),
       request: time === null ? null : { ...time, value: time.value * MICROSECONDS_PER_PERCENT },
     }
     return this.#cachedQuotas

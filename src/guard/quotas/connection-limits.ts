@@ -29,14 +29,14 @@ export class ConnectionLimits {
     connection_creation_rate: 0,
   }
   readonly #options: ConnectionLimitsOptions
-  readonly #warnings: RateLimitedLog
+  readonly #warningLog: RateLimitedLog
   readonly #openCountByAddress = new Map<string, number>()
   readonly #openCountByUser = new Map<string, number>()
-  readonly #creationBudget = new ThrottleBudget()
+  readonly #nodeCreationRateBudget = new ThrottleBudget()
 
   constructor(options: ConnectionLimitsOptions) {
     this.#options = options
-    this.#warnings = new RateLimitedLog(options)
+    this.#warningLog = new RateLimitedLog(options)
   }
 
   isUnderCreationRate(ip: string): boolean {
@@ -84,8 +84,8 @@ export class ConnectionLimits {
 
   #creationRateLimits(ip: string, nowMs: number): readonly (readonly [LimitSettingName, ThrottleBudget])[] {
     const { settings, metadata, budgets } = this.#options
-    this.#creationBudget.setRate(settings.perSecondMax, nowMs)
-    const nodeRate = ['max.connection.creation.rate', this.#creationBudget] as const
+    this.#nodeCreationRateBudget.setRate(settings.perSecondMax, nowMs)
+    const nodeRate = ['max.connection.creation.rate', this.#nodeCreationRateBudget] as const
     const client = { user: null, clientId: null, ip }
     const quota = metadata.image && resolveQuota(metadata.image.quotas, 'connection_creation_rate', client)
     return quota === null
@@ -96,7 +96,7 @@ export class ConnectionLimits {
   #reject(limit: LimitSettingName, remoteAddress: string, cause: string): VltavaError {
     const reason = `${cause}. Share one client and keep it open, or raise ${limit}.`
     this.rejections[limit]++
-    this.#warnings.warn('connection-refused', { remoteAddress, reason }, limit)
+    this.#warningLog.warn('connection-refused', { remoteAddress, reason }, limit)
     return new VltavaError('SERVER_BUSY', reason)
   }
 }

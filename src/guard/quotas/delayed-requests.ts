@@ -3,7 +3,7 @@ import type { Clock, Timer } from '../../base/clock.ts'
 import type { QuotaAccount, QuotaUsage } from './account.ts'
 
 /** How often delayed requests are rechecked for available quota and closed connections. */
-const POLL_MS = 10
+const POLL_INTERVAL_MS = 10
 /** The poll interval is at least 1 ms per this many queues, to bound its CPU use. */
 const QUEUES_POLLED_PER_MS_MAX = 20
 
@@ -46,7 +46,7 @@ export class DelayedRequests {
   readonly #queues = new Set<DelayQueue>()
   /** Quota buckets that a delayed request is waiting for. New requests on them are delayed too, so that it does not starve. */
   readonly #awaitedQuotaKeys = new Set<string>()
-  #bytes = 0
+  #delayedRequestBytes = 0
   #timer: Timer | null = null
   #isStopped = false
 
@@ -59,7 +59,7 @@ export class DelayedRequests {
   }
 
   get bytes(): number {
-    return this.#bytes
+    return this.#delayedRequestBytes
   }
 
   mustWait(queue: DelayQueue, account: QuotaAccount, usage: QuotaUsage): boolean {
@@ -73,7 +73,7 @@ export class DelayedRequests {
     if (this.#isStopped) return
     queue.requests.push({ request, sinceMs: this.#clock.monotonicMs() })
     queue.bytes += request.bytes
-    this.#bytes += request.bytes
+    this.#delayedRequestBytes += request.bytes
     this.#queues.add(queue)
     this.#trackQuotaContention(request)
     this.#schedulePoll()
@@ -83,7 +83,7 @@ export class DelayedRequests {
   release(queue: DelayQueue, expired: boolean): void {
     const { request, sinceMs } = queue.requests.shift()!
     queue.bytes -= request.bytes
-    this.#bytes -= request.bytes
+    this.#delayedRequestBytes -= request.bytes
     // Move the queue to the back of the round-robin, unless its request expired without being served.
     if (!expired || queue.requests.length === 0) this.#queues.delete(queue)
     if (queue.requests.length > 0) this.#queues.add(queue)
@@ -102,7 +102,7 @@ export class DelayedRequests {
   #schedulePoll(): void {
     if (this.isEmpty) return
     this.#timer ??= this.#clock.setTimer(
-      Math.max(POLL_MS, this.#queues.size / QUEUES_POLLED_PER_MS_MAX),
+      Math.max(POLL_INTERVAL_MS, this.#queues.size / QUEUES_POLLED_PER_MS_MAX),
       () => this.#poll(),
     )
   }

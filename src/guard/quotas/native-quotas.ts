@@ -51,8 +51,8 @@ export class NativeQuotas implements QuotaEnforcer {
     const quotas = this.#quotas
     const ip = remoteIp(connection)
     const error =
-      (known === undefined ? quotas.connections.add(connection, ip) : null) ??
-      quotas.connections.addForUser(connection, ip, connection.login)
+      (known === undefined ? quotas.connectionLimits.add(connection, ip) : null) ??
+      quotas.connectionLimits.addForUser(connection, ip, connection.login)
     if (error !== null) return reject(call, error)
     const client = {
       principal,

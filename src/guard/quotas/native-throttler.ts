@@ -9,7 +9,7 @@ import type { produce } from '../../protocol/produce.ts'
 import { FRAME_KIND, type Frame } from '../../protocol/wire/frame.ts'
 import type { QuotaClass } from '../acl/actions.ts'
 import { nativeQuotaClass } from '../acl/native-policies.ts'
-import { type FetchBounds, type QuotaAccount, type QuotaUsage, quotaUsage } from './account.ts'
+import { type FetchRequestLimits, type QuotaAccount, type QuotaUsage, quotaUsage } from './account.ts'
 import { DelayQueue } from './delayed-requests.ts'
 import { maxDelayMs, type QuotaManager } from './quota-manager.ts'
 
@@ -26,7 +26,7 @@ const PRODUCE_DELAY_MAX_MS = 15_000
 const FETCH_DELAY_MAX_MS = 1_000
 const REQUEST_DELAY_MAX_MS = 5_000
 
-const QUOTA_NAMES: Readonly<Record<QuotaUsage, string>> = {
+const QUOTA_NAMES_BY_USAGE: Readonly<Record<QuotaUsage, string>> = {
   produce: 'producer_byte_rate or request_percentage',
   fetch: 'consumer_byte_rate or request_percentage',
   request: 'request_percentage',
@@ -61,7 +61,7 @@ export class NativeThrottler {
     const { delayedRequests } = this.#quotas
     if (!delayedRequests.mustWait(queue, this.#account, quotaUsage(quota))) this.#serve(throttled, 0)
     else if (isOneWay) this.#delayOneWay(queue, throttled)
-    else if (this.#isFull(queue, estimateMemory(call.frame))) this.#expire(throttled)
+    else if (this.#isQueueFull(queue, estimateMemoryBytes(call.frame))) this.#onDelayLimitReached(throttled)
     else this.#delay(queue, throttled)
   }
 
@@ -85,7 +85,7 @@ export class NativeThrottler {
     this.#quotas.delay(queue, {
       account: this.#account,
       usage: quotaUsage(quota),
-      bytes: estimateMemory(frame),
+      bytes: estimateMemoryBytes(frame),
       maxDelayMs: maxDelayMs(quota, throttled.body, delayLimitMs(throttled)),
       connection,
       isOneWay,
@@ -93,7 +93,7 @@ export class NativeThrottler {
       onRelease: (expired, waitedMs) => {
         this.#backlogBytes -= frame.payload.length
         if (!expired) this.#serve(throttled, waitedMs)
-        else if (connection.isOpen) this.#expire(throttled)
+        else if (connection.isOpen) this.#onDelayLimitReached(throttled)
         if (isOneWay) this.#applyBackPressure(queue, throttled)
       },
     })
@@ -113,10 +113,10 @@ export class NativeThrottler {
 
   #applyBackPressure(queue: DelayQueue, { connection, frame }: ThrottledCall): void {
     connection.sendThrottle(frame, Math.min(this.#throttleMs('produce'), THROTTLE_MAX_MS))
-    connection.inboundRequests.setPaused(this.#isFull(queue, 0))
+    connection.inboundRequests.setPaused(this.#isQueueFull(queue, 0))
   }
 
-  #isFull(queue: DelayQueue, addedBytes: number): boolean {
+  #isQueueFull(queue: DelayQueue, addedBytes: number): boolean {
     const { delayedRequests, delayedRequestsMaxBytes } = this.#quotas
     const bytes = queue.bytes + addedBytes
     if (bytes <= THROTTLE_QUEUE_MIN_BYTES) return false
@@ -129,14 +129,14 @@ export class NativeThrottler {
     this.#account.runAndChargeRequest(quota, request, frame.payload.length, waitedMs, serve)
   }
 
-  #expire(throttled: ThrottledCall): void {
+  #onDelayLimitReached(throttled: ThrottledCall): void {
     const { connection, frame, quota } = throttled
     if (quota === 'priority') this.#serve(throttled, 0)
     // Respond to a fetch with no records instead of an error, which would break its session's epoch sequence.
     else if (quota === 'fetch')
-      throttled.serve({ ...(throttled.body as FetchBounds), maxBytes: 0, minBytes: 0, maxWaitMs: 0 })
+      throttled.serve({ ...(throttled.body as FetchRequestLimits), maxBytes: 0, minBytes: 0, maxWaitMs: 0 })
     else if (frame.kind === FRAME_KIND.request) {
-      const detail = `${this.#account.principal} is over its quota (${QUOTA_NAMES[quotaUsage(quota)]}). Slow down, or raise it with "vltava quota set".`
+      const detail = `${this.#account.principal} is over its quota (${QUOTA_NAMES_BY_USAGE[quotaUsage(quota)]}). Slow down, or raise it with "vltava quota set".`
       // 0.1.0 clients retry SERVER_BUSY, but would fail on a new error code.
       connection.respondError(
         frame,
@@ -165,7 +165,7 @@ function delayLimitMs({ quota, body }: ThrottledCall): number {
   return Math.min(timeoutMs / 2, quota === 'produce' ? PRODUCE_DELAY_MAX_MS : REQUEST_DELAY_MAX_MS)
 }
 
-function estimateMemory({ body, payload }: Frame): number {
+function estimateMemoryBytes({ body, payload }: Frame): number {
   return REQUEST_OVERHEAD_BYTES + DECODED_BODY_MEMORY_FACTOR * body.length + payload.length
 }
 

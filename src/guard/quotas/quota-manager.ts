@@ -4,7 +4,7 @@ import { QuotaBudgets } from '../../access/quota-budgets.ts'
 import { QuotaUserNameResolver } from '../../access/quota-user-name-resolver.ts'
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import type { QuotaClass } from '../acl/actions.ts'
-import { type FetchBounds, QuotaAccount } from './account.ts'
+import { type FetchRequestLimits, QuotaAccount } from './account.ts'
 import { ConnectionLimits, type ConnectionLimitsOptions } from './connection-limits.ts'
 import { type DelayedRequest, DelayedRequests, type DelayQueue } from './delayed-requests.ts'
 
@@ -20,16 +20,16 @@ export interface QuotaManagerOptions extends Omit<ConnectionLimitsOptions, 'budg
 
 export class QuotaManager {
   readonly delayedRequestsMaxBytes: number
-  readonly connections: ConnectionLimits
+  readonly connectionLimits: ConnectionLimits
   readonly delayedRequests: DelayedRequests
   readonly #options: ConnectionLimitsOptions
-  readonly #warnings: RateLimitedLog
+  readonly #warningLog: RateLimitedLog
 
   constructor(options: QuotaManagerOptions) {
     this.delayedRequestsMaxBytes = options.delayedRequestsMaxBytes
     this.#options = { ...options, budgets: new QuotaBudgets(), users: new QuotaUserNameResolver() }
-    this.#warnings = new RateLimitedLog(options)
-    this.connections = new ConnectionLimits(this.#options)
+    this.#warningLog = new RateLimitedLog(options)
+    this.connectionLimits = new ConnectionLimits(this.#options)
     this.delayedRequests = new DelayedRequests(options.clock)
   }
 
@@ -46,7 +46,7 @@ export class QuotaManager {
   delay(queue: DelayQueue, request: DelayedRequest): void {
     const { account, usage } = request
     const fields = { principal: account.principal, clientId: account.clientId.slice(0, 100), usage }
-    this.#warnings.warn('client-throttled', fields, usage)
+    this.#warningLog.warn('client-throttled', fields, usage)
     this.delayedRequests.add(queue, request)
   }
 }
@@ -55,5 +55,5 @@ export class QuotaManager {
 export function maxDelayMs(quota: QuotaClass, request: unknown, limitMs: number): number {
   if (quota === 'priority') return PRIORITY_REQUEST_DELAY_MAX_MS
   if (quota !== 'fetch') return limitMs
-  return Math.min(Math.max((request as FetchBounds).maxWaitMs, FETCH_DELAY_MIN_MS), limitMs)
+  return Math.min(Math.max((request as FetchRequestLimits).maxWaitMs, FETCH_DELAY_MIN_MS), limitMs)
 }

@@ -2,9 +2,18 @@ import { defineKafkaApi } from '../codec/api.ts'
 import { int8, int16, int32, list, nullable, string } from '../codec/types.ts'
 
 const errorFields = { errorCode: int16(), errorMessage: nullable(string()) } as const
-const resource = { resourceType: int8(), resourceName: string(), patternType: int8({ default: 3 }) } as const
-const entry = { principal: string(), host: string(), operation: int8(), permissionType: int8() } as const
-const filter = {
+const resourceFields = {
+  resourceType: int8(),
+  resourceName: string(),
+  patternType: int8({ default: 3 }),
+} as const
+const aclEntryFields = {
+  principal: string(),
+  host: string(),
+  operation: int8(),
+  permissionType: int8(),
+} as const
+const aclFilterFields = {
   resourceTypeFilter: int8(),
   resourceNameFilter: nullable(string()),
   patternTypeFilter: int8({ default: 3 }),
@@ -19,8 +28,12 @@ export const describeAclsApi = defineKafkaApi({
   name: 'DescribeAcls',
   versions: [1, 3],
   flexibleFrom: 2,
-  request: filter,
-  response: { throttleTimeMs: int32(), ...errorFields, resources: list({ ...resource, acls: list(entry) }) },
+  request: aclFilterFields,
+  response: {
+    throttleTimeMs: int32(),
+    ...errorFields,
+    resources: list({ ...resourceFields, acls: list(aclEntryFields) }),
+  },
 })
 
 export const createAclsApi = defineKafkaApi({
@@ -33,7 +46,7 @@ export const createAclsApi = defineKafkaApi({
       resourceType: int8(),
       resourceName: string(),
       resourcePatternType: int8({ default: 3 }),
-      ...entry,
+      ...aclEntryFields,
     }),
   },
   response: { throttleTimeMs: int32(), results: list(errorFields) },
@@ -44,9 +57,12 @@ export const deleteAclsApi = defineKafkaApi({
   name: 'DeleteAcls',
   versions: [1, 3],
   flexibleFrom: 2,
-  request: { filters: list(filter) },
+  request: { filters: list(aclFilterFields) },
   response: {
     throttleTimeMs: int32(),
-    filterResults: list({ ...errorFields, matchingAcls: list({ ...errorFields, ...resource, ...entry }) }),
+    filterResults: list({
+      ...errorFields,
+      matchingAcls: list({ ...errorFields, ...resourceFields, ...aclEntryFields }),
+    }),
   },
 })

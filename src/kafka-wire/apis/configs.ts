@@ -44,7 +44,7 @@ const alterResponse = {
     resourceType: int8(),
     resourceName: string(),
   }),
-}
+} as const
 
 export const alterConfigsApi = defineKafkaApi({
   key: 33,

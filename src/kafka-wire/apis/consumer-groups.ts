@@ -1,7 +1,7 @@
 import { defineKafkaApi } from '../codec/api.ts'
 import { array, bool, int8, int16, int32, list, nullable, string, struct, uuid } from '../codec/types.ts'
 
-const namedAssignment = struct({
+const assignmentWithTopicNames = struct({
   topicPartitions: list({ topicId: uuid(), topicName: string(), partitions: array(int32()) }),
 })
 
@@ -58,8 +58,8 @@ export const consumerGroupDescribeApi = defineKafkaApi({
         clientHost: string(),
         subscribedTopicNames: array(string()),
         subscribedTopicRegex: nullable(string()),
-        assignment: namedAssignment,
-        targetAssignment: namedAssignment,
+        assignment: assignmentWithTopicNames,
+        targetAssignment: assignmentWithTopicNames,
         memberType: int8({ since: 1, default: -1 }),
       }),
       authorizedOperations: int32({ default: -(2 ** 31) }),

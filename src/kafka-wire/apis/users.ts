@@ -2,7 +2,7 @@ import { defineKafkaApi } from '../codec/api.ts'
 import { bool, bytes, float64, int8, int16, int32, list, nullable, string } from '../codec/types.ts'
 
 const errorFields = { errorCode: int16(), errorMessage: nullable(string()) } as const
-const entity = list({ entityType: string(), entityName: nullable(string()) })
+const quotaEntity = list({ entityType: string(), entityName: nullable(string()) })
 
 export const describeClientQuotasApi = defineKafkaApi({
   key: 48,
@@ -16,7 +16,7 @@ export const describeClientQuotasApi = defineKafkaApi({
   response: {
     throttleTimeMs: int32(),
     ...errorFields,
-    entries: nullable(list({ entity, values: list({ key: string(), value: float64() }) })),
+    entries: nullable(list({ entity: quotaEntity, values: list({ key: string(), value: float64() }) })),
   },
 })
 
@@ -26,10 +26,10 @@ export const alterClientQuotasApi = defineKafkaApi({
   versions: [0, 1],
   flexibleFrom: 1,
   request: {
-    entries: list({ entity, ops: list({ key: string(), value: float64(), remove: bool() }) }),
+    entries: list({ entity: quotaEntity, ops: list({ key: string(), value: float64(), remove: bool() }) }),
     validateOnly: bool(),
   },
-  response: { throttleTimeMs: int32(), entries: list({ ...errorFields, entity }) },
+  response: { throttleTimeMs: int32(), entries: list({ ...errorFields, entity: quotaEntity }) },
 })
 
 export const describeUserScramCredentialsApi = defineKafkaApi({

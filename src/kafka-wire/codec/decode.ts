@@ -12,19 +12,19 @@ export class Decoder {
   readonly #bytes: Uint8Array
   readonly #messageNameForErrors: string
   readonly #version: number
-  readonly #flexible: boolean
+  readonly #isFlexibleVersion: boolean
   #position: number
   /** The end of the message, or of the tagged field that is being read. */
   #end: number
-  #elementsAllowedLeft: number
-  #fieldName = ''
+  #remainingElementBudget: number
+  #fieldNameForErrors = ''
 
   constructor(
     bytes: Uint8Array,
     start: number,
     messageNameForErrors: string,
     version: number,
-    flexible: boolean,
+    isFlexibleVersion: boolean,
     maxElements = KAFKA_ELEMENTS_MAX,
   ) {
     this.#bytes = bytes
@@ -32,8 +32,8 @@ export class Decoder {
     this.#end = bytes.length
     this.#messageNameForErrors = messageNameForErrors
     this.#version = version
-    this.#flexible = flexible
-    this.#elementsAllowedLeft = maxElements
+    this.#isFlexibleVersion = isFlexibleVersion
+    this.#remainingElementBudget = maxElements
   }
 
   get position(): number {
@@ -43,25 +43,27 @@ export class Decoder {
   read<F extends Field>(field: F): Decoded<F> {
     switch (field.kind) {
       case 'bool':
-        return this.#uint8() !== 0
+        return this.#readUint8() !== 0
       case 'int8':
-        return (this.#uint8() << 24) >> 24
+        return (this.#readUint8() << 24) >> 24
       case 'int16':
-        return this.#int16()
+        return this.#readInt16()
       case 'uint16':
-        return this.#int16() & 0xffff
+        return this.#readInt16() & 0xffff
       case 'int32':
-        return this.#int32()
+        return this.#readInt32()
       case 'int64':
-        return this.#int32() * 2 ** 32 + (this.#int32() >>> 0)
+        return this.#readInt32() * 2 ** 32 + (this.#readInt32() >>> 0)
       case 'float64':
-        return viewOf(this.#view(8)).getFloat64(0)
+        return viewOf(this.#readBytesWithoutCopy(8)).getFloat64(0)
       case 'uuid':
-        return toBase64Url(this.#view(UUID_BYTES))
+        return toBase64Url(this.#readBytesWithoutCopy(UUID_BYTES))
       case 'struct':
-        return this.#version >= field.nullableSince && this.#uint8() >= 0x80 ? null : this.#struct(field)
+        return this.#version >= field.nullableSince && this.#readUint8() >= 0x80
+          ? null
+          : this.#readStruct(field)
       default:
-        return this.#lengthPrefixed(field)
+        return this.#readLengthPrefixed(field)
     }
   }
 
@@ -69,48 +71,52 @@ export class Decoder {
   readUntagged<F extends Field>(struct: F): Decoded<F> {
     const value = { ...(struct.default as Record<string, unknown> | null) }
     for (const field of struct.plain) {
-      this.#fieldName = field.name
+      this.#fieldNameForErrors = field.name
       value[field.name] = isInVersion(field, this.#version) ? this.read(field) : field.default
     }
     return value
   }
 
-  #lengthPrefixed(field: Field): unknown {
+  #readLengthPrefixed(field: Field): unknown {
     const isString = field.kind === 'string'
-    const length = this.#flexible ? this.#varint() - 1 : isString ? this.#int16() : this.#int32()
+    const length = this.#isFlexibleVersion
+      ? this.#readVarint() - 1
+      : isString
+        ? this.#readInt16()
+        : this.#readInt32()
     if (length < 0) return this.#version >= field.nullableSince ? null : this.#fail('may not be null')
-    if (field.item !== null) return this.#array(field.item, length)
-    if (!isString) return this.#view(length)
+    if (field.item !== null) return this.#readArray(field.item, length)
+    if (!isString) return this.#readBytesWithoutCopy(length)
     if (length > STRING_MAX_BYTES) this.#fail(`has ${length} bytes; the limit is ${STRING_MAX_BYTES}`)
-    return length === 0 ? '' : UTF8.decode(this.#view(length))
+    return length === 0 ? '' : UTF8.decode(this.#readBytesWithoutCopy(length))
   }
 
-  #array(item: Field, count: number): unknown[] {
-    this.#checkCount(count)
+  #readArray(item: Field, count: number): unknown[] {
+    this.#checkElementCount(count)
     const items: unknown[] = []
     for (let i = 0; i < count; i++) items.push(this.read(item))
     return items
   }
 
-  #struct(struct: Field): unknown {
+  #readStruct(struct: Field): unknown {
     const value = this.readUntagged(struct) as Record<string, unknown>
-    if (this.#flexible) this.#tags(struct, value)
+    if (this.#isFlexibleVersion) this.#readTaggedFields(struct, value)
     return value
   }
 
-  #tags(struct: Field, value: Record<string, unknown>): void {
-    this.#fieldName = 'the list of tagged fields'
-    const count = this.#varint()
-    this.#checkCount(count)
+  #readTaggedFields(struct: Field, value: Record<string, unknown>): void {
+    this.#fieldNameForErrors = 'the list of tagged fields'
+    const count = this.#readVarint()
+    this.#checkElementCount(count)
     for (let i = 0; i < count; i++) {
-      const tag = this.#varint()
-      const start = this.#advance(this.#varint())
+      const tag = this.#readVarint()
+      const start = this.#advance(this.#readVarint())
       const field = struct.tagged.find((known) => known.tag === tag)
       if (field === undefined || !isInVersion(field, this.#version)) continue
       const outerEnd = this.#end
       this.#end = this.#position
       this.#position = start
-      this.#fieldName = field.name
+      this.#fieldNameForErrors = field.name
       value[field.name] = this.read(field)
       this.#position = this.#end
       this.#end = outerEnd
@@ -118,41 +124,41 @@ export class Decoder {
   }
 
   /** An element can take one byte on the wire but a hundred on the heap, so the element count is limited as well. */
-  #checkCount(count: number): void {
+  #checkElementCount(count: number): void {
     const remaining = this.#end - this.#position
     if (count > remaining) this.#fail(`has ${count} elements, but only ${remaining} bytes are left`)
-    this.#elementsAllowedLeft -= count
-    if (this.#elementsAllowedLeft < 0) {
+    this.#remainingElementBudget -= count
+    if (this.#remainingElementBudget < 0) {
       this.#fail(`takes the message beyond ${KAFKA_ELEMENTS_MAX} elements; send smaller requests`)
     }
   }
 
-  #uint8(): number {
+  #readUint8(): number {
     return this.#bytes[this.#advance(1)]!
   }
 
-  #int16(): number {
+  #readInt16(): number {
     const at = this.#advance(2)
     return ((this.#bytes[at]! << 24) >> 16) | this.#bytes[at + 1]!
   }
 
-  #int32(): number {
+  #readInt32(): number {
     const at = this.#advance(4)
     const bytes = this.#bytes
     return (bytes[at]! << 24) | (bytes[at + 1]! << 16) | (bytes[at + 2]! << 8) | bytes[at + 3]!
   }
 
-  #varint(): number {
+  #readVarint(): number {
     let value = 0
     for (let i = 0, weight = 1; i < 5; i++, weight *= 0x80) {
-      const byte = this.#uint8()
+      const byte = this.#readUint8()
       value += (byte & 0x7f) * weight
       if (byte < 0x80) return value
     }
     return this.#fail('has a varint of more than 5 bytes')
   }
 
-  #view(length: number): Uint8Array {
+  #readBytesWithoutCopy(length: number): Uint8Array {
     return this.#bytes.subarray(this.#advance(length), this.#position)
   }
 
@@ -168,7 +174,7 @@ export class Decoder {
   #fail(problem: string): never {
     throw new VltavaError(
       'INVALID_REQUEST',
-      `${this.#messageNameForErrors} v${this.#version} cannot be read at byte ${this.#position}: ${this.#fieldName} ${problem}.`,
+      `${this.#messageNameForErrors} v${this.#version} cannot be read at byte ${this.#position}: ${this.#fieldNameForErrors} ${problem}.`,
     )
   }
 }

@@ -16,17 +16,17 @@ export class Encoder {
   /** Record batches, each with the position in `#bytes` at which it is spliced in. */
   readonly #zeroCopyBatches: { readonly position: number; readonly batches: Uint8Array }[] = []
   #version = 0
-  #flexible = false
+  #isFlexibleVersion = false
 
   constructor(initialBytes = INITIAL_BUFFER_BYTES) {
     this.#bytes = new Uint8Array(initialBytes)
   }
 
   /** Takes the version per call, because a header and its body are versioned separately. */
-  write<F extends Field>(field: F, value: Encodable<F>, version: number, flexible: boolean): this {
+  write<F extends Field>(field: F, value: Encodable<F>, version: number, isFlexibleVersion: boolean): this {
     this.#version = version
-    this.#flexible = flexible
-    this.#value(field, value)
+    this.#isFlexibleVersion = isFlexibleVersion
+    this.#writeValue(field, value)
     return this
   }
 
@@ -49,83 +49,83 @@ export class Encoder {
       : concatBytes(this.finish())
   }
 
-  #value(field: Field, value: unknown): void {
+  #writeValue(field: Field, value: unknown): void {
     if (value === null) {
-      this.#null(field)
+      this.#writeNull(field)
       return
     }
     switch (field.kind) {
       case 'bool':
       case 'int8':
-        this.#integer(Number(value), 1)
+        this.#writeInteger(Number(value), 1)
         break
       case 'int16':
       case 'uint16':
-        this.#integer(value as number, 2)
+        this.#writeInteger(value as number, 2)
         break
       case 'int32':
-        this.#integer(value as number, 4)
+        this.#writeInteger(value as number, 4)
         break
       case 'int64':
-        this.#int64(value as number)
+        this.#writeInt64(value as number)
         break
       case 'float64':
-        this.#float64(value as number)
+        this.#writeFloat64(value as number)
         break
       case 'uuid':
-        this.#copy(fromBase64Url(value as string))
+        this.#writeRawBytes(fromBase64Url(value as string))
         break
       case 'string':
-        this.#string(field, value as string)
+        this.#writeString(field, value as string)
         break
       case 'bytes':
-        this.#length(field, (value as Uint8Array).length)
-        this.#copy(value as Uint8Array)
+        this.#writeLength(field, (value as Uint8Array).length)
+        this.#writeRawBytes(value as Uint8Array)
         break
       case 'records':
-        this.#records(field, Array.isArray(value) ? value : [value as Uint8Array])
+        this.#writeRecords(field, Array.isArray(value) ? value : [value as Uint8Array])
         break
       case 'array':
-        this.#length(field, (value as unknown[]).length)
-        for (const item of value as unknown[]) this.#value(field.item!, item)
+        this.#writeLength(field, (value as unknown[]).length)
+        for (const item of value as unknown[]) this.#writeValue(field.item!, item)
         break
       case 'struct':
-        this.#struct(field, value as StructValue)
+        this.#writeStruct(field, value as StructValue)
     }
   }
 
   /** Writes an empty value if this version does not allow null, so that handlers need not check the version. */
-  #null(field: Field): void {
-    if (field.kind === 'struct') this.#integer(-1, 1)
-    else this.#length(field, this.#version >= field.nullableSince ? -1 : 0)
+  #writeNull(field: Field): void {
+    if (field.kind === 'struct') this.#writeInteger(-1, 1)
+    else this.#writeLength(field, this.#version >= field.nullableSince ? -1 : 0)
   }
 
-  #struct(struct: Field, value: StructValue): void {
-    if (this.#version >= struct.nullableSince) this.#integer(1, 1)
+  #writeStruct(struct: Field, value: StructValue): void {
+    if (this.#version >= struct.nullableSince) this.#writeInteger(1, 1)
     for (const field of struct.plain) {
       if (!isInVersion(field, this.#version)) continue
       const given = value[field.name]
-      this.#value(field, given === undefined ? field.default : given)
+      this.#writeValue(field, given === undefined ? field.default : given)
     }
-    if (!this.#flexible) return
+    if (!this.#isFlexibleVersion) return
     // Structs have fewer than 128 tagged fields, so the varint count is one byte.
     const countAt = this.#position
-    this.#integer(0, 1)
+    this.#writeInteger(0, 1)
     for (const field of struct.tagged) {
       if (!isInVersion(field, this.#version) || isDefault(field, value[field.name])) continue
       const bytes = new Encoder(ON_HEAP_BUFFER_MAX_BYTES)
         .write(field, value[field.name], this.#version, true)
         .toBytes()
       this.#bytes[countAt]!++
-      this.#varint(field.tag!)
-      this.#varint(bytes.length)
-      this.#copy(bytes)
+      this.#writeVarint(field.tag!)
+      this.#writeVarint(bytes.length)
+      this.#writeRawBytes(bytes)
     }
   }
 
-  #string(field: Field, text: string): void {
+  #writeString(field: Field, text: string): void {
     if (text.length <= STRING_MAX_BYTES && isAscii(text)) {
-      this.#length(field, text.length)
+      this.#writeLength(field, text.length)
       const at = this.#reserve(text.length)
       for (let i = 0; i < text.length; i++) this.#bytes[at + i] = text.charCodeAt(i)
       return
@@ -133,46 +133,46 @@ export class Encoder {
     // An error message that quotes the request can exceed Kafka's string limit. Truncate it at a character boundary.
     const bytes = new Uint8Array(Math.min(3 * text.length, STRING_MAX_BYTES))
     const { written } = UTF8.encodeInto(text, bytes)
-    this.#length(field, written)
-    this.#copy(bytes.subarray(0, written))
+    this.#writeLength(field, written)
+    this.#writeRawBytes(bytes.subarray(0, written))
   }
 
-  #records(field: Field, parts: readonly Uint8Array[]): void {
-    this.#length(field, totalLength(parts))
+  #writeRecords(field: Field, parts: readonly Uint8Array[]): void {
+    this.#writeLength(field, totalLength(parts))
     for (const batches of parts) {
       if (batches.length > 0) this.#zeroCopyBatches.push({ position: this.#position, batches })
     }
   }
 
-  #length(field: Field, length: number): void {
-    if (this.#flexible) this.#varint(length + 1)
-    else this.#integer(length, field.kind === 'string' ? 2 : 4)
+  #writeLength(field: Field, length: number): void {
+    if (this.#isFlexibleVersion) this.#writeVarint(length + 1)
+    else this.#writeInteger(length, field.kind === 'string' ? 2 : 4)
   }
 
-  #float64(value: number): void {
+  #writeFloat64(value: number): void {
     const at = this.#reserve(8)
     viewOf(this.#bytes).setFloat64(at, value)
   }
 
-  #int64(value: number): void {
+  #writeInt64(value: number): void {
     // A JavaScript number rounds the largest int64 up to 2^63, which would be written as a negative number.
     const isLargest = value >= 2 ** 63
-    this.#integer(isLargest ? 0x7fffffff : Math.floor(value / 2 ** 32), 4)
-    this.#integer(isLargest ? -1 : value, 4)
+    this.#writeInteger(isLargest ? 0x7fffffff : Math.floor(value / 2 ** 32), 4)
+    this.#writeInteger(isLargest ? -1 : value, 4)
   }
 
-  #integer(value: number, widthBytes: number): void {
+  #writeInteger(value: number, widthBytes: number): void {
     let at = this.#reserve(widthBytes)
     for (let shift = 8 * (widthBytes - 1); shift >= 0; shift -= 8) this.#bytes[at++] = value >> shift
   }
 
-  #varint(value: number): void {
+  #writeVarint(value: number): void {
     let rest = value
-    for (; rest >= 0x80; rest >>>= 7) this.#integer(rest | 0x80, 1)
-    this.#integer(rest, 1)
+    for (; rest >= 0x80; rest >>>= 7) this.#writeInteger(rest | 0x80, 1)
+    this.#writeInteger(rest, 1)
   }
 
-  #copy(bytes: Uint8Array): void {
+  #writeRawBytes(bytes: Uint8Array): void {
     const at = this.#reserve(bytes.length)
     this.#bytes.set(bytes, at)
   }

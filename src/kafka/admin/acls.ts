@@ -114,10 +114,15 @@ function toAcl({ principal, host, resourceName: name, ...codes }: AclCreation): 
     principal,
     host,
     name,
-    operation: enumName(ACL_OPERATIONS, codes.operation, 'operation'),
-    permission: enumName(ACL_PERMISSIONS, codes.permissionType, 'permission'),
-    resource: enumName(ACL_RESOURCES, codes.resourceType, 'resource type'),
-    pattern: enumName(ACL_PATTERNS, codes.resourcePatternType, 'pattern type', FIRST_SPECIFIC_ENUM_CODE + 1),
+    operation: enumNameOfCode(ACL_OPERATIONS, codes.operation, 'operation'),
+    permission: enumNameOfCode(ACL_PERMISSIONS, codes.permissionType, 'permission'),
+    resource: enumNameOfCode(ACL_RESOURCES, codes.resourceType, 'resource type'),
+    pattern: enumNameOfCode(
+      ACL_PATTERNS,
+      codes.resourcePatternType,
+      'pattern type',
+      FIRST_SPECIFIC_ENUM_CODE + 1,
+    ),
   }
   const problem = aclValidationError(acl)
   if (problem !== null) throw new VltavaError('INVALID_REQUEST', problem)
@@ -135,7 +140,7 @@ function toAclQuery(filter: AclFilter): AclQuery | null {
     (name ?? '').length > TOPIC_NAME_MAX_CHARACTERS
   if (isOutOfRange) return null
   const orAny = <Name extends string>(names: readonly Name[], code: number, field: string): Name | null =>
-    code === ANY_ENUM_CODE ? null : enumName(names, code, field)
+    code === ANY_ENUM_CODE ? null : enumNameOfCode(names, code, field)
   return {
     principal,
     host,
@@ -147,7 +152,7 @@ function toAclQuery(filter: AclFilter): AclQuery | null {
   }
 }
 
-function enumName<Name extends string>(
+function enumNameOfCode<Name extends string>(
   names: readonly Name[],
   code: number,
   field: string,

@@ -22,7 +22,7 @@ import {
   toKafkaConfigs,
   toNativeConfigChanges,
 } from './config-mapping.ts'
-import { groupBy, processEach } from './entries.ts'
+import { groupBy, processEntries } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
 export const RESOURCE_TYPES = { topic: 2, broker: 4 } as const
@@ -39,7 +39,7 @@ export async function handleDescribeConfigs(
 ): Promise<ResponseOf<typeof describeConfigsApi>> {
   // A resource listed twice gets one result with the configs of both entries.
   const merged = [...groupBy(resources, (entry) => `${entry.resourceType} ${entry.resourceName}`).values()]
-  const results = await processEach(
+  const results = await processEntries(
     merged,
     ([entry]) => resourceIdentity(entry!),
     (entries) => {
@@ -64,7 +64,7 @@ export async function handleAlterConfigs(
   { resources, validateOnly }: RequestOf<typeof alterConfigsApi>,
 ): Promise<ResponseOf<typeof alterConfigsApi>> {
   const forward = controllerForwarder(broker)
-  const responses = await processEach(resources, resourceIdentity, (entry) => {
+  const responses = await processEntries(resources, resourceIdentity, (entry) => {
     const resource = resourceKind(entry)
     const changes = toNativeConfigChanges(resource, entry.configs)
     for (const name of resource === 'topic' ? Object.keys(TOPIC_SETTINGS) : DYNAMIC_SETTING_NAMES) {
@@ -80,7 +80,7 @@ export async function handleIncrementalAlterConfigs(
   { resources, validateOnly }: RequestOf<typeof incrementalAlterConfigsApi>,
 ): Promise<ResponseOf<typeof incrementalAlterConfigsApi>> {
   const forward = controllerForwarder(broker)
-  const responses = await processEach(resources, resourceIdentity, async (entry) => {
+  const responses = await processEntries(resources, resourceIdentity, async (entry) => {
     const resource = resourceKind(entry)
     const { resourceName: name, configs } = entry
     if (new Set(configs.map((config) => config.name)).size < configs.length) {

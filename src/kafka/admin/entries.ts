@@ -42,7 +42,7 @@ export function toEntryResult(error: unknown): EntryResult {
  * @param identify the response fields that identify an entry
  * @param run returns the other response fields, or throws
  */
-export async function processEach<Entry, Id extends object, Result extends object>(
+export async function processEntries<Entry, Id extends object, Result extends object>(
   entries: readonly Entry[],
   identify: (entry: Entry) => Id,
   run: (entry: Entry) => Result | Promise<Result>,
@@ -96,7 +96,7 @@ export async function processPartitions<
   const entries = named.flatMap(([topic, lists], topicIndex) =>
     lists.flatMap(({ partitions }) => partitions.map((entry) => ({ ...entry, topic, topicIndex }))),
   )
-  const outcomes = await processEach(
+  const outcomes = await processEntries(
     entries,
     ({ topicIndex, partitionIndex }) => ({ topicIndex, partitionIndex }),
     run,
@@ -105,7 +105,7 @@ export async function processPartitions<
   return outcomes.map((result) => ({ ...result, topic: named[result.topicIndex]![0] }))
 }
 
-export function byTopic<Row extends { readonly topic: string }>(
+export function groupRowsByTopic<Row extends { readonly topic: string }>(
   rows: readonly Row[],
 ): { readonly name: string; readonly partitions: Row[] }[] {
   return [...groupBy(rows, ({ topic }) => topic)].map(([name, partitions]) => ({ name, partitions }))

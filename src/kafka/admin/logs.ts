@@ -9,7 +9,13 @@ import { VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
 import { KAFKA_DESCRIBED_PRODUCERS_MAX } from '../../model/limits.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import { byTopic, partitionFilter, processEach, processPartitions, requirePartition } from './entries.ts'
+import {
+  groupRowsByTopic,
+  partitionFilter,
+  processEntries,
+  processPartitions,
+  requirePartition,
+} from './entries.ts'
 
 export async function handleDescribeLogDirs(
   { nodeId, image, registry, directory }: BrokerServices,
@@ -20,7 +26,7 @@ export async function handleDescribeLogDirs(
     const topic = image.topics.get(topicId)?.name
     return topic !== undefined && isWanted(topic, partition) ? [{ topic, log }] : []
   })
-  const sizes = await processEach(
+  const sizes = await processEntries(
     logs,
     ({ topic, log }) => ({ topic, partitionIndex: log.partition }),
     async ({ log }) => ({ partitionSize: await log.retentionStats.bytesFrom(0) }),
@@ -28,7 +34,7 @@ export async function handleDescribeLogDirs(
   const result = {
     logDir: directory.path,
     // The response has no per-partition error, so a log that was just removed is omitted.
-    topics: byTopic(sizes.filter(({ errorCode }) => errorCode === KAFKA_ERRORS.NONE)),
+    topics: groupRowsByTopic(sizes.filter(({ errorCode }) => errorCode === KAFKA_ERRORS.NONE)),
     totalBytes: directory.space?.totalBytes,
     usableBytes: directory.space?.availableBytes,
     isCordoned: image.brokers.get(nodeId)?.cordoned,
@@ -54,7 +60,9 @@ export async function handleAlterLogDirs(
     const isHosted = registry.find(partitionKey(topicId, partition)) !== null
     return { errorCode: isHosted ? KAFKA_ERRORS.NONE : KAFKA_ERRORS.REPLICA_NOT_AVAILABLE }
   })
-  return { results: byTopic(outcomes).map(({ name, partitions }) => ({ topicName: name, partitions })) }
+  return {
+    results: groupRowsByTopic(outcomes).map(({ name, partitions }) => ({ topicName: name, partitions })),
+  }
 }
 
 /** As in Kafka, any replica serves DescribeProducers, not only the leader. */
@@ -91,5 +99,5 @@ export async function handleDescribeProducers(
       return { activeProducers }
     },
   )
-  return { topics: byTopic(outcomes) }
+  return { topics: groupRowsByTopic(outcomes) }
 }

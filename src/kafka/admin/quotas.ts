@@ -4,7 +4,6 @@ import type { alterClientQuotasApi, describeClientQuotasApi } from '../../kafka-
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
 import {
-  listedQuotaValues,
   QUOTA_DEFAULT,
   QUOTA_ENTITY_FIELDS,
   QUOTA_NAMES,
@@ -13,9 +12,10 @@ import {
   type QuotaName,
   quotaChangeValidationError,
   quotaMatcher,
+  toQuotaValueList,
 } from '../../model/quotas.ts'
 import { alterQuotas } from '../../protocol/security/access-admin.ts'
-import { describeSecurityMetadata, processEach, SUCCESS } from './entries.ts'
+import { describeSecurityMetadata, processEntries, SUCCESS } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
 type DescribeQuotasApi = typeof describeClientQuotasApi
@@ -34,7 +34,7 @@ export function handleDescribeQuotas(
         entityType: ENTITY_TYPES[part],
         entityName: entity[part] === QUOTA_DEFAULT ? null : entity[part],
       })),
-      values: listedQuotaValues(values).map(({ name, value }) => ({ key: name, value })),
+      values: toQuotaValueList(values).map(({ name, value }) => ({ key: name, value })),
     })),
   }))
 }
@@ -44,7 +44,7 @@ export async function handleAlterQuotas(
   request: RequestOf<AlterQuotasApi>,
 ): Promise<ResponseOf<AlterQuotasApi>> {
   const forward = controllerForwarder(broker)
-  const entries = await processEach(
+  const entries = await processEntries(
     request.entries,
     ({ entity }) => ({ entity }),
     async ({ entity, ops }) => {

@@ -12,10 +12,10 @@ import { electLeaders } from '../../protocol/elect-leaders.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../../protocol/reassign.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import {
-  byTopic,
   type EntryResult,
+  groupRowsByTopic,
   partitionFilter,
-  processEach,
+  processEntries,
   processPartitions,
   requirePartition,
   toEntryResult,
@@ -54,8 +54,8 @@ export async function handleElectLeaders(
     },
   )
   const forward = controllerForwarder(broker, timeoutMs)
-  await processEach(
-    byTopic(outcomes.filter(isAccepted)),
+  await processEntries(
+    groupRowsByTopic(outcomes.filter(isAccepted)),
     ({ name }) => ({ name }),
     async ({ name, partitions: rows }) => {
       const partitions = rows.map(({ partitionIndex }) => partitionIndex)
@@ -67,7 +67,7 @@ export async function handleElectLeaders(
     },
   )
   return {
-    replicaElectionResults: byTopic(outcomes).map(({ name, partitions }) => ({
+    replicaElectionResults: groupRowsByTopic(outcomes).map(({ name, partitions }) => ({
       topic: name,
       partitionResult: partitions.map((row) => ({ ...row, partitionId: row.partitionIndex })),
     })),
@@ -91,7 +91,7 @@ export async function handleAlterReassignments(
       forward(alterPartitionReassignments, { partitions: accepted.map(({ move }) => move!) }),
     )
   }
-  return { allowReplicationFactorChange, responses: byTopic(outcomes) }
+  return { allowReplicationFactorChange, responses: groupRowsByTopic(outcomes) }
 }
 
 /** Rejects replica lists that Vltava's own reassignment request cannot express. The controller validates the rest. */
@@ -132,7 +132,7 @@ export async function handleListReassignments(
         const replicas = [...target, ...removingReplicas]
         return { topic, partitionIndex: partition, replicas, addingReplicas, removingReplicas }
       })
-    return { topics: byTopic(rows) }
+    return { topics: groupRowsByTopic(rows) }
   } catch (thrown) {
     return toEntryResult(thrown)
   }

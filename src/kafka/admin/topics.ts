@@ -14,11 +14,11 @@ import { VltavaError } from '../../model/errors.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { changeTopic, deleteTopic } from '../../protocol/topics.ts'
 import { requireValue, toKafkaConfigs, toNativeConfigChanges } from './config-mapping.ts'
-import { byTopic, processEach, processPartitions, requirePartition } from './entries.ts'
+import { groupRowsByTopic, processEntries, processPartitions, requirePartition } from './entries.ts'
 import { controllerForwarder, effectiveTimeout } from './forward.ts'
 
 /** Kafka's -1: the default partition count or replication factor, or in DeleteRecords the high watermark. */
-const UNSET = -1
+const KAFKA_UNSET_VALUE = -1
 
 type NewTopic = RequestOf<typeof createTopicsApi>['topics'][number]
 
@@ -27,15 +27,16 @@ export async function handleCreateTopics(
   { topics, timeoutMs, validateOnly }: RequestOf<typeof createTopicsApi>,
 ): Promise<ResponseOf<typeof createTopicsApi>> {
   const forward = controllerForwarder(broker, timeoutMs)
-  const outcomes = await processEach(
+  const outcomes = await processEntries(
     topics,
     ({ name }) => ({ name }),
     async (topic) => {
       const { name, numPartitions } = topic
       const assignments = toAssignments(topic)
       const partitions =
-        assignments?.length ?? (numPartitions === UNSET ? broker.settings.defaultPartitions : numPartitions)
-      const replicationFactor = topic.replicationFactor === UNSET ? null : topic.replicationFactor
+        assignments?.length ??
+        (numPartitions === KAFKA_UNSET_VALUE ? broker.settings.defaultPartitions : numPartitions)
+      const replicationFactor = topic.replicationFactor === KAFKA_UNSET_VALUE ? null : topic.replicationFactor
       const configs = toNativeConfigChanges('topic', topic.configs.map(requireValue))
       const { created } = await forward(changeTopic, {
         change: { type: 'create', name, partitions, replicationFactor, configs, assignments },
@@ -54,7 +55,7 @@ export async function handleCreateTopics(
 
 function toAssignments({ assignments, numPartitions, replicationFactor }: NewTopic): Assignments | null {
   if (assignments.length === 0) return null
-  if (numPartitions !== UNSET || replicationFactor !== UNSET) {
+  if (numPartitions !== KAFKA_UNSET_VALUE || replicationFactor !== KAFKA_UNSET_VALUE) {
     throw new VltavaError(
       'INVALID_REQUEST',
       'With assigned replicas, the number of partitions and the replication factor must be -1.',
@@ -77,7 +78,7 @@ export async function handleDeleteTopics(
 ): Promise<ResponseOf<typeof deleteTopicsApi>> {
   const forward = controllerForwarder(broker, timeoutMs)
   const entries = [...topics, ...topicNames.map((name) => ({ name, topicId: NO_UUID }))]
-  const responses = await processEach(
+  const responses = await processEntries(
     entries,
     (entry) => entry,
     async ({ name, topicId }) => {
@@ -98,7 +99,7 @@ export async function handleCreatePartitions(
   { topics, timeoutMs, validateOnly }: RequestOf<typeof createPartitionsApi>,
 ): Promise<ResponseOf<typeof createPartitionsApi>> {
   const forward = controllerForwarder(broker, timeoutMs)
-  const results = await processEach(
+  const results = await processEntries(
     topics,
     ({ name }) => ({ name }),
     ({ name, count, assignments: given }) => {
@@ -118,8 +119,8 @@ export async function handleDeleteRecords(
 ): Promise<ResponseOf<typeof deleteRecordsApi>> {
   const outcomes = await processPartitions(topics, async (entry) => {
     const { topicId, partition } = requirePartition(broker.image, entry)
-    if (entry.offset < UNSET) throw new VltavaError('OFFSET_OUT_OF_RANGE')
-    const beforeOffset = entry.offset === UNSET ? null : entry.offset
+    if (entry.offset < KAFKA_UNSET_VALUE) throw new VltavaError('OFFSET_OUT_OF_RANGE')
+    const beforeOffset = entry.offset === KAFKA_UNSET_VALUE ? null : entry.offset
     const { partitions } = await broker.deleteRecords.handle({
       partitions: [{ topicId, partition, currentLeaderEpoch: -1, beforeOffset }],
       timeoutMs: effectiveTimeout(timeoutMs),
@@ -128,5 +129,5 @@ export async function handleDeleteRecords(
     if (error !== null) throw fromWireError(error)
     return { lowWatermark: logStartOffset }
   })
-  return { topics: byTopic(outcomes.map((result) => ({ lowWatermark: -1, ...result }))) }
+  return { topics: groupRowsByTopic(outcomes.map((result) => ({ lowWatermark: -1, ...result }))) }
 }

@@ -17,7 +17,7 @@ import {
 import { keysFromSaltedPassword, SCRAM_HASHES } from '../../net/scram-keys.ts'
 import { alterUser } from '../../protocol/security/access-admin.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
-import { describeSecurityMetadata, type EntryResult, groupBy, processEach, SUCCESS } from './entries.ts'
+import { describeSecurityMetadata, type EntryResult, groupBy, processEntries, SUCCESS } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
 type DescribeUsersApi = typeof describeUserScramCredentialsApi
@@ -85,7 +85,7 @@ export async function handleAlterUsers(
     return SUCCESS
   }
   const names = [...new Set([...deletions.keys(), ...upsertions.keys()])]
-  return { results: await processEach(names, (user) => ({ user }), alter) }
+  return { results: await processEntries(names, (user) => ({ user }), alter) }
 }
 
 /** The salted password is enough to log in, so only keys derived from it leave this broker. */

@@ -1,7 +1,7 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { LeaderEpoch, NodeId, TopicPartition } from '../../model/ids.ts'
 import { type KafkaBroker, kafkaBroker } from '../serving/brokers.ts'
-import type { KafkaCaller } from '../serving/call.ts'
+import type { KafkaClientConnection } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 
 interface LeaderHint {
@@ -12,9 +12,9 @@ interface LeaderHint {
 export class LeaderHints {
   readonly nodeEndpoints: KafkaBroker[] = []
   readonly #broker: BrokerServices
-  readonly #connection: KafkaCaller
+  readonly #connection: KafkaClientConnection
 
-  constructor(broker: BrokerServices, connection: KafkaCaller) {
+  constructor(broker: BrokerServices, connection: KafkaClientConnection) {
     this.#broker = broker
     this.#connection = connection
   }

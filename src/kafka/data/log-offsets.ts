@@ -41,7 +41,7 @@ export async function handleListOffsets(
         if (counts.get(partitionKey(target.topicId, partitionIndex)) !== 1)
           throw new VltavaError('INVALID_REQUEST')
         const spec = toOffsetSpec(timestamp, version)
-        const found = spec === null ? null : await broker.listOffsets.locate(target, spec)
+        const found = spec === null ? null : await broker.listOffsets.findOffset(target, spec)
         if (found === null) return { partitionIndex }
         return {
           partitionIndex,

@@ -24,7 +24,7 @@ export class PendingSequences {
   }
 
   /** Stops tracking after a successful append; from then on the log validates the producer's sequences. */
-  confirm(partition: string): void {
+  onAppendSucceeded(partition: string): void {
     this.#earliestUnappendedBatches.delete(partition)
   }
 }

@@ -15,14 +15,14 @@ import {
   magicOf,
 } from '../../record/batch-format.ts'
 import { sequenceOf } from '../../record/batch-sequence.ts'
-import type { KafkaCall, KafkaCaller, KafkaRouter } from '../serving/call.ts'
+import type { KafkaCall, KafkaClientConnection, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS, type KafkaError, toKafkaError } from '../serving/kafka-errors.ts'
 import { findTopic } from '../serving/topics.ts'
 import { LeaderHints } from './leader-hints.ts'
 import { PendingSequences } from './pending-sequences.ts'
 import { checkPartitionsCount, clamp } from './request-bounds.ts'
 
-const ZSTD_FROM_VERSION = 7
+const ZSTD_MIN_PRODUCE_VERSION = 7
 
 type Call = KafkaCall<typeof produceApi>
 type Response = ResponseOf<typeof produceApi>
@@ -38,7 +38,7 @@ interface Append extends PartitionAppend {
 }
 
 export function addProduceHandlers(router: KafkaRouter, broker: BrokerServices): void {
-  const byConnection = new WeakMap<KafkaCaller, PendingSequences>()
+  const byConnection = new WeakMap<KafkaClientConnection, PendingSequences>()
   router.handle(produceApi, (call) => {
     if (!byConnection.has(call.connection)) byConnection.set(call.connection, new PendingSequences())
     return produce({ broker, call, sequences: byConnection.get(call.connection)! })
@@ -80,17 +80,17 @@ async function produce(context: ProduceContext): Promise<Response | null> {
     name,
     partitionResponses: partitionData.map(({ index }, p) => {
       const plan = plans[t]![p]!
-      if ('errorCode' in plan) return { index, ...failedAppend(plan, acks) }
+      if ('errorCode' in plan) return { index, ...failedAppendResult(plan, acks) }
       const { error, baseOffset, logStartOffset, producerEvicted } = results.partitions[next++]!
       if (error === null) {
-        sequences.confirm(plan.sequenceKey)
+        sequences.onAppendSucceeded(plan.sequenceKey)
         return { index, baseOffset, logStartOffset }
       }
       // The leader evicted this producer's state. Avoid sequence and producer id errors: clients would resend the batch or fail
       // permanently.
       if (producerEvicted)
-        return { index, ...failedAppend(kafkaError('UNKNOWN_SERVER_ERROR', error.detail), acks) }
-      const failure = failedAppend(toKafkaError(error, 'produce'), acks)
+        return { index, ...failedAppendResult(kafkaError('UNKNOWN_SERVER_ERROR', error.detail), acks) }
+      const failure = failedAppendResult(toKafkaError(error, 'produce'), acks)
       return { index, ...failure, ...hints.forError(failure.errorCode, plan) }
     }),
   }))
@@ -98,7 +98,7 @@ async function produce(context: ProduceContext): Promise<Response | null> {
 }
 
 /** Throws with acks=0, where closing the connection is the only way to report an error. */
-function failedAppend(error: KafkaError, acks: number): KafkaError & { readonly baseOffset: number } {
+function failedAppendResult(error: KafkaError, acks: number): KafkaError & { readonly baseOffset: number } {
   if (acks !== 0) return { ...error, baseOffset: -1 }
   throw new VltavaError('INVALID_REQUEST', `A produce with acks=0 failed: ${error.errorMessage}`)
 }
@@ -154,10 +154,10 @@ function checkBatch(records: Uint8Array, version: number): KafkaError | null {
       'CORRUPT_MESSAGE',
       `The ${records.length} bytes of the partition are no whole record batch.`,
     )
-  if (version < ZSTD_FROM_VERSION && compressionOf(records, 0) === 'zstd')
+  if (version < ZSTD_MIN_PRODUCE_VERSION && compressionOf(records, 0) === 'zstd')
     return kafkaError(
       'UNSUPPORTED_COMPRESSION_TYPE',
-      `zstd needs Produce version ${ZSTD_FROM_VERSION} or newer.`,
+      `zstd needs Produce version ${ZSTD_MIN_PRODUCE_VERSION} or newer.`,
     )
   if (isLogAppendTime(records, 0) || baseTimestampOf(records, 0) < 0)
     return kafkaError('INVALID_TIMESTAMP', 'Every record needs a time of creation, 0 or more.')

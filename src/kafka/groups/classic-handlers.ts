@@ -153,7 +153,7 @@ function toJoinRequest(
       rebalanceTimeoutMs: rebalanceTimeoutMs > 0 ? rebalanceTimeoutMs : sessionTimeoutMs,
       sessionTimeoutMs,
     },
-    isIdNew: request.memberId === '',
+    isMemberIdGenerated: request.memberId === '',
     supportsMemberIdRequired: version >= 4,
     canSkipAssignment: version >= 9,
     protocolType: protocolType && checkName('The protocol type', protocolType),

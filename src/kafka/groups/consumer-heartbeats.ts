@@ -2,8 +2,8 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import { type MemberMetadata, STATIC_LEAVE_EPOCH } from '../../groups/group-records.ts'
 import type { HeartbeatResult, MemberState } from '../../groups/membership.ts'
-import { byTopic, toKeys } from '../../groups/partition-sets.ts'
-import { ownedKeys } from '../../groups/reconcile.ts'
+import { toKeys, toPartitionSet } from '../../groups/partition-sets.ts'
+import { ownedPartitionKeys } from '../../groups/reconcile.ts'
 import type { consumerGroupHeartbeatApi } from '../../kafka-wire/apis/consumer-groups.ts'
 import type { RequestOf, ResponseOf } from '../../kafka-wire/codec/api.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -20,7 +20,7 @@ const RECONCILING_HEARTBEAT_MS = 250
 
 export class ConsumerHeartbeats {
   readonly #broker: BrokerServices
-  readonly #patterns = new TopicPatterns()
+  readonly #topicPatterns = new TopicPatterns()
 
   constructor(broker: BrokerServices) {
     this.#broker = broker
@@ -41,7 +41,7 @@ export class ConsumerHeartbeats {
         return { memberId, memberEpoch }
       }
       if (request.subscribedTopicRegex || this.#knownMember(request)?.metadata.pattern)
-        await this.#patterns.load()
+        await this.#topicPatterns.loadRegexEngine()
       return await this.#heartbeat(call, memberId)
     } catch (error) {
       return toGroupError(error, {
@@ -57,8 +57,8 @@ export class ConsumerHeartbeats {
     const { groupId, memberEpoch } = request
     groups.requireCoordinator(groupId)
     const { metadata: known, current } = this.#knownMember(request) ?? {}
-    const ownedBefore = current === undefined ? [] : ownedKeys(current)
-    const owned = request.topicPartitions ?? byTopic(ownedBefore)
+    const ownedBefore = current === undefined ? [] : ownedPartitionKeys(current)
+    const owned = request.topicPartitions ?? toPartitionSet(ownedBefore)
     const result = await groups.heartbeat(
       groupId,
       { memberId, memberEpoch, owned, metadata: this.#mergeMetadata(call, known) },
@@ -69,14 +69,14 @@ export class ConsumerHeartbeats {
       hasOnlyChangedFields(request, result) &&
       ownedBefore.length === assigned.size &&
       ownedBefore.every((key) => assigned.has(key))
-    const { nextHeartbeatMs } = groups
-    const isReconciled = groups.isReconciled(groupId, memberId)
+    const { nextHeartbeatDelayMs } = groups
+    const isReconciled = groups.isMemberReconciled(groupId, memberId)
     return {
       memberId,
       memberEpoch: result.memberEpoch,
       heartbeatIntervalMs: isReconciled
-        ? nextHeartbeatMs
-        : Math.min(nextHeartbeatMs, RECONCILING_HEARTBEAT_MS),
+        ? nextHeartbeatDelayMs
+        : Math.min(nextHeartbeatDelayMs, RECONCILING_HEARTBEAT_MS),
       assignment: isUnchanged ? null : { topicPartitions: result.assignment },
     }
   }
@@ -92,8 +92,8 @@ export class ConsumerHeartbeats {
   ): MemberMetadata {
     const { pattern: knownPattern = '', topics = [], rebalanceTimeoutMs = 0 } = known ?? {}
     const pattern = request.subscribedTopicRegex ?? knownPattern
-    const names = request.subscribedTopicNames ?? this.#patterns.notMatching(knownPattern, topics)
-    const matches = [...this.#patterns.matching(pattern, this.#broker.image.topicIds)]
+    const names = request.subscribedTopicNames ?? this.#topicPatterns.notMatching(knownPattern, topics)
+    const matches = [...this.#topicPatterns.matching(pattern, this.#broker.image.topicIds)]
     return {
       instanceId: checkName('group.instance.id', request.instanceId) ?? known?.instanceId ?? null,
       rack: checkName('client.rack', request.rackId || null) ?? known?.rack ?? null,

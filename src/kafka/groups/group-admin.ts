@@ -17,8 +17,8 @@ import { toGroupError } from './group-errors.ts'
 
 type DescribeGroupsApi = typeof describeGroupsApi
 type ConsumerGroupDescribeApi = typeof consumerGroupDescribeApi
-type Description = NonNullable<ResponseOf<DescribeGroupsApi>['groups']>[number]
-type ConsumerDescription = NonNullable<ResponseOf<ConsumerGroupDescribeApi>['groups']>[number]
+type ClassicGroupDescription = NonNullable<ResponseOf<DescribeGroupsApi>['groups']>[number]
+type ConsumerGroupDescription = NonNullable<ResponseOf<ConsumerGroupDescribeApi>['groups']>[number]
 
 const KAFKA_GROUP_STATE_NAMES = {
   empty: 'Empty',
@@ -36,7 +36,7 @@ export async function listGroups(
   const hasState = nameFilter(request.statesFilter)
   const hasType = nameFilter(request.typesFilter)
   try {
-    const listed = await groups.inspectAll(toGroupListing)
+    const listed = await groups.readAllGroups(toGroupListing)
     return {
       groups: listed.filter(({ groupState, groupType }) => hasState(groupState) && hasType(groupType)),
     }
@@ -51,16 +51,18 @@ export async function describeGroups(
 ): Promise<ResponseOf<DescribeGroupsApi>> {
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
   const isVisible = (topic: string): boolean => permissions?.mayDescribe(topic) ?? true
-  const describe = (group: Group, catalog: TopicCatalog): Description => {
+  const describe = (group: Group, catalog: TopicCatalog): ClassicGroupDescription => {
     if (!group.exists && version < 6) return { groupState: 'Dead', authorizedOperations }
     const { classic } = group.requireExists()
     return {
       ...toGroupListing(group),
-      ...(classic === null ? describeAsClassicGroup(group, catalog, isVisible) : classicDescription(classic)),
+      ...(classic === null
+        ? describeAsClassicGroup(group, catalog, isVisible)
+        : toClassicGroupDescription(classic)),
       authorizedOperations,
     }
   }
-  return { groups: await forEachGroup(request.groups, (groupId) => groups.inspect(groupId, describe)) }
+  return { groups: await mapDistinctGroups(request.groups, (groupId) => groups.readGroup(groupId, describe)) }
 }
 
 export async function describeConsumerGroups(
@@ -68,11 +70,13 @@ export async function describeConsumerGroups(
   { request }: KafkaCall<ConsumerGroupDescribeApi>,
 ): Promise<ResponseOf<ConsumerGroupDescribeApi>> {
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
-  const describe = (group: Group, catalog: TopicCatalog): ConsumerDescription => ({
-    ...consumerDescription(group.requireExists(), catalog),
+  const describe = (group: Group, catalog: TopicCatalog): ConsumerGroupDescription => ({
+    ...toConsumerGroupDescription(group.requireExists(), catalog),
     authorizedOperations,
   })
-  return { groups: await forEachGroup(request.groupIds, (groupId) => groups.inspect(groupId, describe)) }
+  return {
+    groups: await mapDistinctGroups(request.groupIds, (groupId) => groups.readGroup(groupId, describe)),
+  }
 }
 
 export async function deleteGroups(
@@ -80,12 +84,14 @@ export async function deleteGroups(
   { request }: KafkaCall<typeof deleteGroupsApi>,
 ): Promise<ResponseOf<typeof deleteGroupsApi>> {
   return {
-    results: await forEachGroup(request.groupsNames, (groupId) => groups.delete(groupId).then(() => ({}))),
+    results: await mapDistinctGroups(request.groupsNames, (groupId) =>
+      groups.delete(groupId).then(() => ({})),
+    ),
   }
 }
 
 /** Deduplicates group ids, or a small request could cause a huge response. */
-function forEachGroup<T extends object>(
+function mapDistinctGroups<T extends object>(
   groupIds: readonly string[],
   result: (groupId: string) => Promise<T>,
 ): Promise<(T | { readonly groupId: string })[]> {
@@ -118,7 +124,11 @@ function toGroupListing({
   return { groupId, groupState, groupType: 'classic', protocolType: classic?.protocolType ?? '' }
 }
 
-function classicDescription({ phase, assignor, storedMembers }: ClassicGroup): Description {
+function toClassicGroupDescription({
+  phase,
+  assignor,
+  storedMembers,
+}: ClassicGroup): ClassicGroupDescription {
   return {
     protocolData: phase === 'stable' ? assignor : '',
     members: storedMembers.map(({ memberId, instanceId, clientId, host, subscription, assignment }) => ({
@@ -136,7 +146,7 @@ function describeAsClassicGroup(
   { members }: Group,
   catalog: TopicCatalog,
   isVisible: (topic: string) => boolean,
-): Description {
+): ClassicGroupDescription {
   const { state, assignor } = members
   return {
     groupState: KAFKA_GROUP_STATE_NAMES[state === 'reconciling' ? 'syncing' : state],
@@ -156,7 +166,10 @@ function describeAsClassicGroup(
   }
 }
 
-function consumerDescription({ groupId, members }: Group, catalog: TopicCatalog): ConsumerDescription {
+function toConsumerGroupDescription(
+  { groupId, members }: Group,
+  catalog: TopicCatalog,
+): ConsumerGroupDescription {
   // GROUP_ID_NOT_FOUND makes clients fall back to DescribeGroups.
   if (members.epoch === 0) throw new VltavaError('GROUP_ID_NOT_FOUND', `Group ${groupId} is a classic group.`)
   const named = (assigned: AssignedTopic): AssignedTopic & { readonly topicName: string } => ({

@@ -68,7 +68,7 @@ async function storeOffsets(
   const member = memberEpoch < 0 ? null : { memberId, memberEpoch, instanceId }
   try {
     // Kafka accepts offsets beyond the log end, and tools that mirror groups between clusters rely on that.
-    const errors = await groups.commitUnchecked(groupId, { member, initial: false, positions })
+    const errors = await groups.commitWithoutLogEndCheck(groupId, { member, initial: false, positions })
     return errors.map((error) =>
       error === null ? KAFKA_ERRORS.NONE : errorCodeFor(new VltavaError(error.code)),
     )
@@ -88,15 +88,15 @@ export async function fetchOffsets(
     topics,
   }: RequestOf<OffsetFetchApi>['groups'][number]): Promise<ResponseOf<OffsetFetchApi>> => {
     try {
-      return await groups.inspect(groupId, ({ members, offsets }) => {
+      return await groups.readGroup(groupId, ({ members, offsets }) => {
         if (memberId !== null && memberEpoch >= 0 && members.epoch > 0)
           members.validateMember(memberId, memberEpoch)
-        return { topics: toOffsets(offsets.byTopic, topics, KAFKA_ERRORS.NONE) }
+        return { topics: toOffsetFetchTopics(offsets.byTopic, topics, KAFKA_ERRORS.NONE) }
       })
     } catch (error) {
       const { errorCode } = toGroupError(error, { FENCED_MEMBER_EPOCH: 'STALE_MEMBER_EPOCH' })
       // Version 1 has only per-partition error codes.
-      return { errorCode, topics: version < 2 ? toOffsets(new Map(), topics, errorCode) : [] }
+      return { errorCode, topics: version < 2 ? toOffsetFetchTopics(new Map(), topics, errorCode) : [] }
     }
   }
   if (version < 8) return fetchGroup({ ...request, memberId: null, memberEpoch: -1 })
@@ -109,7 +109,7 @@ export async function fetchOffsets(
 }
 
 /** Deduplicates partitions, or a small request could cause a huge response. */
-function toOffsets(
+function toOffsetFetchTopics(
   stored: CommittedOffsets['byTopic'],
   wanted: RequestedTopics,
   errorCode: number,

@@ -6,11 +6,11 @@ import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { TopicName } from '../../model/ids.ts'
 import { TOPIC_PATTERN_SIZE_MAX, TOPIC_PATTERNS_CACHED_MAX } from '../../model/limits.ts'
 
-type Topics = ClusterImage['topicIds']
+type TopicIdsByName = ClusterImage['topicIds']
 
-interface Pattern {
+interface CachedTopicRegex {
   readonly program: RE2JS
-  testedTopics: Topics
+  testedTopics: TopicIdsByName
   matches: ReadonlySet<TopicName>
 }
 
@@ -20,17 +20,17 @@ interface Pattern {
  */
 export class TopicPatterns {
   /** LRU cache, most recently used last. */
-  readonly #cache = new Map<string, Pattern>()
-  #engine: typeof RE2JS | null = null
+  readonly #cache = new Map<string, CachedTopicRegex>()
+  #regexEngine: typeof RE2JS | null = null
 
   /** RE2 is loaded lazily: most brokers never see a regex subscription. */
-  async load(): Promise<void> {
-    this.#engine ??= (await import('re2js')).RE2JS
+  async loadRegexEngine(): Promise<void> {
+    this.#regexEngine ??= (await import('re2js')).RE2JS
   }
 
-  matching(regex: string, topics: Topics): Iterable<TopicName> {
+  matching(regex: string, topics: TopicIdsByName): Iterable<TopicName> {
     if (regex === '') return []
-    const pattern = this.#find(regex)
+    const pattern = this.#getOrCompile(regex)
     const { program, testedTopics, matches } = pattern
     if (testedTopics === topics) return matches
     pattern.matches = new Set(
@@ -46,13 +46,13 @@ export class TopicPatterns {
 
   notMatching(regex: string, names: readonly TopicName[]): readonly TopicName[] {
     if (regex === '') return names
-    const { program, matches } = this.#find(regex)
+    const { program, matches } = this.#getOrCompile(regex)
     return names.filter((name) => !matches.has(name) && !isMatch(program, name))
   }
 
-  #find(regex: string): Pattern {
-    const pattern: Pattern = this.#cache.get(regex) ?? {
-      program: compile(this.#engine!, regex),
+  #getOrCompile(regex: string): CachedTopicRegex {
+    const pattern: CachedTopicRegex = this.#cache.get(regex) ?? {
+      program: compile(this.#regexEngine!, regex),
       testedTopics: new Map(),
       matches: new Set(),
     }

@@ -41,7 +41,7 @@ export function truncatedRequestReason(sizeBytes: number): CloseReason {
 }
 
 /** Rethrows an AssertionError, to crash the process. */
-export function errorReason(error: unknown): CloseReason {
+export function closeReasonForError(error: unknown): CloseReason {
   if (error instanceof AssertionError) throw error
   if (!(error instanceof VltavaError))
     return { looksLike: 'a fault of this broker', reason: 'A request failed unexpectedly.', error }

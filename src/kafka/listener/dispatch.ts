@@ -4,7 +4,7 @@ import type { KafkaApi } from '../../kafka-wire/codec/api.ts'
 import { decodeRequest, decodeRequestHeader, encodeResponse } from '../../kafka-wire/codec/frame.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { KafkaAuthorization } from '../policies/kafka-authorization.ts'
-import type { KafkaCaller, KafkaHandler, KafkaRouter } from '../serving/call.ts'
+import type { KafkaClientConnection, KafkaHandler, KafkaRouter } from '../serving/call.ts'
 import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import type { KafkaThrottler } from './kafka-throttler.ts'
 
@@ -34,7 +34,7 @@ export class Dispatcher implements KafkaRouter {
    * Calls the handler, synchronously unless throttled, and resolves with the response buffers (none for acks=0). Throws
    * UNSUPPORTED_VERSION and INVALID_REQUEST synchronously, so that no later request starts.
    */
-  serve(frame: Uint8Array, connection: KafkaCaller): Promise<readonly Uint8Array[]> {
+  serve(frame: Uint8Array, connection: KafkaClientConnection): Promise<readonly Uint8Array[]> {
     const header = decodeRequestHeader(frame)
     const { apiKey, apiVersion: version, correlationId } = header
     const route = this.#routes.get(apiKey)

@@ -15,8 +15,13 @@ import { ANONYMOUS, type Login } from '../../model/login.ts'
 import type { FrameStream } from '../../net/frame-stream.ts'
 import { PendingResponse, type ResponseOutput } from '../../net/pending-response.ts'
 import type { TlsInfo } from '../../net/tls.ts'
-import type { KafkaCaller } from '../serving/call.ts'
-import { badFrameSizeReason, type CloseReason, errorReason, truncatedRequestReason } from './close-reasons.ts'
+import type { KafkaClientConnection } from '../serving/call.ts'
+import {
+  badFrameSizeReason,
+  type CloseReason,
+  closeReasonForError,
+  truncatedRequestReason,
+} from './close-reasons.ts'
 import type { Dispatcher } from './dispatch.ts'
 
 /** Non-produce requests below this size bypass the node's request memory limit, so that consumers never wait for memory. */
@@ -36,7 +41,7 @@ interface InFlightRequest {
   outcome: readonly Uint8Array[] | CloseReason | null
 }
 
-export class KafkaConnection implements KafkaCaller {
+export class KafkaConnection implements KafkaClientConnection {
   readonly host: string
   readonly tls: TlsInfo | null
   readonly brokerAddress: KafkaAddress
@@ -47,7 +52,7 @@ export class KafkaConnection implements KafkaCaller {
   readonly #inFlight: InFlightRequest[] = []
   readonly #queuedFrames: Uint8Array[] = []
   readonly #closeCallbacks = new Set<() => void>()
-  #pendingBytes = 0
+  #pendingRequestBytes = 0
   /** Bytes of pending requests that count against the node's request memory limit (except while muted). */
   #bytesAgainstMemoryLimit = 0
   /** If set, the connection closes after the pending responses are sent. */
@@ -83,7 +88,7 @@ export class KafkaConnection implements KafkaCaller {
   }
 
   get heldBytes(): number {
-    return this.#pendingBytes + (this.#stream.unfinishedBytes ?? 0)
+    return this.#pendingRequestBytes + (this.#stream.unfinishedBytes ?? 0)
   }
 
   get currentResponse(): PendingResponse | undefined {
@@ -93,7 +98,7 @@ export class KafkaConnection implements KafkaCaller {
   start(): void {
     this.#stream.start({
       onFrame: (frame) => {
-        this.#pendingBytes += frame.length
+        this.#pendingRequestBytes += frame.length
         this.#bytesAgainstMemoryLimit += bytesAgainstMemoryLimit(frame)
         if (!this.#isMuted) this.#stream.requestBytes.hold(bytesAgainstMemoryLimit(frame))
         this.#queuedFrames.push(frame)
@@ -171,7 +176,7 @@ export class KafkaConnection implements KafkaCaller {
     const pending = this.#inFlight.length + this.#queuedFrames.length
     if (pending === 0 && this.#closeReason !== null) this.#close(this.#closeReason)
     const maxBytes = this.#isUnauthenticated ? MESSAGE_UNAUTHENTICATED_MAX_BYTES : KAFKA_IN_FLIGHT_MAX_BYTES
-    const isFull = pending >= REQUESTS_IN_FLIGHT_MAX || this.#pendingBytes >= maxBytes
+    const isFull = pending >= REQUESTS_IN_FLIGHT_MAX || this.#pendingRequestBytes >= maxBytes
     if (this.#isOpen) this.#stream.setPaused(isFull || this.#isMuted)
   }
 
@@ -200,7 +205,7 @@ export class KafkaConnection implements KafkaCaller {
   #onError(thrown: unknown): CloseReason {
     // Ignore failures after a disconnect, so that queued acks=0 produces are still served.
     this.#hasFailed ||= this.#isOpen
-    return errorReason(thrown)
+    return closeReasonForError(thrown)
   }
 
   #sendCompletedResponses(): void {
@@ -215,7 +220,7 @@ export class KafkaConnection implements KafkaCaller {
   }
 
   #releaseFrameMemory(frame: Uint8Array): void {
-    this.#pendingBytes -= frame.length
+    this.#pendingRequestBytes -= frame.length
     this.#bytesAgainstMemoryLimit -= bytesAgainstMemoryLimit(frame)
     if (!this.#isMuted) this.#stream.requestBytes.free(bytesAgainstMemoryLimit(frame))
   }

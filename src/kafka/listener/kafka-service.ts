@@ -37,7 +37,7 @@ export class KafkaService {
       waitedMs += ACCEPT_POLL_INTERVAL_MS
     )
       await this.#acceptPollSleep.sleep(ACCEPT_POLL_INTERVAL_MS)
-    const limits = broker.services.guard.quotas.connections
+    const limits = broker.services.guard.quotas.connectionLimits
     const ip = remoteIp({ host: stream.remoteHost })
     for (
       let waitedMs = 0;

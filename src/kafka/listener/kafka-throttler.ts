@@ -10,7 +10,7 @@ import type { KafkaApi, RequestOf, ResponseOf } from '../../kafka-wire/codec/api
 import { VltavaError } from '../../model/errors.ts'
 import { THROTTLE_MAX_MS, THROTTLE_QUEUE_MIN_BYTES } from '../../model/limits.ts'
 import { kafkaQuotaClass } from '../policies/kafka-authorization.ts'
-import type { KafkaCall, KafkaCaller, KafkaHandler } from '../serving/call.ts'
+import type { KafkaCall, KafkaClientConnection, KafkaHandler } from '../serving/call.ts'
 
 /** Fetch throttle times are short, because some clients also delay heartbeats that share the connection. */
 const FETCH_THROTTLE_MAX_MS = 2_000
@@ -31,7 +31,7 @@ interface ClientState {
 
 export class KafkaThrottler {
   readonly #quotas: QuotaManager
-  readonly #clients = new WeakMap<KafkaCaller, ClientState>()
+  readonly #clients = new WeakMap<KafkaClientConnection, ClientState>()
 
   constructor(quotas: QuotaManager) {
     this.#quotas = quotas
@@ -53,7 +53,7 @@ export class KafkaThrottler {
     )
     const isOneWay = usage === 'produce' && (call.request as RequestOf<typeof produceApi>).acks === 0
     const bytes = call.connection.heldBytes ?? throttled.sizeBytes
-    if (!this.#hasMemory(bytes, isOneWay)) {
+    if (!this.#hasMemoryToDelay(bytes, isOneWay)) {
       if (isOneWay || Number.isFinite(limitMs)) return serveOverQuota(throttled, account)
       throw new VltavaError(
         'SERVER_BUSY',
@@ -79,7 +79,7 @@ export class KafkaThrottler {
   }
 
   /** Whether there is memory to delay a request. acks=0 produces cannot be rejected, so they get twice the limit. */
-  #hasMemory(bytes: number, isOneWay: boolean): boolean {
+  #hasMemoryToDelay(bytes: number, isOneWay: boolean): boolean {
     const { delayedRequests, delayedRequestsMaxBytes } = this.#quotas
     if (isOneWay) return delayedRequests.bytes < 2 * delayedRequestsMaxBytes
     return bytes <= THROTTLE_QUEUE_MIN_BYTES || delayedRequests.bytes < delayedRequestsMaxBytes

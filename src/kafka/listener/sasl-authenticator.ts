@@ -33,12 +33,12 @@ export class SaslAuthenticator {
     this.#broker = broker
     this.#connection = connection
     this.#handlers = handlers
-    const end = (reason: string): void => connection.end({ looksLike: 'an ended login', reason })
+    const closeConnection = (reason: string): void => connection.end({ looksLike: 'an ended login', reason })
     this.#session = new LoginSession(authenticator, {
       protocol: 'kafka',
       remoteAddress: connection.host,
       connection,
-      end,
+      closeConnection,
     })
     this.#saslDispatcher.handle(saslHandshakeApi, ({ request, version }) =>
       this.#handshake(request.mechanism, version),
@@ -67,7 +67,7 @@ export class SaslAuthenticator {
   #admitWithinUserLimit(): void {
     if (this.#isAdmitted) return
     const { host, login } = this.#connection
-    const error = this.#broker.guard.quotas.connections.addForUser(this.#connection, host, login)
+    const error = this.#broker.guard.quotas.connectionLimits.addForUser(this.#connection, host, login)
     if (error !== null) throw error
     this.#isAdmitted = true
   }

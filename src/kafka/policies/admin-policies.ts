@@ -80,7 +80,8 @@ const CLUSTER_POLICIES: readonly Policy[] = [
     const served = await serve()
     return {
       ...served,
-      clusterAuthorizedOperations: served.clusterAuthorizedOperations && permissions.operationBits('cluster'),
+      clusterAuthorizedOperations:
+        served.clusterAuthorizedOperations && permissions.authorizedOperationBits('cluster'),
     }
   }),
   authorizeRequest(describeQuorumApi, ACTIONS.describeCluster),

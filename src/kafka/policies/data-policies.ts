@@ -125,10 +125,10 @@ async function authorizeMetadata(
     .map((topic) => ({
       ...topic,
       topicAuthorizedOperations:
-        topic.topicAuthorizedOperations && permissions.operationBits('topic', topic.name ?? ''),
+        topic.topicAuthorizedOperations && permissions.authorizedOperationBits('topic', topic.name ?? ''),
     }))
   const clusterAuthorizedOperations =
-    served.clusterAuthorizedOperations && permissions.operationBits('cluster')
+    served.clusterAuthorizedOperations && permissions.authorizedOperationBits('cluster')
   return { ...served, topics: [...topics, ...denied], clusterAuthorizedOperations }
 }
 
@@ -159,7 +159,7 @@ async function authorizeDescribePartitions({
   const topics = (served.topics ?? []).map((topic) => ({
     ...topic,
     topicAuthorizedOperations:
-      topic.topicAuthorizedOperations && permissions.operationBits('topic', topic.name ?? ''),
+      topic.topicAuthorizedOperations && permissions.authorizedOperationBits('topic', topic.name ?? ''),
   }))
   return { ...served, topics: [...topics, ...denied] }
 }

@@ -23,7 +23,7 @@ import {
 } from './policy.ts'
 
 type OffsetFetchApi = typeof offsetFetchApi
-type Offsets = NonNullable<ResponseOf<OffsetFetchApi>['topics']>
+type OffsetFetchTopics = NonNullable<ResponseOf<OffsetFetchApi>['topics']>
 
 const NO_NODE = { nodeId: -1, port: -1 } as const
 
@@ -146,7 +146,8 @@ function withAuthorizedOperations<
 >(group: Group, permissions: Permissions): Group {
   return {
     ...group,
-    authorizedOperations: group.authorizedOperations && permissions.operationBits('group', group.groupId),
+    authorizedOperations:
+      group.authorizedOperations && permissions.authorizedOperationBits('group', group.groupId),
   }
 }
 
@@ -183,8 +184,8 @@ async function authorizeOffsetFetch({
 function visibleOffsets(
   permissions: Permissions,
   named: RequestOf<OffsetFetchApi>['topics'],
-  served: Offsets = [],
-): Offsets {
+  served: OffsetFetchTopics = [],
+): OffsetFetchTopics {
   if (named === null) return served.filter(({ name = '' }) => permissions.mayDescribe(name))
   return served.map(({ name = '', partitions = [] }) => {
     const denial = permissions.check('describe', 'topic', name)
@@ -197,7 +198,11 @@ function visibleOffsets(
   })
 }
 
-function deniedTopicOffsets(name: string, indexes: readonly number[], errorCode: number): Offsets[number] {
+function deniedTopicOffsets(
+  name: string,
+  indexes: readonly number[],
+  errorCode: number,
+): OffsetFetchTopics[number] {
   return {
     name,
     partitions: indexes.map((partitionIndex) => ({

@@ -1,7 +1,7 @@
 import type { BrokerServices } from '../../broker/broker-flows.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { type KafkaAddress, parseKafkaAddress } from '../../model/kafka-address.ts'
-import type { KafkaCaller } from './call.ts'
+import type { KafkaClientConnection } from './call.ts'
 
 export interface KafkaBroker extends KafkaAddress {
   readonly nodeId: NodeId
@@ -10,7 +10,7 @@ export interface KafkaBroker extends KafkaAddress {
 }
 
 type Broker = Pick<BrokerServices, 'nodeId' | 'image'>
-type Caller = Pick<KafkaCaller, 'brokerAddress'>
+type Caller = Pick<KafkaClientConnection, 'brokerAddress'>
 
 /** null if the broker is unknown or has no Kafka listener. */
 export function kafkaBroker(broker: Broker, connection: Caller, nodeId: NodeId): KafkaBroker | null {

@@ -7,7 +7,7 @@ import type { Login } from '../../model/login.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { TlsInfo } from '../../net/tls.ts'
 
-export interface KafkaCaller {
+export interface KafkaClientConnection {
   readonly host: string
   readonly tls: TlsInfo | null
   /** This broker's address as advertised to this client. */
@@ -33,7 +33,7 @@ export interface KafkaCall<A extends KafkaApi> {
   readonly request: RequestOf<A>
   readonly version: number
   readonly clientId: string
-  readonly connection: KafkaCaller
+  readonly connection: KafkaClientConnection
   /** Authorizes resources that the request does not name, such as regex matches. Absent if the client is unrestricted. */
   readonly permissions?: Permissions
 }

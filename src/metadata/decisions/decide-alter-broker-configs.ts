@@ -4,7 +4,13 @@ import type { ClusterImage } from '../cluster-image.ts'
 import { checkedDynamicName, checkedDynamicValue } from '../settings/node-settings.ts'
 import { toConfigList } from '../settings/topic-configs.ts'
 import { type ConfigChange, checkDistinctNames, describeChanges } from './decide-alter-configs.ts'
-import { causeOf, type Decision, type DecisionContext, decisionOf, type MetadataChanged } from './decision.ts'
+import {
+  causeOf,
+  type Decision,
+  type DecisionContext,
+  decisionOf,
+  type MetadataChangeResponse,
+} from './decision.ts'
 
 export interface AlterBrokerConfigs {
   /** A node id, or the empty string for the cluster-wide default. */
@@ -16,7 +22,7 @@ export interface AlterBrokerConfigs {
 export function decideAlterBrokerConfigs(
   context: DecisionContext,
   request: AlterBrokerConfigs,
-): Decision<MetadataChanged> {
+): Decision<MetadataChangeResponse> {
   const { image } = context
   const brokerId = parseNodeId(image, request.name)
   const before = image.brokerConfigs.get(brokerId) ?? new Map<string, string>()

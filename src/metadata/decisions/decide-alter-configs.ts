@@ -22,7 +22,13 @@ import {
   toConfigList,
   topicConfigOf,
 } from '../settings/topic-configs.ts'
-import { causeOf, type Decision, type DecisionContext, decisionOf, type MetadataChanged } from './decision.ts'
+import {
+  causeOf,
+  type Decision,
+  type DecisionContext,
+  decisionOf,
+  type MetadataChangeResponse,
+} from './decision.ts'
 
 export interface ConfigChange {
   readonly name: string
@@ -39,7 +45,7 @@ export interface AlterTopicConfigs {
 export function decideAlterTopicConfigs(
   context: DecisionContext,
   request: AlterTopicConfigs,
-): Decision<MetadataChanged> {
+): Decision<MetadataChangeResponse> {
   const topic = topicNamed(context.image, checkExistingTopicName(request.topic))
   const configs = changedConfigs(topic.configs, request.changes)
   if (topic.name === OFFSETS_TOPIC) checkOffsetsTopicConfigs(topic.configs, configs)

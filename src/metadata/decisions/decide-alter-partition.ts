@@ -77,7 +77,7 @@ export function decideAlterPartition(
     const proposed = { brokers: context.image.brokers, sender, topic, partition, proposal }
     const error = validateProposal(proposed)
     if (error !== null) return { error }
-    const record = isrChange(context, proposed)
+    const record = isrChangeRecord(context, proposed)
     if (record !== null) {
       applyRecord(draft, record, context.nextOffset)
       records.push(record)
@@ -213,7 +213,7 @@ function ineligibleReason(member: BrokerImage | undefined, seenEpoch: BrokerEpoc
   return null
 }
 
-function isrChange(
+function isrChangeRecord(
   context: DecisionContext,
   { sender, topic, partition, proposal }: IsrProposalContext,
 ): PartitionChanged | null {

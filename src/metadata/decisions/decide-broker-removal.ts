@@ -3,7 +3,13 @@ import { VltavaError } from '../../model/errors.ts'
 import type { IncarnationId, NodeId } from '../../model/ids.ts'
 import type { BrokerImage, ClusterImage } from '../cluster-image.ts'
 import { partitionsOf } from '../partition-change.ts'
-import { causeOf, type Decision, type DecisionContext, decisionOf, type MetadataChanged } from './decision.ts'
+import {
+  causeOf,
+  type Decision,
+  type DecisionContext,
+  decisionOf,
+  type MetadataChangeResponse,
+} from './decision.ts'
 
 export interface CordonBroker {
   readonly brokerId: NodeId
@@ -21,7 +27,7 @@ export interface UnregisterBroker {
 export function decideCordonBroker(
   context: DecisionContext,
   { brokerId, cordoned }: CordonBroker,
-): Decision<MetadataChanged> {
+): Decision<MetadataChangeResponse> {
   if (registeredBroker(context.image, brokerId).cordoned === cordoned) return decisionOf(context, [])
   const detail = `an operator ${cordoned ? 'cordoned' : 'uncordoned'} broker ${brokerId}`
   const cause = causeOf(context, 'operator', detail)
@@ -32,11 +38,11 @@ export function decideCordonBroker(
 export function decideUnregisterBroker(
   context: DecisionContext,
   { brokerId, incarnationLiveness }: UnregisterBroker,
-): Decision<MetadataChanged> {
+): Decision<MetadataChangeResponse> {
   const broker = registeredBroker(context.image, brokerId)
   const problem =
-    hostsReplicasError(context.image, brokerId) ??
-    stillRunningError(broker, incarnationLiveness(broker.incarnationId))
+    stillHostsReplicasMessage(context.image, brokerId) ??
+    stillRunningMessage(broker, incarnationLiveness(broker.incarnationId))
   if (problem !== null) throw new VltavaError('INVALID_REQUEST', `Broker ${brokerId} ${problem}`)
   const cause = causeOf(context, 'operator', `an operator unregistered broker ${brokerId}`)
   return decisionOf(context, [
@@ -55,7 +61,7 @@ function registeredBroker({ brokers }: ClusterImage, brokerId: NodeId): BrokerIm
 }
 
 /** Returns why the broker may still be running, or null if it has stopped. A running broker would exit on being unregistered. */
-function stillRunningError({ fenced, url }: BrokerImage, liveness: IncarnationLiveness): string | null {
+function stillRunningMessage({ fenced, url }: BrokerImage, liveness: IncarnationLiveness): string | null {
   if (!fenced) return 'is not fenced. Stop it first; the controller notices within broker.session.timeout.ms.'
   if (liveness === 'silent') return null
   return liveness === 'heard'
@@ -65,7 +71,7 @@ function stillRunningError({ fenced, url }: BrokerImage, liveness: IncarnationLi
 }
 
 /** Returns an error message if the broker still hosts replicas, which could never catch up once it is unregistered; else null. */
-function hostsReplicasError(image: ClusterImage, brokerId: NodeId): string | null {
+function stillHostsReplicasMessage(image: ClusterImage, brokerId: NodeId): string | null {
   let replicas = 0
   let first: string | null = null
   for (const { topic, partition } of partitionsOf(image)) {

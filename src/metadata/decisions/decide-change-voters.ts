@@ -18,9 +18,9 @@ export function decideChangeVoters(
 ): Decision<VotersChanged> {
   const { kind, nodeId, directoryId, url } = request
   const { voters: before } = context.image
-  const existing = before.find((voter) => voter.nodeId === nodeId)
-  if (kind === 'add') checkAddable(request, { existing, count: before.length })
-  else checkRemovable(request, { existing, count: before.length })
+  const voterWithSameNodeId = before.find((voter) => voter.nodeId === nodeId)
+  if (kind === 'add') checkAddable(request, { voterWithSameNodeId, count: before.length })
+  else checkRemovable(request, { voterWithSameNodeId, count: before.length })
   const voters =
     kind === 'add'
       ? [...before, { nodeId, directoryId, url }]
@@ -35,21 +35,24 @@ export function decideChangeVoters(
 }
 
 interface CurrentVoters {
-  readonly existing: VoterImage | undefined
+  readonly voterWithSameNodeId: VoterImage | undefined
   readonly count: number
 }
 
-function checkAddable({ nodeId, directoryId }: VoterChangeRequest, { existing, count }: CurrentVoters): void {
-  if (existing?.directoryId === directoryId) {
+function checkAddable(
+  { nodeId, directoryId }: VoterChangeRequest,
+  { voterWithSameNodeId, count }: CurrentVoters,
+): void {
+  if (voterWithSameNodeId?.directoryId === directoryId) {
     throw new VltavaError(
       'DUPLICATE_VOTER',
       `Controller ${nodeId} with directory ${directoryId} votes already.`,
     )
   }
-  if (existing !== undefined) {
+  if (voterWithSameNodeId !== undefined) {
     throw new VltavaError(
       'DUPLICATE_VOTER',
-      `Controller ${nodeId} votes with directory ${existing.directoryId}. If that one is lost, remove it first: the new ` +
+      `Controller ${nodeId} votes with directory ${voterWithSameNodeId.directoryId}. If that one is lost, remove it first: the new ` +
         `directory ${directoryId} does not remember how it voted. If it is not, give the new node another id.`,
     )
   }
@@ -63,10 +66,13 @@ function checkAddable({ nodeId, directoryId }: VoterChangeRequest, { existing, c
 
 function checkRemovable(
   { nodeId, directoryId }: VoterChangeRequest,
-  { existing, count }: CurrentVoters,
+  { voterWithSameNodeId, count }: CurrentVoters,
 ): void {
-  if (existing?.directoryId !== directoryId) {
-    const shown = existing === undefined ? 'does not vote' : `votes with directory ${existing.directoryId}`
+  if (voterWithSameNodeId?.directoryId !== directoryId) {
+    const shown =
+      voterWithSameNodeId === undefined
+        ? 'does not vote'
+        : `votes with directory ${voterWithSameNodeId.directoryId}`
     throw new VltavaError(
       'VOTER_NOT_FOUND',
       `Controller ${nodeId} ${shown}; it has no vote with directory ${directoryId}.`,

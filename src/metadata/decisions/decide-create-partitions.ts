@@ -31,12 +31,15 @@ export function decideCreatePartitions(
   request: CreatePartitions,
 ): Decision<PartitionsCreated> {
   const { image, random } = context
-  const { partitions, assignments } = request
+  const { partitions: totalPartitionsCount, assignments } = request
   const topic = topicNamed(image, checkTopicName(request.topic))
   const existing = topic.partitions.length
-  checkNewPartitionCount(topic, partitions)
-  if (partitions === existing) {
-    return { records: [], response: { partitions, metadataOffset: image.metadataOffset } }
+  checkNewPartitionCount(topic, totalPartitionsCount)
+  if (totalPartitionsCount === existing) {
+    return {
+      records: [],
+      response: { partitions: totalPartitionsCount, metadataOffset: image.metadataOffset },
+    }
   }
   const firstPartition = topic.partitions[0]!
   const firstPartitionReplicas = firstPartition.reassignment?.target ?? firstPartition.replicas
@@ -45,19 +48,23 @@ export function decideCreatePartitions(
   ).length
   const wanted = { replicationFactor: firstPartitionReplicas.length - observersCount, observersCount }
   const replicationFactor = checkedReplicationFactor(context, wanted)
-  const replicasCount = firstPartitionReplicas.length
+  const replicasIncludingObservers = firstPartitionReplicas.length
   const placed = assignments
     ? checkedAssignments(image, assignments, {
-        partitions: partitions - existing,
-        replicasCount,
+        partitions: totalPartitionsCount - existing,
+        replicasIncludingObservers,
         replicationFactor,
       })
-    : placeNewPartitions(image, { partitions, replicasCount, firstPartitionReplicas }, random).slice(existing)
+    : placeNewPartitions(
+        image,
+        { totalPartitionsCount, replicasCount: replicasIncludingObservers, firstPartitionReplicas },
+        random,
+      ).slice(existing)
   checkReplicasPerBrokerLimit(context, placed)
   const cause = causeOf(
     context,
     'operator',
-    `an operator raised the partitions of ${topic.name} from ${existing} to ${partitions}`,
+    `an operator raised the partitions of ${topic.name} from ${existing} to ${totalPartitionsCount}`,
   )
   const synced = topicConfigOf(topic.configs).flushMessages === 1
   const { topicId } = topic
@@ -67,7 +74,7 @@ export function decideCreatePartitions(
       { image, replicas, replicationFactor },
     ),
   )
-  return { records, response: { partitions, metadataOffset: context.nextOffset } }
+  return { records, response: { partitions: totalPartitionsCount, metadataOffset: context.nextOffset } }
 }
 
 function checkNewPartitionCount(

@@ -60,24 +60,32 @@ export function createWithoutNameCheck(
   request: CreateTopic,
 ): Decision<TopicCreated> {
   const { image, random } = context
-  const { name, partitions, assignments } = request
+  const { name, partitions: totalPartitionsCount, assignments } = request
   if (image.topicIds.has(name)) {
     throw new VltavaError('TOPIC_ALREADY_EXISTS', `A topic ${JSON.stringify(name)} exists already.`)
   }
-  if (partitions < 1 || partitions > PARTITIONS_PER_TOPIC_MAX) {
+  if (totalPartitionsCount < 1 || totalPartitionsCount > PARTITIONS_PER_TOPIC_MAX) {
     throw new VltavaError(
       'INVALID_PARTITIONS',
-      `A topic must have 1 to ${PARTITIONS_PER_TOPIC_MAX} partitions, got ${partitions}.`,
+      `A topic must have 1 to ${PARTITIONS_PER_TOPIC_MAX} partitions, got ${totalPartitionsCount}.`,
     )
   }
   const observersCount = request.observers ?? 0
   const configs = checkTopicConfigs(request.configs)
   const replicationFactor =
     assignments?.[0]?.length ?? checkedReplicationFactor(context, { ...request, observersCount })
-  const replicasCount = replicationFactor + observersCount
+  const replicasIncludingObservers = replicationFactor + observersCount
   const placed = assignments
-    ? checkedAssignments(image, assignments, { partitions, replicasCount, replicationFactor })
-    : placeNewPartitions(image, { partitions, replicasCount, firstPartitionReplicas: null }, random)
+    ? checkedAssignments(image, assignments, {
+        partitions: totalPartitionsCount,
+        replicasIncludingObservers,
+        replicationFactor,
+      })
+    : placeNewPartitions(
+        image,
+        { totalPartitionsCount, replicasCount: replicasIncludingObservers, firstPartitionReplicas: null },
+        random,
+      )
   checkReplicasPerBrokerLimit(context, placed)
   const topicId = newTopicId(image, random)
   const cause = causeOf(context, 'topic-created', `topic ${name} was created`)
@@ -90,7 +98,12 @@ export function createWithoutNameCheck(
   }
   return {
     records,
-    response: { topicId, partitions, replicationFactor, metadataOffset: context.nextOffset },
+    response: {
+      topicId,
+      partitions: totalPartitionsCount,
+      replicationFactor,
+      metadataOffset: context.nextOffset,
+    },
   }
 }
 

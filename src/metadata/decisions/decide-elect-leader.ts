@@ -34,7 +34,7 @@ export interface ElectLeaders {
   readonly replica: NodeId | null
 }
 
-interface ElectedLeader {
+interface PartitionElectionResult {
   readonly partition: PartitionIndex
   /** Null if the requested replica is now the leader. */
   readonly error: PartitionError | null
@@ -43,15 +43,15 @@ interface ElectedLeader {
   readonly unclean: boolean
 }
 
-export interface LeadersElected {
+export interface ElectLeadersResult {
   readonly metadataOffset: MetadataOffset
-  readonly partitions: readonly ElectedLeader[]
+  readonly partitions: readonly PartitionElectionResult[]
 }
 
 export function decideElectLeaders(
   context: DecisionContext,
   request: ElectLeaders,
-): Decision<LeadersElected> {
+): Decision<ElectLeadersResult> {
   const { image } = context
   const topic = topicNamed(image, checkExistingTopicName(request.topic))
   if ((request.election === 'replica') !== (request.replica !== null) && request.election !== 'unclean') {

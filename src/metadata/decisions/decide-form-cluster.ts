@@ -2,12 +2,12 @@ import type { ClusterId } from '../../model/ids.ts'
 import type { VoterImage } from '../cluster-image.ts'
 import type { Decision, DecisionContext } from './decision.ts'
 
-export interface Formation {
+export interface InitialClusterConfig {
   readonly clusterId: ClusterId
   readonly voters: readonly Pick<VoterImage, 'nodeId' | 'directoryId'>[]
 }
 
-export function decideFormCluster(context: DecisionContext, formation: Formation): Decision<null> {
+export function decideFormCluster(context: DecisionContext, formation: InitialClusterConfig): Decision<null> {
   if (context.image.clusterId !== null) return { records: [], response: null }
   const { clusterId } = formation
   const voters = formation.voters.map(({ nodeId, directoryId }) => ({ nodeId, directoryId, url: null }))

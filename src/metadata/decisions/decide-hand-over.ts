@@ -30,15 +30,15 @@ export class LeaderHandover {
 
   decide(context: DecisionContext): Decision<null> {
     const { image } = context
-    const { revision } = this.#health
+    const { reportChangeCount } = this.#health
     if (
       this.#lastScanWithoutHandovers?.image === image &&
-      this.#lastScanWithoutHandovers.revision === revision
+      this.#lastScanWithoutHandovers.revision === reportChangeCount
     ) {
       return { records: [], response: null }
     }
     const decision = decideHandOvers(context, this.#health)
-    if (decision.records.length === 0) this.#lastScanWithoutHandovers = { image, revision }
+    if (decision.records.length === 0) this.#lastScanWithoutHandovers = { image, revision: reportChangeCount }
     return decision
   }
 }

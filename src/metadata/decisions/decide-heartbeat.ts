@@ -55,20 +55,20 @@ export interface HeartbeatResponse {
 export function decideHeartbeat(context: DecisionContext, heartbeat: Heartbeat): Decision<HeartbeatResponse> {
   const broker = registeredBroker(context, heartbeat)
   if (heartbeat.wantShutdown) return decideShutdown(context, broker, heartbeat)
-  const unfences =
+  const unfencesBroker =
     broker.fenced &&
     heartbeat.wantUnfenced &&
     !broker.shuttingDown &&
     heartbeat.metadataOffset >= broker.brokerEpoch
-  const serves = unfences || !broker.fenced
+  const serves = unfencesBroker || !broker.fenced
   const records = kafkaAddressRecords(context, broker, heartbeat)
   if (heartbeat.metadataVersion !== broker.metadataVersion) {
     records.push(metadataVersionRecord(context, broker, heartbeat))
   }
-  if (unfences)
+  if (unfencesBroker)
     records.push(fencingRecord(broker, { fenced: false, cause: brokerCaughtUpCause(context, broker) }))
   // Ignore the failed logs that a fenced broker reports: it reports them all again when it asks to be unfenced.
-  if (serves) records.push(...partitionChanges(context, { broker, unfences, heartbeat }))
+  if (serves) records.push(...partitionChanges(context, { broker, unfencesBroker, heartbeat }))
   return { records, response: { fenced: !serves, mayShutDown: false } }
 }
 
@@ -127,7 +127,7 @@ function kafkaAddressRecords(
 ): MetadataRecord[] {
   if (kafkaAddress === broker.kafkaAddress) return []
   const record: MetadataRecord = { type: 'kafka-address-changed', brokerId: broker.brokerId, kafkaAddress }
-  return context.nodesBelow(metadataVersionNeeded(record)).length === 0 ? [record] : []
+  return context.nodesBelowVersion(metadataVersionNeeded(record)).length === 0 ? [record] : []
 }
 
 function brokerCaughtUpCause(context: DecisionContext, broker: BrokerImage): Cause {
@@ -140,7 +140,7 @@ function brokerCaughtUpCause(context: DecisionContext, broker: BrokerImage): Cau
 
 interface HeartbeatContext {
   readonly broker: BrokerImage
-  readonly unfences: boolean
+  readonly unfencesBroker: boolean
   readonly heartbeat: Heartbeat
 }
 
@@ -152,9 +152,9 @@ interface HeartbeatContext {
  */
 function partitionChanges(
   context: DecisionContext,
-  { broker, unfences, heartbeat }: HeartbeatContext,
+  { broker, unfencesBroker, heartbeat }: HeartbeatContext,
 ): MetadataRecord[] {
-  if (!unfences && heartbeat.offlineLogs.length === 0 && heartbeat.damagedLogs.length === 0) return []
+  if (!unfencesBroker && heartbeat.offlineLogs.length === 0 && heartbeat.damagedLogs.length === 0) return []
   const { brokerId } = broker
   const brokers = brokerEligibilityWithOverride(context.image, {
     brokerId,
@@ -170,7 +170,7 @@ function partitionChanges(
   )
   const damagedCause = causeOf(context, 'log-offline', `broker ${brokerId} reports a part of the log damaged`)
   const elected = brokerCaughtUpCause(context, broker)
-  const reportedTail = truncatedLogEndLookup({ broker, unfences, heartbeat })
+  const reportedTail = truncatedLogEndLookup({ broker, unfencesBroker, heartbeat })
   const records: MetadataRecord[] = []
   for (const target of partitionsOf(context.image)) {
     const { partition, topic } = target
@@ -181,7 +181,7 @@ function partitionChanges(
       partition.isr.includes(brokerId) &&
       damaged.get(topic.topicId)?.has(partition.partition) === true &&
       partition.isr.some((member) => member !== brokerId && brokers.mayLead(member))
-    const isElected = unfences && partition.leader === null
+    const isElected = unfencesBroker && partition.leader === null
     const tail = isOffline ? null : reportedTail(target)
     if (isOffline ? !isInIsrOrElr(partition, brokerId) : !isReplaced && !isElected && tail === null) continue
     const changed = changePartition({
@@ -212,10 +212,10 @@ function partitionChanges(
  */
 function truncatedLogEndLookup({
   broker,
-  unfences,
+  unfencesBroker,
   heartbeat,
 }: HeartbeatContext): (target: TopicAndPartitionImage) => TruncatedLogEnd | null {
-  if (!unfences || heartbeat.droppedTails.length === 0) return () => null
+  if (!unfencesBroker || heartbeat.droppedTails.length === 0) return () => null
   const { brokerId } = broker
   const isFirstUnfencing = broker.unfencedEpoch < broker.brokerEpoch
   const reports = new Map(

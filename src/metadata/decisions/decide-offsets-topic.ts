@@ -1,6 +1,6 @@
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { type CreateTopic, createWithoutNameCheck, type PlacementContext } from './decide-create-topic.ts'
-import { type Decision, decisionOf, type MetadataChanged } from './decision.ts'
+import { type Decision, decisionOf, type MetadataChangeResponse } from './decision.ts'
 
 /** Small segments, because a new coordinator must replay the whole active segment, which is never compacted. */
 const SEGMENT_BYTES = 4 * 1024 * 1024
@@ -8,7 +8,7 @@ const SEGMENT_BYTES = 4 * 1024 * 1024
 export function decideOffsetsTopic(
   context: PlacementContext,
   { partitions, replicationFactor }: Pick<CreateTopic, 'partitions' | 'replicationFactor'>,
-): Decision<MetadataChanged> {
+): Decision<MetadataChangeResponse> {
   if (context.image.topicIds.has(OFFSETS_TOPIC)) return decisionOf(context, [])
   const configs = [
     { name: 'cleanup.policy', value: 'compact' },

@@ -24,14 +24,14 @@ import {
 import { combinedReplicas } from '../reassignment.ts'
 import { causeOf, type Decision, type DecisionContext, type PartitionError } from './decision.ts'
 
-export interface ReassignPartition {
+export interface PartitionReassignRequest {
   readonly topic: string
   readonly partition: PartitionIndex
   /** The target replicas, preferred leader first; null cancels the reassignment in progress. */
   readonly replicas: readonly NodeId[] | null
 }
 
-interface PartitionReassigned {
+interface PartitionReassignResult {
   readonly topic: string
   readonly partition: PartitionIndex
   /** Null if the reassignment was started, completed or cancelled. */
@@ -40,18 +40,18 @@ interface PartitionReassigned {
 
 export interface ReassignResult {
   readonly metadataOffset: MetadataOffset
-  readonly partitions: readonly PartitionReassigned[]
+  readonly partitions: readonly PartitionReassignResult[]
 }
 
 /** Processes the partitions in order; each sees the effects of the previous ones. */
 export function decideReassign(
   context: DecisionContext,
-  request: readonly ReassignPartition[],
+  request: readonly PartitionReassignRequest[],
 ): Decision<ReassignResult> {
   const draft = new ImageDraft(context.image)
   const replicaCounts = replicaCountsByBroker(context.image)
   const records: MetadataRecord[] = []
-  const partitions = request.map((wanted): PartitionReassigned => {
+  const partitions = request.map((wanted): PartitionReassignResult => {
     const { topic: name, partition } = wanted
     const outcome = reassign(context, { draft, replicaCounts, wanted })
     if (outcome === null) return { topic: name, partition, error: null }
@@ -71,7 +71,7 @@ export function decideReassign(
 interface PartitionReassignContext {
   readonly draft: ImageDraft
   readonly replicaCounts: ReadonlyMap<NodeId, number>
-  readonly wanted: ReassignPartition
+  readonly wanted: PartitionReassignRequest
 }
 
 function reassign(

@@ -20,7 +20,7 @@ export interface RegisterBroker {
   readonly rack: string | null
   readonly metadataVersion: number
   /** Whether the controller is in contact with the given broker process. */
-  readonly isRunning: (incarnationId: IncarnationId) => boolean
+  readonly isIncarnationRunning: (incarnationId: IncarnationId) => boolean
 }
 
 /** Registers the broker as fenced. Its previous incarnation must already be fenced. A retry returns the same epoch. */
@@ -49,7 +49,7 @@ export function decideRegisterBroker(
     )
   }
   // A delayed request from a dead broker process must not replace the registration of its running successor.
-  if (registered !== undefined && request.isRunning(registered.incarnationId)) {
+  if (registered !== undefined && request.isIncarnationRunning(registered.incarnationId)) {
     throw new VltavaError(
       'DUPLICATE_BROKER_REGISTRATION',
       `Another process, at ${registered.url}, is registered as broker ${brokerId} and runs: the controller hears it. ` +
@@ -86,7 +86,7 @@ function assessWhichLogsAreIntact(
   registered: BrokerImage | undefined,
   request: RegisterBroker,
 ): IntactLogsAfterRestart {
-  if (registered === undefined || !hasAcknowledgedData(registered, request)) return 'none'
+  if (registered === undefined || !retainsAcknowledgedRecords(registered, request)) return 'none'
   // With flush.messages > 1, only a clean shutdown guarantees that acknowledged records were fsynced.
   return request.cleanShutdown ? 'all' : 'synced'
 }
@@ -95,7 +95,7 @@ function assessWhichLogsAreIntact(
  * Whether the data directory still has every fsynced record that the broker acknowledged. True if it is the same directory and no
  * older than the last unfenced broker epoch, or if it has a clean-shutdown marker from the latest epoch.
  */
-function hasAcknowledgedData(registered: BrokerImage, request: RegisterBroker): boolean {
+function retainsAcknowledgedRecords(registered: BrokerImage, request: RegisterBroker): boolean {
   const { previousBrokerEpoch } = request
   // A process that died before storing its new broker epoch was never unfenced, so it acknowledged no records.
   const hasLastUnfencedEpoch =

@@ -10,7 +10,13 @@ import {
   type TopicAndPartitionImage,
   unconditionalChangeRecord,
 } from '../partition-change.ts'
-import { causeOf, type Decision, type DecisionContext, decisionOf, type MetadataChanged } from './decision.ts'
+import {
+  causeOf,
+  type Decision,
+  type DecisionContext,
+  decisionOf,
+  type MetadataChangeResponse,
+} from './decision.ts'
 
 export type ReplicaRole = 'voter' | 'observer'
 
@@ -24,7 +30,7 @@ export interface ChangeReplicaRole {
 export function decideReplicaRole(
   context: DecisionContext,
   request: ChangeReplicaRole,
-): Decision<MetadataChanged> {
+): Decision<MetadataChangeResponse> {
   const target = findPartition(context, request)
   const { partition } = target
   const { brokerId, role } = request

@@ -20,7 +20,7 @@ export interface DecisionContext {
    * Lists the nodes that do not support a metadata version, for commands that must check this themselves. readable-records.ts
    * downgrades the records of all other commands.
    */
-  readonly nodesBelow: NodesBelowVersion
+  readonly nodesBelowVersion: NodesBelowVersion
   /** Each broker's memory-based replica limit, if it has reported one in a heartbeat. */
   readonly replicasMax?: ReadonlyMap<NodeId, number> | undefined
 }
@@ -40,7 +40,7 @@ export interface VoterChange {
   readonly directoryId: DirectoryId
 }
 
-export interface MetadataChanged {
+export interface MetadataChangeResponse {
   readonly metadataOffset: MetadataOffset
 }
 
@@ -53,7 +53,7 @@ export interface PartitionError {
 export function decisionOf(
   { image, nextOffset }: DecisionContext,
   records: readonly MetadataRecord[],
-): Decision<MetadataChanged> {
+): Decision<MetadataChangeResponse> {
   return { records, response: { metadataOffset: records.length === 0 ? image.metadataOffset : nextOffset } }
 }
 

@@ -8,7 +8,7 @@ export type Assignments = readonly (readonly NodeId[])[]
 interface ExpectedCounts {
   readonly partitions: number
   /** Replicas per partition, including the observers, which come last. */
-  readonly replicasCount: number
+  readonly replicasIncludingObservers: number
   readonly replicationFactor: number
 }
 
@@ -40,8 +40,8 @@ function invalidAssignmentReason(
   replicas: readonly NodeId[],
   expected: ExpectedCounts,
 ): string | null {
-  if (replicas.length !== expected.replicasCount)
-    return `must name ${expected.replicasCount} brokers, like that of partition 0`
+  if (replicas.length !== expected.replicasIncludingObservers)
+    return `must name ${expected.replicasIncludingObservers} brokers, like that of partition 0`
   if (new Set(replicas).size < replicas.length) return 'names a broker twice'
   for (const brokerId of replicas) {
     const broker = brokers.get(brokerId)

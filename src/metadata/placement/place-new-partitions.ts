@@ -7,7 +7,7 @@ import { buildRing, inferRoundRobinStart, placeReplicas, type RoundRobinStart } 
 
 export interface NewPartitions {
   /** The topic's total number of partitions, including existing ones. */
-  readonly partitions: number
+  readonly totalPartitionsCount: number
   /** Replicas per partition, including observers. Requires this many uncordoned brokers, at least one of them active. */
   readonly replicasCount: number
   /** The replicas of partition 0, whose placement pattern is continued; null for a new topic. */
@@ -17,7 +17,7 @@ export interface NewPartitions {
 /** Each partition's replicas. The first is the preferred leader, which may be a fenced broker. */
 export function placeNewPartitions(
   image: ClusterImage,
-  { partitions, replicasCount, firstPartitionReplicas }: NewPartitions,
+  { totalPartitionsCount, replicasCount, firstPartitionReplicas }: NewPartitions,
   random: Random,
 ): readonly (readonly NodeId[])[] {
   const all = [...image.brokers.values()].filter(mayTakeReplicas)
@@ -26,8 +26,11 @@ export function placeNewPartitions(
   const brokers = hasEnoughActive ? active : all
   const start = firstPartitionReplicas === null ? null : inferRoundRobinStart(firstPartitionReplicas, brokers)
   return hasEnoughActive
-    ? placeReplicas({ brokers, partitions, replicationFactor: replicasCount, start }, random)
-    : placeUsingAllActiveBrokers({ brokers, partitions, replicasCount, start }, random)
+    ? placeReplicas(
+        { brokers, partitions: totalPartitionsCount, replicationFactor: replicasCount, start },
+        random,
+      )
+    : placeUsingAllActiveBrokers({ brokers, totalPartitionsCount, replicasCount, start }, random)
 }
 
 /**
@@ -41,19 +44,20 @@ function placeUsingAllActiveBrokers(
   },
   random: Random,
 ): readonly (readonly NodeId[])[] {
-  const { partitions, replicasCount } = plan
-  const { brokers: ids, racks } = buildRing(plan.brokers)
+  const { totalPartitionsCount, replicasCount } = plan
+  const { brokers: ids, rackNumbers } = buildRing(plan.brokers)
   const active = new Set(plan.brokers.filter(isBrokerActive).map(({ brokerId }) => brokerId))
   const begin = plan.start?.first ?? random.below(ids.length)
   const replicaCounts = ids.map(() => 0)
   const leaderCounts = ids.map(() => 0)
-  return Array.from({ length: partitions }, (_, partition) => {
+  return Array.from({ length: totalPartitionsCount }, (_, partition) => {
     const rotation = ids.map((_id, step) => (begin + partition + step) % ids.length)
     const positions = rotation.filter((at) => active.has(ids[at]!))
     const inactive = new Set(rotation.filter((at) => !active.has(ids[at]!)))
     while (positions.length < replicasCount) {
-      const inRackOf = (at: number): number => positions.filter((taken) => racks[taken] === racks[at]).length
-      const next = minBy([...inactive], (at) => inRackOf(at) * partitions + replicaCounts[at]!)
+      const inRackOf = (at: number): number =>
+        positions.filter((taken) => rackNumbers[taken] === rackNumbers[at]).length
+      const next = minBy([...inactive], (at) => inRackOf(at) * totalPartitionsCount + replicaCounts[at]!)
       inactive.delete(next)
       positions.push(next)
       replicaCounts[next]!++

@@ -30,7 +30,7 @@ export interface RoundRobinStart {
 export interface BrokerRing {
   readonly brokers: readonly NodeId[]
   /** Each broker's rack number, from 0; all 0 if any broker has no rack. */
-  readonly racks: readonly number[]
+  readonly rackNumbers: readonly number[]
   readonly rackSizes: readonly number[]
 }
 
@@ -42,7 +42,7 @@ export function inferRoundRobinStart(
   replicas: readonly NodeId[],
   brokers: readonly PlacementBroker[],
 ): RoundRobinStart | null {
-  return startInRing(buildRing(brokers), replicas)
+  return roundRobinStartOf(buildRing(brokers), replicas)
 }
 
 /**
@@ -64,7 +64,7 @@ export function placeReplicas(placement: PlacementRequest, random: Random): read
   const plan = { ring, replicationFactor, loads: null }
   // Replace the requested distance between leader and first follower by the one that partition 0 really gets, so that
   // `inferRoundRobinStart` can later derive it from that partition's replicas.
-  const { first, distance } = startInRing(ring, brokerIdsAt(ring, replicaPositions(initial, plan)))!
+  const { first, distance } = roundRobinStartOf(ring, brokerIdsAt(ring, replicaPositions(initial, plan)))!
   // With equal-sized racks, striping is already balanced. Otherwise track the load, or some brokers would get more replicas.
   const isEven = ring.rackSizes.every((brokers) => brokers === ring.rackSizes[0])
   const loads = isEven ? null : ring.brokers.map(() => 0)
@@ -98,12 +98,12 @@ export function buildRing(brokers: readonly PlacementBroker[]): BrokerRing {
   interleaved.sort((a, b) => a.turn - b.turn || a.rack - b.rack)
   return {
     brokers: interleaved.map(({ brokerId }) => brokerId),
-    racks: interleaved.map(({ rack }) => rack),
+    rackNumbers: interleaved.map(({ rack }) => rack),
     rackSizes: [...byRack.values()].map(({ length }) => length),
   }
 }
 
-function startInRing({ brokers }: BrokerRing, replicas: readonly NodeId[]): RoundRobinStart | null {
+function roundRobinStartOf({ brokers }: BrokerRing, replicas: readonly NodeId[]): RoundRobinStart | null {
   const [first, second] = replicas.map((brokerId) => brokers.indexOf(brokerId))
   if (first === undefined || first === -1 || second === -1) return null
   const distance = second === undefined ? 0 : (second - first + brokers.length) % brokers.length
@@ -119,41 +119,41 @@ function replicaPositions(
     readonly loads: readonly number[] | null
   },
 ): readonly number[] {
-  const { racks, rackSizes } = plan.ring
+  const { rackNumbers, rackSizes } = plan.ring
   const replicasPerRack = rackSizes.map(() => 0)
   const positions: number[] = []
-  const isTaken = new Uint8Array(racks.length)
+  const hasReplicaByPosition = new Uint8Array(rackNumbers.length)
   const take = (at: number): void => {
     positions.push(at)
-    isTaken[at] = 1
-    replicasPerRack[racks[at]!]!++
+    hasReplicaByPosition[at] = 1
+    replicasPerRack[rackNumbers[at]!]!++
   }
   take(first)
-  let skip = distance % Math.max(1, racks.length - 1)
+  let brokersToSkip = distance % Math.max(1, rackNumbers.length - 1)
   while (positions.length < plan.replicationFactor) {
     const isRackLeft = positions.length < rackSizes.length
     const minReplicasPerRack = isRackLeft
       ? 0
       : Math.min(...replicasPerRack.filter((replicas, rack) => replicas < rackSizes[rack]!))
-    skip = nextFollowerRingDistance(first, {
-      skip,
-      isTaken,
-      racks,
+    brokersToSkip = nextFollowerRingDistance(first, {
+      brokersToSkip,
+      hasReplicaByPosition,
+      rackNumbers,
       replicasPerRack,
       minReplicasPerRack,
       loads: plan.loads,
     })
-    take((first + 1 + skip) % racks.length)
-    skip++
+    take((first + 1 + brokersToSkip) % rackNumbers.length)
+    brokersToSkip++
   }
   return positions
 }
 
 interface FollowerPlacementSearch {
   /** The number of brokers after the leader, in round-robin order, to skip before the search for a follower starts. */
-  readonly skip: number
-  readonly isTaken: Uint8Array
-  readonly racks: readonly number[]
+  readonly brokersToSkip: number
+  readonly hasReplicaByPosition: Uint8Array
+  readonly rackNumbers: readonly number[]
   /** How many of the partition's replicas each rack already has. Only the racks with the fewest may take the next one. */
   readonly replicasPerRack: readonly number[]
   readonly minReplicasPerRack: number
@@ -166,15 +166,22 @@ interface FollowerPlacementSearch {
  */
 function nextFollowerRingDistance(
   first: number,
-  { skip: start, isTaken, racks, replicasPerRack, minReplicasPerRack, loads }: FollowerPlacementSearch,
+  {
+    brokersToSkip: start,
+    hasReplicaByPosition,
+    rackNumbers,
+    replicasPerRack,
+    minReplicasPerRack,
+    loads,
+  }: FollowerPlacementSearch,
 ): number {
-  const size = racks.length
+  const size = rackNumbers.length
   let best = -1
   let least = Number.POSITIVE_INFINITY
   for (let step = 0, skip = start; step < size - 1; step++, skip++) {
     if (skip >= size - 1) skip = 0
     const at = first + 1 + skip < size ? first + 1 + skip : first + 1 + skip - size
-    if (isTaken[at] !== 0 || replicasPerRack[racks[at]!] !== minReplicasPerRack) continue
+    if (hasReplicaByPosition[at] !== 0 || replicasPerRack[rackNumbers[at]!] !== minReplicasPerRack) continue
     if (loads === null) return skip
     if (loads[at]! >= least) continue
     best = skip

@@ -3,16 +3,19 @@ import { type Acl, aclKey, aclValidationError } from '../../model/acls.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { ACL_COMPARISONS_MAX, ACLS_MAX, ACLS_PER_CHANGE_MAX } from '../../model/limits.ts'
 import { PrincipalIndex } from '../../model/principal-matching.ts'
-import { type Decision, decisionOf, type MetadataChanged } from '../decisions/decision.ts'
+import { type Decision, decisionOf, type MetadataChangeResponse } from '../decisions/decision.ts'
 import { type AccessContext, checkLimit } from './access-decision.ts'
 import { checkAdministratorRemains } from './lock-out.ts'
 
-export interface AclsRemoved extends MetadataChanged {
+export interface AclsRemoved extends MetadataChangeResponse {
   /** The removed ACLs per filter. Each ACL is listed under the first filter that matches it. */
   readonly removed: readonly (readonly Acl[])[]
 }
 
-export function decideCreateAcls(context: AccessContext, wanted: readonly Acl[]): Decision<MetadataChanged> {
+export function decideCreateAcls(
+  context: AccessContext,
+  wanted: readonly Acl[],
+): Decision<MetadataChangeResponse> {
   const { acls } = context.image
   const newAcls = new Map<string, Acl>()
   for (const acl of wanted.map(withCanonicalHost)) {

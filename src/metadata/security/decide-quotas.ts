@@ -1,13 +1,13 @@
 import { VltavaError } from '../../model/errors.ts'
 import { QUOTAS_MAX } from '../../model/limits.ts'
 import {
-  listedQuotaValues,
   QUOTA_NAMES,
   type QuotaChange,
   type QuotaEntity,
   quotaChangeValidationError,
   quotaKey,
   quotaMatcher,
+  toQuotaValueList,
   toQuotaValues,
   withCanonicalIp,
 } from '../../model/quotas.ts'
@@ -16,20 +16,20 @@ import {
   type Decision,
   type DecisionContext,
   decisionOf,
-  type MetadataChanged,
+  type MetadataChangeResponse,
 } from '../decisions/decision.ts'
 import { checkLimit } from './access-decision.ts'
 
 export function decideAlterQuotas(
   context: DecisionContext,
   change: QuotaChange & { readonly validateOnly: boolean },
-): Decision<MetadataChanged> {
+): Decision<MetadataChangeResponse> {
   const problem = quotaChangeValidationError(change)
   if (problem !== null) throw new VltavaError('INVALID_REQUEST', problem)
   const { quotas } = context.image
   const entity = storedEntity(context.image, withCanonicalIp(change.entity))
   const before = quotas.get(quotaKey(entity))?.values
-  const values = listedQuotaValues({ ...before, ...toQuotaValues(change.values) }).filter(
+  const values = toQuotaValueList({ ...before, ...toQuotaValues(change.values) }).filter(
     ({ name }) => !change.removed.includes(name),
   )
   const after = toQuotaValues(values)

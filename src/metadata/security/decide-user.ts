@@ -8,7 +8,7 @@ import {
   type ScramMechanism,
   userNameValidationError,
 } from '../../model/users.ts'
-import { type Decision, decisionOf, type MetadataChanged } from '../decisions/decision.ts'
+import { type Decision, decisionOf, type MetadataChangeResponse } from '../decisions/decision.ts'
 import { type AccessContext, checkLimit } from './access-decision.ts'
 import { checkNotLastAdministrator } from './lock-out.ts'
 
@@ -20,7 +20,10 @@ export interface UserChange {
 }
 
 /** As in Kafka, deleting a user keeps its ACLs and quotas, since a certificate or JWT may map to the same principal. */
-export function decideAlterUser(context: AccessContext, change: UserChange): Decision<MetadataChanged> {
+export function decideAlterUser(
+  context: AccessContext,
+  change: UserChange,
+): Decision<MetadataChangeResponse> {
   checkChange(change)
   const { name, mode, removed } = change
   const { users } = context.image

@@ -3,7 +3,7 @@
 /** Kafka's default for the connection limits, meaning unlimited. */
 const NO_LIMIT = 2 ** 31 - 1
 
-const CONNECTION_LIMIT_BASE = {
+const LIMIT_SETTING_TEMPLATE = {
   type: 'integer',
   unit: 'count',
   fallback: NO_LIMIT,
@@ -16,17 +16,17 @@ const CONNECTION_LIMIT_BASE = {
 
 export const CONNECTION_SETTINGS = {
   'max.connections.per.ip': {
-    ...CONNECTION_LIMIT_BASE,
+    ...LIMIT_SETTING_TEMPLATE,
     usedAs: 'connections.perAddressMax',
     doc: 'Connections of clients from one address, on both ports together; no limit by default. Other nodes never count.',
   },
   'max.connections.per.user': {
-    ...CONNECTION_LIMIT_BASE,
+    ...LIMIT_SETTING_TEMPLATE,
     usedAs: 'connections.perUserMax',
     doc: 'Connections of one user that has logged in; no limit by default.',
   },
   'max.connection.creation.rate': {
-    ...CONNECTION_LIMIT_BASE,
+    ...LIMIT_SETTING_TEMPLATE,
     usedAs: 'connections.perSecondMax',
     doc: 'New connections of clients in a second; no limit by default.',
   },

@@ -57,11 +57,11 @@ export interface TextSetting extends SettingBase {
 
 export type NodeSetting = IntegerSetting | TextSetting
 
-type Range = Pick<IntegerSetting, 'unit' | 'fallback' | 'min' | 'max'>
+type IntegerSettingRange = Pick<IntegerSetting, 'unit' | 'fallback' | 'min' | 'max'>
 
 const integerSettingFactory =
   <IsLive extends boolean>(isLive: IsLive) =>
-  <UsedAs extends IntegerSetting['usedAs']>(usedAs: UsedAs, range: Range, doc: string) =>
+  <UsedAs extends IntegerSetting['usedAs']>(usedAs: UsedAs, range: IntegerSettingRange, doc: string) =>
     ({ type: 'integer', ...range, usedAs, isLive, clusterWide: false, doc }) as const
 
 const dynamicSetting = integerSettingFactory(true)

@@ -9,7 +9,7 @@ const CHUNK_MIN_BYTES = 16 * 1024
  */
 const CHUNKS_MAX = 32
 
-export const CHUNKED_FROM_BYTES = 2 * CHUNK_MIN_BYTES
+export const CHUNKING_THRESHOLD_BYTES = 2 * CHUNK_MIN_BYTES
 
 /** Copies nothing: each chunk is a list of views. */
 export function splitIntoChunks(

@@ -14,7 +14,7 @@ export const LARGE_TRANSFER_BYTES = 16 * 1024
  */
 const FAST_CONNECTION_WINDOW_BYTES = 64 * 1024 * 1024
 /** If two throughput measurements are further apart than this, the connection may have been idle in between. */
-const OBSERVATION_GAP_MAX_MS = 750
+const THROUGHPUT_SAMPLE_GAP_MAX_MS = 750
 
 export interface TransferMonitorOptions {
   readonly clock: Clock
@@ -30,18 +30,18 @@ export class TransferMonitor {
   readonly #uploadWindow = new TransferWindow()
   /** For each ping in flight, by correlation id: the total bytes sent up to and including it. */
   readonly #sentBytesByPingId = new Map<number, number>()
-  readonly #uploadWaiters = new Set<() => void>()
-  #largeFetchCount = 0
+  readonly #uploadCapacityWaiters = new Set<() => void>()
+  #largeFetchesInFlight = 0
   #sentBytes = 0
-  #confirmedBytes = 0
+  #confirmedSentBytes = 0
   #remoteReceivedBytes = 0
   #lastProgressReportAtMs = Number.NEGATIVE_INFINITY
   #receivedBytesAtMessageEnd: number
   /** Received bytes other than responses. Notifications could arrive forever, so they do not count as progress. */
-  #unrequestedBytes = 0
+  #nonResponseBytes = 0
   #receivedBytesAtLastProgress: number
-  #polledAtMs = Number.NEGATIVE_INFINITY
-  #downloadedAtMs = Number.NEGATIVE_INFINITY
+  #lastDownloadPollAtMs = Number.NEGATIVE_INFINITY
+  #downloadProgressAtMs = Number.NEGATIVE_INFINITY
 
   constructor(options: TransferMonitorOptions) {
     this.#options = options
@@ -52,8 +52,8 @@ export class TransferMonitor {
     return this.#sentBytes
   }
 
-  get confirmedBytes(): number {
-    return this.#confirmedBytes
+  get confirmedSentBytes(): number {
+    return this.#confirmedSentBytes
   }
 
   get uploadProgressAtMs(): number {
@@ -65,8 +65,8 @@ export class TransferMonitor {
     return this.#downloadWindow.bytes >= FAST_CONNECTION_WINDOW_BYTES
   }
 
-  get isUploading(): boolean {
-    return this.#sentBytes - this.#confirmedBytes >= LARGE_TRANSFER_BYTES
+  get hasLargeUploadInFlight(): boolean {
+    return this.#sentBytes - this.#confirmedSentBytes >= LARGE_TRANSFER_BYTES
   }
 
   /** The `maxBytes` for the next fetch: the limit on incoming bytes in flight, divided among the large fetches. */
@@ -75,25 +75,25 @@ export class TransferMonitor {
     this.#downloadWindow.recordTransferred(receivedBytes(), clock.monotonicMs())
     return Math.max(
       LARGE_TRANSFER_BYTES,
-      Math.floor(this.#downloadWindow.bytes / (this.#largeFetchCount + 1)),
+      Math.floor(this.#downloadWindow.bytes / (this.#largeFetchesInFlight + 1)),
     )
   }
 
   /** Counts a large fetch as in flight until the returned function is called, which lowers `nextFetchMaxBytes` meanwhile. */
-  beginDownload(): () => void {
-    this.#largeFetchCount++
-    return () => void this.#largeFetchCount--
+  beginLargeFetch(): () => void {
+    this.#largeFetchesInFlight++
+    return () => void this.#largeFetchesInFlight--
   }
 
   /** How many more bytes may be sent before earlier ones are confirmed. At 0 or less, wait for `onUploadCapacity`. */
   get uploadCapacityBytes(): number {
-    this.#uploadWindow.recordTransferred(this.#confirmedBytes, this.#options.clock.monotonicMs())
-    return this.#uploadWindow.bytes - (this.#sentBytes - this.#confirmedBytes)
+    this.#uploadWindow.recordTransferred(this.#confirmedSentBytes, this.#options.clock.monotonicMs())
+    return this.#uploadWindow.bytes - (this.#sentBytes - this.#confirmedSentBytes)
   }
 
   /** Calls back once, when more sent bytes are confirmed or the connection closes. */
   onUploadCapacity(callback: () => void): void {
-    this.#uploadWaiters.add(callback)
+    this.#uploadCapacityWaiters.add(callback)
     this.#pingIfWindowHalfFull()
   }
 
@@ -102,23 +102,23 @@ export class TransferMonitor {
   }
 
   /** Called after sending record batches. Their response may be slow or never come, so a ping confirms their arrival. */
-  payloadSent(): void {
+  onBatchesSent(): void {
     this.#pingIfWindowHalfFull()
   }
 
   recordReceived(bytes: number, isRequested: boolean): void {
     this.#receivedBytesAtMessageEnd = this.#options.receivedBytes()
-    if (!isRequested) this.#unrequestedBytes += bytes + FRAME_HEADER_BYTES
+    if (!isRequested) this.#nonResponseBytes += bytes + FRAME_HEADER_BYTES
   }
 
   confirmDelivered(bytes: number): void {
-    if (bytes <= this.#confirmedBytes) return
-    this.#confirmedBytes = Math.min(bytes, this.#sentBytes)
+    if (bytes <= this.#confirmedSentBytes) return
+    this.#confirmedSentBytes = Math.min(bytes, this.#sentBytes)
     if (this.#sentBytesByPingId.size > 0) {
       for (const [id, endBytes] of this.#sentBytesByPingId)
         if (endBytes <= bytes) this.#sentBytesByPingId.delete(id)
     }
-    if (this.#uploadWaiters.size > 0) this.wakeUploaders()
+    if (this.#uploadCapacityWaiters.size > 0) this.wakeUploaders()
   }
 
   /** Sends a ping. Its pong confirms all bytes sent so far, and arrives after all data that the remote end has already sent. */
@@ -134,10 +134,11 @@ export class TransferMonitor {
   /**
    * Handles the remote end's report of how many bytes it has received in total. Returns whether that confirms additional bytes.
    */
-  progressReported(receivedBytes: number): boolean {
-    if (receivedBytes <= Math.max(this.#confirmedBytes, this.#remoteReceivedBytes)) return false
+  onUploadProgressReport(receivedBytes: number): boolean {
+    if (receivedBytes <= Math.max(this.#confirmedSentBytes, this.#remoteReceivedBytes)) return false
     const nowMs = this.#options.clock.monotonicMs()
-    if (nowMs - this.#lastProgressReportAtMs > OBSERVATION_GAP_MAX_MS) this.#uploadWindow.endSaturation()
+    if (nowMs - this.#lastProgressReportAtMs > THROUGHPUT_SAMPLE_GAP_MAX_MS)
+      this.#uploadWindow.endSaturation()
     this.#remoteReceivedBytes = receivedBytes
     this.#lastProgressReportAtMs = nowMs
     this.#uploadWindow.recordSaturation(receivedBytes, nowMs)
@@ -148,17 +149,18 @@ export class TransferMonitor {
   /** Call regularly while requests are in flight. Returns a lower bound of when response bytes last arrived. */
   pollDownloadProgress(nowMs: number): number {
     const receivedBytes = this.#options.receivedBytes()
-    const requestedBytes = receivedBytes - this.#unrequestedBytes
+    const requestedBytes = receivedBytes - this.#nonResponseBytes
     const hasProgressed = requestedBytes - this.#receivedBytesAtLastProgress >= MIN_PROGRESS_BYTES
-    if (hasProgressed) this.#downloadedAtMs = this.#polledAtMs
+    if (hasProgressed) this.#downloadProgressAtMs = this.#lastDownloadPollAtMs
     if (hasProgressed || requestedBytes < this.#receivedBytesAtLastProgress)
       this.#receivedBytesAtLastProgress = requestedBytes
-    if (nowMs - this.#polledAtMs > OBSERVATION_GAP_MAX_MS) this.#downloadWindow.endSaturation()
+    if (nowMs - this.#lastDownloadPollAtMs > THROUGHPUT_SAMPLE_GAP_MAX_MS)
+      this.#downloadWindow.endSaturation()
     if (receivedBytes - this.#receivedBytesAtMessageEnd >= MIN_PROGRESS_BYTES)
       this.#downloadWindow.recordSaturation(receivedBytes, nowMs)
     else this.#downloadWindow.endSaturation()
-    this.#polledAtMs = nowMs
-    return this.#downloadedAtMs
+    this.#lastDownloadPollAtMs = nowMs
+    return this.#downloadProgressAtMs
   }
 
   /**
@@ -166,19 +168,19 @@ export class TransferMonitor {
    */
   onRequestTimeout(nowMs: number): void {
     this.#downloadWindow.reset(this.#options.receivedBytes(), nowMs)
-    this.#uploadWindow.reset(this.#confirmedBytes, nowMs)
+    this.#uploadWindow.reset(this.#confirmedSentBytes, nowMs)
   }
 
   wakeUploaders(): void {
-    const waiters = [...this.#uploadWaiters]
-    this.#uploadWaiters.clear()
+    const waiters = [...this.#uploadCapacityWaiters]
+    this.#uploadCapacityWaiters.clear()
     for (const callback of waiters) callback()
   }
 
   #pingIfWindowHalfFull(): void {
     if (
       this.#sentBytesByPingId.size === 0 &&
-      this.#sentBytes - this.#confirmedBytes >= this.#uploadWindow.bytes / 2
+      this.#sentBytes - this.#confirmedSentBytes >= this.#uploadWindow.bytes / 2
     )
       this.ping()
   }

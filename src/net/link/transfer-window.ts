@@ -2,21 +2,21 @@
  * The window allows as many bytes in flight as the link transfers in this time. That bounds how long heartbeats queue behind bulk
  * data.
  */
-const WINDOW_MS = 2_000
+const WINDOW_TRANSFER_TIME_MS = 2_000
 /** Minimum duration of a rate sample, so that a burst absorbed by a buffer has little effect. */
 const SAMPLE_MS = 1_000
 /** The sampling period until the network first saturates; short, so that the window can grow eightfold per round trip. */
 const STARTUP_SAMPLE_MS = 250
 /** The initial limit on bytes in flight: one second at 2 Mbit/s. A fast network outgrows it in a few round trips. */
-const INITIAL_BYTES = 256 * 1024
-const MIN_BYTES = 32 * 1024
+const INITIAL_WINDOW_BYTES = 256 * 1024
+const MIN_WINDOW_BYTES = 32 * 1024
 
 /**
  * Limits the bytes in flight in one direction, like a congestion window. It grows with measured throughput and shrinks only when
  * the network is saturated, not when it is idle or the broker is slow.
  */
 export class TransferWindow {
-  #bytes = INITIAL_BYTES
+  #windowBytes = INITIAL_WINDOW_BYTES
   #sampleStartMs = Number.NEGATIVE_INFINITY
   #sampleStartBytes = 0
   #sampleMinMs = STARTUP_SAMPLE_MS
@@ -24,14 +24,17 @@ export class TransferWindow {
   #saturationStart: { readonly sinceMs: number; readonly totalBytes: number } | null = null
 
   get bytes(): number {
-    return this.#bytes
+    return this.#windowBytes
   }
 
   /** @param totalBytes all bytes transferred so far */
   recordTransferred(totalBytes: number, nowMs: number): void {
     const elapsedMs = nowMs - this.#sampleStartMs
-    const bytes = windowAtRate(totalBytes - this.#sampleStartBytes, Math.max(this.#sampleMinMs, elapsedMs))
-    this.#bytes = Math.max(this.#bytes, bytes)
+    const bytes = windowBytesAtRate(
+      totalBytes - this.#sampleStartBytes,
+      Math.max(this.#sampleMinMs, elapsedMs),
+    )
+    this.#windowBytes = Math.max(this.#windowBytes, bytes)
     if (elapsedMs >= SAMPLE_MS) this.#startSample(totalBytes, nowMs)
   }
 
@@ -44,7 +47,10 @@ export class TransferWindow {
     const elapsedMs = nowMs - this.#saturationStart.sinceMs
     if (elapsedMs < SAMPLE_MS) return
     this.#sampleMinMs = SAMPLE_MS
-    this.#bytes = Math.max(MIN_BYTES, windowAtRate(totalBytes - this.#saturationStart.totalBytes, elapsedMs))
+    this.#windowBytes = Math.max(
+      MIN_WINDOW_BYTES,
+      windowBytesAtRate(totalBytes - this.#saturationStart.totalBytes, elapsedMs),
+    )
     this.#saturationStart = { sinceMs: nowMs, totalBytes }
     this.#startSample(totalBytes, nowMs)
   }
@@ -54,7 +60,7 @@ export class TransferWindow {
   }
 
   reset(totalBytes: number, nowMs: number): void {
-    this.#bytes = Math.min(this.#bytes, INITIAL_BYTES)
+    this.#windowBytes = Math.min(this.#windowBytes, INITIAL_WINDOW_BYTES)
     this.#startSample(totalBytes, nowMs)
   }
 
@@ -64,6 +70,6 @@ export class TransferWindow {
   }
 }
 
-function windowAtRate(bytes: number, elapsedMs: number): number {
-  return Math.floor((bytes * WINDOW_MS) / elapsedMs)
+function windowBytesAtRate(bytes: number, elapsedMs: number): number {
+  return Math.floor((bytes * WINDOW_TRANSFER_TIME_MS) / elapsedMs)
 }

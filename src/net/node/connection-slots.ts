@@ -2,8 +2,8 @@ import type { Socket } from 'node:net'
 import { MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'
 
 export interface ConnectionSlotsOptions {
-  readonly total: number
-  readonly forPeers: number
+  readonly connectionsMax: number
+  readonly reservedPeerSlots: number
 }
 
 /**
@@ -22,10 +22,10 @@ export class ConnectionSlots {
   }
 
   get memory(): MemoryUse {
-    const { total, forPeers } = this.#options
+    const { connectionsMax, reservedPeerSlots } = this.#options
     return {
       usedBytes: this.#clientCount * MEMORY_BYTES_PER_ITEM.connection,
-      limitBytes: (total - forPeers) * MEMORY_BYTES_PER_ITEM.connection,
+      limitBytes: (connectionsMax - reservedPeerSlots) * MEMORY_BYTES_PER_ITEM.connection,
     }
   }
 
@@ -33,9 +33,10 @@ export class ConnectionSlots {
     this.#sockets.add(socket)
     this.#pendingHandshakes.add(socket)
     socket.once('close', () => this.#remove(socket))
-    const { total, forPeers } = this.#options
+    const { connectionsMax, reservedPeerSlots } = this.#options
     // At the connection limit, evict the oldest socket without a handshake rather than the new one, which may be a peer.
-    if (forPeers === 0 || this.#sockets.size < total || this.#pendingHandshakes.size === 1) return
+    if (reservedPeerSlots === 0 || this.#sockets.size < connectionsMax || this.#pendingHandshakes.size === 1)
+      return
     const [oldest] = this.#pendingHandshakes
     this.#remove(oldest!)
     oldest!.destroy()
@@ -49,7 +50,7 @@ export class ConnectionSlots {
   /** Called when a socket completes its handshake. Returns false at the limit of client connections. */
   admit(socket: Socket, caller: 'client' | 'peer'): boolean {
     if (caller === 'client') {
-      if (this.#clientCount >= this.#options.total - this.#options.forPeers) return false
+      if (this.#clientCount >= this.#options.connectionsMax - this.#options.reservedPeerSlots) return false
       this.#clientCount++
       socket.once('close', () => this.#clientCount--)
     }

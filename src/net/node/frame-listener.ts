@@ -7,7 +7,7 @@ import { FrameSocket } from './frame-socket.ts'
 import { type ListenerSettings, listenOn, resolveCapacity } from './listening.ts'
 import { type AcceptedSocket, TlsTerminator } from './tls-terminator.ts'
 
-const NEEDS_TLS = 'this port requires TLS; set security.protocol of the client to SSL or SASL_SSL.'
+const TLS_REQUIRED_MESSAGE = 'this port requires TLS; set security.protocol of the client to SSL or SASL_SSL.'
 
 /** A TCP listener for size-prefixed Kafka frames. Other nodes never connect to it. */
 export class TcpListenerFactory implements FrameListenerFactory {
@@ -29,7 +29,7 @@ export class TcpListenerFactory implements FrameListenerFactory {
     })
     const onAccepted = ({ socket, tcp, tls }: AcceptedSocket): void => {
       if (tls === null && options.tls?.allowsPlain === false) {
-        warnings.warn('tls-refused', { remoteAddress: tcp.remoteAddress, reason: NEEDS_TLS })
+        warnings.warn('tls-refused', { remoteAddress: tcp.remoteAddress, reason: TLS_REQUIRED_MESSAGE })
         socket.destroy()
         return
       }

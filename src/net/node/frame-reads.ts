@@ -15,14 +15,14 @@ export class FrameReadBuffers {
   /** Parses WebSocket frame headers; null until the HTTP upgrade. */
   #headerParser: FrameHeaderParser | null = null
   /** The partly received frame payload. The buffer is uninitialized, so it is passed on only when full. */
-  #payload: Buffer | null = null
-  #target: Buffer = this.#scratch
+  #partialPayload: Buffer | null = null
+  #nextReadBuffer: Buffer = this.#scratch
 
-  get target(): Buffer {
-    return this.#target
+  get nextReadBuffer(): Buffer {
+    return this.#nextReadBuffer
   }
 
-  beginFrames(): void {
+  startParsingFrames(): void {
     this.#headerParser = new FrameHeaderParser()
   }
 
@@ -30,35 +30,35 @@ export class FrameReadBuffers {
    * Called after a socket read into `nextReadBuffer`. Returns the bytes to forward to ws, or null while a frame's payload is
    * incomplete.
    */
-  take(readBytes: number): Buffer | null {
+  takeBytesToForward(readBytes: number): Buffer | null {
     const headers = this.#headerParser
-    headers?.read(this.#target, readBytes)
-    const payload = this.#payload
+    headers?.read(this.#nextReadBuffer, readBytes)
+    const payload = this.#partialPayload
     if (payload !== null) {
-      if (readBytes < this.#target.length) {
-        this.#target = this.#target.subarray(readBytes)
+      if (readBytes < this.#nextReadBuffer.length) {
+        this.#nextReadBuffer = this.#nextReadBuffer.subarray(readBytes)
         return null
       }
-      this.#payload = null
-      this.#target = this.#scratch
+      this.#partialPayload = null
+      this.#nextReadBuffer = this.#scratch
       return payload
     }
     // Forward each frame header immediately, so that ws can reject an oversized frame.
-    if (headers === null || headers.remainingBytes === 0 || headers.payloadBytes > MESSAGE_MAX_BYTES) {
-      return this.#copy(readBytes)
+    if (headers === null || headers.remainingPayloadBytes === 0 || headers.payloadBytes > MESSAGE_MAX_BYTES) {
+      return this.#copyFromScratch(readBytes)
     }
-    const receivedBytes = headers.payloadBytes - headers.remainingBytes
-    this.#payload = Buffer.allocUnsafeSlow(headers.payloadBytes)
-    this.#scratch.copy(this.#payload, 0, readBytes - receivedBytes, readBytes)
-    this.#target = this.#payload.subarray(receivedBytes)
-    return this.#copy(readBytes - receivedBytes)
+    const receivedBytes = headers.payloadBytes - headers.remainingPayloadBytes
+    this.#partialPayload = Buffer.allocUnsafeSlow(headers.payloadBytes)
+    this.#scratch.copy(this.#partialPayload, 0, readBytes - receivedBytes, readBytes)
+    this.#nextReadBuffer = this.#partialPayload.subarray(receivedBytes)
+    return this.#copyFromScratch(readBytes - receivedBytes)
   }
 
   /**
    * Copies the start of the scratch buffer. Avoids Buffer's shared pool, where a retained message would pin more memory than the
    * consumer accounts for.
    */
-  #copy(bytes: number): Buffer {
+  #copyFromScratch(bytes: number): Buffer {
     const copy = Buffer.allocUnsafeSlow(bytes)
     this.#scratch.copy(copy, 0, 0, bytes)
     return copy
@@ -68,7 +68,7 @@ export class FrameReadBuffers {
 export function connectWithReadBuffers(buffers: FrameReadBuffers, { host, port }: HostPort): Socket {
   const callback = (readBytes: number): boolean => {
     try {
-      const bytes = buffers.take(readBytes)
+      const bytes = buffers.takeBytesToForward(readBytes)
       return bytes === null || socket.push(bytes)
     } catch (error) {
       // After an exception Node would read into the same buffer again, which may belong to a message by now.
@@ -76,6 +76,6 @@ export function connectWithReadBuffers(buffers: FrameReadBuffers, { host, port }
       throw error
     }
   }
-  const socket = connect({ host, port, onread: { buffer: () => buffers.target, callback } })
+  const socket = connect({ host, port, onread: { buffer: () => buffers.nextReadBuffer, callback } })
   return socket
 }

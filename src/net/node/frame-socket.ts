@@ -61,7 +61,7 @@ export class FrameSocket implements FrameStream {
   }
 
   get unfinishedBytes(): number {
-    return this.#splitter.unfinishedBytes
+    return this.#splitter.partialFrameSizeBytes
   }
 
   start(handlers: FrameHandlers): void {
@@ -72,14 +72,14 @@ export class FrameSocket implements FrameStream {
     }
     socket.on('data', (read: Buffer) => {
       const hasFrameEnded = this.#splitter.push(read, handlers)
-      this.requestBytes.read(this.#splitter.unfinishedBytes, hasFrameEnded)
+      this.requestBytes.read(this.#splitter.partialFrameSizeBytes, hasFrameEnded)
     })
     socket.on('drain', () => handlers.onDrain())
     socket.on('close', () => {
-      const { unfinishedBytes } = this.#splitter
+      const { partialFrameSizeBytes } = this.#splitter
       socket.removeAllListeners('data')
       this.requestBytes.stop()
-      handlers.onClose(unfinishedBytes)
+      handlers.onClose(partialFrameSizeBytes)
     })
   }
 
@@ -96,7 +96,7 @@ export class FrameSocket implements FrameStream {
   }
 
   limitFrames(maxBytes: number): void {
-    this.#splitter.maxBytes = Math.min(maxBytes, this.#requestMaxBytes)
+    this.#splitter.maxFrameBytes = Math.min(maxBytes, this.#requestMaxBytes)
   }
 
   setPaused(isPaused: boolean): void {

@@ -1,6 +1,6 @@
 import type { FrameHandlers } from '../frame-stream.ts'
 
-const SIZE_BYTES = 4
+const SIZE_PREFIX_BYTES = 4
 
 type Receiver = Pick<FrameHandlers, 'onFrame' | 'onBadSize'>
 
@@ -9,52 +9,54 @@ type Receiver = Pick<FrameHandlers, 'onFrame' | 'onBadSize'>
  * is copied once.
  */
 export class FrameSplitter {
-  maxBytes: number
-  #partialFrameStart: Buffer | null = null
+  maxFrameBytes: number
+  #partialFrameFirstChunk: Buffer | null = null
   /** The buffer of an incomplete frame. Allocated only on the frame's second read, once the request memory limit allows it. */
-  #frame: Buffer | null = null
+  #partialFrameBuffer: Buffer | null = null
   #filledBytes = 0
   #isStopped = false
 
-  constructor(maxBytes: number) {
-    this.maxBytes = maxBytes
+  constructor(maxFrameBytes: number) {
+    this.maxFrameBytes = maxFrameBytes
   }
 
   /** The full size of the frame that is being received; 0 between frames. */
-  get unfinishedBytes(): number {
-    if (this.#partialFrameStart === null) return this.#frame?.length ?? 0
-    return this.#partialFrameStart.length < SIZE_BYTES ? SIZE_BYTES : this.#partialFrameStart.readInt32BE(0)
+  get partialFrameSizeBytes(): number {
+    if (this.#partialFrameFirstChunk === null) return this.#partialFrameBuffer?.length ?? 0
+    return this.#partialFrameFirstChunk.length < SIZE_PREFIX_BYTES
+      ? SIZE_PREFIX_BYTES
+      : this.#partialFrameFirstChunk.readInt32BE(0)
   }
 
   stop(): void {
     this.#isStopped = true
-    this.#partialFrameStart = null
-    this.#frame = null
+    this.#partialFrameFirstChunk = null
+    this.#partialFrameBuffer = null
   }
 
   /** Returns whether a frame ended in this read. */
   push(read: Buffer, receiver: Receiver): boolean {
     const bytes = this.#joinPartialFrame(read)
     let at = 0
-    const frame = this.#frame
+    const frame = this.#partialFrameBuffer
     if (frame !== null) {
       at = bytes.copy(frame, this.#filledBytes)
       this.#filledBytes += at
       if (this.#filledBytes < frame.length) return false
-      this.#frame = null
+      this.#partialFrameBuffer = null
       receiver.onFrame(frame)
     }
     while (!this.#isStopped && at < bytes.length) {
-      const size = at + SIZE_BYTES <= bytes.length ? bytes.readInt32BE(at) : 0
-      const end = at + SIZE_BYTES + size
-      if (size < 0 || size > this.maxBytes) {
+      const size = at + SIZE_PREFIX_BYTES <= bytes.length ? bytes.readInt32BE(at) : 0
+      const end = at + SIZE_PREFIX_BYTES + size
+      if (size < 0 || size > this.maxFrameBytes) {
         this.stop()
-        receiver.onBadSize(bytes.subarray(at), this.maxBytes)
+        receiver.onBadSize(bytes.subarray(at), this.maxFrameBytes)
       } else if (end > bytes.length) {
-        this.#partialFrameStart = bytes.subarray(at)
+        this.#partialFrameFirstChunk = bytes.subarray(at)
         break
       } else {
-        receiver.onFrame(bytes.subarray(at + SIZE_BYTES, end))
+        receiver.onFrame(bytes.subarray(at + SIZE_PREFIX_BYTES, end))
         at = end
       }
     }
@@ -62,12 +64,12 @@ export class FrameSplitter {
   }
 
   #joinPartialFrame(read: Buffer): Buffer {
-    const partial = this.#partialFrameStart
+    const partial = this.#partialFrameFirstChunk
     if (partial === null) return read
-    this.#partialFrameStart = null
-    if (partial.length < SIZE_BYTES) return Buffer.concat([partial, read])
-    this.#frame = Buffer.allocUnsafeSlow(partial.readInt32BE(0))
-    this.#filledBytes = partial.copy(this.#frame, 0, SIZE_BYTES)
+    this.#partialFrameFirstChunk = null
+    if (partial.length < SIZE_PREFIX_BYTES) return Buffer.concat([partial, read])
+    this.#partialFrameBuffer = Buffer.allocUnsafeSlow(partial.readInt32BE(0))
+    this.#filledBytes = partial.copy(this.#partialFrameBuffer, 0, SIZE_PREFIX_BYTES)
     return read
   }
 }

@@ -3,13 +3,13 @@ import { get } from 'node:https'
 import type { TlsCredentials } from '../tls.ts'
 import { secureContextOptions } from './tls-credentials.ts'
 
-export interface HttpGet {
+export interface HttpGetRequest {
   readonly url: URL
   readonly headers: Headers
   readonly signal: AbortSignal
   readonly maxBytes: number
   /** The CA certificates to trust; null uses Node's default CAs. */
-  readonly trust: TlsCredentials | null
+  readonly trustedCas: TlsCredentials | null
 }
 
 interface HttpResult {
@@ -18,7 +18,7 @@ interface HttpResult {
 }
 
 /** Returns the response body; throws unless the status is 200. */
-export async function httpGet(request: HttpGet): Promise<Uint8Array> {
+export async function httpGet(request: HttpGetRequest): Promise<Uint8Array> {
   const { status, body } = await send(request)
   const chunks: Uint8Array[] = []
   let bytes = 0
@@ -33,9 +33,9 @@ export async function httpGet(request: HttpGet): Promise<Uint8Array> {
 }
 
 /** Prefers `fetch`, which honors the proxy settings of the process but does not accept custom CAs. */
-function send({ url, headers, signal, trust }: HttpGet): Promise<HttpResult> {
-  if (trust === null) return fetch(url, { headers, signal, redirect: 'manual' })
-  const options = { ...secureContextOptions(trust), rejectUnauthorized: true, agent: false, signal }
+function send({ url, headers, signal, trustedCas }: HttpGetRequest): Promise<HttpResult> {
+  if (trustedCas === null) return fetch(url, { headers, signal, redirect: 'manual' })
+  const options = { ...secureContextOptions(trustedCas), rejectUnauthorized: true, agent: false, signal }
   return new Promise((resolve, reject) => {
     get(url, { ...options, headers: Object.fromEntries(headers) }, (body) =>
       resolve({ status: body.statusCode, body }),

@@ -22,20 +22,20 @@ export interface KeepaliveOptions {
 export class Keepalive {
   readonly #options: KeepaliveOptions
   #timer: Timer
-  #aliveAtMs: number
-  #bytesReadAtTick = 0
-  #bytesWrittenAtTick = 0
+  #lastSignOfLifeAtMs: number
+  #bytesReadAtLastTick = 0
+  #bytesWrittenAtLastTick = 0
   #messagesSinceTick = 0
   #controlFramesSinceTick = 0
-  #controlBytes = 0
+  #pingPongBytesSinceTick = 0
   /** Bytes received of the incomplete message; an estimate, since ws does not expose them. */
-  #unfinishedBytes = 0
+  #partialMessageBytes = 0
 
   constructor(options: KeepaliveOptions) {
     this.#options = options
-    this.#aliveAtMs = options.clock.monotonicMs()
-    this.#bytesReadAtTick = options.bytesRead()
-    this.#timer = this.#nextTick()
+    this.#lastSignOfLifeAtMs = options.clock.monotonicMs()
+    this.#bytesReadAtLastTick = options.bytesRead()
+    this.#timer = this.#scheduleNextTick()
   }
 
   messageReceived(): void {
@@ -43,16 +43,16 @@ export class Keepalive {
   }
 
   /** Called for each ping or pong received; `bytes` includes the frame header. */
-  controlReceived(bytes: number): void {
+  pingOrPongReceived(bytes: number): void {
     this.#controlFramesSinceTick++
-    this.#controlBytes += bytes
+    this.#pingPongBytesSinceTick += bytes
   }
 
   stop(): void {
     this.#timer.cancel()
   }
 
-  #nextTick(): Timer {
+  #scheduleNextTick(): Timer {
     return setTimerAfterIo(this.#options.clock, KEEPALIVE_INTERVAL_MS, () => this.#tick())
   }
 
@@ -60,16 +60,17 @@ export class Keepalive {
     const { clock, bytesRead, bytesWritten, ping, onDead } = this.#options
     const nowMs = clock.monotonicMs()
     const bytes = bytesRead()
-    if (this.#isAlive(bytes - this.#bytesReadAtTick - this.#controlBytes)) this.#aliveAtMs = nowMs
+    if (this.#isAlive(bytes - this.#bytesReadAtLastTick - this.#pingPongBytesSinceTick))
+      this.#lastSignOfLifeAtMs = nowMs
     const isQuiet = this.#messagesSinceTick === 0
-    this.#bytesReadAtTick = bytes
+    this.#bytesReadAtLastTick = bytes
     this.#messagesSinceTick = 0
     this.#controlFramesSinceTick = 0
-    this.#controlBytes = 0
-    if (nowMs - this.#aliveAtMs >= KEEPALIVE_TIMEOUT_MS) {
-      const silence = `${Math.round(nowMs - this.#aliveAtMs)} ms`
+    this.#pingPongBytesSinceTick = 0
+    if (nowMs - this.#lastSignOfLifeAtMs >= KEEPALIVE_TIMEOUT_MS) {
+      const silence = `${Math.round(nowMs - this.#lastSignOfLifeAtMs)} ms`
       onDead(
-        this.#unfinishedBytes > 0
+        this.#partialMessageBytes > 0
           ? `a message has made no progress for ${silence}`
           : `no sign of life for ${silence}`,
       )
@@ -77,9 +78,9 @@ export class Keepalive {
     }
     // Also ping if nothing was written since the last tick: the remote end's own pings may be stuck behind a large message that
     // it is sending, so it needs ours to know that this end is alive.
-    if (isQuiet || bytesWritten?.() === this.#bytesWrittenAtTick) ping()
-    this.#bytesWrittenAtTick = bytesWritten?.() ?? 0
-    this.#timer = this.#nextTick()
+    if (isQuiet || bytesWritten?.() === this.#bytesWrittenAtLastTick) ping()
+    this.#bytesWrittenAtLastTick = bytesWritten?.() ?? 0
+    this.#timer = this.#scheduleNextTick()
   }
 
   /**
@@ -89,11 +90,11 @@ export class Keepalive {
   #isAlive(dataBytes: number): boolean {
     if (this.#messagesSinceTick > 0) {
       // A message has completed. Bytes of the next one in the same socket read (at most 64 KiB) go uncounted.
-      this.#unfinishedBytes = 0
+      this.#partialMessageBytes = 0
       return true
     }
-    this.#unfinishedBytes += dataBytes
-    if (this.#unfinishedBytes > 0) return dataBytes >= UNFINISHED_MESSAGE_PROGRESS_BYTES
+    this.#partialMessageBytes += dataBytes
+    if (this.#partialMessageBytes > 0) return dataBytes >= UNFINISHED_MESSAGE_PROGRESS_BYTES
     return this.#controlFramesSinceTick > 0
   }
 }

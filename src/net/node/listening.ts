@@ -36,7 +36,7 @@ export function resolveCapacity(settings: ListenerSettings): ListenerCapacity {
   const { clock, connectionsMax = CONNECTIONS_MAX, peerConnectionsMin = 0 } = settings
   return {
     connectionsMax,
-    slots: new ConnectionSlots({ total: connectionsMax, forPeers: peerConnectionsMin }),
+    slots: new ConnectionSlots({ connectionsMax, reservedPeerSlots: peerConnectionsMin }),
     memoryPool: new RequestMemoryPool({
       clock,
       maxBytes: settings.requestsMaxBytes ?? Number.POSITIVE_INFINITY,

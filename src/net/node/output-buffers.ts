@@ -40,7 +40,7 @@ export class OutputBuffers {
   }
 
   get memory(): MemoryUse {
-    this.#subtractSent()
+    this.#subtractSentBytes()
     return { usedBytes: this.#usedBytes, limitBytes: this.#limitBytes }
   }
 
@@ -75,7 +75,7 @@ export class OutputBuffers {
    * Subtracts the bytes that were sent meanwhile. A socket reports only its total unsent bytes, record batches included, so
    * `bytesAgainstLimit` is reduced in proportion.
    */
-  #subtractSent(): void {
+  #subtractSentBytes(): void {
     this.#usedBytes = 0
     for (const [{ writableLength }, unsent] of this.#unsentBySocket) {
       if (writableLength < unsent.totalBytes) {
@@ -89,7 +89,7 @@ export class OutputBuffers {
   #closeLargestBacklogs(): void {
     // Flush corked writes first; the kernel may accept them all.
     for (const socket of this.#unsentBySocket.keys()) socket.uncork()
-    this.#subtractSent()
+    this.#subtractSentBytes()
     const targetBytes = this.#limitBytes * SHRINK_TARGET_FRACTION
     if (this.#usedBytes <= targetBytes) return
     const largestFirst = [...this.#unsentBySocket].toSorted(

@@ -10,7 +10,7 @@ import type { RequestMemoryTracker } from '../transport.ts'
  * How often a paused socket sends a keepalive. A client that receives nothing for 500 ms tries another connection
  * (stuck-connection-replacer.ts), and gives up after KEEPALIVE_TIMEOUT_MS.
  */
-export const PAUSED_KEEPALIVE_MS = 200
+export const PAUSED_KEEPALIVE_INTERVAL_MS = 200
 /** How long one slow upload may keep other clients waiting; less than the clients' request timeout. */
 const MESSAGE_RECEIVE_TIMEOUT_MS = KEEPALIVE_TIMEOUT_MS
 
@@ -35,10 +35,10 @@ export interface RequestMemoryOptions {
 export class RequestMemoryPool {
   readonly #clock: Clock
   readonly #maxBytes: number
-  #bytes = 0
+  #usedBytes = 0
   readonly #accountsAwaitingMemory = new Set<ConnectionMemoryAccount>()
   readonly #messageStartMsByAccount = new Map<ConnectionMemoryAccount, number>()
-  #isTickScheduled = false
+  #isKeepaliveScheduled = false
 
   constructor({ clock, maxBytes }: RequestMemoryOptions) {
     this.#clock = clock
@@ -46,11 +46,11 @@ export class RequestMemoryPool {
   }
 
   get bytes(): number {
-    return this.#bytes
+    return this.#usedBytes
   }
 
   get memory(): MemoryUse {
-    return { usedBytes: this.#bytes, limitBytes: this.#maxBytes }
+    return { usedBytes: this.#usedBytes, limitBytes: this.#maxBytes }
   }
 
   /** The size of the largest allowed request. It scales with the pool's size, because one request may exceed the pool's limit. */
@@ -59,19 +59,19 @@ export class RequestMemoryPool {
   }
 
   get isFull(): boolean {
-    return this.#bytes >= this.#maxBytes
+    return this.#usedBytes >= this.#maxBytes
   }
 
   hold(bytes: number): void {
-    this.#bytes += bytes
+    this.#usedBytes += bytes
   }
 
   free(bytes: number): void {
-    this.#bytes -= bytes
+    this.#usedBytes -= bytes
     for (const account of this.#accountsAwaitingMemory) {
       if (this.isFull) return
       this.#accountsAwaitingMemory.delete(account)
-      account.admit()
+      account.grantMemoryAndResume()
     }
   }
 
@@ -83,23 +83,23 @@ export class RequestMemoryPool {
     this.#messageStartMsByAccount.delete(account)
   }
 
-  wait(account: ConnectionMemoryAccount): void {
+  enqueueForMemory(account: ConnectionMemoryAccount): void {
     this.#accountsAwaitingMemory.add(account)
-    this.#scheduleTick()
+    this.#scheduleKeepalives()
   }
 
   cancelWait(account: ConnectionMemoryAccount): void {
     this.#accountsAwaitingMemory.delete(account)
   }
 
-  #scheduleTick(): void {
-    if (this.#isTickScheduled) return
-    this.#isTickScheduled = true
-    setTimerAfterIo(this.#clock, PAUSED_KEEPALIVE_MS, () => {
-      this.#isTickScheduled = false
-      for (const account of this.#accountsAwaitingMemory) account.source.sendKeepalive()
+  #scheduleKeepalives(): void {
+    if (this.#isKeepaliveScheduled) return
+    this.#isKeepaliveScheduled = true
+    setTimerAfterIo(this.#clock, PAUSED_KEEPALIVE_INTERVAL_MS, () => {
+      this.#isKeepaliveScheduled = false
+      for (const account of this.#accountsAwaitingMemory) account.socket.sendKeepalive()
       if (this.#accountsAwaitingMemory.size > 0) this.#abortSlowestUpload()
-      if (this.#accountsAwaitingMemory.size > 0) this.#scheduleTick()
+      if (this.#accountsAwaitingMemory.size > 0) this.#scheduleKeepalives()
     })
   }
 
@@ -107,22 +107,22 @@ export class RequestMemoryPool {
     const [first] = this.#messageStartMsByAccount
     if (first === undefined) return
     const [account, sinceMs] = first
-    if (this.#clock.monotonicMs() - sinceMs >= MESSAGE_RECEIVE_TIMEOUT_MS) account.source.abort()
+    if (this.#clock.monotonicMs() - sinceMs >= MESSAGE_RECEIVE_TIMEOUT_MS) account.socket.abort()
   }
 }
 
 /** One client's share of the pool: its partly received message and its requests in progress. */
 export class ConnectionMemoryAccount implements RequestMemoryTracker {
-  readonly source: PausableSocket
+  readonly socket: PausableSocket
   readonly #pool: RequestMemoryPool
-  #receivingBytes = 0
+  #partialMessageBytes = 0
   #inProgressRequestBytes = 0
   #bytesAwaitingMemory: number | null = null
   #isThrottled = false
 
-  constructor(pool: RequestMemoryPool, source: PausableSocket) {
+  constructor(pool: RequestMemoryPool, socket: PausableSocket) {
     this.#pool = pool
-    this.source = source
+    this.socket = socket
   }
 
   hold(bytes: number): void {
@@ -145,14 +145,14 @@ export class ConnectionMemoryAccount implements RequestMemoryTracker {
       this.#bytesAwaitingMemory = unfinishedBytes
       return
     }
-    if (hasMessageEnded) this.#setReceivingBytes(0)
+    if (hasMessageEnded) this.#setPartialMessageBytes(0)
     const needsMemory = unfinishedBytes + this.#inProgressRequestBytes > 0
-    if (this.#receivingBytes === 0 && needsMemory && (this.#pool.isFull || this.#isThrottled)) {
+    if (this.#partialMessageBytes === 0 && needsMemory && (this.#pool.isFull || this.#isThrottled)) {
       this.#bytesAwaitingMemory = unfinishedBytes
-      this.source.pause()
-      if (!this.#isThrottled) this.#pool.wait(this)
-    } else if (unfinishedBytes !== this.#receivingBytes) {
-      this.#setReceivingBytes(unfinishedBytes)
+      this.socket.pause()
+      if (!this.#isThrottled) this.#pool.enqueueForMemory(this)
+    } else if (unfinishedBytes !== this.#partialMessageBytes) {
+      this.#setPartialMessageBytes(unfinishedBytes)
     }
   }
 
@@ -161,31 +161,31 @@ export class ConnectionMemoryAccount implements RequestMemoryTracker {
     this.#isThrottled = isThrottled
     if (isThrottled) {
       this.#pool.cancelWait(this)
-      if (this.#receivingBytes > 0) this.read(this.#receivingBytes, true)
+      if (this.#partialMessageBytes > 0) this.read(this.#partialMessageBytes, true)
     } else if (this.#bytesAwaitingMemory !== null) {
-      if (this.#pool.isFull) this.#pool.wait(this)
-      else this.admit()
+      if (this.#pool.isFull) this.#pool.enqueueForMemory(this)
+      else this.grantMemoryAndResume()
     }
   }
 
-  admit(): void {
+  grantMemoryAndResume(): void {
     const bytes = this.#bytesAwaitingMemory ?? 0
     this.#bytesAwaitingMemory = null
-    this.#setReceivingBytes(bytes)
-    this.source.resume()
+    this.#setPartialMessageBytes(bytes)
+    this.socket.resume()
   }
 
   /** Called when the connection closes. Requests in progress keep their memory until they complete. */
   stop(): void {
     this.#pool.cancelWait(this)
-    if (this.#bytesAwaitingMemory !== null) this.source.resume()
+    if (this.#bytesAwaitingMemory !== null) this.socket.resume()
     this.#bytesAwaitingMemory = null
-    this.#setReceivingBytes(0)
+    this.#setPartialMessageBytes(0)
   }
 
-  #setReceivingBytes(bytes: number): void {
-    const before = this.#receivingBytes
-    this.#receivingBytes = bytes
+  #setPartialMessageBytes(bytes: number): void {
+    const before = this.#partialMessageBytes
+    this.#partialMessageBytes = bytes
     if (before === 0 && bytes > 0) this.#pool.messageStarted(this)
     if (before > 0 && bytes === 0) this.#pool.messageEnded(this)
     if (bytes > before) this.#pool.hold(bytes - before)

@@ -13,7 +13,7 @@ export class SocketSendQueue implements SendQueue {
   readonly isEncrypted: boolean
   readonly #socket: Socket
   /** Pending `whenSent` callbacks; created lazily, as most sockets have none. */
-  #callbacks: Set<() => void> | null = null
+  #whenSentCallbacks: Set<() => void> | null = null
 
   constructor(socket: Socket) {
     this.#socket = socket
@@ -36,7 +36,7 @@ export class SocketSendQueue implements SendQueue {
       callback()
       return
     }
-    const callbacks = this.#callbacks ?? this.#watchClose()
+    const callbacks = this.#whenSentCallbacks ?? this.#watchClose()
     const callOnce = (): void => {
       if (callbacks.delete(callOnce)) callback()
     }
@@ -47,11 +47,11 @@ export class SocketSendQueue implements SendQueue {
   }
 
   #watchClose(): Set<() => void> {
-    const callbacks = new Set<() => void>()
-    this.#callbacks = callbacks
+    const whenSentCallbacks = new Set<() => void>()
+    this.#whenSentCallbacks = whenSentCallbacks
     this.#socket.once('close', () => {
-      for (const callback of callbacks) callback()
+      for (const callback of whenSentCallbacks) callback()
     })
-    return callbacks
+    return whenSentCallbacks
   }
 }

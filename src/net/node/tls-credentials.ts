@@ -6,10 +6,10 @@ import { VltavaError } from '../../model/errors.ts'
 import type { PemPart, TlsCredentials } from '../tls.ts'
 import { formatPem, type PemBlock, parsePem } from './pem-blocks.ts'
 
-const CLIENT_AUTH_USAGE = '1.3.6.1.5.5.7.3.2'
-const CERTIFICATE_LABEL = /^(?:TRUSTED |X509 )?CERTIFICATE$/
+const CLIENT_AUTH_USAGE_OID = '1.3.6.1.5.5.7.3.2'
+const CERTIFICATE_PEM_LABEL = /^(?:TRUSTED |X509 )?CERTIFICATE$/
 /** PEM blocks that tools often store next to certificates, and that can safely be ignored. */
-const UNRELATED_LABEL = /(?:KEY|PARAMETERS|REQUEST)$/
+const IGNORED_PEM_LABEL = /(?:KEY|PARAMETERS|REQUEST)$/
 
 export interface CertificateInfo {
   readonly serialNumber: string
@@ -98,7 +98,7 @@ export function parseCredentials(
 export function certificateInfo(cert: string): CertificateInfo {
   const { serialNumber, validFrom, validTo, keyUsage } = new X509Certificate(cert)
   // Node's `keyUsage` lists the extended key usages. A certificate without any is valid for every purpose.
-  const allowsClientAuth = (keyUsage as string[] | undefined)?.includes(CLIENT_AUTH_USAGE) ?? true
+  const allowsClientAuth = (keyUsage as string[] | undefined)?.includes(CLIENT_AUTH_USAGE_OID) ?? true
   return { serialNumber, validFrom, validTo, allowsClientAuth }
 }
 
@@ -127,11 +127,11 @@ function parseCertificates(
   part: 'ca' | 'cert',
   invalid: ErrorFactory,
 ): readonly { readonly certificate: X509Certificate; readonly pem: string }[] {
-  const blocks = parsePem(text).filter(({ label }) => !UNRELATED_LABEL.test(label))
+  const blocks = parsePem(text).filter(({ label }) => !IGNORED_PEM_LABEL.test(label))
   if (blocks.length === 0)
     throw invalid(part, 'holds no certificate in PEM; it needs text with "-----BEGIN CERTIFICATE-----"')
   return blocks.map(({ label, der }, i) => {
-    if (!CERTIFICATE_LABEL.test(label)) throw invalid(part, describeUnusablePemBlock(label))
+    if (!CERTIFICATE_PEM_LABEL.test(label)) throw invalid(part, describeUnusablePemBlock(label))
     const certificate = parseCertificate(label, der)
     if (certificate === null) throw invalid(part, `certificate ${i + 1} is damaged or cut off; copy it again`)
     // A TRUSTED CERTIFICATE keeps its label, as it may limit the purposes for which the CA is trusted.

@@ -17,7 +17,7 @@ import {
 } from './tls-problems.ts'
 
 /** The first byte of every TLS connection. No HTTP method starts with it, and as a Kafka request size it would mean 369 MB. */
-const HANDSHAKE_RECORD = 0x16
+const TLS_HANDSHAKE_FIRST_BYTE = 0x16
 
 export interface AcceptedSocket {
   readonly socket: Socket
@@ -59,7 +59,7 @@ export class TlsTerminator {
       // only if the listener's protocol has no such response.
       rejectUnauthorized: clientAuth === 'required' && options.rejectionResponse === undefined,
     })
-    this.#useCredentials()
+    this.#applyCredentials()
     this.#server.on('secureConnection', (socket) => this.#onSecureConnection(socket))
     this.#server.on('tlsClientError', (error, socket) => this.#onHandshakeError(error, socket))
   }
@@ -98,7 +98,7 @@ export class TlsTerminator {
       return
     }
     tcp.unshift(first)
-    if (first[0] !== HANDSHAKE_RECORD) {
+    if (first[0] !== TLS_HANDSHAKE_FIRST_BYTE) {
       // A stream can resume flowing only one tick after its last 'readable' listener is removed.
       nextTick(() => this.#onAccepted(tcp, null))
       return
@@ -106,7 +106,7 @@ export class TlsTerminator {
     const credentials = this.#options.tls.credentials()
     if (credentials !== this.#credentials) {
       this.#credentials = credentials
-      this.#useCredentials()
+      this.#applyCredentials()
     }
     // The TLSSocket inherits `allowHalfOpen`; with it, a client that disconnects mid-handshake would hold a socket until the
     // timeout.
@@ -114,7 +114,7 @@ export class TlsTerminator {
     this.#server.emit('connection', tcp)
   }
 
-  #useCredentials(): void {
+  #applyCredentials(): void {
     const options = secureContextOptions(this.#credentials)
     this.#server.setSecureContext(options)
     if (options.allowPartialTrustChain !== true) return
@@ -130,7 +130,7 @@ export class TlsTerminator {
     socket.on('error', () => socket.destroy())
     const certificate = socket.getPeerX509Certificate()
     if (certificate === undefined) {
-      if (this.#options.tls.clientAuth === 'required') this.#reject(socket, NO_CLIENT_CERTIFICATE)
+      if (this.#options.tls.clientAuth === 'required') this.#rejectCertificate(socket, NO_CLIENT_CERTIFICATE)
       else this.#onAccepted(socket, { subject: null, expiresAtMs: null })
     } else if (socket.authorized) {
       this.#onAccepted(socket, {
@@ -138,7 +138,7 @@ export class TlsTerminator {
         expiresAtMs: Date.parse(certificate.validTo),
       })
     } else {
-      this.#reject(socket, describeClientCertError(String(socket.authorizationError)))
+      this.#rejectCertificate(socket, describeClientCertError(String(socket.authorizationError)))
     }
   }
 
@@ -154,7 +154,7 @@ export class TlsTerminator {
     this.#options.onAccepted({ socket, tcp: pending.tcp, tls })
   }
 
-  #reject(socket: TLSSocket, problem: string): void {
+  #rejectCertificate(socket: TLSSocket, problem: string): void {
     this.#warn('certificate', socket.remoteAddress, problem)
     // Keep reading until the handshake timeout: closing with unread bytes would reset the connection before the response arrives.
     socket.end(this.#options.rejectionResponse?.(problem) ?? '').resume()

@@ -18,7 +18,7 @@ import { Keepalive } from './keepalive.ts'
 import type { OutputBuffers } from './output-buffers.ts'
 import {
   ConnectionMemoryAccount,
-  PAUSED_KEEPALIVE_MS,
+  PAUSED_KEEPALIVE_INTERVAL_MS,
   type RequestMemoryPool,
 } from './request-memory-pool.ts'
 import { SocketSendQueue } from './socket-send-queue.ts'
@@ -47,7 +47,7 @@ export interface WsChannelOptions {
   readonly onClosed?: (channel: WsChannel) => void
 }
 
-const UNSUPPORTED_DATA = 1003
+const CLOSE_CODE_UNSUPPORTED_DATA = 1003
 /** A ping or pong frame has 2 bytes besides its data, and 4 bytes of masking key if a client sends it. */
 const CONTROL_HEADER_BYTES = 2
 const MASK_BYTES = 4
@@ -65,21 +65,21 @@ export class WsChannel implements Channel, LivenessSignals {
   readonly #masking: Masking
   readonly #writer: WsFrameWriter
   readonly #keepalive: Keepalive
-  readonly #admit: WsChannelOptions['admit']
+  readonly #reserveConnectionSlot: WsChannelOptions['admit']
   readonly #onClosed: ((channel: WsChannel) => void) | undefined
   readonly #memoryPool: RequestMemoryPool | undefined
   readonly #outputBuffers: OutputBuffers | undefined
-  readonly #frameHeaders = new FrameHeaderParser()
+  readonly #frameHeaderParser = new FrameHeaderParser()
   /** This connection's use of the request memory pool. Set only on the server side of client connections. */
   #memoryAccount: ConnectionMemoryAccount | null = null
   #handlers: ChannelHandlers | null = null
-  #isDelivering = true
+  #isDeliveringEvents = true
   #messageMaxBytes = MESSAGE_MAX_BYTES
-  #bytesSinceMessage = 0
+  #bytesSinceLastMessage = 0
   #pongCount = 0
   readonly #clock: Clock
   readonly #pausedBy = { owner: false, memoryPool: false }
-  #pausedTimer: Timer | null = null
+  #pausedKeepaliveTimer: Timer | null = null
   #closeTimer: Timer | null = null
   #localCloseReason: CloseReason | null = null
   #error: unknown
@@ -95,7 +95,7 @@ export class WsChannel implements Channel, LivenessSignals {
     this.#masking = masking
     this.remoteAddress = options.remoteAddress
     this.dialedUrl = options.dialedUrl ?? null
-    this.#admit = options.admit
+    this.#reserveConnectionSlot = options.admit
     this.#onClosed = options.onClosed
     this.#memoryPool = options.memoryPool
     this.#outputBuffers = options.outputBuffers
@@ -110,10 +110,10 @@ export class WsChannel implements Channel, LivenessSignals {
     // Frames that a server receives are masked.
     const controlHeaderBytes = CONTROL_HEADER_BYTES + (masking === 'none' ? MASK_BYTES : 0)
     ws.on('message', (data, isBinary) => this.#onMessage(data as Buffer, isBinary))
-    ws.on('ping', (data) => this.#keepalive.controlReceived(controlHeaderBytes + data.length))
+    ws.on('ping', (data) => this.#keepalive.pingOrPongReceived(controlHeaderBytes + data.length))
     ws.on('pong', (data) => {
       this.#pongCount++
-      this.#keepalive.controlReceived(controlHeaderBytes + data.length)
+      this.#keepalive.pingOrPongReceived(controlHeaderBytes + data.length)
     })
     ws.on('error', (error) => {
       this.#error ??= error
@@ -123,7 +123,7 @@ export class WsChannel implements Channel, LivenessSignals {
     // chunk completes.
     if (this.#memoryPool !== undefined) socket.on('data', this.#trackPartialMessage)
     socket.on('drain', () => {
-      if (this.#isDelivering) this.#handlers?.onDrain?.()
+      if (this.#isDeliveringEvents) this.#handlers?.onDrain?.()
     })
   }
 
@@ -157,11 +157,11 @@ export class WsChannel implements Channel, LivenessSignals {
   }
 
   admit(caller: 'client' | 'peer'): boolean {
-    if (this.#admit?.(caller) === false) return false
+    if (this.#reserveConnectionSlot?.(caller) === false) return false
     if (caller === 'client' && this.#memoryPool !== undefined) {
       this.#memoryAccount = new ConnectionMemoryAccount(this.#memoryPool, {
-        pause: () => this.#pause('memoryPool', true),
-        resume: () => this.#pause('memoryPool', false),
+        pause: () => this.#setPausedBy('memoryPool', true),
+        resume: () => this.#setPausedBy('memoryPool', false),
         sendKeepalive: () => this.#sendKeepalive(),
         abort: () =>
           this.abort({ code: CLOSE_CODES.KEEPALIVE_TIMEOUT.code, reason: 'a message came in too slowly' }),
@@ -177,14 +177,14 @@ export class WsChannel implements Channel, LivenessSignals {
   }
 
   setPaused(isPaused: boolean): void {
-    if (isPaused === this.#pausedBy.owner || !this.#isDelivering) return
-    this.#pause('owner', isPaused)
+    if (isPaused === this.#pausedBy.owner || !this.#isDeliveringEvents) return
+    this.#setPausedBy('owner', isPaused)
     this.#memoryAccount?.setThrottled(isPaused)
     if (isPaused) this.#keepAliveWhilePaused()
-    else this.#pausedTimer?.cancel()
+    else this.#pausedKeepaliveTimer?.cancel()
   }
 
-  #pause(cause: 'owner' | 'memoryPool', isPaused: boolean): void {
+  #setPausedBy(cause: 'owner' | 'memoryPool', isPaused: boolean): void {
     this.#pausedBy[cause] = isPaused
     if (this.#pausedBy.owner || this.#pausedBy.memoryPool) this.#ws.pause()
     else this.#ws.resume()
@@ -192,12 +192,14 @@ export class WsChannel implements Channel, LivenessSignals {
 
   #keepAliveWhilePaused(): void {
     this.#sendKeepalive()
-    this.#pausedTimer = this.#clock.setTimer(PAUSED_KEEPALIVE_MS, () => this.#keepAliveWhilePaused())
+    this.#pausedKeepaliveTimer = this.#clock.setTimer(PAUSED_KEEPALIVE_INTERVAL_MS, () =>
+      this.#keepAliveWhilePaused(),
+    )
   }
 
   limitMessages(maxBytes: number): void {
     this.#messageMaxBytes = maxBytes
-    this.#bytesSinceMessage = 0
+    this.#bytesSinceLastMessage = 0
     this.#socket.off('data', this.#enforceSizeLimit)
     // The `ws` library cannot change maxPayload once the socket is open, so a lower limit is enforced here.
     if (maxBytes < MESSAGE_MAX_BYTES) this.#socket.on('data', this.#enforceSizeLimit)
@@ -217,7 +219,7 @@ export class WsChannel implements Channel, LivenessSignals {
 
   close(code: number, reason: string): void {
     this.setPaused(false)
-    this.#isDelivering = false
+    this.#isDeliveringEvents = false
     this.#ws.close(code, sanitizeCloseReason(reason))
     // The `ws` library has its own close timeout, but it uses the global timers, which a test runner may have faked.
     if (this.#ws.readyState === this.#ws.CLOSING)
@@ -225,7 +227,7 @@ export class WsChannel implements Channel, LivenessSignals {
   }
 
   abort(reason?: CloseReason): void {
-    this.#isDelivering = false
+    this.#isDeliveringEvents = false
     this.#localCloseReason ??= reason ?? null
     // libuv rejects a reset while a shutdown is in progress, and Node then never closes the socket.
     const { writableEnded, writableLength, writableFinished } = this.#socket
@@ -237,33 +239,37 @@ export class WsChannel implements Channel, LivenessSignals {
 
   #onMessage(data: Buffer, isBinary: boolean): void {
     this.#keepalive.messageReceived()
-    this.#bytesSinceMessage = 0
-    if (!this.#isDelivering) return
-    if (!isBinary) this.close(UNSUPPORTED_DATA, 'text messages are not part of the protocol')
+    this.#bytesSinceLastMessage = 0
+    if (!this.#isDeliveringEvents) return
+    if (!isBinary) this.close(CLOSE_CODE_UNSUPPORTED_DATA, 'text messages are not part of the protocol')
     else if (data.length > this.#messageMaxBytes) this.#rejectOversizedMessage(data.length)
     else this.#handlers?.onMessage(data)
   }
 
   readonly #trackPartialMessage = (chunk: Buffer): void => {
-    const { messages } = this.#frameHeaders
-    this.#frameHeaders.read(chunk)
-    const { unfinishedBytes, remainingBytes } = this.#frameHeaders
-    this.#memoryAccount?.read(unfinishedBytes, this.#frameHeaders.messages !== messages)
-    if (this.#isDelivering) this.#handlers?.onRead?.(Math.max(0, unfinishedBytes - remainingBytes))
+    const { completedMessageCount } = this.#frameHeaderParser
+    this.#frameHeaderParser.read(chunk)
+    const { unfinishedBytes, remainingPayloadBytes } = this.#frameHeaderParser
+    this.#memoryAccount?.read(
+      unfinishedBytes,
+      this.#frameHeaderParser.completedMessageCount !== completedMessageCount,
+    )
+    if (this.#isDeliveringEvents)
+      this.#handlers?.onRead?.(Math.max(0, unfinishedBytes - remainingPayloadBytes))
   }
 
   #sendKeepalive(): void {
     // Reading is paused, so silence does not mean that the other end is dead.
     this.#keepalive.messageReceived()
     this.#ws.pong()
-    if (this.#isDelivering) this.#handlers?.onStillPaused?.()
+    if (this.#isDeliveringEvents) this.#handlers?.onStillPaused?.()
   }
 
   // Enforces the size limit on partial messages. A chunk may include the previous message's tail, so allow one extra read.
   readonly #enforceSizeLimit = (chunk: Buffer): void => {
-    this.#bytesSinceMessage += chunk.length
-    if (this.#isDelivering && this.#bytesSinceMessage > this.#messageMaxBytes + READ_MAX_BYTES) {
-      this.#rejectOversizedMessage(this.#bytesSinceMessage)
+    this.#bytesSinceLastMessage += chunk.length
+    if (this.#isDeliveringEvents && this.#bytesSinceLastMessage > this.#messageMaxBytes + READ_MAX_BYTES) {
+      this.#rejectOversizedMessage(this.#bytesSinceLastMessage)
       // Stop reading; the close timeout destroys the socket.
       this.#ws.pause()
     }
@@ -275,9 +281,9 @@ export class WsChannel implements Channel, LivenessSignals {
   }
 
   #onSocketClosed(code: number, reason: Buffer): void {
-    this.#isDelivering = false
+    this.#isDeliveringEvents = false
     this.#keepalive.stop()
-    this.#pausedTimer?.cancel()
+    this.#pausedKeepaliveTimer?.cancel()
     this.#closeTimer?.cancel()
     this.#memoryAccount?.stop()
     const closeReason = this.#localCloseReason ?? {

@@ -6,8 +6,8 @@ import { setImmediate } from '../../platform/node/real-timers.ts'
 
 /** Message parts up to this size are copied together, which is cheaper than one more buffer in a vectored write. */
 const COALESCED_MAX_BYTES = 4 * 1024
-const FINAL_BINARY_FRAME = 0x82
-const MASKED = 0x80
+const FIN_AND_BINARY_OPCODE = 0x82
+const MASK_BIT = 0x80
 const MASK_BYTES = 4
 
 /**
@@ -37,12 +37,12 @@ export class WsFrameWriter {
     this.cork()
     const first = parts[0]
     if (length <= COALESCED_MAX_BYTES) {
-      this.#socket.write(this.#frame(length, parts))
+      this.#socket.write(this.#buildFrameStart(length, parts))
     } else if (first !== undefined && first.length <= COALESCED_MAX_BYTES) {
-      this.#socket.write(this.#frame(length, [first]))
+      this.#socket.write(this.#buildFrameStart(length, [first]))
       for (let i = 1; i < parts.length; i++) this.#socket.write(parts[i]!)
     } else {
-      this.#socket.write(this.#frame(length, []))
+      this.#socket.write(this.#buildFrameStart(length, []))
       for (const part of parts) this.#socket.write(part)
     }
   }
@@ -61,14 +61,14 @@ export class WsFrameWriter {
     this.#socket.uncork()
   }
 
-  #frame(length: number, copied: readonly Uint8Array[]): Buffer {
+  #buildFrameStart(length: number, copied: readonly Uint8Array[]): Buffer {
     const lengthBytes = length < 126 ? 0 : length < 65_536 ? 2 : 8
     let position = 2 + lengthBytes + (this.#hasZeroMask ? MASK_BYTES : 0)
     let size = position
     for (const part of copied) size += part.length
     const frame = Buffer.allocUnsafe(size)
-    const masked = this.#hasZeroMask ? MASKED : 0
-    frame[0] = FINAL_BINARY_FRAME
+    const masked = this.#hasZeroMask ? MASK_BIT : 0
+    frame[0] = FIN_AND_BINARY_OPCODE
     if (lengthBytes === 0) {
       frame[1] = masked | length
     } else if (lengthBytes === 2) {

@@ -41,7 +41,7 @@ export class WsListenerFactory implements ListenerFactory {
 class WsListener implements Listener {
   readonly #clock: Clock
   readonly #log: Log
-  readonly #warnings: RateLimitedLog
+  readonly #rateLimitedLog: RateLimitedLog
   readonly #options: ListenOptions
   readonly #server: Server
   readonly #wss: WebSocketServer
@@ -53,13 +53,13 @@ class WsListener implements Listener {
   readonly #tlsTerminator: TlsTerminator | null
   readonly #tlsSockets = new WeakMap<Duplex, AcceptedSocket>()
   #port = 0
-  #closed: Deferred<void> | null = null
+  #fullyClosedDeferred: Deferred<void> | null = null
   #isServerClosed = false
 
   constructor(settings: ListenerSettings, options: ListenOptions) {
     this.#clock = settings.clock
     this.#log = settings.log
-    this.#warnings = new RateLimitedLog(settings)
+    this.#rateLimitedLog = new RateLimitedLog(settings)
     this.#options = options
     this.#wss = new WebSocketServer({
       ...WS_OPTIONS,
@@ -72,7 +72,7 @@ class WsListener implements Listener {
       headersTimeout: HTTP_REQUEST_TIMEOUT_MS,
       requestTimeout: HTTP_REQUEST_TIMEOUT_MS,
       keepAliveTimeout: HTTP_REQUEST_TIMEOUT_MS,
-      connectionsCheckingInterval: CHECK_INTERVAL_MS,
+      connectionsCheckingInterval: TIMEOUT_CHECK_INTERVAL_MS,
     })
     this.#tlsTerminator = options.tls === undefined ? null : this.#terminateTls(options.tls)
     this.#server.maxHeadersCount = HTTP_HEADERS_MAX
@@ -83,7 +83,7 @@ class WsListener implements Listener {
     this.#server.maxConnections = connectionsMax
     this.#server.on('connection', (socket) => this.#slots.add(socket))
     this.#server.on('clientError', (error, socket) => this.#onClientError(error, socket))
-    this.#server.on('drop', () => this.#warnDropped())
+    this.#server.on('drop', () => this.#warnConnectionsDropped())
     this.#server.on('request', (request, response) => {
       const rejection = HEALTH_CHECK_PATHS.has(requestPath(request))
         ? null
@@ -110,8 +110,8 @@ class WsListener implements Listener {
   }
 
   close(): Promise<void> {
-    if (this.#closed !== null) return this.#closed.promise
-    this.#closed = deferred<void>()
+    if (this.#fullyClosedDeferred !== null) return this.#fullyClosedDeferred.promise
+    this.#fullyClosedDeferred = deferred<void>()
     const timer = this.#clock.setTimer(CLOSE_TIMEOUT_MS, () => {
       this.#server.closeAllConnections()
       for (const channel of [...this.#channels]) channel.abort()
@@ -125,7 +125,7 @@ class WsListener implements Listener {
     this.#tlsTerminator?.close()
     const { code, meaning } = CLOSE_CODES.SHUTTING_DOWN
     for (const channel of [...this.#channels]) channel.close(code, meaning)
-    return this.#closed.promise
+    return this.#fullyClosedDeferred.promise
   }
 
   /**
@@ -138,7 +138,7 @@ class WsListener implements Listener {
     const terminator = new TlsTerminator({
       tls,
       clock: this.#clock,
-      warnings: this.#warnings,
+      warnings: this.#rateLimitedLog,
       rejectionResponse: (problem) => rejectionResponse({ status: 403, problem, isAboutTls: true }),
       onAccepted: (accepted) => {
         if (accepted.tls !== null) this.#tlsSockets.set(accepted.socket, accepted)
@@ -151,16 +151,19 @@ class WsListener implements Listener {
 
   #checkPlaintext(socket: Socket): UpgradeRejection | null {
     if (this.#options.tls?.allowsPlain !== false || this.#tlsSockets.has(socket)) return null
-    this.#warnings.warn('tls-refused', { remoteAddress: socket.remoteAddress, reason: NEEDS_TLS.problem })
-    return NEEDS_TLS
+    this.#rateLimitedLog.warn('tls-refused', {
+      remoteAddress: socket.remoteAddress,
+      reason: TLS_REQUIRED_REJECTION.problem,
+    })
+    return TLS_REQUIRED_REJECTION
   }
 
   #resolveIfFullyClosed(): void {
-    if (this.#isServerClosed && this.#channels.size === 0) this.#closed?.resolve()
+    if (this.#isServerClosed && this.#channels.size === 0) this.#fullyClosedDeferred?.resolve()
   }
 
-  #warnDropped(): void {
-    this.#warnings.warn('connections-dropped', {
+  #warnConnectionsDropped(): void {
+    this.#rateLimitedLog.warn('connections-dropped', {
       port: this.#port,
       connectionsMax: this.#server.maxConnections,
     })
@@ -170,7 +173,7 @@ class WsListener implements Listener {
   #onClientError(error: NodeJS.ErrnoException & { readonly rawPacket?: Buffer }, socket: Duplex): void {
     const looksLike = error.rawPacket === undefined ? null : guessProtocol(error.rawPacket)
     if (looksLike === 'a Kafka client' || looksLike === 'TLS') {
-      this.#warnings.warn(
+      this.#rateLimitedLog.warn(
         'wrong-protocol',
         { port: this.#port, looksLike, reason: WRONG_PROTOCOL_HINTS[looksLike] },
         looksLike,
@@ -186,11 +189,11 @@ class WsListener implements Listener {
   #upgrade(request: IncomingMessage, socket: Duplex, head: Buffer): void {
     const rejection =
       this.#checkPlaintext(request.socket) ??
-      (this.#closed === null ? checkUpgrade(request, this.#options) : SHUTTING_DOWN)
+      (this.#fullyClosedDeferred === null ? checkUpgrade(request, this.#options) : SHUTTING_DOWN_REJECTION)
     if (rejection !== null) {
       // Log the reason, because browsers hide it from the page.
       if (rejection.status === 403)
-        this.#warnings.warn('origin-refused', { port: this.#port, problem: rejection.problem })
+        this.#rateLimitedLog.warn('origin-refused', { port: this.#port, problem: rejection.problem })
       rejectUpgrade(socket, rejection)
       return
     }
@@ -216,7 +219,7 @@ class WsListener implements Listener {
       outputBuffers: this.#outputBuffers,
       admit: (caller) => {
         const isAdmitted = this.#slots.admit(tcp, caller)
-        if (!isAdmitted) this.#warnDropped()
+        if (!isAdmitted) this.#warnConnectionsDropped()
         return isAdmitted
       },
       onClosed: (closed) => {
@@ -230,7 +233,7 @@ class WsListener implements Listener {
 }
 
 /** How often Node checks for HTTP requests that have timed out; its default is 30 s. */
-const CHECK_INTERVAL_MS = 1_000
+const TIMEOUT_CHECK_INTERVAL_MS = 1_000
 
 const CLIENT_ERROR_STATUS: Readonly<Record<string, number>> = {
   HPE_HEADER_OVERFLOW: 431,
@@ -242,9 +245,9 @@ const WRONG_PROTOCOL_HINTS = {
   'a Kafka client': "This port speaks WebSocket and HTTP. Kafka's clients connect to kafka.listener.port.",
 } as const
 
-const SHUTTING_DOWN: UpgradeRejection = { status: 503, problem: 'this node is stopping' }
+const SHUTTING_DOWN_REJECTION: UpgradeRejection = { status: 503, problem: 'this node is stopping' }
 
-const NEEDS_TLS: UpgradeRejection = {
+const TLS_REQUIRED_REJECTION: UpgradeRejection = {
   status: 400,
   problem:
     'this port requires TLS; use wss:// or https://, and name the authority of the cluster (tls.ca, --ca).',

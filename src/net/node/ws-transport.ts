@@ -13,7 +13,7 @@ import { describeClientHandshakeError } from './tls-problems.ts'
 import { WsChannel } from './ws-channel.ts'
 import { WebSocket, WS_OPTIONS } from './ws-library.ts'
 
-const REASON_MAX_CHARACTERS = 300
+const TLS_ERROR_MAX_CHARACTERS = 300
 
 export class WsTransport implements Transport {
   readonly #clock: Clock
@@ -27,7 +27,7 @@ export class WsTransport implements Transport {
     return new Promise((resolve, reject) => {
       const address = parseServerUrl(url)
       const { signal, timeoutMs } = options
-      const masking = options.isPeer || needsNoMask(address) ? 'zero-key' : 'random-key'
+      const masking = options.isPeer || isZeroMaskSafe(address) ? 'zero-key' : 'random-key'
       const readBuffers = address.isSecure ? null : new FrameReadBuffers()
       let sockets: { readonly socket: Socket; readonly tcp: Socket }
       const dial = (): Socket => {
@@ -60,7 +60,7 @@ export class WsTransport implements Transport {
       const onResponse = (_request: unknown, response: IncomingMessage): void => {
         const reason = response.headers[TLS_PROBLEM_HEADER]
         if (typeof reason === 'string')
-          failTls(reason.slice(0, REASON_MAX_CHARACTERS).replace(/[^ -~]/g, '?'))
+          failTls(reason.slice(0, TLS_ERROR_MAX_CHARACTERS).replace(/[^ -~]/g, '?'))
         else fail(`answered HTTP ${response.statusCode} instead of opening a WebSocket; is it a Vltava node?`)
       }
       const onAbort = (): void => fail('the caller gave up.')
@@ -75,7 +75,7 @@ export class WsTransport implements Transport {
         // Nothing is read before the channel is started.
         ws.pause()
         // Bytes that arrived with the HTTP response may end mid-frame; in that case leave reassembly to ws.
-        if (sockets.socket.readableLength === 0) readBuffers?.beginFrames()
+        if (sockets.socket.readableLength === 0) readBuffers?.startParsingFrames()
         const remoteAddress = formatHostPort(address)
         const corkMode = options.isPeer ? 'turn' : 'microtask'
         resolve(new WsChannel({ ws, ...sockets, masking, corkMode, remoteAddress, clock: this.#clock }))
@@ -87,10 +87,10 @@ export class WsTransport implements Transport {
 }
 
 function clientOptions(hasZeroMask: boolean, dial: () => Socket): ClientOptions {
-  return { ...WS_OPTIONS, ...(hasZeroMask && { generateMask: zeroMask }), createConnection: dial }
+  return { ...WS_OPTIONS, ...(hasZeroMask && { generateMask: generateZeroMask }), createConnection: dial }
 }
 
-function zeroMask(mask: Buffer): void {
+function generateZeroMask(mask: Buffer): void {
   mask.fill(0)
 }
 
@@ -98,7 +98,7 @@ function zeroMask(mask: Buffer): void {
  * Masking stops web pages from sending bytes that a proxy mistakes for requests. On loopback and under TLS no proxy reads the
  * bytes, so a zero key is safe and saves the XOR on both sides.
  */
-function needsNoMask(address: ServerUrl): boolean {
+function isZeroMaskSafe(address: ServerUrl): boolean {
   return address.isSecure || isLoopbackHost(address.host)
 }
 

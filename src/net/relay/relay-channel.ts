@@ -12,7 +12,7 @@ const RELAY_ENDED: CloseReason = { code: CLOSE_CODES.ABNORMAL.code, reason: 'the
 export interface RelayChannelOptions {
   readonly clock: Pick<Clock, 'afterPendingIo'>
   /** The connection that carries the tunnel, between the dialing node and the node that forwards its messages. */
-  readonly carrier: Connection
+  readonly carrierConnection: Connection
   readonly relayId: number
   readonly remoteAddress: string
   /** Called once, as soon as the channel stops accepting messages. */
@@ -40,7 +40,7 @@ export class RelayChannel implements Channel {
   }
 
   get bufferedBytes(): number {
-    return this.#options.carrier.bufferedBytes
+    return this.#options.carrierConnection.bufferedBytes
   }
 
   start(handlers: ChannelHandlers): void {
@@ -55,9 +55,9 @@ export class RelayChannel implements Channel {
 
   send(parts: readonly Uint8Array[]): void {
     if (!this.isOpen) return
-    const { carrier, relayId } = this.#options
+    const { carrierConnection, relayId } = this.#options
     try {
-      carrier.notify(relayMessage, { relayId }, parts)
+      carrierConnection.notify(relayMessage, { relayId }, parts)
     } catch (error) {
       if (!(error instanceof VltavaError)) throw error
       this.close(CLOSE_CODES.MESSAGE_TOO_LARGE.code, error.message)
@@ -70,9 +70,9 @@ export class RelayChannel implements Channel {
 
   abort(reason: CloseReason = RELAY_ENDED): void {
     if (!this.isOpen) return
-    const { carrier, relayId } = this.#options
-    this.ended(reason)
-    carrier.notify(closeRelay, { relayId })
+    const { carrierConnection, relayId } = this.#options
+    this.onTunnelClosed(reason)
+    carrierConnection.notify(closeRelay, { relayId })
   }
 
   receive(message: Uint8Array): void {
@@ -82,7 +82,7 @@ export class RelayChannel implements Channel {
   }
 
   /** Called when the other end closes the tunnel, or the connection that carries it closes. */
-  ended(reason: CloseReason = RELAY_ENDED): void {
+  onTunnelClosed(reason: CloseReason = RELAY_ENDED): void {
     if (!this.isOpen) return
     this.#closeReason = reason
     this.#options.onEnded()

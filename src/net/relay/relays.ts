@@ -35,7 +35,7 @@ export class Relays {
       return null
     })
     router.handle(closeRelay, ({ connection, body }) => {
-      this.#channels.get(connection)?.get(body.relayId)?.ended()
+      this.#channels.get(connection)?.get(body.relayId)?.onTunnelClosed()
       return null
     })
   }
@@ -76,7 +76,7 @@ export class Relays {
     try {
       target = await this.#options.dial(body.nodeId)
     } catch (error) {
-      caller.ended()
+      caller.onTunnelClosed()
       throw error
     }
     caller.start({
@@ -89,15 +89,21 @@ export class Relays {
     target.start({ onMessage: (message) => caller.send([message]), onClose: () => caller.abort() })
   }
 
-  #add(carrier: Connection, relayId: number, remoteAddress: string): RelayChannel {
-    if (!carrier.isOpen)
-      throw new VltavaError('CONNECTION_FAILED', `The link to ${carrier.remoteAddress} is closed.`)
-    const channels = this.#channels.get(carrier) ?? this.#trackConnection(carrier)
+  #add(carrierConnection: Connection, relayId: number, remoteAddress: string): RelayChannel {
+    if (!carrierConnection.isOpen)
+      throw new VltavaError('CONNECTION_FAILED', `The link to ${carrierConnection.remoteAddress} is closed.`)
+    const channels = this.#channels.get(carrierConnection) ?? this.#trackConnection(carrierConnection)
     if (channels.has(relayId)) throw new VltavaError('INVALID_REQUEST', `Relay ${relayId} is open already.`)
     if (channels.size >= RELAYS_PER_CONNECTION_MAX)
       throw new VltavaError('SERVER_BUSY', `This connection carries ${channels.size} relays already.`)
     const onEnded = (): void => void channels.delete(relayId)
-    const channel = new RelayChannel({ clock: this.#options.clock, carrier, relayId, remoteAddress, onEnded })
+    const channel = new RelayChannel({
+      clock: this.#options.clock,
+      carrierConnection,
+      relayId,
+      remoteAddress,
+      onEnded,
+    })
     channels.set(relayId, channel)
     return channel
   }
@@ -107,7 +113,7 @@ export class Relays {
     this.#channels.set(carrier, channels)
     carrier.onClose(() => {
       this.#channels.delete(carrier)
-      for (const channel of [...channels.values()]) channel.ended()
+      for (const channel of [...channels.values()]) channel.onTunnelClosed()
     })
     return channels
   }

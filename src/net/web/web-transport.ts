@@ -37,7 +37,7 @@ export interface WebTransportOptions {
   readonly WebSocket: BrowserWebSocketConstructor
 }
 
-const OPEN = 1
+const READY_STATE_OPEN = 1
 /** A browser has no event for an empty send buffer, so a full one is polled at this interval. */
 const DRAIN_POLL_MS = 10
 
@@ -123,7 +123,7 @@ class WebChannel implements Channel {
   }
 
   send(parts: readonly Uint8Array[]): void {
-    if (this.#state !== 'open' || this.#ws.readyState !== OPEN) return
+    if (this.#state !== 'open' || this.#ws.readyState !== READY_STATE_OPEN) return
     this.#ws.send(concatBytes(parts))
     if (this.#drainTimer === null && this.#ws.bufferedAmount > DRAIN_THRESHOLD_BYTES) this.#pollDrain()
   }

@@ -2,10 +2,10 @@
 // Import this module directly before such a package, and call `removeGlobalRequire` once the package has loaded.
 import { requireOptional } from './optional-package.ts'
 
-const load = (name: string): unknown => process.getBuiltinModule(name) ?? requireOptional(name)
+const requireShim = (name: string): unknown => process.getBuiltinModule(name) ?? requireOptional(name)
 
-if (!('require' in globalThis)) Reflect.set(globalThis, 'require', load)
+if (!('require' in globalThis)) Reflect.set(globalThis, 'require', requireShim)
 
 export function removeGlobalRequire(): void {
-  if (Reflect.get(globalThis, 'require') === load) Reflect.deleteProperty(globalThis, 'require')
+  if (Reflect.get(globalThis, 'require') === requireShim) Reflect.deleteProperty(globalThis, 'require')
 }

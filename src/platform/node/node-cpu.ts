@@ -1,5 +1,5 @@
 import { TextDecoder } from 'node:util'
-import { codecsOnDemand } from '../../base/codec.ts'
+import { createLazyCodecCache } from '../../base/codec.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import { crc32c as crc32cByTable } from '../../base/crc32c.ts'
 import { createNodeClientCodec, createNodeCodec } from './node-codecs.ts'
@@ -8,7 +8,7 @@ import { requireOptional } from './optional-package.ts'
 type Crc32c = (bytes: Uint8Array, previous?: number) => number
 
 /** Below this size a native call costs more than the table-driven CRC (at 200 bytes: 165 ns and 173 ns). */
-const NATIVE_MIN_BYTES = 200
+const NATIVE_CRC_MIN_BYTES = 200
 
 function loadCrc32c(): Crc32c {
   try {
@@ -31,15 +31,17 @@ export function createNodeCpu(native?: Crc32c | null): Cpu {
       native === null
         ? crc32cByTable
         : (bytes, previous = 0) =>
-            bytes.length < NATIVE_MIN_BYTES ? crc32cByTable(bytes, previous) : nativeCrc32c(bytes, previous),
+            bytes.length < NATIVE_CRC_MIN_BYTES
+              ? crc32cByTable(bytes, previous)
+              : nativeCrc32c(bytes, previous),
     // For short strings, Buffer encodes five times faster than TextEncoder, but decodes at half TextDecoder's speed.
     encodeUtf8: (text) => Buffer.from(text, 'utf8'),
     decodeUtf8: (bytes) => decoder.decode(bytes),
-    codec: codecsOnDemand(createNodeCodec),
+    codec: createLazyCodecCache(createNodeCodec),
   }
 }
 
 /** Like `createNodeCpu`, but decompresses zstd natively, which only clients may do (see node-zstd.ts). */
 export function createNodeClientCpu(): Cpu {
-  return { ...createNodeCpu(), codec: codecsOnDemand(createNodeClientCodec) }
+  return { ...createNodeCpu(), codec: createLazyCodecCache(createNodeClientCodec) }
 }

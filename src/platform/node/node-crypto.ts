@@ -3,13 +3,13 @@ import type { Mac } from '../../base/cpu.ts'
 import { type Random, randomFrom } from '../../base/random.ts'
 
 /** Random integers are fetched in bulk, because each call to the system generator costs about 0.5 us. */
-const POOL_LENGTH = 1024
+const RANDOM_POOL_LENGTH = 1024
 
 export function createNodeRandom(): Random {
-  const pool = new Uint32Array(POOL_LENGTH)
-  let used = POOL_LENGTH
+  const pool = new Uint32Array(RANDOM_POOL_LENGTH)
+  let used = RANDOM_POOL_LENGTH
   const u32 = (): number => {
-    if (used === POOL_LENGTH) {
+    if (used === RANDOM_POOL_LENGTH) {
       randomFillSync(pool)
       used = 0
     }

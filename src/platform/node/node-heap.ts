@@ -7,7 +7,7 @@ import type { Timer } from '../../base/clock.ts'
 const HEADROOM_MAX_BYTES = 128 * 1024 * 1024
 const MEMORY_TO_HEADROOM_RATIO = 16
 /** V8's --heap-growing-percent is relative to the heap size, so it is recomputed at this interval. */
-const UPDATE_INTERVAL_MS = 1_000
+const FLAG_UPDATE_INTERVAL_MS = 1_000
 /** This value of --heap-growing-percent restores V8's own heuristic. */
 const V8_DEFAULT_GROWING_PERCENT = 0
 
@@ -35,7 +35,7 @@ export function keepHeapHeadroom(memoryMaxBytes: number, engine: JsEngine = V8):
   // Set the V8 flag even if its value is unchanged: another node in this process may have reset it when it stopped.
   const update = (): void => set(100 * Math.floor(headroomBytes / engine.heapBytes()))
   // Delay the first update: a flag change invalidates Node's code cache, which would slow startup.
-  const interval = setInterval(update, UPDATE_INTERVAL_MS).unref()
+  const interval = setInterval(update, FLAG_UPDATE_INTERVAL_MS).unref()
   return {
     cancel() {
       clearInterval(interval)

@@ -15,8 +15,8 @@ interface NodeProcessOptions {
 const UNKNOWN_IDENTITY_FIELD = ''
 
 /** Indexes into the fields of /proc/<pid>/stat after the command name. The state is field 3 in proc_pid_stat(5). */
-const STATE_FIELD = 0
-const START_TIME_FIELD = 22 - 3
+const STAT_STATE_INDEX = 0
+const STAT_START_TIME_INDEX = 22 - 3
 
 /**
  * On Linux, the kernel's boot id and the process start time detect pid reuse. Without /proc (macOS, Windows) a process counts as
@@ -82,8 +82,8 @@ function readStartTime(pid: number, procDirectory: string): string | null {
  */
 function parseStartTime(stat: string): string | null {
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ')
-  const state = fields[STATE_FIELD]
-  return state === 'Z' || state === 'X' ? null : (fields[START_TIME_FIELD] ?? null)
+  const state = fields[STAT_STATE_INDEX]
+  return state === 'Z' || state === 'X' ? null : (fields[STAT_START_TIME_INDEX] ?? null)
 }
 
 function isPidInUse(pid: number): boolean {

@@ -81,15 +81,15 @@ export class NondeterministicApiGuard {
     return Object.hasOwn(globalThis.setTimeout, WRAPPER_TAG)
   }
 
-  begin(): void {
+  startEnforcing(): void {
     this.#isEnforcing = true
   }
 
-  end(): void {
+  stopEnforcing(): void {
     this.#isEnforcing = false
   }
 
-  remove(): void {
+  uninstall(): void {
     for (const undo of this.#restoreCallbacks.splice(0).reverse()) undo()
     syncBuiltinESMExports()
   }

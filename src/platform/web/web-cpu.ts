@@ -1,5 +1,5 @@
 // Browser and Bun implementations of the interfaces in base/ that a client needs.
-import { codecsOnDemand } from '../../base/codec.ts'
+import { createLazyCodecCache } from '../../base/codec.ts'
 import type { Cpu } from '../../base/cpu.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import { createWebCodec } from './web-codecs.ts'
@@ -19,6 +19,6 @@ export function createWebCpu(): Cpu {
     crc32c,
     encodeUtf8: (text) => encoder.encode(text),
     decodeUtf8: (bytes) => decoder.decode(bytes),
-    codec: codecsOnDemand(createWebCodec),
+    codec: createLazyCodecCache(createWebCodec),
   }
 }

@@ -51,8 +51,13 @@ const FORWARDED_API_FIELDS = {
   servedBy: 'controller through any broker',
   oneWay: false,
 } as const
-const LIST_ERRORS = ['NOT_CONTROLLER', 'REQUEST_TIMED_OUT'] as const
-const CHANGE_ERRORS = ['INVALID_REQUEST', 'UNSUPPORTED_VERSION', 'SERVER_BUSY', ...LIST_ERRORS] as const
+const DESCRIBE_API_ERRORS = ['NOT_CONTROLLER', 'REQUEST_TIMED_OUT'] as const
+const ALTER_API_ERRORS = [
+  'INVALID_REQUEST',
+  'UNSUPPORTED_VERSION',
+  'SERVER_BUSY',
+  ...DESCRIBE_API_ERRORS,
+] as const
 
 export const describeUsers = defineApi({
   key: 105,
@@ -86,7 +91,7 @@ export const describeUsers = defineApi({
     /** null on the last page. */
     next: cursor,
   }),
-  errors: LIST_ERRORS,
+  errors: DESCRIBE_API_ERRORS,
 })
 
 export const alterUser = defineApi({
@@ -112,7 +117,7 @@ export const alterUser = defineApi({
     'DUPLICATE_RESOURCE',
     'UNACCEPTABLE_CREDENTIAL',
     'POLICY_VIOLATION',
-    ...CHANGE_ERRORS,
+    ...ALTER_API_ERRORS,
   ],
 })
 
@@ -134,7 +139,7 @@ export const describeAcls = defineApi({
     /** null on the last page. */
     next: cursor,
   }),
-  errors: LIST_ERRORS,
+  errors: DESCRIBE_API_ERRORS,
 })
 
 export const createAcls = defineApi({
@@ -149,7 +154,7 @@ export const createAcls = defineApi({
     timeoutMs,
   }),
   response: changeResponse,
-  errors: ['POLICY_VIOLATION', ...CHANGE_ERRORS],
+  errors: ['POLICY_VIOLATION', ...ALTER_API_ERRORS],
 })
 
 export const deleteAcls = defineApi({
@@ -169,7 +174,7 @@ export const deleteAcls = defineApi({
     /** The deleted ACLs, one list per filter. An ACL is listed under the first filter that matches it. */
     removed: list(list(aclSchema, ACLS_PER_CHANGE_MAX), ACLS_PER_CHANGE_MAX),
   }),
-  errors: ['POLICY_VIOLATION', ...CHANGE_ERRORS],
+  errors: ['POLICY_VIOLATION', ...ALTER_API_ERRORS],
 })
 
 export const describeQuotas = defineApi({
@@ -198,7 +203,7 @@ export const describeQuotas = defineApi({
     /** null on the last page. */
     next: cursor,
   }),
-  errors: LIST_ERRORS,
+  errors: DESCRIBE_API_ERRORS,
 })
 
 export const alterQuotas = defineApi({
@@ -219,5 +224,5 @@ export const alterQuotas = defineApi({
     timeoutMs,
   }),
   response: changeResponse,
-  errors: ['POLICY_VIOLATION', ...CHANGE_ERRORS],
+  errors: ['POLICY_VIOLATION', ...ALTER_API_ERRORS],
 })

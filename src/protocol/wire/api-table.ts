@@ -21,7 +21,7 @@ import { findController, quorumProbe, raftMessage } from '../quorum.ts'
 import { addVoter, describeQuorum, removeVoter, transferController } from '../quorum-admin.ts'
 import { alterPartitionReassignments, listPartitionReassignments } from '../reassign.ts'
 import { closeRelay, openRelay, relayMessage } from '../relay.ts'
-import { flushedNote, highWatermarkNote, replicaFetch } from '../replica-fetch.ts'
+import { flushNotification, highWatermarkNotification, replicaFetch } from '../replica-fetch.ts'
 import { replicaRead } from '../replica-read.ts'
 import { changeReplicaRole } from '../replica-role.ts'
 import {
@@ -62,8 +62,8 @@ export const APIS: readonly AnyApi[] = [
   createPartitions,
   changeTopic,
   replicaFetch,
-  flushedNote,
-  highWatermarkNote,
+  flushNotification,
+  highWatermarkNotification,
   alterPartition,
   registerBroker,
   brokerHeartbeat,

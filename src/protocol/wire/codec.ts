@@ -55,7 +55,7 @@ export function decodeResponseBody<Request, Response>(
 }
 
 /** Decodes the message of an error response; empty if the body is not a string. */
-export function decodeDetail(body: Uint8Array): string {
+export function decodeErrorMessage(body: Uint8Array): string {
   const detail = unpackScanned(body)
   return typeof detail === 'string' ? detail : ''
 }

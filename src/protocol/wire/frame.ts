@@ -39,7 +39,7 @@ export interface Frame extends FrameFields {
   readonly payload: Uint8Array
 }
 
-const LENGTH_BYTES = 4
+const LENGTH_PREFIX_BYTES = 4
 const NO_PAYLOAD: readonly Uint8Array[] = []
 const FIXARRAY_OF_6 = 0x96
 const FIXARRAY_OF_15 = 0x9f
@@ -55,8 +55,8 @@ export function encodeFrame(
   const { kind, apiKey, apiVersion, correlationId, errorCode, body, throttleMs = 0 } = frame
   const header = [kind, apiKey, apiVersion, correlationId, errorCode, body]
   if (throttleMs > 0) header.push(throttleMs)
-  const prefix = pack(header, LENGTH_BYTES)
-  const headerBytes = prefix.length - LENGTH_BYTES
+  const prefix = pack(header, LENGTH_PREFIX_BYTES)
+  const headerBytes = prefix.length - LENGTH_PREFIX_BYTES
   if (headerBytes > HEADER_MAX_BYTES) {
     throw new VltavaError(
       'MESSAGE_TOO_LARGE',
@@ -85,12 +85,12 @@ export function encodeFrame(
  * @throws VltavaError PROTOCOL_VIOLATION
  */
 export function decodeFrame(message: Uint8Array, headerMaxBytes: number): Frame {
-  if (message.length < LENGTH_BYTES) {
+  if (message.length < LENGTH_PREFIX_BYTES) {
     throw protocolViolationError(`a message of ${message.length} bytes is too short for a header length`)
   }
   const headerBytes = (message[0]! | (message[1]! << 8) | (message[2]! << 16) | (message[3]! << 24)) >>> 0
   // Never trust a declared length that exceeds the received bytes.
-  if (headerBytes > message.length - LENGTH_BYTES) {
+  if (headerBytes > message.length - LENGTH_PREFIX_BYTES) {
     throw protocolViolationError(
       `a header of ${headerBytes} bytes is announced in a message of ${message.length}`,
     )
@@ -100,9 +100,9 @@ export function decodeFrame(message: Uint8Array, headerMaxBytes: number): Frame 
       `a header of ${headerBytes} bytes; at most ${headerMaxBytes} are allowed here`,
     )
   }
-  const header = message.subarray(LENGTH_BYTES, LENGTH_BYTES + headerBytes)
+  const header = message.subarray(LENGTH_PREFIX_BYTES, LENGTH_PREFIX_BYTES + headerBytes)
   scanStructure(header)
-  return parseHeader(header, message.subarray(LENGTH_BYTES + headerBytes))
+  return parseHeader(header, message.subarray(LENGTH_PREFIX_BYTES + headerBytes))
 }
 
 /** Parses the header's leading integers by hand, without msgpackr: they decide whether the body is decoded at all. */
@@ -113,15 +113,15 @@ function parseHeader(header: Uint8Array, payload: Uint8Array): Frame {
   }
   let position = 1
   const kind = integerAt(header, position)
-  position += integerBytes(header, position)
+  position += msgpackIntegerSize(header, position)
   const apiKey = integerAt(header, position)
-  position += integerBytes(header, position)
+  position += msgpackIntegerSize(header, position)
   const apiVersion = integerAt(header, position)
-  position += integerBytes(header, position)
+  position += msgpackIntegerSize(header, position)
   const correlationId = integerAt(header, position)
-  position += integerBytes(header, position)
+  position += msgpackIntegerSize(header, position)
   const errorCode = integerAt(header, position)
-  position += integerBytes(header, position)
+  position += msgpackIntegerSize(header, position)
   if (kind !== FRAME_KIND.request && kind !== FRAME_KIND.response && kind !== FRAME_KIND.oneWay) {
     throw protocolViolationError(`kind ${kind} is none of 0, 1 and 2`)
   }
@@ -167,7 +167,7 @@ function integerAt(header: Uint8Array, position: number): number {
   }
 }
 
-function integerBytes(header: Uint8Array, position: number): number {
+function msgpackIntegerSize(header: Uint8Array, position: number): number {
   const marker = header[position]!
   if (marker <= 0x7f || marker >= 0xe0) return 1
   if (marker === 0xcc || marker === 0xd0) return 2

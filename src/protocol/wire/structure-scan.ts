@@ -37,7 +37,7 @@ export function scanValue(bytes: Uint8Array, start: number): number {
       position++
     } else if ((marker & 0xf0) === 0x90 || marker === 0xdc || marker === 0xdd) {
       const count = lengthAt(bytes, position)
-      position += prefixBytes(marker)
+      position += markerAndLengthBytes(marker)
       elements += count
       checkArray({ count, elements, depth: outer.length + 1, position, end })
       outer.push(pending)
@@ -70,7 +70,7 @@ function checkArray(array: {
 /** The exclusive end of a non-array value; may lie beyond the end of `bytes`. */
 function endOfScalar(bytes: Uint8Array, position: number): number {
   const marker = bytes[position]!
-  if (isStringOrBinary(marker)) return position + prefixBytes(marker) + lengthAt(bytes, position)
+  if (isStringOrBinary(marker)) return position + markerAndLengthBytes(marker) + lengthAt(bytes, position)
   const size = SCALAR_BYTES[marker]
   if (size !== undefined) return position + size
   throw protocolViolationError(
@@ -105,7 +105,7 @@ function describeMarker(marker: number): string {
   return (marker & 0xf0) === 0x80 || marker === 0xde || marker === 0xdf ? 'map' : 'extension type'
 }
 
-function prefixBytes(marker: number): number {
+function markerAndLengthBytes(marker: number): number {
   switch (marker) {
     case 0xc4:
     case 0xd9:
@@ -125,7 +125,7 @@ function prefixBytes(marker: number): number {
 
 function lengthAt(bytes: Uint8Array, position: number): number {
   const marker = bytes[position]!
-  const prefix = prefixBytes(marker)
+  const prefix = markerAndLengthBytes(marker)
   if (position + prefix > bytes.length) throw protocolViolationError(position, 'the value ends early')
   switch (prefix) {
     case 1:

@@ -6,13 +6,13 @@ export const AUDIT_METRICS: readonly MetricDefinition[] = [
     help: 'Logins that this node refused. The log has some of them as login-refused.',
     type: 'counter',
     labels: [],
-    samples: ({ guard }) => (guard === undefined ? [] : [{ value: guard.audit.failedLogins }]),
+    samples: ({ guard }) => (guard === undefined ? [] : [{ value: guard.audit.failedLoginCount }]),
   },
   {
     name: 'vltava_refused_operations_total',
     help: 'Operations that this node refused to clients. The log has some of them as operation-refused.',
     type: 'counter',
     labels: [],
-    samples: ({ guard }) => (guard === undefined ? [] : [{ value: guard.audit.deniedOperations }]),
+    samples: ({ guard }) => (guard === undefined ? [] : [{ value: guard.audit.deniedOperationCount }]),
   },
 ]

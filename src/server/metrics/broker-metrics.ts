@@ -5,7 +5,7 @@ import type { TopicCounters } from '../../broker/common/broker-counters.ts'
 import {
   countWhere,
   hostedPartitions,
-  isrAboveMinimum,
+  isrSizeMinusMinIsr,
   isUnderReplicated,
   type LeaderPartition,
   leaderPartitions,
@@ -45,7 +45,7 @@ function leaderCountMetric(
   return { ...brokerGauge(name, help, value), needsCurrentMetadata: true }
 }
 
-function topicMetric(name: string, help: string, counter: keyof TopicCounters): MetricDefinition {
+function kafkaNamedTopicCounter(name: string, help: string, counter: keyof TopicCounters): MetricDefinition {
   return topicCounter(`kafka_server_brokertopicmetrics_${name}_total`, help, counter)
 }
 
@@ -66,11 +66,12 @@ function topicCounter(name: string, help: string, counter: keyof TopicCounters):
 }
 
 /** The largest follower lag on this broker, in records behind the high watermark that the leader last reported. */
-function maxLag(broker: BrokerNode): number {
+function maxFollowerLagRecords(broker: BrokerNode): number {
   let lag = 0
-  for (const { hosted } of hostedPartitions(broker)) {
-    const { follower } = hosted
-    if (follower !== null) lag = Math.max(lag, follower.stateMachine.highWatermark - hosted.log.logEndOffset)
+  for (const { localReplica } of hostedPartitions(broker)) {
+    const { follower } = localReplica
+    if (follower !== null)
+      lag = Math.max(lag, follower.stateMachine.highWatermark - localReplica.log.logEndOffset)
   }
   return lag
 }
@@ -88,12 +89,12 @@ export const BROKER_METRICS: readonly MetricDefinition[] = [
   leaderCountMetric(
     'kafka_server_replicamanager_underminisrpartitioncount',
     'Partitions led here with fewer in-sync replicas than min.insync.replicas: acks=all is refused.',
-    (partition) => isrAboveMinimum(partition) < 0,
+    (partition) => isrSizeMinusMinIsr(partition) < 0,
   ),
   leaderCountMetric(
     'kafka_server_replicamanager_atminisrpartitioncount',
     'Partitions led here that cannot lose another in-sync replica.',
-    (partition) => isrAboveMinimum(partition) === 0,
+    (partition) => isrSizeMinusMinIsr(partition) === 0,
   ),
   brokerGauge(
     'kafka_server_replicamanager_offlinereplicacount',
@@ -128,7 +129,7 @@ export const BROKER_METRICS: readonly MetricDefinition[] = [
   brokerGauge(
     'kafka_server_replicafetchermanager_maxlag',
     'Most committed records that a follower here lacks.',
-    maxLag,
+    maxFollowerLagRecords,
   ),
   {
     name: 'kafka_server_delayedoperationpurgatory_purgatorysize',
@@ -139,9 +140,9 @@ export const BROKER_METRICS: readonly MetricDefinition[] = [
       if (broker === null) return
       let produces = 0
       let fetches = 0
-      for (const { hosted } of hostedPartitions(broker)) {
-        produces += hosted.leader?.pendingAcks.size ?? 0
-        fetches += hosted.highWatermarkWaiters.size + hosted.logEndWaiters.size
+      for (const { localReplica } of hostedPartitions(broker)) {
+        produces += localReplica.leader?.pendingAcks.size ?? 0
+        fetches += localReplica.highWatermarkWaiters.size + localReplica.logEndWaiters.size
       }
       fetches += broker.fetchSessions.parked
       yield { labels: { delayedoperation: 'Produce' }, value: produces }
@@ -158,16 +159,32 @@ export const BROKER_METRICS: readonly MetricDefinition[] = [
     'Partitions in fetch sessions.',
     ({ fetchSessions }) => fetchSessions.partitions,
   ),
-  topicMetric('messagesin', 'Records appended.', 'messagesIn'),
-  topicMetric('bytesin', 'Bytes of record batches appended.', 'bytesIn'),
-  topicMetric('bytesout', 'Bytes of record batches given to consumers.', 'bytesOut'),
-  topicMetric('bytesrejected', 'Bytes of record batches refused for what they hold.', 'bytesRejected'),
-  topicMetric('replicationbytesin', 'Bytes of record batches fetched from leaders.', 'replicationBytesIn'),
-  topicMetric('replicationbytesout', 'Bytes of record batches given to followers.', 'replicationBytesOut'),
-  topicMetric('totalproducerequests', 'Produces of a partition.', 'produceRequests'),
-  topicMetric('totalfetchrequests', 'Fetches of a partition by consumers.', 'fetchRequests'),
-  topicMetric('failedproducerequests', 'Produces of a partition that failed.', 'failedProduceRequests'),
-  topicMetric(
+  kafkaNamedTopicCounter('messagesin', 'Records appended.', 'messagesIn'),
+  kafkaNamedTopicCounter('bytesin', 'Bytes of record batches appended.', 'bytesIn'),
+  kafkaNamedTopicCounter('bytesout', 'Bytes of record batches given to consumers.', 'bytesOut'),
+  kafkaNamedTopicCounter(
+    'bytesrejected',
+    'Bytes of record batches refused for what they hold.',
+    'bytesRejected',
+  ),
+  kafkaNamedTopicCounter(
+    'replicationbytesin',
+    'Bytes of record batches fetched from leaders.',
+    'replicationBytesIn',
+  ),
+  kafkaNamedTopicCounter(
+    'replicationbytesout',
+    'Bytes of record batches given to followers.',
+    'replicationBytesOut',
+  ),
+  kafkaNamedTopicCounter('totalproducerequests', 'Produces of a partition.', 'produceRequests'),
+  kafkaNamedTopicCounter('totalfetchrequests', 'Fetches of a partition by consumers.', 'fetchRequests'),
+  kafkaNamedTopicCounter(
+    'failedproducerequests',
+    'Produces of a partition that failed.',
+    'failedProduceRequests',
+  ),
+  kafkaNamedTopicCounter(
     'failedfetchrequests',
     'Fetches of a partition by consumers that failed.',
     'failedFetchRequests',

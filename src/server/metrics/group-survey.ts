@@ -20,7 +20,7 @@ export async function measureGroupLag(
   const { nodeId, environment } = broker.services
   const partitionsCount = (topicId: TopicId): number =>
     broker.image.topics.get(topicId)?.partitions.length ?? 0
-  const { chosen, isTruncated } = selectGroupsToMeasure(views ?? broker.groups.views(), partitionsCount)
+  const { chosen, isTruncated } = selectGroupsToMeasure(views ?? broker.groups.groupViews(), partitionsCount)
   const nowMs = environment.clock.wallMs()
   const offsetsByGroup = chosen.map((view) => groupOffsets(view, partitionsCount))
   const lags = await broker.lagMeter.measure({

@@ -6,7 +6,7 @@ import { minIsrOf } from '../../metadata/eligible-replicas.ts'
 import { addingReplicas } from '../../metadata/reassignment.ts'
 
 export interface HostedPartition {
-  readonly hosted: Partition
+  readonly localReplica: Partition
   readonly topic: TopicImage
   readonly image: PartitionImage
 }
@@ -18,16 +18,16 @@ export interface LeaderPartition extends HostedPartition {
 /** Omits partitions whose topic is not in the metadata. */
 export function* hostedPartitions(broker: BrokerNode | null): Iterable<HostedPartition> {
   if (broker === null) return
-  for (const hosted of broker.registry.hostedPartitions) {
-    const topic = broker.image.topics.get(hosted.topicId)
-    const image = topic?.partitions[hosted.partition]
-    if (topic !== undefined && image !== undefined) yield { hosted, topic, image }
+  for (const localReplica of broker.registry.hostedPartitions) {
+    const topic = broker.image.topics.get(localReplica.topicId)
+    const image = topic?.partitions[localReplica.partition]
+    if (topic !== undefined && image !== undefined) yield { localReplica, topic, image }
   }
 }
 
 export function* leaderPartitions(broker: BrokerNode | null): Iterable<LeaderPartition> {
   for (const partition of hostedPartitions(broker)) {
-    const role = partition.hosted.leader
+    const role = partition.localReplica.leader
     if (role !== null) yield { ...partition, role }
   }
 }
@@ -38,7 +38,7 @@ export function isUnderReplicated({ image }: Pick<HostedPartition, 'image'>): bo
 }
 
 /** ISR size minus `min.insync.replicas`; negative when under min ISR. */
-export function isrAboveMinimum({ topic, image }: HostedPartition): number {
+export function isrSizeMinusMinIsr({ topic, image }: HostedPartition): number {
   return image.isr.length - minIsrOf(topic, image)
 }
 

@@ -35,8 +35,8 @@ const MEMORY_READERS: Readonly<Record<MemoryBudgetName, MemoryReader>> = {
             MEMORY_BYTES_PER_ITEM.replica,
         },
   connections: ({ capacity }) => capacity?.slots.memory,
-  groups: ({ broker }) => broker?.groups.memory.groups,
-  group_members: ({ broker }) => broker?.groups.memory.members,
+  groups: ({ broker }) => broker?.groups.memory.groupsMemoryUse,
+  group_members: ({ broker }) => broker?.groups.memory.membersMemoryUse,
   fetch_sessions: ({ broker }) => broker?.services.fetch.sessions.memory,
   waiting_fetches: ({ broker }) => broker?.services.fetch.waitingFetches.memory,
 }
@@ -91,6 +91,6 @@ export const MEMORY_METRICS: readonly MetricDefinition[] = [
   brokerCounter(
     'vltava_producers_evicted_total',
     'Producers whose state a partition has evicted before it expired. A retry of such a producer fails.',
-    ({ services }) => services.directory.memory.producers.evictedCount,
+    ({ services }) => services.directory.memory.producers.evictedProducerCount,
   ),
 ]

@@ -30,37 +30,37 @@ type Prometheus = typeof import('prom-client')
 
 export class MetricsEndpoint {
   readonly #node: MetricsSource
-  readonly #load: () => Prometheus
+  readonly #loadPrometheus: () => Prometheus
   #registry: Registry | null = null
-  #groupLag: Promise<GroupLagReport> | null = null
-  #scrape: Promise<string> | null = null
+  #groupLagOfCurrentScrape: Promise<GroupLagReport> | null = null
+  #scrapeInProgress: Promise<string> | null = null
 
   /** `node` is read on each scrape, because its broker and controller are created later. */
   constructor(node: MetricsSource, load = loadPrometheus) {
     this.#node = node
-    this.#load = load
+    this.#loadPrometheus = load
   }
 
   async scrape(): Promise<HttpResponse> {
     this.#registry ??= this.#makeRegistry()
     const registry = this.#registry
     // Concurrent scrapes share one rendering, to bound memory.
-    this.#scrape ??= render(registry).finally(() => {
-      this.#scrape = null
-      this.#groupLag = null
+    this.#scrapeInProgress ??= render(registry).finally(() => {
+      this.#scrapeInProgress = null
+      this.#groupLagOfCurrentScrape = null
     })
-    return { status: 200, body: await this.#scrape, contentType: registry.contentType }
+    return { status: 200, body: await this.#scrapeInProgress, contentType: registry.contentType }
   }
 
   #makeRegistry(): Registry {
-    const prometheus = this.#load()
+    const prometheus = this.#loadPrometheus()
     const registry = new prometheus.Registry()
     prometheus.collectDefaultMetrics({ register: registry })
     const node = this.#node
     // Group lag is measured once per scrape, for all metrics.
     const lagReport = (): Promise<GroupLagReport> => {
-      this.#groupLag ??= measureGroupLag(node.broker)
-      return this.#groupLag
+      this.#groupLagOfCurrentScrape ??= measureGroupLag(node.broker)
+      return this.#groupLagOfCurrentScrape
     }
     for (const { name, help, type, labels, needsCurrentMetadata, samples } of METRIC_DEFINITIONS) {
       const metric = {

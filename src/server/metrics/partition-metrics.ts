@@ -1,6 +1,6 @@
 // Per-partition metrics with kafka_exporter's names. The leader reports them, so that each appears once per cluster.
 import type { LeaderRole } from '../../broker/partition/leader-role.ts'
-import { replicaLags, replicaOffsets } from '../../broker/partition/replica-lag.ts'
+import { replicaLags, replicaLagsWithoutBytes } from '../../broker/partition/replica-lag.ts'
 import { nonObserverReplicas } from '../../metadata/cluster-image.ts'
 import type { NodeId } from '../../model/ids.ts'
 import {
@@ -32,7 +32,7 @@ function leaderMetric(
   }
 }
 
-function metadataMetric(
+function metricNeedingFreshMetadata(
   name: string,
   help: string,
   value: (partition: LeaderPartition) => number,
@@ -75,27 +75,27 @@ export const PARTITION_METRICS: readonly MetricDefinition[] = [
     'Log start: the first offset that is kept.',
     ({ role }) => role.log.logStartOffset,
   ),
-  metadataMetric(
+  metricNeedingFreshMetadata(
     'kafka_topic_partition_leader',
     'Id of the broker that leads the partition.',
     ({ image }) => image.leader ?? -1,
   ),
-  metadataMetric(
+  metricNeedingFreshMetadata(
     'kafka_topic_partition_leader_is_preferred',
     '1 when the first replica of the assignment leads.',
     ({ image }) => (image.leader === nonObserverReplicas(image)[0] ? 1 : 0),
   ),
-  metadataMetric(
+  metricNeedingFreshMetadata(
     'kafka_topic_partition_replicas',
     'Replicas of the partition.',
     ({ image }) => image.replicas.length,
   ),
-  metadataMetric(
+  metricNeedingFreshMetadata(
     'kafka_topic_partition_in_sync_replica',
     'Members of the in-sync set.',
     ({ image }) => image.isr.length,
   ),
-  metadataMetric(
+  metricNeedingFreshMetadata(
     'kafka_topic_partition_under_replicated_partition',
     '1 when the in-sync set lacks a replica.',
     (partition) => (isUnderReplicated(partition) ? 1 : 0),
@@ -103,7 +103,7 @@ export const PARTITION_METRICS: readonly MetricDefinition[] = [
   replicaMetric(
     'vltava_replica_lag_records',
     'Records of the leader that the follower has not fetched yet.',
-    replicaOffsets,
+    replicaLagsWithoutBytes,
     ({ lagRecords }) => lagRecords,
   ),
   replicaMetric(
@@ -115,7 +115,7 @@ export const PARTITION_METRICS: readonly MetricDefinition[] = [
   replicaMetric(
     'vltava_replica_lag_seconds',
     'How long the follower has lacked what counts of the log end; 0 when it has it.',
-    replicaOffsets,
+    replicaLagsWithoutBytes,
     ({ lagMs }) => (lagMs === null ? null : lagMs / 1_000),
   ),
   {
@@ -125,7 +125,7 @@ export const PARTITION_METRICS: readonly MetricDefinition[] = [
     labels: PARTITION_LABELS,
     *samples({ broker }) {
       for (const partition of hostedPartitions(broker))
-        yield { labels: partitionLabels(partition), value: partition.hosted.log.logEndOffset }
+        yield { labels: partitionLabels(partition), value: partition.localReplica.log.logEndOffset }
     },
   },
 ]

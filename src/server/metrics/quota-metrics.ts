@@ -29,7 +29,7 @@ export const QUOTA_METRICS: readonly MetricDefinition[] = [
     type: 'counter',
     labels: ['limit'],
     samples: ({ guard }) =>
-      Object.entries(guard?.quotas.connections.rejections ?? {}).map(([limit, value]) => ({
+      Object.entries(guard?.quotas.connectionLimits.rejections ?? {}).map(([limit, value]) => ({
         labels: { limit },
         value,
       })),

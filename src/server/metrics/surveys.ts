@@ -49,8 +49,8 @@ export function addStatsHandlers(router: Pick<Router, 'handle'>, node: StatsSour
   router.handle(surveyLags, async ({ body }) => {
     const { mayDescribe }: AuthorizedLagRequest = body
     if (mayDescribe !== undefined)
-      return { body: await groupLags(broker, visibleGroups(broker.groups.views(), mayDescribe)) }
-    lags ??= groupLags(broker, broker.groups.views()).finally(() => {
+      return { body: await groupLags(broker, visibleGroups(broker.groups.groupViews(), mayDescribe)) }
+    lags ??= groupLags(broker, broker.groups.groupViews()).finally(() => {
       lags = null
     })
     return { body: await lags }

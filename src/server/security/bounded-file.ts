@@ -8,7 +8,7 @@ export async function readBoundedFile(path: string | URL, maxBytes: number): Pro
   const chunks: Buffer[] = []
   // `end` is inclusive, so this reads one extra byte, which reveals an oversized file.
   for await (const chunk of createReadStream(path, { end: maxBytes })) chunks.push(chunk as Buffer)
-  return withinLimit(Buffer.concat(chunks), maxBytes)
+  return requireWithinLimit(Buffer.concat(chunks), maxBytes)
 }
 
 export function readBoundedFileSync(path: string | URL, maxBytes: number): Buffer {
@@ -22,13 +22,13 @@ export function readBoundedFileSync(path: string | URL, maxBytes: number): Buffe
       chunks.push(Buffer.from(buffer.subarray(0, length)))
       total += length
     }
-    return withinLimit(Buffer.concat(chunks), maxBytes)
+    return requireWithinLimit(Buffer.concat(chunks), maxBytes)
   } finally {
     closeSync(descriptor)
   }
 }
 
-function withinLimit(bytes: Buffer, maxBytes: number): Buffer {
+function requireWithinLimit(bytes: Buffer, maxBytes: number): Buffer {
   if (bytes.length <= maxBytes) return bytes
   throw new Error(`it is larger than the limit of ${maxBytes} bytes; check that this is the right file`)
 }

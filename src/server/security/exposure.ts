@@ -18,7 +18,7 @@ export class NetworkExposureCheck {
   constructor({ texts }: StaticSettings) {
     this.#textSettings = texts
     this.#host = texts['listener.host'] ?? '127.0.0.1'
-    if (!this.#isImplicitPlaintext) return
+    if (!this.#isPlaintextWithoutOptIn) return
     if (texts['allow.plaintext.listeners'] === 'false')
       throw this.#configError('allow.plaintext.listeners is false')
     if (texts.login !== 'off') throw this.#configError('logins are on')
@@ -39,7 +39,7 @@ export class NetworkExposureCheck {
     { log, process }: { readonly log: Log; readonly process: Pick<Process, 'fail'> },
   ): void {
     for (const reason of this.warnings) log.warn('node-exposed', { reason })
-    if (!this.#isImplicitPlaintext) return
+    if (!this.#isPlaintextWithoutOptIn) return
     // A broker's first metadata image contains everything up to its own registration.
     let isStarting = true
     metadata.onImage(({ users, acls }) => {
@@ -61,7 +61,7 @@ export class NetworkExposureCheck {
     return this.#textSettings['allow.plaintext.listeners'] === 'true'
   }
 
-  get #isImplicitPlaintext(): boolean {
+  get #isPlaintextWithoutOptIn(): boolean {
     return !isLoopbackHost(this.#host) && !this.#hasTls && !this.#allowsPlaintext
   }
 

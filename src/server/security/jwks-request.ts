@@ -34,7 +34,7 @@ export async function requestJwks(request: JwksRequest): Promise<unknown> {
 async function download({ caFile, nowMs, ...rest }: JwksRequest): Promise<Uint8Array> {
   const request = { ...rest, maxBytes: JWKS_MAX_BYTES }
   try {
-    return await httpGet({ ...request, trust: null })
+    return await httpGet({ ...request, trustedCas: null })
   } catch (cause) {
     const { code = '' } = (cause as { readonly cause?: NodeJS.ErrnoException }).cause ?? {}
     if (!isUntrustedCertificate(code)) throw cause
@@ -44,8 +44,8 @@ async function download({ caFile, nowMs, ...rest }: JwksRequest): Promise<Uint8A
       })
   }
   // Re-read the file for each request, so that a new CA takes effect without a restart.
-  const trust = await loadCaFile(caFile, nowMs)
-  return await httpGet({ ...request, trust }).catch((cause: unknown) => {
+  const trustedCas = await loadCaFile(caFile, nowMs)
+  return await httpGet({ ...request, trustedCas }).catch((cause: unknown) => {
     throw new Error('The request failed with the CAs of Node and with those of ssl.ca.location.', { cause })
   })
 }

@@ -47,7 +47,7 @@ export function readLoginConfig({ texts, named }: StaticSettings): LoginConfig {
   if (!mechanisms.includes('OAUTHBEARER'))
     throw invalidSettingError(JWKS_URL_SETTING, 'needs OAUTHBEARER in sasl.enabled.mechanisms')
   const provider = {
-    keysUrl: checkedKeysUrl(texts[JWKS_URL_SETTING]!),
+    keysUrl: checkedJwksUrl(texts[JWKS_URL_SETTING]!),
     caFile: texts['ssl.ca.location'],
     issuer: texts[ISSUER_SETTING]!,
     audiences: splitCommas(texts[AUDIENCE_SETTING]),
@@ -57,7 +57,7 @@ export function readLoginConfig({ texts, named }: StaticSettings): LoginConfig {
 }
 
 /** Only a file: URL is read now, because a node must be able to start while the identity provider is down. */
-function checkedKeysUrl(text: string): URL {
+function checkedJwksUrl(text: string): URL {
   try {
     const url = new URL(text)
     if (

@@ -1,5 +1,5 @@
 // Access control for /metrics, whose labels reveal all topic and group names (SEC-25, SEC-37).
-import { authenticationFailed, buildBearer } from '../../access/sasl-messages.ts'
+import { authenticationFailed, buildOAuthBearerMessage } from '../../access/sasl-messages.ts'
 import { assert } from '../../base/assert.ts'
 import type { Authenticator, LoginAttempt } from '../../guard/authentication/authenticator.ts'
 import { certificateGrant, certificateRejectionReason } from '../../guard/authentication/grant.ts'
@@ -11,7 +11,7 @@ import type { Login } from '../../model/login.ts'
 import type { HttpRequest, HttpResponse } from '../../net/transport.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 
-const NEEDS_LOGIN =
+const LOGIN_REQUIRED_MESSAGE =
   'The metrics need a login: a user and password (Basic, over TLS), a Bearer token or a certificate. metrics.access=anyone opens them.'
 
 export function metricsWithAccessControl(
@@ -56,7 +56,7 @@ async function authenticate(
     user: null,
   }
   try {
-    if (sasl === null) throw authenticationFailed(certificateRejectionReason(tls) ?? NEEDS_LOGIN)
+    if (sasl === null) throw authenticationFailed(certificateRejectionReason(tls) ?? LOGIN_REQUIRED_MESSAGE)
     const step = await authenticator.beginSaslExchange(attempt, sasl.message)
     assert('grant' in step, 'PLAIN and OAUTHBEARER have one step')
     return step.grant.login
@@ -72,7 +72,8 @@ function toSaslMessage(
 ): { readonly mechanism: string; readonly message: string } | null {
   const [, scheme, value = ''] = /^(Basic|Bearer) +(\S+)$/i.exec(authorization) ?? []
   if (scheme === undefined) return null
-  if (scheme.toLowerCase() === 'bearer') return { mechanism: 'OAUTHBEARER', message: buildBearer(value) }
+  if (scheme.toLowerCase() === 'bearer')
+    return { mechanism: 'OAUTHBEARER', message: buildOAuthBearerMessage(value) }
   return { mechanism: 'PLAIN', message: `\0${Buffer.from(value, 'base64').toString().replace(':', '\0')}` }
 }
 

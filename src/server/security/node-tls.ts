@@ -4,7 +4,7 @@ import type { Log } from '../../base/log.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { type CertificateInfo, certificateInfo } from '../../net/node/tls-credentials.ts'
 import type { ListenerTls, TlsCredentials } from '../../net/tls.ts'
-import { onlyTls, withCredentials } from '../../net/tls-transport.ts'
+import { withCredentials, withForcedTls } from '../../net/tls-transport.ts'
 import type { Transport } from '../../net/transport.ts'
 import { TLS_FILE_SETTINGS, type TlsConfig } from './tls-config.ts'
 import { parseTlsFiles, readTlsFiles, type TlsFiles } from './tls-files.ts'
@@ -34,12 +34,12 @@ export class NodeTls {
   #lastReadCredentials: TlsCredentials
   #reloadErrorMessage: string | null = null
   #loggedExpiryWarning: string | null = null
-  #timer: Timer | null = null
+  #reloadTimer: Timer | null = null
 
   private constructor(options: NodeTlsOptions, credentials: TlsCredentials) {
     const { clientAuth, allowsPlain } = options.config
     this.#options = options
-    this.#loadedTls = load(credentials, options)
+    this.#loadedTls = parseAndCheckTlsFiles(credentials, options)
     this.#lastReadCredentials = credentials
     this.listener = { clientAuth, allowsPlain, credentials: () => this.#loadedTls.credentials }
   }
@@ -59,13 +59,13 @@ export class NodeTls {
 
   secure(transport: Transport): Transport {
     const trusting = withCredentials(transport, () => this.#loadedTls.outgoingCredentials)
-    return this.#options.config.dialsPeersInPlaintext ? trusting : onlyTls(trusting)
+    return this.#options.config.dialsPeersInPlaintext ? trusting : withForcedTls(trusting)
   }
 
   start(): void {
-    this.#timer = this.#options.clock.setTimer(RELOAD_INTERVAL_MS, () => {
+    this.#reloadTimer = this.#options.clock.setTimer(RELOAD_INTERVAL_MS, () => {
       const again = (): void => {
-        if (this.#timer !== null) this.start()
+        if (this.#reloadTimer !== null) this.start()
       }
       // `reload` logs its own failures.
       this.reload().then(again, again)
@@ -73,8 +73,8 @@ export class NodeTls {
   }
 
   stop(): void {
-    this.#timer?.cancel()
-    this.#timer = null
+    this.#reloadTimer?.cancel()
+    this.#reloadTimer = null
   }
 
   /** Applies changed files to new connections, or keeps the old ones and logs the error. Open connections are not affected. */
@@ -99,7 +99,7 @@ export class NodeTls {
     this.#lastReadCredentials = read
     if (!isSettled) return
     if (!isSameCredentials(read, this.#loadedTls.rawPemFiles)) {
-      this.#loadedTls = load(read, this.#options)
+      this.#loadedTls = parseAndCheckTlsFiles(read, this.#options)
       const { serialNumber, validTo } = this.#loadedTls.certificate
       this.#options.log.info('tls-reloaded', { serialNumber, validTo })
     }
@@ -122,7 +122,7 @@ function isSameCredentials(a: TlsCredentials, b: TlsCredentials): boolean {
   return a.cert === b.cert && a.key === b.key && a.ca === b.ca
 }
 
-function load(rawPemFiles: TlsCredentials, options: NodeTlsOptions): LoadedTls {
+function parseAndCheckTlsFiles(rawPemFiles: TlsCredentials, options: NodeTlsOptions): LoadedTls {
   const credentials = parseTlsFiles(tlsFiles(options), rawPemFiles, options.clock.wallMs())
   const certificate = certificateInfo(credentials.cert!)
   const { allowsClientAuth } = certificate

@@ -23,7 +23,7 @@ interface Dependencies {
 }
 
 /** The timeout of a JWKS request; must be shorter than the login timeout. */
-const REQUEST_TIMEOUT_MS = 3_000
+const JWKS_REQUEST_TIMEOUT_MS = 3_000
 /** Logins with an unknown `kid`, or during an outage, trigger at most one JWKS request per cooldown. */
 const JWKS_REFRESH_COOLDOWN_MS = 1_000
 /** A revoked key works for at most this long while the provider is reachable. */
@@ -53,7 +53,7 @@ export class ProviderKeys {
     this.#url = url
     this.#warnings = new RateLimitedLog(deps)
     this.#remoteKeySet = jose.createRemoteJWKSet(url, {
-      timeoutDuration: REQUEST_TIMEOUT_MS,
+      timeoutDuration: JWKS_REQUEST_TIMEOUT_MS,
       cooldownDuration: JWKS_REFRESH_COOLDOWN_MS,
       cacheMaxAge: KEYS_MAX_AGE_MS,
       [jose.customFetch]: async (_, { headers, signal }) =>
@@ -92,7 +92,7 @@ export class ProviderKeys {
         throw authenticationFailed(
           'The identity provider has several keys, so the token must name one in kid.',
         )
-      this.#warn(error, false)
+      this.#warnKeysUnavailable(error, false)
       throw keysUnavailableError()
     }
   }
@@ -100,7 +100,7 @@ export class ProviderKeys {
   /** Concurrent logins share one JWKS request. Never rejects. */
   #refresh(until: 'done' | 'briefly'): Promise<void> {
     if (this.#refreshInFlight === null) {
-      const done = this.#load().finally(() => {
+      const done = this.#fetchKeySet().finally(() => {
         this.#refreshInFlight = null
       })
       this.#refreshInFlight = {
@@ -111,7 +111,7 @@ export class ProviderKeys {
     return this.#refreshInFlight[until]
   }
 
-  async #load(): Promise<void> {
+  async #fetchKeySet(): Promise<void> {
     try {
       await this.#remoteKeySet.reload()
       this.#lastGoodKeys = this.#jose.createLocalJWKSet(this.#remoteKeySet.jwks()!)
@@ -119,7 +119,7 @@ export class ProviderKeys {
       this.#refreshFailedAtMs = null
     } catch (error) {
       this.#refreshFailedAtMs = this.#deps.clock.wallMs()
-      this.#warn(error, this.#lastGoodKeys !== null)
+      this.#warnKeysUnavailable(error, this.#lastGoodKeys !== null)
     }
   }
 
@@ -134,7 +134,7 @@ export class ProviderKeys {
   }
 
   /** The cause may name paths and hosts, so it is logged but not sent to the client (SEC-37). */
-  #warn(error: unknown, usesLastGoodKeys: boolean): void {
+  #warnKeysUnavailable(error: unknown, usesLastGoodKeys: boolean): void {
     this.#warnings.warn('jwks-unavailable', { url: this.#url.href, usesLastGoodKeys, error })
   }
 }

@@ -11,7 +11,11 @@ export interface TlsFiles extends Omit<ParseCredentialsOptions, 'nowMs'> {
 
 /** Reads the PEM files. Errors name the setting and the file. */
 export async function readTlsFiles(files: TlsFiles): Promise<TlsCredentials> {
-  return { cert: await read(files, 'cert'), key: await read(files, 'key'), ca: await read(files, 'ca') }
+  return {
+    cert: await readPemFile(files, 'cert'),
+    key: await readPemFile(files, 'key'),
+    ca: await readPemFile(files, 'ca'),
+  }
 }
 
 /** Parses and validates the PEM contents. Errors name the setting and the file. */
@@ -30,7 +34,7 @@ function fileLabel({ names, paths }: TlsFiles, part: PemPart): string {
   return paths[part] === null ? names[part] : `${names[part]} (${paths[part]})`
 }
 
-async function read(files: TlsFiles, part: PemPart): Promise<string | undefined> {
+async function readPemFile(files: TlsFiles, part: PemPart): Promise<string | undefined> {
   const path = files.paths[part]
   if (path === null) return undefined
   // Reject inline PEM early: later error messages quote the path, and must not leak a key.

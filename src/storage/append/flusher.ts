@@ -25,9 +25,9 @@ export class Flusher {
   /** An fsync was requested after the last one started. */
   #isFlushRequested = false
   #isPaused = false
-  #isRunning = false
+  #isFlushLoopRunning = false
   #flushLoopPromise: Promise<void> = Promise.resolve()
-  #timer: Timer | null = null
+  #flushTimer: Timer | null = null
 
   constructor(options: FlusherOptions) {
     const { endOffset } = options.localLog.active
@@ -47,19 +47,19 @@ export class Flusher {
   /** Requests an fsync of everything written so far. */
   requestFlush(): void {
     this.#isFlushRequested = true
-    this.#start()
+    this.#startFlushLoop()
   }
 
   requestFlushWithin(flushMs: number): void {
-    this.#timer ??= this.#options.clock.setTimer(flushMs, () => {
-      this.#timer = null
+    this.#flushTimer ??= this.#options.clock.setTimer(flushMs, () => {
+      this.#flushTimer = null
       this.requestFlush()
     })
   }
 
   stopTimer(): void {
-    this.#timer?.cancel()
-    this.#timer = null
+    this.#flushTimer?.cancel()
+    this.#flushTimer = null
   }
 
   /** Resolves when everything written so far is flushed; rejects with STORAGE_ERROR if the directory fails first. */
@@ -81,7 +81,7 @@ export class Flusher {
 
   resume(): void {
     this.#isPaused = false
-    if (this.#isFlushRequested) this.#start()
+    if (this.#isFlushRequested) this.#startFlushLoop()
   }
 
   /** Lowers the written and flushed offsets before a truncation. Call while paused. */
@@ -112,13 +112,13 @@ export class Flusher {
     for (const { done } of this.#waiters.splice(0)) done.reject(this.#options.failure.unknownOutcomeError())
   }
 
-  #start(): void {
-    if (this.#isRunning || !this.#mayFlush()) return
-    this.#isRunning = true
+  #startFlushLoop(): void {
+    if (this.#isFlushLoopRunning || !this.#shouldFlush()) return
+    this.#isFlushLoopRunning = true
     this.#flushLoopPromise = this.#flushLoop()
   }
 
-  #mayFlush(): boolean {
+  #shouldFlush(): boolean {
     const isNeeded = this.#isFlushRequested && this.#flushedOffset < this.#writtenOffset
     return isNeeded && !this.#isPaused && !this.#options.failure.hasFailed
   }
@@ -126,7 +126,7 @@ export class Flusher {
   async #flushLoop(): Promise<void> {
     const { failure, localLog, observer } = this.#options
     try {
-      while (this.#mayFlush()) {
+      while (this.#shouldFlush()) {
         let coveredOffset = this.#flushedOffset
         await localLog.sync(() => {
           this.#isFlushRequested = false
@@ -140,8 +140,8 @@ export class Flusher {
     } catch (error) {
       failure.markFailed(error)
     } finally {
-      // Clear the flag synchronously after the last `#mayFlush` check, or a flush requested in between would be lost.
-      this.#isRunning = false
+      // Clear the flag synchronously after the last `#shouldFlush` check, or a flush requested in between would be lost.
+      this.#isFlushLoopRunning = false
     }
   }
 

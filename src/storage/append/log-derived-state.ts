@@ -46,7 +46,7 @@ export interface LogDerivedStateOptions {
   readonly clock: Clock
   /** The snapshot file; null for a log that needs neither snapshots nor replay (the metadata log). */
   readonly file: AtomicFile | null
-  readonly hasFile: boolean
+  readonly hasSnapshotFile: boolean
 }
 
 /** Keeps a LogDerivedState and its snapshot file consistent with the log. The log reports every change here. */
@@ -64,7 +64,7 @@ export class LogDerivedStateManager {
   /** The offset up to which the snapshot file is known to be correct, even if later saves failed; 0 if unknown. */
   #lastGoodSnapshotOffset: Offset = 0
   #hasSnapshotFile: boolean
-  #savesInFlight = 0
+  #snapshotSavesInFlight = 0
   #isClosed = false
   /** A promise chain that serializes writes and removals of the snapshot file. Never rejects. */
   #pendingSnapshotWrites: Promise<unknown> = Promise.resolve()
@@ -72,7 +72,7 @@ export class LogDerivedStateManager {
   constructor(state: LogDerivedState, options: LogDerivedStateOptions) {
     this.#state = state
     this.#options = options
-    this.#hasSnapshotFile = options.hasFile
+    this.#hasSnapshotFile = options.hasSnapshotFile
     this.#snapshotSavedAtMs = options.clock.monotonicMs()
   }
 
@@ -121,12 +121,12 @@ export class LogDerivedStateManager {
 
   /** Saves a snapshot at a segment roll, unless a save is in flight: tiny segments must not queue up copies of the state. */
   onRoll(): void {
-    if (this.#savesInFlight > 0 || !this.#snapshotMissesBatchesBelow(this.#appliedEndOffset)) return
+    if (this.#snapshotSavesInFlight > 0 || !this.#snapshotMissesBatchesBelow(this.#appliedEndOffset)) return
     if (!this.#isSnapshotStale) this.#lastGoodSnapshotOffset = this.#snapshotEndOffset
     this.#saveSnapshot()
   }
 
-  async waitForSaves(): Promise<void> {
+  async waitForSnapshotSaves(): Promise<void> {
     await this.#pendingSnapshotWrites
   }
 
@@ -217,14 +217,14 @@ export class LogDerivedStateManager {
     this.#snapshotEndOffset = endOffset
     this.#isSnapshotStale = false
     this.#hasSnapshotFile = true
-    this.#savesInFlight++
+    this.#snapshotSavesInFlight++
     this.#pendingSnapshotWrites = this.#pendingSnapshotWrites
       .then(() => {
         try {
-          return file.write(encode()).finally(() => this.#savesInFlight--)
+          return file.write(encode()).finally(() => this.#snapshotSavesInFlight--)
         } catch (error) {
           // `encode` threw before the write started, so decrement here instead of in the write's `finally`.
-          this.#savesInFlight--
+          this.#snapshotSavesInFlight--
           throw error
         }
       })

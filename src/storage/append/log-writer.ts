@@ -28,7 +28,7 @@ interface LogWriterOptions {
   readonly clock: Clock
   readonly diskSpace: DiskSpaceLimit
   readonly observer: LogObserver
-  readonly onQueueFailed: () => void
+  readonly onQueuedAppendsRejected: () => void
 }
 
 export class LogWriter {
@@ -102,7 +102,7 @@ export class LogWriter {
     this.#latestEpochWithQueued = append.newEpochs.at(-1)?.epoch ?? this.#latestEpochWithQueued
     const written = this.#queue.push(append, this.#settings.segmentBytes)
     this.#lastWritePromise = written
-    this.#start()
+    this.#startDraining()
     return written
   }
 
@@ -115,7 +115,7 @@ export class LogWriter {
   runBetweenWrites<T>(work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
       this.#queue.pushTask(() => work().then(resolve, reject))
-      this.#start()
+      this.#startDraining()
     })
   }
 
@@ -123,7 +123,7 @@ export class LogWriter {
   coalesceAppends(): void {
     if (this.#isDraining) return
     this.#queue.pushTask(() => new Promise((resolve) => this.#options.clock.afterPendingIo(resolve)))
-    this.#start()
+    this.#startDraining()
   }
 
   /** Sets the log end offset after a truncation. No append may be queued. */
@@ -156,7 +156,7 @@ export class LogWriter {
     this.#rejectQueued(this.#options.failure.unknownOutcomeError())
   }
 
-  #start(): void {
+  #startDraining(): void {
     if (this.#isDraining) return
     this.#isDraining = true
     this.#drain().catch((error: unknown) => this.#options.failure.markFailed(error))
@@ -231,8 +231,8 @@ export class LogWriter {
   /** The offsets of a failed write are reused, so every append queued after it must fail too. */
   #rejectQueued(error: VltavaError): void {
     const groups = this.#queue.takeAllAppends()
-    const { epochs, onQueueFailed } = this.#options
-    onQueueFailed()
+    const { epochs, onQueuedAppendsRejected } = this.#options
+    onQueuedAppendsRejected()
     this.#endOffsetWithQueued = this.#endOffset
     // Drop the leader epochs of the failed appends: another leader's records may get these offsets.
     epochs.discardBeyond(this.#endOffset)

@@ -32,7 +32,7 @@ export function encodeProducers(
     // Max timestamps and evicted id ranges are separate fields, because release 0.2.0 rejects a producer entry with extra array
     // elements.
     ...(producers.length > 0 && { maxTimestamps }),
-    ...(evicted.length > 0 && { evicted: evicted.map((range) => encodeEvictedRow(range, nowMs)) }),
+    ...(evicted.length > 0 && { evicted: evicted.map((range) => encodeEvictedIdRange(range, nowMs)) }),
   }
 }
 
@@ -64,7 +64,7 @@ export function decodeProducers(data: unknown, nowMs: number, wallMs = 0): Produ
       maxTimestampMs: maxTimestamps[i] ?? wallMs,
     })
   }
-  return { ...id, entries, evicted: evicted.map((row) => decodeEvictedRow(row, wholeNowMs)) }
+  return { ...id, entries, evicted: evicted.map((row) => decodeEvictedIdRange(row, wholeNowMs)) }
 }
 
 type NumberQuad = readonly [number, number, number, number]
@@ -84,7 +84,7 @@ function decodeBatchRow([baseSequence, count, baseOffset, leaderEpoch]: NumberQu
   return { baseSequence, count, baseOffset, leaderEpoch }
 }
 
-function encodeEvictedRow(range: EvictedIdRange, nowMs: number): NumberQuad {
+function encodeEvictedIdRange(range: EvictedIdRange, nowMs: number): NumberQuad {
   return [
     range.firstProducerId,
     range.lastProducerId,
@@ -93,7 +93,7 @@ function encodeEvictedRow(range: EvictedIdRange, nowMs: number): NumberQuad {
   ]
 }
 
-function decodeEvictedRow(
+function decodeEvictedIdRange(
   [firstProducerId, lastProducerId, maxTimestampMs, idleMs]: NumberQuad,
   nowMs: number,
 ): EvictedIdRange {

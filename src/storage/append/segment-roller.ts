@@ -23,14 +23,14 @@ export class SegmentRoller {
    * The monotonic time of the first append to the active segment; null while unknown. `segment.ms` counts from here, so neither
    * wall clock jumps nor producer timestamps can cause a roll.
    */
-  #firstAppendMs: number | null = null
+  #firstAppendAtMs: number | null = null
 
   constructor(options: SegmentRollerOptions) {
     this.#options = options
   }
 
   onFirstAppend(): void {
-    this.#firstAppendMs = this.#options.clock.monotonicMs()
+    this.#firstAppendAtMs = this.#options.clock.monotonicMs()
   }
 
   mustRollBefore(group: CoalescedAppends, { segmentBytes, segmentMs }: LogSettings): boolean {
@@ -47,7 +47,7 @@ export class SegmentRoller {
 
   /** Whether the first record of the active segment is known to be this old. */
   isOlderThan(ms: number): boolean {
-    return this.#firstAppendMs !== null && this.#options.clock.monotonicMs() - this.#firstAppendMs >= ms
+    return this.#firstAppendAtMs !== null && this.#options.clock.monotonicMs() - this.#firstAppendAtMs >= ms
   }
 
   /**
@@ -57,11 +57,11 @@ export class SegmentRoller {
   async loadActiveSegmentAge(): Promise<void> {
     const { localLog, clock } = this.#options
     const { handle, sizeBytes } = localLog.activeSegmentView
-    if (this.#firstAppendMs !== null || sizeBytes < HEADER_BYTES) return
+    if (this.#firstAppendAtMs !== null || sizeBytes < HEADER_BYTES) return
     const header = await readRange(handle, { position: 0, endPosition: HEADER_BYTES })
     const timestampMs = maxTimestampOf(header, 0)
     const ageMs = timestampMs < 0 ? 0 : Math.max(0, clock.wallMs() - timestampMs)
-    this.#firstAppendMs = clock.monotonicMs() - ageMs
+    this.#firstAppendAtMs = clock.monotonicMs() - ageMs
   }
 
   async roll(baseOffset: Offset): Promise<void> {

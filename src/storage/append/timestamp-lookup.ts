@@ -54,7 +54,7 @@ async function findInSegment(
   cpu: Cpu,
 ): Promise<TimestampAndOffset | null> {
   if (open.maxTimestampMs < search.timestampMs) return null
-  const start = open.offsetIndex.floor(open.timeIndex.searchStart(search.timestampMs))
+  const start = open.offsetIndex.floor(open.timeIndex.searchStartOffset(search.timestampMs))
   let batch = await findBatch(open, { ...start, ...search, offset: start.offset })
   if (batch === 'index-wrong') {
     await open.dropOffsetIndex()
@@ -79,7 +79,7 @@ async function findBatch(
     handle: open.handle,
     start: { position: search.position, offset: search.offset, leaderEpoch: -1 },
     endPosition: open.sizeBytes,
-    wholeBatches: false,
+    readsWholeBatches: false,
     visit(batch) {
       if (batch.nextOffset > search.endOffset) return 'stop'
       if (batch.maxTimestampMs < search.timestampMs || batch.nextOffset <= search.startOffset)

@@ -46,18 +46,19 @@ export class DirectoryFiles {
 
   constructor(options: DirectoryFilesOptions) {
     this.#options = options
-    this.#metaFile = this.#file('meta.json', DIRECTORY_FORMAT_VERSION, 'data-directory')
-    this.#cleanShutdownFile = this.#file('clean-shutdown', 1)
-    this.#brokerEpochFile = this.#file('broker-epoch', 1)
-    this.#recoveryPointsFile = new OffsetCheckpoint(this.#file('recovery-points', CHECKPOINT_VERSION), () =>
-      this.#updatedRecoveryPoints(),
+    this.#metaFile = this.#createAtomicFile('meta.json', DIRECTORY_FORMAT_VERSION, 'data-directory')
+    this.#cleanShutdownFile = this.#createAtomicFile('clean-shutdown', 1)
+    this.#brokerEpochFile = this.#createAtomicFile('broker-epoch', 1)
+    this.#recoveryPointsFile = new OffsetCheckpoint(
+      this.#createAtomicFile('recovery-points', CHECKPOINT_VERSION),
+      () => this.#updatedRecoveryPoints(),
     )
     this.#highWatermarksFile = new OffsetCheckpoint(
-      this.#file('high-watermarks', CHECKPOINT_VERSION),
+      this.#createAtomicFile('high-watermarks', CHECKPOINT_VERSION),
       () => this.#highWatermarks,
     )
     this.#logStartsFile = new OffsetCheckpoint(
-      this.#file('log-start-offsets', CHECKPOINT_VERSION),
+      this.#createAtomicFile('log-start-offsets', CHECKPOINT_VERSION),
       () => this.#logStartOffsets,
     )
   }
@@ -136,7 +137,7 @@ export class DirectoryFiles {
   /** Records durably that the log exists, so that a missing directory is later recognised as data loss. */
   async persistLogCreation(key: PartitionKey): Promise<void> {
     if (!this.#recoveryPoints.has(key)) this.#recoveryPoints.set(key, 0)
-    await this.#save(this.#recoveryPointsFile)
+    await this.#saveCheckpoint(this.#recoveryPointsFile)
   }
 
   highWatermark(key: PartitionKey): Offset | undefined {
@@ -144,7 +145,7 @@ export class DirectoryFiles {
   }
 
   /** Reads and saves a log's checkpointed start offset, which is needed when that offset lies inside the first segment. */
-  logStart(key: PartitionKey): LogStartCheckpoint {
+  logStartCheckpoint(key: PartitionKey): LogStartCheckpoint {
     const offset = (): Offset => this.#logStartOffsets.get(key) ?? 0
     return {
       get offset() {
@@ -156,8 +157,8 @@ export class DirectoryFiles {
 
   async saveCheckpoints(highWatermarks: ReadonlyMap<PartitionKey, Offset>): Promise<void> {
     for (const [key, offset] of highWatermarks) this.#highWatermarks.set(key, offset)
-    await this.#save(this.#recoveryPointsFile)
-    await this.#save(this.#highWatermarksFile)
+    await this.#saveCheckpoint(this.#recoveryPointsFile)
+    await this.#saveCheckpoint(this.#highWatermarksFile)
   }
 
   onLogClosed(key: PartitionKey, flushedOffset: Offset): void {
@@ -167,7 +168,7 @@ export class DirectoryFiles {
   /** Durably lowers the recovery point of an open log. Its flushed offset must already be lowered to `offset`. */
   async lowerRecoveryPoint(key: PartitionKey, offset: Offset): Promise<void> {
     const isUnsaved = this.#unsavedCheckpoints.has(this.#recoveryPointsFile)
-    if (isUnsaved || this.recoveryPoint(key) > offset) await this.#save(this.#recoveryPointsFile)
+    if (isUnsaved || this.recoveryPoint(key) > offset) await this.#saveCheckpoint(this.#recoveryPointsFile)
   }
 
   /** Durably removes a deleted log from all checkpoints, so that a new log under the same key starts at 0. */
@@ -178,7 +179,7 @@ export class DirectoryFiles {
   }
 
   async #saveIfChanged(isChanged: boolean, checkpoint: OffsetCheckpoint): Promise<void> {
-    if (isChanged || this.#unsavedCheckpoints.has(checkpoint)) await this.#save(checkpoint)
+    if (isChanged || this.#unsavedCheckpoints.has(checkpoint)) await this.#saveCheckpoint(checkpoint)
   }
 
   /** Checkpoints a new log start offset. On failure, such as a full disk, the old offset is kept, also in memory. */
@@ -203,7 +204,7 @@ export class DirectoryFiles {
    * An I/O error marks the data directory as failed, because recovery would later start at the wrong offset (STO-21). Lack of
    * space or descriptors only throws: the old file is still valid for a log that has only grown.
    */
-  async #save(checkpoint: OffsetCheckpoint): Promise<void> {
+  async #saveCheckpoint(checkpoint: OffsetCheckpoint): Promise<void> {
     const { failure } = this.#options
     try {
       await checkpoint.save()
@@ -228,7 +229,7 @@ export class DirectoryFiles {
     return null
   }
 
-  #file(name: string, version: number, format = name): AtomicFile {
+  #createAtomicFile(name: string, version: number, format = name): AtomicFile {
     const { fileSystem, cpu, path } = this.#options
     return new AtomicFile({ fileSystem, cpu, path: joinPath(path, name), format, version })
   }

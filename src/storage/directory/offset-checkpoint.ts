@@ -10,14 +10,14 @@ export const CHECKPOINT_VERSION = 1
 
 export class OffsetCheckpoint {
   readonly #file: AtomicFile
-  readonly #offsets: () => ReadonlyMap<string, Offset>
+  readonly #getCurrentOffsets: () => ReadonlyMap<string, Offset>
   #nextSave: Deferred<void> | null = null
   #isSaving = false
   #isCorrupt = false
 
-  constructor(file: AtomicFile, offsets: () => ReadonlyMap<string, Offset>) {
+  constructor(file: AtomicFile, getCurrentOffsets: () => ReadonlyMap<string, Offset>) {
     this.#file = file
-    this.#offsets = offsets
+    this.#getCurrentOffsets = getCurrentOffsets
   }
 
   /** Returns an empty map if the file is absent or corrupt. */
@@ -56,7 +56,7 @@ export class OffsetCheckpoint {
     while (this.#nextSave !== null) {
       const saved = this.#nextSave
       this.#nextSave = null
-      await this.#file.write([...this.#offsets()]).then(saved.resolve, saved.reject)
+      await this.#file.write([...this.#getCurrentOffsets()]).then(saved.resolve, saved.reject)
     }
     this.#isSaving = false
   }

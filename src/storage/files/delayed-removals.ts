@@ -38,13 +38,13 @@ export class DelayedRemovals {
     this.#isDiskFull = options.isDiskFull
   }
 
-  isDue(delayMs: number): boolean {
+  shouldRemoveNow(delayMs: number): boolean {
     return delayMs <= 0 || this.#isDiskFull()
   }
 
   add(removal: Removal, delayMs: number): void {
     if (this.#isClosed) return
-    if (this.isDue(delayMs)) this.#start(removal)
+    if (this.shouldRemoveNow(delayMs)) this.#start(removal)
     else this.#startLater(removal, delayMs)
   }
 

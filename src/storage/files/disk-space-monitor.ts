@@ -61,10 +61,10 @@ const WRITE_BLOCK_CHECK_INTERVALS = 5
 
 export class DiskSpaceMonitor implements DiskSpaceLimit {
   readonly #options: DiskSpaceMonitorOptions
-  #level: UsageLevel = 'low'
+  #currentUsageLevel: UsageLevel = 'low'
   /** The result of the last check; null before the first one, or if it failed. */
   #space: DiskSpace | null = null
-  #reservedBytes = 0
+  #bytesReservedSinceCheck = 0
   #writesBlockedUntilMs = Number.NEGATIVE_INFINITY
   #isSpaceUnknown = false
   #isChecking = false
@@ -89,30 +89,32 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
   }
 
   get isAboveWarningLevel(): boolean {
-    return this.#level !== 'low'
+    return this.#currentUsageLevel !== 'low'
   }
 
   /** Why appends are rejected; null while they are accepted. */
   get rejectionReason(): string | null {
-    return this.#level === 'full' ? this.#rejectionMessage() : null
+    return this.#currentUsageLevel === 'full' ? this.#rejectionMessage() : null
   }
 
   reserve(bytes: number): void {
-    const reservedBytes = this.#reservedBytes + bytes
+    const bytesReservedSinceCheck = this.#bytesReservedSinceCheck + bytes
     const space = this.#space
     // Between checks, estimate the free space from the bytes reserved since the last one.
     const isUsedUp =
-      space !== null && space.availableBytes - reservedBytes < this.#minFreeBytesForWrites(space.totalBytes)
-    if (isUsedUp && this.#level !== 'full') this.#checkSoon()
-    if (this.#level === 'full' || isUsedUp) throw new VltavaError('DISK_FULL', this.#rejectionMessage())
-    this.#reservedBytes = reservedBytes
+      space !== null &&
+      space.availableBytes - bytesReservedSinceCheck < this.#minFreeBytesForWrites(space.totalBytes)
+    if (isUsedUp && this.#currentUsageLevel !== 'full') this.#checkSoon()
+    if (this.#currentUsageLevel === 'full' || isUsedUp)
+      throw new VltavaError('DISK_FULL', this.#rejectionMessage())
+    this.#bytesReservedSinceCheck = bytesReservedSinceCheck
   }
 
   writeFailed(thrown: unknown): void {
     if (!isOutOfSpace(thrown)) return
     const { clock, settings } = this.#options
     this.#writesBlockedUntilMs = clock.monotonicMs() + WRITE_BLOCK_CHECK_INTERVALS * settings.checkIntervalMs
-    this.#setLevel('full')
+    this.#setUsageLevel('full')
     this.#checkSoon()
   }
 
@@ -127,13 +129,13 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
     if (this.#isStopped) return
     this.#isChecking = true
     this.#timer?.cancel()
-    const reservedBefore = this.#reservedBytes
+    const reservedBefore = this.#bytesReservedSinceCheck
     try {
       this.#space = await fileSystem.space(path)
       // The new measurement may not include the bytes reserved during the check.
-      this.#reservedBytes -= reservedBefore
+      this.#bytesReservedSinceCheck -= reservedBefore
       this.#isSpaceUnknown = false
-      this.#setLevel(this.#usageLevel(this.#space))
+      this.#setUsageLevel(this.#usageLevel(this.#space))
     } catch (error) {
       this.#onSpaceCheckFailed(error)
     }
@@ -155,7 +157,7 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
     }
     // Without a measurement, only a failed write can reveal a full disk.
     this.#space = null
-    this.#setLevel(this.#areWritesBlocked() ? 'full' : 'low')
+    this.#setUsageLevel(this.#areWritesBlocked() ? 'full' : 'low')
     if (this.#isSpaceUnknown) return
     this.#isSpaceUnknown = true
     log.warn('disk-space-unknown', { path, error })
@@ -163,7 +165,7 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
 
   #usageLevel({ totalBytes, availableBytes }: DiskSpace): UsageLevel {
     const marginFor = (level: UsageLevel): number =>
-      this.#level === level ? this.#hysteresisBytes(totalBytes) : 0
+      this.#currentUsageLevel === level ? this.#hysteresisBytes(totalBytes) : 0
     if (this.#areWritesBlocked()) return 'full'
     if (availableBytes < this.#minFreeBytesForWrites(totalBytes) + marginFor('full')) return 'full'
     const isHigh = availableBytes < this.#minFreeBytesWithoutWarning(totalBytes) + marginFor('high')
@@ -191,16 +193,16 @@ export class DiskSpaceMonitor implements DiskSpaceLimit {
     )
   }
 
-  #setLevel(level: UsageLevel): void {
-    const before = this.#level
-    if (level === before) return
-    this.#level = level
+  #setUsageLevel(currentUsageLevel: UsageLevel): void {
+    const before = this.#currentUsageLevel
+    if (currentUsageLevel === before) return
+    this.#currentUsageLevel = currentUsageLevel
     const { path, log } = this.#options
     const fields = { path, ...this.#space, reason: this.#describeDiskUsage() }
-    if (level === 'full') {
+    if (currentUsageLevel === 'full') {
       log.error('disk-full', fields)
       this.#options.onFull?.()
-    } else if (level === 'high' && before === 'low') log.warn('disk-filling', fields)
+    } else if (currentUsageLevel === 'high' && before === 'low') log.warn('disk-filling', fields)
     else log.info('disk-has-room', fields)
   }
 

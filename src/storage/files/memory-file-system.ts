@@ -94,7 +94,7 @@ const FILE_MAX_BYTES = 2 ** 30
 export class MemoryFileSystem implements FileSystem {
   readonly #onOperation: MemoryFileSystemOptions['onOperation']
   #root = new MemoryDirectory()
-  readonly #openFiles = new Map<MemoryFile, number>()
+  readonly #handleCountByFile = new Map<MemoryFile, number>()
   #operationCount = 0
   #isHalted = false
   /**
@@ -140,7 +140,7 @@ export class MemoryFileSystem implements FileSystem {
    */
   flip(path: string, position: number, mask: number): boolean {
     const node = this.#find(path)
-    return node instanceof MemoryFile && node.flip(position, mask)
+    return node instanceof MemoryFile && node.flipBits(position, mask)
   }
 
   /** Whether a byte range (`end` exclusive) would survive power loss unchanged. */
@@ -205,8 +205,8 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   async open(path: string, mode: OpenMode): Promise<FileHandle> {
-    await this.beginOperation('open', path)
-    this.#requireDescriptor(path)
+    await this.gate('open', path)
+    this.#requireFreeDescriptor(path)
     const directory = this.#directory(directoryOf(path))
     let node = directory.entriesByName.get(baseName(path))
     if (node === undefined && mode === 'create') {
@@ -218,19 +218,19 @@ export class MemoryFileSystem implements FileSystem {
     if (node instanceof MemoryDirectory) throw posixError('EISDIR', path)
     const file = node
     this.#openDescriptors++
-    this.#openFiles.set(file, (this.#openFiles.get(file) ?? 0) + 1)
+    this.#handleCountByFile.set(file, (this.#handleCountByFile.get(file) ?? 0) + 1)
     const onClose = (): void => {
       this.#openDescriptors--
-      const left = this.#openFiles.get(file)! - 1
-      if (left > 0) this.#openFiles.set(file, left)
-      else this.#openFiles.delete(file)
+      const left = this.#handleCountByFile.get(file)! - 1
+      if (left > 0) this.#handleCountByFile.set(file, left)
+      else this.#handleCountByFile.delete(file)
     }
     return new MemoryFileHandle({ fileSystem: this, file, path, writable: mode !== 'read', onClose })
   }
 
   async list(directory: string): Promise<readonly DirectoryEntry[]> {
-    await this.beginOperation('list', directory)
-    this.#requireDescriptor(directory)
+    await this.gate('list', directory)
+    this.#requireFreeDescriptor(directory)
     const entries = [...this.#directory(directory).entriesByName]
     return entries
       .map(([name, node]) => ({ name, isDirectory: node instanceof MemoryDirectory }))
@@ -238,12 +238,12 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   async exists(path: string): Promise<boolean> {
-    await this.beginOperation('exists', path)
+    await this.gate('exists', path)
     return this.#find(path) !== undefined
   }
 
   async link(path: string, newPath: string): Promise<void> {
-    await this.beginOperation('link', newPath)
+    await this.gate('link', newPath)
     const file = this.#file(path)
     const directory = this.#directory(directoryOf(newPath))
     if (directory.entriesByName.has(baseName(newPath))) throw posixError('EEXIST', newPath)
@@ -251,7 +251,7 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   async rename(path: string, newPath: string): Promise<void> {
-    await this.beginOperation('rename', path)
+    await this.gate('rename', path)
     if (directoryOf(path) !== directoryOf(newPath)) throw posixError('EXDEV', newPath)
     const directory = this.#directory(directoryOf(path))
     const node = directory.entriesByName.get(baseName(path))
@@ -266,13 +266,13 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   async remove(path: string): Promise<void> {
-    await this.beginOperation('remove', path)
+    await this.gate('remove', path)
     this.#file(path)
     this.#directory(directoryOf(path)).change([[baseName(path), null]])
   }
 
   async makeDirectory(path: string): Promise<void> {
-    await this.beginOperation('makeDirectory', path)
+    await this.gate('makeDirectory', path)
     let directory = this.#root
     for (const name of pathComponents(path)) {
       let next = directory.entriesByName.get(name)
@@ -287,7 +287,7 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   async removeDirectory(path: string): Promise<void> {
-    await this.beginOperation('removeDirectory', path)
+    await this.gate('removeDirectory', path)
     if (this.#directory(path).entriesByName.size > 0) throw posixError('ENOTEMPTY', path)
     this.#directory(directoryOf(path)).change([[baseName(path), null]])
   }
@@ -295,26 +295,26 @@ export class MemoryFileSystem implements FileSystem {
   async syncDirectory(path: string): Promise<void> {
     const directory = this.#find(path)
     const version = directory instanceof MemoryDirectory ? directory.version : 0
-    await this.beginOperation('syncDirectory', path)
-    this.#requireDescriptor(path)
+    await this.gate('syncDirectory', path)
+    this.#requireFreeDescriptor(path)
     this.#directory(path).completeSync(version)
   }
 
   async space(path: string): Promise<DiskSpace> {
-    await this.beginOperation('space', path)
+    await this.gate('space', path)
     if (this.#find(path) === undefined) throw posixError('ENOENT', path)
     const totalBytes = this.capacityBytes ?? UNLIMITED_BYTES
     return { totalBytes, availableBytes: Math.max(0, totalBytes - this.#usedBytes()) }
   }
 
   /** The number of bytes that can be written to the file at this position before the disk is full. */
-  writableBytesAt(file: MemoryFile, position: number): number {
+  roomAt(file: MemoryFile, position: number): number {
     if (this.capacityBytes === null) return Number.POSITIVE_INFINITY
     const freeBytes = Math.max(0, this.capacityBytes - this.#usedBytes())
     return Math.max(0, roundUpToSectors(file.sizeBytes) + roundDownToSectors(freeBytes) - position)
   }
 
-  #requireDescriptor(path: string): void {
+  #requireFreeDescriptor(path: string): void {
     if (this.descriptorsMax !== null && this.#openDescriptors >= this.descriptorsMax)
       throw posixError('EMFILE', path)
   }
@@ -325,7 +325,7 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   #usedBytes(): number {
-    const nodes = new Set<FileTreeNode>(this.#openFiles.keys())
+    const nodes = new Set<FileTreeNode>(this.#handleCountByFile.keys())
     collectTreeNodes(this.#root, nodes)
     let bytes = 0
     for (const node of nodes)
@@ -334,7 +334,7 @@ export class MemoryFileSystem implements FileSystem {
   }
 
   /** Counts an operation and runs the fault hook. Never returns once this file system is halted. */
-  async beginOperation(kind: FileOperationKind, path: string): Promise<InjectedFault> {
+  async gate(kind: FileOperationKind, path: string): Promise<InjectedFault> {
     if (this.#isHalted) await hangForever()
     const fault = await this.#onOperation?.({ kind, path, sequence: ++this.#operationCount })
     if (this.#isHalted) await hangForever()
@@ -400,7 +400,7 @@ class MemoryFileHandle implements FileHandle {
     if (!this.#writable) throw posixError('EBADF', this.#path)
     const wantedBytes = parts.reduce((bytes, part) => bytes + part.length, 0)
     if (position + wantedBytes > FILE_MAX_BYTES) throw posixError('EFBIG', this.#path)
-    let freeBytes = this.#fileSystem.writableBytesAt(this.#file, position)
+    let freeBytes = this.#fileSystem.roomAt(this.#file, position)
     // As on a real disk, the part that fits is written, and only the next write fails.
     if (freeBytes === 0 && wantedBytes > 0) throw posixError('ENOSPC', this.#path)
     if (fault !== undefined && 'writeBytes' in fault) freeBytes = Math.min(freeBytes, fault.writeBytes)
@@ -427,7 +427,7 @@ class MemoryFileHandle implements FileHandle {
     await this.#beginOperation('truncate')
     if (!this.#writable) throw posixError('EBADF', this.#path)
     if (sizeBytes > FILE_MAX_BYTES) throw posixError('EFBIG', this.#path)
-    if (sizeBytes > this.#file.sizeBytes + this.#fileSystem.writableBytesAt(this.#file, this.#file.sizeBytes))
+    if (sizeBytes > this.#file.sizeBytes + this.#fileSystem.roomAt(this.#file, this.#file.sizeBytes))
       throw posixError('ENOSPC', this.#path)
     this.#file.truncate(sizeBytes)
   }
@@ -446,7 +446,7 @@ class MemoryFileHandle implements FileHandle {
 
   #beginOperation(kind: keyof FileHandle): Promise<InjectedFault> {
     if (this.#closed) return Promise.reject(posixError('EBADF', this.#path))
-    return this.#fileSystem.beginOperation(kind, this.#path)
+    return this.#fileSystem.gate(kind, this.#path)
   }
 }
 
@@ -528,9 +528,10 @@ function treeAfterPowerLoss(
 
 function powerLossForFile(loss: PowerLoss, path: string): FilePowerLoss {
   return {
-    sector: (index) => loss.sector?.(path, index) ?? 'lost',
-    size: (durableBytes, writtenBytes) => loss.size?.(path, durableBytes, writtenBytes) ?? durableBytes,
-    garbage(target) {
+    sectorOutcome: (index) => loss.sector?.(path, index) ?? 'lost',
+    resultingSizeBytes: (durableBytes, writtenBytes) =>
+      loss.size?.(path, durableBytes, writtenBytes) ?? durableBytes,
+    fillWithGarbage(target) {
       if (loss.random === undefined) throw new Error('a power loss with garbage needs a random source')
       loss.random.fill(target)
     },

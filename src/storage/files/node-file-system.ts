@@ -110,7 +110,9 @@ export class NodeFileSystem implements FileSystem {
   readonly #blockSizes: BlockSizeCache
 
   constructor(
-    blockSizes = new BlockSizeCache(process.platform === 'linux' ? blockSizeFromStat : async () => null),
+    blockSizes = new BlockSizeCache(
+      process.platform === 'linux' ? blockSizeFromStatCommand : async () => null,
+    ),
   ) {
     this.#blockSizes = blockSizes
   }
@@ -190,7 +192,7 @@ export class NodeFileSystem implements FileSystem {
 /** How long a stalled disk may delay the first disk space check. */
 const STAT_TIMEOUT_MS = 5_000
 
-function blockSizeFromStat(path: string): Promise<number | null> {
+function blockSizeFromStatCommand(path: string): Promise<number | null> {
   return new Promise((settle, reject) => {
     // Pass an absolute path, which `stat` cannot mistake for an option.
     const args = ['-f', '-c', '%S', absolute(path)]
@@ -218,18 +220,18 @@ type QueryBlockSize = (path: string) => Promise<number | null>
  * the `stat` command of GNU or BusyBox does. Outside Linux the two are equal.
  */
 export class BlockSizeCache {
-  readonly #query: QueryBlockSize
+  readonly #queryBlockSize: QueryBlockSize
   readonly #blockSizeByPath = new Map<string, number | null>()
 
-  constructor(query: QueryBlockSize) {
-    this.#query = query
+  constructor(queryBlockSize: QueryBlockSize) {
+    this.#queryBlockSize = queryBlockSize
   }
 
   async blockSizeOf(path: string, { bsize, frsize }: StatFsSizes): Promise<number> {
     if (frsize !== undefined && frsize > 0) return frsize
     if (!this.#blockSizeByPath.has(path)) {
       try {
-        this.#blockSizeByPath.set(path, await this.#query(path))
+        this.#blockSizeByPath.set(path, await this.#queryBlockSize(path))
       } catch {
         // `stat` could not be spawned, perhaps for lack of memory or descriptors. The next check retries.
         return bsize

@@ -33,7 +33,7 @@ interface BatchWalkOptions {
 const READ_AHEAD_MAX_BYTES = 4 * 1024 * 1024
 /** The read-ahead right after invalid bytes; small, because further corruption would discard it again. */
 const READ_AHEAD_MIN_BYTES = 16 * 1024
-const CHUNK_MAX_BYTES = 1024 * 1024
+const READ_CHUNK_MAX_BYTES = 1024 * 1024
 
 /** Every byte of the range belongs to exactly one yielded item. */
 export async function* walkBatches(
@@ -48,8 +48,8 @@ export async function* walkBatches(
       handle,
       start,
       endPosition,
-      chunkBytes: Math.min(stepBytes, CHUNK_MAX_BYTES),
-      wholeBatches: true,
+      chunkBytes: Math.min(stepBytes, READ_CHUNK_MAX_BYTES),
+      readsWholeBatches: true,
       checksContinuity: false,
       visit(batch) {
         if (batch.position - start.position >= stepBytes) return 'stop'

@@ -7,7 +7,7 @@ import { directoryOf, type FileSystem, joinPath } from '../files/file-system.ts'
 import { baseOffsetOfLogFile } from '../segment/segment-files.ts'
 import { isStateFile } from './state-files.ts'
 
-export const METADATA_KEY: PartitionKey = 'metadata/0'
+export const METADATA_LOG_KEY: PartitionKey = 'metadata/0'
 
 export interface LogLocation {
   readonly directory: string
@@ -44,8 +44,8 @@ async function dataDirectoryLayout(fileSystem: FileSystem, path: string): Promis
   const foreign: string[] = []
   for (const { name, isDirectory } of await fileSystem.list(path)) {
     const entryPath = joinPath(path, name)
-    if (name === 'topics' && isDirectory) await addTopics(fileSystem, entryPath, { logs, foreign })
-    else if (name === 'metadata' && isDirectory) logs.push({ directory: entryPath, key: METADATA_KEY })
+    if (name === 'topics' && isDirectory) await collectPartitionLogs(fileSystem, entryPath, { logs, foreign })
+    else if (name === 'metadata' && isDirectory) logs.push({ directory: entryPath, key: METADATA_LOG_KEY })
     else if (isDirectory || !(isStateFile(name) || isLockName(name) || name.endsWith('.tmp'))) {
       foreign.push(entryPath)
     }
@@ -53,7 +53,7 @@ async function dataDirectoryLayout(fileSystem: FileSystem, path: string): Promis
   return { dataPath: path, isDataDirectory: true, logs, foreign }
 }
 
-async function addTopics(
+async function collectPartitionLogs(
   fileSystem: FileSystem,
   path: string,
   found: { readonly logs: LogLocation[]; readonly foreign: string[] },
@@ -83,14 +83,18 @@ async function logDirectoryLayout(fileSystem: FileSystem, path: string): Promise
   const parent = directoryOf(path)
   const name = path.slice(parent.length + 1)
   if (name === 'metadata')
-    return withDataDirectory(fileSystem, { standalone, dataPath: parent, key: METADATA_KEY })
+    return attachDataDirectoryIfExists(fileSystem, { standalone, dataPath: parent, key: METADATA_LOG_KEY })
   const topic = parent.slice(directoryOf(parent).length + 1)
   if (!isPartitionName(name) || !isTopicId(topic)) return standalone
   const dataPath = directoryOf(directoryOf(parent))
-  return withDataDirectory(fileSystem, { standalone, dataPath, key: partitionKey(topic, Number(name)) })
+  return attachDataDirectoryIfExists(fileSystem, {
+    standalone,
+    dataPath,
+    key: partitionKey(topic, Number(name)),
+  })
 }
 
-async function withDataDirectory(
+async function attachDataDirectoryIfExists(
   fileSystem: FileSystem,
   log: { readonly standalone: DirectoryLayout; readonly dataPath: string; readonly key: PartitionKey },
 ): Promise<DirectoryLayout> {

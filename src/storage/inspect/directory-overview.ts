@@ -40,13 +40,16 @@ export interface DirectoryOverview {
   readonly foreign: readonly string[]
 }
 
-interface Dependencies {
+interface OverviewDependencies {
   readonly fileSystem: FileSystem
   readonly cpu: Cpu
 }
 
 /** @throws VltavaError INVALID_ARGUMENT if the path is neither a data directory nor a log directory. */
-export async function readOverview(dependencies: Dependencies, path: string): Promise<DirectoryOverview> {
+export async function readOverview(
+  dependencies: OverviewDependencies,
+  path: string,
+): Promise<DirectoryOverview> {
   const { dataPath, isDataDirectory, logs, foreign } = await detectLayout(dependencies.fileSystem, path)
   const offsets = async (name: string): Promise<ReadonlyMap<string, Offset>> =>
     dataPath === null
@@ -70,7 +73,7 @@ export async function readOverview(dependencies: Dependencies, path: string): Pr
 }
 
 async function readStateFiles(
-  dependencies: Dependencies,
+  dependencies: OverviewDependencies,
   directory: string,
 ): Promise<readonly NamedStateFile[]> {
   const files: NamedStateFile[] = []
@@ -82,7 +85,7 @@ async function readStateFiles(
 }
 
 async function listSegments(
-  { fileSystem }: Dependencies,
+  { fileSystem }: OverviewDependencies,
   directory: string,
 ): Promise<readonly SegmentOverview[]> {
   const segments: SegmentOverview[] = []

@@ -4,7 +4,7 @@ import type { Process } from '../../base/process.ts'
 import { readLockOwnerPid } from '../directory/directory-lock.ts'
 import { isObject } from '../files/atomic-file.ts'
 import { type FileSystem, joinPath } from '../files/file-system.ts'
-import { type DirectoryLayout, detectLayout, type LogLocation, METADATA_KEY } from './directory-layout.ts'
+import { type DirectoryLayout, detectLayout, type LogLocation, METADATA_LOG_KEY } from './directory-layout.ts'
 import { type VerifiedLog, verifyLog } from './log-verifier.ts'
 import { readOnlyFileSystem } from './read-only-file-system.ts'
 import type { VerifyContext } from './segment-check.ts'
@@ -73,7 +73,7 @@ class DirectoryVerifier {
     this.#context = {
       ...options,
       findings: this.#findings,
-      isInUse: found.inUseBy !== null,
+      isDirectoryInUse: found.inUseBy !== null,
       onBatch: ({ sizeBytes, baseOffset, nextOffset }) => {
         this.#progress.batches++
         this.#progress.records += nextOffset - baseOffset
@@ -85,9 +85,9 @@ class DirectoryVerifier {
   async run(): Promise<VerifyReport> {
     const { dataPath, isDataDirectory, logs, foreign } = this.#layout
     // Read the checkpoints before the logs: a live log grows beyond them, but never falls below them.
-    const recoveryPoints = checkpointOffsets(await this.#readDataFile('recovery-points'))
-    const highWatermarks = checkpointOffsets(await this.#readDataFile('high-watermarks'))
-    if (isDataDirectory && dataPath !== null) await this.#checkDataFiles(dataPath, recoveryPoints)
+    const recoveryPoints = checkpointOffsets(await this.#readDataDirStateFile('recovery-points'))
+    const highWatermarks = checkpointOffsets(await this.#readDataDirStateFile('high-watermarks'))
+    if (isDataDirectory && dataPath !== null) await this.#checkDataDirStateFiles(dataPath, recoveryPoints)
     for (const path of foreign) this.#reportInfoNote(path, 'is no file of a data directory; it is left alone')
     for (const location of logs) {
       this.#options.signal.throwIfAborted()
@@ -98,7 +98,7 @@ class DirectoryVerifier {
       })
       await this.#checkLogStateFiles(location, verified)
       this.#progress.logs++
-      this.#progress.segments += verified.segments
+      this.#progress.segments += verified.segmentCount
     }
     return {
       path: this.#options.path,
@@ -109,7 +109,10 @@ class DirectoryVerifier {
     }
   }
 
-  async #checkDataFiles(dataPath: string, recoveryPoints: ReadonlyMap<string, number>): Promise<void> {
+  async #checkDataDirStateFiles(
+    dataPath: string,
+    recoveryPoints: ReadonlyMap<string, number>,
+  ): Promise<void> {
     for (const name of [
       'meta.json',
       'clean-shutdown',
@@ -154,7 +157,7 @@ class DirectoryVerifier {
         'The epochs are found again in the batches at the next start; nothing to do.',
       )
     }
-    if (key !== METADATA_KEY) return
+    if (key !== METADATA_LOG_KEY) return
     const formation = await this.#checkStateFile(directory, 'formation')
     const hardState = await this.#checkStateFile(directory, 'hard-state')
     if (formation.status === 'ok' && hardState.status === 'absent') {
@@ -190,7 +193,7 @@ class DirectoryVerifier {
     return file
   }
 
-  async #readDataFile(name: string): Promise<StateFile> {
+  async #readDataDirStateFile(name: string): Promise<StateFile> {
     const { dataPath } = this.#layout
     if (dataPath === null) return { status: 'absent' }
     return readStateFile(this.#context, { directory: dataPath, name })

@@ -102,7 +102,7 @@ async function* dumpSegment(options: DumpOptions, baseOffset: Offset): AsyncGene
   const handle = await fileSystem.open(path, 'read')
   try {
     const endPosition = await handle.size()
-    const position = await startPosition(options, { handle, baseOffset })
+    const position = await dumpStartPosition(options, { handle, baseOffset })
     for await (const found of walkBatches({ handle, cpu, position, endPosition })) {
       if (found.kind === 'garbage') {
         const bytes = found.endPosition - found.position
@@ -139,7 +139,7 @@ function* recordItems({ cpu, fromOffset }: DumpOptions, found: CrcCheckedBatch):
 }
 
 /** Where to start dumping: at the last index entry at or below `fromOffset` if that entry is correct, else at 0. */
-async function startPosition(
+async function dumpStartPosition(
   { fileSystem, cpu, path, fromOffset }: DumpOptions,
   segment: { readonly handle: FileHandle; readonly baseOffset: Offset },
 ): Promise<number> {

@@ -13,7 +13,7 @@ import {
 
 export interface InvalidIndexEntry {
   readonly position: number
-  readonly what: string
+  readonly reason: string
 }
 
 /** Does not validate the entries; ignores an incomplete last one. */
@@ -71,8 +71,8 @@ export class OffsetIndexCheck {
     return this.#firstInvalidEntry
   }
 
-  #recordInvalidEntry(what: string): void {
-    this.#firstInvalidEntry ??= { position: this.#nextEntryIndex * OFFSET_INDEX_ENTRY_BYTES, what }
+  #recordInvalidEntry(reason: string): void {
+    this.#firstInvalidEntry ??= { position: this.#nextEntryIndex * OFFSET_INDEX_ENTRY_BYTES, reason }
   }
 }
 
@@ -132,7 +132,7 @@ export class TimeIndexCheck {
     }
   }
 
-  #recordInvalidEntry(what: string): void {
-    this.#firstInvalidEntry ??= { position: this.#nextEntryIndex * TIME_INDEX_ENTRY_BYTES, what }
+  #recordInvalidEntry(reason: string): void {
+    this.#firstInvalidEntry ??= { position: this.#nextEntryIndex * TIME_INDEX_ENTRY_BYTES, reason }
   }
 }

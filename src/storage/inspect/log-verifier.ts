@@ -21,7 +21,7 @@ interface LogToVerify {
 }
 
 export interface VerifiedLog {
-  readonly segments: number
+  readonly segmentCount: number
   readonly logStartOffset: Offset
   readonly logEndOffset: Offset
   readonly lastEpoch: number
@@ -63,10 +63,14 @@ class LogVerifier {
       leaderEpoch = checked.leaderEpoch
     }
     // Re-read the epochs if a broker is running: it may have started an epoch since, and writes the file before the batches.
-    this.#checkEpochs(this.#context.isInUse ? await this.#readEpochs() : stored, epochRanges, endOffset)
+    this.#checkEpochs(
+      this.#context.isDirectoryInUse ? await this.#readEpochs() : stored,
+      epochRanges,
+      endOffset,
+    )
     this.#checkAgainstCheckpoints(baseOffsets.length, endOffset)
     return {
-      segments: baseOffsets.length,
+      segmentCount: baseOffsets.length,
       logStartOffset: baseOffsets[0] ?? 0,
       logEndOffset: endOffset,
       lastEpoch: leaderEpoch,
@@ -83,7 +87,7 @@ class LogVerifier {
       const baseOffset = isDirectory ? null : baseOffsetOfLogFile(name)
       if (baseOffset !== null) baseOffsets.push(baseOffset)
       else if (isDirectory || !isStateFile(name)) {
-        const what = this.#describeFile(name, { isDirectory, logs })
+        const what = this.#describeUnexpectedFile(name, { isDirectory, logs })
         if (what !== null) this.#reportInfoNote(name, what)
       }
     }
@@ -91,7 +95,7 @@ class LogVerifier {
   }
 
   /** Explains a file that is not a segment's log file; null if the file is expected. */
-  #describeFile(
+  #describeUnexpectedFile(
     name: string,
     { isDirectory, logs }: { readonly isDirectory: boolean; readonly logs: ReadonlySet<Offset> },
   ): string | null {
@@ -166,7 +170,7 @@ class LogVerifier {
       }
     }
     const beyond = stored.entries.find(({ startOffset }: EpochEntry) => startOffset > endOffset)
-    if (beyond === undefined || this.#context.isInUse) return
+    if (beyond === undefined || this.#context.isDirectoryInUse) return
     this.#context.findings.add({
       severity: 'warning',
       path: joinPath(this.#log.directory, 'leader-epochs'),

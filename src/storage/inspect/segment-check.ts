@@ -8,7 +8,7 @@ import { readSmallFile } from '../files/file-io.ts'
 import type { FileHandle, FileSystem } from '../files/file-system.ts'
 import type { BatchScanPosition, ScannedBatch } from '../segment/batch-scan.ts'
 import type { OffsetPosition } from '../segment/offset-index.ts'
-import type { SegmentFiles } from '../segment/segment-files.ts'
+import type { SegmentFilePaths } from '../segment/segment-files.ts'
 import { findBatchAfterCorruption } from '../segment/torn-tail.ts'
 import { type CrcCheckedBatch, type InvalidBytes, walkBatches } from './batch-walk.ts'
 import { type InvalidIndexEntry, OffsetIndexCheck, TimeIndexCheck } from './index-check.ts'
@@ -32,13 +32,13 @@ export interface VerifyContext {
   readonly fileSystem: FileSystem
   readonly cpu: Cpu
   readonly findings: VerificationIssueList
-  readonly isInUse: boolean
+  readonly isDirectoryInUse: boolean
   readonly signal: AbortSignal
   readonly onBatch: (batch: CrcCheckedBatch) => void
 }
 
 interface SegmentCheckOptions extends VerifyContext {
-  readonly files: SegmentFiles
+  readonly files: SegmentFilePaths
   readonly baseOffset: Offset
   /** The base offset of the next segment; null for the active one, whose tail may be torn. */
   readonly nextBaseOffset: Offset | null
@@ -99,9 +99,9 @@ interface SegmentFileAndIndexChecks {
 
 class SegmentCheck {
   readonly #options: SegmentCheckOptions
-  readonly #input: SegmentFileAndIndexChecks
+  readonly #fileAndIndexChecks: SegmentFileAndIndexChecks
   readonly #leaderEpochRanges: LeaderEpochBatchRange[] = []
-  #end: BatchScanPosition
+  #scannedUpTo: BatchScanPosition
   /** Once the segment is corrupt, index errors are not reported, since they probably have the same cause. */
   #hasCorruption = false
   /**
@@ -110,15 +110,15 @@ class SegmentCheck {
    */
   #followsInvalidBytes = false
 
-  constructor(options: SegmentCheckOptions, input: SegmentFileAndIndexChecks) {
+  constructor(options: SegmentCheckOptions, fileAndIndexChecks: SegmentFileAndIndexChecks) {
     this.#options = options
-    this.#input = input
-    this.#end = { position: 0, offset: options.baseOffset, leaderEpoch: options.leaderEpoch }
+    this.#fileAndIndexChecks = fileAndIndexChecks
+    this.#scannedUpTo = { position: 0, offset: options.baseOffset, leaderEpoch: options.leaderEpoch }
   }
 
   async run(): Promise<CheckedSegment> {
     const { cpu, signal } = this.#options
-    const { handle, sizeBytes } = this.#input
+    const { handle, sizeBytes } = this.#fileAndIndexChecks
     for await (const found of walkBatches({ handle, cpu, position: 0, endPosition: sizeBytes })) {
       signal.throwIfAborted()
       const problem = this.#validateBatch(found)
@@ -130,19 +130,19 @@ class SegmentCheck {
       if (found.kind === 'batch') this.#addBatch(found)
       this.#followsInvalidBytes = found.kind === 'garbage'
     }
-    this.#checkEnd()
-    this.#reportIndexes()
+    this.#checkEndOffset()
+    this.#reportIndexProblems()
     return {
-      endOffset: this.#end.offset,
-      leaderEpoch: this.#end.leaderEpoch,
+      endOffset: this.#scannedUpTo.offset,
+      leaderEpoch: this.#scannedUpTo.leaderEpoch,
       leaderEpochRanges: this.#leaderEpochRanges,
     }
   }
 
   #validateBatch(found: CrcCheckedBatch | InvalidBytes): string | null {
     if (found.kind === 'garbage') return found.reason
-    const offset = this.#followsInvalidBytes ? found.baseOffset : this.#end.offset
-    const problem = describeOffsetOrEpochMismatch(found, { ...this.#end, offset })
+    const offset = this.#followsInvalidBytes ? found.baseOffset : this.#scannedUpTo.offset
+    const problem = describeOffsetOrEpochMismatch(found, { ...this.#scannedUpTo, offset })
     if (problem !== null) return problem
     return found.isCrcRight ? null : 'its checksum is wrong'
   }
@@ -150,7 +150,7 @@ class SegmentCheck {
   #checkBatchDecompresses({ bytes, at, sizeBytes, position, baseOffset, nextOffset }: CrcCheckedBatch): void {
     const stored = decompressStoredBatch(bytes.subarray(at, at + sizeBytes), this.#options.cpu)
     if (!(stored instanceof VltavaError)) return
-    this.#addCorruption(
+    this.#addCorruptionFinding(
       { position, offset: baseOffset },
       `the offsets ${baseOffset} to ${nextOffset - 1} cannot be read: ${stored.message}`,
       `The batch came like this from its producer, so no replica has a better one. Consumers must seek to offset ${nextOffset}.`,
@@ -171,27 +171,27 @@ class SegmentCheck {
         lastOffset: nextOffset - 1,
       })
     }
-    this.#input.offsetIndex?.addBatch(batch)
-    this.#input.timeIndex?.addBatch(batch)
-    this.#end = { position: position + sizeBytes, offset: nextOffset, leaderEpoch }
+    this.#fileAndIndexChecks.offsetIndex?.addBatch(batch)
+    this.#fileAndIndexChecks.timeIndex?.addBatch(batch)
+    this.#scannedUpTo = { position: position + sizeBytes, offset: nextOffset, leaderEpoch }
     onBatch(batch)
   }
 
   /** Decides, as recovery does, whether the rest of the file is a torn tail, and if so reports it. */
   async #detectTornTail(problem: string): Promise<boolean> {
-    const { nextBaseOffset, recoveryPoint, findings, files, isInUse } = this.#options
-    const { handle, sizeBytes } = this.#input
-    const { position, offset } = this.#end
+    const { nextBaseOffset, recoveryPoint, findings, files, isDirectoryInUse } = this.#options
+    const { handle, sizeBytes } = this.#fileAndIndexChecks
+    const { position, offset } = this.#scannedUpTo
     if (nextBaseOffset !== null || offset < recoveryPoint) return false
     const later = await findBatchAfterCorruption({
       handle,
       sizeBytes,
       segmentBaseOffset: this.#options.baseOffset,
-      corruption: this.#end,
+      corruption: this.#scannedUpTo,
       validation: this.#options,
     })
     if (later !== null) return false
-    const meaning = isInUse
+    const meaning = isDirectoryInUse
       ? 'the process that uses the directory may be writing it right now'
       : 'a torn tail that was never acknowledged; the next start cuts it off'
     findings.add({
@@ -211,19 +211,26 @@ class SegmentCheck {
       found.kind === 'batch'
         ? `the batch of the offsets ${found.baseOffset} to ${found.nextOffset - 1}`
         : `${found.endPosition - position} bytes are no batch`
-    const offset = Math.min(this.#end.offset, found.kind === 'batch' ? found.baseOffset : this.#end.offset)
-    this.#addCorruption({ position, offset }, `${location}: ${problem}`)
+    const offset = Math.min(
+      this.#scannedUpTo.offset,
+      found.kind === 'batch' ? found.baseOffset : this.#scannedUpTo.offset,
+    )
+    this.#addCorruptionFinding({ position, offset }, `${location}: ${problem}`)
   }
 
-  #addCorruption({ position, offset }: OffsetPosition, what: string, advice = RESTORE_REPLICA_ADVICE): void {
+  #addCorruptionFinding(
+    { position, offset }: OffsetPosition,
+    what: string,
+    advice = RESTORE_REPLICA_ADVICE,
+  ): void {
     const { findings, files } = this.#options
     findings.add({ severity: 'damage', path: files.log, position, offset, what, advice })
   }
 
-  #checkEnd(): void {
+  #checkEndOffset(): void {
     const { nextBaseOffset, recoveryPoint } = this.#options
-    const { offset } = this.#end
-    const report = (what: string): void => this.#addCorruption(this.#end, what)
+    const { offset } = this.#scannedUpTo
+    const report = (what: string): void => this.#addCorruptionFinding(this.#scannedUpTo, what)
     if (nextBaseOffset === null) {
       if (offset < recoveryPoint) {
         report(`the log ends at offset ${offset}, but all below ${recoveryPoint} had been flushed`)
@@ -235,9 +242,9 @@ class SegmentCheck {
     }
   }
 
-  #reportIndexes(): void {
+  #reportIndexProblems(): void {
     const { files, nextBaseOffset } = this.#options
-    const { offsetIndex, timeIndex, sizeBytes } = this.#input
+    const { offsetIndex, timeIndex, sizeBytes } = this.#fileAndIndexChecks
     if (offsetIndex === null || timeIndex === null) {
       // The active segment has no index files before the first checkpoint.
       if (nextBaseOffset === null || sizeBytes === 0) return
@@ -247,7 +254,7 @@ class SegmentCheck {
     if (this.#hasCorruption) return
     const offsetProblem = offsetIndex?.finish() ?? null
     if (offsetProblem !== null) this.#reportIndexIssue(files.offsetIndex, offsetProblem)
-    const timeProblem = timeIndex?.finish(this.#end.offset) ?? null
+    const timeProblem = timeIndex?.finish(this.#scannedUpTo.offset) ?? null
     if (timeProblem !== null) this.#reportIndexIssue(files.timeIndex, timeProblem)
   }
 
@@ -257,7 +264,7 @@ class SegmentCheck {
       path,
       position: problem?.position ?? null,
       offset: null,
-      what: problem === null ? 'is missing; it is made again' : `an entry is wrong: ${problem.what}`,
+      what: problem === null ? 'is missing; it is made again' : `an entry is wrong: ${problem.reason}`,
       advice: problem === null ? null : BAD_INDEX_ADVICE,
     })
   }

@@ -15,7 +15,11 @@ import type { RecoveredSegment } from '../segment/segment-recovery.ts'
 import { recoverSwaps } from '../segment/segment-swap.ts'
 import { COMPACTION_FILE, COMPACTION_VERSION, CompactionState } from '../upkeep/compaction-state.ts'
 import { CorruptRangesFile, type StoredCorruption } from '../upkeep/corrupt-ranges.ts'
-import { findCorruption, type LoadedCorruption, toCorruptRange } from '../upkeep/log-corruption-tracker.ts'
+import {
+  findCorruption,
+  type PersistedCorruptionState,
+  toCorruptRange,
+} from '../upkeep/log-corruption-tracker.ts'
 import { type LogEnvironment, PartitionLog, type PartitionLogOptions } from './partition-log.ts'
 import { replayState } from './state-replay.ts'
 
@@ -120,7 +124,7 @@ class LogLoader {
         epochs: epochs.view,
         clock: this.#environment.clock,
         file: hasProducers ? this.#atomicFile(PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION) : null,
-        hasFile: names.includes(PRODUCER_STATE_FILE),
+        hasSnapshotFile: names.includes(PRODUCER_STATE_FILE),
       })
       const loaded = {
         localLog,
@@ -152,7 +156,7 @@ class LogLoader {
       readonly startOffset: Offset
       readonly storedCorruption: StoredCorruption
     },
-  ): Promise<LoadedCorruption> {
+  ): Promise<PersistedCorruptionState> {
     const { epochs, recovered, startOffset, storedCorruption } = opened
     const { tailDropped } = storedCorruption
     const { cpu } = this.#environment
@@ -201,7 +205,10 @@ class LogLoader {
   #createLocalLog(names: readonly string[]): LocalLog {
     const { fileSystem, cache, cpu, failure, removals } = this.#environment
     const { path, recoveryPoint, logStart, settings } = this.#options
-    const { baseOffsets, leftovers } = findLogFiles(names, { path, startOffset: logStart.offset })
+    const { baseOffsets, leftoverPaths } = findLogFiles(names, {
+      path,
+      startOffset: logStart.offset,
+    })
     if (baseOffsets.length === 0 && recoveryPoint > 0) {
       const reason = `there is no segment, but all below offset ${recoveryPoint} had been flushed`
       throw new CorruptLogError(path, { position: 0, offset: 0 }, reason)
@@ -219,7 +226,7 @@ class LogLoader {
     }
     // Without segments the log is new, or a crash interrupted a full truncation.
     const localLog = new LocalLog(context, baseOffsets.length === 0 ? [logStart.offset] : baseOffsets)
-    localLog.removeFilesLater(leftovers, 0)
+    localLog.removeFilesLater(leftoverPaths, 0)
     return localLog
   }
 
@@ -275,7 +282,7 @@ class LogLoader {
           handle: open.handle,
           start: { position: 0, offset: segment.baseOffset, leaderEpoch: entries.at(-1)?.epoch ?? -1 },
           endPosition: open.sizeBytes,
-          wholeBatches: false,
+          readsWholeBatches: false,
           visit({ leaderEpoch, baseOffset }) {
             if (leaderEpoch > (entries.at(-1)?.epoch ?? -1))
               entries.push({ epoch: leaderEpoch, startOffset: baseOffset })

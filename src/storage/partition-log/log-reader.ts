@@ -72,8 +72,8 @@ export class LogReader {
         return await readFromSegment(segment, {
           range: { ...range, endOffset: Math.min(range.endOffset, segmentEndOffset, nextCorruptOffset) },
           segmentEndOffset,
-          validation: corruptionTracker.validation,
-          resume: corruptionTracker.positionAfterCorruption(segment, range.offset),
+          validation: corruptionTracker.validationContext,
+          startAfterCorruption: corruptionTracker.positionAfterCorruption(segment, range.offset),
         })
       } catch (error) {
         const isCorruption = error instanceof VltavaError && error.code === 'CORRUPT_MESSAGE'

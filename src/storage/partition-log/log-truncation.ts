@@ -54,7 +54,7 @@ export class LogTruncation {
    * `offset`: earlier records may have been removed in favour of ones that would be truncated now.
    */
   truncateTo(offset: Offset): Promise<void> {
-    return this.#run(async () => {
+    return this.#runWithWritesPaused(async () => {
       const { epochs, compactionState, trimmer, writer } = this.#options
       if (offset < writer.endOffset) {
         const boundary =
@@ -75,15 +75,15 @@ export class LogTruncation {
    * @param options `keepsStart`: durably keep the current log start offset, even though it is above `offset`.
    */
   truncateFully(offset: Offset, { keepsStart }: { readonly keepsStart: boolean }): Promise<void> {
-    return this.#run(async () => {
+    return this.#runWithWritesPaused(async () => {
       const { trimmer } = this.#options
-      if (keepsStart) await trimmer.checkpointStart()
+      if (keepsStart) await trimmer.checkpointLogStartOffset()
       await this.#emptyLog(offset, keepsStart)
     })
   }
 
   /** Runs a truncation with writes and fsyncs paused. */
-  async #run(truncate: () => Promise<void>): Promise<void> {
+  async #runWithWritesPaused(truncate: () => Promise<void>): Promise<void> {
     const { failure, flusher, writer } = this.#options
     assert(!this.#isRunning, 'a truncation during another')
     failure.throwIfFailed()
@@ -110,7 +110,7 @@ export class LogTruncation {
     const lastKept = localLog.floor(offset)!
     // Wait for producer snapshot writes: one could take the last file descriptor, and a truncation that fails midway takes the
     // data directory offline.
-    await derived.waitForSaves()
+    await derived.waitForSnapshotSaves()
     await this.#lowerRecoveryPoint(boundary.offset)
     corruptionTracker.truncateTo(boundary.offset)
     this.#lowerEndOffset(boundary.offset)
@@ -130,7 +130,7 @@ export class LogTruncation {
     flusher.lowerOffsets(0)
     await localLog.truncateFully(endOffset, async () => {
       await derived.truncateFully(endOffset)
-      if (!keepsStart) await trimmer.restartAt(endOffset)
+      if (!keepsStart) await trimmer.resetStartOffsetTo(endOffset)
     })
     try {
       await epochs.truncateFromEnd(0)
@@ -200,7 +200,7 @@ async function findBatchStart(
       handle: open.handle,
       start: { ...start, leaderEpoch: -1 },
       endPosition: open.sizeBytes,
-      wholeBatches: false,
+      readsWholeBatches: false,
       visit: (batch) => (batch.nextOffset > offset ? 'stop' : undefined),
     })
   const floor = open.offsetIndex.floor(offset)

@@ -34,7 +34,7 @@ import type { RecoveryTruncation } from '../segment/segment-recovery.ts'
 import { type ReadRange, TailCache, type TailCacheBudget } from '../segment/tail-cache.ts'
 import type { CompactionState } from '../upkeep/compaction-state.ts'
 import { LogCompaction } from '../upkeep/log-compaction.ts'
-import { type LoadedCorruption, LogCorruptionTracker } from '../upkeep/log-corruption-tracker.ts'
+import { LogCorruptionTracker, type PersistedCorruptionState } from '../upkeep/log-corruption-tracker.ts'
 import { LogRepair } from '../upkeep/log-repair.ts'
 import { type LogStartCheckpoint, LogStartTrimmer } from '../upkeep/log-start-trimmer.ts'
 import { SegmentRetentionStats } from '../upkeep/segment-retention-stats.ts'
@@ -72,7 +72,7 @@ interface LoadedLog {
   readonly producers: LogProducers
   readonly compactionState: CompactionState
   readonly startOffset: Offset
-  readonly corruption: LoadedCorruption
+  readonly corruption: PersistedCorruptionState
   readonly recoveryTruncation: RecoveryTruncation | null
 }
 
@@ -121,7 +121,7 @@ export class PartitionLog {
       clock,
       diskSpace,
       observer,
-      onQueueFailed: () => producers.state.discardQueuedAppends(),
+      onQueuedAppendsRejected: () => producers.state.discardQueuedAppends(),
     })
     const checkpoint = options.logStart
     const trimmer = new LogStartTrimmer({ localLog, epochs, derived, writer, checkpoint, startOffset })

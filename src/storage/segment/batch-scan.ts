@@ -47,7 +47,7 @@ interface ScanOptions {
   readonly endPosition: number
   readonly chunkBytes?: number
   /** Whether `visit` needs the records too. If not, a scan of large batches reads little more than their headers. */
-  readonly wholeBatches: boolean
+  readonly readsWholeBatches: boolean
   /** Whether each batch must continue the offsets and leader epochs of the previous one. Default true. */
   readonly checksContinuity?: boolean
   /** Returns undefined to continue, 'stop' to end the scan before this batch, or the reason why the batch is corrupt. */
@@ -66,8 +66,9 @@ const FULL_SCAN_CHUNK_BYTES = 1024 * 1024
 const HEADER_SCAN_CHUNK_BYTES = 64 * 1024
 
 export async function scanBatches(options: ScanOptions): Promise<ScanResult> {
-  const { handle, endPosition, wholeBatches, checksContinuity = true, visit } = options
-  const chunkBytes = options.chunkBytes ?? (wholeBatches ? FULL_SCAN_CHUNK_BYTES : HEADER_SCAN_CHUNK_BYTES)
+  const { handle, endPosition, readsWholeBatches, checksContinuity = true, visit } = options
+  const chunkBytes =
+    options.chunkBytes ?? (readsWholeBatches ? FULL_SCAN_CHUNK_BYTES : HEADER_SCAN_CHUNK_BYTES)
   let bytes = new Uint8Array(Math.min(chunkBytes, Math.max(0, endPosition - options.start.position)))
   let bytesPosition = options.start.position
   let filledBytes = 0
@@ -98,7 +99,8 @@ export async function scanBatches(options: ScanOptions): Promise<ScanResult> {
     if (problem !== null) return { end, corruption: problem }
     if (batch.position + batch.sizeBytes > endPosition)
       return { end, corruption: 'the file ends within a batch' }
-    if (wholeBatches && !(await fill(batch.sizeBytes))) return { end, corruption: 'the file got shorter' }
+    if (readsWholeBatches && !(await fill(batch.sizeBytes)))
+      return { end, corruption: 'the file got shorter' }
     const verdict = visit({ ...batch, bytes, at: end.position - bytesPosition })
     if (verdict === 'stop') return { end, corruption: null }
     if (verdict !== undefined) return { end, corruption: verdict.corruption }

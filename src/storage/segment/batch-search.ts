@@ -152,13 +152,13 @@ async function isValidUpToEnd(search: SearchPastCorruption, first: ScannedBatch)
   const framing = { handle, start, endPosition: sizeBytes }
   const framed = await scanBatches({
     ...framing,
-    wholeBatches: false,
+    readsWholeBatches: false,
     visit: (batch) => (isPastTarget(batch) ? 'stop' : undefined),
   })
   if (framed.corruption !== null && framed.end.offset < untilOffset) return false
   const checked = await scanBatches({
     ...framing,
-    wholeBatches: true,
+    readsWholeBatches: true,
     visit(batch) {
       if (isPastTarget(batch)) return 'stop'
       return validateStoredBatch(batch, validation) === null ? undefined : { corruption: 'unsound' }

@@ -53,7 +53,7 @@ export async function verifyBatches(options: VerifyOptions): Promise<VerifyResul
       handle: open.handle,
       start,
       endPosition,
-      wholeBatches: true,
+      readsWholeBatches: true,
       visit(batch) {
         if (batch.baseOffset >= endOffset) return 'stop'
         const problem = validateStoredBatch(batch, options)
@@ -85,7 +85,7 @@ async function findPositionAfterCorruption(
   corruption: BatchScanPosition,
 ): Promise<BatchScanPosition | null> {
   const { open, endPosition, endOffset } = options
-  const last = await endOfLastBatch(options, corruption)
+  const last = await endOfCorruptLastBatch(options, corruption)
   if (last !== null) return last
   const search = {
     handle: open.handle,
@@ -104,7 +104,7 @@ async function findPositionAfterCorruption(
 }
 
 /** The end of the file, if the corrupt batch is the last one and only its base offset or leader epoch is wrong. */
-async function endOfLastBatch(
+async function endOfCorruptLastBatch(
   { open, cpu, endPosition }: VerifyOptions,
   corruption: BatchScanPosition,
 ): Promise<BatchScanPosition | null> {

@@ -55,7 +55,7 @@ export class IndexBudget {
    * Whether an active segment must be rolled: the indexes above ACTIVE_INDEX_MIN_BYTES together exceed half the budget, and this
    * segment's exceed an equal share of that half.
    */
-  isFull(segment: OpenSegment): boolean {
+  mustRoll(segment: OpenSegment): boolean {
     const { indexBytes } = segment
     if (indexBytes <= ACTIVE_INDEX_MIN_BYTES) return false
     if (this.#largeIndexBytesBySegment.get(segment) !== indexBytes) this.#measureActiveSegmentIndexes()
@@ -65,7 +65,7 @@ export class IndexBudget {
     )
   }
 
-  load(segment: OpenSegment, load: () => Promise<void>): Promise<void> {
+  runIndexLoad(segment: OpenSegment, load: () => Promise<void>): Promise<void> {
     if (segment.sizeBytes < LARGE_SEGMENT_BYTES) return load()
     const loaded = this.#lastQueuedIndexLoad.then(load)
     // The caller gets the error through `loaded`; swallow it here so that the next queued load still runs.

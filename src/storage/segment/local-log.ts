@@ -219,7 +219,7 @@ export class LocalLog implements LogSegments {
     const deleted: Segment[] = []
     try {
       while (this.#segments.length > 1 && this.first.endOffset <= offset)
-        deleted.push(await this.#deleteFirst())
+        deleted.push(await this.#deleteFirstSegment())
     } finally {
       if (deleted.length > 0) {
         await fileSystem.syncDirectory(directory)
@@ -328,7 +328,7 @@ export class LocalLog implements LogSegments {
   }
 
   /** Renames the first segment to `.deleted`. It stays in the log if that fails. */
-  async #deleteFirst(): Promise<Segment> {
+  async #deleteFirstSegment(): Promise<Segment> {
     this.#generation++
     const segment = this.#segments.shift()!
     try {

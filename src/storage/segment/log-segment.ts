@@ -16,7 +16,7 @@ export interface SegmentView {
   /** -1 if the segment has no records. */
   readonly maxTimestampMs: number
   readonly offsetIndex: Pick<OffsetIndex, 'floor' | 'last'>
-  readonly timeIndex: Pick<TimeIndex, 'searchStart'>
+  readonly timeIndex: Pick<TimeIndex, 'searchStartOffset'>
   /** Discards an offset index that contradicts the batches. Reads then scan from the start of the segment. */
   dropOffsetIndex(): Promise<void>
 }

@@ -18,17 +18,17 @@ export interface OffsetPosition {
 /** An offset relative to its segment must fit Kafka's int32. */
 export const RELATIVE_OFFSET_MAX = 2 ** 31 - 1
 
-const INITIAL_CAPACITY = 16
+const INITIAL_ENTRY_CAPACITY = 16
 
 export class OffsetIndex {
   readonly #baseOffset: Offset
   /** Pairs: relative offset, position. Doubled when full. */
   #entries: Uint32Array
-  #count = 0
+  #entryCount = 0
 
-  constructor(baseOffset: Offset, capacity: number = INITIAL_CAPACITY) {
+  constructor(baseOffset: Offset, capacity: number = INITIAL_ENTRY_CAPACITY) {
     this.#baseOffset = baseOffset
-    this.#entries = new Uint32Array(2 * Math.max(capacity, INITIAL_CAPACITY))
+    this.#entries = new Uint32Array(2 * Math.max(capacity, INITIAL_ENTRY_CAPACITY))
   }
 
   /** Parses an index file up to the first entry that does not ascend in both fields or lies beyond the log file. */
@@ -52,7 +52,7 @@ export class OffsetIndex {
   }
 
   get count(): number {
-    return this.#count
+    return this.#entryCount
   }
 
   get memoryBytes(): number {
@@ -61,50 +61,50 @@ export class OffsetIndex {
 
   /** The last entry, or the start of the segment if the index is empty. */
   get last(): OffsetPosition {
-    return this.#at(this.#count - 1)
+    return this.#entryAt(this.#entryCount - 1)
   }
 
   append(offset: Offset, position: number): void {
     const relative = offset - this.#baseOffset
     assert(relative >= 0 && relative <= RELATIVE_OFFSET_MAX, `offset ${offset} is too far from its segment`)
-    if (2 * this.#count === this.#entries.length) {
+    if (2 * this.#entryCount === this.#entries.length) {
       const larger = new Uint32Array(2 * this.#entries.length)
       larger.set(this.#entries)
       this.#entries = larger
     }
-    this.#entries[2 * this.#count] = relative
-    this.#entries[2 * this.#count + 1] = position
-    this.#count++
+    this.#entries[2 * this.#entryCount] = relative
+    this.#entries[2 * this.#entryCount + 1] = position
+    this.#entryCount++
   }
 
   /** The last entry at or below the offset, or the start of the segment if there is none. */
   floor(offset: Offset): OffsetPosition {
-    return this.#at(this.#countBelow(offset + 1) - 1)
+    return this.#entryAt(this.#entryCountBelow(offset + 1) - 1)
   }
 
   truncate(offset: Offset): void {
-    this.#count = this.#countBelow(offset)
+    this.#entryCount = this.#entryCountBelow(offset)
   }
 
   /** A copy with every second entry, including the last. */
   downsampled(): OffsetIndex {
-    const index = new OffsetIndex(this.#baseOffset, Math.ceil(this.#count / 2))
-    for (let i = (this.#count + 1) % 2; i < this.#count; i += 2) {
-      const { offset, position } = this.#at(i)
+    const index = new OffsetIndex(this.#baseOffset, Math.ceil(this.#entryCount / 2))
+    for (let i = (this.#entryCount + 1) % 2; i < this.#entryCount; i += 2) {
+      const { offset, position } = this.#entryAt(i)
       index.append(offset, position)
     }
     return index
   }
 
   toBytes(fromEntry: number): Uint8Array {
-    const bytes = new Uint8Array((this.#count - fromEntry) * OFFSET_INDEX_ENTRY_BYTES)
+    const bytes = new Uint8Array((this.#entryCount - fromEntry) * OFFSET_INDEX_ENTRY_BYTES)
     const view = viewOf(bytes)
-    for (let i = 2 * fromEntry; i < 2 * this.#count; i++)
+    for (let i = 2 * fromEntry; i < 2 * this.#entryCount; i++)
       view.setUint32(4 * (i - 2 * fromEntry), this.#entries[i]!)
     return bytes
   }
 
-  #at(entry: number): OffsetPosition {
+  #entryAt(entry: number): OffsetPosition {
     if (entry < 0) return { offset: this.#baseOffset, position: 0 }
     return {
       offset: this.#baseOffset + this.#entries[2 * entry]!,
@@ -112,10 +112,10 @@ export class OffsetIndex {
     }
   }
 
-  #countBelow(offset: Offset): number {
+  #entryCountBelow(offset: Offset): number {
     const relative = offset - this.#baseOffset
     let low = 0
-    let high = this.#count
+    let high = this.#entryCount
     while (low < high) {
       const middle = (low + high) >>> 1
       if (this.#entries[2 * middle]! < relative) low = middle + 1

@@ -9,12 +9,12 @@ import type { FileSystem } from '../files/file-system.ts'
 import type { SegmentView } from './log-segment.ts'
 import { OFFSET_INDEX_ENTRY_BYTES, OffsetIndex, type OffsetPosition } from './offset-index.ts'
 import type { PooledFile } from './pooled-file.ts'
-import { removeIndexFiles, type SegmentFiles } from './segment-files.ts'
+import { removeIndexFiles, type SegmentFilePaths } from './segment-files.ts'
 import { TIME_INDEX_ENTRY_BYTES, TimeIndex, timeIndexTrailer } from './time-index.ts'
 
 interface OpenSegmentOptions {
   readonly fileSystem: FileSystem
-  readonly files: SegmentFiles
+  readonly files: SegmentFilePaths
   readonly baseOffset: Offset
   readonly handle: PooledFile
   readonly sizeBytes: number
@@ -29,7 +29,7 @@ interface IndexedBatch {
 }
 
 export class OpenSegment implements SegmentView {
-  readonly files: SegmentFiles
+  readonly files: SegmentFilePaths
   readonly baseOffset: Offset
   readonly handle: PooledFile
   readonly #fileSystem: FileSystem

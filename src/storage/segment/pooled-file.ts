@@ -31,13 +31,13 @@ export class PooledFile implements FsyncGuardedFileHandle {
   /** How many of the completed writes and truncations have been fsynced. */
   #syncedWriteCount = 0
   /** The error of a failed fsync at eviction: written bytes may be lost, so every later call rethrows it. */
-  #failure: { readonly error: unknown } | null = null
+  #evictionSyncFailure: { readonly error: unknown } | null = null
   #isClosed = false
   /**
    * How many times the pool's `closeUnused` had run when this file became idle. A higher count in the pool means that the file
    * has been idle since an earlier run.
    */
-  idleSinceClosePass = 0
+  closeUnusedCountWhenIdle = 0
 
   constructor(pool: DescriptorPool, file: { readonly path: string; readonly owner: FileOwner }) {
     this.#pool = pool
@@ -58,23 +58,27 @@ export class PooledFile implements FsyncGuardedFileHandle {
 
   /** Pins the descriptor until `work` settles, so that `work` cannot fail midway for lack of one. */
   withDescriptorHeld<T>(work: () => Promise<T>): Promise<T> {
-    return this.#use(work)
+    return this.#withOpenHandle(work)
   }
 
   read(target: Uint8Array, position: number): Promise<number> {
-    return this.#use((handle) => handle.read(target, position))
+    return this.#withOpenHandle((handle) => handle.read(target, position))
   }
 
   write(parts: readonly Uint8Array[], position: number): Promise<number> {
-    return this.#use((handle) => handle.write(parts, position).finally(() => this.#completedWriteCount++))
+    return this.#withOpenHandle((handle) =>
+      handle.write(parts, position).finally(() => this.#completedWriteCount++),
+    )
   }
 
   truncate(sizeBytes: number): Promise<void> {
-    return this.#use((handle) => handle.truncate(sizeBytes).finally(() => this.#completedWriteCount++))
+    return this.#withOpenHandle((handle) =>
+      handle.truncate(sizeBytes).finally(() => this.#completedWriteCount++),
+    )
   }
 
   size(): Promise<number> {
-    return this.#use((handle) => handle.size())
+    return this.#withOpenHandle((handle) => handle.size())
   }
 
   sync(): Promise<void> {
@@ -85,7 +89,7 @@ export class PooledFile implements FsyncGuardedFileHandle {
     this.#beginCall()
     try {
       await this.waitForOpenOrClose()
-      if (this.#failure !== null) throw this.#failure.error
+      if (this.#evictionSyncFailure !== null) throw this.#evictionSyncFailure.error
       // A file without a descriptor needs no fsync: the pool synced it before closing it.
       if (this.#handle === null) onStart()
       else await this.#sync(this.#handle, onStart)
@@ -122,7 +126,7 @@ export class PooledFile implements FsyncGuardedFileHandle {
     if (handle !== null) await this.#pool.release(handle)
   }
 
-  async #use<T>(work: (handle: FsyncGuardedFileHandle) => Promise<T>): Promise<T> {
+  async #withOpenHandle<T>(work: (handle: FsyncGuardedFileHandle) => Promise<T>): Promise<T> {
     this.#beginCall()
     try {
       return await work(this.#handle ?? (await this.#ensureOpen()))
@@ -137,12 +141,12 @@ export class PooledFile implements FsyncGuardedFileHandle {
 
   #endCall(): void {
     if (--this.#callsInFlight === 0 && this.#handle !== null)
-      this.idleSinceClosePass = this.#pool.markIdle(this)
+      this.closeUnusedCountWhenIdle = this.#pool.markIdle(this)
   }
 
   async #ensureOpen(): Promise<FsyncGuardedFileHandle> {
     while (this.#handle === null) {
-      if (this.#failure !== null) throw this.#failure.error
+      if (this.#evictionSyncFailure !== null) throw this.#evictionSyncFailure.error
       if (this.#isClosed) throw Object.assign(new Error('EBADF: the file is closed'), { code: 'EBADF' })
       if (this.#owner.isRemovedFromLog) throw new SegmentRemovedError(this.#path)
       await (this.#pendingOpenOrClose ?? this.#trackOpenOrClose(this.#open()))
@@ -158,7 +162,7 @@ export class PooledFile implements FsyncGuardedFileHandle {
     try {
       if (!this.isSynced) await this.#sync(handle, () => {})
     } catch (error) {
-      this.#failure = { error }
+      this.#evictionSyncFailure = { error }
     }
     try {
       await this.#pool.release(handle)

@@ -27,7 +27,7 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
   /** Idle open files, least recently used first. */
   readonly #idleFiles = new Set<PooledFile>()
   readonly #descriptorWaiters: Deferred<void>[] = []
-  #openFiles = 0
+  #openDescriptorCount = 0
   #closeUnusedPassCount = 0
 
   constructor(options: FilePoolOptions) {
@@ -44,23 +44,23 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
     const { log } = this.#options
     let closed = 0
     for (const file of this.#idleFiles) {
-      if (file.idleSinceClosePass >= this.#closeUnusedPassCount) break
+      if (file.closeUnusedCountWhenIdle >= this.#closeUnusedPassCount) break
       // Keep an unsynced file open: closing it would force an fsync earlier than the flush config asks for.
       if (!file.isSynced) continue
       await file.evict()
       closed++
     }
-    if (closed > 0) log.debug('unused-files-closed', { closed, open: this.#openFiles })
+    if (closed > 0) log.debug('unused-files-closed', { closed, open: this.#openDescriptorCount })
     this.#closeUnusedPassCount++
   }
 
   async acquire(path: string, mode: OpenMode): Promise<FsyncGuardedFileHandle> {
-    while (this.#openFiles >= this.#options.openFilesMax) await this.#freeDescriptor()
-    this.#openFiles++
+    while (this.#openDescriptorCount >= this.#options.openFilesMax) await this.#freeDescriptor()
+    this.#openDescriptorCount++
     try {
-      return await this.#withDescriptor(() => this.#options.fileSystem.open(path, mode))
+      return await this.#retryIfOutOfDescriptors(() => this.#options.fileSystem.open(path, mode))
     } catch (error) {
-      this.#onClosed()
+      this.#onDescriptorClosed()
       throw error
     }
   }
@@ -69,7 +69,7 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
     try {
       await handle.close()
     } finally {
-      this.#onClosed()
+      this.#onDescriptorClosed()
     }
   }
 
@@ -84,11 +84,11 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
   }
 
   list(directory: string) {
-    return this.#withDescriptor(() => this.#options.fileSystem.list(directory))
+    return this.#retryIfOutOfDescriptors(() => this.#options.fileSystem.list(directory))
   }
 
   syncDirectory(path: string) {
-    return this.#withDescriptor(() => this.#options.fileSystem.syncDirectory(path))
+    return this.#retryIfOutOfDescriptors(() => this.#options.fileSystem.syncDirectory(path))
   }
 
   exists(path: string) {
@@ -119,8 +119,8 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
     return this.#options.fileSystem.space(path)
   }
 
-  #onClosed(): void {
-    this.#openFiles--
+  #onDescriptorClosed(): void {
+    this.#openDescriptorCount--
     this.#descriptorWaiters.shift()?.resolve()
   }
 
@@ -134,7 +134,7 @@ export class FilePool implements PooledFileSystem, DescriptorPool {
   }
 
   /** Retries the call after EMFILE or ENFILE, closing one idle file each time. */
-  async #withDescriptor<T>(call: () => Promise<T>): Promise<T> {
+  async #retryIfOutOfDescriptors<T>(call: () => Promise<T>): Promise<T> {
     for (;;) {
       try {
         return await call()

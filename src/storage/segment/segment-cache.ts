@@ -9,8 +9,8 @@ export interface CachedSegment {
 
 /** An LRU cache of open sealed segments. */
 export class SegmentCache {
-  readonly indexes: IndexBudget
-  readonly #openMax: number
+  readonly indexBudget: IndexBudget
+  readonly #openSegmentsMax: number
   readonly #log: Log
   readonly #openSegments = new Set<CachedSegment>()
 
@@ -18,9 +18,9 @@ export class SegmentCache {
    * @param openMax how many sealed segments may stay open while no read uses them; each has its indexes in memory.
    * @param indexMaxBytes the memory limit for the indexes of all open segments, the active ones included.
    */
-  constructor(openMax: number, log: Log, indexMaxBytes: number = Number.POSITIVE_INFINITY) {
-    this.indexes = new IndexBudget(indexMaxBytes)
-    this.#openMax = openMax
+  constructor(openSegmentsMax: number, log: Log, indexMaxBytes: number = Number.POSITIVE_INFINITY) {
+    this.indexBudget = new IndexBudget(indexMaxBytes)
+    this.#openSegmentsMax = openSegmentsMax
     this.#log = log
   }
 
@@ -42,7 +42,7 @@ export class SegmentCache {
 
   #evict(kept: CachedSegment | null): void {
     for (const oldest of this.#openSegments) {
-      if (this.#openSegments.size <= this.#openMax) break
+      if (this.#openSegments.size <= this.#openSegmentsMax) break
       if (!oldest.isUnused || oldest === kept) continue
       oldest.close().catch((error: unknown) => {
         this.#log.warn('segment-close-failed', { path: oldest.path, error })

@@ -10,7 +10,7 @@ const TIME_INDEX_SUFFIX = '.timeindex'
 /** Appended to the name of a deleted segment's log file until the file is removed. */
 export const DELETED_SUFFIX = '.deleted'
 
-export interface SegmentFiles {
+export interface SegmentFilePaths {
   readonly log: string
   readonly offsetIndex: string
   readonly timeIndex: string
@@ -20,7 +20,7 @@ export function formatBaseOffset(baseOffset: Offset): string {
   return String(baseOffset).padStart(BASE_OFFSET_DIGITS, '0')
 }
 
-export function segmentFiles(directory: string, baseOffset: Offset): SegmentFiles {
+export function segmentFiles(directory: string, baseOffset: Offset): SegmentFilePaths {
   const stem = joinPath(directory, formatBaseOffset(baseOffset))
   return {
     log: `${stem}${LOG_SUFFIX}`,
@@ -29,7 +29,7 @@ export function segmentFiles(directory: string, baseOffset: Offset): SegmentFile
   }
 }
 
-export async function removeIndexFiles(fileSystem: FileSystem, files: SegmentFiles): Promise<void> {
+export async function removeIndexFiles(fileSystem: FileSystem, files: SegmentFilePaths): Promise<void> {
   await removeIfPresent(fileSystem, files.offsetIndex)
   await removeIfPresent(fileSystem, files.timeIndex)
 }
@@ -55,7 +55,7 @@ function baseOffsetOfIndexFile(name: string): Offset | null {
 interface LogFiles {
   readonly baseOffsets: readonly Offset[]
   /** Paths to remove: `.deleted` files left by a crash, and segments and indexes below the log start offset. */
-  readonly leftovers: readonly string[]
+  readonly leftoverPaths: readonly string[]
 }
 
 /**
@@ -70,14 +70,14 @@ export function findLogFiles(
     .map(baseOffsetOfLogFile)
     .filter((offset) => offset !== null)
     .sort((a, b) => a - b)
-  const leftovers = names.filter(isDeletedLogFile).map((name) => joinPath(path, name))
+  const leftoverPaths = names.filter(isDeletedLogFile).map((name) => joinPath(path, name))
   // A segment ends where the next one begins. The last one is the active one and stays.
   while (baseOffsets.length > 1 && baseOffsets[1]! <= startOffset)
-    leftovers.push(segmentFiles(path, baseOffsets.shift()!).log)
+    leftoverPaths.push(segmentFiles(path, baseOffsets.shift()!).log)
   const first = baseOffsets[0] ?? 0
   for (const name of names) {
     const baseOffset = baseOffsetOfIndexFile(name)
-    if (baseOffset !== null && baseOffset < first) leftovers.push(joinPath(path, name))
+    if (baseOffset !== null && baseOffset < first) leftoverPaths.push(joinPath(path, name))
   }
-  return { baseOffsets, leftovers }
+  return { baseOffsets, leftoverPaths }
 }

@@ -25,19 +25,19 @@ interface SegmentReadOptions {
   readonly segmentEndOffset: Offset
   readonly validation: ValidationContext
   /** Where valid batches resume after the last corruption that precedes the requested range; null if there is none. */
-  readonly resume: OffsetPosition | null
+  readonly startAfterCorruption: OffsetPosition | null
 }
 
 /** @throws VltavaError CORRUPT_MESSAGE if the first batch of the range is corrupt or missing. */
 export function readFromSegment(segment: LogSegment, options: SegmentReadOptions): Promise<Uint8Array[]> {
-  const { range, resume } = options
+  const { range, startAfterCorruption } = options
   return segment.use(async (open) => {
-    const indexed = chooseStart(open.offsetIndex.floor(range.offset), resume)
+    const indexed = chooseReadStart(open.offsetIndex.floor(range.offset), startAfterCorruption)
     const found = await new SegmentRead(open, indexed, options).run(range)
     if (found !== null) return found
     // The index entry was wrong. Scanning from the start of the segment is slow, but correct.
     await open.dropOffsetIndex()
-    const start = chooseStart(open.offsetIndex.floor(range.offset), resume)
+    const start = chooseReadStart(open.offsetIndex.floor(range.offset), startAfterCorruption)
     return (await new SegmentRead(open, { ...start, isTrusted: true }, options).run(range))!
   })
 }
@@ -47,7 +47,7 @@ interface ReadStartPosition extends OffsetPosition {
   readonly isTrusted: boolean
 }
 
-function chooseStart(indexed: OffsetPosition, resume: OffsetPosition | null): ReadStartPosition {
+function chooseReadStart(indexed: OffsetPosition, resume: OffsetPosition | null): ReadStartPosition {
   if (resume !== null && resume.offset >= indexed.offset) return { ...resume, isTrusted: true }
   return { ...indexed, isTrusted: indexed.position === 0 }
 }
@@ -56,8 +56,8 @@ class SegmentRead {
   readonly #segment: SegmentView
   readonly #start: ReadStartPosition
   readonly #options: SegmentReadOptions
-  #position: number
-  #offset: Offset
+  #nextBatchFilePosition: number
+  #nextBatchOffset: Offset
   #readBuffer = new Uint8Array(0)
   #readBufferFilePosition = 0
 
@@ -65,8 +65,8 @@ class SegmentRead {
     this.#segment = segment
     this.#start = start
     this.#options = options
-    this.#position = start.position
-    this.#offset = start.offset
+    this.#nextBatchFilePosition = start.position
+    this.#nextBatchOffset = start.offset
   }
 
   /** @returns null if the index entry was wrong: no batch with its offset starts at its position. */
@@ -76,15 +76,16 @@ class SegmentRead {
     if (!this.#start.isTrusted && typeof this.#parseNextBatchHeader() === 'string') return null
     let first = this.#requireNextBatchHeader()
     while (first.nextOffset <= range.offset) {
-      this.#position += first.sizeBytes
-      this.#offset = first.nextOffset
-      if (this.#remainingBytes() < HEADER_BYTES) await this.#fillReadBuffer(readBytes)
+      this.#nextBatchFilePosition += first.sizeBytes
+      this.#nextBatchOffset = first.nextOffset
+      if (this.#unreadBufferByteCount() < HEADER_BYTES) await this.#fillReadBuffer(readBytes)
       first = this.#requireNextBatchHeader()
     }
     if (first.sizeBytes > range.maxBytes && !range.atLeastOneBatch) return []
-    if (this.#remainingBytes() < first.sizeBytes)
+    if (this.#unreadBufferByteCount() < first.sizeBytes)
       await this.#fillReadBuffer(Math.max(first.sizeBytes, range.maxBytes))
-    if (this.#remainingBytes() < first.sizeBytes) throw this.#corruptError('the file ends within the batch')
+    if (this.#unreadBufferByteCount() < first.sizeBytes)
+      throw this.#corruptError('the file ends within the batch')
     const problem = this.#validateBatch(first)
     if (problem !== null) throw this.#corruptError(problem)
     if (first.nextOffset > this.#options.segmentEndOffset)
@@ -95,7 +96,7 @@ class SegmentRead {
 
   /** Returns the verified first batch plus the valid batches of the range that follow it in the buffer. */
   #collectBatches(first: ScannedBatch, range: ReadRange): Uint8Array {
-    const startPosition = this.#position
+    const startPosition = this.#nextBatchFilePosition
     const bytes = this.#readBuffer.subarray(startPosition - this.#readBufferFilePosition)
     let batch: ScannedBatch | string = first
     let endPosition = startPosition
@@ -106,8 +107,8 @@ class SegmentRead {
       if (sizeBytes > bytes.length) break
       if (batch !== first && this.#validateBatch(batch) !== null) break
       endPosition += batch.sizeBytes
-      this.#position = endPosition
-      this.#offset = batch.nextOffset
+      this.#nextBatchFilePosition = endPosition
+      this.#nextBatchOffset = batch.nextOffset
       batch = this.#parseNextBatchHeader()
     }
     return bytes.subarray(0, endPosition - startPosition)
@@ -116,30 +117,31 @@ class SegmentRead {
   /** Verifies the next batch, which must be entirely in the buffer. */
   #validateBatch(batch: ScannedBatch): string | null {
     return validateStoredBatch(
-      { ...batch, bytes: this.#readBuffer, at: this.#position - this.#readBufferFilePosition },
+      { ...batch, bytes: this.#readBuffer, at: this.#nextBatchFilePosition - this.#readBufferFilePosition },
       this.#options.validation,
     )
   }
 
-  #remainingBytes(): number {
-    return this.#readBuffer.length - (this.#position - this.#readBufferFilePosition)
+  #unreadBufferByteCount(): number {
+    return this.#readBuffer.length - (this.#nextBatchFilePosition - this.#readBufferFilePosition)
   }
 
   async #fillReadBuffer(wantedBytes: number): Promise<void> {
-    const fileBytes = this.#segment.sizeBytes - this.#position
+    const fileBytes = this.#segment.sizeBytes - this.#nextBatchFilePosition
     const bytes = new Uint8Array(Math.max(0, Math.min(wantedBytes, fileBytes)))
-    const filled = bytes.length === 0 ? 0 : await readFully(this.#segment.handle, bytes, this.#position)
+    const filled =
+      bytes.length === 0 ? 0 : await readFully(this.#segment.handle, bytes, this.#nextBatchFilePosition)
     this.#readBuffer = bytes.subarray(0, filled)
-    this.#readBufferFilePosition = this.#position
+    this.#readBufferFilePosition = this.#nextBatchFilePosition
   }
 
   /** The header of the next batch, or the reason why no batch with the expected offset starts here. */
   #parseNextBatchHeader(): ScannedBatch | string {
-    const at = this.#position - this.#readBufferFilePosition
-    if (this.#remainingBytes() < HEADER_BYTES) return 'the file ends'
-    const batch = parseBatchHeader({ bytes: this.#readBuffer, at, position: this.#position })
-    if (typeof batch === 'string' || batch.baseOffset === this.#offset) return batch
-    return `its base offset is ${batch.baseOffset} instead of ${this.#offset}`
+    const at = this.#nextBatchFilePosition - this.#readBufferFilePosition
+    if (this.#unreadBufferByteCount() < HEADER_BYTES) return 'the file ends'
+    const batch = parseBatchHeader({ bytes: this.#readBuffer, at, position: this.#nextBatchFilePosition })
+    if (typeof batch === 'string' || batch.baseOffset === this.#nextBatchOffset) return batch
+    return `its base offset is ${batch.baseOffset} instead of ${this.#nextBatchOffset}`
   }
 
   #requireNextBatchHeader(): ScannedBatch {
@@ -151,7 +153,7 @@ class SegmentRead {
   #corruptError(reason: string): VltavaError {
     return new VltavaError(
       'CORRUPT_MESSAGE',
-      `${this.#segment.path} holds no batch of offset ${this.#offset} at position ${this.#position}: ${reason}.`,
+      `${this.#segment.path} holds no batch of offset ${this.#nextBatchOffset} at position ${this.#nextBatchFilePosition}: ${reason}.`,
     )
   }
 }

@@ -124,7 +124,7 @@ function scanToRecoveryPoint(
     handle: open.handle,
     start,
     endPosition: open.sizeBytes,
-    wholeBatches: false,
+    readsWholeBatches: false,
     visit(batch) {
       if (batch.nextOffset > recoveryPoint) return 'stop'
       open.indexBatch(batch)
@@ -151,7 +151,7 @@ async function verifyUnflushedRange(
       handle: open.handle,
       start: at,
       endPosition: open.sizeBytes,
-      wholeBatches: true,
+      readsWholeBatches: true,
       visit(batch) {
         const problem = validateStoredBatch(batch, options)
         if (problem !== null) return { corruption: problem }

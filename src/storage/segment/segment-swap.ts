@@ -14,7 +14,7 @@ import {
   DELETED_SUFFIX,
   formatBaseOffset,
   removeIndexFiles,
-  type SegmentFiles,
+  type SegmentFilePaths,
   segmentFiles,
 } from './segment-files.ts'
 
@@ -28,7 +28,7 @@ export interface SwapRange {
   readonly endOffset: Offset
 }
 
-export function cleanedPath(files: SegmentFiles): string {
+export function compactionOutputPath(files: SegmentFilePaths): string {
   return `${files.log}${CLEANED_SUFFIX}`
 }
 
@@ -37,7 +37,10 @@ export async function commitSwap(
   fileSystem: FileSystem,
   { directory, range }: { readonly directory: string; readonly range: SwapRange },
 ): Promise<void> {
-  await fileSystem.rename(cleanedPath(segmentFiles(directory, range.baseOffset)), swapPath(directory, range))
+  await fileSystem.rename(
+    compactionOutputPath(segmentFiles(directory, range.baseOffset)),
+    swapPath(directory, range),
+  )
   await fileSystem.syncDirectory(directory)
 }
 

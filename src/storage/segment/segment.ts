@@ -13,7 +13,7 @@ import { OpenSegment } from './open-segment.ts'
 import { type FileOwner, SegmentRemovedError } from './pooled-file.ts'
 import type { PooledFileSystem } from './pooled-files.ts'
 import type { CachedSegment, SegmentCache } from './segment-cache.ts'
-import { removeIndexFiles, type SegmentFiles, segmentFiles } from './segment-files.ts'
+import { removeIndexFiles, type SegmentFilePaths, segmentFiles } from './segment-files.ts'
 
 export interface SegmentContext {
   readonly fileSystem: PooledFileSystem
@@ -33,7 +33,7 @@ export interface SegmentContext {
  */
 export class Segment implements LogSegment, CachedSegment, FileOwner {
   readonly baseOffset: Offset
-  readonly files: SegmentFiles
+  readonly files: SegmentFilePaths
   endOffset: Offset
   readonly #context: SegmentContext
   #openSegment: OpenSegment | null = null
@@ -114,14 +114,14 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
 
   /** Whether the active segment must be rolled because its indexes use too much memory. */
   get isIndexFull(): boolean {
-    return this.#context.cache.indexes.isFull(this.writableSegment)
+    return this.#context.cache.indexBudget.mustRoll(this.writableSegment)
   }
 
   /** Ends writing. From now on the cache may close the file while no read uses it. */
   seal(endOffset: Offset): void {
     this.endOffset = endOffset
     this.#isActive = false
-    if (this.#openSegment !== null) this.#context.cache.indexes.addSealed(this.#openSegment)
+    if (this.#openSegment !== null) this.#context.cache.indexBudget.addSealed(this.#openSegment)
     this.#context.cache.touch(this)
   }
 
@@ -153,7 +153,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     const open = this.#openSegment
     this.#openSegment = null
     this.#isActive = false
-    if (open !== null) this.#context.cache.indexes.remove(open)
+    if (open !== null) this.#context.cache.indexBudget.remove(open)
     await open?.handle.close()
   }
 
@@ -180,12 +180,16 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     const handle = await fileSystem.open(this.files.log, 'create', this)
     try {
       if (discardContent) await handle.truncate(0)
-      const openSegment = new OpenSegment({ ...this.#openOptions(), handle, sizeBytes: await handle.size() })
+      const openSegment = new OpenSegment({
+        ...this.#openSegmentOptions(),
+        handle,
+        sizeBytes: await handle.size(),
+      })
       if (discardContent) await openSegment.removeIndexFiles()
       await fileSystem.syncDirectory(directory)
       this.#openSegment = openSegment
       this.#isActive = true
-      this.#context.cache.indexes.addActive(openSegment)
+      this.#context.cache.indexBudget.addActive(openSegment)
       return openSegment
     } catch (error) {
       await handle.close()
@@ -204,15 +208,19 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
   async #loadSealed(): Promise<OpenSegment> {
     const handle = await this.#context.fileSystem.open(this.files.log, 'read', this)
     try {
-      const openSegment = new OpenSegment({ ...this.#openOptions(), handle, sizeBytes: await handle.size() })
-      const { indexes } = this.#context.cache
-      await indexes.load(openSegment, () => openSegment.loadIndexes(this.endOffset))
+      const openSegment = new OpenSegment({
+        ...this.#openSegmentOptions(),
+        handle,
+        sizeBytes: await handle.size(),
+      })
+      const { indexBudget } = this.#context.cache
+      await indexBudget.runIndexLoad(openSegment, () => openSegment.loadIndexes(this.endOffset))
       const unindexedBytes = openSegment.sizeBytes - openSegment.offsetIndex.last.position
       const gapMaxBytes = BATCH_ABSOLUTE_MAX_BYTES + this.#context.indexIntervalBytes
       if (!openSegment.isSealed(this.endOffset) || unindexedBytes > gapMaxBytes)
         await this.#rebuildIndexes(openSegment)
       this.#openSegment = openSegment
-      indexes.addSealed(openSegment)
+      indexBudget.addSealed(openSegment)
       return openSegment
     } catch (error) {
       await handle.close()
@@ -237,7 +245,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     }
   }
 
-  #openOptions() {
+  #openSegmentOptions() {
     const { fileSystem, indexIntervalBytes } = this.#context
     return { fileSystem, files: this.files, baseOffset: this.baseOffset, indexIntervalBytes }
   }
@@ -253,7 +261,7 @@ export async function indexBatches(
     handle: open.handle,
     start,
     endPosition: open.sizeBytes,
-    wholeBatches: false,
+    readsWholeBatches: false,
     visit(batch) {
       open.indexBatch(batch)
       return isStopped() ? 'stop' : undefined

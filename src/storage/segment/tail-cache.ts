@@ -21,12 +21,12 @@ interface TailCacheEntry {
   /** Empty once the entry is evicted. */
   bytes: Uint8Array
   /** Free bytes in the chunk after `bytes`. Used bytes never change, because responses may still reference them. */
-  spareBytes: number
+  freeChunkBytes: number
   readonly baseOffset: Offset
   endOffset: Offset
   /** The neighbours in a doubly linked list of the cache entries of all logs, in creation order. */
-  older: TailCacheEntry | null
-  newer: TailCacheEntry | null
+  olderEntry: TailCacheEntry | null
+  newerEntry: TailCacheEntry | null
 }
 
 export interface ReadRange {
@@ -57,9 +57,9 @@ export class TailCacheBudget {
   }
 
   add(entry: TailCacheEntry): void {
-    entry.older = this.#newestEntry
+    entry.olderEntry = this.#newestEntry
     if (this.#newestEntry === null) this.#oldestEntry = entry
-    else this.#newestEntry.newer = entry
+    else this.#newestEntry.newerEntry = entry
     this.#newestEntry = entry
     const { buffer } = entry.bytes
     const views = this.#bufferRefCounts.get(buffer) ?? 0
@@ -72,16 +72,16 @@ export class TailCacheBudget {
   }
 
   release(entry: TailCacheEntry): void {
-    const { older, newer } = entry
-    if (older === null) this.#oldestEntry = newer
-    else older.newer = newer
-    if (newer === null) this.#newestEntry = older
-    else newer.older = older
+    const { olderEntry, newerEntry } = entry
+    if (olderEntry === null) this.#oldestEntry = newerEntry
+    else olderEntry.newerEntry = newerEntry
+    if (newerEntry === null) this.#newestEntry = olderEntry
+    else newerEntry.olderEntry = olderEntry
     const { buffer } = entry.bytes
     // The TailCache keeps a dropped entry in its array for a while, so release its references.
     entry.bytes = NO_BYTES
-    entry.older = null
-    entry.newer = null
+    entry.olderEntry = null
+    entry.newerEntry = null
     const views = this.#bufferRefCounts.get(buffer)!
     if (views > 1) this.#bufferRefCounts.set(buffer, views - 1)
     else this.#bufferRefCounts.delete(buffer)
@@ -112,21 +112,21 @@ export class TailCache {
     const last = this.#entries.at(-1)
     if (last !== undefined && last.endOffset !== baseOffset) this.truncate(0)
     const previous = this.#entries.at(-1)
-    if (previous !== undefined && bytes.length <= previous.spareBytes) {
+    if (previous !== undefined && bytes.length <= previous.freeChunkBytes) {
       appendToChunk(previous, bytes, endOffset)
       return
     }
     const isSmall = bytes.length <= SMALL_APPEND_MAX_BYTES
     const kept = isSmall ? copyToNewChunk(bytes, previous) : copyIfBufferOversized(bytes)
-    const spareBytes = isSmall ? kept.buffer.byteLength - kept.length : 0
+    const freeChunkBytes = isSmall ? kept.buffer.byteLength - kept.length : 0
     const entry: TailCacheEntry = {
       ownerCache: this,
       bytes: kept,
-      spareBytes,
+      freeChunkBytes,
       baseOffset,
       endOffset,
-      older: null,
-      newer: null,
+      olderEntry: null,
+      newerEntry: null,
     }
     this.#entries.push(entry)
     this.#budget.add(entry)
@@ -207,7 +207,7 @@ function appendToChunk(chunk: TailCacheEntry, bytes: Uint8Array, endOffset: Offs
   const usedBytes = chunk.bytes.length
   chunk.bytes = new Uint8Array(chunk.bytes.buffer, 0, usedBytes + bytes.length)
   chunk.bytes.set(bytes, usedBytes)
-  chunk.spareBytes -= bytes.length
+  chunk.freeChunkBytes -= bytes.length
   chunk.endOffset = endOffset
 }
 

@@ -67,7 +67,7 @@ export class TimeIndex {
   }
 
   get last(): TimeIndexEntry | undefined {
-    return this.#count === 0 ? undefined : this.#at(this.#count - 1)
+    return this.#count === 0 ? undefined : this.#entryAt(this.#count - 1)
   }
 
   /** Adds the max timestamp below an offset, unless an earlier entry already implies it. */
@@ -87,7 +87,7 @@ export class TimeIndex {
   }
 
   /** The offset at which to start a search: all records below it have smaller timestamps. */
-  searchStart(timestampMs: number): Offset {
+  searchStartOffset(timestampMs: number): Offset {
     let low = 0
     let high = this.#count
     while (low < high) {
@@ -95,18 +95,18 @@ export class TimeIndex {
       if (this.#timestampsMs[middle]! < timestampMs) low = middle + 1
       else high = middle
     }
-    return low === 0 ? this.#baseOffset : this.#at(low - 1).offset
+    return low === 0 ? this.#baseOffset : this.#entryAt(low - 1).offset
   }
 
   /** Drops the entries that cover offsets at or beyond this one. */
   truncate(offset: Offset): void {
-    while (this.#count > 0 && this.#at(this.#count - 1).offset > offset) this.#count--
+    while (this.#count > 0 && this.#entryAt(this.#count - 1).offset > offset) this.#count--
   }
 
   /** A copy with every second entry, including the last. */
   downsampled(): TimeIndex {
     const index = new TimeIndex(this.#baseOffset, Math.ceil(this.#count / 2))
-    for (let i = (this.#count + 1) % 2; i < this.#count; i += 2) index.#push(this.#at(i))
+    for (let i = (this.#count + 1) % 2; i < this.#count; i += 2) index.#push(this.#entryAt(i))
     return index
   }
 
@@ -123,7 +123,7 @@ export class TimeIndex {
     return bytes
   }
 
-  #at(entry: number): TimeIndexEntry {
+  #entryAt(entry: number): TimeIndexEntry {
     return {
       timestampMs: this.#timestampsMs[entry]!,
       offset: this.#baseOffset + this.#relativeOffsets[entry]!,

@@ -17,7 +17,7 @@ import {
 } from './batch-search.ts'
 
 const SECTOR_BYTES = 512
-const CHUNK_BYTES = 1024 * 1024
+const READ_CHUNK_BYTES = 1024 * 1024
 
 /** @returns the batch at which the log continues after corruption; null if the invalid bytes are a torn tail. */
 export async function findBatchAfterCorruption(search: SearchPastCorruption): Promise<ScannedBatch | null> {
@@ -77,14 +77,14 @@ async function hasLostSector(
   range: { readonly corruption: BatchScanPosition; readonly endPosition: number; readonly isFramed: boolean },
 ): Promise<boolean> {
   const { corruption, isFramed } = range
-  const validZeroBytes = isFramed ? OFFSET_AND_LENGTH_BYTES - 1 : leadingZeroBytes(corruption.offset)
+  const validZeroBytes = isFramed ? OFFSET_AND_LENGTH_BYTES - 1 : leadingZeroByteCount(corruption.offset)
   const endSectorBytes = range.endPosition % SECTOR_BYTES
   const includesLastSector = SECTOR_BYTES - endSectorBytes < OFFSET_AND_LENGTH_BYTES
   const endPosition = includesLastSector ? range.endPosition : range.endPosition - endSectorBytes
-  const chunk = new Uint8Array(CHUNK_BYTES)
+  const chunk = new Uint8Array(READ_CHUNK_BYTES)
   let { position } = corruption
   while (position < endPosition) {
-    const chunkEnd = Math.min(endPosition, (Math.floor(position / CHUNK_BYTES) + 1) * CHUNK_BYTES)
+    const chunkEnd = Math.min(endPosition, (Math.floor(position / READ_CHUNK_BYTES) + 1) * READ_CHUNK_BYTES)
     const bytes = chunk.subarray(0, chunkEnd - position)
     await readFully(handle, bytes, position)
     for (let at = 0; at < bytes.length; ) {
@@ -98,7 +98,7 @@ async function hasLostSector(
   return false
 }
 
-function leadingZeroBytes(offset: Offset): number {
+function leadingZeroByteCount(offset: Offset): number {
   let bytes = OFFSET_BYTES
   for (let rest = offset; rest > 0; rest = Math.floor(rest / 256)) bytes--
   return bytes

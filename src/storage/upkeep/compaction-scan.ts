@@ -63,7 +63,7 @@ export async function scanSegment(
         start,
         endPosition: open.sizeBytes,
         chunkBytes: maxBytes,
-        wholeBatches: true,
+        readsWholeBatches: true,
         visit(scanned) {
           if (processedBytes > 0 && processedBytes + scanned.sizeBytes > maxBytes) return 'stop'
           processedBytes += scanned.sizeBytes
@@ -110,7 +110,7 @@ export async function buildKeyOffsetMap(
       scan: options.scan,
       visit(batch, { nextOffset }, { isReadable, decompressed }) {
         if (nextOffset <= options.cleanedBelow) return true
-        const fullAt = isReadable ? putKeys(keys, new RecordCursor(batch, decompressed)) : null
+        const fullAt = isReadable ? addKeysToMap(keys, new RecordCursor(batch, decompressed)) : null
         isFull = fullAt !== null
         mapEndOffset = fullAt ?? nextOffset
         return !isFull
@@ -124,7 +124,7 @@ export async function buildKeyOffsetMap(
 }
 
 /** @returns the offset of the first record whose key did not fit; null when all did. */
-function putKeys(keys: KeyMap, cursor: RecordCursor): Offset | null {
+function addKeysToMap(keys: KeyMap, cursor: RecordCursor): Offset | null {
   while (cursor.next()) {
     if (hasCompactableKey(cursor) && !keys.put(keySlice(cursor), cursor.offset)) return cursor.offset
   }

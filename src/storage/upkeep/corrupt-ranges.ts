@@ -31,11 +31,11 @@ export class CorruptRanges {
     return this.#ranges.includes(range)
   }
 
-  at(offset: Offset): CorruptRange | undefined {
+  rangeContaining(offset: Offset): CorruptRange | undefined {
     return this.#ranges.find((range) => range.offset <= offset && offset < range.endOffset)
   }
 
-  nextAfter(offset: Offset): Offset {
+  nextCorruptOffsetAfter(offset: Offset): Offset {
     return this.#ranges.find((range) => range.offset > offset)?.offset ?? Number.POSITIVE_INFINITY
   }
 
@@ -56,21 +56,24 @@ export class CorruptRanges {
    */
   replaceSegment(segmentBaseOffset: Offset, found: readonly CorruptRange[]): readonly CorruptRange[] {
     const before = this.#ranges.filter((range) => range.segmentBaseOffset === segmentBaseOffset)
-    const updated = found.map((range) => before.find((known) => isSame(known, range)) ?? range)
-    this.#set([...this.#ranges.filter((range) => range.segmentBaseOffset !== segmentBaseOffset), ...updated])
+    const updated = found.map((range) => before.find((known) => isSameRange(known, range)) ?? range)
+    this.#setRanges([
+      ...this.#ranges.filter((range) => range.segmentBaseOffset !== segmentBaseOffset),
+      ...updated,
+    ])
     return updated.filter((range) => !before.includes(range))
   }
 
   /** Drops the ranges at or beyond the new log end offset. Returns whether any was dropped. */
   truncateTo(endOffset: Offset): boolean {
-    return this.#set(this.#ranges.filter((range) => range.offset < endOffset))
+    return this.#setRanges(this.#ranges.filter((range) => range.offset < endOffset))
   }
 
   dropBelow(startOffset: Offset): void {
-    this.#set(this.#ranges.filter((range) => range.endOffset > startOffset))
+    this.#setRanges(this.#ranges.filter((range) => range.endOffset > startOffset))
   }
 
-  #set(ranges: readonly CorruptRange[]): boolean {
+  #setRanges(ranges: readonly CorruptRange[]): boolean {
     const changed =
       ranges.length !== this.#ranges.length || ranges.some((range) => !this.#ranges.includes(range))
     if (changed) this.#ranges = [...ranges].sort((a, b) => a.offset - b.offset)
@@ -78,7 +81,7 @@ export class CorruptRanges {
   }
 }
 
-function isSame(a: CorruptRange, b: CorruptRange): boolean {
+function isSameRange(a: CorruptRange, b: CorruptRange): boolean {
   return (
     a.offset === b.offset &&
     a.endOffset === b.endOffset &&

@@ -69,7 +69,7 @@ class CompactionAbortedError extends Error {
 
 export class LogCompaction {
   readonly #options: LogCompactionOptions
-  readonly #statsCache = new WeakMap<LogSegment, SealedSegment>()
+  readonly #segmentStatsCache = new WeakMap<LogSegment, SealedSegment>()
   #isRunning = false
   /**
    * The count of changes to the log's corrupt ranges when this compaction started. A further change aborts the compaction,
@@ -114,7 +114,7 @@ export class LogCompaction {
     for (const segment of localLog.all.slice(0, -1)) {
       if (segment.endOffset > at.highWatermark || !localLog.active.isActive) break
       if (corruptionTracker.isSegmentCorrupt(segment)) break
-      const known = this.#statsCache.get(segment) ?? (await this.#loadStats(segment))
+      const known = this.#segmentStatsCache.get(segment) ?? (await this.#loadSegmentStats(segment))
       // The segment was just removed from the log; the next plan covers the rest.
       if (known === null) break
       sealed.push(known)
@@ -164,7 +164,7 @@ export class LogCompaction {
 
   async #compact(plan: CompactionPlan<SealedSegment>, run: CompactionRunOptions): Promise<CompactionOutcome> {
     const { compactionState, writer } = this.#options
-    const scan = this.#scanOptions(run)
+    const scan = this.#createScanContext(run)
     const { deleteRetentionMs, segmentBytes } = writer.settings
     const keys = new KeyMap({
       maxBytes: run.keyMapBytes,
@@ -193,7 +193,7 @@ export class LogCompaction {
     await this.#runBetweenWrites(run, () => compactionState.raiseCompactedBelow(last.endOffset))
     const outcome = { bytesBefore: 0, bytesAfter: 0, keys: keys.count, cleanedBelow: keyMapEndOffset }
     for (const group of groups) {
-      const sizes = await this.#rewrite(group, filter, { scan, run })
+      const sizes = await this.#rewriteSegmentGroup(group, filter, { scan, run })
       outcome.bytesBefore += sizes.bytesBefore
       outcome.bytesAfter += sizes.bytesAfter
     }
@@ -206,16 +206,22 @@ export class LogCompaction {
     return outcome
   }
 
-  async #rewrite(
+  async #rewriteSegmentGroup(
     group: readonly SealedSegment[],
     filter: CompactionRecordFilter,
-    { scan, run }: { readonly scan: CompactionScanContext; readonly run: CompactionRunOptions },
+    { scan: scanContext, run }: { readonly scan: CompactionScanContext; readonly run: CompactionRunOptions },
   ): Promise<{ readonly bytesBefore: number; readonly bytesAfter: number }> {
-    const { localLog, producers, failure } = this.#options
+    const { localLog, producers: producerState, failure } = this.#options
     const oldSegments = group.map(({ segment }) => segment)
     const bytesBefore = group.reduce((sum, { sizeBytes }) => sum + sizeBytes, 0)
     const { context } = localLog
-    const rewrite = new SegmentRewrite({ context, producers, oldSegments, filter, scan })
+    const rewrite = new SegmentRewrite({
+      context,
+      producerState,
+      oldSegments,
+      filter,
+      scanContext,
+    })
     let isSwapped = false
     try {
       const { removedCount } = filter
@@ -230,7 +236,7 @@ export class LogCompaction {
       )
         return sizes
       const deleteOldFiles = await this.#runBetweenWrites(run, async () => {
-        this.#abortIfChanged(oldSegments, run)
+        this.#abortIfSegmentsChanged(oldSegments, run)
         const deleteFiles = await localLog.replace(oldSegments, cleaned)
         isSwapped = true
         // Evict the compacted offsets from the cache of recent batches, which still has the removed records.
@@ -254,7 +260,7 @@ export class LogCompaction {
     })
   }
 
-  #abortIfChanged(oldSegments: readonly LogSegment[], run: CompactionRunOptions): void {
+  #abortIfSegmentsChanged(oldSegments: readonly LogSegment[], run: CompactionRunOptions): void {
     const isSame =
       this.#options.corruptionTracker.corruptRangeChangeCount === this.#corruptRangeChangesAtStart
     if (run.isStopped() || !isSame || !oldSegments.every((segment) => this.#isSealedInLog(segment))) {
@@ -267,19 +273,19 @@ export class LogCompaction {
     return active.isActive && segment !== active && all.includes(segment)
   }
 
-  #scanOptions(run: CompactionRunOptions): CompactionScanContext {
+  #createScanContext(run: CompactionRunOptions): CompactionScanContext {
     return {
-      validation: this.#options.corruptionTracker.validation,
+      validation: this.#options.corruptionTracker.validationContext,
       pause: run.pause,
-      throwIfAborted: (segment) => this.#abortIfChanged([segment], run),
+      throwIfAborted: (segment) => this.#abortIfSegmentsChanged([segment], run),
     }
   }
 
-  async #loadStats(segment: LogSegment): Promise<SealedSegment | null> {
+  async #loadSegmentStats(segment: LogSegment): Promise<SealedSegment | null> {
     try {
       const { baseOffset, endOffset } = segment
       const stats = { ...(await this.#readSegmentStats(segment)), baseOffset, endOffset, segment }
-      this.#statsCache.set(segment, stats)
+      this.#segmentStatsCache.set(segment, stats)
       return stats
     } catch (error) {
       if (error instanceof SegmentRemovedError) return null
@@ -296,7 +302,7 @@ export class LogCompaction {
         handle: open.handle,
         start: { position: 0, offset: segment.baseOffset, leaderEpoch: -1 },
         endPosition: open.sizeBytes,
-        wholeBatches: false,
+        readsWholeBatches: false,
         visit(batch) {
           firstTimestampMs = batch.maxTimestampMs
           // Skip empty batches left by an earlier compaction: they have no timestamp.

@@ -16,7 +16,7 @@ import { SegmentRemovedError } from '../segment/pooled-file.ts'
 import { type CorruptRange, CorruptRanges, type CorruptRangesFile } from './corrupt-ranges.ts'
 import type { LogStartTrimmer } from './log-start-trimmer.ts'
 
-export interface LoadedCorruption {
+export interface PersistedCorruptionState {
   readonly file: CorruptRangesFile
   readonly ranges: readonly CorruptRange[]
   /** Whether flushed records may be missing from the end of the log, as found now or before a restart. */
@@ -30,7 +30,7 @@ interface LogCorruptionTrackerOptions {
   readonly epochs: { readonly view: ReadonlyEpochHistory }
   readonly trimmer: LogStartTrimmer
   readonly observer: LogObserver
-  readonly corruptionAtStartup: LoadedCorruption
+  readonly corruptionAtStartup: PersistedCorruptionState
 }
 
 export class LogCorruptionTracker {
@@ -53,11 +53,11 @@ export class LogCorruptionTracker {
     for (const range of ranges) if (this.#isAboveLogStart(range)) this.#logCorruption(range)
   }
 
-  get startOffset(): Offset {
+  get firstReadableOffset(): Offset {
     return this.#options.trimmer.firstReadableOffset
   }
 
-  get validation(): ValidationContext {
+  get validationContext(): ValidationContext {
     return { cpu: this.#options.segments.context.cpu, epochs: this.#options.epochs.view }
   }
 
@@ -88,7 +88,7 @@ export class LogCorruptionTracker {
    */
   async clearLostRecordsFlag(): Promise<void> {
     this.#mayHaveLostLastRecords = false
-    this.#save()
+    this.#saveCorruptRanges()
     await this.#pendingSaves
   }
 
@@ -103,7 +103,7 @@ export class LogCorruptionTracker {
   /** Call once the controller has durably recorded that recovery truncated this replica's log. */
   async clearRecoveryTruncationFlag(): Promise<void> {
     this.#wasTruncatedByRecovery = false
-    this.#save()
+    this.#saveCorruptRanges()
     await this.#pendingSaves
   }
 
@@ -121,9 +121,9 @@ export class LogCorruptionTracker {
    * @throws VltavaError CORRUPT_MESSAGE if `offset` itself is in a corrupt range.
    */
   nextCorruptOffset(offset: Offset): Offset {
-    const corrupt = this.#ranges.at(offset)
+    const corrupt = this.#ranges.rangeContaining(offset)
     if (corrupt !== undefined) throw corruptRangeError(corrupt)
-    return this.#ranges.nextAfter(offset)
+    return this.#ranges.nextCorruptOffsetAfter(offset)
   }
 
   /**
@@ -165,7 +165,7 @@ export class LogCorruptionTracker {
       let start: BatchScanPosition = { position: 0, offset: segment.baseOffset, leaderEpoch: -1 }
       const { generation } = segments
       while (generation === segments.generation && !this.#isClosed) {
-        const step = await nullIfSegmentRemoved(verifyNextChunk(segment, start, this.validation))
+        const step = await nullIfSegmentRemoved(verifyNextChunk(segment, start, this.validationContext))
         if (step === null) break
         await throttle(step.end.position - start.position)
         if (step.isValid && step.isLast) break
@@ -187,7 +187,7 @@ export class LogCorruptionTracker {
   async #verifySegment(segment: LogSegment): Promise<boolean> {
     const { segments } = this.#options
     const { generation } = segments
-    const found = await nullIfSegmentRemoved(findCorruption(segment, this.validation))
+    const found = await nullIfSegmentRemoved(findCorruption(segment, this.validationContext))
     if (found === null) return false
     if (generation !== segments.generation || segments.isTruncating || this.#isClosed) return false
     // The segment may have been removed before the verification started, or not be part of the log yet.
@@ -210,7 +210,7 @@ export class LogCorruptionTracker {
   }
 
   #isAboveLogStart({ endOffset }: CorruptRange): boolean {
-    return endOffset > this.startOffset
+    return endOffset > this.firstReadableOffset
   }
 
   #logCorruption({ path, position, endPosition, offset, endOffset, reason }: CorruptRange): void {
@@ -227,11 +227,11 @@ export class LogCorruptionTracker {
 
   #onCorruptRangesChanged(): void {
     this.#rangeChangeCount++
-    this.#save()
+    this.#saveCorruptRanges()
     this.#options.observer.onCorruptionChanged?.()
   }
 
-  #save(): void {
+  #saveCorruptRanges(): void {
     this.#pendingSaves = this.#pendingSaves.then(async () => {
       try {
         await this.#options.corruptionAtStartup.file.write({
@@ -290,7 +290,7 @@ async function verifyNextChunk(
       handle: open.handle,
       start,
       endPosition: sizeBytes,
-      wholeBatches: true,
+      readsWholeBatches: true,
       visit(batch) {
         if (batch.baseOffset >= endOffset || batch.position - start.position >= SCRUB_CHUNK_BYTES)
           return 'stop'

@@ -40,7 +40,7 @@ export interface RepairBatches {
 /** Fetches batches from another replica, starting with the batch that contains `offset`. */
 export type FetchRepairBatches = (offset: Offset) => Promise<RepairBatches>
 
-interface CorruptRangeRepair {
+interface RepairPlan {
   readonly range: CorruptRange
   readonly source: FetchRepairBatches
   /** The base offset of the first replacement batch: the start of the range, unless that lies below the log start offset. */
@@ -80,7 +80,7 @@ export class LogRepair {
     const { localLog, corruptionTracker } = this.#options
     const segment = localLog.floor(range.offset)
     if (segment === undefined || !corruptionTracker.isCorrupt(range)) return true
-    const plan = { range, source, beginOffset: await this.#findFirstOffset(range, source) }
+    const plan = { range, source, beginOffset: await this.#findRepairStartOffset(range, source) }
     const isRepaired = await this.#repairInPlace(plan)
     if (!corruptionTracker.isCorrupt(range)) return true
     if (!isRepaired) await this.#repairByCopy(segment, plan)
@@ -92,13 +92,13 @@ export class LogRepair {
    * Finds the first batch that other replicas still have: the one that contains the log start offset. Corruption before it no
    * longer matters.
    */
-  async #findFirstOffset(range: CorruptRange, source: FetchRepairBatches): Promise<Offset> {
-    const { startOffset } = this.#options.corruptionTracker
-    if (startOffset <= range.offset) return range.offset
-    const { bytes } = await source(startOffset)
+  async #findRepairStartOffset(range: CorruptRange, source: FetchRepairBatches): Promise<Offset> {
+    const { firstReadableOffset } = this.#options.corruptionTracker
+    if (firstReadableOffset <= range.offset) return range.offset
+    const { bytes } = await source(firstReadableOffset)
     const first = bytes.length < HEADER_BYTES ? null : parseBatchHeader({ bytes, at: 0, position: 0 })
     if (first === null || typeof first === 'string' || first.baseOffset < range.offset)
-      throw noReplacementError(startOffset, typeof first === 'string' ? first : 'there is no batch')
+      throw noReplacementError(firstReadableOffset, typeof first === 'string' ? first : 'there is no batch')
     return first.baseOffset
   }
 
@@ -107,7 +107,7 @@ export class LogRepair {
    * would look like more corruption.
    */
   async #fetchSameSizeReplacement(
-    plan: CorruptRangeRepair,
+    plan: RepairPlan,
   ): Promise<{ readonly parts: Uint8Array[]; readonly position: number } | null> {
     const { range, beginOffset } = plan
     const corruptBytes = range.endPosition - range.position
@@ -127,7 +127,7 @@ export class LogRepair {
   }
 
   /** @returns false if the replacement batches have another size, or need too much memory. */
-  async #repairInPlace(plan: CorruptRangeRepair): Promise<boolean> {
+  async #repairInPlace(plan: RepairPlan): Promise<boolean> {
     const { localLog, writer, corruptionTracker } = this.#options
     const { range } = plan
     const corruptBytes = range.endPosition - range.position
@@ -148,7 +148,7 @@ export class LogRepair {
     }
   }
 
-  async #repairByCopy(segment: LogSegment, plan: CorruptRangeRepair): Promise<void> {
+  async #repairByCopy(segment: LogSegment, plan: RepairPlan): Promise<void> {
     const { localLog, writer, corruptionTracker } = this.#options
     const { range } = plan
     const { fileSystem } = localLog.context
@@ -184,7 +184,7 @@ export class LogRepair {
 
   async #writeRepairedCopy(
     files: { readonly original: ReadableFile; readonly sizeBytes: number; readonly handle: FileHandle },
-    plan: CorruptRangeRepair,
+    plan: RepairPlan,
   ): Promise<void> {
     const { range } = plan
     const { original, sizeBytes, handle } = files
@@ -208,15 +208,12 @@ export class LogRepair {
   }
 
   /** @throws VltavaError CORRUPT_MESSAGE if the fetched batches are invalid. */
-  async #fetchReplacement(
-    { range, source }: CorruptRangeRepair,
-    offset: Offset,
-  ): Promise<ReplacementBatches> {
+  async #fetchReplacement({ range, source }: RepairPlan, offset: Offset): Promise<ReplacementBatches> {
     const { compactionState, derived, writer, corruptionTracker } = this.#options
     // Fetch from no lower than the log start offset: replicas serve nothing below it, but return the whole batch that contains
     // it.
     const fetched = await source(
-      Math.max(offset, Math.min(corruptionTracker.startOffset, range.endOffset - 1)),
+      Math.max(offset, Math.min(corruptionTracker.firstReadableOffset, range.endOffset - 1)),
     )
     const batches = this.#validateReplacement(range, { bytes: fetched.bytes, offset })
     if (corruptionTracker.isCorrupt(range)) await derived.applyRepairedBatches(batches.batchBuffers)
@@ -270,7 +267,7 @@ export class LogRepair {
     if (baseOffset !== offset && !isPartial) return `a batch begins at offset ${baseOffset}`
     if (nextOffset > range.endOffset && !isEmptyBatch(bytes, at))
       return `the batch reaches to offset ${nextOffset}, beyond the damage`
-    return validateStoredBatch(batch, this.#options.corruptionTracker.validation)
+    return validateStoredBatch(batch, this.#options.corruptionTracker.validationContext)
   }
 }
 

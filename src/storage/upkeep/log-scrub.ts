@@ -9,7 +9,7 @@ import type { LogCorruptionTracker } from './log-corruption-tracker.ts'
 /** Keeps the first pass from competing with the node's startup for the disk. */
 const FIRST_PASS_DELAY_MS = 60_000
 /** The pause after a pass that took longer than the interval. */
-const PAUSE_MIN_MS = 100
+const PAUSE_BETWEEN_PASSES_MIN_MS = 100
 
 export interface LogScrubSettings {
   /** `log.scrub.interval.ms`: from the start of one pass over all logs to that of the next; 0 turns the scrub off. */
@@ -41,7 +41,7 @@ export class LogScrub {
     this.#stoppableSleep = new InterruptibleSleep(options.clock)
   }
 
-  get passes(): number {
+  get completedPassCount(): number {
     return this.#completedPassCount
   }
 
@@ -53,7 +53,7 @@ export class LogScrub {
       const startMs = clock.monotonicMs()
       await this.#scrubAllLogs()
       const elapsedMs = clock.monotonicMs() - startMs
-      await this.#stoppableSleep.sleep(Math.max(PAUSE_MIN_MS, settings.intervalMs - elapsedMs))
+      await this.#stoppableSleep.sleep(Math.max(PAUSE_BETWEEN_PASSES_MIN_MS, settings.intervalMs - elapsedMs))
     }
   }
 

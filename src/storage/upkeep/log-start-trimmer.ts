@@ -59,10 +59,10 @@ export class LogStartTrimmer {
     await derived.beforeLogStartAdvance(startOffset)
     const before = this.#startOffset
     try {
-      await this.#removeBelow(startOffset)
+      await this.#deleteSegmentsBelow(startOffset)
       if (startOffset >= localLog.active.endOffset) {
         await writer.roll()
-        await this.#removeBelow(startOffset)
+        await this.#deleteSegmentsBelow(startOffset)
       }
       if (startOffset > this.#startOffset) {
         await checkpoint.save(startOffset)
@@ -77,7 +77,7 @@ export class LogStartTrimmer {
    * Call before the log is emptied and restarts at `offset`. A checkpointed start above it must be lowered first, or the new
    * records would count as deleted.
    */
-  async restartAt(offset: Offset): Promise<void> {
+  async resetStartOffsetTo(offset: Offset): Promise<void> {
     const { checkpoint } = this.#options
     if (checkpoint.offset > offset) await checkpoint.save(offset)
     this.#startOffset = offset
@@ -87,12 +87,12 @@ export class LogStartTrimmer {
    * Writes the log start offset to the checkpoint file. Call before replacing all segments by one whose base offset is below the
    * log start offset.
    */
-  async checkpointStart(): Promise<void> {
+  async checkpointLogStartOffset(): Promise<void> {
     const { checkpoint } = this.#options
     if (checkpoint.offset < this.#startOffset) await checkpoint.save(this.#startOffset)
   }
 
-  #removeBelow(startOffset: Offset): Promise<void> {
+  #deleteSegmentsBelow(startOffset: Offset): Promise<void> {
     const { localLog, writer } = this.#options
     return localLog.deleteBelow(startOffset, writer.settings.fileDeleteDelayMs, () => {
       this.#startOffset = this.firstReadableOffset

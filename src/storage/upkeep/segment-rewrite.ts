@@ -16,8 +16,8 @@ import type { LogSegment } from '../segment/log-segment.ts'
 import { OpenSegment } from '../segment/open-segment.ts'
 import type { PooledFile } from '../segment/pooled-file.ts'
 import type { SegmentContext } from '../segment/segment.ts'
-import { type SegmentFiles, segmentFiles } from '../segment/segment-files.ts'
-import { cleanedPath } from '../segment/segment-swap.ts'
+import { type SegmentFilePaths, segmentFiles } from '../segment/segment-files.ts'
+import { compactionOutputPath } from '../segment/segment-swap.ts'
 import { type CompactionScanContext, scanSegment } from './compaction-scan.ts'
 
 /** The offset index holds positions in 32 bits. */
@@ -25,15 +25,15 @@ const REWRITTEN_SEGMENT_MAX_BYTES = 2 ** 32 - 1
 
 interface SegmentRewriteOptions {
   readonly context: SegmentContext
-  readonly producers: Pick<LogDerivedState, 'dependsOn'>
+  readonly producerState: Pick<LogDerivedState, 'dependsOn'>
   readonly oldSegments: readonly LogSegment[]
   readonly filter: CompactionRecordFilter
-  readonly scan: CompactionScanContext
+  readonly scanContext: CompactionScanContext
 }
 
 export class SegmentRewrite {
   readonly #options: SegmentRewriteOptions
-  readonly #files: SegmentFiles
+  readonly #files: SegmentFilePaths
   #handle: PooledFile | null = null
 
   constructor(options: SegmentRewriteOptions) {
@@ -45,7 +45,7 @@ export class SegmentRewrite {
   async write(): Promise<OpenSegment> {
     const { context, oldSegments } = this.#options
     const { fileSystem, indexIntervalBytes, cpu } = context
-    const handle = await fileSystem.open(cleanedPath(this.#files), 'create')
+    const handle = await fileSystem.open(compactionOutputPath(this.#files), 'create')
     this.#handle = handle
     await handle.truncate(0)
     const { baseOffset } = oldSegments[0]!
@@ -58,9 +58,9 @@ export class SegmentRewrite {
       indexIntervalBytes,
     })
     const batches = new CompactedBatches(cpu)
-    for (const segment of oldSegments) await this.#copy(segment, target, batches)
-    batches.finish()
-    await append(target, batches.take())
+    for (const segment of oldSegments) await this.#copyRetainedRecords(segment, target, batches)
+    batches.finishRemovedRange()
+    await append(target, batches.takeFinishedBatches())
     await handle.sync()
     return target
   }
@@ -68,14 +68,18 @@ export class SegmentRewrite {
   /** Call last, whether `write` succeeded or failed. `discard` deletes the `.cleaned` file. */
   async close(discard: boolean): Promise<void> {
     await this.#handle?.close()
-    if (discard) await removeIfPresent(this.#options.context.fileSystem, cleanedPath(this.#files))
+    if (discard) await removeIfPresent(this.#options.context.fileSystem, compactionOutputPath(this.#files))
   }
 
-  async #copy(segment: LogSegment, target: OpenSegment, batches: CompactedBatches): Promise<void> {
-    const { scan, filter, context, producers } = this.#options
+  async #copyRetainedRecords(
+    segment: LogSegment,
+    target: OpenSegment,
+    batches: CompactedBatches,
+  ): Promise<void> {
+    const { scanContext, filter, context, producerState } = this.#options
     const { cpu } = context
     await scanSegment(segment, {
-      scan,
+      scan: scanContext,
       visit(batch, scanned, { isReadable, decompressed }) {
         if (!isReadable) filter.markUnreadableBatch()
         const kept = isReadable
@@ -85,11 +89,11 @@ export class SegmentRewrite {
         if (kept !== null && !isEmptyBatch(kept, 0))
           batches.keep(kept === batch ? new Uint8Array(batch) : kept)
         // Keep the header of the emptied batch, so that replicas can still detect a producer's retry of it.
-        else if (producers.dependsOn(batch)) batches.keep(emptyBatch(scanned, cpu, sequenceOf(batch, 0)))
+        else if (producerState.dependsOn(batch)) batches.keep(emptyBatch(scanned, cpu, sequenceOf(batch, 0)))
         else batches.drop(scanned)
         return true
       },
-      afterChunk: () => append(target, batches.take()),
+      afterChunk: () => append(target, batches.takeFinishedBatches()),
     })
   }
 }
@@ -124,25 +128,25 @@ class CompactedBatches {
 
   /** Takes ownership of `batch` without copying it. */
   keep(batch: Uint8Array): void {
-    this.finish()
+    this.finishRemovedRange()
     this.#finishedBatches.push(batch)
   }
 
   drop({ baseOffset, nextOffset, leaderEpoch }: EmptyBatchOffsetRange): void {
     const run = this.#removedOffsetRange
     const joins = run?.leaderEpoch === leaderEpoch && nextOffset - run.baseOffset <= EMPTY_BATCH_OFFSETS_MAX
-    if (!joins) this.finish()
+    if (!joins) this.finishRemovedRange()
     this.#removedOffsetRange = { baseOffset: joins ? run.baseOffset : baseOffset, nextOffset, leaderEpoch }
   }
 
-  finish(): void {
+  finishRemovedRange(): void {
     if (this.#removedOffsetRange !== null)
       this.#finishedBatches.push(emptyBatch(this.#removedOffsetRange, this.#cpu))
     this.#removedOffsetRange = null
   }
 
   /** Drains the finished batches for writing, except a run of removed batches that may still grow. */
-  take(): readonly Uint8Array[] {
+  takeFinishedBatches(): readonly Uint8Array[] {
     const parts = this.#finishedBatches
     this.#finishedBatches = []
     return parts

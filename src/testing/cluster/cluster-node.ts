@@ -46,9 +46,9 @@ export class ClusterNode {
   kafkaAddress: string | null = null
   readonly #options: ClusterNodeOptions
   readonly #lifecycle = new NodeLifecycle<IncarnationState>()
-  #lastFailures: readonly ProcessFailure[] = []
+  #latestProcessFailures: readonly ProcessFailure[] = []
   /** Resolves when the files and sockets of the node's earlier processes are closed. */
-  #cleanup: Promise<unknown> = Promise.resolve()
+  #earlierProcessesClosed: Promise<unknown> = Promise.resolve()
 
   constructor(options: ClusterNodeOptions) {
     this.#options = options
@@ -73,7 +73,7 @@ export class ClusterNode {
 
   /** The fatal errors with which the latest process crashed, if any. */
   get failures(): readonly string[] {
-    return this.#lastFailures.map(({ reason, error }) => `${reason}: ${String(error)}`)
+    return this.#latestProcessFailures.map(({ reason, error }) => `${reason}: ${String(error)}`)
   }
 
   /** Throws like NodeServer.start, and INVALID_ARGUMENT if the node is already running or is killed during startup. */
@@ -90,8 +90,8 @@ export class ClusterNode {
         log.error('node-not-tidied-away', { nodeId: this.id, error: failure })
       })
     })
-    this.#lastFailures = run.process.failures
-    await this.#cleanup
+    this.#latestProcessFailures = run.process.failures
+    await this.#earlierProcessesClosed
     try {
       run.server = await Promise.race([this.#startServer(run), run.terminated.promise])
       this.kafkaAddress = run.server.kafka
@@ -165,12 +165,12 @@ export class ClusterNode {
     this.#lifecycle.end()
     const detail = `node ${this.id} ended meanwhile${this.failures.map((failure) => `: ${failure}`).join('')}`
     run.terminated.reject(new VltavaError('INVALID_ARGUMENT', detail))
-    this.#cleanup = Promise.all([
-      this.#cleanup,
+    this.#earlierProcessesClosed = Promise.all([
+      this.#earlierProcessesClosed,
       endStorage(),
       run.endpoint.closeOnProcessExit(),
       this.#options.kafkaPort?.close(),
     ])
-    await this.#cleanup
+    await this.#earlierProcessesClosed
   }
 }

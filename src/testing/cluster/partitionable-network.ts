@@ -26,7 +26,7 @@ export class PartitionableNetwork {
     PartitionableChannel,
     { readonly source: string; readonly target: string }
   >()
-  readonly #blockedConnects = new Set<() => void>()
+  readonly #resumeConnectCallbacks = new Set<() => void>()
 
   constructor(options: PartitionableNetworkOptions) {
     this.#options = options
@@ -57,7 +57,7 @@ export class PartitionableNetwork {
   heal(): void {
     this.#partitionedHostPairs.clear()
     for (const channel of [...this.#hostsByChannel.keys()]) channel.resumeTraffic()
-    for (const resume of [...this.#blockedConnects]) resume()
+    for (const resume of [...this.#resumeConnectCallbacks]) resume()
   }
 
   destroy(): void {
@@ -78,7 +78,7 @@ export class PartitionableNetwork {
     return new Promise((resolve, reject) => {
       const settle = (): void => {
         timer.cancel()
-        this.#blockedConnects.delete(resume)
+        this.#resumeConnectCallbacks.delete(resume)
         signal?.removeEventListener('abort', onAbort)
       }
       const fail = (problem: string): void => {
@@ -91,7 +91,7 @@ export class PartitionableNetwork {
       }
       const onAbort = (): void => fail('the caller gave up.')
       const timer = clock.setTimer(timeoutMs, () => fail(`no channel was opened within ${timeoutMs} ms.`))
-      this.#blockedConnects.add(resume)
+      this.#resumeConnectCallbacks.add(resume)
       signal?.addEventListener('abort', onAbort)
       if (signal?.aborted === true) onAbort()
     })
@@ -119,7 +119,7 @@ export class KillableEndpoint implements Transport, ListenerFactory {
   readonly #channels = new Set<PartitionableChannel>()
   readonly #listenerPromises = new Set<Promise<Listener>>()
   readonly #connectAbortControllers = new Set<AbortController>()
-  #isDead = false
+  #hasProcessExited = false
 
   constructor(options: EndpointOptions) {
     this.#options = options
@@ -132,7 +132,7 @@ export class KillableEndpoint implements Transport, ListenerFactory {
           if (channel !== null) resolve(channel)
         },
         (error: Error) => {
-          if (!this.#isDead) reject(error)
+          if (!this.#hasProcessExited) reject(error)
         },
       )
     })
@@ -140,22 +140,22 @@ export class KillableEndpoint implements Transport, ListenerFactory {
 
   listen(options: ListenOptions): Promise<Listener> {
     return new Promise((resolve, reject) => {
-      if (this.#isDead) return
+      if (this.#hasProcessExited) return
       const opening = this.#options.network.listen({
         ...options,
         onChannel: (channel) => {
           const wrapped = this.#wrapChannel(channel)
-          if (this.#isDead) wrapped.closeOnProcessExit()
+          if (this.#hasProcessExited) wrapped.closeOnProcessExit()
           else options.onChannel(wrapped)
         },
       })
       this.#listenerPromises.add(opening)
       opening.then(
         (listener) => {
-          if (!this.#isDead) resolve(listener)
+          if (!this.#hasProcessExited) resolve(listener)
         },
         (error: Error) => {
-          if (!this.#isDead) reject(error)
+          if (!this.#hasProcessExited) reject(error)
         },
       )
     })
@@ -163,7 +163,7 @@ export class KillableEndpoint implements Transport, ListenerFactory {
 
   /** Simulates a process crash: closes everything without delivering further events. */
   async closeOnProcessExit(): Promise<void> {
-    this.#isDead = true
+    this.#hasProcessExited = true
     for (const controller of [...this.#connectAbortControllers]) controller.abort()
     for (const channel of [...this.#channels]) channel.closeOnProcessExit()
     const opened = await Promise.allSettled(this.#listenerPromises)
@@ -180,13 +180,13 @@ export class KillableEndpoint implements Transport, ListenerFactory {
     const onAbort = (): void => controller.abort()
     this.#connectAbortControllers.add(controller)
     signal?.addEventListener('abort', onAbort)
-    if (signal?.aborted === true || this.#isDead) controller.abort()
+    if (signal?.aborted === true || this.#hasProcessExited) controller.abort()
     try {
       const timeoutMs = await whenReachable(url, { ...rest, signal: controller.signal })
       const opened = await network.connect(url, { ...rest, timeoutMs, signal: controller.signal })
       const channel = this.#wrapChannel(opened)
       onDialed(url, channel)
-      if (!this.#isDead) return channel
+      if (!this.#hasProcessExited) return channel
       channel.closeOnProcessExit()
       return null
     } finally {

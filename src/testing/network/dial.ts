@@ -47,7 +47,7 @@ export class ConnectAttempt {
    */
   #state: 'blocked' | 'handshake' | 'requested' | 'accepted' | 'finished' = 'blocked'
   #handshakeTimer: Timer | null = null
-  #destination: NetworkProcess | null = null
+  #targetProcess: NetworkProcess | null = null
   #channel: SimulatedChannel | null = null
 
   constructor(options: ConnectAttemptOptions) {
@@ -77,7 +77,7 @@ export class ConnectAttempt {
   onProcessEnded(process: NetworkProcess): void {
     if (this.#process === process) {
       this.#finishAttempt()
-    } else if (this.#state === 'requested' && this.#destination === process) {
+    } else if (this.#state === 'requested' && this.#targetProcess === process) {
       this.#retry()
     }
   }
@@ -96,7 +96,7 @@ export class ConnectAttempt {
       this.#fail('connection refused; nothing listens there.')
     } else {
       this.#state = 'requested'
-      this.#destination = listener.process
+      this.#targetProcess = listener.process
       const delayMs = forwardLink.randomLatencyMs(context.random)
       setProcessTimer(listener.process, delayMs, () => this.#onUpgradeRequestArrived(listener))
     }

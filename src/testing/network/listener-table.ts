@@ -33,7 +33,7 @@ export class ListenerTable {
       // The promises of a terminated process never settle.
       if (!process.isAlive) return
       const { host } = options
-      const port = options.port === 0 ? this.#freePort(host) : options.port
+      const port = options.port === 0 ? this.#findFreePort(host) : options.port
       const key = formatHostPort({ host, port })
       if (this.#listeners.has(key)) {
         const detail = `port ${port} on ${host} is in use; choose another one, or stop what listens there.`
@@ -52,7 +52,7 @@ export class ListenerTable {
       if (listener.process === process) this.#listeners.delete(key)
   }
 
-  #freePort(host: string): number {
+  #findFreePort(host: string): number {
     while (this.#listeners.has(formatHostPort({ host, port: this.#nextPort }))) this.#nextPort++
     return this.#nextPort++
   }

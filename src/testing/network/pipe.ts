@@ -47,7 +47,7 @@ export class Pipe {
   /** When `#deliveryTimer` is due. Stored because a drifting clock may read slightly less than this when the timer fires. */
   #deliveryTimerDueMs = 0
   /** When the queued bytes are fully transmitted. All times here are on the receiver's clock. */
-  #transmitEndMs = NEVER_MS
+  #transmissionEndsAtMs = NEVER_MS
   #wasLinkBlocked: boolean
   /** When a network partition last blocked the link. Meaningless if the link was never blocked. */
   #blockedAtMs: number
@@ -117,7 +117,10 @@ export class Pipe {
     }
     const { counts, random } = this.#context
     if (this.#link.blocked) counts.bytesHeld += bytes
-    this.#queue.push({ content, arrivalMs: this.#arrivalMs(bytes, this.#link.randomLatencyMs(random)) })
+    this.#queue.push({
+      content,
+      arrivalMs: this.#computeArrivalAtMs(bytes, this.#link.randomLatencyMs(random)),
+    })
     this.#scheduleDelivery()
   }
 
@@ -186,10 +189,10 @@ export class Pipe {
     return this.#link.blocked || this.#reverseLink.blocked || this.#target.process.machine.isPoweredOff
   }
 
-  #arrivalMs(bytes: number, latencyMs: number): number {
+  #computeArrivalAtMs(bytes: number, latencyMs: number): number {
     const nowMs = this.#target.process.clock.monotonicMs()
-    this.#transmitEndMs = Math.max(this.#transmitEndMs, nowMs) + bytes / this.#link.bytesPerMs
-    return this.#transmitEndMs + latencyMs
+    this.#transmissionEndsAtMs = Math.max(this.#transmissionEndsAtMs, nowMs) + bytes / this.#link.bytesPerMs
+    return this.#transmissionEndsAtMs + latencyMs
   }
 
   #scheduleDelivery(): void {
@@ -238,9 +241,10 @@ export class Pipe {
       ? Math.max(RETRANSMIT_DELAY_MAX_MS, heldMs)
       : RETRANSMIT_DELAY_MAX_MS
     const delayMs = this.#link.randomLatencyMs(random) + random.below(nextAttemptMaxMs)
-    this.#transmitEndMs = NEVER_MS
+    this.#transmissionEndsAtMs = NEVER_MS
     this.#retransmitAtMs = this.#target.process.clock.monotonicMs() + delayMs
-    for (const packet of this.#queue) packet.arrivalMs = this.#arrivalMs(wireBytes(packet.content), delayMs)
+    for (const packet of this.#queue)
+      packet.arrivalMs = this.#computeArrivalAtMs(wireBytes(packet.content), delayMs)
     this.#rescheduleDelivery()
   }
 
@@ -259,7 +263,7 @@ export class Pipe {
     this.#hasReset = true
     if (this.#target.isClosed) return
     const content = { kind: 'reset', isLocal: reset.isLocal } as const
-    this.#queue.push({ content, arrivalMs: this.#arrivalMs(0, reset.delayMs) })
+    this.#queue.push({ content, arrivalMs: this.#computeArrivalAtMs(0, reset.delayMs) })
     this.#scheduleDelivery()
   }
 
@@ -270,7 +274,7 @@ export class Pipe {
     const last = lost.at(-1)
     for (const { content } of lost) this.#recordLostMessage(content)
     if (last?.content.kind === 'reset') this.#queue.push(last)
-    this.#transmitEndMs = NEVER_MS
+    this.#transmissionEndsAtMs = NEVER_MS
     this.#rescheduleDelivery()
   }
 

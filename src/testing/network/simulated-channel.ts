@@ -39,9 +39,9 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
   #keepalive: Keepalive | null = null
   #closeTimer: Timer | null = null
   #messageMaxBytes = MESSAGE_MAX_BYTES
-  #messagesSent = 0
+  #sentMessageCount = 0
   #bytesRead = 0
-  #pongsReceived = 0
+  #receivedPongCount = 0
 
   constructor(options: SimulatedChannelOptions) {
     this.#context = options.context
@@ -84,7 +84,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
   send(parts: readonly Uint8Array[]): void {
     if (this.#state !== 'open') return
     const bytes = concatIntoCopy(parts)
-    const number = ++this.#messagesSent
+    const number = ++this.#sentMessageCount
     const message = { kind: 'message', number, bytes } as const
     this.#context.counts.messagesSent++
     this.#context.trace?.traceMessageSent(this.#outgoingPipe.traceLabel, message)
@@ -128,7 +128,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
         this.#outgoingPipe.send({ kind: 'pong' })
         break
       case 'pong':
-        this.#pongsReceived++
+        this.#receivedPongCount++
         this.#onControlFrameReceived()
         break
       case 'opened':
@@ -180,7 +180,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
 
   #onControlFrameReceived(): void {
     this.#bytesRead += CONTROL_FRAME_BYTES
-    this.#keepalive?.controlReceived(CONTROL_FRAME_BYTES)
+    this.#keepalive?.pingOrPongReceived(CONTROL_FRAME_BYTES)
   }
 
   get liveness(): LivenessSignals {
@@ -196,7 +196,7 @@ export class SimulatedChannel implements Channel, LivenessSignals, PipeEnd {
   }
 
   get pongs(): number {
-    return this.#pongsReceived
+    return this.#receivedPongCount
   }
 
   ping(): void {

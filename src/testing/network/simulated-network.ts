@@ -81,7 +81,7 @@ export class SimulatedNetwork {
   }
 
   /** Counts channels with at least one live end. */
-  get openChannels(): number {
+  get openChannelCount(): number {
     return this.#connections.size
   }
 
@@ -89,16 +89,16 @@ export class SimulatedNetwork {
     return [...this.#links.all()].some((link) => link.blocked)
   }
 
-  get pendingDials(): number {
+  get pendingDialCount(): number {
     return this.#connectAttempts.size
   }
 
-  get openListeners(): number {
+  get openListenerCount(): number {
     return this.#listeners.size
   }
 
   get isQuiescent(): boolean {
-    return this.openChannels === 0 && this.pendingDials === 0 && this.openListeners === 0
+    return this.openChannelCount === 0 && this.pendingDialCount === 0 && this.openListenerCount === 0
   }
 
   /** Creates the network interface for one process. Faults refer to it by `name`, and the network calls it through `clock`. */

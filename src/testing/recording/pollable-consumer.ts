@@ -18,7 +18,7 @@ export class PollableConsumer {
   readonly #onReady: () => void
   #records: readonly ConsumerRecord[] = []
   #nextRecordIndex = 0
-  #isRequesting = false
+  #isAwaitingBatch = false
   #failure: unknown = null
 
   constructor(options: PollableConsumerOptions) {
@@ -48,8 +48,8 @@ export class PollableConsumer {
   }
 
   #requestBatch(): void {
-    if (this.#isRequesting || this.#failure !== null) return
-    this.#isRequesting = true
+    if (this.#isAwaitingBatch || this.#failure !== null) return
+    this.#isAwaitingBatch = true
     this.#batches
       .next()
       .then(({ value, done }) => {
@@ -62,7 +62,7 @@ export class PollableConsumer {
       })
       .then(
         () => {
-          this.#isRequesting = false
+          this.#isAwaitingBatch = false
           this.#onReady()
         },
         () => {},

@@ -5,7 +5,7 @@ import { randomChance, randomElement, randomIntBetween, shuffled } from '../proc
 import type { RecordedConsumer } from './recorded-consumer.ts'
 import type { RecordedProducer } from './recorded-producer.ts'
 
-const REASSIGN_CHANCE_PERCENT = 2
+const SWITCH_PARTITIONS_PERCENT = 2
 
 interface ClientLoopOptions {
   readonly random: Random
@@ -41,7 +41,7 @@ export async function consumeLoop(
   const { random, keys, crashPercent = 0 } = loop
   await consumer.assign(keys, { from: 'beginning' })
   while (loop.isRunning()) {
-    if (randomChance(random, REASSIGN_CHANCE_PERCENT)) {
+    if (randomChance(random, SWITCH_PARTITIONS_PERCENT)) {
       if (randomChance(random, crashPercent)) await consumer.crash()
       const subset = shuffled(random, keys).slice(0, randomIntBetween(random, 1, keys.length))
       await consumer.assign(subset, { from: randomElement(random, loop.from) })

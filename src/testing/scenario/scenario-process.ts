@@ -44,7 +44,7 @@ export interface ScenarioProcessDependencies {
 }
 
 interface ProcessRun {
-  readonly number: number
+  readonly runNumber: number
   readonly clock: SimulatedClock
 }
 
@@ -97,11 +97,11 @@ export class ScenarioProcess {
   #start(): void {
     const { environment, name, main } = this.#dependencies
     const run: ProcessRun = {
-      number: ++this.#startCount,
+      runNumber: ++this.#startCount,
       clock: new SimulatedClock({ kernel: environment.kernel }),
     }
     this.#currentRun = run
-    environment.log(`${name} starts run ${run.number}`)
+    environment.log(`${name} starts run ${run.runNumber}`)
     const process = this.#createContext(run)
     // Run `main` from a timer of the process's clock, so that halting that clock stops all of its code.
     run.clock.setTimer(0, () => {
@@ -118,9 +118,9 @@ export class ScenarioProcess {
     const clock = withSleep(run.clock)
     return {
       name,
-      run: run.number,
+      run: run.runNumber,
       clock,
-      random: environment.randomStreams.stream(`process/${name}/${run.number}`),
+      random: environment.randomStreams.stream(`process/${name}/${run.runNumber}`),
       client: (options = {}) => environment.cluster.client({ name, clock: run.clock, options }).client,
       sleep: (ms) => clock.sleep(ms),
       log: (text) => {

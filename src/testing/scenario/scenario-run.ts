@@ -13,7 +13,7 @@ import { Simulation } from './simulation.ts'
 import { SimulationError, userCodeLocation } from './simulation-error.ts'
 
 /** The virtual time allowed for cluster startup and topic creation, during which no faults are injected. */
-const SETUP_LIMIT_MS = 120_000
+const SETUP_TIMEOUT_MS = 120_000
 const NODE_START_JITTER_MS = 100
 const EVENTS_PER_HEALTH_CHECK = 20
 
@@ -72,7 +72,7 @@ export class ScenarioRun<T> {
       config: scenarioEnvironmentConfig(streams, options.resolvedOptions),
       settings: settings as Readonly<Record<string, string | number>>,
       faultHooks: { onFault },
-      onLine: onLine ?? undefined,
+      onTraceLine: onLine ?? undefined,
       onTurn: { begin: () => this.#setSimulating(true), end: () => this.#setSimulating(false) },
       onStray: () => this.#failOnRealIo(),
       onFailure: ({ node, reason, error }) => {
@@ -124,7 +124,7 @@ export class ScenarioRun<T> {
     } catch (thrown) {
       throw this.#asSimulationError(thrown)
     } finally {
-      this.#realIoGuard.remove()
+      this.#realIoGuard.uninstall()
       this.#tearDown()
     }
   }
@@ -135,7 +135,7 @@ export class ScenarioRun<T> {
     for (const node of cluster.nodes) kernel.schedule(random.below(NODE_START_JITTER_MS), () => node.start())
     let events = 0
     await this.#simulateUntil({
-      untilMs: SETUP_LIMIT_MS,
+      untilMs: SETUP_TIMEOUT_MS,
       isDone: () => ++events % EVENTS_PER_HEALTH_CHECK === 0 && unhealthyReason(cluster) === null,
       timeoutMessage: () => `the cluster did not come up: ${unhealthyReason(cluster)}`,
     })
@@ -147,7 +147,7 @@ export class ScenarioRun<T> {
         for (const topic of topics) await client.admin.createTopic(topic)
         await client.close()
       },
-      { limitMs: SETUP_LIMIT_MS, what: 'making the topics' },
+      { limitMs: SETUP_TIMEOUT_MS, what: 'making the topics' },
     )
   }
 
@@ -195,8 +195,8 @@ export class ScenarioRun<T> {
 
   #setSimulating(isSimulating: boolean): void {
     this.#isSimulating = isSimulating
-    if (isSimulating) this.#realIoGuard.begin()
-    else this.#realIoGuard.end()
+    if (isSimulating) this.#realIoGuard.startEnforcing()
+    else this.#realIoGuard.stopEnforcing()
   }
 
   #endFaults(): void {

@@ -21,7 +21,7 @@ export function unhealthyReason(
 ): string | null {
   for (const node of cluster.nodes) {
     if (node.id !== nodeAllowedDown && !node.isReady)
-      return `${node.name} is ${node.run === null ? 'down' : 'not ready'}`
+      return `${node.name} is ${node.currentIncarnation === null ? 'down' : 'not ready'}`
   }
   const image = activeControllerImage(cluster)
   if (image === null) return 'there is no active controller'

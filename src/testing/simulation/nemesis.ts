@@ -78,7 +78,7 @@ export class Nemesis {
 
   /** Restarts a crashed node after a delay, as a supervisor would. */
   restartCrashedNode(node: SimulatedNode): void {
-    this.#startLater(node)
+    this.#startNodeLater(node)
   }
 
   /** Stops injecting faults, heals the network and disks, and resumes paused nodes. Dead nodes stay down. */
@@ -98,20 +98,20 @@ export class Nemesis {
     kernel.schedule(kernel.nowMs + config.faultEveryMs * randomExponential(random), () => {
       if (this.#isStopped) return
       if (this.#wipedNodeId === null || this.#options.mayInjectAfterWipe?.(this.#wipedNodeId) !== false)
-        this.#inject(randomElement(random, config.faults))
+        this.#injectAtRandomNode(randomElement(random, config.faults))
       this.#scheduleNextFault()
     })
   }
 
-  #inject(name: FaultName): void {
+  #injectAtRandomNode(name: FaultName): void {
     const { random, cluster, onTrace, onFault } = this.#options
     const node = randomElement(random, cluster.nodes)
     onTrace(`fault ${name} ${node.name}`)
-    if (this.#apply(name, node)) onFault(name)
+    if (this.#tryApplyFault(name, node)) onFault(name)
   }
 
   /** @returns false if the fault does not apply to the node in its current state */
-  #apply(name: FaultName, node: SimulatedNode): boolean {
+  #tryApplyFault(name: FaultName, node: SimulatedNode): boolean {
     const { cluster } = this.#options
     switch (name) {
       case 'kill':
@@ -170,33 +170,33 @@ export class Nemesis {
   }
 
   #losePowerDuringShutdown(node: SimulatedNode): boolean {
-    const { run } = node
-    if (run === null || !this.#restart(node)) return false
+    const { currentIncarnation } = node
+    if (currentIncarnation === null || !this.#restart(node)) return false
     const { kernel, random } = this.#options
     kernel.schedule(kernel.nowMs + SIGTERM_TO_POWER_LOSS_MS * randomExponential(random), () => {
-      if (!this.#isStopped && node.run === run) this.#losePower(node)
+      if (!this.#isStopped && node.currentIncarnation === currentIncarnation) this.#losePower(node)
     })
     return true
   }
 
   #kill(node: SimulatedNode): boolean {
-    if (node.run === null) return false
+    if (node.currentIncarnation === null) return false
     node.kill()
-    this.#startLater(node)
+    this.#startNodeLater(node)
     return true
   }
 
   #losePower(node: SimulatedNode): boolean {
-    const wasRunning = node.run !== null
+    const wasRunning = node.currentIncarnation !== null
     node.losePower()
-    if (wasRunning) this.#startLater(node)
+    if (wasRunning) this.#startNodeLater(node)
     return wasRunning
   }
 
   #restart(node: SimulatedNode): boolean {
     if (node.server === null) return false
     node.stop()
-    this.#startLater(node)
+    this.#startNodeLater(node)
     return true
   }
 
@@ -207,7 +207,7 @@ export class Nemesis {
   }
 
   #pause(node: SimulatedNode): boolean {
-    if (node.run === null) return false
+    if (node.currentIncarnation === null) return false
     node.pause()
     this.#afterFaultDuration(() => node.resume())
     return true
@@ -287,7 +287,7 @@ export class Nemesis {
 
   #injectClockFault(node: SimulatedNode): boolean {
     const { random } = this.#options
-    node.run?.clock.jumpWall(randomIntBetween(random, -3_600_000, 3_600_000))
+    node.currentIncarnation?.clock.jumpWall(randomIntBetween(random, -3_600_000, 3_600_000))
     node.clockSettings = {
       rate: 1 + randomIntBetween(random, -100, 100) / 1_000,
       wallAheadMs: randomIntBetween(random, -3_600_000, 3_600_000),
@@ -301,15 +301,15 @@ export class Nemesis {
     node.kill()
     node.wipeDisk()
     this.#options.onWiped?.(node.id)
-    this.#startLater(node)
+    this.#startNodeLater(node)
     return true
   }
 
-  #startLater(node: SimulatedNode): void {
+  #startNodeLater(node: SimulatedNode): void {
     this.#afterFaultDuration(() => {
       // If the node is still shutting down, try the start again later.
-      if (node.run === null) node.start()
-      else if (node.run.isStopping) this.#startLater(node)
+      if (node.currentIncarnation === null) node.start()
+      else if (node.currentIncarnation.isStopping) this.#startNodeLater(node)
     })
   }
 

@@ -27,7 +27,7 @@ export class SimulatedClock implements Clock {
   readonly #kernel: SimulationKernel
   readonly #driftRate: number
   readonly #beforeTimerCallback: (() => void) | undefined
-  #wallAheadMs: number
+  #wallClockOffsetMs: number
   #state: 'running' | 'paused' | 'halted' = 'running'
   #callsDeferredByPause: DeferredCall[] = []
   readonly #pendingEvents = new Set<SimulatedEvent>()
@@ -36,7 +36,7 @@ export class SimulatedClock implements Clock {
     this.#kernel = options.kernel
     this.#driftRate = options.rate ?? 1
     this.#beforeTimerCallback = options.onCall
-    this.#wallAheadMs = options.wallAheadMs ?? 0
+    this.#wallClockOffsetMs = options.wallAheadMs ?? 0
   }
 
   get isHalted(): boolean {
@@ -52,7 +52,7 @@ export class SimulatedClock implements Clock {
   }
 
   wallMs(): number {
-    return Math.floor(WALL_START_MS + this.#kernel.nowMs * this.#driftRate + this.#wallAheadMs)
+    return Math.floor(WALL_START_MS + this.#kernel.nowMs * this.#driftRate + this.#wallClockOffsetMs)
   }
 
   setTimer(delayMs: number, callback: () => void): Timer {
@@ -69,7 +69,7 @@ export class SimulatedClock implements Clock {
 
   /** Moves the wall clock forward, or back with a negative number. Timers are not affected. */
   jumpWall(ms: number): void {
-    this.#wallAheadMs += ms
+    this.#wallClockOffsetMs += ms
   }
 
   /** Like SIGSTOP. Callbacks that become due are deferred until `resume`. */

@@ -28,7 +28,7 @@ export interface SimulatedClusterOptions extends SimulatedNodeOptions {
 export interface RunningNodeView {
   readonly id: NodeId
   /** Counts the starts of this node, from 1. */
-  readonly run: number
+  readonly incarnationNumber: number
   readonly server: NodeServer
   readonly isStopping: boolean
   readonly fileSystem: MemoryFileSystem
@@ -59,7 +59,7 @@ export class SimulatedCluster {
    * Whether the current simulation event ran code of a node or client. If not, it was an injected fault, which may have changed
    * any node.
    */
-  #wasProcessCallback = false
+  #wasNodeOrClientCallback = false
 
   constructor(options: SimulatedClusterOptions) {
     this.#options = options
@@ -69,7 +69,7 @@ export class SimulatedCluster {
           ...options,
           id,
           config: this.#nodeConfig(id),
-          beforeTimerCallback: () => this.#onProcessCallback(id),
+          beforeTimerCallback: () => this.#onNodeOrClientCallback(id),
         }),
     )
   }
@@ -89,13 +89,13 @@ export class SimulatedCluster {
 
   runningNodes(): readonly RunningNodeView[] {
     const views: RunningNodeView[] = []
-    for (const { id, run, disk } of this.nodes) {
-      if (run === null || run.server === null) continue
+    for (const { id, currentIncarnation, disk } of this.nodes) {
+      if (currentIncarnation === null || currentIncarnation.server === null) continue
       views.push({
         id,
-        run: run.number,
-        server: run.server,
-        isStopping: run.isStopping,
+        incarnationNumber: currentIncarnation.number,
+        server: currentIncarnation.server,
+        isStopping: currentIncarnation.isStopping,
         fileSystem: disk.fileSystem,
         dataDir: DATA_DIR,
       })
@@ -105,8 +105,8 @@ export class SimulatedCluster {
 
   /** The nodes that may have changed since the last call, so that invariant checks can skip the others. null means all. */
   takeChangedNodeIds(): ReadonlySet<NodeId> | null {
-    const changed = this.#wasProcessCallback ? new Set(this.#changedNodes) : null
-    this.#wasProcessCallback = false
+    const changed = this.#wasNodeOrClientCallback ? new Set(this.#changedNodes) : null
+    this.#wasNodeOrClientCallback = false
     this.#changedNodes.clear()
     return changed
   }
@@ -116,7 +116,7 @@ export class SimulatedCluster {
     const number = this.clients.length + 1
     const {
       name = `client-${number}`,
-      clock = new SimulatedClock({ kernel, onCall: () => this.#onProcessCallback(null) }),
+      clock = new SimulatedClock({ kernel, onCall: () => this.#onNodeOrClientCallback(null) }),
     } = given
     const timerCountingClock = new HaltableClock(clock)
     const client = createTestClient(given.options ?? {}, {
@@ -132,8 +132,8 @@ export class SimulatedCluster {
     return simulatedClient
   }
 
-  #onProcessCallback(id: NodeId | null): void {
-    this.#wasProcessCallback = true
+  #onNodeOrClientCallback(id: NodeId | null): void {
+    this.#wasNodeOrClientCallback = true
     if (id !== null) this.#changedNodes.add(id)
   }
 

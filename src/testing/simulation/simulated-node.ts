@@ -66,22 +66,26 @@ export class SimulatedNode {
   }
 
   /** The state of the node's current process, from its start to its exit; null while the node is down. */
-  get run(): (NodeIncarnation & IncarnationState) | null {
+  get currentIncarnation(): (NodeIncarnation & IncarnationState) | null {
     return this.#lifecycle.run
   }
 
   get server(): NodeServer | null {
-    return this.run?.server ?? null
+    return this.currentIncarnation?.server ?? null
   }
 
   get isReady(): boolean {
-    const { run } = this
-    return run !== null && !run.clock.isPaused && run.server?.isReady === true
+    const { currentIncarnation } = this
+    return (
+      currentIncarnation !== null &&
+      !currentIncarnation.clock.isPaused &&
+      currentIncarnation.server?.isReady === true
+    )
   }
 
   /** Begins startup; `server` is set once it completes. Does nothing if the node is running. */
   start(): void {
-    if (this.run !== null) return
+    if (this.currentIncarnation !== null) return
     const { kernel, streams, network, onTrace, onLoggedError, onLogEvent, beforeTimerCallback, id } =
       this.#options
     const clock = new SimulatedClock({ kernel, ...this.clockSettings, onCall: beforeTimerCallback })
@@ -118,7 +122,7 @@ export class SimulatedNode {
 
   /** Like SIGKILL. Written data is kept. */
   kill(): void {
-    if (this.run !== null) this.#exitProcess('is killed')
+    if (this.currentIncarnation !== null) this.#exitProcess('is killed')
   }
 
   /** Simulates a power failure, which loses a random part of the unsynced data. Also applies to a stopped node. */
@@ -130,37 +134,38 @@ export class SimulatedNode {
   }
 
   pause(): void {
-    if (this.run === null) return
+    if (this.currentIncarnation === null) return
     this.#trace('is paused')
-    this.run.clock.pause()
+    this.currentIncarnation.clock.pause()
   }
 
   resume(): void {
-    if (this.run?.clock.isPaused !== true) return
+    if (this.currentIncarnation?.clock.isPaused !== true) return
     this.#trace('is resumed')
-    this.run.clock.resume()
+    this.currentIncarnation.clock.resume()
   }
 
   /** Begins a graceful shutdown, like SIGTERM. `currentIncarnation` becomes null once it completes. */
   stop(): void {
-    const { run } = this
-    if (run === null || run.server === null || run.isStopping) return
+    const { currentIncarnation } = this
+    if (currentIncarnation === null || currentIncarnation.server === null || currentIncarnation.isStopping)
+      return
     this.#trace('is told to stop')
-    run.isStopping = true
-    run.server.stop().then(
-      () => this.#onStopped(run),
-      (error: unknown) => this.#onFailed(run, 'the node could not be stopped in order', error),
+    currentIncarnation.isStopping = true
+    currentIncarnation.server.stop().then(
+      () => this.#onStopped(currentIncarnation),
+      (error: unknown) => this.#onFailed(currentIncarnation, 'the node could not be stopped in order', error),
     )
   }
 
   wipeDisk(): void {
-    if (this.run !== null) throw new VltavaError('INVALID_ARGUMENT', `${this.name} runs`)
+    if (this.currentIncarnation !== null) throw new VltavaError('INVALID_ARGUMENT', `${this.name} runs`)
     this.#trace('gets an empty disk')
     this.disk.replaceWithEmptyDisk()
   }
 
   #onStopped(run: NodeIncarnation): void {
-    if (this.run !== run) return
+    if (this.currentIncarnation !== run) return
     if (run.haltableClock.pendingTimers > 0) {
       const left = new Error(`${run.haltableClock.pendingTimers} of its timers wait (SIM-14)`)
       this.#onFailed(run, 'the node has stopped in order, but', left)
@@ -170,7 +175,7 @@ export class SimulatedNode {
   }
 
   #onFailed(run: NodeIncarnation, reason: string, error: unknown): void {
-    if (this.run !== run) return
+    if (this.currentIncarnation !== run) return
     this.#trace(`fails: ${reason}: ${String(error)}`)
     this.#exitProcess('has ended itself')
     this.#options.onFailure({ node: this.id, reason, error })
@@ -184,9 +189,9 @@ export class SimulatedNode {
   }
 
   #haltProcess(how: string): void {
-    if (this.run === null) return
+    if (this.currentIncarnation === null) return
     this.#trace(how)
-    this.run.clock.halt()
+    this.currentIncarnation.clock.halt()
     this.#lifecycle.end()
   }
 

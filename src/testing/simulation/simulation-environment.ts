@@ -34,7 +34,7 @@ export interface SimulationEnvironmentOptions
   readonly streams: RandomStreams
   readonly config: EnvironmentConfig
   readonly faultHooks: FaultHooks
-  readonly onLine: ((line: string) => void) | undefined
+  readonly onTraceLine: ((line: string) => void) | undefined
 }
 
 export class SimulationEnvironment {
@@ -53,7 +53,7 @@ export class SimulationEnvironment {
     streams,
     config,
     faultHooks,
-    onLine,
+    onTraceLine,
     onTurn,
     onStray,
     ...clusterOptions
@@ -78,7 +78,7 @@ export class SimulationEnvironment {
     this.randomStreams = streams
     this.kernel = kernel
     this.network = network
-    this.trace = new Trace({ digest: createNodeDigest(), nowMs: () => kernel.nowMs, onLine })
+    this.trace = new Trace({ digest: createNodeDigest(), nowMs: () => kernel.nowMs, onLine: onTraceLine })
     this.cluster = new SimulatedCluster({
       ...clusterOptions,
       ...shared,

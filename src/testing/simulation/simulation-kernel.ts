@@ -34,7 +34,7 @@ export class SimulationKernel {
   readonly #options: SimulationKernelOptions
   readonly #queue = new EventQueue()
   #nowMs = 0
-  #sequence = 0
+  #lastEventSequence = 0
   #executedEventCount = 0
   #eventsThisInstant = 0
   #isRunning = false
@@ -67,7 +67,7 @@ export class SimulationKernel {
     const event: SimulatedEvent = {
       atMs: Math.max(atMs, this.#nowMs),
       priority: order === 'last' ? RUN_LAST_PRIORITY : this.#options.random.u32(),
-      sequence: ++this.#sequence,
+      sequence: ++this.#lastEventSequence,
       run,
       isDone: false,
     }

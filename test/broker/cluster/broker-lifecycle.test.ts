@@ -68,7 +68,7 @@ function lifecycleAt(
       environment,
       connectPeer: (nodeId) => controllers.connect(nodeId),
       connectVia: () => Promise.reject(new VltavaError('CONNECTION_FAILED')),
-      voters: () => [1, 2, 3].map((nodeId) => ({ nodeId, url: null, isVoter: true })),
+      knownControllers: () => [1, 2, 3].map((nodeId) => ({ nodeId, url: null, isVoter: true })),
     }),
     sleeper,
     previousRun: { directoryId: directory(4), brokerEpoch: null, cleanShutdown: true },

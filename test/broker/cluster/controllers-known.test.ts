@@ -40,7 +40,7 @@ describe('whom a broker asks for the active controller', () => {
       environment: { clock } as unknown as BrokerEnvironment,
       connectPeer: () => Promise.reject(new VltavaError('CONNECTION_FAILED')),
       connectVia: () => Promise.reject(new VltavaError('CONNECTION_FAILED')),
-      voters: () => knownControllers(listed, { ...EMPTY_IMAGE, voters: [voter(2), voter(3)] }),
+      knownControllers: () => knownControllers(listed, { ...EMPTY_IMAGE, voters: [voter(2), voter(3)] }),
     })
     const text = 'No active controller was found within 0 ms (voters 2, 3); a majority of them must run.'
     await expect(link.request(describeQuorum, { timeoutMs: 0 }, { timeoutMs: 0 })).rejects.toMatchObject({

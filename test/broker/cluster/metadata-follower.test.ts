@@ -49,7 +49,7 @@ async function follow(
       const entry = encodeWire(metadataBatchSchema, [])
       return Promise.resolve({ entries: isGone ? [] : [entry], snapshot: isGone ? snapshot : null })
     },
-    pause(): Promise<void> {
+    sleepUnlessClosed(): Promise<void> {
       if (++pauses > 5) follower.stop()
       return Promise.resolve()
     },

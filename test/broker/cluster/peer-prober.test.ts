@@ -21,7 +21,7 @@ function survey() {
     connect: (nodeId) =>
       dead.has(nodeId) ? Promise.reject(new VltavaError('CONNECTION_FAILED')) : Promise.resolve(answering),
     peers: () => peers,
-    onChanged: () => changes++,
+    onReachabilityChanged: () => changes++,
     onError: (error) => {
       throw error
     },

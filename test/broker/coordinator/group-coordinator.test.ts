@@ -75,9 +75,9 @@ describe('members', () => {
     }).start()
     for (let i = 0; i < 5; i++) {
       await virtual.pass(37)
-      const { nextHeartbeatMs } = coordinator.server!.broker!.groups
+      const { nextHeartbeatDelayMs: nextHeartbeatMs } = coordinator.server!.broker!.groups
       expect(Math.ceil(nextHeartbeatMs / 100)).toBe(20)
-      expect((coordinator.run!.clock.monotonicMs() + nextHeartbeatMs) % 100).toBeLessThan(1)
+      expect((coordinator.currentIncarnation!.clock.monotonicMs() + nextHeartbeatMs) % 100).toBeLessThan(1)
     }
   })
 
@@ -286,7 +286,7 @@ describe('commits', () => {
       'offsets.retention.minutes': 1,
       'offsets.retention.check.interval.ms': 5_000,
     }).start()
-    const { clock } = group.coordinator.run!
+    const { clock } = group.coordinator.currentIncarnation!
     await group.commit(null, 4)
     clock.jumpWall(1e9)
     await group.virtual.pass(30_000)

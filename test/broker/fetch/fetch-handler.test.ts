@@ -1,7 +1,11 @@
 import { describe, expect, it } from 'vitest'
 import { silentLog } from '../../../src/base/log.ts'
 import { FetchHandler } from '../../../src/broker/fetch/fetch-handler.ts'
-import { dataResult, NO_BOUNDS, type PartitionData } from '../../../src/broker/fetch/partition-data.ts'
+import {
+  dataResult,
+  type PartitionData,
+  ZERO_REPLICA_BOUNDS,
+} from '../../../src/broker/fetch/partition-data.ts'
 import { ResponseMemoryBudget } from '../../../src/broker/fetch/response-memory-budget.ts'
 import { ParkedFetches, PendingAcks } from '../../../src/broker/partition/delayed-requests.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
@@ -32,7 +36,7 @@ class Reader {
 const MIN_BYTES = 3
 
 const dataOf = (bytes: number): PartitionData =>
-  dataResult({ batches: bytes === 0 ? [] : [new Uint8Array(bytes)], bounds: NO_BOUNDS })
+  dataResult({ batches: bytes === 0 ? [] : [new Uint8Array(bytes)], bounds: ZERO_REPLICA_BOUNDS })
 
 /** A handler for one partition, whose reads return what `read` says. */
 function serving(read: () => PartitionData | Promise<PartitionData>, canPark = true) {
@@ -49,14 +53,14 @@ function serving(read: () => PartitionData | Promise<PartitionData>, canPark = t
     servesFollowers: true,
     sessionsMaxBytes: 0,
     strategy: {
-      resolve: () => ({ maxBytes: 100 }),
+      createReadPosition: () => ({ maxBytes: 100 }),
       servingRole: () => null,
       waitListsFor: () => (canPark ? [fetches] : []),
       read: () => {
         counts.reads++
         return read()
       },
-      hasRecords: () => false,
+      hasRecordsToRead: () => false,
       onResponse: () => {
         counts.responses++
       },

@@ -9,9 +9,9 @@ import type { FetchRequest, FetchStrategy } from '../../../src/broker/fetch/fetc
 import {
   dataResult,
   errorResult,
-  NO_BOUNDS,
   type PartitionData,
   type PartitionResponse,
+  ZERO_REPLICA_BOUNDS,
 } from '../../../src/broker/fetch/partition-data.ts'
 import { ResponseMemoryBudget } from '../../../src/broker/fetch/response-memory-budget.ts'
 import { ParkedFetches } from '../../../src/broker/partition/delayed-requests.ts'
@@ -89,7 +89,7 @@ class Leader {
 
   #strategy(): FetchStrategy<Request, Stated, Connection> {
     return {
-      resolve: (position) => {
+      createReadPosition: (position) => {
         const led = this.partitions[position.partition]!
         return { position, led, role: led.role, maxBytes: 10 }
       },
@@ -102,7 +102,7 @@ class Leader {
           this.#read(stated, maxBytes),
         )
       },
-      hasRecords: ({ position, led, role }) => role === led.role && position.offset < led.end,
+      hasRecordsToRead: ({ position, led, role }) => role === led.role && position.offset < led.end,
       confirm: ({ position }) => this.heard.push(position.partition),
       sendHighWatermarks: (moved) => {
         for (const { position, highWatermark } of moved)
@@ -114,7 +114,7 @@ class Leader {
 
   #read({ position, led, role }: Stated, maxBytes: number): PartitionData {
     const { highWatermark, start: logStartOffset, end } = led
-    const bounds = { ...NO_BOUNDS, highWatermark, logStartOffset }
+    const bounds = { ...ZERO_REPLICA_BOUNDS, highWatermark, logStartOffset }
     if (role !== led.role || position.epoch !== led.epoch)
       return errorResult({ error: wireError('NOT_LEADER_OR_FOLLOWER') }, bounds)
     if (position.offset > end) return errorResult({ diverging: { epoch: led.epoch, endOffset: end } }, bounds)
@@ -160,7 +160,7 @@ class Follower {
   readonly leader: Leader
   readonly reader = new FetchSessionReader<Position>({
     id: 1,
-    isSame: (a, b) => a.offset === b.offset && a.epoch === b.epoch,
+    isSameFetchState: (a, b) => a.offset === b.offset && a.epoch === b.epoch,
   })
   readonly followed = new Map<number, Followed>()
   link = new Link()
@@ -421,7 +421,7 @@ describe('a fetch session', () => {
 
 describe('FetchSessions', () => {
   const request = (epoch: number, id = 1): SessionRequest<Position> => ({
-    number: epoch,
+    requestNumber: epoch,
     session: { id, epoch },
     updates: [],
     forgotten: [],

@@ -30,7 +30,7 @@ describe('metadata about a leader whose link broke 100 ms ago', () => {
         newest: elapsedMs() < replacedAtMs ? BEFORE : AFTER,
         applied: elapsedMs() < appliedAtMs ? BEFORE : AFTER,
       }),
-      whenNextImage: (timeoutMs) => images.waitUntilReached(elapsedMs() + 1, timeoutMs),
+      waitForNextImage: (timeoutMs) => images.waitUntilReached(elapsedMs() + 1, timeoutMs),
     })
     clock.advance(100)
     const answered = doubts.whenFailoversComplete((leaderId) => leaderId === askedLeader).then(elapsedMs)

@@ -15,7 +15,7 @@ describe('a follower that is refused', () => {
         logStartOffset: null,
       })
       expect(follower.nextFetch()).toBeNull()
-      const { backoffMs } = follower
+      const { remainingBackoffMs: backoffMs } = follower
       clock.advance(backoffMs)
       return backoffMs
     }
@@ -39,7 +39,7 @@ describe('a follower that is refused', () => {
       await follower.handleResponse(follower.nextFetch()!, {
         ...{ kind: 'records', batches, highWatermark: 2, logStartOffset: 0 },
       })
-      const { backoffMs } = follower
+      const { remainingBackoffMs: backoffMs } = follower
       clock.advance(backoffMs)
       return backoffMs
     }

@@ -11,10 +11,10 @@ describe('ReplicaFetcher', () => {
     let looksLeft = looks
     let dials = 0
     const role = {
-      get backoffMs(): number {
+      get remainingBackoffMs(): number {
         return looksLeft-- > 0 ? 5 : 0
       },
-      nextFetch: (): object | null => (role.backoffMs > 0 ? null : {}),
+      nextFetch: (): object | null => (role.remainingBackoffMs > 0 ? null : {}),
       replica: { setLeaderLiveness: () => {} },
       log: { health: { corruptRanges: [] } },
     }

@@ -11,7 +11,7 @@ function deletionAt(deletions: PendingDeletions, offset: number): string[] {
 describe('PendingDeletions', () => {
   it('REP-44: all in-sync replicas start at the offset -> settled; one does not, or has not said -> waits', () => {
     const starts = new Map([[2, 5]])
-    const leader = { isBelowMinIsr: false, logStartOf: (id: number) => starts.get(id) ?? -1 }
+    const leader = { isBelowMinIsr: false, followerLogStartOffset: (id: number) => starts.get(id) ?? -1 }
     const deletions = new PendingDeletions(leader)
     const outcomes = deletionAt(deletions, 5)
     deletions.release(() => [2, 3])
@@ -26,7 +26,7 @@ describe('PendingDeletions', () => {
   })
 
   it('REP-44: too few in sync -> waits, for others may be elected that have not deleted it', () => {
-    const leader = { isBelowMinIsr: true, logStartOf: () => 9 }
+    const leader = { isBelowMinIsr: true, followerLogStartOffset: () => 9 }
     const deletions = new PendingDeletions(leader)
     const outcomes = deletionAt(deletions, 5)
     deletions.release(() => [])
@@ -37,7 +37,7 @@ describe('PendingDeletions', () => {
   })
 
   it('the leadership ends -> every deletion that waits fails, once', () => {
-    const deletions = new PendingDeletions({ isBelowMinIsr: false, logStartOf: () => -1 })
+    const deletions = new PendingDeletions({ isBelowMinIsr: false, followerLogStartOffset: () => -1 })
     const outcomes = deletionAt(deletions, 1)
     for (let i = 0; i < 2; i++) deletions.failAll(new VltavaError('NOT_LEADER_OR_FOLLOWER', 'over'))
     expect(outcomes).toEqual(['NOT_LEADER_OR_FOLLOWER'])

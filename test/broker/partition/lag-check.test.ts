@@ -81,7 +81,7 @@ describe('a hosted partition', () => {
     hosted.followerReaches(5)
     expect(hosted.unsettled()).toBe(true)
     expect(partition.isIdle).toBe(true)
-    partition.requireLeader().apply(partition.requireLeader().stateMachine.written(6, 10))
+    partition.requireLeader().apply(partition.requireLeader().stateMachine.onLogAppended(6, 10))
     expect(hosted.unsettled()).toBe(true)
     expect(partition.isIdle).toBe(false)
   })

@@ -162,6 +162,6 @@ describe('vltava bench', () => {
       Buffer.from('x'),
       null,
     ]
-    expect(values.map((value) => own.dueMsOf(value))).toEqual([1.5, null, null, null, null])
+    expect(values.map((value) => own.scheduledSendTimeMsOf(value))).toEqual([1.5, null, null, null, null])
   })
 })

@@ -210,11 +210,13 @@ describe('ChaosProxy', () => {
     near.socket.write('hello')
     const other = await join()
     await roundTrip(other.near, other.far)
-    expect([proxy.queuedConnectionCount, proxy.establishedCount, target.peers.length]).toEqual([1, 0, 0])
+    expect([proxy.queuedConnectionCount, proxy.establishedConnectionCount, target.peers.length]).toEqual([
+      1, 0, 0,
+    ])
     const arrival = target.arrival()
     proxy.setConditions(HEALTHY_NETWORK)
     await (await arrival).whenReceived('hello')
-    expect([proxy.queuedConnectionCount, proxy.establishedCount]).toEqual([0, 1])
+    expect([proxy.queuedConnectionCount, proxy.establishedConnectionCount]).toEqual([0, 1])
   })
 
   it('reset -> both sides lose the connection, and a new one can be made', async () => {
@@ -222,7 +224,7 @@ describe('ChaosProxy', () => {
     expect(proxy.resetConnections()).toBe(1)
     await near.when(({ state }) => state === 'reset')
     await far.when(({ state }) => state === 'reset')
-    expect(proxy.establishedCount).toBe(0)
+    expect(proxy.establishedConnectionCount).toBe(0)
     const arrival = target.arrival()
     const again = dial(proxy)
     again.socket.write('again')
@@ -254,7 +256,7 @@ describe('ChaosProxy', () => {
     await target.close()
     const near = dial(proxy)
     await near.when(({ state }) => state === 'reset')
-    expect(proxy.establishedCount).toBe(0)
+    expect(proxy.establishedConnectionCount).toBe(0)
   })
 
   it('the far side dies -> the near side is told, though not before a cut is over', async () => {

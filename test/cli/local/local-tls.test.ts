@@ -4,7 +4,7 @@ import { join } from 'node:path'
 import { afterEach, beforeEach, describe, expect, it } from 'vitest'
 import { LocalCluster } from '../../../src/cli/local/local-cluster.ts'
 import { ensureLocalTls } from '../../../src/cli/local/local-tls.ts'
-import { localCaFileOf, localCaFor } from '../../../src/cli/terminal/tls-options.ts'
+import { localCaFileForBootstrap, localCaFileOf } from '../../../src/cli/terminal/tls-options.ts'
 import { DAY_MS } from '../../support/certificates.ts'
 
 describe('TLS of a local cluster', () => {
@@ -47,6 +47,6 @@ describe('TLS of a local cluster', () => {
     ['127.0.0.1:7103', false],
     ['127.0.0.1:7101,wss://other.test:7101', false],
   ])('a command for %s -> trusts the local authority: %s', (bootstrap, isTrusted) => {
-    expect(localCaFor(bootstrap, dataDir)).toBe(isTrusted ? localCaFileOf(dataDir) : null)
+    expect(localCaFileForBootstrap(bootstrap, dataDir)).toBe(isTrusted ? localCaFileOf(dataDir) : null)
   })
 })

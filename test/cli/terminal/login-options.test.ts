@@ -3,7 +3,7 @@ import { join } from 'node:path'
 import { afterAll, describe, expect, it } from 'vitest'
 import { type AuthOptions, resolveAuth } from '../../../src/cli/terminal/login-options.ts'
 import type { Terminal } from '../../../src/cli/terminal/terminal.ts'
-import { unknownVariables } from '../../../src/server/setting-names.ts'
+import { unknownEnvVariables } from '../../../src/server/setting-names.ts'
 import { makeDirectory, removeDirectory } from '../../end-to-end/command.ts'
 
 const PASSWORD = 'pass "žluť" #1'
@@ -74,7 +74,7 @@ describe('the login of a command', () => {
     expect(await auth({ user: 'a' }, all)).toEqual({ user: 'a', password: 'of-env' })
     expect(await auth({ passwordFile: file('own') }, all)).toEqual({ user: 'env', password: 'own' })
     expect(await (await tokenSource({ tokenFile: file('own') }, all))()).toBe('own')
-    expect(unknownVariables(all)).toEqual([])
+    expect(unknownEnvVariables(all)).toEqual([])
   })
 
   it("empty variables, and that of a node's secret -> no login", async () => {

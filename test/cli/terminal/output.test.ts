@@ -1,7 +1,7 @@
 import { describe, expect, it } from 'vitest'
 import { recordToJson } from '../../../src/cli/records/record-json.ts'
 import {
-  byteSize,
+  formatByteSize,
   formatColumns,
   formatCount,
   formatSeconds,
@@ -29,9 +29,9 @@ describe('text for people', () => {
 
   it('numbers', () => {
     expect(formatCount(1_234_567.4)).toBe('1,234,567')
-    expect(byteSize(0)).toBe('0 B')
-    expect(byteSize(1_536)).toBe('1.5 KiB')
-    expect(byteSize(5 * 1024 ** 3)).toBe('5.0 GiB')
+    expect(formatByteSize(0)).toBe('0 B')
+    expect(formatByteSize(1_536)).toBe('1.5 KiB')
+    expect(formatByteSize(5 * 1024 ** 3)).toBe('5.0 GiB')
     expect(formatSeconds(12.4)).toBe('12 ms')
     expect(formatSeconds(61_234)).toBe('61.23 s')
     expect(plural(1, 'record')).toBe('1 record')

@@ -4,10 +4,10 @@ import { type DrainInput, drainPlan } from '../../../src/client/admin/drain-plan
 
 function input(partitions: readonly (readonly number[])[], given: Partial<DrainInput> = {}): DrainInput {
   return {
-    broker: 1,
+    drainedBrokerId: 1,
     brokers: [1, 2, 3, 4].map((brokerId) => ({ brokerId, fenced: false, rack: null, cordoned: false })),
     topics: [{ name: 't', partitions: partitions.map((replicas, partition) => ({ partition, replicas })) }],
-    ongoing: [],
+    ongoingReassignments: [],
     ...given,
   }
 }
@@ -45,10 +45,10 @@ describe('a plan to drain a broker', () => {
   })
 
   it('moves away already -> under way; moves and is to stay -> stuck', () => {
-    expect(drainPlan(input([[1, 2, 3]], { ongoing: [move([3, 2])] }))).toEqual({
+    expect(drainPlan(input([[1, 2, 3]], { ongoingReassignments: [move([3, 2])] }))).toEqual({
       ...{ moves: [], underWay: 1, stuck: [] },
     })
-    const [stuck] = drainPlan(input([[1, 2, 3]], { ongoing: [move([3, 1])] })).stuck
+    const [stuck] = drainPlan(input([[1, 2, 3]], { ongoingReassignments: [move([3, 1])] })).stuck
     expect(stuck?.reason).toBe('it moves to [3, 1] already; wait for the end or cancel it')
   })
 

@@ -8,7 +8,7 @@ import {
   startingPositions,
   toOffsetSpec,
 } from '../../../src/client/cluster/start-position.ts'
-import { fetchBytes, planFetches } from '../../../src/client/consumer/fetch-plan.ts'
+import { nextFetchByteLimit, planFetches } from '../../../src/client/consumer/fetch-plan.ts'
 import { PartitionState } from '../../../src/client/consumer/partition-state.ts'
 import { VltavaError } from '../../../src/model/errors.ts'
 
@@ -60,7 +60,12 @@ function viewOf(leaders: readonly (number | null)[]): ClusterView {
 
 function plan(states: readonly PartitionState[], leaders: readonly (number | null)[], nowMs = 100) {
   const view = viewOf(leaders)
-  const { byBroker, leaderless, outdated, ...rest } = planFetches(states, {
+  const {
+    byBroker,
+    leaderlessPartitions: leaderless,
+    withStaleLeaderEpoch: outdated,
+    ...rest
+  } = planFetches(states, {
     view,
     topic: view.topic('orders')!,
     nowMs,
@@ -70,8 +75,8 @@ function plan(states: readonly PartitionState[], leaders: readonly (number | nul
   })
   return {
     ...rest,
-    leaderless: leaderless.map(({ partition }) => partition),
-    outdated: outdated.map(({ partition }) => partition),
+    leaderlessPartitions: leaderless.map(({ partition }) => partition),
+    withStaleLeaderEpoch: outdated.map(({ partition }) => partition),
     byBroker: [...byBroker].map(([id, { locate, fetch }]) => [
       id,
       locate.map(({ partition }) => partition),
@@ -88,10 +93,10 @@ describe('fetch plan', () => {
         [1, [2], [0]],
         [2, [], [1]],
       ],
-      leaderless: [3],
-      outdated: [],
-      dueMs: Number.POSITIVE_INFINITY,
-      lacksReplica: false,
+      leaderlessPartitions: [3],
+      withStaleLeaderEpoch: [],
+      earliestRetryAtMs: Number.POSITIVE_INFINITY,
+      lacksPreferredReplica: false,
       brokersCount: 2,
     })
   })
@@ -102,11 +107,11 @@ describe('fetch plan', () => {
       new PartitionState(1, { offset: 7, leaderEpoch: 6 }),
       new PartitionState(2, 'end'),
     ]
-    expect(plan(states, [1, 1, 1])).toMatchObject({ byBroker: [[1, [2], [0]]], outdated: [1] })
+    expect(plan(states, [1, 1, 1])).toMatchObject({ byBroker: [[1, [2], [0]]], withStaleLeaderEpoch: [1] })
   })
 
   it('a leader that is not among the brokers: as good as none', () => {
-    expect(plan([new PartitionState(0, 0)], [9]).leaderless).toEqual([0])
+    expect(plan([new PartitionState(0, 0)], [9]).leaderlessPartitions).toEqual([0])
   })
 
   it('paused, failed, waiting, under way: left alone; located even while paused', () => {
@@ -116,19 +121,19 @@ describe('fetch plan', () => {
     states[0]!.isPaused = true
     states[1]!.failure = { error: new VltavaError('CORRUPT_MESSAGE'), isReported: false }
     states[2]!.fetch.retry.recordAttempt(5)
-    states[2]!.fetch.retry.waitUntil(150)
-    states[3]!.fetch.begin({ brokerId: 1, leaderEpoch: 5, fromReplica: false })
+    states[2]!.fetch.retry.backOffUntil(150)
+    states[3]!.fetch.beginRequest({ brokerId: 1, leaderEpoch: 5, fromReplica: false })
     states[4]!.isPaused = true
-    expect(plan(states, [1, 1, 1, 1, 1])).toMatchObject({ byBroker: [[1, [4], []]], dueMs: 150 })
+    expect(plan(states, [1, 1, 1, 1, 1])).toMatchObject({ byBroker: [[1, [4], []]], earliestRetryAtMs: 150 })
   })
 
   it('a higher leader epoch: ends the pause, and makes what is under way void', () => {
     const states = [0, 1].map((partition) => new PartitionState(partition, 0))
     states[0]!.fetch.retry.recordAttempt(4)
-    states[0]!.fetch.retry.waitUntil(150)
-    states[1]!.fetch.begin({ brokerId: 2, leaderEpoch: 4, fromReplica: false })
+    states[0]!.fetch.retry.backOffUntil(150)
+    states[1]!.fetch.beginRequest({ brokerId: 2, leaderEpoch: 4, fromReplica: false })
     expect(plan(states, [1, 1]).byBroker).toEqual([[1, [], [0, 1]]])
-    expect(states[1]!.fetch.inFlight).toBeNull()
+    expect(states[1]!.fetch.inFlightRequest).toBeNull()
   })
 })
 
@@ -152,7 +157,7 @@ describe('fetch bytes', () => {
     ['a partition above the whole', { maxPartitionBytes: 5_000 }, 800],
     ['a partition above the whole, some taken', { maxPartitionBytes: 5_000, takenBytes: 1 }, null],
   ])('%s', (_name, part, bytes) => {
-    expect(fetchBytes({ ...room, ...part })).toBe(bytes)
+    expect(nextFetchByteLimit({ ...room, ...part })).toBe(bytes)
   })
 })
 

@@ -15,14 +15,14 @@ function sessionOf(id: number | null = 1) {
   const session = new FetchSessionHandler({
     brokerId: 1,
     connection: connection as unknown as Connection,
-    id,
+    sessionId: id,
   })
   return { session, sent }
 }
 
 function ask(session: FetchSessionHandler, state: PartitionState): void {
   const request = { brokerId: 1, leaderEpoch: 5, fromReplica: false }
-  state.fetch.begin(request)
+  state.fetch.beginRequest(request)
   session.add({ state, request }, TOPIC, 2_000)
 }
 
@@ -69,7 +69,7 @@ describe('FetchSessionHandler', () => {
     const next = session.nextRequest()
     expect([partitionsOf(next), next.forgotten]).toEqual([[1], []])
     session.handleResponse(next, served)
-    states[1]!.fetch.end()
+    states[1]!.fetch.endRequest()
     const later = session.nextRequest()
     expect([partitionsOf(later), later.forgotten]).toEqual([[], [target(1)]])
     ask(session, states[1]!)
@@ -78,7 +78,7 @@ describe('FetchSessionHandler', () => {
 
   it('a seek or another leader made a question void: the leader is told that the consumer no longer wants it', () => {
     const { session, states } = watching()
-    states[0]!.fetch.end()
+    states[0]!.fetch.endRequest()
     expect(session.nextRequest().forgotten).toEqual([target(0)])
   })
 
@@ -99,7 +99,7 @@ describe('FetchSessionHandler', () => {
     const { session, states } = watching()
     states[1]!.isPaused = true
     expect(session.nextRequest().forgotten).toEqual([target(1)])
-    expect(states[1]!.fetch.inFlight).toBeNull()
+    expect(states[1]!.fetch.inFlightRequest).toBeNull()
   })
 
   it('a request fails: the partitions that the leader watched get no answer', () => {
@@ -119,16 +119,16 @@ describe('FetchSessionHandler', () => {
     ask(session, state)
     const newest = session.nextRequest()
     expect(session.handleFailure(late!)).toEqual([])
-    expect(session.handleFailure(newest).map(({ request }) => request === state.fetch.inFlight)).toEqual([
-      true,
-    ])
+    expect(
+      session.handleFailure(newest).map(({ request }) => request === state.fetch.inFlightRequest),
+    ).toEqual([true])
   })
 
   it('a topic is listed until its last partition leaves the session', () => {
     const { session, states } = watching()
     ask(session, states[0]!)
     const listed = states.map((state) => {
-      state.fetch.end()
+      state.fetch.endRequest()
       session.nextRequest()
       return session.topicIds()
     })
@@ -144,10 +144,10 @@ describe('FetchSessionHandler', () => {
 
   it('end: an open session is replaced by one without partitions', () => {
     const open = watching()
-    open.session.end()
+    open.session.closeSession()
     expect(open.sent).toMatchObject([{ partitions: [], session: { id: 1, epoch: 0 }, maxWaitMs: 0 }])
     const never = sessionOf()
-    never.session.end()
+    never.session.closeSession()
     expect(never.sent).toEqual([])
   })
 })

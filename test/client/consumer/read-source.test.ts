@@ -43,13 +43,13 @@ function contextOf(known: Known, readFrom: ReadFrom, seed = 1) {
 }
 
 const sourceOf = (known: Known, readFrom: ReadFrom, state = new PartitionState(0, 0)): number | null =>
-  state.source.choose(contextOf(known, readFrom))?.brokerId ?? null
+  state.replicaSelector.choose(contextOf(known, readFrom))?.brokerId ?? null
 
 /** All that chance chooses. */
 const sourcesOf = (known: Known, state = () => new PartitionState(0, 0)): readonly number[] => {
   const found = new Set<number>()
   for (let seed = 1; seed <= 50; seed++)
-    found.add(state().source.choose(contextOf(known, 'any', seed))!.brokerId)
+    found.add(state().replicaSelector.choose(contextOf(known, 'any', seed))!.brokerId)
   return [...found].toSorted((a, b) => a - b)
 }
 
@@ -79,17 +79,17 @@ describe('the replica that a consumer reads from', () => {
 
   it('any -> the same one from then on, until it is not in sync any more', () => {
     const state = new PartitionState(0, 0)
-    const first = state.source.choose(contextOf(USUAL, 'any', 7))!.brokerId
+    const first = state.replicaSelector.choose(contextOf(USUAL, 'any', 7))!.brokerId
     for (let seed = 1; seed <= 20; seed++)
-      expect(state.source.choose(contextOf(USUAL, 'any', seed))!.brokerId).toBe(first)
+      expect(state.replicaSelector.choose(contextOf(USUAL, 'any', seed))!.brokerId).toBe(first)
     const gone = { ...USUAL, isr: USUAL.isr.filter((id) => id !== first), observers: [] }
-    expect(state.source.choose(contextOf(gone, 'any'))!.brokerId).not.toBe(first)
+    expect(state.replicaSelector.choose(contextOf(gone, 'any'))!.brokerId).not.toBe(first)
   })
 
   it('one that has failed -> the leader for a while, then another, and the same again where there is no other', () => {
     const failed = (leaderUntilMs: number) => () => {
       const state = new PartitionState(0, 0)
-      state.source.replicaFailed(2, leaderUntilMs - 4_000, NO_JITTER)
+      state.replicaSelector.recordReplicaFailure(2, leaderUntilMs - 4_000, NO_JITTER)
       return state
     }
     expect(sourcesOf(USUAL, failed(101))).toEqual([1])
@@ -115,8 +115,8 @@ describe('the plan of fetches from replicas', () => {
     (_name, readFrom, known, expected) => {
       const state = new PartitionState(0, 7)
       const lacks = (nowMs: number): boolean => {
-        state.fetch.end()
-        return planFetches([state], { ...contextOf(known, readFrom), nowMs }).lacksReplica
+        state.fetch.endRequest()
+        return planFetches([state], { ...contextOf(known, readFrom), nowMs }).lacksPreferredReplica
       }
       expect([lacks(100), lacks(101), lacks(4_000), lacks(6_200)]).toEqual([expected, false, false, expected])
     },
@@ -130,7 +130,7 @@ describe('the plan of fetches from replicas', () => {
       [5, 0, 1],
     ])
     expect(brokersCount).toBe(2)
-    expect(states.map(({ source }) => source.brokerId)).toEqual([1, 5])
+    expect(states.map(({ replicaSelector: source }) => source.brokerId)).toEqual([1, 5])
   })
 
   it.each([
@@ -139,15 +139,15 @@ describe('the plan of fetches from replicas', () => {
     ['it is fenced', { ...USUAL, fenced: [2] }, false],
   ] as const)('a question under way at a replica: %s -> waited for: %s', (_name, known, waits) => {
     const state = new PartitionState(0, 7)
-    state.fetch.begin({ brokerId: 2, leaderEpoch: 5, fromReplica: true })
+    state.fetch.beginRequest({ brokerId: 2, leaderEpoch: 5, fromReplica: true })
     planFetches([state], contextOf(known, 2))
-    expect(state.fetch.inFlight !== null).toBe(waits)
+    expect(state.fetch.inFlightRequest !== null).toBe(waits)
   })
 
   it('a question under way at the leader -> waited for, though a replica may be read again', () => {
     const state = new PartitionState(0, 7)
-    state.fetch.begin({ brokerId: 1, leaderEpoch: 5, fromReplica: false })
+    state.fetch.beginRequest({ brokerId: 1, leaderEpoch: 5, fromReplica: false })
     planFetches([state], contextOf(USUAL, 2))
-    expect(state.fetch.inFlight).not.toBeNull()
+    expect(state.fetch.inFlightRequest).not.toBeNull()
   })
 })

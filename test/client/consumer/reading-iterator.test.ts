@@ -8,7 +8,7 @@ function setUp() {
   const waits: ReturnType<typeof deferred<number | null>>[] = []
   let ends = 0
   const iterator = new ConsumerIterator<number>({
-    ready: () => ready.shift() ?? null,
+    nextIfReady: () => ready.shift() ?? null,
     next: () => {
       const wait = deferred<number | null>()
       waits.push(wait)

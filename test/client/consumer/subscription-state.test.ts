@@ -66,7 +66,7 @@ describe('fetched batches', () => {
     expect(() => read(concatBytes([batchOf(5, 1), batchOf(9, 1)]), 5)).toThrow('where offset 6 is due')
     const gone = emptyBatch({ baseOffset: 6, nextOffset: 9, leaderEpoch: 1 }, cpu)
     const batches = read(concatBytes([batchOf(5, 1), gone, batchOf(9, 1)]), 5)
-    expect(batches.map(({ nextOffset, isSkipped: isHidden }) => [nextOffset, isHidden])).toEqual([
+    expect(batches.map(({ nextOffset, isControlOrEmpty: isHidden }) => [nextOffset, isHidden])).toEqual([
       [6, false],
       [9, true],
       [10, false],
@@ -76,7 +76,11 @@ describe('fetched batches', () => {
   it('the first batch may begin below the position: what lies below is skipped', () => {
     const batches = read(concatBytes([batchOf(5, 4), batchOf(9, 2)]), 7)
     expect(
-      batches.map(({ firstOffset, nextOffset, isSkipped: isHidden }) => [firstOffset, nextOffset, isHidden]),
+      batches.map(({ firstOffset, nextOffset, isControlOrEmpty: isHidden }) => [
+        firstOffset,
+        nextOffset,
+        isHidden,
+      ]),
     ).toEqual([
       [7, 9, false],
       [9, 11, false],
@@ -134,14 +138,17 @@ describe('subscription state', () => {
     const state = subscription.partition(0)!
     const first = deliver(subscription, state, [1, 1])
     const second = deliver(subscription, state, [1])
-    expect(subscription.bufferedBytes).toBe(first.bytes + second.bytes)
+    expect(subscription.bufferedBytes).toBe(first.sizeBytes + second.sizeBytes)
     const [a, b, c] = Array.from({ length: 3 }, () => subscription.take()!)
     for (const taken of [a!, b!, c!]) subscription.advance(taken, taken.batch.nextOffset)
     expect([subscription.returnBatchToBuffer(b!), subscription.bufferedBytes]).toEqual([
       false,
-      first.bytes + second.bytes,
+      first.sizeBytes + second.sizeBytes,
     ])
-    expect([subscription.returnBatchToBuffer(a!), subscription.bufferedBytes]).toEqual([true, second.bytes])
+    expect([subscription.returnBatchToBuffer(a!), subscription.bufferedBytes]).toEqual([
+      true,
+      second.sizeBytes,
+    ])
     expect([subscription.returnBatchToBuffer(c!), subscription.bufferedBytes]).toEqual([true, 0])
   })
 
@@ -192,14 +199,14 @@ describe('subscription state', () => {
     const subscription = reading({ 0: 0 })
     const state = subscription.partition(0)!
     deliver(subscription, state, [1, 1])
-    state.fetch.begin({ brokerId: 1, leaderEpoch: 0, fromReplica: false })
-    state.fetch.failed(new VltavaError('CORRUPT_MESSAGE'), 5)
+    state.fetch.beginRequest({ brokerId: 1, leaderEpoch: 0, fromReplica: false })
+    state.fetch.recordFailure(new VltavaError('CORRUPT_MESSAGE'), 5)
     subscription.fail(state, new VltavaError('CORRUPT_MESSAGE'))
     subscription.seek(state, { offset: 9, leaderEpoch: 4 })
     expect(state).toMatchObject({
       phase: 'fetching',
       position: { offset: 9, fetchOffset: 9, revision: 1 },
-      fetch: { inFlight: null, errorStreak: null },
+      fetch: { inFlightRequest: null, errorStreak: null },
       failure: null,
     })
     expect([subscription.take(), subscription.bufferedBytes]).toEqual([null, 0])
@@ -216,7 +223,7 @@ describe('subscription state', () => {
     subscription.advance(taken, 1)
     subscription.returnBatchToBuffer(taken)
     subscription.requestOffsetReset(state, 'end')
-    expect([state.phase, state.position.start]).toEqual(['locating', 'end'])
+    expect([state.phase, state.position.pendingStartPosition]).toEqual(['locating', 'end'])
     subscription.setStartOffset(state, 40)
     expect([state.phase, state.position.offset, state.position.fetchOffset]).toEqual(['fetching', 40, 40])
     expect(() => subscription.setStartOffset(state, 41)).toThrowError(/being located/)
@@ -314,7 +321,7 @@ describe('partitions that are added', () => {
     const added = subscription.partition(1)!
     expect(added).toMatchObject({
       ...{ phase: 'locating', isPaused: false },
-      position: { start: 'beginning', offset: -1 },
+      position: { pendingStartPosition: 'beginning', offset: -1 },
     })
     expect([...subscription.partitions()].map(({ partition }) => partition)).toEqual([0, 1])
     subscription.setStartOffset(added, 3)

@@ -99,22 +99,26 @@ describe('accumulator', () => {
     accumulator.append(queue, taken('a'))
     const attempt = accumulator.startAttempt(queue, 4)
     const { batch } = attempt
-    expect([queue.attempts.length, queue.retry.triedEpoch, accumulator.inFlightRecords]).toEqual([1, 4, 1])
+    expect([queue.attempts.length, queue.retryState.lastAttemptEpoch, accumulator.inFlightRecords]).toEqual([
+      1, 4, 1,
+    ])
     expect([accumulator.sendableQueues.has(queue), accumulator.nonEmptyQueues.has(queue)]).toEqual([
       false,
       true,
     ])
     accumulator.append(queue, taken('b'))
     expect(() => accumulator.startAttempt(queue, 4)).toThrowError(/only a pending queue/)
-    const bytes = batch.bytes()
+    const bytes = batch.sealAndEncode()
     expect([accumulator.endAttempt(attempt, LOST), accumulator.endAttempt(attempt, LOST)]).toEqual([
       true,
       false,
     ])
     accumulator.reenqueue(queue, 70)
-    expect([queue.attempts.length, accumulator.dueMs(queue), accumulator.inFlightRecords]).toEqual([0, 70, 0])
+    expect([queue.attempts.length, accumulator.nextSendAtMs(queue), accumulator.inFlightRecords]).toEqual([
+      0, 70, 0,
+    ])
     expect(accumulator.startAttempt(queue, 5).batch).toBe(batch)
-    expect([batch.bytes() === bytes, batch.history.attempts]).toEqual([true, 2])
+    expect([batch.sealAndEncode() === bytes, batch.history.attempts]).toEqual([true, 2])
     expect(valuesOf(bytes)).toEqual(['a'])
   })
 
@@ -127,14 +131,14 @@ describe('accumulator', () => {
       const accumulator = new Accumulator(OPTIONS)
       const queue = newQueue()
       for (const value of 'abc') accumulator.append(queue, taken(value.repeat(400)))
-      accumulator.remove(queue)
+      accumulator.removeFirstBatch(queue)
       const batch = queue.batches[0]!
       for (let i = 0; i < attempts; i++) batch.history.attemptStarted()
-      const { buffer } = batch.bytes()
-      accumulator.recycle(batch)
-      accumulator.remove(queue)
+      const { buffer } = batch.sealAndEncode()
+      accumulator.recycleBuffer(batch)
+      accumulator.removeFirstBatch(queue)
       accumulator.append(queue, taken('d'.repeat(300)))
-      const bytes = queue.batches[1]!.bytes()
+      const bytes = queue.batches[1]!.sealAndEncode()
       expect([bytes.buffer === buffer, valuesOf(bytes)]).toEqual([isReused, ['d'.repeat(300)]])
     },
   )
@@ -145,13 +149,13 @@ describe('accumulator', () => {
     accumulator.append(queue, taken('a'))
     accumulator.startAttempt(queue, 0)
     accumulator.append(queue, taken('b'))
-    accumulator.remove(queue)
+    accumulator.removeFirstBatch(queue)
     expect([
       accumulator.bufferedRecords,
       accumulator.sendableQueues.has(queue),
       queue.attempts.length,
     ]).toEqual([1, true, 0])
-    accumulator.remove(queue)
+    accumulator.removeFirstBatch(queue)
     expect([accumulator.bufferedRecords, accumulator.bufferedBytes, queue.bufferedBytes]).toEqual([0, 0, 0])
     expect([accumulator.sendableQueues.size, accumulator.nonEmptyQueues.size]).toEqual([0, 0])
   })
@@ -164,7 +168,7 @@ describe('accumulator', () => {
     const queue = newQueue()
     accumulator.append(queue, taken('first', 5))
     for (const value of values) accumulator.append(queue, taken(value, 5))
-    expect(accumulator.dueMs(queue)).toBe(dueMs)
+    expect(accumulator.nextSendAtMs(queue)).toBe(dueMs)
   })
 
   it('dueMs: what is sealed, or tried before, does not linger', () => {
@@ -172,9 +176,9 @@ describe('accumulator', () => {
     const queue = newQueue()
     accumulator.append(queue, taken('a', 5))
     queue.batches[0]!.isSealed = true
-    expect(accumulator.dueMs(queue)).toBe(0)
+    expect(accumulator.nextSendAtMs(queue)).toBe(0)
     accumulator.reenqueue(queue, 9)
-    expect(accumulator.dueMs(queue)).toBe(9)
+    expect(accumulator.nextSendAtMs(queue)).toBe(9)
   })
 
   it('expired: the queues whose first batch is too old, once their time has come', () => {
@@ -182,12 +186,15 @@ describe('accumulator', () => {
     const [a, b] = [newQueue(0), newQueue(1)]
     accumulator.append(a, taken('a', 0))
     accumulator.append(b, taken('b', 100))
-    expect([accumulator.nextDeadlineMs, accumulator.queuesWithExpiredBatches(9_999)]).toEqual([10_000, []])
+    expect([accumulator.nextDeliveryDeadlineMs, accumulator.queuesWithExpiredBatches(9_999)]).toEqual([
+      10_000,
+      [],
+    ])
     expect(accumulator.queuesWithExpiredBatches(10_000)).toEqual([a])
-    accumulator.remove(a)
+    accumulator.removeFirstBatch(a)
     expect(accumulator.queuesWithExpiredBatches(10_100)).toEqual([b])
-    accumulator.remove(b)
-    expect([accumulator.queuesWithExpiredBatches(20_000), accumulator.nextDeadlineMs]).toEqual([
+    accumulator.removeFirstBatch(b)
+    expect([accumulator.queuesWithExpiredBatches(20_000), accumulator.nextDeliveryDeadlineMs]).toEqual([
       [],
       Number.POSITIVE_INFINITY,
     ])
@@ -223,10 +230,10 @@ describe('accumulator', () => {
         let made = 0
         const settle = (queue: PartitionQueue, isGood: boolean): void => {
           const log = logs[queue.partition]!
-          const batch = accumulator.remove(queue)
+          const batch = accumulator.removeFirstBatch(queue)
           if (isGood) {
             batch.succeed({ offset: log.length, leaderEpoch: 0 })
-            log.push(...valuesOf(batch.bytes()))
+            log.push(...valuesOf(batch.sealAndEncode()))
           } else {
             batch.fail(new VltavaError('CLOSED'))
           }

@@ -14,7 +14,7 @@ function historyOf(steps: readonly Step[]): DeliveryHistory {
   const history = new DeliveryHistory()
   for (const step of steps) {
     if (step === 'not sent') {
-      history.couldNotSend(new VltavaError('CONNECTION_FAILED', 'refused.'), 'broker 2 (ws://b:2)')
+      history.recordFailureBeforeSend(new VltavaError('CONNECTION_FAILED', 'refused.'), 'broker 2 (ws://b:2)')
     } else {
       history.attemptStarted()
       if (step !== 'under way') history.attemptFailed(new VltavaError(step))

@@ -75,7 +75,7 @@ describe('marks', () => {
     const marks = new TokenPositions().addToken(formatToken([mark(0, 1, 3), mark(0, 2, 5)]))
     const checked = marks.forPartition(ORDERS.topicId, 0)
     marks.add(mark(0, 2, 9))
-    marks.replace(checked, mark(0, 2, 6))
+    marks.replaceVerifiedPositions(checked, mark(0, 2, 6))
     expect(marks.forPartition(ORDERS.topicId, 0)).toEqual([mark(0, 2, 9)])
   })
 

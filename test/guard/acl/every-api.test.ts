@@ -117,12 +117,12 @@ describe('SEC-29: every API of both protocols', () => {
   it('SEC-30, SEC-31: a user with all rights calls the APIs of peers -> refused and counted', async () => {
     const { native } = await cluster.user('boss', ['all topic', 'all cluster'])
     const { audit } = cluster.broker.broker!.services.guard
-    const before = audit.deniedOperations
+    const before = audit.deniedOperationCount
     const ofPeers = APIS.filter(({ caller, oneWay }) => caller === 'peer' && !oneWay)
     for (const { key } of ofPeers)
       await expect(native.request({ ...describeQuorum, key }, PATIENT, PATIENT)).rejects.toThrow(
         'cluster secret',
       )
-    expect(audit.deniedOperations - before).toBe(ofPeers.length)
+    expect(audit.deniedOperationCount - before).toBe(ofPeers.length)
   })
 })

@@ -109,7 +109,7 @@ describe('passwords', () => {
     node.start()
     const seen = new Set<string>()
     await world.until(() => {
-      const broker = node.run?.server?.broker
+      const broker = node.currentIncarnation?.server?.broker
       if (broker?.services.newestImage.users.has('alice')) seen.add('replayed')
       if (broker?.services.guard.metadata.image?.users.has('alice')) seen.add('judged by it')
       return broker?.isReady === true

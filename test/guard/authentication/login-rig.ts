@@ -1,4 +1,4 @@
-import { buildBearer, buildClientFirst } from '../../../src/access/sasl-messages.ts'
+import { buildClientFirst, buildOAuthBearerMessage } from '../../../src/access/sasl-messages.ts'
 import { seededRandom } from '../../../src/base/random.ts'
 import { makeScramCredential } from '../../../src/client/common/auth.ts'
 import { ScramClient } from '../../../src/client/common/scram-client.ts'
@@ -73,7 +73,7 @@ export class LoginRig {
       protocol: 'native',
       remoteAddress: '192.0.2.1',
       connection,
-      end: (reason) => this.ends.push(reason),
+      closeConnection: (reason) => this.ends.push(reason),
     })
   }
 
@@ -98,7 +98,7 @@ export class LoginRig {
   /** @returns the principal */
   async bearer(token: string): Promise<string> {
     const session = this.session()
-    await session.handleSaslMessage('OAUTHBEARER', buildBearer(token))
+    await session.handleSaslMessage('OAUTHBEARER', buildOAuthBearerMessage(token))
     return session.grant!.login.principal
   }
 

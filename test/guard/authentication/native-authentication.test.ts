@@ -1,5 +1,5 @@
 import { describe, expect, it, vi } from 'vitest'
-import { buildBearer } from '../../../src/access/sasl-messages.ts'
+import { buildOAuthBearerMessage } from '../../../src/access/sasl-messages.ts'
 import { NativeAuthentication } from '../../../src/guard/authentication/native-authentication.ts'
 import {
   HELLO_TIMEOUT_MS,
@@ -44,7 +44,7 @@ function greeted(body: Wire, channel = new FakeChannel()): FakeChannel {
 async function showToken(channel: FakeChannel): Promise<void> {
   channel.deliver({
     apiKey: logIn.key,
-    body: ['OAUTHBEARER', buildBearer(await operatorToken(SECRET, rig.clock.wallMs()))],
+    body: ['OAUTHBEARER', buildOAuthBearerMessage(await operatorToken(SECRET, rig.clock.wallMs()))],
   })
   await settle(rig.clock)
 }

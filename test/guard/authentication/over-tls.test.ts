@@ -14,7 +14,7 @@ import { testAuthority, writeCertificates } from '../../support/certificates.ts'
 const password = 'a long: password'
 const directory = mkdtempSync(join(tmpdir(), 'vltava-logins-'))
 const { ca, issue, settings } = writeCertificates(directory)
-const BILLING = { ca, ...issue({ name: 'billing' }) }
+const BILLING = { ca, ...issue({ commonName: 'billing' }) }
 const nodes = new Nodes()
 const clients: Client[] = []
 const ofOperator = (): Promise<string> => operatorToken(new Uint8Array(32), Date.now())

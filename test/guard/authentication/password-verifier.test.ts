@@ -193,7 +193,7 @@ describe('passwords at a node', () => {
           /^This is no (?!.*hunter2)/,
         )
     }
-    expect(rig.audit.failedLogins).toBe(3 * messages.length)
+    expect(rig.audit.failedLoginCount).toBe(3 * messages.length)
     expect(JSON.stringify(rig.log.events)).not.toContain('hunter2')
   })
 

@@ -5,7 +5,7 @@ import { join } from 'node:path'
 import { pathToFileURL } from 'node:url'
 import { type JWTHeaderParameters, jwtVerify, type KeyObject, SignJWT, UnsecuredJWT } from 'jose'
 import { afterAll, afterEach, beforeEach, describe, expect, it, vi } from 'vitest'
-import { readBearer } from '../../../src/access/sasl-messages.ts'
+import { readOAuthBearerMessage } from '../../../src/access/sasl-messages.ts'
 import { readConfig } from '../../../src/server/config.ts'
 import { createJwtCheck } from '../../../src/server/security/jwt-check.ts'
 import { type LoginConfig, readLoginConfig } from '../../../src/server/security/login-config.ts'
@@ -36,7 +36,7 @@ describe('tokens of the cluster', () => {
   it('the example of RFC 7628 -> its token', () => {
     const example = 'vF9dft4qmTc2Nvb3RlckBhbHRhdmlzdGEuY29tCg=='
     const message = `n,a=user@example.com,\x01host=server.example.com\x01port=143\x01auth=Bearer ${example}\x01\x01`
-    expect(readBearer(message)).toEqual({ token: example, authzid: 'user@example.com' })
+    expect(readOAuthBearerMessage(message)).toEqual({ token: example, authzid: 'user@example.com' })
   })
 
   it('a token -> a JWT that jose verifies', async () => {

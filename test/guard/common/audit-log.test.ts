@@ -28,6 +28,6 @@ describe('AuditLog', () => {
     clock.advance(10_000)
     refuse('10.0.0.1')
     expect(log.named('login-refused')[20]!.fields).toMatchObject({ omitted: 85 })
-    expect([audit.failedLogins, audit.deniedOperations]).toEqual([1_101, 0])
+    expect([audit.failedLoginCount, audit.deniedOperationCount]).toEqual([1_101, 0])
   })
 })

@@ -228,7 +228,7 @@ describe('SEC-39: connections', () => {
       true,
       false,
     ])
-    expect(rig.keeper.connections.rejections).toMatchObject({
+    expect(rig.keeper.connectionLimits.rejections).toMatchObject({
       connection_creation_rate: 2,
       'max.connection.creation.rate': 1,
     })

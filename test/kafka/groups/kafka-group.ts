@@ -1,7 +1,7 @@
 // Kafka's requests to the group "billing" of a virtual cluster: through the codec and the handlers, without a socket.
 import { concatBytes } from '../../../src/base/bytes.ts'
 import { addGroupHandlers } from '../../../src/kafka/groups/group-handlers.ts'
-import type { KafkaCaller, KafkaHandler, KafkaRouter } from '../../../src/kafka/serving/call.ts'
+import type { KafkaClientConnection, KafkaHandler, KafkaRouter } from '../../../src/kafka/serving/call.ts'
 import { heartbeatApi, joinGroupApi, syncGroupApi } from '../../../src/kafka-wire/apis/classic-groups.ts'
 import { consumerGroupHeartbeatApi } from '../../../src/kafka-wire/apis/consumer-groups.ts'
 import { encodeAssignment, encodeSubscription } from '../../../src/kafka-wire/apis/consumer-protocol.ts'
@@ -31,7 +31,7 @@ export const JOIN_848 = { rebalanceTimeoutMs: 60_000, subscribedTopicNames: ['or
 const frameOf = (parts: readonly Uint8Array[]): Uint8Array => concatBytes(parts).subarray(4)
 
 /** One connection, by default to the present coordinator. */
-export class KafkaGroup implements KafkaCaller, KafkaRouter {
+export class KafkaGroup implements KafkaClientConnection, KafkaRouter {
   readonly host = '127.0.0.1'
   readonly tls = null
   readonly login = ANONYMOUS

@@ -4,7 +4,7 @@ import type { Client } from '../../../src/client/client.ts'
 import { createClient } from '../../../src/client/node.ts'
 import { KafkaThrottler } from '../../../src/kafka/listener/kafka-throttler.ts'
 import { KAFKA_POLICIES, kafkaQuotaClass } from '../../../src/kafka/policies/kafka-authorization.ts'
-import type { KafkaCaller } from '../../../src/kafka/serving/call.ts'
+import type { KafkaClientConnection } from '../../../src/kafka/serving/call.ts'
 import { heartbeatApi } from '../../../src/kafka-wire/apis/classic-groups.ts'
 import { fetchApi } from '../../../src/kafka-wire/apis/fetch.ts'
 import { produceApi } from '../../../src/kafka-wire/apis/produce.ts'
@@ -89,7 +89,7 @@ describe("quotas of Kafka's clients", () => {
     const pacer = new KafkaThrottler(rig.keeper)
     const handler = vi.fn(() => null)
     const send = (acks: number): unknown => {
-      const connection = { login: ANONYMOUS, isOpen: true } as KafkaCaller
+      const connection = { login: ANONYMOUS, isOpen: true } as KafkaClientConnection
       const call = { request: { acks }, version: 10, clientId: 'test', connection }
       return pacer.serve({ api: produceApi, call, handler, sizeBytes: HELD_MAX_BYTES })
     }
@@ -120,7 +120,7 @@ describe("quotas of Kafka's clients", () => {
     await native.admin.listTopics()
     await (await KafkaSocket.open(limited.kafka!)).closed
     expect(
-      limited.broker!.services.guard.quotas.connections.rejections['max.connections.per.ip'],
+      limited.broker!.services.guard.quotas.connectionLimits.rejections['max.connections.per.ip'],
     ).toBeGreaterThan(0)
     await native.close()
   })

@@ -1,6 +1,6 @@
 import kafkajs, { type SASLOptions } from 'kafkajs'
 import { afterAll, beforeAll, describe, expect, it } from 'vitest'
-import { buildBearer, buildClientFirst } from '../../../src/access/sasl-messages.ts'
+import { buildClientFirst, buildOAuthBearerMessage } from '../../../src/access/sasl-messages.ts'
 import { ScramClient } from '../../../src/client/common/scram-client.ts'
 import { type Client, createClient } from '../../../src/client/node.ts'
 import { apiVersionsApi, metadataApi } from '../../../src/kafka-wire/apis/metadata.ts'
@@ -54,7 +54,7 @@ async function produce(sasl: SASLOptions): Promise<unknown> {
 
 async function show(socket: KafkaSocket, token: string): Promise<Received<typeof saslAuthenticateApi>> {
   await socket.call(saslHandshakeApi, 1, { mechanism: 'OAUTHBEARER' })
-  return socket.call(saslAuthenticateApi, 2, { authBytes: Buffer.from(buildBearer(token)) })
+  return socket.call(saslAuthenticateApi, 2, { authBytes: Buffer.from(buildOAuthBearerMessage(token)) })
 }
 
 async function tokenOfNewUser(name: string): Promise<string> {
@@ -109,7 +109,9 @@ describe('SASL at the Kafka listener', () => {
       const socket = await KafkaSocket.open(address)
       if (steps > 0) await socket.call(saslHandshakeApi, 1, { mechanism: 'OAUTHBEARER' })
       const refusal =
-        steps > 1 ? socket.call(saslAuthenticateApi, 1, { authBytes: Buffer.from(buildBearer('x')) }) : null
+        steps > 1
+          ? socket.call(saslAuthenticateApi, 1, { authBytes: Buffer.from(buildOAuthBearerMessage('x')) })
+          : null
       await expect(topicsAt(socket)).rejects.toThrow(CLOSED)
       expect((await refusal)?.errorCode).toBe(steps > 1 ? 58 : undefined)
     }
@@ -136,7 +138,7 @@ describe('SASL at the Kafka listener', () => {
   it('a handshake of version 0 -> messages without a header', async () => {
     const socket = await KafkaSocket.open(address)
     await socket.call(saslHandshakeApi, 0, { mechanism: 'OAUTHBEARER' })
-    const frame = Buffer.from(`size${buildBearer(await ofOperator())}`)
+    const frame = Buffer.from(`size${buildOAuthBearerMessage(await ofOperator())}`)
     frame.writeInt32BE(frame.length - 4)
     socket.socket.write(frame)
     expect(await socket.nextFrame()).toHaveLength(0)

@@ -153,13 +153,13 @@ describe('alter configs of a topic', () => {
     const after = altered(image, { 'retention.ms': '5' })
     expect(imageDeltaForBroker(1, image, after)).toMatchObject({
       lead: [],
-      changed: [],
-      reconfigured: [{ topic: { topicId: TOPIC } }],
+      newOrChangedPartitions: [],
+      reconfiguredLocalPartitions: [{ topic: { topicId: TOPIC } }],
     })
-    expect(imageDeltaForBroker(4, image, after).reconfigured).toEqual([])
+    expect(imageDeltaForBroker(4, image, after).reconfiguredLocalPartitions).toEqual([])
     expect(imageDeltaForBroker(1, image, altered(image, { 'min.insync.replicas': '1' }))).toMatchObject({
       lead: [{ topic: { topicId: TOPIC } }],
-      reconfigured: [],
+      reconfiguredLocalPartitions: [],
     })
   })
 })

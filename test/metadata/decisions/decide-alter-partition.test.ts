@@ -242,7 +242,7 @@ describe('alter partition: replays', () => {
         cleanShutdown: false,
         rack: null,
         metadataVersion: METADATA_VERSION,
-        isRunning: () => false,
+        isIncarnationRunning: () => false,
       }),
     )
     image = withFencing(image, 2, { fenced: false })

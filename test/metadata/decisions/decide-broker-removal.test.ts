@@ -251,7 +251,7 @@ describe('a broker is unregistered', () => {
       cleanShutdown: true,
       rack: null,
       metadataVersion: METADATA_VERSION,
-      isRunning: () => false,
+      isIncarnationRunning: () => false,
     })
     const back = decided(after, again)
     expect(back.brokers.get(3)).toMatchObject({ fenced: true, cordoned: false, unfencedEpoch: -1 })

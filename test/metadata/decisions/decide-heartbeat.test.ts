@@ -24,7 +24,7 @@ function beat(
   oldNodes: readonly number[] = [],
 ) {
   return decideHeartbeat(
-    { ...contextOf(image), nodesBelow: () => oldNodes },
+    { ...contextOf(image), nodesBelowVersion: () => oldNodes },
     {
       brokerEpoch: image.brokers.get(fields.brokerId)?.brokerEpoch ?? 0,
       metadataOffset: image.metadataOffset,

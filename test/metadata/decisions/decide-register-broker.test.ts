@@ -31,7 +31,7 @@ function request(fields: Partial<RegisterBroker> = {}): RegisterBroker {
     cleanShutdown: false,
     rack: null,
     metadataVersion: METADATA_VERSION,
-    isRunning: () => false,
+    isIncarnationRunning: () => false,
     ...fields,
   }
 }
@@ -71,7 +71,7 @@ describe('register a broker', () => {
 
   it('REP-26: a fenced run that is heard -> not replaced by what a dead one sent before', () => {
     const free = fenced(clusterOf([1, 2]), 1)
-    const late = request({ isRunning: (run) => run === incarnation(1) })
+    const late = request({ isIncarnationRunning: (run) => run === incarnation(1) })
     expect(() => decideRegisterBroker(contextOf(free), late)).toThrow(
       expect.objectContaining({
         code: 'DUPLICATE_BROKER_REGISTRATION',

@@ -15,10 +15,10 @@ import type { AclQuery } from '../../../src/model/acl-filter.ts'
 import type { Acl } from '../../../src/model/acls.ts'
 import { ACLS_MAX, QUOTAS_MAX, SECURITY_ENTRIES_PER_PAGE_MAX, USERS_MAX } from '../../../src/model/limits.ts'
 import {
-  listedQuotaValues,
   type QuotaEntity,
   type QuotaName,
   type QuotaValues,
+  toQuotaValueList,
 } from '../../../src/model/quotas.ts'
 import { decodeWire, encodeWire } from '../../../src/protocol/wire/codec.ts'
 import { apply, decided, registered } from '../cluster-fixture.ts'
@@ -62,7 +62,7 @@ function withQuota(
     image,
     decideAlterQuotas(accessContext(image), {
       entity,
-      values: listedQuotaValues(values),
+      values: toQuotaValueList(values),
       removed,
       validateOnly: false,
     }),

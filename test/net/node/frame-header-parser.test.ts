@@ -18,11 +18,11 @@ describe('frame heads', () => {
       const frame = clientFrame(WHOLE, new Uint8Array(bytes))
       const headBytes = frame.length - bytes
       heads.read(frame.subarray(0, headBytes - 1))
-      expect([heads.unfinishedBytes, heads.messages]).toEqual([0, 0])
+      expect([heads.unfinishedBytes, heads.completedMessageCount]).toEqual([0, 0])
       heads.read(frame.subarray(headBytes - 1, headBytes))
-      expect([heads.unfinishedBytes, heads.messages]).toEqual([bytes, bytes === 0 ? 1 : 0])
+      expect([heads.unfinishedBytes, heads.completedMessageCount]).toEqual([bytes, bytes === 0 ? 1 : 0])
       heads.read(frame.subarray(headBytes))
-      expect([heads.unfinishedBytes, heads.messages]).toEqual([0, 1])
+      expect([heads.unfinishedBytes, heads.completedMessageCount]).toEqual([0, 1])
     },
   )
 
@@ -30,12 +30,12 @@ describe('frame heads', () => {
     const heads = new FrameHeaderParser()
     heads.read(clientFrame(FIRST, new Uint8Array(1_000)))
     heads.read(clientFrame(PING, new Uint8Array(5)))
-    expect([heads.unfinishedBytes, heads.messages]).toEqual([1_000, 0])
+    expect([heads.unfinishedBytes, heads.completedMessageCount]).toEqual([1_000, 0])
     heads.read(clientFrame(NEXT, new Uint8Array(500)))
     heads.read(Uint8Array.of(LAST, 3, 1))
-    expect([heads.unfinishedBytes, heads.messages]).toEqual([1_503, 0])
+    expect([heads.unfinishedBytes, heads.completedMessageCount]).toEqual([1_503, 0])
     heads.read(Uint8Array.of(2, 3))
-    expect([heads.unfinishedBytes, heads.messages]).toEqual([0, 1])
+    expect([heads.unfinishedBytes, heads.completedMessageCount]).toEqual([0, 1])
   })
 
   it('any frames, cut anywhere -> as many messages, and nothing left', () => {
@@ -51,7 +51,7 @@ describe('frame heads', () => {
         heads.read(stream.subarray(position, end))
         position = end
       }
-      expect([heads.unfinishedBytes, heads.messages]).toEqual([0, 20])
+      expect([heads.unfinishedBytes, heads.completedMessageCount]).toEqual([0, 20])
     }
   })
 

@@ -7,10 +7,10 @@ import { clientFrame } from './raw-socket.ts'
 function read(reads: FrameReadBuffers, stream: Buffer, readBytes = (): number => stream.length): Buffer[] {
   const chunks: Buffer[] = []
   for (let position = 0; position < stream.length; ) {
-    const bytes = stream.copy(reads.target, 0, position, position + readBytes())
+    const bytes = stream.copy(reads.nextReadBuffer, 0, position, position + readBytes())
     expect(bytes).toBeGreaterThan(0)
     position += bytes
-    const chunk = reads.take(bytes)
+    const chunk = reads.takeBytesToForward(bytes)
     if (chunk !== null) chunks.push(chunk)
   }
   return chunks
@@ -18,7 +18,7 @@ function read(reads: FrameReadBuffers, stream: Buffer, readBytes = (): number =>
 
 function framed(): FrameReadBuffers {
   const reads = new FrameReadBuffers()
-  reads.beginFrames()
+  reads.startParsingFrames()
   return reads
 }
 
@@ -47,10 +47,10 @@ describe('frame reads', () => {
 
   it('a head that announces more than a message may have -> passed on for ws to refuse, without an allocation', () => {
     const reads = framed()
-    const { target } = reads
+    const { nextReadBuffer: target } = reads
     const stream = Buffer.from([0x82, 127, 0, 0, 0, 0, 2, 0, 0, 0, 1, 2, 3])
     expect(read(reads, stream)).toEqual([stream])
-    expect(reads.target).toBe(target)
+    expect(reads.nextReadBuffer).toBe(target)
   })
 
   it('before the frames begin -> nothing is held back', () => {

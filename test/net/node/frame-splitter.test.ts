@@ -9,7 +9,7 @@ function cut(reads: readonly Buffer[]): (Uint8Array | 'bad size')[] {
   const found: (Uint8Array | 'bad size')[] = []
   for (const read of reads)
     cutter.push(read, { onFrame: (frame) => found.push(frame), onBadSize: () => found.push('bad size') })
-  expect(cutter.unfinishedBytes).toBe(0)
+  expect(cutter.partialFrameSizeBytes).toBe(0)
   return found
 }
 

@@ -36,7 +36,7 @@ describe('keepalive', () => {
   }
   const pong = (): void => {
     bytesRead += PONG_BYTES
-    keepalive.controlReceived(PONG_BYTES)
+    keepalive.pingOrPongReceived(PONG_BYTES)
   }
 
   it('messages in every interval -> no ping, alive', () => {

@@ -6,8 +6,8 @@ import { parseCredentials, secureContextOptions } from '../../../src/net/node/tl
 import type { TlsCredentials } from '../../../src/net/tls.ts'
 import { DAY_MS, testCertificate } from '../../support/certificates.ts'
 
-const root = testCertificate({ name: 'Root', use: 'authority' }, null)
-const middle = testCertificate({ name: 'Middle', use: 'authority' }, root)
+const root = testCertificate({ commonName: 'Root', use: 'authority' }, null)
+const middle = testCertificate({ commonName: 'Middle', use: 'authority' }, root)
 const leaf = testCertificate({}, middle)
 const CLEAN = { ca: root.cert + middle.cert, cert: leaf.cert + middle.cert + root.cert, key: leaf.key }
 const names = { ca: 'ca', cert: 'cert', key: 'key' }

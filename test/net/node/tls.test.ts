@@ -135,8 +135,8 @@ describe('the certificate of a node', () => {
   )
 
   it('behind an intermediate, dialled by name -> trusted', async () => {
-    const root = testCertificate({ name: 'Root', use: 'authority' }, null)
-    const middle = testCertificate({ name: 'Middle', use: 'authority' }, root)
+    const root = testCertificate({ commonName: 'Root', use: 'authority' }, null)
+    const middle = testCertificate({ commonName: 'Middle', use: 'authority' }, root)
     const { cert, key } = testCertificate({}, middle)
     own = { cert: cert + middle.cert, key }
     await listenNative()
@@ -201,7 +201,7 @@ describe.each(['requested', 'required'] as const)('a client certificate that is 
 
   it('valid -> channels, requests and streams have its subject as Kafka writes it', async () => {
     const untilMs = Date.UTC(2090, 0)
-    const client = issue({ name: 'Jiří,O=x + y\nOU=z', organization: 'Shop', untilMs })
+    const client = issue({ commonName: 'Jiří,O=x + y\nOU=z', organization: 'Shop', untilMs })
     const tls = { subject: 'CN=Jiří\\,O=x \\+ y\\0AOU=z,O=Shop', expiresAtMs: untilMs }
     await listenNative({ clientAuth })
     await dial({ ca, ...client })
@@ -215,10 +215,10 @@ describe.each(['requested', 'required'] as const)('a client certificate that is 
 })
 
 describe('an intermediate CA as the trust anchor', () => {
-  const root = testCertificate({ name: 'Root', use: 'authority' }, null)
-  const middle = testCertificate({ name: 'Middle', use: 'authority' }, root)
-  const sibling = testCertificate({ name: 'Sibling', use: 'authority' }, root)
-  const expired = testCertificate({ name: 'Old', use: 'authority', untilMs: Date.now() - DAY_MS }, root)
+  const root = testCertificate({ commonName: 'Root', use: 'authority' }, null)
+  const middle = testCertificate({ commonName: 'Middle', use: 'authority' }, root)
+  const sibling = testCertificate({ commonName: 'Sibling', use: 'authority' }, root)
+  const expired = testCertificate({ commonName: 'Old', use: 'authority', untilMs: Date.now() - DAY_MS }, root)
   const signedBy = (issuer: typeof root): TlsCredentials => {
     const { cert, key } = testCertificate({}, issuer)
     return { ca: middle.cert + expired.cert, cert: cert + issuer.cert + root.cert, key }

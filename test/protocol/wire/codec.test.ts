@@ -7,7 +7,7 @@ import { listOffsets } from '../../../src/protocol/list-offsets.ts'
 import { produce } from '../../../src/protocol/produce.ts'
 import { APIS } from '../../../src/protocol/wire/api-table.ts'
 import {
-  decodeDetail,
+  decodeErrorMessage,
   decodeRequestBody,
   decodeResponseBody,
   decodeWire,
@@ -232,9 +232,9 @@ describe('codec: what is refused', () => {
   })
 
   it('the detail of an error response that is no text -> empty', () => {
-    expect(decodeDetail(bodyBytes('why'))).toBe('why')
+    expect(decodeErrorMessage(bodyBytes('why'))).toBe('why')
     for (const other of [null, 5, [], ['why'], Uint8Array.of(1)])
-      expect(decodeDetail(bodyBytes(other))).toBe('')
+      expect(decodeErrorMessage(bodyBytes(other))).toBe('')
   })
 
   it('a newer writer with more fields -> is understood; an older one that lacks a required field -> is not', () => {

@@ -117,7 +117,7 @@ describe('the link between a broker and the active controller', () => {
     story.fail('goes silent')
     await virtual.until(() => story.isRelayed)
     others[0]!.stop()
-    await virtual.until(() => others[0]!.run === null)
+    await virtual.until(() => others[0]!.currentIncarnation === null)
     others[0]!.start()
     // Only the leader can propose that the replica joins again.
     await topic.untilFull()

@@ -147,7 +147,7 @@ describe('lost links between brokers', () => {
     const { topic, virtual, leader, followers } = story
     for (const node of followers) {
       node.stop()
-      await virtual.until(() => node.run === null)
+      await virtual.until(() => node.currentIncarnation === null)
     }
     expect(topic.image).toMatchObject({ isr: [leader.id], elr: [followers[1].id] })
     separate(story, leader, followers)

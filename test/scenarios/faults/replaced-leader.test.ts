@@ -94,7 +94,7 @@ class ReplacedLeader {
   }
 }
 
-function leaderEpochOf({ run }: SimulatedNode): number | null {
+function leaderEpochOf({ currentIncarnation: run }: SimulatedNode): number | null {
   for (const { leader } of run?.server?.broker?.registry.hostedPartitions ?? [])
     if (leader !== null) return leader.leaderEpoch
   return null

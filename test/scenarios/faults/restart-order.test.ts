@@ -66,7 +66,7 @@ class Restarts {
     ends.forEach((how, i) => {
       end(this.nodes[i]!, how)
     })
-    await this.#until(() => this.nodes.every(({ run }) => run === null))
+    await this.#until(() => this.nodes.every(({ currentIncarnation: run }) => run === null))
     for (const id of order) {
       this.virtual.cluster.node(id).start()
       const goOnAtMs = this.virtual.kernel.nowMs + 200

@@ -72,7 +72,7 @@ describe('a cluster that starts', () => {
     await virtual.done(admin.createTopic({ name: 't', partitions: 9 }))
     for (const node of nodes) {
       node.stop()
-      await virtual.until(() => node.run === null)
+      await virtual.until(() => node.currentIncarnation === null)
     }
     for (const node of nodes) {
       node.start()

@@ -138,7 +138,7 @@ describe('a broker is taken away for good', () => {
         /^node 4: an operator unregistered this broker; a new start registers it as a new one: /,
       ),
     ])
-    await virtual.until(() => nodes[3]!.run === null)
+    await virtual.until(() => nodes[3]!.currentIncarnation === null)
     nodes[3]!.start()
     await virtual.untilAllReady()
     expect((await listed(virtual, client)).at(-1)).toMatchObject({

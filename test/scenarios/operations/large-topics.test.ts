@@ -126,7 +126,7 @@ describe('the logs of a new topic are being created', () => {
       const large = await createLarge(at)
       expect((await large.send(['a'])).acknowledged).toEqual(['a'])
       for (const node of nodes) node[how]()
-      await virtual.until(() => nodes.every(({ run }) => run === null))
+      await virtual.until(() => nodes.every(({ currentIncarnation: run }) => run === null))
       for (const node of nodes) node.start()
       await virtual.untilAllReady()
       for (const node of nodes) expect(pendingOn(node)).toBeGreaterThan(0)

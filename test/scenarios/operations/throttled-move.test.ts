@@ -65,7 +65,7 @@ async function start(seed: number): Promise<Started> {
       await done(client.close())
       for (const node of virtual.cluster.nodes) node.stop()
       // SimulatedNode reports timers that are left as a failure.
-      await virtual.until(() => virtual.cluster.nodes.every((node) => node.run === null))
+      await virtual.until(() => virtual.cluster.nodes.every((node) => node.currentIncarnation === null))
       expect(virtual.failures).toEqual([])
       expect(virtual.logged).toEqual([])
     },

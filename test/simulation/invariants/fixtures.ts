@@ -182,7 +182,7 @@ export class FakeNode {
     }
     return {
       id,
-      run,
+      incarnationNumber: run,
       isStopping,
       fileSystem: files.fileSystem,
       dataDir: DATA_DIR,

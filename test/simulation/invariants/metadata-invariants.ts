@@ -106,7 +106,7 @@ export class MetadataInvariants {
     )
     // The entries below a snapshot cannot be compared. The images are compared instead.
     state.compared = Math.max(state.compared, log.startOffset - 1)
-    while (state.compared < log.endOffset) {
+    while (state.compared < log.lastOffset) {
       const entries = log.read({ fromOffset: state.compared + 1, maxBytes: READ_MAX_BYTES })
       for (const entry of entries) {
         const crc = entry === null ? null : crc32c(entry)
@@ -168,13 +168,13 @@ export class MetadataInvariants {
   #stateOf(node: RunningNodeView): MetadataState {
     let state = this.#nodes.get(node.id)
     if (state === undefined) {
-      state = { run: node.run, compared: 0, term: 0, committedImage: null, appliedImage: null }
+      state = { run: node.incarnationNumber, compared: 0, term: 0, committedImage: null, appliedImage: null }
       this.#nodes.set(node.id, state)
     }
-    if (state.run !== node.run) {
+    if (state.run !== node.incarnationNumber) {
       // A new run applies all entries anew, but the metadata of its broker must not go back. The term may go back: a term that
       // was not stored bound no other node, and the loss of a stored one would show as two leaders in one term.
-      state.run = node.run
+      state.run = node.incarnationNumber
       state.term = 0
       state.compared = 0
       state.committedImage = null

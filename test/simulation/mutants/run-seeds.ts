@@ -31,7 +31,10 @@ async function main(args: readonly string[]): Promise<void> {
   const poison = args.includes('--real')
     ? null
     : new NondeterministicApiGuard(({ message }) => fail(`SIM-2: ${message}`))
-  const onTurn = poison === null ? {} : { onTurn: { begin: () => poison.begin(), end: () => poison.end() } }
+  const onTurn =
+    poison === null
+      ? {}
+      : { onTurn: { begin: () => poison.startEnforcing(), end: () => poison.stopEnforcing() } }
   for (const seed of seeds) {
     current = seed
     const { failure, digest, events } = await runSimulation({ seed, ...onTurn })

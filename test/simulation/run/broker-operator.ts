@@ -64,7 +64,7 @@ async function takeAway(options: BrokerOperatorOptions, broker: NodeId): Promise
     await untilUnregistered(options, broker)
   } finally {
     await sleep(by.clock, plan.faultLastsMs * randomExponential(random))
-    if (node.run === null) node.start()
+    if (node.currentIncarnation === null) node.start()
   }
 }
 

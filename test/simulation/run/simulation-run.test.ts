@@ -27,11 +27,11 @@ async function poisoned(
   try {
     const result = await runSimulation({
       seed,
-      onTurn: { begin: () => poison.begin(), end: () => poison.end() },
+      onTurn: { begin: () => poison.startEnforcing(), end: () => poison.stopEnforcing() },
     })
     return { result, used }
   } finally {
-    poison.remove()
+    poison.uninstall()
   }
 }
 

@@ -378,18 +378,21 @@ class SimulationRun {
     this.#inTurn(() => {
       for (const node of nodes) node.stop()
     })
-    await this.#until(() => nodes.every(({ run }) => run === null) && this.#network.isQuiescent, {
-      budgetMs: END_BUDGET_MS,
-      lookEveryEvents: 1,
-      what: () =>
-        `nodes do not stop: ${nodes
-          .filter(({ run }) => run !== null)
-          .map(({ name }) => name)
-          .join(', ')}`,
-    })
+    await this.#until(
+      () => nodes.every(({ currentIncarnation: run }) => run === null) && this.#network.isQuiescent,
+      {
+        budgetMs: END_BUDGET_MS,
+        lookEveryEvents: 1,
+        what: () =>
+          `nodes do not stop: ${nodes
+            .filter(({ currentIncarnation: run }) => run !== null)
+            .map(({ name }) => name)
+            .join(', ')}`,
+      },
+    )
     if (!this.#network.isQuiescent)
       throw new Error(
-        `SIM-14: everybody has left, but ${this.#network.openChannels} channels, ${this.#network.pendingDials} dials and ${this.#network.openListeners} listeners are open`,
+        `SIM-14: everybody has left, but ${this.#network.openChannelCount} channels, ${this.#network.pendingDialCount} dials and ${this.#network.openListenerCount} listeners are open`,
       )
     for (const { timerCountingClock: counted, name } of clients) {
       if (counted.pendingTimers > 0)
@@ -472,7 +475,7 @@ class SimulationRun {
       streams: this.#streams,
       config: this.#plan,
       faultHooks: this.#faultHooks(),
-      onLine: this.#options.onLine,
+      onTraceLine: this.#options.onLine,
       onTurn: this.#options.onTurn,
       onStray: () => this.#fail(new Error('SIM-5: something real has woken simulated code')),
       settings: { ...this.#plan.settings, ...QUICK_SCRUB, ...accessSettings(this.#plan) },

@@ -42,7 +42,7 @@ describe('the snapshots of derived state', () => {
         epochs: new EpochHistory([{ epoch: 1, startOffset: 0 }]),
         clock: new ManualClock(),
         file,
-        hasFile: false,
+        hasSnapshotFile: false,
       })
       const rollAt = (endOffset: number): void => {
         manager.apply(batchOf({ text: 'a' }), endOffset)
@@ -50,13 +50,13 @@ describe('the snapshots of derived state', () => {
       }
 
       rollAt(1)
-      await manager.waitForSaves()
+      await manager.waitForSnapshotSaves()
       expect(fileSystem.peek(file.path)).toBeNull()
 
       failing = null
       rollAt(2)
       rollAt(3)
-      await manager.waitForSaves()
+      await manager.waitForSnapshotSaves()
       expect(await file.read()).toEqual({ status: 'ok', data: { endOffset: 2, leaderEpoch: 1 } })
       expect(warnings).toEqual(['producer-state-not-saved'])
     },

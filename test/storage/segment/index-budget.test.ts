@@ -42,7 +42,7 @@ describe('index budget', () => {
         tailCacheBytes: 0,
       })
       await append(log, 5_000)
-      const { indexes } = environment.cache
+      const { indexBudget: indexes } = environment.cache
       expect(indexes.usedBytes).toBeLessThanOrEqual(indexMaxBytes + 8 * KIB)
       expect(await disk.exists('/data/log/00000000000000000000.timeindex')).toBe(indexMaxBytes === 64 * KIB)
       await expectFound(log)
@@ -66,7 +66,7 @@ describe('index budget', () => {
     const { log, environment } = await openTestLog(disk, { ...options, recoveryPoint: 3_000 })
     await expectFound(log)
     // Complete indexes would take 20 bytes for each batch.
-    expect(environment.cache.indexes.usedBytes).toBeLessThan(16 * KIB)
+    expect(environment.cache.indexBudget.usedBytes).toBeLessThan(16 * KIB)
     await log.truncateTo(1_001)
     await append(log, 100)
     await expectFound(log)

@@ -32,7 +32,7 @@ describe('LogSegment', () => {
       range: { offset: 11, endOffset: 13, maxBytes: 1_000, atLeastOneBatch: true },
       segmentEndOffset: 13,
       validation: { cpu, epochs: null },
-      resume: null,
+      startAfterCorruption: null,
     })
     expect(baseOffsetsOf(batches)).toEqual([11, 12])
   })

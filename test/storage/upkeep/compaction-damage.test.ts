@@ -261,7 +261,7 @@ describe('log verify', () => {
         fileSystem,
         cpu,
         findings,
-        isInUse: false,
+        isDirectoryInUse: false,
         signal: new AbortController().signal,
         onBatch: () => {},
       },

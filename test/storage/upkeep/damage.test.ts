@@ -558,12 +558,12 @@ describe('the scrub of a directory', () => {
       clock.advance(10)
       await settle()
     }
-    expect(scrub.passes).toBe(0)
+    expect(scrub.completedPassCount).toBe(0)
     for (let ms = 0; ms < 200; ms += 10) {
       clock.advance(10)
       await settle()
     }
-    expect(scrub.passes).toBe(1)
+    expect(scrub.completedPassCount).toBe(1)
     expect(log.health.corruptRanges).toMatchObject([{ offset: 2, endOffset: 3 }])
     scrub.stop()
     await running

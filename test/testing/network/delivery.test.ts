@@ -181,15 +181,15 @@ describe('simulated network: delivery', () => {
     const { network } = parties
     expect(network.isQuiescent).toBe(true)
     const [a, b] = await parties.startAll('a', 'b')
-    expect([network.openListeners, network.isQuiescent]).toEqual([2, false])
+    expect([network.openListenerCount, network.isQuiescent]).toEqual([2, false])
     parties.dial(a!, 'b')
-    expect(network.pendingDials).toBe(1)
+    expect(network.pendingDialCount).toBe(1)
     await parties.advance(100)
-    expect([network.pendingDials, network.openChannels]).toEqual([0, 1])
+    expect([network.pendingDialCount, network.openChannelCount]).toEqual([0, 1])
     const closing = [a!.listener.close(), b!.listener.close()]
     await parties.advance(100)
     await Promise.all(closing)
-    expect([network.openChannels, network.isQuiescent]).toEqual([0, true])
+    expect([network.openChannelCount, network.isQuiescent]).toEqual([0, true])
     expect(parties.clock.pendingTimers).toBe(0)
   })
 

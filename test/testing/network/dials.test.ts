@@ -74,7 +74,7 @@ describe('simulated network: dials', () => {
       network.heal()
     }
     await parties.advance(1_000)
-    expect([b.accepted, network.counts.dialsTimedOut, network.pendingDials]).toEqual([[], 2, 0])
+    expect([b.accepted, network.counts.dialsTimedOut, network.pendingDialCount]).toEqual([[], 2, 0])
   })
 
   it('a link that is blocked for a while, at whatever stage -> the dial succeeds in the end', async () => {
@@ -101,7 +101,7 @@ describe('simulated network: dials', () => {
     b.clock.resume()
     await parties.advance(100)
     expect(b.accepted.map(closeCodes)).toEqual([[1006]])
-    expect([network.counts.lateAccepts, network.openChannels]).toEqual([1, 0])
+    expect([network.counts.lateAccepts, network.openChannelCount]).toEqual([1, 0])
   })
 
   it('given up before the request -> is never accepted; after it -> is, and ends', async () => {
@@ -121,7 +121,7 @@ describe('simulated network: dials', () => {
       expect(b.accepted.slice(before).map(closeCodes)).toEqual(Array.from({ length: accepts }, () => [1006]))
     }
     expect(network.counts.lateAccepts).toBe(1)
-    expect([network.openChannels, network.pendingDials]).toEqual([0, 0])
+    expect([network.openChannelCount, network.pendingDialCount]).toEqual([0, 0])
   })
 
   it('the dialer is killed, or loses power, after its request -> the accepted end ends, or stays half-open', async () => {
@@ -209,7 +209,7 @@ describe('simulated network: dials', () => {
     await listening
     parties.dial(a, 'c')
     await parties.advance(1_000)
-    expect([closes, network.openChannels]).toEqual([[4001], 0])
+    expect([closes, network.openChannelCount]).toEqual([[4001], 0])
   })
 
   it('a host that is not the name of the party -> is found all the same', async () => {

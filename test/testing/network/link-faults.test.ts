@@ -48,7 +48,7 @@ describe('simulated network: faults of links', () => {
     await parties.advance(10)
     expect(closeCodes(acceptor)).toEqual([1006])
     expect([network.counts.halfOpenResets, network.counts.messagesLost]).toEqual([1, 4])
-    expect(network.openChannels).toBe(0)
+    expect(network.openChannelCount).toBe(0)
   })
 
   it('cut: of the way that acknowledgements take -> the bytes arrive, and the sender gives up all the same', async () => {
@@ -135,7 +135,7 @@ describe('simulated network: faults of links', () => {
     network.partition([['a'], ['b']])
     await parties.advance(30_000)
     expect([closeCodes(dialer), closeCodes(acceptor)]).toEqual([[4007], [4007]])
-    expect([network.counts.keepaliveTimeouts, network.openChannels]).toEqual([2, 0])
+    expect([network.counts.keepaliveTimeouts, network.openChannelCount]).toEqual([2, 0])
   })
 
   it('partition: groups -> parties of different groups do not reach each other; others are not touched', async () => {
@@ -175,7 +175,7 @@ describe('simulated network: faults of links', () => {
       expect(numbersOf(dialer)).toEqual(firstNumbers(dialer.messages.length))
       const { messagesSent, messagesDelivered, messagesLost, channelsBroken } = network.counts
       expect([messagesDelivered + messagesLost, channelsBroken]).toEqual([messagesSent, 1])
-      expect(network.openChannels).toBe(0)
+      expect(network.openChannelCount).toBe(0)
       arrived.there.add(acceptor.messages.length)
       arrived.back.add(dialer.messages.length)
       gapsMs.add(Math.round(endedMs[1]! - endedMs[0]!))
@@ -274,6 +274,6 @@ describe('simulated network: faults of links', () => {
     network.heal()
     await parties.advance(1_000)
     expect(acceptor.closes.length).toBe(1)
-    expect(network.openChannels).toBe(0)
+    expect(network.openChannelCount).toBe(0)
   })
 })

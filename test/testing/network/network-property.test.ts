@@ -29,14 +29,14 @@ describe('simulated network: any faults', () => {
       for (const end of open) run.send(end, 8)
       await run.parties.advance(10_000)
       expect(run.openEnds).toEqual(open)
-      expect(open.length).toBe(2 * network.openChannels)
+      expect(open.length).toBe(2 * network.openChannelCount)
       for (const end of run.ends) {
         const { received, sender } = streamOf(end)
         if (open.includes(end)) expect(received).toBe(run.ends[sender!]!.sent)
         else if (sender !== undefined) expect(received).toBeLessThanOrEqual(run.ends[sender]!.sent)
       }
-      expect(network.pendingDials).toBe(0)
-      openChannels += network.openChannels
+      expect(network.pendingDialCount).toBe(0)
+      openChannels += network.openChannelCount
       for (const key of Object.keys(totals) as (keyof NetworkCounts)[]) totals[key] += network.counts[key]
     })
     await fc.assert(property, { numRuns: 200, seed: 1 })

@@ -30,7 +30,7 @@ describe('simulated network: processes that end', () => {
       expect(closeCodes(dialer)).toEqual([1006])
       expect([acceptor.messages, acceptor.closes]).toEqual([[], []])
       const { messagesDelivered, messagesLost } = network.counts
-      expect([messagesDelivered + messagesLost, network.openChannels]).toEqual([13, 0])
+      expect([messagesDelivered + messagesLost, network.openChannelCount]).toEqual([13, 0])
       arrived.add(dialer.messages.length)
     }
     expect(arrived.size).toBeGreaterThan(5)
@@ -88,7 +88,7 @@ describe('simulated network: processes that end', () => {
     acceptor.channel.send([Uint8Array.of(1)])
     await parties.advance(100_000)
     expect([settled, acceptor.closes, a.accepted]).toEqual([[], [], []])
-    expect([network.openChannels, network.pendingDials, network.openListeners]).toEqual([0, 0, 1])
+    expect([network.openChannelCount, network.pendingDialCount, network.openListenerCount]).toEqual([0, 0, 1])
   })
 
   it('killed: a party without channels, or that never was -> nothing happens', async () => {

@@ -150,7 +150,7 @@ const TRACES: Readonly<Record<FaultName, (struck: Afflicted) => unknown>> = {
   'full-disk': (struck) => [...struck.diskFaults].filter((name) => name === 'disk-full'),
   clock: (struck) =>
     struck.cluster.nodes.filter(
-      ({ run }) => Math.abs((run?.clock.wallMs() ?? 0) - Date.UTC(2026, 0, 1)) > 60_000,
+      ({ currentIncarnation: run }) => Math.abs((run?.clock.wallMs() ?? 0) - Date.UTC(2026, 0, 1)) > 60_000,
     ),
   wipe: (struck) => struck.wiped,
   'bit-flip': (struck) => struck.flipped,
@@ -200,10 +200,10 @@ describe('Nemesis faults', () => {
   it('restartCrashedNode: a node has ended itself -> it is started again later', async () => {
     const of = await afflicted([])
     const node = of.cluster.node(2)
-    node.run!.process.fail('on purpose', new Error('on purpose'))
-    expect(node.run).toBe(null)
+    node.currentIncarnation!.process.fail('on purpose', new Error('on purpose'))
+    expect(node.currentIncarnation).toBe(null)
     await of.until(() => node.isReady)
-    expect(node.run!.number).toBe(2)
+    expect(node.currentIncarnation!.number).toBe(2)
   })
 
   it('wipe: may not -> does not; may -> once, on an empty disk', async () => {
@@ -213,10 +213,10 @@ describe('Nemesis faults', () => {
     const of = await afflicted(['wipe'])
     await of.untilStruck()
     const node = of.cluster.node(of.wiped[0]!)
-    expect(node.run).toBe(null)
+    expect(node.currentIncarnation).toBe(null)
     expect(node.disk.fileSystem.peekNames('/')).toEqual([])
     await of.advance(10_000)
-    expect([of.struck, of.wiped.length, node.run !== null]).toEqual([['wipe'], 1, true])
+    expect([of.struck, of.wiped.length, node.currentIncarnation !== null]).toEqual([['wipe'], 1, true])
   })
 
   it('wipe: the loss of another could cost records now -> no other fault until it cannot', async () => {
@@ -269,7 +269,7 @@ describe('Nemesis stop', () => {
     const check = (): void => {
       for (const node of of.cluster.nodes) {
         expect(node.disk.faults).toEqual(HEALTHY_DISK)
-        expect(node.run?.clock.isPaused ?? false).toBe(false)
+        expect(node.currentIncarnation?.clock.isPaused ?? false).toBe(false)
       }
       const names = ['node-1', 'node-2', 'node-3', 'reader']
       for (const from of names) {
