@@ -62,7 +62,10 @@ async function explain(name: string, options: ExplainOptions, terminal: Terminal
       `The story begins at metadata offset ${startOffset}: what was before is in a snapshot, and its causes are gone.`,
     )
   if (events.length === 0)
-    printToStderr(terminal, sinceMs === null ? 'Nothing is told of it.' : 'Nothing happened since then.')
+    printToStderr(
+      terminal,
+      sinceMs === null ? 'The metadata log has no entries for it.' : 'Nothing happened since then.',
+    )
   for (const event of events) terminal.stdout.write(`${formatEvent(event)}\n`)
   return EXIT.done
 }

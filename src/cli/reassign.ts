@@ -43,12 +43,12 @@ export function addReassignCommand(partition: Command, terminal: Terminal, run: 
       'many at once: {"partitions":[{"topic":"orders","partition":0,"replicas":[1,2,3]}]}',
     )
     .option('--cancel', 'go back to the replicas of before')
-    .option('--list', 'show what is under way')
+    .option('--list', 'show the reassignments in progress')
     .option(
       '--throttle <bytes>',
       'bytes per second that each broker gives and takes at most for replicas that are added; --verify and --cancel take it away',
     )
-    .option('--verify', 'show what is under way, and take the throttle away when nothing is')
+    .option('--verify', 'show the reassignments in progress, and remove the throttle when there are none')
     .option('--json', 'print one JSON object')
     .action((name: string | undefined, options: ReassignOptions) =>
       run(() => reassign(name, options, terminal)),
@@ -73,7 +73,7 @@ async function reassign(
     printJson(terminal, { partitions, throttle })
   } else {
     const done =
-      options.cancel === true ? 'back to the replicas of before.' : 'the move is under way or done.'
+      options.cancel === true ? 'back to the replicas of before.' : 'the move is in progress or done.'
     for (const { topic, partition, error } of results)
       printToStderr(terminal, error?.message ?? `${topic}/${partition}: ${done}`)
     printThrottleState(throttle, terminal)
@@ -104,7 +104,7 @@ export function parseThrottleOption(
 ): number | null {
   const { throttle, list: isList = false, verify: isVerify = false, cancel = false } = options
   if (isVerify && (isList || cancel))
-    throw new UsageError('--verify shows what is under way; give it without --list and --cancel')
+    throw new UsageError('--verify shows the reassignments in progress; give it without --list and --cancel')
   if (throttle === undefined) return null
   if (isList || isVerify || cancel) throw new UsageError('--throttle goes with moves that begin')
   return parseThrottle(throttle)

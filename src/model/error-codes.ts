@@ -206,7 +206,7 @@ export const ERRORS = {
   LOGIN_UNAVAILABLE: row(1210, true, true, 'The login cannot be checked at the moment.'),
   // Client-side errors, never sent over the wire.
   CONNECTION_FAILED: row(1100, true, true, 'No connection could be made.'),
-  CONNECTION_LOST: row(1101, true, false, 'The connection broke while the request was under way.'),
+  CONNECTION_LOST: row(1101, true, false, 'The connection broke while the request was in flight.'),
   DELIVERY_TIMEOUT: row(1102, false, true, 'delivery.timeout.ms passed before the record was acknowledged.'),
   BOOTSTRAP_UNREACHABLE: row(1103, true, true, 'None of the bootstrap servers answered.'),
   RECORD_TOO_LARGE: row(1104, false, true, 'The record is larger than max.message.bytes allows.'),

@@ -499,7 +499,7 @@ export class Connection {
 }
 
 function connectionLostError(api: AnyApi, remoteAddress: string, reason: CloseReason): VltavaError {
-  const detail = `The connection to ${remoteAddress} ended while ${api.name} was under way (${describeClose(reason)}).`
+  const detail = `The connection to ${remoteAddress} ended while ${api.name} was in flight (${describeClose(reason)}).`
   return new VltavaError('CONNECTION_LOST', detail, { definite: false, cause: reason.error })
 }
 

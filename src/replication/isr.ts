@@ -77,7 +77,7 @@ export function committedIsr(partitionEpoch: PartitionEpoch, isr: readonly NodeI
  * could miss a member.
  */
 export function propose(state: IsrState, proposal: IsrProposal): PendingIsr {
-  assert(state.kind === 'committed', 'only one ISR change may be under way')
+  assert(state.kind === 'committed', 'only one ISR change may be in flight')
   assert(proposal.partitionEpoch === state.partitionEpoch, 'an ISR change must build on the committed state')
   const proposed = proposal.isr.map((member) => member.replicaId)
   switch (proposal.change) {

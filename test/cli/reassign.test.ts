@@ -88,8 +88,8 @@ describe('the throttle of moves', () => {
     [{ throttle: '5000', cancel: true }, /--throttle goes with moves that begin/],
     [{ throttle: '5000', list: true }, /--throttle goes with moves that begin/],
     [{ throttle: '5000', verify: true }, /--throttle goes with moves that begin/],
-    [{ verify: true, cancel: true }, /--verify shows what is under way/],
-    [{ verify: true, list: true }, /--verify shows what is under way/],
+    [{ verify: true, cancel: true }, /--verify shows the reassignments in progress/],
+    [{ verify: true, list: true }, /--verify shows the reassignments in progress/],
   ])('%j -> a usage error', (options, message) => {
     expect(() => parseThrottleOption(options)).toThrow(message)
   })

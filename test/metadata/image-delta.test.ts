@@ -78,6 +78,9 @@ describe('the delta for a broker', () => {
       topics: new Map(before.topics).set(TOPIC, { ...topic, partitions: [moved, second!] }),
     }
     expect(imageDeltaForBroker(1, before, after).partitionsToStop).toMatchObject([{ before: first }])
-    expect(imageDeltaForBroker(3, before, after)).toMatchObject({ follow: [{ after: moved }], partitionsToStop: [] })
+    expect(imageDeltaForBroker(3, before, after)).toMatchObject({
+      follow: [{ after: moved }],
+      partitionsToStop: [],
+    })
   })
 })

@@ -106,7 +106,7 @@ describe('connection', () => {
     channel.gone(4_000, 'stopping')
     for (const answer of answers) {
       await expect(answer).rejects.toMatchObject({ code: 'CONNECTION_LOST', definite: false })
-      await expect(answer).rejects.toThrow('fetch was under way (code 4000: stopping)')
+      await expect(answer).rejects.toThrow('fetch was in flight (code 4000: stopping)')
     }
     expect(clock.pendingTimers).toBe(0)
   })

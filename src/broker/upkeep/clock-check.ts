@@ -117,5 +117,5 @@ export class ClockCheck {
 
 function formatVoterWallClock(response: VoterWallClockReply['response']): string {
   if (response === null) return 'no answer'
-  return response.wallMs === null ? 'not told by its release' : utcText(response.wallMs)
+  return response.wallMs === null ? 'not reported by its release' : utcText(response.wallMs)
 }

@@ -116,7 +116,7 @@ async function* utf16ToUtf8(
     position += 2 * valid.length
     line += valid.split('\n').length - 1
     if (invalidAt >= 0)
-      throw problem('half a character. The lines before it were read; mend it and go on there.')
+      throw problem('half a character. The lines before it were read; fix it and continue from there.')
     rest = bytes.subarray(2 * whole.length)
   }
   if (rest.length > 0) onTruncated(problem('the text ends within a character, which was left out.'))

@@ -73,7 +73,7 @@ export class LoginSession {
     const inProgress = this.#saslExchangeInProgress
     const attempt = inProgress?.attempt ?? this.#newAttempt(mechanism)
     if (this.#rejectsSaslMessages || attempt.mechanism !== mechanism)
-      throw this.reject(mechanism, 'Another login is under way on this connection.')
+      throw this.reject(mechanism, 'Another login is in progress on this connection.')
     // This flag stays set after a failure, so each connection gets only one password guess.
     this.#rejectsSaslMessages = true
     try {

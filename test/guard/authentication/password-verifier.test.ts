@@ -202,9 +202,9 @@ describe('passwords at a node', () => {
     const [hasty, fickle] = [rig.session(), rig.session()]
     await expect(
       Promise.all([rig.plain('alice', 'wrong', hasty), rig.plain('alice', 'right', hasty)]),
-    ).rejects.toThrow('under way')
+    ).rejects.toThrow('in progress')
     await fickle.handleSaslMessage('SCRAM-SHA-512', FIRST)
-    await expect(rig.plain('alice', 'right', fickle)).rejects.toThrow('under way')
+    await expect(rig.plain('alice', 'right', fickle)).rejects.toThrow('in progress')
     await expect(rig.scram('alice', 'right')).rejects.toThrow('can use SCRAM-SHA-512, PLAIN')
   })
 
