@@ -113,7 +113,8 @@ export class MemoryChannel implements Channel {
   }
 
   #receive(bytes: Uint8Array): void {
-    this.#otherEnd.#onReadByRemote(bytes.length)
+    const sender = this.#otherEnd
+    sender.#onReadByRemote(bytes.length)
     if (this.#state !== 'open') return
     if (bytes.length <= this.#messageMaxBytes) this.#handlers?.onMessage(bytes)
     else this.close(CLOSE_CODES.MESSAGE_TOO_LARGE.code, `a message of ${bytes.length} bytes`)

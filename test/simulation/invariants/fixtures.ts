@@ -208,7 +208,7 @@ function observedController({
         committedLog: {
           startOffset,
           snapshot: snapshotIndex === 0 ? null : { index: snapshotIndex },
-          endOffset: startOffset - 1 + entries.length,
+          lastOffset: startOffset - 1 + entries.length,
           // Two at a time, so that reading goes on where it ended.
           read: ({ fromOffset }: { readonly fromOffset: number }) =>
             entries.slice(fromOffset - startOffset, fromOffset - startOffset + 2),

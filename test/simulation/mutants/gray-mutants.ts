@@ -8,8 +8,8 @@ export const GRAY_MUTANTS: readonly Mutant[] = [
     item: 'GRAY',
     edit: {
       file: 'src/replication/isr-manager.ts',
-      text: 'return silentMs > this.#health.silenceUntilDownMs',
-      replacement: 'return silentMs > Math.max(this.#lagTimeMaxMs, this.#health.silenceUntilDownMs)',
+      text: 'return silentMs > this.#followerHealth.silenceUntilDownMs',
+      replacement: 'return silentMs > Math.max(this.#lagTimeMaxMs, this.#followerHealth.silenceUntilDownMs)',
     },
     killer: { kind: 'simulation', expected: /GRAY\b.*one link/ },
   },
@@ -41,7 +41,7 @@ export const GRAY_MUTANTS: readonly Mutant[] = [
     item: 'GRAY',
     edit: {
       file: 'src/replication/isr-manager.ts',
-      text: "if (this.#health.isDiskFull(replicaId)) return 'and its disk takes no records'",
+      text: "if (this.#followerHealth.isDiskFull(replicaId)) return 'and its disk takes no records'",
       replacement: '',
     },
     killer: { kind: 'simulation', expected: /GRAY\b.*full follower/ },

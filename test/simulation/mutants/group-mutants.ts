@@ -8,9 +8,9 @@ export const GROUP_MUTANTS: readonly Mutant[] = [
     item: 'TXN-12',
     edit: {
       file: 'src/client/group/owned-partition.ts',
-      text: 'this.commitTarget = processed',
+      text: 'this.commitTarget = processedPosition',
       replacement:
-        'this.commitTarget = { ...processed, offset: Math.max(this.committed?.offset ?? 0, processed.offset - 1) }',
+        'this.commitTarget = { ...processedPosition, offset: Math.max(this.committed?.offset ?? 0, processedPosition.offset - 1) }',
     },
     killer: { kind: 'simulation', expected: /TXN-12/ },
   },

@@ -26,7 +26,7 @@ export const READ_MUTANTS: readonly Mutant[] = [
     item: 'MONOTONIC',
     edit: {
       file: 'src/client/session/one-shot-reader.ts',
-      text: 'session?.replace(reachedTokenPositions, committed)',
+      text: 'session?.replaceVerifiedPositions(reachedTokenPositions, committed)',
       replacement: 'session?.forget(reachedTokenPositions)',
     },
     killer: { kind: 'simulation', expected: /MONOTONIC/ },

@@ -278,8 +278,8 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     item: 'SEC-07',
     edit: {
       file: 'src/net/stuck-connection-replacer.ts',
-      text: 'if (latest === activity) {',
-      replacement: 'if (latest < activity) {',
+      text: 'if (latest === activityCount) {',
+      replacement: 'if (latest < activityCount) {',
     },
     killer: { kind: 'simulation', expected: /BLACKOUT\b/ },
   },

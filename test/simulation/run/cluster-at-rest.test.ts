@@ -31,7 +31,7 @@ function atRest(options: Partial<AtRestOptions> = {}): ClusterAtRest {
       return nodes.map(({ id }) => ({
         id,
         name: `node-${id}`,
-        run: down.has(id) ? null : {},
+        currentIncarnation: down.has(id) ? null : {},
         isReady: !down.has(id) && !notReady.has(id),
       }))
     },
