@@ -2,7 +2,7 @@
 // directory BENCH_LOGS, or synthetic lines if it is not set.
 import { readdirSync, readFileSync } from 'node:fs'
 import { join } from 'node:path'
-import type { Cpu } from '../dist/base/cpu.js'
+import type { ChecksumsAndCodecs } from '../dist/base/cpu.js'
 import { seededRandom } from '../dist/base/random.js'
 import { createNodeCpu } from '../dist/platform/node/node-cpu.js'
 import { BatchBuilder } from '../dist/record/batch-builder.js'
@@ -28,7 +28,7 @@ function readLines(directory: string | undefined): readonly string[] {
   return names.flatMap((name) => readFileSync(join(directory, name), 'utf8').split(/\r?\n/))
 }
 
-function buildBatches(lines: readonly string[], cpu: Cpu): readonly Uint8Array[] {
+function buildBatches(lines: readonly string[], cpu: ChecksumsAndCodecs): readonly Uint8Array[] {
   const builders: BatchBuilder[] = []
   for (const [i, line] of lines.entries()) {
     const record = { key: null, value: cpu.encodeUtf8(line), timestampMs: Math.floor(i / 100) }

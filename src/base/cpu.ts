@@ -1,7 +1,7 @@
 // CPU-bound functions that each platform implements in its fastest way.
 import type { Codec, CodecName } from './codec.ts'
 
-export interface Cpu {
+export interface ChecksumsAndCodecs {
   /** CRC-32C (RFC 3720 appendix B.4) as an unsigned integer; `previous` continues an earlier checksum. */
   crc32c(bytes: Uint8Array, previous?: number): number
   encodeUtf8(text: string): Uint8Array

@@ -1,5 +1,5 @@
 import type { Clock } from '../base/clock.ts'
-import type { Cpu } from '../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import type { Log } from '../base/log.ts'
 import type { Process } from '../base/process.ts'
 import type { Random } from '../base/random.ts'
@@ -14,7 +14,7 @@ export interface ControllerEnvironment {
   readonly clock: Clock
   readonly random: Random
   readonly fileSystem: FileSystem
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   readonly log: Log
   readonly process: Process
 }

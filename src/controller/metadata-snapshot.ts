@@ -1,6 +1,6 @@
 // The metadata snapshot format, on disk and on the wire: record batches with one snapshot record per value, and the Raft term as
 // the leader epoch.
-import type { Cpu } from '../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import { imageOfRecords, recordsOfImage } from '../metadata/image-snapshot.ts'
 import { type SnapshotRecord, snapshotRecordSchema } from '../metadata/snapshot-records.ts'
@@ -18,7 +18,7 @@ export interface SnapshotState {
 /** Yields the snapshot batch by batch, so that encoding does not block the event loop. */
 export function encodeSnapshot(
   { image, term }: SnapshotState,
-  { cpu, wallMs }: { readonly cpu: Cpu; readonly wallMs: number },
+  { cpu, wallMs }: { readonly cpu: ChecksumsAndCodecs; readonly wallMs: number },
 ): Generator<Uint8Array> {
   return packValues(encodeRecords(recordsOfImage(image)), {
     cpu,
@@ -35,7 +35,7 @@ export function voterKeysOf({ voters }: Pick<ClusterImage, 'voters'>): readonly 
 }
 
 /** Throws a VltavaError if the snapshot is corrupt or incomplete, or ends at a different offset. */
-export function decodeSnapshot({ index, term, data }: Snapshot, cpu: Cpu): ClusterImage {
+export function decodeSnapshot({ index, term, data }: Snapshot, cpu: ChecksumsAndCodecs): ClusterImage {
   const image = imageOfRecords(decodeRecords(unpackValues(data, { cpu, leaderEpoch: term })))
   if (image.metadataOffset !== index) {
     throw new VltavaError(

@@ -3,7 +3,7 @@
 // starts from the previous one and replays the log.
 
 import { concatBytes } from '../base/bytes.ts'
-import type { Cpu } from '../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import { messageWithCauses } from '../base/error-causes.ts'
 import type { Log } from '../base/log.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
@@ -31,7 +31,7 @@ export interface LoadedSnapshot {
 
 export interface SnapshotFilesOptions {
   readonly fileSystem: FileSystem
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   readonly log: Log
   /** The `metadata` directory, which must exist. */
   readonly path: string

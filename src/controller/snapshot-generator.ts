@@ -1,7 +1,7 @@
 // Writes a snapshot of the committed metadata when one is due, one at a time. Commits continue meanwhile, since the image is
 // immutable.
 import type { Clock } from '../base/clock.ts'
-import type { Cpu } from '../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import type { Log } from '../base/log.ts'
 import type { Process } from '../base/process.ts'
 import type { Entry, Snapshot } from '../raft/types.ts'
@@ -14,7 +14,7 @@ const ENTRY_OVERHEAD_BYTES = 24
 
 export interface SnapshotGeneratorOptions {
   readonly clock: Clock
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   readonly log: Log
   readonly process: Process
   readonly files: SnapshotFiles

@@ -1,6 +1,6 @@
 // Builds a record batch in one buffer that grows by doubling. Encoding a record without headers allocates nothing.
 import { assert } from '../base/assert.ts'
-import type { Cpu } from '../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../model/limits.ts'
@@ -31,7 +31,7 @@ export interface RecordInput {
 }
 
 export interface BatchBuilderOptions {
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   /** The batch size, header included, beyond which `tryAppend` returns false; HEADER_BYTES or more. */
   readonly maxBytes: number
   /** The size limit for a batch with a single record; at least `maxBytes`, which is the default. */
@@ -62,7 +62,7 @@ const NO_BYTES = new Uint8Array(0)
 
 /** Collects the records of one batch. Single use: `build` returns the builder's own buffer, not a copy. */
 export class BatchBuilder {
-  readonly #cpu: Cpu
+  readonly #cpu: ChecksumsAndCodecs
   readonly #maxBytes: number
   readonly #singleRecordMaxBytes: number
   readonly #expectedBytes: number

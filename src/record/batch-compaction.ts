@@ -1,6 +1,6 @@
 // Removes records from a batch for compaction. The remaining records keep their bytes, offsets and timestamps. The batch keeps
 // its range of offsets, its leader epoch and its producer, so it still fits into the log.
-import type { Cpu } from '../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import { compressBatch } from './batch-compression.ts'
 import {
   attributesOf,
@@ -33,7 +33,7 @@ export function filterRecords(
   batch: Uint8Array,
   options: {
     readonly keeps: (record: RecordCursor) => boolean
-    readonly cpu: Cpu
+    readonly cpu: ChecksumsAndCodecs
     readonly decompressed?: Uint8Array | undefined
   },
 ): Uint8Array | null {

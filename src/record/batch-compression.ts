@@ -1,6 +1,6 @@
 // Compresses and decompresses the records of a batch. The header stays uncompressed, and the CRC covers the compressed bytes.
 import { type CodecName, type Compress, isCodecError } from '../base/codec.ts'
-import type { Cpu } from '../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import { VltavaError } from '../model/errors.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../model/limits.ts'
 import {
@@ -29,7 +29,7 @@ export function hasCompressedBatch(bytes: Uint8Array): boolean {
  * Decompresses the records of exactly one batch, for a RecordCursor; undefined if the batch is not compressed.
  * @throws VltavaError MESSAGE_TOO_LARGE, INVALID_RECORD. Never CORRUPT_MESSAGE, because no retry or other replica would help.
  */
-export function decompressRecords(batch: Uint8Array, cpu: Cpu): Uint8Array | undefined {
+export function decompressRecords(batch: Uint8Array, cpu: ChecksumsAndCodecs): Uint8Array | undefined {
   const compression = compressionOf(batch, 0)
   if (compression === 'none') return undefined
   try {
@@ -51,7 +51,11 @@ export function decompressRecords(batch: Uint8Array, cpu: Cpu): Uint8Array | und
 }
 
 /** A compressed copy of an uncompressed batch, or the batch itself if the copy would not be smaller. */
-export function compressBatch(batch: Uint8Array, compression: CompressionType, cpu: Cpu): Uint8Array {
+export function compressBatch(
+  batch: Uint8Array,
+  compression: CompressionType,
+  cpu: ChecksumsAndCodecs,
+): Uint8Array {
   if (compression === 'none') return batch
   const records = requireCompressor(compression, cpu)(recordBytes(batch))
   return HEADER_BYTES + records.length < batch.length
@@ -60,7 +64,7 @@ export function compressBatch(batch: Uint8Array, compression: CompressionType, c
 }
 
 /** Returns the codec's compressor, or throws if the platform lacks it, which happens only for zstd. */
-export function requireCompressor(name: CodecName, cpu: Cpu): Compress {
+export function requireCompressor(name: CodecName, cpu: ChecksumsAndCodecs): Compress {
   const { compress } = cpu.codec(name)
   if (compress !== null) return compress
   throw new VltavaError(

@@ -20,7 +20,7 @@
 // The getters need a whole header at `position`: readers check the framing first (batch-reader.ts, batch-validation.ts). They
 // combine the bytes by hand, because six of them take 17 ns, and the same fields with a new DataView 114 ns (Node 20).
 import { assert } from '../base/assert.ts'
-import type { Cpu } from '../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../model/ids.ts'
 
@@ -135,7 +135,7 @@ export function writeCrc(bytes: Uint8Array, position: number, crc: number): void
 }
 
 /** Recomputes the CRC of exactly one batch, and returns that batch. */
-export function updateCrc(batch: Uint8Array, cpu: Cpu): Uint8Array {
+export function updateCrc(batch: Uint8Array, cpu: ChecksumsAndCodecs): Uint8Array {
   writeCrc(batch, 0, cpu.crc32c(batch.subarray(ATTRIBUTES_POSITION)))
   return batch
 }

@@ -1,5 +1,5 @@
 // Iterates over record batches and decodes their records.
-import type { Cpu } from '../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { Offset } from '../model/ids.ts'
 import type { RecordHeader } from './batch-builder.ts'
@@ -50,7 +50,7 @@ export interface BatchHeader extends BatchFields {
 }
 
 interface ReadRecordsOptions {
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   /** The records of a compressed batch, if the caller has already decompressed them. */
   readonly decompressed?: Uint8Array | undefined
 }

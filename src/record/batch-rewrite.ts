@@ -1,6 +1,6 @@
 // Makes modified copies of built batches. Never in place: an earlier send of the batch may still be queued on a connection, which
 // would then send a mix of old and new bytes.
-import type { Cpu } from '../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import {
   attributesOf,
   type CompressionType,
@@ -19,7 +19,11 @@ export function recordBytes(batch: Uint8Array): Uint8Array {
 
 export function withRecords(
   batch: Uint8Array,
-  options: { readonly records: Uint8Array; readonly compression: CompressionType; readonly cpu: Cpu },
+  options: {
+    readonly records: Uint8Array
+    readonly compression: CompressionType
+    readonly cpu: ChecksumsAndCodecs
+  },
 ): Uint8Array {
   const { records, compression, cpu } = options
   const copy = new Uint8Array(HEADER_BYTES + records.length)
@@ -36,7 +40,7 @@ export function withRecords(
  */
 export function withProducer(
   batch: Uint8Array,
-  options: ProducerHeaderFields & { readonly cpu: Cpu },
+  options: ProducerHeaderFields & { readonly cpu: ChecksumsAndCodecs },
 ): Uint8Array {
   // Not slice(): Buffer's slice returns a view, not a copy.
   const copy = new Uint8Array(batch)

@@ -1,6 +1,6 @@
 // Validates received record batches, on leaders, followers and consumers. CORRUPT_MESSAGE means that the bytes were corrupted in
 // transit or on disk; another replica may have them intact. INVALID_RECORD means intact bytes with invalid content.
-import type { Cpu } from '../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import type { ErrorName } from '../model/error-codes.ts'
 import { VltavaError } from '../model/errors.ts'
 import { COMPRESSED_BATCHES_MAX } from '../model/limits.ts'
@@ -37,7 +37,7 @@ import { RecordCursor } from './record-cursor.ts'
 type BatchOrigin = 'producer' | 'log'
 
 export interface BatchValidationOptions {
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   /** The size limit, header included: the topic's max.message.bytes, or the absolute limit for replicated batches. */
   readonly maxBytes: number
   /**
@@ -98,7 +98,10 @@ export function deepValidateRecords(batch: Uint8Array, decompressed?: Uint8Array
  * Decompresses and validates the records of a stored batch: release 0.1.0 stored compressed batches without validating them.
  * @returns the records, the error if they are invalid, or undefined if the batch is not compressed.
  */
-export function decompressStoredBatch(batch: Uint8Array, cpu: Cpu): Uint8Array | VltavaError | undefined {
+export function decompressStoredBatch(
+  batch: Uint8Array,
+  cpu: ChecksumsAndCodecs,
+): Uint8Array | VltavaError | undefined {
   try {
     const decompressed = decompressRecords(batch, cpu)
     if (decompressed !== undefined) deepValidateRecords(batch, decompressed)
@@ -151,7 +154,7 @@ function decompressionLimitError(position: number): VltavaError {
  * Too small a max timestamp would hide records from timestamp lookups and let retention delete them too early; too large a one
  * would keep them forever.
  */
-function correctMaxTimestamp(batch: Uint8Array, maxTimestampMs: number, cpu: Cpu): void {
+function correctMaxTimestamp(batch: Uint8Array, maxTimestampMs: number, cpu: ChecksumsAndCodecs): void {
   if (maxTimestampOf(batch, 0) === maxTimestampMs) return
   writeMaxTimestamp(batch, 0, maxTimestampMs)
   updateCrc(batch, cpu)

@@ -1,6 +1,6 @@
 // Packs opaque values, such as the entries of a metadata snapshot, into record batches, and unpacks them with validation.
 import { assert } from '../base/assert.ts'
-import type { Cpu } from '../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { LeaderEpoch } from '../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../model/limits.ts'
@@ -13,7 +13,7 @@ import { validateBatch } from './batch-validation.ts'
 const PACKED_BATCH_MAX_BYTES = 256 * 1024
 
 interface PackValuesOptions {
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   readonly leaderEpoch: LeaderEpoch
   readonly timestampMs: number
 }
@@ -47,7 +47,7 @@ export function* packValues(values: Iterable<Uint8Array>, options: PackValuesOpt
  */
 export function* unpackValues(
   bytes: Uint8Array,
-  options: { readonly cpu: Cpu; readonly leaderEpoch: LeaderEpoch },
+  options: { readonly cpu: ChecksumsAndCodecs; readonly leaderEpoch: LeaderEpoch },
 ): Generator<Uint8Array> {
   const { cpu, leaderEpoch } = options
   const positions: { readonly position: number; readonly sizeBytes: number }[] = []

@@ -2,7 +2,7 @@
 // not cover the base offset, so a corrupt one can be detected only in a log without gaps. Kafka's clients accept empty batches:
 // its log cleaner keeps one for the last batch of a producer.
 import { assert } from '../base/assert.ts'
-import type { Cpu } from '../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import type { LeaderEpoch, Offset } from '../model/ids.ts'
 import {
   baseOffsetOf,
@@ -30,7 +30,7 @@ export interface EmptyBatchOffsetRange {
 /** Builds a batch that covers these offsets with no records. Its timestamps are -1. */
 export function emptyBatch(
   { baseOffset, nextOffset, leaderEpoch }: EmptyBatchOffsetRange,
-  cpu: Cpu,
+  cpu: ChecksumsAndCodecs,
   producer: ProducerHeaderFields | null = null,
 ): Uint8Array {
   const offsets = nextOffset - baseOffset
@@ -63,7 +63,7 @@ export function isEmptyBatch(bytes: Uint8Array, position: number): boolean {
 export function clipEmptyBatch(
   batch: Uint8Array,
   range: { readonly fromOffset: Offset; readonly endOffset: Offset },
-  cpu: Cpu,
+  cpu: ChecksumsAndCodecs,
 ): Uint8Array {
   const baseOffset = Math.max(baseOffsetOf(batch, 0), range.fromOffset)
   const nextOffset = Math.min(nextOffsetOf(batch, 0), range.endOffset)
@@ -76,7 +76,11 @@ export function clipEmptyBatch(
  * be an empty one that starts before that offset; it is then clipped.
  * @param bytes whole validated batches.
  */
-export function clipLeadingEmptyBatch(bytes: Uint8Array, offset: Offset, cpu: Cpu): readonly Uint8Array[] {
+export function clipLeadingEmptyBatch(
+  bytes: Uint8Array,
+  offset: Offset,
+  cpu: ChecksumsAndCodecs,
+): readonly Uint8Array[] {
   if (bytes.length < HEADER_BYTES || !isEmptyBatch(bytes, 0)) return [bytes]
   if (baseOffsetOf(bytes, 0) >= offset || nextOffsetOf(bytes, 0) <= offset) return [bytes]
   const sizeBytes = batchSizeOf(bytes, 0)

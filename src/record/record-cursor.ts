@@ -1,6 +1,6 @@
 // Iterates over the records of one batch and validates their structure, without allocating per record. Offsets ascend by one,
 // unless compaction has removed records from the batch.
-import type { Cpu } from '../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { Offset } from '../model/ids.ts'
 import type { RecordHeader } from './batch-builder.ts'
@@ -213,7 +213,7 @@ export class RecordCursor {
     return new this.#ByteViewConstructor(this.#buffer, this.#byteOffset + position, length)
   }
 
-  headers(cpu: Cpu): readonly RecordHeader[] {
+  headers(cpu: ChecksumsAndCodecs): readonly RecordHeader[] {
     if (this.headersCount === 0) return NO_HEADERS
     const headers: RecordHeader[] = []
     const read: VarintCursor = { position: this.#headersPosition, value: 0 }

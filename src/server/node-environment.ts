@@ -1,5 +1,5 @@
 import type { Clock, Timer } from '../base/clock.ts'
-import type { Cpu, Mac } from '../base/cpu.ts'
+import type { ChecksumsAndCodecs, Mac } from '../base/cpu.ts'
 import type { Hashing } from '../base/hashing.ts'
 import type { Log } from '../base/log.ts'
 import { type Logger, toLog } from '../base/logger-adapter.ts'
@@ -34,7 +34,7 @@ export interface Environment {
   /** The connection and memory limits that all listeners share; absent on an in-memory network. */
   readonly listenerCapacity?: ListenerCapacity
   readonly process: Process
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   readonly hashing: Hashing
   readonly mac: Mac
   readonly log: Log

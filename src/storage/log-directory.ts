@@ -11,7 +11,7 @@
 import { assert } from '../base/assert.ts'
 import { SerialExecutor } from '../base/async/serial-executor.ts'
 import type { Clock } from '../base/clock.ts'
-import type { Cpu } from '../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import type { Log } from '../base/log.ts'
 import type { Process } from '../base/process.ts'
 import type { Random } from '../base/random.ts'
@@ -83,7 +83,7 @@ export interface LogDirectoryOptions {
   readonly clock: Clock
   readonly process: Process
   readonly random: Random
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   readonly log: Log
   readonly nodeId: NodeId
   readonly settings: LogDirectorySettings

@@ -1,10 +1,10 @@
 // The contract of the cpu port.
 import { describe, expect, it } from 'vitest'
-import type { Cpu } from '../../src/base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../src/base/cpu.ts'
 import { seededRandom } from '../../src/base/random.ts'
 import { CRC32C_VECTORS, crc32cBitByBit } from '../base/crc32c-reference.ts'
 
-export function cpuContract(name: string, create: () => Cpu): void {
+export function cpuContract(name: string, create: () => ChecksumsAndCodecs): void {
   describe(`cpu contract: ${name}`, () => {
     for (const { what, bytes, crc } of CRC32C_VECTORS) {
       it(`crc32c: ${what} -> the known checksum`, () => {

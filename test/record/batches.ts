@@ -1,5 +1,5 @@
 // Makes record batches for the tests: sound ones by the builder, and unsound ones with a right checksum.
-import type { Cpu } from '../../src/base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../src/base/cpu.ts'
 import { crc32c } from '../../src/base/crc32c.ts'
 import { VltavaError } from '../../src/model/errors.ts'
 import { createWebCpu } from '../../src/platform/web/web-cpu.ts'
@@ -17,7 +17,7 @@ import {
   writeHeaderFields,
 } from '../../src/record/batch-format.ts'
 
-export const cpu: Cpu = createWebCpu()
+export const cpu: ChecksumsAndCodecs = createWebCpu()
 
 export const TIME_MS = 1_767_225_600_000
 

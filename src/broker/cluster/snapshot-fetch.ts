@@ -1,5 +1,5 @@
 import { concatBytes } from '../../base/bytes.ts'
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { ClusterImage } from '../../metadata/cluster-image.ts'
 import { imageOfRecords } from '../../metadata/image-snapshot.ts'
 import { type SnapshotRecord, snapshotRecordSchema } from '../../metadata/snapshot-records.ts'
@@ -22,7 +22,7 @@ export type SnapshotId = NonNullable<ResponseOf<typeof fetchMetadata>['snapshot'
  */
 export async function downloadSnapshot(
   controllerChannel: ControllerChannel,
-  cpu: Cpu,
+  cpu: ChecksumsAndCodecs,
   { metadataOffset, term, sizeBytes }: SnapshotId,
 ): Promise<ClusterImage> {
   const parts: Uint8Array[] = []

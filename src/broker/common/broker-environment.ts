@@ -1,5 +1,5 @@
 import type { Clock } from '../../base/clock.ts'
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Hashing } from '../../base/hashing.ts'
 import type { Log } from '../../base/log.ts'
 import type { Process } from '../../base/process.ts'
@@ -13,7 +13,7 @@ import type { LogScrubSettings } from '../../storage/upkeep/log-scrub.ts'
 export interface BrokerEnvironment {
   readonly clock: Clock
   readonly random: Random
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   readonly hashing: Hashing
   readonly log: Log
   readonly process: Process

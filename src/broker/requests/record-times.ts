@@ -1,6 +1,6 @@
 // Reads the timestamps of the records at groups' committed offsets, to report consumer lag in seconds. The results are cached,
 // because an idle group's offset points at old data that must be read from disk.
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionKey } from '../../model/ids.ts'
 import { CACHED_RECORD_TIMESTAMPS_MAX } from '../../model/limits.ts'
@@ -22,12 +22,12 @@ export interface TimestampLookup {
 const cacheKey = ({ key, role, offset }: TimestampLookup): string => `${key} ${role.leaderEpoch} ${offset}`
 
 export class RecordTimestampCache {
-  readonly #cpu: Cpu
+  readonly #cpu: ChecksumsAndCodecs
   /** A two-generation cache: an entry is evicted if it was not used while the newer generation filled up. */
   #newGeneration = new Map<string, number>()
   #oldGeneration = new Map<string, number>()
 
-  constructor(cpu: Cpu) {
+  constructor(cpu: ChecksumsAndCodecs) {
     this.#cpu = cpu
   }
 

@@ -1,7 +1,7 @@
 // The options of `createClient`, and the platform interfaces that the client depends on.
 
 import type { Clock } from '../../base/clock.ts'
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Hashing } from '../../base/hashing.ts'
 import { type Log, silentLog } from '../../base/log.ts'
 import { isLogger, type Logger, toLog } from '../../base/logger-adapter.ts'
@@ -27,7 +27,7 @@ export interface ClientEnvironment {
   /** For backoff jitter, broker selection and partitioning records without a key. */
   readonly random: Random
   readonly log: Log
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   /** null if the platform has no cryptographic hashing. */
   readonly hashing: Hashing | null
   readonly transport: Transport

@@ -1,5 +1,5 @@
 // Holds a record (and its partition) back until the records named in its `dependsOn` header are delivered.
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { ConsumerRecord } from '../common/records.ts'
@@ -8,7 +8,7 @@ import type { ConsumerProblem } from './consumer-options.ts'
 import type { CausalDependencyWait, PartitionState } from './partition-state.ts'
 
 export interface CausalOrderOptions {
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   readonly causalWaitMs: number
   /**
    * Finds the partition that a dependency refers to. Returns `'expected'` if it will be consumed once it appears in the metadata,
@@ -20,7 +20,7 @@ export interface CausalOrderOptions {
 
 export function parseDependencies(
   { headers }: ConsumerRecord,
-  cpu: Cpu,
+  cpu: ChecksumsAndCodecs,
 ): readonly TokenPosition[] | VltavaError {
   try {
     return headers.flatMap(({ key, value }) =>

@@ -1,4 +1,4 @@
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import { baseOffsetOf, lastOffsetDeltaOf, maxTimestampOf, recordsCountOf } from '../../record/batch-format.ts'
 import { RecordCursor } from '../../record/record-cursor.ts'
@@ -18,10 +18,10 @@ export interface BatchSlice {
 
 export class BatchRecordCursor {
   readonly #slice: BatchSlice
-  readonly #cpu: Cpu
+  readonly #cpu: ChecksumsAndCodecs
   readonly #cursor: RecordCursor
 
-  constructor(slice: BatchSlice, cpu: Cpu) {
+  constructor(slice: BatchSlice, cpu: ChecksumsAndCodecs) {
     this.#slice = slice
     this.#cpu = cpu
     this.#cursor = new RecordCursor(slice.bytes, slice.decompressed)
@@ -49,11 +49,11 @@ export class BatchRecordCursor {
 /** The records of one batch in offset order: the batch as it was produced, minus any records already consumed. */
 export class ConsumerBatch {
   readonly #slice: BatchSlice
-  readonly #cpu: Cpu
+  readonly #cpu: ChecksumsAndCodecs
   #records: readonly ConsumerRecord[] | null
 
   /** Internal. Pass `records` if they are already decoded. */
-  constructor(slice: BatchSlice, cpu: Cpu, records: readonly ConsumerRecord[] | null = null) {
+  constructor(slice: BatchSlice, cpu: ChecksumsAndCodecs, records: readonly ConsumerRecord[] | null = null) {
     this.#records = records
     this.#slice = slice
     this.#cpu = cpu

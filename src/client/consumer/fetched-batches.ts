@@ -1,6 +1,6 @@
 // Splits a fetch response into batches and validates them: each needs a valid checksum and must follow the previous one without
 // an offset gap. Compaction leaves empty batches, not gaps.
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
@@ -49,7 +49,7 @@ export function readFetchedBatches(
     readonly fetchOffset: Offset
     readonly leaderEpoch: LeaderEpoch
     readonly frame: RefCountedResponseBuffer
-    readonly cpu: Cpu
+    readonly cpu: ChecksumsAndCodecs
   },
 ): readonly FetchedBatch[] {
   const { fetchOffset, frame: responseBuffer, cpu } = fetched

@@ -4,7 +4,7 @@
 // A partition has up to five batches in flight, or one if the leader cannot verify their order (ADR 28). Records accumulate in
 // the last batch meanwhile, so batches grow with the load.
 import { assert } from '../../base/assert.ts'
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'
@@ -16,7 +16,7 @@ import type { BatchAck } from './receipt.ts'
 import type { PartitionQueue, PendingRecord, SendAttempt, TopicQueue } from './topic-queue.ts'
 
 export interface AccumulatorOptions {
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   readonly random: Random
   readonly compression: CompressionType
   readonly batchBytes: number

@@ -1,6 +1,6 @@
 import { assert } from '../../base/assert.ts'
 import { queueMicrotask } from '../../base/async/microtask.ts'
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { PartitionIndex } from '../../model/ids.ts'
 import { BatchBuilder, type BatchBuilderOptions, type RecordInput } from '../../record/batch-builder.ts'
@@ -44,7 +44,7 @@ export class ProducerBatch {
   isSealed = false
   /** The producer id, epoch and base sequence of this batch, and the time when they were assigned; null until then. */
   assignedSequence: (ProducerHeaderFields & { readonly atMs: number }) | null = null
-  readonly #cpu: Cpu
+  readonly #cpu: ChecksumsAndCodecs
   readonly #compression: CompressionType
   readonly #builder: BatchBuilder
   readonly #callbackRanges: SameCallbackRecordRange[] = []

@@ -1,7 +1,7 @@
 // Encodes records, chooses their partitions and appends them to the accumulator. Records of a topic without metadata wait in its
 // TopicQueue until the sender calls `applyMetadata`, after a metadata update or a deadline.
 import type { Clock } from '../../base/clock.ts'
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
 import { isUint8Array } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
@@ -28,7 +28,7 @@ import { UnknownFieldWarner } from './unknown-field-warner.ts'
 
 export interface RecordAppenderOptions {
   readonly clock: Clock
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   readonly log: Log
   readonly metadata: MetadataCache
   readonly accumulator: Accumulator

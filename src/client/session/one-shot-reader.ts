@@ -1,5 +1,5 @@
 // Implements `client.read()`: a single read of one partition, without a consumer.
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { NodeId, Offset } from '../../model/ids.ts'
 import { decompressRecords } from '../../record/batch-compression.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
@@ -65,7 +65,7 @@ export class OneShotReader {
 function decodePage(
   response: ReadResponse,
   { topic, limit, maxBytes }: ResolvedReadOptions,
-  cpu: Cpu,
+  cpu: ChecksumsAndCodecs,
 ): Pick<ReadResult, 'records' | 'nextOffset'> {
   const { batches, firstOffset, leaderEpoch, committed } = response
   const { partition, offset: highWatermark } = committed

@@ -8,7 +8,7 @@ import {
 } from '../../access/sasl-messages.ts'
 import { ExecutorFullError, SerialExecutor } from '../../base/async/serial-executor.ts'
 import { toBase64 } from '../../base/bytes.ts'
-import type { Cpu, Mac } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs, Mac } from '../../base/cpu.ts'
 import type { Hashing } from '../../base/hashing.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { PBKDF2_QUEUE_MAX } from '../../model/limits.ts'
@@ -23,7 +23,7 @@ import type { MetadataCache } from '../common/metadata-cache.ts'
 import { type LoginGrant, requireImage, type SaslStepResult, usersChangedError } from './grant.ts'
 
 export interface PasswordVerifierOptions {
-  readonly environment: { readonly cpu: Cpu; readonly mac: Mac; readonly hashing: Hashing }
+  readonly environment: { readonly cpu: ChecksumsAndCodecs; readonly mac: Mac; readonly hashing: Hashing }
   readonly metadata: MetadataCache
   /** The cluster secret, from which all nodes derive the same fake credential for an unknown user. */
   readonly secret: Uint8Array

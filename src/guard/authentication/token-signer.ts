@@ -1,7 +1,7 @@
 // Tokens signed by the cluster are JWTs, so that tools can read `sub` and `exp`. The header is a fixed string, so a token cannot
 // choose its algorithm or key (SEC-27). jose is not used: it needs threads, which simulations lack.
 import { fromBase64Url, toBase64Url } from '../../base/bytes.ts'
-import type { Cpu, Mac } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs, Mac } from '../../base/cpu.ts'
 import type { ClusterId } from '../../model/ids.ts'
 import type { Scope } from '../../model/login.ts'
 
@@ -27,7 +27,7 @@ export function isClusterToken(token: string): boolean {
 }
 
 /** The `sub` claim of any JWT, without verification. Only for the audit log. */
-export function unverifiedSubject(token: string, cpu: Cpu): string | null {
+export function unverifiedSubject(token: string, cpu: ChecksumsAndCodecs): string | null {
   const [, body = ''] = token.split('.', 2)
   try {
     const { sub } = JSON.parse(cpu.decodeUtf8(fromBase64Url(body))) as { readonly sub?: unknown }
@@ -38,11 +38,11 @@ export function unverifiedSubject(token: string, cpu: Cpu): string | null {
 }
 
 export class TokenSigner {
-  readonly #cpu: Cpu
+  readonly #cpu: ChecksumsAndCodecs
   readonly #mac: Mac
   readonly #key: Uint8Array
 
-  constructor({ cpu, mac }: { readonly cpu: Cpu; readonly mac: Mac }, secret: Uint8Array) {
+  constructor({ cpu, mac }: { readonly cpu: ChecksumsAndCodecs; readonly mac: Mac }, secret: Uint8Array) {
     this.#cpu = cpu
     this.#mac = mac
     this.#key = mac.hmacSha256(secret, cpu.encodeUtf8('vltava.v1 tokens'))

@@ -1,6 +1,6 @@
 import { authenticationFailed } from '../../access/sasl-messages.ts'
 import type { Clock } from '../../base/clock.ts'
-import type { Cpu, Mac } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs, Mac } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { LOGIN_TOKEN_MAX_CHARACTERS } from '../../model/limits.ts'
 import { OPERATOR_PRINCIPAL, scopesValidationError, userNameOf } from '../../model/login.ts'
@@ -15,7 +15,7 @@ import { isClusterToken, TokenSigner } from './token-signer.ts'
 export type CheckJwt = (token: string) => Promise<{ readonly user: string; readonly expiresAtMs: number }>
 
 export interface TokensOptions {
-  readonly environment: { readonly clock: Clock; readonly cpu: Cpu; readonly mac: Mac }
+  readonly environment: { readonly clock: Clock; readonly cpu: ChecksumsAndCodecs; readonly mac: Mac }
   readonly metadata: MetadataCache
   readonly secret: Uint8Array
   readonly catchUp: () => Promise<void>

@@ -1,6 +1,6 @@
 import { TextDecoder } from 'node:util'
 import { createLazyCodecCache } from '../../base/codec.ts'
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { crc32c as crc32cByTable } from '../../base/crc32c.ts'
 import { createNodeClientCodec, createNodeCodec } from './node-codecs.ts'
 import { requireOptional } from './optional-package.ts'
@@ -19,7 +19,7 @@ function loadCrc32c(): Crc32c {
 }
 
 /** @param native a native CRC-32C, or null for none. Defaults to @node-rs/crc32, which is loaded on the first large input. */
-export function createNodeCpu(native?: Crc32c | null): Cpu {
+export function createNodeCpu(native?: Crc32c | null): ChecksumsAndCodecs {
   let loadedCrc32c = native
   const nativeCrc32c = (bytes: Uint8Array, previous: number): number => {
     loadedCrc32c ??= loadCrc32c()
@@ -42,6 +42,6 @@ export function createNodeCpu(native?: Crc32c | null): Cpu {
 }
 
 /** Like `createNodeCpu`, but decompresses zstd natively, which only clients may do (see node-zstd.ts). */
-export function createNodeClientCpu(): Cpu {
+export function createNodeClientCpu(): ChecksumsAndCodecs {
   return { ...createNodeCpu(), codec: createLazyCodecCache(createNodeClientCodec) }
 }

@@ -1,6 +1,6 @@
 // Browser and Bun implementations of the interfaces in base/ that a client needs.
 import { createLazyCodecCache } from '../../base/codec.ts'
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import { createWebCodec } from './web-codecs.ts'
 
@@ -11,7 +11,7 @@ declare const TextDecoder: new (
   options: { readonly ignoreBOM: boolean },
 ) => { decode(bytes: Uint8Array): string }
 
-export function createWebCpu(): Cpu {
+export function createWebCpu(): ChecksumsAndCodecs {
   const encoder = new TextEncoder()
   // `ignoreBOM` keeps a leading U+FEFF, so that strings round-trip unchanged.
   const decoder = new TextDecoder('utf-8', { ignoreBOM: true })

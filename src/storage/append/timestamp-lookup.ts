@@ -1,5 +1,5 @@
 // Finds offsets by timestamp, for ListOffsets.
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { baseOffsetOf, baseTimestampOf } from '../../record/batch-format.ts'
@@ -51,7 +51,7 @@ export async function findTimestamp(
 async function findInSegment(
   open: SegmentView,
   search: BoundedTimestampSearch,
-  cpu: Cpu,
+  cpu: ChecksumsAndCodecs,
 ): Promise<TimestampAndOffset | null> {
   if (open.maxTimestampMs < search.timestampMs) return null
   const start = open.offsetIndex.floor(open.timeIndex.searchStartOffset(search.timestampMs))
@@ -99,7 +99,7 @@ async function findBatch(
 function firstMatchingRecord(
   bytes: Uint8Array,
   search: BoundedTimestampSearch,
-  cpu: Cpu,
+  cpu: ChecksumsAndCodecs,
 ): TimestampAndOffset | null {
   const decompressed = decompressStoredBatch(bytes, cpu)
   if (!(decompressed instanceof VltavaError)) {

@@ -1,6 +1,6 @@
 // The state files of a data directory: meta.json, the clean shutdown marker, the broker epoch and the offset checkpoints.
 import { assert } from '../../base/assert.ts'
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { BrokerEpoch, NodeId, Offset, PartitionKey } from '../../model/ids.ts'
@@ -20,7 +20,7 @@ import { CHECKPOINT_VERSION, OffsetCheckpoint } from './offset-checkpoint.ts'
 
 interface DirectoryFilesOptions {
   readonly fileSystem: FileSystem
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   readonly path: string
   readonly log: Log
   readonly failure: StorageFailure

@@ -10,7 +10,7 @@
 // Only processes on the same machine and in the same pid namespace are detected. Two containers or machines that share a volume
 // are not protected from each other.
 import { toBase64Url } from '../../base/bytes.ts'
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Process, ProcessIdentity } from '../../base/process.ts'
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -23,7 +23,7 @@ interface DirectoryLockOptions {
   readonly directory: string
   readonly process: Process
   readonly random: Random
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
 }
 
 interface LockOwner extends ProcessIdentity {
@@ -192,7 +192,7 @@ export function isLockName(name: string): boolean {
 export async function readLockOwnerPid(
   dependencies: {
     readonly fileSystem: FileSystem
-    readonly cpu: Cpu
+    readonly cpu: ChecksumsAndCodecs
     readonly process: Pick<Process, 'isRunning'>
   },
   dataPath: string,

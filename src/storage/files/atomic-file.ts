@@ -4,7 +4,7 @@
 //
 // One JSON document on one line, readable for people. The CRC-32C, eight hex digits, covers every byte after the comma that
 // follows it.
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { readSmallFile, removeIfPresent, writeFully } from './file-io.ts'
 import { directoryOf, type FileSystem } from './file-system.ts'
@@ -19,7 +19,7 @@ export type AtomicFileContent =
 
 interface AtomicFileOptions {
   readonly fileSystem: FileSystem
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   readonly path: string
   /** The kind of content; detects a file stored under the wrong name. */
   readonly format: string
@@ -36,7 +36,7 @@ const CRC_COVERAGE_START = CRC_FIELD_PREFIX.length + CRC_DIGITS + CRC_FIELD_SUFF
 export class AtomicFile {
   readonly path: string
   readonly #fileSystem: FileSystem
-  readonly #cpu: Cpu
+  readonly #cpu: ChecksumsAndCodecs
   readonly #format: string
   readonly #version: number
 

@@ -1,6 +1,6 @@
 // Iterates over a whole log file for `log dump` and `log verify`, with the scan that recovery uses. Where that scan stops at
 // invalid bytes, this one reports them and continues with the next valid batch.
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { readRange } from '../files/file-io.ts'
 import type { ReadableFile } from '../files/file-system.ts'
 import { type BatchScanPosition, hasValidCrc, type ScannedBatch, scanBatches } from '../segment/batch-scan.ts'
@@ -22,7 +22,7 @@ export interface InvalidBytes {
 
 interface BatchWalkOptions {
   readonly handle: ReadableFile
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   /** The file position to start at; must be a batch boundary. */
   readonly position: number
   /** The file position to stop at; a running broker may be writing the bytes after it. */

@@ -1,5 +1,5 @@
 // Summarises a data directory or one log directory from its state files and segment sizes, without reading batches.
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Offset } from '../../model/ids.ts'
 import { type FileSystem, isNotFound, joinPath } from '../files/file-system.ts'
 import { OFFSET_INDEX_ENTRY_BYTES } from '../segment/offset-index.ts'
@@ -42,7 +42,7 @@ export interface DirectoryOverview {
 
 interface OverviewDependencies {
   readonly fileSystem: FileSystem
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
 }
 
 /** @throws VltavaError INVALID_ARGUMENT if the path is neither a data directory nor a log directory. */

@@ -1,5 +1,5 @@
 // Implements `log verify`: checks a data directory or the directory of one log, without changing anything.
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Process } from '../../base/process.ts'
 import { readLockOwnerPid } from '../directory/directory-lock.ts'
 import { isObject } from '../files/atomic-file.ts'
@@ -17,7 +17,7 @@ import {
 
 interface VerifyDirectoryOptions {
   readonly fileSystem: FileSystem
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   readonly process: Pick<Process, 'isRunning'>
   readonly path: string
   /** Aborts the verification between two batches. */

@@ -1,5 +1,5 @@
 // Implements `log dump`: yields the content of a file or directory item by item. The broker may be running.
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { type BatchHeader, type RecordView, readBatchHeader, readRecords } from '../../record/batch-reader.ts'
@@ -17,7 +17,7 @@ import { isStateFile, readStateFile, type StateFile } from './state-files.ts'
 
 interface DumpOptions {
   readonly fileSystem: FileSystem
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   readonly path: string
   readonly records: boolean
   /** Skips batches, records and index entries below this offset. */

@@ -1,5 +1,5 @@
 // Verifies one log file batch by batch, and its index files against it.
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { ReadonlyEpochHistory } from '../../log/epoch-history.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
@@ -30,7 +30,7 @@ export interface LeaderEpochBatchRange {
 
 export interface VerifyContext {
   readonly fileSystem: FileSystem
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   readonly findings: VerificationIssueList
   readonly isDirectoryInUse: boolean
   readonly signal: AbortSignal

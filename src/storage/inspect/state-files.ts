@@ -1,5 +1,5 @@
 // Reads and validates the JSON state files of data directories and logs, for `log dump` and `log verify`.
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Offset } from '../../model/ids.ts'
 import { decodeEpochs } from '../append/leader-epochs-file.ts'
 import { decodeProducers, PRODUCER_STATE_FILE, PRODUCER_STATE_VERSION } from '../append/producer-snapshot.ts'
@@ -163,7 +163,7 @@ export function isStateFile(name: string): boolean {
 }
 
 export async function readStateFile(
-  { fileSystem, cpu }: { readonly fileSystem: FileSystem; readonly cpu: Cpu },
+  { fileSystem, cpu }: { readonly fileSystem: FileSystem; readonly cpu: ChecksumsAndCodecs },
   location: { readonly directory: string; readonly name: string; readonly as?: string },
 ): Promise<StateFile> {
   const { directory, name, as = name } = location

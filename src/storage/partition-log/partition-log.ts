@@ -9,7 +9,7 @@
 //   - maintenance: LogCompaction, SegmentRetentionStats, LogCorruptionTracker, LogRepair
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
 import type { ReadonlyEpochHistory } from '../../log/epoch-history.ts'
 import type { ProducerBudget } from '../../log/producer-budget.ts'
@@ -45,7 +45,7 @@ import { LogTruncation } from './log-truncation.ts'
 export interface LogEnvironment {
   /** A failed fsync on this file system marks the whole data directory as failed. */
   readonly fileSystem: PooledFileSystem
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   readonly clock: Clock
   readonly log: Log
   readonly failure: StorageFailure

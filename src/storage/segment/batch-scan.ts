@@ -1,6 +1,6 @@
 // Scans the batches of a log file in order, and stops at the first invalid bytes. The file is untrusted: no allocation exceeds
 // the maximum batch size, whatever a length field says (STO-03).
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { ReadonlyEpochHistory } from '../../log/epoch-history.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
@@ -157,7 +157,7 @@ function describeOffsetOrEpochMismatch(batch: ScannedBatch, expected: BatchScanP
 }
 
 export interface ValidationContext {
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   /** The leader epochs of the log; null if their file is lost, which skips the epoch check. */
   readonly epochs: ReadonlyEpochHistory | null
 }
@@ -173,7 +173,7 @@ export function validateStoredBatch(
 
 export function hasValidCrc(
   { bytes, at, sizeBytes }: Pick<ScannedBatch, 'bytes' | 'at' | 'sizeBytes'>,
-  cpu: Cpu,
+  cpu: ChecksumsAndCodecs,
 ): boolean {
   return cpu.crc32c(bytes.subarray(at + ATTRIBUTES_POSITION, at + sizeBytes)) === crcOf(bytes, at)
 }

@@ -1,6 +1,6 @@
 // Read-only access to the segments of a log. Only LocalLog changes segments; all other code uses these interfaces. They assume no
 // local file, so a segment in object storage could implement them with ranged reads.
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { ReadableFile } from '../files/file-system.ts'
@@ -39,7 +39,7 @@ export interface LogSegment {
 
 /** The segments of one log in offset order, without gaps (Kafka: LogSegments). Never empty. */
 export interface LogSegments {
-  readonly context: { readonly cpu: Cpu; readonly log: Log }
+  readonly context: { readonly cpu: ChecksumsAndCodecs; readonly log: Log }
   readonly all: readonly LogSegment[]
   readonly first: LogSegment
   readonly active: LogSegment

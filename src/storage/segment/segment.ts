@@ -2,7 +2,7 @@
 // has the operations on them. Only LocalLog may call the methods beyond the LogSegment interface.
 import { assert } from '../../base/assert.ts'
 import { type Deferred, deferred } from '../../base/async/deferred.ts'
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
 import type { Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
@@ -19,7 +19,7 @@ export interface SegmentContext {
   readonly fileSystem: PooledFileSystem
   readonly directory: string
   readonly cache: SegmentCache
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   readonly log: Log
   readonly indexIntervalBytes: number
 }

@@ -2,7 +2,7 @@
 // nor truncated; it is repaired from another replica. The file exists only while it has a range or a flag set:
 //
 //   {"endLost": false, "tailDropped": false, "ranges": [[offset, end offset], ...]}
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
 import type { Offset } from '../../model/ids.ts'
 import { AtomicFile, isObject } from '../files/atomic-file.ts'
@@ -108,7 +108,7 @@ export class CorruptRangesFile {
 
   constructor(options: {
     readonly fileSystem: FileSystem
-    readonly cpu: Cpu
+    readonly cpu: ChecksumsAndCodecs
     readonly log: Log
     readonly directory: string
   }) {

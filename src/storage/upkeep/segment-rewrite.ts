@@ -1,5 +1,5 @@
 // Copies the retained records of adjacent segments into a new segment, which LocalLog then swaps in.
-import type { Cpu } from '../../base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { CompactionRecordFilter } from '../../log/compaction-record-filter.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { filterRecords } from '../../record/batch-compaction.ts'
@@ -117,12 +117,12 @@ async function append(target: OpenSegment, parts: readonly Uint8Array[]): Promis
  * batch, so that the offsets have no gap.
  */
 class CompactedBatches {
-  readonly #cpu: Cpu
+  readonly #cpu: ChecksumsAndCodecs
   #finishedBatches: Uint8Array[] = []
   /** The offset range of the batches removed since the last kept or empty batch; null if the last batch was kept. */
   #removedOffsetRange: EmptyBatchOffsetRange | null = null
 
-  constructor(cpu: Cpu) {
+  constructor(cpu: ChecksumsAndCodecs) {
     this.#cpu = cpu
   }
 

@@ -1,6 +1,6 @@
 // Flips bits of committed records on the disk of one replica at a time, as a damaged medium does. The other members of the ISR
 // must have the same records intact and keep them, or no replica could repair the damage.
-import type { Cpu } from '../../../src/base/cpu.ts'
+import type { ChecksumsAndCodecs } from '../../../src/base/cpu.ts'
 import type { Random } from '../../../src/base/random.ts'
 import type { ClusterImage, PartitionImage, TopicImage } from '../../../src/metadata/cluster-image.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
@@ -25,7 +25,7 @@ export interface BitFlipsOptions {
   readonly logStartOf: (topic: string, partition: number) => number
   /** Whether a member of the ISR besides this node keeps its copy, whatever becomes of moves. */
   readonly isKeptByAnother: (topic: string, partition: PartitionImage, nodeId: NodeId) => boolean
-  readonly cpu: Cpu
+  readonly cpu: ChecksumsAndCodecs
   readonly random: Random
   readonly onTrace: (line: string) => void
 }
