@@ -88,10 +88,7 @@ export class EvictedProducers {
   }
 }
 
-/**
- * The cost of merging two id ranges. Producer ids are allocated in blocks; a merge across blocks costs most, because the result
- * would cover unassigned ids.
- */
+/** Producer ids are allocated in blocks. A merge across blocks costs most, because the result would cover unassigned ids. */
 function idRangeMergeCost(a: EvictedIdRange, b: EvictedIdRange): number {
   const blocksApart = Math.abs(
     producerIdBlockIndex(a.lastProducerId) - producerIdBlockIndex(b.lastProducerId),

@@ -16,10 +16,7 @@ export class ProducerBudget {
   evictedProducerCount = 0
   readonly #bytesByProducerState = new Map<EvictableProducerState, number>()
   #usedBytes = 0
-  /**
-   * The memory usage that triggers eviction. It is raised above `limitBytes` while no producer is evictable, so that not every
-   * append retries the eviction.
-   */
+  /** Eviction starts above this usage. It exceeds `limitBytes` while nothing is evictable, so that appends do not all retry. */
   #evictAboveBytes: number
 
   constructor(limitBytes: number) {

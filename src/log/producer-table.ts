@@ -152,10 +152,7 @@ export class ProducerTable implements ProducerEntries {
     this.#producerCount--
   }
 
-  /**
-   * Drops the deleted rows, and resizes the buffer and the hash index to fit the live rows plus one new row of `extraBytes`
-   * bytes.
-   */
+  /** Drops the deleted rows, and resizes the buffer and the hash index for the live rows plus a new row of `extraBytes`. */
   #rebuild(extraBytes: number): void {
     const old = this.#rows
     const neededBytes = this.#liveRowBytes + extraBytes
@@ -210,10 +207,7 @@ export class ProducerTable implements ProducerEntries {
   }
 }
 
-/**
- * The numbers that a row stores as varints. With the maximum of five batches they are 25 values of at most 8 bytes, so the row's
- * length fits in its one-byte length field.
- */
+/** With five batches, the maximum, a row has 25 varints of at most 8 bytes, so its length fits its one-byte length field. */
 function valuesToEncodeInRow(producerId: number, entry: ProducerEntry): readonly number[] {
   const values = [producerId, entry.epoch, entry.nextSequence, entry.seenAtMs, entry.maxTimestampMs]
   for (const batch of entry.batches)

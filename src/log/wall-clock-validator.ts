@@ -92,10 +92,7 @@ function checkAgainstVoterClocks(
   return 2 * mayAgree > voters.length ? null : 'too few controllers tell the time'
 }
 
-/**
- * Compares the local wall clock with a voter's. A slow response is inconclusive: the voter may have read its clock at any time
- * during the round trip.
- */
+/** A slow response is inconclusive, because the voter may have read its clock at any time during the round trip. */
 function compareWithVoterClock(
   now: Pick<ClockReading, 'wallMs' | 'monotonicMs'>,
   { response }: VoterWallClockReply,

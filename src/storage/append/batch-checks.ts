@@ -16,11 +16,7 @@ import {
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
 import type { Append } from './append-queue.ts'
 
-/**
- * Writes offsets and leader epoch into the batches, in place.
- * @param bytes whole validated batches.
- * @returns the next offset after the last record.
- */
+/** Writes offsets and leader epoch into whole validated batches, in place. Returns the offset after the last record. */
 export function assignOffsetsAndEpoch(
   bytes: Uint8Array,
   start: { readonly baseOffset: Offset; readonly leaderEpoch: LeaderEpoch },

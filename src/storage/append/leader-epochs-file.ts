@@ -49,10 +49,7 @@ export class LeaderEpochsFile {
     })
   }
 
-  /**
-   * Drops, in memory only, the epochs beyond the log end offset after a failed write. The file may keep them until the next
-   * `save`; recovery drops them.
-   */
+  /** Call after a failed write. The change is in memory only: the next `save`, or recovery, drops the epochs from the file. */
   discardBeyond(endOffset: Offset): void {
     this.#history.truncateFromEnd(endOffset + 1)
   }

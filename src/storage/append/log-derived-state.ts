@@ -77,8 +77,7 @@ export class LogDerivedStateManager {
   }
 
   /**
-   * Restores the snapshot, minus any batches that the log no longer has.
-   * @returns the offset at which the replay must start; null if there is no snapshot file.
+   * Restores the snapshot, minus batches that the log has lost. Returns where the replay starts; null without a snapshot file.
    */
   async load(startOffset: Offset): Promise<Offset | null> {
     const { file, segments } = this.#options

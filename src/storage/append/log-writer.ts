@@ -17,13 +17,17 @@ import type { LogDerivedStateManager } from './log-derived-state.ts'
 import type { LogObserver, LogSettings } from './log-settings.ts'
 import { SegmentRoller } from './segment-roller.ts'
 
-interface LogWriterOptions {
+/** The parts of one log that its writer shares with truncation and maintenance. */
+export interface LogComponents {
   readonly localLog: LocalLog
   readonly epochs: LeaderEpochsFile
   readonly derived: LogDerivedStateManager
   readonly tailCache: TailCache
   readonly flusher: Flusher
   readonly failure: StorageFailure
+}
+
+interface LogWriterOptions extends LogComponents {
   readonly settings: LogSettings
   readonly clock: Clock
   readonly diskSpace: DiskSpaceLimit
@@ -93,10 +97,7 @@ export class LogWriter {
     )
   }
 
-  /**
-   * Queues an append that starts at `endOffsetWithQueued`.
-   * @returns a promise for the write. If it rejects, so do those of all appends queued after it.
-   */
+  /** Queues an append at `endOffsetWithQueued`, and resolves once it is written. If it fails, so do all appends behind it. */
   append(append: Append): Promise<void> {
     this.#endOffsetWithQueued = append.endOffset
     this.#latestEpochWithQueued = append.newEpochs.at(-1)?.epoch ?? this.#latestEpochWithQueued

@@ -29,17 +29,13 @@ export function encodeProducers(
     endOffset,
     leaderEpoch,
     producers,
-    // Max timestamps and evicted id ranges are separate fields, because release 0.2.0 rejects a producer entry with extra array
-    // elements.
+    // These are separate fields, because release 0.2.0 rejects a producer entry with extra array elements.
     ...(producers.length > 0 && { maxTimestamps }),
     ...(evicted.length > 0 && { evicted: evicted.map((range) => encodeEvictedIdRange(range, nowMs)) }),
   }
 }
 
-/**
- * @param wallMs the fallback for the max timestamps, which release 0.2.0 did not save.
- * @returns null if the data is malformed.
- */
+/** Returns null if the data is malformed. `wallMs` replaces the max timestamps, which release 0.2.0 did not save. */
 export function decodeProducers(data: unknown, nowMs: number, wallMs = 0): ProducerSnapshot | null {
   const id = decodeSnapshotId(data)
   if (id === null || !isObject(data)) return null

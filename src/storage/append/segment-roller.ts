@@ -50,10 +50,7 @@ export class SegmentRoller {
     return this.#firstAppendAtMs !== null && this.#options.clock.monotonicMs() - this.#firstAppendAtMs >= ms
   }
 
-  /**
-   * After a restart, estimates the age of the active segment from the timestamp of its first batch, once. A timestamp in the
-   * future counts as age 0.
-   */
+  /** After a restart, estimates the age once from the first batch's timestamp. A timestamp in the future counts as age 0. */
   async loadActiveSegmentAge(): Promise<void> {
     const { localLog, clock } = this.#options
     const { handle, sizeBytes } = localLog.activeSegmentView

@@ -1,11 +1,10 @@
 // The state files of a data directory: meta.json, the clean shutdown marker, the broker epoch and the offset checkpoints.
 import { assert } from '../../base/assert.ts'
-import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
 import type { Random } from '../../base/random.ts'
 import type { BrokerEpoch, NodeId, Offset, PartitionKey } from '../../model/ids.ts'
-import { AtomicFile, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
-import { type FileSystem, isTransientError, joinPath } from '../files/file-system.ts'
+import { AtomicFile, type FileDependencies, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
+import { isTransientError, joinPath } from '../files/file-system.ts'
 import { type StorageFailure, storageError } from '../files/storage-failure.ts'
 import type { LogStartCheckpoint } from '../upkeep/log-start-trimmer.ts'
 import {
@@ -18,9 +17,7 @@ import {
 } from './meta-file.ts'
 import { CHECKPOINT_VERSION, OffsetCheckpoint } from './offset-checkpoint.ts'
 
-interface DirectoryFilesOptions {
-  readonly fileSystem: FileSystem
-  readonly cpu: ChecksumsAndCodecs
+interface DirectoryFilesOptions extends FileDependencies {
   readonly path: string
   readonly log: Log
   readonly failure: StorageFailure
@@ -63,10 +60,7 @@ export class DirectoryFiles {
     )
   }
 
-  /**
-   * Reads meta.json, or creates it in a new directory.
-   * @throws VltavaError as `readMeta`; STORAGE_ERROR also if the file is missing although logs exist.
-   */
+  /** Reads meta.json, or creates it in a new directory. Throws as `readMeta`, and STORAGE_ERROR if logs exist without it. */
   async loadMeta(nodeId: NodeId, random: Random): Promise<void> {
     this.#meta = await readMeta(this.#metaFile, nodeId)
     if (this.#meta !== null) return
@@ -87,10 +81,7 @@ export class DirectoryFiles {
     this.#meta = meta
   }
 
-  /**
-   * Reads and durably removes the clean shutdown marker, which the first write to any log would invalidate.
-   * @returns the broker epoch in the marker; null if there is no marker.
-   */
+  /** Returns the marker's broker epoch, or null. The marker is removed durably: any write to a log would invalidate it. */
   async consumeCleanShutdownMarker(): Promise<BrokerEpoch | null> {
     const brokerEpoch = await this.#readBrokerEpoch(this.#cleanShutdownFile)
     await this.#cleanShutdownFile.remove()
@@ -122,10 +113,7 @@ export class DirectoryFiles {
     return this.#recoveryPoints.get(key) ?? 0
   }
 
-  /**
-   * Whether this data directory created the log and has not deleted it. Also true if a corrupt checkpoint file makes that
-   * unknown.
-   */
+  /** False again once the log is deleted. Also true if a corrupt checkpoint file makes the answer unknown. */
   wasLogCreatedHere(key: PartitionKey): boolean {
     return this.#recoveryPoints.has(key) || this.#recoveryPointsFile.wasCorrupt
   }

@@ -10,20 +10,17 @@
 // Only processes on the same machine and in the same pid namespace are detected. Two containers or machines that share a volume
 // are not protected from each other.
 import { toBase64Url } from '../../base/bytes.ts'
-import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Process, ProcessIdentity } from '../../base/process.ts'
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { isObject } from '../files/atomic-file.ts'
+import { type FileDependencies, isObject } from '../files/atomic-file.ts'
 import { readSmallFile, removeIfPresent, writeFully } from '../files/file-io.ts'
-import { type FileSystem, fileErrorCodeOf, joinPath } from '../files/file-system.ts'
+import { fileErrorCodeOf, joinPath } from '../files/file-system.ts'
 
-interface DirectoryLockOptions {
-  readonly fileSystem: FileSystem
+interface DirectoryLockOptions extends FileDependencies {
   readonly directory: string
   readonly process: Process
   readonly random: Random
-  readonly cpu: ChecksumsAndCodecs
 }
 
 interface LockOwner extends ProcessIdentity {
@@ -190,11 +187,7 @@ export function isLockName(name: string): boolean {
 
 /** @returns the pid of the running process that holds the lock, or null. */
 export async function readLockOwnerPid(
-  dependencies: {
-    readonly fileSystem: FileSystem
-    readonly cpu: ChecksumsAndCodecs
-    readonly process: Pick<Process, 'isRunning'>
-  },
+  dependencies: FileDependencies & { readonly process: Pick<Process, 'isRunning'> },
   dataPath: string,
 ): Promise<number | null> {
   const bytes = await readSmallFile(dependencies.fileSystem, joinPath(dataPath, LOCK_NAME))

@@ -17,9 +17,12 @@ export type AtomicFileContent =
   | { readonly status: 'newer'; readonly version: number }
   | { readonly status: 'damaged'; readonly reason: string }
 
-interface AtomicFileOptions {
+export interface FileDependencies {
   readonly fileSystem: FileSystem
   readonly cpu: ChecksumsAndCodecs
+}
+
+interface AtomicFileOptions extends FileDependencies {
   readonly path: string
   /** The kind of content; detects a file stored under the wrong name. */
   readonly format: string
@@ -68,8 +71,7 @@ export class AtomicFile {
       await handle.truncate(content.length)
       await handle.sync()
       await this.#fileSystem.rename(temporary, this.path)
-      // Sync the directory before closing the file: if file descriptors run out, the FilePool can then reclaim this file's
-      // descriptor.
+      // Sync the directory before closing the file, so that the FilePool can reclaim this descriptor if none is left.
       await this.#fileSystem.syncDirectory(directoryOf(this.path))
     } finally {
       await handle.close()

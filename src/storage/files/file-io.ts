@@ -25,11 +25,13 @@ export async function readFully(handle: ReadableFile, target: Uint8Array, positi
   return filled
 }
 
-/** Reads a byte range of the file. The result is shorter if the file ends early. */
-export async function readRange(
-  handle: ReadableFile,
-  range: { readonly position: number; readonly endPosition: number },
-): Promise<Uint8Array> {
+export interface FileRange {
+  readonly position: number
+  readonly endPosition: number
+}
+
+/** The result is shorter if the file ends early. */
+export async function readRange(handle: ReadableFile, range: FileRange): Promise<Uint8Array> {
   const bytes = new Uint8Array(range.endPosition - range.position)
   return bytes.subarray(0, await readFully(handle, bytes, range.position))
 }

@@ -65,10 +65,7 @@ export interface FileSystem {
   makePrivate?(directory: string): Promise<void>
   /** Removes an empty directory (else ENOTEMPTY). */
   removeDirectory(path: string): Promise<void>
-  /**
-   * Fsyncs the entries of this directory, not recursively. EMFILE or ENFILE means that the sync never started, not that the disk
-   * failed.
-   */
+  /** Fsyncs the directory's own entries. EMFILE or ENFILE means that the sync never started, not that the disk failed. */
   syncDirectory(path: string): Promise<void>
   /**
    * Disk space at an existing path (else ENOENT). Only an estimate: other processes share the disk, and a quota may reject a

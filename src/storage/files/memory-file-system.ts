@@ -19,10 +19,7 @@ export interface FileOperation {
 export type InjectedFault = Error | { readonly writeBytes: number } | undefined
 
 export interface MemoryFileSystemOptions {
-  /**
-   * Called before each operation takes effect. A returned promise delays the operation; one that never resolves simulates a crash
-   * at this point.
-   */
+  /** Runs before each operation takes effect. A returned promise delays it; one that never resolves simulates a crash there. */
   readonly onOperation?: (operation: FileOperation) => InjectedFault | Promise<InjectedFault>
 }
 
@@ -134,10 +131,7 @@ export class MemoryFileSystem implements FileSystem {
     return node instanceof MemoryFile ? node.contentWithoutBitFlips : null
   }
 
-  /**
-   * Injects corruption: XORs one byte with `mask` (1 to 255).
-   * @returns false, with nothing changed, if the byte does not exist or is not synced.
-   */
+  /** XORs one byte with `mask` (1 to 255). Returns false, with nothing changed, if the byte does not exist or is not synced. */
   flip(path: string, position: number, mask: number): boolean {
     const node = this.#find(path)
     return node instanceof MemoryFile && node.flipBits(position, mask)

@@ -72,8 +72,7 @@ class NodeFileHandle implements FileHandle {
     return new Promise((resolve, reject) => {
       const fd = this.#descriptor()
       const settled = promiseCallback(resolve, reject)
-      // libuv itself splits a write of more than IOV_MAX buffers into several system calls, and reports a short write if a later
-      // one fails.
+      // libuv splits a write of more than IOV_MAX buffers into several calls, and reports a short write if a later one fails.
       if (parts.length === 1) write(fd, parts[0]!, 0, parts[0]!.length, position, settled)
       else writev(fd, parts, position, settled)
     })

@@ -1,11 +1,11 @@
 // Summarises a data directory or one log directory from its state files and segment sizes, without reading batches.
-import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Offset } from '../../model/ids.ts'
+import type { FileDependencies } from '../files/atomic-file.ts'
 import { type FileSystem, isNotFound, joinPath } from '../files/file-system.ts'
 import { OFFSET_INDEX_ENTRY_BYTES } from '../segment/offset-index.ts'
 import { baseOffsetOfLogFile, segmentFiles } from '../segment/segment-files.ts'
 import { TIME_INDEX_ENTRY_BYTES } from '../segment/time-index.ts'
-import { detectLayout } from './directory-layout.ts'
+import { detectLayout, type LogLocation } from './directory-layout.ts'
 import { checkpointOffsets, isStateFile, readStateFile, type StateFile } from './state-files.ts'
 
 interface SegmentOverview {
@@ -16,10 +16,7 @@ interface SegmentOverview {
   readonly timeEntries: number | null
 }
 
-export interface LogOverview {
-  readonly directory: string
-  /** The key of the log's partition; null for a log copied out of its data directory. */
-  readonly key: string | null
+export interface LogOverview extends LogLocation {
   readonly segments: readonly SegmentOverview[]
   readonly recoveryPoint: Offset | null
   readonly highWatermark: Offset | null
@@ -40,16 +37,8 @@ export interface DirectoryOverview {
   readonly foreign: readonly string[]
 }
 
-interface OverviewDependencies {
-  readonly fileSystem: FileSystem
-  readonly cpu: ChecksumsAndCodecs
-}
-
 /** @throws VltavaError INVALID_ARGUMENT if the path is neither a data directory nor a log directory. */
-export async function readOverview(
-  dependencies: OverviewDependencies,
-  path: string,
-): Promise<DirectoryOverview> {
+export async function readOverview(dependencies: FileDependencies, path: string): Promise<DirectoryOverview> {
   const { dataPath, isDataDirectory, logs, foreign } = await detectLayout(dependencies.fileSystem, path)
   const offsets = async (name: string): Promise<ReadonlyMap<string, Offset>> =>
     dataPath === null
@@ -73,7 +62,7 @@ export async function readOverview(
 }
 
 async function readStateFiles(
-  dependencies: OverviewDependencies,
+  dependencies: FileDependencies,
   directory: string,
 ): Promise<readonly NamedStateFile[]> {
   const files: NamedStateFile[] = []
@@ -85,7 +74,7 @@ async function readStateFiles(
 }
 
 async function listSegments(
-  { fileSystem }: OverviewDependencies,
+  { fileSystem }: FileDependencies,
   directory: string,
 ): Promise<readonly SegmentOverview[]> {
   const segments: SegmentOverview[] = []

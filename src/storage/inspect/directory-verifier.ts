@@ -1,9 +1,8 @@
 // Implements `log verify`: checks a data directory or the directory of one log, without changing anything.
-import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Process } from '../../base/process.ts'
 import { readLockOwnerPid } from '../directory/directory-lock.ts'
-import { isObject } from '../files/atomic-file.ts'
-import { type FileSystem, joinPath } from '../files/file-system.ts'
+import { type FileDependencies, isObject } from '../files/atomic-file.ts'
+import { joinPath } from '../files/file-system.ts'
 import { type DirectoryLayout, detectLayout, type LogLocation, METADATA_LOG_KEY } from './directory-layout.ts'
 import { type VerifiedLog, verifyLog } from './log-verifier.ts'
 import { readOnlyFileSystem } from './read-only-file-system.ts'
@@ -15,9 +14,7 @@ import {
   VerificationIssueList,
 } from './verification-issues.ts'
 
-interface VerifyDirectoryOptions {
-  readonly fileSystem: FileSystem
-  readonly cpu: ChecksumsAndCodecs
+interface VerifyDirectoryOptions extends FileDependencies {
   readonly process: Pick<Process, 'isRunning'>
   readonly path: string
   /** Aborts the verification between two batches. */

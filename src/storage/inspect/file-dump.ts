@@ -1,9 +1,9 @@
 // Implements `log dump`: yields the content of a file or directory item by item. The broker may be running.
-import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { type BatchHeader, type RecordView, readBatchHeader, readRecords } from '../../record/batch-reader.ts'
 import { isLockName } from '../directory/directory-lock.ts'
+import type { FileDependencies } from '../files/atomic-file.ts'
 import { readSmallFile } from '../files/file-io.ts'
 import { directoryOf, type FileHandle, type FileSystem, fileErrorCodeOf } from '../files/file-system.ts'
 import type { OffsetPosition } from '../segment/offset-index.ts'
@@ -15,9 +15,7 @@ import { parseOffsetEntries, parseTimeEntries } from './index-check.ts'
 import { readOnlyFileSystem } from './read-only-file-system.ts'
 import { isStateFile, readStateFile, type StateFile } from './state-files.ts'
 
-interface DumpOptions {
-  readonly fileSystem: FileSystem
-  readonly cpu: ChecksumsAndCodecs
+interface DumpOptions extends FileDependencies {
   readonly path: string
   readonly records: boolean
   /** Skips batches, records and index entries below this offset. */

@@ -8,6 +8,7 @@ import {
   type CheckedSegment,
   type LeaderEpochBatchRange,
   RESTORE_REPLICA_ADVICE,
+  type SegmentCheckOptions,
   type VerifyContext,
   verifySegment,
 } from './segment-check.ts'
@@ -121,12 +122,9 @@ class LogVerifier {
   }
 
   /** @returns null when the file was removed meanwhile or the disk cannot read it. */
-  async #verifySegment(segment: {
-    readonly baseOffset: Offset
-    readonly nextBaseOffset: Offset | null
-    readonly leaderEpoch: number
-    readonly epochs: EpochHistory | null
-  }): Promise<CheckedSegment | null> {
+  async #verifySegment(
+    segment: Pick<SegmentCheckOptions, 'baseOffset' | 'nextBaseOffset' | 'leaderEpoch' | 'epochs'>,
+  ): Promise<CheckedSegment | null> {
     const { directory, recoveryPoint } = this.#log
     const files = segmentFiles(directory, segment.baseOffset)
     try {

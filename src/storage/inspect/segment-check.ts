@@ -1,11 +1,11 @@
 // Verifies one log file batch by batch, and its index files against it.
-import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { ReadonlyEpochHistory } from '../../log/epoch-history.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import { decompressStoredBatch } from '../../record/batch-validation.ts'
+import type { FileDependencies } from '../files/atomic-file.ts'
 import { readSmallFile } from '../files/file-io.ts'
-import type { FileHandle, FileSystem } from '../files/file-system.ts'
+import type { FileHandle } from '../files/file-system.ts'
 import type { BatchScanPosition, ScannedBatch } from '../segment/batch-scan.ts'
 import type { OffsetPosition } from '../segment/offset-index.ts'
 import type { SegmentFilePaths } from '../segment/segment-files.ts'
@@ -28,16 +28,14 @@ export interface LeaderEpochBatchRange {
   lastOffset: Offset
 }
 
-export interface VerifyContext {
-  readonly fileSystem: FileSystem
-  readonly cpu: ChecksumsAndCodecs
+export interface VerifyContext extends FileDependencies {
   readonly findings: VerificationIssueList
   readonly isDirectoryInUse: boolean
   readonly signal: AbortSignal
   readonly onBatch: (batch: CrcCheckedBatch) => void
 }
 
-interface SegmentCheckOptions extends VerifyContext {
+export interface SegmentCheckOptions extends VerifyContext {
   readonly files: SegmentFilePaths
   readonly baseOffset: Offset
   /** The base offset of the next segment; null for the active one, whose tail may be torn. */
@@ -104,10 +102,7 @@ class SegmentCheck {
   #scannedUpTo: BatchScanPosition
   /** Once the segment is corrupt, index errors are not reported, since they probably have the same cause. */
   #hasCorruption = false
-  /**
-   * Whether unparsable bytes precede the current batch. They were already reported, so the resulting offset gap is not reported
-   * again.
-   */
+  /** Whether unparsable bytes precede the current batch. They were reported, so the offset gap that they cause is not. */
   #followsInvalidBytes = false
 
   constructor(options: SegmentCheckOptions, fileAndIndexChecks: SegmentFileAndIndexChecks) {

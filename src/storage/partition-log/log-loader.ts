@@ -103,8 +103,7 @@ class LogLoader {
       this.#logRecoveryTruncation(recovered)
       const startOffset = Math.max(localLog.first.baseOffset, this.#options.logStart.offset)
       if (startOffset > recovered.endOffset) {
-        // The log ends below its start offset: the records after its end were never flushed and are lost, and those on disk count
-        // as deleted.
+        // The records between the log's end and its start offset were never flushed and are lost; those on disk count as deleted.
         this.#log.warn('log-lost-above-start', { startOffset, logEndOffset: recovered.endOffset })
         await localLog.restartAt(startOffset)
       }

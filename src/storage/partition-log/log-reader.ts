@@ -1,7 +1,7 @@
 // Reads one log, from the tail cache or else from the segments. Segment reads stop before corrupt ranges, and are retried if a
 // truncation, deletion or compaction changed the files meanwhile.
 import { VltavaError } from '../../model/errors.ts'
-import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
+import type { Offset, TopicPartition } from '../../model/ids.ts'
 import type { LogWriter } from '../append/log-writer.ts'
 import { findTimestamp, type TimestampAndOffset, type TimestampSearch } from '../append/timestamp-lookup.ts'
 import { storageError } from '../files/storage-failure.ts'
@@ -15,9 +15,7 @@ import type { LogStartTrimmer } from '../upkeep/log-start-trimmer.ts'
 /** A read that hits corruption records it and retries; each attempt can find one more corrupt range. */
 const READ_ATTEMPTS_MAX = 3
 
-interface LogReaderOptions {
-  readonly topicId: TopicId
-  readonly partition: PartitionIndex
+interface LogReaderOptions extends TopicPartition {
   readonly segments: LogSegments
   readonly tailCache: TailCache
   readonly writer: LogWriter
@@ -100,10 +98,7 @@ export class LogReader {
 }
 
 /** The error of a closed log: its topic was deleted, the replica was reassigned, or the broker is stopping. */
-export function logClosedError(log: {
-  readonly topicId: TopicId
-  readonly partition: PartitionIndex
-}): VltavaError {
+export function logClosedError(log: TopicPartition): VltavaError {
   const message = `The log of partition ${log.partition} of topic ${log.topicId} is closed on this broker.`
   return new VltavaError('NOT_LEADER_OR_FOLLOWER', message, { definite: true })
 }

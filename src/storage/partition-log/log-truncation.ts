@@ -8,31 +8,20 @@
 //   5. If the log was emptied, remove its compaction state.
 import { assert } from '../../base/assert.ts'
 import type { Offset } from '../../model/ids.ts'
-import type { Flusher } from '../append/flusher.ts'
-import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
-import type { LogDerivedStateManager } from '../append/log-derived-state.ts'
-import type { LogWriter } from '../append/log-writer.ts'
-import { type StorageFailure, storageError } from '../files/storage-failure.ts'
+import type { LogComponents, LogWriter } from '../append/log-writer.ts'
+import { storageError } from '../files/storage-failure.ts'
 import { CorruptLogError, scanBatches } from '../segment/batch-scan.ts'
-import type { LocalLog } from '../segment/local-log.ts'
 import type { SegmentView } from '../segment/log-segment.ts'
 import type { OffsetPosition } from '../segment/offset-index.ts'
-import type { TailCache } from '../segment/tail-cache.ts'
 import type { CompactionState } from '../upkeep/compaction-state.ts'
 import type { LogCorruptionTracker } from '../upkeep/log-corruption-tracker.ts'
 import type { LogStartTrimmer } from '../upkeep/log-start-trimmer.ts'
 
-interface LogTruncationOptions {
-  readonly localLog: LocalLog
-  readonly epochs: LeaderEpochsFile
+interface LogTruncationOptions extends LogComponents {
   readonly compactionState: CompactionState
-  readonly tailCache: TailCache
-  readonly derived: LogDerivedStateManager
   readonly writer: LogWriter
-  readonly flusher: Flusher
   readonly trimmer: LogStartTrimmer
   readonly corruptionTracker: LogCorruptionTracker
-  readonly failure: StorageFailure
   readonly lowerRecoveryPoint: (offset: Offset) => Promise<void>
 }
 
@@ -70,10 +59,7 @@ export class LogTruncation {
     })
   }
 
-  /**
-   * Empties the log; its end offset becomes `offset`.
-   * @param options `keepsStart`: durably keep the current log start offset, even though it is above `offset`.
-   */
+  /** Empties the log, which then ends at `offset`. `keepsStart` durably keeps a log start offset that is above `offset`. */
   truncateFully(offset: Offset, { keepsStart }: { readonly keepsStart: boolean }): Promise<void> {
     return this.#runWithWritesPaused(async () => {
       const { trimmer } = this.#options

@@ -9,12 +9,10 @@
 //   - maintenance: LogCompaction, SegmentRetentionStats, LogCorruptionTracker, LogRepair
 import { assert } from '../../base/assert.ts'
 import type { Clock } from '../../base/clock.ts'
-import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import type { Log } from '../../base/log.ts'
 import type { ReadonlyEpochHistory } from '../../log/epoch-history.ts'
 import type { ProducerBudget } from '../../log/producer-budget.ts'
 import type { BatchMetadata } from '../../log/producer-table.ts'
-import type { LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
+import type { LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
 import type { Append, AppendResult, LeaderAppendResult } from '../append/append-queue.ts'
 import { assignOffsetsAndEpoch, checkContiguous } from '../append/batch-checks.ts'
 import { Flusher } from '../append/flusher.ts'
@@ -23,13 +21,10 @@ import type { LogProducers } from '../append/log-producers.ts'
 import type { LogObserver, LogSettings } from '../append/log-settings.ts'
 import { LogWriter } from '../append/log-writer.ts'
 import type { TimestampAndOffset, TimestampSearch } from '../append/timestamp-lookup.ts'
-import type { DelayedRemovals } from '../files/delayed-removals.ts'
 import { type DiskSpaceLimit, NO_SPACE_LIMIT } from '../files/disk-space-monitor.ts'
 import { type StorageFailure, storageError } from '../files/storage-failure.ts'
-import type { LocalLog } from '../segment/local-log.ts'
+import type { LocalLog, LocalLogContext } from '../segment/local-log.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
-import type { PooledFileSystem } from '../segment/pooled-files.ts'
-import type { SegmentCache } from '../segment/segment-cache.ts'
 import type { RecoveryTruncation } from '../segment/segment-recovery.ts'
 import { type ReadRange, TailCache, type TailCacheBudget } from '../segment/tail-cache.ts'
 import type { CompactionState } from '../upkeep/compaction-state.ts'
@@ -41,23 +36,14 @@ import { SegmentRetentionStats } from '../upkeep/segment-retention-stats.ts'
 import { LogReader, logClosedError } from './log-reader.ts'
 import { LogTruncation } from './log-truncation.ts'
 
-/** Shared by all logs of a data directory. */
-export interface LogEnvironment {
-  /** A failed fsync on this file system marks the whole data directory as failed. */
-  readonly fileSystem: PooledFileSystem
-  readonly cpu: ChecksumsAndCodecs
+/** Shared by all logs of a data directory. A failed fsync on its `fileSystem` marks the whole directory as failed. */
+export interface LogEnvironment extends Omit<LocalLogContext, 'directory' | 'indexIntervalBytes'> {
   readonly clock: Clock
-  readonly log: Log
-  readonly failure: StorageFailure
-  readonly cache: SegmentCache
   readonly tailCacheBudget: TailCacheBudget
   readonly producerBudget: ProducerBudget
-  readonly removals: DelayedRemovals
 }
 
-export interface PartitionLogOptions {
-  readonly topicId: TopicId
-  readonly partition: PartitionIndex
+export interface PartitionLogOptions extends TopicPartition {
   readonly settings: LogSettings
   /** Called before a truncation: durably lowers the stored recovery point to the offset. */
   readonly lowerRecoveryPoint: (offset: Offset) => Promise<void>
@@ -98,10 +84,7 @@ export class PartitionLog {
   readonly #removeFailureListener: () => void
   #isClosed = false
 
-  /**
-   * Internal; use `openLog`. The constructor builds option objects without spreads, which would give each object its own V8
-   * hidden class.
-   */
+  /** Internal; use `openLog`. The option objects avoid spreads, which would give each object its own V8 hidden class. */
   constructor(environment: LogEnvironment, options: PartitionLogOptions, loaded: LoadedLog) {
     const { failure, clock, tailCacheBudget } = environment
     const { topicId, partition, settings, observer = {}, diskSpace = NO_SPACE_LIMIT } = options

@@ -74,9 +74,7 @@ export async function scanBatches(options: ScanOptions): Promise<ScanResult> {
   let filledBytes = 0
   let end = options.start
 
-  /**
-   * Ensures that the buffer holds `wantedBytes` bytes from the scan position (`end`) on. Returns false if the file is too short.
-   */
+  /** Ensures that the buffer holds `wantedBytes` from the scan position (`end`) on. Returns false if the file is too short. */
   const fill = async (wantedBytes: number): Promise<boolean> => {
     const at = end.position - bytesPosition
     if (at >= 0 && at + wantedBytes <= filledBytes) return true
@@ -114,11 +112,9 @@ export async function scanBatches(options: ScanOptions): Promise<ScanResult> {
 }
 
 /** Parses a batch header from untrusted bytes, or returns the reason why it is invalid. */
-export function parseBatchHeader(source: {
-  readonly bytes: Uint8Array
-  readonly at: number
-  readonly position: number
-}): ScannedBatch | string {
+export function parseBatchHeader(
+  source: Pick<ScannedBatch, 'bytes' | 'at' | 'position'>,
+): ScannedBatch | string {
   const { bytes, at, position } = source
   const magic = magicOf(bytes, at)
   if (magic !== MAGIC) return `its magic is ${magic} instead of ${MAGIC}`

@@ -21,9 +21,7 @@ export interface Corruption {
   /** The file position after the corrupt range; equal to `position` if bytes are missing from the file. */
   readonly endPosition: number
   readonly offset: Offset
-  /**
-   * The offset after the last affected record; it may exceed the verified range if the next valid batch lies beyond that range.
-   */
+  /** The offset after the last affected record. It exceeds the verified range if the next valid batch lies beyond that. */
   readonly endOffset: Offset
   readonly reason: string
 }

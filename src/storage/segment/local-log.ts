@@ -15,7 +15,7 @@ import { DELETED_SUFFIX, removeIndexFiles } from './segment-files.ts'
 import { type RecoveredSegment, type RecoveryOptions, recoverSegment } from './segment-recovery.ts'
 import { commitSwap, finishSwap } from './segment-swap.ts'
 
-interface LocalLogContext extends SegmentContext {
+export interface LocalLogContext extends SegmentContext {
   /** Records that the storage has failed, when an error leaves memory and files inconsistent. */
   readonly failure: StorageFailure
   readonly removals: DelayedRemovals

@@ -6,6 +6,7 @@ import type { Offset } from '../../model/ids.ts'
 import { baseOffsetOf, batchSizeOf, maxTimestampOf } from '../../record/batch-format.ts'
 import { readSmallFile, writeFully } from '../files/file-io.ts'
 import type { FileSystem } from '../files/file-system.ts'
+import type { ScannedBatch } from './batch-scan.ts'
 import type { SegmentView } from './log-segment.ts'
 import { OFFSET_INDEX_ENTRY_BYTES, OffsetIndex, type OffsetPosition } from './offset-index.ts'
 import type { PooledFile } from './pooled-file.ts'
@@ -21,12 +22,7 @@ interface OpenSegmentOptions {
   readonly indexIntervalBytes: number
 }
 
-interface IndexedBatch {
-  readonly baseOffset: Offset
-  readonly position: number
-  readonly sizeBytes: number
-  readonly maxTimestampMs: number
-}
+type IndexedBatch = Pick<ScannedBatch, 'baseOffset' | 'position' | 'sizeBytes' | 'maxTimestampMs'>
 
 export class OpenSegment implements SegmentView {
   readonly files: SegmentFilePaths
@@ -125,10 +121,7 @@ export class OpenSegment implements SegmentView {
     this.#setValidTimeEntriesOnDisk(this.#timeIndex.count)
   }
 
-  /**
-   * Drops the index entries at or beyond an offset.
-   * @returns the last remaining entry. The caller must re-index the batches from there on.
-   */
+  /** Drops the entries at or beyond `offset`. Returns the last remaining one, from which the caller must re-index the batches. */
   truncateIndexes(offset: Offset): OffsetPosition {
     assert(
       !this.#areIndexesDownsampled,
@@ -144,10 +137,7 @@ export class OpenSegment implements SegmentView {
     return last
   }
 
-  /**
-   * Drops every second index entry in memory. The indexes still serve reads and lookups, but must not be truncated or written any
-   * more.
-   */
+  /** Drops every second entry in memory. The indexes still serve lookups, but must no longer be truncated or written. */
   downsampleIndexes(): void {
     this.#areIndexesDownsampled = true
     this.#offsetIndex = this.#offsetIndex.downsampled()

@@ -33,10 +33,7 @@ export class PooledFile implements FsyncGuardedFileHandle {
   /** The error of a failed fsync at eviction: written bytes may be lost, so every later call rethrows it. */
   #evictionSyncFailure: { readonly error: unknown } | null = null
   #isClosed = false
-  /**
-   * How many times the pool's `closeUnused` had run when this file became idle. A higher count in the pool means that the file
-   * has been idle since an earlier run.
-   */
+  /** How often the pool's `closeUnused` had run when this file became idle. The pool's count minus this is the idle time. */
   closeUnusedCountWhenIdle = 0
 
   constructor(pool: DescriptorPool, file: { readonly path: string; readonly owner: FileOwner }) {
@@ -189,10 +186,7 @@ export class PooledFile implements FsyncGuardedFileHandle {
   }
 }
 
-/**
- * The segment was deleted, truncated or replaced by compaction, or the log was closed. The reader retries with the current
- * segments.
- */
+/** The segment was deleted, truncated or compacted, or the log was closed. The reader retries with the current segments. */
 export class SegmentRemovedError extends Error {
   override readonly name = 'SegmentRemovedError'
 

@@ -14,10 +14,7 @@ export class SegmentCache {
   readonly #log: Log
   readonly #openSegments = new Set<CachedSegment>()
 
-  /**
-   * @param openMax how many sealed segments may stay open while no read uses them; each has its indexes in memory.
-   * @param indexMaxBytes the memory limit for the indexes of all open segments, the active ones included.
-   */
+  /** `openSegmentsMax` limits the unused sealed segments that stay open; `indexMaxBytes` covers active segments' indexes too. */
   constructor(openSegmentsMax: number, log: Log, indexMaxBytes: number = Number.POSITIVE_INFINITY) {
     this.indexBudget = new IndexBudget(indexMaxBytes)
     this.#openSegmentsMax = openSegmentsMax

@@ -58,10 +58,7 @@ interface LogFiles {
   readonly leftoverPaths: readonly string[]
 }
 
-/**
- * Classifies the files of a log directory into live segments and leftovers.
- * @param log `startOffset`: a lower bound of the log start offset; segments that end at or below it count as deleted.
- */
+/** Sorts a log's files into live segments and leftovers. Segments that end at or below `startOffset` count as deleted. */
 export function findLogFiles(
   names: readonly string[],
   { path, startOffset }: { readonly path: string; readonly startOffset: Offset },

@@ -5,7 +5,7 @@
 //   the disk.
 // - A torn tail after them was never acknowledged, and is truncated.
 import type { Offset } from '../../model/ids.ts'
-import { readFully, writeFully } from '../files/file-io.ts'
+import { type FileRange, readFully, writeFully } from '../files/file-io.ts'
 import {
   type BatchScanPosition,
   CorruptLogError,
@@ -133,8 +133,7 @@ function scanToRecoveryPoint(
   })
 }
 
-interface UnflushedRangeScanResult {
-  readonly corruptions: readonly Corruption[]
+interface UnflushedRangeScanResult extends VerifyResult {
   readonly end: BatchScanPosition
   /** Why the bytes after `end` are not a valid batch; null if the file ends at `end`. */
   readonly tornWriteReason: string | null
@@ -180,10 +179,7 @@ async function verifyUnflushedRange(
 }
 
 /** Rewrites the bytes in place to make their pages dirty, so that the next fsync really writes them. */
-async function rewriteInPlace(
-  open: OpenSegment,
-  range: { readonly position: number; readonly endPosition: number },
-): Promise<void> {
+async function rewriteInPlace(open: OpenSegment, range: FileRange): Promise<void> {
   const chunk = new Uint8Array(Math.min(1024 * 1024, range.endPosition - range.position))
   for (let position = range.position; position < range.endPosition; position += chunk.length) {
     const bytes = chunk.subarray(0, Math.min(chunk.length, range.endPosition - position))

@@ -64,18 +64,14 @@ export async function finishSwap(
   }
   const files = segmentFiles(directory, range.baseOffset)
   await removeIndexFiles(fileSystem, files)
-  // The name of the `.swap` file says which old segments it replaces, so their renames to `.deleted` must be durable before it is
-  // renamed.
+  // The `.swap` file's name says which segments it replaces, so their renames must be durable before it is renamed itself.
   await fileSystem.syncDirectory(directory)
   await fileSystem.rename(swapPath(directory, range), files.log)
   await fileSystem.syncDirectory(directory)
   return deleted
 }
 
-/**
- * Completes or rolls back interrupted compactions, before the segments are listed. Replaced segments stay as `.deleted`.
- * @returns whether any file has changed.
- */
+/** Completes or rolls back interrupted compactions; replaced segments stay as `.deleted`. Returns whether any file changed. */
 export async function recoverSwaps(
   fileSystem: FileSystem,
   { directory, names }: { readonly directory: string; readonly names: readonly string[] },

@@ -61,10 +61,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     return this.#readsInFlight === 0
   }
 
-  /**
-   * Makes this the active segment: opens the log file for writing, creating it if absent.
-   * @param options `discardContent`: truncate a file that an earlier attempt left under this name.
-   */
+  /** Opens or creates the log file for writing. `discardContent` truncates a file that an earlier attempt left behind. */
   activate({ discardContent }: { readonly discardContent: boolean }): Promise<OpenSegment> {
     return this.#blockReads(this.#activate(discardContent))
   }

@@ -107,8 +107,7 @@ export class TailCache {
     readonly endOffset: Offset
   }): void {
     const { bytes, baseOffset, endOffset } = appended
-    // Clear the cache if this append does not follow its last entry, as happens after a truncation inside an entry dropped all of
-    // it.
+    // Clear the cache if this append does not follow its last entry, as happens when a truncation has dropped a whole entry.
     const last = this.#entries.at(-1)
     if (last !== undefined && last.endOffset !== baseOffset) this.truncate(0)
     const previous = this.#entries.at(-1)

@@ -82,10 +82,7 @@ export class CompactionState {
     if (offset > this.compactedBelow) await this.#write({ ...this.#progress, compactedBelow: offset })
   }
 
-  /**
-   * If `atMs` is null (the wall clock is not trusted), the retention time of this compaction's tombstones starts at the next
-   * compaction.
-   */
+  /** If `atMs` is null (the wall clock is not trusted), the tombstones' retention time starts only at the next compaction. */
   async recordFinishedCompaction(
     { below, atMs }: { readonly below: Offset; readonly atMs: number | null },
     deleteRetentionMs: number,

@@ -2,11 +2,10 @@
 // nor truncated; it is repaired from another replica. The file exists only while it has a range or a flag set:
 //
 //   {"endLost": false, "tailDropped": false, "ranges": [[offset, end offset], ...]}
-import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
 import type { Log } from '../../base/log.ts'
 import type { Offset } from '../../model/ids.ts'
-import { AtomicFile, isObject } from '../files/atomic-file.ts'
-import { type FileSystem, joinPath } from '../files/file-system.ts'
+import { AtomicFile, type FileDependencies, isObject } from '../files/atomic-file.ts'
+import { joinPath } from '../files/file-system.ts'
 import type { BatchScanPosition } from '../segment/batch-scan.ts'
 import type { Corruption } from '../segment/batch-verifier.ts'
 
@@ -106,12 +105,7 @@ export class CorruptRangesFile {
   readonly #log: Log
   #lastSavedJson: string | null = null
 
-  constructor(options: {
-    readonly fileSystem: FileSystem
-    readonly cpu: ChecksumsAndCodecs
-    readonly log: Log
-    readonly directory: string
-  }) {
+  constructor(options: FileDependencies & { readonly log: Log; readonly directory: string }) {
     const { fileSystem, cpu, directory, log } = options
     const path = joinPath(directory, 'damaged-ranges')
     this.#file = new AtomicFile({ fileSystem, cpu, path, format: 'damaged-ranges', version: 1 })

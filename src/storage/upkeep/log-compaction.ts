@@ -14,30 +14,24 @@ import { CompactionRecordFilter, expiredTombstonesEndOffset } from '../../log/co
 import { KeyMap } from '../../log/key-map.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { LogDerivedState } from '../append/log-derived-state.ts'
-import type { LogWriter } from '../append/log-writer.ts'
-import type { StorageFailure } from '../files/storage-failure.ts'
+import type { LogComponents, LogWriter } from '../append/log-writer.ts'
 import { CorruptLogError, scanBatches } from '../segment/batch-scan.ts'
-import type { LocalLog } from '../segment/local-log.ts'
 import type { LogSegment } from '../segment/log-segment.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
 import { SegmentRemovedError } from '../segment/pooled-file.ts'
-import type { TailCache } from '../segment/tail-cache.ts'
 import { buildKeyOffsetMap, type CompactionScanContext } from './compaction-scan.ts'
 import type { CompactionState } from './compaction-state.ts'
 import type { LogCorruptionTracker } from './log-corruption-tracker.ts'
 import { SegmentRewrite } from './segment-rewrite.ts'
 
-interface LogCompactionOptions {
-  readonly localLog: LocalLog
+interface LogCompactionOptions extends Pick<LogComponents, 'localLog' | 'tailCache' | 'failure'> {
   readonly compactionState: CompactionState
-  readonly tailCache: TailCache
   readonly producers: Pick<LogDerivedState, 'dependsOn'>
   readonly writer: LogWriter
   readonly corruptionTracker: LogCorruptionTracker
-  readonly failure: StorageFailure
 }
 
-export interface CompactionRunOptions {
+export interface CompactionRunOptions extends Pick<CompactionScanContext, 'pause'> {
   /** Records at or beyond the high watermark are not compacted. */
   readonly highWatermark: Offset
   /** The wall time; null while the clock is not trusted, so that no record counts as old. */
@@ -45,8 +39,6 @@ export interface CompactionRunOptions {
   /** Memory for the KeyMap, 1 MiB or more. Keys that do not fit are left for the next run. */
   readonly keyMapBytes: number
   readonly seed: readonly [number, number]
-  /** Awaited after each chunk, with its size, to throttle the compaction. */
-  readonly pause: (bytes: number) => Promise<void>
   /** Returns true to abort. Segments that are already replaced stay replaced. */
   readonly isStopped: () => boolean
 }
@@ -71,10 +63,7 @@ export class LogCompaction {
   readonly #options: LogCompactionOptions
   readonly #segmentStatsCache = new WeakMap<LogSegment, SealedSegment>()
   #isRunning = false
-  /**
-   * The count of changes to the log's corrupt ranges when this compaction started. A further change aborts the compaction,
-   * because a repair can move batches.
-   */
+  /** A change to the corrupt ranges after this count was taken aborts the compaction, because a repair can move batches. */
   #corruptRangeChangesAtStart = 0
 
   constructor(options: LogCompactionOptions) {
@@ -90,10 +79,7 @@ export class LogCompaction {
     return this.#options.writer.settings.cleanupCompacts
   }
 
-  /**
-   * Raises `compactedBelow`, durably once this resolves. A follower calls it before appending batches that the leader has
-   * compacted.
-   */
+  /** A follower calls this before it appends batches that the leader has compacted. The change is durable once this resolves. */
   async raiseCompactedBelow(offset: Offset): Promise<void> {
     if (offset <= this.compactedBelow) return
     const { writer, compactionState } = this.#options

@@ -82,10 +82,7 @@ export class LogCorruptionTracker {
     return this.#mayHaveLostLastRecords
   }
 
-  /**
-   * Clears `mayHaveLostLastRecords` and saves the change. Call once the replica has left the ISR, so that it refetches the
-   * missing records.
-   */
+  /** Call once the replica has left the ISR, so that it refetches the missing records. The change is saved. */
   async clearLostRecordsFlag(): Promise<void> {
     this.#mayHaveLostLastRecords = false
     this.#saveCorruptRanges()
@@ -126,10 +123,7 @@ export class LogCorruptionTracker {
     return this.#ranges.nextCorruptOffsetAfter(offset)
   }
 
-  /**
-   * Verifies a whole segment (of the active one, what is written so far) and updates its corrupt ranges.
-   * @returns whether the segment is corrupt.
-   */
+  /** Verifies all that is written of a segment, and updates its corrupt ranges. Returns whether the segment is corrupt. */
   verifySegment(segment: LogSegment): Promise<boolean> {
     let check = this.#runningVerifications.get(segment)
     if (check === undefined) {
@@ -143,10 +137,7 @@ export class LogCorruptionTracker {
     if (this.#ranges.truncateTo(endOffset)) this.#onCorruptRangesChanged()
   }
 
-  /**
-   * Drops the corrupt ranges of deleted segments. Ranges in the segment that contains the log start offset stay, because reads
-   * must skip them.
-   */
+  /** Drops the corrupt ranges of deleted segments. Those in the segment with the log start offset stay: reads must skip them. */
   onLogStartAdvanced(startOffset: Offset): void {
     const before = this.#ranges.all
     this.#ranges.dropBelow(this.#options.segments.floor(startOffset)?.baseOffset ?? startOffset)
@@ -154,8 +145,7 @@ export class LogCorruptionTracker {
   }
 
   /**
-   * Verifies all segments in small steps, and records any corruption.
-   * @param throttle awaited after each step, with the bytes read.
+   * Verifies all segments in small steps, and records any corruption. Each step awaits `throttle` with the bytes that it read.
    */
   async scrub(throttle: (bytes: number) => Promise<void>): Promise<void> {
     const { segments } = this.#options

@@ -7,12 +7,10 @@ import type { Offset } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
 import { HEADER_BYTES } from '../../record/batch-format.ts'
 import { clipEmptyBatch, isEmptyBatch } from '../../record/empty-batch.ts'
-import type { LogDerivedStateManager } from '../append/log-derived-state.ts'
-import type { LogWriter } from '../append/log-writer.ts'
-import { readFully, removeIfPresent, writeFully } from '../files/file-io.ts'
+import type { LogComponents, LogWriter } from '../append/log-writer.ts'
+import { type FileRange, readFully, removeIfPresent, writeFully } from '../files/file-io.ts'
 import type { FileHandle, ReadableFile } from '../files/file-system.ts'
 import { parseBatchHeader, type ScannedBatch, validateStoredBatch } from '../segment/batch-scan.ts'
-import type { LocalLog } from '../segment/local-log.ts'
 import type { LogSegment } from '../segment/log-segment.ts'
 import type { CompactionState } from './compaction-state.ts'
 import type { CorruptRange } from './corrupt-ranges.ts'
@@ -22,10 +20,8 @@ const COPY_CHUNK_BYTES = 1024 * 1024
 /** A larger corrupt range is repaired by copying the segment. A single batch is always below this limit. */
 const IN_PLACE_REPAIR_MAX_BYTES = 2 * BATCH_ABSOLUTE_MAX_BYTES
 
-interface LogRepairOptions {
-  readonly localLog: LocalLog
+interface LogRepairOptions extends Pick<LogComponents, 'localLog' | 'derived'> {
   readonly compactionState: CompactionState
-  readonly derived: LogDerivedStateManager
   readonly writer: LogWriter
   readonly corruptionTracker: LogCorruptionTracker
 }
@@ -88,10 +84,7 @@ export class LogRepair {
     return !corruptionTracker.isCorrupt(range)
   }
 
-  /**
-   * Finds the first batch that other replicas still have: the one that contains the log start offset. Corruption before it no
-   * longer matters.
-   */
+  /** Skips corruption before the batch with the log start offset, which is the first batch that other replicas still have. */
   async #findRepairStartOffset(range: CorruptRange, source: FetchRepairBatches): Promise<Offset> {
     const { firstReadableOffset } = this.#options.corruptionTracker
     if (firstReadableOffset <= range.offset) return range.offset
@@ -102,10 +95,7 @@ export class LogRepair {
     return first.baseOffset
   }
 
-  /**
-   * Fetches the replacement batches; null unless they fill the corrupt bytes exactly. After shorter batches the remaining bytes
-   * would look like more corruption.
-   */
+  /** Returns null unless the batches fill the corrupt bytes exactly: bytes left over would look like more corruption. */
   async #fetchSameSizeReplacement(
     plan: RepairPlan,
   ): Promise<{ readonly parts: Uint8Array[]; readonly position: number } | null> {
@@ -120,8 +110,7 @@ export class LogRepair {
       offset = batches.endOffset
       if (sizeBytes > corruptBytes) return null
     }
-    // Require an exact size match, unless the corrupt range starts below the log start offset: its first bytes may then stay
-    // corrupt.
+    // Require the exact size, unless the range starts below the log start offset: its first bytes may then stay corrupt.
     if (beginOffset === range.offset && sizeBytes !== corruptBytes) return null
     return { parts, position: range.endPosition - sizeBytes }
   }
@@ -210,8 +199,7 @@ export class LogRepair {
   /** @throws VltavaError CORRUPT_MESSAGE if the fetched batches are invalid. */
   async #fetchReplacement({ range, source }: RepairPlan, offset: Offset): Promise<ReplacementBatches> {
     const { compactionState, derived, writer, corruptionTracker } = this.#options
-    // Fetch from no lower than the log start offset: replicas serve nothing below it, but return the whole batch that contains
-    // it.
+    // Replicas serve nothing below the log start offset, so fetch from there; they return the whole batch that contains it.
     const fetched = await source(
       Math.max(offset, Math.min(corruptionTracker.firstReadableOffset, range.endOffset - 1)),
     )
@@ -281,7 +269,7 @@ function noReplacementError(offset: Offset, problem: string): VltavaError {
 /** @returns the position in the target after the copied bytes. */
 async function copyFileRange(
   source: ReadableFile,
-  range: { readonly position: number; readonly endPosition: number },
+  range: FileRange,
   target: { readonly handle: FileHandle; readonly position: number },
 ): Promise<number> {
   const { endPosition } = range

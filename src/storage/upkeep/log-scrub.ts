@@ -3,7 +3,7 @@
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import type { Clock } from '../../base/clock.ts'
 import type { Log } from '../../base/log.ts'
-import type { PartitionIndex, TopicId } from '../../model/ids.ts'
+import type { TopicPartition } from '../../model/ids.ts'
 import type { LogCorruptionTracker } from './log-corruption-tracker.ts'
 
 /** Keeps the first pass from competing with the node's startup for the disk. */
@@ -18,9 +18,7 @@ export interface LogScrubSettings {
   readonly bytesPerSecond: number
 }
 
-interface ScrubbedLog {
-  readonly topicId: TopicId
-  readonly partition: PartitionIndex
+interface ScrubbedLog extends TopicPartition {
   readonly health: LogCorruptionTracker
 }
 

@@ -8,10 +8,7 @@
 //
 // From step 1 on, a read below the new start fails with OFFSET_OUT_OF_RANGE, unless it gets all of its data.
 import type { Offset } from '../../model/ids.ts'
-import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
-import type { LogDerivedStateManager } from '../append/log-derived-state.ts'
-import type { LogWriter } from '../append/log-writer.ts'
-import type { LocalLog } from '../segment/local-log.ts'
+import type { LogComponents, LogWriter } from '../append/log-writer.ts'
 
 /** One log's entry in the `log-start-offsets` checkpoint of its data directory. */
 export interface LogStartCheckpoint {
@@ -21,10 +18,7 @@ export interface LogStartCheckpoint {
   save(offset: Offset): Promise<void>
 }
 
-interface LogStartTrimmerOptions {
-  readonly localLog: LocalLog
-  readonly epochs: LeaderEpochsFile
-  readonly derived: LogDerivedStateManager
+interface LogStartTrimmerOptions extends Pick<LogComponents, 'localLog' | 'epochs' | 'derived'> {
   readonly writer: LogWriter
   readonly checkpoint: LogStartCheckpoint
   readonly startOffset: Offset
@@ -83,10 +77,7 @@ export class LogStartTrimmer {
     this.#startOffset = offset
   }
 
-  /**
-   * Writes the log start offset to the checkpoint file. Call before replacing all segments by one whose base offset is below the
-   * log start offset.
-   */
+  /** Call before replacing all segments by one whose base offset is below the log start offset. */
   async checkpointLogStartOffset(): Promise<void> {
     const { checkpoint } = this.#options
     if (checkpoint.offset < this.#startOffset) await checkpoint.save(this.#startOffset)
@@ -99,10 +90,7 @@ export class LogStartTrimmer {
     })
   }
 
-  /**
-   * Drops the leader epochs before the log start offset. A failure is only logged: stale epochs are harmless, and recovery drops
-   * them.
-   */
+  /** A failure is only logged: leader epochs before the log start offset are harmless, and recovery drops them. */
   async #trimEpochs(): Promise<void> {
     const { epochs, localLog } = this.#options
     try {
