@@ -492,10 +492,7 @@ export class BrokerNode {
     if (!this.isReady) this.#lifecycle.heartbeatNow()
   }
 
-  /**
-   * Waits until the metadata that clients see has reached `offset` and, unless the disk is slow, the logs of its new replicas
-   * exist. Gives up after the timeout.
-   */
+  /** Waits, up to the timeout, until clients see the metadata at `offset` and, unless the disk is slow, its new logs exist. */
   async #whenMetadataApplied(offset: MetadataOffset, timeoutMs: number): Promise<void> {
     const { clock } = this.#options.environment
     const deadlineMs = clock.monotonicMs() + timeoutMs

@@ -21,6 +21,7 @@ import type {
   MemberGeneration,
   MemberIdentity,
   Protocol,
+  RemovalResults,
   RequestId,
   SyncRequest,
   SyncResult,
@@ -204,7 +205,7 @@ export class ClassicGroup {
   }
 
   /** Admin clients identify a static member by its instance id and an empty member id. */
-  leave(identities: readonly MemberIdentity[], ctx: CoordinatorContext): readonly (VltavaError | null)[] {
+  leave(identities: readonly MemberIdentity[], ctx: CoordinatorContext): RemovalResults {
     const { size } = this
     const outcomes = identities.map((identity) => {
       if (this.#pendingMemberIdExpiryMs.delete(identity.memberId)) return null
@@ -316,8 +317,7 @@ export class ClassicGroup {
         this.#phase === 'stable' &&
         this.#memberTopics(previous)?.join() === this.#memberTopics(member)?.join()
       )
-    // A rejoin by the leader of a stable group always triggers a rebalance, because the leader rejoins when it sees new
-    // partitions.
+    // A stable group's leader rejoins when it sees new partitions, so its rejoin always triggers a rebalance.
     const isRepeated = this.#phase === 'syncing' || (this.#phase === 'stable' && !this.#isLeader(previous))
     return isRepeated && areSameProtocols(previous.protocols, member.protocols)
   }

@@ -14,10 +14,7 @@ export interface JoinRequest {
   readonly info: ClassicMemberInfo
   /** Whether the coordinator just generated the member id, because the request had none. */
   readonly isMemberIdGenerated: boolean
-  /**
-   * Whether the client supports MEMBER_ID_REQUIRED, with which a lost JoinGroup response leaves no unused member in the group
-   * (KIP-394).
-   */
+  /** With MEMBER_ID_REQUIRED, a lost JoinGroup response leaves no unused member in the group (KIP-394). */
   readonly supportsMemberIdRequired: boolean
   /** The client can be leader without computing an assignment (KIP-814). */
   readonly canSkipAssignment: boolean
@@ -37,6 +34,9 @@ export interface MemberIdentity {
   readonly memberId: string
   readonly instanceId: string | null
 }
+
+/** An error or null for each member that a request removes. */
+export type RemovalResults = readonly (VltavaError | null)[]
 
 export interface MemberGeneration extends MemberIdentity {
   readonly generation: number

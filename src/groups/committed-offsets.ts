@@ -6,7 +6,7 @@
 import type { PartitionIndex, TopicId, TopicName } from '../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX, TOPICS_PER_GROUP_MAX } from '../model/limits.ts'
 import type { CoordinatorContext, TopicInfo } from './context.ts'
-import type { CommittedOffset, StoredGroup } from './group-records.ts'
+import type { CommittedOffset, NamedPartition, StoredGroup } from './group-records.ts'
 import type { OffsetView } from './group-view.ts'
 import { committedOffsetBytes, HEAP_BYTES_PER_OFFSETS_TOPIC } from './memory-sizes.ts'
 import type { PartitionSet } from './partition-sets.ts'
@@ -50,11 +50,7 @@ export class CommittedOffsets {
     return this.#topics.get(topic)?.get(partition)
   }
 
-  put(
-    { topic, partition }: { readonly topic: TopicName; readonly partition: PartitionIndex },
-    value: CommittedOffset | null,
-    ctx: CoordinatorContext,
-  ): void {
+  put({ topic, partition }: NamedPartition, value: CommittedOffset | null, ctx: CoordinatorContext): void {
     const offsets = this.#topics.get(topic) ?? new Map<PartitionIndex, CommittedOffset>()
     this.#offsetsBytes += committedOffsetBytes(value) - committedOffsetBytes(offsets.get(partition))
     this.#size -= offsets.size
@@ -66,9 +62,7 @@ export class CommittedOffsets {
     ctx.records.push({ type: 'offset', groupId: this.#groupId, topic, partition, value })
   }
 
-  /**
-   * Call it when topics change. Replaces deleted topics' offsets with placeholders, so a recreated topic is read from the start.
-   */
+  /** Call it when topics change. Deleted topics' offsets become placeholders, so a recreated topic is read from the start. */
   markDeletedTopics(ctx: CoordinatorContext): void {
     const deleted: { readonly topic: TopicName; readonly committedAtMs: number }[] = []
     this.#recreatedTopicIds.clear()

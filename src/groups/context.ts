@@ -39,10 +39,7 @@ export interface CoordinatorContext {
   readonly timeouts: GroupTimeouts
   /** Bytes of memory left for new committed offsets. Default: unlimited. */
   readonly freeOffsetBytes?: number
-  /**
-   * Records to commit to __consumer_offsets before any response is sent. Replaying any prefix of this list yields a valid group
-   * state.
-   */
+  /** Records to commit to __consumer_offsets before any response is sent. Any prefix of them replays to a valid group state. */
   readonly records: GroupRecord[]
   /** Ids of the members to ask for an immediate heartbeat. */
   readonly notified: string[]

@@ -2,6 +2,11 @@
 import type { AssignorName } from '../model/group-names.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, PartitionKey, TopicId, TopicName } from '../model/ids.ts'
 
+export interface NamedPartition {
+  readonly topic: TopicName
+  readonly partition: PartitionIndex
+}
+
 export interface CommittedOffset {
   readonly topicId: TopicId
   /** May be negative: kafkajs resets a group with -1 and -2. Only Kafka clients see negative offsets. */
@@ -66,12 +71,7 @@ export interface ClassicGeneration {
 
 /** A null value is a tombstone. */
 export type GroupRecord = { readonly groupId: string } & (
-  | {
-      readonly type: 'offset'
-      readonly topic: TopicName
-      readonly partition: PartitionIndex
-      readonly value: CommittedOffset | null
-    }
+  | ({ readonly type: 'offset'; readonly value: CommittedOffset | null } & NamedPartition)
   | { readonly type: 'classic'; readonly value: ClassicGeneration | null }
   | { readonly type: 'epoch'; readonly value: number | null }
   | { readonly type: 'member'; readonly memberId: string; readonly value: MemberMetadata | null }

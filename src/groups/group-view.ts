@@ -1,14 +1,8 @@
 import type { GroupKind, GroupState } from '../model/group-names.ts'
-import type { LeaderEpoch, Offset, PartitionIndex, TopicId, TopicName } from '../model/ids.ts'
+import type { PartitionIndex, TopicId, TopicName } from '../model/ids.ts'
+import type { CommittedOffset, NamedPartition } from './group-records.ts'
 
-export interface OffsetView {
-  readonly topic: TopicName
-  readonly topicId: TopicId
-  readonly partition: PartitionIndex
-  readonly offset: Offset
-  readonly leaderEpoch: LeaderEpoch
-  readonly committedAtMs: number
-}
+export type OffsetView = NamedPartition & CommittedOffset
 
 export interface AssignedTopic {
   readonly topic: TopicName

@@ -3,30 +3,20 @@
 import type { ErrorName } from '../model/error-codes.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { GroupKind } from '../model/group-names.ts'
-import type {
-  LeaderEpoch,
-  Offset,
-  PartitionIndex,
-  PartitionKey,
-  TopicName,
-  TopicPartition,
-} from '../model/ids.ts'
+import type { LeaderEpoch, Offset, PartitionKey, TopicName, TopicPartition } from '../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX } from '../model/limits.ts'
 import { ClassicGroup, unknownMemberError } from './classic-group.ts'
-import type { JoinRequest, MemberIdentity, RequestId } from './classic-requests.ts'
+import type { JoinRequest, MemberIdentity, RemovalResults, RequestId } from './classic-requests.ts'
 import { CommittedOffsets } from './committed-offsets.ts'
 import type { CoordinatorContext, TopicCatalog, TopicInfo } from './context.ts'
-import { StoredGroup } from './group-records.ts'
+import { type CommittedOffset, type NamedPartition, StoredGroup } from './group-records.ts'
 import type { GroupView } from './group-view.ts'
 import { type Heartbeat, type HeartbeatResult, Membership } from './membership.ts'
 import { committedOffsetBytes, HEAP_BYTES_PER_GROUP } from './memory-sizes.ts'
 
-export interface OffsetToCommit extends TopicPartition {
-  readonly offset: Offset
-  readonly leaderEpoch: LeaderEpoch
+export interface OffsetToCommit extends TopicPartition, Omit<CommittedOffset, 'committedAtMs'> {
   /** Whether the commit may lower the offset. */
   readonly rewind: boolean
-  readonly metadata?: string | undefined
 }
 
 export interface OffsetCommitRequest {
@@ -53,6 +43,9 @@ export interface CommitError {
   readonly code: ErrorName
   readonly detail: string
 }
+
+/** An error or null for each offset of a commit. */
+export type CommitResults = readonly (CommitError | null)[]
 
 type MayCommitPredicate = (topic: TopicInfo, key: PartitionKey) => boolean
 
@@ -118,7 +111,7 @@ export class Group {
   }
 
   /** LeaveGroup. Kafka admin clients also use it to remove members of consumer-protocol groups. */
-  removeMembers(names: readonly MemberIdentity[], ctx: CoordinatorContext): readonly (VltavaError | null)[] {
+  removeMembers(names: readonly MemberIdentity[], ctx: CoordinatorContext): RemovalResults {
     if (this.#classicGroup !== null) return this.#classicGroup.leave(names, ctx)
     const members = this.#consumerMembership.memberViews(ctx.catalog)
     return names.map((name) => {
@@ -144,12 +137,8 @@ export class Group {
     return this.#classicGroup
   }
 
-  /** Returns an error or null for each offset. Throws if the sender may not commit at all. */
-  commit(
-    request: OffsetCommitRequest,
-    ends: LogEndsByPartition,
-    ctx: CoordinatorContext,
-  ): readonly (CommitError | null)[] {
+  /** Throws if the sender may not commit at all. */
+  commit(request: OffsetCommitRequest, ends: LogEndsByPartition, ctx: CoordinatorContext): CommitResults {
     const mayCommit = this.#mayCommitPredicate(request, ctx)
     const { positions, initial } = request
     let slotsLeft = PARTITIONS_PER_GROUP_MAX - this.offsets.size
@@ -187,14 +176,8 @@ export class Group {
     })
   }
 
-  /**
-   * Deletes committed offsets, except those of subscribed topics, and returns the subscribed topics. Throws NON_EMPTY_GROUP if
-   * the members' subscriptions are unknown.
-   */
-  deleteOffsets(
-    targets: readonly { readonly topic: TopicName; readonly partition: PartitionIndex }[],
-    ctx: CoordinatorContext,
-  ): ReadonlySet<TopicName> {
+  /** Skips the offsets of subscribed topics, and returns those topics. Throws NON_EMPTY_GROUP if subscriptions are unknown. */
+  deleteOffsets(targets: readonly NamedPartition[], ctx: CoordinatorContext): ReadonlySet<TopicName> {
     const { topics } = this.activeMembership
     if (topics === null) this.#requireEmpty('delete positions')
     for (const target of targets)

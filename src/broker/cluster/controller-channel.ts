@@ -24,6 +24,7 @@ const RELAY_CONNECT_TIMEOUT_MS = 500
 const RELAYED_CONNECTION_ADVICE =
   'check the network between this broker and the controller; it returns to the direct link by itself'
 
+type RouteChoice = ControllerRoute | 'direct' | 'undecided'
 type DiscoveryResponse = ResponseOf<typeof findController>
 
 /** Each known controller's response in one discovery round; null if it did not respond. */
@@ -160,7 +161,6 @@ export class ControllerChannel {
     )
   }
 
-  /** Resolves after the delay, or at once on `close`. */
   sleepUnlessClosed(delayMs: number): Promise<void> {
     return this.#sleeper.sleep(delayMs)
   }
@@ -175,8 +175,7 @@ export class ControllerChannel {
   /** Rejects with CONNECTION_LOST on `close` or a switch to a relayed connection, so that a long poll does not hang. */
   #rejectOnCloseOrReroute<T>(promise: Promise<T>, route: ControllerRoute): Promise<T> {
     return new Promise((resolve, reject) => {
-      // Reject with CONNECTION_LOST, not SHUTTING_DOWN, which would mean that the request had no effect: the controller may
-      // already have it.
+      // SHUTTING_DOWN would be the wrong error: it means that the request had no effect, but the controller may already have it.
       const abort = (reason: string): void =>
         reject(new VltavaError('CONNECTION_LOST', `${reason}; the controller may still carry this out.`))
       this.#routeByAbortCallback.set(abort, route)
@@ -275,14 +274,11 @@ export class ControllerChannel {
    * Returns a route through another voter if the controller does not respond. Returns `direct` if the controller responded or no
    * voter can relay to it, and `undecided` on timeout.
    */
-  async #relayIfControllerSilent(
-    controllerId: NodeId,
-    responses: DiscoveryResponses,
-  ): Promise<ControllerRoute | 'direct' | 'undecided'> {
+  async #relayIfControllerSilent(controllerId: NodeId, responses: DiscoveryResponses): Promise<RouteChoice> {
     const { clock } = this.#environment
     const ownResponse = [...responses].find(([{ nodeId }]) => nodeId === controllerId)?.[1]
     if (ownResponse === undefined) return 'direct'
-    const chosen: { route: ControllerRoute | 'direct' | 'undecided' } = { route: 'undecided' }
+    const chosen: { route: RouteChoice } = { route: 'undecided' }
     const direct = ownResponse.then((response) => {
       if (response !== null) chosen.route = 'direct'
     })

@@ -22,10 +22,7 @@ export interface FollowerLivenessOptions {
   readonly onFollowerSilent: () => void
 }
 
-/**
- * Tracks when each follower last sent a fetch or notification, and whether its disk is full. A fetch for any partition shows that
- * the follower is alive for all of them.
- */
+/** Tracks each follower's liveness and disk state. Any fetch or notification shows that it is alive for all partitions. */
 export class FollowerLivenessTracker implements FollowerHealth {
   readonly #options: FollowerLivenessOptions
   readonly #livenessByFollower = new Map<NodeId, FollowerLiveness>()
@@ -62,7 +59,6 @@ export class FollowerLivenessTracker implements FollowerHealth {
     return this.#livenessByFollower.get(replicaId)?.isDiskFull ?? false
   }
 
-  /** Calls `onFollowerSilent` if any of these followers is silent. */
   reportIfAnySilent(replicaIds: readonly NodeId[]): void {
     const suspiciousMs = this.#options.fetchWaitMaxMs() + SILENCE_BEFORE_PROBE_MS
     if (replicaIds.some((replicaId) => this.silentMs(replicaId) > suspiciousMs))

@@ -26,7 +26,6 @@ export interface MetadataFollowerOptions {
 export interface ImageChange {
   readonly before: ClusterImage
   readonly after: ClusterImage
-  /** Topics deleted since the previous metadata image. */
   readonly deletedTopics: readonly TopicId[]
 }
 

@@ -1,10 +1,13 @@
 // Implements FindCoordinator, and creates the offsets topic on first use.
+
 import { partitionForGroup } from '../../groups/record-format.ts'
 import type { ClusterImage, TopicImage } from '../../metadata/cluster-image.ts'
 import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId, OFFSETS_TOPIC } from '../../model/group-names.ts'
 import type { LeaderEpoch, MetadataOffset, NodeId, TopicPartition } from '../../model/ids.ts'
+import type { RequestOf } from '../../protocol/api.ts'
 import { createOffsetsTopic } from '../../protocol/groups/group-admin.ts'
+import type { findCoordinator } from '../../protocol/groups/membership.ts'
 import type { ControllerChannel } from '../cluster/controller-channel.ts'
 import type { GroupSettings } from '../common/broker-environment.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
@@ -36,13 +39,7 @@ export class CoordinatorFinder {
     this.#options = options
   }
 
-  async find({
-    groupId,
-    create,
-  }: {
-    readonly groupId: string
-    readonly create: boolean
-  }): Promise<FoundCoordinator> {
+  async find({ groupId, create }: RequestOf<typeof findCoordinator>): Promise<FoundCoordinator> {
     const { registry } = this.#options
     checkGroupId(groupId)
     if (!registry.areStartupLogsOpen) throw new VltavaError('BROKER_FENCED')

@@ -1,16 +1,19 @@
 // The group coordinator (docs/adr/0031-groups-live-in-a-compacted-topic.md). It has one shard per partition of the offsets topic
 // that this broker leads. It is protocol-neutral: native-groups.ts and kafka/groups translate requests.
+
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type {
   JoinRequest,
   JoinResult,
   MemberGeneration,
   MemberIdentity,
+  RemovalResults,
   SyncRequest,
   SyncResult,
 } from '../../groups/classic-requests.ts'
 import type { TopicCatalog } from '../../groups/context.ts'
-import type { CommitError, Group, OffsetCommitRequest } from '../../groups/group.ts'
+import type { CommitResults, Group, OffsetCommitRequest } from '../../groups/group.ts'
+import type { NamedPartition } from '../../groups/group-records.ts'
 import type { GroupView, OffsetView } from '../../groups/group-view.ts'
 import type { Heartbeat, HeartbeatResult, LeaveRequest, MemberState } from '../../groups/membership.ts'
 import type { PartitionSet } from '../../groups/partition-sets.ts'
@@ -19,12 +22,13 @@ import { VltavaError } from '../../model/errors.ts'
 import { checkGroupId, OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { type PartitionIndex, partitionKey, type TopicName } from '../../model/ids.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { LeaderQueryOptions } from '../requests/lag-meter.ts'
 import type { ClockCheck } from '../upkeep/clock-check.ts'
 import { CoordinatorFinder, type CoordinatorFinderOptions, findOffsetsTopic } from './coordinator-finder.ts'
 import { GroupMemory } from './group-memory.ts'
 import { type GroupCounts, GroupShard, type ListedGroup } from './group-shard.ts'
 import { ImageCatalog } from './image-catalog.ts'
-import { LogEndLookup, type LogEndLookupOptions } from './log-end-lookup.ts'
+import { LogEndLookup } from './log-end-lookup.ts'
 import { type MemberConnection, memberKey } from './member-connection-tracker.ts'
 
 /** Caps the heartbeat interval, so that a member's session survives two lost heartbeats. */
@@ -35,7 +39,7 @@ const HEARTBEATS_PER_SESSION_MIN = 3
  */
 const WAKEUPS_PER_HEARTBEAT_INTERVAL = 20
 
-export interface GroupCoordinatorOptions extends CoordinatorFinderOptions, LogEndLookupOptions {
+export interface GroupCoordinatorOptions extends CoordinatorFinderOptions, LeaderQueryOptions {
   readonly registry: PartitionRegistry
   readonly clockCheck: Pick<ClockCheck, 'now'>
 }
@@ -163,22 +167,16 @@ export class GroupCoordinator {
     return this.#shardFor(groupId).classicHeartbeat(groupId, request, connection)
   }
 
-  removeMembers(
-    groupId: string,
-    members: readonly MemberIdentity[],
-  ): Promise<readonly (VltavaError | null)[]> {
+  removeMembers(groupId: string, members: readonly MemberIdentity[]): Promise<RemovalResults> {
     return this.#shardFor(groupId).removeMembers(groupId, members)
   }
 
   /** Like `commit`, but accepts offsets beyond the log end. */
-  commitWithoutLogEndCheck(
-    groupId: string,
-    request: OffsetCommitRequest,
-  ): Promise<readonly (CommitError | null)[]> {
+  commitWithoutLogEndCheck(groupId: string, request: OffsetCommitRequest): Promise<CommitResults> {
     return this.#shardFor(groupId).commit(groupId, request, new Map())
   }
 
-  commit(groupId: string, request: OffsetCommitRequest): Promise<readonly (CommitError | null)[]> {
+  commit(groupId: string, request: OffsetCommitRequest): Promise<CommitResults> {
     const shard = this.#shardFor(groupId)
     const key = memberKey(groupId, request.member?.memberId ?? '')
     const earlier = this.#lastWaitingCommitByMember.get(key)
@@ -200,10 +198,7 @@ export class GroupCoordinator {
   }
 
   /** Deletes committed offsets, except those of topics that the group subscribes to. Resolves to the subscribed topics. */
-  deleteOffsets(
-    groupId: string,
-    partitions: Parameters<Group['deleteOffsets']>[0],
-  ): Promise<ReadonlySet<TopicName>> {
+  deleteOffsets(groupId: string, partitions: readonly NamedPartition[]): Promise<ReadonlySet<TopicName>> {
     return this.#shardFor(groupId).applyToExistingGroup(groupId, (group, ctx) =>
       group.deleteOffsets(partitions, ctx),
     )
@@ -246,8 +241,7 @@ export class GroupCoordinator {
     const partition = partitionForGroup(groupId, topic.partitions.length)
     const shard = this.#shardByOffsetsPartition.get(partition)
     if (shard !== undefined || this.#isStopped) return shard?.isLoading ?? false
-    // If this broker leads the offsets partition but is still creating its log, report it as loading: loading starts right
-    // afterwards.
+    // An offsets partition whose log this leader is still creating counts as loading, because loading starts right afterwards.
     const { registry } = this.#options
     const key = partitionKey(topic.topicId, partition)
     return registry.prioritizeLogCreation(key, 'write') || (registry.find(key)?.leader ?? null) !== null
@@ -265,10 +259,7 @@ export class GroupCoordinator {
     this.#shardFor(groupId)
   }
 
-  /**
-   * The state of the `__consumer_offsets` partition that stores this group. Do not keep it across an await: this broker may lose
-   * the partition's leadership.
-   */
+  /** Do not keep the returned shard across an await: this broker may lose the leadership of its offsets partition. */
   #shardFor(groupId: string): GroupShard {
     return this.#requireLoadedShard(this.#offsetsPartitionFor(checkGroupId(groupId)))
   }

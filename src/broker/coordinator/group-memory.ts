@@ -52,10 +52,7 @@ export class GroupMemory {
     )
   }
 
-  /**
-   * Throws if the members' memory budget is exhausted, unless the member already belongs to the group. `isMember` is called only
-   * if the budget is exhausted.
-   */
+  /** Throws if the members' budget is exhausted and the member is new. `isMember` is called only if the budget is exhausted. */
   admitMember(groupId: string, isMember: () => boolean): void {
     if (this.#membersBudget.usedBytes < this.#membersBudget.limitBytes || isMember()) return
     throw this.#exhaustedError(
@@ -64,9 +61,7 @@ export class GroupMemory {
     )
   }
 
-  /**
-   * Updates the group's memory usage. Its members are measured only if they changed, because that is too slow for every commit.
-   */
+  /** The group's members are measured only if they changed, because that is too slow for every commit. */
   update(group: Group, haveMembersChanged: boolean): void {
     const usage = this.#usage.get(group) ?? { groupBytes: 0, membersBytes: 0, memberCount: 0 }
     if (usage.groupBytes === 0) this.#usage.set(group, usage)

@@ -1,5 +1,6 @@
 // The groups of one offsets topic partition, for one leader epoch. Passes each event to the pure `Group` and applies its effects.
 // The next leader epoch gets a new shard, loaded from the log.
+
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type {
@@ -7,21 +8,23 @@ import type {
   JoinResult,
   MemberGeneration,
   MemberIdentity,
+  RemovalResults,
   RequestId,
   SyncRequest,
   SyncResult,
 } from '../../groups/classic-requests.ts'
 import { type CoordinatorContext, newCoordinatorContext, type TopicCatalog } from '../../groups/context.ts'
 import {
-  type CommitError,
+  type CommitResults,
   Group,
   type LogEndsByPartition,
   type OffsetCommitRequest,
 } from '../../groups/group.ts'
 import { StoredGroup } from '../../groups/group-records.ts'
+import type { GroupView } from '../../groups/group-view.ts'
 import type { Heartbeat, HeartbeatResult, LeaveRequest } from '../../groups/membership.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { type GroupKind, type GroupState, OFFSETS_TOPIC } from '../../model/group-names.ts'
+import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { GROUPS_PER_PARTITION_MAX } from '../../model/limits.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
 import type { GroupMemory } from './group-memory.ts'
@@ -41,10 +44,7 @@ export interface GroupCounts {
   rebalances: number
 }
 
-export interface ListedGroup {
-  readonly groupId: string
-  readonly kind: GroupKind
-  readonly state: GroupState
+export interface ListedGroup extends Pick<GroupView, 'groupId' | 'kind' | 'state'> {
   readonly members: number
 }
 
@@ -175,10 +175,7 @@ export class GroupShard {
     return mustJoin
   }
 
-  removeMembers(
-    groupId: string,
-    members: readonly MemberIdentity[],
-  ): Promise<readonly (VltavaError | null)[]> {
+  removeMembers(groupId: string, members: readonly MemberIdentity[]): Promise<RemovalResults> {
     return this.apply(groupId, (group, ctx) => {
       const outcomes = group.removeMembers(members, ctx)
       this.#scheduleMemberExpiry(group.activeMembership.nextExpiryMs())
@@ -186,11 +183,7 @@ export class GroupShard {
     })
   }
 
-  commit(
-    groupId: string,
-    request: OffsetCommitRequest,
-    ends: LogEndsByPartition,
-  ): Promise<readonly (CommitError | null)[]> {
+  commit(groupId: string, request: OffsetCommitRequest, ends: LogEndsByPartition): Promise<CommitResults> {
     this.#admitGroup(groupId)
     return this.apply(groupId, (group, ctx) => group.commit(request, ends, ctx))
   }

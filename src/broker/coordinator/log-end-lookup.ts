@@ -1,21 +1,15 @@
 // Finds the log end offsets that commits are validated against, from a local replica or else from the leader. This is only a
 // sanity check, so an unresponsive leader delays a commit only briefly.
+
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { LogEnd, LogEndsByPartition, OffsetToCommit } from '../../groups/group.ts'
 import { partitionOf } from '../../metadata/cluster-image.ts'
 import { type NodeId, type PartitionKey, partitionKey, partitionOfKey } from '../../model/ids.ts'
 import { listOffsets } from '../../protocol/list-offsets.ts'
-import type { BrokerEnvironment, ConnectPeer } from '../common/broker-environment.ts'
-import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import type { LeaderQueryOptions } from '../requests/lag-meter.ts'
 
 /** The timeout of one lookup. An offset commit waits for at most two: the one already in flight, and its own. */
 const LOOKUP_TIMEOUT_MS = 400
-
-export interface LogEndLookupOptions {
-  readonly environment: BrokerEnvironment
-  readonly registry: Pick<PartitionRegistry, 'find' | 'appliedImage'>
-  readonly connectPeer: ConnectPeer
-}
 
 /** One ListOffsets request, shared by all commits that arrive before it is sent. */
 interface BatchedLogEndRequest {
@@ -24,11 +18,11 @@ interface BatchedLogEndRequest {
 }
 
 export class LogEndLookup {
-  readonly #options: LogEndLookupOptions
+  readonly #options: LeaderQueryOptions
   readonly #unsentLookups = new Map<NodeId, BatchedLogEndRequest>()
   readonly #latestLookupByLeader = new Map<NodeId, Promise<LogEndsByPartition>>()
 
-  constructor(options: LogEndLookupOptions) {
+  constructor(options: LeaderQueryOptions) {
     this.#options = options
   }
 

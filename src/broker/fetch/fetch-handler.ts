@@ -56,9 +56,7 @@ export class FetchHandler<
   }
 
   /**
-   * Serves one fetch request.
-   * @param response the pending response: its batches count against the response memory budget until it is sent. If null, their
-   * memory is released when the fetch completes.
+   * @param response the batches count against the memory budget until it is sent; if it is null, until the fetch completes
    * @throws VltavaError FETCH_SESSION_ID_NOT_FOUND, INVALID_FETCH_SESSION_EPOCH, INVALID_REQUEST, CONNECTION_LOST
    */
   handle(

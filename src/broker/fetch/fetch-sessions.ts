@@ -35,10 +35,7 @@ export class FetchSessions<Position> {
   readonly #memoryLimitBytes: number
   readonly #servesFollowers: boolean
   readonly #sessionsByConnection = new Map<FetchConnection, Map<number, BrokerFetchSession<Position>>>()
-  /**
-   * Sessions and their partitions are counted incrementally, because after a failover thousands of sessions start at once and
-   * each checks the memory limit.
-   */
+  /** These are running totals, because after a failover thousands of sessions start at once and each checks the memory limit. */
   #sessionCount = 0
   #partitions = 0
 
@@ -69,10 +66,7 @@ export class FetchSessions<Position> {
     return parked
   }
 
-  /**
-   * Finds the session of a request, or creates it at epoch 0.
-   * @returns null if the request has no session, or the cache is full
-   */
+  /** Finds the request's session, or creates it at epoch 0. Returns null if the request has no session or the cache is full. */
   resolve(
     { session, partitions }: FetchRequest,
     connection: FetchConnection,

@@ -31,10 +31,7 @@ export interface FetchStrategy<Request extends FetchRequest, Position, Connectio
    * omission confirms that the fetcher's position is unchanged.
    */
   confirm?(position: Position): void
-  /**
-   * The partition's leader or follower role object, compared only by identity. If it changes, the fetch session reports the log's
-   * offsets again.
-   */
+  /** The partition's role object, compared only by identity. If it changes, a fetch session reports the log's offsets again. */
   servingRole(position: Position): unknown
   /** The wait lists that wake a fetch when the partition changes. */
   waitListsFor(position: Position): readonly ParkedFetches[]

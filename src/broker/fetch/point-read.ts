@@ -2,7 +2,7 @@
 import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import { type Offset, partitionKey } from '../../model/ids.ts'
 import { OUTPUT_BUFFER_MAX_BYTES } from '../../model/limits.ts'
-import type { Connection } from '../../net/connection.ts'
+import type { Connection, OutgoingMessage } from '../../net/connection.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { read } from '../../protocol/fetch.ts'
@@ -20,10 +20,7 @@ import type { ReadPriority } from './response-memory-budget.ts'
 
 type Request = RequestOf<typeof read>
 
-interface PointReadResponse {
-  readonly body: ResponseOf<typeof read>
-  readonly payload: readonly Uint8Array[]
-}
+type PointReadResponse = Required<OutgoingMessage<ResponseOf<typeof read>>>
 
 interface ReadyReplica {
   readonly replica: ReadableReplica

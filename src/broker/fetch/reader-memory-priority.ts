@@ -3,10 +3,7 @@ import type { ReadPriority } from './response-memory-budget.ts'
 /** A consumer loses the priority of caught-up consumers after this many responses that leave records unread. */
 const LAGGING_RESPONSES_MAX = 4
 
-/**
- * Ranks a reader (a fetch session, or a connection's sessionless fetches) when response memory is scarce: followers first, then
- * caught-up (tailing) consumers, then the rest.
- */
+/** The priority of a fetch session, or of a connection's sessionless fetches, when response memory is scarce. */
 export class ReaderMemoryPriority {
   readonly #isFollower: boolean
   #laggingResponseCount = LAGGING_RESPONSES_MAX

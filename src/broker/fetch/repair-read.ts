@@ -1,5 +1,6 @@
 import { VltavaError } from '../../model/errors.ts'
 import { partitionKey } from '../../model/ids.ts'
+import type { OutgoingMessage } from '../../net/connection.ts'
 import type { Call } from '../../net/router.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import type { replicaRead } from '../../protocol/replica-read.ts'
@@ -9,10 +10,7 @@ import { readWithinBudget } from './budgeted-read.ts'
 import { totalBytes } from './partition-data.ts'
 import type { ResponseMemoryBudget } from './response-memory-budget.ts'
 
-interface RepairReadResponse {
-  readonly body: ResponseOf<typeof replicaRead>
-  readonly payload: readonly Uint8Array[]
-}
+type RepairReadResponse = Required<OutgoingMessage<ResponseOf<typeof replicaRead>>>
 
 export function handleRepairRead(
   { body, connection, response }: Call<typeof replicaRead>,

@@ -1,6 +1,5 @@
-// Detects consumers that leave their responses unread for too long. The response memory budget runs this check only while other
-// readers lack memory, so a slow consumer that harms nobody stays connected. A disconnected client reconnects and repeats its
-// fetch.
+// Detects consumers that leave their responses unread for too long. The response memory budget checks only while other readers
+// lack memory, so a harmless slow consumer stays connected. A disconnected client reconnects and repeats its fetch.
 import type { Clock } from '../../base/clock.ts'
 import type { LogFields } from '../../base/log.ts'
 import type { ResponseOutput } from '../../net/pending-response.ts'

@@ -4,18 +4,13 @@
 import { RateLimitedLog } from '../../base/rate-limited-log.ts'
 import { budgetBytes, MEMORY_BYTES_PER_ITEM, type MemoryUse } from '../../model/memory-budgets.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
+import type { FetchRequest } from './fetch-strategy.ts'
 import type { FetchConnection } from './response-memory-budget.ts'
 
 /** Each connection may always park one fetch with up to this many partitions, which needs less memory than the connection. */
 const SMALL_FETCH_PARTITIONS_MAX = 16
 const MEMORY_EXHAUSTED_REASON =
   'Fetches return without waiting for records, which costs processor time. Add brokers, or give them more memory.'
-
-interface WaitingFetch {
-  readonly minBytes: number
-  readonly partitions: readonly unknown[]
-  readonly session: { readonly epoch: number } | null
-}
 
 export class WaitingFetches {
   readonly #limitBytes: number
@@ -32,10 +27,8 @@ export class WaitingFetches {
     return { usedBytes: this.#usedBytes, limitBytes: this.#limitBytes }
   }
 
-  /**
-   * Charges a fetch to the memory budget while it is parked. Over the budget, a fetch returns at once with the available records.
-   */
-  serve<Request extends WaitingFetch, Response>(
+  /** Charges a fetch to the budget while it is parked. Over the budget, a fetch returns at once with the available records. */
+  serve<Request extends FetchRequest, Response>(
     request: Request,
     connection: FetchConnection,
     respond: (request: Request) => Response | Promise<Response>,

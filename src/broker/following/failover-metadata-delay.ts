@@ -12,10 +12,7 @@ export interface FailoverMetadataDelayOptions {
   readonly clock: Clock
   /** The leaders that this broker follows but cannot connect to, with the time when each was lost. */
   readonly disconnectedLeaders: () => ReadonlyMap<NodeId, number>
-  /**
-   * Returns two metadata images: `applied`, from which responses are built, and `newest`, which the partitions are about to
-   * apply.
-   */
+  /** Responses are built from the `applied` image; the partitions are about to apply the `newest` one. */
   readonly images: () => Readonly<Record<'applied' | 'newest', ClusterImage>>
   readonly waitForNextImage: (timeoutMs: number) => Promise<void>
 }

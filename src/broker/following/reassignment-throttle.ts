@@ -1,10 +1,12 @@
 // Limits the replication rate of replicas that a reassignment adds, at the leader or at the follower. It never throttles ISR
 // members, or a replica that catches up after a restart, because producers may be waiting for those.
+
 import type { Clock, Timer } from '../../base/clock.ts'
 import { ThrottleBudget } from '../../base/throttle-budget.ts'
 import { type ClusterImage, partitionOf } from '../../metadata/cluster-image.ts'
 import { isBeingAdded } from '../../metadata/reassignment.ts'
 import type { NodeId, TopicPartition } from '../../model/ids.ts'
+import type { ParkedFetches } from '../partition/delayed-requests.ts'
 
 export interface ReassignmentThrottleOptions {
   readonly clock: Clock
@@ -16,9 +18,7 @@ export interface PartitionReplica extends TopicPartition {
   readonly replicaId: NodeId
 }
 
-export interface WakeableFetches {
-  wakeAll(): void
-}
+type WakeableFetches = Pick<ParkedFetches, 'wakeAll'>
 
 export class ReassignmentThrottle {
   readonly #options: ReassignmentThrottleOptions

@@ -20,18 +20,12 @@ import type { PartitionReplica, ReassignmentThrottle } from './reassignment-thro
 /** The timeout of a fetch, on top of its `maxWaitMs`. */
 const FETCH_TIMEOUT_MARGIN_MS = 5_000
 const FETCH_RETRY_BACKOFF_MS = 50
-/**
- * `maxWaitMs` of a sessionless fetch that is sent while another fetch is in flight. It is short, so that a single fetch soon
- * covers all partitions again.
- */
+/** A sessionless fetch that overlaps another waits at most this long, so that one fetch soon covers all partitions again. */
 const CONCURRENT_FETCH_WAIT_MAX_MS = 50
 /** How long the next fetch waits for the logs to apply a response. One slow log must not hold up the others. */
 const LOG_WRITE_WAIT_MAX_MS = 50
 const FETCH_SESSION_ID = 1
-/**
- * The fraction of the connection's fetch size limit (`nextFetchMaxBytes`) that a fetch may request, so that a large response does
- * not delay heartbeats.
- */
+/** A fetch requests at most this fraction of `nextFetchMaxBytes`, so that a large response does not delay heartbeats. */
 const FETCH_SIZE_LIMIT_FRACTION = 0.5
 /** If the fetcher has sent nothing for this long, on top of `maxWaitMs`, it sends a keepalive notification. */
 const KEEPALIVE_MARGIN_MS = 250

@@ -1,7 +1,9 @@
 // Requests that wait at a partition (Kafka's purgatory): an acks=all produce until its records are committed, a DeleteRecords
 // until all ISR members have applied it, and a fetch until there is data.
+
 import type { VltavaError } from '../../model/errors.ts'
 import type { NodeId, Offset } from '../../model/ids.ts'
+import type { PartitionLeader } from '../../replication/partition-leader.ts'
 
 /** A produce request that waits for the high watermark to reach `endOffset`. */
 export interface PendingAck {
@@ -61,14 +63,7 @@ export interface PendingDeletion {
   settle(error: VltavaError | null): void
 }
 
-export interface IsrLogStartOffsets {
-  /**
-   * Whether the ISR is below min.insync.replicas. Replicas outside the ISR may then be elected (KIP-966), and their log start
-   * offsets are unknown.
-   */
-  readonly isBelowMinIsr: boolean
-  followerLogStartOffset(replicaId: NodeId): Offset
-}
+type IsrLogStartOffsets = Pick<PartitionLeader, 'isBelowMinIsr' | 'followerLogStartOffset'>
 
 /** The pending deletions of one leader epoch. Each completes once no electable replica has the records. */
 export class PendingDeletions {
@@ -92,7 +87,10 @@ export class PendingDeletions {
     this.#pending.delete(deletion)
   }
 
-  /** Completes the deletions that all ISR followers have applied. */
+  /**
+   * Completes the deletions that all ISR followers have applied. None completes while the ISR is below min.insync.replicas:
+   * replicas outside the ISR may then be elected (KIP-966), and their log start offsets are unknown.
+   */
   release(followers: () => readonly NodeId[]): void {
     if (this.#pending.size === 0 || this.#isrLogStarts.isBelowMinIsr) return
     const replicas = followers()

@@ -80,10 +80,7 @@ export class FollowerRole implements TopicPartition {
     return this.stateMachine.leaderEpoch
   }
 
-  /**
-   * The high watermark, frozen while this log has records below the leader's log start offset: those cannot be checked for
-   * divergence.
-   */
+  /** The value is frozen while this log has records below the leader's log start, which cannot be checked for divergence. */
   get highWatermark(): Offset {
     return this.#frozenHighWatermark ?? this.stateMachine.highWatermark
   }
@@ -131,10 +128,7 @@ export class FollowerRole implements TopicPartition {
     return settled
   }
 
-  /**
-   * Called when the log is written up to `endOffset`. If that completes the append in flight, reports it to the
-   * PartitionFollower.
-   */
+  /** Called when the log is written up to `endOffset`. Tells the state machine if that completes the append in flight. */
   written(endOffset: Offset): void {
     if (this.#pendingAppendEndOffset === null || endOffset < this.#pendingAppendEndOffset) return
     this.#pendingAppendEndOffset = null
@@ -182,10 +176,7 @@ export class FollowerRole implements TopicPartition {
     }
   }
 
-  /**
-   * The offset that the log start must advance to: the leader's log start offset, capped at this log's end. null if the log
-   * already starts there or later.
-   */
+  /** The leader's log start offset, capped at this log's end; null if this log already starts there or later. */
   get #pendingLogStartOffset(): Offset | null {
     const { stateMachine, log } = this
     const offset = Math.min(stateMachine.logStartOffset, log.logEndOffset)
@@ -235,8 +226,7 @@ export class FollowerRole implements TopicPartition {
     const { log, stateMachine, topicId, partition } = this
     const startOffset = log.logStartOffset
     const fields = { topicId, partition, offset: baseOffset, logEndOffset: startOffset }
-    // Keep the log start offset. If it moved back and this replica became leader, deleted records would reappear and offsets be
-    // reused.
+    // Keep the log start offset: if it moved back and this replica became leader, deleted records and used offsets would return.
     const empty = (): Promise<void> => log.truncateFullyAndStartAt(baseOffset, { keepsStart: true })
     if ((await this.#retryTruncation(empty, fields)) && !this.#hasEnded) {
       // Emptying the log has reset its `compactedBelow` offset, so store the leader's value again before appending.

@@ -74,10 +74,7 @@ export class ImagePublisher {
     if (work.length > 0 && before !== EMPTY_IMAGE) this.#trackPartitionChanges(before, image, done)
   }
 
-  /**
-   * Resolves when the local partitions have applied the published metadata at `offset`, or on timeout; null if nothing is
-   * pending.
-   */
+  /** Resolves when the local partitions have applied the metadata at `offset`, or on timeout; null if nothing is pending. */
   pendingChangesFor(offset: MetadataOffset): Promise<void> | null {
     for (const { previousImageOffset, imageOffset, done } of this.#unfinishedChanges)
       if (previousImageOffset < offset && offset <= imageOffset) return done

@@ -55,7 +55,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
   readonly kind = 'leader'
   readonly stateMachine: PartitionLeader
   readonly log: PartitionLog
-  /** The number of log truncations in this role. Always 0, because a leader never truncates its log. */
+  /** A leader never truncates its log. */
   readonly truncations = 0
   readonly pendingAcks = new PendingAcks()
   readonly pendingDeletions: PendingDeletions

@@ -70,8 +70,7 @@ export class LocalLogs {
     const { directory, environment, nodeId } = this.#options
     if (this.#partitionsOnDisk.has(key) || !isInIsrOrElr(image, nodeId)) return
     const target = partitionOfKey(key)
-    // The data directory durably lists each new log before its first use. A log that is not listed was never created, so nothing
-    // is lost.
+    // The data directory durably lists each log before its first use, so an unlisted log was never created and nothing is lost.
     if (!directory.wasLogCreatedHere(target)) return
     this.#offlinePartitions.set(key, target)
     environment.log.error('log-missing', { topic: topic.name, ...target })

@@ -46,10 +46,7 @@ export interface PartitionRegistryOptions extends LocalLogsOptions {
   readonly brokerEpoch: () => BrokerEpoch | null
   /** Called when an image is published. At that point no hosted partition has a role from a newer image. */
   readonly onImagePublished: (before: ClusterImage, after: ClusterImage) => void
-  /**
-   * Called when partitions became leader or follower after their metadata image was published. At that point no partition has a
-   * role from an image newer than the published one.
-   */
+  /** Called when partitions took their roles after their image was published. No role is then from an unpublished image. */
   readonly onRoleChangeAfterPublish: () => void
 }
 
@@ -69,10 +66,7 @@ export class PartitionRegistry {
   readonly #deletedTopics = new Set<TopicId>()
   /** Partitions to retry: opening, updating or deleting them failed for lack of space, file descriptors or permissions. */
   readonly #failedPartitions = new Set<PartitionKey>()
-  /**
-   * Assigned logs that existed at startup and are not open yet. Until all of them are open, the broker cannot tell which logs are
-   * lost.
-   */
+  /** Assigned logs that existed at startup and are not open yet. Until all are open, the broker cannot tell which are lost. */
   readonly #unopenedStartupLogs = new Set<PartitionKey>()
   #logCountAtStartup = 0
   readonly #retryTimer: WakeTimer
@@ -185,10 +179,7 @@ export class PartitionRegistry {
     return waiters.waitUntilReached(1, timeoutMs)
   }
 
-  /**
-   * Waits, up to the timeout, until the local logs are created or deleted as the published metadata record at `offset` requires.
-   * Used by admin requests.
-   */
+  /** Lets an admin request wait, up to the timeout, for the log creations and deletions of the published record at `offset`. */
   async whenLogChangesApplied(offset: MetadataOffset, timeoutMs: number): Promise<void> {
     const work = this.#imagePublisher.pendingChangesFor(offset)
     if (work !== null) await settledWithin(this.#options.environment.clock, [work], timeoutMs)
@@ -286,8 +277,7 @@ export class PartitionRegistry {
     for (const { topic, after } of [...delta.newOrChangedPartitions, ...delta.reconfiguredLocalPartitions])
       if (after.replicas.includes(this.#options.nodeId))
         changed.add(partitionKey(topic.topicId, after.partition))
-    // Broker changes affect which replicas may join the ISR, so update every partition that this broker leads or is about to
-    // lead.
+    // Broker changes affect which replicas may join the ISR, so update every partition whose assigned leader is this broker.
     if (delta.changedBrokerIds.length > 0)
       for (const key of this.#hostedPartitions.keys()) if (this.#isAssignedLeader(key)) changed.add(key)
     for (const key of changed) {

@@ -17,10 +17,7 @@ type QueuedTaskKind = Exclude<ReconcileTaskKind, 'role'>
 
 const PRIORITIES: readonly LogCreationPriority[] = ['write', 'read', 'background']
 
-/**
- * Concurrency limits by task kind. The data directory serializes log deletions anyway, and more concurrent ones would only delay
- * log creations.
- */
+/** The data directory serializes log deletions anyway, so more concurrent `cleanup` tasks would only delay log creations. */
 const TASKS_IN_FLIGHT_MAX: Readonly<Record<QueuedTaskKind, number>> = { recover: 16, create: 8, cleanup: 1 }
 
 export interface ReconcileTask {

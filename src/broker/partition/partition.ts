@@ -18,14 +18,12 @@ import type { BrokerStates } from '../../replication/join-eligibility.ts'
 import { PartitionFollower } from '../../replication/partition-follower.ts'
 import { PartitionLeader } from '../../replication/partition-leader.ts'
 import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
-import type { FollowerLivenessTracker } from '../cluster/follower-liveness-tracker.ts'
 import type { FollowerNotifier } from '../cluster/follower-notifier.ts'
-import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
+import type { BrokerSettings } from '../common/broker-environment.ts'
 import { ParkedFetches } from './delayed-requests.ts'
 import { FollowerRole } from './follower-role.ts'
-import type { IsrProposer } from './isr-proposer.ts'
-import type { LagCheck, Tickable } from './lag-check.ts'
-import { LeaderRole, type TopicLimits } from './leader-role.ts'
+import type { Tickable } from './lag-check.ts'
+import { LeaderRole, type LeaderRoleOptions, type TopicLimits } from './leader-role.ts'
 import type { ReadableReplica } from './readable-replica.ts'
 import { type ReadRequest, type ReadResult, readReplica, replicaBounds } from './replica-read.ts'
 
@@ -41,22 +39,16 @@ export interface LeaderFetchers {
   unfollow(partition: Partition): void
   /** Reports an fsync to the leader, even while the fetch is parked. */
   reportFlush(partition: Partition, flushedOffset: Offset): void
-  /**
-   * Makes the next fetch report to the leader this replica's current flushed offset, log start offset and whether its log is
-   * corrupt.
-   */
+  /** Makes the next fetch report this replica's current flushed offset, its log start offset and whether its log is corrupt. */
   markChanged(partition: Partition): void
 }
 
-export interface PartitionServices {
+export interface PartitionServices
+  extends Pick<LeaderRoleOptions, 'environment' | 'isrProposer' | 'followerLiveness' | 'lagCheck'> {
   readonly nodeId: NodeId
-  readonly environment: BrokerEnvironment
   readonly settings: BrokerSettings
-  readonly isrProposer: Pick<IsrProposer, 'propose'>
-  readonly followerLiveness: FollowerLivenessTracker
   readonly followerNotifier: Pick<FollowerNotifier, 'notify'>
   readonly fetchers: LeaderFetchers
-  readonly lagCheck: Pick<LagCheck, 'tickUntilIdle'>
 }
 
 export class Partition implements TopicPartition, Tickable {

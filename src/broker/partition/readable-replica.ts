@@ -67,10 +67,7 @@ export class ReadableFollower implements ReadableReplica {
   #servesConsumers: boolean
   #hasRoleEnded = false
   #truncationCount = 0
-  /**
-   * Whether the log still has records below the leader's log start offset. They may differ from the records that were committed
-   * at those offsets.
-   */
+  /** Whether the log still has records below the leader's log start offset, which may differ from the committed ones. */
   #awaitsLogStartAdvance = false
   #leaderLiveness: LeaderLiveness
   /** Since when replication has been failing although the leader responds; null while it makes progress. */
@@ -176,8 +173,7 @@ export class ReadableFollower implements ReadableReplica {
   wakeConsumersIfChanged(): void {
     if (this.#hasRoleEnded) return
     const { highWatermark: previous, isServed: wasServed } = this.#stateAtLastWake
-    // Keep consumer fetches parked while the log is truncated or its start offset is advanced. If woken, they would get a
-    // transient error.
+    // Keep consumer fetches parked during a truncation or an advance of the log start: they would only get a transient error.
     const highWatermark = this.#isTruncating ? previous : this.highWatermark
     const isServed =
       this.#servesConsumers && this.#options.stateMachine.matchesLeader && !this.#isLeaderSilent()

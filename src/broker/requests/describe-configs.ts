@@ -21,6 +21,7 @@ import type { describeConfigs } from '../../protocol/configs.ts'
 
 type Request = RequestOf<typeof describeConfigs>
 type Response = ResponseOf<typeof describeConfigs>
+type ConfigEntry = Response['configs'][number]
 
 export interface NodeConfigSources {
   readonly nodeId: NodeId
@@ -66,14 +67,9 @@ export function topicConfigEntries(configs: ReadonlyMap<string, string>): Respon
   })
 }
 
-type ConfigValueWithSource = Pick<Response['configs'][number], 'source'> & {
-  readonly value: number | string | null
-}
+type ConfigValueWithSource = Pick<ConfigEntry, 'source'> & { readonly value: number | string | null }
 
-function nodeConfigEntry(
-  name: NodeSettingName,
-  { value, source }: ConfigValueWithSource,
-): Response['configs'][number] {
+function nodeConfigEntry(name: NodeSettingName, { value, source }: ConfigValueWithSource): ConfigEntry {
   const row = NODE_SETTINGS[name]
   return {
     name,

@@ -17,10 +17,12 @@ const TIME_SLICE_MS = 5
 /** A record timestamp more than this far in the future gives an unknown lag: 0 would hide a stalled consumer. */
 const CLOCK_SKEW_MAX_MS = 10_000
 
-type ConsumerPosition = RequestOf<typeof measureLag>['positions'][number]
+type Request = RequestOf<typeof measureLag>
+type ConsumerPosition = Request['positions'][number]
 export type Lag = NonNullable<ResponseOf<typeof measureLag>['lags'][number]>
 
-export interface LagMeterOptions {
+/** What a component needs to query a partition's leader, whether that is this broker or another. */
+export interface LeaderQueryOptions {
   readonly environment: BrokerEnvironment
   readonly registry: Pick<PartitionRegistry, 'find' | 'appliedImage'>
   readonly connectPeer: ConnectPeer
@@ -31,22 +33,18 @@ interface LagMeasurement extends TimestampLookup {
 }
 
 export class LagMeter {
-  readonly #options: LagMeterOptions
+  readonly #options: LeaderQueryOptions
   readonly #timestampCache: RecordTimestampCache
   /** Serializes the reads of all requests, so that only one batch is in memory at a time. */
   #timestampReadQueue: Promise<unknown> = Promise.resolve()
 
-  constructor(options: LagMeterOptions) {
+  constructor(options: LeaderQueryOptions) {
     this.#options = options
     this.#timestampCache = new RecordTimestampCache(options.environment.cpu)
   }
 
   /** Returns the consumer lag at each requested offset; null where unknown. Never rejects. */
-  async measure({
-    positions,
-    relay,
-    skipsAges,
-  }: RequestOf<typeof measureLag>): Promise<readonly (Lag | null)[]> {
+  async measure({ positions, relay, skipsAges }: Request): Promise<readonly (Lag | null)[]> {
     const { environment, registry } = this.#options
     const local = positions.map((position) => this.#measureLocally(position))
     const lags: (Lag | null)[] = local.map((entry) => entry?.result ?? null)
@@ -108,10 +106,7 @@ export class LagMeter {
     }
   }
 
-  async #measureAtLeader(
-    leaderId: NodeId,
-    request: RequestOf<typeof measureLag>,
-  ): Promise<readonly (Lag | null)[]> {
+  async #measureAtLeader(leaderId: NodeId, request: Request): Promise<readonly (Lag | null)[]> {
     const { connectPeer, registry } = this.#options
     const connection = await connectPeer(leaderId, registry.appliedImage.brokers.get(leaderId)?.url ?? null)
     const { body } = await connection.request(measureLag, request, { timeoutMs: MEASUREMENT_TIMEOUT_MS })

@@ -143,8 +143,7 @@ export class ProduceHandler {
 
   #whenCommitted(role: LeaderRole, appended: LeaderAppendResult, deadline: ProduceDeadline): Promise<void> {
     return new Promise((resolve, reject) => {
-      // For a duplicate, the original may be from an earlier leader epoch, so also wait until this epoch's start offset is
-      // committed (REP-46).
+      // A duplicate's original may be from an earlier leader epoch, so also wait until this epoch's start is committed (REP-46).
       const endOffset = Math.max(appended.endOffset, role.stateMachine.leaderEpochStartOffset)
       let settled = false
       const ack: PendingAck = {
@@ -179,8 +178,7 @@ export class ProduceHandler {
 
 function failedResponse(thrown: unknown): PartitionResponse {
   const producerEvicted = thrown instanceof VltavaError && thrown.code === 'UNKNOWN_PRODUCER_ID'
-  // Report UNKNOWN_PRODUCER_ID as INVALID_PRODUCER_EPOCH: after the former, 0.2.0 clients keep their producer id and are rejected
-  // forever.
+  // Send INVALID_PRODUCER_EPOCH instead: after UNKNOWN_PRODUCER_ID, 0.2.0 clients keep their id and are rejected forever.
   const error = producerEvicted
     ? wireError('INVALID_PRODUCER_EPOCH', thrown.message)
     : toPartitionError(thrown)

@@ -83,9 +83,7 @@ export class ClockCheck {
     }
   }
 
-  /**
-   * Logs only when the wall clock becomes trusted or untrusted, or the reason changes, because a clock may stay wrong for weeks.
-   */
+  /** Logs only changes of the trust or of its reason, because a clock may stay wrong for weeks. */
   #logTrustChange(
     distrustReason: ClockDistrustReason | null,
     wallMs: number,

@@ -25,7 +25,6 @@ export interface LogCleanerOptions {
 export class LogCleaner {
   readonly #options: LogCleanerOptions
   readonly #sleeper: InterruptibleSleep
-  /** The earliest retry time of each log whose compaction failed. */
   readonly #backoffUntilMsByPartition = new Map<PartitionKey, number>()
   #cleanerLoopPromise: Promise<void> | null = null
   /** How long the cleaner must sleep to get back to the rate that `ioMaxBytesPerSecond` allows. */
@@ -108,8 +107,7 @@ export class LogCleaner {
     try {
       const outcome = await partition.log.compaction.run({
         highWatermark: partition.highWatermark,
-        // Add the elapsed monotonic time to the wall time checked at the start: a compaction may take hours, in which the wall
-        // clock may jump.
+        // Extrapolate from the wall time checked at the start: a compaction may take hours, in which the wall clock may jump.
         nowMs: () => wallTimeAt(time, clock.monotonicMs()),
         keyMapBytes: this.#keyMapBytes,
         seed: [random.below(2 ** 32) | 0, random.below(2 ** 32) | 0],
