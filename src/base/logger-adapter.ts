@@ -4,11 +4,7 @@ import { errorFields, eventLine, stackLines } from './log-text.ts'
 import { isError } from './type-checks.ts'
 
 /** A `Log`, a logger of pino, bunyan or winston, `console`, or any object with these methods that takes a line of text. */
-export interface Logger {
-  debug(event: string, fields?: LogFields): void
-  info(event: string, fields?: LogFields): void
-  warn(event: string, fields?: LogFields): void
-  error(event: string, fields?: LogFields): void
+export interface Logger extends Omit<Log, 'child'> {
   /** If `child` is absent, each log method gets one argument: the event and its fields as a string. */
   child?(fields: LogFields): Logger
 }

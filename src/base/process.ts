@@ -19,9 +19,8 @@ export interface Process {
   readonly memoryBytes?: number
   isRunning(identity: ProcessIdentity): boolean
   /**
-   * Exits on a fatal error, such as a failed fsync or a broken invariant. The in-memory implementation records the reason and
-   * stops its node instead.
-   * @param error null if there is no underlying error
+   * Exits on a fatal error, such as a failed fsync or a broken invariant; `error` is null if there is no underlying error. The
+   * in-memory implementation records the reason and stops its node instead.
    */
   fail(reason: string, error: unknown): void
 }

@@ -21,10 +21,7 @@ export class ThrottleBudget {
     return this.#bytesPerSecond === null ? Number.POSITIVE_INFINITY : this.#capacity
   }
 
-  /**
-   * Changes the rate. A negative balance carries over, unless the limit is removed.
-   * @param bytesPerSecond 1 or more; null for no limit
-   */
+  /** Sets the rate: 1 or more, or null for no limit. A negative balance carries over, unless the limit is removed. */
   setRate(bytesPerSecond: number | null, nowMs: number): void {
     assert(bytesPerSecond === null || bytesPerSecond >= 1, 'a rate must be 1 byte per second or more')
     if (bytesPerSecond === this.#bytesPerSecond) return

@@ -18,6 +18,8 @@ const RAW_OR_PREDEFINED_MODE = 0
 const RLE_MODE = 1
 const NEW_TABLE_MODE = 2
 
+type SequenceTables = readonly [EntropyDecodingTable, EntropyDecodingTable, EntropyDecodingTable]
+
 interface FseAlphabet extends FseLimits {
   readonly predefined: EntropyDecodingTable
 }
@@ -135,11 +137,7 @@ export class ZstdBlockDecoder {
 
   #runSequences(bits: BackwardBitReader, literals: CodecInput, count: number): void {
     const output = this.#output
-    const [literalTable, offsetTable, matchTable] = this.#fseTables as readonly [
-      EntropyDecodingTable,
-      EntropyDecodingTable,
-      EntropyDecodingTable,
-    ]
+    const [literalTable, offsetTable, matchTable] = this.#fseTables as SequenceTables
     let literal = literalTable.entries[bits.read(literalTable.sizeLog2)]!
     let offset = offsetTable.entries[bits.read(offsetTable.sizeLog2)]!
     let match = matchTable.entries[bits.read(matchTable.sizeLog2)]!

@@ -5,6 +5,7 @@ import { VltavaError } from '../model/errors.ts'
 import type { LeaderEpoch, Offset } from '../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../model/limits.ts'
 import { HEADER_BYTES, updateCrc, writeBatchSize, writeHeaderFields } from './batch-format.ts'
+import type { ProducerHeaderFields } from './batch-sequence.ts'
 import {
   VARINT_MAX_BYTES,
   VARLONG_MAX_BYTES,
@@ -42,15 +43,12 @@ export interface BatchBuilderOptions {
   readonly buffer?: Uint8Array | undefined
 }
 
-export interface AssignedBatchHeaderFields {
+/** The producer fields default to -1, which means that the producer is not idempotent. */
+export interface AssignedBatchHeaderFields extends Partial<ProducerHeaderFields> {
   /** Default 0; the leader assigns the real offset. */
   readonly baseOffset?: Offset
   /** Default -1; the leader assigns the real epoch. */
   readonly leaderEpoch?: LeaderEpoch
-  /** The three producer fields default to -1: not idempotent. */
-  readonly producerId?: number
-  readonly producerEpoch?: number
-  readonly baseSequence?: number
 }
 
 const EXPECTED_BYTES_DEFAULT = 1024
@@ -202,10 +200,7 @@ export class BatchBuilder {
   }
 }
 
-/**
- * An upper bound of the size of a record in a batch, for memory accounting. Computed without encoding, and without headers at
- * most 17 bytes too high.
- */
+/** An upper bound of a record's size in a batch, for memory accounting. Without headers it is at most 17 bytes too high. */
 export function recordSizeBytes(record: RecordInput): number {
   const { key, value, headers } = record
   let bytes =

@@ -1,6 +1,5 @@
 // Removes records from a batch for compaction. The remaining records keep their bytes, offsets and timestamps. The batch keeps
 // its range of offsets, its leader epoch and its producer, so it still fits into the log.
-import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import { compressBatch } from './batch-compression.ts'
 import {
   attributesOf,
@@ -14,6 +13,7 @@ import {
   writeMaxTimestamp,
   writeRecordsCount,
 } from './batch-format.ts'
+import type { ReadRecordsOptions } from './batch-reader.ts'
 import { RecordCursor } from './record-cursor.ts'
 
 interface KeptRecords {
@@ -25,17 +25,12 @@ interface KeptRecords {
 }
 
 /**
- * Returns the batch itself if `keeps` accepts all records, null if it accepts none, else a new batch.
- * @param batch exactly one batch, with a verified checksum.
- * @param options `decompressed`: the records of a compressed batch. The kept ones are compressed again.
+ * Returns the batch itself if `keeps` accepts all records, null if it accepts none, else a new batch, which is compressed if the
+ * original was. `batch` must be exactly one batch, with a verified checksum.
  */
 export function filterRecords(
   batch: Uint8Array,
-  options: {
-    readonly keeps: (record: RecordCursor) => boolean
-    readonly cpu: ChecksumsAndCodecs
-    readonly decompressed?: Uint8Array | undefined
-  },
+  options: ReadRecordsOptions & { readonly keeps: (record: RecordCursor) => boolean },
 ): Uint8Array | null {
   const { cpu, decompressed } = options
   const cursor = new RecordCursor(batch, decompressed)

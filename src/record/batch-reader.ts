@@ -49,7 +49,7 @@ export interface BatchHeader extends BatchFields {
   readonly isControl: boolean
 }
 
-interface ReadRecordsOptions {
+export interface ReadRecordsOptions {
   readonly cpu: ChecksumsAndCodecs
   /** The records of a compressed batch, if the caller has already decompressed them. */
   readonly decompressed?: Uint8Array | undefined
@@ -75,10 +75,7 @@ export function checkFraming(bytes: Uint8Array, position: number): number {
   return sizeBytes
 }
 
-/**
- * Calls `visit` for each batch. Checks the framing only, not the magic byte or CRC.
- * @throws VltavaError CORRUPT_MESSAGE at the first incomplete batch, after visiting the earlier ones.
- */
+/** Calls `visit` for each batch, up to an incomplete one, where it throws CORRUPT_MESSAGE. Magic and CRC are not checked. */
 export function forEachBatch(bytes: Uint8Array, visit: (position: number, sizeBytes: number) => void): void {
   let position = 0
   while (position < bytes.length) {

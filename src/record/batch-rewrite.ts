@@ -34,10 +34,7 @@ export function withRecords(
   return updateCrc(copy, cpu)
 }
 
-/**
- * Copies the batch with another producer id, epoch and sequence. After an epoch bump, an idempotent producer resends its
- * unacknowledged batches with sequences from 0.
- */
+/** After an epoch bump, an idempotent producer resends its unacknowledged batches as such copies, with sequences from 0. */
 export function withProducer(
   batch: Uint8Array,
   options: ProducerHeaderFields & { readonly cpu: ChecksumsAndCodecs },

@@ -84,8 +84,7 @@ export function validateBatch(bytes: Uint8Array, position: number, options: Batc
 
 /**
  * Validates every record of exactly one batch: lengths, offset deltas (with gaps only in a compacted batch), timestamps, headers,
- * and that no bytes follow the last record.
- * @returns the largest record timestamp; -1 if the batch is empty.
+ * and that no bytes follow the last record. Returns the largest record timestamp; -1 if the batch is empty.
  */
 export function deepValidateRecords(batch: Uint8Array, decompressed?: Uint8Array): number {
   const cursor = new RecordCursor(batch, decompressed)
@@ -150,10 +149,7 @@ function decompressionLimitError(position: number): VltavaError {
   )
 }
 
-/**
- * Too small a max timestamp would hide records from timestamp lookups and let retention delete them too early; too large a one
- * would keep them forever.
- */
+/** Too low a max timestamp hides records from lookups and lets retention delete them early; too high, it keeps them forever. */
 function correctMaxTimestamp(batch: Uint8Array, maxTimestampMs: number, cpu: ChecksumsAndCodecs): void {
   if (maxTimestampOf(batch, 0) === maxTimestampMs) return
   writeMaxTimestamp(batch, 0, maxTimestampMs)

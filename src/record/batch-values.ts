@@ -41,10 +41,7 @@ export function* packValues(values: Iterable<Uint8Array>, options: PackValuesOpt
   if (builder.recordsCount > 0) yield builder.build({ baseOffset, leaderEpoch })
 }
 
-/**
- * The inverse of `packValues`; yields views into `bytes`.
- * @throws VltavaError CORRUPT_MESSAGE or INVALID_RECORD if a batch is not one that `packValues` would produce.
- */
+/** Reverses `packValues`, yielding views into `bytes`. Any other batch throws CORRUPT_MESSAGE or INVALID_RECORD. */
 export function* unpackValues(
   bytes: Uint8Array,
   options: { readonly cpu: ChecksumsAndCodecs; readonly leaderEpoch: LeaderEpoch },

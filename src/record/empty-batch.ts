@@ -72,9 +72,8 @@ export function clipEmptyBatch(
 }
 
 /**
- * Aligns fetched batches with a follower's log end offset. Each replica compacts independently, so the leader's first batch may
- * be an empty one that starts before that offset; it is then clipped.
- * @param bytes whole validated batches.
+ * Aligns whole, validated batches from a fetch with a follower's log end offset. Each replica compacts independently, so the
+ * leader's first batch may be an empty one that starts before that offset; it is then clipped.
  */
 export function clipLeadingEmptyBatch(
   bytes: Uint8Array,

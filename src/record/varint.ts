@@ -74,16 +74,10 @@ function writeOver32BitVarlong(target: Uint8Array, start: number, value: number)
   return position
 }
 
-/**
- * Returned by `peekVarint` if there is no varint of one or two bytes. Unpacked like a normal result, it gives a size of 0 and a
- * value below any valid length or delta.
- */
+/** The result of `peekVarint` on failure. It unpacks to a size of 0 and a value below any valid length or delta. */
 export const PEEK_VARINT_FAILED = -(2 ** 30)
 
-/**
- * Reads a varint of one or two bytes without a cursor.
- * @returns `value << 2 | sizeInBytes`; PEEK_VARINT_FAILED if the varint is longer, or cut off by the end of `bytes`.
- */
+/** Reads a varint of 1 or 2 bytes as `value << 2 | sizeInBytes`. Returns PEEK_VARINT_FAILED if it is longer or cut off. */
 export function peekVarint(bytes: Uint8Array, position: number): number {
   // An out-of-bounds read yields undefined, for which both comparisons below are false.
   const first = bytes[position]!
@@ -93,10 +87,7 @@ export function peekVarint(bytes: Uint8Array, position: number): number {
   return second < 0x80 ? (((((first & 0x7f) >> 1) | (second << 6)) ^ sign) << 2) | 2 : PEEK_VARINT_FAILED
 }
 
-/**
- * Reads an int32 at `cursor.position` and advances the cursor.
- * @returns false, with the cursor unchanged, if the value extends beyond `end` or does not fit into 32 bits.
- */
+/** Reads an int32 and advances the cursor. Returns false, with the cursor unchanged, if it overruns `end` or 32 bits. */
 export function readVarint(bytes: Uint8Array, cursor: VarintCursor, end: number): boolean {
   let position = cursor.position
   let zigZag = 0
@@ -115,10 +106,7 @@ export function readVarint(bytes: Uint8Array, cursor: VarintCursor, end: number)
   return false
 }
 
-/**
- * Reads an int64 at `cursor.position` and advances the cursor.
- * @returns false, with the cursor unchanged, if the value extends beyond `end`, exceeds 10 bytes or is not a safe integer.
- */
+/** Like `readVarint`, for an int64. Returns false if the value overruns `end` or 10 bytes, or is not a safe integer. */
 export function readVarlong(bytes: Uint8Array, cursor: VarintCursor, end: number): boolean {
   let position = cursor.position
   if (position >= end) return false

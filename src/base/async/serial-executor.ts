@@ -16,7 +16,7 @@ export class SerialExecutor {
   #closed = false
   #idle = deferred<void>()
 
-  /** @param waitingMax maximum number of queued tasks, excluding the running one; at least 1 */
+  /** `queuedTasksMax` is at least 1 and does not count the running task. */
   constructor(queuedTasksMax = 1024) {
     this.#queuedTasksMax = queuedTasksMax
     this.#idle.resolve()

@@ -12,10 +12,7 @@ export class WakeTimer {
     this.#onWake = onWake
   }
 
-  /**
-   * Schedules the wake-up for monotonic time `dueMs`. If the timer is already due earlier, it is kept, which is cheaper than
-   * replacing it.
-   */
+  /** Schedules the wake-up for monotonic time `dueMs`. A timer that is due earlier is kept, which is cheaper than a new one. */
   arm(dueMs: number): void {
     if (dueMs >= this.#dueMs) return
     this.#timer?.cancel()

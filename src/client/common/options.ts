@@ -57,11 +57,9 @@ export function booleanOption(fallback: boolean): Option<boolean> {
   }
 }
 
-export function customOption<T>(option: {
-  readonly fallback: T
-  readonly allowed: string
-  readonly check: (value: unknown) => boolean
-}): Option<T> {
+export function customOption<T>(
+  option: Pick<Option<T>, 'allowed' | 'check'> & { readonly fallback: T },
+): Option<T> {
   return { ...option, fallback: { value: option.fallback } }
 }
 
@@ -96,7 +94,6 @@ export function requireNonNegativeInteger(value: number, what: string): number {
   throw new VltavaError('INVALID_ARGUMENT', `${what} must be a whole number from 0, got ${showValue(value)}.`)
 }
 
-/** Validates options and applies defaults. */
 export function resolveOptions<T extends OptionTable>(
   table: T,
   input: OptionsInput<T>,

@@ -105,10 +105,7 @@ function parsePositions(text: string): readonly TokenPosition[] | null {
   return positions
 }
 
-/**
- * Builds the consistency token for the position after a consumed record.
- * @param topic the topic of the consumer that returned the record.
- */
+/** Builds the consistency token for the position after a record. `topic` is that of the consumer that returned the record. */
 export function recordToken(record: ConsumerRecord, topic: TopicIdentity | null): string {
   const { topic: name, partition, offset, leaderEpoch } = requireObject(record, 'tokenOf')
   if (topic !== null && name === topic.name && [partition, offset, leaderEpoch].every(isNonNegativeInteger))

@@ -41,8 +41,7 @@ export class CausalBatchSplitter {
   ) {
     const onUnmetDependency = (problem: ConsumerProblem): void => {
       environment.log.warn('dependency-not-met', { ...problem, error: problem.error.message })
-      // Defer the user's callback, so that an exception from it cannot interrupt reading. It still runs before the record is
-      // delivered.
+      // Defer the user's callback, so that its exceptions cannot interrupt reading. It still runs before the record is delivered.
       if (onProblem !== null) queueMicrotask(() => onProblem(problem))
     }
     this.#environment = environment
@@ -62,8 +61,7 @@ export class CausalBatchSplitter {
 
   /**
    * Returns the records before the first with an unmet dependency. Even if there are none, the result may skip offsets removed by
-   * compaction.
-   * @param open decompresses the batch.
+   * compaction. `open` decompresses the batch.
    */
   next({ state, batch }: DequeuedBatch, open: () => BatchSlice): DeliverableRecords {
     const order = this.#causalOrder

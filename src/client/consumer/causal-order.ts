@@ -7,14 +7,13 @@ import { DEPENDS_ON_HEADER, parseToken, type TokenPosition } from '../common/tok
 import type { ConsumerProblem } from './consumer-options.ts'
 import type { CausalDependencyWait, PartitionState } from './partition-state.ts'
 
+/** A dependency's partition: `'expected'` if it will be consumed once it is in the metadata, null if it is not consumed. */
+export type DependencyPartition = PartitionState | 'expected' | null
+
 export interface CausalOrderOptions {
   readonly cpu: ChecksumsAndCodecs
   readonly causalWaitMs: number
-  /**
-   * Finds the partition that a dependency refers to. Returns `'expected'` if it will be consumed once it appears in the metadata,
-   * and null if this consumer does not read it.
-   */
-  readonly findPartition: (dependency: TokenPosition) => PartitionState | 'expected' | null
+  readonly findPartition: (dependency: TokenPosition) => DependencyPartition
   readonly onUnmetDependency: (problem: ConsumerProblem) => void
 }
 
@@ -39,10 +38,7 @@ export class CausalOrder {
     PartitionState,
     { readonly offset: Offset; readonly keys: Set<string> }
   >()
-  /**
-   * For each partition: an offset that a dependent record timed out waiting for. Later records do not wait while the partition
-   * still cannot reach that offset.
-   */
+  /** Per partition: an offset that a record timed out waiting for. Later records do not wait while it remains unreachable. */
   readonly #timedOutDependencyOffsets = new WeakMap<PartitionState, Offset>()
   /** Per topic: the lowest awaited partition that did not appear in the metadata in time. Later records do not wait for it. */
   readonly #missingPartitions = new Map<TopicId, PartitionIndex>()
@@ -114,8 +110,7 @@ export class CausalOrder {
 
   #recheckIsStillBlocked(state: PartitionState, nowMs: number): boolean {
     const { blockedOn } = state
-    // Stop waiting if a seek has cleared `blockedOn`, or if the partition is paused; the dependencies are checked again on
-    // resume.
+    // Stop waiting if a seek has cleared `blockedOn` or the partition is paused; a resume checks the dependencies again.
     if (blockedOn === null || state.isPaused) return this.#unblock(state)
     const status = this.#dependencyStatus(blockedOn.dependency, state, blockedOn)
     if (status === 'met') return this.#unblock(state)

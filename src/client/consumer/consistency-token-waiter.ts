@@ -13,9 +13,7 @@ const RESPONSE_TIMEOUT_MARGIN_MS = 5_000
 export interface ConsistencyTokenWaiterOptions {
   readonly context: ClientContext
   readonly tokenPositions: TokenPositions
-  /**
-   * Called if a replica did not confirm that it has the consistency token's records; a retry or the leader may still confirm it.
-   */
+  /** Called if a replica did not confirm that it has the token's records; a retry or the leader may still confirm it. */
   readonly onFailed: (pending: PendingPartitionRequest, error: VltavaError) => void
   /** The consistency token can never be satisfied. `state` is null if the token does not match the topic as a whole. */
   readonly onRejected: (state: PartitionState | null, error: VltavaError) => void

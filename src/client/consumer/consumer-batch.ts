@@ -3,16 +3,13 @@ import type { LeaderEpoch, Offset, PartitionIndex } from '../../model/ids.ts'
 import { baseOffsetOf, lastOffsetDeltaOf, maxTimestampOf, recordsCountOf } from '../../record/batch-format.ts'
 import { RecordCursor } from '../../record/record-cursor.ts'
 import type { ConsumerRecord } from '../common/records.ts'
+import type { FetchedBatch } from './fetched-batches.ts'
 
 /** The part of a fetched batch that has not been delivered yet. */
-export interface BatchSlice {
+export interface BatchSlice extends Omit<FetchedBatch, 'isControlOrEmpty' | 'responseBuffer'> {
   readonly topic: string
   readonly partition: PartitionIndex
-  readonly bytes: Uint8Array
   readonly decompressed: Uint8Array | undefined
-  readonly firstOffset: Offset
-  readonly nextOffset: Offset
-  readonly leaderEpoch: LeaderEpoch
   readonly highWatermark: Offset
 }
 

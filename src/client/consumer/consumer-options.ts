@@ -18,6 +18,7 @@ import {
 } from '../common/options.ts'
 import { tokenOption } from '../common/token.ts'
 import { readFromOption } from '../reads/replica-choice.ts'
+import type { TokenPositions } from '../reads/token-positions.ts'
 
 const MIB = 1024 * 1024
 
@@ -152,6 +153,13 @@ const CONSUMER_SIGNATURE = { call: 'consumer', required: ['topic'] } as const
 export type ConsumerOptions = OptionsInput<typeof CONSUMER_OPTIONS> & { readonly topic: string }
 export type ResolvedConsumerOptions = ResolvedOptions<typeof CONSUMER_OPTIONS> & { readonly topic: string }
 export type FetchOptions = Omit<ResolvedOptions<typeof CONSUMER_OPTIONS>, 'partitions' | 'from'>
+
+/** What the client passes to the constructor of a Consumer or GroupConsumer. */
+export interface ConsumerSetup<Options, Instance> {
+  readonly options: Options
+  readonly session: TokenPositions | null
+  readonly onClosed: (consumer: Instance) => void
+}
 
 export function resolveConsumerOptions(given: ConsumerOptions): ResolvedConsumerOptions {
   const { topic, ...rest } = requireObject(given, CONSUMER_SIGNATURE)

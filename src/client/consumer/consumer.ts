@@ -11,7 +11,7 @@ import { TokenPositions } from '../reads/token-positions.ts'
 import { ChangeNotifier } from './change-notifier.ts'
 import type { ConsumerBatch } from './consumer-batch.ts'
 import { type ConsumerHealth, consumerHealth } from './consumer-health.ts'
-import type { ResolvedConsumerOptions } from './consumer-options.ts'
+import type { ConsumerSetup, ResolvedConsumerOptions } from './consumer-options.ts'
 import { Fetcher } from './fetcher.ts'
 import type { PartitionState } from './partition-state.ts'
 import { ConsumerIterator, Reader } from './reader.ts'
@@ -51,14 +51,7 @@ export class Consumer implements AsyncIterable<ConsumerRecord> {
   #removeAbortListener: (() => void) | null = null
 
   /** Internal; use `client.consumer()`. */
-  constructor(
-    context: ClientContext,
-    consumer: {
-      readonly options: ResolvedConsumerOptions
-      readonly onClosed: (consumer: Consumer) => void
-      readonly session: TokenPositions | null
-    },
-  ) {
+  constructor(context: ClientContext, consumer: ConsumerSetup<ResolvedConsumerOptions, Consumer>) {
     const { options, onClosed, session: sessionPositions } = consumer
     this.#context = context
     this.#options = options

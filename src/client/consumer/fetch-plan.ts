@@ -66,8 +66,7 @@ export function planFetches(
       plan[step].push(state)
       if (phase === 'fetching' && replicaSelector.lacksPreferredReplica(context)) {
         lacksPreferredReplica = true
-        // The preferred replica is out of sync, so read from the leader for a while. Otherwise every fetch would trigger a
-        // metadata refresh.
+        // Read from the leader for a while, or every fetch would refresh the metadata until the preferred replica is in sync.
         replicaSelector.fallBackToLeader(nowMs, random)
       }
     }
@@ -97,9 +96,8 @@ function isInFlightFetchObsolete(
 }
 
 /**
- * The byte limit of the next fetch. The buffer is divided among the brokers, so that a long poll at an idle broker cannot block
- * fetches from the others.
- * @returns null if too little of the buffer is free.
+ * The byte limit of the next fetch; null if too little of the buffer is free. The buffer is divided among the brokers, so that a
+ * long poll at an idle broker cannot block fetches from the others.
  */
 export function nextFetchByteLimit(buffer: {
   readonly maxBufferedBytes: number
@@ -116,10 +114,7 @@ export function nextFetchByteLimit(buffer: {
   return freeBytes < Math.min(maxPartitionBytes, shareBytes) ? null : Math.min(freeBytes, maxBytes)
 }
 
-/**
- * With causal ordering, every partition needs buffered records at the same time. So fetches use only half of the buffer, and each
- * partition is limited to a share of it.
- */
+/** Causal ordering needs records of all partitions at once, so fetches use half of the buffer and each partition a share. */
 export function causalFetchLimits(
   options: Pick<FetchOptions, 'causal' | 'maxBufferedBytes' | 'maxPartitionBytes'>,
   { brokersCount, partitionsCount }: { readonly brokersCount: number; readonly partitionsCount: number },
@@ -136,10 +131,7 @@ export function causalFetchLimits(
 const IDLE_FETCH_WAIT_MS = 30_000
 const IDLE_FETCH_SIZE_FRACTION = 1 / 64
 
-/**
- * An idle consumer long-polls for longer and reserves less of its buffer. Otherwise 10,000 idle consumers would cause 20,000
- * fetch responses per second.
- */
+/** An idle consumer long-polls for longer and reserves less buffer, or 10,000 of them would cause 20,000 responses a second. */
 export function fetchLimitsIfIdle(
   { maxWaitMs, minBytes, readFrom }: FetchOptions,
   { limitBytes, isIdle }: { readonly limitBytes: number; readonly isIdle: boolean },

@@ -172,8 +172,7 @@ export class FetchSessionHandler {
   }
 
   handleFailure(request: SessionRequest<PendingFetch>): readonly PendingFetch[] {
-    // If a sessionless fetch failed, keep the partitions that a newer fetch has requested since; otherwise they would wait for a
-    // response forever.
+    // If a sessionless fetch failed, keep the partitions that a newer fetch has requested, or they would never get a response.
     const lost =
       request.session === null
         ? request.updates.flatMap(({ key, fetchState }) =>

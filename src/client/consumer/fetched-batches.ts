@@ -39,10 +39,7 @@ export interface FetchedBatch {
   readonly responseBuffer: RefCountedResponseBuffer
 }
 
-/**
- * Splits the concatenated batches of one partition. If this throws CORRUPT_MESSAGE or INVALID_RECORD, none of the batches may be
- * used.
- */
+/** Splits one partition's concatenated batches. If it throws CORRUPT_MESSAGE or INVALID_RECORD, none of them may be used. */
 export function readFetchedBatches(
   bytes: Uint8Array,
   fetched: {

@@ -39,10 +39,7 @@ const FETCHES_PER_SESSION_MAX = 2
 export interface FetcherOptions extends TopicFetchOptions {
   /** Whether a rebalance can add partitions at any time; a pending long poll must then not delay their first fetch. */
   readonly hasDynamicAssignment: boolean
-  /**
-   * The part of `maxBufferedBytes` that fetches must leave free, because a group consumer has reserved it for records that are
-   * being processed or await a retry.
-   */
+  /** The part of `maxBufferedBytes` that fetches must leave free for a group consumer's records in processing or retry. */
   readonly reservedBytes: () => number
 }
 
@@ -238,10 +235,7 @@ export class Fetcher {
     this.#send({ session, request, maxBytes, reservedBytes, sentAtMs: this.#nowMs() }, maxWaitMs)
   }
 
-  /**
-   * Evicts buffered records of paused partitions from topics that hold more than an equal part of `maxBufferedBytes`, since those
-   * records could starve other topics.
-   */
+  /** Evicts paused partitions' records from topics above their equal share of the buffer, so that other topics do not starve. */
   #evictPausedOverBudget(budgets: TopicBufferBudgets): void {
     const topics = [...this.#topics]
     if (!topics.some(({ subscription }) => subscription.hasReadablePartition)) return
@@ -422,10 +416,7 @@ export class Fetcher {
   }
 }
 
-/**
- * The buffer bytes that a fetch reserves per topic. A fetch without a session reserves none for a topic whose partition requests
- * have all become obsolete.
- */
+/** The buffer bytes that a fetch reserves per topic. A sessionless fetch reserves none for a topic with no valid request. */
 function reservedBytesByTopic({
   session,
   request,

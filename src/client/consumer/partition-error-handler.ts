@@ -10,16 +10,14 @@ import type { FetchOptions } from './consumer-options.ts'
 import type { PartitionState } from './partition-state.ts'
 import type { SubscriptionState } from './subscription-state.ts'
 
+type ErrorHandlerOptions = FetchOptions & { readonly topic: string }
+
 export class PartitionErrorHandler {
   readonly #context: ClientContext
-  readonly #options: FetchOptions & { readonly topic: string }
+  readonly #options: ErrorHandlerOptions
   readonly #subscription: SubscriptionState
 
-  constructor(
-    context: ClientContext,
-    options: FetchOptions & { readonly topic: string },
-    subscription: SubscriptionState,
-  ) {
+  constructor(context: ClientContext, options: ErrorHandlerOptions, subscription: SubscriptionState) {
     this.#context = context
     this.#options = options
     this.#subscription = subscription
@@ -38,10 +36,7 @@ export class PartitionErrorHandler {
     else if (action === 'refresh') this.#context.metadata.requestRefresh()
   }
 
-  /**
-   * Handles an error from a follower by falling back to the leader. OFFSET_NOT_AVAILABLE is first retried once, because a
-   * follower's high watermark lags.
-   */
+  /** Falls back to the leader. OFFSET_NOT_AVAILABLE is first retried once, because a follower's high watermark lags. */
   handleFollowerError(state: PartitionState, brokerId: NodeId, error: VltavaError): void {
     const { partition, fetch, replicaSelector } = state
     if (error.code === 'OFFSET_NOT_AVAILABLE' && fetch.retry.failures === 0) {
@@ -104,9 +99,8 @@ export class PartitionErrorHandler {
   }
 
   /**
-   * Handles log divergence: an unclean election or a restored disk has lost records that were already consumed (REP-13).
-   * Continuing would miss the records written in their place.
-   * @param end the leader's highest epoch up to `lastFetchedEpoch`, and its end offset.
+   * An unclean election or a restored disk has lost records that were already consumed (REP-13). Continuing would miss the
+   * records written in their place. `end` is the leader's highest epoch up to `lastFetchedEpoch`, with its end offset.
    */
   handleLogDivergence(
     state: PartitionState,

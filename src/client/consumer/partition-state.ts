@@ -110,11 +110,9 @@ export interface CausalDependencyWait {
   readonly offset: Offset
   readonly dependency: TokenPosition
   readonly sinceMs: number
-  /**
-   * When the partition that holds the awaited record last advanced toward it. `lastSeenAwaitedOffset` is that partition's
-   * position at the last check.
-   */
+  /** When the partition that holds the awaited record last advanced toward it. */
   lastProgressAtMs: number
+  /** The position of the partition that holds the awaited record, at the last check. */
   lastSeenAwaitedOffset: Offset
 }
 

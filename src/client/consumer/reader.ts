@@ -2,22 +2,19 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { Offset } from '../../model/ids.ts'
 import { decompressRecords } from '../../record/batch-compression.ts'
-import type { ClientContext } from '../cluster/client-context.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { TokenPosition } from '../common/token.ts'
 import type { TokenPositions } from '../reads/token-positions.ts'
 import { CausalBatchSplitter } from './causal-batch-splitter.ts'
+import type { DependencyPartition } from './causal-order.ts'
 import { BatchRecordCursor, type BatchSlice, ConsumerBatch } from './consumer-batch.ts'
-import type { FetchOptions } from './consumer-options.ts'
 import type { Fetcher } from './fetcher.ts'
 import { withPartitionContext } from './partition-error-handler.ts'
 import type { PartitionState } from './partition-state.ts'
 import type { DequeuedBatch } from './subscription-state.ts'
-import type { TopicFetch } from './topic-fetch.ts'
+import type { TopicFetch, TopicFetchOptions } from './topic-fetch.ts'
 
-export interface ReaderOptions {
-  readonly context: ClientContext
-  readonly options: FetchOptions
+export interface ReaderOptions extends Pick<TopicFetchOptions, 'context' | 'options'> {
   /** The read-your-writes state of the session that created the consumer; advanced by each delivery. */
   readonly sessionPositions: TokenPositions | null
   /** Called when a wait for a causal dependency may have timed out. */
@@ -218,10 +215,7 @@ export class Reader {
     this.#fetcher.wake()
   }
 
-  #findDependencyPartition({
-    topic: { topicId },
-    partition,
-  }: TokenPosition): PartitionState | 'expected' | null {
+  #findDependencyPartition({ topic: { topicId }, partition }: TokenPosition): DependencyPartition {
     for (const topic of this.#fetcher.topics) {
       if (topic.topicId !== topicId) continue
       const state = topic.subscription.partition(partition)

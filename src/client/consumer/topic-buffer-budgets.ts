@@ -41,10 +41,7 @@ export class TopicBufferBudgets {
     return ownBytes >= this.topicLimitBytes(ownBytes)
   }
 
-  /**
-   * The byte limit of one fetch; 0 or less if no fetch may be sent.
-   * @param allowedBytes for each topic of the fetch, how many more bytes it may buffer.
-   */
+  /** The byte limit of one fetch; 0 or less forbids it. `allowedBytes` lists how much more each of its topics may buffer. */
   fetchLimitBytes(allowedBytes: readonly number[], inFlightBytes: number): number {
     if (allowedBytes.length === 0) return 0
     const pooledBytes = Math.min(sum(allowedBytes), this.#busyTopicsHeadroomBytes - inFlightBytes)

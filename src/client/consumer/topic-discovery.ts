@@ -71,8 +71,7 @@ export class TopicDiscovery implements TopicResolver {
       const detail = `Topic "${name}" was deleted and created again; its offsets mean other records now. Make a new consumer.`
       throw new VltavaError('UNKNOWN_TOPIC_OR_PARTITION', detail)
     }
-    // Partitions added later are read from the beginning, whatever the `from` option says: all their records are newer than the
-    // consumer.
+    // Partitions added later are read from the beginning, whatever `from` says: all their records are newer than the consumer.
     while (this.readsAllPartitions && this.#partitionsCount < partitionsCount)
       subscription.add(this.#partitionsCount++, 'beginning')
   }

@@ -19,9 +19,7 @@ import type { PartitionState } from './partition-state.ts'
 import { ReplicaLagPoller } from './replica-lag-poller.ts'
 import { SubscriptionState } from './subscription-state.ts'
 
-/**
- * How long a paused partition keeps its buffered records. Evicted records must be fetched again, so a short pause evicts nothing.
- */
+/** How long a paused partition keeps its buffered records. Evicted ones must be refetched, so a short pause evicts nothing. */
 const PAUSED_EVICTION_DELAY_MS = 1_000
 
 /** How a consumer binds a topic name to a topic and its partitions. An error that a method throws is fatal. */

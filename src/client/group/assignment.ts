@@ -44,10 +44,7 @@ export class Assignment {
   readonly #fetcher: Fetcher
   readonly #reader: Reader
   readonly #topics = new Map<string, OwnedTopic>()
-  /**
-   * The identities of topics that are no longer assigned. Kept because a running handler may still call `consumer.tokenOf()` to
-   * get a consistency token.
-   */
+  /** The identities of topics that are no longer assigned, kept because a running handler may still call `tokenOf()`. */
   readonly #unassignedTopicIdentities = new Map<string, TopicIdentity | null>()
   readonly #inFlightDeliveries = new Set<RecordDelivery>()
   /** Whether the latest `consumer.run()` had `concurrency` above 1. Stays set afterwards: its handlers may still be running. */
@@ -61,8 +58,8 @@ export class Assignment {
   #nextEventLoopYield: { readonly endMs: number; readonly timer: Timer } | null = null
 
   /**
-   * @param session the read-your-writes state of the session that created the consumer.
-   * @param onProgress called when the offset to commit may have moved.
+   * `sessionPositions` is the read-your-writes state of the session that created the consumer. `onProgress` is called when the
+   * offset to commit may have moved.
    */
   constructor(context: GroupContext, sessionPositions: TokenPositions | null, onProgress: () => void) {
     const { client, options, changeNotifier, fail } = context
@@ -192,10 +189,7 @@ export class Assignment {
     }
   }
 
-  /**
-   * Whether another record may be delivered before yielding to the event loop. If not, `context.changes` notifies its waiters
-   * after the yield.
-   */
+  /** Whether another record may be delivered before yielding to the event loop. `changeNotifier` fires after the yield. */
   mayDeliverBeforeYield(nowMs: number): boolean {
     return this.#nextEventLoopYield === null || nowMs < this.#nextEventLoopYield.endMs
   }
@@ -312,8 +306,7 @@ export class Assignment {
       name,
       topicId,
       readsAllPartitions: this.#context.options.group === null,
-      // For a deleted or re-created topic the lookup returns null, so fetches skip it; the next rebalance releases its
-      // partitions.
+      // Fetches skip a deleted or re-created topic, for which this returns null; the next rebalance releases its partitions.
       lookup: () => {
         const topic = metadata.view.topic(name)
         if (topic?.topicId === topicId) return topic

@@ -81,10 +81,7 @@ export class ConsumerCoordinator {
     this.#notConsumingSinceMs = this.#context.clock.monotonicMs()
   }
 
-  /**
-   * Whether the consumer has closed. True only after the final commit, so that the program can then exit. Throws any error that
-   * the application must see.
-   */
+  /** Turns true only after the final commit, so that the program can then exit. Throws any error that the user must see. */
   hasConsumptionEnded(): boolean {
     if (this.#hasClosed && this.#fatalError !== null) throw this.#fatalError
     if (this.isClosing) return this.#hasClosed
@@ -181,7 +178,7 @@ export class ConsumerCoordinator {
     })
   }
 
-  /** Closes the consumer; never rejects. */
+  /** The returned promise never rejects. */
   close(): Promise<void> {
     this.beginClosing()
     return this.#closePromise!

@@ -12,8 +12,8 @@ import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'
 import type { ConsumerBatch } from '../consumer/consumer-batch.ts'
+import type { ConsumerSetup } from '../consumer/consumer-options.ts'
 import { ConsumerIterator } from '../consumer/reader.ts'
-import type { TokenPositions } from '../reads/token-positions.ts'
 import { Assignment } from './assignment.ts'
 import { ConsumerCoordinator } from './consumer-coordinator.ts'
 import type { GroupContext } from './group-context.ts'
@@ -45,14 +45,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
   #removeAbortListener: (() => void) | null = null
 
   /** Internal; use `client.consumer()`. */
-  constructor(
-    client: ClientContext,
-    consumer: {
-      readonly options: ResolvedGroupOptions
-      readonly session: TokenPositions | null
-      readonly onClosed: (consumer: GroupConsumer) => void
-    },
-  ) {
+  constructor(client: ClientContext, consumer: ConsumerSetup<ResolvedGroupOptions, GroupConsumer>) {
     const { options, session } = consumer
     const { clock, log, cpu } = client.environment
     const fail = (error: unknown): void => this.#coordinator.fail(error)
@@ -174,8 +167,7 @@ export class GroupConsumer implements AsyncIterable<ConsumerRecord> {
    * the coordinator's error after `requestTimeoutMs`; INVALID_ARGUMENT without a group or with an argument; CLOSED
    */
   async commit(...given: readonly never[]): Promise<void> {
-    // Reject arguments: Kafka's clients accept offsets here, and ignoring them would commit other offsets than the caller
-    // intended.
+    // Kafka's clients accept offsets here. Ignoring them would commit other offsets than the caller intended, so reject them.
     if (given.length > 0)
       throw invalidArgumentError(
         'commit: takes no offsets; it stores the processed positions. For another position, seek first.',

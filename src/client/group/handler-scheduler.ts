@@ -50,8 +50,7 @@ export class HandlerScheduler {
       if (retry.deadLetterTopic !== null)
         await changeNotifier.awaitUnlessCancelled(hasEnded, this.#invoker.checkDeadLetterTopic())
       while (!hasEnded() && this.#failure === null) {
-        // Subscribe to the next state change before starting handlers, because a handler may call `changes.notify()`
-        // synchronously.
+        // Subscribe before starting the handlers, because a handler may trigger `changeNotifier.notify()` synchronously.
         const changed = changeNotifier.next()
         this.#startHandlers()
         await changed

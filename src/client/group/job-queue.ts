@@ -19,10 +19,7 @@ export class JobQueue {
   readonly #jobsByKey = new Map<number, HandlerJob[]>()
   readonly #readyJobs: HandlerJob[] = []
   readonly #retryTimers = new Map<HandlerJob, Timer>()
-  /**
-   * Jobs that wait until the records they causally depend on are processed. Each is the newest job of its partition, and not in
-   * `#jobsByKey` yet.
-   */
+  /** Jobs whose causal dependencies are unprocessed. Each is the newest of its partition, and is not in `#jobsByKey` yet. */
   readonly #jobsAwaitingDependencies = new Set<HandlerJob>()
   /** The attempt number of each record that was dropped to save memory and is being refetched. */
   readonly #evictedRecordAttemptNumber = new WeakMap<
@@ -84,10 +81,7 @@ export class JobQueue {
     changeNotifier.notify()
   }
 
-  /**
-   * Removes the job. If its record was not processed, the committed offset stays at or before that record, unless a seek has
-   * skipped it.
-   */
+  /** Removes the job. The committed offset does not move past an unprocessed record, unless a seek has skipped it. */
   end(job: HandlerJob, isProcessed: boolean): void {
     this.#assignment.endDelivery(job, isProcessed)
     this.#readAhead.remove(job)
@@ -180,10 +174,9 @@ export class JobQueue {
   }
 
   /**
-   * Queues the first waiting job whose causal dependencies have been processed. Dependencies usually finish soon, so while a job
-   * waits, no partition is read, which is cheaper than pausing one. If any job is in a retry backoff, only the partitions of the
-   * waiting jobs are paused.
-   * @returns whether a job was queued.
+   * Queues the first waiting job whose causal dependencies have been processed, and returns whether there was one. Dependencies
+   * usually finish soon, so while a job waits, no partition is read, which is cheaper than pausing one. If any job is in a retry
+   * backoff, only the partitions of the waiting jobs are paused.
    */
   #enqueueFirstUnblockedJob(): boolean {
     for (const job of this.#jobsAwaitingDependencies) {
@@ -198,10 +191,7 @@ export class JobQueue {
     return false
   }
 
-  /**
-   * Whether the handler has yet to finish a record that this job's record causally depends on. Only records delivered earlier
-   * count, so no cycle can form.
-   */
+  /** Whether a causal dependency of the job is unprocessed. Only records delivered earlier count, so no cycle can form. */
   #hasUnfinishedDependency({ value, pending }: HandlerJob): boolean {
     const { options, cpu } = this.#context
     if (!options.causal || pending.status !== 'open') return false

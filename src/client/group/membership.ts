@@ -41,10 +41,7 @@ export class Membership implements MemberListener {
   #memberEpoch = 0
   #retryState: RetryState | null = null
   #timeoutMs = COORDINATOR_TIMEOUT_MS
-  /**
-   * The upper limit of the heartbeat timeout, which a slow network otherwise extends. It ensures that the next heartbeat is sent
-   * in time.
-   */
+  /** A slow network extends the heartbeat timeout only up to this limit, so that the next heartbeat is sent in time. */
   #heartbeatTimeoutCapMs = Number.POSITIVE_INFINITY
   /** Whether to send the next heartbeat as soon as the one in flight completes, without waiting for the heartbeat interval. */
   #isHeartbeatDue = false

@@ -57,10 +57,7 @@ export class OffsetCommitter {
     })
   }
 
-  /**
-   * Commits the currently processed offsets.
-   * @throws VltavaError the coordinator's rejection; on timeout the latest error, while retries continue in the background.
-   */
+  /** Commits the processed offsets. Throws the coordinator's rejection; on timeout the latest error, while retries go on. */
   async commit(partitions: readonly OwnedPartition[], timeoutMs: number): Promise<void> {
     await this.#awaitCommit(this.#requestCommit(partitions), timeoutMs)
   }
@@ -163,10 +160,7 @@ export class OffsetCommitter {
     }
   }
 
-  /**
-   * Records each partition's commit result.
-   * @throws VltavaError if a partition got a retriable error.
-   */
+  /** Records each partition's commit result, then throws if one of them is a retriable error. */
   #applyCommitResults(outcomes: readonly CommitResult[]): void {
     const committed: TopicPosition[] = []
     let retriable: VltavaError | null = null

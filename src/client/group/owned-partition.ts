@@ -56,9 +56,7 @@ export class OwnedPartition implements AssignedPartition {
   /** The offset to commit next. Its commit has succeeded once the `committed` field refers to this same object. */
   commitTarget: EpochPosition | null
   committed: EpochPosition | null
-  /**
-   * The highest offset that the group coordinator may have stored. To commit a lower one, the request must set its `rewind` flag.
-   */
+  /** The highest offset that the coordinator may have stored. A request to commit a lower one must set its `rewind` flag. */
   #highestSentCommitOffset: Offset
   /** Whether the partition is paused because its record handlers are behind. */
   isThrottled = false
@@ -99,10 +97,7 @@ export class OwnedPartition implements AssignedPartition {
     return this.#pendingOffsets.findLast(({ startedAtMs }) => startedAtMs !== null)?.offset ?? -1
   }
 
-  /**
-   * The number of records or batches read since the oldest unfinished one, inclusive. After a crash all are redelivered, even
-   * finished ones.
-   */
+  /** Counts the records or batches from the oldest unfinished one on. A crash redelivers them all, even finished ones. */
   get pendingOffsetCount(): number {
     return this.#pendingOffsets.length
   }
@@ -159,9 +154,7 @@ export class OwnedPartition implements AssignedPartition {
     this.#dropFinishedPrefix()
   }
 
-  /**
-   * Marks the record at this offset as finished, so that the committed offset can move past it even if its handler never returns.
-   */
+  /** Marks the record at this offset as finished, so that commits can move past it even if its handler never returns. */
   skip(offset: Offset): void {
     const pending = this.#pendingOffsets.find((one) => one.offset === offset)
     if (pending === undefined) return
@@ -177,9 +170,7 @@ export class OwnedPartition implements AssignedPartition {
     this.newestTimestampMs = null
   }
 
-  /**
-   * Gives up on a record: the committed offset does not move past it, and later queued records are dropped to preserve key order.
-   */
+  /** Gives up on a record: commits do not move past it, and later queued records are dropped to preserve key order. */
   abandon(pending: PendingOffset): void {
     if (pending.status !== 'open') return
     pending.status = 'dropped'

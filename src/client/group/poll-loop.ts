@@ -16,7 +16,7 @@ export class PollLoop<T> implements IteratorSource<T> {
   readonly #assignment: Assignment
   readonly #options: PollLoopOptions<T>
   #currentDelivery: RecordDelivery<T> | null = null
-  /** An error caught in `ready`, which must not throw; `next` rethrows it. */
+  /** An error caught in `nextIfReady`, which must not throw; `next` rethrows it. */
   #failure: { readonly error: unknown } | null = null
 
   constructor(context: GroupContext, assignment: Assignment, options: PollLoopOptions<T>) {

@@ -28,19 +28,14 @@ export interface ReadAheadLimiterOptions {
   readonly maxBufferedBytes: number
   readonly maxAheadRecords: number
   readonly isConcurrent: boolean
-  /**
-   * Whether records that await a retry may be dropped from memory and refetched. False with causal order, because records that
-   * depend on them would be delivered first.
-   */
+  /** Whether records awaiting a retry may be dropped and refetched. False with `causal`: dependents would overtake them. */
   readonly mayEvictRecords: boolean
 }
 
 interface RetryDelayedJobs {
   count: number
   bytes: number
-  /**
-   * The job, if any, that has paused the partition: no later record is read until it ends or `resumePartitionForJob` is called.
-   */
+  /** While this is set, no later record of the partition is read. The job's end or `resumePartitionForJob` clears it. */
   jobPausingPartition: HandlerJob | null
 }
 

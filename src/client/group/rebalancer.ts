@@ -68,8 +68,7 @@ export class Rebalancer {
       return
     this.#targetAssignment = new Map(partitions.map((one) => [partitionKeyOf(one), one]))
     this.#scheduleRebalance()
-    // If a partition was unassigned before the consumer began to read it, heartbeat at once to tell the coordinator that it is
-    // released.
+    // If a partition was unassigned before the consumer began to read it, tell the coordinator at once that it is released.
     const isFree = (one: AssignedPartition): boolean =>
       !this.#targetAssignment!.has(partitionKeyOf(one)) && assignment.find(one) === null
     if ([...(before?.values() ?? [])].some(isFree)) membership?.heartbeatNow()
@@ -147,8 +146,7 @@ export class Rebalancer {
     const { options, log, fail } = this.#context
     const { assignment, topicWatcher, membership } = this.#options
     const target = this.#targetAssignment
-    // If the target assignment changes during the lookup, another member may have owned a partition since its committed offset
-    // was read.
+    // If the target changes during the lookup, another member may have owned a partition since its committed offset was read.
     const isOutdated = (): boolean => this.#targetAssignment !== target || this.#isClosing
     const committed =
       membership === null

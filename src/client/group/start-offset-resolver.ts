@@ -55,10 +55,7 @@ export class StartOffsetResolver {
     return unstarted.size === 0 ? committed : await this.#fetchCommittedOffsets(partitions)
   }
 
-  /**
-   * Warns that the group skips records by starting at the log end. This matters if the group is not new but its committed offsets
-   * have expired.
-   */
+  /** Warns that the group skips records by starting at the log end, which matters if its committed offsets have expired. */
   async #warnOfSkippedRecords(): Promise<void> {
     const { options, log } = this.#context
     const { group, onStartedAtEnd } = options
@@ -108,8 +105,7 @@ export class StartOffsetResolver {
       throw new VltavaError('UNKNOWN_TOPIC_ID', `Topic "${topic}" was deleted and created again.`)
     const starts = await this.#lookUpStartOffsets(snapshot)
     const atEnd = starts.filter(({ skippedOffsetsCount }) => skippedOffsetsCount > 0)
-    // Check all partitions first: if this member owns only partitions that were added later, the group may already have offsets
-    // for the others.
+    // Check all partitions first: this member may own only ones added later, while the group has offsets for the others.
     if (atEnd.length > 0 && (await this.#fetchCommittedOffsets(starts)).size > 0) return
     for (const start of atEnd) this.#pendingSkipWarnings.set(partitionKeyOf(start), start)
     const positions = starts.map(({ offset, partition }) => ({

@@ -45,9 +45,7 @@ export class TokenPositions {
     return [...this.#positionsByPartition.values()].flat()
   }
 
-  /**
-   * After a replica has confirmed that it has the `verified` log positions, replaces them with its high watermark, `committed`.
-   */
+  /** Replaces the `verified` log positions, which a replica has confirmed, with that replica's high watermark, `committed`. */
   replaceVerifiedPositions(verified: readonly TokenPosition[], committed: TokenPosition): void {
     this.forget(verified)
     this.add(committed)

@@ -53,8 +53,7 @@ export async function recheckTokenWithFreshMetadata(
   if (ahead !== undefined) {
     const waitEndMs = calls.deadlineMs(METADATA_CATCH_UP_MS)
     await calls.pollUntilTrue(Math.min(deadlineMs, waitEndMs), async () => {
-      // Request metadata from a broker other than the partition's leader, which may be deposed. The client then rejects any older
-      // metadata.
+      // Ask a broker other than the partition's leader, which may be deposed. The client then rejects any older metadata.
       metadata.requestRefresh(topic.partitions[ahead.partition]?.leader ?? null)
       topic = (await calls.topic(name, deadlineMs)).topic
       return mismatchReason(ahead, topic) === null

@@ -35,10 +35,7 @@ export class OneShotReader {
     this.#routing = new ReadRoutingCache(context)
   }
 
-  /**
-   * @param session the log positions that a client session has seen; the read waits for the replica to reach them, then advances
-   * them.
-   */
+  /** `session` holds the log positions that a session has seen. The read waits until the replica has them, then moves them. */
   async read(given: ReadOptions, session: TokenPositions | null): Promise<ReadResult> {
     const context = this.#context
     const options = resolveReadOptions(given)

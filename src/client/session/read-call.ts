@@ -60,8 +60,7 @@ export class ReadCall {
       const error = toVltavaError(thrown)
       if (isTokenError(error)) throw error
       const response = await this.#readFromLeader(this.#deadlineMs)
-      // Mark the replica as one to avoid only if the same read succeeded on the leader; otherwise one invalid request would
-      // divert all other reads.
+      // Avoid the replica only if the leader served the same read; otherwise one invalid request would divert all other reads.
       if (error.code !== 'SERVER_BUSY') routing.avoidReplica(replica)
       return response
     }
@@ -191,10 +190,7 @@ export class ReadCall {
     return routing.sleep(Math.min(delayMs, this.#deadlineMs - this.#nowMs()))
   }
 
-  /**
-   * Whether it is too late to send another request. The last part of the timeout counts as too late: a request started then would
-   * time out and hide the real error.
-   */
+  /** Whether it is too late for another request: near the end of the timeout, it would time out and hide the real error. */
   #isExpired(endMs: number): boolean {
     const { timeoutMs } = this.#call.options
     return this.#nowMs() >= Math.min(endMs, this.#deadlineMs - timeoutMs + brokerTimeoutMs(timeoutMs))
