@@ -10,7 +10,6 @@ import { ClusterRequests } from './cluster/cluster-calls.ts'
 import { ClusterView } from './cluster/cluster-view.ts'
 import { Connections } from './cluster/connections.ts'
 import { MetadataCache } from './cluster/metadata-cache.ts'
-import type { ClientEnvironment, ResolvedClientSettings } from './common/client-options.ts'
 import { closedError, resolveOptions } from './common/options.ts'
 import { SharedAbortListeners } from './common/shared-abort-listeners.ts'
 import { Consumer } from './consumer/consumer.ts'
@@ -26,10 +25,8 @@ import { Session, type SessionOptions } from './session/session.ts'
 
 export const CLIENT_SOFTWARE = `vltava-client/${VERSION}`
 
-export interface ClientInit {
+export interface ClientInit extends Pick<ClientContext, 'environment' | 'settings'> {
   readonly bootstrap: string | readonly string[]
-  readonly environment: ClientEnvironment
-  readonly settings: ResolvedClientSettings
   /** Whether to force TLS on every connection. Default: true if `auth` is set and every bootstrap address uses TLS. */
   readonly requiresTls?: boolean | undefined
 }

@@ -18,10 +18,7 @@ export interface Api<Request, Response> {
    * active controller, which requires a `timeoutMs` field.
    */
   readonly servedBy: 'node' | 'broker' | 'controller' | 'controller through any broker' | 'client'
-  /**
-   * The forwarding broker responds only after it has applied the response's `metadataOffset`, so that the client's next request
-   * to it sees the change.
-   */
+  /** The forwarding broker applies the response's `metadataOffset` before it responds, so the next request sees the change. */
   readonly respondsAfterApply?: true
   /** A one-way message has no response and fails silently; its response schema is never used. */
   readonly oneWay: boolean

@@ -104,10 +104,7 @@ export class FetchSessionReader<S> {
     if (this.#partitions.has(key)) this.#maybeChangedPartitions.add(key)
   }
 
-  /**
-   * Unschedules partitions whose current fetch offset and limits the broker already has.
-   * @returns whether a request is still needed now
-   */
+  /** Unschedules partitions whose fetch offset and limits the broker already has. Returns whether a request is still needed. */
   pruneUnchangedPartitions(current: (key: PartitionKey) => S | null): boolean {
     for (const key of this.#partitionsToSend) {
       const fetchState = current(key)
@@ -118,10 +115,7 @@ export class FetchSessionReader<S> {
     return false
   }
 
-  /**
-   * Builds the next fetch request.
-   * @param current returns a partition's fetch offset and limits; null postpones the partition to a later request
-   */
+  /** @param current returns a partition's fetch offset and limits; null postpones the partition to a later request */
   nextRequest(current: (key: PartitionKey) => S | null): SessionRequest<S> {
     const isTooLarge = this.#partitions.size > this.#sessionPartitionsMax
     if (isTooLarge && this.#sessionEpoch > 0) this.reset()

@@ -65,10 +65,7 @@ export const hello = defineApi({
   ],
 })
 
-/**
- * The second step of a peer's handshake: the peer proves that it has the cluster secret, and the connection then counts as that
- * node's.
- */
+/** The second step of a peer's handshake. Once the peer has proved the cluster secret, the connection counts as that node's. */
 export const authenticate = defineApi({
   key: 36,
   name: 'authenticate',

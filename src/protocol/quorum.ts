@@ -32,9 +32,7 @@ export const quorumProbe = defineApi({
   errors: [],
 })
 
-/**
- * Wraps a Raft message (raft/messages.ts). Raft messages carry metadata records, so this API's version is the metadata version.
- */
+/** Raft messages (raft/messages.ts) carry metadata records, so this API's version is the metadata version. */
 export const raftMessage = defineApi({
   key: 60,
   name: 'raft-message',

@@ -87,10 +87,7 @@ export const replicaFetch = defineApi({
 
 const noResponse = struct({})
 
-/**
- * Lets a follower report an fsync during a long-poll fetch. An empty partition list means that the follower is alive but unable
- * to fetch.
- */
+/** Reports an fsync during a long-poll fetch. An empty partition list means that the follower is alive but cannot fetch. */
 export const flushNotification = defineApi({
   key: 51,
   name: 'flushed-note',

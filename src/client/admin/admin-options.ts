@@ -15,6 +15,7 @@ import {
   resolveOptions,
   showValue,
 } from '../common/options.ts'
+import type { TopicPartition } from '../group/owned-partition.ts'
 
 const INT32_MIN = -(2 ** 31)
 const INT32_MAX = 2 ** 31 - 1
@@ -177,9 +178,7 @@ export function resolveReadMetadataLog(input: ReadMetadataLogOptions) {
   return resolveOptions(READ_METADATA_LOG_OPTIONS, input, 'readMetadataLog')
 }
 
-export type DeleteRecordsOptions = TimeoutOptions & {
-  readonly topic: string
-  readonly partition: PartitionIndex
+export interface DeleteRecordsOptions extends TimeoutOptions, TopicPartition {
   /** The first offset to keep, at most the high watermark; `'end'` deletes all committed records. */
   readonly before: Offset | 'end'
 }
@@ -200,9 +199,7 @@ export function resolveDeleteRecords(input: DeleteRecordsOptions) {
   return { topic, partition, before, ...resolveOptions(TIMEOUT_OPTIONS, rest, DELETE_RECORDS_SIGNATURE) }
 }
 
-export interface ReplicaRoleOptions {
-  readonly topic: string
-  readonly partition: PartitionIndex
+export interface ReplicaRoleOptions extends TopicPartition {
   /** The broker that hosts the replica. */
   readonly broker: NodeId
   /** Timeout including retries. 100 to 300,000 ms, default 30,000. */

@@ -99,9 +99,7 @@ export interface PartitionDescription extends PartitionView {
   readonly replicaStates: readonly ReplicaState[]
 }
 
-export interface TopicDescription extends MaybeStale {
-  readonly name: string
-  readonly id: TopicId
+export interface TopicDescription extends TopicListing {
   /** The topic's config overrides, without defaults. */
   readonly configs: Readonly<Record<string, string>>
   readonly partitions: readonly PartitionDescription[]

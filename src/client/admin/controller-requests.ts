@@ -17,10 +17,7 @@ export interface ControllerRequest<Request extends { readonly timeoutMs: number 
   readonly deadlineMs: number
 }
 
-/**
- * Sends the request through any broker, with retries. Brokers may lag behind the controller, so the client afterwards rejects
- * metadata older than the response.
- */
+/** Sends through any broker, with retries. Brokers may lag, so the client then rejects metadata older than the response. */
 export function sendToController<Request extends { readonly timeoutMs: number }, Response>(
   calls: ClusterRequests,
   { api, request, deadlineMs }: ControllerRequest<Request, Response>,

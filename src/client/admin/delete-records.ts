@@ -1,14 +1,13 @@
 import { VltavaError } from '../../model/errors.ts'
-import type { Offset, PartitionIndex } from '../../model/ids.ts'
+import type { Offset } from '../../model/ids.ts'
 import { deleteRecords } from '../../protocol/delete-records.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import { brokerTimeoutMs } from '../cluster/retry.ts'
 import { requirePartitionExists } from '../cluster/start-position.ts'
+import type { TopicPartition } from '../group/owned-partition.ts'
 
-export interface RecordsDeletion {
-  readonly topic: string
-  readonly partition: PartitionIndex
+export interface RecordsDeletion extends TopicPartition {
   readonly before: Offset | 'end'
   readonly deadlineMs: number
 }

@@ -1,5 +1,6 @@
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
+import type { TopicPartition } from '../group/owned-partition.ts'
 import type { OngoingReassignment, WantedReplicas } from './reassign-calls.ts'
 
 export interface DrainInput {
@@ -13,9 +14,7 @@ export interface DrainInput {
 }
 
 /** A partition whose replica cannot be moved. */
-export interface StuckPartition {
-  readonly topic: string
-  readonly partition: PartitionIndex
+export interface StuckPartition extends TopicPartition {
   /** Why the replica cannot be moved, and how to fix that. */
   readonly reason: string
 }

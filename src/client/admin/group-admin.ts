@@ -7,8 +7,9 @@ import { fromWireError } from '../../protocol/error-schema.ts'
 import { deleteGroup, describeGroup, listGroups } from '../../protocol/groups/group-admin.ts'
 import { measureLag } from '../../protocol/groups/measure-lag.ts'
 import { commitPositions } from '../../protocol/groups/positions.ts'
+import type { BrokerRequest } from '../cluster/any-broker.ts'
 import type { ClientContext } from '../cluster/client-context.ts'
-import { COORDINATOR_TIMEOUT_MS, Coordinator, type CoordinatorRequest } from '../cluster/coordinator.ts'
+import { COORDINATOR_TIMEOUT_MS, Coordinator } from '../cluster/coordinator.ts'
 import { showValue } from '../common/options.ts'
 import { resolveTimeoutMs, type TimeoutOptions } from './admin-options.ts'
 import {
@@ -187,6 +188,6 @@ export class GroupAdmin {
 function coordinatorRequest<Request, Response>(
   api: Api<Request, Response>,
   body: NoInfer<Request>,
-): CoordinatorRequest<Response> {
+): BrokerRequest<Response> {
   return async (connection, timeoutMs) => (await connection.request(api, body, { timeoutMs })).body
 }

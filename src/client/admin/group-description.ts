@@ -7,10 +7,11 @@ import {
   unsubscribedTopicMatcher,
 } from '../../model/group-lag.ts'
 import type { GroupKind, GroupState } from '../../model/group-names.ts'
-import { type NodeId, type Offset, type PartitionIndex, partitionKey } from '../../model/ids.ts'
+import { type NodeId, type Offset, partitionKey } from '../../model/ids.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import type { describeGroup } from '../../protocol/groups/group-admin.ts'
 import type { measureLag } from '../../protocol/groups/measure-lag.ts'
+import type { TopicPartition } from '../group/owned-partition.ts'
 import type { MaybeStale } from './metadata-freshness.ts'
 
 /** The time lag from which a partition counts as behind: twice Kafka's default auto.commit.interval.ms. */
@@ -38,12 +39,10 @@ export interface GroupMember {
   readonly topics: readonly string[]
   /** False while the coordinator waits for the member to reconnect. */
   readonly isConnected: boolean
-  readonly assignment: readonly { readonly topic: string; readonly partition: PartitionIndex }[]
+  readonly assignment: readonly TopicPartition[]
 }
 
-export interface GroupPartition {
-  readonly topic: string
-  readonly partition: PartitionIndex
+export interface GroupPartition extends TopicPartition {
   /** The member that the partition is assigned to; null if it is unassigned. */
   readonly memberId: string | null
   /**
@@ -98,6 +97,7 @@ export interface GroupDescription extends MaybeStale {
 }
 
 export type DescribeGroupResponse = ResponseOf<typeof describeGroup>
+type MemberInfo = DescribeGroupResponse['members'][number]
 export type PartitionLags = ResponseOf<typeof measureLag>['lags']
 
 interface GroupDescriptionInput {
@@ -135,7 +135,7 @@ export function buildGroupDescription(input: GroupDescriptionInput): GroupDescri
 }
 
 function groupHealthStatus(
-  members: DescribeGroupResponse['members'],
+  members: readonly MemberInfo[],
   partitions: readonly GroupPartition[],
   lagGrowthPerSecond: number | null,
 ): GroupVerdict {
@@ -213,11 +213,7 @@ function describePartitions({
   })
 }
 
-function describeMember({
-  assignedAtMs: _assignedAtMs,
-  assignment,
-  ...member
-}: DescribeGroupResponse['members'][number]): GroupMember {
+function describeMember({ assignedAtMs: _assignedAtMs, assignment, ...member }: MemberInfo): GroupMember {
   return {
     ...member,
     assignment: assignment.flatMap(({ topic, partitions }) =>

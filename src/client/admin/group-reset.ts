@@ -1,6 +1,6 @@
 import { VltavaError } from '../../model/errors.ts'
 import type { GroupOffset } from '../../model/group-lag.ts'
-import type { Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
+import type { Offset, TopicId } from '../../model/ids.ts'
 import { PARTITIONS_PER_GROUP_MAX } from '../../model/limits.ts'
 import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import {
@@ -19,6 +19,7 @@ import {
   resolveOptions,
   showValue,
 } from '../common/options.ts'
+import type { TopicPartition } from '../group/owned-partition.ts'
 import { type OffsetAt, TIMEOUT_OPTIONS } from './admin-options.ts'
 
 /** Where to reset a group's offsets to. An absolute offset must lie within each log; `by` is relative and clamped to the log. */
@@ -29,11 +30,9 @@ export type ResetTarget =
   | { readonly last: number }
   | { readonly by: number }
 
-type TopicOrPartition = string | { readonly topic: string; readonly partition: PartitionIndex }
+type TopicOrPartition = string | TopicPartition
 
-export interface PositionReset {
-  readonly topic: string
-  readonly partition: PartitionIndex
+export interface PositionReset extends TopicPartition {
   /** The previously committed offset; null if there was none. */
   readonly before: Offset | null
   /** The new committed offset. */

@@ -1,29 +1,24 @@
 import { VltavaError } from '../../model/errors.ts'
-import type { NodeId, PartitionIndex } from '../../model/ids.ts'
+import type { NodeId } from '../../model/ids.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import type { alterPartitionReassignments } from '../../protocol/reassign.ts'
 import { isNonNegativeInteger } from '../common/options.ts'
+import type { TopicPartition } from '../group/owned-partition.ts'
 
-export interface WantedReplicas {
-  readonly topic: string
-  readonly partition: PartitionIndex
+export interface WantedReplicas extends TopicPartition {
   /** The target replicas, the preferred leader first; null cancels the reassignment in progress. */
   readonly replicas: readonly NodeId[] | null
 }
 
 /** The result of starting or cancelling one partition's reassignment. */
-export interface ReassignmentStarted {
-  readonly topic: string
-  readonly partition: PartitionIndex
+export interface ReassignmentStarted extends TopicPartition {
   /** Why nothing was changed; null if the reassignment is in progress, complete or cancelled. */
   readonly error: VltavaError | null
 }
 
 /** A reassignment in progress. */
-export interface OngoingReassignment {
-  readonly topic: string
-  readonly partition: PartitionIndex
+export interface OngoingReassignment extends TopicPartition {
   readonly leader: NodeId | null
   readonly isr: readonly NodeId[]
   /** The replicas before the reassignment; cancelling restores them. */

@@ -1,27 +1,26 @@
 // Sends requests that any broker can handle: metadata requests, and those that brokers forward to the controller.
 
-import type { Clock } from '../../base/clock.ts'
-import type { Random } from '../../base/random.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import { tlsFailureCause } from '../../net/tls.ts'
 import { clusterMetadata } from '../../protocol/cluster-metadata.ts'
+import type { ClientEnvironment } from '../common/client-options.ts'
 import { stripPeriod } from '../common/options.ts'
 import type { ClusterView, MetadataResponse } from './cluster-view.ts'
 import type { BrokerAddress, Connections } from './connections.ts'
 import { isAuthenticationError, retryAction } from './retry.ts'
 
-export interface AnyBrokerOptions {
-  readonly clock: Clock
-  readonly random: Random
+export type BrokerRequest<T> = (connection: Connection, timeoutMs: number) => Promise<T>
+
+export interface AnyBrokerOptions extends Pick<ClientEnvironment, 'clock' | 'random'> {
   readonly connections: Connections
   readonly view: ClusterView
   readonly bootstrapUrls: readonly string[]
 }
 
 export interface AnyBrokerRequest<T> {
-  readonly request: (connection: Connection, timeoutMs: number) => Promise<T>
+  readonly request: BrokerRequest<T>
   /** Timeout per broker, so that one unresponsive broker does not use up the whole deadline. */
   readonly attemptTimeoutMs: number
   /** The overall deadline, on the monotonic clock. */
@@ -124,7 +123,7 @@ export class AnyBrokerSender {
 export function metadataRequest(
   view: ClusterView,
   topics: readonly string[] | null,
-): (connection: Connection, timeoutMs: number) => Promise<MetadataResponse> {
+): BrokerRequest<MetadataResponse> {
   return async (connection, timeoutMs) => {
     const { body } = await connection.request(clusterMetadata, { topics }, { timeoutMs })
     // Even a stale first response completes the bootstrap and lists other brokers to try.

@@ -22,9 +22,6 @@ import { ScramClient } from '../common/scram-client.ts'
 const RENEW_AT_LIFETIME_FRACTION = 0.7
 const RENEWAL_DELAY_MIN_MS = 250
 
-/** Obtains the credentials for one connection. Runs before connecting, because the broker's handshake timeout is short. */
-type PrepareLogin = () => Promise<LogIn>
-
 export interface ClientLoginOptions {
   readonly environment: ClientEnvironment
   /** Timeout for the token provider function, and for a re-authentication. */
@@ -32,7 +29,8 @@ export interface ClientLoginOptions {
 }
 
 export class ClientLogin {
-  readonly prepare: PrepareLogin
+  /** Obtains the credentials for one connection. Runs before connecting, because the broker's handshake timeout is short. */
+  readonly prepare: () => Promise<LogIn>
   readonly #options: ClientLoginOptions
   /** The pending call of the auth token provider, shared by all connections. */
   #pendingToken: Promise<string> | null = null

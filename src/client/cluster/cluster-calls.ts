@@ -2,17 +2,15 @@
 
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { withFreezeAwareDeadline } from '../../base/async/process-freeze-detector.ts'
-import type { Clock } from '../../base/clock.ts'
-import type { Random } from '../../base/random.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import { tlsFailureCause } from '../../net/tls.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { listOffsets } from '../../protocol/list-offsets.ts'
-import type { ResolvedClientSettings } from '../common/client-options.ts'
+import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
 import { closedError } from '../common/options.ts'
-import { type AnyBrokerSender, metadataRequest } from './any-broker.ts'
+import { type AnyBrokerSender, type BrokerRequest, metadataRequest } from './any-broker.ts'
 import {
   type BrokerView,
   ClusterView,
@@ -32,9 +30,7 @@ const UNKNOWN_TOPIC_BACKOFF_STEPS_MAX = 3
 /** Timeout per broker before the next one is tried. */
 const ATTEMPT_TIMEOUT_MS = 5_000
 
-export interface ClusterRequestsOptions {
-  readonly clock: Clock
-  readonly random: Random
+export interface ClusterRequestsOptions extends Pick<ClientEnvironment, 'clock' | 'random'> {
   readonly settings: ResolvedClientSettings
   readonly connections: Connections
   readonly anyBroker: AnyBrokerSender
@@ -81,10 +77,7 @@ export class ClusterRequests {
    * reached a broker.
    * @throws VltavaError the first non-retriable error, or the last error
    */
-  async sendToAny<T>(
-    request: (connection: Connection, timeoutMs: number) => Promise<T>,
-    deadlineMs: number,
-  ): Promise<T> {
+  async sendToAny<T>(request: BrokerRequest<T>, deadlineMs: number): Promise<T> {
     const { clock, settings, anyBroker } = this.#options
     const afterBootstrapMs = Math.max(0, deadlineMs - clock.monotonicMs() - settings.bootstrapTimeoutMs)
     return await withFreezeAwareDeadline(clock, deadlineMs, async (endMs) => {
@@ -179,10 +172,7 @@ export class ClusterRequests {
     return results
   }
 
-  /**
-   * Queries the partition leaders until all succeed, with fresh metadata for each attempt.
-   * @throws VltavaError the first non-retriable error, or an error of the last attempt
-   */
+  /** Retries `offsets` with fresh metadata until all partitions succeed. Throws a non-retriable error, or the last attempt's. */
   async allOffsets(
     topic: string,
     args: {
@@ -203,10 +193,7 @@ export class ClusterRequests {
     })
   }
 
-  /**
-   * Sends a request to a partition's leader, with fresh metadata for each retry.
-   * @throws VltavaError UNKNOWN_TOPIC_OR_PARTITION, the first non-retriable error, or the last error
-   */
+  /** Retries with fresh metadata each time. Throws UNKNOWN_TOPIC_OR_PARTITION, a non-retriable error, or the last error. */
   async sendToLeader<T>(args: {
     readonly topic: string
     readonly partition: PartitionIndex

@@ -100,10 +100,7 @@ export interface UnknownTopic {
   readonly sinceMs: number
 }
 
-/**
- * How long a topic may be unknown before it is reported as missing. Brokers learn of a new topic with a delay: usually
- * milliseconds, or the duration of a failover.
- */
+/** An unknown topic counts as missing only after this wait: a new one reaches brokers in milliseconds, or after a failover. */
 export const UNKNOWN_TOPIC_WAIT_MS = 1_000
 
 /** The error to report for an unknown topic; null while the topic may still appear. */

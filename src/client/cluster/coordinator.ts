@@ -8,6 +8,7 @@ import type { Connection } from '../../net/connection.ts'
 import { isSlowNetworkTimeout } from '../../net/request-table.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { findCoordinator } from '../../protocol/groups/membership.ts'
+import type { BrokerRequest } from './any-broker.ts'
 import type { ClientContext } from './client-context.ts'
 import type { MetadataChange } from './cluster-view.ts'
 import { retryAction, retryDelayMs } from './retry.ts'
@@ -15,13 +16,8 @@ import { retryAction, retryDelayMs } from './retry.ts'
 /** Timeout per attempt before the coordinator is rediscovered. */
 export const COORDINATOR_TIMEOUT_MS = 5_000
 
-/**
- * The retry backoff stops growing at this attempt (200 ms by default), because the coordinator soon removes a disconnected member
- * from its group.
- */
+/** The backoff stops growing at this attempt (200 ms by default), because a coordinator soon removes a disconnected member. */
 const BACKOFF_GROWTH_STEPS_MAX = 3
-
-export type CoordinatorRequest<T> = (connection: Connection, timeoutMs: number) => Promise<T>
 
 type CoordinatorInfo = ResponseOf<typeof findCoordinator>
 
@@ -49,13 +45,13 @@ export class Coordinator {
   }
 
   /** Sends a request to the coordinator, with retries. Throws the first non-retriable error, or the last error. */
-  send<T>(request: CoordinatorRequest<T>, deadlineMs: number): Promise<T> {
+  send<T>(request: BrokerRequest<T>, deadlineMs: number): Promise<T> {
     return withFreezeAwareDeadline(this.#context.environment.clock, deadlineMs, (endMs) =>
       this.#sendWithRetries(request, endMs),
     )
   }
 
-  async #sendWithRetries<T>(request: CoordinatorRequest<T>, endMs: () => number): Promise<T> {
+  async #sendWithRetries<T>(request: BrokerRequest<T>, endMs: () => number): Promise<T> {
     const { environment, calls } = this.#context
     const remainingMs = (): number => Math.ceil(endMs() - environment.clock.monotonicMs())
     if (calls.view.clusterId === null) await calls.metadata([], endMs())
@@ -71,7 +67,7 @@ export class Coordinator {
     }
   }
 
-  async sendOnce<T>(request: CoordinatorRequest<T>, timeoutMs: number = COORDINATOR_TIMEOUT_MS): Promise<T> {
+  async sendOnce<T>(request: BrokerRequest<T>, timeoutMs: number = COORDINATOR_TIMEOUT_MS): Promise<T> {
     const found =
       this.#currentCoordinator === null || this.#needsLookup
         ? await this.#findCoordinator(timeoutMs)

@@ -2,15 +2,13 @@
 // At most one request is in flight.
 
 import { ProcessFreezeDetector } from '../../base/async/process-freeze-detector.ts'
-import type { Clock, Timer } from '../../base/clock.ts'
+import type { Timer } from '../../base/clock.ts'
 import { messageWithCauses } from '../../base/error-causes.ts'
-import type { Log } from '../../base/log.ts'
-import type { Random } from '../../base/random.ts'
 import { toVltavaError, type VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import { TOPICS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import { tlsFailureCause } from '../../net/tls.ts'
-import type { ResolvedClientSettings } from '../common/client-options.ts'
+import type { ClientEnvironment, ResolvedClientSettings } from '../common/client-options.ts'
 import { type AnyBrokerSender, metadataRequest } from './any-broker.ts'
 import type { ClusterView, MetadataChange, TopicView } from './cluster-view.ts'
 import { isAuthenticationError, retryDelayMs } from './retry.ts'
@@ -21,10 +19,7 @@ const ATTEMPT_TIMEOUT_MS = 5_000
 /** The backoff for a missing topic stops growing at this attempt (200 ms by default). */
 const MISSING_TOPIC_BACKOFF_STEPS_MAX = 3
 
-export interface MetadataCacheOptions {
-  readonly clock: Clock
-  readonly random: Random
-  readonly log: Log
+export interface MetadataCacheOptions extends Pick<ClientEnvironment, 'clock' | 'random' | 'log'> {
   readonly settings: ResolvedClientSettings
   readonly anyBroker: AnyBrokerSender
   readonly view: ClusterView
@@ -33,7 +28,6 @@ export interface MetadataCacheOptions {
 export class MetadataCache {
   readonly view: ClusterView
   readonly #options: MetadataCacheOptions
-  /** How many producers and consumers use each topic. */
   readonly #topicRefCounts = new Map<string, number>()
   readonly #listeners = new Set<() => void>()
   readonly #brokersToTryLast = new Set<NodeId>()
@@ -118,10 +112,7 @@ export class MetadataCache {
     if (nowMs - topic.refreshedAtMs > this.#options.settings.metadataMaxAgeMs) this.requestRefresh()
   }
 
-  /**
-   * Schedules a refresh; concurrent calls share one request. Listeners are called when it completes or fails.
-   * @param tryLast a broker that may have stale metadata
-   */
+  /** Concurrent calls share one request, whose success or failure notifies the listeners. `tryLast` may have stale metadata. */
   requestRefresh(tryLast: NodeId | null = null): void {
     if (tryLast !== null) this.#brokersToTryLast.add(tryLast)
     if (this.#isClosed || this.#isRefreshInFlight || this.#refreshTimer !== null) return
@@ -151,10 +142,7 @@ export class MetadataCache {
     this.#requestNewerMetadata()
   }
 
-  /**
-   * Applies a metadata change that a broker pushed. Such a notification does not describe added partitions or changed configs, so
-   * those trigger a refresh.
-   */
+  /** Applies a broker's notification. It has no details of added partitions or changed configs, so those cause a refresh. */
   applyMetadataChange(change: MetadataChange): void {
     if (this.#isClosed) return
     if (this.view.needsRefreshAfter(change)) this.#requestNewerMetadata()

@@ -3,6 +3,7 @@ import type { ErrorName } from '../../model/error-codes.ts'
 import type { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'
 import { backoffMs } from '../../net/backoff.ts'
+import type { ResolvedClientSettings } from '../common/client-options.ts'
 
 /** `fail`: not retriable. `retry`: back off, then try the same broker. `refresh`: refresh metadata, back off, then retry. */
 export type RetryAction = 'fail' | 'retry' | 'refresh'
@@ -25,18 +26,12 @@ export function retryAction(error: VltavaError): RetryAction {
   return RETRY_ON_SAME_BROKER_ERRORS.has(error.code) ? 'retry' : 'refresh'
 }
 
-/**
- * Trying another broker is pointless after an authentication error: all brokers store the same credentials, and a lagging one
- * returns LOGIN_UNAVAILABLE instead.
- */
+/** No other broker would accept the client: all store the same credentials, and a lagging one returns LOGIN_UNAVAILABLE. */
 export function isAuthenticationError(error: VltavaError | null): boolean {
   return error?.code === 'SASL_AUTHENTICATION_FAILED'
 }
 
-export interface BackoffSettings {
-  readonly retryBackoffMs: number
-  readonly retryBackoffMaxMs: number
-}
+export type BackoffSettings = Pick<ResolvedClientSettings, 'retryBackoffMs' | 'retryBackoffMaxMs'>
 
 /** @param failures consecutive failed attempts, from 1 */
 export function retryDelayMs(failures: number, settings: BackoffSettings, random: Random): number {

@@ -4,26 +4,21 @@
 // A partition has up to five batches in flight, or one if the leader cannot verify their order (ADR 28). Records accumulate in
 // the last batch meanwhile, so batches grow with the load.
 import { assert } from '../../base/assert.ts'
-import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
 import type { LeaderEpoch } from '../../model/ids.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES, BATCHES_IN_FLIGHT_MAX } from '../../model/limits.ts'
-import type { CompressionType } from '../../record/batch-format.ts'
+import type { ClientEnvironment } from '../common/client-options.ts'
 import { BufferPool } from './buffer-pool.ts'
 import { ProducerBatch } from './producer-batch.ts'
+import type { ResolvedProducerOptions } from './producer-options.ts'
 import type { BatchAck } from './receipt.ts'
 import type { PartitionQueue, PendingRecord, SendAttempt, TopicQueue } from './topic-queue.ts'
 
-export interface AccumulatorOptions {
-  readonly cpu: ChecksumsAndCodecs
-  readonly random: Random
-  readonly compression: CompressionType
-  readonly batchBytes: number
-  readonly bufferBytes: number
-  readonly lingerMs: number
-  readonly deliveryTimeoutMs: number
-}
+export type AccumulatorOptions = Pick<ClientEnvironment, 'cpu' | 'random'> &
+  Pick<
+    ResolvedProducerOptions,
+    'compression' | 'batchBytes' | 'bufferBytes' | 'lingerMs' | 'deliveryTimeoutMs'
+  >
 
 /**
  * A batch accepts records for at most 1/20 of the delivery timeout. All its records share the first record's deadline, so this
@@ -98,10 +93,7 @@ export class Accumulator {
     this.#bufferedRecords--
   }
 
-  /**
-   * Appends a record to the queue's last batch or to a new one.
-   * @throws VltavaError RECORD_TOO_LARGE, or INVALID_ARGUMENT for the timestamp, without changing any state
-   */
+  /** Throws RECORD_TOO_LARGE, or INVALID_ARGUMENT for the record's timestamp, without changing any state. */
   append(queue: PartitionQueue, entry: PendingRecord): void {
     if (this.#tryAppend(queue, entry) !== 'appended') this.#startBatch(queue, entry, lastBatchSize(queue))
   }
@@ -159,10 +151,7 @@ export class Accumulator {
     return attempt
   }
 
-  /**
-   * Records the outcome of a send attempt.
-   * @returns false if the attempt is obsolete, so its outcome is ignored
-   */
+  /** Records the outcome of a send attempt. Returns false, and ignores the outcome, if the attempt is obsolete. */
   endAttempt(attempt: SendAttempt, outcome: BatchAck | VltavaError): boolean {
     const { queue, batch } = attempt
     if (attempt.outcome !== null || !queue.attempts.includes(attempt)) return false
@@ -230,7 +219,7 @@ export class Accumulator {
     return expired
   }
 
-  /** Tries to append to the partition's last batch; returns `closed` if no batch accepts records. */
+  /** Returns `closed` if the partition has no batch that accepts records. */
   #tryAppend(queue: PartitionQueue, entry: PendingRecord): 'appended' | 'full' | 'closed' {
     const { batches } = queue
     if (batches.length === 0) return 'closed'

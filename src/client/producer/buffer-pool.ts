@@ -9,10 +9,7 @@ export class BufferPool {
     this.#sizeBytes = sizeBytes
   }
 
-  /**
-   * Returns a pooled buffer, or a new one if none is free.
-   * @returns undefined if the batch would not fit, or would leave at least half of the buffer empty
-   */
+  /** Returns a pooled or new buffer; undefined if the batch would not fit, or would leave at least half of the buffer empty. */
   take(expectedBytes: number): Uint8Array | undefined {
     if (2 * expectedBytes <= this.#sizeBytes || expectedBytes > this.#sizeBytes) return undefined
     return this.#freeBuffers.pop() ?? new Uint8Array(this.#sizeBytes)

@@ -1,5 +1,6 @@
 import type { Clock, Timer } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
+import type { ResolvedProducerOptions } from './producer-options.ts'
 
 interface BufferSpaceWaiter {
   /** Tries to claim buffer space; returns false while there is not enough. */
@@ -8,10 +9,8 @@ interface BufferSpaceWaiter {
   readonly timer: Timer
 }
 
-export interface BufferWaitersOptions {
+export interface BufferWaitersOptions extends Pick<ResolvedProducerOptions, 'maxBlockMs' | 'bufferBytes'> {
   readonly clock: Clock
-  readonly maxBlockMs: number
-  readonly bufferBytes: number
 }
 
 export class BufferWaiters {

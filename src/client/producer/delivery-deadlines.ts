@@ -1,5 +1,4 @@
-// Extends delivery deadlines by the time lost to a slow network or a paused process. throttles.ts extends them for quota
-// throttling.
+// Extends delivery deadlines by the time lost to a slow network or a paused process. throttles.ts does so for quotas.
 import { FREEZE_THRESHOLD_MS } from '../../base/async/process-freeze-detector.ts'
 import type { ProduceResultHandlerOptions } from './produce-result-handler.ts'
 import type { PartitionQueue } from './topic-queue.ts'

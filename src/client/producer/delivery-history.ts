@@ -1,10 +1,6 @@
 import { VltavaError } from '../../model/errors.ts'
 import { stripPeriod } from '../common/options.ts'
-
-export interface DeliveryTarget {
-  readonly topic: string
-  readonly partition: number
-}
+import type { TopicPartition } from '../group/owned-partition.ts'
 
 /**
  * Tracks the delivery attempts of one batch and builds its final error. An error is definite only if no broker can have appended
@@ -64,7 +60,7 @@ export class DeliveryHistory {
     this.#unreachableBrokers.add(broker)
   }
 
-  timeoutError(target: DeliveryTarget, deliveryTimeoutMs: number): VltavaError {
+  timeoutError(target: TopicPartition, deliveryTimeoutMs: number): VltavaError {
     const attempts = this.#attempts === 1 ? '1 attempt' : `${this.#attempts} attempts`
     const last = this.#lastError
     const parts = [
@@ -79,7 +75,7 @@ export class DeliveryHistory {
   }
 
   /** Wraps the error that permanently failed the batch with its partition and whether the outcome is known. */
-  finalError(target: DeliveryTarget, error: VltavaError): VltavaError {
+  finalError(target: TopicPartition, error: VltavaError): VltavaError {
     const outcome = this.isDefinitelyNotAppended ? '' : ` (${this.#describeOutcome()})`
     const detail = `${describeTarget(target)}: ${stripPeriod(error.message)}${outcome}.`
     const options = { definite: this.isDefinitelyNotAppended, retriable: error.retriable, cause: error }
@@ -93,6 +89,6 @@ export class DeliveryHistory {
   }
 }
 
-function describeTarget(target: DeliveryTarget): string {
+function describeTarget(target: TopicPartition): string {
   return `Topic "${target.topic}" partition ${target.partition}`
 }

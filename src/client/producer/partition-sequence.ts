@@ -19,7 +19,6 @@ export class PartitionSequence {
   #nextSequence = 0
   /** The reason for a possible sequence gap before the queue's first batch; null if there is none. */
   #sequenceGapReason: string | null = null
-  /** The leader epoch in which a batch was last acknowledged. */
   #lastAckLeaderEpoch: LeaderEpoch = -1
   #lastSequenceAssignedAtMs = 0
 

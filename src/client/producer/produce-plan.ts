@@ -79,10 +79,7 @@ interface BrokerInFlightTotals {
 export class InFlightRequests {
   readonly #totalsByBroker = new Map<NodeId, BrokerInFlightTotals>()
 
-  /**
-   * Whether one more batch may be sent to the broker.
-   * @param plannedBytes bytes selected for it but not yet sent
-   */
+  /** Whether one more batch may be sent to the broker, on top of the `plannedBytes` that are selected but not yet sent. */
   hasCapacity(brokerId: NodeId, plannedBytes: number, quotaBytes: number = IN_FLIGHT_MAX_BYTES): boolean {
     const maxBytes = Math.min(quotaBytes, IN_FLIGHT_MAX_BYTES)
     const totals = this.#totalsByBroker.get(brokerId)

@@ -4,24 +4,19 @@ import { VltavaError } from '../../model/errors.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import type { produce } from '../../protocol/produce.ts'
-import type { MetadataCache } from '../cluster/metadata-cache.ts'
 import { retryAction } from '../cluster/retry.ts'
 import type { ClientEnvironment } from '../common/client-options.ts'
-import type { Accumulator } from './accumulator.ts'
 import type { SentBatch } from './produce-plan.ts'
 import type { ProducerBatch } from './producer-batch.ts'
 import type { ProducerIds } from './producer-ids.ts'
-import type { ResolvedProducerOptions } from './producer-options.ts'
 import type { BatchAck } from './receipt.ts'
-import type { RecordAppender } from './record-appender.ts'
+import type { RecordAppender, RecordAppenderOptions } from './record-appender.ts'
 import type { PartitionQueue, SendAttempt } from './topic-queue.ts'
 
-export interface ProduceResultHandlerOptions {
+export interface ProduceResultHandlerOptions
+  extends Pick<RecordAppenderOptions, 'metadata' | 'accumulator' | 'options'> {
   readonly environment: ClientEnvironment
-  readonly metadata: MetadataCache
-  readonly accumulator: Accumulator
   readonly appender: RecordAppender
-  readonly options: ResolvedProducerOptions
   readonly onBufferFreed: () => void
 }
 
@@ -189,10 +184,7 @@ export class ProduceResultHandler {
     this.#options.onBufferFreed()
   }
 
-  /**
-   * Removes the queue's first batch. The sticky partitioner then switches to another partition, unless a burst of keyless records
-   * is filling this one.
-   */
+  /** Also moves keyless records on to another partition, unless a burst of them is filling this one. */
   #removeFirstBatch(queue: PartitionQueue): ProducerBatch {
     if (!this.#options.accumulator.isInKeylessBurst(queue))
       queue.topic.stickyPartitioner.switchFrom(queue.partition)

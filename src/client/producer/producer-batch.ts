@@ -10,12 +10,11 @@ import { withProducer } from '../../record/batch-rewrite.ts'
 import { type ProducerHeaderFields, sequenceAfter } from '../../record/batch-sequence.ts'
 import { RecordCursor } from '../../record/record-cursor.ts'
 import type { OnSettled, Receipt } from '../common/records.ts'
+import type { TopicPartition } from '../group/owned-partition.ts'
 import { DeliveryHistory } from './delivery-history.ts'
 import { type BatchAck, BatchReceipt } from './receipt.ts'
 
-export interface ProducerBatchOptions extends BatchBuilderOptions {
-  readonly topic: string
-  readonly partition: PartitionIndex
+export interface ProducerBatchOptions extends BatchBuilderOptions, TopicPartition {
   readonly compression: CompressionType
   readonly createdAtMs: number
   readonly deadlineMs: number

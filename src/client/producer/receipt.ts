@@ -1,13 +1,12 @@
 import { assert } from '../../base/assert.ts'
-import { VltavaError } from '../../model/errors.ts'
+import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { ClusterId, LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { Receipt, ReceiptReplica } from '../common/records.ts'
 import { formatToken, type TokenPosition, topicIdentity } from '../common/token.ts'
+import type { TopicPartition } from '../group/owned-partition.ts'
 
 /** The acknowledgement of a batch, with the offset of its first record. */
-export interface BatchAck {
-  readonly offset: Offset
-  readonly leaderEpoch: LeaderEpoch
+export interface BatchAck extends EpochPosition {
   /** What a receipt needs for its replica list and consistency token; absent with acks 0. */
   readonly details?:
     | {
@@ -16,11 +15,6 @@ export interface BatchAck {
         readonly replicas: readonly ReceiptReplica[]
       }
     | undefined
-}
-
-export interface AcknowledgedBatch extends BatchAck {
-  readonly topic: string
-  readonly partition: PartitionIndex
 }
 
 /** Only five fields are own properties, because users deep-compare receipts. `replicas` and `token` are getters. */
@@ -33,7 +27,7 @@ export class BatchReceipt implements Receipt {
   declare readonly timestampMs: number
   readonly #details: BatchAck['details']
 
-  constructor(batch: AcknowledgedBatch, index: number, timestampMs: number) {
+  constructor(batch: BatchAck & TopicPartition, index: number, timestampMs: number) {
     this.topic = batch.topic
     this.partition = batch.partition
     this.offset = batch.offset < 0 ? -1 : batch.offset + index
@@ -42,10 +36,7 @@ export class BatchReceipt implements Receipt {
     this.#details = batch.details
   }
 
-  /**
-   * The log position just after the record, for a consistency token.
-   * @throws VltavaError INVALID_ARGUMENT with acks 0
-   */
+  /** Returns the log position just after the record, for a consistency token. Throws INVALID_ARGUMENT with acks 0. */
   static tokenPositionOf(receipt: Receipt): TokenPosition {
     assert(receipt instanceof BatchReceipt, 'receipts come from a producer')
     const details = receipt.#details

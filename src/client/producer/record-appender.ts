@@ -1,8 +1,5 @@
 // Encodes records, chooses their partitions and appends them to the accumulator. Records of a topic without metadata wait in its
 // TopicQueue until the sender calls `applyMetadata`, after a metadata update or a deadline.
-import type { Clock } from '../../base/clock.ts'
-import type { ChecksumsAndCodecs } from '../../base/cpu.ts'
-import type { Log } from '../../base/log.ts'
 import { isUint8Array } from '../../base/type-checks.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
@@ -10,6 +7,7 @@ import { type RecordHeader, type RecordInput, recordSizeBytes } from '../../reco
 import { type TopicView, UNKNOWN_TOPIC_WAIT_MS, unknownTopicError } from '../cluster/cluster-view.ts'
 import type { MetadataCache } from '../cluster/metadata-cache.ts'
 import { noSuchPartitionError } from '../cluster/start-position.ts'
+import type { ClientEnvironment } from '../common/client-options.ts'
 import { isNonNegativeInteger, requireObject, showValue } from '../common/options.ts'
 import type { OnSettled, ProducerHeader, ProducerRecord } from '../common/records.ts'
 import {
@@ -26,10 +24,7 @@ import type { ResolvedProducerOptions } from './producer-options.ts'
 import { type PendingRecord, TopicQueue } from './topic-queue.ts'
 import { UnknownFieldWarner } from './unknown-field-warner.ts'
 
-export interface RecordAppenderOptions {
-  readonly clock: Clock
-  readonly cpu: ChecksumsAndCodecs
-  readonly log: Log
+export interface RecordAppenderOptions extends Pick<ClientEnvironment, 'clock' | 'cpu' | 'log'> {
   readonly metadata: MetadataCache
   readonly accumulator: Accumulator
   readonly options: ResolvedProducerOptions
@@ -210,8 +205,7 @@ export class RecordAppender {
       if (partition === null) accumulator.appendSticky(topic, entry)
       else accumulator.append(topic.queue(partition), entry)
     } catch (thrown) {
-      // The record may have exceeded a cached topic size limit that has since been raised; refresh the metadata for the next
-      // record.
+      // The topic's size limit may have been raised since it was cached, so refresh the metadata for the next record.
       if (topic.batchMaxBytes < options.maxRequestBytes) metadata.requestRefresh()
       throw withTopicName(topic.name, thrown)
     }

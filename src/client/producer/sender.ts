@@ -117,8 +117,7 @@ export class Sender {
     }
     let earliestMs = Number.POSITIVE_INFINITY
     for (const queue of accumulator.sendableQueues) {
-      // A batch that is already due needs no timer: the sender is woken when a connection or in-flight capacity becomes
-      // available.
+      // A batch that is already due needs no timer: a new connection or freed in-flight capacity wakes the sender.
       const dueMs = accumulator.nextSendAtMs(queue)
       if (dueMs > nowMs) earliestMs = Math.min(earliestMs, dueMs)
     }

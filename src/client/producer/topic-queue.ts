@@ -39,8 +39,8 @@ export class PartitionQueue {
   readonly retryState = new LeaderRetryState()
   readonly sequence = new PartitionSequence()
   /**
-   * The send attempts of the oldest batches, in order, all in leader epoch `retry.triedEpoch`. An attempt is removed when its
-   * batch completes or is re-enqueued; a later response is ignored.
+   * The send attempts of the oldest batches, in order, all in leader epoch `retryState.lastAttemptEpoch`. An attempt is removed
+   * when its batch completes or is re-enqueued; a later response is ignored.
    */
   readonly attempts: SendAttempt[] = []
   /** Bytes of all batches, as counted against the producer's buffer. */

@@ -16,9 +16,7 @@ const KNOWN_RECORD_FIELDS: readonly (keyof ProducerRecord)[] = [
 
 /** The most unknown field names to warn about: records built from user data can have any number of different fields. */
 const WARNINGS_MAX = 16
-/**
- * The maximum edit distance at which a name counts as a misspelled field; enough to match kafkajs's `timestamp` to `timestampMs`.
- */
+/** Up to this edit distance, a name counts as a misspelled field. It lets kafkajs's `timestamp` match `timestampMs`. */
 const MISSPELLING_DISTANCE_MAX = 2
 
 export class UnknownFieldWarner {

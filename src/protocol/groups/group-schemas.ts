@@ -53,9 +53,7 @@ export const committedOffsetsSchema = list(
   PARTITIONS_PER_GROUP_MAX,
 )
 
-/**
- * Errors of every coordinator request. Except for an invalid group id, they are retriable after rediscovering the coordinator.
- */
+/** Errors of every coordinator request. All but an invalid group id are retriable after rediscovering the coordinator. */
 export const COORDINATOR_ERRORS = [
   'INVALID_GROUP_ID',
   'NOT_COORDINATOR',

@@ -66,10 +66,7 @@ export function encodeWire<T>(schema: Schema<T>, value: T): Uint8Array {
   return new Uint8Array(pack(schema.encode(value)))
 }
 
-/**
- * Decodes the output of `encodeWire`. Decoded byte arrays are views on the input.
- * @throws VltavaError PROTOCOL_VIOLATION unless the bytes are exactly one msgpack value that matches the schema
- */
+/** Reverses `encodeWire`; byte arrays are views on `bytes`. Throws PROTOCOL_VIOLATION for anything but one valid value. */
 export function decodeWire<T>(schema: Schema<T>, bytes: Uint8Array): T {
   scanStructure(bytes)
   return validate({ schema, code: 'PROTOCOL_VIOLATION', name: 'value', wire: unpackScanned(bytes) })

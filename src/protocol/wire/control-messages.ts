@@ -12,10 +12,7 @@ export const pingSchema = struct({
   wantsChunks: boolean(),
 })
 
-/**
- * The receiver's count of received bytes. It answers a ping, and is sent unsolicited (correlation id 0) while a message arrives
- * slowly.
- */
+/** The count of received bytes. It answers a ping, and is sent unsolicited (correlation id 0) while a message arrives slowly. */
 export const progressReportSchema = struct({
   /** Total message bytes received on this connection, including a partly received message. */
   receivedBytes: integer(0, Number.MAX_SAFE_INTEGER),
