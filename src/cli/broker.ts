@@ -2,7 +2,7 @@ import { setTimeout as delay } from 'node:timers/promises'
 import type { Command } from 'commander'
 import type { BrokerListing, Drained } from '../client/admin/broker-admin.ts'
 import type { Client } from '../client/client.ts'
-import { type BootstrapOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { formatColumns, plural } from './terminal/output.ts'
 import { ProgressLine } from './terminal/progress-line.ts'
 import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from './terminal/terminal.ts'
@@ -13,13 +13,9 @@ const REQUEST_TIMEOUT_MS = 15_000
 const CONCURRENT_REASSIGNMENTS_MAX = 10_000
 const POLL_INTERVAL_MS = 500
 
-interface ListOptions extends BootstrapOptions {
-  readonly json?: boolean
-}
-
 type BrokerChange = 'cordon' | 'uncordon' | 'unregister'
 
-interface DrainOptions extends BootstrapOptions {
+interface DrainOptions extends CommonOptions {
   readonly atOnce: string
   readonly dryRun?: boolean
 }
@@ -28,7 +24,7 @@ export function addBrokerCommands(broker: Command, terminal: Terminal, run: RunA
   withConnectionOptions(broker.command('list'))
     .description('the brokers, and how much each of them does')
     .option('--json', 'print one JSON object')
-    .action((options: ListOptions) => run(() => list(options, terminal)))
+    .action((options: CommonOptions) => run(() => list(options, terminal)))
   withConnectionOptions(broker.command('drain <broker>'))
     .description(
       'move all replicas of a broker to others, so that it can be taken away, and keep new ones from it; waits until none is left',
@@ -39,7 +35,7 @@ export function addBrokerCommands(broker: Command, terminal: Terminal, run: RunA
   const change = (kind: BrokerChange, description: string): void => {
     withConnectionOptions(broker.command(`${kind} <broker>`))
       .description(description)
-      .action((id: string, options: BootstrapOptions) =>
+      .action((id: string, options: CommonOptions) =>
         run(() => changeBroker(kind, { id, options }, terminal)),
       )
   }
@@ -48,7 +44,7 @@ export function addBrokerCommands(broker: Command, terminal: Terminal, run: RunA
   change('unregister', 'take a broker that is drained and has stopped out of the cluster')
 }
 
-async function list(options: ListOptions, terminal: Terminal): Promise<number> {
+async function list(options: CommonOptions, terminal: Terminal): Promise<number> {
   const brokers = await withClient(options, terminal, ({ admin }) => admin.brokers.list())
   if (options.json === true) printJson(terminal, brokers)
   else terminal.stdout.write(`${formatColumns(brokerTable(brokers))}\n`)
@@ -75,7 +71,7 @@ function brokerStateText({ isFenced, isController, isReachable }: BrokerListing)
 
 async function changeBroker(
   kind: BrokerChange,
-  { id, options }: { readonly id: string; readonly options: BootstrapOptions },
+  { id, options }: { readonly id: string; readonly options: CommonOptions },
   terminal: Terminal,
 ): Promise<number> {
   const broker = parseId(id, '<broker>')

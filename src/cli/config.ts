@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
-import type { ConfigDescription } from '../client/admin/config-calls.ts'
-import { type BootstrapOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import type { AlterConfigsOptions, ConfigDescription } from '../client/admin/config-calls.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { formatColumns } from './terminal/output.ts'
 import {
   EXIT,
@@ -12,22 +12,17 @@ import {
 } from './terminal/terminal.ts'
 import { collectRepeatedOption, parseId, parsePair } from './terminal/text-options.ts'
 
-/** Selects the topic or brokers whose configs are meant. Exactly one option must be given. */
-interface ResourceOptions {
+/** Selects the topic or brokers whose configs are meant. Exactly one of these three options must be given. */
+interface ResourceOptions extends CommonOptions {
   readonly topic?: string
   readonly broker?: string
   readonly allBrokers?: boolean
 }
 
-interface DescribeOptions extends BootstrapOptions, ResourceOptions {
-  readonly json?: boolean
-}
-
-interface AlterOptions extends BootstrapOptions, ResourceOptions {
+interface AlterOptions extends ResourceOptions {
   readonly set: readonly string[]
   readonly delete: readonly string[]
   readonly validateOnly?: boolean
-  readonly json?: boolean
 }
 
 export function addConfigCommands(config: Command, terminal: Terminal, run: RunAction): void {
@@ -39,7 +34,7 @@ export function addConfigCommands(config: Command, terminal: Terminal, run: RunA
   withResource(config.command('describe'))
     .description('show every setting of a topic or a broker, and what set it')
     .option('--json', 'print one JSON array, with what is allowed and what each setting means')
-    .action((options: DescribeOptions) => run(() => describe(options, terminal)))
+    .action((options: ResourceOptions) => run(() => describe(options, terminal)))
   withResource(config.command('alter'))
     .description('change settings of a topic or of brokers; those not named stay as they are')
     .option('--set <name=value>', 'a new value; may be repeated', collectRepeatedOption, [])
@@ -67,7 +62,7 @@ export function parseConfigResource({ topic, broker, allBrokers = false }: Resou
   return { kind: 'broker', broker: parseId(broker, '--broker') }
 }
 
-async function describe(options: DescribeOptions, terminal: Terminal): Promise<number> {
+async function describe(options: ResourceOptions, terminal: Terminal): Promise<number> {
   const resource = parseConfigResource(options)
   const configs = await withClient(options, terminal, ({ admin }) =>
     resource.kind === 'topic'
@@ -90,10 +85,9 @@ export function configRows(resource: ConfigResource, configs: readonly ConfigDes
   return [['NAME', 'VALUE', 'SET-BY', ...(isBroker ? ['DYNAMIC'] : [])], ...rows]
 }
 
-export function parseConfigChange(options: Pick<AlterOptions, 'set' | 'delete'>): {
-  readonly set: Readonly<Record<string, string>>
-  readonly delete: readonly string[]
-} {
+export function parseConfigChange(
+  options: Pick<AlterOptions, 'set' | 'delete'>,
+): Required<Pick<AlterConfigsOptions, 'set' | 'delete'>> {
   const pairs = options.set.map((pair) => parsePair(pair, '--set'))
   const names = [...pairs.map(({ name }) => name), ...options.delete]
   if (names.length === 0)

@@ -14,7 +14,7 @@ import {
 import { recordToJson } from './records/record-json.ts'
 import { parseTokenOption, whenTokenOffsetsCommitted } from './records/tokens.ts'
 import { readTopics } from './records/topic-reader.ts'
-import { type BootstrapOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import {
   EXIT,
   isOutputTty,
@@ -34,7 +34,7 @@ import {
   type StartPosition,
 } from './terminal/text-options.ts'
 
-interface ConsumeOptions extends BootstrapOptions {
+interface ConsumeOptions extends CommonOptions {
   readonly from?: string
   readonly fromBeginning?: boolean
   readonly partition?: string
@@ -49,7 +49,6 @@ interface ConsumeOptions extends BootstrapOptions {
   readonly keySeparator?: string
   readonly format?: string
   readonly null?: boolean
-  readonly json?: boolean
 }
 
 export function addConsumeCommand(command: Command, terminal: Terminal, run: RunAction): void {

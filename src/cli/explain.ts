@@ -8,7 +8,7 @@ import { type HistoryEvent, type InitialPartition, PartitionHistory } from '../m
 import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset, TopicId, TopicPartition } from '../model/ids.ts'
 import { decodeMetadataBatch } from '../server/metadata-batch.ts'
-import { type BootstrapOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
 import {
   EXIT,
@@ -21,9 +21,8 @@ import {
 } from './terminal/terminal.ts'
 import { parseTime, TIME_FORMATS_HELP } from './terminal/time-text.ts'
 
-interface ExplainOptions extends BootstrapOptions {
+interface ExplainOptions extends CommonOptions {
   readonly since?: string
-  readonly json?: boolean
 }
 
 export function addExplainCommand(command: Command, terminal: Terminal, run: RunAction): void {

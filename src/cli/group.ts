@@ -2,7 +2,7 @@ import type { Command } from 'commander'
 import { printableLine } from '../base/printable.ts'
 import type { GroupDescription } from '../client/admin/group-description.ts'
 import type { ResetTarget } from '../client/admin/group-reset.ts'
-import { type BootstrapOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { jsonLine, plural, table } from './terminal/output.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
 import {
@@ -15,18 +15,14 @@ import {
 } from './terminal/terminal.ts'
 import { collectRepeatedOption, parseFrom, parseInteger } from './terminal/text-options.ts'
 
-interface GroupOptions extends BootstrapOptions {
-  readonly json?: boolean
-}
-
-interface ResetOptions extends GroupOptions {
+interface ResetOptions extends CommonOptions {
   readonly to?: string
   readonly by?: string
   readonly topic?: readonly string[]
   readonly dryRun?: boolean
 }
 
-interface DeleteOptions extends GroupOptions {
+interface DeleteOptions extends CommonOptions {
   readonly yes?: boolean
 }
 
@@ -44,12 +40,12 @@ export function addGroupCommands(group: Command, terminal: Terminal, run: RunAct
   withConnectionOptions(group.command('list'))
     .description('list the consumer groups')
     .option('--json', 'print one JSON array')
-    .action((options: GroupOptions) => run(() => list(options, terminal)))
+    .action((options: CommonOptions) => run(() => list(options, terminal)))
   withConnectionOptions(group.command('describe <group>'))
     .description('show members, positions, lag in records and seconds, and a verdict')
     .option('--json', 'print one JSON object')
     .addHelpText('after', LAG_STATUS_HELP)
-    .action((name: string, options: GroupOptions) => run(() => describe(name, options, terminal)))
+    .action((name: string, options: CommonOptions) => run(() => describe(name, options, terminal)))
   withConnectionOptions(group.command('reset <group>'))
     .description('move the positions of a group that has no members')
     .option(
@@ -72,7 +68,7 @@ export function addGroupCommands(group: Command, terminal: Terminal, run: RunAct
     .action((name: string, options: DeleteOptions) => run(() => remove(name, options, terminal)))
 }
 
-async function list(options: GroupOptions, terminal: Terminal): Promise<number> {
+async function list(options: CommonOptions, terminal: Terminal): Promise<number> {
   const groups = await withClient(options, terminal, ({ admin }) => admin.groups.list())
   const rows = groups.map(({ group, state, members, kind }) => [group, state, members, kind])
   if (options.json === true) terminal.stdout.write(jsonLine(groups))
@@ -82,7 +78,7 @@ async function list(options: GroupOptions, terminal: Terminal): Promise<number> 
   return EXIT.done
 }
 
-async function describe(name: string, options: GroupOptions, terminal: Terminal): Promise<number> {
+async function describe(name: string, options: CommonOptions, terminal: Terminal): Promise<number> {
   const group = await withClient(options, terminal, ({ admin }) => admin.groups.describe(name))
   terminal.stdout.write(options.json === true ? jsonLine(group) : formatGroupDescription(group))
   return EXIT.done

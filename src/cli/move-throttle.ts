@@ -1,5 +1,5 @@
 // The cluster-wide replication throttle of `vltava partition reassign --throttle`.
-import type { ConfigDescription } from '../client/admin/config-calls.ts'
+import type { AlterBrokerConfigsOptions, ConfigDescription } from '../client/admin/config-calls.ts'
 import type { OngoingReassignment } from '../client/admin/reassign-calls.ts'
 import { THROTTLE_SETTINGS, throttleConfigs } from '../model/reassignment-throttle.ts'
 import { parseInteger } from './terminal/text-options.ts'
@@ -11,11 +11,7 @@ export interface ThrottleAdmin {
   listReassignments(): Promise<readonly OngoingReassignment[]>
   readonly brokers: {
     describeConfigs(broker: null): Promise<readonly ConfigDescription[]>
-    alterConfigs(change: {
-      readonly broker: null
-      readonly set?: Readonly<Record<string, string>>
-      readonly delete?: readonly string[]
-    }): Promise<void>
+    alterConfigs(change: AlterBrokerConfigsOptions): Promise<void>
   }
 }
 

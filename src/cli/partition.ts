@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import type { LeaderElection } from '../client/admin/admin.ts'
 import { addReassignCommand } from './reassign.ts'
-import { type BootstrapOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
 import {
   EXIT,
@@ -18,17 +18,16 @@ export const UNCLEAN_ELECTION_WARNING =
   'are lost for good, also when these come back later. Start the brokers of the ISR and the ELR instead if you can ' +
   '(vltava topic describe shows them); if you cannot, add --yes'
 
-interface RoleOptions extends BootstrapOptions {
+interface RoleOptions extends CommonOptions {
   readonly broker: string
 }
 
-interface ElectOptions extends BootstrapOptions {
+interface ElectOptions extends CommonOptions {
   readonly partition?: string
   readonly preferred?: boolean
   readonly to?: string
   readonly unclean?: boolean
   readonly yes?: boolean
-  readonly json?: boolean
 }
 
 export function addPartitionCommands(partition: Command, terminal: Terminal, run: RunAction): void {

@@ -9,7 +9,7 @@ import { ProduceRun } from './records/produce-run.ts'
 import { type RecordReader, recordReader } from './records/record-reader.ts'
 import { ConsistencyTokenBuilder, parseTokenOption } from './records/tokens.ts'
 import { crlfToLf, detectBom, looksLikeUtf16, stripBom } from './terminal/bom-text.ts'
-import { type BootstrapOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { printToStderr, type RunAction, type Terminal, UsageError } from './terminal/terminal.ts'
 import {
   COMPRESSION_OPTION,
@@ -22,7 +22,7 @@ import {
   parsePair,
 } from './terminal/text-options.ts'
 
-interface ProduceOptions extends BootstrapOptions {
+interface ProduceOptions extends CommonOptions {
   readonly file?: string
   readonly input?: string
   readonly stripCr?: boolean
@@ -37,7 +37,6 @@ interface ProduceOptions extends BootstrapOptions {
   readonly deliveryTimeout?: string
   readonly dependsOn?: string
   readonly printToken?: boolean
-  readonly json?: boolean
 }
 
 export function addProduceCommand(command: Command, terminal: Terminal, run: RunAction): void {

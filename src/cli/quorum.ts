@@ -1,6 +1,6 @@
 import type { Command } from 'commander'
 import type { QuorumDescription, QuorumMember } from '../client/admin/quorum-admin.ts'
-import { type BootstrapOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { formatColumns, formatCount, formatSeconds } from './terminal/output.ts'
 import { EXIT, printJson, printToStderr, type RunAction, type Terminal } from './terminal/terminal.ts'
 import { parseId } from './terminal/text-options.ts'
@@ -8,11 +8,7 @@ import { parseId } from './terminal/text-options.ts'
 /** Request timeout; shorter than the client's default because the command is interactive. */
 const REQUEST_TIMEOUT_MS = 15_000
 
-interface QuorumOptions extends BootstrapOptions {
-  readonly json?: boolean
-}
-
-interface VoterCommandOptions extends QuorumOptions {
+interface VoterCommandOptions extends CommonOptions {
   readonly directory?: string
 }
 
@@ -20,7 +16,7 @@ export function addQuorumCommands(quorum: Command, terminal: Terminal, run: RunA
   withConnectionOptions(quorum.command('describe'))
     .description('the voters and learners, and how far each of them is')
     .option('--json', 'print one JSON object')
-    .action((options: QuorumOptions) => run(() => describe(options, terminal)))
+    .action((options: CommonOptions) => run(() => describe(options, terminal)))
   withConnectionOptions(quorum.command('add-voter <node>'))
     .description('give a vote to a controller that follows the quorum; waits until it has caught up')
     .option('--directory <id>', 'the directory that gets the vote (default: the one the node has)')
@@ -38,7 +34,7 @@ export function addQuorumCommands(quorum: Command, terminal: Terminal, run: RunA
   withConnectionOptions(quorum.command('transfer <node>'))
     .description('make another voter the active controller')
     .option('--json', 'print one JSON object')
-    .action((node: string, options: QuorumOptions) => run(() => transferLeadership(node, options, terminal)))
+    .action((node: string, options: CommonOptions) => run(() => transferLeadership(node, options, terminal)))
 }
 
 export function formatQuorum(description: QuorumDescription): string {
@@ -71,7 +67,7 @@ function roleOf({ nodeId, isVoter, isCaughtUp }: QuorumMember, leaderId: number)
   return isCaughtUp ? 'learner, caught up' : 'learner'
 }
 
-async function describe(options: QuorumOptions, terminal: Terminal): Promise<number> {
+async function describe(options: CommonOptions, terminal: Terminal): Promise<number> {
   const description = await withClient(options, terminal, (client) =>
     client.admin.quorum.describe({ timeoutMs: REQUEST_TIMEOUT_MS }),
   )
@@ -117,7 +113,7 @@ export function votersText(voters: readonly number[]): string {
   return `Voters: ${shown}; ${tolerance}${advice}.`
 }
 
-async function transferLeadership(node: string, options: QuorumOptions, terminal: Terminal): Promise<number> {
+async function transferLeadership(node: string, options: CommonOptions, terminal: Terminal): Promise<number> {
   const nodeId = parseId(node, '<node>')
   await withClient(options, terminal, (client) =>
     client.admin.quorum.transferController({ nodeId, timeoutMs: REQUEST_TIMEOUT_MS }),

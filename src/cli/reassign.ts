@@ -11,7 +11,7 @@ import { INT32_MAX } from '../model/id-schemas.ts'
 import { REASSIGNMENT_FILE_MAX_BYTES } from '../model/limits.ts'
 import { readBoundedFile } from '../server/security/bounded-file.ts'
 import { parseThrottle, removeThrottleIfUnused, setThrottle, type ThrottleState } from './move-throttle.ts'
-import { type BootstrapOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { table } from './terminal/output.ts'
 import { parsePartitionName } from './terminal/partition-name.ts'
 import {
@@ -24,14 +24,13 @@ import {
 } from './terminal/terminal.ts'
 import { parseId } from './terminal/text-options.ts'
 
-interface ReassignOptions extends BootstrapOptions {
+interface ReassignOptions extends CommonOptions {
   readonly replicas?: string
   readonly file?: string
   readonly cancel?: boolean
   readonly list?: boolean
   readonly verify?: boolean
   readonly throttle?: string
-  readonly json?: boolean
 }
 
 export function addReassignCommand(partition: Command, terminal: Terminal, run: RunAction): void {

@@ -1,7 +1,7 @@
 import type { Command } from 'commander'
 import type { Admin, TopicDescription } from '../client/admin/admin.ts'
 import { offlineReason } from '../client/cluster/cluster-view.ts'
-import { type BootstrapOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from './terminal/client-options.ts'
 import { formatByteSize, formatSeconds, plural, table } from './terminal/output.ts'
 import {
   EXIT,
@@ -21,24 +21,29 @@ import {
 
 const INT32_RANGE = { min: -(2 ** 31), max: 2 ** 31 - 1 } as const
 
-interface DeleteRecordsOptions extends BootstrapOptions {
-  readonly partition: string
-  readonly before: string
+interface DeleteOptions extends CommonOptions {
   readonly yes?: boolean
 }
 
-interface ListOptions extends BootstrapOptions {
-  readonly internal?: boolean
-  readonly json?: boolean
+interface DeleteRecordsOptions extends DeleteOptions {
+  readonly partition: string
+  readonly before: string
 }
 
-interface CreateOptions extends BootstrapOptions {
+interface ListOptions extends CommonOptions {
+  readonly internal?: boolean
+}
+
+interface AlterOptions extends CommonOptions {
+  readonly partitions: string
+}
+
+interface CreateOptions extends CommonOptions {
   readonly partitions: string
   readonly replicationFactor?: string
   readonly observers: string
   readonly config: readonly string[]
   readonly ifNotExists?: boolean
-  readonly json?: boolean
 }
 
 export function addTopicCommands(topic: Command, terminal: Terminal, run: RunAction): void {
@@ -57,9 +62,7 @@ export function addTopicCommands(topic: Command, terminal: Terminal, run: RunAct
   withConnectionOptions(topic.command('alter <topic>'))
     .description('give a topic more partitions; keys may go to other partitions from then on')
     .requiredOption('--partitions <count>', 'how many in all; never fewer than there are')
-    .action((name: string, options: BootstrapOptions & { partitions: string }) =>
-      run(() => alter(name, options, terminal)),
-    )
+    .action((name: string, options: AlterOptions) => run(() => alter(name, options, terminal)))
   withConnectionOptions(topic.command('list'))
     .description('list the topics')
     .option('--internal', 'also the topic that stores the consumer groups')
@@ -68,15 +71,11 @@ export function addTopicCommands(topic: Command, terminal: Terminal, run: RunAct
   withConnectionOptions(topic.command('describe <topic>'))
     .description('show partitions, leaders, in-sync replicas and offsets')
     .option('--json', 'print one JSON object')
-    .action((name: string, options: BootstrapOptions & { json?: boolean }) =>
-      run(() => describe(name, options, terminal)),
-    )
+    .action((name: string, options: CommonOptions) => run(() => describe(name, options, terminal)))
   withConnectionOptions(topic.command('delete <topic>'))
     .description('delete a topic with all its records')
     .option('--yes', 'needed: the records cannot be brought back')
-    .action((name: string, options: BootstrapOptions & { yes?: boolean }) =>
-      run(() => remove(name, options, terminal)),
-    )
+    .action((name: string, options: DeleteOptions) => run(() => remove(name, options, terminal)))
   withConnectionOptions(topic.command('delete-records <topic>'))
     .description('delete the records of a partition below an offset')
     .requiredOption('--partition <number>', 'which partition')
@@ -87,11 +86,7 @@ export function addTopicCommands(topic: Command, terminal: Terminal, run: RunAct
     )
 }
 
-async function alter(
-  name: string,
-  options: BootstrapOptions & { readonly partitions: string },
-  terminal: Terminal,
-): Promise<number> {
+async function alter(name: string, options: AlterOptions, terminal: Terminal): Promise<number> {
   const partitions = parseInteger(options.partitions, { option: '--partitions', ...INT32_RANGE })
   await withClient(options, terminal, (client) => client.admin.createPartitions(name, partitions))
   printToStderr(terminal, `Topic ${name} has ${plural(partitions, 'partition')}.`)
@@ -168,11 +163,7 @@ async function list(options: ListOptions, terminal: Terminal): Promise<number> {
   return EXIT.done
 }
 
-async function describe(
-  name: string,
-  options: BootstrapOptions & { json?: boolean },
-  terminal: Terminal,
-): Promise<number> {
+async function describe(name: string, options: CommonOptions, terminal: Terminal): Promise<number> {
   const topic = await withClient(options, terminal, (client) => client.admin.describeTopic(name))
   if (options.json === true) {
     const partitions = topic.partitions.map((partition) => ({
@@ -238,11 +229,7 @@ function lagTable({ partitions }: TopicDescription): string {
   return table('PARTITION REPLICA IN-SYNC LOG-END LAG LAG-BYTES LAG-TIME', rows)
 }
 
-async function remove(
-  name: string,
-  options: BootstrapOptions & { yes?: boolean },
-  terminal: Terminal,
-): Promise<number> {
+async function remove(name: string, options: DeleteOptions, terminal: Terminal): Promise<number> {
   if (options.yes !== true) {
     throw new UsageError(
       `deleting ${JSON.stringify(name)} deletes all its records on every broker; add --yes if you mean it`,

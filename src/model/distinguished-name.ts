@@ -76,10 +76,7 @@ const CHARACTER_BYTES_BY_TAG: Readonly<Record<number, number>> = {
 }
 const UTF8_STRING_TAG = 0x0c
 
-/**
- * Returns null if the subject is malformed. The `uid` parameter selects what an attribute named "uid" means: uniqueIdentifier (as
- * in OpenSSL) or the user id (as in LDAP).
- */
+/** Returns null for a malformed subject. The attribute `uid` means uniqueIdentifier to OpenSSL, and the user id to LDAP. */
 export function parseDistinguishedName(text: string, uid: 'openssl' | 'ldap'): DistinguishedName | null {
   const source = text.startsWith('/') ? fromSlashForm(text) : text
   const attribute = new RegExp(ATTRIBUTE_PATTERN, 'isy')

@@ -1,24 +1,20 @@
 // Consumer lag calculations, shared so that `group describe` and the metrics agree.
 import type { GroupKind } from './group-names.ts'
-import type { Offset, PartitionIndex, TopicId, TopicName } from './ids.ts'
+import type { Offset, TopicId, TopicName, TopicPartition } from './ids.ts'
 
 /** Health states of a consumer group, from best to worst. */
 export const GROUP_HEALTH_STATUSES = ['ok', 'catching up', 'falling behind', 'stalled', 'stopped'] as const
 
-export interface GroupOffset {
+export interface GroupOffset extends TopicPartition {
   readonly topic: TopicName
-  readonly topicId: TopicId
-  readonly partition: PartitionIndex
   /** The committed offset; 0 if there is none, since the group then starts at the beginning. */
   readonly offset: Offset
   /** null if there is no committed offset. */
   readonly committedAtMs: number | null
 }
 
-export interface LagTrend {
+export interface LagTrend extends TopicPartition {
   readonly topic: TopicName
-  readonly topicId: TopicId
-  readonly partition: PartitionIndex
   /** Offsets per second; negative while the lag shrinks. */
   readonly growthPerSecond: number
 }

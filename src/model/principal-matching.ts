@@ -7,10 +7,7 @@ import {
 } from './distinguished-name.ts'
 import { userNameOf } from './login.ts'
 
-/**
- * Returns the lookup keys of the certificate subject that a configured principal names: none for a plain name such as `alice`,
- * and two if the subject has the attribute `uid`, which LDAP and OpenSSL interpret differently.
- */
+/** A plain name has no lookup key. A certificate subject has one, or two with `uid`, which LDAP and OpenSSL read differently. */
 function subjectKeys(configured: string): readonly string[] {
   if (!configured.includes('=')) return []
   const name = userNameOf(configured)
@@ -38,7 +35,6 @@ export function principalMatcher(wanted: string, index?: PrincipalIndex): (confi
   }
 }
 
-/** Indexes principals by certificate subject. */
 export class PrincipalIndex {
   readonly #namesBySubjectKey = new Map<string, string[]>()
 
@@ -70,10 +66,7 @@ export class PrincipalIndex {
   }
 }
 
-/**
- * Returns the subject key only if the client name is exactly in canonical certificate form, so that a SCRAM or JWT user named
- * `cn=admin` does not gain the permissions of the certificate `CN=admin`.
- */
+/** Returns null unless the name is canonical, so that a SCRAM or JWT user `cn=admin` cannot pass as certificate `CN=admin`. */
 function certificateSubjectKey(client: string): string | null {
   const name = userNameOf(client)
   const parsed = name.includes('=') ? parseDistinguishedName(name, 'openssl') : null

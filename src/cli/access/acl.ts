@@ -2,15 +2,14 @@ import type { Command } from 'commander'
 import type { AclFilter, Client } from '../../client/node.ts'
 import { ACL_OPERATIONS, type Acl, aclKey } from '../../model/acls.ts'
 import { formatDistinguishedName, parseDistinguishedName } from '../../model/distinguished-name.ts'
-import { type BootstrapOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import { jsonLine, plural, table } from '../terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { collectRepeatedOption } from '../terminal/text-options.ts'
 import { type AclOptions, parseAcls, parseFilters } from './acl-options.ts'
 
-interface Options extends BootstrapOptions, AclOptions {
+interface Options extends CommonOptions, AclOptions {
   readonly yes?: boolean
-  readonly json?: boolean
 }
 
 const HELP = `

@@ -9,16 +9,15 @@ import {
   type QuotaName,
   toQuotaValueList,
 } from '../../model/quotas.ts'
-import { type BootstrapOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import { jsonLine, table } from '../terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { collectRepeatedOption, parseChoice, parsePair } from '../terminal/text-options.ts'
 
-interface QuotaOptions extends BootstrapOptions {
+interface QuotaOptions extends CommonOptions {
   readonly name?: readonly string[]
   readonly default?: readonly string[]
   readonly delete?: readonly string[]
-  readonly json?: boolean
 }
 
 const ENTITY_TYPES = ['user', 'client-id', 'ip'] as const

@@ -1,18 +1,17 @@
 import type { Command } from 'commander'
 import { TOKEN_LIFETIME_MAX_MS } from '../../model/limits.ts'
 import type { Scope } from '../../model/login.ts'
-import { type BootstrapOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import { jsonLine } from '../terminal/output.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { collectRepeatedOption, parseDuration } from '../terminal/text-options.ts'
 import { splitCommas } from './acl-options.ts'
 
-interface TokenOptions extends BootstrapOptions {
+interface TokenOptions extends CommonOptions {
   readonly read?: readonly string[]
   readonly write?: readonly string[]
   readonly group?: readonly string[]
   readonly lifetime: string
-  readonly json?: boolean
 }
 
 export function addTokenCommands(token: Command, terminal: Terminal, run: RunAction): void {

@@ -1,16 +1,15 @@
 import type { Command } from 'commander'
 import { SCRAM_MECHANISMS, type ScramMechanism } from '../../model/users.ts'
-import { type BootstrapOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
+import { type CommonOptions, withClient, withConnectionOptions } from '../terminal/client-options.ts'
 import { jsonLine, plural, table } from '../terminal/output.ts'
 import { expandHome, randomPassword, readPassword } from '../terminal/secret-file.ts'
 import { EXIT, printToStderr, type RunAction, type Terminal, UsageError } from '../terminal/terminal.ts'
 import { parseChoice } from '../terminal/text-options.ts'
 
-interface UserOptions extends BootstrapOptions {
+interface UserOptions extends CommonOptions {
   readonly newPasswordFile?: string
   readonly mechanism?: string
   readonly yes?: boolean
-  readonly json?: boolean
 }
 
 export function addUserCommands(user: Command, terminal: Terminal, run: RunAction): void {

@@ -1,6 +1,6 @@
 import type { ProducerOptions } from '../../client/producer/producer-options.ts'
 import { BATCH_ABSOLUTE_MAX_BYTES } from '../../model/limits.ts'
-import type { BootstrapOptions } from '../terminal/client-options.ts'
+import type { CommonOptions } from '../terminal/client-options.ts'
 import {
   parseAcks,
   parseCompression,
@@ -17,10 +17,9 @@ export const DEFAULT_DURATION = '10s'
 /** Limits the benchmark's memory use, since each producer can buffer 32 MiB. */
 export const PRODUCERS_MAX = 32
 
-export interface BenchOptions extends BootstrapOptions {
+export interface BenchOptions extends CommonOptions {
   readonly records?: string
   readonly duration?: string
-  readonly json?: boolean
 }
 
 export interface WriteOptions extends BenchOptions {

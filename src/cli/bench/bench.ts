@@ -175,7 +175,7 @@ interface BenchmarkSpec {
   readonly run: (stats: BenchStats) => Promise<void>
 }
 
-/** Runs a benchmark with a progress line, and prints the results even if it fails or is interrupted. */
+/** Prints the results even if the benchmark fails or is interrupted. */
 async function runBenchmark(
   { options, terminal }: BenchCommand<BenchOptions>,
   { settings, completionLabel, producers, run }: BenchmarkSpec,

@@ -1,4 +1,6 @@
 // The network of a chaos run: one proxy for each pair of nodes, and one between the clients and each node.
+import type { LocalNode } from '../local/cluster-file.ts'
+import type { LinkSpeed } from './chaos-pipe.ts'
 import { ChaosProxy, HEALTHY_NETWORK, type NetworkConditions } from './chaos-proxy.ts'
 
 export type Endpoint = number | 'clients'
@@ -13,26 +15,21 @@ export interface TcpConnectDirection extends TrafficDirection {
   readonly to: number
 }
 
+/** Pairs of endpoints with high latency and low bandwidth in both directions. */
+export interface SlowLinks extends LinkSpeed {
+  readonly between: readonly TrafficDirection[]
+}
+
 /** A network fault. Several can be active at once, and their effects add up. */
 export interface NetworkFault {
   readonly cut?: readonly TrafficDirection[]
   /** New connections in these directions are refused with a TCP reset. */
   readonly refuse?: readonly TcpConnectDirection[]
-  /** Pairs of endpoints with high latency and low bandwidth in both directions. */
-  readonly slow?: {
-    readonly between: readonly TrafficDirection[]
-    readonly delayMs: number
-    readonly bytesPerSecond: number | null
-  }
+  readonly slow?: SlowLinks
 }
 
 interface ProxiedRoute extends TcpConnectDirection {
   readonly proxy: ChaosProxy
-}
-
-export interface NetworkNode {
-  readonly id: number
-  readonly port: number
 }
 
 export class ChaosNetwork {
@@ -43,7 +40,7 @@ export class ChaosNetwork {
     this.#proxiedRoutes = proxiedRoutes
   }
 
-  static async open(nodes: readonly NetworkNode[]): Promise<ChaosNetwork> {
+  static async open(nodes: readonly Pick<LocalNode, 'id' | 'port'>[]): Promise<ChaosNetwork> {
     const endpoints: readonly Endpoint[] = ['clients', ...nodes.map(({ id }) => id)]
     const directions = nodes.flatMap(({ id, port }) =>
       endpoints.filter((source) => source !== id).map((source) => ({ from: source, to: id, port })),
@@ -73,10 +70,7 @@ export class ChaosNetwork {
     }
   }
 
-  /**
-   * Breaks connections in these directions: all of them now if `afterBytes` is null, otherwise one per direction once it has
-   * carried that many more bytes.
-   */
+  /** Breaks connections: all at once if `afterBytes` is null, otherwise one per direction after that many more bytes. */
   reset(directions: readonly TcpConnectDirection[], afterBytes: number | null): void {
     const proxies = directions.map(({ from, to }) => this.#findProxiedRoute(from, to).proxy)
     for (const proxy of proxies) {

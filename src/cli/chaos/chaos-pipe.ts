@@ -6,11 +6,14 @@ const QUEUE_MAX_BYTES = 256 * 1024
 /** Under a bandwidth limit, each write forwards this many milliseconds' worth of bytes, to avoid bursts. */
 const THROTTLED_CHUNK_DURATION_MS = 20
 
-export interface PipeConditions {
-  /** Simulates a network partition: data and the connection's close are held back until this is false again. */
-  readonly isPartitioned: boolean
+export interface LinkSpeed {
   readonly delayMs: number
   readonly bytesPerSecond: number | null
+}
+
+export interface PipeConditions extends LinkSpeed {
+  /** Simulates a network partition: data and the connection's close are held back until this is false again. */
+  readonly isPartitioned: boolean
 }
 
 export interface PipeOptions {
@@ -130,10 +133,7 @@ export class ChaosPipe {
   }
 }
 
-/**
- * Resets a connection. A connection that is already ending is closed instead: libuv refuses to reset a socket during its
- * shutdown, and Node would then never close it, which would keep the process running.
- */
+/** Resets a connection, or closes one that is ending: libuv refuses that reset, and the socket would keep Node running. */
 export function dropSocket(socket: Socket): void {
   if (socket.writableEnded) socket.destroy()
   else socket.resetAndDestroy()

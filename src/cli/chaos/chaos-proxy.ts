@@ -1,18 +1,16 @@
 // A fault-injecting TCP proxy between two nodes, or between the clients and a node.
 import { connect, createServer, type Server, type Socket } from 'node:net'
-import { ChaosPipe, dropSocket, type PipeConditions } from './chaos-pipe.ts'
+import { ChaosPipe, dropSocket, type LinkSpeed, type PipeConditions } from './chaos-pipe.ts'
 
 const HOST = '127.0.0.1'
 /** New connections queued during a network partition. Beyond this the oldest is reset; its client has retried by then. */
 const QUEUED_SOCKETS_MAX = 64
 
 /** The faults that a proxy applies. The "client" is the side that opened the connection, which may be a node. */
-export interface NetworkConditions {
+export interface NetworkConditions extends LinkSpeed {
   readonly blocksClientToServer: boolean
   readonly blocksServerToClient: boolean
   readonly refusesConnections: boolean
-  readonly delayMs: number
-  readonly bytesPerSecond: number | null
 }
 
 export const HEALTHY_NETWORK: NetworkConditions = {

@@ -22,10 +22,7 @@ export function whenIsrsComplete(options: ReplicaCheckOptions): Promise<readonly
   return pollUntilTopicCheckPasses(options, describeIncompleteIsrs)
 }
 
-/**
- * Waits until every partition is fully committed and its replicas are byte-identical. Producers must have stopped. Returns the
- * differences left at the timeout.
- */
+/** Waits until all replicas are committed and byte-identical, or returns their differences. Producers must have stopped. */
 export function whenReplicasIdentical(
   options: ReplicaCheckOptions & { readonly nodes: readonly LocalNode[] },
 ): Promise<readonly string[]> {
@@ -81,7 +78,6 @@ async function pollUntilTopicCheckPasses(
   }
 }
 
-/** Reads and concatenates the segment files of one replica. */
 export function readReplicaLog(dataDir: string, { topicId, partition }: TopicPartition): Buffer {
   const directory = join(dataDir, 'topics', topicId, String(partition))
   const segments = readdirSync(directory)

@@ -3,7 +3,7 @@
 import { type Random, seededRandom } from '../../base/random.ts'
 import type { FaultAlias, FaultName } from '../../testing/cluster/faults.ts'
 import { randomElement, shuffled } from '../../testing/process/random-choices.ts'
-import type { Endpoint, TcpConnectDirection, TrafficDirection } from './chaos-network.ts'
+import type { Endpoint, SlowLinks, TcpConnectDirection, TrafficDirection } from './chaos-network.ts'
 
 /** The kinds of fault that `vltava chaos run` can inject, with their help texts. */
 export const FAULTS = {
@@ -34,10 +34,7 @@ export type Fault =
       readonly kind: 'pause-kill'
       readonly paused: readonly number[]
       readonly killed: number
-      /**
-       * The delay from pausing the `paused` nodes to killing the `killed` node. That node restarts after `downMs`, and the paused
-       * nodes resume `resumeAfterMs` later.
-       */
+      /** The three delays are consecutive: from the pause to the kill, then to the restart, then to the resume. */
       readonly killAfterMs: number
       readonly downMs: number
       readonly resumeAfterMs: number
@@ -50,13 +47,7 @@ export type Fault =
       readonly afterBytes: number | null
       readonly refusedMs: number
     }
-  | {
-      readonly kind: 'slow'
-      readonly between: readonly TrafficDirection[]
-      readonly delayMs: number
-      readonly bytesPerSecond: number | null
-      readonly durationMs: number
-    }
+  | ({ readonly kind: 'slow'; readonly durationMs: number } & SlowLinks)
 
 export interface ScheduledFault {
   /** Milliseconds from the start of the workload. */

@@ -13,6 +13,7 @@ import { RecordedConsumer } from '../../testing/recording/recorded-consumer.ts'
 import type { OperationOutcome } from '../../testing/recording/recorded-process.ts'
 import { RecordedProducer } from '../../testing/recording/recorded-producer.ts'
 import { consumeLoop, produceLoop } from '../../testing/recording/workload.ts'
+import type { ChaosOptions } from './chaos-options.ts'
 import { paddedCodec } from './chaos-values.ts'
 
 /** The mean time until a client is closed abruptly to simulate a crash. */
@@ -26,12 +27,9 @@ const CONNECT_TIMEOUT_MS = 2_000
 const PAUSE_AFTER_FAILURE_MS = 20
 const POLL_TIMEOUT_MS = 500
 
-export interface WorkloadOptions {
+export interface WorkloadOptions extends Pick<ChaosOptions, 'partitions' | 'producers' | 'consumers'> {
   readonly bootstrap: string
   readonly topic: string
-  readonly partitions: number
-  readonly producers: number
-  readonly consumers: number
   readonly seed: number
   readonly recorder: HistoryRecorder
   readonly clock: Clock

@@ -54,10 +54,7 @@ const OID = {
 } as const
 
 const X509_V3_VERSION_FIELD = 2
-/**
- * This constant and the next are values of the X.509 keyUsage extension, as DER bit strings: the number of unused bits, then the
- * bits.
- */
+/** Values of the X.509 keyUsage extension, as DER bit strings: the number of unused bits, then the bits. */
 const KEY_USAGE_CERT_SIGN = [2, 0x04] as const
 const KEY_USAGE_DIGITAL_SIGNATURE = [7, 0x80] as const
 

@@ -22,10 +22,7 @@ interface ClusterFile {
   readonly formatVersion: 1
   /** The directory's device and inode, to detect copies. Release 0.1.0 did not write this field. */
   readonly directory?: string
-  /**
-   * The paths in these entries are written only so that release 0.1.0 can read the file; later releases derive them from the
-   * directory.
-   */
+  /** The paths in these entries are written only for release 0.1.0; later releases derive them from the directory. */
   readonly nodes: readonly LocalNode[]
 }
 

@@ -32,7 +32,6 @@ export class LogFileFollower {
     this.#startsMidLine = this.#readPosition > 0
   }
 
-  /** Returns the complete lines since the last call. */
   readNewLines(): string[] {
     if (!existsSync(this.#path)) return []
     const file = openSync(this.#path, 'r')

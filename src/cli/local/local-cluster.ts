@@ -165,10 +165,7 @@ export class LocalCluster {
     this.#saveClusterFile()
   }
 
-  /**
-   * Resolves when every started node reports that it is ready; ignores responses from another program on its port. Rejects on
-   * timeout, or with the tail of its log if a node exits.
-   */
+  /** Waits until every started node (not another program on its port) is ready. Rejects on timeout or if a node exits. */
   async whenReady(timeoutMs: number, signal?: AbortSignal): Promise<void> {
     const deadlineMs = performance.now() + timeoutMs
     const expected = this.nodes.filter((node) => node.process !== null)
@@ -201,7 +198,7 @@ export class LocalCluster {
     }
   }
 
-  /** Resolves to true once the node's process has exited, or to false on timeout. */
+  /** Resolves to false on timeout. */
   async whenStopped(id: number, timeoutMs: number): Promise<boolean> {
     const node = this.node(id)
     const deadlineMs = performance.now() + timeoutMs
@@ -243,10 +240,7 @@ export class LocalCluster {
     return response.runId === readLockOwner(node)?.id
   }
 
-  /**
-   * If this directory was copied from a running cluster, removes the copied lock files. A hard-linked copy is rejected, because
-   * both clusters would write to the same files.
-   */
+  /** Removes lock files copied from a running cluster. Rejects a hard-linked copy, which would write to the same files. */
   #removeCopiedLockFiles(): void {
     if (this.#copiedClusterProcesses === null) return
     for (const node of this.nodes) {

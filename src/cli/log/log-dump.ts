@@ -55,10 +55,7 @@ export async function dumpLog(path: string, options: LogDumpOptions, terminal: T
   return EXIT.failed
 }
 
-/**
- * Redacts credentials, since dumps get pasted into bug reports (SEC-36). It detects them by record content, not by file path,
- * because a copy of the metadata log can be anywhere.
- */
+/** Redacts credentials, as dumps end up in bug reports (SEC-36). It checks content, since a log can be copied to any path. */
 function withoutCredentials(item: DumpItem): DumpItem {
   if (item.type !== 'record' || !containsCredentials(item.record.value)) return item
   return { type: 'unshown', count: 1, reason: 'it holds the credentials of a user' }

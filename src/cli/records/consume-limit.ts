@@ -1,7 +1,7 @@
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import type { ConsumerBatch } from '../../client/consumer/consumer.ts'
 
-type OffsetsByPartition = ReadonlyMap<number, number>
+export type OffsetsByPartition = ReadonlyMap<number, number>
 
 /** How many more records --max-records allows. All topics share one instance. */
 export interface RemainingRecordCount {

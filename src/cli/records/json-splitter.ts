@@ -27,10 +27,7 @@ export interface JsonValue {
   readonly problem?: string
 }
 
-/**
- * A streaming splitter for JSON values, regardless of line breaks; a top-level array yields its elements. It buffers one value at
- * a time and tracks only strings and brackets, leaving validation to `JSON.parse`.
- */
+/** Splits streamed JSON into values, and a top-level array into its elements. Validation is left to `JSON.parse`. */
 export class JsonSplitter {
   readonly #valueMaxBytes: number
   #lineNumber: number

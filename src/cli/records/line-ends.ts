@@ -12,7 +12,7 @@ export function isLfDelimiter(delimiter: Uint8Array): boolean {
   return delimiter.includes(LF) && !delimiter.includes(CR)
 }
 
-/** Passes the input through unchanged, and warns once at the first CRLF or CR line ending. */
+/** Warns only once, and passes the input through unchanged. */
 export async function* withLineEndWarning(
   input: AsyncIterable<Uint8Array>,
   warn: (text: string) => void,

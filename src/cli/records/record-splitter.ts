@@ -1,7 +1,4 @@
-/**
- * Splits a byte stream into records at a delimiter, without altering any bytes (a CR before LF stays in the record). Trailing
- * bytes after the last delimiter form a record too.
- */
+/** Splits a byte stream into records at a delimiter, without altering any bytes: a CR before LF stays in the record. */
 export class RecordSplitter {
   readonly #delimiter: Uint8Array
   readonly #recordMaxBytes: number

@@ -6,7 +6,6 @@ import { TokenPositions } from '../../client/reads/token-positions.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import { UsageError } from '../terminal/terminal.ts'
 
-/** Validates a consistency token before connecting. */
 export function parseTokenOption(token: string | undefined, option: string): string | undefined {
   try {
     if (token !== undefined) parseToken(token)
@@ -34,10 +33,7 @@ export class ConsistencyTokenBuilder {
   }
 }
 
-/**
- * Waits until the records that a consistency token names are committed. With acks=1 they may still be above the high watermark,
- * where `--exit-at-end` would stop.
- */
+/** With acks=1, a token's records may still be above the high watermark, where `--exit-at-end` would stop. */
 export async function whenTokenOffsetsCommitted(
   client: Client,
   {

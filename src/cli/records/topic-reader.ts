@@ -4,9 +4,8 @@ import type { StartPosition } from '../../client/cluster/start-position.ts'
 import type { ConsumerRecord } from '../../client/common/records.ts'
 import type { Consumer } from '../../client/consumer/consumer.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { ConsumeLimit, type RemainingRecordCount } from './consume-limit.ts'
+import { ConsumeLimit, type OffsetsByPartition, type RemainingRecordCount } from './consume-limit.ts'
 
-type OffsetsByPartition = ReadonlyMap<number, number>
 export type TopicConsumer = Pick<Consumer, 'positions' | 'endOffsets' | 'batches'>
 
 export interface ReadOptions {
@@ -17,10 +16,7 @@ export interface ReadOptions {
   readonly isOutputClosed: () => boolean
 }
 
-/**
- * Reads all topics concurrently. Reaching --max-records stops all of them, even one that is still waiting for its leader. The
- * caller closes the consumers.
- */
+/** Reads all topics at once; --max-records stops even one that still awaits its leader. The caller closes the consumers. */
 export async function readTopics(consumers: readonly TopicConsumer[], options: ReadOptions): Promise<void> {
   const exhausted = deferred<void>()
   const all = consumers.map(async (consumer) => {
@@ -43,7 +39,7 @@ async function readTopic(consumer: TopicConsumer, options: ReadOptions): Promise
   }
 }
 
-/** Resolves the start and end offsets. The end is fixed up front, or a busy topic would never finish. */
+/** The end offsets are fixed up front, or reading a busy topic would never finish. */
 async function resolveRange(
   consumer: TopicConsumer,
   start: StartPosition,

@@ -33,7 +33,6 @@ export function keyRangesOrErrorCode(read: Promise<ReadResult>): Promise<string>
 }
 
 export interface PendingSends {
-  /** The keys of the records acknowledged so far. */
   readonly acknowledgedKeys: readonly string[]
   readonly done: Promise<readonly Receipt[]>
 }

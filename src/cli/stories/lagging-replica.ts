@@ -21,10 +21,7 @@ export async function disconnectReplicaFromLeader(
   stage.cluster.partition([1], [3])
 }
 
-/**
- * Runs `read` against the lagging broker 3, and reconnects that broker to the leader only after the request has arrived. A broker
- * that did not wait to catch up would therefore return stale data.
- */
+/** Reconnects the lagging broker 3 only after `read` has reached it, so a broker that did not wait would return stale data. */
 export async function readFromLaggingReplica<T>(
   stage: DemoScenarioCluster,
   topic: TopicInspector,

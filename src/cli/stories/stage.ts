@@ -76,10 +76,7 @@ export class DemoScenarioCluster {
     return new DemoScenarioCluster(cluster, { clock, print, unreachablePairs })
   }
 
-  /**
-   * Creates a topic; from now on its replicas' logs are printed with each narrated step. Broker 1 leads partition 0, broker 2
-   * partition 1.
-   */
+  /** Creates the topic whose logs are printed with each narrated step. Broker 1 leads partition 0, broker 2 partition 1. */
   async createTopic(
     name: string,
     options: { readonly partitions?: number; readonly observer?: NodeId } = {},

@@ -1,5 +1,4 @@
-// Inspects a topic directly in the nodes' files and memory. This also works for brokers that are down or partitioned, and shows
-// uncommitted records.
+// Inspects a topic in the nodes' files and memory, which also shows uncommitted records and down or partitioned brokers.
 import { join } from 'node:path'
 import { silentLog } from '../../base/log.ts'
 import type { PartitionImage } from '../../metadata/cluster-image.ts'

@@ -16,9 +16,11 @@ const CONNECT_TIMEOUT_MS = 3_000
 const STALE_METADATA_CHECK_TIMEOUT_MS = 10_000
 const CLOSE_AFTER_SIGINT_TIMEOUT_MS = 2_000
 
-export interface BootstrapOptions extends TlsOptions, AuthOptions {
+/** The options that commands with a client share. Most of them, but not all, have --json. */
+export interface CommonOptions extends TlsOptions, AuthOptions {
   readonly bootstrap?: string
   readonly bootstrapServer?: string
+  readonly json?: boolean
 }
 
 export function withConnectionOptions(command: Command): Command {
@@ -33,7 +35,7 @@ export function withConnectionOptions(command: Command): Command {
 }
 
 /** The bootstrap servers from the options, else the environment, else the first broker of a local cluster. */
-function resolveBootstrap(options: BootstrapOptions, terminal: Terminal): string {
+function resolveBootstrap(options: CommonOptions, terminal: Terminal): string {
   if (options.bootstrap !== undefined && options.bootstrapServer !== undefined) {
     throw new UsageError('--bootstrap and --bootstrap-server mean the same; use one of them')
   }
@@ -47,7 +49,7 @@ function resolveBootstrap(options: BootstrapOptions, terminal: Terminal): string
  * producers a short time to flush. Prints a warning if the cluster's metadata is stale.
  */
 export async function withClient<T>(
-  options: BootstrapOptions,
+  options: CommonOptions,
   terminal: Terminal,
   task: (client: Client) => Promise<T>,
 ): Promise<T> {

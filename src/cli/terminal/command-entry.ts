@@ -9,7 +9,6 @@ export interface CommandEntry {
   readonly load: () => Promise<ConfigureCommand>
 }
 
-/** Extracts the command's name from its usage: `consume <topics...>` -> `consume`. */
 export function commandName({ usage }: CommandEntry): string {
   return usage.split(' ', 1)[0]!
 }

@@ -2,10 +2,7 @@ import { fstatSync, writeFileSync } from 'node:fs'
 import { VltavaError } from '../../model/errors.ts'
 import type { Terminal } from './terminal.ts'
 
-/**
- * Writes to stdout and returns whether the OS accepted every byte. An interrupt stops waiting for a slow reader. Throws
- * STORAGE_ERROR if stdout is a file that cannot be written.
- */
+/** Returns whether the OS accepted every byte for stdout before an interrupt. Throws if stdout is an unwritable file. */
 export async function confirmedWrite({ stdout, interrupted }: Terminal, bytes: Uint8Array): Promise<boolean> {
   if (interrupted.aborted) return false
   // Node's stdout stream for files ignores short writes, so it would report success on a full disk.

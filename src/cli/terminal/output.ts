@@ -12,7 +12,6 @@ export function formatColumns(given: readonly (readonly string[])[]): string {
     .join('\n')
 }
 
-/** Adds thousands separators: 1234567 -> "1,234,567". */
 export function formatCount(value: number): string {
   return Math.round(value).toLocaleString('en-US')
 }

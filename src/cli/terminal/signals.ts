@@ -54,10 +54,7 @@ export function createProcessSignalSource(exitCode: number): SignalSource {
   }
 }
 
-/**
- * At exit Node restores the terminal modes, and aborts if a terminal is gone (ResetStdio in its src/node.cc). It skips closed
- * file descriptors, so close those first.
- */
+/** At exit, Node aborts when it restores a terminal that is gone (ResetStdio in node.cc), but skips closed descriptors. */
 function closeDeadTerminals(terminals: readonly number[]): void {
   for (const fd of terminals) if (!isatty(fd)) closeSync(fd)
 }

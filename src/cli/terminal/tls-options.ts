@@ -55,10 +55,7 @@ export async function readClientTls({ ca, cert, key }: TlsFiles['paths']): Promi
   return parseTlsFiles(files, await readTlsFiles(files), wallMs())
 }
 
-/**
- * The local cluster's CA file if all bootstrap addresses belong to that cluster, else null: a file in the working directory must
- * not be trusted for other hosts.
- */
+/** Returns null unless all bootstrap addresses are the local cluster's, whose CA must not be trusted for other hosts. */
 export function localCaFileForBootstrap(bootstrap: string, dataDir: string): string | null {
   const file = localCaFileOf(dataDir)
   if (!existsSync(file)) return null
