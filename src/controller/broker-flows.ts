@@ -9,7 +9,7 @@ import { decideProducerIds } from '../metadata/decisions/decide-producer-ids.ts'
 import { decideRegisterBroker } from '../metadata/decisions/decide-register-broker.ts'
 import { checkMetadataVersion } from '../metadata/readable-records.ts'
 import { VltavaError } from '../model/errors.ts'
-import type { BrokerEpoch, IncarnationId, NodeId } from '../model/ids.ts'
+import type { IncarnationId, NodeId } from '../model/ids.ts'
 import type { Connection, PeerIdentity } from '../net/connection.ts'
 import type { Call } from '../net/router.ts'
 import type { alterPartition } from '../protocol/alter-partition.ts'
@@ -32,12 +32,11 @@ export interface BrokerHandlersOptions {
   readonly log: Log
 }
 
+type IsrRequest = RequestOf<typeof alterPartition>
+
 export class BrokerHandlers {
   readonly #options: BrokerHandlersOptions
-  readonly #lastIsrRequests = new Map<
-    NodeId,
-    { readonly brokerEpoch: BrokerEpoch; readonly sequence: number }
-  >()
+  readonly #lastIsrRequests = new Map<NodeId, Pick<IsrRequest, 'brokerEpoch' | 'sequence'>>()
 
   constructor(options: BrokerHandlersOptions) {
     this.#options = options
@@ -155,10 +154,7 @@ export class BrokerHandlers {
    * Rejects a delayed AlterPartition request that arrives after its retry. If the retry was rejected, the leader has stopped
    * waiting for the proposed replica, so the old request could add a replica that lacks committed records to the ISR.
    */
-  #checkIsrRequestSequence(
-    brokerId: NodeId,
-    { brokerEpoch, sequence }: RequestOf<typeof alterPartition>,
-  ): void {
+  #checkIsrRequestSequence(brokerId: NodeId, { brokerEpoch, sequence }: IsrRequest): void {
     if (this.#options.controller.image.brokers.get(brokerId)?.brokerEpoch !== brokerEpoch) return
     const newest = this.#lastIsrRequests.get(brokerId)
     if (newest?.brokerEpoch === brokerEpoch && sequence < newest.sequence) {

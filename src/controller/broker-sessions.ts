@@ -218,10 +218,7 @@ export class BrokerSessions {
     this.#scheduleExpiryCheck()
   }
 
-  /**
-   * Starts a new session for a broker that was fenced and unfenced again within one metadata commit, which `onImage` cannot
-   * detect.
-   */
+  /** Starts a new session for a broker that was fenced and unfenced within one metadata commit, which `onImage` misses. */
   #restartSession({ brokerId }: ExpiredBroker): void {
     const broker = this.#unfencedBrokers.get(brokerId)
     if (this.#stopped || broker === undefined || this.#liveness.isTracked(brokerId)) return
@@ -234,8 +231,7 @@ export class BrokerSessions {
     if (this.#stopped || broker?.brokerEpoch !== brokerEpoch) return
     const nowMs = this.#options.clock.monotonicMs()
     this.#liveness.track(broker, nowMs)
-    // Without a minimum pause, retries could busy-loop during a leadership transfer or while Raft rejects proposals as
-    // overloaded.
+    // Without a minimum pause, retries could busy-loop while Raft is overloaded or is transferring leadership.
     const pauseMs = Math.max(0, FENCE_RETRY_MIN_MS - this.#options.settings.disconnectGraceMs)
     this.#liveness.onDisconnect(brokerId, nowMs + pauseMs)
     this.#scheduleExpiryCheck()

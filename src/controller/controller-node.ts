@@ -38,11 +38,11 @@ import type {
 } from './controller-environment.ts'
 import { restrictDirectoryIfUsersExist } from './credential-secrecy.ts'
 import { ClusterFormation } from './formation.ts'
-import type { Formation, QuorumMembership } from './formation-file.ts'
+import type { QuorumMembership } from './formation-file.ts'
 import { HardStateFile } from './hard-state-file.ts'
-import { RaftLogStore, type StoredLog, segmentBytesFor } from './raft-log-store.ts'
+import { RaftLogStore, segmentBytesFor } from './raft-log-store.ts'
 import { SnapshotFiles } from './snapshot-files.ts'
-import { Voter } from './voter.ts'
+import { Voter, type VoterOptions } from './voter.ts'
 
 export interface ControllerNodeOptions extends ControllerEnvironment {
   readonly nodeId: NodeId
@@ -235,12 +235,7 @@ export class ControllerNode {
     this.#clusterFormed.resolve(formation.clusterId)
   }
 
-  #newVoter(parts: {
-    readonly formation: Formation
-    readonly store: RaftLogStore
-    readonly storedLog: StoredLog
-    readonly snapshotFiles: SnapshotFiles
-  }): Voter {
+  #newVoter(parts: Pick<VoterOptions, 'formation' | 'store' | 'storedLog' | 'snapshotFiles'>): Voter {
     const { nodeId, incarnationId, settings, connectPeer, url, directory, voters } = this.#options
     const voter = new Voter({
       environment: this.#options,

@@ -295,8 +295,7 @@ export class Controller implements StateMachine {
       {
         clock: environment.clock,
         settings,
-        // This node has no connection to itself, so its own broker counts as disconnected if it is registered with an incarnation
-        // id other than this process's.
+        // This node has no connection to itself. Its own broker counts as disconnected if another process registered it.
         isDisconnected: ({ brokerId, incarnationId }) =>
           brokerId === nodeId ? incarnationId !== own : peers.isDown(brokerId, incarnationId),
         fence: (expired) => this.#fenceBroker(expired).catch(this.#failProcess),

@@ -4,21 +4,19 @@ import type { Clock, Timer } from '../base/clock.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { MetadataOffset } from '../model/ids.ts'
 
-interface PendingCommand {
+export interface CommitWaitOptions {
   /** The metadata offset that must be committed before the command's result is returned. */
   readonly offset: MetadataOffset
   /** Whether the command proposed records of its own. If so, losing leadership leaves its outcome unknown. */
   readonly hasProposedRecords: boolean
+  readonly timeoutMs: number
+}
+
+interface PendingCommand extends Omit<CommitWaitOptions, 'timeoutMs'> {
   readonly timeoutTimer: Timer
   isSettled: boolean
   resolve(): void
   reject(error: VltavaError): void
-}
-
-export interface CommitWaitOptions {
-  readonly offset: MetadataOffset
-  readonly hasProposedRecords: boolean
-  readonly timeoutMs: number
 }
 
 export class PendingCommands {
@@ -55,10 +53,7 @@ export class PendingCommands {
     })
   }
 
-  /**
-   * Settles the commands that wait for offsets up to this committed one. If `term` is not this leader's term, their entries were
-   * overwritten and they are rejected.
-   */
+  /** Settles the commands up to this committed offset. If `term` is another leader's, they were overwritten and fail. */
   settleUpTo(offset: MetadataOffset, term: number): void {
     let count = 0
     for (const pending of this.#pending) {

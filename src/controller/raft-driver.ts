@@ -3,9 +3,7 @@
 // (RAFT-01).
 import { InterruptibleSleep } from '../base/async/interruptible-sleep.ts'
 import { WakeTimer } from '../base/async/wake-timer.ts'
-import type { Clock, Timer } from '../base/clock.ts'
-import type { Log } from '../base/log.ts'
-import type { Process } from '../base/process.ts'
+import type { Timer } from '../base/clock.ts'
 import type { VoterChange as MetadataVoterChange } from '../metadata/decisions/decision.ts'
 import { VltavaError } from '../model/errors.ts'
 import type { ReceivedMessage } from '../raft/messages.ts'
@@ -22,18 +20,14 @@ import type {
 } from '../raft/types.ts'
 import type { VoterSet } from '../raft/voter-history.ts'
 import { isTransientFailure } from '../storage/files/storage-failure.ts'
+import type { ControllerEnvironment } from './controller-environment.ts'
 import { PendingReads } from './pending-reads.ts'
 import type { RaftPeers } from './raft-peers.ts'
 
 /** Backoff before retrying a write that failed for lack of disk space or file descriptors. */
 const WRITE_RETRY_MS = 500
 
-export interface PersistedState {
-  readonly hardState: HardState | null
-  /** A snapshot from the leader, which replaces the whole stored log. */
-  readonly snapshot: Snapshot | null
-  readonly entries: readonly Entry[]
-}
+export type PersistedState = Pick<Ready, 'hardState' | 'snapshot' | 'entries'>
 
 /** Durable storage for the hard state, snapshots and entries. The driver makes one call at a time. */
 export interface RaftStore {
@@ -56,12 +50,9 @@ export interface StateMachine {
   updateRole(): void
 }
 
-export interface RaftDriverOptions {
+export interface RaftDriverOptions extends Pick<ControllerEnvironment, 'clock' | 'log' | 'process'> {
   readonly node: RaftNode
   readonly store: RaftStore
-  readonly clock: Clock
-  readonly log: Log
-  readonly process: Process
   readonly peers: Pick<RaftPeers, 'send' | 'setVoters'>
   readonly stateMachine: StateMachine
   /** A leader steps down when one write to its own disk takes this long. */
@@ -152,10 +143,7 @@ export class RaftDriver {
     this.#runAndFlush(() => this.#node.onPeerDisconnected(peer, this.#nowMs()))
   }
 
-  /**
-   * Appends an entry if this node is the leader. Nothing is sent, written or applied until `flush`, so the caller can register
-   * the accepted entry first.
-   */
+  /** Appends an entry if this node leads. Nothing is sent, written or applied until `flush`, so the caller can track it first. */
   propose(data: Uint8Array, voterChange?: MetadataVoterChange): VoterChangeResult {
     if (this.#stopped) return { kind: 'not-leader', leader: null }
     if (voterChange === undefined) return this.#node.propose(data, this.#nowMs())
@@ -365,10 +353,7 @@ function lastPersistToken(readys: readonly Ready[]): Ready['persistToken'] {
   return readys.findLast(({ persistToken }) => persistToken !== null)?.persistToken ?? null
 }
 
-/**
- * Merges the Readys of a failed write for the retry. Their messages are dropped, which Raft tolerates; otherwise they would pile
- * up while the disk is full.
- */
+/** Merges a failed write's Readys for the retry. Messages would pile up on a full disk, and Raft tolerates dropping them. */
 function mergeReadysWithoutMessages(readys: readonly Ready[]): Ready {
   const state = mergedStateToPersist(readys)
   return {

@@ -3,25 +3,19 @@
 // starts from the previous one and replays the log.
 
 import { concatBytes } from '../base/bytes.ts'
-import type { ChecksumsAndCodecs } from '../base/cpu.ts'
 import { messageWithCauses } from '../base/error-causes.ts'
-import type { Log } from '../base/log.ts'
 import type { ClusterImage } from '../metadata/cluster-image.ts'
 import { VltavaError } from '../model/errors.ts'
 import { SNAPSHOT_MAX_BYTES } from '../raft/messages.ts'
-import type { Snapshot } from '../raft/types.ts'
+import type { EntryId, Snapshot } from '../raft/types.ts'
 import { readSmallFile, removeIfPresent, writeFully } from '../storage/files/file-io.ts'
-import { type FileSystem, joinPath } from '../storage/files/file-system.ts'
+import { joinPath } from '../storage/files/file-system.ts'
+import type { ControllerEnvironment } from './controller-environment.ts'
 import { decodeSnapshot, voterKeysOf } from './metadata-snapshot.ts'
 
 const FILE_NAME_PATTERN = /^(\d{20})-(\d{10,16})\.checkpoint$/
 const TEMP_NAME_PATTERN = /^\d{20}-\d{10,16}\.checkpoint\.part$/
 const SNAPSHOTS_KEPT = 2
-
-export interface SnapshotId {
-  readonly index: number
-  readonly term: number
-}
 
 export interface LoadedSnapshot {
   /** Its `voters` are filled in from the metadata image, because Raft needs them. */
@@ -29,10 +23,7 @@ export interface LoadedSnapshot {
   readonly image: ClusterImage
 }
 
-export interface SnapshotFilesOptions {
-  readonly fileSystem: FileSystem
-  readonly cpu: ChecksumsAndCodecs
-  readonly log: Log
+export interface SnapshotFilesOptions extends Pick<ControllerEnvironment, 'fileSystem' | 'cpu' | 'log'> {
   /** The `metadata` directory, which must exist. */
   readonly path: string
 }
@@ -45,9 +36,9 @@ export class SnapshotFiles {
   }
 
   /** Lists the snapshots on disk, newest first, without validating them. */
-  async list(): Promise<readonly SnapshotId[]> {
+  async list(): Promise<readonly EntryId[]> {
     const { fileSystem, path } = this.#options
-    const ids: SnapshotId[] = []
+    const ids: EntryId[] = []
     for (const { name, isDirectory } of await fileSystem.list(path)) {
       const match = isDirectory ? null : FILE_NAME_PATTERN.exec(name)
       if (match !== null) ids.push({ index: Number(match[1]), term: Number(match[2]) })
@@ -84,7 +75,7 @@ export class SnapshotFiles {
    * Resolves with the snapshot's bytes once it is durable; a failed write leaves only a temporary file. `parts` is consumed
    * lazily, so a generator can encode between writes. Different snapshots may be written concurrently.
    */
-  async write(id: SnapshotId, parts: Iterable<Uint8Array>): Promise<Uint8Array> {
+  async write(id: EntryId, parts: Iterable<Uint8Array>): Promise<Uint8Array> {
     const { fileSystem, path } = this.#options
     const tempPath = `${this.#pathOf(id)}.part`
     const written: Uint8Array[] = []
@@ -130,7 +121,7 @@ export class SnapshotFiles {
     }
   }
 
-  #pathOf({ index, term }: SnapshotId): string {
+  #pathOf({ index, term }: EntryId): string {
     const name = `${String(index).padStart(20, '0')}-${String(term).padStart(10, '0')}.checkpoint`
     return joinPath(this.#options.path, name)
   }

@@ -1,22 +1,15 @@
-// Writes a snapshot of the committed metadata when one is due, one at a time. Commits continue meanwhile, since the image is
-// immutable.
-import type { Clock } from '../base/clock.ts'
-import type { ChecksumsAndCodecs } from '../base/cpu.ts'
-import type { Log } from '../base/log.ts'
-import type { Process } from '../base/process.ts'
+// Writes a snapshot of the committed metadata when due, one at a time. The image is immutable, so commits continue meanwhile.
 import type { Entry, Snapshot } from '../raft/types.ts'
 import { isTransientError } from '../storage/files/file-system.ts'
+import type { ControllerEnvironment } from './controller-environment.ts'
 import { encodeSnapshot, type SnapshotState } from './metadata-snapshot.ts'
 import type { SnapshotFiles } from './snapshot-files.ts'
 
 /** Added to each log entry's size, so that empty entries also count toward the next snapshot. */
 const ENTRY_OVERHEAD_BYTES = 24
 
-export interface SnapshotGeneratorOptions {
-  readonly clock: Clock
-  readonly cpu: ChecksumsAndCodecs
-  readonly log: Log
-  readonly process: Process
+export interface SnapshotGeneratorOptions
+  extends Pick<ControllerEnvironment, 'clock' | 'cpu' | 'log' | 'process'> {
   readonly files: SnapshotFiles
   readonly bytesBetweenSnapshots: number
   /** A snapshot is due at the first commit after this interval; 0 disables the time trigger. */
@@ -52,9 +45,7 @@ export class SnapshotGenerator {
     })
   }
 
-  /**
-   * Resets the bytes and time counted toward the next snapshot. Call when a snapshot starts locally or arrives from the leader.
-   */
+  /** Call when a snapshot starts locally or arrives from the leader. */
   resetSnapshotTriggers(): void {
     this.#bytesSinceSnapshot = 0
     this.#lastSnapshotAtMs = this.#options.clock.monotonicMs()

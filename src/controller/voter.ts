@@ -1,18 +1,18 @@
 // Wires up one running member (voter or learner) of the controller quorum.
 import { brokersExpectedToRegister } from '../metadata/placement/awaited-brokers.ts'
-import type { DirectoryId, IncarnationId, NodeId } from '../model/ids.ts'
+import type { IncarnationId, NodeId } from '../model/ids.ts'
 import { RAFT_DEFAULTS, type RaftConfig } from '../raft/config.ts'
 import { APPEND_ABSOLUTE_MAX_BYTES, ENTRY_ABSOLUTE_MAX_BYTES } from '../raft/messages.ts'
 import { RaftNode } from '../raft/raft-node.ts'
 import { AdminHandlers } from './admin-flows.ts'
 import { BrokerHandlers } from './broker-flows.ts'
 import { Controller } from './controller.ts'
-import type { ConnectPeer, ControllerEnvironment, ControllerSettings } from './controller-environment.ts'
+import type { ControllerEnvironment, ControllerSettings } from './controller-environment.ts'
 import type { Formation } from './formation-file.ts'
 import { QuorumHandlers } from './quorum-flows.ts'
 import { RaftDriver, type RaftStore } from './raft-driver.ts'
 import type { StoredLog } from './raft-log-store.ts'
-import { RaftPeers } from './raft-peers.ts'
+import { RaftPeers, type RaftPeersOptions } from './raft-peers.ts'
 import type { SnapshotFiles } from './snapshot-files.ts'
 
 /** The leader steps down if a disk write takes longer than this many election timeouts. */
@@ -20,18 +20,14 @@ const DISK_STALL_ELECTION_TIMEOUTS = 5
 
 const TYPICAL_ENTRY_BYTES = 1_024
 
-export interface VoterOptions {
+export interface VoterOptions
+  extends Pick<RaftPeersOptions, 'nodeId' | 'directoryId' | 'url' | 'connectPeer'> {
   readonly environment: ControllerEnvironment
   readonly settings: ControllerSettings
-  readonly nodeId: NodeId
   readonly incarnationId: IncarnationId
-  readonly directoryId: DirectoryId
-  /** This node's advertised URL; null if the other nodes have it in their configuration. */
-  readonly url: string | null
   /** The controllers in controller.quorum.voters, including this node. */
   readonly configuredVoters: readonly NodeId[]
   readonly formation: Formation
-  readonly connectPeer: ConnectPeer
   readonly store: RaftStore
   readonly storedLog: StoredLog
   readonly snapshotFiles: SnapshotFiles
@@ -129,8 +125,7 @@ function toRaftConfig(settings: ControllerSettings): RaftConfig {
     // Fencing a broker with many replicas produces the largest batches, which must fit into one entry.
     entryMaxBytes: ENTRY_ABSOLUTE_MAX_BYTES,
     appendMaxBytes: APPEND_ABSOLUTE_MAX_BYTES,
-    // Limit the entries kept after a snapshot to about bytesBetweenSnapshots; otherwise a small value of that setting would not
-    // shrink the log.
+    // The entries kept after a snapshot are limited to about bytesBetweenSnapshots, or a small value would not shrink the log.
     trailingEntries: Math.min(
       RAFT_DEFAULTS.trailingEntries,
       Math.floor(bytesBetweenSnapshots / TYPICAL_ENTRY_BYTES),

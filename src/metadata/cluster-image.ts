@@ -1,5 +1,4 @@
-// The immutable cluster metadata, like Kafka's MetadataImage. The active controller's image includes uncommitted records; brokers
-// see only committed ones.
+// The immutable cluster metadata, like Kafka's MetadataImage. Only the active controller's image includes uncommitted records.
 
 import type { Acl } from '../model/acls.ts'
 import { VltavaError } from '../model/errors.ts'
@@ -73,10 +72,7 @@ export interface PartitionImage {
   readonly elr: readonly NodeId[]
   /** Replicas that left both the ISR and the ELR since the ISR fell below min.insync.replicas. Informational only. */
   readonly lastKnownElr: readonly NodeId[]
-  /**
-   * Whether every committed record was fsynced before it counted toward the high watermark. If so, a replica remains eligible for
-   * election after an unclean shutdown.
-   */
+  /** Whether every committed record was fsynced before its commit. If so, replicas stay electable after an unclean shutdown. */
   readonly synced: boolean
   /** ELR members whose log tail was truncated by crash recovery. They are elected only as a last resort. */
   readonly droppedTails: readonly TruncatedLogEnd[]

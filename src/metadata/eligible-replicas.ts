@@ -4,10 +4,7 @@ import type { NodeId } from '../model/ids.ts'
 import { nonObserverReplicas, type PartitionImage, type TopicImage } from './cluster-image.ts'
 import { effectiveMinInsyncReplicas, type TopicConfig, topicConfigOf } from './settings/topic-configs.ts'
 
-export interface ElrState {
-  readonly elr: readonly NodeId[]
-  readonly lastKnownElr: readonly NodeId[]
-}
+export type ElrState = Pick<PartitionImage, 'elr' | 'lastKnownElr'>
 
 /**
  * The effective min.insync.replicas. During a reassignment it is capped by the original voters only, so that a partition growing

@@ -48,6 +48,8 @@ export interface PartitionChange extends TopicAndPartitionImage {
   readonly cause: Cause
 }
 
+type ChangeTarget = Pick<PartitionChange, 'topic' | 'partition' | 'cause' | 'droppedTails'>
+
 export function brokerEligibility(image: ClusterImage): BrokerEligibility {
   return {
     serves: (brokerId) => isBrokerUnfenced(image.brokers.get(brokerId)),
@@ -147,10 +149,7 @@ function electAsOnlyIsrMember(change: PartitionChange, leader: NodeId): Partitio
  * Elects a replica that may lack committed records. Its log becomes authoritative, so the other replicas lose their eligibility
  * and move to `lastKnownElr`. An elected observer becomes a regular replica.
  */
-export function electUnclean(
-  change: TopicAndPartitionImage & { readonly cause: Cause },
-  leader: NodeId,
-): PartitionChanged | null {
+export function electUnclean(change: ChangeTarget, leader: NodeId): PartitionChanged | null {
   const { topic, partition, cause } = change
   const isr = [leader]
   const observers = partition.observers.filter((observer) => observer !== leader)
@@ -199,7 +198,7 @@ export function maybeCompleteReassignment(
 }
 
 export function changeRecordIfDifferent(
-  change: TopicAndPartitionImage & Pick<PartitionChange, 'cause' | 'droppedTails'>,
+  change: ChangeTarget,
   state: PartitionState,
 ): PartitionChanged | null {
   const { partition } = change
@@ -220,10 +219,7 @@ export function changeRecordIfDifferent(
 }
 
 /** Bumps the partition epoch even if nothing else changes, which invalidates the leader's in-flight ISR proposals. */
-export function unconditionalChangeRecord(
-  change: TopicAndPartitionImage & Pick<PartitionChange, 'cause' | 'droppedTails'>,
-  state: PartitionState,
-): PartitionChanged {
+export function unconditionalChangeRecord(change: ChangeTarget, state: PartitionState): PartitionChanged {
   const { topic, partition, cause } = change
   const { leader, isr, elr, lastKnownElr } = state
   const { synced, observers, replicas, reassignment } = { ...partition, ...state }

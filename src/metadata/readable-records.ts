@@ -120,10 +120,7 @@ export interface QuorumMember {
   readonly metadataVersion: number | null
 }
 
-/**
- * The brokers and quorum members that do not support a metadata version. Empty once the log contains that version, since older
- * nodes are rejected from then on.
- */
+/** Returns no nodes once the log contains that version, since older brokers and quorum members are rejected from then on. */
 export function nodesBelowMetadataVersion(
   image: ClusterImage,
   version: number,

@@ -1,14 +1,12 @@
 // Partition reassignment (KIP-455). The target replicas are added first, and the old ones are removed only once all targets are
 // in the ISR, so redundancy never drops during the move.
-import type { NodeId, PartitionIndex, TopicName } from '../model/ids.ts'
+import type { NodeId, TopicName } from '../model/ids.ts'
 import type { ClusterImage, PartitionImage, Reassignment } from './cluster-image.ts'
 
-export interface ReassigningPartition extends Reassignment {
+export interface ReassigningPartition
+  extends Reassignment,
+    Pick<PartitionImage, 'partition' | 'leader' | 'isr' | 'observers'> {
   readonly topic: TopicName
-  readonly partition: PartitionIndex
-  readonly leader: NodeId | null
-  readonly isr: readonly NodeId[]
-  readonly observers: readonly NodeId[]
 }
 
 export function addingReplicas({ reassignment }: PartitionImage): readonly NodeId[] {

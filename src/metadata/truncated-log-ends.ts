@@ -47,20 +47,16 @@ export interface ElrElection {
   readonly mayLead: (brokerId: NodeId) => boolean
 }
 
-/**
- * The elected ELR member. `longestTruncatedLog` is set if crash recovery truncated the logs of all ELR members and the longest
- * won.
- */
+/** `longestTruncatedLog` is set if crash recovery truncated the logs of all ELR members, so that the longest was elected. */
 export interface ElrLeader {
   readonly leader: NodeId
   readonly longestTruncatedLog: TruncatedLogEnd | null
 }
 
 /**
- * Elects the first ELR member with an intact log. A truncated log can win only if all ELR members' logs are truncated, and then
- * only the longest in the highest leader epoch. So if one tail was corrupt and the others were torn writes, the winner still has
- * every committed record.
- * @returns null if the partition must wait for another replica
+ * Elects the first ELR member with an intact log, or returns null if the partition must wait. A truncated log can win only if all
+ * ELR members' logs are truncated, and then only the longest in the highest leader epoch. So if one tail was corrupt and the
+ * others were torn writes, the winner still has every committed record.
  */
 export function electFromElr(election: ElrElection): ElrLeader | null {
   const { replicas, elr, tails, mayLead } = election

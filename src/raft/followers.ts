@@ -43,8 +43,7 @@ export function senderProgress(raft: RaftState, { from, directoryId }: ReceivedM
 export function onLearnerJoinRequest(raft: RaftState, message: ReceivedMessage): void {
   const live = raft.leadership.followers.get(message.from)
   if (live !== undefined && live.directoryId !== message.directoryId) {
-    // If the follower still responds under its known directory id, the sender is another node with the same node id, so ignore
-    // it.
+    // If the follower still responds under its known directory id, the sender is another node with the same id and is ignored.
     if (raft.nowMs - live.lastContactMs < raft.config.electionTimeoutMs) return
   }
   const known = senderProgress(raft, message)
@@ -85,10 +84,7 @@ export function progressOfVoter(raft: RaftState, voter: VoterKey): Progress | nu
   return progress !== undefined && progress.directoryId === voter.directoryId ? progress : null
 }
 
-/**
- * Returns one number per voter: `own` for this node, `measure(progress)` for a voter whose replication progress the leader
- * tracks, and `untracked` for any other.
- */
+/** Returns a number per voter: `own` for this node, `measure(progress)` if the leader tracks the voter, else `untracked`. */
 export function mapVoterProgress(
   raft: RaftState,
   values: {

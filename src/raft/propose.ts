@@ -11,6 +11,11 @@ export interface Proposal {
   readonly voters?: readonly VoterKey[]
 }
 
+export interface VoterProposal {
+  readonly change: VoterChange
+  readonly data: Uint8Array
+}
+
 export function propose(raft: RaftState, { data, voters }: Proposal): ProposeResult {
   const { roleState, log, config, term, leader } = raft
   assert(
@@ -27,14 +32,8 @@ export function propose(raft: RaftState, { data, voters }: Proposal): ProposeRes
   return { kind: 'accepted', index: entry.index, term }
 }
 
-/**
- * Adds or removes one voter. The old and new majorities always overlap, provided that only one change is in progress at a time
- * (RAFT-20, RAFT-21).
- */
-export function changeVoters(
-  raft: RaftState,
-  { change, data }: { readonly change: VoterChange; readonly data: Uint8Array },
-): VoterChangeResult {
+/** Adds or removes one voter. With only one change at a time, the old and new majorities always overlap (RAFT-20, RAFT-21). */
+export function changeVoters(raft: RaftState, { change, data }: VoterProposal): VoterChangeResult {
   if (raft.roleState.role !== 'leader') return { kind: 'not-leader', leader: raft.leader }
   const reason = checkVoterChange(raft, change)
   if (reason !== null) return { kind: 'refused', reason }
@@ -49,8 +48,7 @@ function votersAfter(voters: readonly VoterKey[], { kind, voter }: VoterChange):
 
 function checkVoterChange(raft: RaftState, change: VoterChange): VoterChangeRejection | null {
   const { log, leadership, voterSet } = raft
-  // Reject a voter change until an entry of this term is committed: a previous leader's uncommitted voter change could still
-  // overwrite this log.
+  // Until an entry of this term is committed, a previous leader's uncommitted voter change could still overwrite this log.
   if (log.commitIndex < leadership.termStartIndex) return 'term-not-committed'
   if (voterSet.index > log.commitIndex) return 'change-pending'
   const { id, directoryId } = change.voter

@@ -2,14 +2,8 @@
 // last few entries of that prefix may be retained.
 import { assert } from '../base/assert.ts'
 import { APPEND_ENTRIES_MAX, ENTRY_OVERHEAD_BYTES } from './messages.ts'
-import type { Entry, Snapshot } from './types.ts'
+import type { Entry, EntryId, Snapshot } from './types.ts'
 import { VoterHistory, type VoterSet } from './voter-history.ts'
-
-/** Two logs that contain the same index and term are identical up to that entry (Log Matching). */
-export interface EntryId {
-  readonly index: number
-  readonly term: number
-}
 
 const BEFORE_FIRST_ENTRY: EntryId = { index: 0, term: 0 }
 
@@ -218,10 +212,7 @@ export class RaftLog {
     this.#commitIndex = snapshot.index
   }
 
-  /**
-   * Records a durable local snapshot and drops the entries that it covers, except for `trailingEntries`.
-   * @returns false if a newer snapshot exists
-   */
+  /** Records a durable local snapshot and drops the entries it covers, except `trailingEntries`. False if a newer one exists. */
   compact(snapshot: Snapshot, trailingEntries: number): boolean {
     if (snapshot.index <= snapshotEntryId(this.#snapshot).index) return false
     assert(
@@ -247,10 +238,7 @@ export class RaftLog {
     this.#durableIndex = id.index
   }
 
-  /**
-   * Returns the entries to apply. A committed entry must also be locally durable, so that the applied state is never ahead of the
-   * log after a crash.
-   */
+  /** Returns the committed entries that are also locally durable, so that a crash never leaves the state ahead of the log. */
   takeCommitted(): readonly Entry[] {
     const end = Math.min(this.#commitIndex, this.#durableIndex)
     if (end <= this.#appliedIndex || this.#unappliedSnapshot !== null) return []

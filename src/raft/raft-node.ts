@@ -1,46 +1,28 @@
 // One Raft node as a synchronous state machine without I/O. Inputs are messages, time, connection events and completed writes.
 // Outputs are Ready values, which the Raft driver executes.
 import { assert } from '../base/assert.ts'
-import type { Random } from '../base/random.ts'
-import { type RaftConfig, validateConfig } from './config.ts'
+import { validateConfig } from './config.ts'
 import { followerStatuses, sendJoinRequests } from './followers.ts'
-import type { ReceivedMessage, VoterKey } from './messages.ts'
-import { changeVoters, propose } from './propose.ts'
+import type { ReceivedMessage } from './messages.ts'
+import { changeVoters, propose, type VoterProposal } from './propose.ts'
 import { RaftLog } from './raft-log.ts'
-import { RaftState } from './raft-state.ts'
+import { RaftState, type RaftStateOptions } from './raft-state.ts'
 import { beginReadIndexHeartbeats, replicate } from './replicate.ts'
 import { advanceCommit, confirmReads, tickLeader } from './step-leader.ts'
 import { stepMessage } from './step-message.ts'
 import { advanceLeaderTransfer, resignLeadership, startLeaderTransfer } from './transfer.ts'
 import { recordVote, startPreVote } from './transitions.ts'
 import type * as types from './types.ts'
-import type { Entry, HardState, PersistToken, ProposeResult, Ready, Role, Snapshot } from './types.ts'
+import type { Entry, PersistToken, ProposeResult, Ready, Role, Snapshot } from './types.ts'
 import type { VoterSet } from './voter-history.ts'
 
-export interface RaftNodeOptions {
-  readonly id: number
-  readonly directoryId: string
-  /**
-   * The initial voters of the cluster (at least one, no duplicates); later changes are in the log. A node whose id and directory
-   * id are not in the voter set is a learner.
-   */
-  readonly voters: readonly VoterKey[]
+export interface RaftNodeOptions extends Omit<RaftStateOptions, 'bootstrapNodeIds' | 'log'> {
   /** Additional nodes to send join requests to, in case all known voters are gone. */
   readonly bootstrapNodeIds?: readonly number[]
-  /** The recovered hard state; term 0 and no vote for a new node. */
-  readonly hardState: HardState
   /** The latest recovered snapshot, if any, already loaded by the state machine. */
   readonly snapshot?: Snapshot | null
   /** The recovered log after the snapshot, or from index 1 without a snapshot. */
   readonly entries: readonly Entry[]
-  readonly config: RaftConfig
-  readonly random: Random
-  readonly nowMs: number
-}
-
-export interface VoterProposal {
-  readonly change: types.VoterChange
-  readonly data: Uint8Array
 }
 
 /**
@@ -179,10 +161,7 @@ export class RaftNode {
     return changeVoters(this.#advanceTimeTo(nowMs), proposal)
   }
 
-  /**
-   * Transfers leadership to a voter once it has caught up; proposals are rejected meanwhile. The transfer is aborted after an
-   * election timeout.
-   */
+  /** Transfers leadership once the voter has caught up, or aborts after an election timeout. Proposals are rejected meanwhile. */
   transferLeadership(to: number, nowMs: number): types.LeaderTransferResult {
     return startLeaderTransfer(this.#advanceTimeTo(nowMs), to)
   }

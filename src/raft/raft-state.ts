@@ -54,8 +54,13 @@ export interface IncomingSnapshot {
 export interface RaftStateOptions {
   readonly id: number
   readonly directoryId: string
+  /**
+   * The initial voters of the cluster (at least one, no duplicates); later changes are in the log. A node whose id and directory
+   * id are not in the voter set is a learner.
+   */
   readonly voters: readonly VoterKey[]
   readonly bootstrapNodeIds: readonly number[]
+  /** The recovered hard state; term 0 and no vote for a new node. */
   readonly hardState: HardState
   readonly log: RaftLog
   readonly config: RaftConfig
@@ -82,10 +87,7 @@ export class RaftState {
   leader: number | null = null
   leaderHeardAtMs = 0
   electionDueMs: number
-  /**
-   * Until this time a failed campaign is retried quickly, because a connection event (such as losing the connection to the
-   * leader) suggests that there is no leader.
-   */
+  /** Until this time a failed campaign is retried quickly, because a connection event suggested that there is no leader. */
   fastElectionRetryUntilMs = Number.NEGATIVE_INFINITY
   incomingSnapshot: IncomingSnapshot | null = null
   durableHardState: HardState
@@ -169,9 +171,8 @@ export class RaftState {
   }
 
   /**
-   * Shortens the election timer just after a connection event suggested that there is no leader. A campaign can then fail because
-   * other voters notice the loss milliseconds later or campaign simultaneously, so waiting a full timeout to retry would waste
-   * time.
+   * Shortens the election timer just after a connection event suggested that there is no leader. A campaign can then fail merely
+   * because other voters notice the loss milliseconds later or campaign simultaneously, so it is worth retrying soon.
    */
   scheduleFastElectionRetry(): void {
     if (this.nowMs >= this.fastElectionRetryUntilMs) return

@@ -1,6 +1,5 @@
 // Linearizable reads with ReadIndex (RAFT-31). A leader may have been deposed without knowing it, so a read is served only after
-// a majority acknowledges a heartbeat round that started after the read arrived. Reads that arrive during a round share the next
-// one.
+// a majority acknowledges a heartbeat round that started after its arrival. Reads that arrive during a round share the next.
 
 export const PENDING_READS_MAX = 10_000
 

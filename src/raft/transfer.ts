@@ -6,10 +6,7 @@ import type { RaftState } from './raft-state.ts'
 import { becomeFollower } from './transitions.ts'
 import type { LeaderTransferResult } from './types.ts'
 
-/**
- * Proposals are rejected during a transfer so that the target can catch up. A lagging or unresponsive target is rejected, because
- * it would block proposals for too long.
- */
+/** Proposals are blocked while the target catches up, so a target that lags or does not respond is refused. */
 export function startLeaderTransfer(raft: RaftState, to: number): LeaderTransferResult {
   const { roleState, nowMs, config } = raft
   if (roleState.role !== 'leader') return { kind: 'not-leader', leader: raft.leader }

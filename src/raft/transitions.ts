@@ -23,10 +23,7 @@ export function becomeFollower(raft: RaftState, next: { term: number; leader: nu
   else raft.scheduleFastElectionRetry()
 }
 
-/**
- * Checks whether a majority would vote for this node, without changing term or vote. This keeps a partitioned node from deposing
- * a healthy leader with a higher term.
- */
+/** A pre-vote changes neither term nor vote, so that a partitioned node cannot depose a healthy leader with a higher term. */
 export function startPreVote(raft: RaftState): void {
   assert(raft.mayCampaign, 'raft: only a voter whose log is on its disk campaigns')
   raft.roleState = { role: 'pre-candidate', votes: new Map() }

@@ -9,19 +9,21 @@ export interface HardState {
   readonly votedFor: number | null
 }
 
-/** The state machine's state up to and including `index`. `data` is opaque to Raft and must not be modified. */
-export interface Snapshot {
+/** Two logs that contain the same index and term are identical up to that entry (Log Matching). */
+export interface EntryId {
   readonly index: number
   readonly term: number
+}
+
+/** The state machine's state up to and including `index`. `data` is opaque to Raft and must not be modified. */
+export interface Snapshot extends EntryId {
   readonly data: Uint8Array
   /** The voter set as of `index`; absent if the initial voters never changed. */
   readonly voters?: readonly VoterKey[]
 }
 
 /** Identifies the state that a Ready persists. The driver passes it to RaftNode.onPersisted once that state is durable. */
-export interface PersistToken {
-  readonly term: number
-  readonly votedFor: number | null
+export interface PersistToken extends HardState {
   readonly lastIndex: number
   readonly lastTerm: number
 }

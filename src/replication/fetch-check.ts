@@ -8,6 +8,7 @@ export type LeaderEpochError = 'FENCED_LEADER_EPOCH' | 'UNKNOWN_LEADER_EPOCH'
 export interface LogBounds {
   readonly logStartOffset: Offset
   readonly logEndOffset: Offset
+  /** A live view of the leader epoch cache. */
   readonly epochs: ReadonlyEpochHistory
 }
 
@@ -93,8 +94,7 @@ export function checkFollowerReadPosition(
   if (fetchOffset > log.highWatermark) return 'OFFSET_NOT_AVAILABLE'
   const check = lastFetchedEpoch < 0 ? VALID : checkFetchPosition(position, log)
   if (check.kind !== 'diverging') return null
-  // Do not report divergence yet: the consumer's last fetched epoch may start at this offset, with a record that this follower
-  // does not have yet.
+  // This need not be divergence: the consumer's last fetched epoch may start here, with a record that this follower still lacks.
   return fetchOffset === log.highWatermark && check.epoch < lastFetchedEpoch ? 'OFFSET_NOT_AVAILABLE' : check
 }
 

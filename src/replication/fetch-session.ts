@@ -11,15 +11,9 @@ export interface SentOffsets {
 export interface SessionPartition<S> {
   readonly key: PartitionKey
   readonly request: S
-  /**
-   * Whether a response has included the partition since a request last listed it. A listed partition must appear in one response,
-   * even if nothing has changed.
-   */
+  /** Whether a response has included the partition since a request last listed it. One must, even if nothing has changed. */
   readonly hasResponse: boolean
-  /**
-   * The high watermark and log start offset last sent to the fetcher; null until a response was sent under the current partition
-   * leader.
-   */
+  /** The offsets last sent to the fetcher; null until a response was sent under the current partition leader. */
   readonly lastSent: SentOffsets | null
   /** Whether fetches still read this partition. False once a response requires the fetcher to send a new fetch offset for it. */
   readonly isActive: boolean
@@ -152,10 +146,7 @@ export class FetchSession<S> {
       entry.lastSent = { highWatermark, logStartOffset: entry.lastSent?.logStartOffset ?? -1 }
   }
 
-  /**
-   * Records that a response included the partition. If `sent.ends` is true, the partition is not read again until the fetcher
-   * sends a new fetch offset.
-   */
+  /** Records that a response included the partition. With `sent.ends`, reading stops until the fetcher sends a new offset. */
   onResponse(
     key: PartitionKey,
     sent: { readonly lastSent: SentOffsets | null; readonly ends: boolean },

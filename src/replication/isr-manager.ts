@@ -1,10 +1,11 @@
 // Leader-side ISR management: which followers a commit waits for, and which ISR changes to propose (states in isr.ts).
 import { assert } from '../base/assert.ts'
-import type { BrokerEpoch, LeaderEpoch, NodeId, Offset, PartitionEpoch } from '../model/ids.ts'
+import type { BrokerEpoch, NodeId, Offset } from '../model/ids.ts'
 import {
   ALL_FOLLOWERS_HEALTHY,
   type FollowerHealth,
   type FollowerProgress,
+  type LeaderLogEnd,
   UNKNOWN,
 } from './follower-progress.ts'
 import {
@@ -13,8 +14,8 @@ import {
   committedIsr,
   type IsrCommit,
   type IsrProposal,
-  type IsrResponse,
   type IsrState,
+  type ProposalResponse,
   propose,
   type ResponseOutcome,
 } from './isr.ts'
@@ -30,16 +31,10 @@ export const ISR_JOIN_WAIT_MAX_MS = 1_000
 /** The maximum length of an ISR change's `reason` field in the metadata log. */
 const REASON_CHARACTERS_MAX = 300
 
-export interface IsrManagerOptions {
+export interface IsrManagerOptions extends IsrCommit {
   readonly brokerId: NodeId
   /** This broker's epoch. It never changes here, because a new broker epoch ends the leadership. */
   readonly brokerEpoch: BrokerEpoch
-  readonly leaderEpoch: LeaderEpoch
-  readonly partitionEpoch: PartitionEpoch
-  /** The committed ISR, including this broker. */
-  readonly isr: readonly NodeId[]
-  /** Whether all committed records are known to be fsynced on the ISR. Default true. */
-  readonly synced?: boolean
   readonly brokers: BrokerStates
   /** replica.lag.time.max.ms: how long an ISR member may lag before the leader proposes its removal. */
   readonly lagTimeMaxMs: number
@@ -48,12 +43,10 @@ export interface IsrManagerOptions {
   readonly nowMs: number
 }
 
-export interface LeaderLogSnapshot {
+export interface LeaderLogSnapshot extends LeaderLogEnd {
   readonly highWatermark: Offset
   readonly leaderEpochStartOffset: Offset
   readonly logStartOffset: Offset
-  readonly logEndOffset: Offset
-  readonly nowMs: number
 }
 
 /** Invariants: the ISR contains the leader, and at most one proposal is in flight. */
@@ -102,10 +95,7 @@ export class IsrManager {
     this.#setState(state, nowMs)
   }
 
-  onProposalResponse(
-    response: { readonly proposal: IsrProposal; readonly result: IsrResponse },
-    nowMs: number,
-  ): ResponseOutcome {
+  onProposalResponse(response: ProposalResponse, nowMs: number): ResponseOutcome {
     const { state, outcome } = applyResponse(this.#state, response)
     if (outcome === 'rolled-back') this.#backOff(response.proposal, nowMs)
     if (response.result.kind === 'committed' && outcome === 'committed')

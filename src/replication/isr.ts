@@ -28,10 +28,7 @@ export interface IsrCommit {
   readonly leaderEpoch: LeaderEpoch
   readonly partitionEpoch: PartitionEpoch
   readonly isr: readonly NodeId[]
-  /**
-   * Whether all committed records are known to be fsynced on every ISR member. False if the topic has run with flush.messages
-   * above 1 since that was last known. Default true.
-   */
+  /** Whether the ISR is known to have fsynced all committed records, which flush.messages > 1 invalidates. Default true. */
   readonly synced?: boolean
 }
 
@@ -39,6 +36,11 @@ export interface IsrCommit {
 export type IsrResponse =
   | ({ readonly kind: 'committed' } & IsrCommit)
   | { readonly kind: 'error'; readonly code: ErrorName }
+
+export interface ProposalResponse {
+  readonly proposal: IsrProposal
+  readonly result: IsrResponse
+}
 
 interface IsrStateBase {
   readonly partitionEpoch: PartitionEpoch
@@ -72,10 +74,7 @@ export function committedIsr(partitionEpoch: PartitionEpoch, isr: readonly NodeI
   return { kind: 'committed', partitionEpoch, isr, maximalIsr: isr }
 }
 
-/**
- * Returns the state with the proposal pending. No other proposal may be pending: with two changes in flight, the maximal ISR
- * could miss a member.
- */
+/** No other proposal may be pending: with two changes in flight, the maximal ISR could miss a member. */
 export function propose(state: IsrState, proposal: IsrProposal): PendingIsr {
   assert(state.kind === 'committed', 'only one ISR change may be in flight')
   assert(proposal.partitionEpoch === state.partitionEpoch, 'an ISR change must build on the committed state')
@@ -105,9 +104,8 @@ export function propose(state: IsrState, proposal: IsrProposal): PendingIsr {
 }
 
 /**
- * Applies a committed ISR from the metadata log; the caller has checked the leader epoch. A newer partition epoch also clears a
- * pending proposal, which the controller would reject as stale.
- * @returns `state` itself if the commit is not newer.
+ * Applies a committed ISR from the metadata log, or returns `state` itself if it is not newer. The caller has checked the leader
+ * epoch. A newer partition epoch also clears a pending proposal, which the controller would reject as stale.
  */
 export function applyCommitted(state: IsrState, commit: IsrCommit): IsrState {
   return commit.partitionEpoch > state.partitionEpoch
@@ -117,7 +115,7 @@ export function applyCommitted(state: IsrState, commit: IsrCommit): IsrState {
 
 export function applyResponse(
   state: IsrState,
-  response: { readonly proposal: IsrProposal; readonly result: IsrResponse },
+  response: ProposalResponse,
 ): { readonly state: IsrState; readonly outcome: ResponseOutcome } {
   const { proposal, result } = response
   if (state.kind === 'committed' || state.proposal !== proposal) return { state, outcome: 'ignored' }

@@ -51,8 +51,7 @@ export class JoinEligibility {
 
   /**
    * A follower may join the ISR if it is not an observer, its log is not corrupt, its broker is active in the epoch of its last
-   * fetch, and its log start offset has reached the leader's. Without the last check, electing it could resurrect deleted records
-   * (REP-44).
+   * fetch, and its log start offset has reached the leader's (or electing it could resurrect deleted records, REP-44).
    */
   mayJoin(
     follower: FollowerProgress,

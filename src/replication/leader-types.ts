@@ -1,12 +1,12 @@
-import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
 import type { ErrorName } from '../model/error-codes.ts'
 import type { BrokerEpoch, LeaderEpoch, NodeId, Offset } from '../model/ids.ts'
 import type { DivergingEpoch } from './fetch-check.ts'
 import type { IsrProposal } from './isr.ts'
 import type { IsrManagerOptions } from './isr-manager.ts'
-import type { FetchRequest } from './partition-follower.ts'
+import type { FetchRequest, InitialLogState } from './partition-follower.ts'
 
-export interface PartitionLeaderOptions extends IsrManagerOptions {
+/** `logEndOffset` becomes the leader epoch start offset, and `epochs` must already contain this leader epoch (REP-08). */
+export interface PartitionLeaderOptions extends IsrManagerOptions, InitialLogState {
   /** All replicas, including this broker. */
   readonly replicas: readonly NodeId[]
   readonly observers?: readonly NodeId[]
@@ -14,15 +14,6 @@ export interface PartitionLeaderOptions extends IsrManagerOptions {
   readonly minInsyncReplicas: number
   /** flush.messages: if 1, only fsynced records count toward the high watermark; if higher, written records count too. */
   readonly flushMessages: number
-  readonly logStartOffset: Offset
-  /** Becomes the leader epoch start offset. */
-  readonly logEndOffset: Offset
-  /** The fsynced offset (exclusive); at most the log end offset. */
-  readonly flushedOffset: Offset
-  /** The last known high watermark; clamped to the log's range. */
-  readonly highWatermark: Offset
-  /** A live view of the leader epoch cache, which must already contain this epoch (REP-08). */
-  readonly epochs: ReadonlyEpochHistory
 }
 
 /** The effects of an event, for LeaderRole to execute. */

@@ -7,29 +7,25 @@ import { assert, unreachable } from '../base/assert.ts'
 import type { ReadonlyEpochHistory } from '../log/epoch-history.ts'
 import type { ErrorName } from '../model/error-codes.ts'
 import type { LeaderEpoch, NodeId, Offset } from '../model/ids.ts'
+import type { DivergingEpoch, FetchPosition, LogBounds, ReplicaLogBounds } from './fetch-check.ts'
 import { HighWatermark } from './high-watermark.ts'
 
-export interface PartitionFollowerOptions {
-  readonly leaderId: NodeId
-  readonly leaderEpoch: LeaderEpoch
-  readonly logStartOffset: Offset
-  readonly logEndOffset: Offset
+export interface InitialLogState extends LogBounds {
   /** The fsynced offset (exclusive); at most the log end offset. */
   readonly flushedOffset: Offset
   /** The last known high watermark; clamped to the log's range. */
   readonly highWatermark: Offset
-  /** A live view of the leader epoch cache. */
-  readonly epochs: ReadonlyEpochHistory
 }
 
-/** A fetch for one partition, which also reports the follower's progress to the leader. */
-export interface FetchRequest {
-  /** The follower's log end offset. */
-  readonly fetchOffset: Offset
+export interface PartitionFollowerOptions extends InitialLogState {
+  readonly leaderId: NodeId
+  readonly leaderEpoch: LeaderEpoch
+}
+
+/** A fetch for one partition, which also reports the follower's progress: `fetchOffset` is its log end offset. */
+export interface FetchRequest extends FetchPosition {
   /** The follower's fsynced offset (exclusive). */
   readonly flushedOffset: Offset
-  /** The leader epoch of the follower's last record; -1 if its log is empty. */
-  readonly lastFetchedEpoch: LeaderEpoch
   readonly currentLeaderEpoch: LeaderEpoch
 }
 
@@ -41,12 +37,7 @@ export type FetchResponse<B> =
       readonly highWatermark: Offset
       readonly logStartOffset: Offset
     }
-  | {
-      readonly kind: 'diverging'
-      readonly epoch: LeaderEpoch
-      readonly endOffset: Offset
-      readonly logStartOffset: Offset
-    }
+  | (DivergingEpoch & { readonly logStartOffset: Offset })
   | {
       readonly kind: 'error'
       readonly code: ErrorName
@@ -221,10 +212,7 @@ export class PartitionFollower {
    * Handles a high watermark notification from the leader. It is sent only once and can overtake the fetch response that confirms
    * that the logs match, so the value is kept until `matchesLeader` is true.
    */
-  onHighWatermark(update: {
-    readonly leaderEpoch: LeaderEpoch
-    readonly highWatermark: Offset
-  }): FollowerUpdate {
+  onHighWatermark(update: Pick<ReplicaLogBounds, 'leaderEpoch' | 'highWatermark'>): FollowerUpdate {
     if (update.leaderEpoch === this.leaderEpoch)
       this.#leaderHighWatermark = Math.max(this.#leaderHighWatermark, update.highWatermark)
     return this.#raiseHighWatermark()

@@ -15,7 +15,7 @@ import {
 } from './fetch-check.ts'
 import { FollowerProgress, UNKNOWN } from './follower-progress.ts'
 import { HighWatermark } from './high-watermark.ts'
-import type { IsrCommit, IsrProposal, IsrResponse, IsrState } from './isr.ts'
+import type { IsrCommit, IsrProposal, IsrState, ProposalResponse } from './isr.ts'
 import { IsrManager } from './isr-manager.ts'
 import type { BrokerStates } from './join-eligibility.ts'
 import type {
@@ -137,10 +137,7 @@ export class PartitionLeader {
     this.#logStartOffset = logStartOffset
   }
 
-  /**
-   * Handles a follower's fetch. A failed or diverging fetch does not advance the follower's progress; a newer broker epoch resets
-   * that progress.
-   */
+  /** A failed or diverging fetch does not advance the follower's progress; a newer broker epoch resets that progress. */
   followerFetched(fetch: FollowerFetch): FollowerFetchResult {
     const epochError = checkLeaderEpoch(fetch.currentLeaderEpoch, this.leaderEpoch)
     if (epochError !== null) return { kind: 'error', code: epochError }
@@ -176,18 +173,13 @@ export class PartitionLeader {
    */
   isrCommitted(commit: IsrCommit & { readonly observers?: readonly NodeId[] }): LeaderUpdate {
     const { leaderEpoch, observers } = commit
-    // Update the observers (asynchronous replicas) first: promoting one to a regular replica can raise the effective
-    // min.insync.replicas, which the high watermark must respect.
+    // Update the observers first: promoting one can raise the effective min.insync.replicas, which the high watermark obeys.
     if (observers !== undefined && leaderEpoch === this.leaderEpoch) this.#setObservers(observers)
     this.#isrManager.onIsrCommitted(commit, this.#nowMs)
     return this.#advanceThenProposeExpand()
   }
 
-  onIsrResponse(response: {
-    readonly proposal: IsrProposal
-    readonly result: IsrResponse
-    readonly nowMs: number
-  }): LeaderUpdate {
+  onIsrResponse(response: ProposalResponse & { readonly nowMs: number }): LeaderUpdate {
     this.#advanceTime(response.nowMs)
     const outcome = this.#isrManager.onProposalResponse(response, this.#nowMs)
     switch (outcome) {
@@ -227,10 +219,7 @@ export class PartitionLeader {
     return this.#advanceHighWatermark(null)
   }
 
-  /**
-   * Call several times per replica.lag.time.max.ms, after processing pending input. Otherwise a local stall would look like
-   * follower lag.
-   */
+  /** Call several times per replica.lag.time.max.ms, after pending input, or a local stall would look like follower lag. */
   tick(nowMs: number): LeaderUpdate {
     this.#advanceTime(nowMs)
     return this.#advanceHighWatermark(
@@ -240,10 +229,7 @@ export class PartitionLeader {
     )
   }
 
-  /**
-   * Whether `tick` would be a no-op until the next event: all non-observers are in the ISR and caught up, and no proposal is due
-   * or in flight.
-   */
+  /** Whether `tick` can pause until the next event: all non-observers are caught up in the ISR and no proposal is due or open. */
   get isIdle(): boolean {
     return this.#isrManager.isIdle(this, { mayBeUnsynced: this.#acksBeforeFsync })
   }

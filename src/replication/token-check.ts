@@ -9,17 +9,11 @@ import type { ReplicaLogBounds } from './fetch-check.ts'
 export type ConsistencyTokenStatus = 'met' | 'behind' | 'lost' | 'unwritten'
 
 export interface ReplicaLogState extends ReplicaLogBounds {
-  /**
-   * The leader-only state; null on a follower. `areOldEpochsFinal`: no record that this log lacks from an earlier leader epoch
-   * can still be committed.
-   */
+  /** Null on a follower. `areOldEpochsFinal`: no record of an earlier epoch that this log lacks can still be committed. */
   readonly leader: { readonly areOldEpochsFinal: boolean } | null
 }
 
-/**
- * `mark` is the offset after the token's record, and that record's leader epoch (-1 if the record was deleted before the token
- * was created).
- */
+/** `mark` has the offset after the token's record and its leader epoch (-1 if the record was gone when the token was made). */
 export function checkTokenPosition(mark: EpochPosition, replica: ReplicaLogState): ConsistencyTokenStatus {
   const { offset, leaderEpoch } = mark
   const { logStartOffset, logEndOffset, highWatermark, epochs, leader } = replica

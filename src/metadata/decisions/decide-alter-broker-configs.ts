@@ -2,7 +2,7 @@ import { VltavaError } from '../../model/errors.ts'
 import type { NodeId } from '../../model/ids.ts'
 import type { ClusterImage } from '../cluster-image.ts'
 import { checkedDynamicName, checkedDynamicValue } from '../settings/node-settings.ts'
-import { toConfigList } from '../settings/topic-configs.ts'
+import { type ConfigMap, toConfigList } from '../settings/topic-configs.ts'
 import { type ConfigChange, checkDistinctNames, describeChanges } from './decide-alter-configs.ts'
 import {
   causeOf,
@@ -51,10 +51,7 @@ function parseNodeId(image: ClusterImage, name: string): NodeId | null {
   throw new VltavaError('INVALID_REQUEST', `Broker ${nodeId} is not known. Known brokers: [${ids}].`)
 }
 
-function changedConfigs(
-  before: ReadonlyMap<string, string>,
-  changes: readonly ConfigChange[],
-): ReadonlyMap<string, string> {
+function changedConfigs(before: ConfigMap, changes: readonly ConfigChange[]): ConfigMap {
   const after = new Map(before)
   // A stored config can always be deleted, even if this release does not know its name.
   const known = (name: string): string => (before.has(name) ? name : checkedDynamicName(name))

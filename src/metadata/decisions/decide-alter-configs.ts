@@ -7,7 +7,7 @@ import { VltavaError } from '../../model/errors.ts'
 import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import { checkExistingTopicName } from '../../model/topic-name.ts'
 import { type PartitionImage, type TopicImage, topicNamed } from '../cluster-image.ts'
-import { computeElr, minIsrOf } from '../eligible-replicas.ts'
+import { computeElr, type ElrState, minIsrOf } from '../eligible-replicas.ts'
 import type { Cause, MetadataRecord } from '../metadata-records.ts'
 import {
   brokerEligibility,
@@ -16,6 +16,7 @@ import {
   unconditionalChangeRecord,
 } from '../partition-change.ts'
 import {
+  type ConfigMap,
   checkTopicConfigs,
   flushMessagesOf,
   knownTopicSetting,
@@ -67,10 +68,7 @@ export function decideAlterTopicConfigs(
  * Rejects config changes to __consumer_offsets that could delete committed offsets, reject the group coordinator's batches, or
  * remove tombstones while a coordinator loads the partition.
  */
-function checkOffsetsTopicConfigs(
-  before: ReadonlyMap<string, string>,
-  after: ReadonlyMap<string, string>,
-): void {
+function checkOffsetsTopicConfigs(before: ConfigMap, after: ConfigMap): void {
   for (const name of ['cleanup.policy', 'max.message.bytes', 'delete.retention.ms']) {
     if (before.get(name) !== after.get(name))
       throw new VltavaError(
@@ -80,10 +78,7 @@ function checkOffsetsTopicConfigs(
   }
 }
 
-function changedConfigs(
-  before: ReadonlyMap<string, string>,
-  changes: readonly ConfigChange[],
-): ReadonlyMap<string, string> {
+function changedConfigs(before: ConfigMap, changes: readonly ConfigChange[]): ConfigMap {
   const names = changes.map(({ name }) => knownTopicSetting(name))
   checkDistinctNames(names)
   const checked = checkTopicConfigs(
@@ -106,11 +101,7 @@ export function checkDistinctNames(names: readonly string[]): void {
 }
 
 /** Describes the changed configs for the metadata log; empty if there are none. `unset` is shown for a missing value. */
-export function describeChanges(
-  before: ReadonlyMap<string, string>,
-  after: ReadonlyMap<string, string>,
-  unset: string,
-): string {
+export function describeChanges(before: ConfigMap, after: ConfigMap, unset: string): string {
   const names = [...new Set([...before.keys(), ...after.keys()])].filter(
     (name) => before.get(name) !== after.get(name),
   )
@@ -151,11 +142,7 @@ function reconfigurePartition(
  * A new min.insync.replicas may let the leader commit records that ELR members lack, so the ELR is cleared. A leaderless
  * partition keeps its ELR: it commits nothing, and would otherwise have no electable replica left.
  */
-function elrAfterConfigChange(
-  partition: PartitionImage,
-  minIsr: number,
-  minIsrChanged: boolean,
-): Pick<PartitionImage, 'elr' | 'lastKnownElr'> {
+function elrAfterConfigChange(partition: PartitionImage, minIsr: number, minIsrChanged: boolean): ElrState {
   const { isr, elr, lastKnownElr, leader } = partition
   if (!minIsrChanged || leader === null) return { elr, lastKnownElr }
   return computeElr(partition, { isr, minIsr, distrusted: elr })

@@ -18,6 +18,7 @@ import {
   maybeCompleteReassignment,
   type PartitionChanged,
   sameMembers,
+  type TopicAndPartitionImage,
 } from '../partition-change.ts'
 import { flushMessagesOf } from '../settings/topic-configs.ts'
 import { causeOf, type Decision, type DecisionContext, type PartitionError } from './decision.ts'
@@ -102,11 +103,9 @@ function newLeaderError(
   }
 }
 
-interface IsrProposalContext {
+interface IsrProposalContext extends TopicAndPartitionImage {
   readonly brokers: ReadonlyMap<NodeId, BrokerImage>
   readonly sender: BrokerImage
-  readonly topic: TopicImage
-  readonly partition: PartitionImage
   readonly proposal: IsrProposal
 }
 
@@ -182,10 +181,7 @@ function validateIsrMemberEligibility(
   return null
 }
 
-/**
- * Validates a proposal's `synced` flag (all committed records are fsynced). A correct leader never fails this check, since it has
- * applied the configs of this partition epoch.
- */
+/** A correct leader never fails this check of `synced`, since it has applied the configs of this partition epoch. */
 function validateFsyncedFlag(
   label: string,
   { topic, partition, proposal }: IsrProposalContext,

@@ -1,5 +1,4 @@
 import { VltavaError } from '../../model/errors.ts'
-import type { MetadataOffset } from '../../model/ids.ts'
 import { PARTITIONS_PER_TOPIC_MAX } from '../../model/limits.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import { type TopicImage, topicNamed } from '../cluster-image.ts'
@@ -12,7 +11,7 @@ import {
   type PlacementContext,
   partitionCreatedRecord,
 } from './decide-create-topic.ts'
-import { causeOf, type Decision } from './decision.ts'
+import { causeOf, type Decision, type MetadataChangeResponse } from './decision.ts'
 
 export interface CreatePartitions {
   readonly topic: string
@@ -20,9 +19,8 @@ export interface CreatePartitions {
   readonly assignments?: Assignments | null
 }
 
-export interface PartitionsCreated {
+export interface PartitionsCreated extends MetadataChangeResponse {
   readonly partitions: number
-  readonly metadataOffset: MetadataOffset
 }
 
 /** New partitions get as many replicas and observers as partition 0, and continue its placement pattern. */

@@ -2,7 +2,7 @@
 import { toBase64Url } from '../../base/bytes.ts'
 import type { Random } from '../../base/random.ts'
 import { VltavaError } from '../../model/errors.ts'
-import type { MetadataOffset, NodeId, TopicId } from '../../model/ids.ts'
+import type { NodeId, TopicId } from '../../model/ids.ts'
 import { PARTITIONS_PER_TOPIC_MAX, REPLICAS_MAX, REPLICAS_PER_BROKER_MAX } from '../../model/limits.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import { type BrokerImage, type ClusterImage, isBrokerActive, mayTakeReplicas } from '../cluster-image.ts'
@@ -17,7 +17,7 @@ import {
   toConfigList,
   topicConfigOf,
 } from '../settings/topic-configs.ts'
-import { causeOf, type Decision, type DecisionContext } from './decision.ts'
+import { causeOf, type Decision, type DecisionContext, type MetadataChangeResponse } from './decision.ts'
 
 const TOPIC_ID_BYTES = 16
 const REPLICATION_FACTOR_DEFAULT = 3
@@ -37,11 +37,10 @@ export interface CreateTopic {
   readonly assignments?: Assignments | null
 }
 
-export interface TopicCreated {
+export interface TopicCreated extends MetadataChangeResponse {
   readonly topicId: TopicId
   readonly partitions: number
   readonly replicationFactor: number
-  readonly metadataOffset: MetadataOffset
 }
 
 export interface PlacementContext extends DecisionContext {

@@ -1,11 +1,10 @@
-import type { MetadataOffset, TopicId } from '../../model/ids.ts'
+import type { TopicId } from '../../model/ids.ts'
 import { checkTopicName } from '../../model/topic-name.ts'
 import { topicNamed } from '../cluster-image.ts'
-import type { Decision, DecisionContext } from './decision.ts'
+import type { Decision, DecisionContext, MetadataChangeResponse } from './decision.ts'
 
-export interface TopicDeleted {
+export interface TopicDeleted extends MetadataChangeResponse {
   readonly topicId: TopicId
-  readonly metadataOffset: MetadataOffset
 }
 
 /** Replicas remove a deleted topic's data when they apply the committed record, not before. */

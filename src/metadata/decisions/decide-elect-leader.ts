@@ -104,10 +104,7 @@ export function decidePreferredLeaders(context: DecisionContext, health: BrokerH
   return { records, response: null }
 }
 
-/**
- * Whether the preferred replica would lose leadership again, because its disk is full or it cannot reach a replica that the
- * current leader can.
- */
+/** Leadership would move again if the preferred replica's disk is full, or if it cannot reach a replica that the leader can. */
 function wouldLoseLeadership(
   preferred: NodeId,
   { partition, health }: { readonly partition: PartitionImage; readonly health: BrokerHealth },

@@ -104,8 +104,7 @@ function leaderHandoverRecord(context: DecisionContext, handover: HandoverContex
     handsOver: true,
     cause: causeOf(context, 'leader-handed-over', detail),
   })
-  // The election may reject a successor whose log was truncated by crash recovery. Keeping the current leader is then better than
-  // having none.
+  // The election may reject a successor whose log crash recovery truncated. The current leader is then better than none.
   return changed?.leader === successor.brokerId ? changed : null
 }
 
@@ -120,8 +119,7 @@ function bestSuccessor(
   let best: SuccessorCandidate | null = null
   for (const brokerId of known) {
     if (brokerId === leader || !isInIsrOrElr(partition, brokerId)) continue
-    // Skip a candidate if the unreachability between it and the leader is reported by only one of the two: the candidate may have
-    // stalled.
+    // If only one of the candidate and the leader reports the other as unreachable, the candidate may have stalled, so skip it.
     if (health.eitherReportsUnreachable(brokerId, leader) && !health.bothReportUnreachable(brokerId, leader))
       continue
     const reachable = known.filter((other) => !health.eitherReportsUnreachable(brokerId, other))

@@ -2,10 +2,8 @@
 import { VltavaError } from '../../model/errors.ts'
 import {
   type BrokerEpoch,
-  type LeaderEpoch,
   type MetadataOffset,
   type NodeId,
-  type Offset,
   partitionKey,
   type TopicPartition,
 } from '../../model/ids.ts'
@@ -22,10 +20,7 @@ import { type TruncatedLogEnd, withTruncatedLogEnd } from '../truncated-log-ends
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
 /** A partition whose log tail was truncated by crash recovery, with its new log end. */
-export interface TruncationReport extends TopicPartition {
-  readonly leaderEpoch: LeaderEpoch
-  readonly endOffset: Offset
-}
+export type TruncationReport = TopicPartition & Omit<TruncatedLogEnd, 'brokerId'>
 
 export interface Heartbeat {
   /** The sender's id, from the authenticated connection. */
@@ -251,9 +246,8 @@ function groupByTopic(partitions: readonly TopicPartition[]): ReadonlyMap<string
 }
 
 /**
- * Controlled shutdown. The first request moves the broker's leaderships and removes it from the ISRs, except for partitions that
- * only it can lead. It may stop once all other brokers have applied that batch, so that the new leaders are already serving
- * (REP-38).
+ * Controlled shutdown: the first request moves the broker's leaderships and removes it from the ISRs, except where only it can
+ * lead. It may stop once all other brokers have applied that batch, so that the new leaders already serve (REP-38).
  */
 function decideShutdown(
   context: DecisionContext,

@@ -204,10 +204,7 @@ function invalidAssignmentReason(
   return null
 }
 
-/**
- * Why the broker cannot be a target of the reassignment; null if it can. A broker that already has the replica is accepted even
- * if it is down; the reassignment then completes when it returns.
- */
+/** Returns null for a valid broker. A current replica is valid even while down; the reassignment completes on its return. */
 function invalidTargetBrokerReason(
   { image, replicasMax }: DecisionContext,
   replica: {

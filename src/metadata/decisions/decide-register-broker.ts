@@ -1,7 +1,7 @@
 // Registers a newly started broker process (incarnation). Its broker epoch is the batch's metadata offset, so epochs are unique
 // and a quick restart is never mistaken for the previous process (KIP-380).
 import { VltavaError } from '../../model/errors.ts'
-import type { BrokerEpoch, DirectoryId, IncarnationId, NodeId } from '../../model/ids.ts'
+import type { BrokerEpoch, IncarnationId, NodeId } from '../../model/ids.ts'
 import { checkRack } from '../../model/rack.ts'
 import { type BrokerImage, isInIsrOrElr } from '../cluster-image.ts'
 import type { MetadataRecord } from '../metadata-records.ts'
@@ -9,16 +9,12 @@ import { brokerEligibilityWithOverride, changePartition, partitionsOf } from '..
 import { checkMetadataVersion } from '../readable-records.ts'
 import { causeOf, type Decision, type DecisionContext } from './decision.ts'
 
-export interface RegisterBroker {
+export interface RegisterBroker
+  extends Pick<BrokerImage, 'incarnationId' | 'directoryId' | 'url' | 'rack' | 'metadataVersion'> {
   /** The sender's id, from the authenticated connection. */
   readonly brokerId: NodeId
-  readonly incarnationId: IncarnationId
-  readonly directoryId: DirectoryId
-  readonly url: string
   readonly previousBrokerEpoch: BrokerEpoch | null
   readonly cleanShutdown: boolean
-  readonly rack: string | null
-  readonly metadataVersion: number
   /** Whether the controller is in contact with the given broker process. */
   readonly isIncarnationRunning: (incarnationId: IncarnationId) => boolean
 }
@@ -76,10 +72,7 @@ export function decideRegisterBroker(
   return { records, response: { brokerEpoch } }
 }
 
-/**
- * Which of the broker's logs are known to have every record it acknowledged: all, none, or only those of partitions
- * with the `synced` flag, whose committed records are all fsynced.
- */
+/** Which of a broker's logs surely have every record it acknowledged. `synced`: those of partitions that fsync before commit. */
 type IntactLogsAfterRestart = 'all' | 'synced' | 'none'
 
 function assessWhichLogsAreIntact(

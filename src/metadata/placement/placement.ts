@@ -34,10 +34,7 @@ export interface BrokerRing {
   readonly rackSizes: readonly number[]
 }
 
-/**
- * Derives the round-robin start from partition 0's replicas, so that added partitions continue the pattern; null if those brokers
- * are no longer available.
- */
+/** Returns the start that continues the pattern of partition 0's `replicas`; null if those brokers are no longer available. */
 export function inferRoundRobinStart(
   replicas: readonly NodeId[],
   brokers: readonly PlacementBroker[],

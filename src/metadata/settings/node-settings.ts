@@ -476,10 +476,7 @@ export function isDynamicSetting(name: string): name is DynamicSettingName {
   return row?.type === 'integer' && row.isLive
 }
 
-interface Bounds {
-  readonly min: number
-  readonly max: number
-}
+type Bounds = Pick<IntegerSetting, 'min' | 'max'>
 
 export function describeAllowedRange({ unit, min, max }: Bounds & { readonly unit: string }): string {
   return `a whole number ${unit === 'count' ? '' : `of ${unit} `}from ${min} to ${max}`

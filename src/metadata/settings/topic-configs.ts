@@ -200,21 +200,23 @@ export interface TopicConfig {
   readonly deleteRetentionMs: number
 }
 
+export type ConfigMap = ReadonlyMap<string, string>
+
 export interface ConfigEntry {
   readonly name: string
   readonly value: string
 }
 
-export function toConfigList(configs: ReadonlyMap<string, string>): readonly ConfigEntry[] {
+export function toConfigList(configs: ConfigMap): readonly ConfigEntry[] {
   return [...configs].map(([name, value]) => ({ name, value }))
 }
 
-export function toConfigMap(configs: readonly ConfigEntry[]): ReadonlyMap<string, string> {
+export function toConfigMap(configs: readonly ConfigEntry[]): ConfigMap {
   return new Map(configs.map(({ name, value }) => [name, value]))
 }
 
 /** Parses a topic's already validated configs, filling in defaults. */
-export function topicConfigOf(configs: ReadonlyMap<string, string>): TopicConfig {
+export function topicConfigOf(configs: ConfigMap): TopicConfig {
   const text = (name: TopicSettingName): string => configs.get(name) ?? String(TOPIC_SETTINGS[name].default)
   const value = (name: TopicSettingName): number => Number(text(name))
   const limit = (name: TopicSettingName): number | null => {
@@ -243,7 +245,7 @@ export function topicConfigOf(configs: ReadonlyMap<string, string>): TopicConfig
   }
 }
 
-export function flushMessagesOf(configs: ReadonlyMap<string, string>): number {
+export function flushMessagesOf(configs: ConfigMap): number {
   const text = configs.get('flush.messages')
   return text === undefined ? TOPIC_SETTINGS['flush.messages'].default : Number(text)
 }
