@@ -4,6 +4,8 @@ import type { Listener } from '../net/transport.ts'
 import type { NodeConfig } from './config.ts'
 import { readTlsConfig } from './security/tls-config.ts'
 
+type BoundAddress = Pick<Listener, 'port' | 'reachableHost'>
+
 export interface AdvertisedUrl {
   readonly url: string
   /** True if the URL may not work for every client; each client is then given the address that it connected to. */
@@ -11,19 +13,13 @@ export interface AdvertisedUrl {
 }
 
 /** Returns `advertised.url`, else the listen address; for a wildcard host, the node's own entry in the voter list. */
-export function resolveAdvertisedUrl(
-  config: NodeConfig,
-  listener: Pick<Listener, 'port' | 'reachableHost'>,
-): AdvertisedUrl {
+export function resolveAdvertisedUrl(config: NodeConfig, listener: BoundAddress): AdvertisedUrl {
   const found = resolveAddress(config, listener)
   // Advertise ws:// while plaintext is allowed. TLS clients keep using TLS regardless of the scheme.
   return readTlsConfig(config)?.allowsPlain === false ? { ...found, url: toSecureUrl(found.url) } : found
 }
 
-function resolveAddress(
-  config: NodeConfig,
-  listener: Pick<Listener, 'port' | 'reachableHost'>,
-): AdvertisedUrl {
+function resolveAddress(config: NodeConfig, listener: BoundAddress): AdvertisedUrl {
   const given = config.texts['advertised.url']
   const listening = given ?? `ws://${hostInUrl(config.texts['listener.host'] ?? '')}:${listener.port}`
   if (!isWildcardUrl(listening)) return { url: listening, isGuess: false }

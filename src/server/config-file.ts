@@ -131,10 +131,7 @@ class SettingsReader {
     return this.#parsedYaml.yaml.isScalar(key) ? scalarText(key) : String(key)
   }
 
-  /**
-   * Detects a setting's value that is written in braces without quotes, so that YAML parses it as a map. It may be a secret,
-   * whose words would otherwise be reported as unknown keys.
-   */
+  /** Detects an unquoted value in braces, which YAML parses as a map. Reporting its words as unknown keys could leak a secret. */
   #isValueInBraces(name: string, { items }: YAMLMap): boolean {
     return isNodeSetting(name) && !items.every(({ key }) => isNodeSetting(`${name}.${this.#keyName(key)}`))
   }

@@ -79,8 +79,7 @@ export function computeReadiness(
 
 function notReadyReason(broker: Readiness['broker'], controller: Readiness['controller']): string | null {
   if (broker !== null) {
-    // Do not check `caughtUp`: an unfenced broker has caught up, and opening the log of a new replica later must not make it
-    // unready.
+    // Ignore `caughtUp`: an unfenced broker has caught up, and opening a new replica's log later must not make it unready.
     if (broker.registered && broker.unfenced) return null
     if (!broker.registered) return 'the broker is not registered yet'
     if (!broker.caughtUp) return 'the broker has not caught up with the metadata yet'

@@ -15,10 +15,7 @@ export function decodeMetadataBatch(entry: Uint8Array): readonly MetadataRecord[
   return decodeWire(metadataBatchSchema, entry)
 }
 
-/**
- * The first bytes of a metadata batch with a single record: the msgpack headers for an array of one and an array of two. Every
- * SCRAM user change is such a batch.
- */
+/** The msgpack array headers that start a metadata batch with a single record. Every SCRAM user change is such a batch. */
 const SINGLE_RECORD_PREFIX = [0x91, 0x92] as const
 
 /** Whether a record value from any log is a metadata entry that contains SCRAM credentials. */
@@ -34,10 +31,7 @@ export function containsCredentials(value: Uint8Array | null): boolean {
   }
 }
 
-/**
- * Re-encodes the entries of a metadata log response for the client's API version, since an older client cannot decode newer
- * metadata records.
- */
+/** Re-encodes metadata log entries for the client's API version, since an older client cannot decode newer records. */
 export function downConvert(
   { apiVersion }: Pick<Call<typeof readMetadataLog>, 'apiVersion'>,
   { body }: { readonly body: ResponseOf<typeof readMetadataLog> },

@@ -61,10 +61,7 @@ interface OptionsWithSecuredNetwork extends NodeServerOptions {
   readonly network: SecuredNetwork | null
 }
 
-interface Roles {
-  readonly broker: BrokerNode | null
-  readonly controller: ControllerNode | null
-}
+type Roles = Pick<MetricsSource, 'broker' | 'controller'>
 
 interface NodeComponents extends Roles {
   readonly guard: SecurityServices
@@ -108,8 +105,7 @@ export class NodeServer {
     const secret = secretOrRandom(options)
     const network = await secureNetwork(environment, config)
     const secured = { ...options, config, environment: network?.environment ?? environment, network }
-    // These settings set the data directory's disk limits. They follow the broker role's metadata for dynamic config changes,
-    // since the limits apply only to the broker's partitions.
+    // The data directory's disk limits apply only to the broker's partitions, so these settings follow the broker's metadata.
     const current = new CurrentSettings(config)
     const directory = await LogDirectory.open({
       ...environment,

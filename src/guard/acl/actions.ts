@@ -56,9 +56,7 @@ export const ACTIONS = {
   alterCluster: clusterAction('alter'),
   describeQuotas: clusterAction('describe-configs'),
   alterQuotas: clusterAction('alter-configs', 'priority'),
-  /**
-   * Needs both `describe` and `describe-configs` on the cluster, because the metadata log reveals every topic, ACL and config.
-   */
+  /** Needs both `describe` and `describe-configs` on the cluster, as the metadata log reveals every topic, ACL and config. */
   readMetadataLog: actionWithCheck(
     (permissions) =>
       permissions.check('describe', 'cluster') ?? permissions.check('describe-configs', 'cluster'),

@@ -5,16 +5,12 @@ import { VltavaError } from '../../model/errors.ts'
 import { CACHED_CERT_SUBJECTS_MAX } from '../../model/limits.ts'
 import { type Login, OPERATOR_PRINCIPAL } from '../../model/login.ts'
 import { PrincipalIndex } from '../../model/principal-matching.ts'
-import type { AuditLog } from '../common/audit-log.ts'
+import type { AuditEvent, AuditLog } from '../common/audit-log.ts'
 import type { MetadataCache } from '../common/metadata-cache.ts'
-import { remoteIp } from '../common/remote-ip.ts'
+import { type RemoteEndpoint, remoteIp } from '../common/remote-ip.ts'
 import { type AclSource, Permissions } from './permissions.ts'
 
-/** Native connections have `remoteAddress` (with a port), Kafka connections `host`. */
-export type Caller = { readonly login: Login } & (
-  | { readonly remoteAddress: string }
-  | { readonly host: string }
-)
+export type Caller = RemoteEndpoint & { readonly login: Login }
 
 export class Authorizer implements AclSource {
   readonly isOn: boolean
@@ -22,7 +18,6 @@ export class Authorizer implements AclSource {
   readonly audit: AuditLog
   readonly #metadata: MetadataCache
   readonly #superUserIndex: PrincipalIndex
-  /** Caches whether a certificate subject is a super user. */
   readonly #superUserCache = new Map<string, boolean>()
   readonly #hostByCaller = new WeakMap<Caller, string>()
   #aclCache: { readonly acls: ClusterImage['acls']; readonly index: AclIndex } | null = null
@@ -54,7 +49,7 @@ export class Authorizer implements AclSource {
     return this.#aclCache.index
   }
 
-  permissionsFor(caller: Caller, protocol: 'native' | 'kafka' | 'http', api: string): Permissions {
+  permissionsFor(caller: Caller, protocol: AuditEvent['protocol'], api: string): Permissions {
     return new Permissions(this, { caller, host: this.#cachedHost(caller), protocol, api })
   }
 

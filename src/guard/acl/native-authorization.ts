@@ -1,9 +1,10 @@
-import type { OutgoingMessage } from '../../net/connection.ts'
 import type { Handler, RouteAuthorizer } from '../../net/router.ts'
+import type { AnyApi } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import { describePermissions } from '../../protocol/security/permissions.ts'
 import type { Authorizer } from './authorizer.ts'
 import { NATIVE_POLICIES } from './native-policies.ts'
+import type { HandlerResult } from './native-policy.ts'
 
 export function nativeAuthorization(authorizer: Authorizer): RouteAuthorizer {
   return {
@@ -23,9 +24,7 @@ export function nativeAuthorization(authorizer: Authorizer): RouteAuthorizer {
           check: (target) => policy.action.check(permissions, target),
           permissions,
           serve: (body = call.body, payload = call.payload) =>
-            handler({ ...call, body, payload }) as
-              | OutgoingMessage<unknown>
-              | Promise<OutgoingMessage<unknown>>,
+            handler({ ...call, body, payload }) as HandlerResult<AnyApi>,
         })
       }
     },

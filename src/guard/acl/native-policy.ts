@@ -5,7 +5,7 @@ import { fromWireError, type WireError } from '../../protocol/error-schema.ts'
 import type { Action, PermissionCheck, TopicRef } from './actions.ts'
 import type { Permissions } from './permissions.ts'
 
-type HandlerResult<A extends AnyApi> =
+export type HandlerResult<A extends AnyApi> =
   | OutgoingMessage<ResponseOf<A>>
   | Promise<OutgoingMessage<ResponseOf<A>>>
 
@@ -80,10 +80,7 @@ export function authorizeEntriesByTopic<Entry extends { readonly topicId: TopicI
   }
 }
 
-/**
- * Allows or denies each partition separately. The response for a denied partition is the fields of the `blank` argument plus the
- * error.
- */
+/** Allows or denies each partition separately. A denied partition's response has the fields of `blank` plus the error. */
 export function authorizePartitions<
   Request extends { readonly partitions: readonly { readonly topicId: TopicId }[] },
   Result,

@@ -12,7 +12,7 @@ import type { TopicId } from '../../model/ids.ts'
 import { TOPIC_NAME_MAX_CHARACTERS } from '../../model/limits.ts'
 import { ANONYMOUS_PRINCIPAL, type Login } from '../../model/login.ts'
 import { type WireError, wireError } from '../../protocol/error-schema.ts'
-import type { AuditLog } from '../common/audit-log.ts'
+import type { AuditEvent, AuditLog } from '../common/audit-log.ts'
 
 const ERROR_BY_RESOURCE = {
   topic: 'TOPIC_AUTHORIZATION_FAILED',
@@ -30,7 +30,7 @@ export interface AclSource {
 interface RequestToAuthorize {
   readonly caller: { readonly login: Login }
   readonly host: string
-  readonly protocol: 'native' | 'kafka' | 'http'
+  readonly protocol: AuditEvent['protocol']
   readonly api: string
 }
 

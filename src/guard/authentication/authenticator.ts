@@ -13,34 +13,28 @@ import { VltavaError } from '../../model/errors.ts'
 import { userNameOf } from '../../model/login.ts'
 import type { ScramMechanism } from '../../model/users.ts'
 import type { TlsInfo } from '../../net/tls.ts'
-import type { AuditLog } from '../common/audit-log.ts'
-import type { MetadataCache } from '../common/metadata-cache.ts'
+import type { AuditEvent, AuditLog } from '../common/audit-log.ts'
 import { type FetchCommitOffset, MetadataCatchUp } from './catch-up.ts'
 import type { SaslStepResult } from './grant.ts'
 import { LoginExpiryMonitor } from './login-expiry-monitor.ts'
 import { PasswordVerifier, type PasswordVerifierOptions } from './password-verifier.ts'
 import { unverifiedSubject } from './token-signer.ts'
-import { type CheckJwt, Tokens } from './tokens.ts'
+import { Tokens, type TokensOptions } from './tokens.ts'
 
 export type LoginMode = 'off' | 'optional' | 'required'
 
-export interface AuthenticatorOptions {
+export interface AuthenticatorOptions extends Omit<TokensOptions, 'environment' | 'catchUp'> {
   readonly environment: PasswordVerifierOptions['environment'] & {
     readonly clock: Clock
     readonly random: Random
   }
   readonly mode: LoginMode
   readonly mechanisms: readonly string[]
-  readonly secret: Uint8Array
-  readonly metadata: MetadataCache
   readonly audit: AuditLog
   readonly fetchCommitOffset: FetchCommitOffset
-  readonly checkJwt: CheckJwt | null
 }
 
-export interface LoginAttempt {
-  readonly protocol: 'native' | 'kafka' | 'http'
-  readonly remoteAddress: string
+export interface LoginAttempt extends AuditEvent {
   readonly tls: TlsInfo | null
   readonly mechanism: string
   user: string | null
@@ -74,7 +68,7 @@ export class Authenticator {
       : this.#options.mechanisms.filter((name) => name !== 'PLAIN' || tls !== null)
   }
 
-  /** Why the connection cannot use the mechanism; null if it can. */
+  /** Returns null if the connection can use the mechanism. */
   mechanismRejectionReason(mechanism: string, tls: TlsInfo | null): string | null {
     const offered = this.mechanisms(tls)
     if (offered.includes(mechanism)) return null

@@ -7,10 +7,7 @@ import type { MetadataCache } from '../common/metadata-cache.ts'
 
 /** Failed logins within this window share one controller request. Equals Kafka's connection.failed.authentication.delay.ms. */
 const FAILED_LOGIN_BATCH_DELAY_MS = 100
-/**
- * The timeout for each of two steps: fetching the controller's commit offset, and replaying the metadata up to it. Both together
- * fit in the login timeout.
- */
+/** Applies to fetching the controller's commit offset, and again to replaying up to it. Both must fit in the login timeout. */
 const CATCH_UP_TIMEOUT_MS = 1_500
 
 export type FetchCommitOffset = (timeoutMs: number) => Promise<MetadataOffset>

@@ -11,10 +11,7 @@ export interface LoginGrant {
   readonly login: Login
   /** Expiry in Unix milliseconds; null for never. */
   readonly expiresAtMs: number | null
-  /**
-   * The SCRAM credential of the authenticated user, or of the user who created the client's auth token. Changing it ends the
-   * session.
-   */
+  /** The credential of the authenticated user, or of the creator of the client's auth token. Changing it ends the session. */
   readonly userCredential: { readonly user: string; readonly credential: ScramCredential } | null
 }
 

@@ -12,10 +12,7 @@ export interface Claims {
   readonly sub: string
   /** Expiry as Unix time in seconds. */
   readonly exp: number
-  /**
-   * The id of the cluster that the token is for. `aud` and `scopes` are absent only in the super user tokens that operators sign
-   * with the cluster secret.
-   */
+  /** The cluster that the token is for. Only operator tokens, signed with the cluster secret, lack `aud` and `scopes`. */
   readonly aud?: ClusterId
   readonly scopes?: readonly Scope[]
   /** An HMAC of the token creator's credential, if they logged in with a password. */

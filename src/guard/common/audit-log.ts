@@ -9,7 +9,7 @@ const RATE_LIMIT_INTERVAL_MS = 10_000
 /** Logged strings are truncated to this length, which fits any topic name. */
 const STRING_MAX_LENGTH = 300
 
-interface AuditEvent {
+export interface AuditEvent {
   readonly protocol: 'native' | 'kafka' | 'http'
   /** The client's IP address, without the port. */
   readonly remoteAddress: string
@@ -61,10 +61,7 @@ interface Environment {
   readonly log: Log
 }
 
-/**
- * Rate-limits the log lines of one audit event type. Each line's `omitted` field counts the lines suppressed since the previous
- * one.
- */
+/** Logs one type of audit event. Each line's `omitted` field counts the lines suppressed since the previous one. */
 class RateLimitedEventLog {
   count = 0
   readonly #eventName: string

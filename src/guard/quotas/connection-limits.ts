@@ -44,10 +44,7 @@ export class ConnectionLimits {
     return this.#creationRateLimits(ip, nowMs).every(([, budget]) => budget.waitMs(nowMs) === 0)
   }
 
-  /**
-   * Counts a connection until it closes, or returns an error if it is over a limit. Does not count it against the connection
-   * creation rate.
-   */
+  /** Counts a connection until it closes and charges it to the creation rates, or returns an error if it is over a limit. */
   add(connection: Closable, ip: string): VltavaError | null {
     const { clock, settings } = this.#options
     const open = this.#openCountByAddress.get(ip) ?? 0

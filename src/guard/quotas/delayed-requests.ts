@@ -13,10 +13,7 @@ export interface DelayedRequest {
   readonly bytes: number
   readonly maxDelayMs: number
   readonly connection: { readonly isOpen: boolean }
-  /**
-   * Whether the request is a produce with acks=0. It never expires: the producer will not retry it, and may close the connection
-   * right after sending it.
-   */
+  /** Whether this is an acks=0 produce. It never expires: its producer does not retry, and may disconnect right after sending. */
   readonly isOneWay: boolean
   /** Whether something other than its quota keeps the request waiting. */
   isBlocked?(): boolean

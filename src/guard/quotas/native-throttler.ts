@@ -19,10 +19,7 @@ const DECODED_BODY_MEMORY_FACTOR = 8
 /** Cap on the reported throttle time, so that a client soon notices a raised quota. */
 const REPORTED_THROTTLE_MAX_MS = 10_000
 const PRODUCE_DELAY_MAX_MS = 15_000
-/**
- * The longest delay of a fetch. Kept short, because the consumers on a connection share one queue, and `client.read()` times out
- * 2 s after its maximum wait.
- */
+/** Kept short, because a connection's consumers share one queue, and `client.read()` times out 2 s after its maximum wait. */
 const FETCH_DELAY_MAX_MS = 1_000
 const REQUEST_DELAY_MAX_MS = 5_000
 
@@ -99,10 +96,7 @@ export class NativeThrottler {
     })
   }
 
-  /**
-   * Delays an acks=0 produce, which cannot be rejected. If delayed requests exceed twice their memory budget, the oldest in the
-   * queue are served early.
-   */
+  /** An acks=0 produce cannot be rejected, so the oldest are served early if delayed requests exceed twice their budget. */
   #delayOneWay(queue: DelayQueue, throttled: ThrottledCall): void {
     const { delayedRequests, delayedRequestsMaxBytes } = this.#quotas
     this.#delay(queue, throttled)

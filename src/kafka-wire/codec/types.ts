@@ -3,17 +3,8 @@ import type { Bytes } from '../../base/bytes.ts'
 
 declare const valueTypesBrand: unique symbol
 
-type IntegerKind = 'int8' | 'int16' | 'uint16' | 'int32' | 'int64'
-export type Kind =
-  | IntegerKind
-  | 'float64'
-  | 'bool'
-  | 'uuid'
-  | 'string'
-  | 'bytes'
-  | 'records'
-  | 'array'
-  | 'struct'
+type NumberKind = 'int8' | 'int16' | 'uint16' | 'int32' | 'int64' | 'float64'
+export type Kind = NumberKind | 'bool' | 'uuid' | 'string' | 'bytes' | 'records' | 'array' | 'struct'
 
 /** `Out` is the decoded type, `In` the type that the encoder accepts. */
 export interface Field<Out = unknown, In = Out> {

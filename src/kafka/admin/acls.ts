@@ -79,10 +79,7 @@ export async function handleDeleteAcls(
   return { filterResults }
 }
 
-/**
- * Sends ACL changes in batches, as each request costs a Raft commit. An invalid entry does not fail the others. An entry is
- * skipped if `translate` returns null.
- */
+/** Batches ACL changes, as each request costs a Raft commit. Invalid entries fail alone; those translated to null are skipped. */
 async function processInBatches<Entry, Native, Result>(
   entries: readonly Entry[],
   translate: (entry: Entry) => Native | null,

@@ -15,11 +15,7 @@ export interface KafkaConfig {
   readonly configSource: number
   readonly isSensitive: boolean
   /** The values in order of precedence: the effective one, then the default. */
-  readonly synonyms: readonly {
-    readonly name: string
-    readonly value: string | null
-    readonly source: number
-  }[]
+  readonly synonyms: readonly (Pick<KafkaConfig, 'name' | 'value'> & { readonly source: number })[]
   readonly configType: number
   readonly documentation: string
 }

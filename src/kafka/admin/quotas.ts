@@ -18,16 +18,15 @@ import { alterQuotas } from '../../protocol/security/access-admin.ts'
 import { describeSecurityMetadata, processEntries, SUCCESS } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
-type DescribeQuotasApi = typeof describeClientQuotasApi
-type AlterQuotasApi = typeof alterClientQuotasApi
+type QuotaFilter = RequestOf<typeof describeClientQuotasApi>
 
 const ENTITY_TYPES = { user: 'user', clientId: 'client-id', ip: 'ip' } as const
 const MATCH_TYPES = { exact: 0, default: 1, any: 2 } as const
 
 export function handleDescribeQuotas(
   broker: BrokerServices,
-  request: RequestOf<DescribeQuotasApi>,
-): ResponseOf<DescribeQuotasApi> {
+  request: QuotaFilter,
+): ResponseOf<typeof describeClientQuotasApi> {
   return describeSecurityMetadata(broker, ({ quotas }) => ({
     entries: [...quotas.values()].filter(toQuotaFilter(request)).map(({ entity, values }) => ({
       entity: QUOTA_ENTITY_FIELDS.filter((part) => entity[part] !== null).map((part) => ({
@@ -41,8 +40,8 @@ export function handleDescribeQuotas(
 
 export async function handleAlterQuotas(
   broker: BrokerServices,
-  request: RequestOf<AlterQuotasApi>,
-): Promise<ResponseOf<AlterQuotasApi>> {
+  request: RequestOf<typeof alterClientQuotasApi>,
+): Promise<ResponseOf<typeof alterClientQuotasApi>> {
   const forward = controllerForwarder(broker)
   const entries = await processEntries(
     request.entries,
@@ -65,7 +64,7 @@ export async function handleAlterQuotas(
 }
 
 /** A quota must match every filter component, and with `strict` have no others. As in Kafka, `any` matches the default. */
-function toQuotaFilter({ components, strict }: RequestOf<DescribeQuotasApi>): (quota: Quota) => boolean {
+function toQuotaFilter({ components, strict }: QuotaFilter): (quota: Quota) => boolean {
   const hasNames = quotaMatcher(
     toEntity(components, ({ matchType, match }) => {
       if (matchType === MATCH_TYPES.exact && match !== null) return match

@@ -20,9 +20,6 @@ import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { describeSecurityMetadata, type EntryResult, groupBy, processEntries, SUCCESS } from './entries.ts'
 import { controllerForwarder } from './forward.ts'
 
-type DescribeUsersApi = typeof describeUserScramCredentialsApi
-type AlterUsersApi = typeof alterUserScramCredentialsApi
-
 const UNKNOWN_USER_ERROR: EntryResult = {
   errorCode: KAFKA_ERRORS.RESOURCE_NOT_FOUND,
   errorMessage: 'There is no such user.',
@@ -41,8 +38,8 @@ const toMechanism = (code: number): ScramMechanism | undefined => SCRAM_MECHANIS
 
 export function handleDescribeUsers(
   broker: BrokerServices,
-  request: RequestOf<DescribeUsersApi>,
-): ResponseOf<DescribeUsersApi> {
+  request: RequestOf<typeof describeUserScramCredentialsApi>,
+): ResponseOf<typeof describeUserScramCredentialsApi> {
   return describeSecurityMetadata(broker, ({ users }) => {
     const requested = request.users?.map(({ name }) => name) ?? []
     const names = requested.length === 0 ? [...users.keys()].sort() : requested
@@ -61,8 +58,8 @@ export function handleDescribeUsers(
 /** One user's changes are atomic. Unlike in Kafka they may cover both mechanisms, so a password changes in one step. */
 export async function handleAlterUsers(
   broker: BrokerServices,
-  request: RequestOf<AlterUsersApi>,
-): Promise<ResponseOf<AlterUsersApi>> {
+  request: RequestOf<typeof alterUserScramCredentialsApi>,
+): Promise<ResponseOf<typeof alterUserScramCredentialsApi>> {
   const forward = controllerForwarder(broker)
   const deletions = groupBy(request.deletions, ({ name }) => name)
   const upsertions = groupBy(request.upsertions, ({ name }) => name)
@@ -91,7 +88,7 @@ export async function handleAlterUsers(
 /** The salted password is enough to log in, so only keys derived from it leave this broker. */
 async function toCredential(
   hashing: Hashing,
-  upsertion: RequestOf<AlterUsersApi>['upsertions'][number],
+  upsertion: RequestOf<typeof alterUserScramCredentialsApi>['upsertions'][number],
 ): Promise<ScramCredential> {
   const { iterations, salt, saltedPassword } = upsertion
   const mechanism = toMechanism(upsertion.mechanism)!

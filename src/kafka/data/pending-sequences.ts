@@ -8,10 +8,7 @@ import type { BatchSequence } from '../../record/batch-sequence.ts'
 export class PendingSequences {
   readonly #earliestUnappendedBatches = new Map<string, BatchSequence>()
 
-  /**
-   * Records a batch that is about to be appended. Returns whether an earlier batch of the same producer is not yet known to be
-   * appended.
-   */
+  /** Records a batch before its append. Returns whether an earlier batch of its producer is not yet known to be appended. */
   track(partition: string, batch: BatchSequence): boolean {
     const pending = this.#earliestUnappendedBatches.get(partition)
     const isSameProducer =

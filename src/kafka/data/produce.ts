@@ -86,8 +86,7 @@ async function produce(context: ProduceContext): Promise<Response | null> {
         sequences.onAppendSucceeded(plan.sequenceKey)
         return { index, baseOffset, logStartOffset }
       }
-      // The leader evicted this producer's state. Avoid sequence and producer id errors: clients would resend the batch or fail
-      // permanently.
+      // The leader evicted this producer's state. A sequence or producer id error would make clients resend or fail for good.
       if (producerEvicted)
         return { index, ...failedAppendResult(kafkaError('UNKNOWN_SERVER_ERROR', error.detail), acks) }
       const failure = failedAppendResult(toKafkaError(error, 'produce'), acks)

@@ -107,10 +107,7 @@ export class ConsumerHeartbeats {
   }
 }
 
-/**
- * Whether the heartbeat is incremental, that is, omits unchanged fields. After a lost response a client resends all fields,
- * including the rebalance timeout.
- */
+/** After a lost response a client resends all fields, so a heartbeat with a rebalance timeout is not an incremental one. */
 function hasOnlyChangedFields(request: RequestOf<Api>, result: HeartbeatResult): boolean {
   return request.rebalanceTimeoutMs < 0 && request.memberEpoch === result.memberEpoch
 }

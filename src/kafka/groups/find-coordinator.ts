@@ -6,16 +6,14 @@ import { kafkaBroker } from '../serving/brokers.ts'
 import type { KafkaCall } from '../serving/call.ts'
 import { toGroupError } from './group-errors.ts'
 
-type Api = typeof findCoordinatorApi
-
 export const GROUP_KEY_TYPE = 0
 const TRANSACTION_KEY_TYPE = 1
 
 export async function findCoordinator(
   broker: BrokerServices,
-  { request, version, connection }: KafkaCall<Api>,
-): Promise<ResponseOf<Api>> {
-  const find = async (groupId: string): Promise<ResponseOf<Api>> => {
+  { request, version, connection }: KafkaCall<typeof findCoordinatorApi>,
+): Promise<ResponseOf<typeof findCoordinatorApi>> {
+  const find = async (groupId: string): Promise<ResponseOf<typeof findCoordinatorApi>> => {
     try {
       // Transactions are unsupported. On any other error code, librdkafka retries until it times out.
       if (request.keyType === TRANSACTION_KEY_TYPE)

@@ -15,10 +15,8 @@ import type { KafkaCall } from '../serving/call.ts'
 import { ALL_OPERATIONS } from '../serving/topics.ts'
 import { toGroupError } from './group-errors.ts'
 
-type DescribeGroupsApi = typeof describeGroupsApi
-type ConsumerGroupDescribeApi = typeof consumerGroupDescribeApi
-type ClassicGroupDescription = NonNullable<ResponseOf<DescribeGroupsApi>['groups']>[number]
-type ConsumerGroupDescription = NonNullable<ResponseOf<ConsumerGroupDescribeApi>['groups']>[number]
+type ClassicGroupDescription = NonNullable<ResponseOf<typeof describeGroupsApi>['groups']>[number]
+type ConsumerGroupDescription = NonNullable<ResponseOf<typeof consumerGroupDescribeApi>['groups']>[number]
 
 const KAFKA_GROUP_STATE_NAMES = {
   empty: 'Empty',
@@ -47,8 +45,8 @@ export async function listGroups(
 
 export async function describeGroups(
   { groups }: BrokerServices,
-  { request, version, permissions }: KafkaCall<DescribeGroupsApi>,
-): Promise<ResponseOf<DescribeGroupsApi>> {
+  { request, version, permissions }: KafkaCall<typeof describeGroupsApi>,
+): Promise<ResponseOf<typeof describeGroupsApi>> {
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
   const isVisible = (topic: string): boolean => permissions?.mayDescribe(topic) ?? true
   const describe = (group: Group, catalog: TopicCatalog): ClassicGroupDescription => {
@@ -67,8 +65,8 @@ export async function describeGroups(
 
 export async function describeConsumerGroups(
   { groups }: BrokerServices,
-  { request }: KafkaCall<ConsumerGroupDescribeApi>,
-): Promise<ResponseOf<ConsumerGroupDescribeApi>> {
+  { request }: KafkaCall<typeof consumerGroupDescribeApi>,
+): Promise<ResponseOf<typeof consumerGroupDescribeApi>> {
   const authorizedOperations = request.includeAuthorizedOperations ? ALL_OPERATIONS.group : undefined
   const describe = (group: Group, catalog: TopicCatalog): ConsumerGroupDescription => ({
     ...toConsumerGroupDescription(group.requireExists(), catalog),

@@ -10,15 +10,12 @@ import { KAFKA_ERRORS } from '../serving/kafka-errors.ts'
 import { findTopic } from '../serving/topics.ts'
 import { toGroupError } from './group-errors.ts'
 
-type OffsetCommitApi = typeof offsetCommitApi
-type OffsetFetchApi = typeof offsetFetchApi
-type OffsetDeleteApi = typeof offsetDeleteApi
-type RequestedTopics = RequestOf<OffsetFetchApi>['topics']
+type RequestedTopics = RequestOf<typeof offsetFetchApi>['topics']
 
 export async function commitOffsets(
   broker: BrokerServices,
-  call: KafkaCall<OffsetCommitApi>,
-): Promise<ResponseOf<OffsetCommitApi>> {
+  call: KafkaCall<typeof offsetCommitApi>,
+): Promise<ResponseOf<typeof offsetCommitApi>> {
   const positions: OffsetToCommit[] = []
   const accepted: { errorCode: number }[] = []
   const topics = call.request.topics.map(({ name, partitions }) => ({
@@ -52,7 +49,7 @@ export async function commitOffsets(
 
 async function storeOffsets(
   { groups }: BrokerServices,
-  { request, version }: KafkaCall<OffsetCommitApi>,
+  { request, version }: KafkaCall<typeof offsetCommitApi>,
   positions: readonly OffsetToCommit[],
 ): Promise<readonly number[]> {
   const { groupId, memberId, groupInstanceId: instanceId, generationIdOrMemberEpoch: memberEpoch } = request
@@ -79,14 +76,14 @@ async function storeOffsets(
 
 export async function fetchOffsets(
   { groups }: BrokerServices,
-  { request, version }: KafkaCall<OffsetFetchApi>,
-): Promise<ResponseOf<OffsetFetchApi>> {
+  { request, version }: KafkaCall<typeof offsetFetchApi>,
+): Promise<ResponseOf<typeof offsetFetchApi>> {
   const fetchGroup = async ({
     groupId,
     memberId,
     memberEpoch,
     topics,
-  }: RequestOf<OffsetFetchApi>['groups'][number]): Promise<ResponseOf<OffsetFetchApi>> => {
+  }: RequestOf<typeof offsetFetchApi>['groups'][number]): Promise<ResponseOf<typeof offsetFetchApi>> => {
     try {
       return await groups.readGroup(groupId, ({ members, offsets }) => {
         if (memberId !== null && memberEpoch >= 0 && members.epoch > 0)
@@ -113,7 +110,7 @@ function toOffsetFetchTopics(
   stored: CommittedOffsets['byTopic'],
   wanted: RequestedTopics,
   errorCode: number,
-): ResponseOf<OffsetFetchApi>['topics'] {
+): ResponseOf<typeof offsetFetchApi>['topics'] {
   const named = new Map<string, Set<number>>()
   for (const { name, partitionIndexes } of wanted ?? []) {
     const indexes = named.get(name) ?? new Set()
@@ -137,8 +134,8 @@ function toOffsetFetchTopics(
 
 export async function deleteOffsets(
   broker: BrokerServices,
-  { request: { groupId, topics } }: KafkaCall<OffsetDeleteApi>,
-): Promise<ResponseOf<OffsetDeleteApi>> {
+  { request: { groupId, topics } }: KafkaCall<typeof offsetDeleteApi>,
+): Promise<ResponseOf<typeof offsetDeleteApi>> {
   const targets = topics.flatMap(({ name, partitions }) =>
     partitions.map(({ partitionIndex }) => ({ topic: name, partition: partitionIndex })),
   )

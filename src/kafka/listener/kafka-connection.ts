@@ -134,16 +134,12 @@ export class KafkaConnection implements KafkaClientConnection {
     this.#closeReason = reason
   }
 
-  /** Limits the request size until the client has authenticated. */
   restrictUntilLogin(): void {
     this.#isUnauthenticated = true
     this.#stream.limitFrames?.(MESSAGE_UNAUTHENTICATED_MAX_BYTES)
   }
 
-  /**
-   * Called after authentication: raises the request size limit and takes a client connection slot. Throws SERVER_BUSY if none is
-   * free.
-   */
+  /** Raises the request size limit and takes a client connection slot. Throws SERVER_BUSY if no slot is free. */
   liftPreLoginLimits(): void {
     if (!this.#isUnauthenticated) return
     if (this.#stream.admit?.() === false)

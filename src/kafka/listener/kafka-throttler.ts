@@ -85,10 +85,7 @@ export class KafkaThrottler {
     return bytes <= THROTTLE_QUEUE_MIN_BYTES || delayedRequests.bytes < delayedRequestsMaxBytes
   }
 
-  /**
-   * Returns the connection's quota account and delay queue. The account is replaced when the request's client id or the principal
-   * changes.
-   */
+  /** Replaces the connection's quota account when its client id or principal changes, but keeps its delay queue. */
   #clientState({ connection, clientId }: KafkaCall<KafkaApi>): ClientState {
     const { principal } = connection.login
     const known = this.#clients.get(connection)

@@ -47,7 +47,7 @@ export class SaslAuthenticator {
     if (authenticator.mode === 'required' && !connection.tls?.subject) this.#restrictUntilLogin()
   }
 
-  /** Handles one request frame. A SASL request never runs concurrently with another on its connection. */
+  /** A SASL request never runs concurrently with another on its connection. */
   serve(frame: Uint8Array): Promise<readonly Uint8Array[]> {
     if (this.#exchange?.isRaw) return this.#handleRawSaslFrame(frame)
     const key = (frame[0]! << 8) | frame[1]!

@@ -132,10 +132,7 @@ async function authorizeMetadata(
   return { ...served, topics: [...topics, ...denied], clusterAuthorizedOperations }
 }
 
-/**
- * Passes only the topics that the client may describe to the handler, because the response's pagination cursor would reveal the
- * next topic's name.
- */
+/** Passes only describable topics to the handler, because the response's pagination cursor reveals the next topic's name. */
 async function authorizeDescribePartitions({
   request,
   check,

@@ -22,8 +22,7 @@ import {
   toErrorFields,
 } from './policy.ts'
 
-type OffsetFetchApi = typeof offsetFetchApi
-type OffsetFetchTopics = NonNullable<ResponseOf<OffsetFetchApi>['topics']>
+type OffsetFetchTopics = NonNullable<ResponseOf<typeof offsetFetchApi>['topics']>
 
 const NO_NODE = { nodeId: -1, port: -1 } as const
 
@@ -157,7 +156,7 @@ async function authorizeOffsetFetch({
   check,
   permissions,
   serve,
-}: PolicyCall<OffsetFetchApi, string>): Promise<ResponseOf<OffsetFetchApi>> {
+}: PolicyCall<typeof offsetFetchApi, string>): Promise<ResponseOf<typeof offsetFetchApi>> {
   if (version < 8) {
     const denial = check(request.groupId)
     if (denial === null) {
@@ -183,7 +182,7 @@ async function authorizeOffsetFetch({
 /** An unauthorized topic is omitted if all topics were requested, and gets an error if it was named. */
 function visibleOffsets(
   permissions: Permissions,
-  named: RequestOf<OffsetFetchApi>['topics'],
+  named: RequestOf<typeof offsetFetchApi>['topics'],
   served: OffsetFetchTopics = [],
 ): OffsetFetchTopics {
   if (named === null) return served.filter(({ name = '' }) => permissions.mayDescribe(name))

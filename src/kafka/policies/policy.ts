@@ -16,10 +16,7 @@ export interface PolicyCall<A extends KafkaApi, Target = TopicRef> {
   readonly check: PermissionCheck<Target>
   readonly permissions: Permissions
   readonly broker: BrokerServices
-  /**
-   * Calls the API's handler with the request, in which `changes` replaces fields. Call it before the first `await`, to keep
-   * produce requests in order.
-   */
+  /** Calls the handler with `changes` applied to the request. Call it before the first `await`, to keep produces in order. */
   readonly serve: (changes?: Partial<RequestOf<A>>) => HandlerResult<A>
 }
 

@@ -1,5 +1,4 @@
-// Authorization policies for Kafka's ACL, SCRAM user and quota APIs. The responses of their alter requests have no top-level
-// error code, so a denial is reported for each entry.
+// The responses to Kafka's ACL, SCRAM user and quota changes have no top-level error code, so each entry reports the denial.
 import { ACTIONS } from '../../guard/acl/actions.ts'
 import { createAclsApi, deleteAclsApi, describeAclsApi } from '../../kafka-wire/apis/acls.ts'
 import {

@@ -21,10 +21,7 @@ export function kafkaBroker(broker: Broker, connection: Caller, nodeId: NodeId):
   return kafkaAddress === null ? null : { nodeId, ...parseKafkaAddress(kafkaAddress), rack, isFenced }
 }
 
-/**
- * Lists the brokers for Kafka clients. Always includes this broker, because it reports itself as the controller and clients
- * mishandle an empty list.
- */
+/** Always includes this broker, because it reports itself as the controller and clients mishandle an empty list. */
 export function kafkaBrokers(
   broker: Broker,
   connection: Caller,

@@ -16,9 +16,7 @@ export interface KafkaClientConnection {
   readonly isOpen: boolean
   /** Calls back immediately if already closed. Returns a function that unsubscribes. */
   onClose(callback: () => void): () => void
-  /**
-   * The pending response to the request that is being handled. Not valid for Produce requests, since several can be in flight.
-   */
+  /** The response to the request that is being handled. It is not valid for Produce, where several can be in flight. */
   readonly currentResponse?: PendingResponse | undefined
   /** Memory held by this connection's requests. */
   readonly heldBytes?: number
@@ -38,10 +36,7 @@ export interface KafkaCall<A extends KafkaApi> {
   readonly permissions?: Permissions
 }
 
-/**
- * A handler returns null to send no response. If it throws, the connection is closed, because Kafka has no generic error
- * response.
- */
+/** A handler returns null to send no response. Throwing closes the connection, as Kafka has no generic error response. */
 export type KafkaHandler<A extends KafkaApi> = (
   call: KafkaCall<A>,
 ) => ResponseOf<A> | null | Promise<ResponseOf<A> | null>

@@ -10,13 +10,9 @@ import {
   type LeaderPartition,
   leaderPartitions,
 } from './hosted-partitions.ts'
-import type { MetricDefinition } from './metric-row.ts'
+import type { MetricDefinition, ValueOf } from './metric-row.ts'
 
-export function brokerGauge(
-  name: string,
-  help: string,
-  value: (broker: BrokerNode) => number,
-): MetricDefinition {
+export function brokerGauge(name: string, help: string, value: ValueOf<BrokerNode>): MetricDefinition {
   return {
     name,
     help,
@@ -28,11 +24,7 @@ export function brokerGauge(
   }
 }
 
-export function brokerCounter(
-  name: string,
-  help: string,
-  value: (broker: BrokerNode) => number,
-): MetricDefinition {
+export function brokerCounter(name: string, help: string, value: ValueOf<BrokerNode>): MetricDefinition {
   return { ...brokerGauge(name, help, value), type: 'counter' }
 }
 

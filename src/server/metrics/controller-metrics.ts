@@ -3,13 +3,9 @@ import type { ControllerNode } from '../../controller/controller-node.ts'
 import { type ClusterImage, nonObserverReplicas } from '../../metadata/cluster-image.ts'
 import { partitionsOf } from '../../metadata/partition-change.ts'
 import { countWhere } from './hosted-partitions.ts'
-import type { MetricDefinition } from './metric-row.ts'
+import type { MetricDefinition, ValueOf } from './metric-row.ts'
 
-function controllerMetric(
-  name: string,
-  help: string,
-  value: (controller: ControllerNode) => number,
-): MetricDefinition {
+function controllerMetric(name: string, help: string, value: ValueOf<ControllerNode>): MetricDefinition {
   return {
     name,
     help,
@@ -21,7 +17,7 @@ function controllerMetric(
   }
 }
 
-function imageMetric(name: string, help: string, value: (image: ClusterImage) => number): MetricDefinition {
+function imageMetric(name: string, help: string, value: ValueOf<ClusterImage>): MetricDefinition {
   return {
     name: `kafka_controller_kafkacontroller_${name}`,
     help,

@@ -37,7 +37,6 @@ export function isUnderReplicated({ image }: Pick<HostedPartition, 'image'>): bo
   return image.isr.length < nonObserverReplicas(image).length - addingReplicas(image).length
 }
 
-/** ISR size minus `min.insync.replicas`; negative when under min ISR. */
 export function isrSizeMinusMinIsr({ topic, image }: HostedPartition): number {
   return image.isr.length - minIsrOf(topic, image)
 }

@@ -13,6 +13,8 @@ export interface MetricsSource {
 
 type Labels = Readonly<Record<string, string | number>>
 
+export type ValueOf<Source> = (source: Source) => number
+
 export interface Sample {
   readonly value: number
   readonly labels?: Labels

@@ -10,16 +10,12 @@ import {
   leaderPartitions,
   partitionLabels,
 } from './hosted-partitions.ts'
-import type { MetricDefinition, MetricsSource, Sample } from './metric-row.ts'
+import type { MetricDefinition, MetricsSource, Sample, ValueOf } from './metric-row.ts'
 
 const PARTITION_LABELS = ['topic', 'partition'] as const
 const REPLICA_LABELS = ['topic', 'partition', 'replica'] as const
 
-function leaderMetric(
-  name: string,
-  help: string,
-  value: (partition: LeaderPartition) => number,
-): MetricDefinition {
+function leaderMetric(name: string, help: string, value: ValueOf<LeaderPartition>): MetricDefinition {
   return {
     name,
     help,
@@ -35,15 +31,12 @@ function leaderMetric(
 function metricNeedingFreshMetadata(
   name: string,
   help: string,
-  value: (partition: LeaderPartition) => number,
+  value: ValueOf<LeaderPartition>,
 ): MetricDefinition {
   return { ...leaderMetric(name, help, value), needsCurrentMetadata: true }
 }
 
-/**
- * Defines a metric with one sample per follower, omitting those whose `value` is null because they have not fetched yet. `lags`
- * must list the leader first, which is skipped.
- */
+/** Reports one sample per follower, except where `value` is null (no fetch yet). `lags` must list the leader first. */
 function replicaMetric<Lag extends { readonly brokerId: NodeId }>(
   name: string,
   help: string,

@@ -1,11 +1,9 @@
 // Verifies JWTs with keys from the configured JWKS URL only; a token's `jku`, `x5u` and `jwk` are ignored (SEC-27).
 
 import { authenticationFailed } from '../../access/sasl-messages.ts'
-import type { Clock } from '../../base/clock.ts'
-import type { Log } from '../../base/log.ts'
 import type { CheckJwt } from '../../guard/authentication/tokens.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { type Jose, type JwksSource, ProviderKeys } from './provider-keys.ts'
+import { type Dependencies, type Jose, type JwksSource, ProviderKeys } from './provider-keys.ts'
 
 /** Excludes `none`, and HMAC, with which an attacker could use the public key as the secret. */
 const ALGORITHMS: readonly string[] = [
@@ -31,10 +29,7 @@ export interface IdentityProvider extends JwksSource {
 }
 
 /** jose is loaded lazily, on the first token. */
-export function createJwtCheck(
-  provider: IdentityProvider,
-  deps: { readonly clock: Clock; readonly log: Log },
-): CheckJwt {
+export function createJwtCheck(provider: IdentityProvider, deps: Dependencies): CheckJwt {
   const { issuer, audiences, userClaim } = provider
   let loading: Promise<{ readonly jose: Jose; readonly keys: ProviderKeys }> | null = null
   return async (token) => {

@@ -17,7 +17,7 @@ export interface JwksSource {
   readonly caFile: string | null
 }
 
-interface Dependencies {
+export interface Dependencies {
   readonly clock: Clock
   readonly log: Log
 }
@@ -123,10 +123,7 @@ export class ProviderKeys {
     }
   }
 
-  /**
-   * Whether a key refresh failed in the last `periodMs`. Uses the wall clock, as jose does for key age; false if the clock was
-   * set back.
-   */
+  /** Uses the wall clock, as jose does for key age. Returns false if the clock was set back. */
   #refreshFailedWithin(periodMs: number): boolean {
     const elapsedMs =
       this.#refreshFailedAtMs === null ? -1 : this.#deps.clock.wallMs() - this.#refreshFailedAtMs

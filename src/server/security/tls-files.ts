@@ -9,7 +9,7 @@ export interface TlsFiles extends Omit<ParseCredentialsOptions, 'nowMs'> {
   readonly paths: Readonly<Record<PemPart, string | null>>
 }
 
-/** Reads the PEM files. Errors name the setting and the file. */
+/** Errors name the setting and the file. */
 export async function readTlsFiles(files: TlsFiles): Promise<TlsCredentials> {
   return {
     cert: await readPemFile(files, 'cert'),
@@ -18,7 +18,7 @@ export async function readTlsFiles(files: TlsFiles): Promise<TlsCredentials> {
   }
 }
 
-/** Parses and validates the PEM contents. Errors name the setting and the file. */
+/** Also validates the PEM contents. Errors name the setting and the file. */
 export function parseTlsFiles(files: TlsFiles, content: TlsCredentials, nowMs: number): TlsCredentials {
   const names = { cert: fileLabel(files, 'cert'), key: fileLabel(files, 'key'), ca: fileLabel(files, 'ca') }
   return parseCredentials(content, { names, code: files.code, nowMs })
