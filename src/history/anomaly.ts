@@ -1,5 +1,6 @@
 // The anomalies ("findings") that the history checker reports.
 import type { HistoryValue, SeenRecord, TopicPartitionKey } from './history.ts'
+import type { ObservedValue } from './version-order.ts'
 
 export const CHECK_ID_BY_NAME = {
   'inconsistent-offsets': 'CHK-2',
@@ -64,7 +65,7 @@ export interface CycleEdge {
 export interface EvidenceByCheck {
   'inconsistent-offsets': {
     readonly offset: number
-    readonly values: readonly { readonly value: HistoryValue; readonly event: number }[]
+    readonly values: readonly ObservedValue[]
     readonly count: number
   }
   G1a: { readonly offset: number; readonly value: HistoryValue; readonly sendEvent: number }
@@ -75,11 +76,7 @@ export interface EvidenceByCheck {
     /** The record with the highest offset that was read. */
     readonly readUpTo: SeenRecord
   }
-  duplicate: {
-    readonly value: HistoryValue
-    readonly offsets: readonly number[]
-    readonly count: number
-  }
+  duplicate: { readonly value: HistoryValue; readonly offsets: readonly number[]; readonly count: number }
   'int-poll-skip': SkippedRecordsGap
   'int-nonmonotonic-poll': ConsecutiveRecords
   'poll-skip': SkippedRecordsGap
@@ -88,10 +85,7 @@ export interface EvidenceByCheck {
   'int-nonmonotonic-send': ConsecutiveRecords
   'int-send-skip': SkippedRecordsGap
   'precommitted-read': { readonly offset: number; readonly value: HistoryValue }
-  unseen: {
-    readonly values: readonly { readonly value: HistoryValue; readonly event: number }[]
-    readonly count: number
-  }
+  unseen: { readonly values: readonly ObservedValue[]; readonly count: number }
   phantom: { readonly offset: number; readonly value: HistoryValue }
   'realtime-lag': {
     readonly lagMs: number

@@ -84,10 +84,7 @@ function* findCycles(
   }
 }
 
-/**
- * Breadth-first search in which only operation nodes add to a path's length. Edges from the auxiliary nodes that encode real-time
- * order have length 0.
- */
+/** Finds the path by breadth-first search. Edges from the auxiliary nodes that encode real-time order have length 0. */
 function shortestPath(
   graph: OperationGraph,
   search: {

@@ -1,6 +1,6 @@
 // CHK-16: a lower bound on consumer lag. A record is known to exist once any event has shown it or a later offset. If a poll
 // starts after that and does not return the record, the consumer lags by at least the time in between.
-import type { EmitAnomaly } from './anomaly.ts'
+import type { EmitAnomaly, EvidenceByCheck } from './anomaly.ts'
 import type { TopicPartitionKey } from './history.ts'
 import { eventIndex, type HistoryIndex, type IndexedOperation, type ObservedLog } from './history-index.ts'
 
@@ -24,10 +24,7 @@ interface ConsumerState {
   lastPoll: IndexedOperation | null
 }
 
-/**
- * @param maxMs the lag allowed in the final phase, counted from no earlier than the start of that phase; null for no limit
- * @returns the worst lag of any consumer
- */
+/** Returns the worst lag of any consumer. `maxMs` limits the lag accrued within the final phase; null means no limit. */
 export function checkLag(history: HistoryIndex, maxMs: number | null, emit: EmitAnomaly): number {
   const firstSeen = firstSeenTimes(history)
   const consumers = new Map<number, ConsumerState>()
@@ -143,13 +140,7 @@ function applyPoll(
 
 function reportExcessiveLag(
   emit: EmitAnomaly,
-  late: {
-    readonly log: ObservedLog
-    readonly poll: IndexedOperation
-    readonly position: number
-    readonly lagMs: number
-    readonly maxMs: number
-  },
+  late: EvidenceByCheck['realtime-lag'] & { readonly log: ObservedLog; readonly poll: IndexedOperation },
 ): void {
   const { log, poll, position, lagMs, maxMs } = late
   const event = eventIndex(poll)

@@ -12,7 +12,6 @@ export interface LogCleanupState {
   readonly superseded: SupersededRecords
 }
 
-/** Whether retention or compaction may have removed all copies of a value. */
 function mayHaveBeenCleanedUp(
   log: ObservedLog,
   value: HistoryValue,

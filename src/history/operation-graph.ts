@@ -56,9 +56,7 @@ class EdgeCollector {
     this.#reasons.push(reason ?? null)
   }
 
-  toSparseRowGraph(
-    nodesCount: number,
-  ): CompressedSparseRowGraph & { readonly reasons: readonly (DependencyEvidence | null)[] } {
+  toSparseRowGraph(nodesCount: number): Omit<OperationGraph, 'operations'> {
     const count = this.#sourceNodes.length
     const firstEdgeIndexByNode = new Int32Array(nodesCount + 1)
     for (const from of this.#sourceNodes) firstEdgeIndexByNode[from + 1]!++

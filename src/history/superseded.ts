@@ -9,9 +9,7 @@ export type LogStartOffsets = ReadonlyMap<TopicPartitionKey, number>
 
 export class SupersededRecords {
   readonly #recordKeyOf: RecordKeyOf | null
-  /**
-   * Per partition and record key: the highest rank (index among the observed offsets) that a record with this key may have had.
-   */
+  /** For each partition and record key, the highest rank (index among the observed offsets) that the key may have had. */
   readonly #lastOffsetRankByKey = new Map<ObservedLog, ReadonlyMap<string, number>>()
 
   /** @param recordKeyOf returns the record key of a value; null if no topic is compacted */

@@ -76,10 +76,7 @@ export class VersionOrder {
     ]
   }
 
-  /**
-   * The index of the history event that first observed `value` at the offset with this rank. The value must have been observed
-   * there.
-   */
+  /** The history index of the event that first observed `value` at this rank. The value must have been observed there. */
   firstObservingEventIndex(value: HistoryValue, rank: number): number {
     const slot = this.#observationsByOffset.get(this.#offsets[rank]!)!
     return slot.value === value ? slot.event : slot.conflictingValues!.get(value)!

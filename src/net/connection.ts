@@ -36,10 +36,7 @@ export interface PeerIdentity {
   readonly incarnationId: IncarnationId
 }
 
-/**
- * The handshake stage, which decides what the remote end may call: `new` only hello, `greeted` only authentication, `client`
- * client APIs, `peer` all.
- */
+/** A `new` remote end may call only hello, a `greeted` one only authentication, a `client` the client APIs, a `peer` all. */
 export type HandshakeStage = 'new' | 'greeted' | 'client' | 'peer'
 
 /** The payload is not copied, so the caller must not modify it afterwards. */

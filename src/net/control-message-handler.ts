@@ -15,10 +15,7 @@ import { CHUNKING_THRESHOLD_BYTES, ChunkedMessage, splitIntoChunks } from './lin
 import { MIN_PROGRESS_BYTES, TransferMonitor } from './link/transfer-monitor.ts'
 import type { Channel, LivenessSignals } from './transport.ts'
 
-/**
- * How often the receiver of a slowly arriving message reports its progress. Well below the 500 ms after which a sender suspects a
- * stuck connection.
- */
+/** This interval must stay well below the 500 ms after which the sender of a slow message suspects a stuck connection. */
 const PROGRESS_REPORT_INTERVAL_MS = 200
 
 export interface ControlMessageHandlerOptions {
@@ -30,10 +27,7 @@ export interface ControlMessageHandlerOptions {
   readonly onUploadProgress: () => void
 }
 
-/**
- * Sends and handles the control messages of one connection. Its pings replace WebSocket pings where those are unavailable, as in
- * browsers.
- */
+/** Each connection has one handler. Its pings replace WebSocket pings where those are unavailable, as in browsers. */
 export class ControlMessageHandler implements LivenessSignals {
   readonly monitor: TransferMonitor
   readonly #options: ControlMessageHandlerOptions
@@ -73,10 +67,7 @@ export class ControlMessageHandler implements LivenessSignals {
     return this.#pongCount
   }
 
-  /**
-   * Whether the progress of a download is invisible. True for older brokers, which do not split messages into chunks, so silence
-   * may just mean that a large one is in transit.
-   */
+  /** True for older brokers, which do not split messages into chunks: their silence may mean that a large one is in transit. */
   get hidesProgress(): boolean {
     return !this.#remoteSupportsPings
   }
@@ -152,10 +143,7 @@ export class ControlMessageHandler implements LivenessSignals {
     this.#progressReportDueMs = nowMs + PROGRESS_REPORT_INTERVAL_MS
   }
 
-  /**
-   * Shows the remote end that this end is alive while reading is paused. A browser cannot see WebSocket pongs, so it gets a
-   * progress report instead.
-   */
+  /** Shows a browser that this end is alive. It cannot see WebSocket pongs, so it gets a progress report instead. */
   keepAliveWhilePaused(): void {
     if (this.#remoteNeedsProgressReports) this.#sendReceivedBytes(0, 0)
   }

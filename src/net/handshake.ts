@@ -9,13 +9,13 @@ import type { Mac } from '../base/cpu.ts'
 import type { Log } from '../base/log.ts'
 import type { Random } from '../base/random.ts'
 import { VltavaError } from '../model/errors.ts'
-import type { ClusterId, IncarnationId, NodeId } from '../model/ids.ts'
+import type { ClusterId, NodeId } from '../model/ids.ts'
 import { HELLO_TIMEOUT_MS } from '../model/limits.ts'
 import type { ResponseOf } from '../protocol/api.ts'
 import { authenticate, hello } from '../protocol/hello.ts'
 import { APIS } from '../protocol/wire/api-table.ts'
 import { checkClusterId } from './cluster-id-check.ts'
-import { Connection } from './connection.ts'
+import { Connection, type PeerIdentity } from './connection.ts'
 import type { HelloResponse, PeerIdentityClaim } from './open-connection.ts'
 import { PeerFailureLog } from './peer-failure-log.ts'
 import {
@@ -31,14 +31,11 @@ import type { Channel } from './transport.ts'
 /** Checks each client's hello request. A client whose hello says that it will authenticate is served only once it has done so. */
 export interface ClientAdmission {
   readonly needsLogin: boolean
-  /**
-   * @throws VltavaError if authentication is required but the client's hello says that it will not authenticate (`logsIn` is
-   * false)
-   */
+  /** @throws VltavaError if authentication is required, but the client's hello says that it will not authenticate */
   checkHello(connection: Connection, logsIn: boolean): void
 }
 
-export interface AcceptorOptions {
+export interface AcceptorOptions extends PeerIdentity {
   /** Decides which clients must authenticate. Default: every client is anonymous. */
   readonly admission?: ClientAdmission
   readonly router: Router
@@ -47,8 +44,6 @@ export interface AcceptorOptions {
   /** Generates the nonces; cryptographically strong outside of tests. */
   readonly random: Random
   readonly mac: Mac
-  readonly nodeId: NodeId
-  readonly incarnationId: IncarnationId
   readonly isBroker: boolean
   readonly isController: boolean
   /** Software name and version, for the remote end's logs; at most 100 characters. */
@@ -64,10 +59,7 @@ export interface AcceptorOptions {
 
 export type Acceptor = (channel: Channel) => Connection
 
-/**
- * Registers the handlers of hello and authenticate. The returned acceptor closes connections that do not finish the handshake
- * within HELLO_TIMEOUT_MS.
- */
+/** Registers hello and authenticate. The acceptor closes connections whose handshake takes longer than HELLO_TIMEOUT_MS. */
 export function registerHandshake(options: AcceptorOptions): Acceptor {
   const { router, clock, log, secret, nodeId } = options
   if (secret !== null) checkClusterSecret(secret)

@@ -4,12 +4,12 @@ import type { Mac } from '../base/cpu.ts'
 import type { Log } from '../base/log.ts'
 import type { Random } from '../base/random.ts'
 import { VltavaError } from '../model/errors.ts'
-import type { ClusterId, IncarnationId, NodeId } from '../model/ids.ts'
+import type { ClusterId, NodeId } from '../model/ids.ts'
 import type { RequestOf, ResponseOf } from '../protocol/api.ts'
 import { authenticate, CLIENT_ID_DEFAULT, hello } from '../protocol/hello.ts'
 import { logIn } from '../protocol/security/login.ts'
 import { checkClusterId } from './cluster-id-check.ts'
-import { Connection } from './connection.ts'
+import { Connection, type PeerIdentity } from './connection.ts'
 import {
   checkClusterSecret,
   computeProof,
@@ -24,9 +24,7 @@ export type PeerIdentityClaim = NonNullable<RequestOf<typeof hello>['peer']>
 
 export type HelloResponse = ResponseOf<typeof hello>
 
-export interface PeerCredentials {
-  readonly nodeId: NodeId
-  readonly incarnationId: IncarnationId
+export interface PeerCredentials extends PeerIdentity {
   /** The handshake fails if a different node responds. */
   readonly expectedNodeId: NodeId
   /** At least CLUSTER_SECRET_MIN_BYTES long. */

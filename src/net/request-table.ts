@@ -55,10 +55,7 @@ export class RequestTable {
   #nextId = 1
   #timer: Timer | null = null
   #timerDueMs = Number.POSITIVE_INFINITY
-  /**
-   * The lowest `sentBytesWhenOverdue` of all requests. Overdue requests need no check until the remote end has acknowledged more
-   * bytes than this.
-   */
+  /** Overdue requests need no check until the remote end has acknowledged more bytes than this. */
   #minSentBytesWhenOverdue = Number.POSITIVE_INFINITY
 
   /** Without a `transferMonitor`, deadlines are never extended. */

@@ -74,10 +74,7 @@ export function formatHostPort({ host, port }: HostPort): string {
   return `${host}:${port}`
 }
 
-/**
- * Parses ws://host:port and wss://host:port.
- * @throws VltavaError INVALID_ARGUMENT for anything else, and for a user name or password, which would get into logs
- */
+/** @throws VltavaError INVALID_ARGUMENT unless the URL is ws:// or wss:// without a user or password, which would be logged */
 export function parseServerUrl(url: string): ServerUrl {
   let parsed: URL
   try {

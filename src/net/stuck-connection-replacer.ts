@@ -27,10 +27,7 @@ const PROCESS_PAUSE_THRESHOLD_MS = 300
 const OLD_CONNECTION_GRACE_MS = 200
 /** A silent connection is rechecked up to this many times: responses from before the outage may still arrive. */
 const SILENCE_RECHECKS_MAX = 5
-/**
- * Received bytes count as download progress from this size on, which exceeds the notifications that can arrive while the
- * replacement connects.
- */
+/** This size exceeds the notifications that can arrive while the replacement connects, so they do not count as progress. */
 const DOWNLOAD_PROGRESS_MIN_BYTES = 8 * 1024
 /** Several connection attempts may overlap, so that the first one after an outage need not wait for hanging ones. */
 const CONCURRENT_DIALS_MAX = 4
@@ -253,10 +250,7 @@ class ConnectionLivenessChecker {
       .finally(() => this.#dialsInFlight--)
   }
 
-  /**
-   * Replaces the old connection if it stays silent although the new one (`successor`) works. `before` holds the old connection's
-   * counters from before the dial.
-   */
+  /** `successor` is the working new connection. `before` holds the old connection's counters from before the dial. */
   async #replaceIfOldStaysSilent(successor: Connection, before: ActivityCounters): Promise<void> {
     let { activityCount } = before
     for (let i = 0; i < SILENCE_RECHECKS_MAX; i++) {
@@ -276,8 +270,7 @@ class ConnectionLivenessChecker {
     const { connection, log, onReplaced } = this.#options
     this.stop()
     log.info('connection-replaced', { remoteAddress: connection.remoteAddress })
-    // Give the replacement a longer ping timeout if the network may just be slow: a large message was in transit, or no response
-    // ever came.
+    // The replacement gets a longer ping timeout if the network may just be slow.
     const mayBeSlow =
       connection.mayCarryLargeMessage || connection.responseCount === this.#responseCountAtHandshake
     onReplaced(successor, mayBeSlow ? PING_TIMEOUT_GROWTH_FACTOR * this.#pingTimeoutMs : 0)

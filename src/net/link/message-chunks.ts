@@ -3,10 +3,7 @@
 import { VltavaError } from '../../model/errors.ts'
 
 const CHUNK_MIN_BYTES = 16 * 1024
-/**
- * The most chunks per message, since each costs the receiver an event. Message sizes adapt to the network's speed, so this many
- * chunks suffice to show that the connection is alive.
- */
+/** Each chunk costs the receiver an event. This many suffice as signs of life, since message sizes adapt to the network. */
 const CHUNKS_MAX = 32
 
 export const CHUNKING_THRESHOLD_BYTES = 2 * CHUNK_MIN_BYTES

@@ -8,10 +8,7 @@ export const MIN_PROGRESS_BYTES = 1_024
 const FRAME_HEADER_BYTES = 14
 /** On a slow network, a transfer of this size noticeably delays the messages queued after it. */
 export const LARGE_TRANSFER_BYTES = 16 * 1024
-/**
- * A connection counts as fast once its download window (the limit on bytes in flight) reaches this size, which corresponds to 32
- * MiB/s.
- */
+/** A connection counts as fast once its limit on incoming bytes in flight reaches this size, which corresponds to 32 MiB/s. */
 const FAST_CONNECTION_WINDOW_BYTES = 64 * 1024 * 1024
 /** If two throughput measurements are further apart than this, the connection may have been idle in between. */
 const THROUGHPUT_SAMPLE_GAP_MAX_MS = 750
@@ -131,9 +128,7 @@ export class TransferMonitor {
     this.confirmDelivered(this.#sentBytesByPingId.get(correlationId) ?? 0)
   }
 
-  /**
-   * Handles the remote end's report of how many bytes it has received in total. Returns whether that confirms additional bytes.
-   */
+  /** Handles the remote end's report of its total received bytes. Returns whether that confirms additional bytes. */
   onUploadProgressReport(receivedBytes: number): boolean {
     if (receivedBytes <= Math.max(this.#confirmedSentBytes, this.#remoteReceivedBytes)) return false
     const nowMs = this.#options.clock.monotonicMs()
@@ -163,9 +158,7 @@ export class TransferMonitor {
     return this.#downloadProgressAtMs
   }
 
-  /**
-   * Shrinks the upload and download limits on bytes in flight: a timeout may be the only sign that the network has slowed down.
-   */
+  /** Shrinks both limits on bytes in flight, because a timeout may be the only sign that the network has slowed down. */
   onRequestTimeout(nowMs: number): void {
     this.#downloadWindow.reset(this.#options.receivedBytes(), nowMs)
     this.#uploadWindow.reset(this.#confirmedSentBytes, nowMs)

@@ -1,7 +1,4 @@
-/**
- * The window allows as many bytes in flight as the link transfers in this time. That bounds how long heartbeats queue behind bulk
- * data.
- */
+/** The window holds what the link transfers in this time, which bounds how long heartbeats queue behind bulk data. */
 const WINDOW_TRANSFER_TIME_MS = 2_000
 /** Minimum duration of a rate sample, so that a burst absorbed by a buffer has little effect. */
 const SAMPLE_MS = 1_000
@@ -38,10 +35,7 @@ export class TransferWindow {
     if (elapsedMs >= SAMPLE_MS) this.#startSample(totalBytes, nowMs)
   }
 
-  /**
-   * Call while a message is only partly transferred. If that lasts for SAMPLE_MS, the network is saturated, and the measured rate
-   * is its capacity.
-   */
+  /** Call this while a message is partly transferred. If that lasts for SAMPLE_MS, the measured rate is the link's capacity. */
   recordSaturation(totalBytes: number, nowMs: number): void {
     this.#saturationStart ??= { sinceMs: nowMs, totalBytes }
     const elapsedMs = nowMs - this.#saturationStart.sinceMs

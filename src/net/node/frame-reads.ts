@@ -26,10 +26,7 @@ export class FrameReadBuffers {
     this.#headerParser = new FrameHeaderParser()
   }
 
-  /**
-   * Called after a socket read into `nextReadBuffer`. Returns the bytes to forward to ws, or null while a frame's payload is
-   * incomplete.
-   */
+  /** Call this after a read into `nextReadBuffer`. Returns the bytes for ws, or null while a frame's payload is incomplete. */
   takeBytesToForward(readBytes: number): Buffer | null {
     const headers = this.#headerParser
     headers?.read(this.#nextReadBuffer, readBytes)
@@ -54,10 +51,7 @@ export class FrameReadBuffers {
     return this.#copyFromScratch(readBytes - receivedBytes)
   }
 
-  /**
-   * Copies the start of the scratch buffer. Avoids Buffer's shared pool, where a retained message would pin more memory than the
-   * consumer accounts for.
-   */
+  /** The copy avoids Buffer's shared pool, where a retained message would pin more memory than the consumer accounts for. */
   #copyFromScratch(bytes: number): Buffer {
     const copy = Buffer.allocUnsafeSlow(bytes)
     this.#scratch.copy(copy, 0, 0, bytes)

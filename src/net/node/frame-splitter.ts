@@ -4,10 +4,7 @@ const SIZE_PREFIX_BYTES = 4
 
 type Receiver = Pick<FrameHandlers, 'onFrame' | 'onBadSize'>
 
-/**
- * Splits a byte stream into size-prefixed frames. A frame that lies within one socket read is a view of that buffer; a longer one
- * is copied once.
- */
+/** Splits a stream into size-prefixed frames. A frame within one socket read is a view of it; a longer one is copied once. */
 export class FrameSplitter {
   maxFrameBytes: number
   #partialFrameFirstChunk: Buffer | null = null

@@ -83,10 +83,7 @@ export class Keepalive {
     this.#timer = this.#scheduleNextTick()
   }
 
-  /**
-   * Whether the remote end showed a sign of life since the last tick.
-   * @param dataBytes bytes received since the last tick, without pings and pongs
-   */
+  /** `dataBytes` counts the bytes received since the last tick, without pings and pongs. */
   #isAlive(dataBytes: number): boolean {
     if (this.#messagesSinceTick > 0) {
       // A message has completed. Bytes of the next one in the same socket read (at most 64 KiB) go uncounted.

@@ -71,10 +71,7 @@ export class OutputBuffers {
     this.#unsentBySocket.delete(socket)
   }
 
-  /**
-   * Subtracts the bytes that were sent meanwhile. A socket reports only its total unsent bytes, record batches included, so
-   * `bytesAgainstLimit` is reduced in proportion.
-   */
+  /** A socket reports only its total unsent bytes, record batches included, so `bytesAgainstLimit` shrinks in proportion. */
   #subtractSentBytes(): void {
     this.#usedBytes = 0
     for (const [{ writableLength }, unsent] of this.#unsentBySocket) {

@@ -7,10 +7,7 @@ export function isUntrustedCertificate(code: string): boolean {
   return UNKNOWN_CA.test(code) || code === 'DEPTH_ZERO_SELF_SIGNED_CERT'
 }
 
-/**
- * Explains a certificate verification error.
- * @param trust the name of the config or option that lists the verifying side's CAs
- */
+/** `trust` is the name of the config or option that lists the verifying side's CAs. */
 function describeCertificateError(code: string, trust: string): string | null {
   if (UNKNOWN_CA.test(code))
     return `comes from an unknown authority; name that in ${trust}, or add the missing intermediates to the certificate.`

@@ -108,8 +108,7 @@ export class TlsTerminator {
       this.#credentials = credentials
       this.#applyCredentials()
     }
-    // The TLSSocket inherits `allowHalfOpen`; with it, a client that disconnects mid-handshake would hold a socket until the
-    // timeout.
+    // The TLSSocket inherits this flag. If it were set, a client that leaves mid-handshake would hold a socket until the timeout.
     tcp.allowHalfOpen = false
     this.#server.emit('connection', tcp)
   }

@@ -119,8 +119,7 @@ export class WsChannel implements Channel, LivenessSignals {
       this.#error ??= error
     })
     ws.on('close', (code, reason) => this.#onSocketClosed(code, reason))
-    // The `ws` library registered its 'data' listener first, so when this one runs, it has already emitted every message that the
-    // chunk completes.
+    // The 'data' listener of `ws` runs before this one, so it has already emitted every message that the chunk completes.
     if (this.#memoryPool !== undefined) socket.on('data', this.#trackPartialMessage)
     socket.on('drain', () => {
       if (this.#isDeliveringEvents) this.#handlers?.onDrain?.()

@@ -128,10 +128,7 @@ class WsListener implements Listener {
     return this.#fullyClosedDeferred.promise
   }
 
-  /**
-   * Terminates TLS by replacing the HTTP server's 'connection' handler. The server must itself listen, or its timeouts stop
-   * working.
-   */
+  /** Replaces the HTTP server's 'connection' handler, because that server must itself listen or its timeouts stop working. */
   #terminateTls(tls: ListenerTls): TlsTerminator {
     const server = this.#server
     const handlers = server.listeners('connection')

@@ -48,10 +48,7 @@ export class PoisonError extends Error {
   override readonly name = 'PoisonError'
 }
 
-/**
- * Wraps nondeterministic APIs so that they throw during a simulation, from `startEnforcing` to `stopEnforcing`. `uninstall`
- * restores the originals.
- */
+/** Wraps nondeterministic APIs, until `uninstall`, so that they throw between `startEnforcing` and `stopEnforcing`. */
 export class NondeterministicApiGuard {
   readonly #restoreCallbacks: (() => void)[] = []
   readonly #onForbiddenCall: (error: PoisonError) => void

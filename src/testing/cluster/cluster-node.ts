@@ -114,10 +114,7 @@ export class ClusterNode {
     this.#lifecycle.machine.reboot()
   }
 
-  /**
-   * Shuts the node down gracefully, like SIGTERM. Throws any shutdown error, and INVALID_ARGUMENT if the node is killed
-   * meanwhile.
-   */
+  /** Shuts the node down gracefully, like SIGTERM. Throws any shutdown error, or INVALID_ARGUMENT if it is killed meanwhile. */
   async stop(): Promise<void> {
     const run = this.#requireRunning()
     const { server } = this

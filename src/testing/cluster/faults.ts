@@ -21,10 +21,7 @@ export const PUBLIC_FAULTS = [
   'clock',
 ] as const
 
-/**
- * The public faults plus those that only the project's own tests inject. To a client, the latter look like a kill or a network
- * partition.
- */
+/** Only the project's own tests inject the additional faults. To a client they look like a kill or a network partition. */
 export const FAULT_NAMES = [
   ...PUBLIC_FAULTS,
   ...(['wipe', 'bit-flip', 'dead-flip', 'stop-power-loss', 'foreign-files', 'blackout'] as const),

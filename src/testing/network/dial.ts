@@ -33,18 +33,12 @@ export interface ConnectAttemptOptions {
   readonly reject: (error: VltavaError) => void
 }
 
-/**
- * A connection attempt: the TCP handshake, which the target's OS completes alone, then the WebSocket upgrade, which its process
- * must accept.
- */
+/** The target's OS completes the TCP handshake alone; its process must then accept the WebSocket upgrade. */
 export class ConnectAttempt {
   readonly #process: NetworkProcess
   readonly #options: ConnectAttemptOptions
   readonly #timeoutTimer: Timer
-  /**
-   * `blocked`: the target is unreachable. `requested`: the upgrade request is in flight. `accepted`: the response is in flight,
-   * as the first message of the channel.
-   */
+  /** `blocked`: the target is unreachable. `requested`: the upgrade request is in flight. `accepted`: its response is. */
   #state: 'blocked' | 'handshake' | 'requested' | 'accepted' | 'finished' = 'blocked'
   #handshakeTimer: Timer | null = null
   #targetProcess: NetworkProcess | null = null

@@ -8,10 +8,7 @@ const FIRST_EPHEMERAL_PORT = 49_152
 
 export class ListenerTable {
   readonly #listeners = new Map<string, SimulatedListener>()
-  /**
-   * The name of the host that last listened at each address. That host refuses connections to the address after the listener
-   * closes.
-   */
+  /** The host that last listened at each address. It refuses connections to that address after the listener closes. */
   readonly #hostNameByAddress = new Map<string, string>()
   #nextPort = FIRST_EPHEMERAL_PORT
 

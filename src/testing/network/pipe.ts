@@ -9,16 +9,11 @@ import {
   type PipeEnd,
   wireBytes,
 } from './pipe-end.ts'
-import { SendWindow } from './send-window.ts'
+import { SendWindow, type SendWindowOptions } from './send-window.ts'
 
-export interface PipeOptions {
-  readonly context: NetworkContext
-  readonly traceLabel: string
-  readonly source: PipeEnd
+export interface PipeOptions extends Omit<SendWindowOptions, 'isPeerUnreachable'> {
   readonly target: PipeEnd
   readonly link: NetworkLink
-  /** Carries the TCP acknowledgements. */
-  readonly reverseLink: NetworkLink
 }
 
 /** After an outage, TCP retransmits within this time; with backoff, within the duration of the outage. */

@@ -143,10 +143,7 @@ export class SimulatedNetwork {
     this.#notifyNetworkChanged()
   }
 
-  /**
-   * Resets the open channels between two hosts. Some messages in flight still arrive, then each end sees close code 1006.
-   * @returns the number of channels reset
-   */
+  /** Returns how many channels were reset. Some messages in flight still arrive, then each end sees close code 1006. */
   breakChannels(nameA: string, nameB: string): number {
     const between = [...this.#connections].filter(({ isIntact, hostNames: [dialer, acceptor] }) => {
       return (

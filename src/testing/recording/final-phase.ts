@@ -25,13 +25,12 @@ export interface DrainOptions extends Pick<RecordedProcessOptions, 'recorder'> {
   readonly isDeleted?: (key: TopicPartitionKey, offset: number) => boolean
 }
 
+type PartitionLag = { readonly position: number; readonly largestOffset: number }
+
 export interface DrainResult {
   /** Whether every partition was read up to its largest known offset. */
   readonly isComplete: boolean
-  readonly laggingPartitions: ReadonlyMap<
-    TopicPartitionKey,
-    { readonly position: number; readonly largestOffset: number }
-  >
+  readonly laggingPartitions: ReadonlyMap<TopicPartitionKey, PartitionLag>
 }
 
 const NO_END_OFFSETS: ReadonlyMap<TopicPartitionKey, Offset> = new Map()
@@ -82,15 +81,10 @@ export async function runFinalReads(options: FinalReadsOptions): Promise<readonl
 
 function findLaggingPartitions(
   consumer: RecordedConsumer,
-  options: {
-    readonly keys: readonly TopicPartitionKey[]
-    readonly largest: LargestOffsets
-    readonly ends: ReadonlyMap<TopicPartitionKey, Offset>
-    readonly isDeleted: (key: TopicPartitionKey, offset: number) => boolean
-  },
+  options: Required<Pick<DrainOptions, 'keys' | 'ends' | 'isDeleted'>> & { readonly largest: LargestOffsets },
 ): DrainResult['laggingPartitions'] {
   const { keys, largest, ends, isDeleted } = options
-  const lagging = new Map<TopicPartitionKey, { readonly position: number; readonly largestOffset: number }>()
+  const lagging = new Map<TopicPartitionKey, PartitionLag>()
   for (const key of keys) {
     const largestOffset = Math.max(largest.byPartition.get(key) ?? -1, (ends.get(key) ?? 0) - 1)
     const position = consumer.positions.get(key) ?? 0

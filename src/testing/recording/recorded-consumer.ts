@@ -85,10 +85,7 @@ export class RecordedConsumer {
     return this.#positions
   }
 
-  /**
-   * Replaces the assigned partitions.
-   * @throws VltavaError INVALID_ARGUMENT if a key is not `topic/partition`; nothing is recorded then
-   */
+  /** Replaces the assigned partitions. Throws INVALID_ARGUMENT and records nothing if a key is not `topic/partition`. */
   async assign(keys: readonly TopicPartitionKey[], options: AssignOptions = {}): Promise<void> {
     for (const key of keys) parseTopicPartitionKey(key)
     const { from = 'last' } = options
@@ -96,10 +93,7 @@ export class RecordedConsumer {
     this.#defaultStartPosition = from === 'end' ? 'end' : 'beginning'
   }
 
-  /**
-   * Waits for records. Cluster errors are returned as outcomes, not thrown. A failed poll uses its full timeout, so that a poll
-   * loop does not spin.
-   */
+  /** Returns cluster errors as outcomes. A failed poll uses its full timeout, so that a poll loop does not spin. */
   async poll(options: PollOptions = {}): Promise<PollOutcome> {
     const { timeoutMs = 1_000, recordsMax = 1_000 } = options
     // After an operation with an unknown outcome the client has a new id in the history, so record its assignment again.

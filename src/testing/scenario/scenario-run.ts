@@ -10,7 +10,7 @@ import { scenarioEnvironmentConfig } from './scenario-config.ts'
 import type { ScenarioProcess } from './scenario-process.ts'
 import type { ResolvedScenarioOptions, SimulateOptions } from './simulate-options.ts'
 import { Simulation } from './simulation.ts'
-import { SimulationError, userCodeLocation } from './simulation-error.ts'
+import { SimulationError, type SimulationErrorDetails, userCodeLocation } from './simulation-error.ts'
 
 /** The virtual time allowed for cluster startup and topic creation, during which no faults are injected. */
 const SETUP_TIMEOUT_MS = 120_000
@@ -45,11 +45,6 @@ export interface ScenarioRunOptions<T> {
   readonly scenario: Scenario<T>
 }
 
-interface ScenarioFailure {
-  readonly description: string
-  readonly cause: unknown
-}
-
 export class ScenarioRun<T> {
   readonly #options: ScenarioRunOptions<T>
   readonly #realIoGuard: NondeterministicApiGuard
@@ -58,7 +53,7 @@ export class ScenarioRun<T> {
   readonly #crasher: ProcessCrasher
   readonly #faultCounts: Record<string, number> = {}
   #isSimulating = false
-  #firstFailure: ScenarioFailure | null = null
+  #firstFailure: Pick<SimulationErrorDetails, 'description' | 'cause'> | null = null
 
   constructor(options: ScenarioRunOptions<T>) {
     this.#options = options

@@ -54,9 +54,7 @@ export interface FaultHooks {
   readonly addForeignFiles?: (node: SimulatedNode) => boolean
 }
 
-/**
- * The minimum duration of a network outage, which cuts all links for long enough that TCP's retransmission backoff grows large.
- */
+/** A network outage cuts all links for long enough that TCP's retransmission backoff grows large. */
 const NETWORK_OUTAGE_MIN_MS = 3_000
 const NETWORK_OUTAGE_MAX_MS = 12_000
 

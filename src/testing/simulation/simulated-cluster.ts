@@ -55,10 +55,7 @@ export class SimulatedCluster {
   readonly clients: SimulatedClient[] = []
   readonly #options: SimulatedClusterOptions
   readonly #changedNodes = new Set<NodeId>()
-  /**
-   * Whether the current simulation event ran code of a node or client. If not, it was an injected fault, which may have changed
-   * any node.
-   */
+  /** If the current simulation event ran no node or client code, it was an injected fault, which may have changed any node. */
   #wasNodeOrClientCallback = false
 
   constructor(options: SimulatedClusterOptions) {

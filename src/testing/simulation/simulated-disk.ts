@@ -19,10 +19,7 @@ export interface DiskFaults {
   readonly failedSyncsPerMille: number
   /** Whether writes, mkdir and link fail with ENOSPC. */
   readonly full: boolean
-  /**
-   * Whether only segment writes fail with ENOSPC, as on a real node, which rejects records while there is still space for
-   * checkpoints.
-   */
+  /** Whether only segment writes fail with ENOSPC, as on a real node, which rejects records while checkpoints still fit. */
   readonly isFullForSegmentWrites: boolean
 }
 

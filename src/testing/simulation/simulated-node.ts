@@ -6,6 +6,7 @@ import type { ConfigSource } from '../../server/config-sources.ts'
 import type { NodeServer } from '../../server/node-server.ts'
 import { type NodeIncarnation, NodeLifecycle, nodeName, startServer } from '../cluster/node-lifecycle.ts'
 import type { SimulatedNetwork } from '../network/simulated-network.ts'
+import type { ProcessFailure } from '../process/memory-process.ts'
 import type { RandomStreams } from './random-streams.ts'
 import { SimulatedClock, type SimulatedClockOptions } from './simulated-clock.ts'
 import { type DiskFaultName, type DiskSpeed, SimulatedDisk } from './simulated-disk.ts'
@@ -23,11 +24,7 @@ export interface SimulatedNodeOptions {
   readonly diskSpeed: DiskSpeed
   readonly onTrace: (line: string) => void
   /** Called when a node crashes by itself (not by an injected kill), or fails to start or stop. */
-  readonly onFailure: (failure: {
-    readonly node: NodeId
-    readonly reason: string
-    readonly error: unknown
-  }) => void
+  readonly onFailure: (failure: ProcessFailure & { readonly node: NodeId }) => void
   readonly onDiskFault?: (node: NodeId, name: DiskFaultName) => void
   readonly onLoggedError?: (node: NodeId, text: string) => void
   readonly onLogEvent?: (event: string) => void

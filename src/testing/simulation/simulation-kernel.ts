@@ -57,10 +57,7 @@ export class SimulationKernel {
     return this.#queue.size
   }
 
-  /**
-   * @param atMs virtual time; a time in the past means now
-   * @param order among simultaneous events: at a random position, or after all others
-   */
+  /** An `atMs` in the past means now. `order` places the event among simultaneous ones: at random, or after all others. */
   schedule(atMs: number, run: () => void, order: 'random' | 'last' = 'random'): SimulatedEvent {
     assert(Number.isFinite(atMs), 'the time of an event is not a number')
     if (this.#isRunning && !this.#isInEventLoopTurn) this.#options.onStray?.()
@@ -79,10 +76,7 @@ export class SimulationKernel {
     this.#queue.cancel(event)
   }
 
-  /**
-   * Runs events until a stop condition holds.
-   * @throws any error from an event or `afterEvent`; AssertionError if virtual time stops advancing
-   */
+  /** Runs events until a stop condition holds. Rejects if an event or `afterEvent` throws, or if virtual time stops advancing. */
   run(options: RunOptions): Promise<StopReason> {
     assert(!this.#isRunning, 'the kernel runs already')
     this.#isRunning = true
@@ -130,15 +124,14 @@ export class SimulationKernel {
   }
 }
 
+type CaughtError = { readonly thrown: unknown }
+
 interface EventLoopDriverOptions {
   readonly afterEvent: RunOptions['afterEvent']
   readonly runNextEvent: () => StopReason | null
   readonly runInOneLoopTurn: SequentialMacrotaskRunner
   readonly onLoopTurnBoundary: (isBeginning: boolean) => void
-  readonly onEnd: (end: {
-    readonly reason: StopReason
-    readonly error: { readonly thrown: unknown } | null
-  }) => void
+  readonly onEnd: (end: { readonly reason: StopReason; readonly error: CaughtError | null }) => void
 }
 
 /** Drives one call of `SimulationKernel.run` on the real event loop. */
@@ -146,7 +139,7 @@ class EventLoopDriver {
   readonly #options: EventLoopDriverOptions
   readonly #loopTurnCallbacks: readonly (() => void)[]
   #stopReason: StopReason | null = null
-  #error: { readonly thrown: unknown } | null = null
+  #error: CaughtError | null = null
   #isFirstEventOfTurn = true
 
   constructor(options: EventLoopDriverOptions) {

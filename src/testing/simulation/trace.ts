@@ -10,10 +10,7 @@ export interface TraceOptions {
   readonly onLine?: ((line: string) => void) | undefined
 }
 
-/**
- * The trace of a run: every message, file operation, log line, fault and client operation. Two runs of one seed must have the
- * same digest (SIM-3).
- */
+/** Records each message, file operation, log line, fault and client operation. Runs of one seed must have one digest (SIM-3). */
 export class Trace {
   readonly #options: TraceOptions
   readonly #recentLines: string[] = []
