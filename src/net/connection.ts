@@ -30,7 +30,7 @@ import { RequestTable } from './request-table.ts'
 import type { TlsInfo } from './tls.ts'
 import type { Channel, CloseReason, LivenessSignals } from './transport.ts'
 
-/** A remote node that has proved it knows the cluster secret. Fixed for the life of a connection. */
+/** Identifies a node's process. A connection gets one, for life, once the remote node has proved the cluster secret. */
 export interface PeerIdentity {
   readonly nodeId: NodeId
   readonly incarnationId: IncarnationId
