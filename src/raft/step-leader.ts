@@ -94,14 +94,11 @@ export function tickLeader(raft: RaftState): void {
     return
   }
   abortExpiredLeaderTransfer(raft)
-  if (nowMs >= leadership.learnerCatchUpTarget.advanceAtMs) {
-    const { nextTargetIndex } = leadership.learnerCatchUpTarget
-    const dueMs = nowMs + config.electionTimeoutMs
-    Object.assign(leadership.learnerCatchUpTarget, {
-      index: nextTargetIndex,
-      nextIndex: raft.log.last.index,
-      dueMs,
-    })
+  const target = leadership.learnerCatchUpTarget
+  if (nowMs >= target.advanceAtMs) {
+    target.targetIndex = target.nextTargetIndex
+    target.nextTargetIndex = raft.log.last.index
+    target.advanceAtMs = nowMs + config.electionTimeoutMs
     dropExpiredLearners(raft)
   }
   if (nowMs >= leadership.heartbeatDueMs) {

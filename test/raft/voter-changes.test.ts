@@ -183,6 +183,31 @@ describe('a transfer of leadership', () => {
     expect(node.transferLeadership(2)).toEqual({ kind: 'started' })
   })
 
+  it('RAFT-16: to a voter that responds but stays behind -> refused once it lacks entries of two election timeouts ago', () => {
+    const node = leading()
+    const { term, lastIndex: stuckAt } = node.raft
+    node.propose('a')
+    node.persist()
+    const isCaughtUpAfterTimeout = (): boolean | undefined => {
+      node.tick(RAFT_DEFAULTS.electionTimeoutMs)
+      acknowledge(node, 2)
+      node.step({
+        type: 'append-response',
+        from: 3,
+        to: 1,
+        term,
+        index: stuckAt,
+        conflict: null,
+        directoryId: '3',
+      })
+      return node.raft.followers.find(({ id }) => id === 3)?.isCaughtUp
+    }
+    expect([isCaughtUpAfterTimeout(), isCaughtUpAfterTimeout()]).toEqual([true, false])
+    expect(node.transferLeadership(3)).toEqual({ kind: 'refused', reason: 'not-caught-up' })
+    acknowledge(node, 3)
+    expect(node.transferLeadership(3)).toEqual({ kind: 'started' })
+  })
+
   it('RAFT-16: to a voter whose disk was replaced -> refused: the new one has no vote', () => {
     const node = leading()
     join(node, 3, '3b')
