@@ -102,6 +102,7 @@ export type {
   ReceiptReplica,
 } from './common/records.ts'
 export type { ClientTls } from './common/tls-option.ts'
+export type { TopicPartition } from './common/topic-partition.ts'
 export type { Consumer } from './consumer/consumer.ts'
 export type { ConsumerBatch } from './consumer/consumer-batch.ts'
 export type { ConsumerHealth, PartitionHealth } from './consumer/consumer-health.ts'
@@ -109,7 +110,7 @@ export type { ConsumerOptions, ConsumerProblem } from './consumer/consumer-optio
 export type { GroupConsumer } from './group/group-consumer.ts'
 export type { GroupConsumerHealth, HeldPartitionHealth } from './group/group-health.ts'
 export type { GroupConsumerOptions, Stall } from './group/group-options.ts'
-export type { TopicPartition, TopicPosition } from './group/owned-partition.ts'
+export type { TopicPosition } from './group/owned-partition.ts'
 export type { HandlerContext, RecordHandler, RetryOptions, RunOptions } from './group/run-options.ts'
 export type { Producer } from './producer/producer.ts'
 export type { ProducerHealth } from './producer/producer-health.ts'

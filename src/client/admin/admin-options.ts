@@ -15,7 +15,7 @@ import {
   resolveOptions,
   showValue,
 } from '../common/options.ts'
-import type { TopicPartition } from '../group/owned-partition.ts'
+import type { TopicPartition } from '../common/topic-partition.ts'
 
 const INT32_MIN = -(2 ** 31)
 const INT32_MAX = 2 ** 31 - 1

@@ -5,7 +5,7 @@ import { fromWireError } from '../../protocol/error-schema.ts'
 import type { ClusterRequests } from '../cluster/cluster-calls.ts'
 import { brokerTimeoutMs } from '../cluster/retry.ts'
 import { requirePartitionExists } from '../cluster/start-position.ts'
-import type { TopicPartition } from '../group/owned-partition.ts'
+import type { TopicPartition } from '../common/topic-partition.ts'
 
 export interface RecordsDeletion extends TopicPartition {
   readonly before: Offset | 'end'

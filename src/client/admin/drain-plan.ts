@@ -1,6 +1,6 @@
 import type { NodeId, PartitionIndex } from '../../model/ids.ts'
 import type { BrokerView, PartitionView } from '../cluster/cluster-view.ts'
-import type { TopicPartition } from '../group/owned-partition.ts'
+import type { TopicPartition } from '../common/topic-partition.ts'
 import type { OngoingReassignment, WantedReplicas } from './reassign-calls.ts'
 
 export interface DrainInput {

@@ -11,7 +11,7 @@ import { type NodeId, type Offset, partitionKey } from '../../model/ids.ts'
 import type { ResponseOf } from '../../protocol/api.ts'
 import type { describeGroup } from '../../protocol/groups/group-admin.ts'
 import type { measureLag } from '../../protocol/groups/measure-lag.ts'
-import type { TopicPartition } from '../group/owned-partition.ts'
+import type { TopicPartition } from '../common/topic-partition.ts'
 import type { MaybeStale } from './metadata-freshness.ts'
 
 /** The time lag from which a partition counts as behind: twice Kafka's default auto.commit.interval.ms. */

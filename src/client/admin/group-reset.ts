@@ -19,7 +19,7 @@ import {
   resolveOptions,
   showValue,
 } from '../common/options.ts'
-import type { TopicPartition } from '../group/owned-partition.ts'
+import type { TopicPartition } from '../common/topic-partition.ts'
 import { type OffsetAt, TIMEOUT_OPTIONS } from './admin-options.ts'
 
 /** Where to reset a group's offsets to. An absolute offset must lie within each log; `by` is relative and clamped to the log. */

@@ -4,7 +4,7 @@ import type { ResponseOf } from '../../protocol/api.ts'
 import { fromWireError } from '../../protocol/error-schema.ts'
 import type { alterPartitionReassignments } from '../../protocol/reassign.ts'
 import { isNonNegativeInteger } from '../common/options.ts'
-import type { TopicPartition } from '../group/owned-partition.ts'
+import type { TopicPartition } from '../common/topic-partition.ts'
 
 export interface WantedReplicas extends TopicPartition {
   /** The target replicas, the preferred leader first; null cancels the reassignment in progress. */

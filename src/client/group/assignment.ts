@@ -6,6 +6,7 @@ import type { Offset, PartitionIndex } from '../../model/ids.ts'
 import type { StartPosition } from '../cluster/start-position.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import type { TokenPosition, TopicIdentity } from '../common/token.ts'
+import type { TopicPartition } from '../common/topic-partition.ts'
 import { ConsumerBatch } from '../consumer/consumer-batch.ts'
 import { Fetcher } from '../consumer/fetcher.ts'
 import { Reader } from '../consumer/reader.ts'
@@ -18,7 +19,6 @@ import {
   OwnedPartition,
   partitionKeyOf,
   type RecordDelivery,
-  type TopicPartition,
 } from './owned-partition.ts'
 
 /**

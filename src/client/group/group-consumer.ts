@@ -10,6 +10,7 @@ import { parseSeekTarget } from '../cluster/start-position.ts'
 import { isNonNegativeInteger, requireObject, showValue } from '../common/options.ts'
 import type { ConsumerRecord } from '../common/records.ts'
 import { recordToken } from '../common/token.ts'
+import type { TopicPartition } from '../common/topic-partition.ts'
 import { ChangeNotifier } from '../consumer/change-notifier.ts'
 import type { ConsumerBatch } from '../consumer/consumer-batch.ts'
 import type { ConsumerSetup } from '../consumer/consumer-options.ts'
@@ -20,12 +21,7 @@ import type { GroupContext } from './group-context.ts'
 import type { GroupConsumerHealth } from './group-health.ts'
 import type { ResolvedGroupOptions } from './group-options.ts'
 import { HandlerScheduler } from './handler-scheduler.ts'
-import {
-  describePartition,
-  type RecordDelivery,
-  type TopicPartition,
-  type TopicPosition,
-} from './owned-partition.ts'
+import { describePartition, type RecordDelivery, type TopicPosition } from './owned-partition.ts'
 import { PollLoop } from './poll-loop.ts'
 import { type RecordHandler, type RunOptions, resolveRunOptions } from './run-options.ts'
 

@@ -14,8 +14,9 @@ import {
   resolveOptions,
   showValue,
 } from '../common/options.ts'
+import type { TopicPartition } from '../common/topic-partition.ts'
 import { CONSUMER_OPTIONS, callbackOption } from '../consumer/consumer-options.ts'
-import type { TopicPartition, TopicPosition } from './owned-partition.ts'
+import type { TopicPosition } from './owned-partition.ts'
 
 /** The reason a consumer is stalled. */
 export interface Stall {

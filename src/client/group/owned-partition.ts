@@ -7,13 +7,8 @@ import {
   partitionKey,
   type TopicId,
 } from '../../model/ids.ts'
+import type { TopicPartition } from '../common/topic-partition.ts'
 import type { PartitionState } from '../consumer/partition-state.ts'
-
-/** A partition of a topic. */
-export interface TopicPartition {
-  readonly topic: string
-  readonly partition: PartitionIndex
-}
 
 /** The next offset to process in a partition, with a leader epoch as described in StartPosition. */
 export interface TopicPosition extends TopicPartition, EpochPosition {}

@@ -1,6 +1,6 @@
 import { VltavaError } from '../../model/errors.ts'
 import { stripPeriod } from '../common/options.ts'
-import type { TopicPartition } from '../group/owned-partition.ts'
+import type { TopicPartition } from '../common/topic-partition.ts'
 
 /**
  * Tracks the delivery attempts of one batch and builds its final error. An error is definite only if no broker can have appended

@@ -10,7 +10,7 @@ import { withProducer } from '../../record/batch-rewrite.ts'
 import { type ProducerHeaderFields, sequenceAfter } from '../../record/batch-sequence.ts'
 import { RecordCursor } from '../../record/record-cursor.ts'
 import type { OnSettled, Receipt } from '../common/records.ts'
-import type { TopicPartition } from '../group/owned-partition.ts'
+import type { TopicPartition } from '../common/topic-partition.ts'
 import { DeliveryHistory } from './delivery-history.ts'
 import { type BatchAck, BatchReceipt } from './receipt.ts'
 

@@ -3,7 +3,7 @@ import { type EpochPosition, VltavaError } from '../../model/errors.ts'
 import type { ClusterId, LeaderEpoch, Offset, PartitionIndex, TopicId } from '../../model/ids.ts'
 import type { Receipt, ReceiptReplica } from '../common/records.ts'
 import { formatToken, type TokenPosition, topicIdentity } from '../common/token.ts'
-import type { TopicPartition } from '../group/owned-partition.ts'
+import type { TopicPartition } from '../common/topic-partition.ts'
 
 /** The acknowledgement of a batch, with the offset of its first record. */
 export interface BatchAck extends EpochPosition {

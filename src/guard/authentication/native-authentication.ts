@@ -7,7 +7,6 @@ import { alterUser } from '../../protocol/security/access-admin.ts'
 import { createToken, logIn } from '../../protocol/security/login.ts'
 import type { AuditLog } from '../common/audit-log.ts'
 import { remoteIp } from '../common/remote-ip.ts'
-import type { SecurityServices } from '../guard.ts'
 import type { Authenticator } from './authenticator.ts'
 import { LoginSession } from './login-session.ts'
 
@@ -16,7 +15,10 @@ export class NativeAuthentication implements ClientAdmission {
   readonly #audit: AuditLog
   readonly #sessions = new WeakMap<Connection, LoginSession>()
 
-  constructor(guard: Pick<SecurityServices, 'authenticator' | 'audit'>, router: Pick<Router, 'handle'>) {
+  constructor(
+    guard: { readonly authenticator: Authenticator; readonly audit: AuditLog },
+    router: Pick<Router, 'handle'>,
+  ) {
     this.#authenticator = guard.authenticator
     this.#audit = guard.audit
     router.handle(logIn, async (call) => ({ body: await this.#logIn(call) }), { closeAfterError: 'REFUSED' })

@@ -1,0 +1,7 @@
+import type { PartitionIndex } from '../../model/ids.ts'
+
+/** A partition of a topic. */
+export interface TopicPartition {
+  readonly topic: string
+  readonly partition: PartitionIndex
+}
