@@ -20,7 +20,7 @@ export interface MaybeStale {
 interface MetadataFreshness {
   /** The active controller; null if the metadata is stale. */
   readonly controllerId: NodeId | null
-  /** The brokers that responded to a metadata request. The list is complete only if the metadata is stale. */
+  /** The brokers that responded to a probe. Probing stops at the first fresh metadata, so the list can be incomplete. */
   readonly reachableBrokers: readonly NodeId[]
 }
 
