@@ -3,10 +3,11 @@
 //
 //   - files/: the file system interface, its implementations, and disk failure handling
 //   - segment/: LocalLog and its segments, indexes and recovery
+//   - journal/: the write-ahead journal that all logs share
 //   - append/: the write path (queue, write, roll, fsync) and derived state
 //   - upkeep/: retention, compaction, corruption and repair
 //   - partition-log/: PartitionLog, which combines the layers above
-//   - directory/: the lock and the state files
+//   - directory/: the lock, the state files, and the creation and replay of the journal
 //   - inspect/: read-only access for `log dump` and `log verify`
 import { assert } from '../base/assert.ts'
 import { SerialExecutor } from '../base/async/serial-executor.ts'
@@ -32,6 +33,7 @@ import type { MemoryUse } from '../model/memory-budgets.ts'
 import { LOG_SETTINGS_DEFAULT, type LogObserver, type LogSettings } from './append/log-settings.ts'
 import { DirectoryFiles } from './directory/directory-files.ts'
 import { DirectoryLock } from './directory/directory-lock.ts'
+import { JournalManager } from './directory/journal-manager.ts'
 import { checkClusterId, type DirectoryMeta } from './directory/meta-file.ts'
 import { type DeletedPartition, TopicDirectories } from './directory/topic-directories.ts'
 import { DelayedRemovals } from './files/delayed-removals.ts'
@@ -44,7 +46,8 @@ import {
 import { makeDurableDirectory, syncAncestors } from './files/file-io.ts'
 import { type DiskSpace, type FileSystem, isNotFound, joinPath } from './files/file-system.ts'
 import { FlushLimiter, guardFileSystemFsyncs } from './files/fsync-guarded-file-system.ts'
-import { StorageFailure } from './files/storage-failure.ts'
+import { isTransientFailure, StorageFailure } from './files/storage-failure.ts'
+import { JOURNAL_SETTINGS_DEFAULT, type JournalSettings, type JournalStats } from './journal/journal.ts'
 import { type OpenLogOptions, openLog } from './partition-log/log-loader.ts'
 import type { LogEnvironment, PartitionLog } from './partition-log/partition-log.ts'
 import { FilePool } from './segment/pooled-files.ts'
@@ -65,6 +68,7 @@ export interface LogDirectorySettings {
   /** Files that may be open at a time, for all partitions. 1 or more, default 8,192. */
   readonly openFilesMax: number
   readonly disk: DiskSpaceSettings
+  readonly journal: JournalSettings
 }
 
 export const LOG_DIRECTORY_SETTINGS_DEFAULT: LogDirectorySettings = {
@@ -75,6 +79,7 @@ export const LOG_DIRECTORY_SETTINGS_DEFAULT: LogDirectorySettings = {
   openSegmentsMax: 128,
   openFilesMax: splitFileDescriptorLimit(Number.POSITIVE_INFINITY).files,
   disk: DISK_SPACE_SETTINGS_DEFAULT,
+  journal: JOURNAL_SETTINGS_DEFAULT,
 }
 
 export interface LogDirectoryOptions {
@@ -107,6 +112,7 @@ export class LogDirectory {
   readonly #lock: DirectoryLock
   readonly #files: DirectoryFiles
   readonly #diskSpace: DiskSpaceMonitor
+  readonly #journalManager: JournalManager
   readonly #partitionsOnDisk = new Map<PartitionKey, TopicPartition>()
   readonly #openLogs: Map<PartitionKey, PartitionLog>
   readonly #openingPartitions = new Set<PartitionKey>()
@@ -138,12 +144,20 @@ export class LogDirectory {
     this.#diskSpace = parts.diskSpace
     this.#openLogs = parts.logs
     this.cleanShutdownBrokerEpoch = parts.cleanShutdownBrokerEpoch
+    this.#journalManager = new JournalManager({
+      ...parts.environment,
+      path: parts.options.path,
+      settings: parts.options.settings.journal,
+      unpooledFileSystem: parts.options.fileSystem,
+      diskSpace: parts.diskSpace,
+      setHasJournal: (hasJournal) => this.#setHasJournal(hasJournal),
+    })
     for (const found of parts.found)
       this.#partitionsOnDisk.set(partitionKey(found.topicId, found.partition), found)
   }
 
   /**
-   * Creates the directory if absent, locks it, and removes the clean shutdown marker.
+   * Creates the directory if absent, locks it, removes the clean shutdown marker, and replays the journal.
    * @throws VltavaError INVALID_REQUEST if another process uses it, INVALID_CONFIG if it belongs to another node,
    * UNSUPPORTED_VERSION if a newer release wrote it, STORAGE_ERROR if meta.json is lost.
    */
@@ -192,9 +206,10 @@ export class LogDirectory {
         tailCacheBudget: new TailCacheBudget(settings.tailCacheBytes),
         producerBudget: new ProducerBudget(settings.producerStateBytes),
       }
-      await diskSpace.start()
       const parts = { options, environment, topics, lock, files, diskSpace, logs, found }
       const directory = new LogDirectory({ ...parts, cleanShutdownBrokerEpoch })
+      await directory.#recoverJournal()
+      await diskSpace.start()
       for (const leftover of deleted) directory.#removeLater(leftover)
       return directory
     } catch (error) {
@@ -211,9 +226,15 @@ export class LogDirectory {
     readonly tailCache: MemoryUse
     readonly indexes: MemoryUse
     readonly producers: ProducerBudget
+    readonly journal: MemoryUse
   } {
     const { tailCacheBudget, cache, producerBudget } = this.#environment
-    return { tailCache: tailCacheBudget, indexes: cache.indexBudget, producers: producerBudget }
+    const journal = this.#journalManager.journal.memory
+    return { tailCache: tailCacheBudget, indexes: cache.indexBudget, producers: producerBudget, journal }
+  }
+
+  get journalStats(): JournalStats {
+    return this.#journalManager.journal.stats
   }
 
   get clusterId(): ClusterId | null {
@@ -279,6 +300,19 @@ export class LogDirectory {
     })
   }
 
+  /**
+   * Lets small appends use the journal. Call once every node of the cluster supports it, because older releases refuse the
+   * directory from then on. Resolves when the attempt has ended; after a failure, such as a full disk, `checkpoint` retries.
+   */
+  enableJournal(): Promise<void> {
+    return this.#journalManager.enable()
+  }
+
+  /** Moves all journaled records into their segments, durably. The journal also does this by itself. */
+  checkpointJournal(): Promise<void> {
+    return this.#journalManager.journal.checkpoint()
+  }
+
   /** Durably stores the broker epoch. Calls must not overlap. */
   setBrokerEpoch(brokerEpoch: BrokerEpoch): Promise<void> {
     return this.#files.writeBrokerEpoch(brokerEpoch)
@@ -316,6 +350,7 @@ export class LogDirectory {
       ...options,
       path: this.#topicDirectories.pathOf(partition),
       diskSpace: this.#diskSpace,
+      journal: this.#journalManager.journal,
       toleratesCorruption: true,
     })
     await this.#persistLogCreation(key, log)
@@ -349,7 +384,12 @@ export class LogDirectory {
   async deletePartition(partition: TopicPartition, delayMs?: number): Promise<void> {
     const key = partitionKey(partition.topicId, partition.partition)
     const log = this.#openLogs.get(key)
+    // The files of a deleted partition should be complete, but a deletion must also work on a full disk.
+    await log?.flush().catch((error: unknown) => {
+      if (!isTransientFailure(error)) throw error
+    })
     await log?.close({ flush: false })
+    this.#environment.failure.throwIfFailed()
     this.#openLogs.delete(key)
     // If the topic was deleted while this node was down, its config is unknown, so use the default delay.
     const { fileDeleteDelayMs: lastKnownMs } =
@@ -376,12 +416,13 @@ export class LogDirectory {
     if (log === undefined) return
     await log.close()
     this.#openLogs.delete(key)
-    this.#files.onLogClosed(key, log.flushedOffset)
+    this.#files.onLogClosed(key, log.recoveryPoint)
     this.#cleanlyClosedLogSettings.set(key, log.settings)
   }
 
   /** Saves the recovery points and the high watermarks. Partitions that are not in the map keep their previous high watermark. */
   async checkpoint(highWatermarks: ReadonlyMap<PartitionKey, Offset>): Promise<void> {
+    this.#journalManager.prepare().catch(() => {})
     for (const log of this.#openLogs.values()) await this.#writeIndexes(log)
     await this.#files.saveCheckpoints(highWatermarks)
     await this.#environment.fileSystem.closeUnused()
@@ -400,10 +441,12 @@ export class LogDirectory {
     const { failure, removals } = this.#environment
     this.#diskSpace.stop()
     try {
+      await this.#journalManager.stop()
       await removals.close()
       await this.#directoryChangeQueue.close()
       const flush = !failure.hasFailed
       const closed = await Promise.allSettled([...this.#openLogs.values()].map((log) => log.close({ flush })))
+      await this.#journalManager.journal.close()
       for (const outcome of closed) if (outcome.status === 'rejected') throw outcome.reason
       if (failure.hasFailed) return
       await this.#files.saveCheckpoints(options.highWatermarks ?? new Map())
@@ -412,6 +455,25 @@ export class LogDirectory {
     } finally {
       await this.#lock.release()
     }
+  }
+
+  #recoverJournal(): Promise<void> {
+    const logDirectories = new Map(
+      [...this.#partitionsOnDisk].map(([key, partition]) => [key, this.#topicDirectories.pathOf(partition)]),
+    )
+    const wasCleanShutdown = this.cleanShutdownBrokerEpoch !== null
+    return this.#journalManager.recover({
+      hasJournal: this.#files.meta.hasJournal,
+      wasCleanShutdown,
+      logDirectories,
+    })
+  }
+
+  #setHasJournal(hasJournal: boolean): Promise<void> {
+    return this.#directoryChangeQueue.run(async () => {
+      const { meta } = this.#files
+      if (meta.hasJournal !== hasJournal) await this.#files.writeMeta({ ...meta, hasJournal })
+    })
   }
 
   async #openLog(

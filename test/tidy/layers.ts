@@ -62,7 +62,10 @@ export const SUBDIRECTORY_ORDER: ReadonlyMap<string, readonly string[]> = new Ma
   ['platform', ['node', 'web']],
   ['protocol', ['.', 'groups', 'security', 'surveys', 'wire']],
   ['metadata', ['settings', '.', 'placement', 'decisions', 'security']],
-  ['storage', ['files', 'segment', 'append', 'upkeep', 'partition-log', 'directory', 'inspect', '.']],
+  [
+    'storage',
+    ['files', 'segment', 'journal', 'append', 'upkeep', 'partition-log', 'directory', 'inspect', '.'],
+  ],
   ['guard', ['common', 'acl', 'authentication', 'quotas', '.']],
   ['client', ['common', 'cluster', 'reads', 'consumer', 'producer', 'group', 'session', 'admin', '.']],
   [

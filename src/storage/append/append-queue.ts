@@ -14,11 +14,17 @@ export interface Append {
   readonly newEpochs: readonly EpochEntry[]
 }
 
+/**
+ * What an append's acknowledgement waits for, on a topic that flushes each record. `acks=1` waits for the write. The leader of
+ * `acks=all` waits for the flush, so it may serve the batches to followers before they are written.
+ */
+export type AppendOrigin = 'leader-acks-on-write' | 'leader-acks-on-flush' | 'follower'
+
 export interface AppendResult {
   readonly baseOffset: Offset
   readonly endOffset: Offset
   /**
-   * Resolves when the batches are readable, but perhaps not yet fsynced. Rejects with STORAGE_ERROR; if the error has `definite`
+   * Resolves when the batches are written, but perhaps not yet fsynced. Rejects with STORAGE_ERROR; if the error has `definite`
    * set, the batches are not in the log and their offsets are reused.
    */
   readonly written: Promise<void>
@@ -36,6 +42,8 @@ export interface CoalescedAppends {
   readonly baseOffset: Offset
   endOffset: Offset
   sizeBytes: number
+  /** Whether a producer of these appends waits only for their write. */
+  isAckedOnWrite: boolean
   readonly written: Deferred<void>
 }
 
@@ -57,13 +65,14 @@ export class AppendQueue {
   }
 
   /** Queues an append, coalescing it with the previous ones if they fit into one segment. Resolves when they are written. */
-  push(append: Append, segmentBytes: number): Promise<void> {
+  push(append: Append, segmentBytes: number, isAckedOnWrite: boolean): Promise<void> {
     this.#queuedBytes += append.bytes.length
     const last = this.#items.at(-1)
     if (last?.kind === 'write' && canCoalesce(last, append, segmentBytes)) {
       last.appends.push(append)
       last.sizeBytes += append.bytes.length
       last.endOffset = append.endOffset
+      last.isAckedOnWrite ||= isAckedOnWrite
       return last.written.promise
     }
     const written = deferred<void>()
@@ -75,6 +84,7 @@ export class AppendQueue {
       baseOffset: append.baseOffset,
       endOffset: append.endOffset,
       sizeBytes: append.bytes.length,
+      isAckedOnWrite,
       written,
     })
     return written.promise

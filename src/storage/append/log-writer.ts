@@ -1,6 +1,13 @@
-// Writes the appends of one log to its active segment: one writev at a time for everything queued, while an fsync of earlier
-// writes may still be running. A batch becomes readable only after its write has returned.
+// Writes the appends of one log, in one of two ways:
+//
+// - A small append goes to the journal and the segment's write buffer, synchronously if nothing is queued. It is never rolled back.
+// - Others are queued for the active segment: one writev at a time for everything queued, while an fsync of earlier writes may
+//   still be running. A failed write is rolled back.
+//
+// A batch becomes readable after its write has returned. The exception is a journaled batch of a leader that will wait for its
+// flush: followers can fetch it at once, so their fsyncs overlap the leader's.
 import { AssertionError, assert } from '../../base/assert.ts'
+import { concatBytes } from '../../base/bytes.ts'
 import type { Clock } from '../../base/clock.ts'
 import { isError } from '../../base/type-checks.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -8,10 +15,12 @@ import type { LeaderEpoch, Offset } from '../../model/ids.ts'
 import type { DiskSpaceLimit } from '../files/disk-space-monitor.ts'
 import { fileErrorCodeOf, isOutOfSpace } from '../files/file-system.ts'
 import type { StorageFailure } from '../files/storage-failure.ts'
+import type { Journal } from '../journal/journal.ts'
 import type { LocalLog } from '../segment/local-log.ts'
 import type { TailCache } from '../segment/tail-cache.ts'
-import { type Append, AppendQueue, type CoalescedAppends } from './append-queue.ts'
+import { type Append, type AppendOrigin, AppendQueue, type CoalescedAppends } from './append-queue.ts'
 import type { Flusher } from './flusher.ts'
+import { JournalAppender } from './journal-appender.ts'
 import type { LeaderEpochsFile } from './leader-epochs-file.ts'
 import type { LogDerivedStateManager } from './log-derived-state.ts'
 import type { LogObserver, LogSettings } from './log-settings.ts'
@@ -28,6 +37,9 @@ export interface LogComponents {
 }
 
 interface LogWriterOptions extends LogComponents {
+  readonly journal: Journal | null
+  /** The partition key in UTF-8. */
+  readonly encodedKey: Uint8Array
   readonly settings: LogSettings
   readonly clock: Clock
   readonly diskSpace: DiskSpaceLimit
@@ -36,12 +48,14 @@ interface LogWriterOptions extends LogComponents {
 }
 
 export class LogWriter {
+  readonly journalAppender: JournalAppender
   readonly #options: LogWriterOptions
   readonly #queue = new AppendQueue()
   readonly #roller: SegmentRoller
   #settings: LogSettings
   #endOffsetWithQueued: Offset
   #latestEpochWithQueued: LeaderEpoch
+  /** The end of the readable records. The active segment may be ahead by journaled ones whose write is in flight. */
   #endOffset: Offset
   #lastWritePromise: Promise<void> | null = null
   #isDraining = false
@@ -49,7 +63,11 @@ export class LogWriter {
   constructor(options: LogWriterOptions) {
     this.#options = options
     this.#settings = options.settings
-    this.#roller = new SegmentRoller(options)
+    const { journal, encodedKey, localLog, flusher, derived, clock } = options
+    const onWritten = (endOffset: Offset): void => this.#makeReadable(endOffset)
+    const journalAppender = new JournalAppender({ journal, encodedKey, localLog, flusher, onWritten })
+    this.journalAppender = journalAppender
+    this.#roller = new SegmentRoller({ localLog, flusher, journalAppender, derived, clock })
     this.#endOffset = options.localLog.active.endOffset
     this.#endOffsetWithQueued = this.#endOffset
     this.#latestEpochWithQueued = options.epochs.view.latestEpoch
@@ -97,25 +115,43 @@ export class LogWriter {
     )
   }
 
-  /** Queues an append at `endOffsetWithQueued`, and resolves once it is written. If it fails, so do all appends behind it. */
-  append(append: Append): Promise<void> {
-    this.#endOffsetWithQueued = append.endOffset
-    this.#latestEpochWithQueued = append.newEpochs.at(-1)?.epoch ?? this.#latestEpochWithQueued
-    const written = this.#queue.push(append, this.#settings.segmentBytes)
+  /** Appends at `endOffsetWithQueued`, and resolves once that is written. If it fails, so do all appends behind it. */
+  append(append: Append, origin: AppendOrigin): Promise<void> {
+    const { bytes, endOffset, newEpochs } = append
+    const isAckedOnWrite = origin === 'leader-acks-on-write' || this.#settings.flushMessages > 1
+    this.#endOffsetWithQueued = endOffset
+    if (newEpochs.length > 0) this.#latestEpochWithQueued = newEpochs.at(-1)!.epoch
+    const mustQueue =
+      this.#isDraining ||
+      newEpochs.length > 0 ||
+      !this.#options.epochs.isSaved ||
+      this.#roller.mustRollBefore(bytes.length, endOffset, this.#settings)
+    if (!mustQueue && this.journalAppender.accepts(bytes.length, isAckedOnWrite)) {
+      const journaled = this.#appendToJournal(append)
+      this.#lastWritePromise = journaled
+      if (origin !== 'follower' && !isAckedOnWrite) this.#makeReadable(endOffset)
+      return journaled
+    }
+    const written = this.#queue.push(append, this.#settings.segmentBytes, isAckedOnWrite)
     this.#lastWritePromise = written
     this.#startDraining()
     return written
   }
 
-  /** Resolves when the queued records below `endOffset` are written; rejects if their write fails. */
+  /** Resolves when the records below `endOffset` are written; rejects if their write fails. */
   async whenWritten(endOffset: Offset): Promise<void> {
-    if (endOffset > this.#endOffset) await this.#lastWritePromise
+    await (endOffset > this.#endOffset ? this.#lastWritePromise : this.journalAppender.pendingWrite)
   }
 
-  /** Queues a task that runs while no write is in flight, after all earlier appends are written or rejected. */
+  /** Queues a task that runs while no append is in flight, after all earlier ones are written or rejected. */
   runBetweenWrites<T>(work: () => Promise<T>): Promise<T> {
     return new Promise((resolve, reject) => {
-      this.#queue.pushTask(() => work().then(resolve, reject))
+      this.#queue.pushTask(async () => {
+        const { pendingWrite } = this.journalAppender
+        // A failed journal write has failed the directory, which the task checks for itself.
+        if (pendingWrite !== null) await pendingWrite.catch(() => {})
+        await work().then(resolve, reject)
+      })
       this.#startDraining()
     })
   }
@@ -178,12 +214,21 @@ export class LogWriter {
   /** New leader epochs are made durable before their batches are written (KIP-101). */
   async #writeCoalescedAppends(group: CoalescedAppends): Promise<void> {
     const { failure, epochs, diskSpace, localLog } = this.#options
+    const { appends, sizeBytes, baseOffset, endOffset } = group
     try {
       failure.throwIfFailed()
-      for (const { newEpochs } of group.appends) if (newEpochs.length > 0) await epochs.assign(newEpochs)
+      for (const { newEpochs } of appends) if (newEpochs.length > 0) await epochs.assign(newEpochs)
       if (!epochs.isSaved) await epochs.save()
-      if (this.#roller.mustRollBefore(group, this.#settings)) await this.#roller.roll(group.baseOffset)
-      await localLog.write(group.appends.map((append) => append.bytes))
+      if (this.#roller.mustRollBefore(sizeBytes, endOffset, this.#settings))
+        await this.#roller.roll(baseOffset)
+      if (!failure.hasFailed && this.journalAppender.accepts(sizeBytes, group.isAckedOnWrite)) {
+        const bytes = concatBytes(appends.map((append) => append.bytes))
+        this.#queue.markDone(group)
+        const { resolve, reject } = group.written
+        this.#appendToJournal({ bytes, baseOffset, endOffset, newEpochs: [] }).then(resolve, reject)
+        return
+      }
+      await localLog.write(appends.map((append) => append.bytes))
     } catch (error) {
       diskSpace.writeFailed(error)
       // An assertion means a bug, not a disk error, so stop all writes to the directory.
@@ -196,9 +241,19 @@ export class LogWriter {
     else this.#completeAppends(group)
   }
 
-  /** Makes the written appends readable, and requests an fsync if one is due. */
+  #appendToJournal(append: Append): Promise<void> {
+    const { localLog, derived, tailCache } = this.#options
+    if (localLog.activeSegmentView.sizeBytes === 0) this.#roller.onFirstAppend()
+    const written = this.journalAppender.append(append)
+    derived.apply(append.bytes, append.endOffset)
+    tailCache.add(append)
+    this.#flushIfDue()
+    return written
+  }
+
+  /** Makes the appends that were written to the segment readable, and requests an fsync if one is due. */
   #completeAppends(group: CoalescedAppends): void {
-    const { localLog, derived, tailCache, flusher, observer } = this.#options
+    const { localLog, derived, tailCache, flusher } = this.#options
     if (localLog.activeSegmentView.sizeBytes === 0) this.#roller.onFirstAppend()
     for (const append of group.appends) {
       localLog.makeBatchesReadable(append.bytes, append.endOffset)
@@ -206,17 +261,23 @@ export class LogWriter {
       tailCache.add(append)
     }
     this.#queue.markDone(group)
-    this.#endOffset = group.endOffset
-    flusher.onWritten(group.endOffset)
+    this.journalAppender.onBypassed(group.appends.at(-1)!.bytes)
+    flusher.onWritten(group.baseOffset, group.endOffset)
     this.#flushIfDue()
-    observer.onWritten?.(group.endOffset)
+    this.#makeReadable(group.endOffset)
     group.written.resolve()
   }
 
+  #makeReadable(endOffset: Offset): void {
+    if (endOffset <= this.#endOffset) return
+    this.#endOffset = endOffset
+    this.#options.observer.onWritten?.(endOffset)
+  }
+
   #flushIfDue(): void {
-    const { flusher } = this.#options
+    const { flusher, localLog } = this.#options
     const { flushMessages, flushMs } = this.#settings
-    const unflushed = this.#endOffset - flusher.flushedOffset
+    const unflushed = localLog.active.endOffset - flusher.flushedOffset
     if (unflushed >= flushMessages) flusher.requestFlush()
     else if (unflushed > 0 && flushMs !== null) flusher.requestFlushWithin(flushMs)
   }
@@ -232,11 +293,13 @@ export class LogWriter {
   /** The offsets of a failed write are reused, so every append queued after it must fail too. */
   #rejectQueued(error: VltavaError): void {
     const groups = this.#queue.takeAllAppends()
-    const { epochs, onQueuedAppendsRejected } = this.#options
+    const { epochs, localLog, onQueuedAppendsRejected } = this.#options
     onQueuedAppendsRejected()
-    this.#endOffsetWithQueued = this.#endOffset
+    // Journaled appends stay, even if they are not readable yet.
+    const isJournalAhead = this.journalAppender.pendingWrite !== null
+    this.#endOffsetWithQueued = isJournalAhead ? localLog.active.endOffset : this.#endOffset
     // Drop the leader epochs of the failed appends: another leader's records may get these offsets.
-    epochs.discardBeyond(this.#endOffset)
+    epochs.discardBeyond(this.#endOffsetWithQueued)
     this.#latestEpochWithQueued = epochs.view.latestEpoch
     for (const group of groups) {
       this.#queue.markDone(group)

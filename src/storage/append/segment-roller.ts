@@ -5,14 +5,15 @@ import { HEADER_BYTES, maxTimestampOf } from '../../record/batch-format.ts'
 import { readRange } from '../files/file-io.ts'
 import type { LocalLog } from '../segment/local-log.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
-import type { CoalescedAppends } from './append-queue.ts'
 import type { Flusher } from './flusher.ts'
+import type { JournalAppender } from './journal-appender.ts'
 import type { LogDerivedStateManager } from './log-derived-state.ts'
 import type { LogSettings } from './log-settings.ts'
 
 interface SegmentRollerOptions {
   readonly localLog: LocalLog
   readonly flusher: Flusher
+  readonly journalAppender: JournalAppender
   readonly derived: LogDerivedStateManager
   readonly clock: Clock
 }
@@ -33,15 +34,15 @@ export class SegmentRoller {
     this.#firstAppendAtMs = this.#options.clock.monotonicMs()
   }
 
-  mustRollBefore(group: CoalescedAppends, { segmentBytes, segmentMs }: LogSettings): boolean {
+  mustRollBefore(addedBytes: number, endOffset: Offset, { segmentBytes, segmentMs }: LogSettings): boolean {
     const { localLog } = this.#options
     const { sizeBytes, baseOffset } = localLog.activeSegmentView
     if (sizeBytes === 0) return false
     return (
-      sizeBytes + group.sizeBytes > segmentBytes ||
+      sizeBytes + addedBytes > segmentBytes ||
       this.isOlderThan(segmentMs) ||
       localLog.isIndexFull ||
-      group.endOffset - baseOffset > RELATIVE_OFFSET_MAX
+      endOffset - baseOffset > RELATIVE_OFFSET_MAX
     )
   }
 
@@ -62,8 +63,8 @@ export class SegmentRoller {
   }
 
   async roll(baseOffset: Offset): Promise<void> {
-    const { localLog, flusher, derived } = this.#options
-    await flusher.flush()
+    const { localLog, flusher, journalAppender, derived } = this.#options
+    await journalAppender.syncSegment()
     await flusher.pause()
     try {
       await localLog.roll(baseOffset)

@@ -21,7 +21,7 @@ interface DirectoryFilesOptions extends FileDependencies {
   readonly path: string
   readonly log: Log
   readonly failure: StorageFailure
-  readonly logs: ReadonlyMap<PartitionKey, { readonly flushedOffset: Offset }>
+  readonly logs: ReadonlyMap<PartitionKey, { readonly recoveryPoint: Offset }>
 }
 
 export class DirectoryFiles {
@@ -149,11 +149,11 @@ export class DirectoryFiles {
     await this.#saveCheckpoint(this.#highWatermarksFile)
   }
 
-  onLogClosed(key: PartitionKey, flushedOffset: Offset): void {
-    this.#recoveryPoints.set(key, flushedOffset)
+  onLogClosed(key: PartitionKey, recoveryPoint: Offset): void {
+    this.#recoveryPoints.set(key, recoveryPoint)
   }
 
-  /** Durably lowers the recovery point of an open log. Its flushed offset must already be lowered to `offset`. */
+  /** Durably lowers the recovery point of an open log. The log must already have lowered it to `offset` in memory. */
   async lowerRecoveryPoint(key: PartitionKey, offset: Offset): Promise<void> {
     const isUnsaved = this.#unsavedCheckpoints.has(this.#recoveryPointsFile)
     if (isUnsaved || this.recoveryPoint(key) > offset) await this.#saveCheckpoint(this.#recoveryPointsFile)
@@ -184,7 +184,7 @@ export class DirectoryFiles {
   }
 
   #updatedRecoveryPoints(): ReadonlyMap<PartitionKey, Offset> {
-    for (const [key, log] of this.#options.logs) this.#recoveryPoints.set(key, log.flushedOffset)
+    for (const [key, log] of this.#options.logs) this.#recoveryPoints.set(key, log.recoveryPoint)
     return this.#recoveryPoints
   }
 

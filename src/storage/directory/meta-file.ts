@@ -7,9 +7,8 @@ import type { ClusterId, DirectoryId, NodeId } from '../../model/ids.ts'
 import { METADATA_VERSION } from '../../model/metadata-format-changes.ts'
 import { type AtomicFile, isNonNegativeInteger, isObject } from '../files/atomic-file.ts'
 
-/** The format version of the data directory. Version 2 added `metadataVersion`. */
-export const DIRECTORY_FORMAT_VERSION = 2
-const LEGACY_FORMAT_VERSION = 1
+/** The format version of the data directory. Version 2 added `metadataVersion`, and version 3 the journal. */
+export const DIRECTORY_FORMAT_VERSION = 3
 
 export interface DirectoryMeta {
   /** null until the node has joined a cluster. */
@@ -19,6 +18,8 @@ export interface DirectoryMeta {
   readonly directoryId: DirectoryId
   /** The metadata version that a release must support to start on this directory (model/metadata-format-changes.ts). */
   readonly metadataVersion: number
+  /** Whether the journal file exists, and may hold records that are in no segment. */
+  readonly hasJournal: boolean
 }
 
 /**
@@ -57,11 +58,12 @@ export async function readMeta(file: AtomicFile, nodeId: NodeId): Promise<Direct
   return meta
 }
 
-/** Writes format version 1 while the metadata version is 0, so that a downgrade stays possible. */
+/** Writes the lowest format version that can express the content, so that a downgrade stays possible. */
 export async function writeMeta(file: AtomicFile, meta: DirectoryMeta): Promise<void> {
-  const { metadataVersion, ...identity } = meta
-  if (metadataVersion === 0) await file.write(identity, LEGACY_FORMAT_VERSION)
-  else await file.write(meta)
+  const { metadataVersion, hasJournal, ...identity } = meta
+  if (hasJournal) await file.write(meta, 3)
+  else if (metadataVersion > 0) await file.write({ ...identity, metadataVersion }, 2)
+  else await file.write(identity, 1)
 }
 
 export function unreadableMetaError(file: AtomicFile, problem: string): VltavaError {
@@ -76,7 +78,13 @@ export function unreadableMetaError(file: AtomicFile, problem: string): VltavaEr
 export function newMeta(nodeId: NodeId, random: Random): DirectoryMeta {
   const directoryId = new Uint8Array(16)
   random.fill(directoryId)
-  return { clusterId: null, nodeId, directoryId: toBase64Url(directoryId), metadataVersion: 0 }
+  return {
+    clusterId: null,
+    nodeId,
+    directoryId: toBase64Url(directoryId),
+    metadataVersion: 0,
+    hasJournal: false,
+  }
 }
 
 export function checkClusterId(meta: DirectoryMeta, clusterId: ClusterId): void {
@@ -90,13 +98,14 @@ export function checkClusterId(meta: DirectoryMeta, clusterId: ClusterId): void 
 
 function parseMeta(data: unknown): DirectoryMeta | null {
   if (!isObject(data)) return null
-  const { clusterId, nodeId, directoryId, metadataVersion = 0 } = data
+  const { clusterId, nodeId, directoryId, metadataVersion = 0, hasJournal = false } = data
   if (clusterId !== null && typeof clusterId !== 'string') return null
   if (
     !isNonNegativeInteger(nodeId) ||
     typeof directoryId !== 'string' ||
+    typeof hasJournal !== 'boolean' ||
     !isNonNegativeInteger(metadataVersion)
   )
     return null
-  return { clusterId, nodeId, directoryId, metadataVersion }
+  return { clusterId, nodeId, directoryId, metadataVersion, hasJournal }
 }

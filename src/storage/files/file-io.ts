@@ -84,6 +84,37 @@ export async function readSmallFile(fileSystem: FileSystem, path: string): Promi
   }
 }
 
+/** Each chunk is fsynced, because one large fsync would stall those of all other files. */
+const FILL_CHUNK_BYTES = 1024 * 1024
+
+/**
+ * Allocates a file by writing zeros, unless it already has that size. Removes it again after an error or a stop.
+ * @returns false if it was stopped.
+ */
+export async function fillFile(
+  fileSystem: FileSystem,
+  file: { readonly path: string; readonly sizeBytes: number; readonly isStopped: () => boolean },
+): Promise<boolean> {
+  const { path, sizeBytes, isStopped } = file
+  const handle = await fileSystem.open(path, 'create')
+  let position = 0
+  try {
+    if ((await handle.size()) === sizeBytes) position = sizeBytes
+    else await handle.truncate(0)
+    const zeros = new Uint8Array(Math.min(FILL_CHUNK_BYTES, sizeBytes - position))
+    while (position < sizeBytes && !isStopped()) {
+      const chunk = zeros.subarray(0, sizeBytes - position)
+      await writeFully(handle, [chunk], position)
+      await handle.sync()
+      position += chunk.length
+    }
+    return position === sizeBytes
+  } finally {
+    await handle.close()
+    if (position < sizeBytes) await removeIfPresent(fileSystem, path)
+  }
+}
+
 export async function removeIfPresent(fileSystem: FileSystem, path: string): Promise<void> {
   try {
     await fileSystem.remove(path)

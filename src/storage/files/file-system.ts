@@ -50,6 +50,11 @@ export interface DiskSpace {
 
 export interface FileSystem {
   open(path: string, mode: OpenMode): Promise<FileHandle>
+  /**
+   * Opens an existing file so that each write is durable when it returns (O_DSYNC), which saves the separate `sync` call. That says
+   * nothing about writes through other handles. Not implemented where only `sync` reaches the medium.
+   */
+  readonly openWriteThrough?: ((path: string) => Promise<FileHandle>) | undefined
   /** Sorted by name (UTF-16 code units), so that runs are repeatable. */
   list(directory: string): Promise<readonly DirectoryEntry[]>
   exists(path: string): Promise<boolean>

@@ -6,7 +6,7 @@ import type { DirectoryEntry, DiskSpace, FileHandle, FileSystem, OpenMode } from
 import { directoryOf } from './file-system.ts'
 import { type FilePowerLoss, MemoryFile, SECTOR_BYTES, type SectorOutcome } from './memory-file.ts'
 
-export type FileOperationKind = keyof FileHandle | keyof FileSystem
+export type FileOperationKind = keyof FileHandle | Exclude<keyof FileSystem, 'openWriteThrough'>
 
 export interface FileOperation {
   readonly kind: FileOperationKind
@@ -222,6 +222,13 @@ export class MemoryFileSystem implements FileSystem {
     return new MemoryFileHandle({ fileSystem: this, file, path, writable: mode !== 'read', onClose })
   }
 
+  /** Each write counts as two operations, a write and a sync, and makes only its own sectors durable. */
+  async openWriteThrough(path: string): Promise<FileHandle> {
+    const handle = (await this.open(path, 'read-write')) as MemoryFileHandle
+    handle.isWriteThrough = true
+    return handle
+  }
+
   async list(directory: string): Promise<readonly DirectoryEntry[]> {
     await this.gate('list', directory)
     this.#requireFreeDescriptor(directory)
@@ -362,6 +369,7 @@ export class MemoryFileSystem implements FileSystem {
 }
 
 class MemoryFileHandle implements FileHandle {
+  isWriteThrough = false
   readonly #fileSystem: MemoryFileSystem
   readonly #file: MemoryFile
   readonly #path: string
@@ -406,11 +414,16 @@ class MemoryFileHandle implements FileHandle {
       at += taken.length
       freeBytes -= taken.length
     }
+    if (this.isWriteThrough) await this.#sync({ start: position, end: at })
     return at - position
   }
 
-  async sync(): Promise<void> {
-    const snapshot = this.#file.beginSync()
+  sync(): Promise<void> {
+    return this.#sync()
+  }
+
+  async #sync(range?: { readonly start: number; readonly end: number }): Promise<void> {
+    const snapshot = this.#file.beginSync(range)
     const fault = await this.#beginOperation('sync')
     if (!(fault instanceof Error)) return this.#file.completeSync(snapshot)
     this.#file.failSync(snapshot)

@@ -110,17 +110,21 @@ export class MemoryFile {
     this.#sizeBytes = sizeBytes
   }
 
-  beginSync(): SyncSnapshot {
+  /** @param range only the sectors of these bytes are synced; by default, all. */
+  beginSync({ start, end } = { start: 0, end: Number.POSITIVE_INFINITY }): SyncSnapshot {
     const dirtySectors = new Map<number, { version: number; bytes: Uint8Array }>()
-    for (const [sector, version] of this.#dirtySectorVersions)
-      dirtySectors.set(sector, { version, bytes: this.#copyOfSector(sector) })
+    for (const [sector, version] of this.#dirtySectorVersions) {
+      if ((sector + 1) * SECTOR_BYTES > start && sector * SECTOR_BYTES < end)
+        dirtySectors.set(sector, { version, bytes: this.#copyOfSector(sector) })
+    }
     return { version: this.#changeCount, sizeBytes: this.#sizeBytes, dirtySectors }
   }
 
   completeSync(snapshot: SyncSnapshot): void {
     if (snapshot.version >= this.#durableChangeCount) {
       this.#durableChangeCount = snapshot.version
-      this.#durableContent = resizedCopy(this.#durableContent, snapshot.sizeBytes)
+      if (snapshot.sizeBytes !== this.#durableContent.length)
+        this.#durableContent = resizedCopy(this.#durableContent, snapshot.sizeBytes)
     }
     for (const [sector, { version, bytes }] of snapshot.dirtySectors) {
       if (this.#dirtySectorVersions.get(sector) === version) this.#dirtySectorVersions.delete(sector)

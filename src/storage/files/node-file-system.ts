@@ -121,6 +121,13 @@ export class NodeFileSystem implements FileSystem {
     return new NodeFileHandle(await openAsync(path, OPEN_FLAGS[mode], 0o640))
   }
 
+  /** Linux only: on macOS, O_DSYNC leaves the bytes in the drive's cache. */
+  readonly openWriteThrough =
+    process.platform === 'linux'
+      ? async (path: string): Promise<FileHandle> =>
+          new NodeFileHandle(await openAsync(path, constants.O_RDWR | constants.O_DSYNC))
+      : undefined
+
   list(directory: string): Promise<readonly DirectoryEntry[]> {
     return new Promise((resolve, reject) => {
       readdir(directory, { withFileTypes: true }, (error, found) => {

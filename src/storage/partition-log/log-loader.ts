@@ -203,7 +203,7 @@ class LogLoader {
 
   #createLocalLog(names: readonly string[]): LocalLog {
     const { fileSystem, cache, cpu, failure, removals } = this.#environment
-    const { path, recoveryPoint, logStart, settings } = this.#options
+    const { path, recoveryPoint, logStart, settings, journal } = this.#options
     const { baseOffsets, leftoverPaths } = findLogFiles(names, {
       path,
       startOffset: logStart.offset,
@@ -222,6 +222,7 @@ class LogLoader {
       directory: path,
       log: this.#log,
       indexIntervalBytes,
+      writeBuffers: journal?.writeBuffers,
     }
     // Without segments the log is new, or a crash interrupted a full truncation.
     const localLog = new LocalLog(context, baseOffsets.length === 0 ? [logStart.offset] : baseOffsets)

@@ -1,11 +1,12 @@
 // Truncates a log when a follower has records that its leader does not have. The order of the steps makes a crash between any two
 // of them harmless:
 //
-//   1. Lower the stored recovery point, or the shorter log would look corrupt.
-//   2. Delete whole segments, newest first, so that the rest is always a prefix of the log.
-//   3. Truncate the segment that holds the new log end offset.
-//   4. Truncate the leader epochs; recovery drops epochs beyond the log end offset.
-//   5. If the log was emptied, remove its compaction state.
+//   1. Fsync the journaled records in their segment and fence their entries, or a replay would bring truncated records back.
+//   2. Lower the stored recovery point, or the shorter log would look corrupt.
+//   3. Delete whole segments, newest first, so that the rest is always a prefix of the log.
+//   4. Truncate the segment that holds the new log end offset.
+//   5. Truncate the leader epochs; recovery drops epochs beyond the log end offset.
+//   6. If the log was emptied, remove its compaction state.
 import { assert } from '../../base/assert.ts'
 import type { Offset } from '../../model/ids.ts'
 import type { LogComponents, LogWriter } from '../append/log-writer.ts'
@@ -76,8 +77,9 @@ export class LogTruncation {
     this.#isRunning = true
     try {
       await writer.runBetweenWrites(async () => {
-        await flusher.pause()
         try {
+          await writer.journalAppender.syncAndFence()
+          await flusher.pause()
           await truncate()
         } catch (error) {
           throw storageError(error)
@@ -132,9 +134,9 @@ export class LogTruncation {
 
   /** If this fails, such as on a full disk, the log is unchanged and the truncation can be retried. */
   async #lowerRecoveryPoint(offset: Offset): Promise<void> {
-    const { flusher, writer, lowerRecoveryPoint } = this.#options
-    const before = { writtenOffset: writer.endOffset, flushedOffset: flusher.flushedOffset }
-    // Lower the flushed offset first: every checkpoint stores it, including one that another log triggers concurrently.
+    const { flusher, lowerRecoveryPoint } = this.#options
+    const before = flusher.offsets
+    // Lower it in memory first: every checkpoint stores it, including one that another log triggers concurrently.
     flusher.lowerOffsets(offset)
     try {
       await lowerRecoveryPoint(offset)

@@ -2,7 +2,7 @@
 // delegates to its components:
 //
 //   - segments: LocalLog
-//   - appends: LogWriter, Flusher, TailCache
+//   - appends: LogWriter, JournalAppender, Flusher, TailCache
 //   - derived state: LogDerivedStateManager, LogProducers
 //   - reads: LogReader
 //   - deletions: LogStartTrimmer at the start of the log, LogTruncation at its end
@@ -12,8 +12,15 @@ import type { Clock } from '../../base/clock.ts'
 import type { ReadonlyEpochHistory } from '../../log/epoch-history.ts'
 import type { ProducerBudget } from '../../log/producer-budget.ts'
 import type { BatchMetadata } from '../../log/producer-table.ts'
-import type { LeaderEpoch, Offset, PartitionIndex, TopicId, TopicPartition } from '../../model/ids.ts'
-import type { Append, AppendResult, LeaderAppendResult } from '../append/append-queue.ts'
+import {
+  type LeaderEpoch,
+  type Offset,
+  type PartitionIndex,
+  partitionKey,
+  type TopicId,
+  type TopicPartition,
+} from '../../model/ids.ts'
+import type { Append, AppendOrigin, AppendResult, LeaderAppendResult } from '../append/append-queue.ts'
 import { assignOffsetsAndEpoch, checkContiguous } from '../append/batch-checks.ts'
 import { Flusher } from '../append/flusher.ts'
 import type { LeaderEpochsFile } from '../append/leader-epochs-file.ts'
@@ -23,6 +30,7 @@ import { LogWriter } from '../append/log-writer.ts'
 import type { TimestampAndOffset, TimestampSearch } from '../append/timestamp-lookup.ts'
 import { type DiskSpaceLimit, NO_SPACE_LIMIT } from '../files/disk-space-monitor.ts'
 import { type StorageFailure, storageError } from '../files/storage-failure.ts'
+import type { Journal } from '../journal/journal.ts'
 import type { LocalLog, LocalLogContext } from '../segment/local-log.ts'
 import { RELATIVE_OFFSET_MAX } from '../segment/offset-index.ts'
 import type { RecoveryTruncation } from '../segment/segment-recovery.ts'
@@ -37,7 +45,8 @@ import { LogReader, logClosedError } from './log-reader.ts'
 import { LogTruncation } from './log-truncation.ts'
 
 /** Shared by all logs of a data directory. A failed fsync on its `fileSystem` marks the whole directory as failed. */
-export interface LogEnvironment extends Omit<LocalLogContext, 'directory' | 'indexIntervalBytes'> {
+export interface LogEnvironment
+  extends Omit<LocalLogContext, 'directory' | 'indexIntervalBytes' | 'writeBuffers'> {
   readonly clock: Clock
   readonly tailCacheBudget: TailCacheBudget
   readonly producerBudget: ProducerBudget
@@ -50,6 +59,8 @@ export interface PartitionLogOptions extends TopicPartition {
   readonly logStart: LogStartCheckpoint
   readonly observer?: LogObserver
   readonly diskSpace?: DiskSpaceLimit
+  /** Without one, all appends go straight to the segments. */
+  readonly journal?: Journal
 }
 
 interface LoadedLog {
@@ -82,18 +93,29 @@ export class PartitionLog {
   readonly #logStartTrimmer: LogStartTrimmer
   readonly #truncation: LogTruncation
   readonly #removeFailureListener: () => void
+  /** The recovery point at the last `writeIndexes`. */
+  #indexedRecoveryPoint: Offset = -1
   #isClosed = false
 
   /** Internal; use `openLog`. The option objects avoid spreads, which would give each object its own V8 hidden class. */
   constructor(environment: LogEnvironment, options: PartitionLogOptions, loaded: LoadedLog) {
     const { failure, clock, tailCacheBudget } = environment
-    const { topicId, partition, settings, observer = {}, diskSpace = NO_SPACE_LIMIT } = options
+    const {
+      topicId,
+      partition,
+      settings,
+      observer = {},
+      diskSpace = NO_SPACE_LIMIT,
+      journal = null,
+    } = options
     const { localLog, epochs, producers, compactionState, startOffset, recoveryTruncation } = loaded
     const { localLog: segments, corruption: corruptionAtStartup } = loaded
     const derived = producers.snapshotManager
     const tailCache = new TailCache(tailCacheBudget)
-    const flusher = new Flusher({ localLog, failure, clock, observer })
+    const flusher = new Flusher({ localLog, journal, failure, clock, observer })
     const writer = new LogWriter({
+      journal,
+      encodedKey: environment.cpu.encodeUtf8(partitionKey(topicId, partition)),
       localLog,
       epochs,
       derived,
@@ -178,14 +200,24 @@ export class PartitionLog {
     return this.#writer.settings
   }
 
-  /** The end of the written, readable records, which may not be flushed yet. */
+  /** The end of the readable records, which may not be flushed yet. */
   get logEndOffset(): Offset {
     return this.#writer.endOffset
   }
 
-  /** All records below this offset are fsynced. */
+  /** All records below this offset are fsynced, in their segment or in the journal. */
   get flushedOffset(): Offset {
     return this.#flusher.flushedOffset
+  }
+
+  /** All records below this offset are fsynced in their segment. */
+  get recoveryPoint(): Offset {
+    return this.#flusher.recoveryPoint
+  }
+
+  /** Non-null while records that are already readable may not be written yet. */
+  get pendingWrite(): Promise<void> | null {
+    return this.#writer.journalAppender.pendingWrite
   }
 
   get epochs(): ReadonlyEpochHistory {
@@ -202,11 +234,16 @@ export class PartitionLog {
    * idempotent producer is not appended again.
    * @param batches one or more whole validated batches. The log takes ownership of the buffer: do not modify it afterwards.
    * @param leaderEpoch the latest epoch, or a newer one, which then starts with these batches.
-   * @param isPipelined as for `ProducerState.check`.
+   * @param options `isPipelined` as for `ProducerState.check`. `acksOnFlush`: nobody waits for `written` alone, so the batches may
+   * be readable before it.
    * @throws VltavaError, with nothing changed: SERVER_BUSY if the append queue is full, DISK_FULL, STORAGE_ERROR if the directory
    * has failed, and the errors of `ProducerState.check`.
    */
-  appendAsLeader(batches: Uint8Array, leaderEpoch: LeaderEpoch, isPipelined = false): LeaderAppendResult {
+  appendAsLeader(
+    batches: Uint8Array,
+    leaderEpoch: LeaderEpoch,
+    { isPipelined = false, acksOnFlush = false } = {},
+  ): LeaderAppendResult {
     const original = this.producers.state.check(batches, isPipelined)
     if (original !== null) return this.#duplicateResult(original)
     this.#checkAppend(batches)
@@ -219,12 +256,9 @@ export class PartitionLog {
     const newEpochs =
       leaderEpoch > latestEpochWithQueued ? [{ epoch: leaderEpoch, startOffset: endOffsetWithQueued }] : []
     this.producers.onAppendQueued(batches)
-    const { baseOffset, written } = this.#append({
-      bytes: batches,
-      baseOffset: endOffsetWithQueued,
-      endOffset,
-      newEpochs,
-    })
+    const baseOffset = endOffsetWithQueued
+    const origin = acksOnFlush ? 'leader-acks-on-flush' : 'leader-acks-on-write'
+    const written = this.#append({ bytes: batches, baseOffset, endOffset, newEpochs }, origin)
     return { baseOffset, endOffset, leaderEpoch, isDuplicate: false, written }
   }
 
@@ -237,9 +271,15 @@ export class PartitionLog {
   appendAsFollower(batches: Uint8Array): AppendResult {
     this.#checkAppend(batches)
     const { endOffsetWithQueued, latestEpochWithQueued } = this.#writer
-    return this.#append(
-      checkContiguous(batches, { offset: endOffsetWithQueued, leaderEpoch: latestEpochWithQueued }),
-    )
+    const append = checkContiguous(batches, {
+      offset: endOffsetWithQueued,
+      leaderEpoch: latestEpochWithQueued,
+    })
+    return {
+      baseOffset: append.baseOffset,
+      endOffset: append.endOffset,
+      written: this.#append(append, 'follower'),
+    }
   }
 
   /**
@@ -279,10 +319,10 @@ export class PartitionLog {
     return this.#reader.offsetForTimestamp(search)
   }
 
-  /** Resolves when all earlier appends are fsynced, regardless of `flush.messages`. */
+  /** Resolves when all earlier appends are fsynced in their segment, regardless of `flush.messages`. */
   async flush(): Promise<void> {
     await this.#writer.runBetweenWrites(async () => {})
-    await this.#flusher.flush()
+    await this.#writer.journalAppender.syncSegment()
   }
 
   /**
@@ -325,12 +365,15 @@ export class PartitionLog {
     this.#writer.settings = settings
   }
 
-  /** Updates the index files, so that recovery after an unclean shutdown has less to scan. */
-  writeIndexes(): Promise<void> {
-    return this.#writer.runBetweenWrites(async () => {
+  /** Updates the index files, so that recovery has less to scan. It uses only their entries below the recovery point. */
+  async writeIndexes(): Promise<void> {
+    const { recoveryPoint } = this
+    if (recoveryPoint === this.#indexedRecoveryPoint) return
+    await this.#writer.runBetweenWrites(async () => {
       // A checkpoint may call this while the log is closing, when no segment is open for writing.
       if (!this.#isClosed) await this.#localLog.writeIndexes()
     })
+    this.#indexedRecoveryPoint = recoveryPoint
   }
 
   /**
@@ -345,17 +388,30 @@ export class PartitionLog {
       this.#flusher.stopTimer()
       try {
         if (options.flush) {
-          await this.#flusher.flush()
+          await this.#flushBeforeClose()
           await this.#localLog.writeIndexes()
         }
       } finally {
-        await this.#flusher.pause()
+        await this.#localLog.discardWriteBuffer()
+        await this.#flusher.close()
+        // The next log with this name must not get the entries. A fence can fail only by failing the directory.
+        await this.#writer.journalAppender.fence().catch(() => {})
         this.#removeFailureListener()
         await this.producers.close({ save: options.flush })
         await this.health.close()
         await this.#localLog.close()
       }
     })
+  }
+
+  async #flushBeforeClose(): Promise<void> {
+    try {
+      await this.#writer.journalAppender.syncSegment()
+    } catch (error) {
+      // Acknowledged records may now be only in the journal. Failing the directory keeps them there until the next start.
+      this.#failure.markFailed(error)
+      throw storageError(error)
+    }
   }
 
   #duplicateResult({ baseOffset, count, leaderEpoch }: BatchMetadata): LeaderAppendResult {
@@ -376,11 +432,11 @@ export class PartitionLog {
     this.#writer.reserveAppendSpace(batches.length)
   }
 
-  #append(append: Append): AppendResult {
+  #append(append: Append, origin: AppendOrigin): Promise<void> {
     const { baseOffset, endOffset } = append
     // An append goes into one segment, whose index has 31-bit relative offsets.
     assert(endOffset - baseOffset <= RELATIVE_OFFSET_MAX, 'an append spans too many offsets')
-    return { baseOffset, endOffset, written: this.#writer.append(append) }
+    return this.#writer.append(append, origin)
   }
 
   async #advanceLogStart(offset: Offset): Promise<void> {

@@ -1,5 +1,6 @@
 // Owns the segments of one log (Kafka: LocalLog). It is the only code that creates, rolls, truncates, deletes or replaces them, and
-// it knows nothing of producers, leader epochs or checkpoints. Callers serialize changes through the LogWriter's queue.
+// it knows nothing of producers, leader epochs or checkpoints. Callers serialize changes through the LogWriter's queue; only
+// `writeBack` may be called at any time.
 import { assert } from '../../base/assert.ts'
 import { deferred } from '../../base/async/deferred.ts'
 import type { Offset } from '../../model/ids.ts'
@@ -14,6 +15,7 @@ import { indexBatches, Segment, type SegmentContext } from './segment.ts'
 import { DELETED_SUFFIX, removeIndexFiles } from './segment-files.ts'
 import { type RecoveredSegment, type RecoveryOptions, recoverSegment } from './segment-recovery.ts'
 import { commitSwap, finishSwap } from './segment-swap.ts'
+import type { WriteBuffer } from './write-buffer.ts'
 
 export interface LocalLogContext extends SegmentContext {
   /** Records that the storage has failed, when an error leaves memory and files inconsistent. */
@@ -26,6 +28,8 @@ export class LocalLog implements LogSegments {
   readonly #segments: Segment[]
   #generation = 0
   #isTruncating = false
+  /** The write to the active segment's file that is in flight; never rejects. */
+  #writeInFlight: Promise<void> | null = null
 
   /** Opens no file: call `open`, then `recover`. */
   constructor(context: LocalLogContext, baseOffsets: readonly Offset[]) {
@@ -58,6 +62,15 @@ export class LocalLog implements LogSegments {
 
   get activeSegmentView(): SegmentView {
     return this.#active.writableSegment
+  }
+
+  get writeBuffer(): WriteBuffer {
+    return this.#active.writableSegment.writeBuffer
+  }
+
+  /** False while the active segment is being replaced, and after `close`. */
+  get hasBufferedBytes(): boolean {
+    return this.#active.isActive && this.writeBuffer.length > 0
   }
 
   get isIndexFull(): boolean {
@@ -115,20 +128,49 @@ export class LocalLog implements LogSegments {
   }
 
   /**
-   * Writes batches at the end of the active segment; call `makeBatchesReadable` next. A failed write is rolled back durably: its
-   * bytes could look like a batch after a crash, although the producer got a definite error.
+   * Writes the write buffer and then the batches to the active segment; call `makeBatchesReadable` next. A failed write is rolled
+   * back durably: its bytes could look like a batch after a crash, although the producer got a definite error.
    */
   write(parts: readonly Uint8Array[]): Promise<void> {
     const open = this.#active.writableSegment
-    const position = open.sizeBytes
     // Pin the file descriptor, so that the rollback cannot fail with EMFILE.
-    return open.handle.withDescriptorHeld(async () => {
-      try {
-        await writeFully(open.handle, parts, position)
-      } catch (error) {
-        await open.truncate(position).catch((failed: unknown) => this.context.failure.markFailed(failed))
-        throw error
-      }
+    const write = (): Promise<void> =>
+      open.file.withDescriptorHeld(async () => {
+        try {
+          await writeBufferedBytes(open, parts)
+        } catch (error) {
+          await open
+            .truncate(open.fileSizeBytes)
+            .catch((failed: unknown) => this.context.failure.markFailed(failed))
+          throw error
+        }
+      })
+    return this.#writeExclusively(write)
+  }
+
+  /** Appends batches in memory only. The journal must have them. */
+  appendToWriteBuffer(batches: Uint8Array, endOffset: Offset): void {
+    this.writeBuffer.append(batches)
+    this.makeBatchesReadable(batches, endOffset)
+  }
+
+  /**
+   * Writes the write buffer to the file. A failure needs no rollback, because the bytes stay in the log.
+   * @param onWritten gets the end offset of the bytes in the file, unless there was nothing to write.
+   */
+  writeBack(onWritten: (endOffset: Offset) => void): Promise<void> {
+    return this.#writeExclusively(async () => {
+      if (!this.hasBufferedBytes) return
+      const { writableSegment, endOffset } = this.#active
+      await writeBufferedBytes(writableSegment, [])
+      onWritten(endOffset)
+    })
+  }
+
+  /** Drops the bytes that are only in memory. For a log that is about to close without a flush. */
+  async discardWriteBuffer(): Promise<void> {
+    await this.#writeExclusively(async () => {
+      if (this.hasBufferedBytes) this.#active.writableSegment.discardWriteBuffer()
     })
   }
 
@@ -140,7 +182,7 @@ export class LocalLog implements LogSegments {
 
   /** Fsyncs the active segment. `onStart` runs when the fsync starts, which the FlushLimiter may delay. */
   sync(onStart: () => void): Promise<void> {
-    return this.#active.writableSegment.handle.syncWithConcurrencyLimit(onStart)
+    return this.#active.writableSegment.file.syncWithConcurrencyLimit(onStart)
   }
 
   writeIndexes(): Promise<void> {
@@ -306,6 +348,18 @@ export class LocalLog implements LogSegments {
     for (const segment of this.#segments) await segment.close()
   }
 
+  async #writeExclusively(write: () => Promise<void>): Promise<void> {
+    while (this.#writeInFlight !== null) await this.#writeInFlight
+    const done = deferred<void>()
+    this.#writeInFlight = done.promise
+    try {
+      await write()
+    } finally {
+      this.#writeInFlight = null
+      done.resolve()
+    }
+  }
+
   #emptySegment(baseOffset: Offset): Segment {
     return new Segment(this.context, { baseOffset, endOffset: baseOffset })
   }
@@ -341,6 +395,16 @@ export class LocalLog implements LogSegments {
       throw error
     }
   }
+}
+
+async function writeBufferedBytes(open: OpenSegment, following: readonly Uint8Array[]): Promise<void> {
+  const buffered = open.writeBuffer.bytes
+  await writeFully(
+    open.file,
+    buffered.length === 0 ? following : [buffered, ...following],
+    open.fileSizeBytes,
+  )
+  open.writeBuffer.consume(buffered.length)
 }
 
 async function truncateSegment(segment: Segment, end: OffsetPosition): Promise<void> {

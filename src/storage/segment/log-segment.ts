@@ -10,8 +10,9 @@ import type { TimeIndex } from './time-index.ts'
 export interface SegmentView {
   readonly baseOffset: Offset
   readonly path: string
+  /** Also reads the batches that are still in the write buffer. */
   readonly handle: ReadableFile
-  /** The size of the completely written batches, excluding a write in flight. */
+  /** The size of the whole batches, in the file or the write buffer, excluding a write in flight. */
   readonly sizeBytes: number
   /** -1 if the segment has no records. */
   readonly maxTimestampMs: number

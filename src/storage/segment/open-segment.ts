@@ -1,33 +1,37 @@
-// A segment whose log file is open, with its size and both indexes in memory. The index files lag behind until `writeIndexes`.
+// A segment whose log file is open, with its size and both indexes in memory. The index files lag behind until `writeIndexes`,
+// and the log file lags behind by the write buffer.
 import { assert } from '../../base/assert.ts'
 import { concatBytes } from '../../base/bytes.ts'
 import { crc32c } from '../../base/crc32c.ts'
 import type { Offset } from '../../model/ids.ts'
 import { baseOffsetOf, batchSizeOf, maxTimestampOf } from '../../record/batch-format.ts'
 import { readSmallFile, writeFully } from '../files/file-io.ts'
-import type { FileSystem } from '../files/file-system.ts'
+import type { FileSystem, ReadableFile } from '../files/file-system.ts'
 import type { ScannedBatch } from './batch-scan.ts'
 import type { SegmentView } from './log-segment.ts'
 import { OFFSET_INDEX_ENTRY_BYTES, OffsetIndex, type OffsetPosition } from './offset-index.ts'
 import type { PooledFile } from './pooled-file.ts'
 import { removeIndexFiles, type SegmentFilePaths } from './segment-files.ts'
 import { TIME_INDEX_ENTRY_BYTES, TimeIndex, timeIndexTrailer } from './time-index.ts'
+import { WriteBuffer, type WriteBufferUsage } from './write-buffer.ts'
 
 interface OpenSegmentOptions {
   readonly fileSystem: FileSystem
   readonly files: SegmentFilePaths
   readonly baseOffset: Offset
-  readonly handle: PooledFile
+  readonly file: PooledFile
+  readonly writeBuffers?: WriteBufferUsage | undefined
   readonly sizeBytes: number
   readonly indexIntervalBytes: number
 }
 
 type IndexedBatch = Pick<ScannedBatch, 'baseOffset' | 'position' | 'sizeBytes' | 'maxTimestampMs'>
 
-export class OpenSegment implements SegmentView {
+export class OpenSegment implements SegmentView, ReadableFile {
   readonly files: SegmentFilePaths
   readonly baseOffset: Offset
-  readonly handle: PooledFile
+  readonly file: PooledFile
+  readonly writeBuffer: WriteBuffer
   readonly #fileSystem: FileSystem
   readonly #indexIntervalBytes: number
   #offsetIndex: OffsetIndex
@@ -44,7 +48,8 @@ export class OpenSegment implements SegmentView {
   constructor(options: OpenSegmentOptions) {
     this.files = options.files
     this.baseOffset = options.baseOffset
-    this.handle = options.handle
+    this.file = options.file
+    this.writeBuffer = new WriteBuffer(options.writeBuffers ?? { usedBytes: 0 })
     this.#fileSystem = options.fileSystem
     this.#indexIntervalBytes = options.indexIntervalBytes
     this.#sizeBytes = options.sizeBytes
@@ -58,6 +63,24 @@ export class OpenSegment implements SegmentView {
 
   get sizeBytes(): number {
     return this.#sizeBytes
+  }
+
+  get fileSizeBytes(): number {
+    return this.#sizeBytes - this.writeBuffer.length
+  }
+
+  get handle(): ReadableFile {
+    return this
+  }
+
+  /** Reads from the file or from the write buffer; a read that spans both is short. */
+  read(target: Uint8Array, position: number): Promise<number> {
+    if (this.writeBuffer.length === 0) return this.file.read(target, position)
+    const at = position - this.fileSizeBytes
+    if (at < 0) return this.file.read(target.subarray(0, -at), position)
+    const buffered = this.writeBuffer.bytes.subarray(at, at + target.length)
+    target.set(buffered)
+    return Promise.resolve(buffered.length)
   }
 
   get offsetIndex(): OffsetIndex {
@@ -151,14 +174,19 @@ export class OpenSegment implements SegmentView {
 
   /** Truncates the log file durably. The caller truncates the indexes before, and rebuilds their end afterwards. */
   async truncate(position: number): Promise<void> {
-    await this.handle.truncate(position)
-    await this.handle.sync()
-    const leftBytes = await this.handle.size()
+    await this.file.truncate(position)
+    await this.file.sync()
+    const leftBytes = await this.file.size()
     assert(
       leftBytes === position,
       `${this.files.log} has ${leftBytes} bytes after a truncation to ${position}`,
     )
-    this.#sizeBytes = position
+    this.#sizeBytes = position + this.writeBuffer.length
+  }
+
+  discardWriteBuffer(): void {
+    this.#sizeBytes = this.fileSizeBytes
+    this.writeBuffer.consume(this.writeBuffer.length)
   }
 
   /** Appends the new entries to the index files. No fsync is needed, because `loadIndexes` validates them. */

@@ -60,7 +60,7 @@ export async function recoverSegment(options: RecoveryOptions): Promise<Recovere
   const validEnd = verified.end
   if (validEnd.position > flushed.end.position) {
     await rewriteInPlace(open, { position: flushed.end.position, endPosition: validEnd.position })
-    await open.handle.sync()
+    await open.file.sync()
   }
   const recovered = { endOffset: validEnd.offset, corruptions, isCorruptToEndOfFile: false }
   const bytes = open.sizeBytes - validEnd.position
@@ -184,6 +184,6 @@ async function rewriteInPlace(open: OpenSegment, range: FileRange): Promise<void
   for (let position = range.position; position < range.endPosition; position += chunk.length) {
     const bytes = chunk.subarray(0, Math.min(chunk.length, range.endPosition - position))
     await readFully(open.handle, bytes, position)
-    await writeFully(open.handle, [bytes], position)
+    await writeFully(open.file, [bytes], position)
   }
 }

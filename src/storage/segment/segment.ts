@@ -14,6 +14,7 @@ import { type FileOwner, SegmentRemovedError } from './pooled-file.ts'
 import type { PooledFileSystem } from './pooled-files.ts'
 import type { CachedSegment, SegmentCache } from './segment-cache.ts'
 import { removeIndexFiles, type SegmentFilePaths, segmentFiles } from './segment-files.ts'
+import type { WriteBufferUsage } from './write-buffer.ts'
 
 export interface SegmentContext {
   readonly fileSystem: PooledFileSystem
@@ -22,6 +23,8 @@ export interface SegmentContext {
   readonly cpu: ChecksumsAndCodecs
   readonly log: Log
   readonly indexIntervalBytes: number
+  /** Absent for a log that does not use the journal. */
+  readonly writeBuffers?: WriteBufferUsage | undefined
 }
 
 /**
@@ -82,7 +85,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     } catch {
       // Ignore a failed open: the read that started it reports the error.
     }
-    await this.#openSegment?.handle.waitForOpenOrClose()
+    await this.#openSegment?.file.waitForOpenOrClose()
   }
 
   get isRemovedFromLog(): boolean {
@@ -150,8 +153,9 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     const open = this.#openSegment
     this.#openSegment = null
     this.#isActive = false
-    if (open !== null) this.#context.cache.indexBudget.remove(open)
-    await open?.handle.close()
+    if (open === null) return
+    this.#context.cache.indexBudget.remove(open)
+    await open.file.close()
   }
 
   /** Removes the files, the log file last: recovery ignores indexes without one. The caller syncs the directory. */
@@ -179,7 +183,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
       if (discardContent) await handle.truncate(0)
       const openSegment = new OpenSegment({
         ...this.#openSegmentOptions(),
-        handle,
+        file: handle,
         sizeBytes: await handle.size(),
       })
       if (discardContent) await openSegment.removeIndexFiles()
@@ -207,7 +211,7 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
     try {
       const openSegment = new OpenSegment({
         ...this.#openSegmentOptions(),
-        handle,
+        file: handle,
         sizeBytes: await handle.size(),
       })
       const { indexBudget } = this.#context.cache
@@ -243,8 +247,8 @@ export class Segment implements LogSegment, CachedSegment, FileOwner {
   }
 
   #openSegmentOptions() {
-    const { fileSystem, indexIntervalBytes } = this.#context
-    return { fileSystem, files: this.files, baseOffset: this.baseOffset, indexIntervalBytes }
+    const { fileSystem, indexIntervalBytes, writeBuffers } = this.#context
+    return { fileSystem, files: this.files, baseOffset: this.baseOffset, indexIntervalBytes, writeBuffers }
   }
 }
 

@@ -53,7 +53,7 @@ export class SegmentRewrite {
       fileSystem,
       files: this.#files,
       baseOffset,
-      handle,
+      file: handle,
       sizeBytes: 0,
       indexIntervalBytes,
     })
@@ -108,7 +108,7 @@ async function append(target: OpenSegment, parts: readonly Uint8Array[]): Promis
       `Compaction would enlarge ${target.files.log} beyond ${REWRITTEN_SEGMENT_MAX_BYTES} bytes, so the segment stays. Lower segment.bytes for later ones.`,
     )
   }
-  await writeFully(target.handle, parts, position)
+  await writeFully(target.file, parts, position)
   for (const batch of parts) target.indexAppendedBatches(batch)
 }
 
