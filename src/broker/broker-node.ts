@@ -12,6 +12,7 @@ import type { CurrentSettings } from '../metadata/settings/current-settings.ts'
 import { VltavaError } from '../model/errors.ts'
 import { type MetadataOffset, type NodeId, partitionKey } from '../model/ids.ts'
 import type { MemoryUse } from '../model/memory-budgets.ts'
+import { JOURNAL_METADATA_VERSION } from '../model/metadata-format-changes.ts'
 import { NO_METADATA_YET_MESSAGE } from '../model/stale-metadata.ts'
 import type { Connection } from '../net/connection.ts'
 import type { Router } from '../net/router.ts'
@@ -224,6 +225,7 @@ export class BrokerNode {
       controllerChannel,
       onImage: ({ after, deletedTopics }) => {
         directory.raiseMetadataVersion(after.metadataVersion)
+        if (after.metadataVersion >= JOURNAL_METADATA_VERSION) directory.enableJournal().catch(() => {})
         for (const topicId of deletedTopics) {
           registry.recordTopicDeletion(topicId)
           counters.forget(topicId)

@@ -4,6 +4,7 @@ import {
   type AlterPartitionResult,
   decideAlterPartition,
 } from '../metadata/decisions/decide-alter-partition.ts'
+import { enableJournalRecords } from '../metadata/decisions/decide-enable-journal.ts'
 import { decideHeartbeat, type HeartbeatResponse } from '../metadata/decisions/decide-heartbeat.ts'
 import { decideProducerIds } from '../metadata/decisions/decide-producer-ids.ts'
 import { decideRegisterBroker } from '../metadata/decisions/decide-register-broker.ts'
@@ -76,9 +77,9 @@ export class BrokerHandlers {
       const decision = decideHeartbeat(context, { ...body, brokerId, appliedByOthers })
       // A heartbeat may report a full disk or unreachable peers, which requires moving partition leaders. If this heartbeat
       // already produces metadata records, the move is left to the next heartbeat.
-      return sessions === null || decision.records.length > 0
-        ? decision
-        : { ...decision, records: sessions.leaderHandover.decide(context).records }
+      const { records } =
+        sessions === null || decision.records.length > 0 ? decision : sessions.leaderHandover.decide(context)
+      return { ...decision, records: [...records, ...enableJournalRecords(context)] }
     }
     return { body: await controller.run(decide) }
   }

@@ -58,6 +58,7 @@ export function applyRecord(draft: ImageDraft, record: MetadataRecord, metadataO
       return
     case 'producer-ids-allocated':
     case 'groups-enabled':
+    case 'journal-enabled':
       return
     case 'topic-created':
       assert(draft.topic(record.topicId) === undefined, `topic id ${record.topicId} is used twice`)

@@ -235,6 +235,8 @@ export const metadataRecordSchema = union({
    * consumer groups.
    */
   'groups-enabled': struct({}),
+  /** Written once all nodes support the write-ahead journal. Brokers then use it, and older releases refuse their directories. */
+  'journal-enabled': struct({}),
   /** The broker's advertised Kafka listener, valid until its next registration. */
   'kafka-address-changed': struct({
     brokerId: nodeIdSchema,

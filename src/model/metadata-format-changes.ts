@@ -22,9 +22,14 @@ export const METADATA_FORMAT_CHANGES = [
   { record: 'acl-added' },
   { record: 'acl-removed' },
   { record: 'quota-changed' },
+  { record: 'journal-enabled' },
 ] as const satisfies readonly MetadataFormatChange[]
 
 /** The newest metadata version that this release reads. 0.1.0 has version 0, and does not send it. */
 export const METADATA_VERSION = METADATA_FORMAT_CHANGES.length
+
+/** Brokers use their journals once the cluster's metadata has reached this version. */
+export const JOURNAL_METADATA_VERSION =
+  METADATA_FORMAT_CHANGES.findIndex((change) => 'record' in change && change.record === 'journal-enabled') + 1
 
 export const metadataVersionSchema = integer(0, 1_000)

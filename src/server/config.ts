@@ -13,6 +13,7 @@ import {
   type TextSetting,
 } from '../metadata/settings/node-settings.ts'
 import { hostInUrl } from '../net/server-address.ts'
+import { JOURNAL_MIN_BYTES } from '../storage/journal/journal-format.ts'
 import {
   type ConfigSources,
   checkSources,
@@ -160,7 +161,16 @@ function checkSettingConflicts(read: Omit<NodeConfig, 'roles' | 'rules' | 'peers
       `must not be above log.disk.usage.max.percent (${integers['log.disk.usage.max.percent']}), got ${integers['log.disk.usage.warn.percent']}`,
     )
   }
+  checkJournalSize(integers['log.journal.bytes'])
   return config
+}
+
+function checkJournalSize(bytes: number): void {
+  if (bytes === 0 || bytes >= JOURNAL_MIN_BYTES) return
+  throw invalidSettingError(
+    'log.journal.bytes',
+    `must be 0 (no journal) or at least ${JOURNAL_MIN_BYTES}, got ${bytes}`,
+  )
 }
 
 function checkHeartbeatTimeout(

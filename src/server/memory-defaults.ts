@@ -9,6 +9,7 @@ const MEMORY_SETTING_MIN_BYTES = 1024 * 1024
 export function withMemoryDefaults(config: NodeConfig, memoryMaxBytes: number): NodeConfig {
   const budgets: readonly (readonly [IntegerSettingName, number])[] = [
     ['log.tail.cache.bytes', budgetBytes('tail_cache', memoryMaxBytes)],
+    ['log.journal.buffer.bytes', budgetBytes('journal', memoryMaxBytes)],
     ['log.producer.state.bytes', budgetBytes('producer_state', memoryMaxBytes)],
     ['queued.max.response.bytes', budgetBytes('fetch_responses', memoryMaxBytes)],
     ['log.cleaner.dedupe.buffer.size', budgetBytes('compaction', memoryMaxBytes)],

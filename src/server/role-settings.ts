@@ -42,6 +42,7 @@ export function storageSettings(
     producerStateBytes,
     indexMaxBytes: budgetBytes('segment_indexes', memoryMaxBytes),
     disk: current.forComponent('disk'),
+    journal: current.forComponent('journal'),
     openFilesMax: splitFileDescriptorLimit(descriptorsMax).files,
     flushesMax: Math.max(1, Math.floor((threadPoolSize * 3) / 4)),
   }

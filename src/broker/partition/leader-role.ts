@@ -137,7 +137,7 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
       origin: 'producer',
       needsKeys: this.#limits.cleanupCompacts,
     })
-    return this.log.appendAsLeader(batches, this.leaderEpoch, isPipelined)
+    return this.log.appendAsLeader(batches, this.leaderEpoch, { isPipelined, acksOnFlush: acks === -1 })
   }
 
   written(endOffset: Offset): void {

@@ -136,7 +136,6 @@ export class LocalLogs {
   async delete(key: PartitionKey, topic: TopicImage | null): Promise<void> {
     const { directory, environment } = this.#options
     const target = partitionOfKey(key)
-    await directory.closePartition(target)
     const delayMs = topic === null ? undefined : topicConfigOf(topic.configs).fileDeleteDelayMs
     await directory.deletePartition(target, delayMs)
     this.#partitionsOnDisk.delete(key)

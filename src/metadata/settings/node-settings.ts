@@ -373,6 +373,26 @@ export const NODE_SETTINGS = {
     { unit: 'bytes', fallback: 64 * MIB, min: 0, max: 64 * 1024 * MIB },
     'Memory for recent records of all partitions. The default is an eighth of what the process may use where that is less.',
   ),
+  'log.journal.bytes': readOnlySetting(
+    'journal.fileBytes',
+    { unit: 'bytes', fallback: 64 * MIB, min: 0, max: 4 * 1024 * MIB },
+    'The size of the write-ahead journal, in which small appends to all partitions share one fsync. 0 turns it off; otherwise at least 16 KiB.',
+  ),
+  'log.journal.buffer.bytes': readOnlySetting(
+    'journal.bufferBytes',
+    { unit: 'bytes', fallback: 16 * MIB, min: 8 * 1024, max: 4 * 1024 * MIB },
+    'Memory for records that are in the journal but not yet in their segments. As much disk space is reserved. The default is a 32nd of what the process may use where that is less.',
+  ),
+  'log.journal.append.max.bytes': readOnlySetting(
+    'journal.appendMaxBytes',
+    { unit: 'bytes', fallback: 32 * 1024, min: 0, max: MIB },
+    'Larger appends to a partition bypass the journal, so that they are written only once.',
+  ),
+  'log.journal.checkpoint.interval.ms': readOnlySetting(
+    'journal.checkpointIntervalMs',
+    { unit: 'ms', fallback: 60_000, min: 1, max: DAY_MS },
+    'The longest time that records stay only in the journal. A checkpoint also starts when the journal is half full.',
+  ),
   'log.producer.state.bytes': readOnlySetting(
     'storage.producerStateBytes',
     { unit: 'bytes', fallback: 128 * MIB, min: 0, max: 64 * 1024 * MIB },

@@ -13,6 +13,7 @@ type MemoryReader = (node: MetricsSource) => MemoryUse | undefined
 
 const MEMORY_READERS: Readonly<Record<MemoryBudgetName, MemoryReader>> = {
   tail_cache: ({ broker }) => broker?.services.directory.memory.tailCache,
+  journal: ({ broker }) => broker?.services.directory.memory.journal,
   segment_indexes: ({ broker }) => broker?.services.directory.memory.indexes,
   producer_state: ({ broker }) => broker?.services.directory.memory.producers,
   fetch_responses: ({ broker }) => broker?.responseBudget,

@@ -44,6 +44,9 @@ export class NodeLifecycle<State extends { readonly clock: Clock }> {
   }
 }
 
+/** The default journal is preallocated, which would cost every node of a test 80 MiB of memory or disk writes. */
+const SMALL_JOURNAL = { 'log.journal.bytes': 512 * 1024, 'log.journal.buffer.bytes': 256 * 1024 } as const
+
 type ServerOptions = Pick<NodeServerOptions, 'secret' | 'software'> & {
   readonly flags: ConfigSource
   readonly environment: Omit<Environment, 'clock' | 'process' | 'cpu' | 'hashing' | 'mac'>
@@ -55,7 +58,7 @@ export function startServer(
 ): Promise<NodeServer> {
   return NodeServer.start({
     ...rest,
-    config: readConfig({ flags, environment: {}, file: null }),
+    config: readConfig({ flags: { ...SMALL_JOURNAL, ...flags }, environment: {}, file: null }),
     environment: {
       ...environment,
       clock: run.haltableClock,

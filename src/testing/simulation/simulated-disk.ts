@@ -8,6 +8,7 @@ import {
   posixError,
   randomPowerLoss,
 } from '../../storage/files/memory-file-system.ts'
+import { JOURNAL_FILE } from '../../storage/journal/journal-format.ts'
 import { randomChance, randomExponential } from '../process/random-choices.ts'
 
 export interface DiskFaults {
@@ -17,7 +18,7 @@ export interface DiskFaults {
   readonly shortWritesPerMille: number
   /** How many of 1,000 fsyncs fail. A failed fsync may lose its data. */
   readonly failedSyncsPerMille: number
-  /** Whether writes, mkdir and link fail with ENOSPC. */
+  /** Whether mkdir, link, and all writes except those to the preallocated journal fail with ENOSPC. */
   readonly full: boolean
   /** Whether only segment writes fail with ENOSPC, as on a real node, which rejects records while checkpoints still fit. */
   readonly isFullForSegmentWrites: boolean
@@ -50,6 +51,7 @@ const OPERATIONS_NEEDING_SPACE: ReadonlySet<FileOperation['kind']> = new Set([
   'makeDirectory',
   'link',
 ])
+const PREALLOCATED_FILE = `/${JOURNAL_FILE}`
 const SEGMENT_PATH_PATTERN = /\/topics\/.*\.log$/
 /** The share of operations other than fsync that take no virtual time, as if served by the page cache. */
 const ZERO_LATENCY_IO_PERCENT = 40
@@ -109,7 +111,7 @@ export class SimulatedDisk {
     const { random, onFault } = this.#options
     const { shortWritesPerMille, failedSyncsPerMille, full, isFullForSegmentWrites } = this.faults
     if (
-      (full && OPERATIONS_NEEDING_SPACE.has(kind)) ||
+      (full && OPERATIONS_NEEDING_SPACE.has(kind) && !path.endsWith(PREALLOCATED_FILE)) ||
       (isFullForSegmentWrites && kind === 'write' && SEGMENT_PATH_PATTERN.test(path))
     ) {
       onFault('disk-full')
