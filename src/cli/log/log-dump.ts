@@ -10,9 +10,10 @@ import { plural } from '../terminal/output.ts'
 import { EXIT, jsonForOutput, printToStderr, type Terminal, write } from '../terminal/terminal.ts'
 import { parseInteger, parseOptionalInteger } from '../terminal/text-options.ts'
 import { withFileErrors } from './log-access.ts'
-import { overviewAsText, smallFileAsText } from './log-overview.ts'
+import { journalAsText, overviewAsText, smallFileAsText } from './log-overview.ts'
 
 type BatchItem = Extract<DumpItem, { type: 'batch' }>
+type JournalEntryItem = Extract<DumpItem, { type: 'journal-entry' }>
 
 export interface LogDumpOptions {
   readonly records?: boolean
@@ -64,6 +65,10 @@ function withoutCredentials(item: DumpItem): DumpItem {
 function isCorrupt(item: DumpItem): boolean {
   if (item.type === 'garbage') return true
   if (item.type === 'batch') return !item.isCrcRight
+  if (item.type === 'journal') {
+    const { validHeaderCopies, corruptPositions, corruptTailPosition } = item.overview
+    return validHeaderCopies < 2 || corruptPositions.length > 0 || corruptTailPosition !== null
+  }
   return item.type === 'small-file' && item.content.status === 'damaged'
 }
 
@@ -78,6 +83,8 @@ function asJson(item: DumpItem): string {
       return JSON.stringify({ type: item.type, ...item.entry })
     case 'small-file':
       return JSON.stringify({ type: item.type, name: item.name, ...item.content })
+    case 'journal-entry':
+      return JSON.stringify({ type: item.type, ...journalEntryFields(item) })
     default:
       return JSON.stringify(item)
   }
@@ -92,6 +99,11 @@ function batchFields({ header, isCrcRight }: BatchItem) {
     crc: crc.toString(16).padStart(8, '0'),
     isCrcRight,
   }
+}
+
+function journalEntryFields({ sequence, entry, isVoid }: JournalEntryItem) {
+  const segmentBaseOffset = entry.kind === 'batches' ? entry.segmentBaseOffset : null
+  return { sequence, kind: entry.kind, log: entry.key, segmentBaseOffset, isVoid }
 }
 
 function recordFields({ offset, timestampMs, key, value, headers }: RecordView) {
@@ -130,7 +142,17 @@ function asText(item: DumpItem): string {
       return item.text
     case 'directory':
       return overviewAsText(item.overview)
+    case 'journal':
+      return journalAsText(item.overview)
+    case 'journal-entry':
+      return journalEntryAsText(item)
   }
+}
+
+function journalEntryAsText({ sequence, entry, isVoid }: JournalEntryItem): string {
+  const start = `sector ${sequence}  ${entry.key}`
+  if (entry.kind === 'fence') return `${start}  fence: its earlier entries are void`
+  return `${start}  segment ${entry.segmentBaseOffset}${isVoid ? '  void' : ''}`
 }
 
 function batchAsText({ position, header, isCrcRight }: BatchItem): string {

@@ -1,18 +1,31 @@
 import type { DirectoryOverview, LogOverview } from '../../storage/inspect/directory-overview.ts'
+import type { JournalOverview } from '../../storage/inspect/journal-inspection.ts'
 import type { StateFile } from '../../storage/inspect/state-files.ts'
 import { formatByteSize, formatColumns, plural } from '../terminal/output.ts'
 
 export function overviewAsText(overview: DirectoryOverview): string {
-  const { path, isDataDirectory, smallFiles, logs, foreign } = overview
+  const { path, isDataDirectory, smallFiles, journal, logs, foreign } = overview
   const parts = [isDataDirectory ? `data directory ${path}` : `log ${path}`]
   // Skip the recovery point and high watermark checkpoints, whose offsets are printed with each log.
   const shown = smallFiles.filter(({ name }) => name !== 'recovery-points' && name !== 'high-watermarks')
   if (shown.length > 0)
     parts.push(shown.map(({ name, content }) => smallFileAsText(name, content)).join('\n'))
+  if (isDataDirectory && journal !== null) parts.push(journalAsText(journal))
   if (isDataDirectory) parts.push(logsAsText(logs))
   else parts.push(...logs.map(logAsText))
   if (foreign.length > 0) parts.push(`left alone, as they are nothing of Vltava's:\n${foreign.join('\n')}`)
   return parts.join('\n\n')
+}
+
+export function journalAsText(journal: JournalOverview): string {
+  const { validHeaderCopies, usedBytes, sizeBytes, corruptPositions, corruptTailPosition } = journal
+  if (validHeaderCopies === 0) return 'journal: DAMAGED: it has no valid header'
+  return [
+    `journal: ${formatByteSize(usedBytes)} of ${formatByteSize(sizeBytes)} in use`,
+    ...(validHeaderCopies === 1 ? ['DAMAGED: one copy of its header'] : []),
+    ...corruptPositions.map((position) => `DAMAGED at position ${position}`),
+    ...(corruptTailPosition === null ? [] : [`DAMAGED: its last round, at position ${corruptTailPosition}`]),
+  ].join('; ')
 }
 
 function logsAsText(logs: readonly LogOverview[]): string {
@@ -29,7 +42,13 @@ function logsAsText(logs: readonly LogOverview[]): string {
   return formatColumns([header, ...rows])
 }
 
-function logAsText({ segments, recoveryPoint, highWatermark, smallFiles }: LogOverview): string {
+function logAsText({
+  segments,
+  recoveryPoint,
+  highWatermark,
+  journalEndOffset,
+  smallFiles,
+}: LogOverview): string {
   const header = ['BASE OFFSET', 'SIZE', 'OFFSET ENTRIES', 'TIME ENTRIES']
   const rows = segments.map(({ baseOffset, sizeBytes, offsetEntries, timeEntries }) => [
     String(baseOffset),
@@ -41,6 +60,7 @@ function logAsText({ segments, recoveryPoint, highWatermark, smallFiles }: LogOv
   const files = smallFiles.map(({ name, content }) => smallFileAsText(name, content))
   return [
     `${plural(segments.length, 'segment')}, ${formatByteSize(totalBytes(segments))}; ${offsets}`,
+    ...(journalEndOffset === null ? [] : [`the journal has records below offset ${journalEndOffset}`]),
     ...files,
     formatColumns([header, ...rows]),
   ].join('\n')

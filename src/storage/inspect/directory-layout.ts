@@ -5,6 +5,7 @@ import { isLockName } from '../directory/directory-lock.ts'
 import { isPartitionName, isTopicId } from '../directory/topic-directories.ts'
 import { directoryOf, type FileSystem, joinPath } from '../files/file-system.ts'
 import { baseOffsetOfLogFile } from '../segment/segment-files.ts'
+import { isJournalName } from './journal-inspection.ts'
 import { isStateFile } from './state-files.ts'
 
 export const METADATA_LOG_KEY: PartitionKey = 'metadata/0'
@@ -46,7 +47,10 @@ async function dataDirectoryLayout(fileSystem: FileSystem, path: string): Promis
     const entryPath = joinPath(path, name)
     if (name === 'topics' && isDirectory) await collectPartitionLogs(fileSystem, entryPath, { logs, foreign })
     else if (name === 'metadata' && isDirectory) logs.push({ directory: entryPath, key: METADATA_LOG_KEY })
-    else if (isDirectory || !(isStateFile(name) || isLockName(name) || name.endsWith('.tmp'))) {
+    else if (
+      isDirectory ||
+      !(isStateFile(name) || isLockName(name) || isJournalName(name) || name.endsWith('.tmp'))
+    ) {
       foreign.push(entryPath)
     }
   }

@@ -1,11 +1,13 @@
-// Summarises a data directory or one log directory from its state files and segment sizes, without reading batches.
+// Summarises a data directory or one log directory from its state files, journal and segment sizes, without reading segments.
 import type { Offset } from '../../model/ids.ts'
 import type { FileDependencies } from '../files/atomic-file.ts'
 import { type FileSystem, isNotFound, joinPath } from '../files/file-system.ts'
+import { JOURNAL_FILE } from '../journal/journal-format.ts'
 import { OFFSET_INDEX_ENTRY_BYTES } from '../segment/offset-index.ts'
 import { baseOffsetOfLogFile, segmentFiles } from '../segment/segment-files.ts'
 import { TIME_INDEX_ENTRY_BYTES } from '../segment/time-index.ts'
 import { detectLayout, type LogLocation } from './directory-layout.ts'
+import { type JournalOverview, readJournalContent } from './journal-inspection.ts'
 import { checkpointOffsets, isStateFile, readStateFile, type StateFile } from './state-files.ts'
 
 interface SegmentOverview {
@@ -20,6 +22,8 @@ export interface LogOverview extends LogLocation {
   readonly segments: readonly SegmentOverview[]
   readonly recoveryPoint: Offset | null
   readonly highWatermark: Offset | null
+  /** The end of the log's records in the journal; null if it has none there. */
+  readonly journalEndOffset: Offset | null
   readonly smallFiles: readonly NamedStateFile[]
 }
 
@@ -33,6 +37,8 @@ export interface DirectoryOverview {
   readonly isDataDirectory: boolean
   /** The top-level state files of the data directory; empty for a single log. */
   readonly smallFiles: readonly NamedStateFile[]
+  /** null if the data directory has none. */
+  readonly journal: JournalOverview | null
   readonly logs: readonly LogOverview[]
   readonly foreign: readonly string[]
 }
@@ -46,6 +52,8 @@ export async function readOverview(dependencies: FileDependencies, path: string)
       : checkpointOffsets(await readStateFile(dependencies, { directory: dataPath, name }))
   const recoveryPoints = await offsets('recovery-points')
   const highWatermarks = await offsets('high-watermarks')
+  const content =
+    dataPath === null ? null : await readJournalContent(dependencies, joinPath(dataPath, JOURNAL_FILE))
   const found: LogOverview[] = []
   for (const { directory, key } of logs) {
     found.push({
@@ -54,11 +62,12 @@ export async function readOverview(dependencies: FileDependencies, path: string)
       segments: await listSegments(dependencies, directory),
       recoveryPoint: recoveryPoints.get(key ?? '') ?? null,
       highWatermark: highWatermarks.get(key ?? '') ?? null,
+      journalEndOffset: content?.endOffsets.get(key ?? '') ?? null,
       smallFiles: await readStateFiles(dependencies, directory),
     })
   }
   const smallFiles = isDataDirectory ? await readStateFiles(dependencies, path) : []
-  return { path, isDataDirectory, smallFiles, logs: found, foreign }
+  return { path, isDataDirectory, smallFiles, journal: content?.overview ?? null, logs: found, foreign }
 }
 
 async function readStateFiles(

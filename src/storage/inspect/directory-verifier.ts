@@ -3,7 +3,9 @@ import type { Process } from '../../base/process.ts'
 import { readLockOwnerPid } from '../directory/directory-lock.ts'
 import { type FileDependencies, isObject } from '../files/atomic-file.ts'
 import { joinPath } from '../files/file-system.ts'
+import { JOURNAL_FILE } from '../journal/journal-format.ts'
 import { type DirectoryLayout, detectLayout, type LogLocation, METADATA_LOG_KEY } from './directory-layout.ts'
+import { type JournalContent, readJournalContent } from './journal-inspection.ts'
 import { type VerifiedLog, verifyLog } from './log-verifier.ts'
 import { readOnlyFileSystem } from './read-only-file-system.ts'
 import type { VerifyContext } from './segment-check.ts'
@@ -85,6 +87,9 @@ class DirectoryVerifier {
     const recoveryPoints = checkpointOffsets(await this.#readDataDirStateFile('recovery-points'))
     const highWatermarks = checkpointOffsets(await this.#readDataDirStateFile('high-watermarks'))
     if (isDataDirectory && dataPath !== null) await this.#checkDataDirStateFiles(dataPath, recoveryPoints)
+    const journalPath = dataPath === null ? null : joinPath(dataPath, JOURNAL_FILE)
+    const journal = journalPath === null ? null : await readJournalContent(this.#context, journalPath)
+    if (isDataDirectory && journalPath !== null) await this.#checkJournal(journalPath, journal)
     for (const path of foreign) this.#reportInfoNote(path, 'is no file of a data directory; it is left alone')
     for (const location of logs) {
       this.#options.signal.throwIfAborted()
@@ -92,6 +97,7 @@ class DirectoryVerifier {
         directory: location.directory,
         recoveryPoint: recoveryPoints.get(location.key ?? '') ?? 0,
         highWatermark: highWatermarks.get(location.key ?? '') ?? null,
+        journalEndOffset: journal?.endOffsets.get(location.key ?? '') ?? 0,
       })
       await this.#checkLogStateFiles(location, verified)
       this.#progress.logs++
@@ -139,6 +145,51 @@ class DirectoryVerifier {
           'Nothing to do if its topic was deleted. Else the broker reports it and copies it from its leader.',
       })
     }
+  }
+
+  async #checkJournal(path: string, journal: JournalContent | null): Promise<void> {
+    const meta = await this.#readDataDirStateFile('meta.json')
+    if (meta.status !== 'ok' || !isObject(meta.data) || meta.data['hasJournal'] !== true) return
+    if (journal === null || journal.overview.validHeaderCopies === 0) {
+      const what = journal === null ? 'is missing' : 'has no valid header'
+      const isCleanStop = (await this.#readDataDirStateFile('clean-shutdown')).status === 'ok'
+      if (isCleanStop) this.#addWarning(path, what, 'It was empty; the next start creates a new one.')
+      else this.#addCorruption(path, what, JOURNAL_CORRUPT_ADVICE)
+      return
+    }
+    const { overview, entries, endOffsets } = journal
+    const { validHeaderCopies, corruptPositions, corruptTailPosition } = overview
+    if (validHeaderCopies === 1)
+      this.#addWarning(path, 'has one corrupt copy of its header', 'The next checkpoint writes both again.')
+    for (const position of corruptPositions) {
+      const what = 'is corrupt here, so any log may lack its last records'
+      this.#findings.add({
+        severity: 'damage',
+        path,
+        position,
+        offset: null,
+        what,
+        advice: JOURNAL_CORRUPT_ADVICE,
+      })
+    }
+    if (corruptTailPosition !== null) {
+      const what = 'ends in a corrupt round, which may have been acknowledged'
+      const advice = 'The next start drops it, and the replicas fetch its records again.'
+      this.#findings.add({
+        severity: 'warning',
+        path,
+        position: corruptTailPosition,
+        offset: null,
+        what,
+        advice,
+      })
+    }
+    if (entries === 0) return
+    const counts = `entries: ${entries}, logs: ${endOffsets.size}`
+    this.#reportInfoNote(
+      path,
+      `has records that the next start or checkpoint writes to their segments (${counts})`,
+    )
   }
 
   async #checkLogStateFiles({ directory, key }: LogLocation, verified: VerifiedLog): Promise<void> {
@@ -209,6 +260,9 @@ class DirectoryVerifier {
   }
 }
 
+const JOURNAL_CORRUPT_ADVICE =
+  'After a crash, the next start takes all replicas of this directory out of the ISR until they have caught up. A running broker ' +
+  'has the records in memory: stop it cleanly, and check the disk.'
 const CANNOT_START_ADVICE =
   'The node does not start. Restore the file from a backup, or start on an empty directory.'
 const LOST_RAFT_VOTE_ADVICE =

@@ -6,12 +6,14 @@ import { isLockName } from '../directory/directory-lock.ts'
 import type { FileDependencies } from '../files/atomic-file.ts'
 import { readSmallFile } from '../files/file-io.ts'
 import { directoryOf, type FileHandle, type FileSystem, fileErrorCodeOf } from '../files/file-system.ts'
+import { JOURNAL_FILE, type JournalBatches } from '../journal/journal-format.ts'
 import type { OffsetPosition } from '../segment/offset-index.ts'
 import { segmentFiles } from '../segment/segment-files.ts'
 import type { TimeIndexEntry } from '../segment/time-index.ts'
 import { type CrcCheckedBatch, walkBatches } from './batch-walk.ts'
 import { type DirectoryOverview, readOverview } from './directory-overview.ts'
 import { parseOffsetEntries, parseTimeEntries } from './index-check.ts'
+import { type JournalItem, walkJournal } from './journal-inspection.ts'
 import { readOnlyFileSystem } from './read-only-file-system.ts'
 import { isStateFile, readStateFile, type StateFile } from './state-files.ts'
 
@@ -38,6 +40,7 @@ export type DumpItem =
   | { readonly type: 'small-file'; readonly name: string; readonly content: StateFile }
   | { readonly type: 'lock'; readonly text: string }
   | { readonly type: 'directory'; readonly overview: DirectoryOverview }
+  | JournalItem
 
 /** @throws VltavaError INVALID_ARGUMENT if the file name is not recognised; file system errors. */
 export async function* dump(options: DumpOptions): AsyncGenerator<DumpItem> {
@@ -61,7 +64,8 @@ export async function* dump(options: DumpOptions): AsyncGenerator<DumpItem> {
     for (const entry of parseTimeEntries(await readOrEmpty(fileSystem, path), baseOffset)) {
       if (entry.offset >= fromOffset) yield { type: 'time-entry', entry }
     }
-  } else if (isStateFile(plainName)) {
+  } else if (plainName === JOURNAL_FILE) yield* dumpJournal({ ...options, fileSystem })
+  else if (isStateFile(plainName)) {
     yield {
       type: 'small-file',
       name,
@@ -77,7 +81,7 @@ function unknownFileError(path: string): VltavaError {
     'INVALID_ARGUMENT',
     `${path}: the name is none of a file of Vltava's. Files are told apart by their names: <base offset in 20 digits>.log, ` +
       '.index or .timeindex, meta.json, recovery-points, high-watermarks, leader-epochs, clean-shutdown, broker-epoch, ' +
-      'formation, hard-state, lock. Give a copy the name of the original.',
+      'formation, hard-state, journal, lock. Give a copy the name of the original.',
   )
 }
 
@@ -113,6 +117,41 @@ async function* dumpSegment(options: DumpOptions, baseOffset: Offset): AsyncGene
   } finally {
     await handle.close()
   }
+}
+
+/** Each entry is followed by its batches, whose positions are those in the segment file. */
+async function* dumpJournal(options: DumpOptions): AsyncGenerator<DumpItem> {
+  for await (const item of walkJournal(options, options.path)) {
+    if (item.type === 'journal' || item.entry.kind === 'fence') yield item
+    else {
+      const batches = await journaledBatches(options, item.entry)
+      if (batches.length > 0) yield item
+      for (const found of batches) {
+        yield batchItem(found)
+        if (options.records) yield* recordItems(options, found)
+      }
+    }
+  }
+}
+
+async function journaledBatches(
+  { cpu, fromOffset }: DumpOptions,
+  { position, bytes }: JournalBatches,
+): Promise<CrcCheckedBatch[]> {
+  const read = async (target: Uint8Array, at: number): Promise<number> => {
+    const part = bytes.subarray(at - position, at - position + target.length)
+    target.set(part)
+    return part.length
+  }
+  const batches: CrcCheckedBatch[] = []
+  for await (const found of walkBatches({
+    handle: { read },
+    cpu,
+    position,
+    endPosition: position + bytes.length,
+  }))
+    if (found.kind === 'batch' && found.nextOffset > fromOffset) batches.push(found)
+  return batches
 }
 
 function batchItem({ bytes, at, position, isCrcRight }: CrcCheckedBatch): DumpItem {

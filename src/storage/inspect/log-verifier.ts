@@ -19,6 +19,8 @@ interface LogToVerify {
   /** All records below this offset were flushed; 0 if unknown. */
   readonly recoveryPoint: Offset
   readonly highWatermark: Offset | null
+  /** The end of the log's records in the journal, which the segments may lack; 0 if it has none. */
+  readonly journalEndOffset: Offset
 }
 
 export interface VerifiedLog {
@@ -63,6 +65,7 @@ class LogVerifier {
       endOffset = checked.endOffset
       leaderEpoch = checked.leaderEpoch
     }
+    endOffset = Math.max(endOffset, this.#log.journalEndOffset)
     // Re-read the epochs if a broker is running: it may have started an epoch since, and writes the file before the batches.
     this.#checkEpochs(
       this.#context.isDirectoryInUse ? await this.#readEpochs() : stored,

@@ -265,7 +265,7 @@ describe('log verify', () => {
         signal: new AbortController().signal,
         onBatch: () => {},
       },
-      { directory: LOG_PATH, recoveryPoint: COUNT, highWatermark: COUNT },
+      { directory: LOG_PATH, recoveryPoint: COUNT, journalEndOffset: 0, highWatermark: COUNT },
     )
     // Of indexes that are made again it warns.
     const told = findings.storedIssues.filter(({ severity }) => severity !== 'warning')

@@ -1,0 +1,70 @@
+import { describe, expect, it } from 'vitest'
+import { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import { verifyDirectory } from '../../../src/storage/inspect/directory-verifier.ts'
+import { dump } from '../../../src/storage/inspect/file-dump.ts'
+import { HEADER_POSITIONS, RING_POSITION, SECTOR_BYTES } from '../../../src/storage/journal/journal-format.ts'
+import { KEY0, P0, PATH } from '../directory-fixtures.ts'
+import { cpu } from '../fixtures.ts'
+import { appendEach, JOURNAL_PATH, openJournaled } from '../journal/journal-fixtures.ts'
+
+/** Rounds of one sector each: a, b, two fences, c, d. The last two are in no segment. */
+async function crashedDisk(): Promise<MemoryFileSystem> {
+  const disk = new MemoryFileSystem()
+  const { open, directory } = await openJournaled(disk)
+  const log = await open(P0)
+  await appendEach(log, ['a', 'b'])
+  await log.truncateTo(1)
+  await appendEach(log, ['c', 'd'])
+  await directory.checkpoint(new Map([[KEY0, 3]]))
+  return disk.afterPowerLoss()
+}
+
+async function findings(fileSystem: MemoryFileSystem): Promise<string[]> {
+  const { signal } = new AbortController()
+  const report = await verifyDirectory({
+    fileSystem,
+    cpu,
+    path: PATH,
+    signal,
+    process: { isRunning: () => false },
+  })
+  return report.findings.map(({ severity, position, what }) => `${severity} @${position} ${what}`)
+}
+
+describe('log verify with a journal', () => {
+  it('records that are only in the journal -> a note, and no warning about the high watermark', async () => {
+    expect(await findings(await crashedDisk())).toEqual([
+      'note @null has records that the next start or checkpoint writes to their segments (entries: 2, logs: 1)',
+    ])
+  })
+
+  it.each([
+    ['a sector inside', [RING_POSITION + 20], /^damage @8192 is corrupt here/],
+    ['the last round', [RING_POSITION + 5 * SECTOR_BYTES + 20], /^warning @10752 ends in a corrupt round/],
+    ['one header copy', [15], /^warning @null has one corrupt copy/],
+    ['both header copies', HEADER_POSITIONS.map((at) => at + 15), /^damage @null has no valid header/],
+  ])('a flipped bit in %s -> reported', async (_, positions, expected) => {
+    const disk = await crashedDisk()
+    for (const position of positions) disk.flip(JOURNAL_PATH, position, 1)
+    expect(await findings(disk)).toContainEqual(expect.stringMatching(expected))
+  })
+
+  it('the file is missing after a crash -> damage', async () => {
+    const disk = await crashedDisk()
+    await disk.remove(JOURNAL_PATH)
+    expect(await findings(disk)).toContainEqual(expect.stringMatching(/^damage @null is missing/))
+  })
+})
+
+describe('log dump of a journal', () => {
+  it('-> its overview, then entries with their batches and records, and fences', async () => {
+    const items = []
+    const options = { fileSystem: await crashedDisk(), cpu, path: JOURNAL_PATH, records: true, fromOffset: 1 }
+    for await (const item of dump(options)) {
+      if (item.type === 'journal') items.push(item.overview.usedBytes)
+      if (item.type === 'journal-entry') items.push(item.isVoid ? 'void' : item.entry.kind)
+      if (item.type === 'record') items.push(cpu.decodeUtf8(item.record.value!))
+    }
+    expect(items).toEqual([6 * SECTOR_BYTES, 'void', 'b', 'fence', 'fence', 'batches', 'c', 'batches', 'd'])
+  })
+})
