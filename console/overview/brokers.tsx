@@ -44,6 +44,7 @@ export function Brokers({
       cell: ({ answer }) =>
         answer?.diskBytes ? `${byteSize(answer.diskFreeBytes)} of ${byteSize(answer.diskBytes)}` : '–',
     },
+    { title: 'Journal', isNumber: true, cell: ({ answer }) => byteSize(answer?.journalBytes ?? null) },
     { title: 'Memory', isNumber: true, cell: ({ answer }) => byteSize(answer?.memoryBytes ?? null) },
   ]
   return (

@@ -10,6 +10,7 @@ import { CLUSTER_METRICS } from './cluster-metrics.ts'
 import { CONTROLLER_METRICS } from './controller-metrics.ts'
 import { GROUP_METRICS } from './group-metrics.ts'
 import { type GroupLagReport, measureGroupLag } from './group-survey.ts'
+import { JOURNAL_METRICS } from './journal-metrics.ts'
 import { MEMORY_METRICS } from './memory-metrics.ts'
 import type { MetricDefinition, MetricsSource } from './metric-row.ts'
 import { PARTITION_METRICS } from './partition-metrics.ts'
@@ -22,6 +23,7 @@ export const METRIC_DEFINITIONS: readonly MetricDefinition[] = [
   ...GROUP_METRICS,
   ...AUDIT_METRICS,
   ...QUOTA_METRICS,
+  ...JOURNAL_METRICS,
   ...MEMORY_METRICS,
   ...CONTROLLER_METRICS,
 ]

@@ -80,6 +80,7 @@ function brokerStats({
     diskBytes: safeOrNull(directory.space?.totalBytes),
     diskFreeBytes: safeOrNull(directory.space?.availableBytes),
     memoryBytes: environment.process.memoryBytes ?? null,
+    journalBytes: directory.journalStats.isActive ? directory.journalStats.usedBytes : null,
     isRoomScarce: directory.isDiskSpaceLow,
     isDiskFull: directory.readOnlyReason !== null,
     offlineLogs: broker.registry.offlineLogs?.length ?? 0,

@@ -4,7 +4,7 @@ import type { Offset } from '../../model/ids.ts'
 import type { Journal, JournaledLog } from '../journal/journal.ts'
 import { type JournalListener, JournalProgress } from '../journal/journal-writer.ts'
 import type { LocalLog } from '../segment/local-log.ts'
-import type { Append } from './append-queue.ts'
+import type { Append, CoalescedAppends } from './append-queue.ts'
 import type { Flusher } from './flusher.ts'
 
 /** A busy log writes its buffer back at this size, without waiting for a checkpoint. */
@@ -67,7 +67,9 @@ export class JournalAppender implements JournaledLog, JournalListener {
   }
 
   /** Call after batches were written straight to the segment. */
-  onBypassed(batches: Uint8Array): void {
+  onBypassed({ appends, sizeBytes }: CoalescedAppends): void {
+    this.#journal?.onBypassed(sizeBytes)
+    const batches = appends.at(-1)!.bytes
     let last = batches.length - 1
     // The loop ends at the magic byte at the latest.
     while (batches[last] === 0) last--

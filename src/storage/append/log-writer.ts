@@ -261,7 +261,7 @@ export class LogWriter {
       tailCache.add(append)
     }
     this.#queue.markDone(group)
-    this.journalAppender.onBypassed(group.appends.at(-1)!.bytes)
+    this.journalAppender.onBypassed(group)
     flusher.onWritten(group.baseOffset, group.endOffset)
     this.#flushIfDue()
     this.#makeReadable(group.endOffset)

@@ -60,7 +60,7 @@ export interface JournalStats extends Readonly<JournalCounters> {
   /** The part of the file that a checkpoint has not freed yet. */
   readonly usedBytes: number
   readonly sizeBytes: number
-  /** Small appends that went to their segments because the journal or its memory was full. */
+  /** Small appends that went to their segments, mostly because the journal or its memory was full. */
   readonly overflowAppends: number
 }
 
@@ -145,12 +145,16 @@ export class Journal {
     const roundSectors = writer.queuedSectorsWith(sizeBytes + ENTRY_OVERHEAD_MAX_BYTES)
     // Keep space for a fence of every log with live entries, including this one, so that a fence never has to wait.
     const fenceSectors = (this.#liveLogs.size + 1) * FENCE_SECTORS
-    const fits =
+    return (
       roundSectors <= this.#roundMaxSectors &&
       this.#usedSectors + roundSectors + fenceSectors <= file.ringSectors &&
       this.writeBuffers.usedBytes + bufferGrowthBytes <= this.#writeBuffersMaxBytes
-    if (!fits) this.#overflowAppends++
-    return fits
+    )
+  }
+
+  /** Call for each write that has gone straight to a segment. */
+  onBypassed(sizeBytes: number): void {
+    if (this.isStarted && sizeBytes <= this.#options.settings.appendMaxBytes) this.#overflowAppends++
   }
 
   /** Call only if `accepts` has just returned true. Resolves when the entry is written. */
