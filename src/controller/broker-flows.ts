@@ -79,7 +79,10 @@ export class BrokerHandlers {
       // already produces metadata records, the move is left to the next heartbeat.
       const { records } =
         sessions === null || decision.records.length > 0 ? decision : sessions.leaderHandover.decide(context)
-      return { ...decision, records: [...records, ...enableJournalRecords(context)] }
+      return {
+        ...decision,
+        records: body.wantsJournal ? [...records, ...enableJournalRecords(context)] : records,
+      }
     }
     return { body: await controller.run(decide) }
   }

@@ -119,6 +119,8 @@ export const brokerHeartbeat = defineApi({
     kafkaAddress: kafkaAddressSchema,
     /** How many replicas fit into the broker's memory. The controller assigns it no more than that. */
     replicasMax: withOmittedFallback(integer(0, Number.MAX_SAFE_INTEGER), REPLICAS_PER_BROKER_MAX),
+    /** The broker is configured to use a journal, which the controller enables once all nodes support it. */
+    wantsJournal: withOmittedFallback(boolean(), false),
   }),
   response: struct({ fenced: boolean(), mayShutDown: boolean() }),
   errors: ['NOT_CONTROLLER', 'BROKER_ID_NOT_REGISTERED', 'STALE_BROKER_EPOCH'],

@@ -233,6 +233,10 @@ export class LogDirectory {
     return { tailCache: tailCacheBudget, indexes: cache.indexBudget, producers: producerBudget, journal }
   }
 
+  get wantsJournal(): boolean {
+    return this.#options.settings.journal.fileBytes > 0
+  }
+
   get journalStats(): JournalStats {
     return this.#journalManager.journal.stats
   }

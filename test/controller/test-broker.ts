@@ -75,6 +75,7 @@ export class TestBroker {
       diskFull: false,
       kafkaAddress: null,
       replicasMax: REPLICAS_PER_BROKER_MAX,
+      wantsJournal: false,
       ...fields,
     })
   }

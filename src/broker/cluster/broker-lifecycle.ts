@@ -57,7 +57,7 @@ export interface BrokerLifecycleOptions {
   readonly controllerChannel: ControllerChannel
   readonly sleeper: InterruptibleSleep
   readonly previousRun: PreviousRun
-  readonly directory: Pick<LogDirectory, 'setBrokerEpoch' | 'readOnlyReason'>
+  readonly directory: Pick<LogDirectory, 'setBrokerEpoch' | 'readOnlyReason' | 'wantsJournal'>
   readonly registry: LogStatusSource
   readonly prober: Pick<PeerProber, 'unreachablePeers'>
 }
@@ -193,6 +193,7 @@ export class BrokerLifecycle {
           diskFull: directory.readOnlyReason !== null,
           kafkaAddress: this.#options.identity.kafkaAddress ?? null,
           replicasMax: hostedReplicasMax(environment.process.memoryMaxBytes),
+          wantsJournal: directory.wantsJournal,
         },
         // The heartbeat must time out before the broker's session does, even if queued behind a large fetch response.
         {

@@ -72,7 +72,7 @@ function lifecycleAt(
     }),
     sleeper,
     previousRun: { directoryId: directory(4), brokerEpoch: null, cleanShutdown: true },
-    directory: { setBrokerEpoch: () => Promise.resolve(), readOnlyReason: null },
+    directory: { setBrokerEpoch: () => Promise.resolve(), readOnlyReason: null, wantsJournal: false },
     registry: {
       appliedOffset: 1,
       offlineLogs: [],
