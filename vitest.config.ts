@@ -74,7 +74,7 @@ const GROUPS: readonly Group[] = [
       'testing/{cluster/start-cluster,scenario/simulate,simulation/nemesis}',
     ],
   },
-  { name: 'unit', files: ['**/*'], slow: [] },
+  { name: 'unit', files: ['**/*'], slow: ['storage/journal/journal-sweep'] },
 ]
 
 const toPaths = (globs: readonly string[]): string[] => globs.map((glob) => `test/${glob}.test.ts`)

@@ -23,6 +23,8 @@ export const REQUIRED_MARKS: readonly string[] = [
   'log controller-active',
   'log controller-standby',
   'log heartbeat-failed',
+  'log journal-replayed',
+  'log journal-checkpoint-failed',
   'log log-truncated',
   'log metadata-snapshot-installed',
   'log metadata-snapshot-loaded',

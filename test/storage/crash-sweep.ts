@@ -12,7 +12,7 @@ export interface CrashSweep<State> {
   /** The interrupted work. It notes in the state what a client was told. */
   readonly run: (disk: MemoryFileSystem, state: State) => Promise<void>
   /** Looks at a disk after the crash. */
-  readonly check: (disk: MemoryFileSystem, state: State) => Promise<void>
+  readonly check: (disk: MemoryFileSystem, state: State, isKill: boolean) => Promise<void>
   /** Random power losses at each operation; default 3. */
   readonly randomLosses?: number
 }
@@ -45,7 +45,7 @@ async function checkAll<State>(
 ): Promise<void> {
   const check = async (name: string, after: MemoryFileSystem): Promise<void> => {
     try {
-      await sweep.check(after, state)
+      await sweep.check(after, state, name === 'killed')
     } catch (error) {
       throw new Error(`stopped before operation ${crashAt}, then ${name}: ${String(error)}`, { cause: error })
     }

@@ -215,6 +215,18 @@ export class PartitionLog {
     return this.#flusher.recoveryPoint
   }
 
+  /** The end of the active segment that is not in its file yet; null if there is none. For tools that read the files. */
+  get bufferedTail(): {
+    readonly path: string
+    readonly position: number
+    readonly bytes: Uint8Array
+  } | null {
+    if (!this.#localLog.hasBufferedBytes) return null
+    const { path, sizeBytes } = this.#localLog.activeSegmentView
+    const { bytes } = this.#localLog.writeBuffer
+    return { path, position: sizeBytes - bytes.length, bytes }
+  }
+
   /** Non-null while records that are already readable may not be written yet. */
   get pendingWrite(): Promise<void> | null {
     return this.#writer.journalAppender.pendingWrite

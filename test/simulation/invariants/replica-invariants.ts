@@ -102,7 +102,11 @@ export class ReplicaInvariants {
     const history = this.#historyOf(key)
     if (highWatermark > history.endOffset) {
       this.#commits++
-      history.extend(state.log.read(partition.log.logEndOffset), highWatermark, `node ${node.id}`)
+      history.extend(
+        state.log.read(partition.log.logEndOffset, partition.log.bufferedTail),
+        highWatermark,
+        `node ${node.id}`,
+      )
     }
   }
 
@@ -122,7 +126,7 @@ export class ReplicaInvariants {
     const state = this.#stateOf(node, partition)
     const history = this.#historyOf(partition.key)
     history.compactedBelow = partition.log.compaction.compactedBelow
-    const batches = state.log.read(partition.log.logEndOffset)
+    const batches = state.log.read(partition.log.logEndOffset, partition.log.bufferedTail)
     if (state.generation !== state.log.generation) {
       state.generation = state.log.generation
       state.comparedTo = 0

@@ -1,16 +1,17 @@
 // The record batches in the files of one replica. It reads the files itself, because the server's own view would prove nothing.
+// Only the bytes that wait in the write buffer come from the server; after a crash they must be in the files too.
 import type { TopicPartition } from '../../../src/model/ids.ts'
 import {
   baseOffsetOf,
   batchSizeOf,
   crcOf,
   HEADER_BYTES,
-  LOG_OVERHEAD_BYTES,
   leaderEpochOf,
   nextOffsetOf,
 } from '../../../src/record/batch-format.ts'
 import { isEmptyBatch } from '../../../src/record/empty-batch.ts'
 import type { MemoryFileSystem } from '../../../src/storage/files/memory-file-system.ts'
+import type { PartitionLog } from '../../../src/storage/partition-log/partition-log.ts'
 import { baseOffsetOfLogFile } from '../../../src/storage/segment/segment-files.ts'
 import { swapRangeOf } from '../../../src/storage/segment/segment-swap.ts'
 
@@ -22,6 +23,26 @@ export interface StoredBatch {
   readonly crc: number
   /** Whether compaction has removed all records of the batch. */
   readonly isEmpty: boolean
+}
+
+export type BufferedTail = PartitionLog['bufferedTail']
+
+/** The bytes of a segment from a batch boundary on, up to the end of the file or of the write buffer. */
+export type SegmentBytes = (position: number) => Uint8Array
+
+/** @returns null if there is no such file. */
+export function segmentBytes(
+  fileSystem: MemoryFileSystem,
+  path: string,
+  tail: BufferedTail,
+): SegmentBytes | null {
+  const file = fileSystem.peek(path)
+  if (file === null) return null
+  if (tail?.path !== path) return (position) => file.subarray(position)
+  return (position) =>
+    position < tail.position
+      ? file.subarray(position, tail.position)
+      : tail.bytes.subarray(position - tail.position)
 }
 
 interface ScannedSegment {
@@ -53,7 +74,7 @@ export class ReplicaLog {
    * The complete batches below the log end, in order. Bytes behind it are writes in flight, or the rest of failed ones.
    * @param logEndOffset the log end offset of the server
    */
-  read(logEndOffset: number): readonly StoredBatch[] {
+  read(logEndOffset: number, tail: BufferedTail = null): readonly StoredBatch[] {
     const names = logFilesIn(this.#fileSystem.peekNames(this.#path))
     let changed = false
     for (const known of [...this.#segments.keys()]) {
@@ -62,27 +83,31 @@ export class ReplicaLog {
       this.#generation++
       changed = true
     }
-    for (const name of names) changed = this.#scan(name, logEndOffset) || changed
+    for (const name of names) changed = this.#scan(name, logEndOffset, tail) || changed
     if (changed) this.#batches = withoutOverlap(names.map((name) => this.#segments.get(name)?.batches ?? []))
     return this.#batches
   }
 
   /** @returns whether the batches changed */
-  #scan(name: string, logEndOffset: number): boolean {
-    const bytes = this.#fileSystem.peek(`${this.#path}/${name}`)
-    if (bytes === null) return false
+  #scan(name: string, logEndOffset: number, tail: BufferedTail): boolean {
+    const bytesAt = segmentBytes(this.#fileSystem, `${this.#path}/${name}`, tail)
+    if (bytesAt === null) return false
     let segment = this.#segments.get(name)
     let changed = false
-    if (segment === undefined || !isAsBefore(bytes, segment)) {
+    if (segment === undefined || !isAsBefore(bytesAt, segment)) {
       if (segment !== undefined) this.#generation++
       segment = { batches: [], position: 0, lastPosition: 0 }
       this.#segments.set(name, segment)
       changed = true
     }
-    while (segment.position + HEADER_BYTES <= bytes.length) {
-      const sizeBytes = batchSizeOf(bytes, segment.position)
-      if (sizeBytes < HEADER_BYTES || segment.position + sizeBytes > bytes.length) break
-      const batch = batchAt(bytes, segment.position)
+    for (
+      let bytes = bytesAt(segment.position);
+      bytes.length >= HEADER_BYTES;
+      bytes = bytesAt(segment.position)
+    ) {
+      const sizeBytes = batchSizeOf(bytes, 0)
+      if (sizeBytes < HEADER_BYTES || sizeBytes > bytes.length) break
+      const batch = batchAt(bytes, 0)
       if (batch === null || batch.endOffset > logEndOffset) break
       segment.batches.push(batch)
       segment.lastPosition = segment.position
@@ -118,12 +143,12 @@ function withoutOverlap(segments: readonly (readonly StoredBatch[])[]): readonly
 }
 
 /** Whether the last batch that was read is still at its position. After a truncation and new writes it differs. */
-function isAsBefore(bytes: Uint8Array, segment: ScannedSegment): boolean {
+function isAsBefore(bytesAt: SegmentBytes, segment: ScannedSegment): boolean {
   const last = segment.batches.at(-1)
   if (last === undefined) return true
-  if (segment.position > bytes.length || segment.lastPosition + LOG_OVERHEAD_BYTES > bytes.length)
-    return false
-  const now = batchAt(bytes, segment.lastPosition)
+  const bytes = bytesAt(segment.lastPosition)
+  if (bytes.length < segment.position - segment.lastPosition) return false
+  const now = batchAt(bytes, 0)
   return (
     now !== null &&
     now.baseOffset === last.baseOffset &&

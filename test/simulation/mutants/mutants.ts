@@ -3,6 +3,7 @@ import { CANARIES } from './canaries.ts'
 import { CLIENT_MUTANTS } from './client-mutants.ts'
 import { GRAY_MUTANTS } from './gray-mutants.ts'
 import { GROUP_MUTANTS } from './group-mutants.ts'
+import { JOURNAL_MUTANTS } from './journal-mutants.ts'
 import type { Mutant } from './mutant.ts'
 import { PLACEMENT_MUTANTS } from './placement-mutants.ts'
 import { PRODUCER_MUTANTS } from './producer-mutants.ts'
@@ -15,6 +16,7 @@ export const MUTANTS: readonly Mutant[] = [
   ...REPLICATION_MUTANTS,
   ...RAFT_MUTANTS,
   ...STORAGE_MUTANTS,
+  ...JOURNAL_MUTANTS,
   ...CLIENT_MUTANTS,
   ...PRODUCER_MUTANTS,
   ...READ_MUTANTS,

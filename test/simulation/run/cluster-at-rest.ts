@@ -142,7 +142,7 @@ export class ClusterAtRest {
         const { fileSystem } = this.#cluster.node(id).disk
         const { topicId, partition: index, log } = partition
         const stored = { topicId, partition: index, dataDir: DATA_DIR, from, to: log.logEndOffset }
-        return { id, latest: latestRecords(fileSystem, stored) }
+        return { id, latest: latestRecords(fileSystem, stored, log.bufferedTail) }
       })
       for (const { id, latest } of others) {
         const differing = differences(first!.latest, latest)
@@ -204,7 +204,7 @@ export class ClusterAtRest {
     const { fileSystem } = this.#cluster.node(id).disk
     const { topicId, partition: index, log } = partition
     const stored = new ReplicaLog(fileSystem, { topicId, partition: index, dataDir: DATA_DIR })
-    return stored.read(log.logEndOffset)
+    return stored.read(log.logEndOffset, log.bufferedTail)
   }
 }
 

@@ -85,9 +85,22 @@ export function planOf(
   const growing = withGrowth(setting, streams.stream('growth'))
   const failing = withGrayFailure(growing, streams.stream('gray'))
   const timed = withWrongClocks(failing, streams.stream('clocks'))
-  const locked = withAccess(timed, streams.stream('access'))
+  const journaled = withJournal(timed, streams.stream('journal'))
+  const locked = withAccess(journaled, streams.stream('access'))
   if (randomChance(streams.stream('sessions'), 25)) return withSideTopic(locked, 'sessions')
   return withGroup(locked, streams.stream('groups'))
+}
+
+/** Journals that wrap, fill up and are bypassed within a run, and sometimes none. */
+function withJournal(plan: SimulationPlan, random: Random): SimulationPlan {
+  const settings = {
+    ...plan.settings,
+    'log.journal.bytes': randomElement(random, [0, 16, 64, 64, 256, 256]) * 1024,
+    'log.journal.buffer.bytes': randomElement(random, [8, 64]) * 1024,
+    'log.journal.append.max.bytes': randomElement(random, [300, 2_000, 32_768]),
+    'log.journal.checkpoint.interval.ms': randomElement(random, [200, 2_000, 60_000]),
+  }
+  return { ...plan, settings }
 }
 
 function withAccess(plan: SimulationPlan, random: Random): SimulationPlan {
