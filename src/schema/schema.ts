@@ -11,11 +11,20 @@ export type Wire = null | boolean | number | string | Uint8Array | readonly Wire
 export class SchemaError extends Error {
   override readonly name = 'SchemaError'
   readonly path: string
+  readonly problem: string
 
   constructor(path: string, problem: string) {
     super(`${path}: ${problem}`)
     this.path = path
+    this.problem = problem
   }
+}
+
+/** A container decodes its parts with this path and prepends their location to an error, so valid input builds no strings. */
+const RELATIVE_PATH = ''
+
+function prependPath(path: string, thrown: unknown): unknown {
+  return thrown instanceof SchemaError ? new SchemaError(path + thrown.path, thrown.problem) : thrown
 }
 
 export interface SchemaDoc {
@@ -123,7 +132,13 @@ export function list<T>(element: Schema<T>, lengthMax: number): Schema<readonly 
       if (!Array.isArray(wire) || wire.length > lengthMax) {
         throw new SchemaError(path, `must be a list of at most ${lengthMax}, got ${describeWireValue(wire)}`)
       }
-      return wire.map((item, i) => element.decode(item, `${path}[${i}]`))
+      const items: T[] = []
+      try {
+        for (let i = 0; i < wire.length; i++) items.push(element.decode(wire[i], RELATIVE_PATH))
+      } catch (thrown) {
+        throw prependPath(`${path}[${items.length}]`, thrown)
+      }
+      return items
     },
     describe: () => ({
       type: `list of at most ${lengthMax}`,
@@ -188,35 +203,39 @@ type AnySchema = Schema<any>
 
 /** Encoded as an array of the field values, in declaration order. */
 export function struct<F extends Readonly<Record<string, AnySchema>>>(fields: F): Schema<StructValue<F>> {
-  const entries = Object.entries(fields)
-  const alwaysWritten = 1 + entries.findLastIndex(([, { fallback }]) => fallback?.isOmitted !== true)
+  const names = Object.keys(fields)
+  const schemas = Object.values(fields)
+  const alwaysWritten = 1 + schemas.findLastIndex(({ fallback }) => fallback?.isOmitted !== true)
   return {
     encode(value) {
       const values = value as Record<string, unknown>
-      let length = entries.length
-      while (length > alwaysWritten) {
-        const [name, field] = entries[length - 1]!
-        if (values[name] !== field.fallback?.value) break
+      let length = names.length
+      while (length > alwaysWritten && values[names[length - 1]!] === schemas[length - 1]!.fallback!.value)
         length--
-      }
-      const written = length === entries.length ? entries : entries.slice(0, length)
-      return written.map(([name, field]) => field.encode(values[name]))
+      const written = new Array<Wire>(length)
+      for (let i = 0; i < length; i++) written[i] = schemas[i]!.encode(values[names[i]!])
+      return written
     },
     decode(wire, path) {
       if (!Array.isArray(wire))
         throw new SchemaError(path, `must be a list of fields, got ${describeWireValue(wire)}`)
       const value: Record<string, unknown> = {}
-      for (let i = 0; i < entries.length; i++) {
-        const [name, field] = entries[i]!
-        if (i < wire.length) value[name] = field.decode(wire[i], `${path}.${name}`)
-        else if (field.fallback !== undefined) value[name] = field.fallback.value
-        else throw new SchemaError(`${path}.${name}`, 'is missing')
+      let i = 0
+      try {
+        for (; i < names.length; i++) {
+          const field = schemas[i]!
+          if (i < wire.length) value[names[i]!] = field.decode(wire[i], RELATIVE_PATH)
+          else if (field.fallback !== undefined) value[names[i]!] = field.fallback.value
+          else throw new SchemaError(RELATIVE_PATH, 'is missing')
+        }
+      } catch (thrown) {
+        throw prependPath(`${path}.${names[i]}`, thrown)
       }
       return value as StructValue<F>
     },
     describe: () => ({
       type: 'struct',
-      fields: entries.map(([name, field]) => ({ name, doc: field.describe() })),
+      fields: names.map((name, i) => ({ name, doc: schemas[i]!.describe() })),
     }),
   }
 }
@@ -242,10 +261,14 @@ export function union<V extends Readonly<Record<string, AnySchema>>>(variants: V
           path,
           `must be a variant of ${names.join(', ')}, got ${describeWireValue(wire)}`,
         )
-      return {
-        type: name,
-        ...variants[name]!.decode((wire as unknown[])[1], `${path}.${name}`),
-      } as UnionValue<V>
+      try {
+        return {
+          type: name,
+          ...variants[name]!.decode((wire as unknown[])[1], RELATIVE_PATH),
+        } as UnionValue<V>
+      } catch (thrown) {
+        throw prependPath(`${path}.${name}`, thrown)
+      }
     },
     describe: () => ({
       type: 'union',
