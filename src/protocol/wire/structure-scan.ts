@@ -33,19 +33,21 @@ export function scanValue(bytes: Uint8Array, start: number): number {
     pending--
     if (position >= end) throw protocolViolationError(end, 'the value ends early')
     const marker = bytes[position]!
-    if (marker <= 0x7f || marker >= 0xe0) {
-      position++
-    } else if ((marker & 0xf0) === 0x90 || marker === 0xdc || marker === 0xdd) {
-      const count = lengthAt(bytes, position)
-      position += markerAndLengthBytes(marker)
+    const fixedSize = FIXED_SIZES[marker]!
+    const isFixarray = (marker & 0xf0) === 0x90
+    if (fixedSize > 0) {
+      position += fixedSize
+    } else if (isFixarray || marker === 0xdc || marker === 0xdd) {
+      const count = isFixarray ? marker & 0x0f : lengthAt(bytes, position)
+      position += isFixarray ? 1 : markerAndLengthBytes(marker)
       elements += count
       checkArray({ count, elements, depth: outer.length + 1, position, end })
       outer.push(pending)
       pending = count
     } else {
-      position = endOfScalar(bytes, position)
-      if (position > end) throw protocolViolationError(end, 'the value ends early')
+      position = endOfStringOrBinary(bytes, position)
     }
+    if (position > end) throw protocolViolationError(end, 'the value ends early')
   }
 }
 
@@ -67,37 +69,29 @@ function checkArray(array: {
     throw protocolViolationError(position, `arrays nested deeper than ${HEADER_DEPTH_MAX}`)
 }
 
-/** The exclusive end of a non-array value; may lie beyond the end of `bytes`. */
-function endOfScalar(bytes: Uint8Array, position: number): number {
+/** The exclusive end of a string or binary with a length field; may lie beyond the end of `bytes`. Rejects any other value. */
+function endOfStringOrBinary(bytes: Uint8Array, position: number): number {
   const marker = bytes[position]!
-  if (isStringOrBinary(marker)) return position + markerAndLengthBytes(marker) + lengthAt(bytes, position)
-  const size = SCALAR_BYTES[marker]
-  if (size !== undefined) return position + size
+  if ((marker >= 0xd9 && marker <= 0xdb) || (marker >= 0xc4 && marker <= 0xc6))
+    return position + markerAndLengthBytes(marker) + lengthAt(bytes, position)
   throw protocolViolationError(
     position,
     `marker 0x${marker.toString(16)} (${describeMarker(marker)}) is not allowed`,
   )
 }
 
-function isStringOrBinary(marker: number): boolean {
-  return (marker & 0xe0) === 0xa0 || (marker >= 0xd9 && marker <= 0xdb) || (marker >= 0xc4 && marker <= 0xc6)
-}
+/** By marker: the size of a value in bytes, marker included; 0 unless the marker alone gives the size. */
+const FIXED_SIZES = buildFixedSizes()
 
-/** The sizes of nil, booleans, floats and integers in bytes, marker included. */
-const SCALAR_BYTES: Readonly<Record<number, number>> = {
-  192: 1, // nil
-  194: 1, // false
-  195: 1, // true
-  202: 5, // float 32
-  203: 9, // float 64
-  204: 2, // uint 8
-  205: 3, // uint 16
-  206: 5, // uint 32
-  207: 9, // uint 64
-  208: 2, // int 8
-  209: 3, // int 16
-  210: 5, // int 32
-  211: 9, // int 64
+function buildFixedSizes(): Uint8Array {
+  const sizes = new Uint8Array(256)
+  sizes.fill(1, 0x00, 0x80) // positive fixint
+  for (let length = 0; length < 32; length++) sizes[0xa0 + length] = 1 + length // fixstr
+  sizes.set([1, 0, 1, 1], 0xc0) // nil, never used, false, true
+  sizes.set([5, 9], 0xca) // float 32 and 64
+  sizes.set([2, 3, 5, 9], 0xcc) // uint 8 to 64
+  sizes.set([2, 3, 5, 9], 0xd0) // int 8 to 64
+  return sizes.fill(1, 0xe0) // negative fixint
 }
 
 function describeMarker(marker: number): string {
@@ -105,6 +99,7 @@ function describeMarker(marker: number): string {
   return (marker & 0xf0) === 0x80 || marker === 0xde || marker === 0xdf ? 'map' : 'extension type'
 }
 
+/** For a string, binary or array whose marker is followed by a length field. */
 function markerAndLengthBytes(marker: number): number {
   switch (marker) {
     case 0xc4:
@@ -114,12 +109,8 @@ function markerAndLengthBytes(marker: number): number {
     case 0xda:
     case 0xdc:
       return 3
-    case 0xc6:
-    case 0xdb:
-    case 0xdd:
-      return 5
     default:
-      return 1
+      return 5
   }
 }
 
@@ -128,8 +119,6 @@ function lengthAt(bytes: Uint8Array, position: number): number {
   const prefix = markerAndLengthBytes(marker)
   if (position + prefix > bytes.length) throw protocolViolationError(position, 'the value ends early')
   switch (prefix) {
-    case 1:
-      return (marker & 0xe0) === 0xa0 ? marker & 0x1f : marker & 0x0f
     case 2:
       return bytes[position + 1]!
     case 3:
