@@ -30,7 +30,7 @@ import {
   updateCrc,
   writeMaxTimestamp,
 } from './batch-format.ts'
-import { checkFraming, forEachBatch } from './batch-reader.ts'
+import { checkFraming } from './batch-reader.ts'
 import { isEmptyBatch } from './empty-batch.ts'
 import { RecordCursor } from './record-cursor.ts'
 
@@ -124,10 +124,10 @@ export function validateBatches(
   const { cpu, checkRecords = true, needsKeys = false } = options
   let decompressedBytes = 0
   let decompressedCount = 0
-  forEachBatch(bytes, (position, sizeBytes) => {
-    validateBatch(bytes, position, options)
-    if (!checkRecords) return
-    const batch = bytes.subarray(position, position + sizeBytes)
+  for (let position = 0, sizeBytes = 0; position < bytes.length; position += sizeBytes) {
+    sizeBytes = validateBatch(bytes, position, options)
+    if (!checkRecords) continue
+    const batch = sizeBytes === bytes.length ? bytes : bytes.subarray(position, position + sizeBytes)
     const decompressed = decompressRecords(batch, cpu)
     if (decompressed !== undefined) {
       decompressedBytes += decompressed.length
@@ -137,7 +137,7 @@ export function validateBatches(
     const maxTimestampMs = deepValidateRecords(batch, decompressed)
     if (needsKeys) requireKeys(new RecordCursor(batch, decompressed), position)
     if (options.origin === 'producer') correctMaxTimestamp(batch, maxTimestampMs, cpu)
-  })
+  }
 }
 
 /** All batches of one append are decompressed without yielding, so the size limit applies to their total (SEC-14). */
