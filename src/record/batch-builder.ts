@@ -74,7 +74,7 @@ export class BatchBuilder {
 
   constructor(options: BatchBuilderOptions) {
     const { cpu, maxBytes, singleRecordMaxBytes = maxBytes, expectedBytes = EXPECTED_BYTES_DEFAULT } = options
-    assert(maxBytes >= HEADER_BYTES, `maxBytes must be ${HEADER_BYTES} or more, got ${maxBytes}`)
+    assert(maxBytes >= HEADER_BYTES, 'maxBytes must not be below the size of a batch header')
     assert(singleRecordMaxBytes >= maxBytes, 'singleRecordMaxBytes must not be below maxBytes')
     this.#cpu = cpu
     this.#bytes = options.buffer ?? NO_BYTES
@@ -174,7 +174,7 @@ export class BatchBuilder {
   #grow(end: number): void {
     const doubledBytes = Math.min(Math.max(2 * this.#bytes.length, this.#expectedBytes), this.#maxBytes)
     const grown = new Uint8Array(Math.max(end, doubledBytes))
-    grown.set(this.#bytes)
+    if (this.#recordsCount > 0) grown.set(this.#bytes)
     this.#bytes = grown
   }
 
@@ -211,8 +211,9 @@ export function recordSizeBytes(record: RecordInput): number {
     encodedFieldSizeBytes(key) +
     encodedFieldSizeBytes(value)
   bytes += varintBytes(headers?.length ?? 0)
+  if (headers === undefined) return bytes
   // UTF-8 takes at most three bytes for each UTF-16 unit.
-  for (const header of headers ?? []) {
+  for (const header of headers) {
     const keyMaxBytes = 3 * header.key.length
     bytes += varintBytes(keyMaxBytes) + keyMaxBytes + encodedFieldSizeBytes(header.value)
   }

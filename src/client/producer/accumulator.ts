@@ -192,7 +192,7 @@ export class Accumulator {
     assert(this.#bufferedBytes >= 0 && this.#bufferedRecords >= 0, 'the buffer counts no less than 0')
     if (queue.batches.length === 0) this.#nonEmptyQueues.delete(queue)
     if (batch === this.#keylessSpilloverBatch) this.#keylessSpilloverBatch = null
-    if (this.#nonEmptyQueues.size === 0) this.#bufferPool.clear()
+    if (this.#nonEmptyQueues.size === 0) this.#bufferPool.dropFullBuffers()
     this.#updateSendable(queue)
     return batch
   }

@@ -2,6 +2,8 @@ import { VltavaError } from '../../model/errors.ts'
 import { stripPeriod } from '../common/options.ts'
 import type { TopicPartition } from '../common/topic-partition.ts'
 
+const NO_BROKERS: readonly string[] = []
+
 /**
  * Tracks the delivery attempts of one batch and builds its final error. An error is definite only if no broker can have appended
  * the batch (CHK-0).
@@ -11,7 +13,7 @@ export class DeliveryHistory {
   #isInFlight = false
   #maybeAppended = false
   #lastError: VltavaError | null = null
-  readonly #unreachableBrokers = new Set<string>()
+  #unreachableBrokers = NO_BROKERS
 
   copy(): DeliveryHistory {
     const copy = new DeliveryHistory()
@@ -19,7 +21,7 @@ export class DeliveryHistory {
     copy.#isInFlight = this.#isInFlight
     copy.#maybeAppended = this.#maybeAppended
     copy.#lastError = this.#lastError
-    for (const broker of this.#unreachableBrokers) copy.#unreachableBrokers.add(broker)
+    copy.#unreachableBrokers = this.#unreachableBrokers
     return copy
   }
 
@@ -53,11 +55,12 @@ export class DeliveryHistory {
 
   recordFailureBeforeSend(error: VltavaError, unreachableBroker?: string): void {
     this.#lastError = error
-    if (unreachableBroker !== undefined) this.#unreachableBrokers.add(unreachableBroker)
+    if (unreachableBroker !== undefined) this.addUnreachableBroker(unreachableBroker)
   }
 
   addUnreachableBroker(broker: string): void {
-    this.#unreachableBrokers.add(broker)
+    if (!this.#unreachableBrokers.includes(broker))
+      this.#unreachableBrokers = [...this.#unreachableBrokers, broker]
   }
 
   timeoutError(target: TopicPartition, deliveryTimeoutMs: number): VltavaError {
@@ -67,8 +70,8 @@ export class DeliveryHistory {
       `${describeTarget(target)}: not acknowledged within ${deliveryTimeoutMs} ms (deliveryTimeoutMs), after ${attempts}`,
       last === null ? 'no broker answered' : `the last error was ${last.code}: ${stripPeriod(last.message)}`,
     ]
-    if (this.#unreachableBrokers.size > 0)
-      parts.push(`not reachable: ${[...this.#unreachableBrokers].join(', ')}`)
+    if (this.#unreachableBrokers.length > 0)
+      parts.push(`not reachable: ${this.#unreachableBrokers.join(', ')}`)
     parts.push(this.#describeOutcome())
     const options = { definite: this.isDefinitelyNotAppended, cause: last ?? undefined }
     return new VltavaError('DELIVERY_TIMEOUT', `${parts.join('; ')}.`, options)

@@ -28,6 +28,7 @@ interface SameCallbackRecordRange {
   readonly onSettled: OnSettled
   readonly timestampMs: number
   count: number
+  next: SameCallbackRecordRange | null
 }
 
 export class ProducerBatch {
@@ -46,9 +47,9 @@ export class ProducerBatch {
   readonly #cpu: ChecksumsAndCodecs
   readonly #compression: CompressionType
   readonly #builder: BatchBuilder
-  readonly #callbackRanges: SameCallbackRecordRange[] = []
+  #firstCallbackRange: SameCallbackRecordRange | null = null
   #lastCallbackRange: SameCallbackRecordRange | null = null
-  readonly #completionCallbacks: (() => void)[] = []
+  #completionCallbacks: (() => void)[] | null = null
   #encodedBatch: Uint8Array | null = null
   #encodedProducerFields: ProducerHeaderFields | null = null
   #isSettled = false
@@ -78,15 +79,14 @@ export class ProducerBatch {
   tryAppend(record: RecordInput, onSettled: OnSettled): boolean {
     if (this.isSealed || !this.#builder.tryAppend(record)) return false
     const { timestampMs } = record
-    if (
-      this.#lastCallbackRange?.onSettled === onSettled &&
-      this.#lastCallbackRange.timestampMs === timestampMs
-    ) {
-      this.#lastCallbackRange.count++
-    } else {
-      this.#lastCallbackRange = { onSettled, timestampMs, count: 1 }
-      this.#callbackRanges.push(this.#lastCallbackRange)
+    const last = this.#lastCallbackRange
+    if (last?.onSettled === onSettled && last.timestampMs === timestampMs) {
+      last.count++
+      return true
     }
+    this.#lastCallbackRange = { onSettled, timestampMs, count: 1, next: null }
+    if (last === null) this.#firstCallbackRange = this.#lastCallbackRange
+    else last.next = this.#lastCallbackRange
     return true
   }
 
@@ -117,12 +117,16 @@ export class ProducerBatch {
     const parts = [part(), part()] as const
     const firstCount = this.recordsCount >> 1
     const cursor = new RecordCursor(bytes, decompressRecords(bytes, cpu))
-    this.#forEachRecord(({ onSettled, timestampMs }, i) => {
-      cursor.next()
-      const record = { key: cursor.key(), value: cursor.value(), headers: cursor.headers(cpu) }
-      const fits = parts[i < firstCount ? 0 : 1].tryAppend({ ...record, timestampMs }, onSettled)
-      assert(fits, 'half of a batch is no larger than the whole')
-    })
+    let index = 0
+    for (let range = this.#firstCallbackRange; range !== null; range = range.next) {
+      const { onSettled, timestampMs, count } = range
+      for (const end = index + count; index < end; index++) {
+        cursor.next()
+        const record = { key: cursor.key(), value: cursor.value(), headers: cursor.headers(cpu), timestampMs }
+        const fits = parts[index < firstCount ? 0 : 1].tryAppend(record, onSettled)
+        assert(fits, 'half of a batch is no larger than the whole')
+      }
+    }
     parts[0].bufferedBytes = Math.floor((this.bufferedBytes * firstCount) / this.recordsCount)
     parts[1].bufferedBytes = this.bufferedBytes - parts[0].bufferedBytes
     for (const sealed of parts) sealed.isSealed = true
@@ -133,38 +137,34 @@ export class ProducerBatch {
       baseSequence: sequenceAfter(assignedSequence.baseSequence, firstCount),
     }
     // The second half settles last, so it inherits the completion callbacks.
-    parts[1].#completionCallbacks.push(...this.#completionCallbacks)
+    parts[1].#completionCallbacks = this.#completionCallbacks
     return parts
   }
 
   whenSettled(callback: () => void): void {
+    this.#completionCallbacks ??= []
     this.#completionCallbacks.push(callback)
   }
 
-  succeed({ offset, leaderEpoch, details }: BatchAck): void {
-    // Avoid object spread: V8 reads the resulting fields slowly, which triples the cost of a receipt.
-    const batch = { offset, leaderEpoch, details, topic: this.topic, partition: this.partition }
-    this.#completeRecords(({ onSettled, timestampMs }, i) =>
-      invokeCallback(onSettled, null, new BatchReceipt(batch, i, timestampMs)),
-    )
+  succeed(ack: BatchAck): void {
+    this.#settle(null, ack)
   }
 
   fail(error: VltavaError): void {
-    this.#completeRecords(({ onSettled }) => invokeCallback(onSettled, error, null))
+    this.#settle(error, null)
   }
 
-  #forEachRecord(call: (range: SameCallbackRecordRange, index: number) => void): void {
-    let index = 0
-    for (const range of this.#callbackRanges)
-      for (let left = range.count; left > 0; left--) call(range, index++)
-  }
-
-  #completeRecords(call: (range: SameCallbackRecordRange, index: number) => void): void {
+  #settle(error: VltavaError | null, ack: BatchAck | null): void {
     assert(!this.#isSettled, 'a batch is settled once')
     this.#isSettled = true
     this.isSealed = true
-    this.#forEachRecord(call)
-    for (const callback of this.#completionCallbacks) callback()
+    let index = 0
+    for (let range = this.#firstCallbackRange; range !== null; range = range.next) {
+      const { onSettled, timestampMs, count } = range
+      for (const end = index + count; index < end; index++)
+        invokeCallback(onSettled, error, ack && new BatchReceipt(this, ack, index, timestampMs))
+    }
+    if (this.#completionCallbacks !== null) for (const callback of this.#completionCallbacks) callback()
   }
 }
 

@@ -27,13 +27,13 @@ export class BatchReceipt implements Receipt {
   declare readonly timestampMs: number
   readonly #details: BatchAck['details']
 
-  constructor(batch: BatchAck & TopicPartition, index: number, timestampMs: number) {
+  constructor(batch: TopicPartition, ack: BatchAck, index: number, timestampMs: number) {
     this.topic = batch.topic
     this.partition = batch.partition
-    this.offset = batch.offset < 0 ? -1 : batch.offset + index
-    this.leaderEpoch = batch.leaderEpoch
+    this.offset = ack.offset < 0 ? -1 : ack.offset + index
+    this.leaderEpoch = ack.leaderEpoch
     this.timestampMs = timestampMs
-    this.#details = batch.details
+    this.#details = ack.details
   }
 
   /** Returns the log position just after the record, for a consistency token. Throws INVALID_ARGUMENT with acks 0. */
