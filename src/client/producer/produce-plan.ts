@@ -3,7 +3,7 @@ import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { RequestOf } from '../../protocol/api.ts'
 import type { produce } from '../../protocol/produce.ts'
 import { brokerTimeoutMs } from '../cluster/retry.ts'
-import type { SendAttempt } from './topic-queue.ts'
+import type { PartitionQueue, SendAttempt } from './topic-queue.ts'
 
 export interface SentBatch {
   readonly attempt: SendAttempt
@@ -71,9 +71,23 @@ const IN_FLIGHT_MAX_BYTES = 16 * 1024 * 1024
 /** Far below the connection's request limit, which consumers and admin calls share. */
 const IN_FLIGHT_MAX_REQUESTS = 128
 
+/**
+ * How long a partly filled batch waits for the response to its broker's latest request, so that all records that arrive meanwhile
+ * share the next one. The limit keeps a distant broker or a stalled partition from delaying them by a whole round trip.
+ */
+const REQUEST_SHARING_WAIT_MAX_MS = 5
+
+export interface InFlightRequest {
+  readonly brokerId: NodeId
+  readonly bytes: number
+  readonly sentAtMs: number
+}
+
 interface BrokerInFlightTotals {
   bytes: number
   requestCount: number
+  /** The request that was sent last; null once it has ended. */
+  latest: InFlightRequest | null
 }
 
 export class InFlightRequests {
@@ -88,23 +102,36 @@ export class InFlightRequests {
   }
 
   isIdle(brokerId: NodeId): boolean {
-    return !this.#totalsByBroker.has(brokerId)
+    return (this.#totalsByBroker.get(brokerId)?.requestCount ?? 0) === 0
   }
 
-  onRequestSent(brokerId: NodeId, bytes: number): void {
+  /** Until when the partition's next batch waits to share a request with others; a past time means that it does not wait. */
+  sharingWaitEndMs({ batches, attempts, retryState, view }: PartitionQueue): number {
+    const next = batches[attempts.length]!
+    const leader = view?.leader ?? null
+    // Full batches, flushed batches and retries do not wait.
+    if (next !== batches.at(-1) || next.isSealed || retryState.notBeforeMs !== 0) return 0
+    if (leader === null || next.sizeBytes >= OWN_REQUEST_MIN_BATCH_BYTES) return 0
+    const latest = this.#totalsByBroker.get(leader)?.latest ?? null
+    return latest === null ? 0 : Math.min(latest.sentAtMs, next.createdAtMs) + REQUEST_SHARING_WAIT_MAX_MS
+  }
+
+  onRequestSent(request: InFlightRequest): void {
+    const { brokerId, bytes } = request
     const totals = this.#totalsByBroker.get(brokerId)
     if (totals === undefined) {
-      this.#totalsByBroker.set(brokerId, { bytes, requestCount: 1 })
+      this.#totalsByBroker.set(brokerId, { bytes, requestCount: 1, latest: request })
     } else {
       totals.bytes += bytes
       totals.requestCount++
+      totals.latest = request
     }
   }
 
-  onRequestEnded(brokerId: NodeId, bytes: number): void {
-    const totals = this.#totalsByBroker.get(brokerId)!
-    totals.bytes -= bytes
+  onRequestEnded(request: InFlightRequest): void {
+    const totals = this.#totalsByBroker.get(request.brokerId)!
+    totals.bytes -= request.bytes
     totals.requestCount--
-    if (totals.requestCount === 0) this.#totalsByBroker.delete(brokerId)
+    if (totals.latest === request) totals.latest = null
   }
 }

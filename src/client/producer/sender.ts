@@ -105,23 +105,41 @@ export class Sender {
   #sendAll(nowMs: number): number {
     const { accumulator } = this.#options
     // Each pass sends at most one batch per partition, which keeps its batches in order.
-    for (let queues = [...accumulator.sendableQueues]; queues.length > 0; ) {
-      const byBroker = new Map<NodeId, BrokerBatches>()
-      const isDue = (queue: PartitionQueue): boolean =>
-        accumulator.sendableQueues.has(queue) && accumulator.nextSendAtMs(queue) <= nowMs
-      const sending: PartitionQueue[] = []
-      for (const queue of queues)
-        if (isDue(queue) && this.#addToLeaderBatches(queue, byBroker, nowMs)) sending.push(queue)
-      for (const brokerBatches of byBroker.values()) this.#send(brokerBatches, nowMs)
-      queues = sending.filter(({ attempts }) => attempts.length > 0)
-    }
+    for (let queues = [...accumulator.sendableQueues]; queues.length > 0; )
+      queues = this.#sendNextBatches(queues, nowMs)
     let earliestMs = Number.POSITIVE_INFINITY
     for (const queue of accumulator.sendableQueues) {
       // A batch that is already due needs no timer: a new connection or freed in-flight capacity wakes the sender.
-      const dueMs = accumulator.nextSendAtMs(queue)
+      const dueMs = Math.max(accumulator.nextSendAtMs(queue), this.#inFlight.sharingWaitEndMs(queue))
       if (dueMs > nowMs) earliestMs = Math.min(earliestMs, dueMs)
     }
     return earliestMs
+  }
+
+  /** Sends the next batch of each partition, if it is due. Returns the partitions that sent one and have more. */
+  #sendNextBatches(queues: readonly PartitionQueue[], nowMs: number): PartitionQueue[] {
+    const { accumulator } = this.#options
+    const byBroker = new Map<NodeId, BrokerBatches>()
+    const waitingToShare: PartitionQueue[] = []
+    const sending: PartitionQueue[] = []
+    for (const queue of queues) {
+      // The callback of a failed record may have closed the producer, which empties the queues.
+      if (!accumulator.sendableQueues.has(queue) || accumulator.nextSendAtMs(queue) > nowMs) continue
+      if (this.#inFlight.sharingWaitEndMs(queue) > nowMs) waitingToShare.push(queue)
+      else if (this.#addToLeaderBatches(queue, byBroker, nowMs)) sending.push(queue)
+    }
+    if (sending.length === 0) return sending
+    for (const queue of waitingToShare) {
+      const hasRequest = (byBroker.get(queue.view!.leader!)?.batches.length ?? 0) > 0
+      if (
+        hasRequest &&
+        accumulator.sendableQueues.has(queue) &&
+        this.#addToLeaderBatches(queue, byBroker, nowMs)
+      )
+        sending.push(queue)
+    }
+    for (const brokerBatches of byBroker.values()) this.#send(brokerBatches, nowMs)
+    return sending.filter(({ attempts, batches }) => attempts.length > 0 && batches.length > attempts.length)
   }
 
   /** Adds the partition's next batch to those to send to its leader. Returns false if it cannot be sent now. */
@@ -260,9 +278,10 @@ export class Sender {
         this.#sendWithoutAck(batches, () => connection.notify(produce, body, payload))
         continue
       }
-      this.#inFlight.onRequestSent(broker.brokerId, bytes)
+      const request = { brokerId: broker.brokerId, bytes, sentAtMs: nowMs }
+      this.#inFlight.onRequestSent(request)
       const ended = (): void => {
-        this.#inFlight.onRequestEnded(broker.brokerId, bytes)
+        this.#inFlight.onRequestEnded(request)
         this.loop.wake()
       }
       const onUploadProgress = (): void => {

@@ -1,0 +1,112 @@
+import { describe, expect, it } from 'vitest'
+import type { ProducerOptions } from '../../../src/client/producer/producer-options.ts'
+import type { RequestOf } from '../../../src/protocol/api.ts'
+import { produce } from '../../../src/protocol/produce.ts'
+import { expectCleanClose, makeHarness, watch } from '../harness.ts'
+
+/** Partitions 0 to 3 are on broker 1, which responds only when told to, and has a request for partition 0. Broker 2 is idle. */
+async function withRequestInFlight(options: ProducerOptions = {}) {
+  const harness = await makeHarness()
+  const { clock, cluster, client } = harness
+  const topic = cluster.addTopic('orders', [1, 1, 1, 1, 2])
+  const producer = client.producer(options)
+  const send = async (partition: number, value = 'v') => {
+    const sent = watch(producer.send({ topic: 'orders', partition, value }))
+    await clock.rest()
+    return sent
+  }
+  const broker = cluster.broker(1)
+  const unanswered: (() => void)[] = []
+  broker.onProduce = (call) =>
+    new Promise((resolve) => unanswered.push(() => resolve(cluster.produce(1, call))))
+  await send(0)
+  return {
+    ...{ clock, cluster, topic, producer, send },
+    /** The partitions of each request to broker 1, except the first. */
+    laterRequests: () =>
+      broker
+        .callsOf(produce)
+        .slice(1)
+        .map(({ body }) => (body as RequestOf<typeof produce>).partitions.map(({ partition }) => partition)),
+    respond: async (requestIndex: number) => {
+      unanswered[requestIndex]!()
+      await clock.rest()
+    },
+    close: () => expectCleanClose(harness),
+  }
+}
+
+describe('producer: records that arrive while a request is in flight', () => {
+  it.each<ProducerOptions>([{}, { idempotence: false }, { acks: 1 }, { compression: 'lz4' }])(
+    '%o: the response arrives -> they share the next request, without any passing of time',
+    async (options) => {
+      const { send, laterRequests, respond, topic, close } = await withRequestInFlight(options)
+      for (const partition of [1, 2, 0, 1]) await send(partition)
+      expect(laterRequests()).toEqual([])
+      await respond(0)
+      expect(laterRequests().map((partitions) => partitions.toSorted((a, b) => a - b))).toEqual([[0, 1, 2]])
+      await respond(1)
+      expect(topic.partitions.map(({ logEndOffset }) => logEndOffset)).toEqual([2, 2, 1, 0, 0])
+      await close()
+    },
+  )
+
+  it('no response -> they share a request 5 ms after the previous one', async () => {
+    const { clock, send, laterRequests, close } = await withRequestInFlight()
+    await send(1)
+    await clock.run(4)
+    await send(2)
+    expect(laterRequests()).toEqual([])
+    await clock.run(1)
+    expect(laterRequests()).toEqual([[1, 2]])
+    await close()
+  })
+
+  it('a stalled partition -> delays nothing once a later request has a response', async () => {
+    const { clock, send, laterRequests, respond, close } = await withRequestInFlight()
+    await clock.run(5)
+    await send(1)
+    await respond(1)
+    await send(2)
+    expect(laterRequests()).toEqual([[1], [2]])
+    await close()
+  })
+
+  it('for another broker -> sent at once, and the others keep waiting', async () => {
+    const { send, laterRequests, close } = await withRequestInFlight()
+    await send(1)
+    expect([(await send(4)).state, laterRequests()]).toEqual(['done', []])
+    await close()
+  })
+
+  it('a full batch -> sent at once, and takes the waiting ones along', async () => {
+    const { send, laterRequests, close } = await withRequestInFlight({ batchBytes: 512 })
+    await send(1)
+    for (const value of 'xy') await send(2, value.repeat(400))
+    expect(laterRequests()).toEqual([[2, 1]])
+    await close()
+  })
+
+  it('a batch that gets a request of its own -> sent at once', async () => {
+    const { send, laterRequests, close } = await withRequestInFlight()
+    await send(1, 'x'.repeat(70_000))
+    expect(laterRequests()).toEqual([[1]])
+    await close()
+  })
+
+  it('flush -> sent at once', async () => {
+    const { clock, producer, send, laterRequests, close } = await withRequestInFlight()
+    await send(1)
+    watch(producer.flush())
+    await clock.rest()
+    expect(laterRequests()).toEqual([[1]])
+    await close()
+  })
+
+  it('acks 0 -> nothing waits, because no response will come', async () => {
+    const { send, laterRequests, close } = await withRequestInFlight({ acks: 0 })
+    await send(1)
+    expect(laterRequests()).toEqual([[1]])
+    await close()
+  })
+})
