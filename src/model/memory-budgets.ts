@@ -14,7 +14,7 @@ export const MEMORY_BYTES_PER_ITEM = {
   connection: 20 * KIB,
   /** One hosted replica, including its metadata and its series in /metrics. */
   replica: 24 * KIB,
-  /** The promises and timers for one partition in a produce request, excluding its batches. */
+  /** The objects for one partition in a produce request, excluding its batches. */
   append: 2 * KIB,
   /** A fetch session with its delayed fetch, excluding its partitions. */
   session: 6 * KIB,

@@ -26,7 +26,8 @@ export class PendingAcks {
     let at = this.#pending.length
     // Keep the requests sorted by offset. Only the retry of an already appended batch arrives out of order.
     while (at > this.#firstPendingIndex && this.#pending[at - 1]!.endOffset > ack.endOffset) at--
-    this.#pending.splice(at, 0, ack)
+    if (at === this.#pending.length) this.#pending.push(ack)
+    else this.#pending.splice(at, 0, ack)
   }
 
   release(highWatermark: Offset): void {
@@ -36,11 +37,10 @@ export class PendingAcks {
       this.#firstPendingIndex++
       next.settle(null)
     }
-    // Removing requests one by one would be quadratic, so copy the array once half of them have completed.
-    if (this.#firstPendingIndex > 64 && this.#firstPendingIndex * 2 > this.#pending.length) {
-      this.#pending = this.#pending.slice(this.#firstPendingIndex)
-      this.#firstPendingIndex = 0
-    }
+    // A completed entry retains its whole request, but removing each at once would be quadratic. So remove them at half.
+    if (this.#firstPendingIndex === 0 || this.#firstPendingIndex * 2 < this.#pending.length) return
+    for (let to = 0; to < this.size; to++) this.#pending[to] = this.#pending[this.#firstPendingIndex + to]!
+    for (; this.#firstPendingIndex > 0; this.#firstPendingIndex--) this.#pending.pop()
   }
 
   remove(ack: PendingAck): void {

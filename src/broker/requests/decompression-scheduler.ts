@@ -23,15 +23,17 @@ export class DecompressionScheduler {
     this.#clock = clock
   }
 
-  /**
-   * Calls `append` now or in a later event loop iteration, or throws SERVER_BUSY. Uncompressed batches wait only for earlier
-   * batches of their own partition.
-   */
-  run<T>(partition: string, batches: Uint8Array, append: () => Promise<T>): Promise<T> {
+  /** Whether the batches may be appended without `run`. Uncompressed ones wait only for earlier batches of their partition. */
+  isExempt(partition: string, batches: Uint8Array): boolean {
+    return !this.#queuedAppends.has(partition) && !hasCompressedBatch(batches)
+  }
+
+  /** Calls `append`, which must not throw, now or in a later event loop iteration. Throws SERVER_BUSY if too many wait. */
+  run(partition: string, batches: Uint8Array, append: () => void): void {
     const queue = this.#queuedAppends.get(partition)
-    if (queue === undefined) {
-      if (!hasCompressedBatch(batches)) return append()
-      if (this.#timeSliceSpentMs < TIME_SLICE_MS) return this.#runAndChargeTime(append)
+    if (queue === undefined && this.#timeSliceSpentMs < TIME_SLICE_MS) {
+      this.#runAndChargeTime(append)
+      return
     }
     if (
       this.#queuedAppendCount >= DECOMPRESSION_QUEUE_MAX ||
@@ -44,25 +46,21 @@ export class DecompressionScheduler {
     }
     this.#queuedAppendCount++
     this.#queuedAppendBytes += batches.length
-    return new Promise((resolve) => {
-      const begin = (): void => {
-        this.#queuedAppendCount--
-        this.#queuedAppendBytes -= batches.length
-        resolve(this.#runAndChargeTime(append))
-      }
-      if (queue === undefined) this.#queuedAppends.set(partition, [begin])
-      else queue.push(begin)
-    })
+    const begin = (): void => {
+      this.#queuedAppendCount--
+      this.#queuedAppendBytes -= batches.length
+      this.#runAndChargeTime(append)
+    }
+    if (queue === undefined) this.#queuedAppends.set(partition, [begin])
+    else queue.push(begin)
   }
 
-  /** Charges the synchronous part of `append` to the time budget. */
-  #runAndChargeTime<T>(append: () => Promise<T>): Promise<T> {
+  #runAndChargeTime(append: () => void): void {
     const startMs = this.#clock.monotonicMs()
-    const result = append()
+    append()
     const tookMs = this.#clock.monotonicMs() - startMs
     if (this.#timeSliceSpentMs === 0 && tookMs > 0) this.#clock.afterPendingIo(() => this.#runNextTimeSlice())
     this.#timeSliceSpentMs += tookMs
-    return result
   }
 
   #runNextTimeSlice(): void {

@@ -1,7 +1,8 @@
+import { deferred } from '../../base/async/deferred.ts'
 import type { Timer } from '../../base/clock.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import { partitionKey } from '../../model/ids.ts'
+import { type Offset, type PartitionKey, partitionKey } from '../../model/ids.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { wireError } from '../../protocol/error-schema.ts'
@@ -12,12 +13,15 @@ import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import { toPartitionError } from '../common/partition-error.ts'
 import type { PendingAck } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
+import type { Partition } from '../partition/partition.ts'
 import type { PartitionRegistry } from '../partition/partition-registry.ts'
+import { type WriteListener, WriteWatcher } from '../partition/write-watcher.ts'
 import { DecompressionScheduler } from './decompression-scheduler.ts'
 
 type Request = RequestOf<typeof produce>
 type Response = ResponseOf<typeof produce>
 type PartitionResponse = Response['partitions'][number]
+type AckOptions = Pick<Request, 'acks' | 'timeoutMs'>
 
 /**
  * How long a batch may wait for this broker to learn its leader epoch. The broker's metadata is usually only milliseconds behind
@@ -75,104 +79,228 @@ export class ProduceHandler {
   }
 
   /** The results are in the order of `appends`. */
-  append(
-    appends: readonly PartitionAppend[],
-    { acks, timeoutMs }: Pick<Request, 'acks' | 'timeoutMs'>,
-  ): Promise<Response> {
-    const deadline = new ProduceDeadline(this.#options.environment, timeoutMs)
-    const responses = appends.map((target) => this.#append(target, acks, deadline))
-    // Charge the request objects to the memory pool too: with small batches they take many times the batch bytes.
-    const memoryPool = this.#options.environment.listenerCapacity?.memoryPool
-    const objectsBytes = appends.length * MEMORY_BYTES_PER_ITEM.append
-    memoryPool?.hold(objectsBytes)
-    return Promise.all(responses)
-      .then((partitions) => ({ partitions }))
-      .finally(() => {
-        deadline.cancel()
-        memoryPool?.free(objectsBytes)
-      })
+  append(appends: readonly PartitionAppend[], ackOptions: AckOptions): Promise<Response> {
+    return new ProduceOperation(this.#options, this.#decompressionScheduler, ackOptions).run(appends)
+  }
+}
+
+/** One produce request. Its partitions share one promise, one timer and a count of those that have no result yet. */
+class ProduceOperation {
+  readonly acks: Request['acks']
+  readonly #options: ProduceHandlerOptions
+  readonly #decompressionScheduler: DecompressionScheduler
+  readonly #timeoutMs: number
+  /** The timeout runs from the arrival of the request, so it includes the wait for the leader epoch. */
+  readonly #deadlineMs: number
+  readonly #result = deferred<Response>()
+  readonly #writes = new WriteWatcher()
+  readonly #appended: AppendedPartition[] = []
+  #responses: PartitionResponse[] = []
+  #pendingCount = 0
+  #lastWriteNotified: Promise<void> | null = null
+  #timer: Timer | null = null
+
+  constructor(
+    options: ProduceHandlerOptions,
+    scheduler: DecompressionScheduler,
+    { acks, timeoutMs }: AckOptions,
+  ) {
+    this.acks = acks
+    this.#options = options
+    this.#decompressionScheduler = scheduler
+    this.#timeoutMs = timeoutMs
+    this.#deadlineMs = options.environment.clock.monotonicMs() + timeoutMs
   }
 
-  async #append(
-    target: PartitionAppend,
-    acks: Request['acks'],
-    deadline: ProduceDeadline,
-  ): Promise<PartitionResponse> {
-    const { batches } = target
-    let counters: TopicCounters | null = null
+  /** Appends in one synchronous loop, so that the partitions can share a write. */
+  run(appends: readonly PartitionAppend[]): Promise<Response> {
+    if (appends.length === 0) return Promise.resolve({ partitions: [] })
+    this.#responses = new Array(appends.length)
+    this.#pendingCount = appends.length
+    this.#options.environment.listenerCapacity?.memoryPool?.hold(this.#objectsBytes)
+    for (let index = 0; index < appends.length; index++) this.#appendOnceHosted(appends[index]!, index)
+    return this.#result.promise
+  }
+
+  /** Call it exactly once for each partition, or `fail`. */
+  complete(index: number, response: PartitionResponse): void {
+    this.#responses[index] = response
+    if (--this.#pendingCount > 0) return
+    this.#timer?.cancel()
+    this.#options.environment.listenerCapacity?.memoryPool?.free(this.#objectsBytes)
+    this.#result.resolve({ partitions: this.#responses })
+  }
+
+  fail(index: number, thrown: unknown): void {
     try {
-      const key = partitionKey(target.topicId, target.partition)
-      const logCreated = this.#options.registry.whenLogCreated(key, deadline.timeoutMs)
-      if (logCreated !== null) await logCreated
-      const partition = this.#options.registry.require(key)
-      counters = this.#options.counters.topic(target.topicId)
-      counters.produceRequests++
-      const { currentLeaderEpoch } = target
-      const epochKnown = partition.whenEpochKnown(
-        currentLeaderEpoch,
-        Math.min(deadline.timeoutMs, LEADER_EPOCH_WAIT_MAX_MS),
-      )
-      if (epochKnown !== null) await epochKnown
-      const topicCounters = counters
-      return await this.#decompressionScheduler.run(key, batches, async () => {
-        const role = partition.requireLeader()
-        if (role.isInternal)
-          throw new VltavaError('INVALID_TOPIC', 'The topic is internal: only brokers write to it.')
-        role.checkEpoch(currentLeaderEpoch)
-        if (target.expectsMore === true) role.log.coalesceAppends()
-        // There has been no await since the checks above, so the leadership that they checked is still current.
-        const appended = role.append(batches, acks, target.pipelined)
-        if (!appended.isDuplicate) topicCounters.messagesIn += appended.endOffset - appended.baseOffset
-        topicCounters.bytesIn += batches.length
-        if (acks === -1) await this.#whenCommitted(role, appended, deadline)
-        else await appended.written
-        return {
-          error: null,
-          baseOffset: appended.baseOffset,
-          leaderEpoch: appended.leaderEpoch,
-          logStartOffset: role.log.logStartOffset,
-          replicas: role.stateMachine.replicasCaughtUpTo(appended.endOffset),
-          producerEvicted: false,
-        }
-      })
-    } catch (thrown) {
-      if (counters !== null) countFailure(counters, thrown, batches.length)
-      return failedResponse(thrown)
+      this.complete(index, failedResponse(thrown))
+    } catch (assertionError) {
+      this.#result.reject(assertionError)
     }
   }
 
-  #whenCommitted(role: LeaderRole, appended: LeaderAppendResult, deadline: ProduceDeadline): Promise<void> {
-    return new Promise((resolve, reject) => {
-      // A duplicate's original may be from an earlier leader epoch, so also wait until this epoch's start is committed (REP-46).
-      const endOffset = Math.max(appended.endOffset, role.stateMachine.leaderEpochStartOffset)
-      let settled = false
-      const ack: PendingAck = {
-        endOffset,
-        settle(error) {
-          if (settled) return
-          settled = true
-          if (error === null) resolve()
-          else reject(error)
-        },
-      }
-      role.pendingAcks.add(ack)
-      deadline.onExpired(() => {
-        if (settled) return
-        role.pendingAcks.remove(ack)
-        ack.settle(
-          new VltavaError(
-            'REQUEST_TIMED_OUT',
-            `Written, but not acknowledged in time: ${role.describeAwaitedReplicas(endOffset)}.`,
-          ),
-        )
-      })
-      // After a failed write the high watermark never reaches the offset, so fail the request now.
-      appended.written.catch((error: unknown) => {
-        role.pendingAcks.remove(ack)
-        ack.settle(toVltavaError(error))
-      })
-      role.pendingAcks.release(role.highWatermark)
+  /** The request's objects count against the memory pool too: with small batches they take many times the batch bytes. */
+  get #objectsBytes(): number {
+    return this.#responses.length * MEMORY_BYTES_PER_ITEM.append
+  }
+
+  #appendOnceHosted(target: PartitionAppend, index: number): void {
+    const key = partitionKey(target.topicId, target.partition)
+    const logCreated = this.#options.registry.whenLogCreated(key, this.#timeoutMs)
+    if (logCreated === null) this.#appendOnceEpochKnown(key, target, index)
+    else logCreated.then(this.#appendOnceEpochKnown.bind(this, key, target, index)).catch(this.#result.reject)
+  }
+
+  #appendOnceEpochKnown(key: PartitionKey, target: PartitionAppend, index: number): void {
+    let partition: Partition
+    try {
+      partition = this.#options.registry.require(key)
+    } catch (thrown) {
+      this.fail(index, thrown)
+      return
+    }
+    const counters = this.#options.counters.topic(target.topicId)
+    counters.produceRequests++
+    const append = { target, index, partition, counters }
+    const waitMs = Math.min(this.#timeoutMs, LEADER_EPOCH_WAIT_MAX_MS)
+    const epochKnown = partition.whenEpochKnown(target.currentLeaderEpoch, waitMs)
+    if (epochKnown === null) this.#appendInTurn(append)
+    else epochKnown.then(this.#appendInTurn.bind(this, append)).catch(this.#result.reject)
+  }
+
+  #appendInTurn(append: HostedAppend): void {
+    const scheduler = this.#decompressionScheduler
+    const { key } = append.partition
+    const { batches } = append.target
+    try {
+      if (scheduler.isExempt(key, batches)) this.#appendNow(append)
+      else scheduler.run(key, batches, this.#appendNow.bind(this, append))
+    } catch (thrown) {
+      this.#reject(append, thrown)
+    }
+  }
+
+  #appendNow(append: HostedAppend): void {
+    const { target, index, partition, counters } = append
+    const { batches } = target
+    try {
+      const role = partition.requireLeader()
+      if (role.isInternal)
+        throw new VltavaError('INVALID_TOPIC', 'The topic is internal: only brokers write to it.')
+      role.checkEpoch(target.currentLeaderEpoch)
+      if (target.expectsMore === true) role.log.coalesceAppends()
+      const appended = role.append(batches, this.acks, target.pipelined)
+      if (!appended.isDuplicate) counters.messagesIn += appended.endOffset - appended.baseOffset
+      counters.bytesIn += batches.length
+      this.#awaitAcks(new AppendedPartition(this, index, role, appended, counters), appended.written)
+    } catch (thrown) {
+      this.#reject(append, thrown)
+    }
+  }
+
+  #awaitAcks(partition: AppendedPartition, written: Promise<void>): void {
+    const notified = this.#writes.watch(written, partition)
+    if (notified !== this.#lastWriteNotified) notified.catch(this.#result.reject)
+    this.#lastWriteNotified = notified
+    if (this.acks !== -1) return
+    this.#appended.push(partition)
+    this.#timer ??= this.#startTimer()
+    partition.awaitCommit()
+  }
+
+  #startTimer(): Timer {
+    const { clock } = this.#options.environment
+    return clock.setTimer(this.#deadlineMs - clock.monotonicMs(), () => {
+      // A partition that is appended after the deadline needs a new timer.
+      this.#timer = null
+      for (const partition of this.#appended) partition.expire()
     })
+  }
+
+  #reject({ target, index, counters }: HostedAppend, thrown: unknown): void {
+    counters.failedProduceRequests++
+    if (REJECTED_RECORD_ERRORS.has(toVltavaError(thrown).code))
+      counters.bytesRejected += target.batches.length
+    this.fail(index, thrown)
+  }
+}
+
+interface HostedAppend {
+  readonly target: PartitionAppend
+  /** The position in the request. */
+  readonly index: number
+  readonly partition: Partition
+  readonly counters: TopicCounters
+}
+
+/** A partition of a request whose batches are appended, and wait for their write or, with acks=all, for their commit. */
+class AppendedPartition implements PendingAck, WriteListener {
+  readonly endOffset: Offset
+  readonly #operation: ProduceOperation
+  readonly #index: number
+  readonly #role: LeaderRole
+  readonly #appended: LeaderAppendResult
+  readonly #counters: TopicCounters
+  #isSettled = false
+
+  constructor(
+    operation: ProduceOperation,
+    index: number,
+    role: LeaderRole,
+    appended: LeaderAppendResult,
+    counters: TopicCounters,
+  ) {
+    // A duplicate's original may be from an earlier leader epoch, so also wait until this epoch's start is committed (REP-46).
+    this.endOffset = Math.max(appended.endOffset, role.stateMachine.leaderEpochStartOffset)
+    this.#operation = operation
+    this.#index = index
+    this.#role = role
+    this.#appended = appended
+    this.#counters = counters
+  }
+
+  awaitCommit(): void {
+    if (this.endOffset <= this.#role.highWatermark) this.settle(null)
+    else this.#role.pendingAcks.add(this)
+  }
+
+  onWriteSucceeded(): void {
+    if (this.#operation.acks !== -1) this.settle(null)
+  }
+
+  /** After a failed write the high watermark never reaches the offset, so an acks=all request fails now too. */
+  onWriteFailed(error: unknown): void {
+    this.#role.pendingAcks.remove(this)
+    this.#fail(error)
+  }
+
+  expire(): void {
+    if (this.#isSettled) return
+    this.#role.pendingAcks.remove(this)
+    const awaited = this.#role.describeAwaitedReplicas(this.endOffset)
+    this.#fail(new VltavaError('REQUEST_TIMED_OUT', `Written, but not acknowledged in time: ${awaited}.`))
+  }
+
+  settle(error: VltavaError | null): void {
+    if (error !== null) this.#fail(error)
+    if (this.#isSettled) return
+    this.#isSettled = true
+    const appended = this.#appended
+    this.#operation.complete(this.#index, {
+      error: null,
+      baseOffset: appended.baseOffset,
+      leaderEpoch: appended.leaderEpoch,
+      logStartOffset: this.#role.log.logStartOffset,
+      replicas: this.#role.stateMachine.replicasCaughtUpTo(appended.endOffset),
+      producerEvicted: false,
+    })
+  }
+
+  #fail(thrown: unknown): void {
+    if (this.#isSettled) return
+    this.#isSettled = true
+    this.#counters.failedProduceRequests++
+    this.#operation.fail(this.#index, thrown)
   }
 }
 
@@ -183,39 +311,4 @@ function failedResponse(thrown: unknown): PartitionResponse {
     ? wireError('INVALID_PRODUCER_EPOCH', thrown.message)
     : toPartitionError(thrown)
   return { error, baseOffset: 0, leaderEpoch: 0, logStartOffset: 0, replicas: [], producerEvicted }
-}
-
-function countFailure(counters: TopicCounters, thrown: unknown, bytes: number): void {
-  counters.failedProduceRequests++
-  const { code } = toVltavaError(thrown)
-  if (REJECTED_RECORD_ERRORS.has(code)) counters.bytesRejected += bytes
-}
-
-/** The deadline of a produce request. Its timer starts only when a partition waits. */
-class ProduceDeadline {
-  readonly timeoutMs: number
-  readonly #environment: BrokerEnvironment
-  readonly #startedAtMs: number
-  readonly #expiryCallbacks: (() => void)[] = []
-  #timer: Timer | null = null
-
-  constructor(environment: BrokerEnvironment, timeoutMs: number) {
-    this.#environment = environment
-    this.timeoutMs = timeoutMs
-    this.#startedAtMs = environment.clock.monotonicMs()
-  }
-
-  /** The timeout runs from the arrival of the request, so it includes the wait for the leader epoch. */
-  onExpired(callback: () => void): void {
-    const { clock } = this.#environment
-    this.#expiryCallbacks.push(callback)
-    const leftMs = Math.max(0, this.timeoutMs - (clock.monotonicMs() - this.#startedAtMs))
-    this.#timer ??= clock.setTimer(leftMs, () => {
-      for (const due of this.#expiryCallbacks) due()
-    })
-  }
-
-  cancel(): void {
-    this.#timer?.cancel()
-  }
 }

@@ -20,12 +20,15 @@ function slowAppends() {
       return { cancel() {} }
     },
   })
-  const send = (name: string, batches = COMPRESSED): Promise<string> =>
-    turns.run(name[0]!, batches, () => {
-      nowMs += 6
-      done.push(name)
-      return Promise.resolve(name)
-    })
+  const send = (name: string, batches = COMPRESSED): void => {
+    if (turns.isExempt(name[0]!, batches)) done.push(name)
+    else {
+      turns.run(name[0]!, batches, () => {
+        nowMs += 6
+        done.push(name)
+      })
+    }
+  }
   const finish = (): string => {
     while (planned.length > 0) {
       done.push('|')
@@ -37,25 +40,25 @@ function slowAppends() {
 }
 
 describe('appends of compressed batches', () => {
-  it('SEC-14: more than a turn has time for -> partitions take turns in their order, and plain ones of others pass', async () => {
+  it('SEC-14: more than a turn has time for -> partitions take turns in their order, and plain ones of others pass', () => {
     const { send, finish } = slowAppends()
-    const answers = ['a1', 'a2', 'a3', 'a4'].map((name) => send(name))
-    answers.push(send('a5', PLAIN), send('b1', concatBytes([PLAIN, COMPRESSED])), send('c1', PLAIN))
+    for (const name of ['a1', 'a2', 'a3', 'a4']) send(name)
+    send('a5', PLAIN)
+    send('b1', concatBytes([PLAIN, COMPRESSED]))
+    send('c1', PLAIN)
     expect(finish()).toBe('a1 a2 c1 | a3 b1 | a4 a5 |')
-    expect(await Promise.all(answers)).toEqual(['a1', 'a2', 'a3', 'a4', 'a5', 'b1', 'c1'])
   })
 
   it.each([
     [DECOMPRESSION_QUEUE_MAX, 0],
     [64, DECOMPRESSION_QUEUE_MAX_BYTES / 64],
-  ])('%d wait, with %d more bytes each -> SERVER_BUSY until they are done', async (count, moreBytes) => {
+  ])('%d wait, with %d more bytes each -> SERVER_BUSY until they are done', (count, moreBytes) => {
     const { send, finish } = slowAppends()
     const batches = concatBytes([COMPRESSED, new Uint8Array(moreBytes)])
     for (let round = 0; round < 2; round++) {
-      const answers = Array.from({ length: 2 + count }, () => send('a', batches))
+      for (let i = 0; i < 2 + count; i++) send('a', batches)
       expect(errorOf(() => send('b'))).toMatchObject({ code: 'SERVER_BUSY', definite: true, retriable: true })
-      finish()
-      await Promise.all(answers)
+      expect(finish().match(/a/g)).toHaveLength((round + 1) * (2 + count))
     }
   })
 })

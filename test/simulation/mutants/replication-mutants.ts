@@ -10,8 +10,8 @@ export const REPLICATION_MUTANTS: readonly Mutant[] = [
     item: 'CHK-4',
     edit: {
       file: 'src/broker/requests/produce-flow.ts',
-      text: 'if (acks === -1) await this.#whenCommitted(role, appended, deadline)',
-      replacement: 'if (acks === 0) await this.#whenCommitted(role, appended, deadline)',
+      text: 'if (this.#operation.acks !== -1) this.settle(null)',
+      replacement: 'this.settle(null)',
     },
     killer: { kind: 'simulation', expected: /CHK-(4|19)\b/ },
   },
