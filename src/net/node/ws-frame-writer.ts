@@ -6,6 +6,8 @@ import { setImmediate } from '../../platform/node/real-timers.ts'
 
 /** Message parts up to this size are copied together, which is cheaper than one more buffer in a vectored write. */
 const COALESCED_MAX_BYTES = 4 * 1024
+/** Limits a buffer of copied parts, so that the copy stays small beside the memory that is reserved for the message. */
+const COALESCED_RUN_MAX_BYTES = 64 * 1024
 const FIN_AND_BINARY_OPCODE = 0x82
 const MASK_BIT = 0x80
 const MASK_BYTES = 4
@@ -35,15 +37,12 @@ export class WsFrameWriter {
     let length = 0
     for (const part of parts) length += part.length
     this.cork()
-    const first = parts[0]
-    if (length <= COALESCED_MAX_BYTES) {
-      this.#socket.write(this.#buildFrameStart(length, parts))
-    } else if (first !== undefined && first.length <= COALESCED_MAX_BYTES) {
-      this.#socket.write(this.#buildFrameStart(length, [first]))
-      for (let i = 1; i < parts.length; i++) this.#socket.write(parts[i]!)
-    } else {
-      this.#socket.write(this.#buildFrameStart(length, []))
-      for (const part of parts) this.#socket.write(part)
+    // Each run of small parts is copied into one buffer, and the first run follows the frame header in it.
+    let end = endOfSmallParts(parts, 0)
+    this.#socket.write(this.#buildFrameStart(length, end === parts.length ? parts : parts.slice(0, end)))
+    for (let start = end; start < parts.length; start = end) {
+      end = Math.max(start + 1, endOfSmallParts(parts, start))
+      this.#socket.write(end === start + 1 ? parts[start]! : Buffer.concat(parts.slice(start, end)))
     }
   }
 
@@ -86,4 +85,14 @@ export class WsFrameWriter {
     }
     return frame
   }
+}
+
+/** The index after the consecutive parts from `start` that are copied together. */
+function endOfSmallParts(parts: readonly Uint8Array[], start: number): number {
+  let end = start
+  for (let bytes = 0; end < parts.length && parts[end]!.length <= COALESCED_MAX_BYTES; end++) {
+    bytes += parts[end]!.length
+    if (bytes > COALESCED_RUN_MAX_BYTES) break
+  }
+  return end
 }
