@@ -19,6 +19,12 @@ interface PartitionFetchState<S> {
   readonly fetchState: S
 }
 
+interface SentFetchState<S> {
+  readonly partition: PartitionFetchState<S>
+  /** The number of the request that carried it. */
+  readonly number: number
+}
+
 /** A fetch request, which must be sent before the next one is built. */
 export interface SessionRequest<S> {
   readonly requestNumber: number
@@ -42,7 +48,7 @@ export class FetchSessionReader<S> {
   readonly #sessionPartitionsMax: number
   readonly #requestPartitionsMax: number
   readonly #partitions = new Set<PartitionKey>()
-  readonly #sentFetchStates = new Map<PartitionKey, { readonly fetchState: S; readonly number: number }>()
+  readonly #sentFetchStates = new Map<PartitionKey, SentFetchState<S>>()
   /** Partitions whose fetch offset and limits must be sent next, oldest first. */
   readonly #partitionsToSend = new Set<PartitionKey>()
   /** Partitions whose fetch offset or limits may have changed; checked when the next request is built. */
@@ -70,6 +76,10 @@ export class FetchSessionReader<S> {
   /** Whether the broker has a valid fetch offset for any partition. */
   get hasActivePartitions(): boolean {
     return this.#sentFetchStates.size > 0
+  }
+
+  get hasPartitionsToSend(): boolean {
+    return this.#partitionsToSend.size > 0
   }
 
   get partitionsToSend(): Iterable<PartitionKey> {
@@ -101,7 +111,7 @@ export class FetchSessionReader<S> {
 
   /** Notes that the partition's fetch offset or limits may have changed, without triggering a request. */
   markMaybeChanged(key: PartitionKey): void {
-    if (this.#partitions.has(key)) this.#maybeChangedPartitions.add(key)
+    if (!this.#partitionsToSend.has(key) && this.#partitions.has(key)) this.#maybeChangedPartitions.add(key)
   }
 
   /** Unschedules partitions whose fetch offset and limits the broker already has. Returns whether a request is still needed. */
@@ -168,15 +178,15 @@ export class FetchSessionReader<S> {
       return response.about.map(() => null)
     this.#isOpen = true
     return response.about.map(({ topicId, partition }, i) => {
-      const key = partitionKey(topicId, partition)
-      const found = this.#sentFetchStates.get(key)
+      const found = this.#sentFetchStates.get(partitionKey(topicId, partition))
       // The broker built this response before it received the partition's latest fetch offset.
       if (found === undefined || found.number > request.requestNumber) return null
+      const { key } = found.partition
       if (response.needsNewOffset[i]) {
         this.#sentFetchStates.delete(key)
         this.#partitionsToSend.add(key)
       } else this.#maybeChangedPartitions.add(key)
-      return { key, fetchState: found.fetchState }
+      return found.partition
     })
   }
 
@@ -218,16 +228,17 @@ export class FetchSessionReader<S> {
       if (fetchState === null) continue
       keys.delete(key)
       if (this.#isKnownToBroker(key, fetchState)) continue
-      this.#sentFetchStates.set(key, { fetchState, number: options.number })
+      const partition = { key, fetchState }
+      this.#sentFetchStates.set(key, { partition, number: options.number })
       this.#partitionsToForget.delete(key)
-      updates.push({ key, fetchState })
+      updates.push(partition)
     }
     return updates
   }
 
   #isKnownToBroker(key: PartitionKey, fetchState: S): boolean {
     const found = this.#sentFetchStates.get(key)
-    return found !== undefined && this.#isSameFetchState(found.fetchState, fetchState)
+    return found !== undefined && this.#isSameFetchState(found.partition.fetchState, fetchState)
   }
 
   /** Handles a sessionless response: its partitions are in request order, and the broker remembers none of them. */

@@ -7,7 +7,15 @@ import {
   topicIdSchema,
 } from '../model/id-schemas.ts'
 import { FETCH_RESPONSE_MAX_BYTES, PARTITIONS_PER_REQUEST_MAX } from '../model/limits.ts'
-import { boolean, integer, list, nullable, struct, withFallback } from '../schema/schema.ts'
+import {
+  boolean,
+  integer,
+  list,
+  nullable,
+  struct,
+  withFallback,
+  withOmittedFallback,
+} from '../schema/schema.ts'
 import { defineApi } from './api.ts'
 import { errorOrNoneSchema } from './error-schema.ts'
 import { sessionRequestFields, sessionResponseFields } from './fetch-session.ts'
@@ -48,6 +56,11 @@ export const replicaFetch = defineApi({
     ...sessionRequestFields,
     /** The follower's disk is full: it cannot join an ISR, and leaves any ISR that can continue without it. */
     diskFull: withFallback(boolean(), false),
+    /**
+     * No consumer reads from this follower. In a fetch session, the leader may then hold a new high watermark back for a few
+     * milliseconds, so that its next response carries it instead of a notification.
+     */
+    allowsLateHighWatermarks: withOmittedFallback(boolean(), false),
   }),
   response: struct({
     /**
@@ -117,7 +130,7 @@ export const highWatermarkNotification = defineApi({
   caller: 'peer',
   servedBy: 'broker',
   oneWay: true,
-  doc: 'Sends followers the new high watermark at once, so that idle followers do not lag one fetch behind.',
+  doc: 'Sends followers a new high watermark that no fetch response has carried, so that idle followers do not lag one fetch behind.',
   request: struct({
     partitions: list(
       struct({ ...partitionFields, leaderEpoch: leaderEpochSchema, highWatermark: offsetSchema }),

@@ -1,7 +1,7 @@
 // Broker-side state of an incremental fetch session: each partition's last request, the offsets last sent to the fetcher, and a
 // queue of dirty partitions. A fetch visits only dirty partitions, so idle ones cost nothing. Performs no I/O.
 import { assert } from '../base/assert.ts'
-import type { Offset, PartitionKey } from '../model/ids.ts'
+import { type Offset, type PartitionKey, partitionOfKey, type TopicPartition } from '../model/ids.ts'
 
 export interface SentOffsets {
   readonly highWatermark: Offset
@@ -10,6 +10,7 @@ export interface SentOffsets {
 
 export interface SessionPartition<S> {
   readonly key: PartitionKey
+  readonly target: TopicPartition
   readonly request: S
   /** Whether a response has included the partition since a request last listed it. One must, even if nothing has changed. */
   readonly hasResponse: boolean
@@ -71,9 +72,12 @@ export class FetchSession<S> {
    */
   upsert(key: PartitionKey, update: { readonly request: S; readonly source: unknown }): SessionPartition<S> {
     const before = this.#partitions.get(key)
+    const { request, source } = update
     const entry: SessionPartitionEntry<S> = before ?? {
       key,
-      ...update,
+      target: partitionOfKey(key),
+      request,
+      source,
       hasResponse: false,
       lastSent: null,
       isActive: true,
@@ -82,12 +86,16 @@ export class FetchSession<S> {
       this.#partitions.set(key, entry)
       assert(this.#partitions.size <= this.#partitionsMax, 'a fetch session must keep to its limit')
     } else {
-      if (before.source !== update.source) before.lastSent = null
-      Object.assign(before, update, { hasResponse: false, isActive: true } satisfies Partial<
-        SessionPartitionEntry<S>
-      >)
-      this.#dirtyPartitions.delete(before)
-      this.#changedSinceRequest.delete(before)
+      if (before.source !== source) before.lastSent = null
+      // An inactive partition is in neither set.
+      if (before.isActive) {
+        this.#dirtyPartitions.delete(before)
+        this.#changedSinceRequest.delete(before)
+      }
+      before.request = request
+      before.source = source
+      before.hasResponse = false
+      before.isActive = true
     }
     this.#dirtyPartitions.add(entry)
     return entry
@@ -113,7 +121,8 @@ export class FetchSession<S> {
 
   /** Call on each fetch request. Returns the partitions that changed since the last request and are not listed in this one. */
   takeChangedPartitions(): readonly SessionPartition<S>[] {
-    const changed = [...this.#changedSinceRequest].filter((entry) => entry.isActive)
+    if (this.#changedSinceRequest.size === 0) return []
+    const changed = [...this.#changedSinceRequest]
     this.#changedSinceRequest.clear()
     return changed
   }
@@ -126,16 +135,15 @@ export class FetchSession<S> {
     }
   }
 
-  requeue(keys: Iterable<PartitionKey>): void {
-    const requeued: SessionPartitionEntry<S>[] = []
+  requeue(keys: readonly PartitionKey[]): void {
+    if (keys.length === 0) return
+    // Requeued partitions go first, since they have waited longer.
+    const newer = this.#dirtyPartitions.size === 0 ? [] : [...this.#dirtyPartitions]
+    if (newer.length > 0) this.#dirtyPartitions.clear()
     for (const key of keys) {
       const entry = this.#partitions.get(key)
-      if (entry?.isActive === true) requeued.push(entry)
+      if (entry?.isActive === true) this.#dirtyPartitions.add(entry)
     }
-    // Requeued partitions go first, since they have waited longer.
-    const newer = [...this.#dirtyPartitions]
-    this.#dirtyPartitions.clear()
-    for (const entry of requeued) this.#dirtyPartitions.add(entry)
     for (const entry of newer) this.#dirtyPartitions.add(entry)
   }
 

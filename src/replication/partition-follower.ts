@@ -222,7 +222,10 @@ export class PartitionFollower {
     this.#matchesLeader = true
     this.#leaderHighWatermark = Math.max(this.#leaderHighWatermark, response.highWatermark)
     this.#logStartOffset = Math.max(this.#logStartOffset, response.logStartOffset)
-    if (response.batches.length === 0) return { kind: 'idle', ...this.#raiseHighWatermark() }
+    if (response.batches.length === 0) {
+      const { highWatermark, highWatermarkAdvanced, logStartOffset } = this.#raiseHighWatermark()
+      return { kind: 'idle', highWatermark, highWatermarkAdvanced, logStartOffset }
+    }
     this.#beginLogOperation('appending', this.#logEndOffset)
     return { kind: 'append', batches: response.batches }
   }

@@ -151,7 +151,9 @@ export class PartitionLeader {
     if (check.kind !== 'valid') return check
     this.#advanceTime(fetch.nowMs)
     follower.recordFetch(fetch, this)
-    return { kind: 'accepted', ...this.#advanceHighWatermark(this.#isrManager.proposeExpand(follower, this)) }
+    const isrProposal = this.#isrManager.proposeExpand(follower, this)
+    const { highWatermark, highWatermarkAdvanced } = this.#advanceHighWatermark(isrProposal)
+    return { kind: 'accepted', highWatermark, highWatermarkAdvanced, isrProposal }
   }
 
   followerFlushed(flush: FollowerFlush): LeaderUpdate {
@@ -339,6 +341,11 @@ export class PartitionLeader {
   /** Whether the ISR is too small to commit records. Replicas that leave it then remain eligible leaders (KIP-966). */
   get isBelowMinIsr(): boolean {
     return this.#isrManager.state.isr.length < this.#minIsr
+  }
+
+  /** Whether the ISR could still commit without this leader, so that a successor would soon reach this high watermark by itself. */
+  get canCommitAfterFailover(): boolean {
+    return this.#isrManager.state.isr.length > this.#minIsr
   }
 
   /** min.insync.replicas, capped at the number of non-observer replicas. */

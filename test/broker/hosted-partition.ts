@@ -108,6 +108,7 @@ export async function hostedPartition(
         fetchOffset: offset,
         flushedOffset: offset,
         lastFetchedEpoch: 2,
+        nowMs: clock.monotonicMs(),
       })
     },
     unsettled() {

@@ -1,3 +1,4 @@
+import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import { deferred } from '../../base/async/deferred.ts'
 import type { Clock, Timer } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
@@ -9,6 +10,8 @@ export interface DelayedFetchOptions {
   readonly connection: Pick<FetchConnection, 'onClose'>
   readonly maxWaitMs: number
   readonly waitLists: readonly ParkedFetches[]
+  /** Whether the caller has just found, without an `await` since, that the request cannot complete. */
+  readonly isJustChecked?: boolean
 }
 
 /** A parked request, like Kafka's delayed operations. It fails with CONNECTION_LOST if its connection closes. */
@@ -21,15 +24,16 @@ export class DelayedFetch<Result> implements ParkedFetch {
   readonly #waitLists: readonly ParkedFetches[]
   readonly #tryComplete: (delayed: DelayedFetch<Result>) => void
   readonly #timer: Timer
+  readonly #retry = new CoalescedTask(() => this.tryNow())
   #removeCloseListener: () => void = () => {}
 
-  /** `tryComplete` is called now, whenever a partition changes, and at the timeout. If it throws, the request fails. */
+  /** `tryComplete` is called now, after partitions change, and at the timeout. If it throws, the request fails. */
   constructor(options: DelayedFetchOptions, tryComplete: (delayed: DelayedFetch<Result>) => void) {
     this.#waitLists = options.waitLists
     this.#tryComplete = tryComplete
     this.#timer = options.clock.setTimer(options.maxWaitMs, () => {
       this.isExpired = true
-      this.wake()
+      this.tryNow()
     })
     for (const waitList of this.#waitLists) waitList.add(this)
     this.#removeCloseListener = options.connection.onClose(() => {
@@ -37,10 +41,15 @@ export class DelayedFetch<Result> implements ParkedFetch {
     })
     if (this.isDone) this.#removeCloseListener()
     // Try once now: a partition may have changed while the caller was reading files.
-    this.wake()
+    if (options.isJustChecked !== true) this.tryNow()
   }
 
+  /** One produce request, write or fetch changes many partitions in one loop. Waiting for its end puts them all in one response. */
   wake(): void {
+    this.#retry.schedule()
+  }
+
+  tryNow(): void {
     if (this.isDone) return
     try {
       this.#tryComplete(this)

@@ -2,14 +2,14 @@
 //
 // 1. Resolve the request, and its session if it has one, to the fetch positions of its partitions.
 // 2. Read the partitions within the response budget. If the budget has no memory, wait for some.
-// 3. If there is too little data, park, and read again whenever a partition changes, until `maxWaitMs` is over.
+// 3. If there is too little data, park, and read again after partitions change, until `maxWaitMs` is over.
 // 4. Build the response.
 //
-// These are not async functions: a fetch served from memory completes synchronously, a woken fetch reads before the partition
-// can change again, and memory that the budget grants must be taken within its callback.
+// These are not async functions: a fetch served from memory completes synchronously, and memory that the budget grants must be
+// taken within its callback.
 import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { type PartitionKey, partitionKey, partitionOfKey, type TopicPartition } from '../../model/ids.ts'
+import { type PartitionKey, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import { needsNewFetchOffset } from '../../protocol/fetch-session.ts'
 import { pendingUpdates, type SessionPartition } from '../../replication/fetch-session.ts'
@@ -52,7 +52,13 @@ export class FetchHandler<
 
   constructor(options: FetchHandlerOptions<Request, Position, Connection>) {
     this.#options = options
-    this.sessions = new FetchSessions(options.sessionsMaxBytes, options.servesFollowers)
+    const { clock, strategy, servesFollowers, sessionsMaxBytes } = options
+    this.sessions = new FetchSessions({
+      clock,
+      memoryLimitBytes: sessionsMaxBytes,
+      servesFollowers,
+      canDelayHighWatermark: (position) => strategy.canDelayHighWatermark?.(position) === true,
+    })
   }
 
   /**
@@ -72,20 +78,22 @@ export class FetchHandler<
       this.#memoryPriorityByConnection.set(connection, priority)
       const context = new SessionlessFetchContext<Position>(priority)
       for (const partition of request.partitions) {
-        const position = strategy.createReadPosition(partition, request, connection)
         const key = partitionKey(partition.topicId, partition.partition)
-        context.add(key, position, strategy.waitListsFor(position))
+        const position = strategy.createReadPosition(partition, request, connection, key)
+        context.add(key, partition, position, strategy.waitListsFor(position))
       }
       return new FetchOperation(this.#options, { request, connection, response, context }).run()
     }
     return session.enqueue(() => {
-      session.beginRequest(request)
-      for (const partition of request.partitions) {
-        const position = strategy.createReadPosition(partition, request, connection)
-        const key = partitionKey(partition.topicId, partition.partition)
+      const keys = request.partitions.map(({ topicId, partition }) => partitionKey(topicId, partition))
+      session.beginRequest(request, keys)
+      for (let i = 0; i < keys.length; i++) {
+        const key = keys[i]!
+        const position = strategy.createReadPosition(request.partitions[i]!, request, connection, key)
         session.update(key, position, strategy.servingRole(position), strategy.waitListsFor(position))
       }
-      for (const { request: position } of session.takeChangedNotInRequest()) strategy.confirm?.(position)
+      for (const { request: position } of session.takeChangedNotInRequest())
+        strategy.confirm?.(position, request)
       return new FetchOperation(this.#options, { request, connection, response, context: session }).run()
     })
   }
@@ -132,14 +140,22 @@ class FetchOperation<
   }
 
   run(): FetchResult | Promise<FetchResult> {
-    const respondOrPark = (attempt: ReadAttempt<Position>): FetchResult | Promise<FetchResult> => {
-      // A fetch with no hosted partition to wait on could never be woken, so respond now.
-      if (attempt.isSatisfied || this.#call.context.waitLists.length === 0) return this.#respond(attempt)
-      attempt.reservation.release()
-      return this.#park()
-    }
     const first = this.#read()
-    return first instanceof Promise ? first.then(respondOrPark) : respondOrPark(first)
+    return first instanceof Promise
+      ? first.then((attempt) => this.#respondOrPark(attempt, false))
+      : this.#respondOrPark(first, true)
+  }
+
+  /** `isJustChecked` is false after a file read, during which a partition may have changed. */
+  #respondOrPark(attempt: ReadAttempt<Position>, isJustChecked: boolean): FetchResult | Promise<FetchResult> {
+    const { request, connection, context } = this.#call
+    const { waitLists } = context
+    // A fetch with no hosted partition to wait on could never be woken, so respond now.
+    if (attempt.isSatisfied || waitLists.length === 0) return this.#respond(attempt)
+    attempt.reservation.release()
+    const { clock } = this.#options
+    const options = { clock, connection, maxWaitMs: request.maxWaitMs, waitLists, isJustChecked }
+    return new DelayedFetch<FetchResult>(options, (delayed) => this.#tryComplete(delayed)).result
   }
 
   #read(): ReadAttempt<Position> | Promise<ReadAttempt<Position>> {
@@ -207,6 +223,7 @@ class FetchOperation<
     const data: PartitionData[] = []
     const requeued: PartitionKey[] = []
     const updates: { partition: SessionPartition<Position>; position: Position; highWatermark: number }[] = []
+    const canPush = strategy.sendHighWatermarks !== undefined
     let isSatisfied = context.mustComplete
     let hasUnreadRecords = isPartial
     let bytes = 0
@@ -218,16 +235,16 @@ class FetchOperation<
       const { mustRespond, isHighWatermarkNew } = pendingUpdates(partition, result.bounds)
       const needsNewPosition = needsNewFetchOffset(result)
       const mustReport = needsNewPosition || mustRespond
-      const canPush = strategy.sendHighWatermarks !== undefined
+      const isPushed =
+        canPush && isHighWatermarkNew && !needsNewPosition && !context.delayHighWatermark(partition)
       if (result.mustCompleteNow && mustReport) isSatisfied = true
       if (mustReport || isHighWatermarkNew) {
         partitions.push(partition)
         data.push(result)
         bytes += result.batchesBytes
       }
-      if (canPush && isHighWatermarkNew && !needsNewPosition)
-        updates.push({ partition, position, highWatermark: result.bounds.highWatermark })
-      if (mustReport || (isHighWatermarkNew && !canPush) || strategy.hasRecordsToRead(position))
+      if (isPushed) updates.push({ partition, position, highWatermark: result.bounds.highWatermark })
+      if (mustReport || (isHighWatermarkNew && !isPushed) || strategy.hasRecordsToRead(position))
         requeued.push(partition.key)
       hasUnreadRecords ||= this.#hasUnreadRecords(position, result)
     }
@@ -280,13 +297,6 @@ class FetchOperation<
     })
   }
 
-  #park(): Promise<FetchResult> {
-    const { request, connection, context } = this.#call
-    const { clock } = this.#options
-    const options = { clock, connection, maxWaitMs: request.maxWaitMs, waitLists: context.waitLists }
-    return new DelayedFetch<FetchResult>(options, (delayed) => this.#tryComplete(delayed)).result
-  }
-
   /** Reads again and completes the parked fetch if it can. Only one read is in flight at a time. */
   #tryComplete(delayed: DelayedFetch<FetchResult>): void {
     if (this.#isReading) {
@@ -300,7 +310,7 @@ class FetchOperation<
         return
       }
       attempt.reservation.release()
-      if (this.#wasWokenDuringRead) delayed.wake()
+      if (this.#wasWokenDuringRead) delayed.tryNow()
     }
     this.#isReading = true
     this.#wasWokenDuringRead = false
@@ -311,14 +321,15 @@ class FetchOperation<
 
   #respond({ partitions, data, reservation, hasUnreadRecords }: ReadAttempt<Position>): FetchResult {
     const { response, context } = this.#call
-    const payload = data.flatMap(({ batches }) => batches)
+    const payload: Uint8Array[] = []
+    for (const { batches } of data) for (const batch of batches) payload.push(batch)
     reservation.releaseWhenSent(response)
     if (hasUnreadRecords && payload.length > 0) context.memoryPriority.recordLaggingResponse()
     for (let i = 0; i < partitions.length; i++) {
       context.onPartitionResponse(partitions[i]!, data[i]!)
       this.#options.strategy.onResponse(partitions[i]!.request, data[i]!)
     }
-    const about = context.id === null ? [] : partitions.map(({ key }) => partitionOfKey(key))
+    const about = context.id === null ? [] : partitions.map(({ target }) => target)
     return {
       body: { sessionId: context.id, about, partitions: data.map(toPartitionResponse) },
       payload,

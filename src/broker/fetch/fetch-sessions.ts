@@ -1,6 +1,8 @@
 // The broker's state of fetch sessions (KIP-227): the position of a client in each partition, and which partitions changed.
+import { WakeTimer } from '../../base/async/wake-timer.ts'
+import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { type PartitionKey, partitionKey } from '../../model/ids.ts'
+import { type PartitionKey, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import {
   FETCH_SESSION_PARTITIONS_MAX,
   FETCH_SESSION_REQUESTS_MAX,
@@ -15,6 +17,9 @@ import type { PartitionData } from './partition-data.ts'
 import { ReaderMemoryPriority } from './reader-memory-priority.ts'
 import type { FetchConnection } from './response-memory-budget.ts'
 
+/** How long a new high watermark may wait for a response to carry it. Under load the next one comes sooner. */
+export const HIGH_WATERMARK_DELAY_MAX_MS = 10
+
 /** The partitions of a fetch: those that its request names, or those of its session that may have changed. */
 export interface FetchContext<Position> {
   readonly id: number | null
@@ -25,23 +30,30 @@ export interface FetchContext<Position> {
   /** The partitions to read now. A session returns each only once, until it changes or is requeued. */
   takePartitions(): Iterable<SessionPartition<Position>>
   requeue(keys: readonly PartitionKey[]): void
+  /** Returns whether the push of the partition's new high watermark is delayed. A parked fetch is then woken when it is due. */
+  delayHighWatermark(partition: SessionPartition<Position>): boolean
   /** Records a high watermark that was pushed to the client outside of a response. */
   highWatermarkSent(partition: SessionPartition<Position>, highWatermark: number): void
   onPartitionResponse(partition: SessionPartition<Position>, data: PartitionData): void
 }
 
+export interface FetchSessionsOptions<Position> {
+  readonly clock: Clock
+  readonly memoryLimitBytes: number
+  readonly servesFollowers: boolean
+  readonly canDelayHighWatermark: (position: Position) => boolean
+}
+
 /** The session cache. A session lives as long as its connection and is never evicted. */
 export class FetchSessions<Position> {
-  readonly #memoryLimitBytes: number
-  readonly #servesFollowers: boolean
+  readonly #options: FetchSessionsOptions<Position>
   readonly #sessionsByConnection = new Map<FetchConnection, Map<number, BrokerFetchSession<Position>>>()
   /** These are running totals, because after a failover thousands of sessions start at once and each checks the memory limit. */
   #sessionCount = 0
   #partitions = 0
 
-  constructor(memoryLimitBytes: number, servesFollowers: boolean) {
-    this.#memoryLimitBytes = memoryLimitBytes
-    this.#servesFollowers = servesFollowers
+  constructor(options: FetchSessionsOptions<Position>) {
+    this.#options = options
   }
 
   get count(): number {
@@ -56,7 +68,7 @@ export class FetchSessions<Position> {
     const usedBytes =
       this.#sessionCount * MEMORY_BYTES_PER_ITEM.session +
       this.#partitions * MEMORY_BYTES_PER_ITEM.sessionPartition
-    return { usedBytes, limitBytes: this.#memoryLimitBytes }
+    return { usedBytes, limitBytes: this.#options.memoryLimitBytes }
   }
 
   get parked(): number {
@@ -83,7 +95,7 @@ export class FetchSessions<Position> {
     if (sessions?.delete(id)) this.#sessionCount--
     const isFull = (sessions?.size ?? 0) >= FETCH_SESSIONS_PER_CONNECTION_MAX
     if (isFull || !connection.isOpen || !this.#hasRoomFor(1, partitions.length)) return null
-    const created = new BrokerFetchSession<Position>(id, new ReaderMemoryPriority(this.#servesFollowers), {
+    const created = new BrokerFetchSession<Position>(id, this.#options, {
       canGrowBy: (added) => added === 0 || this.#hasRoomFor(0, added),
       onResized: (added) => {
         this.#partitions += added
@@ -98,7 +110,7 @@ export class FetchSessions<Position> {
   #hasRoomFor(moreSessions: number, morePartitions: number): boolean {
     const moreBytes =
       moreSessions * MEMORY_BYTES_PER_ITEM.session + morePartitions * MEMORY_BYTES_PER_ITEM.sessionPartition
-    return this.memory.usedBytes + moreBytes <= this.#memoryLimitBytes
+    return this.memory.usedBytes + moreBytes <= this.#options.memoryLimitBytes
   }
 
   #addConnection(connection: FetchConnection): Map<number, BrokerFetchSession<Position>> {
@@ -130,8 +142,20 @@ export class SessionlessFetchContext<Position> implements FetchContext<Position>
     this.memoryPriority = memoryPriority
   }
 
-  add(key: PartitionKey, position: Position, waitLists: readonly ParkedFetches[]): void {
-    this.#partitions.push({ key, request: position, hasResponse: false, lastSent: null, isActive: true })
+  add(
+    key: PartitionKey,
+    target: TopicPartition,
+    position: Position,
+    waitLists: readonly ParkedFetches[],
+  ): void {
+    this.#partitions.push({
+      key,
+      target,
+      request: position,
+      hasResponse: false,
+      lastSent: null,
+      isActive: true,
+    })
     this.waitLists.push(...waitLists)
   }
 
@@ -140,6 +164,10 @@ export class SessionlessFetchContext<Position> implements FetchContext<Position>
   }
 
   requeue(): void {}
+
+  delayHighWatermark(): boolean {
+    return false
+  }
 
   highWatermarkSent(partition: Mutable<SessionPartition<Position>>, highWatermark: number): void {
     partition.lastSent = { highWatermark, logStartOffset: -1 }
@@ -154,18 +182,46 @@ interface SessionCacheQuota {
   onResized(addedPartitions: number): void
 }
 
-interface PartitionSubscription {
-  readonly watcher: PartitionWatcher
-  readonly waitLists: readonly ParkedFetches[]
+/** Watches one partition for a session. It lasts across requests, as long as the partition has the same wait lists. */
+class PartitionSubscription<Position> implements PartitionWatcher {
+  readonly #session: BrokerFetchSession<Position>
+  readonly #partition: SessionPartition<Position>
+  readonly #waitLists: readonly ParkedFetches[]
+
+  constructor(
+    session: BrokerFetchSession<Position>,
+    partition: SessionPartition<Position>,
+    waitLists: readonly ParkedFetches[],
+  ) {
+    this.#session = session
+    this.#partition = partition
+    this.#waitLists = waitLists
+    for (const waitList of waitLists) waitList.watch(this)
+  }
+
+  watches(waitLists: readonly ParkedFetches[]): boolean {
+    if (waitLists.length !== this.#waitLists.length) return false
+    for (let i = 0; i < waitLists.length; i++) if (waitLists[i] !== this.#waitLists[i]) return false
+    return true
+  }
+
+  onChange(isHighWatermarkOnly: boolean): void {
+    if (this.#partition.isActive) this.#session.onPartitionChanged(this.#partition, isHighWatermarkOnly)
+  }
+
+  cancel(): void {
+    for (const waitList of this.#waitLists) waitList.unwatch(this)
+  }
 }
 
 /** One fetch session. It watches its partitions, so that a fetch reads only those that changed. */
 export class BrokerFetchSession<Position> implements FetchContext<Position> {
   readonly id: number
   readonly memoryPriority: ReaderMemoryPriority
+  readonly #options: FetchSessionsOptions<Position>
   readonly #quota: SessionCacheQuota
   readonly #state = new FetchSession<Position>({ partitionsMax: FETCH_SESSION_PARTITIONS_MAX })
-  readonly #subscriptions = new Map<PartitionKey, PartitionSubscription>()
+  readonly #subscriptions = new Map<PartitionKey, PartitionSubscription<Position>>()
   readonly #parkedFetches = new ParkedFetches()
   readonly waitLists = [this.#parkedFetches]
   /** Resolves when the latest request has completed; null while none is in flight. */
@@ -173,11 +229,22 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
   #queuedRequestCount = 0
   #isEnded = false
   #partitionsCountedInQuota = 0
+  /** Ends the delay of high watermarks. It keeps running when a response carries them, which is cheaper than a timer for each. */
+  readonly #highWatermarkTimer: WakeTimer
+  #isHighWatermarkTimerArmed = false
+  /** True from a request that allows it until the timer fires. */
+  #delaysHighWatermarks = false
 
-  constructor(id: number, memoryPriority: ReaderMemoryPriority, quota: SessionCacheQuota) {
+  constructor(id: number, options: FetchSessionsOptions<Position>, quota: SessionCacheQuota) {
     this.id = id
-    this.memoryPriority = memoryPriority
+    this.memoryPriority = new ReaderMemoryPriority(options.servesFollowers)
+    this.#options = options
     this.#quota = quota
+    this.#highWatermarkTimer = new WakeTimer(options.clock, () => {
+      this.#isHighWatermarkTimerArmed = false
+      this.#delaysHighWatermarks = false
+      this.#parkedFetches.wakeAll()
+    })
   }
 
   get size(): number {
@@ -204,13 +271,17 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     return result
   }
 
-  /** Validates the epoch and the size of a request, and removes its forgotten partitions. An error ends the session. */
-  beginRequest({ session, partitions, forgotten }: FetchRequest): void {
+  /**
+   * Validates the epoch and the size of a request, and removes its forgotten partitions. An error ends the session.
+   * @param keys the partitions that the request lists
+   */
+  beginRequest(
+    { session, forgotten, allowsLateHighWatermarks }: FetchRequest,
+    keys: readonly PartitionKey[],
+  ): void {
     if (this.#isEnded) throw new VltavaError('FETCH_SESSION_ID_NOT_FOUND')
     if (!this.#state.advanceEpoch(session!.epoch)) this.#abort(new VltavaError('INVALID_FETCH_SESSION_EPOCH'))
-    const added = this.#state.countNewPartitions(
-      partitions.map(({ topicId, partition }) => partitionKey(topicId, partition)),
-    )
+    const added = this.#state.countNewPartitions(keys)
     if (this.#state.size + added > FETCH_SESSION_PARTITIONS_MAX) {
       const detail = `A fetch session has at most ${FETCH_SESSION_PARTITIONS_MAX} partitions; fetch without one.`
       this.#abort(new VltavaError('INVALID_REQUEST', detail))
@@ -224,20 +295,30 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
       if (this.#state.forget(key) !== null) this.#unwatch(key)
     }
     this.#updateQuotaUsage()
+    this.#delaysHighWatermarks = allowsLateHighWatermarks === true
   }
 
   update(key: PartitionKey, position: Position, role: unknown, waitLists: readonly ParkedFetches[]): void {
-    this.#unwatch(key)
-    this.#state.upsert(key, { request: position, source: role })
-    const watcher = {
-      onChange: (): void => {
-        this.#state.markDirty(key)
-        this.#parkedFetches.wakeAll()
-      },
-    }
-    for (const waitList of waitLists) waitList.watch(watcher)
-    this.#subscriptions.set(key, { watcher, waitLists })
+    const partition = this.#state.upsert(key, { request: position, source: role })
+    const subscription = this.#subscriptions.get(partition.key)
+    if (subscription?.watches(waitLists) === true) return
+    subscription?.cancel()
+    this.#subscriptions.set(partition.key, new PartitionSubscription(this, partition, waitLists))
     this.#updateQuotaUsage()
+  }
+
+  onPartitionChanged(partition: SessionPartition<Position>, isHighWatermarkOnly: boolean): void {
+    this.#state.markDirty(partition.key)
+    if (!isHighWatermarkOnly || !this.delayHighWatermark(partition)) this.#parkedFetches.wakeAll()
+  }
+
+  delayHighWatermark({ request: position }: SessionPartition<Position>): boolean {
+    const { clock, canDelayHighWatermark } = this.#options
+    if (!this.#delaysHighWatermarks || this.#isEnded || !canDelayHighWatermark(position)) return false
+    if (!this.#isHighWatermarkTimerArmed)
+      this.#highWatermarkTimer.arm(clock.monotonicMs() + HIGH_WATERMARK_DELAY_MAX_MS)
+    this.#isHighWatermarkTimerArmed = true
+    return true
   }
 
   takeChangedNotInRequest(): readonly SessionPartition<Position>[] {
@@ -257,19 +338,17 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
   }
 
   onPartitionResponse({ key }: SessionPartition<Position>, data: PartitionData): void {
-    const { highWatermark, logStartOffset } = data.bounds
-    const ends = needsNewFetchOffset(data)
-    this.#state.onResponse(key, {
-      lastSent: data.error === null ? { highWatermark, logStartOffset } : null,
-      ends,
-    })
-    if (ends) this.#unwatch(key)
+    const { error, diverging, bounds } = data
+    this.#state.onResponse(key, { lastSent: error === null ? bounds : null, ends: needsNewFetchOffset(data) })
+    // After records, the next request lists the partition again, so its subscription stays.
+    if (error !== null || diverging !== null) this.#unwatch(key)
   }
 
   /** Drops all partitions and completes a parked fetch. */
   end(): void {
     if (this.#isEnded) return
     this.#isEnded = true
+    this.#highWatermarkTimer.cancel()
     this.#updateQuotaUsage()
     for (const key of [...this.#subscriptions.keys()]) this.#unwatch(key)
     this.#parkedFetches.wakeAll()
@@ -300,9 +379,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
   }
 
   #unwatch(key: PartitionKey): void {
-    const subscription = this.#subscriptions.get(key)
-    if (subscription === undefined) return
+    this.#subscriptions.get(key)?.cancel()
     this.#subscriptions.delete(key)
-    for (const waitList of subscription.waitLists) waitList.unwatch(subscription.watcher)
   }
 }

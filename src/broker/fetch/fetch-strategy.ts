@@ -1,4 +1,4 @@
-import type { TopicPartition } from '../../model/ids.ts'
+import type { PartitionKey, TopicPartition } from '../../model/ids.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import type { ReadLimit } from '../partition/replica-read.ts'
 import type { PartitionData } from './partition-data.ts'
@@ -11,6 +11,8 @@ export interface FetchRequest {
   readonly partitions: readonly TopicPartition[]
   readonly session: { readonly id: number; readonly epoch: number } | null
   readonly forgotten: readonly TopicPartition[]
+  /** Whether a session may delay a new high watermark, where `canDelayHighWatermark` agrees. Default false. */
+  readonly allowsLateHighWatermarks?: boolean
 }
 
 /** The fetch position of a client in one partition. A session keeps it between requests. */
@@ -25,12 +27,13 @@ export interface FetchStrategy<Request extends FetchRequest, Position, Connectio
     partition: Request['partitions'][number],
     request: Request,
     connection: Connection,
+    key: PartitionKey,
   ): Position
   /**
    * Called for each partition that an incremental fetch omits although it changed since the session's previous request. The
    * omission confirms that the fetcher's position is unchanged.
    */
-  confirm?(position: Position): void
+  confirm?(position: Position, request: Request): void
   /** The partition's role object, compared only by identity. If it changes, a fetch session reports the log's offsets again. */
   servingRole(position: Position): unknown
   /** The wait lists that wake a fetch when the partition changes. */
@@ -41,6 +44,8 @@ export interface FetchStrategy<Request extends FetchRequest, Position, Connectio
   hasMoreAfter?(data: PartitionData): boolean
   /** Pushes new high watermarks to the client without completing its long-polling fetch. */
   sendHighWatermarks?(updates: readonly HighWatermarkUpdate<Position>[], connection: Connection): void
+  /** Whether the push of the partition's high watermark may wait briefly for a response to carry it. */
+  canDelayHighWatermark?(position: Position): boolean
   /** Called for each partition of a response, just before it is sent. */
   onResponse(position: Position, data: PartitionData): void
 }

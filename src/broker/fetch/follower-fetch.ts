@@ -1,5 +1,5 @@
 import { VltavaError } from '../../model/errors.ts'
-import { type NodeId, partitionKey, type TopicPartition } from '../../model/ids.ts'
+import { type NodeId, type PartitionKey, partitionKey, type TopicPartition } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { RequestOf } from '../../protocol/api.ts'
@@ -14,6 +14,7 @@ import { toPartitionError } from '../common/partition-error.ts'
 import type { ReassignmentThrottle } from '../following/reassignment-throttle.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import type { LeaderRole } from '../partition/leader-role.ts'
+import type { Partition } from '../partition/partition.ts'
 import type { ReadLimit, ReadResult } from '../partition/replica-read.ts'
 import type { ConsumerFetchOptions } from './consumer-fetch.ts'
 import { FetchHandler, type FetchResult } from './fetch-handler.ts'
@@ -21,13 +22,14 @@ import type { FetchSessions } from './fetch-sessions.ts'
 import type { FetchStrategy, HighWatermarkUpdate, ReadPosition } from './fetch-strategy.ts'
 import { dataResult, errorResult, type PartitionData } from './partition-data.ts'
 
-type Request = RequestOf<typeof replicaFetch> & { readonly minBytes: number }
+type Request = RequestOf<typeof replicaFetch> & { readonly minBytes: number; readonly receivedAtMs: number }
 type PartitionRequest = Request['partitions'][number]
 
 interface FollowerPosition extends TopicPartition, ReadPosition {
   readonly replicaId: NodeId
   readonly brokerEpoch: number
   readonly request: PartitionRequest
+  readonly hosted: Partition | null
   /** null if this broker is not the leader or rejected the fetch position; `rejection` is then the response. */
   readonly role: LeaderRole | null
   readonly rejection: PartitionData | null
@@ -66,15 +68,18 @@ export class FollowerFetch {
     response?: PendingResponse,
   ): FetchResult | Promise<FetchResult> {
     this.#options.followerLiveness.recordHeardFrom(connection.identity!.nodeId, request.diskFull)
-    return this.#handler.handle({ ...request, minBytes: 1 }, connection, response)
+    const receivedAtMs = this.#options.environment.clock.monotonicMs()
+    return this.#handler.handle({ minBytes: 1, receivedAtMs, ...request }, connection, response)
   }
 
   handleFlushNotification(message: RequestOf<typeof flushNotification>, replicaId: NodeId): void {
-    const { followerLiveness, registry } = this.#options
+    const { environment, followerLiveness, registry } = this.#options
+    const { brokerEpoch } = message
+    const nowMs = environment.clock.monotonicMs()
     followerLiveness.recordHeardFrom(replicaId, message.diskFull)
     for (const { topicId, partition, leaderEpoch, flushedOffset } of message.partitions) {
       const role = registry.find(partitionKey(topicId, partition))?.leader ?? null
-      role?.followerFlushed({ replicaId, brokerEpoch: message.brokerEpoch, leaderEpoch, flushedOffset })
+      role?.followerFlushed({ replicaId, brokerEpoch, leaderEpoch, flushedOffset, nowMs })
     }
   }
 }
@@ -89,16 +94,18 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
   /** Passes the follower's offsets to the leader role, once per request, however long the fetch then waits. */
   createReadPosition(
     request: PartitionRequest,
-    { brokerEpoch }: Request,
+    { brokerEpoch, receivedAtMs }: Request,
     connection: Connection,
+    key: PartitionKey,
   ): FollowerPosition {
     const { topicId, partition, maxBytes } = request
     const replicaId = connection.identity!.nodeId
+    let hosted: Partition | null = null
     let role: LeaderRole | null = null
     let rejection: PartitionData | null = null
     let isFirstFetchInEpoch = false
     try {
-      const hosted = this.#options.registry.require(partitionKey(topicId, partition), 'background')
+      hosted = this.#options.registry.require(key, 'background')
       const leader = hosted.requireLeader()
       const { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch, logStartOffset } = request
       isFirstFetchInEpoch = leader.stateMachine.followerLogStartOffset(replicaId) === UNKNOWN
@@ -111,6 +118,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
         currentLeaderEpoch,
         logStartOffset,
         isDamaged: request.damaged,
+        nowMs: receivedAtMs,
       })
       if (result.kind === 'accepted') role = leader
       else if (result.kind === 'error') rejection = readErrorResult(leader, new VltavaError(result.code))
@@ -128,6 +136,7 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
       replicaId,
       brokerEpoch,
       request,
+      hosted,
       role,
       rejection,
       isFirstFetchInEpoch,
@@ -135,16 +144,17 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
   }
 
   /** An incremental fetch that omits the partition shows that the follower is alive, so it may rejoin the ISR (REP-39). */
-  confirm({ role, replicaId, brokerEpoch, request: { flushedOffset } }: FollowerPosition): void {
-    role?.followerFlushed({ replicaId, brokerEpoch, leaderEpoch: role.leaderEpoch, flushedOffset })
+  confirm(position: FollowerPosition, { receivedAtMs: nowMs }: Request): void {
+    const { role, replicaId, brokerEpoch } = position
+    const { flushedOffset } = position.request
+    role?.followerFlushed({ replicaId, brokerEpoch, leaderEpoch: role.leaderEpoch, flushedOffset, nowMs })
   }
 
   servingRole({ role }: FollowerPosition): LeaderRole | null {
     return role
   }
 
-  waitListsFor({ topicId, partition }: FollowerPosition): readonly ParkedFetches[] {
-    const hosted = this.#options.registry.find(partitionKey(topicId, partition))
+  waitListsFor({ hosted }: FollowerPosition): readonly ParkedFetches[] {
     return hosted === null ? [] : [hosted.logEndWaiters, hosted.highWatermarkWaiters]
   }
 
@@ -153,26 +163,14 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     if (role === null) return rejection!
     if (role.hasEnded)
       return errorResult({ error: toPartitionError(new VltavaError('NOT_LEADER_OR_FOLLOWER')) })
-    const found = ({ batches }: ReadResult): PartitionData => {
-      // Take the log's offsets after the read, because retention or compaction may have removed records during it.
-      const { bounds, log } = role
-      // Respond at once if the follower must advance its log start offset, because DeleteRecords waits for that.
-      const mustDelete = request.logStartOffset < bounds.logStartOffset
-      return dataResult(
-        { batches, bounds },
-        log.compaction.compactedBelow,
-        mustDelete || position.isFirstFetchInEpoch,
-      )
-    }
-    const failed = (thrown: unknown): PartitionData => readErrorResult(role, thrown)
     const maxBytes = this.#maxBytesUnderThrottle(position, role, limit.maxBytes)
     const { atLeastOneBatch } = limit
     const offset = request.fetchOffset
     try {
       const result = role.read({ offset, isolation: 'logEndOffset', maxBytes, atLeastOneBatch })
-      return result instanceof Promise ? result.then(found, failed) : found(result)
+      return result instanceof Promise ? whenRead(position, role, result) : readResult(position, role, result)
     } catch (thrown) {
-      return failed(thrown)
+      return readErrorResult(role, thrown)
     }
   }
 
@@ -194,25 +192,47 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     connection.notify(highWatermarkNotification, { partitions })
   }
 
+  /** A successor that could not commit would keep its stale high watermark, and so hide acknowledged records from consumers. */
+  canDelayHighWatermark({ role }: FollowerPosition): boolean {
+    return role?.stateMachine.canCommitAfterFailover === true
+  }
+
   onResponse(position: FollowerPosition, { batchesBytes }: PartitionData): void {
-    const { throttle, registry, counters } = this.#options
-    const { topicId, partition } = position
-    if (throttle.isOn) throttle.charge(position, batchesBytes)
+    const { throttle, counters } = this.#options
+    const { topicId, hosted } = position
+    if (batchesBytes > 0 && throttle.isOn) throttle.charge(position, batchesBytes)
     // Requests for partitions that are not hosted here must not create counters.
-    if (registry.find(partitionKey(topicId, partition)) === null) return
+    if (hosted === null || hosted.isClosed) return
     counters.topic(topicId).replicationBytesOut += batchesBytes
   }
 
   /** Caps `maxBytes` for a replica that a reassignment adds. If the result is 0, the throttle wakes the fetch later. */
   #maxBytesUnderThrottle(position: FollowerPosition, role: LeaderRole, maxBytes: number): number {
-    const { throttle, registry } = this.#options
+    const { throttle } = this.#options
     // Do not throttle a replica that is joining the ISR: produce requests already wait for it.
-    if (!throttle.isOn || role.stateMachine.isr.maximalIsr.includes(position.replicaId)) return maxBytes
+    if (role.stateMachine.isr.maximalIsr.includes(position.replicaId) || !throttle.isOn) return maxBytes
     if (throttle.waitMs(position) === 0) return throttle.limitBytes(position, maxBytes)
-    const hosted = registry.find(partitionKey(position.topicId, position.partition))
-    if (hosted !== null) throttle.wakeLater(hosted.logEndWaiters)
+    throttle.wakeLater(position.hosted!.logEndWaiters)
     return 0
   }
+}
+
+function readResult(position: FollowerPosition, role: LeaderRole, read: ReadResult): PartitionData {
+  // Respond at once if the follower must advance its log start offset, because DeleteRecords waits for that.
+  const mustDelete = position.request.logStartOffset < read.bounds.logStartOffset
+  return dataResult(read, role.log.compaction.compactedBelow, mustDelete || position.isFirstFetchInEpoch)
+}
+
+function whenRead(
+  position: FollowerPosition,
+  role: LeaderRole,
+  read: Promise<ReadResult>,
+): Promise<PartitionData> {
+  return read.then(
+    // Take the log's offsets after the read, because retention or compaction may have removed records during it.
+    ({ batches }) => readResult(position, role, { batches, bounds: role.bounds }),
+    (thrown: unknown) => readErrorResult(role, thrown),
+  )
 }
 
 /** An error result that includes the leader's log start offset, which the follower needs after OFFSET_OUT_OF_RANGE. */

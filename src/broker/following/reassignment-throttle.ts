@@ -31,8 +31,9 @@ export class ReassignmentThrottle {
     this.#options = options
   }
 
+  /** While false, no replica is throttled. A removed limit counts until the budget has dropped it, and its debt with it. */
   get isOn(): boolean {
-    return this.#options.bytesPerSecond() !== null
+    return this.#options.bytesPerSecond() !== null || this.#budget.hasRateLimit
   }
 
   /** The time until the throttle lets the replica fetch again; 0 if it may now. */

@@ -1,10 +1,12 @@
 import { AssertionError } from '../../base/assert.ts'
+import { CoalescedTask } from '../../base/async/coalesced-task.ts'
 import { InterruptibleSleep } from '../../base/async/interruptible-sleep.ts'
 import { settledWithin } from '../../base/async/settled-within.ts'
 import type { Timer } from '../../base/clock.ts'
 import { errorNameForCode } from '../../model/error-codes.ts'
 import { toVltavaError } from '../../model/errors.ts'
 import type { BrokerEpoch, NodeId, Offset, PartitionKey } from '../../model/ids.ts'
+import { PARTITIONS_PER_REQUEST_MAX } from '../../model/limits.ts'
 import type { Connection } from '../../net/connection.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { needsNewFetchOffset } from '../../protocol/fetch-session.ts'
@@ -15,6 +17,7 @@ import type { BrokerCounters } from '../common/broker-counters.ts'
 import type { BrokerEnvironment, BrokerSettings } from '../common/broker-environment.ts'
 import type { FollowerRole, LeaderBatches } from '../partition/follower-role.ts'
 import type { Partition } from '../partition/partition.ts'
+import { WriteWatcher } from '../partition/write-watcher.ts'
 import type { PartitionReplica, ReassignmentThrottle } from './reassignment-throttle.ts'
 
 /** The timeout of a fetch, on top of its `maxWaitMs`. */
@@ -25,12 +28,25 @@ const CONCURRENT_FETCH_WAIT_MAX_MS = 50
 /** How long the next fetch waits for the logs to apply a response. One slow log must not hold up the others. */
 const LOG_WRITE_WAIT_MAX_MS = 50
 const FETCH_SESSION_ID = 1
+const NO_BYTES = new Uint8Array(0)
 /** A fetch requests at most this fraction of `nextFetchMaxBytes`, so that a large response does not delay heartbeats. */
 const FETCH_SIZE_LIMIT_FRACTION = 0.5
 /** If the fetcher has sent nothing for this long, on top of `maxWaitMs`, it sends a keepalive notification. */
 const KEEPALIVE_MARGIN_MS = 250
 /** A fetch response is overdue once the fetch's `maxWaitMs` plus this time have passed. */
 const RESPONSE_OVERDUE_AFTER_MS = 500
+/** After a consumer has read from one of the followers, the leader is asked for this long not to delay high watermarks. */
+const PROMPT_HIGH_WATERMARKS_MS = 60_000
+
+/** A log operation of a response, such as a write, and the partitions that wait for it. */
+interface LogOperation {
+  readonly done: Promise<void>
+  readonly partitions: {
+    readonly key: PartitionKey
+    readonly role: FollowerRole
+    readonly truncatedBefore: number
+  }[]
+}
 
 interface FetchInFlight {
   readonly connection: Connection
@@ -75,6 +91,16 @@ export class ReplicaFetcher {
   /** When the oldest fetch without a response was sent; null if there is none. */
   #awaitingResponseSinceMs: number | null = null
   #connectionLostAtMs: number | null = null
+  /** The fsyncs to report after the current synchronous work, which may flush many logs. */
+  readonly #unreportedFlushes = new Map<
+    PartitionKey,
+    { readonly role: FollowerRole; readonly flushedOffset: Offset }
+  >()
+  readonly #flushReport = new CoalescedTask(() => this.#sendFlushReport())
+  /** When a consumer last read from a follower of this fetcher, give or take a fetch; null if none has for a long time. */
+  #consumerReadAtMs: number | null = null
+  /** Whether the leader may still be delaying high watermarks, although a consumer has begun to read. */
+  #mustRevokeDelay = false
 
   constructor(options: ReplicaFetcherOptions) {
     this.#options = options
@@ -110,10 +136,12 @@ export class ReplicaFetcher {
   remove(partition: Partition): void {
     this.#followerRoles.delete(partition.key)
     this.#sessionReader.remove(partition.key)
+    this.#unreportedFlushes.delete(partition.key)
   }
 
   stop(): void {
     this.#followerRoles.clear()
+    this.#unreportedFlushes.clear()
     this.#backoffTimer?.cancel()
     this.#sleeper.stop()
   }
@@ -123,6 +151,15 @@ export class ReplicaFetcher {
   }
 
   wake(): void {
+    this.#maybeSendFetch()
+  }
+
+  /** The first read sends a fetch at once, which makes the leader respond to the parked one with the high watermarks it holds. */
+  onConsumerRead(): void {
+    const isFirst = this.#consumerReadAtMs === null
+    this.#consumerReadAtMs = this.#lastSentAtMs
+    if (!isFirst || this.#fetchesInFlight.size === 0 || !this.#sessionReader.isOpen) return
+    this.#mustRevokeDelay = true
     this.#maybeSendFetch()
   }
 
@@ -145,47 +182,69 @@ export class ReplicaFetcher {
       const { connection, brokerEpoch } = session
       connection.notify(flushNotification, { brokerEpoch, partitions: [], diskFull: isDiskFull() })
     }
+    if (this.#lastSentAtMs - (this.#consumerReadAtMs ?? 0) > PROMPT_HIGH_WATERMARKS_MS)
+      this.#consumerReadAtMs = null
     const sinceMs = this.#awaitingResponseSinceMs
     return sinceMs !== null && nowMs - sinceMs > waitMaxMs + RESPONSE_OVERDUE_AFTER_MS
   }
 
   /** Reports an fsync to the leader: at once if the partition is in the session, otherwise with the next fetch. */
-  reportFlush(partition: Partition, flushedOffset: Offset): void {
-    this.markChanged(partition)
-    const role = this.#followerRoles.get(partition.key)
-    const session = this.#session
-    if (role === undefined || session === null || !this.#sessionReader.isFetchOffsetSent(partition.key))
-      return
-    const { connection, brokerEpoch } = session
+  reportFlush({ key }: Partition, flushedOffset: Offset): void {
+    this.#sessionReader.markMaybeChanged(key)
+    if (!this.#sessionReader.isFetchOffsetSent(key)) return
+    this.#unreportedFlushes.set(key, { role: this.#followerRoles.get(key)!, flushedOffset })
+    this.#flushReport.schedule()
+  }
+
+  #sendFlushReport(): void {
+    const partitions = Array.from(this.#unreportedFlushes.values(), ({ role, flushedOffset }) => {
+      const { topicId, partition, leaderEpoch } = role
+      return { topicId, partition, leaderEpoch, flushedOffset }
+    })
+    this.#unreportedFlushes.clear()
+    if (this.#session === null) return
+    const { connection, brokerEpoch } = this.#session
     if (!connection.isOpen || brokerEpoch !== this.#options.brokerEpoch()) return
-    const { topicId, partition: index } = partition
-    const flush = { topicId, partition: index, leaderEpoch: role.leaderEpoch, flushedOffset }
     const diskFull = this.#options.isDiskFull()
-    connection.notify(flushNotification, { brokerEpoch, partitions: [flush], diskFull })
+    for (let start = 0; start < partitions.length; start += PARTITIONS_PER_REQUEST_MAX) {
+      const part = partitions.slice(start, start + PARTITIONS_PER_REQUEST_MAX)
+      connection.notify(flushNotification, { brokerEpoch, partitions: part, diskFull })
+    }
   }
 
   /** Sends a fetch, unless two are in flight or there is nothing new to send. Safe to call at any time. */
   #maybeSendFetch(): void {
     if (this.#sleeper.isStopped || this.#isConnecting || this.#fetchesInFlight.size >= 2) return
-    const continuesSession = this.#fetchesInFlight.size === 0 && this.#sessionReader.hasActivePartitions
-    if (!continuesSession && !this.#sessionReader.pruneUnchangedPartitions(this.#currentFetchState)) {
+    const isDue = this.#fetchesInFlight.size === 0 || this.#mustRevokeDelay
+    const continuesSession = isDue && this.#sessionReader.hasActivePartitions
+    if (!continuesSession && !this.#hasChangedPartitions()) {
       this.#fetchAfterBackoff()
       // Check again for fetchable partitions: no timer was set for a backoff that expired just now.
-      if (!this.#sessionReader.pruneUnchangedPartitions(this.#currentFetchState)) return
+      if (!this.#hasChangedPartitions()) return
     }
     this.#isConnecting = true
     this.#connectAndFetch().catch((error: unknown) => this.#failProcess(error))
   }
 
-  readonly #currentFetchState = (key: PartitionKey): FetchState | null => {
+  #hasChangedPartitions(): boolean {
+    const reader = this.#sessionReader
+    return reader.hasPartitionsToSend && reader.pruneUnchangedPartitions(this.#fetchStateLookup())
+  }
+
+  /** Reads the dynamic configs once for all partitions of a request. */
+  #fetchStateLookup(): (key: PartitionKey) => FetchState | null {
     const { settings, throttle } = this.#options
-    const { replicaFetchMaxBytes, replicaFetchResponseMaxBytes } = settings
-    const role = this.#followerRoles.get(key)!
-    const replica = this.#toPartitionReplica(role)
-    // Leave out a throttled partition, so that it does not delay the others.
-    if (throttle.waitMs(replica) > 0) return null
-    const maxBytes = Math.min(replicaFetchMaxBytes, replicaFetchResponseMaxBytes)
-    return buildFetchState(role, throttle.limitBytes(replica, maxBytes))
+    const maxBytes = Math.min(settings.replicaFetchMaxBytes, settings.replicaFetchResponseMaxBytes)
+    const isThrottleOn = throttle.isOn
+    return (key) => {
+      const role = this.#followerRoles.get(key)!
+      if (!isThrottleOn) return buildFetchState(role, maxBytes)
+      const replica = this.#toPartitionReplica(role)
+      // Leave out a throttled partition, so that it does not delay the others.
+      return throttle.waitMs(replica) > 0
+        ? null
+        : buildFetchState(role, throttle.limitBytes(replica, maxBytes))
+    }
   }
 
   #toPartitionReplica({ topicId, partition }: FollowerRole): PartitionReplica {
@@ -248,7 +307,8 @@ export class ReplicaFetcher {
       this.#sessionReader.reset()
       this.#session = { connection, brokerEpoch }
     }
-    const request = this.#sessionReader.nextRequest(this.#currentFetchState)
+    const request = this.#sessionReader.nextRequest(this.#fetchStateLookup())
+    this.#mustRevokeDelay = false
     // An empty fetch outside a session would return at once and cause a busy loop.
     if (request.updates.length === 0 && (request.session === null || request.session.epoch === 0)) {
       this.#sessionReader.requestFailed(request)
@@ -273,14 +333,24 @@ export class ReplicaFetcher {
     const maxBytes = Math.min(this.#options.settings.replicaFetchResponseMaxBytes, windowBytes)
     const { session, forgotten } = request
     const diskFull = this.#options.isDiskFull()
-    let operations: readonly Promise<void>[]
+    const allowsLateHighWatermarks = this.#consumerReadAtMs === null
+    let operations: readonly LogOperation[]
     const { clock } = this.#options.environment
     this.#lastSentAtMs = prepared.sentAtMs
     try {
       const partitions = request.updates.map(({ fetchState }) => fetchState.body)
       const { body, payload } = await connection.request(
         replicaFetch,
-        { brokerEpoch, maxWaitMs, maxBytes, partitions, session, forgotten, diskFull },
+        {
+          brokerEpoch,
+          maxWaitMs,
+          maxBytes,
+          partitions,
+          session,
+          forgotten,
+          diskFull,
+          allowsLateHighWatermarks,
+        },
         { timeoutMs: maxWaitMs + FETCH_TIMEOUT_MARGIN_MS },
       )
       this.#lastResponseAtMs = clock.monotonicMs()
@@ -294,7 +364,8 @@ export class ReplicaFetcher {
     }
     if (operations.length === 0) return
     this.#responsesBeingApplied++
-    await settledWithin(clock, operations, LOG_WRITE_WAIT_MAX_MS)
+    const applied = operations.map((operation) => this.#fetchAfterLogOperation(operation))
+    await settledWithin(clock, applied, LOG_WRITE_WAIT_MAX_MS)
     this.#responsesBeingApplied--
   }
 
@@ -308,47 +379,52 @@ export class ReplicaFetcher {
     request: SessionRequest<FetchState>,
     body: ResponseOf<typeof replicaFetch>,
     payload: Uint8Array,
-  ): readonly Promise<void>[] {
+  ): readonly LogOperation[] {
+    const { counters, throttle } = this.#options
     const { sessionId, about, partitions } = body
     const states = this.#sessionReader.handleResponse(request, {
       sessionId,
       about,
       needsNewOffset: partitions.map(needsNewFetchOffset),
     })
-    const operations: Promise<void>[] = []
-    let position = 0
-    partitions.forEach((response, i) => {
-      const batches = payload.subarray(position, position + response.batchesBytes)
-      position += response.batchesBytes
+    const operations: LogOperation[] = []
+    const writes = new WriteWatcher()
+    const isThrottleOn = throttle.isOn
+    let end = 0
+    for (let i = 0; i < partitions.length; i++) {
+      const response = partitions[i]!
+      const start = end
+      end += response.batchesBytes
       const matched = states?.[i] ?? null
-      if (matched === null) return
+      if (matched === null) continue
       const { key, fetchState } = matched
       const { role } = fetchState
+      const batches = start === end ? NO_BYTES : payload.subarray(start, end)
       if (batches.length > 0) {
-        this.#options.counters.topic(role.topicId).replicationBytesIn += batches.length
-        this.#options.throttle.charge(this.#toPartitionReplica(role), batches.length)
+        counters.topic(role.topicId).replicationBytesIn += batches.length
+        if (isThrottleOn) throttle.charge(this.#toPartitionReplica(role), batches.length)
       }
-      const operation = role.handleResponse(fetchState.request, toFetchResponse(response, batches))
-      if (operation !== null) operations.push(this.#fetchAfterLogOperation(key, role, operation))
-    })
+      const truncatedBefore = role.truncatedRecords
+      const done = role.handleResponse(fetchState.request, toFetchResponse(response, batches), writes)
+      if (done === null) continue
+      if (operations.at(-1)?.done !== done) operations.push({ done, partitions: [] })
+      operations.at(-1)!.partitions.push({ key, role, truncatedBefore })
+    }
     return operations
   }
 
-  async #fetchAfterLogOperation(
-    key: PartitionKey,
-    role: FollowerRole,
-    operation: Promise<void>,
-  ): Promise<void> {
-    const before = role.truncatedRecords
+  async #fetchAfterLogOperation({ done, partitions }: LogOperation): Promise<void> {
     try {
-      await operation
+      await done
     } catch (error) {
       this.#failProcess(error)
       return
     }
-    const records = role.truncatedRecords - before
-    if (records > 0) this.#options.counters.topic(role.topicId).truncatedRecords += records
-    this.#sessionReader.markForSending(key)
+    for (const { key, role, truncatedBefore } of partitions) {
+      const records = role.truncatedRecords - truncatedBefore
+      if (records > 0) this.#options.counters.topic(role.topicId).truncatedRecords += records
+      this.#sessionReader.markForSending(key)
+    }
     // Do not fetch while a response is still being written to the logs: the fetch that follows it will include this partition.
     if (this.#responsesBeingApplied === 0) this.#maybeSendFetch()
   }
@@ -373,9 +449,17 @@ function buildFetchState(role: FollowerRole, maxBytes: number): FetchState | nul
   const { logStartOffset } = log
   const damaged = log.health.corruptRanges.length > 0
   const { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch } = request
-  const position = { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch }
-  // Object.assign instead of a spread, which would give each of up to ten thousand objects its own hidden class.
-  const body = Object.assign(position, { topicId, partition, maxBytes, logStartOffset, damaged })
+  const body = {
+    topicId,
+    partition,
+    currentLeaderEpoch,
+    fetchOffset,
+    flushedOffset,
+    lastFetchedEpoch,
+    maxBytes,
+    logStartOffset,
+    damaged,
+  }
   return { role, request, body }
 }
 

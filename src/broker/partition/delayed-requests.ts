@@ -74,6 +74,10 @@ export class PendingDeletions {
     this.#isrLogStarts = isrLogStarts
   }
 
+  get isEmpty(): boolean {
+    return this.#pending.size === 0
+  }
+
   /** The replicas whose log start offset is below `offset` or unknown. */
   replicasStartingBelow(offset: Offset, replicas: readonly NodeId[]): readonly NodeId[] {
     return replicas.filter((id) => this.#isrLogStarts.followerLogStartOffset(id) < offset)
@@ -109,14 +113,14 @@ export class PendingDeletions {
   }
 }
 
-/** `wake` makes a parked fetch read again and decide whether it can complete. */
+/** `wake` makes a parked fetch read again and decide whether it can complete. It must not add to a wait list synchronously. */
 export interface ParkedFetch {
   wake(): void
 }
 
 /** A fetch session's subscription to a partition. It is notified of every change, even while no fetch is parked. */
 export interface PartitionWatcher {
-  onChange(): void
+  onChange(isHighWatermarkOnly: boolean): void
 }
 
 /** A wait list: the fetches parked on one partition, and the fetch sessions that watch it. */
@@ -155,9 +159,9 @@ export class ParkedFetches {
     this.#watchers.delete(watcher)
   }
 
-  wakeAll(): void {
-    // Iterate over copies, because a fetch that completes removes itself.
-    for (const fetch of [...this.#parked]) fetch.wake()
-    for (const watcher of [...this.#watchers]) watcher.onChange()
+  /** @param isHighWatermarkOnly whether nothing has changed but the high watermark */
+  wakeAll(isHighWatermarkOnly = false): void {
+    if (this.#parked.size > 0) for (const fetch of this.#parked) fetch.wake()
+    if (this.#watchers.size > 0) for (const watcher of this.#watchers) watcher.onChange(isHighWatermarkOnly)
   }
 }

@@ -18,6 +18,7 @@ import type { PartitionLog } from '../../storage/partition-log/partition-log.ts'
 import type { BrokerEnvironment } from '../common/broker-environment.ts'
 import type { ParkedFetches } from './delayed-requests.ts'
 import { ReadableFollower, type ReadableFollowerOptions } from './readable-replica.ts'
+import { type WriteListener, WriteWatcher } from './write-watcher.ts'
 
 /**
  * The backoff after a failed fetch or append. The usual cause is metadata that arrives a few milliseconds later. It doubles with
@@ -38,7 +39,7 @@ export interface FollowerRoleOptions extends Omit<ReadableFollowerOptions, 'cloc
   readonly environment: BrokerEnvironment
 }
 
-export class FollowerRole implements TopicPartition {
+export class FollowerRole implements TopicPartition, WriteListener {
   readonly kind = 'follower'
   readonly stateMachine: PartitionFollower
   readonly log: PartitionLog
@@ -46,11 +47,11 @@ export class FollowerRole implements TopicPartition {
   readonly #environment: BrokerEnvironment
   readonly #highWatermarkWaiters: ParkedFetches
   #hasEnded = false
-  /** The log operation in flight, such as an append; null when the partition can fetch. */
+  /** The latest log operation, such as an append. Appends to many logs may share it. */
   #logOperation: Promise<void> | null = null
   /** The log end offset after the append in flight; null without one. */
   #pendingAppendEndOffset: Offset | null = null
-  #backoffUntilMs = 0
+  #backoffUntilMs: number | null = null
   #failureCount = 0
   /** The high watermark to report until the records below the leader's log start offset are deleted locally; otherwise null. */
   #frozenHighWatermark: Offset | null = null
@@ -90,7 +91,10 @@ export class FollowerRole implements TopicPartition {
   }
 
   get remainingBackoffMs(): number {
-    return Math.max(0, this.#backoffUntilMs - this.#environment.clock.monotonicMs())
+    if (this.#backoffUntilMs === null) return 0
+    const remainingMs = this.#backoffUntilMs - this.#environment.clock.monotonicMs()
+    if (remainingMs <= 0) this.#backoffUntilMs = null
+    return Math.max(0, remainingMs)
   }
 
   /** Ends the role. Resolves when the log operation in flight has finished, so that the next role starts after it. */
@@ -104,8 +108,15 @@ export class FollowerRole implements TopicPartition {
     return this.#hasEnded || this.remainingBackoffMs > 0 ? null : this.stateMachine.nextFetch()
   }
 
-  /** Applies a fetch response to the log. A returned promise resolves when the partition can fetch again. */
-  handleResponse(request: FetchRequest, response: FetchResponse<LeaderBatches>): Promise<void> | null {
+  /**
+   * Applies a fetch response to the log. A returned promise resolves when the partition can fetch again.
+   * @param writes pass the same for all partitions of a response: those that share a write then return the same promise
+   */
+  handleResponse(
+    request: FetchRequest,
+    response: FetchResponse<LeaderBatches>,
+    writes = new WriteWatcher(),
+  ): Promise<void> | null {
     if (this.#hasEnded) return null
     const highWatermarkBefore = this.stateMachine.highWatermark
     const action = this.stateMachine.onFetchResponse(request, response)
@@ -117,15 +128,22 @@ export class FollowerRole implements TopicPartition {
       this.#freezeHighWatermark(highWatermarkBefore)
       this.log.producers.forgetUncommitted(this.highWatermark, this.#pendingLogStartOffset)
     }
+    if (action.kind === 'append' && this.#isPlainAppend(action.batches)) {
+      const written = this.#appendToLog(action.batches)
+      this.replica.wakeConsumersIfChanged()
+      if (written === null) return null
+      this.#logOperation = writes.watch(written, this)
+      return this.#logOperation
+    }
     const done = this.#advanceLogStartAfter(this.#applyFollowerAction(action))
     this.replica.wakeConsumersIfChanged()
     if (done === null) return null
-    const settled = done.finally(() => {
-      if (this.#logOperation === settled) this.#logOperation = null
-      this.replica.wakeConsumersIfChanged()
-    })
-    this.#logOperation = settled
-    return settled
+    this.#logOperation = done.finally(this.replica.wakeConsumersIfChanged.bind(this.replica))
+    return this.#logOperation
+  }
+
+  onWriteFailed(error: unknown): void {
+    this.#handleAppendFailure(error)
   }
 
   /** Called when the log is written up to `endOffset`. Tells the state machine if that completes the append in flight. */
@@ -156,7 +174,20 @@ export class FollowerRole implements TopicPartition {
   }
 
   tick(): void {
+    if (!this.isIdle) this.replica.onConsumerRead()
     this.replica.wakeConsumersIfChanged()
+  }
+
+  /** Whether the batches start at the log end, and the log needs no other change before or after their append. */
+  #isPlainAppend(batches: readonly LeaderBatches[]): boolean {
+    if (batches.length !== 1 || this.#frozenHighWatermark !== null) return false
+    const { bytes, compactedBelow } = batches[0]!
+    const { log } = this
+    return (
+      compactedBelow <= log.compaction.compactedBelow &&
+      bytes.length >= HEADER_BYTES &&
+      baseOffsetOf(bytes, 0) === log.logEndOffset
+    )
   }
 
   #applyFollowerAction(action: FollowerAction<LeaderBatches>): Promise<void> | null {
@@ -275,6 +306,11 @@ export class FollowerRole implements TopicPartition {
   }
 
   #appendNow(batches: readonly LeaderBatches[]): Promise<void> | null {
+    return this.#appendToLog(batches)?.catch((error: unknown) => this.#handleAppendFailure(error)) ?? null
+  }
+
+  /** Returns the promise of the write, whose failure the caller must handle; null if the batches were rejected. */
+  #appendToLog(batches: readonly LeaderBatches[]): Promise<void> | null {
     const { log } = this
     try {
       // Validate all batches before appending any: after a partial append, PartitionFollower would have a stale log end offset.
@@ -292,7 +328,7 @@ export class FollowerRole implements TopicPartition {
         this.#pendingAppendEndOffset = appended.endOffset
         last = appended.written
       }
-      return last === null ? null : last.catch((error: unknown) => this.#handleAppendFailure(error))
+      return last
     } catch (thrown) {
       this.#handleAppendFailure(thrown)
       return null

@@ -148,14 +148,14 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     this.apply(this.stateMachine.flushed(endOffset))
   }
 
-  followerFetched(fetch: Omit<FollowerFetch, 'nowMs'>): FollowerFetchResult {
-    const result = this.stateMachine.followerFetched({ ...fetch, nowMs: this.#nowMs() })
+  followerFetched(fetch: FollowerFetch): FollowerFetchResult {
+    const result = this.stateMachine.followerFetched(fetch)
     if (result.kind === 'accepted') this.apply(result)
     return result
   }
 
-  followerFlushed(flush: Omit<FollowerFlush, 'nowMs'>): void {
-    this.apply(this.stateMachine.followerFlushed({ ...flush, nowMs: this.#nowMs() }))
+  followerFlushed(flush: FollowerFlush): void {
+    this.apply(this.stateMachine.followerFlushed(flush))
   }
 
   /** The followers in the maximal ISR (the committed ISR plus proposed additions). */
@@ -177,10 +177,10 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
     if (this.#hasEnded) return
     const { lagCheck, hostedPartition, highWatermarkWaiters, isrProposer } = this.#options
     lagCheck.tickUntilIdle(hostedPartition)
-    this.pendingDeletions.release(() => this.inSyncFollowers)
+    if (!this.pendingDeletions.isEmpty) this.#releaseDeletions()
     if (update.highWatermarkAdvanced) {
       this.pendingAcks.release(update.highWatermark)
-      highWatermarkWaiters.wakeAll()
+      highWatermarkWaiters.wakeAll(true)
     }
     this.#wakeIfIsrChanged()
     if (update.isrProposal !== null) isrProposer.propose(this, update.isrProposal)
@@ -222,6 +222,10 @@ export class LeaderRole implements ReadableReplica, TopicPartition {
 
   describeIsr(): string {
     return `the in-sync replicas are ${this.stateMachine.isr.isr.join(', ')}; min.insync.replicas is ${this.#limits.minInsyncReplicas}`
+  }
+
+  #releaseDeletions(): void {
+    this.pendingDeletions.release(() => this.inSyncFollowers)
   }
 
   #nowMs(): number {

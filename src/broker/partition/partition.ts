@@ -106,7 +106,9 @@ export class Partition implements TopicPartition, Tickable {
 
   /** The replica that serves a consumer, or null. `fromReplica` says whether the consumer accepts a follower. */
   readableReplica(fromReplica: boolean): ReadableReplica | null {
-    return fromReplica && this.#role?.kind === 'follower' ? this.#role.replica : this.leader
+    if (!fromReplica || this.#role?.kind !== 'follower') return this.leader
+    this.#role.replica.onConsumerRead()
+    return this.#role.replica
   }
 
   /**

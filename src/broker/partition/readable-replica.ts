@@ -43,8 +43,11 @@ export function requireLeaderEpoch(
   throw new VltavaError(code, detail)
 }
 
+/** The fetcher that connects a follower to its leader. */
 export interface LeaderLiveness {
   readonly heardAtMs: number
+  /** Asks the leader to send new high watermarks without delay, because a consumer reads from this broker. */
+  onConsumerRead?(): void
 }
 
 export interface ReadableFollowerOptions {
@@ -72,13 +75,14 @@ export class ReadableFollower implements ReadableReplica {
   #leaderLiveness: LeaderLiveness
   /** Since when replication has been failing although the leader responds; null while it makes progress. */
   #replicationFailingSinceMs: number | null = null
-  #stateAtLastWake: { readonly highWatermark: Offset; readonly isServed: boolean }
+  #highWatermarkAtLastWake: Offset
+  #wasServedAtLastWake = false
 
   constructor(options: ReadableFollowerOptions) {
     this.#options = options
     this.#servesConsumers = options.servesConsumers
     this.#leaderLiveness = { heardAtMs: options.clock.monotonicMs() }
-    this.#stateAtLastWake = { highWatermark: this.highWatermark, isServed: false }
+    this.#highWatermarkAtLastWake = this.highWatermark
   }
 
   get log(): PartitionLog {
@@ -146,6 +150,11 @@ export class ReadableFollower implements ReadableReplica {
     this.#leaderLiveness = liveness
   }
 
+  /** Call whenever a consumer reads from this replica, and regularly while one waits. */
+  onConsumerRead(): void {
+    this.#leaderLiveness.onConsumerRead?.()
+  }
+
   setServesConsumers(servesConsumers: boolean): void {
     this.#servesConsumers = servesConsumers
     this.wakeConsumersIfChanged()
@@ -172,14 +181,17 @@ export class ReadableFollower implements ReadableReplica {
   /** Wakes waiting consumers if the high watermark moved, or this replica started or stopped serving reads. */
   wakeConsumersIfChanged(): void {
     if (this.#hasRoleEnded) return
-    const { highWatermark: previous, isServed: wasServed } = this.#stateAtLastWake
+    const { stateMachine, highWatermarkWaiters } = this.#options
+    const previous = this.#highWatermarkAtLastWake
     // Keep consumer fetches parked during a truncation or an advance of the log start: they would only get a transient error.
     const highWatermark = this.#isTruncating ? previous : this.highWatermark
-    const isServed =
-      this.#servesConsumers && this.#options.stateMachine.matchesLeader && !this.#isLeaderSilent()
-    if (highWatermark === previous && isServed === wasServed) return
-    this.#stateAtLastWake = { highWatermark, isServed }
-    this.#options.highWatermarkWaiters.wakeAll()
+    // The leader's silence takes a clock read to detect, and matters here only to consumers that wait.
+    const isSilent = !highWatermarkWaiters.isEmpty && this.#isLeaderSilent()
+    const isServed = this.#servesConsumers && stateMachine.matchesLeader && !isSilent
+    if (highWatermark === previous && isServed === this.#wasServedAtLastWake) return
+    this.#highWatermarkAtLastWake = highWatermark
+    this.#wasServedAtLastWake = isServed
+    highWatermarkWaiters.wakeAll()
   }
 
   end(): void {

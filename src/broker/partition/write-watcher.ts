@@ -1,5 +1,5 @@
 export interface WriteListener {
-  onWriteSucceeded(): void
+  onWriteSucceeded?(): void
   onWriteFailed(error: unknown): void
 }
 
@@ -28,7 +28,7 @@ export class WriteWatcher {
     const notified = written.then(
       () => {
         this.#closeSubscription(written)
-        for (const listener of listeners) listener.onWriteSucceeded()
+        for (const listener of listeners) listener.onWriteSucceeded?.()
       },
       (error: unknown) => {
         this.#closeSubscription(written)

@@ -70,6 +70,7 @@ async function leading(moving: Moving = { image: EMPTY_IMAGE, bytesPerSecond: nu
       session,
       forgotten: [],
       diskFull: false,
+      allowsLateHighWatermarks: false,
     }
     return flow.handle(request, connection)
   }
@@ -140,6 +141,7 @@ describe('a follower that fetches in a session', () => {
       partitions: [],
       forgotten: [],
       diskFull: false,
+      allowsLateHighWatermarks: false,
     }
     const connection = {
       identity: { nodeId: 2 },

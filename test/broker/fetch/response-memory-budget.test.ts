@@ -92,7 +92,7 @@ async function leading(source: string, { batches = 40, batchBytes = 100 * KIB } 
     const follower = { replicaId: 2, brokerEpoch: 12, currentLeaderEpoch: 3, lastFetchedEpoch: 3 }
     partition
       .requireLeader()
-      .followerFetched({ ...follower, fetchOffset: logEndOffset, flushedOffset: logEndOffset })
+      .followerFetched({ ...follower, fetchOffset: logEndOffset, flushedOffset: logEndOffset, nowMs: 0 })
   }
   await append(batches)
   /** `outcome` is the bytes of the response, or the code of its error; null before either. */

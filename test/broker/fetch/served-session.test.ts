@@ -412,6 +412,7 @@ describe('a fetch session', () => {
     follower.send()
     await settle()
     leader.move(1, (led) => Object.assign(led, { highWatermark: 4 }))
+    await settle()
     expect(leader.noted).toEqual([{ partition: 1, highWatermark: 4 }])
     leader.clock.advance(MAX_WAIT_MS)
     await settle()
