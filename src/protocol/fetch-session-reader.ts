@@ -3,8 +3,10 @@
 //
 // The broker responds to a session's requests in order, so a fetch state applies to its own request's response and all later
 // ones, until a response invalidates it (`needsNewFetchOffset`).
-import { type PartitionKey, partitionKey, partitionOfKey, type TopicPartition } from '../model/ids.ts'
+import { LinkedQueue, QueueNode } from '../base/linked-queue.ts'
+import { type PartitionKey, partitionOfKey, type TopicPartition } from '../model/ids.ts'
 import { FETCH_SESSION_PARTITIONS_MAX, PARTITIONS_PER_REQUEST_MAX } from '../model/limits.ts'
+import { PartitionMap } from '../model/partition-map.ts'
 
 export interface FetchSessionReaderOptions<S> {
   /** Identifies the session within its connection, from 1. */
@@ -19,10 +21,21 @@ interface PartitionFetchState<S> {
   readonly fetchState: S
 }
 
-interface SentFetchState<S> {
-  readonly partition: PartitionFetchState<S>
-  /** The number of the request that carried it. */
-  readonly number: number
+class ReaderPartition<S> {
+  readonly key: PartitionKey
+  readonly toSendNode = new QueueNode<ReaderPartition<S>>(this)
+  readonly maybeChangedNode = new QueueNode<ReaderPartition<S>>(this)
+  /** The fetch state that the broker has; null if none was sent, or a response has invalidated it. */
+  sent: PartitionFetchState<S> | null = null
+  /** The number of the request that carried `sent`. */
+  sentInRequest = 0
+  /** Whether the partition is in the broker's session cache, even if the broker needs a new fetch offset for it. */
+  isCachedByBroker: boolean
+
+  constructor(key: PartitionKey, isCachedByBroker: boolean) {
+    this.key = key
+    this.isCachedByBroker = isCachedByBroker
+  }
 }
 
 /** A fetch request, which must be sent before the next one is built. */
@@ -47,15 +60,17 @@ export class FetchSessionReader<S> {
   readonly #isSameFetchState: (a: S, b: S) => boolean
   readonly #sessionPartitionsMax: number
   readonly #requestPartitionsMax: number
-  readonly #partitions = new Set<PartitionKey>()
-  readonly #sentFetchStates = new Map<PartitionKey, SentFetchState<S>>()
+  readonly #partitions = new Map<PartitionKey, ReaderPartition<S>>()
+  /** The same partitions, as responses name them. */
+  readonly #partitionsByIndex = new PartitionMap<ReaderPartition<S>>()
   /** Partitions whose fetch offset and limits must be sent next, oldest first. */
-  readonly #partitionsToSend = new Set<PartitionKey>()
+  readonly #partitionsToSend = new LinkedQueue<ReaderPartition<S>>()
   /** Partitions whose fetch offset or limits may have changed; checked when the next request is built. */
-  readonly #maybeChangedPartitions = new Set<PartitionKey>()
+  readonly #maybeChangedPartitions = new LinkedQueue<ReaderPartition<S>>()
+  /** Removed partitions that are still in the broker's session cache. */
   readonly #partitionsToForget = new Set<PartitionKey>()
-  /** Partitions in the broker's session cache, even if it needs a new fetch offset for them. */
-  readonly #partitionsCachedByBroker = new Set<PartitionKey>()
+  /** The number of partitions whose `sent` is not null. */
+  #activeCount = 0
   #lastRequestNumber = 0
   /** The number of the session's first request; responses to earlier requests belong to a previous session. */
   #firstRequestNumber = 0
@@ -75,52 +90,65 @@ export class FetchSessionReader<S> {
 
   /** Whether the broker has a valid fetch offset for any partition. */
   get hasActivePartitions(): boolean {
-    return this.#sentFetchStates.size > 0
+    return this.#activeCount > 0
   }
 
   get hasPartitionsToSend(): boolean {
-    return this.#partitionsToSend.size > 0
+    return this.#partitionsToSend.first !== null
   }
 
-  get partitionsToSend(): Iterable<PartitionKey> {
-    return this.#partitionsToSend
+  get partitionsToSend(): readonly PartitionKey[] {
+    const keys: PartitionKey[] = []
+    for (let node = this.#partitionsToSend.first; node !== null; node = node.next) keys.push(node.value.key)
+    return keys
   }
 
   /** Whether the partition's fetch offset was sent and no response has invalidated it. */
   isFetchOffsetSent(key: PartitionKey): boolean {
-    return this.#sentFetchStates.has(key)
+    return (this.#partitions.get(key)?.sent ?? null) !== null
   }
 
   add(key: PartitionKey): void {
-    this.#partitions.add(key)
-    this.#partitionsToSend.add(key)
+    if (!this.#partitions.has(key)) {
+      const partition = new ReaderPartition<S>(key, this.#partitionsToForget.has(key))
+      this.#partitions.set(key, partition)
+      this.#partitionsByIndex.set(partitionOfKey(key), partition)
+    }
+    this.markForSending(key)
   }
 
   remove(key: PartitionKey): void {
+    const partition = this.#partitions.get(key)
+    if (partition === undefined) return
     this.#partitions.delete(key)
-    this.#partitionsToSend.delete(key)
-    this.#maybeChangedPartitions.delete(key)
-    this.#sentFetchStates.delete(key)
-    if (this.#partitionsCachedByBroker.has(key)) this.#partitionsToForget.add(key)
+    this.#partitionsByIndex.delete(partitionOfKey(key))
+    this.#partitionsToSend.delete(partition.toSendNode)
+    this.#maybeChangedPartitions.delete(partition.maybeChangedNode)
+    if (partition.sent !== null) this.#activeCount--
+    if (partition.isCachedByBroker) this.#partitionsToForget.add(key)
   }
 
   /** Schedules the partition's fetch offset and limits to be sent as soon as possible. */
   markForSending(key: PartitionKey): void {
-    if (this.#partitions.has(key)) this.#partitionsToSend.add(key)
+    const partition = this.#partitions.get(key)
+    if (partition !== undefined) this.#partitionsToSend.add(partition.toSendNode)
   }
 
   /** Notes that the partition's fetch offset or limits may have changed, without triggering a request. */
   markMaybeChanged(key: PartitionKey): void {
-    if (!this.#partitionsToSend.has(key) && this.#partitions.has(key)) this.#maybeChangedPartitions.add(key)
+    const partition = this.#partitions.get(key)
+    if (partition?.toSendNode.isQueued === false) this.#maybeChangedPartitions.add(partition.maybeChangedNode)
   }
 
   /** Unschedules partitions whose fetch offset and limits the broker already has. Returns whether a request is still needed. */
   pruneUnchangedPartitions(current: (key: PartitionKey) => S | null): boolean {
-    for (const key of this.#partitionsToSend) {
-      const fetchState = current(key)
+    for (let node = this.#partitionsToSend.first; node !== null; ) {
+      const partition = node.value
+      node = node.next
+      const fetchState = current(partition.key)
       if (fetchState === null) continue
-      if (!this.#isKnownToBroker(key, fetchState)) return true
-      this.#partitionsToSend.delete(key)
+      if (!this.#isKnownToBroker(partition, fetchState)) return true
+      this.#partitionsToSend.delete(partition.toSendNode)
     }
     return false
   }
@@ -130,33 +158,20 @@ export class FetchSessionReader<S> {
     const isTooLarge = this.#partitions.size > this.#sessionPartitionsMax
     if (isTooLarge && this.#sessionEpoch > 0) this.reset()
     const requestNumber = ++this.#lastRequestNumber
-    const updates = this.#collectUpdates(this.#partitionsToSend, {
-      number: requestNumber,
-      current,
-      max: this.#requestPartitionsMax,
-    })
+    const updates: PartitionFetchState<S>[] = []
     // While the session's first request is in flight, further requests are sessionless.
-    if (isTooLarge || (this.#sessionEpoch > 0 && !this.#isOpen))
-      return { requestNumber, session: null, updates, forgotten: [] }
-    if (this.#sessionEpoch === 0) {
+    const isInSession = !isTooLarge && (this.#sessionEpoch === 0 || this.#isOpen)
+    if (isInSession && this.#sessionEpoch === 0) {
       this.#firstRequestNumber = requestNumber
-      this.#partitionsToForget.clear()
-      this.#partitionsCachedByBroker.clear()
+      this.#clearBrokerCache()
     }
-    const max = this.#requestPartitionsMax - updates.length
+    this.#collectUpdates(this.#partitionsToSend, updates, current, isInSession)
+    if (!isInSession) return { requestNumber, session: null, updates, forgotten: [] }
     // Skip this for a session's first request, which already lists all partitions.
-    if (this.#isOpen)
-      updates.push(
-        ...this.#collectUpdates(this.#maybeChangedPartitions, { number: requestNumber, current, max }),
-      )
-    const forgotten = [...this.#partitionsToForget].slice(0, this.#requestPartitionsMax)
-    for (const key of forgotten) {
-      this.#partitionsToForget.delete(key)
-      this.#partitionsCachedByBroker.delete(key)
-    }
-    for (const { key } of updates) this.#partitionsCachedByBroker.add(key)
+    if (this.#isOpen) this.#collectUpdates(this.#maybeChangedPartitions, updates, current, isInSession)
+    const forgotten = this.#partitionsToForget.size === 0 ? [] : this.#takeForgotten()
     const session = { id: this.#sessionId, epoch: this.#sessionEpoch++ }
-    return { requestNumber, session, updates, forgotten: forgotten.map(partitionOfKey) }
+    return { requestNumber, session, updates, forgotten }
   }
 
   /**
@@ -178,15 +193,14 @@ export class FetchSessionReader<S> {
       return response.about.map(() => null)
     this.#isOpen = true
     return response.about.map(({ topicId, partition }, i) => {
-      const found = this.#sentFetchStates.get(partitionKey(topicId, partition))
+      const found = this.#partitionsByIndex.get(topicId, partition)
       // The broker built this response before it received the partition's latest fetch offset.
-      if (found === undefined || found.number > request.requestNumber) return null
-      const { key } = found.partition
-      if (response.needsNewOffset[i]) {
-        this.#sentFetchStates.delete(key)
-        this.#partitionsToSend.add(key)
-      } else this.#maybeChangedPartitions.add(key)
-      return found.partition
+      if (found === undefined || found.sent === null || found.sentInRequest > request.requestNumber)
+        return null
+      const { sent } = found
+      if (response.needsNewOffset[i]) this.#resend(found)
+      else this.#maybeChangedPartitions.add(found.maybeChangedNode)
+      return sent
     })
   }
 
@@ -203,42 +217,58 @@ export class FetchSessionReader<S> {
 
   /** Ends the session, for example when its connection closes. The next session sends every partition again. */
   reset(): void {
-    for (const key of this.#sentFetchStates.keys()) this.#partitionsToSend.add(key)
-    this.#sentFetchStates.clear()
-    this.#maybeChangedPartitions.clear()
-    this.#partitionsToForget.clear()
-    this.#partitionsCachedByBroker.clear()
+    for (const partition of this.#partitions.values()) {
+      if (partition.sent !== null) this.#resend(partition)
+      this.#maybeChangedPartitions.delete(partition.maybeChangedNode)
+    }
+    this.#clearBrokerCache()
     this.#sessionEpoch = 0
     this.#firstRequestNumber = this.#lastRequestNumber + 1
     this.#isOpen = false
   }
 
-  #collectUpdates(
-    keys: Set<PartitionKey>,
-    options: {
-      readonly number: number
-      readonly current: (key: PartitionKey) => S | null
-      readonly max: number
-    },
-  ): PartitionFetchState<S>[] {
-    const updates: PartitionFetchState<S>[] = []
-    for (const key of keys) {
-      if (updates.length === options.max) break
-      const fetchState = options.current(key)
-      if (fetchState === null) continue
-      keys.delete(key)
-      if (this.#isKnownToBroker(key, fetchState)) continue
-      const partition = { key, fetchState }
-      this.#sentFetchStates.set(key, { partition, number: options.number })
-      this.#partitionsToForget.delete(key)
-      updates.push(partition)
-    }
-    return updates
+  #clearBrokerCache(): void {
+    this.#partitionsToForget.clear()
+    for (const partition of this.#partitions.values()) partition.isCachedByBroker = false
   }
 
-  #isKnownToBroker(key: PartitionKey, fetchState: S): boolean {
-    const found = this.#sentFetchStates.get(key)
-    return found !== undefined && this.#isSameFetchState(found.partition.fetchState, fetchState)
+  #takeForgotten(): readonly TopicPartition[] {
+    const keys = [...this.#partitionsToForget].slice(0, this.#requestPartitionsMax)
+    for (const key of keys) {
+      this.#partitionsToForget.delete(key)
+      const addedAgain = this.#partitions.get(key)
+      if (addedAgain !== undefined) addedAgain.isCachedByBroker = false
+    }
+    return keys.map(partitionOfKey)
+  }
+
+  /** Adds the queued partitions whose fetch state is new to `updates`, the list of the latest request, until that is full. */
+  #collectUpdates(
+    queue: LinkedQueue<ReaderPartition<S>>,
+    updates: PartitionFetchState<S>[],
+    current: (key: PartitionKey) => S | null,
+    isInSession: boolean,
+  ): void {
+    for (let next = queue.first; next !== null && updates.length < this.#requestPartitionsMax; ) {
+      const node = next
+      next = node.next
+      const partition = node.value
+      const { key } = partition
+      const fetchState = current(key)
+      if (fetchState === null) continue
+      queue.delete(node)
+      if (this.#isKnownToBroker(partition, fetchState)) continue
+      if (partition.sent === null) this.#activeCount++
+      partition.sent = { key, fetchState }
+      partition.sentInRequest = this.#lastRequestNumber
+      partition.isCachedByBroker ||= isInSession
+      if (this.#partitionsToForget.size > 0) this.#partitionsToForget.delete(key)
+      updates.push(partition.sent)
+    }
+  }
+
+  #isKnownToBroker({ sent }: ReaderPartition<S>, fetchState: S): boolean {
+    return sent !== null && this.#isSameFetchState(sent.fetchState, fetchState)
   }
 
   /** Handles a sessionless response: its partitions are in request order, and the broker remembers none of them. */
@@ -255,9 +285,7 @@ export class FetchSessionReader<S> {
       this.#sessionEpoch = 0
       this.#isOpen = false
     }
-    const matched = request.updates.map(({ key, fetchState }) =>
-      this.#sentFetchStates.get(key)?.number === request.requestNumber ? { key, fetchState } : null,
-    )
+    const matched = request.updates.map(({ key }) => this.#sentIn(key, request.requestNumber)?.sent ?? null)
     // Requeue empty partitions first, so that those with records cannot starve them.
     request.updates.forEach(({ key }, i) => {
       if (response.needsNewOffset[i] === false) this.#requeue(key, request.requestNumber)
@@ -266,9 +294,20 @@ export class FetchSessionReader<S> {
     return matched
   }
 
-  #requeue(key: PartitionKey, number: number): void {
-    if (this.#sentFetchStates.get(key)?.number !== number) return
-    this.#sentFetchStates.delete(key)
-    this.#partitionsToSend.add(key)
+  /** The partition, if its current fetch state was sent in the request with this number. */
+  #sentIn(key: PartitionKey, requestNumber: number): ReaderPartition<S> | null {
+    const partition = this.#partitions.get(key)
+    return partition?.sentInRequest === requestNumber && partition.sent !== null ? partition : null
+  }
+
+  #requeue(key: PartitionKey, requestNumber: number): void {
+    const partition = this.#sentIn(key, requestNumber)
+    if (partition !== null) this.#resend(partition)
+  }
+
+  #resend(partition: ReaderPartition<S>): void {
+    partition.sent = null
+    this.#activeCount--
+    this.#partitionsToSend.add(partition.toSendNode)
   }
 }

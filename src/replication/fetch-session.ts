@@ -1,7 +1,9 @@
 // Broker-side state of an incremental fetch session: each partition's last request, the offsets last sent to the fetcher, and a
 // queue of dirty partitions. A fetch visits only dirty partitions, so idle ones cost nothing. Performs no I/O.
 import { assert } from '../base/assert.ts'
-import { type Offset, type PartitionKey, partitionOfKey, type TopicPartition } from '../model/ids.ts'
+import { LinkedQueue, QueueNode } from '../base/linked-queue.ts'
+import type { Offset, TopicPartition } from '../model/ids.ts'
+import { PartitionMap } from '../model/partition-map.ts'
 
 export interface SentOffsets {
   readonly highWatermark: Offset
@@ -9,7 +11,6 @@ export interface SentOffsets {
 }
 
 export interface SessionPartition<S> {
-  readonly key: PartitionKey
   readonly target: TopicPartition
   readonly request: S
   /** Whether a response has included the partition since a request last listed it. One must, even if nothing has changed. */
@@ -20,20 +21,30 @@ export interface SessionPartition<S> {
   readonly isActive: boolean
 }
 
-interface SessionPartitionEntry<S> extends SessionPartition<S> {
+class SessionPartitionEntry<S> implements SessionPartition<S> {
+  readonly target: TopicPartition
+  readonly dirtyNode = new QueueNode<SessionPartitionEntry<S>>(this)
+  readonly changedNode = new QueueNode<SessionPartitionEntry<S>>(this)
   request: S
-  hasResponse: boolean
-  lastSent: SentOffsets | null
-  isActive: boolean
   source: unknown
+  hasResponse = false
+  lastSent: SentOffsets | null = null
+  isActive = true
+
+  constructor({ topicId, partition }: TopicPartition, request: S, source: unknown) {
+    this.target = { topicId, partition }
+    this.request = request
+    this.source = source
+  }
 }
 
+/** Methods that take a SessionPartition need one that `upsert` of the same session has returned. */
 export class FetchSession<S> {
   readonly #partitionsMax: number
-  readonly #partitions = new Map<PartitionKey, SessionPartitionEntry<S>>()
-  /** Partitions that may have something to send, oldest first. */
-  readonly #dirtyPartitions = new Set<SessionPartitionEntry<S>>()
-  readonly #changedSinceRequest = new Set<SessionPartitionEntry<S>>()
+  readonly #partitions = new PartitionMap<SessionPartitionEntry<S>>()
+  /** Active partitions that may have something to send, oldest first. */
+  readonly #dirtyPartitions = new LinkedQueue<SessionPartitionEntry<S>>()
+  readonly #changedSinceRequest = new LinkedQueue<SessionPartitionEntry<S>>()
   #nextEpoch = 0
 
   constructor(options: { readonly partitionsMax: number }) {
@@ -45,14 +56,6 @@ export class FetchSession<S> {
     return this.#partitions.size
   }
 
-  get partitions(): Iterable<SessionPartition<S>> {
-    return this.#partitions.values()
-  }
-
-  get(key: PartitionKey): SessionPartition<S> | null {
-    return this.#partitions.get(key) ?? null
-  }
-
   /** Advances the fetch session's epoch; returns false if `epoch` is not the expected one. */
   advanceEpoch(epoch: number): boolean {
     if (epoch !== this.#nextEpoch) return false
@@ -60,113 +63,91 @@ export class FetchSession<S> {
     return true
   }
 
-  countNewPartitions(keys: readonly PartitionKey[]): number {
+  countNewPartitions(targets: readonly TopicPartition[]): number {
     let count = 0
-    for (const key of keys) if (!this.#partitions.has(key)) count++
+    for (const { topicId, partition } of targets)
+      if (this.#partitions.get(topicId, partition) === undefined) count++
     return count
   }
 
   /**
-   * Adds a partition to the session, or updates its request. `update.source` is the leader or follower role that serves the
-   * partition; if it changes, the high watermark and log start offset are resent.
+   * Adds a partition to the session, or updates its request. `source` is the leader or follower role that serves the partition;
+   * if it changes, the high watermark and log start offset are resent.
    */
-  upsert(key: PartitionKey, update: { readonly request: S; readonly source: unknown }): SessionPartition<S> {
-    const before = this.#partitions.get(key)
-    const { request, source } = update
-    const entry: SessionPartitionEntry<S> = before ?? {
-      key,
-      target: partitionOfKey(key),
-      request,
-      source,
-      hasResponse: false,
-      lastSent: null,
-      isActive: true,
-    }
-    if (before === undefined) {
-      this.#partitions.set(key, entry)
+  upsert(target: TopicPartition, request: S, source: unknown): SessionPartition<S> {
+    let entry = this.#partitions.get(target.topicId, target.partition)
+    if (entry === undefined) {
+      entry = new SessionPartitionEntry(target, request, source)
+      this.#partitions.set(entry.target, entry)
       assert(this.#partitions.size <= this.#partitionsMax, 'a fetch session must keep to its limit')
     } else {
-      if (before.source !== source) before.lastSent = null
-      // An inactive partition is in neither set.
-      if (before.isActive) {
-        this.#dirtyPartitions.delete(before)
-        this.#changedSinceRequest.delete(before)
-      }
-      before.request = request
-      before.source = source
-      before.hasResponse = false
-      before.isActive = true
+      if (entry.source !== source) entry.lastSent = null
+      this.#dequeue(entry)
+      entry.request = request
+      entry.source = source
+      entry.hasResponse = false
+      entry.isActive = true
     }
-    this.#dirtyPartitions.add(entry)
+    this.#dirtyPartitions.add(entry.dirtyNode)
     return entry
   }
 
-  forget(key: PartitionKey): SessionPartition<S> | null {
-    const entry = this.#partitions.get(key)
+  forget(target: TopicPartition): SessionPartition<S> | null {
+    const entry = this.#partitions.get(target.topicId, target.partition)
     if (entry === undefined) return null
-    this.#partitions.delete(key)
-    this.#dirtyPartitions.delete(entry)
-    this.#changedSinceRequest.delete(entry)
+    this.#partitions.delete(target)
+    this.#dequeue(entry)
     entry.isActive = false
     return entry
   }
 
   /** Call when a partition's records, offsets, ISR or leader change. */
-  markDirty(key: PartitionKey): void {
-    const entry = this.#partitions.get(key)
-    if (entry?.isActive !== true) return
-    this.#dirtyPartitions.add(entry)
-    this.#changedSinceRequest.add(entry)
+  markDirty(partition: SessionPartition<S>): void {
+    const entry = partition as SessionPartitionEntry<S>
+    if (!entry.isActive) return
+    this.#dirtyPartitions.add(entry.dirtyNode)
+    this.#changedSinceRequest.add(entry.changedNode)
   }
 
   /** Call on each fetch request. Returns the partitions that changed since the last request and are not listed in this one. */
   takeChangedPartitions(): readonly SessionPartition<S>[] {
-    if (this.#changedSinceRequest.size === 0) return []
-    const changed = [...this.#changedSinceRequest]
-    this.#changedSinceRequest.clear()
+    const changed: SessionPartition<S>[] = []
+    while (this.#changedSinceRequest.first !== null) changed.push(this.#changedSinceRequest.shift()!)
     return changed
   }
 
-  /** Dequeues the dirty partitions in order. Use `requeue` to put one back. */
-  *takeDirty(): Generator<SessionPartition<S>> {
-    for (const entry of this.#dirtyPartitions) {
-      this.#dirtyPartitions.delete(entry)
-      if (entry.isActive) yield entry
-    }
+  /** Dequeues the oldest dirty partition; null if there is none. Use `requeue` to put it back. */
+  takeDirty(): SessionPartition<S> | null {
+    return this.#dirtyPartitions.shift()
   }
 
-  requeue(keys: readonly PartitionKey[]): void {
-    if (keys.length === 0) return
-    // Requeued partitions go first, since they have waited longer.
-    const newer = this.#dirtyPartitions.size === 0 ? [] : [...this.#dirtyPartitions]
-    if (newer.length > 0) this.#dirtyPartitions.clear()
-    for (const key of keys) {
-      const entry = this.#partitions.get(key)
-      if (entry?.isActive === true) this.#dirtyPartitions.add(entry)
+  /** Requeued partitions go first, since they have waited longer. */
+  requeue(partitions: readonly SessionPartition<S>[]): void {
+    for (let i = partitions.length - 1; i >= 0; i--) {
+      const entry = partitions[i] as SessionPartitionEntry<S>
+      if (entry.isActive) this.#dirtyPartitions.addFirst(entry.dirtyNode)
     }
-    for (const entry of newer) this.#dirtyPartitions.add(entry)
   }
 
   /** Records a high watermark that was sent to the fetcher in a notification rather than in a fetch response. */
-  onHighWatermarkSent(key: PartitionKey, highWatermark: Offset): void {
-    const entry = this.#partitions.get(key)
-    if (entry !== undefined)
-      entry.lastSent = { highWatermark, logStartOffset: entry.lastSent?.logStartOffset ?? -1 }
+  onHighWatermarkSent(partition: SessionPartition<S>, highWatermark: Offset): void {
+    const entry = partition as SessionPartitionEntry<S>
+    entry.lastSent = { highWatermark, logStartOffset: entry.lastSent?.logStartOffset ?? -1 }
   }
 
-  /** Records that a response included the partition. With `sent.ends`, reading stops until the fetcher sends a new offset. */
-  onResponse(
-    key: PartitionKey,
-    sent: { readonly lastSent: SentOffsets | null; readonly ends: boolean },
-  ): void {
-    const entry = this.#partitions.get(key)
-    if (entry === undefined) return
+  /** Records that a response included the partition. If it `ends`, reading stops until the fetcher sends a new offset. */
+  onResponse(partition: SessionPartition<S>, lastSent: SentOffsets | null, ends: boolean): void {
+    const entry = partition as SessionPartitionEntry<S>
     entry.hasResponse = true
-    entry.lastSent = sent.lastSent
-    if (!sent.ends) return
+    entry.lastSent = lastSent
+    if (!ends) return
     entry.isActive = false
-    this.#dirtyPartitions.delete(entry)
-    this.#changedSinceRequest.delete(entry)
+    this.#dequeue(entry)
+  }
+
+  #dequeue(entry: SessionPartitionEntry<S>): void {
+    this.#dirtyPartitions.delete(entry.dirtyNode)
+    this.#changedSinceRequest.delete(entry.changedNode)
   }
 }
 

@@ -96,6 +96,7 @@ export async function hostedPartition(
     contacts,
     budget: new ResponseMemoryBudget({ clock, log: silentLog, maxBytes: 256 * 1024 * 1024 }),
     registry: {
+      keyOf: () => partition.key,
       require: () => partition,
       find: () => partition,
       whenLogCreated: () => null,

@@ -9,7 +9,7 @@
 // taken within its callback.
 import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { type PartitionKey, partitionKey, type TopicPartition } from '../../model/ids.ts'
+import type { TopicPartition } from '../../model/ids.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import { needsNewFetchOffset } from '../../protocol/fetch-session.ts'
 import { pendingUpdates, type SessionPartition } from '../../replication/fetch-session.ts'
@@ -78,19 +78,16 @@ export class FetchHandler<
       this.#memoryPriorityByConnection.set(connection, priority)
       const context = new SessionlessFetchContext<Position>(priority)
       for (const partition of request.partitions) {
-        const key = partitionKey(partition.topicId, partition.partition)
-        const position = strategy.createReadPosition(partition, request, connection, key)
-        context.add(key, partition, position, strategy.waitListsFor(position))
+        const position = strategy.createReadPosition(partition, request, connection)
+        context.add(partition, position, strategy.waitListsFor(position))
       }
       return new FetchOperation(this.#options, { request, connection, response, context }).run()
     }
     return session.enqueue(() => {
-      const keys = request.partitions.map(({ topicId, partition }) => partitionKey(topicId, partition))
-      session.beginRequest(request, keys)
-      for (let i = 0; i < keys.length; i++) {
-        const key = keys[i]!
-        const position = strategy.createReadPosition(request.partitions[i]!, request, connection, key)
-        session.update(key, position, strategy.servingRole(position), strategy.waitListsFor(position))
+      session.beginRequest(request)
+      for (const partition of request.partitions) {
+        const position = strategy.createReadPosition(partition, request, connection)
+        session.update(partition, position, strategy.servingRole(position), strategy.waitListsFor(position))
       }
       for (const { request: position } of session.takeChangedNotInRequest())
         strategy.confirm?.(position, request)
@@ -176,7 +173,9 @@ class FetchOperation<
     let cacheBytes = 0
     let fileBytes = 0
     let isPartial = false
-    for (const partition of context.takePartitions()) {
+    while (!isPartial) {
+      const partition = context.takePartition(partitions.length)
+      if (partition === null) break
       const reservedBytesLeft = reservation.maxBytes - cacheBytes - fileBytes
       const maxBytes = Math.min(bytesLeft, reservedBytesLeft, partition.request.maxBytes)
       const atLeastOneBatch = bytesLeft === request.maxBytes
@@ -190,7 +189,6 @@ class FetchOperation<
       // Once the byte limit is reached, a fetch session leaves the remaining partitions for its next response.
       const isReservationUsed = reservation.maxBytes > 0 && cacheBytes + fileBytes >= reservation.maxBytes
       isPartial = (bytesLeft <= 0 || isReservationUsed) && context.id !== null
-      if (isPartial) break
     }
     if (fileBytes === 0) {
       reservation.resize(cacheBytes)
@@ -221,7 +219,7 @@ class FetchOperation<
     const { request, connection, context } = this.#call
     const partitions: SessionPartition<Position>[] = []
     const data: PartitionData[] = []
-    const requeued: PartitionKey[] = []
+    const requeued: SessionPartition<Position>[] = []
     const updates: { partition: SessionPartition<Position>; position: Position; highWatermark: number }[] = []
     const canPush = strategy.sendHighWatermarks !== undefined
     let isSatisfied = context.mustComplete
@@ -245,7 +243,7 @@ class FetchOperation<
       }
       if (isPushed) updates.push({ partition, position, highWatermark: result.bounds.highWatermark })
       if (mustReport || (isHighWatermarkNew && !isPushed) || strategy.hasRecordsToRead(position))
-        requeued.push(partition.key)
+        requeued.push(partition)
       hasUnreadRecords ||= this.#hasUnreadRecords(position, result)
     }
     context.requeue(requeued)

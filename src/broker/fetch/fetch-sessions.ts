@@ -2,7 +2,7 @@
 import { WakeTimer } from '../../base/async/wake-timer.ts'
 import type { Clock } from '../../base/clock.ts'
 import { VltavaError } from '../../model/errors.ts'
-import { type PartitionKey, partitionKey, type TopicPartition } from '../../model/ids.ts'
+import type { TopicPartition } from '../../model/ids.ts'
 import {
   FETCH_SESSION_PARTITIONS_MAX,
   FETCH_SESSION_REQUESTS_MAX,
@@ -27,9 +27,12 @@ export interface FetchContext<Position> {
   readonly waitLists: readonly ParkedFetches[]
   /** Whether the fetch must complete now, because its session has ended or has another request waiting. */
   readonly mustComplete: boolean
-  /** The partitions to read now. A session returns each only once, until it changes or is requeued. */
-  takePartitions(): Iterable<SessionPartition<Position>>
-  requeue(keys: readonly PartitionKey[]): void
+  /**
+   * The next partition to read; null if there is none. A session returns each only once, until it changes or is requeued.
+   * @param index the number of partitions that this read has taken so far
+   */
+  takePartition(index: number): SessionPartition<Position> | null
+  requeue(partitions: readonly SessionPartition<Position>[]): void
   /** Returns whether the push of the partition's new high watermark is delayed. A parked fetch is then woken when it is due. */
   delayHighWatermark(partition: SessionPartition<Position>): boolean
   /** Records a high watermark that was pushed to the client outside of a response. */
@@ -142,25 +145,13 @@ export class SessionlessFetchContext<Position> implements FetchContext<Position>
     this.memoryPriority = memoryPriority
   }
 
-  add(
-    key: PartitionKey,
-    target: TopicPartition,
-    position: Position,
-    waitLists: readonly ParkedFetches[],
-  ): void {
-    this.#partitions.push({
-      key,
-      target,
-      request: position,
-      hasResponse: false,
-      lastSent: null,
-      isActive: true,
-    })
+  add(target: TopicPartition, position: Position, waitLists: readonly ParkedFetches[]): void {
+    this.#partitions.push({ target, request: position, hasResponse: false, lastSent: null, isActive: true })
     this.waitLists.push(...waitLists)
   }
 
-  takePartitions(): readonly SessionPartition<Position>[] {
-    return this.#partitions
+  takePartition(index: number): SessionPartition<Position> | null {
+    return this.#partitions[index] ?? null
   }
 
   requeue(): void {}
@@ -221,7 +212,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
   readonly #options: FetchSessionsOptions<Position>
   readonly #quota: SessionCacheQuota
   readonly #state = new FetchSession<Position>({ partitionsMax: FETCH_SESSION_PARTITIONS_MAX })
-  readonly #subscriptions = new Map<PartitionKey, PartitionSubscription<Position>>()
+  readonly #subscriptions = new Map<SessionPartition<Position>, PartitionSubscription<Position>>()
   readonly #parkedFetches = new ParkedFetches()
   readonly waitLists = [this.#parkedFetches]
   /** Resolves when the latest request has completed; null while none is in flight. */
@@ -271,17 +262,11 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     return result
   }
 
-  /**
-   * Validates the epoch and the size of a request, and removes its forgotten partitions. An error ends the session.
-   * @param keys the partitions that the request lists
-   */
-  beginRequest(
-    { session, forgotten, allowsLateHighWatermarks }: FetchRequest,
-    keys: readonly PartitionKey[],
-  ): void {
+  /** Validates the epoch and the size of a request, and removes its forgotten partitions. An error ends the session. */
+  beginRequest({ session, partitions, forgotten, allowsLateHighWatermarks }: FetchRequest): void {
     if (this.#isEnded) throw new VltavaError('FETCH_SESSION_ID_NOT_FOUND')
     if (!this.#state.advanceEpoch(session!.epoch)) this.#abort(new VltavaError('INVALID_FETCH_SESSION_EPOCH'))
-    const added = this.#state.countNewPartitions(keys)
+    const added = this.#state.countNewPartitions(partitions)
     if (this.#state.size + added > FETCH_SESSION_PARTITIONS_MAX) {
       const detail = `A fetch session has at most ${FETCH_SESSION_PARTITIONS_MAX} partitions; fetch without one.`
       this.#abort(new VltavaError('INVALID_REQUEST', detail))
@@ -290,25 +275,30 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
       const detail = 'The broker has no room for more partitions in sessions.'
       this.#abort(new VltavaError('FETCH_SESSION_ID_NOT_FOUND', detail))
     }
-    for (const { topicId, partition } of forgotten) {
-      const key = partitionKey(topicId, partition)
-      if (this.#state.forget(key) !== null) this.#unwatch(key)
+    for (const target of forgotten) {
+      const partition = this.#state.forget(target)
+      if (partition !== null) this.#unwatch(partition)
     }
     this.#updateQuotaUsage()
     this.#delaysHighWatermarks = allowsLateHighWatermarks === true
   }
 
-  update(key: PartitionKey, position: Position, role: unknown, waitLists: readonly ParkedFetches[]): void {
-    const partition = this.#state.upsert(key, { request: position, source: role })
-    const subscription = this.#subscriptions.get(partition.key)
+  update(
+    target: TopicPartition,
+    position: Position,
+    role: unknown,
+    waitLists: readonly ParkedFetches[],
+  ): void {
+    const partition = this.#state.upsert(target, position, role)
+    const subscription = this.#subscriptions.get(partition)
     if (subscription?.watches(waitLists) === true) return
     subscription?.cancel()
-    this.#subscriptions.set(partition.key, new PartitionSubscription(this, partition, waitLists))
+    this.#subscriptions.set(partition, new PartitionSubscription(this, partition, waitLists))
     this.#updateQuotaUsage()
   }
 
   onPartitionChanged(partition: SessionPartition<Position>, isHighWatermarkOnly: boolean): void {
-    this.#state.markDirty(partition.key)
+    this.#state.markDirty(partition)
     if (!isHighWatermarkOnly || !this.delayHighWatermark(partition)) this.#parkedFetches.wakeAll()
   }
 
@@ -325,23 +315,23 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     return this.#state.takeChangedPartitions()
   }
 
-  takePartitions(): Iterable<SessionPartition<Position>> {
-    return this.#isEnded ? [] : this.#state.takeDirty()
+  takePartition(): SessionPartition<Position> | null {
+    return this.#isEnded ? null : this.#state.takeDirty()
   }
 
-  requeue(keys: readonly PartitionKey[]): void {
-    this.#state.requeue(keys)
+  requeue(partitions: readonly SessionPartition<Position>[]): void {
+    this.#state.requeue(partitions)
   }
 
-  highWatermarkSent({ key }: SessionPartition<Position>, highWatermark: number): void {
-    this.#state.onHighWatermarkSent(key, highWatermark)
+  highWatermarkSent(partition: SessionPartition<Position>, highWatermark: number): void {
+    this.#state.onHighWatermarkSent(partition, highWatermark)
   }
 
-  onPartitionResponse({ key }: SessionPartition<Position>, data: PartitionData): void {
+  onPartitionResponse(partition: SessionPartition<Position>, data: PartitionData): void {
     const { error, diverging, bounds } = data
-    this.#state.onResponse(key, { lastSent: error === null ? bounds : null, ends: needsNewFetchOffset(data) })
+    this.#state.onResponse(partition, error === null ? bounds : null, needsNewFetchOffset(data))
     // After records, the next request lists the partition again, so its subscription stays.
-    if (error !== null || diverging !== null) this.#unwatch(key)
+    if (error !== null || diverging !== null) this.#unwatch(partition)
   }
 
   /** Drops all partitions and completes a parked fetch. */
@@ -350,7 +340,7 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     this.#isEnded = true
     this.#highWatermarkTimer.cancel()
     this.#updateQuotaUsage()
-    for (const key of [...this.#subscriptions.keys()]) this.#unwatch(key)
+    for (const partition of this.#subscriptions.keys()) this.#unwatch(partition)
     this.#parkedFetches.wakeAll()
   }
 
@@ -378,8 +368,8 @@ export class BrokerFetchSession<Position> implements FetchContext<Position> {
     this.#partitionsCountedInQuota = this.size
   }
 
-  #unwatch(key: PartitionKey): void {
-    this.#subscriptions.get(key)?.cancel()
-    this.#subscriptions.delete(key)
+  #unwatch(partition: SessionPartition<Position>): void {
+    this.#subscriptions.get(partition)?.cancel()
+    this.#subscriptions.delete(partition)
   }
 }

@@ -1,4 +1,4 @@
-import type { PartitionKey, TopicPartition } from '../../model/ids.ts'
+import type { TopicPartition } from '../../model/ids.ts'
 import type { ParkedFetches } from '../partition/delayed-requests.ts'
 import type { ReadLimit } from '../partition/replica-read.ts'
 import type { PartitionData } from './partition-data.ts'
@@ -27,7 +27,6 @@ export interface FetchStrategy<Request extends FetchRequest, Position, Connectio
     partition: Request['partitions'][number],
     request: Request,
     connection: Connection,
-    key: PartitionKey,
   ): Position
   /**
    * Called for each partition that an incremental fetch omits although it changed since the session's previous request. The

@@ -1,5 +1,5 @@
 import { VltavaError } from '../../model/errors.ts'
-import { type NodeId, type PartitionKey, partitionKey, type TopicPartition } from '../../model/ids.ts'
+import type { NodeId, TopicPartition } from '../../model/ids.ts'
 import type { Connection } from '../../net/connection.ts'
 import type { PendingResponse } from '../../net/pending-response.ts'
 import type { RequestOf } from '../../protocol/api.ts'
@@ -78,7 +78,7 @@ export class FollowerFetch {
     const nowMs = environment.clock.monotonicMs()
     followerLiveness.recordHeardFrom(replicaId, message.diskFull)
     for (const { topicId, partition, leaderEpoch, flushedOffset } of message.partitions) {
-      const role = registry.find(partitionKey(topicId, partition))?.leader ?? null
+      const role = registry.find(registry.keyOf(topicId, partition))?.leader ?? null
       role?.followerFlushed({ replicaId, brokerEpoch, leaderEpoch, flushedOffset, nowMs })
     }
   }
@@ -96,7 +96,6 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     request: PartitionRequest,
     { brokerEpoch, receivedAtMs }: Request,
     connection: Connection,
-    key: PartitionKey,
   ): FollowerPosition {
     const { topicId, partition, maxBytes } = request
     const replicaId = connection.identity!.nodeId
@@ -105,7 +104,8 @@ class FollowerStrategy implements FetchStrategy<Request, FollowerPosition, Conne
     let rejection: PartitionData | null = null
     let isFirstFetchInEpoch = false
     try {
-      hosted = this.#options.registry.require(key, 'background')
+      const { registry } = this.#options
+      hosted = registry.require(registry.keyOf(topicId, partition), 'background')
       const leader = hosted.requireLeader()
       const { fetchOffset, flushedOffset, lastFetchedEpoch, currentLeaderEpoch, logStartOffset } = request
       isFirstFetchInEpoch = leader.stateMachine.followerLogStartOffset(replicaId) === UNKNOWN

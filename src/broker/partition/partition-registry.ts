@@ -13,12 +13,14 @@ import { OFFSETS_TOPIC } from '../../model/group-names.ts'
 import {
   type BrokerEpoch,
   type MetadataOffset,
+  type PartitionIndex,
   type PartitionKey,
   partitionKey,
   partitionOfKey,
   type TopicId,
   type TopicPartition,
 } from '../../model/ids.ts'
+import { PartitionMap } from '../../model/partition-map.ts'
 import { isOperatorFixable } from '../../storage/files/storage-failure.ts'
 import { ImagePublisher } from './image-publisher.ts'
 import {
@@ -56,6 +58,7 @@ export class PartitionRegistry {
   readonly #scheduler: PartitionScheduler
   readonly #imagePublisher: ImagePublisher
   readonly #hostedPartitions = new Map<PartitionKey, Partition>()
+  readonly #hostedKeys = new PartitionMap<PartitionKey>()
   /** Assigned partitions that are not yet open as leader or follower, with the produce requests that wait for them. */
   readonly #pendingPartitions = new Map<PartitionKey, ThresholdWaiters | null>()
   /** Assigned partitions whose latest metadata change is not applied yet. */
@@ -141,6 +144,11 @@ export class PartitionRegistry {
 
   get hostedPartitions(): Iterable<Partition> {
     return this.#hostedPartitions.values()
+  }
+
+  /** Like `partitionKey`, but reuses the string of a hosted partition, which makes lookups several times faster. */
+  keyOf(topicId: TopicId, partition: PartitionIndex): PartitionKey {
+    return this.#hostedKeys.get(topicId, partition) ?? partitionKey(topicId, partition)
   }
 
   find(key: PartitionKey): Partition | null {
@@ -352,7 +360,8 @@ export class PartitionRegistry {
     const partition = await this.#logs.open(key, assignment)
     if (partition === null) this.#clearPendingPartition(key)
     else {
-      this.#hostedPartitions.set(key, partition)
+      this.#hostedPartitions.set(partition.key, partition)
+      this.#hostedKeys.set(partition, partition.key)
       if (partition.log.health.corruptRanges.length > 0) this.#options.onCorruption()
     }
     if (!this.#unopenedStartupLogs.delete(key)) return
@@ -390,6 +399,7 @@ export class PartitionRegistry {
 
   #stopHosting(partition: Partition): Promise<void> {
     this.#hostedPartitions.delete(partition.key)
+    this.#hostedKeys.delete(partition)
     return this.#logs.endRole(partition)
   }
 

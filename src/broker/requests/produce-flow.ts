@@ -2,7 +2,7 @@ import { deferred } from '../../base/async/deferred.ts'
 import type { Timer } from '../../base/clock.ts'
 import type { ErrorName } from '../../model/error-codes.ts'
 import { toVltavaError, VltavaError } from '../../model/errors.ts'
-import { type Offset, type PartitionKey, partitionKey } from '../../model/ids.ts'
+import type { Offset, PartitionKey } from '../../model/ids.ts'
 import { MEMORY_BYTES_PER_ITEM } from '../../model/memory-budgets.ts'
 import type { RequestOf, ResponseOf } from '../../protocol/api.ts'
 import { wireError } from '../../protocol/error-schema.ts'
@@ -145,8 +145,9 @@ class ProduceOperation {
   }
 
   #appendOnceHosted(target: PartitionAppend, index: number): void {
-    const key = partitionKey(target.topicId, target.partition)
-    const logCreated = this.#options.registry.whenLogCreated(key, this.#timeoutMs)
+    const { registry } = this.#options
+    const key = registry.keyOf(target.topicId, target.partition)
+    const logCreated = registry.whenLogCreated(key, this.#timeoutMs)
     if (logCreated === null) this.#appendOnceEpochKnown(key, target, index)
     else logCreated.then(this.#appendOnceEpochKnown.bind(this, key, target, index)).catch(this.#result.reject)
   }
