@@ -1,12 +1,14 @@
 // A leader and the fetches of its follower, with sessions and, as an older follower fetches, without.
 import { describe, expect, it } from 'vitest'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
+import { HIGH_WATERMARK_DELAY_MAX_MS } from '../../../src/broker/fetch/fetch-sessions.ts'
 import { FollowerFetch } from '../../../src/broker/fetch/follower-fetch.ts'
 import { ReassignmentThrottle } from '../../../src/broker/following/reassignment-throttle.ts'
 import { type ClusterImage, EMPTY_IMAGE } from '../../../src/metadata/cluster-image.ts'
 import type { Connection } from '../../../src/net/connection.ts'
 import type { RequestOf } from '../../../src/protocol/api.ts'
 import type { replicaFetch } from '../../../src/protocol/replica-fetch.ts'
+import { settled } from '../../storage/append/gated-disk.ts'
 import { batchOf, TOPIC_ID } from '../../storage/fixtures.ts'
 import { hostedPartition } from '../hosted-partition.ts'
 
@@ -54,6 +56,7 @@ async function leading(moving: Moving = { image: EMPTY_IMAGE, bytesPerSecond: nu
     fetchOffset: number,
     session: RequestOf<typeof replicaFetch>['session'],
     flushedOffset = fetchOffset,
+    allowsLateHighWatermarks = false,
   ) => {
     const position = {
       fetchOffset,
@@ -70,7 +73,7 @@ async function leading(moving: Moving = { image: EMPTY_IMAGE, bytesPerSecond: nu
       session,
       forgotten: [],
       diskFull: false,
-      allowsLateHighWatermarks: false,
+      allowsLateHighWatermarks,
     }
     return flow.handle(request, connection)
   }
@@ -127,6 +130,62 @@ describe.each([
     expect(body.partitions[0]!.error).not.toBeNull()
   })
 })
+
+describe.each(['fetch', 'flush notification'])(
+  'a follower allows late high watermarks, and commits with a %s',
+  (how) => {
+    const NOTE = { partitions: [{ ...TARGET, leaderEpoch: 3, highWatermark: 5 }] }
+
+    async function committed(minInsyncReplicas: number) {
+      const leader = await leading()
+      const { fetch, flow, partition } = leader
+      partition.leader!.configure({
+        minInsyncReplicas,
+        maxMessageBytes: 1_000,
+        flushMessages: 1,
+        cleanupCompacts: false,
+      })
+      await fetch(5, { id: 1, epoch: 0 }, 2, true)
+      const parked = fetch(5, { id: 1, epoch: 1 }, how === 'fetch' ? 5 : 2, true)
+      const partitions = [{ ...TARGET, leaderEpoch: 3, flushedOffset: 5 }]
+      flow.handleFlushNotification({ brokerEpoch: 12, partitions, diskFull: false }, 2)
+      await settled()
+      expect(partition.highWatermark).toBe(5)
+      return { ...leader, parked }
+    }
+
+    it('more records follow -> their response carries the high watermark', async () => {
+      const { partition, parked, notes, clock } = await committed(1)
+      const { written, endOffset } = partition.requireLeader().append(batchOf({ text: 'next' }), 1)
+      await written
+      partition.written(endOffset)
+      expect((await parked).body.partitions).toMatchObject([{ highWatermark: 5 }])
+      clock.advance(HIGH_WATERMARK_DELAY_MAX_MS)
+      await settled()
+      expect(notes).toEqual([])
+    })
+
+    it('nothing follows -> one notification after the delay', async () => {
+      const { notes, clock } = await committed(1)
+      expect(notes).toEqual([])
+      for (let i = 0; i < 2; i++) {
+        clock.advance(HIGH_WATERMARK_DELAY_MAX_MS)
+        await settled()
+        expect(notes).toEqual([NOTE])
+      }
+    })
+
+    it('the follower withdraws the permission -> the parked fetch completes with the high watermark', async () => {
+      const { fetch, parked } = await committed(1)
+      expect(fetch(5, { id: 1, epoch: 2 })).toBeInstanceOf(Promise)
+      expect((await parked).body.partitions).toMatchObject([{ highWatermark: 5 }])
+    })
+
+    it('a successor would be below min.insync.replicas -> notified at once', async () => {
+      expect((await committed(2)).notes).toEqual([NOTE])
+    })
+  },
+)
 
 describe('a follower that fetches in a session', () => {
   it('its fetch ends without news -> answered about once, and then about nothing', async () => {

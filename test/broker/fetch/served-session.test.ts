@@ -68,6 +68,7 @@ class Leader {
   /** Reads that wait for the disk. */
   readonly cold: (() => void)[] = []
   isCold = false
+  allowsLateHighWatermarks = false
   maxBytes = 100
   noted: { readonly partition: number; readonly highWatermark: number }[] = []
   heard: number[] = []
@@ -78,13 +79,17 @@ class Leader {
     const partitions = request.updates.map(({ fetchState: statement }) => statement)
     const { maxBytes } = this
     const bounds = { maxWaitMs: MAX_WAIT_MS, minBytes: 1, maxBytes }
-    return this.handler.handle({ ...bounds, partitions, session, forgotten }, connection)
+    const { allowsLateHighWatermarks } = this
+    return this.handler.handle(
+      { ...bounds, partitions, session, forgotten, allowsLateHighWatermarks },
+      connection,
+    )
   }
 
-  move(partition: number, change: (led: Led) => void): void {
+  move(partition: number, change: (led: Led) => void, isHighWatermarkOnly = false): void {
     const led = this.partitions[partition]!
     change(led)
-    led.moves.wakeAll()
+    led.moves.wakeAll(isHighWatermarkOnly)
   }
 
   #strategy(): FetchStrategy<Request, Stated, Connection> {
@@ -108,6 +113,7 @@ class Leader {
         for (const { position, highWatermark } of moved)
           this.noted.push({ partition: position.position.partition, highWatermark })
       },
+      canDelayHighWatermark: ({ position }) => position.partition > 0,
       onResponse: () => {},
     }
   }
@@ -308,7 +314,7 @@ async function run(leader: Leader, follower: Follower, step: Step): Promise<void
     case 'append':
       return leader.move(step.partition, (led) => led.end++)
     case 'commit':
-      return leader.move(step.partition, (led) => Object.assign(led, { highWatermark: led.end }))
+      return leader.move(step.partition, (led) => Object.assign(led, { highWatermark: led.end }), true)
     case 'trim':
       return leader.move(step.partition, (led) => Object.assign(led, { start: led.highWatermark }))
     // Another leader, perhaps with a shorter log.
@@ -366,18 +372,23 @@ async function untilQuiet(leader: Leader, follower: Follower): Promise<void> {
 describe('a fetch session', () => {
   it('REP-41: whatever happens, in any order -> the follower ends up with what the leader has, and then costs nothing', async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(stepArbitrary, { minLength: 1, maxLength: 60 }), async (steps) => {
-        const leader = new Leader()
-        const follower = new Follower(leader)
-        for (const step of steps) await run(leader, follower, step)
-        await untilQuiet(leader, follower)
-        for (const [partition, followed] of follower.followed) {
-          const { end, epoch, highWatermark, start } = leader.partitions[partition]!
-          expect(followed).toEqual({ offset: end, epoch, highWatermark, start })
-        }
-        expect([follower.lastStated, follower.lastAbout]).toEqual([0, 0])
-        expect(leader.sessions.partitions).toBe(follower.followed.size)
-      }),
+      fc.asyncProperty(
+        fc.array(stepArbitrary, { minLength: 1, maxLength: 60 }),
+        fc.boolean(),
+        async (steps, isLate) => {
+          const leader = new Leader()
+          leader.allowsLateHighWatermarks = isLate
+          const follower = new Follower(leader)
+          for (const step of steps) await run(leader, follower, step)
+          await untilQuiet(leader, follower)
+          for (const [partition, followed] of follower.followed) {
+            const { end, epoch, highWatermark, start } = leader.partitions[partition]!
+            expect(followed).toEqual({ offset: end, epoch, highWatermark, start })
+          }
+          expect([follower.lastStated, follower.lastAbout]).toEqual([0, 0])
+          expect(leader.sessions.partitions).toBe(follower.followed.size)
+        },
+      ),
       { numRuns: 500 },
     )
   })
@@ -391,6 +402,18 @@ describe('a fetch session', () => {
     leader.move(0, (led) => led.end++)
     await settle()
     expect([follower.lastAbout, follower.followed.get(0)!.offset]).toEqual([1, 1])
+  })
+
+  it('one loop changes several partitions -> one response has them all', async () => {
+    const leader = new Leader()
+    const follower = new Follower(leader)
+    await untilQuiet(leader, follower)
+    follower.send()
+    await settle()
+    leader.reads = 0
+    for (const partition of [0, 2, 3]) leader.move(partition, (led) => led.end++)
+    await settle()
+    expect([follower.lastAbout, leader.reads]).toEqual([3, 3])
   })
 
   it('REP-39: a partition moved -> the next request says that its follower is alive', async () => {

@@ -1,7 +1,9 @@
 // Batches of clients at one partition, of a leader epoch that the broker has or has not heard of.
 import { describe, expect, it, vi } from 'vitest'
+import { deferred } from '../../../src/base/async/deferred.ts'
 import { BrokerCounters } from '../../../src/broker/common/broker-counters.ts'
 import { ProduceHandler } from '../../../src/broker/requests/produce-flow.ts'
+import { VltavaError } from '../../../src/model/errors.ts'
 import type { NodeId } from '../../../src/model/ids.ts'
 import { fromWireError } from '../../../src/protocol/error-schema.ts'
 import { BAD_BATCHES, sampleBatch } from '../../compression/samples.ts'
@@ -29,7 +31,7 @@ async function serving(
     }
     return flow.handle({ acks, timeoutMs, partitions: [target] }, payload)
   }
-  return { ...hosted, clock, send }
+  return { ...hosted, clock, send, flow }
 }
 
 function codeOf({ partitions }: Awaited<ReturnType<ProduceHandler['handle']>>): string {
@@ -93,6 +95,58 @@ describe('a batch of a leader epoch that the broker has not heard of', () => {
     expect(codeOf(await answer)).toBe('NOT_LEADER_OR_FOLLOWER')
     expect(codeOf(await send('b', 4))).toBe('NOT_LEADER_OR_FOLLOWER')
     expect(clock.pendingTimers).toBe(0)
+  })
+})
+
+describe('a request with several partitions', () => {
+  const appendsIn = (leaderEpochs: readonly number[]) =>
+    leaderEpochs.map((currentLeaderEpoch) => ({
+      ...{ topicId: TOPIC_ID, partition: 0, currentLeaderEpoch, pipelined: false },
+      batches: batchOf({ text: 'a' }),
+    }))
+  const outcomes = ({ partitions }: Awaited<ReturnType<ProduceHandler['handle']>>) =>
+    partitions.map(({ error, baseOffset }) => (error === null ? baseOffset : fromWireError(error).code))
+
+  it('one commits, one is refused and one times out -> each has its result, after one timer', async () => {
+    const { flow, clock, partition } = await serving(1, { isr: [1, 2] })
+    const response = flow.append(appendsIn([3, 2, 3]), { acks: -1, timeoutMs: 100 })
+    await partition.log.flush()
+    partition.written(7)
+    partition.flushed(7)
+    const follower = { replicaId: 2, brokerEpoch: 12, currentLeaderEpoch: 3, lastFetchedEpoch: 3, nowMs: 0 }
+    partition.leader!.followerFetched({ ...follower, fetchOffset: 6, flushedOffset: 6 })
+    expect(clock.pendingTimers).toBe(1)
+    clock.advance(100)
+    expect(outcomes(await response)).toEqual([5, 'FENCED_LEADER_EPOCH', 'REQUEST_TIMED_OUT'])
+    expect([clock.pendingTimers, partition.leader!.pendingAcks.size]).toEqual([0, 0])
+  })
+
+  it.each([1, -1] as const)(
+    'acks %d, and their shared write fails -> all fail, and nothing waits',
+    async (acks) => {
+      const { flow, clock, partition } = await serving(1, { isr: [1, 2] })
+      const write = deferred<void>()
+      const appended = {
+        baseOffset: 5,
+        endOffset: 6,
+        leaderEpoch: 3,
+        isDuplicate: false,
+        written: write.promise,
+      }
+      vi.spyOn(partition.log, 'appendAsLeader').mockReturnValue(appended)
+      const response = flow.append(appendsIn([3, 3]), { acks, timeoutMs: 100 })
+      // The records may be readable before their write returns.
+      partition.written(6)
+      await settled()
+      write.reject(new VltavaError('DISK_FULL'))
+      expect(outcomes(await response)).toEqual(['DISK_FULL', 'DISK_FULL'])
+      expect([clock.pendingTimers, partition.leader!.pendingAcks.size]).toEqual([0, 0])
+    },
+  )
+
+  it('it has none -> an empty response', async () => {
+    const { flow } = await serving(1)
+    expect(await flow.append([], { acks: -1, timeoutMs: 100 })).toEqual({ partitions: [] })
   })
 })
 

@@ -16,6 +16,27 @@ function writerOf(gathering: CorkMode, calls: number[]): WsFrameWriter {
 }
 
 describe('ws frame writer', () => {
+  it.each([
+    ['small ones', [20, 100, 100, 4_096, 100], [4 + 4_416]],
+    ['small ones around large ones', [20, 5_000, 100, 100, 5_000, 100], [4 + 20, 5_000, 200, 5_000, 100]],
+    ['a large one first', [5_000, 100, 100], [4, 5_000, 200]],
+    ['more small ones than one copy may hold', Array<number>(20).fill(4_096), [10 + 65_536, 16_384]],
+  ])('parts: %s -> small neighbours are copied together, in order', async (_what, sizes, expected) => {
+    const written: Buffer[] = []
+    const socket = new Writable({
+      write(chunk, _encoding, done) {
+        written.push(chunk)
+        done()
+      },
+    })
+    const parts = sizes.map((size, i) => new Uint8Array(size).fill(i))
+    new WsFrameWriter(socket as Socket, false, 'turn').write(parts)
+    await setImmediate()
+    expect(written.map(({ length }) => length)).toEqual(expected)
+    const message = Buffer.concat(parts)
+    expect(Buffer.concat(written).subarray(-message.length).equals(message)).toBe(true)
+  })
+
   it('a node writes in several callbacks of a turn -> one call', async () => {
     const calls: number[] = []
     const writer = writerOf('turn', calls)
