@@ -2,8 +2,7 @@
 // queue of dirty partitions. A fetch visits only dirty partitions, so idle ones cost nothing. Performs no I/O.
 import { assert } from '../base/assert.ts'
 import { LinkedQueue, QueueNode } from '../base/linked-queue.ts'
-import type { Offset, TopicPartition } from '../model/ids.ts'
-import { PartitionMap } from '../model/partition-map.ts'
+import { type Offset, PartitionMap, type TopicPartition } from '../model/ids.ts'
 
 export interface SentOffsets {
   readonly highWatermark: Offset

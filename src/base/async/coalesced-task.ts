@@ -1,3 +1,5 @@
+import { queueMicrotask } from './microtask.ts'
+
 /** Runs a callback once after the current synchronous work, however often that work schedules it. */
 export class CoalescedTask {
   readonly #callback: () => void
@@ -11,8 +13,7 @@ export class CoalescedTask {
   schedule(): void {
     if (this.#isScheduled) return
     this.#isScheduled = true
-    // A promise reaction is cheaper than Node's queueMicrotask, which creates an async resource for each call.
-    void Promise.resolve().then(this.#run)
+    queueMicrotask(this.#run)
   }
 
   readonly #run = (): void => {

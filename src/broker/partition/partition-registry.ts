@@ -15,12 +15,12 @@ import {
   type MetadataOffset,
   type PartitionIndex,
   type PartitionKey,
+  PartitionMap,
   partitionKey,
   partitionOfKey,
   type TopicId,
   type TopicPartition,
 } from '../../model/ids.ts'
-import { PartitionMap } from '../../model/partition-map.ts'
 import { isOperatorFixable } from '../../storage/files/storage-failure.ts'
 import { ImagePublisher } from './image-publisher.ts'
 import {

@@ -5,7 +5,7 @@ import { type WriteListener, WriteWatcher } from '../../../src/broker/partition/
 function listener(name: string, outcomes: string[]): WriteListener {
   return {
     onWriteSucceeded: () => outcomes.push(name),
-    onWriteFailed: (error) => outcomes.push(`${name} ${error}`),
+    onWriteFailed: (error) => outcomes.push(`${name} ${String(error)}`),
   }
 }
 

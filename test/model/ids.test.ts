@@ -1,7 +1,6 @@
 import fc from 'fast-check'
 import { describe, expect, it } from 'vitest'
-import { partitionKey } from '../../src/model/ids.ts'
-import { PartitionMap } from '../../src/model/partition-map.ts'
+import { PartitionMap, partitionKey } from '../../src/model/ids.ts'
 
 describe('PartitionMap', () => {
   it('any sets and deletes -> the content of a map by partition key', () => {
